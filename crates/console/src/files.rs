@@ -118,7 +118,31 @@ pub fn respond(path: &str, request: &HeaderMap) -> Option<Response<Full<Bytes>>>
         (header::CONTENT_SECURITY_POLICY, POLICY),
         (header::REFERRER_POLICY, "no-referrer"),
     ];
-    Some(send(request, &TAG, FILES[index].1, headers, &CONTENTS[index]))
+    let mut response = send(request, &TAG, FILES[index].1, headers, &CONTENTS[index]);
+    if PAGES.contains(&path) {
+        // Otherwise the browser finds the modules one level after the other.
+        let links = modules(if path.is_empty() { "live" } else { path })
+            .into_iter()
+            .map(|name| format!("<{name}>; rel=modulepreload"));
+        let links = links.collect::<Vec<_>>().join(", ").parse().expect("the names are ASCII");
+        response.headers_mut().insert(header::LINK, links);
+    }
+    Some(response)
+}
+
+/// The module of a page, and all that it imports directly or indirectly.
+fn modules(page: &str) -> Vec<String> {
+    let (mut found, mut next) = (vec![format!("{page}.js")], 0);
+    while let Some((_, _, source)) = found.get(next).and_then(|name| FILES.iter().find(|file| file.0 == name))
+    {
+        for line in String::from_utf8_lossy(source).lines().filter(|line| line.starts_with("import ")) {
+            let name =
+                line.split_once("'./").and_then(|(_, rest)| rest.strip_suffix("';")).map(str::to_owned);
+            found.extend(name.filter(|name| !found.contains(name)));
+        }
+        next += 1;
+    }
+    found
 }
 
 /// Sends a file, or 304 if the browser has the content with this tag.
@@ -163,6 +187,13 @@ mod tests {
     use hyper::body::Body;
 
     use super::*;
+
+    #[test]
+    fn a_page_announces_the_modules_that_it_needs() {
+        let page = respond("person", &HeaderMap::new()).unwrap();
+        let links = page.headers()[header::LINK].to_str().unwrap();
+        assert!(links.contains("<waiting.js>; rel=modulepreload") && !links.contains("dots.js"), "{links}");
+    }
 
     #[test]
     fn a_known_file_is_not_sent_again() {
