@@ -32,6 +32,7 @@ pub mod runtime;
 mod saga;
 mod snapshot;
 mod stored;
+mod timeline;
 
 pub use command::{Command, Target};
 pub use definition::{

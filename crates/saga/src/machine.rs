@@ -4,7 +4,7 @@ use std::{
     collections::BTreeSet,
     hash::{BuildHasher, RandomState},
     ops::RangeInclusive,
-    sync::Arc,
+    sync::{Arc, OnceLock},
 };
 
 use dibs_client::batch::Record;
@@ -17,6 +17,7 @@ use crate::{
     record::{Correlation, Input, outcome},
     saga::{Saga, Version},
     stored::{EventKind, StoredSaga, Task},
+    timeline::Timeline,
 };
 
 /// Most sagas that one record changes because of their timeouts. The others follow with the next record.
@@ -264,6 +265,8 @@ pub(crate) struct Table {
     pub(crate) free: Vec<u32>,
     by_id: HashTable<u32>,
     hasher: RandomState,
+    /// Made for the first list, and kept up to date from then on.
+    timeline: OnceLock<Timeline>,
 }
 
 impl Table {
@@ -282,6 +285,17 @@ impl Table {
             }
         }
         Some(table)
+    }
+
+    pub(crate) fn timeline(&self) -> &Timeline {
+        self.timeline.get_or_init(|| {
+            let sagas = (0..).zip(&self.slots).filter(|(_, bytes)| !bytes.is_empty());
+            let mut sagas: Vec<_> = sagas.map(|(slot, bytes)| (slot, StoredSaga(bytes).header())).collect();
+            sagas.sort_unstable_by_key(|(_, header)| header.started);
+            let mut timeline = Timeline::default();
+            sagas.into_iter().for_each(|(slot, header)| timeline.push(slot, header));
+            timeline
+        })
     }
 
     pub(crate) fn find(&self, id: &str) -> Option<u32> {
@@ -305,6 +319,9 @@ impl Table {
             }
         };
         self.index(slot);
+        if let Some(timeline) = self.timeline.get_mut() {
+            timeline.push(slot, StoredSaga(&self.slots[slot as usize]).header());
+        }
         slot
     }
 
@@ -316,6 +333,9 @@ impl Table {
 
     /// Replaces the bytes of a saga. The id stays the same.
     fn replace(&mut self, slot: u32, bytes: Box<[u8]>) {
+        if let Some(timeline) = self.timeline.get_mut() {
+            timeline.change(StoredSaga(&self.slots[slot as usize]).header(), StoredSaga(&bytes).header());
+        }
         self.slots[slot as usize] = bytes;
     }
 
@@ -323,6 +343,9 @@ impl Table {
         let hash = self.hasher.hash_one(StoredSaga(self.get(slot)).id_bytes());
         if let Ok(entry) = self.by_id.find_entry(hash, |other| *other == slot) {
             entry.remove();
+        }
+        if let Some(timeline) = self.timeline.get_mut() {
+            timeline.remove(slot, StoredSaga(&self.slots[slot as usize]).header());
         }
         self.slots[slot as usize] = Box::default();
         self.free.push(slot);

@@ -1,10 +1,11 @@
 //! What operators see.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use crate::{
     Action, Machine, SagaState,
     stored::{Direction, EventKind, Header, StoredSaga},
+    timeline::{Class, class_of},
 };
 
 /// Selects sagas. Empty fields select all.
@@ -92,38 +93,47 @@ pub struct PausedTopic {
 impl Machine {
     /// Returns the first `limit` matching sagas after a position, and the number of all matching sagas after it.
     pub fn select(&self, filter: &Filter, after: Option<&Cursor>, limit: usize) -> (usize, Vec<Summary>) {
-        let (mut matching, mut first) = (0, BTreeSet::new());
-        for (slot, bytes) in (0_u32..).zip(&self.table.slots).filter(|(_, bytes)| !bytes.is_empty()) {
-            let saga = StoredSaga(bytes);
-            if !self.matches(saga, filter) {
+        let (mut matching, mut first) = (0, Vec::new());
+        let (since, until) =
+            (after.map_or(0, |after| after.started), filter.started_before.unwrap_or(u64::MAX));
+        for block in
+            self.table.timeline().0.iter().filter(|block| block.last >= since && block.first <= until)
+        {
+            let counts = block.counts.iter().filter(|(class, _)| self.matches(*class, filter));
+            let candidates: usize = counts.map(|(_, count)| count).sum();
+            let all_match = filter.error.is_none() && block.first > since && block.last <= until;
+            if candidates == 0 || (all_match && first.len() == limit) {
+                matching += candidates;
                 continue;
             }
-            let position = (saga.header().started, saga.id_bytes());
-            if after.is_some_and(|after| position <= (after.started, after.id.as_bytes())) {
-                continue;
-            }
-            matching += 1;
-            if first.len() < limit || first.last().is_some_and(|(last, _)| position < *last) {
-                first.insert((position, slot));
-                if first.len() > limit {
-                    first.pop_last();
-                }
-            }
+            let sagas = block.slots.iter().map(|slot| StoredSaga(self.table.get(*slot)));
+            let mut found: Vec<_> =
+                sagas.map(|saga| ((saga.header().started, saga.id_bytes()), saga)).collect();
+            found.retain(|(position, saga)| {
+                self.matches(class_of(saga.header()), filter)
+                    && position.0 <= until
+                    && after.is_none_or(|after| *position > (after.started, after.id.as_bytes()))
+                    && filter
+                        .error
+                        .as_deref()
+                        .is_none_or(|text| last_error(*saga).is_some_and(|e| e.contains(text)))
+            });
+            matching += found.len();
+            found.sort_unstable_by_key(|(position, _)| *position);
+            first.extend(found.into_iter().take(limit - first.len()).map(|(_, saga)| self.summary(saga)));
         }
-        let summaries = first.into_iter().map(|(_, slot)| self.summary(StoredSaga(self.table.get(slot))));
-        (matching, summaries.collect())
+        (matching, first)
     }
 
-    fn matches(&self, saga: StoredSaga<'_>, filter: &Filter) -> bool {
-        let header = saga.header();
-        let version = &self.versions[usize::from(header.definition)];
-        let step = header.step.map(|step| version.step_name(step));
-        filter.state.is_none_or(|state| header.state == state)
-            && filter.action.is_none_or(|action| action.applies_to(header.state))
-            && filter.started_before.is_none_or(|latest| header.started <= latest)
+    fn matches(&self, (definition, step, state): Class, filter: &Filter) -> bool {
+        let version = &self.versions[usize::from(definition)];
+        filter.state.is_none_or(|wanted| state == wanted)
+            && filter.action.is_none_or(|action| action.applies_to(state))
             && filter.saga.as_deref().is_none_or(|name| *version.definition.name == *name)
-            && filter.step.as_deref().is_none_or(|name| step == Some(name))
-            && filter.error.as_deref().is_none_or(|text| last_error(saga).is_some_and(|e| e.contains(text)))
+            && filter
+                .step
+                .as_deref()
+                .is_none_or(|name| step.is_some_and(|step| version.step_name(step) == name))
     }
 
     fn summary(&self, saga: StoredSaga<'_>) -> Summary {
