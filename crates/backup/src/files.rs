@@ -21,6 +21,10 @@ pub(crate) const LEDGER: &str = "ledger.db";
 pub(crate) const STATE: &str = "copy.state";
 /// Folder of files that are not complete.
 pub(crate) const INCOMING: &str = "copy.incoming";
+/// Folder of the files that a [`crate::Conversion`] is writing.
+pub(crate) const CONVERTING: &str = ".converting";
+/// The same folder when all files are complete.
+pub(crate) const CONVERTED: &str = ".converted";
 /// The file that is locked while a process uses the folder.
 pub(crate) const LOCK: &str = ".lock";
 
@@ -43,6 +47,12 @@ pub(crate) fn kind_in_partition(name: &str) -> Kind {
         Some("torn" | "cleaned" | "swap" | "deleted" | "tmp") => Kind::Skipped,
         _ => Kind::Whole,
     }
+}
+
+/// Topic and number of the partition with this folder.
+pub(crate) fn partition_of(folder: &str) -> Option<(&str, u32)> {
+    let (topic, number) = folder.rsplit_once('-')?;
+    Some((topic, number.parse().ok()?))
 }
 
 /// Whether a partition refers to records of others. It must not be ahead of them.

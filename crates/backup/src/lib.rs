@@ -12,12 +12,14 @@
 //!
 //! This crate knows the files of a data folder, but not what the records mean.
 
+mod conversion;
 mod files;
 mod ledger;
 mod source;
 mod stream;
 mod target;
 
+pub use conversion::Conversion;
 pub use source::{Known, Source};
 pub use stream::{Reader, Writer};
 pub use target::Target;

@@ -101,12 +101,15 @@ impl Source {
 
     /// Sends everything that is new, and a mark. Copies the ledger if the last copy is old enough.
     pub fn round(&mut self, send: &mut Send<'_>) -> Result<Mark, BackupError> {
+        self.check_unconverted()?;
         // Snapshots of the state must not be ahead of the ledger, and the ledger must not be ahead of the log.
-        let whole = self.open_whole_files()?;
+        let mut whole = self.open_whole_files(false)?;
         let ledger = self.copy_ledger()?;
+        // Events of the copied coupons are in their topic by now, or such a note names them.
+        whole.extend(self.open_whole_files(true)?);
         let begun = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as i64;
         let mut present: BTreeSet<String> = whole.iter().map(|opened| opened.name.clone()).collect();
-        let mut folders = self.partitions()?;
+        let mut folders = partitions(&self.folder)?;
         folders.sort_by_key(|folder| files::refers_to_others(folder));
         for folder in folders {
             self.send_partition(&folder, begun, &mut present, send)?;
@@ -131,23 +134,28 @@ impl Source {
                 self.known.files.insert(name, known);
             }
         }
+        self.check_unconverted()?;
         let mark = Mark { id: new_id(), time: begun };
         self.known.mark.clone_from(&mark.id);
         send(Step::Mark(mark.clone()))?;
         Ok(mark)
     }
 
-    /// Names of the folders of partitions.
-    fn partitions(&self) -> Result<Vec<String>, BackupError> {
-        let names = list(&self.folder)?.into_iter().filter(|(_, is_dir)| *is_dir).map(|(name, _)| name);
-        let is_partition =
-            |name: &String| name.rsplit_once('-').is_some_and(|(_, number)| number.parse::<u32>().is_ok());
-        Ok(names.filter(is_partition).collect())
+    /// Old and converted files do not fit each other.
+    fn check_unconverted(&self) -> Result<(), BackupError> {
+        if self.folder.join(files::CONVERTED).exists() {
+            return Err(BackupError::Order(
+                "`dibs erase` has not finished. Make a new copy afterwards".into(),
+            ));
+        }
+        Ok(())
     }
 
-    fn open_whole_files(&self) -> Result<Vec<Opened>, BackupError> {
+    /// Opens the notes about events in transit, or all other whole files.
+    fn open_whole_files(&self, notes: bool) -> Result<Vec<Opened>, BackupError> {
         let names = list(&self.folder)?.into_iter().filter(|(_, is_dir)| !is_dir).map(|(name, _)| name);
-        let names = names.filter(|name| files::kind_in_folder(name) == Kind::Whole);
+        let names = names
+            .filter(|name| files::kind_in_folder(name) == Kind::Whole && name.ends_with(".transit") == notes);
         names.filter_map(|name| self.open(name).transpose()).collect()
     }
 
@@ -356,8 +364,14 @@ fn send_from(
     Ok(())
 }
 
+/// Names of the folders of partitions.
+pub(crate) fn partitions(folder: &Path) -> Result<Vec<String>, BackupError> {
+    let names = list(folder)?.into_iter().filter(|(_, is_dir)| *is_dir).map(|(name, _)| name);
+    Ok(names.filter(|name| files::partition_of(name).is_some()).collect())
+}
+
 /// Names of files and folders, and whether they are folders. Empty if the folder was removed.
-fn list(folder: &Path) -> Result<Vec<(String, bool)>, BackupError> {
+pub(crate) fn list(folder: &Path) -> Result<Vec<(String, bool)>, BackupError> {
     let failed = || format!("cannot read {}", folder.display());
     let entries = match fs::read_dir(folder) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),

@@ -15,7 +15,7 @@ use crate::{
 };
 
 fn batch(lease: Lease, from: Offset, to: Offset, changes: Vec<(Offset, Change)>) -> LedgerBatch {
-    LedgerBatch { partition: lease.partition, epoch: lease.epoch, from, to, changes }
+    LedgerBatch { partition: lease.partition, epoch: lease.epoch, from, to, changes, fills_outbox: true }
 }
 
 fn issued(campaign: &str, rank: Rank, partition: Partition, offset: Offset) -> (Offset, Change) {
@@ -438,4 +438,20 @@ pub async fn calls_after_close_fail<D: Database>(database: &D) {
     assert_eq!(ledger.commit(&first_coupons(1, lease)).await, Err(LedgerError::Closed));
     assert_eq!(ledger.next_offset(0).await, Err(LedgerError::Closed));
     assert_eq!(ledger.windows(0, 0, 1).await, Err(LedgerError::Closed));
+}
+
+/// A writer that publishes events itself leaves them out. It adds those that it could not publish.
+pub async fn events_can_be_left_out_and_added_later<D: Database>(database: &D) {
+    let ledger = database.open().await;
+    let lease = ledger.acquire(0).await.unwrap();
+    let event = dibs_ledger::OutboxRow::new(119, EventKind::Expiring, &coupon("summer", 1, 0, 0));
+    let mut without = LedgerBatch { fills_outbox: false, ..first_coupons(120, lease) };
+    without.changes.push((119, Change::Cancelled { campaign: "summer".into(), rank: 2 }));
+    without.changes.push((119, Change::Event(event.clone())));
+    ledger.commit(&without).await.unwrap();
+    assert_eq!(ledger.coupons_claimed(0, 0, 1_000).await.unwrap().len(), 120);
+    assert_eq!(ledger.outbox(0, "", 10).await.unwrap(), []);
+    ledger.commit(&batch(lease, 120, 120, vec![(119, Change::Event(event.clone()))])).await.unwrap();
+    assert_eq!(ledger.outbox(0, "", 10).await.unwrap(), [event]);
+    ledger.close().await;
 }

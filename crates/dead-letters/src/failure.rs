@@ -70,7 +70,7 @@ pub(crate) fn describes_failure(header: &str) -> bool {
 }
 
 /// Whether a topic has dead letters, by its name: `orders-dlt`, `dlq-orders-sink` or `orders.dead-letter`.
-pub(crate) fn is_dead_letter_topic(name: &str) -> bool {
+pub fn is_dead_letter_topic(name: &str) -> bool {
     let words: Vec<String> =
         name.split(|c: char| !c.is_ascii_alphanumeric()).map(str::to_ascii_lowercase).collect();
     let is_dead = |pair: &[String]| pair[0] == "dead" && pair[1].starts_with("letter");

@@ -21,6 +21,7 @@ mod letters;
 mod replay;
 mod transform;
 
+pub use failure::is_dead_letter_topic;
 pub use filter::Filter;
 pub use groups::{Group, Groups};
 pub use handled::{HANDLED_TOPIC, Handled, Outcome};

@@ -4,8 +4,11 @@ use alloc::string::String;
 
 use sha2::{Digest, Sha256};
 
-/// Identifies a user in the public list of a draw: the SHA-256 of `CAMPAIGN:USER`, in hexadecimal.
+/// Identifies a user in the public list of a draw: the SHA-256 of `CAMPAIGN:USER`, in hexadecimal. An erased user keeps the entry.
 pub fn entry(campaign: &str, user: &str) -> String {
+    if let Some(entry) = dibs_model::alias::draw_entry(user) {
+        return entry.into();
+    }
     hex(&Sha256::new().chain_update(campaign).chain_update(":").chain_update(user).finalize())
 }
 

@@ -57,6 +57,16 @@ fn delete_copy(folder: &Path) -> std::io::Result<()> {
 }
 
 fn open_with(folder: &Path, config: StoreConfig) -> anyhow::Result<Arc<Store>> {
+    let store = open_while_converted(folder, config)?;
+    // Checked under the lock of the store, so that no conversion is committed afterwards.
+    if dibs_backup::Conversion::of(folder).is_committed() {
+        bail!("`dibs erase` has not finished in {}. Run the same command again", folder.display());
+    }
+    Ok(store)
+}
+
+/// Opens a data folder, also if `dibs erase` has not finished in it.
+pub(crate) fn open_while_converted(folder: &Path, config: StoreConfig) -> anyhow::Result<Arc<Store>> {
     if folder.starts_with("~") {
         bail!(
             "{} is not your home folder: a shell replaces ~ only at the start of an argument, and files and variables \

@@ -6,7 +6,7 @@ use std::{fs, path::Path, process::Command};
 
 use dibs_sql::{Connection, DatabaseUrl, Dialect};
 
-/// Loads the dumps of all releases into a server, and audits them with the logs of the same releases.
+/// Loads the dumps of all releases into a server, and audits them with the logs of the same releases, before and after an erasure.
 async fn audit_releases(variable: &str, dump: &str, place: &str) {
     let url = std::env::var(variable).unwrap_or_else(|_| panic!("run interop/ledger, which sets {variable}"));
     let database: DatabaseUrl = url.parse().unwrap();
@@ -27,13 +27,24 @@ async fn audit_releases(variable: &str, dump: &str, place: &str) {
         let mut tar = Command::new("tar");
         tar.arg("-C").arg(folder.path()).arg("-xzf").arg(release.join("folders.tar.gz"));
         assert!(tar.status().unwrap().success());
-        let audit = Command::new(env!("CARGO_BIN_EXE_dibs"))
-            .env_clear()
-            .args(["audit", "--ledger", &format!("{url}?{place}"), "--data"])
-            .arg(folder.path().join("data"))
-            .output()
-            .unwrap();
-        assert!(audit.status.success(), "{audit:?}");
+        for command in [&["audit"][..], &["erase", "--user", "박", "--campaign", "closed"], &["audit"]] {
+            let output = Command::new(env!("CARGO_BIN_EXE_dibs"))
+                .env_clear()
+                .args(command)
+                .args(["--ledger", &format!("{url}?{place}"), "--data"])
+                .arg(folder.path().join("data"))
+                .output()
+                .unwrap();
+            assert!(output.status.success(), "{output:?}");
+        }
+        let coupons = format!("{url}?{place}")
+            .parse::<DatabaseUrl>()
+            .unwrap()
+            .own_table("coupons")
+            .quoted(db.dialect());
+        let erased =
+            db.query_texts(&format!("SELECT user_id FROM {coupons} WHERE user_id LIKE 'erased:%'")).await;
+        assert_eq!(erased.unwrap().len(), 2);
         count += 1;
     }
     assert!(count > 0);

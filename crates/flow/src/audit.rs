@@ -13,7 +13,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use dibs_decide::State;
 use dibs_ledger::{Campaign, Counts, Coupon, CouponStatus, Ledger, LedgerError, Window, window_start};
 use dibs_log::Store;
-use dibs_model::Offset;
+use dibs_model::{Offset, alias::is_alias};
 use serde::Serialize;
 
 pub use self::draw::draw_entries;
@@ -301,9 +301,7 @@ pub fn check_receipts<'r>(
     public_key: &str,
     audit: &mut Audit,
 ) -> Result<(), AuditError> {
-    let states: Result<Vec<State>, RecordError> =
-        places(store).map(|place| replay::decide_all(store, place)).collect();
-    let states = states?;
+    let states = decide_log(store)?;
     for text in receipts.filter(|r| !r.trim().is_empty()) {
         audit.receipts += 1;
         let number = audit.receipts;
@@ -313,7 +311,9 @@ pub fn check_receipts<'r>(
                 let state = states.get(signed.partition as usize);
                 let win = state.and_then(|s| s.campaign(&signed.campaign)?.win_by_rank(signed.rank));
                 let is_in_log = win.is_some_and(|w| {
-                    (w.user, w.offset, w.timestamp.0) == (&*signed.user, signed.offset, signed.timestamp)
+                    // Only the receipt still knows who an erased winner was.
+                    (w.user == signed.user || is_alias(w.user))
+                        && (w.offset, w.timestamp.0) == (signed.offset, signed.timestamp)
                 });
                 if !is_in_log {
                     audit.differ(format!(
@@ -325,4 +325,9 @@ pub fn check_receipts<'r>(
         }
     }
     Ok(())
+}
+
+/// Decides the whole log again. Returns the state of each partition.
+pub fn decide_log(store: &Store) -> Result<Vec<State>, RecordError> {
+    places(store).map(|place| replay::decide_all(store, place)).collect()
 }

@@ -35,6 +35,7 @@ use crate::{
     snapshot::{self, initial_state},
     throttle::Throttle,
     topics::{CLAIMS_TOPIC, CODES_TOPIC, SETTINGS_TOPIC, create_topic, partition_of, places},
+    transit::Publish,
 };
 
 /// Commands that share a write to the log, if the codes to remove are scattered over the list.
@@ -60,6 +61,7 @@ pub struct Flow {
     assigned: watch::Sender<BTreeSet<u32>>,
     cluster: Option<Arc<dyn RemoteLog>>,
     issue_grace: Duration,
+    publish: Option<Publish>,
 }
 
 impl Flow {
@@ -155,7 +157,15 @@ impl Flow {
             assigned: watch::Sender::new(assigned),
             cluster,
             issue_grace: config.issue_grace,
+            publish: None,
         })
+    }
+
+    /// Lets the issuers publish events themselves, so that the outbox gets only those that fail. Has no effect in a cluster: the
+    /// next issuer may be on another node, which cannot know what was published.
+    #[must_use]
+    pub fn with_publisher(self, publish: Option<Publish>) -> Flow {
+        Flow { publish: publish.filter(|_| self.cluster.is_none()), ..self }
     }
 
     /// Reports that the log cannot be read any more. The process must end.
@@ -202,7 +212,7 @@ impl Flow {
             ledger: ledger.clone(),
             codes: self.codes.clone(),
             throttle: self.throttle.clone(),
-            storage: IssuerStorage { store, cluster, import, clock },
+            storage: IssuerStorage { store, cluster, import, clock, publish: self.publish.clone() },
             failed: self.failed.clone(),
         }
     }

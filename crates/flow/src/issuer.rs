@@ -4,10 +4,12 @@
 //! transaction under an epoch. So every win ends as one row, whatever crashes, and an issuer that was replaced writes
 //! nothing more (ARCHITECTURE: invariants 6 and 7).
 
+mod events;
+
 use std::{ops::ControlFlow, sync::Arc, time::Duration};
 
 use dibs_decide::State;
-use dibs_ledger::{Change, Lease, Ledger, LedgerBatch, LedgerError, Position};
+use dibs_ledger::{Change, Lease, Ledger, LedgerBatch, LedgerError, OutboxRow, Position};
 use dibs_log::{PartitionLog, Store};
 use dibs_model::Offset;
 use dibs_trace::Kind;
@@ -25,10 +27,11 @@ use crate::{
     partition::Partition,
     reader::{CHUNK_BYTES, Isolation, RecordError, RecordReader},
     remote::{RemoteLog, end_offset},
-    rows::{coupons_of, ledger_changes},
+    rows::{coupons_of, event_of, ledger_changes},
     snapshot::{self, initial_state},
     throttle::{IssueLimit, OBSERVATION, Throttle},
     topics::{CLAIMS_TOPIC, Place},
+    transit::{Publish, TransitNote},
 };
 
 /// Changes in one ledger transaction, at most.
@@ -84,7 +87,7 @@ pub enum IssueError {
         /// Position that the ledger has.
         found: Position,
     },
-    /// The ledger was closed.
+    /// The ledger was closed, or does not take the events that were not published.
     #[error(transparent)]
     Ledger(LedgerError),
     /// The ledger has rows of records that the log does not have. The log would give their offsets and ranks to others.
@@ -106,6 +109,9 @@ pub enum IssueError {
     /// Dead letters cannot be written until a restart.
     #[error("{0}")]
     DeadLetter(String),
+    /// The note about events on their way cannot be read or removed.
+    #[error("a file events-N.transit in the data folder cannot be used: {0}")]
+    Note(#[source] std::io::Error),
 }
 
 /// Writes one partition's decisions into a ledger.
@@ -129,6 +135,8 @@ pub struct IssuerStorage {
     pub(crate) import: Arc<CodeImport>,
     /// Stamps the dead letters.
     pub(crate) clock: Clock,
+    /// `None` if all events go through the outbox.
+    pub(crate) publish: Option<Publish>,
 }
 
 /// What an issuer writes into the data folder. A replay writes nothing there.
@@ -138,6 +146,10 @@ struct Keeping {
     /// Bytes of log since the last snapshot.
     since: u64,
     dead: DeadLetters,
+    publish: Option<Publish>,
+    note: TransitNote,
+    /// Whether the outbox is known to have no row of this partition. Only this issuer adds some.
+    outbox_is_empty: bool,
 }
 
 /// Refuses a log that ends before the offset that the ledger has reached.
@@ -187,16 +199,24 @@ impl<L: Ledger> Issuer<L> {
             wait_for_copy(&log, &**cluster, lease.next_offset).await;
         }
         check_log(number, &log, lease.next_offset)?;
-        let state = state.filter(|s| s.next_offset() <= lease.next_offset).unwrap_or_else(initial_state);
         let keeping = match storage {
             Some(storage) => {
                 let dead = open_dead_letters(&storage, &place, &log, lease.next_offset).await?;
-                Some(Keeping { store: storage.store, import: storage.import, since: 0, dead })
+                let IssuerStorage { store, import, publish, .. } = storage;
+                let note = TransitNote::new(store.clone(), number);
+                Some(Keeping { store, import, since: 0, dead, publish, note, outbox_is_empty: false })
             }
             None => None,
         };
+        let in_transit = keeping.as_ref().map_or(Ok(None), |k| k.note.read()).map_err(IssueError::Note)?;
+        let first = in_transit.as_ref().map_or(Offset::MAX, |records| records.start).min(lease.next_offset);
+        let state = state.filter(|s| s.next_offset() <= first).unwrap_or_else(initial_state);
         let reader = RecordReader::new(log.clone(), state.next_offset(), Isolation::All);
-        Ok(Issuer { place, log, reader, ledger, codes, throttle, state, lease, keeping })
+        let mut issuer = Issuer { place, log, reader, ledger, codes, throttle, state, lease, keeping };
+        if let Some(records) = in_transit {
+            issuer.recover_events(records).await?;
+        }
+        Ok(issuer)
     }
 
     /// Writes until it is told to finish. Then it writes what is committed, and ends.
@@ -256,17 +276,20 @@ impl<L: Ledger> Issuer<L> {
             keeping.import.reach_end().await?;
         }
         while self.reader.has_records() {
+            let mut events = self.may_publish().await.then(Vec::new);
             // A chunk can have thousands of records, and the limit adapts after each transaction.
-            let changes = self.decide(self.throttle.batch_size(BATCH_CHANGES), partition)?;
-            self.write(changes, partition).await?;
+            let changes = self.decide(self.throttle.batch_size(BATCH_CHANGES), &mut events, partition)?;
+            self.write(changes, events.unwrap_or_default(), partition).await?;
         }
         Ok(bytes)
     }
 
-    /// Decides records of the chunk until there are `limit` changes for the ledger, or enough dead letters.
+    /// Decides records of the chunk until there are `limit` changes for the ledger, or enough dead letters. Adds their
+    /// events to `to_publish`, if there is such a list.
     fn decide(
         &mut self,
         limit: usize,
+        to_publish: &mut Option<Vec<OutboxRow>>,
         partition: Option<&Partition>,
     ) -> Result<Vec<(Offset, Change)>, IssueError> {
         let Issuer { place, reader, codes, state, lease, keeping, .. } = self;
@@ -280,7 +303,18 @@ impl<L: Ledger> Issuer<L> {
                     partition.inspect(|p| p.counters.dead_letters.increment(1));
                 }
                 for (index, event) in events.drain(..) {
-                    let put = |change| changes.push((entry.offset, change));
+                    let put = |change| {
+                        if let Some(rows) = to_publish {
+                            rows.extend(event_of(
+                                &change,
+                                state.at(index),
+                                entry.offset,
+                                place.number,
+                                codes,
+                            ));
+                        }
+                        changes.push((entry.offset, change));
+                    };
                     ledger_changes(state.at(index), entry.offset, event, place.number, codes, put);
                 }
             }
@@ -291,10 +325,12 @@ impl<L: Ledger> Issuer<L> {
         Ok(changes)
     }
 
-    /// Writes changes and the offset after the last decided record, in one transaction.
+    /// Writes changes and the offset after the last decided record, in one transaction. Then publishes `events`. Without them,
+    /// the ledger writes the events to its outbox.
     async fn write(
         &mut self,
         changes: Vec<(Offset, Change)>,
+        events: Vec<OutboxRow>,
         partition: Option<&Partition>,
     ) -> Result<(), IssueError> {
         let to = self.state.next_offset();
@@ -308,9 +344,16 @@ impl<L: Ledger> Issuer<L> {
         // First, because the ledger must not pass a record that is in no dead-letter topic.
         self.flush_dead_letters().await?;
         let (from, epoch) = (self.lease.next_offset, self.lease.epoch);
-        let mut batch = LedgerBatch { partition: self.place.number, epoch, from, to, changes };
+        let mut batch =
+            LedgerBatch { partition: self.place.number, epoch, from, to, changes, fills_outbox: true };
+        if !events.is_empty() {
+            self.bypass_outbox(&mut batch)?;
+        }
         self.commit(&mut batch, partition).await?;
         self.lease.next_offset = to;
+        if !batch.fills_outbox {
+            self.publish(events, partition).await?;
+        }
         if let Some(keeping) = &mut self.keeping {
             keeping.dead.forget_before(to);
         }
@@ -366,8 +409,14 @@ impl<L: Ledger> Issuer<L> {
     async fn check_position(&self, issuance: &Issuance) -> Result<(), IssueError> {
         issuance.wait_for_ledger();
         let Lease { partition, epoch, next_offset, .. } = self.lease;
-        let nothing =
-            LedgerBatch { partition, epoch, from: next_offset, to: next_offset, changes: Vec::new() };
+        let nothing = LedgerBatch {
+            partition,
+            epoch,
+            from: next_offset,
+            to: next_offset,
+            changes: Vec::new(),
+            fills_outbox: true,
+        };
         match self.ledger.commit(&nothing).await {
             Ok(()) => issuance.ledger_answers(),
             Err(LedgerError::Fenced { expected, found, .. }) => return Err(self.displaced(expected, found)),
@@ -420,6 +469,8 @@ impl<L: Ledger> Issuer<L> {
                     tracing::error!(partition = self.place.number, %error, "left out; `dibs audit` names it");
                     self.keep_refused(offset, &error).await?;
                     partition.inspect(|p| p.counters.dead_letters.increment(1));
+                    // The log does not tell which rows were left out, so their events could not be left out again.
+                    self.use_outbox(batch)?;
                     batch.changes.retain(|(at, _)| *at != offset);
                 }
                 Err(error) => {

@@ -80,6 +80,41 @@ pub(crate) fn ledger_changes(
     }
 }
 
+/// The event of a change, as the ledger writes it to the outbox. The campaign's state must be the one after the record.
+pub(crate) fn event_of(
+    change: &Change,
+    campaign: &Campaign,
+    offset: Offset,
+    partition: u32,
+    codes: &Codes,
+) -> Option<OutboxRow> {
+    Some(match change {
+        Change::Event(row) => row.clone(),
+        Change::Issued(new) => OutboxRow::new(offset, EventKind::Issued, new),
+        _ => OutboxRow::new(
+            offset,
+            change.event_kind()?,
+            &current_row(campaign, change.rank()?, partition, codes)?,
+        ),
+    })
+}
+
+/// Returns the coupon row for the current state of a win, or `None` if the win has no coupon.
+pub(crate) fn current_row(campaign: &Campaign, rank: Rank, partition: u32, codes: &Codes) -> Option<Coupon> {
+    let win = campaign.win_by_rank(rank).filter(|win| win.issued)?;
+    let mut row = Coupon { valid_until: None, ..coupon(campaign, rank, partition, codes) };
+    row.status = match win.status {
+        Status::Redeemed => CouponStatus::Redeemed,
+        Status::Cancelled | Status::Expired => CouponStatus::Cancelled,
+        _ => CouponStatus::Issued,
+    };
+    if let Some(redemption) = campaign.redemption(rank) {
+        row.redeemed_by = Some(redemption.by.clone());
+        row.redeemed_at = Some(redemption.at);
+    }
+    Some(row)
+}
+
 /// What happened to a campaign with its latest change.
 fn campaign_events(campaign: &Campaign) -> impl Iterator<Item = EventKind> {
     let change = campaign.changes().last();

@@ -133,3 +133,35 @@ async fn a_ledger_that_has_lost_coupons_is_noticed_without_another_claim() {
     flow.stop().await;
     issuing.await.unwrap();
 }
+
+#[tokio::test]
+async fn events_of_an_issuer_that_died_after_its_commit_reach_the_outbox() {
+    let (sender, unpublished) = std::sync::mpsc::channel();
+    let flow = start().with_publisher(Some(Arc::new(move |partition, events| {
+        if partition.is_none() {
+            // The next issuer finds the topic away.
+            return events;
+        }
+        sender.send(events).unwrap();
+        panic!("dies on purpose");
+    })));
+    let folder = tempfile::tempdir().unwrap();
+    let ledger = Arc::new(SqliteLedger::open(folder.path().join("ledger.db")).unwrap());
+    create(&flow, "c").await;
+    claim(&flow, "c", "ann").await;
+    let partition = flow.partitions()[0].clone();
+    let mut issuer = flow.issuer(&partition, &ledger).await.unwrap();
+    tokio::spawn(async move { issuer.step(Some(&partition)).await }).await.unwrap_err();
+    assert_eq!(ledger.next_offset(0).await.unwrap(), Some(2));
+    assert_eq!(ledger.outbox(0, "", 10).await.unwrap(), []);
+    let (unpublished, note) =
+        (unpublished.recv().unwrap(), flow.store().get("events-0.transit").unwrap().unwrap());
+    assert_eq!(unpublished.len(), 3);
+    for _ in 0..2 {
+        flow.issuer(&flow.partitions()[0], &ledger).await.unwrap();
+        assert_eq!(ledger.outbox(0, "", 10).await.unwrap(), unpublished);
+        // As if this issuer had died too, before it removed the note.
+        flow.store().put("events-0.transit", &note).unwrap();
+    }
+    flow.stop().await;
+}

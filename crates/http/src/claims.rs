@@ -26,52 +26,87 @@ use super::{
     draw,
     extract::{Body, Path, parse},
     live::last_win_at,
-    problem::Problem,
+    problem::{PROBLEM_JSON, Problem},
     view::{self, WinView},
 };
 
-/// A response with its json_response body, as the hot path returns it.
+/// A response whose body is in one piece.
 pub(crate) type Plain = hyper::Response<Full<Bytes>>;
+
+/// The answer to a claim.
+pub(crate) enum Reply {
+    /// Most answers of a rush. It needs no memory.
+    SoldOut,
+    Json(StatusCode, Vec<u8>),
+    Problem(Problem),
+}
+
+impl Reply {
+    /// Adds the headers of the response. Returns its status and its body.
+    pub(crate) fn into_parts(self, headers: &mut HeaderMap) -> (StatusCode, Bytes) {
+        let (status, media, body) = match self {
+            Reply::SoldOut => (StatusCode::CONFLICT, PROBLEM_JSON, Bytes::from_static(&SOLD_OUT)),
+            Reply::Json(status, body) => {
+                (status, header::HeaderValue::from_static("application/json"), body.into())
+            }
+            Reply::Problem(problem) => return problem.into_parts(headers),
+        };
+        headers.insert(header::CONTENT_TYPE, media);
+        (status, body)
+    }
+
+    pub(crate) fn response(self) -> Plain {
+        let mut response = hyper::Response::default();
+        let (status, body) = self.into_parts(response.headers_mut());
+        *response.status_mut() = status;
+        response.map(|()| Full::new(body))
+    }
+}
 
 #[derive(Deserialize)]
 struct Claim<'a> {
     #[serde(borrow, default)]
-    user: Option<Cow<'a, str>>,
+    user: Option<Text<'a>>,
 }
+
+/// serde borrows a `Cow` only if it is a field itself, and not inside an `Option`.
+#[derive(Deserialize)]
+#[serde(transparent)]
+struct Text<'a>(#[serde(borrow)] Cow<'a, str>);
 
 /// Who may claim.
 pub(crate) const ACCESS: Access = Access::User(ACT_FOR_USER);
 
 /// A claim that was read from its request.
-pub(crate) struct ClaimRequest {
-    campaign: Box<str>,
-    user: String,
+pub(crate) struct ClaimRequest<'a> {
+    campaign: &'a str,
+    user: Cow<'a, str>,
     /// The `Idempotency-Key`; empty without one.
-    key: Box<str>,
+    key: &'a str,
     /// Name of the API key that sent the claim; empty without one.
-    actor: Box<str>,
+    actor: &'a str,
     trace: Option<Trace>,
 }
 
-impl ClaimRequest {
+impl<'a> ClaimRequest<'a> {
     pub(crate) fn read(
-        id: &str,
-        caller: Caller,
-        headers: &HeaderMap,
-        body: &[u8],
-    ) -> Result<ClaimRequest, Problem> {
+        id: &'a str,
+        caller: &'a Caller,
+        headers: &'a HeaderMap,
+        body: &'a [u8],
+    ) -> Result<ClaimRequest<'a>, Problem> {
         CampaignId::check(id).map_err(Problem::invalid)?;
         let user = match caller.proven_user() {
-            Some(user) => user.to_owned(),
+            Some(user) => user.into(),
             None => {
                 let body: Claim<'_> = parse(body)?;
-                let user = body.user.ok_or_else(|| Problem::invalid("the body must name the user"))?;
+                let Text(user) = body.user.ok_or_else(|| Problem::invalid("the body must name the user"))?;
                 UserId::check(&user).map_err(Problem::invalid)?;
-                user.into_owned()
+                user
             }
         };
-        let key = request_key(headers)?.into();
-        Ok(ClaimRequest { campaign: id.into(), user, key, actor: caller.key, trace: trace_of(headers) })
+        let key = request_key(headers)?;
+        Ok(ClaimRequest { campaign: id, user, key, actor: &caller.key, trace: trace_of(headers) })
     }
 }
 
@@ -83,8 +118,8 @@ pub(crate) async fn routed(
     headers: HeaderMap,
     Body(body): Body,
 ) -> Result<Response, Problem> {
-    let request = ClaimRequest::read(&id, caller, &headers, &body)?;
-    Ok(claim(&app, request).await.map(axum::body::Body::new))
+    let request = ClaimRequest::read(&id, &caller, &headers, &body)?;
+    Ok(claim(&app, request).await.response().map(axum::body::Body::new))
 }
 
 /// The trace of a request that its caller samples.
@@ -96,14 +131,14 @@ pub(crate) fn trace_of(headers: &HeaderMap) -> Option<Trace> {
 }
 
 /// Claims, and answers with the verdict.
-pub(crate) async fn claim(app: &App, request: ClaimRequest) -> Plain {
+pub(crate) async fn claim(app: &App, request: ClaimRequest<'_>) -> Reply {
     let ClaimRequest { campaign: id, user, key, actor, trace } = &request;
     let partition = app.flow.partition(id);
     let arrived = app.presses.as_ref().map(|_| now_us());
     let claimed = dibs_trace::serve(*trace, "claim", partition.claim(id, user, key, actor));
     let outcome = match claimed.await {
         Ok(outcome) => outcome,
-        Err(error) => return Problem::from(error).response(),
+        Err(error) => return Reply::Problem(error.into()),
     };
     if let (Some(presses), Some(arrived)) = (&app.presses, arrived) {
         presses.record(id, user, arrived, &outcome);
@@ -119,7 +154,7 @@ pub(crate) async fn claim(app: &App, request: ClaimRequest) -> Plain {
     let win = decided_win(partition, id, rank);
     let receipt = group.receipt(index, app.flow.receipt_signer());
     app.flow.receipt_signer().remember(partition.number, answer.offset, &group, index);
-    json(StatusCode::CREATED, win.with_receipt(&app.flow, partition, "won", &receipt))
+    Reply::Json(StatusCode::CREATED, win.with_receipt(&app.flow, partition, "won", &receipt))
 }
 
 /// Copies a decided win from the state.
@@ -130,30 +165,26 @@ fn decided_win(partition: &Partition, id: &str, rank: Rank) -> WinView {
 }
 
 /// The response to a claim that did not win.
-fn refused(app: &App, id: &str, user: &str, verdict: Verdict) -> Plain {
+fn refused(app: &App, id: &str, user: &str, verdict: Verdict) -> Reply {
     match verdict {
         Verdict::AlreadyWon { rank } => {
             let partition = app.flow.partition(id);
             let win = decided_win(partition, id, rank);
-            json(StatusCode::OK, win.to_json(&app.flow, partition, Some(verdict)))
+            Reply::Json(StatusCode::OK, win.to_json(&app.flow, partition, Some(verdict)))
         }
-        Verdict::Waitlisted { position } => json(StatusCode::ACCEPTED, waiting(app, id, user, position)),
-        // Most responses of a rush, so the body is built only once.
-        Verdict::SoldOut => {
-            let response = hyper::Response::builder()
-                .status(StatusCode::CONFLICT)
-                .header(header::CONTENT_TYPE, header::HeaderValue::from_static("application/problem+json"));
-            response.body(Full::new(Bytes::from_static(&SOLD_OUT))).expect("a valid response")
+        Verdict::Waitlisted { position } => {
+            Reply::Json(StatusCode::ACCEPTED, waiting(app, id, user, position))
         }
+        Verdict::SoldOut => Reply::SoldOut,
         Verdict::NotOpen => {
             let mut problem = Problem::verdict(verdict);
             if let Some(campaign) = app.flow.partition(id).state().campaign(id) {
                 problem = problem.with("opens_at", view::time(campaign.spec().opens_at));
             }
-            problem.response()
+            Reply::Problem(problem)
         }
-        Verdict::UnknownCampaign => Problem::unknown_campaign(id).response(),
-        other => Problem::verdict(other).response(),
+        Verdict::UnknownCampaign => Reply::Problem(Problem::unknown_campaign(id)),
+        other => Reply::Problem(Problem::verdict(other)),
     }
 }
 
@@ -166,13 +197,6 @@ fn waiting(app: &App, id: &str, user: &str, position: u64) -> Vec<u8> {
         body["draw"] = draw::shown(campaign).expect("a draw is due");
     }
     body.to_string().into_bytes()
-}
-
-pub(crate) fn json(status: StatusCode, body: Vec<u8>) -> Plain {
-    let response = hyper::Response::builder()
-        .status(status)
-        .header(header::CONTENT_TYPE, header::HeaderValue::from_static("application/json"));
-    response.body(Full::new(body.into())).expect("a valid response")
 }
 
 /// Body of the sold-out response. A static needs no reference count, which all cores would write.
@@ -328,5 +352,5 @@ fn left_waitlist(campaign: &str, user: &str) -> Response {
 
 /// A response with a JSON body, for axum handlers.
 pub(crate) fn json_response(status: StatusCode, body: Vec<u8>) -> Response {
-    json(status, body).map(axum::body::Body::new)
+    Reply::Json(status, body).response().map(axum::body::Body::new)
 }

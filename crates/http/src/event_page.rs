@@ -12,7 +12,6 @@ use data_encoding::HEXLOWER;
 use dibs_console::{Event, Language, Users, cookie};
 use dibs_flow::now;
 use dibs_model::Timestamp;
-use http_body_util::BodyExt;
 use hyper::{
     Method, StatusCode,
     header::{self, HeaderValue},
@@ -130,18 +129,16 @@ pub(crate) async fn press(
         return app.shop.answer(&event, lang, "not_configured", &Value::Null).map(Body::new);
     }
     // Checked here and not by the table of routes, so that people do not get a refusal in JSON.
-    let caller = app.admit(claims::ACCESS, &headers).await;
-    let reply = match caller.and_then(|caller| ClaimRequest::read(&id, caller, &headers, b"{}")) {
-        Ok(request) => claim(&app, request).await,
-        Err(problem) => problem.response(),
+    let reply = async {
+        let caller = app.admit(claims::ACCESS, &headers).await?;
+        Ok(claim(&app, ClaimRequest::read(&id, &caller, &headers, b"{}")?).await)
     };
-    let (head, body) = reply.into_parts();
-    let body = body.collect().await.expect("the body is in memory").to_bytes();
+    let (status, body) = reply.await.unwrap_or_else(claims::Reply::Problem).into_parts(&mut HeaderMap::new());
     let mut answer: Value = serde_json::from_slice(&body).unwrap_or_default();
     if let Some(opens_at) = answer["opens_at"].as_str().and_then(|text| view::parse_time(text).ok()) {
         answer["minutes"] = minutes_until(opens_at).into();
     }
-    app.shop.answer(&event, lang, state(head.status, &answer), &answer).map(Body::new)
+    app.shop.answer(&event, lang, state(status, &answer), &answer).map(Body::new)
 }
 
 fn minutes_until(time: Timestamp) -> i64 {

@@ -1,5 +1,5 @@
-//! The HTTP API. The table of routes is here; `access` decides who may call them. Claims are the hot path: they are served
-//! directly on hyper, beneath the router.
+//! The HTTP API. The table of routes is here; `access` decides who may call them. Claims are the hot path: `short_path` reads
+//! plain ones without hyper, and `server` answers all of them beneath the router.
 
 mod access;
 mod actions;
@@ -33,6 +33,7 @@ mod room;
 mod sagas;
 mod server;
 mod session;
+mod short_path;
 mod streams;
 mod user;
 mod view;

@@ -49,11 +49,19 @@ impl App {
     /// # Errors
     /// The answer, if the request must not be carried out: a refusal, or the permission that a browser asks for in advance.
     pub(crate) fn check_page<B>(&self, request: &Request<B>) -> Result<Option<&HeaderValue>, Box<Plain>> {
+        let asks_in_advance = request.method() == Method::OPTIONS
+            && request.headers().contains_key(header::ACCESS_CONTROL_REQUEST_METHOD);
+        match self.check_origin(request) {
+            Ok(Some(allowed)) if asks_in_advance => Err(permission(allowed).into()),
+            checked => checked.map_err(|refusal| refusal.response().into()),
+        }
+    }
+
+    /// Like [`App::check_page`], for a request that does not ask in advance.
+    pub(crate) fn check_origin<B>(&self, request: &Request<B>) -> Result<Option<&HeaderValue>, Problem> {
         let Some(origin) = request.headers().get(header::ORIGIN) else { return Ok(None) };
         if let Some(WebOrigin(allowed)) = self.allowed_origins.iter().find(|allowed| allowed.0 == origin) {
-            let asks_in_advance = request.method() == Method::OPTIONS
-                && request.headers().contains_key(header::ACCESS_CONTROL_REQUEST_METHOD);
-            return if asks_in_advance { Err(permission(allowed).into()) } else { Ok(Some(allowed)) };
+            return Ok(Some(allowed));
         }
         // These change nothing, and browsers keep their answers from pages of other sites.
         let only_reads = matches!(*request.method(), Method::GET | Method::HEAD | Method::OPTIONS);
@@ -66,7 +74,7 @@ impl App {
                 .detail(format!(
                     "nothing was changed. If the page is yours, start the server with --allow-origin {origin}"
                 ));
-        Err(refusal.response().into())
+        Err(refusal)
     }
 
     /// Tells caches that the headers of an answer depend on the page, also if it was not for a page.

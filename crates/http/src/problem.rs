@@ -145,17 +145,28 @@ impl Problem {
 
     /// The problem as HTTP.
     pub(crate) fn response(self) -> Response<Full<Bytes>> {
-        let mut response =
-            Response::builder().status(self.status).header(header::CONTENT_TYPE, "application/problem+json");
+        let mut response = Response::default();
+        let (status, body) = self.into_parts(response.headers_mut());
+        *response.status_mut() = status;
+        response.map(|()| Full::new(body))
+    }
+
+    /// Adds the headers of the response. Returns its status and its body.
+    pub(crate) fn into_parts(self, headers: &mut hyper::HeaderMap) -> (StatusCode, Bytes) {
+        headers.insert(header::CONTENT_TYPE, PROBLEM_JSON);
         if let Some(seconds) = self.retry_after {
-            response = response.header(header::RETRY_AFTER, seconds);
+            headers.insert(header::RETRY_AFTER, seconds.into());
         }
         if self.status == StatusCode::UNAUTHORIZED {
-            response = response.header(header::WWW_AUTHENTICATE, "Bearer");
+            headers.insert(header::WWW_AUTHENTICATE, header::HeaderValue::from_static("Bearer"));
         }
-        response.body(Full::new(self.body().into())).expect("a valid response")
+        (self.status, self.body().into())
     }
 }
+
+/// Media type of a problem.
+pub(crate) const PROBLEM_JSON: header::HeaderValue =
+    header::HeaderValue::from_static("application/problem+json");
 
 impl From<CommandError> for Problem {
     fn from(error: CommandError) -> Problem {

@@ -3,6 +3,7 @@
 use std::{
     convert::Infallible,
     future::poll_fn,
+    io,
     net::IpAddr,
     pin::{Pin, pin},
     sync::{
@@ -19,8 +20,9 @@ use futures_util::future::BoxFuture;
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use http_body_util::{BodyExt, Either, Full, LengthLimitError, Limited};
 use hyper::{
-    Method, Request, Response,
+    HeaderMap, Method, Request, Response,
     body::{Body as _, Frame, Incoming},
+    header::{self, HeaderValue},
     server::conn::http1,
     service::service_fn,
 };
@@ -33,11 +35,13 @@ use tokio::{
 use tower::ServiceExt;
 
 use super::{
-    App, BODY_BYTES, claims,
+    App, BODY_BYTES,
+    claims::{self, ClaimRequest, Reply},
     origin::let_read,
     problem::Problem,
     room::{Admission, Entry, Room},
     router,
+    short_path::{ShortPath, claim_path},
 };
 
 /// Time for open connections to finish after the server was told to stop.
@@ -139,17 +143,6 @@ async fn connection(
     // Responses are small and written at once, so Nagle's algorithm would only delay them.
     let _ = stream.set_nodelay(true);
     let shared = Arc::new(shared);
-    let requests = shared.clone();
-    let service = service_fn(move |request| answer(requests.clone(), request));
-    let connection = http1::Builder::new()
-        // Copying a small response is faster than a system call with two parts.
-        .writev(false)
-        // `pipeline_flush` stays off: it holds a response back while part of the next request has arrived, and
-        // loses it if that request is malformed.
-        .max_buf_size(16 * 1024)
-        .keep_alive(room.is_some())
-        .serve_connection(TokioIo::new(stream), service);
-    let mut connection = pin!(connection);
     // One timer per check instead of one per request: setting a timer takes 5 % of the time of a refused claim.
     let idle = async {
         let (mut seen, mut quiet) = (None, 0);
@@ -167,20 +160,90 @@ async fn connection(
     };
     let end = async {
         tokio::select! {
-            _ = stop.wait_for(|s| *s) => false,
-            () = idle => true,
+            _ = stop.wait_for(|s| *s) => End::Stopping,
+            () = idle => End::Idle,
         }
     };
     // The set polls its future only after a wake-up, and not with every request.
     let mut end = FuturesUnordered::from_iter([end]);
+    let mut short = ShortPath::new(stream);
+    if !matches!(plain_claims(&shared, &mut short, &mut end).await, Ok(true)) {
+        return;
+    }
+    let requests = shared.clone();
+    let service = service_fn(move |request| answer(requests.clone(), request));
+    let connection = http1::Builder::new()
+        // Copying a small response is faster than a system call with two parts.
+        .writev(false)
+        // `pipeline_flush` stays off: it holds a response back while part of the next request has arrived, and
+        // loses it if that request is malformed.
+        .max_buf_size(16 * 1024)
+        .keep_alive(room.is_some())
+        .serve_connection(TokioIo::new(short.into_stream()), service);
+    let mut connection = pin!(connection);
     tokio::select! {
         biased;
         // The connection has ended. An error concerns the client only.
         _ = connection.as_mut() => return,
-        is_idle = end.next() => if is_idle == Some(true) { return },
+        end = end.next() => if end == Some(End::Idle) { return },
     }
     connection.as_mut().graceful_shutdown();
     let _ = connection.await;
+}
+
+/// Why the server ends a connection.
+#[derive(PartialEq, Eq)]
+enum End {
+    Idle,
+    Stopping,
+}
+
+/// Answers plain claims, until another request comes or the server stops. Returns whether hyper must take the connection.
+async fn plain_claims(
+    connection: &Arc<Connection>,
+    short: &mut ShortPath,
+    end: &mut FuturesUnordered<impl Future<Output = End>>,
+) -> io::Result<bool> {
+    let (app, mut headers) = (&connection.app, HeaderMap::new());
+    loop {
+        tokio::select! {
+            biased;
+            is_claim = short.next_claim() => if !is_claim? { return Ok(true) },
+            end = end.next() => return Ok(end != Some(End::Idle)),
+        }
+        connection.begun.fetch_add(1, Ordering::Relaxed);
+        let (request, arrived) = (&short.request, Instant::now());
+        headers.clear();
+        let reply = match app.check_origin(request) {
+            Ok(page) => {
+                page.inspect(|origin| let_read(&mut headers, origin));
+                plain_claim(app, request).await.unwrap_or_else(Reply::Problem)
+            }
+            Err(problem) => Reply::Problem(problem),
+        };
+        app.answer_times.record(arrived, Instant::now());
+        let (status, body) = reply.into_parts(&mut headers);
+        let is_last = app.stop.has_changed().unwrap_or(true);
+        if is_last {
+            headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
+        }
+        tokio::select! {
+            biased;
+            sent = short.send(status, &headers, &body) => sent?,
+            // The client does not read its answers.
+            Some(End::Idle) = end.next() => return Ok(false),
+        }
+        if is_last {
+            return Ok(false);
+        }
+    }
+}
+
+async fn plain_claim(app: &App, request: &Request<Bytes>) -> Result<Reply, Problem> {
+    let id = claim_path(request.uri().path()).expect("a plain claim has this path");
+    let caller = app.admit(claims::ACCESS, request.headers()).await?;
+    let claim = ClaimRequest::read(id, &caller, request.headers(), request.body())?;
+    Ok(claims::claim(app, claim).await)
 }
 
 async fn answer(
@@ -196,7 +259,7 @@ async fn answer(
     };
     let mut response = if request.method() == Method::POST && claim_path(request.uri().path()).is_some() {
         let arrived = Instant::now();
-        let response = claim(app, request).await;
+        let response = claim(app, request).await.unwrap_or_else(Reply::Problem).response();
         app.answer_times.record(arrived, Instant::now());
         response.map(Either::Left)
     } else {
@@ -249,22 +312,8 @@ impl hyper::body::Body for Stream {
     }
 }
 
-/// The campaign id in `/v1/campaigns/{id}/claims`. `None` if the path is percent-encoded: the router handles that,
-/// and valid ids never need it.
-fn claim_path(path: &str) -> Option<&str> {
-    let id = path.strip_prefix("/v1/campaigns/")?.strip_suffix("/claims")?;
-    (!id.contains(['/', '%'])).then_some(id)
-}
-
-async fn claim(app: &App, request: Request<Incoming>) -> Response<Full<Bytes>> {
-    match read_claim(app, request).await {
-        Ok(request) => claims::claim(app, request).await,
-        Err(problem) => problem.response(),
-    }
-}
-
-/// Copies what a claim needs. While it waits for its verdict, hyper can use the buffer of the request again.
-async fn read_claim(app: &App, request: Request<Incoming>) -> Result<claims::ClaimRequest, Problem> {
+/// Answers a claim that hyper has read.
+async fn claim(app: &App, request: Request<Incoming>) -> Result<Reply, Problem> {
     let (parts, body) = request.into_parts();
     let id = claim_path(parts.uri.path()).expect("the caller checked the path");
     let caller = app.admit(claims::ACCESS, &parts.headers).await?;
@@ -275,7 +324,10 @@ async fn read_claim(app: &App, request: Request<Incoming>) -> Result<claims::Cla
         Poll::Pending => tokio::time::timeout(app.timeouts.body, body).await,
     };
     match body {
-        Ok(Ok(body)) => claims::ClaimRequest::read(id, caller, &parts.headers, &body.to_bytes()),
+        Ok(Ok(body)) => {
+            let body = body.to_bytes();
+            Ok(claims::claim(app, ClaimRequest::read(id, &caller, &parts.headers, &body)?).await)
+        }
         Ok(Err(error)) if error.is::<LengthLimitError>() => {
             Err(Problem::body_too_large().detail(format!("a claim is at most {BODY_BYTES} bytes")))
         }

@@ -91,7 +91,14 @@ async fn issue(url: &str, batches: &[LedgerBatch]) -> f64 {
 }
 
 fn batch(epoch: u64, from: u64, to: u64) -> LedgerBatch {
-    LedgerBatch { partition: 0, epoch, from, to, changes: (from..to).map(issued).collect() }
+    LedgerBatch {
+        partition: 0,
+        epoch,
+        from,
+        to,
+        changes: (from..to).map(issued).collect(),
+        fills_outbox: true,
+    }
 }
 
 /// Coupon with a random user id and code, as in production.

@@ -86,7 +86,7 @@ impl<'a> BatchRows<'a> {
                     continue;
                 }
                 Change::Event(event) => {
-                    rows.events.push(event.clone());
+                    rows.events.extend(batch.fills_outbox.then(|| event.clone()));
                     continue;
                 }
                 Change::Issued(coupon) => {
@@ -111,7 +111,7 @@ impl<'a> BatchRows<'a> {
                 }
             };
             let kind = change.event_kind().expect("every change of a coupon causes an event");
-            rows.events.push(OutboxRow::new(*offset, kind, coupon));
+            rows.events.extend(batch.fills_outbox.then(|| OutboxRow::new(*offset, kind, coupon)));
         }
         Ok(rows)
     }

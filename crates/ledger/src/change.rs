@@ -37,6 +37,8 @@ pub struct LedgerBatch {
     /// change of each kind per coupon. Keep a batch to a few thousand changes, because up to two copies are
     /// in memory.
     pub changes: Vec<(Offset, Change)>,
+    /// Whether the events of the changes become rows of the outbox. If not, the writer publishes them after the commit.
+    pub fills_outbox: bool,
 }
 
 /// A change of one campaign or coupon.
@@ -152,6 +154,10 @@ impl LedgerBatch {
     /// status.
     pub fn check(&self, index: usize) -> Result<(), Poison> {
         let (offset, change) = &self.changes[index];
+        if self.from == self.to && matches!(change, Change::Event(_)) && *offset < self.from {
+            // An event of an earlier batch that its writer could not publish.
+            return Ok(());
+        }
         let before = if index == 0 { self.from } else { self.changes[index - 1].0 };
         if *offset < before || *offset >= self.to {
             return Err(Poison::Malformed("its offset is out of order or outside the batch"));

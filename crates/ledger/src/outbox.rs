@@ -53,6 +53,15 @@ impl OutboxRow {
         }
     }
 
+    /// The same event with the name that `new_name` gives to its winner. `None` if it has no new name, or no winner.
+    pub(crate) fn renamed(&self, new_name: &crate::rename::NewName<'_>) -> Option<OutboxRow> {
+        let payload: Payload<'_> = serde_json::from_str(&self.payload).ok()?;
+        let user = new_name(&payload.campaign, payload.rank, Timestamp(payload.claimed_at))
+            .filter(|new| *new != payload.user)?;
+        let payload = to_json(&Payload { user: user.into(), ..payload });
+        Some(OutboxRow { aggregateid: user.into(), payload, ..self.clone() })
+    }
+
     /// Creates the row for an event of a campaign. `campaign` must already contain the change.
     pub fn of_campaign(offset: Offset, kind: EventKind, campaign: &Campaign) -> OutboxRow {
         let payload = CampaignPayload {
@@ -238,7 +247,10 @@ impl Payload<'_> {
 const ALWAYS_JSON: &str = "a flat struct of texts and numbers is always JSON";
 
 fn to_json(payload: &impl Serialize) -> Box<str> {
-    serde_json::to_string(payload).expect(ALWAYS_JSON).into()
+    // Room for the usual payload, so that it is not moved while it grows.
+    let mut json = Vec::with_capacity(256);
+    serde_json::to_writer(&mut json, payload).expect(ALWAYS_JSON);
+    String::from_utf8(json).expect("JSON is UTF-8").into()
 }
 
 /// Writes the current state of the coupon as JSON.

@@ -30,7 +30,14 @@ fn writer() {
             let changes =
                 (from..to).map(|o| (o, Change::Issued(coupon("summer", o as u32 + 1, 0, o)))).collect();
             ledger
-                .commit(&LedgerBatch { partition: 0, epoch: lease.epoch, from, to, changes })
+                .commit(&LedgerBatch {
+                    partition: 0,
+                    epoch: lease.epoch,
+                    from,
+                    to,
+                    changes,
+                    fills_outbox: true,
+                })
                 .await
                 .unwrap();
             from = to;

@@ -5,6 +5,7 @@
 #![no_std]
 extern crate alloc;
 
+pub mod alias;
 pub mod campaign;
 pub mod command;
 pub mod ids;

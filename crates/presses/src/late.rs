@@ -1,10 +1,9 @@
 //! Remembers the latest people who came too late, so that each of them can learn the own place in the line. The topic has all of
 //! them, but reading it takes too long for a crowd.
 
-use std::{
-    collections::HashMap,
-    hash::{BuildHasher, RandomState},
-};
+use std::{collections::HashMap, hash::BuildHasher};
+
+use foldhash::quality::RandomState;
 
 /// Number of people after which the older half is forgotten. Both halves need about 30 MB, and only after so many presses.
 const HALF: usize = 450_000;
@@ -21,15 +20,16 @@ pub struct LatePress {
 /// The latest late presses, by the hash of campaign and user.
 #[derive(Default)]
 pub(crate) struct LatePresses {
-    newer: HashMap<u64, LatePress>,
-    older: HashMap<u64, LatePress>,
+    newer: HashMap<u64, LatePress, RandomState>,
+    older: HashMap<u64, LatePress, RandomState>,
     hasher: RandomState,
 }
 
 impl LatePresses {
     pub(crate) fn add(&mut self, campaign: &str, user: &str, press: LatePress) {
         if self.newer.len() >= HALF {
-            self.older = std::mem::take(&mut self.newer);
+            std::mem::swap(&mut self.older, &mut self.newer);
+            self.newer.clear();
         }
         self.newer.insert(self.hasher.hash_one((campaign, user)), press);
     }

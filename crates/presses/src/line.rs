@@ -1,9 +1,8 @@
 //! Numbers the presses of each campaign, and counts repeated ones instead of listing them.
 
-use std::{
-    collections::HashMap,
-    hash::{BuildHasher, RandomState},
-};
+use std::{collections::HashMap, hash::BuildHasher};
+
+use foldhash::quality::RandomState;
 
 use crate::{record::PressRecord, recorder::Press};
 
@@ -21,10 +20,10 @@ pub(crate) struct Line {
     /// Last number of each campaign.
     numbers: HashMap<Box<str>, u64>,
     /// The latest answers by the hash of campaign, user, verdict and rank. When the map is full, it becomes `older`.
-    answers: HashMap<u64, Answer>,
-    older: HashMap<u64, Answer>,
+    answers: HashMap<u64, Answer, RandomState>,
+    older: HashMap<u64, Answer, RandomState>,
     /// Answers that were repeated since the last [`Line::take_repeated`].
-    repeated: HashMap<u64, Press>,
+    repeated: HashMap<u64, Press, RandomState>,
     hasher: RandomState,
 }
 
@@ -105,7 +104,8 @@ impl Line {
         };
         let repeated = self.repeated.drain().map(record).collect();
         if self.is_full() {
-            self.older = std::mem::take(&mut self.answers);
+            std::mem::swap(&mut self.older, &mut self.answers);
+            self.answers.clear();
         }
         repeated
     }

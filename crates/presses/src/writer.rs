@@ -72,12 +72,13 @@ impl Writer {
             };
             let (mut line, mut waiting) = (Line::new(numbers), Vec::new());
             let mut next_repeated = Instant::now() + REPEATED_EVERY;
+            let mut is_drained = true;
             loop {
                 let is_last = tokio::select! {
-                    () = sleep(INTERVAL) => false,
+                    () = sleep(if is_drained { INTERVAL } else { Duration::ZERO }) => false,
                     _ = stop.wait_for(|s| *s) => true,
                 };
-                let is_drained = self.take(&mut waiting);
+                is_drained = self.take(&mut waiting);
                 let until = if is_last { i64::MAX } else { now_us() - LATE_ANSWERS_US };
                 let ready = waiting.partition_point(|press: &Press| press.at_us <= until);
                 for press in waiting.drain(..ready) {

@@ -87,6 +87,20 @@ impl<'a> Errors<'a> {
         })
     }
 
+    /// Empties the list of an outbox, if there is one. The relay tries these events again, and lists them anew.
+    ///
+    /// # Errors
+    /// If the database cannot be used.
+    pub fn clear(db: &'a mut Connection, outbox: &'a Outbox) -> BoxFuture<'a, Result<(), SqlError>> {
+        Box::pin(async move {
+            if !db.columns(&outbox.url.own_table("dibs_relay_errors")).await?.is_empty() {
+                let Errors { db, table, outbox } = Errors::new(db, outbox);
+                db.execute(&Sql::new(format!("DELETE FROM {table} WHERE outbox = ")).param(outbox)).await?;
+            }
+            Ok(())
+        })
+    }
+
     /// Creates the table unless it exists. Then no privilege is necessary.
     pub(crate) async fn create(&mut self, outbox: &Outbox) -> Result<(), SqlError> {
         if !self.db.columns(&outbox.url.own_table("dibs_relay_errors")).await?.is_empty() {

@@ -26,13 +26,6 @@ pub struct Event {
     pub(crate) row: RowId,
 }
 
-impl Event {
-    /// Begins the span of its delivery: the parent of what consumers do.
-    pub(crate) fn delivery(&self) -> Option<Delivery> {
-        self.trace.map(|parent| Delivery { parent, own: parent.child(), start: dibs_trace::now() })
-    }
-}
-
 /// The delivery of an event in its trace.
 pub(crate) struct Delivery {
     parent: Trace,
@@ -41,14 +34,19 @@ pub(crate) struct Delivery {
 }
 
 impl Delivery {
+    /// Begins the span of a delivery: the parent of what consumers do.
+    pub(crate) fn begin(parent: Trace) -> Delivery {
+        Delivery { parent, own: parent.child(), start: dibs_trace::now() }
+    }
+
     /// Value of the header `traceparent`.
     pub(crate) fn header(&self) -> String {
         self.own.header()
     }
 
-    pub(crate) fn end(&self, event: &Event) {
-        let name = format!("publish {}", event.kind);
-        self.own.end(self.parent, Kind::Producer, &name, self.start, &[("messaging.message.id", &event.id)]);
+    pub(crate) fn end(&self, kind: &str, id: &str) {
+        let name = format!("publish {kind}");
+        self.own.end(self.parent, Kind::Producer, &name, self.start, &[("messaging.message.id", id)]);
     }
 }
 

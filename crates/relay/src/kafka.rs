@@ -1,6 +1,7 @@
 //! Delivers events to Kafka topics.
 
 use std::{
+    borrow::Cow,
     collections::{HashMap, HashSet, hash_map::Entry},
     sync::atomic::{AtomicBool, Ordering},
 };
@@ -14,7 +15,7 @@ use tokio::time::Instant;
 
 use crate::{
     Event,
-    event::Outcome,
+    event::{Delivery, Outcome},
     relay::{Delivered, Failure},
 };
 
@@ -30,6 +31,57 @@ pub enum RecordKey {
     Aggregate,
     /// A field of the payload, which is JSON. The aggregate if there is no such field.
     Field(String),
+}
+
+impl RecordKey {
+    /// The key of an event.
+    pub fn of<'a>(&self, aggregate: &'a str, payload: Option<&[u8]>) -> Cow<'a, str> {
+        let RecordKey::Field(name) = self else { return aggregate.into() };
+        let payload = payload.and_then(|payload| serde_json::from_slice::<Value>(payload).ok());
+        match payload.as_ref().and_then(|payload| payload.get(name)) {
+            None | Some(Value::Null) => aggregate.into(),
+            Some(Value::String(text)) => text.clone().into(),
+            Some(other) => other.to_string().into(),
+        }
+    }
+}
+
+/// What the headers of a record say about its event: the attributes of CloudEvents, and the trace.
+pub struct Envelope<'a> {
+    /// Id of the event.
+    pub id: &'a str,
+    /// Type of the event.
+    pub kind: &'a str,
+    /// Name of the sender.
+    pub source: &'a str,
+    /// The aggregate.
+    pub subject: &'a str,
+    /// Time in the form of RFC 3339.
+    pub time: Option<&'a str>,
+    /// The trace to which the event belongs.
+    pub trace: Option<dibs_trace::Trace>,
+}
+
+impl Envelope<'_> {
+    /// Calls `push` with the headers, and reports the delivery to the trace.
+    pub fn send<T>(&self, push: impl FnOnce(&[Header<'_>]) -> T) -> T {
+        let mut headers = vec![
+            header("id", self.id),
+            header("ce_specversion", "1.0"),
+            header("ce_id", self.id),
+            header("ce_type", self.kind),
+            header("ce_source", self.source),
+            header("ce_subject", self.subject),
+            header("content-type", "application/json"),
+        ];
+        headers.extend(self.time.map(|time| header("ce_time", time)));
+        let delivery = self.trace.map(Delivery::begin);
+        let trace = delivery.as_ref().map(Delivery::header);
+        headers.extend(trace.as_deref().map(|trace| header(dibs_trace::HEADER, trace)));
+        let pushed = push(&headers);
+        delivery.inspect(|delivery| delivery.end(self.kind, self.id));
+        pushed
+    }
 }
 
 /// Kafka topics as a target.
@@ -190,34 +242,25 @@ impl KafkaTarget {
                 entry.insert(TopicProducer { producer, partitions })
             }
         };
-        let key = record_key(&self.key, event);
+        let key = self.key.of(&event.aggregate, event.payload.as_deref());
         let partition = partition_for_key(key.as_bytes(), topic.partitions.len() as u32);
         while !topic.producer.has_room() {
             topic.producer.drive().await?;
         }
-        let mut headers = vec![
-            header("id", &event.id),
-            header("ce_specversion", "1.0"),
-            header("ce_id", &event.id),
-            header("ce_type", &event.kind),
-            header("ce_source", source),
-            header("ce_subject", &event.aggregate),
-            header("content-type", "application/json"),
-        ];
-        headers.extend(event.time.as_deref().map(|time| header("ce_time", time)));
-        let delivery = event.delivery();
-        let trace = delivery.as_ref().map(|delivery| delivery.header());
-        headers.extend(trace.as_deref().map(|trace| header(dibs_trace::HEADER, trace)));
-        topic.producer.push(&ProducerRecord {
-            partition: Some(partition),
-            key: Some(key.as_bytes()),
-            value: event.payload.as_deref(),
-            headers: &headers,
-            timestamp: jiff::Timestamp::now().as_millisecond(),
-            at: Instant::now(),
+        let Event { id, kind, aggregate, time, trace, .. } = event;
+        let envelope =
+            Envelope { id, kind, source, subject: aggregate, time: time.as_deref(), trace: *trace };
+        envelope.send(|headers| {
+            topic.producer.push(&ProducerRecord {
+                partition: Some(partition),
+                key: Some(key.as_bytes()),
+                value: event.payload.as_deref(),
+                headers,
+                timestamp: jiff::Timestamp::now().as_millisecond(),
+                at: Instant::now(),
+            })
         })?;
         topic.partitions[partition as usize].events.push(index);
-        delivery.inspect(|delivery| delivery.end(event));
         Ok(())
     }
 }
@@ -249,21 +292,6 @@ async fn find_or_create(cluster: &Cluster, name: &str) -> Result<TopicDescriptio
         Some(topic) => Ok(topic),
         None => cluster.ensure_topic(&NewTopic { name: name.to_owned(), ..NewTopic::default() }).await,
     }
-}
-
-fn record_key(key: &RecordKey, event: &Event) -> String {
-    let field = match key {
-        RecordKey::Aggregate => None,
-        RecordKey::Field(name) => event.payload.as_deref().and_then(|payload| {
-            let payload: Value = serde_json::from_slice(payload).ok()?;
-            match payload.get(name)? {
-                Value::String(text) => Some(text.clone()),
-                Value::Null => None,
-                other => Some(other.to_string()),
-            }
-        }),
-    };
-    field.unwrap_or_else(|| event.aggregate.clone())
 }
 
 /// Whether an error concerns only the event, such as one that is too large. All others concern the cluster.

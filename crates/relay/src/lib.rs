@@ -34,7 +34,7 @@ mod zone;
 
 pub use errors::{BlockedEvent, Errors, RefusalCause};
 pub use event::Event;
-pub use kafka::{KafkaTarget, RecordKey};
+pub use kafka::{Envelope, KafkaTarget, RecordKey};
 pub use refused_events::{RefusedEvents, RetriedEvent, Retry};
 pub use relay::{MAX_DUPLICATES, Relay, Target};
 pub use table::{Columns, Outbox};

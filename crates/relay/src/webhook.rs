@@ -262,7 +262,7 @@ impl Endpoint {
     fn send(&self, event: &Event, source: &str) -> Result<(), Problem> {
         let body = body(event).map_err(Problem::Event)?;
         let (id, now) = (header_value(&event.id), Timestamp::now().as_second());
-        let delivery = event.delivery();
+        let delivery = event.trace.map(crate::event::Delivery::begin);
         let mut request = self.agent.post(&self.url);
         if let Some(delivery) = &delivery {
             request = request.header(dibs_trace::HEADER, delivery.header());
@@ -274,7 +274,7 @@ impl Endpoint {
             .header("webhook-signature", self.secret.sign(&id, now, &body))
             .header("ce-source", source)
             .send(&body);
-        delivery.inspect(|delivery| delivery.end(event));
+        delivery.inspect(|delivery| delivery.end(&event.kind, &event.id));
         let failure = |reason: String, retry_after| Err(Problem::Endpoint(Failure { reason, retry_after }));
         let answer = match answer {
             Ok(answer) => answer,

@@ -2,14 +2,14 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
-use bytes::Bytes;
 use dibs_model::CampaignId;
-use hyper::{HeaderMap, Method};
 use serde::{Deserialize, de::DeserializeOwned};
 
+use crate::client::{HttpClient, WireError};
 use crate::plan::RushPlan;
+use crate::reply::Reply;
 use crate::target::Target;
-use crate::wire::{HttpClient, Reply, WinJson, WireError, encode_segment};
+use crate::wire::{WinJson, encode_segment};
 
 /// Delay before the first retry.
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(10);
@@ -123,7 +123,7 @@ impl Api {
     ) -> Result<(), ApiError> {
         let opens_at = humantime::format_rfc3339_millis(opens);
         let body = format!(r#"{{"id":"{id}","stock":{stock},"opens_at":"{opens_at}"}}"#);
-        let reply = self.call(Method::POST, "/v1/campaigns", Some(body.into())).await?;
+        let reply = self.call("POST", "/v1/campaigns", Some(&body)).await?;
         match reply.status {
             200 | 201 => Ok(()),
             _ => Err(refused(&format!("create the campaign {id}"), &reply)),
@@ -132,7 +132,7 @@ impl Api {
 
     pub(crate) async fn campaign(&mut self, id: &CampaignId) -> Result<CampaignJson, ApiError> {
         let path = format!("/v1/campaigns/{}", encode_segment(id.as_str()));
-        let reply = self.call(Method::GET, &path, None).await?;
+        let reply = self.call("GET", &path, None).await?;
         let what = format!("read the campaign {id}");
         if reply.status == 200 { parse(&what, &reply) } else { Err(refused(&what, &reply)) }
     }
@@ -142,9 +142,7 @@ impl Api {
         let user = plan.user(number);
         let (campaign, segment) = (encode_segment(plan.campaign.as_str()), encode_segment(&user));
         let path = format!("/v1/campaigns/{campaign}/claims/{segment}");
-        let mut identity = HeaderMap::new();
-        plan.identify(number, &mut identity);
-        let reply = self.call_with(&identity, Method::GET, &path, None).await?;
+        let reply = self.call_with(&plan.identify(number), "GET", &path, None).await?;
         let what = format!("read the claim of {user}");
         match reply.status {
             404 => Ok(ShownClaim::Missing),
@@ -159,7 +157,7 @@ impl Api {
     /// Returns the win with this coupon code. `None` if the server does not know the code.
     pub(crate) async fn coupon(&mut self, id: &CampaignId, code: &str) -> Result<Option<ShownWin>, ApiError> {
         let path = format!("/v1/coupons/{}?campaign={}", encode_segment(code), encode_segment(id.as_str()));
-        let reply = self.call(Method::GET, &path, None).await?;
+        let reply = self.call("GET", &path, None).await?;
         let what = format!("read the coupon {code}");
         match reply.status {
             404 => Ok(None),
@@ -168,25 +166,22 @@ impl Api {
         }
     }
 
-    async fn call(&mut self, method: Method, path: &str, body: Option<Bytes>) -> Result<Reply, ApiError> {
-        self.call_with(&HeaderMap::new(), method, path, body).await
+    async fn call(&mut self, method: &str, path: &str, body: Option<&str>) -> Result<Reply, ApiError> {
+        self.call_with("", method, path, body).await
     }
 
     /// `identity` names a user. An admin key takes its place.
     async fn call_with(
         &mut self,
-        identity: &HeaderMap,
-        method: Method,
+        identity: &str,
+        method: &str,
         path: &str,
-        body: Option<Bytes>,
+        body: Option<&str>,
     ) -> Result<Reply, ApiError> {
         let start = Instant::now();
+        let request = self.client.target().request(method, path, identity, body);
         for attempt in 0.. {
-            let mut request = self.client.target().request(method.clone(), path, body.clone());
-            for (name, value) in identity {
-                request.headers_mut().entry(name).or_insert_with(|| value.clone());
-            }
-            let (why, retry_after) = match self.client.send(request).await {
+            let (why, retry_after) = match self.client.send(request.as_bytes()).await {
                 Ok(reply) if reply.status != 429 && reply.status < 500 => return Ok(reply),
                 Ok(reply) => (format!("the server answers {}", reply.status), reply.retry_after),
                 Err(error) => (error.to_string(), None),

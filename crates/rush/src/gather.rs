@@ -47,12 +47,10 @@ impl Evidence {
         let users = users_to_look_up(&self.answers, plan.seed);
         self.look_up(plan, users.into_iter().map(Lookup::Claim).collect()).await;
 
-        let mut codes: BTreeSet<Box<str>> = self.wins.iter().filter_map(|win| win.code.clone()).collect();
-        codes.extend(self.claims.values().filter_map(|claim| match claim {
-            ShownClaim::Win(win) => win.code.clone(),
-            ShownClaim::Waitlisted | ShownClaim::Missing => None,
-        }));
-        self.look_up(plan, codes.into_iter().map(Lookup::Coupon).collect()).await;
+        let codes = self.wins.iter().filter_map(|win| win.code.as_ref());
+        let others: BTreeSet<Box<str>> =
+            codes.filter(|code| !self.coupons.contains_key(*code)).cloned().collect();
+        self.look_up(plan, others.into_iter().map(Lookup::Coupon).collect()).await;
 
         // The first read may have been too early, so read the numbers again.
         match Api::new(&plan.target, plan.patience).campaign(&plan.campaign).await {
@@ -85,7 +83,7 @@ impl Evidence {
 }
 
 enum Lookup {
-    /// Claim of the user with this number.
+    /// Claim of the user with this number, and then its coupon. The server still has the receipt then, and need not sign again.
     Claim(u32),
     /// Win with this coupon code.
     Coupon(Box<str>),
@@ -111,7 +109,12 @@ async fn run_lookups(queue: Arc<LookupQueue>) -> Vec<Result<Found, ApiError>> {
     let mut api = Api::new(&plan.target, plan.patience);
     let mut results = Vec::new();
     while !queue.server_is_gone.load(Relaxed) {
-        let Some(lookup) = queue.lookups.get(queue.next.fetch_add(1, Relaxed)) else { break };
+        let coupon = match results.last() {
+            Some(Ok(Found::Claim(_, ShownClaim::Win(win)))) => win.code.clone().map(Lookup::Coupon),
+            _ => None,
+        };
+        let next = || queue.lookups.get(queue.next.fetch_add(1, Relaxed));
+        let Some(lookup) = coupon.as_ref().or_else(next) else { break };
         let result = match lookup {
             Lookup::Claim(user) => {
                 let claim = api.claim_of(plan, *user).await;

@@ -6,8 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use clap::Args;
 use data_encoding::{BASE64, BASE64URL_NOPAD};
-use hyper::HeaderMap;
-use hyper::header::{AUTHORIZATION, HeaderName, HeaderValue};
+use hyper::header::HeaderName;
 use ring::hmac;
 use ring::rand::SystemRandom;
 use ring::signature::{
@@ -79,14 +78,12 @@ impl Identity {
         Ok(Some(Identity::Jwt(Arc::new(TokenSigner::new(key, args)))))
     }
 
-    /// Adds the header that names the user.
-    pub(crate) fn add_to(&self, headers: &mut HeaderMap, user: &str) {
-        let (name, value) = match self {
-            Identity::Header(name) => (name.clone(), user.to_owned()),
-            Identity::Jwt(signer) => (AUTHORIZATION, format!("Bearer {}", signer.token(user))),
-        };
-        let value = HeaderValue::try_from(value.into_bytes()).expect("user ids have no control characters");
-        headers.insert(name, value);
+    /// The header line that names the user. User ids have no control characters.
+    pub(crate) fn header(&self, user: &str) -> String {
+        match self {
+            Identity::Header(name) => format!("{name}: {user}\r\n"),
+            Identity::Jwt(signer) => format!("authorization: Bearer {}\r\n", signer.token(user)),
+        }
     }
 }
 

@@ -17,6 +17,7 @@
 
 mod api;
 mod args;
+mod client;
 mod demo;
 mod gather;
 mod identity;
@@ -28,6 +29,7 @@ mod pace;
 mod pages;
 mod plan;
 mod progress;
+mod reply;
 mod report;
 mod run;
 mod table;

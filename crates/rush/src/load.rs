@@ -9,13 +9,15 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
 use crate::api::{excerpt, retry_delay};
+use crate::client::HttpClient;
 use crate::order::Press;
 use crate::outcome::Outcome;
 use crate::pace::Schedule;
 use crate::pages::Pages;
 use crate::plan::{Pace, RushPlan};
+use crate::reply::Reply;
 use crate::tally::{Tally, Win};
-use crate::wire::{ClaimRequests, HttpClient, Reply, WinJson, outcome_of};
+use crate::wire::{ClaimRequests, WinJson, outcome_of};
 
 /// A worker with this many waiting retries takes no new press.
 const MAX_WAITING_RETRIES: usize = 64;
@@ -242,8 +244,8 @@ impl Worker {
 
     /// Sends a claim and processes the response.
     async fn send(&mut self, mut job: Job) {
-        let mut request = self.requests.build(job.press.user, job.press.nth);
-        self.rush.plan.identify(job.press.user, request.headers_mut());
+        let identity = self.rush.plan.identify(job.press.user);
+        let request = self.requests.build(job.press.user, job.press.nth, &identity);
         let sent = Instant::now();
         if job.attempt == 0 {
             job.first_sent = sent;

@@ -6,15 +6,10 @@ use std::collections::BinaryHeap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
-use http_body_util::Full;
-use hyper::header::HOST;
-use hyper::{Request, Uri};
-
+use crate::client::HttpClient;
 use crate::load::{Rush, STOP_CHECK_INTERVAL, answer, lock};
 use crate::tally::Tally;
-use crate::target::path_of;
-use crate::wire::{HttpClient, encode_segment};
+use crate::wire::encode_segment;
 
 /// What a browser loads with the page.
 const FILES: [&str; 6] =
@@ -120,14 +115,10 @@ impl Pages {
     }
 
     async fn get(&mut self, user: u32, path: &str) {
-        let target = &self.rush.plan.target;
-        let uri: Uri = path_of(&target.base, path);
-        let mut request = Request::new(Full::<Bytes>::default());
-        *request.uri_mut() = uri;
-        request.headers_mut().insert(HOST, target.host.clone());
-        self.rush.plan.identify(user, request.headers_mut());
+        let plan = &self.rush.plan;
+        let request = plan.target.head("GET", path) + &plan.identify(user) + "\r\n";
         let sent = Instant::now();
-        let reply = self.client.send(request).await;
+        let reply = self.client.send(request.as_bytes()).await;
         let mut tally = lock(&self.tally);
         tally.pages.record(sent.elapsed());
         // A user without a coupon gets 404.

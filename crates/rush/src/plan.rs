@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use dibs_model::{CampaignId, IdError, UserId, limits};
-use hyper::HeaderMap;
 
 use crate::args::{Mode, RushArgs};
 use crate::identity::Identity;
@@ -102,11 +101,9 @@ impl RushPlan {
         format!("{}{number}", self.user_prefix)
     }
 
-    /// Adds the header that names the user with this number, if there is one.
-    pub(crate) fn identify(&self, number: u32, headers: &mut HeaderMap) {
-        if let Some(identity) = &self.identity {
-            identity.add_to(headers, &self.user(number));
-        }
+    /// The header line that names the user with this number. Empty if only the body does.
+    pub(crate) fn identify(&self, number: u32) -> String {
+        self.identity.as_ref().map(|identity| identity.header(&self.user(number))).unwrap_or_default()
     }
 }
 

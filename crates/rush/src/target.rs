@@ -1,11 +1,10 @@
 //! The address of the server, and requests to it.
 
-use bytes::Bytes;
-use http_body_util::Full;
-use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue};
-use hyper::{Method, Request, Uri};
+use hyper::Uri;
+use hyper::header::HeaderValue;
 
-pub(crate) const JSON: HeaderValue = HeaderValue::from_static("application/json");
+/// Header line of a request with a body.
+pub(crate) const JSON: &str = "content-type: application/json\r\n";
 
 /// Why the address or the admin key is invalid.
 #[derive(Debug, thiserror::Error)]
@@ -29,7 +28,7 @@ pub(crate) struct Target {
     /// Address to connect to: `host:port`.
     pub(crate) address: String,
     /// `Host` header.
-    pub(crate) host: HeaderValue,
+    host: String,
     /// Prefix of all paths. Empty for a server at the root.
     pub(crate) base: String,
     /// `Authorization` header with the admin key.
@@ -54,7 +53,7 @@ impl Target {
         if authority.as_str().contains('@') {
             return Err(invalid("user names are not supported; set the admin key with --admin-key"));
         }
-        let host = HeaderValue::from_str(authority.as_str()).map_err(|_| invalid("the host is invalid"))?;
+        let host = authority.to_string();
         let port = authority.port_u16().unwrap_or(80);
         let admin = match admin_key {
             None => None,
@@ -69,20 +68,25 @@ impl Target {
         Ok(Target { address: format!("{}:{port}", authority.host()), host, base, admin })
     }
 
-    /// Creates a request other than a claim. `path` starts with `/v1`, and `body` is JSON.
-    pub(crate) fn request(&self, method: Method, path: &str, body: Option<Bytes>) -> Request<Full<Bytes>> {
-        let mut request = Request::new(Full::new(body.unwrap_or_default()));
-        *request.uri_mut() = path_of(&self.base, path);
-        let headers = request.headers_mut();
-        headers.insert(HOST, self.host.clone());
-        if method != Method::GET {
-            headers.insert(CONTENT_TYPE, JSON);
-        }
+    /// The first lines of a request. `path` must be percent-encoded.
+    pub(crate) fn head(&self, method: &str, path: &str) -> String {
+        format!("{method} {}{path} HTTP/1.1\r\nhost: {}\r\n", self.base, self.host)
+    }
+
+    /// Creates a request other than a claim. `body` is JSON. `identity` is a header line, or empty. The admin key takes the place
+    /// of a user's token.
+    pub(crate) fn request(&self, method: &str, path: &str, identity: &str, body: Option<&str>) -> String {
+        let mut request = self.head(method, path);
         if let Some(admin) = &self.admin {
-            headers.insert(AUTHORIZATION, admin.clone());
+            request += &format!("authorization: {}\r\n", String::from_utf8_lossy(admin.as_bytes()));
         }
-        *request.method_mut() = method;
-        request
+        if self.admin.is_none() || !identity.starts_with("authorization:") {
+            request += identity;
+        }
+        match body {
+            Some(body) => format!("{request}{JSON}content-length: {}\r\n\r\n{body}", body.len()),
+            None => request + "\r\n",
+        }
     }
 }
 
@@ -92,9 +96,4 @@ pub fn without_user(url: &str) -> String {
         Some((before, host)) => format!("{}…@{host}", before.find("//").map_or("", |end| &before[..end + 2])),
         None => url.to_owned(),
     }
-}
-
-/// Joins base and path. Always a valid URI, because the base is validated and the path is encoded.
-pub(crate) fn path_of(base: &str, path: &str) -> Uri {
-    format!("{base}{path}").parse().expect("an encoded path is a URI")
 }

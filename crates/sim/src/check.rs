@@ -311,12 +311,30 @@ async fn check_ledger(
 ) -> Result<u64, String> {
     let found = audit(store, ledger, codes).await.map_err(|e| e.to_string())?;
     ensure!(found.is_exact(), "the ledger differs from the log: {:?}", found.named);
-    ensure!(found.published == 0, "{} events are missing in the outbox", found.published);
     ensure!(!at_end || found.not_yet_issued == 0, "{} coupons were never issued", found.not_yet_issued);
     if let Some(refused) = ledger.permanent_error() {
         return Err(format!("the ledger refused a decided change: {refused}"));
     }
     let partitions = store.topics().into_iter().find(|(name, _)| name == CLAIMS_TOPIC).map_or(0, |t| t.1);
+    let published = crate::ledger::lock(&ledger.published).clone();
+    let may_bypass = published.is_some();
+    match published {
+        None => ensure!(found.published == 0, "{} events are missing in the outbox", found.published),
+        Some(mut ids) if at_end => {
+            for number in 0..partitions {
+                let waiting = ledger.outbox(number, "", u32::MAX >> 1).await.map_err(|e| e.to_string())?;
+                ids.extend(waiting.into_iter().map(|row| row.id));
+            }
+            ensure!(
+                ids.len() as u64 == found.events,
+                "{} of {} events are published or in the outbox",
+                ids.len(),
+                found.events
+            );
+        }
+        // Events can be in transit until the next issuer starts.
+        Some(_) => {}
+    }
     let mut rows = 0;
     for number in 0..partitions {
         let error = |e: dibs_ledger::LedgerError| e.to_string();
@@ -330,7 +348,10 @@ async fn check_ledger(
         for event in events.iter().filter(|e| &*e.kind == "issued") {
             ensure!(issued.insert(&event.payload), "{} is in the outbox twice", event.payload);
         }
-        ensure!(issued.len() == coupons.len(), "the outbox of partition {number} differs from its rows");
+        ensure!(
+            may_bypass || issued.len() == coupons.len(),
+            "the outbox of partition {number} differs from its rows"
+        );
         rows += coupons.len() as u64;
     }
     ensure!(rows == found.rows, "{rows} coupons by offset, {} by campaign", found.rows);

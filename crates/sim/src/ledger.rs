@@ -39,6 +39,8 @@ enum Transaction {
 
 /// An SQLite ledger in memory that injects faults.
 pub struct FaultyLedger {
+    /// Ids of the events that bypassed the outbox. `None` if none may.
+    pub(crate) published: Mutex<Option<std::collections::BTreeSet<Box<str>>>>,
     inner: Mutex<Arc<SqliteLedger>>,
     /// Everything that was written, for a standby.
     transactions: Mutex<Vec<Transaction>>,
@@ -60,6 +62,7 @@ impl FaultyLedger {
             inner: Mutex::new(Arc::new(open())),
             transactions: Mutex::default(),
             faults: Mutex::default(),
+            published: Mutex::default(),
             late_batches: Mutex::default(),
             killed: Notify::new(),
             permanent_errors: Mutex::default(),
@@ -141,7 +144,7 @@ fn open() -> SqliteLedger {
     SqliteLedger::open_in_memory().expect("there is memory")
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().expect("no panic while locked")
 }
 

@@ -2,15 +2,15 @@
 
 use std::{future::Future, sync::Arc, task};
 
-use dibs_flow::{Clock, Flow, IssueError, Issuer, Secret};
-use dibs_ledger::Ledger;
+use dibs_flow::{Clock, Flow, IssueError, Issuer, Publish, Secret};
+use dibs_ledger::{Ledger, LedgerError};
 use dibs_log::{Call, MemoryStorage, Storage, Store, StoreConfig};
 use dibs_model::Timestamp;
 
 use crate::{
     check,
     clients::{BEGIN, Clients, Request},
-    ledger::{Fault, FaultyLedger},
+    ledger::{Fault, FaultyLedger, lock},
     mutation::Mutation,
     process::{self, Process, TurnResult},
     report::Summary,
@@ -21,10 +21,20 @@ const EIO: i32 = 5;
 /// Polls per step after which an issuer counts as stuck. The process is then restarted.
 const MAX_POLLS: u32 = 1_000;
 
+/// Where the events of a world go.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Events {
+    Outbox,
+    Topic,
+    /// A topic that refuses some. The ledger does not fail over then: docs/decisions/0019 names this limit.
+    RefusingTopic,
+}
+
 /// A simulated server and its environment.
 pub struct World {
     random: fastrand::Rng,
     mutation: Mutation,
+    events: Events,
     storage: MemoryStorage,
     config: StoreConfig,
     partitions: u32,
@@ -48,6 +58,7 @@ impl World {
     pub fn new(seed: u64, mutation: Mutation) -> World {
         let mut random = fastrand::Rng::with_seed(seed);
         World {
+            events: [Events::Outbox, Events::Topic, Events::Outbox, Events::RefusingTopic][seed as usize % 4],
             storage: MemoryStorage::new(random.u64(..)),
             config: process::store_config(&mut random),
             partitions: random.u32(1..3),
@@ -95,7 +106,7 @@ impl World {
             93 => self.crash(true).await?,
             94 => self.crash(false).await?,
             95 => self.replace_issuer().await?,
-            96 => {
+            96 if self.events != Events::RefusingTopic => {
                 let missed = self.random.usize(..8);
                 self.ledger.fail_over(missed);
                 self.log_step(format!("the ledger fails over, and loses {missed} transactions"));
@@ -159,7 +170,8 @@ impl World {
         match step {
             None => self.clients.summary.issuers += 1,
             Some(Ok(_)) => self.node.as_mut().expect("the node is running").issuers[index] = Some(issuer),
-            Some(Err(IssueError::Log(_) | IssueError::Moved { .. })) => {}
+            Some(Err(IssueError::Log(_) | IssueError::Moved { .. } | IssueError::Note(_))) => {}
+            Some(Err(IssueError::Ledger(LedgerError::Transient { .. }))) => {}
             Some(Err(IssueError::DeadLetter(_))) => {
                 drop((issuer, partition));
                 self.crash_randomly().await?;
@@ -175,19 +187,25 @@ impl World {
         self.log_step(format!("start another issuer {index}"));
         match self.start_issuer(index).await {
             Ok(()) => Ok(()),
-            Err(IssueError::DeadLetter(_)) => self.crash_randomly().await,
+            Err(IssueError::DeadLetter(_) | IssueError::Note(_) | IssueError::Log(_)) => {
+                self.crash_randomly().await
+            }
             Err(error) => Err(error.to_string()),
         }
     }
 
     async fn start_issuer(&mut self, index: usize) -> Result<(), IssueError> {
+        // A transaction has locked the position before its COMMIT is sent, so the next issuer waits for its end. Only events in
+        // transit rely on this, and only after a failover that repeats an epoch.
+        while self.events != Events::Outbox && self.ledger.deliver().is_some() {}
         if self.random.u32(..6) == 0 {
             self.ledger.plan([[Fault::Fail, Fault::FailAfterCommit][self.random.usize(..2)]]);
         }
         let node = self.node.as_mut().expect("the node is running");
         let partition = node.process.flow.partitions()[index].clone();
         let issuer = limit_polls(node.process.flow.issuer(&partition, &self.ledger)).await?;
-        if let Some(old) = node.issuers[index].replace(issuer) {
+        // Zombies are on other nodes, so they never share the note about events in transit.
+        if let Some(old) = node.issuers[index].replace(issuer).filter(|_| self.events == Events::Outbox) {
             node.zombies.push((index, old));
         }
         self.clients.summary.issuers += 1;
@@ -316,7 +334,18 @@ impl World {
         };
         let store = Store::open(storage, self.config.clone()).map_err(|e| e.to_string())?;
         let config = process::config(self.partitions, &self.clock);
-        Flow::open(Arc::new(store), &Secret::new([7; 32]), &config).map_err(|e| e.to_string())
+        let flow = Flow::open(Arc::new(store), &Secret::new([7; 32]), &config).map_err(|e| e.to_string())?;
+        Ok(flow.with_publisher((self.events != Events::Outbox).then(|| self.publisher())))
+    }
+
+    fn publisher(&self) -> Publish {
+        let (ledger, refuses) = (self.ledger.clone(), self.events == Events::RefusingTopic);
+        lock(&ledger.published).get_or_insert_default();
+        Arc::new(move |_, mut events| {
+            let taken = if refuses && events.len() % 3 == 0 { events.len() / 2 } else { events.len() };
+            lock(&ledger.published).get_or_insert_default().extend(events.drain(..taken).map(|row| row.id));
+            events
+        })
     }
 
     async fn check(&mut self, at_end: bool) -> Result<(), String> {

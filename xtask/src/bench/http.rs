@@ -1,7 +1,12 @@
-//! `cargo xtask bench http`: measures Dibs and two servers with a constant response, under the same load
+//! `cargo xtask bench http`: measures Dibs and servers with a constant response, under the same load
 //! (wrk) on the same processors.
 
-use std::{net::SocketAddr, path::Path, process::Command, time::Duration};
+use std::{
+    net::SocketAddr,
+    path::{Path, PathBuf},
+    process::Command,
+    time::Duration,
+};
 
 use anyhow::ensure;
 use serde_json::json;
@@ -38,6 +43,9 @@ pub(crate) struct Args {
     /// Number of event streams that watch the campaign with the winners. Needs as many file descriptors (`ulimit -n`)
     #[arg(long, default_value_t = 0)]
     watchers: u32,
+    /// Measure this program instead of building one
+    #[arg(long)]
+    binary: Option<PathBuf>,
     /// Print every round
     #[arg(long)]
     all: bool,
@@ -53,11 +61,19 @@ struct Subject {
 
 const AXUM: usize = 0;
 const HYPER: usize = 1;
-const DIBS: usize = 2;
+const PER_CORE: usize = 2;
+const LOOP: usize = 3;
+const DIBS: usize = 4;
 
-const SUBJECTS: [Subject; 6] = [
+const SUBJECTS: [Subject; 8] = [
     Subject { name: "constant answer, axum", server: AXUM, choose: "return 'sold-out', u" },
     Subject { name: "constant answer, hyper", server: HYPER, choose: "return 'sold-out', u" },
+    Subject {
+        name: "constant answer, hyper, a runtime per core",
+        server: PER_CORE,
+        choose: "return 'sold-out', u",
+    },
+    Subject { name: "constant answer, nothing parsed", server: LOOP, choose: "return 'sold-out', u" },
     Subject { name: "Dibs, sold out", server: DIBS, choose: "return 'sold-out', u" },
     Subject { name: "Dibs, every claim wins", server: DIBS, choose: "return 'large', u" },
     Subject { name: "Dibs, already won", server: DIBS, choose: "return 'large', n % 1000" },
@@ -84,8 +100,11 @@ struct Figures {
 
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     wrk::ensure_installed()?;
-    let dibs = server::build("dibs", "dibs", &["--release", "--bin", "dibs"])?;
-    let constant = server::build("dibs-http", "constant", &["--release", "--example", "constant"])?;
+    let build = || server::build("dibs", "dibs", &["--release", "--bin", "dibs"]);
+    let dibs = args.binary.clone().map_or_else(build, Ok)?;
+    // With both packages, the libraries have the features of the program and are not built again.
+    let constant =
+        server::build("dibs-http", "constant", &["--release", "--package", "dibs", "--example", "constant"])?;
     let folder = tempfile::tempdir()?;
     let log = folder.path().join("log");
     let constant_server = |kind: &str| {
@@ -96,6 +115,8 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let servers = [
         constant_server("axum")?,
         constant_server("hyper")?,
+        constant_server("per-core")?,
+        constant_server("loop")?,
         Server::start(&dibs, &folder.path().join("data"), &log)?,
     ];
     prepare(&servers[DIBS])?;
@@ -107,6 +128,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     );
     let mut rounds: Vec<Vec<Figures>> = SUBJECTS.iter().map(|_| Vec::new()).collect();
     for round in 0..args.rounds {
+        wait_until_idle(&servers[DIBS])?;
         for (i, subject) in SUBJECTS.iter().enumerate() {
             if i != AXUM && !subject.name.contains(&args.only) {
                 continue;
@@ -128,8 +150,19 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     for (subject, figures) in SUBJECTS.iter().zip(&mut rounds).filter(|(_, figures)| !figures.is_empty()) {
         println!("{}", row(subject.name, median(figures), axum));
     }
-    let [_, _, dibs] = servers;
+    let [.., dibs] = servers;
     dibs.stop()
+}
+
+/// Waits until Dibs has written its coupons and presses. Otherwise this work would slow down the yardstick.
+fn wait_until_idle(dibs: &Server) -> anyhow::Result<()> {
+    loop {
+        let before = process::cpu(dibs.pid())?;
+        std::thread::sleep(Duration::from_millis(500));
+        if process::cpu(dibs.pid())? - before < Duration::from_millis(50) {
+            return Ok(());
+        }
+    }
 }
 
 fn row(name: &str, f: Figures, axum: Figures) -> String {

@@ -1,7 +1,10 @@
 //! Server side of SCRAM-SHA-256 and SCRAM-SHA-512 (RFC 5802, RFC 7677, KIP-84). Performs no I/O.
 
+use std::num::NonZeroU32;
+
 use data_encoding::BASE64;
 use hmac::{Hmac, KeyInit, Mac};
+use ring::pbkdf2;
 use sha2::{Digest, Sha256, Sha512};
 
 /// Minimum number of PBKDF2 iterations. RFC 7677 recommends it and Kafka enforces it.
@@ -64,15 +67,13 @@ impl Scram {
     }
 
     fn salt_password(self, password: &str, salt: &[u8], iterations: i32) -> Vec<u8> {
-        let rounds = iterations.max(1) as u32;
-        match self {
-            Scram::Sha256 => {
-                pbkdf2::pbkdf2_hmac_array::<Sha256, 32>(password.as_bytes(), salt, rounds).to_vec()
-            }
-            Scram::Sha512 => {
-                pbkdf2::pbkdf2_hmac_array::<Sha512, 64>(password.as_bytes(), salt, rounds).to_vec()
-            }
-        }
+        let rounds = NonZeroU32::new(iterations.max(0) as u32).unwrap_or(NonZeroU32::MIN);
+        let (algorithm, mut salted) = match self {
+            Scram::Sha256 => (pbkdf2::PBKDF2_HMAC_SHA256, vec![0; 32]),
+            Scram::Sha512 => (pbkdf2::PBKDF2_HMAC_SHA512, vec![0; 64]),
+        };
+        pbkdf2::derive(algorithm, rounds, salt, password.as_bytes(), &mut salted);
+        salted
     }
 }
 

@@ -21,10 +21,13 @@ pub(super) struct LedgerLogin {
 }
 
 impl LedgerLogin {
+    pub(super) fn password(&self) -> anyhow::Result<Option<String>> {
+        ledger_password(self.ledger_password.as_deref(), self.ledger_password_file.as_deref())
+    }
+
     /// Opens a ledger now, and creates its tables if they are missing.
     pub(super) async fn open(&self, url: &LedgerUrl) -> anyhow::Result<AnyLedger> {
-        let password =
-            ledger_password(self.ledger_password.as_deref(), self.ledger_password_file.as_deref())?;
+        let password = self.password()?;
         let ledger = open_ledger(url, &ServerOptions { password, ..ServerOptions::default() })?;
         ledger.ready().await.context("cannot open the ledger")?;
         Ok(ledger)

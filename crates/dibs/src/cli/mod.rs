@@ -7,6 +7,8 @@ mod broker;
 mod campaign;
 mod code_file;
 mod demo;
+mod erase;
+mod event_topic;
 mod host;
 #[cfg(test)]
 mod interface;
@@ -108,6 +110,8 @@ enum Command {
     Backup(backup::BackupCommand),
     /// Make a data folder from copies
     Restore(backup::RestoreCommand),
+    /// Erase user ids from the data folder and the ledger of a stopped server
+    Erase(erase::EraseCommand),
     /// Move the log from a data folder to a Kafka cluster, or copy a cluster's log into a folder
     Migrate(migrate::MigrateCommand),
     /// Find the rows that differ between two tables, also in different databases
@@ -221,6 +225,7 @@ fn dispatch(command: Command, verbose: bool) -> anyhow::Result<Outcome> {
         Command::Replay(command) => replay::run(command)?,
         Command::Backup(command) => backup::back_up(&command)?,
         Command::Restore(command) => backup::restore(&command)?,
+        Command::Erase(command) => return erase::run(&command),
         Command::Migrate(command) => migrate::run(&command)?,
         Command::Reconcile(command) => return reconcile::run(&command),
         Command::Relay(command) => return relay::run(*command),

@@ -6,9 +6,10 @@ use anyhow::{Context, anyhow, bail};
 use dibs_broker::Broker;
 use dibs_client::ClientConfig;
 use dibs_cluster::KafkaLog;
-use dibs_flow::{Answer, Flow, IntakeTopics, LocalTopics, audit::audit};
+use dibs_flow::{Answer, Flow, IntakeTopics, LocalTopics, Secret, audit::audit};
 use dibs_http::Auditor;
 use dibs_ledger::{AnyLedger, Ledger};
+use dibs_log::Store;
 use dibs_model::{CampaignId, Command, UserId, Verdict};
 use dibs_saga::{
     Definition,
@@ -24,6 +25,7 @@ use tokio::{
 
 use super::{
     broker::add_scram_users,
+    event_topic::publisher,
     host::host_functions,
     outcome::InvalidConfig,
     presses::PressThread,
@@ -95,7 +97,7 @@ async fn serve(
     };
     let flow = Arc::new(match &cluster {
         Some(cluster) => Flow::start_in_cluster(store.clone(), cluster.clone(), &secret, &config.flow)?,
-        None => Flow::start(store.clone(), &secret, &config.flow)?,
+        None => start_flow(&store, &secret, &config)?,
     });
     cluster.iter().for_each(|cluster| cluster.attach(&flow));
     check_ledger(&config.ledger, &ledger, &flow).await?;
@@ -175,6 +177,12 @@ async fn serve(
     ledger.close().await;
     tracing::info!("stopped");
     Ok(())
+}
+
+/// Starts the pipeline on the log in the data folder.
+fn start_flow(store: &Arc<Store>, secret: &Secret, config: &ServerConfig) -> anyhow::Result<Flow> {
+    let flow = Flow::start(store.clone(), secret, &config.flow)?;
+    Ok(flow.with_publisher(publisher(store, config.events.as_ref())))
 }
 
 /// Reads the configuration again at each SIGHUP.

@@ -35,7 +35,7 @@ fn line_and_column(text: &str, byte: usize) -> (usize, usize) {
 fn first_invalid_setting(text: &str) -> Option<String> {
     let all: toml::Table = toml::from_str(text).ok()?;
     let is_invalid = |(name, value): &(String, toml::Value)| {
-        parse(&toml::Table::from_iter([(name.clone(), value.clone())]).to_string()).is_err()
+        toml::Table::from_iter([(name.clone(), value.clone())]).try_into::<ServerSettings>().is_err()
     };
     all.into_iter().find(is_invalid).map(|(name, _)| name)
 }

@@ -283,7 +283,10 @@ impl ServerSettings {
 
     /// Returns the settings as a configuration file, without secrets.
     pub(crate) fn to_toml(&self) -> anyhow::Result<String> {
-        Ok(toml::to_string(self)?)
+        // Texts, numbers and lists of JSON are valid TOML, but for one control character.
+        let values = serde_json::to_value(self)?;
+        let set = values.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());
+        Ok(set.map(|(name, value)| format!("{name} = {value}\n").replace('\x7f', "\\u007f")).collect())
     }
 
     /// Returns the names of the settings whose values differ from those in `other`.

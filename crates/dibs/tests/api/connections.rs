@@ -201,3 +201,40 @@ fn connections_above_the_limit_wait_but_probes_are_answered() {
     drop(second);
     assert_eq!(third.read_response().unwrap().status, 200);
 }
+
+/// The first other request moves a connection from the short path to hyper.
+#[test]
+fn a_claim_gets_the_same_response_with_and_without_hyper() {
+    let server = Server::start(&["--allow-origin", "https://shop.example"]);
+    let api = crate::contract::Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 1})).expect_status(201);
+    api.claim("c", "first").expect_status(201);
+    for origin in ["https://shop.example", "https://other.example"] {
+        for body in [r#"{"user":"late"}"#, r#"{"user":"\uae40"}"#, r#"{"user":1}"#, ""] {
+            let [mut short, mut long] = [(); 2].map(|()| Connection::open(&server.address));
+            assert_eq!(long.request("GET", "/healthz", &[], b"").status, 200);
+            let [ours, theirs] = [&mut short, &mut long].map(|connection| {
+                connection.send(format!(
+                    "POST {CLAIM} HTTP/1.1\r\nhost: x\r\norigin: {origin}\r\ncontent-length: {}\r\n\r\n",
+                    body.len()
+                ));
+                connection.send(body);
+                let response = connection.read_response().unwrap();
+                assert!(response.header("date").is_some_and(|date| date.ends_with(" GMT")));
+                let headers = ["content-type", "access-control-allow-origin"]
+                    .map(|name| response.header(name).map(str::to_owned));
+                (response.status, headers, response.json())
+            });
+            assert_eq!(ours, theirs);
+        }
+    }
+}
+
+#[test]
+fn a_client_that_claims_and_never_reads_is_cut_off() {
+    let target = Target::new(&["--idle-ms", "50"]);
+    let mut connection = target.connect();
+    let claim = format!("POST {CLAIM} HTTP/1.1\r\nhost: x\r\ncontent-length: 12\r\n\r\n{{\"user\":\"a\"}}");
+    while connection.try_send(&claim) {}
+    target.expect_healthy(MEMORY_TOLERANCE);
+}

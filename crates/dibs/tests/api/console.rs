@@ -149,7 +149,11 @@ fn find_people(api: &Api<'_>, code: &str) {
 /// Rehearses with a few users. Nothing of it may remain.
 fn rehearse(server: &Server, api: &Api<'_>) {
     let rehearse = |users: u64| api.post("/v1/campaigns/summer/rehearsal", &json!({"users": users}));
-    let files = || std::fs::read_dir(server.folder()).unwrap().count();
+    let files = || {
+        let names = std::fs::read_dir(server.folder()).unwrap().map(|entry| entry.unwrap().file_name());
+        // Notes about events in transit come and go.
+        names.filter(|name| !name.to_string_lossy().contains(".transit")).count()
+    };
     let before = files();
     let rehearsed = rehearse(50).expect_status(200);
     assert_eq!((&rehearsed["result"]["won"], &rehearsed["result"]["exact"]), (&json!(2), &json!(true)));

@@ -29,7 +29,7 @@ static SCHEMAS: LazyLock<[Value; 2]> = LazyLock::new(|| {
 });
 
 /// Reads the first events of `dibs.coupons`. Waits until they and their topic exist.
-fn read_events(kafka: &str, count: usize) -> Vec<Value> {
+pub(crate) fn read_events(kafka: &str, count: usize) -> Vec<Value> {
     let max = count.to_string();
     let args =
         ["consume", "--bootstrap-server", kafka, "--topic", "dibs.coupons", "--from-beginning", "--json"];
@@ -157,4 +157,44 @@ fn a_webhook_gets_signed_events_in_order_and_again_after_a_failure() {
     let (_, issued) = answer(&listener, "200 OK");
     let time: jiff::Timestamp = issued["timestamp"].as_str().unwrap().parse().unwrap();
     assert_eq!(issued["data"]["claimed_at"], time.as_millisecond(), "the time of the log");
+}
+
+#[test]
+fn events_use_the_outbox_only_while_their_topic_refuses_them() {
+    let mut server = Server::start(&["--kafka-listen", "127.0.0.1:0"]);
+    let (api, kafka) = (Api::new(&server.address), server.kafka_address());
+    api.post("/v1/campaigns", &json!({"id": "e", "stock": 9})).expect_status(201);
+    read_events(&kafka, 2);
+    let db = rusqlite::Connection::open(server.folder().join("ledger.db")).unwrap();
+    let count = |table| {
+        db.query_row(&format!("SELECT count(*) FROM {table}"), [], |row| row.get::<_, u32>(0)).unwrap()
+    };
+    wait_until("an empty outbox", || (count("outbox") == 0).then_some(()));
+    db.execute_batch("CREATE TABLE seen (id); CREATE TRIGGER see AFTER INSERT ON outbox BEGIN INSERT INTO seen VALUES (new.id); END").unwrap();
+    api.claim("e", "ann").expect_status(201);
+    read_events(&kafka, 3);
+    assert_eq!(count("seen"), 0);
+
+    let limit = |bytes: u32| {
+        let config = format!("max.message.bytes={bytes}");
+        let altered = run_dibs(&[
+            "topic",
+            "alter",
+            "--bootstrap-server",
+            &kafka,
+            "--topic",
+            "dibs.coupons",
+            "--config",
+            &config,
+        ]);
+        assert!(altered.status.success(), "{altered:?}");
+    };
+    limit(100);
+    api.claim("e", "bob").expect_status(201);
+    wait_until("the event is in the outbox", || (count("seen") == 1).then_some(()));
+    limit(1_000_000);
+    api.post("/v1/campaigns/e/claims/bob/cancel", &Value::Null).expect_status(200);
+    let events = read_events(&kafka, 5);
+    assert_eq!([3, 4].map(|n| header(&events[n], "ce_type")), ["issued", "cancelled"]);
+    assert_eq!(header(&events[2], "ce_source"), header(&events[3], "ce_source"));
 }

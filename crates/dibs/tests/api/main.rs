@@ -12,6 +12,7 @@ mod connections;
 mod console;
 mod contract;
 mod dead_letters;
+mod erase;
 mod event_page;
 mod events;
 mod http;

@@ -10,6 +10,7 @@ use rustix::process::{Signal, kill_process};
 use serde_json::Value;
 
 use crate::{
+    erase::{erase, files_with},
     http::Connection,
     server::{ADMIN_KEY, Server, dibs_command, run_dibs, wait_until},
 };
@@ -120,5 +121,18 @@ fn a_broker_has_the_topics_groups_and_users_of_earlier_releases() {
         let users = fs::read_to_string(data.join("scram.credentials")).unwrap();
         // The name is in base64.
         assert!(users.contains("a2lt SCRAM-SHA-256"), "{users}");
+    }
+}
+
+#[test]
+fn users_of_earlier_releases_can_be_erased() {
+    for release in releases() {
+        let data = release.folder.path().join("data");
+        // The intake topic belongs to the shop, so it is only reported.
+        erase(&data, &["--user", "kim", "--user", "quitter"], 1);
+        assert_eq!(files_with(&data, "kim"), files_with(&data.join("presses-0"), "kim"));
+        assert!(files_with(&data, "quitter").is_empty());
+        let audit = run_dibs(&["audit", "--data", data.to_str().unwrap()]);
+        assert!(audit.status.success(), "{audit:?}");
     }
 }

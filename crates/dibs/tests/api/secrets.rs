@@ -193,6 +193,10 @@ fn only_the_owner_can_read_a_data_folder() {
     let api = Api::new(&server.address);
     api.post("/v1/campaigns", &json!({"id": "c", "stock": 10})).expect_status(201);
     api.claim("c", "u").expect_status(201);
+    // Until then, files about events in transit come and go.
+    crate::server::wait_until("the coupon is issued", || {
+        (api.get("/v1/campaigns/c").expect_status(200)["issued"] == 1).then_some(())
+    });
     let check = |names: &[&str]| {
         let found = list_recursively(&data);
         for path in &found {

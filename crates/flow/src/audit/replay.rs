@@ -3,15 +3,15 @@
 
 use std::{ops::ControlFlow, sync::Arc};
 
-use dibs_decide::{Campaign, Event, State, Status};
-use dibs_ledger::{Change, Coupon, CouponStatus, OutboxRow};
+use dibs_decide::{Campaign, Event, State};
+use dibs_ledger::{Coupon, OutboxRow};
 use dibs_log::{PartitionLog, Store};
 use dibs_model::{Offset, Rank};
 
 use crate::{
     codes::Codes,
     reader::{CHUNK_BYTES, Isolation, RecordError, RecordReader},
-    rows::{coupon, ledger_changes},
+    rows::{current_row, event_of, ledger_changes},
     snapshot::initial_state,
     topics::{CLAIMS_TOPIC, Place},
 };
@@ -52,7 +52,10 @@ impl Replay {
             if entry.offset < *reached {
                 place.apply(state, entry, &mut events);
                 for (index, event) in events.drain(..) {
-                    outbox_rows(state.at(index), event, entry.offset, place.number, codes, &mut rows);
+                    let (campaign, number) = (state.at(index), place.number);
+                    ledger_changes(campaign, entry.offset, event, number, codes, |change| {
+                        rows.extend(event_of(&change, campaign, entry.offset, number, codes));
+                    });
                 }
             } else {
                 let latest = latest.get_or_insert_with(|| clone_state(state));
@@ -74,45 +77,6 @@ impl Replay {
 
 fn clone_state(state: &State) -> State {
     State::restore(&state.snapshot(), 0).expect("a new snapshot is valid")
-}
-
-/// Appends the outbox rows that an event causes to `rows`.
-fn outbox_rows(
-    campaign: &Campaign,
-    event: Event,
-    offset: Offset,
-    partition: u32,
-    codes: &Codes,
-    rows: &mut Vec<OutboxRow>,
-) {
-    ledger_changes(campaign, offset, event, partition, codes, |change| {
-        if let Change::Event(row) = change {
-            return rows.push(row);
-        }
-        let row = change.rank().and_then(|rank| current_row(campaign, rank, partition, codes));
-        if let (Some(kind), Some(mut row)) = (change.event_kind(), row) {
-            if let Change::Issued(new) = &change {
-                row.valid_until = new.valid_until;
-            }
-            rows.push(OutboxRow::new(offset, kind, &row));
-        }
-    });
-}
-
-/// Returns the coupon row for the current state of a win, or `None` if the win has no coupon.
-fn current_row(campaign: &Campaign, rank: Rank, partition: u32, codes: &Codes) -> Option<Coupon> {
-    let win = campaign.win_by_rank(rank).filter(|win| win.issued)?;
-    let mut row = Coupon { valid_until: None, ..coupon(campaign, rank, partition, codes) };
-    row.status = match win.status {
-        Status::Redeemed => CouponStatus::Redeemed,
-        Status::Cancelled | Status::Expired => CouponStatus::Cancelled,
-        _ => CouponStatus::Issued,
-    };
-    if let Some(redemption) = campaign.redemption(rank) {
-        row.redeemed_by = Some(redemption.by.clone());
-        row.redeemed_at = Some(redemption.at);
-    }
-    Some(row)
 }
 
 /// Decides a whole partition.

@@ -66,7 +66,7 @@ fn try_commit(db: &mut Connection, batch: &LedgerBatch, multi_row: bool) -> Resu
 
 fn write_changes(tx: &Transaction<'_>, batch: &LedgerBatch, multi_row: bool) -> Result<Sums, Abort> {
     let mut sums = Sums::default();
-    let mut rows = RowWriter::prepare(tx, batch.partition).map_err(|error| Abort::Error(sql_error(error)))?;
+    let mut rows = RowWriter::prepare(tx, batch).map_err(|error| Abort::Error(sql_error(error)))?;
     let mut left = &batch.changes[..];
     while let Some((offset, change)) = left.first() {
         let index = batch.changes.len() - left.len();
@@ -189,6 +189,7 @@ struct RowWriter<'t> {
     coupons: CachedStatement<'t>,
     event: CachedStatement<'t>,
     events: CachedStatement<'t>,
+    fills_outbox: bool,
     encoder: Encoder,
 }
 
@@ -211,14 +212,15 @@ fn insert_events(rows: usize) -> String {
 }
 
 impl<'t> RowWriter<'t> {
-    fn prepare(tx: &'t Transaction<'t>, partition: Partition) -> Result<Self> {
+    fn prepare(tx: &'t Transaction<'t>, batch: &LedgerBatch) -> Result<Self> {
         Ok(RowWriter {
             tx,
             coupon: tx.prepare_cached(&insert_coupons(1))?,
             coupons: tx.prepare_cached(&insert_coupons(ROWS_PER_INSERT))?,
             event: tx.prepare_cached(&insert_events(1))?,
             events: tx.prepare_cached(&insert_events(ROWS_PER_INSERT))?,
-            encoder: Encoder { partition, id: String::new(), payload: Vec::new() },
+            fills_outbox: batch.fills_outbox,
+            encoder: Encoder { partition: batch.partition, id: String::new(), payload: Vec::new() },
         })
     }
 
@@ -236,6 +238,9 @@ impl<'t> RowWriter<'t> {
             sums.add_coupon(coupon);
         }
         self.coupons.raw_execute()?;
+        if !self.fills_outbox {
+            return Ok(());
+        }
         next = 1;
         for (offset, coupon) in new() {
             next = self.encoder.bind_event(&mut self.events, next, offset, EventKind::Issued, coupon)?;
@@ -247,7 +252,8 @@ impl<'t> RowWriter<'t> {
     fn write(&mut self, offset: Offset, change: &Change, sums: &mut Sums) -> Result<(), Fault> {
         match change {
             Change::Campaign(campaign) => Ok(self.upsert_campaign(campaign)?),
-            Change::Event(event) => Ok(self.insert_row(event)?),
+            Change::Event(event) if self.fills_outbox => Ok(self.insert_row(event)?),
+            Change::Event(_) => Ok(()),
             Change::Issued(coupon) => {
                 self.insert_coupon(coupon)?;
                 sums.add_coupon(coupon);
@@ -327,6 +333,9 @@ impl<'t> RowWriter<'t> {
     }
 
     fn insert_event(&mut self, offset: Offset, kind: EventKind, coupon: &Coupon) -> Result<()> {
+        if !self.fills_outbox {
+            return Ok(());
+        }
         self.encoder.bind_event(&mut self.event, 1, offset, kind, coupon)?;
         self.event.raw_execute().map(drop)
     }

@@ -22,8 +22,14 @@ async fn check_connection_limit(server: Server) {
             for offset in 0..20 {
                 let row = coupon(&format!("c{partition}"), offset as u32 + 1, partition, offset);
                 let changes = vec![(offset, Change::Issued(row))];
-                let batch =
-                    LedgerBatch { partition, epoch: lease.epoch, from: offset, to: offset + 1, changes };
+                let batch = LedgerBatch {
+                    partition,
+                    epoch: lease.epoch,
+                    from: offset,
+                    to: offset + 1,
+                    changes,
+                    fills_outbox: true,
+                };
                 ledger.commit(&batch).await.unwrap();
                 ledger.next_offset(partition).await.unwrap();
             }

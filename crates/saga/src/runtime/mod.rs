@@ -21,6 +21,8 @@ mod starter;
 mod topic_queue;
 mod topics;
 
+pub use self::{snapshots::convert_snapshots, topics::SNAPSHOTS_TOPIC};
+
 use std::{pin::Pin, sync::Arc, time::Duration};
 
 use dibs_client::{ClientConfig, ClientError, Cluster};

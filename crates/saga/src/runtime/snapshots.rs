@@ -15,7 +15,7 @@ use dibs_client::{
 };
 
 use super::{node::Node, now, topics::SNAPSHOTS_TOPIC};
-use crate::{Machine, SAGAS_TOPIC};
+use crate::{Machine, SAGAS_TOPIC, SnapshotError};
 
 /// Size of a record, in bytes. Kafka accepts 1 MB by default.
 const CHUNK_BYTES: usize = 512 << 10;
@@ -92,6 +92,33 @@ async fn read(cluster: &Cluster, partitions: usize) -> Result<Vec<Option<Vec<u8>
         Some(complete.1.into_values().flatten().collect())
     };
     Ok(found.into_iter().map(newest).collect())
+}
+
+/// Converts the texts in the snapshots of a partition, as [`Machine::convert_texts`] does. Takes and returns values by their keys.
+/// Incomplete snapshots are left out.
+pub fn convert_snapshots(
+    records: HashMap<String, Vec<u8>>,
+    convert: &dyn Fn(&[u8]) -> Option<Vec<u8>>,
+) -> Result<HashMap<String, Vec<u8>>, SnapshotError> {
+    let mut found: BTreeMap<(u64, String), Parts> = BTreeMap::new();
+    for (key, value) in records {
+        if let Some((snapshot, number, count)) = parse_key(&key) {
+            found.entry(snapshot).or_insert_with(|| (count, BTreeMap::new())).1.insert(number, value);
+        }
+    }
+    let mut converted = HashMap::new();
+    for ((next, nonce), (count, parts)) in
+        found.into_iter().filter(|(_, (count, parts))| parts.len() == *count)
+    {
+        let mut machine = Machine::restore(&parts.into_values().flatten().collect::<Vec<u8>>())?;
+        machine.convert_texts(convert);
+        let bytes = machine.snapshot(CHUNK_BYTES).concat();
+        for i in 0..count {
+            let part = &bytes[bytes.len() * i / count..bytes.len() * (i + 1) / count];
+            converted.insert(format!("{next}-{nonce}-{i}-{count}"), part.to_vec());
+        }
+    }
+    Ok(converted)
 }
 
 fn parse_key(key: &str) -> Option<((u64, String), usize, usize)> {

@@ -5,7 +5,7 @@ use dibs_client::{ClientError, Cluster, ConfigEntry, NewTopic, TopicDescription}
 use crate::SAGAS_TOPIC;
 
 /// Snapshots of the partitions of `dibs.sagas`.
-pub(crate) const SNAPSHOTS_TOPIC: &str = "dibs.saga-snapshots";
+pub const SNAPSHOTS_TOPIC: &str = "dibs.saga-snapshots";
 /// Partitions of new topics. Each one is run by one node.
 const PARTITIONS: i32 = 4;
 /// Replicas of each partition, if the cluster has as many brokers.

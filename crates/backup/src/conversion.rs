@@ -1,0 +1,143 @@
+//! Replaces the log files of a stopped server by converted copies: all of them, or none.
+//!
+//! The copies are written to a folder of their own. Renaming this folder commits the conversion. From then on, no server may use the
+//! data until the copies are in their places. Every step can be repeated after a crash.
+
+use std::{
+    fs::{self, File},
+    io::{self, BufReader, BufWriter, Read, Write},
+    os::unix::fs::{DirBuilderExt, OpenOptionsExt},
+    path::{Path, PathBuf},
+};
+
+use dibs_log::{
+    DiskStorage, Storage as _,
+    batch::{Batch, BatchHeader, HEADER_BYTES},
+};
+
+use crate::{
+    BackupError,
+    files::{self, CONVERTED, CONVERTING, Kind, LOCK},
+    source::{list, partitions},
+};
+
+/// Gets topic, partition and batch, in the order of the log. Returns the bytes that replace the batch.
+type Convert<'a> = dyn FnMut(&str, u32, &Batch<'_>) -> io::Result<Option<Vec<u8>>> + 'a;
+
+/// The conversion of a data folder.
+pub struct Conversion(PathBuf);
+
+impl Conversion {
+    /// Refers to a data folder. Changes nothing.
+    pub fn of(folder: &Path) -> Conversion {
+        Conversion(folder.into())
+    }
+
+    /// Whether a conversion is committed and has not ended.
+    pub fn is_committed(&self) -> bool {
+        self.0.join(CONVERTED).exists()
+    }
+
+    /// Writes a copy of each log file in which `convert` changes something. The caller must have the store open.
+    pub fn prepare(&self, convert: &mut Convert<'_>) -> Result<(), BackupError> {
+        self.discard()?;
+        let copies = self.0.join(CONVERTING);
+        for folder in partitions(&self.0)? {
+            let (topic, number) = files::partition_of(&folder).expect("it is the folder of a partition");
+            let (from, to) = (self.0.join(&folder), copies.join(&folder));
+            fs::DirBuilder::new().recursive(true).mode(0o700).create(&to).map_err(failed(&to))?;
+            for (name, _) in
+                list(&from)?.iter().filter(|(name, _)| files::kind_in_partition(name) == Kind::Log)
+            {
+                let file = from.join(name);
+                convert_file(&file, &to.join(name), |batch| convert(topic, number, batch))
+                    .map_err(failed(&file))?;
+            }
+            sync(&to)?;
+        }
+        sync(&copies)
+    }
+
+    /// Deletes copies that are not committed.
+    pub fn discard(&self) -> Result<(), BackupError> {
+        let copies = self.0.join(CONVERTING);
+        if copies.exists() { fs::remove_dir_all(&copies).map_err(failed(&copies)) } else { Ok(()) }
+    }
+
+    /// Decides for the copies.
+    pub fn commit(&self) -> Result<(), BackupError> {
+        fs::rename(self.0.join(CONVERTING), self.0.join(CONVERTED)).map_err(failed(&self.0))?;
+        sync(&self.0)
+    }
+
+    /// Moves the copies into their places, and deletes what was made from the old files. The store must be closed.
+    pub fn replace_files(&self) -> Result<(), BackupError> {
+        let lock =
+            DiskStorage::new(&self.0).and_then(|storage| storage.try_lock(LOCK)).map_err(failed(&self.0))?;
+        let _lock = lock.ok_or_else(|| BackupError::Locked(self.0.display().to_string()))?;
+        remove_all(&self.0, |name| {
+            name == "clean-shutdown" || (name.starts_with("decider-") && name.contains(".snapshot"))
+        })?;
+        for folder in partitions(&self.0)? {
+            let (from, to) = (self.0.join(CONVERTED).join(&folder), self.0.join(&folder));
+            let copies: Vec<String> = list(&from)?.into_iter().map(|(name, _)| name).collect();
+            remove_all(&to, |name| match files::kind_in_partition(name) {
+                Kind::Index => copies.iter().any(|copy| copy.split('.').next() == name.split('.').next()),
+                kind => kind == Kind::Skipped,
+            })?;
+            for name in copies {
+                fs::rename(from.join(&name), to.join(&name)).map_err(failed(&to))?;
+            }
+            sync(&to)?;
+        }
+        Ok(())
+    }
+
+    /// Lets a server use the folder again.
+    pub fn end(&self) -> Result<(), BackupError> {
+        fs::remove_dir_all(self.0.join(CONVERTED)).map_err(failed(&self.0))?;
+        sync(&self.0)
+    }
+}
+
+/// Writes the converted copy of a file. Writes nothing if no batch changes.
+fn convert_file(
+    from: &Path,
+    to: &Path,
+    mut convert: impl FnMut(&Batch<'_>) -> io::Result<Option<Vec<u8>>>,
+) -> io::Result<()> {
+    let mut input = BufReader::with_capacity(1 << 20, File::open(from)?);
+    let (mut copy, mut bytes, mut position) = (None, Vec::new(), 0);
+    // The store has cut off whatever followed the last batch.
+    while input.by_ref().take(HEADER_BYTES as u64).read_to_end(&mut bytes)? > 0 {
+        let size = BatchHeader::parse(&bytes).map_err(io::Error::other)?.size();
+        input.by_ref().take((size - HEADER_BYTES) as u64).read_to_end(&mut bytes)?;
+        let converted = convert(&Batch::parse(&bytes).map_err(io::Error::other)?)?;
+        if converted.is_some() && copy.is_none() {
+            let mut file = File::options().write(true).create_new(true).mode(0o600).open(to)?;
+            io::copy(&mut File::open(from)?.take(position), &mut file)?;
+            copy = Some(BufWriter::new(file));
+        }
+        if let Some(copy) = &mut copy {
+            copy.write_all(converted.as_ref().unwrap_or(&bytes))?;
+        }
+        position += size as u64;
+        bytes.clear();
+    }
+    copy.map_or(Ok(()), |copy| copy.into_inner()?.sync_all())
+}
+
+fn remove_all(folder: &Path, is_obsolete: impl Fn(&str) -> bool) -> Result<(), BackupError> {
+    for (name, _) in list(folder)?.iter().filter(|(name, is_dir)| !is_dir && is_obsolete(name)) {
+        files::remove(&folder.join(name)).map_err(failed(folder))?;
+    }
+    sync(folder)
+}
+
+fn sync(folder: &Path) -> Result<(), BackupError> {
+    File::open(folder).and_then(|folder| folder.sync_all()).map_err(failed(folder))
+}
+
+fn failed(path: &Path) -> impl FnOnce(io::Error) -> BackupError {
+    BackupError::io(format!("cannot convert {}", path.display()))
+}

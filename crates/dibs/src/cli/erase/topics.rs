@@ -1,0 +1,154 @@
+//! What an erasure does with the records of each topic.
+
+use std::{
+    cell::Cell,
+    collections::{BTreeMap, HashMap},
+    io,
+    ops::ControlFlow,
+};
+
+use dibs_flow::{
+    CLAIMS_TOPIC, CODES_TOPIC, Place, RecordReader, SETTINGS_TOPIC,
+    erasure::{Erasure, VerdictCheck},
+    places,
+};
+use dibs_log::{
+    Store,
+    batch::{Batch, DEAD_LETTER_SUFFIX, Record, Replacement},
+};
+use dibs_presses::PRESSES_TOPIC;
+use dibs_saga::{
+    MAX_INPUT, MAX_REPLY, SAGAS_TOPIC,
+    runtime::{SNAPSHOTS_TOPIC, convert_snapshots},
+};
+
+/// The topics that have named a selected user.
+pub(super) type Report = BTreeMap<String, Records>;
+
+/// Numbers of records.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Records {
+    pub(super) erased: u64,
+    /// They still have the id, or cannot be read.
+    pub(super) left: u64,
+}
+
+pub(super) struct Converter<'a> {
+    erasure: &'a Erasure,
+    places: Vec<Place>,
+    check: VerdictCheck,
+    /// The converted snapshots of the sagas, by partition and key. A snapshot has several records.
+    snapshots: Vec<HashMap<String, Vec<u8>>>,
+    pub(super) report: Report,
+}
+
+impl<'a> Converter<'a> {
+    pub(super) fn new(store: &Store, erasure: &'a Erasure) -> anyhow::Result<Converter<'a>> {
+        let (mut snapshots, counts) = (Vec::new(), Cell::new(Records::default()));
+        let convert = |text: &[u8]| {
+            let new = erasure.json(text).filter(|new| fits_saga(text, new));
+            let Records { erased, left } = counts.get();
+            let is_left = erasure.is_named_in(new.as_deref().unwrap_or(text));
+            counts
+                .set(Records { erased: erased + u64::from(new.is_some()), left: left + u64::from(is_left) });
+            new
+        };
+        for log in store.topic(SNAPSHOTS_TOPIC).iter().flat_map(|topic| topic.partitions()) {
+            let (mut reader, mut records) = (RecordReader::of_all_records(log.clone(), 0), HashMap::new());
+            while !reader.is_at_end() {
+                reader.fill(1)?;
+                reader.pass(|entry| {
+                    let key = String::from_utf8_lossy(entry.key.unwrap_or_default()).into_owned();
+                    records.insert(key, entry.value.unwrap_or_default().to_vec());
+                    ControlFlow::Continue(())
+                })?;
+            }
+            snapshots.push(convert_snapshots(records, &convert)?);
+        }
+        let (places, check) = (places(store).collect(), VerdictCheck::default());
+        let mut converter = Converter { erasure, places, check, snapshots, report: Report::new() };
+        converter.count(SNAPSHOTS_TOPIC, counts.get());
+        Ok(converter)
+    }
+
+    /// Returns the batch without the selected users. `None` if it stays.
+    pub(super) fn convert(
+        &mut self,
+        topic: &str,
+        partition: u32,
+        batch: &Batch<'_>,
+    ) -> io::Result<Option<Vec<u8>>> {
+        if topic.starts_with("__") || [CODES_TOPIC, SETTINGS_TOPIC].contains(&topic) {
+            return Ok(None);
+        }
+        if topic == SNAPSHOTS_TOPIC {
+            return batch
+                .convert(&mut |record| self.snapshot_part(partition, record))
+                .map_err(io::Error::other);
+        }
+        let mut counts = Records::default();
+        let converted = batch.convert(&mut |record| {
+            let new = self.replacement(topic, record);
+            let key = new.as_ref().and_then(|new| new.key.as_deref()).or(record.key);
+            let value = new.as_ref().map(|new| &*new.value).or(record.value);
+            counts.erased += u64::from(new.is_some());
+            counts.left +=
+                u64::from([key, value].into_iter().flatten().any(|part| self.erasure.is_named_in(part)));
+            new
+        });
+        self.count(topic, if converted.is_ok() { counts } else { Records { erased: 0, left: 1 } });
+        let converted = converted.unwrap_or_default();
+        if let Some(place) = self.places.get(partition as usize).filter(|_| topic == CLAIMS_TOPIC) {
+            let new = Batch::parse(converted.as_deref().unwrap_or(batch.bytes)).map_err(io::Error::other)?;
+            let differs =
+                |offset| io::Error::other(format!("the record at offset {offset} would get another verdict"));
+            self.check.compare(*place, batch, &new).map_err(differs)?;
+        }
+        Ok(converted)
+    }
+
+    fn replacement(&self, topic: &str, record: &Record<'_>) -> Option<Replacement> {
+        match topic {
+            _ if topic.strip_suffix(DEAD_LETTER_SUFFIX).unwrap_or(topic) == CLAIMS_TOPIC => {
+                self.erasure.command(record)
+            }
+            PRESSES_TOPIC => self.erasure.press(record),
+            SAGAS_TOPIC => self
+                .erasure
+                .event(record)
+                .filter(|new| fits_saga(record.value.unwrap_or_default(), &new.value)),
+            _ if is_from_dibs(record) || dibs_dead_letters::is_dead_letter_topic(topic) => {
+                self.erasure.event(record)
+            }
+            _ => None,
+        }
+    }
+
+    /// Parts of deleted or incomplete snapshots become empty. Nobody reads them, but they are still in the files.
+    fn snapshot_part(&self, partition: u32, record: &Record<'_>) -> Option<Replacement> {
+        let key = String::from_utf8_lossy(record.key?);
+        let value = self.snapshots.get(partition as usize)?.get(&*key).cloned().unwrap_or_default();
+        (record.value? != value).then(|| Replacement { value, ..Replacement::default() })
+    }
+
+    fn count(&mut self, topic: &str, more: Records) {
+        if more.erased + more.left > 0 {
+            let records = self.report.entry(topic.to_owned()).or_default();
+            records.erased += more.erased;
+            records.left += more.left;
+        }
+    }
+}
+
+/// Whether a record is an event of Dibs or a command of a saga, in whichever topic.
+fn is_from_dibs(record: &Record<'_>) -> bool {
+    record.headers.iter().any(|header| match (header.name, header.value) {
+        ("ce_source", Some(source)) => source == b"dibs" || source.starts_with(b"dibs/"),
+        (name, _) => name == "dibs-direction",
+    })
+}
+
+/// Whether the sagas treat both texts alike. They ignore inputs and replies above a size.
+fn fits_saga(old: &[u8], new: &[u8]) -> bool {
+    [MAX_INPUT, MAX_REPLY].iter().all(|limit| (old.len() <= *limit) == (new.len() <= *limit))
+}

@@ -1,0 +1,156 @@
+//! `dibs erase` on the files of a real server.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Output,
+};
+
+use serde_json::{Value, json};
+
+use crate::{
+    cli::stdout,
+    contract::Api,
+    events::read_events,
+    server::{Server, run_dibs, wait_until},
+};
+
+const GONE: &str = "김철수@example.com";
+const STAYS: &str = "stays@example.com";
+const SAGAS: &str = r#"
+[saga.fulfil]
+start = { topic = "dibs.coupons", type = "issued" }
+step = [{ name = "charge", command = "payments.commands", timeout = "1h" }]
+"#;
+
+/// The files in a folder that contain a text.
+pub(crate) fn files_with(path: &Path, text: &str) -> Vec<PathBuf> {
+    if path.is_dir() {
+        return path.read_dir().unwrap().flat_map(|entry| files_with(&entry.unwrap().path(), text)).collect();
+    }
+    let bytes = fs::read(path).unwrap_or_default();
+    String::from_utf8_lossy(&bytes).contains(text).then(|| path.into()).into_iter().collect()
+}
+
+#[track_caller]
+pub(crate) fn erase(folder: &Path, args: &[&str], code: i32) -> String {
+    expect(&run_dibs(&[&["erase", "--data", folder.to_str().unwrap()], args].concat()), code)
+}
+
+#[track_caller]
+fn expect(output: &Output, code: i32) -> String {
+    let text = format!("{}{}", stdout(output), String::from_utf8_lossy(&output.stderr));
+    assert_eq!(output.status.code(), Some(code), "{text}");
+    text
+}
+
+/// A stopped server whose events are in the outbox. `GONE` has won in a closed campaign, `STAYS` in an open one.
+fn two_campaigns() -> tempfile::TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    let mut server = Server::start_in(folder.path(), &["--events", "off", "--partitions", "3"]);
+    let api = Api::new(&server.address);
+    for (id, user) in [("over", GONE), ("runs", STAYS)] {
+        api.post("/v1/campaigns", &json!({"id": id, "stock": 5})).expect_status(201);
+        api.claim(id, user).expect_status(201);
+    }
+    api.post("/v1/campaigns/over/close", &Value::Null).expect_status(200);
+    assert!(server.stop().success());
+    folder
+}
+
+#[test]
+fn an_erased_user_is_in_no_file_and_everything_else_holds() {
+    let folder = tempfile::tempdir().unwrap();
+    let [data, sagas, receipts] = ["data", "sagas.toml", "receipts"].map(|name| folder.path().join(name));
+    fs::write(&sagas, SAGAS).unwrap();
+    let args = ["--kafka-listen", "127.0.0.1:0", "--sagas", sagas.to_str().unwrap()];
+    let mut server = Server::start_in(&data, &args);
+    let api = Api::new(&server.address);
+    wait_until("the sagas run", || {
+        (api.post_with_key("/v1/sagas/fulfil", "own", &json!({"buyer": GONE})).status != 503).then_some(())
+    });
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 2})).expect_status(201);
+    let won = api
+        .post_with_key("/v1/campaigns/c/claims", &format!("{GONE}-1"), &json!({"user": GONE}))
+        .expect_status(201);
+    api.claim("c", STAYS).expect_status(201);
+    wait_until("the commands of the sagas", || {
+        (!files_with(&data.join("payments.commands-0"), STAYS).is_empty()).then_some(())
+    });
+    assert!(erase(&data, &["--user", GONE], 3).contains("Stop it"));
+    assert!(server.stop().success());
+
+    let before = files_with(&data, GONE);
+    assert!(before.len() >= 7, "{before:?}");
+    erase(&data, &["--user", GONE, "--member", "buyer", "--dry-run"], 0);
+    assert_eq!(files_with(&data, GONE).len(), before.len());
+    assert!(erase(&data, &["--user", GONE], 1).contains("--member"));
+    erase(&data, &["--user", GONE, "--member", "buyer"], 0);
+    assert_eq!(files_with(&data, GONE), [] as [PathBuf; 0]);
+
+    fs::write(&receipts, won["receipt"].as_str().unwrap()).unwrap();
+    expect(
+        &run_dibs(&["audit", "--data", data.to_str().unwrap(), "--receipts", receipts.to_str().unwrap()]),
+        0,
+    );
+    let mut server = Server::start_in(&data, &args);
+    let (api, kafka) = (Api::new(&server.address), server.kafka_address());
+    api.claim("c", STAYS).expect_status(200);
+    api.claim("c", "late").expect_status(409);
+    let redeem = format!("/v1/coupons/{}/redeem", won["code"].as_str().unwrap());
+    let alias = api.post(&redeem, &json!({"by": "till"})).expect_status(200)["user"].clone();
+    assert!(alias.as_str().unwrap().starts_with("erased:"), "{alias}");
+    let events = read_events(&kafka, 6);
+    assert_eq!([&events[2]["key"], &events[3]["key"], &events[5]["key"]], [&alias, &json!(STAYS), &alias]);
+    assert_eq!(api.post("/v1/audit", &Value::Null).expect_status(200)["exact"], true);
+}
+
+#[test]
+fn only_campaigns_that_closed_long_enough_ago_lose_their_users() {
+    let folder = two_campaigns();
+    let data = folder.path();
+    assert!(erase(data, &["--campaign", "runs"], 3).contains("is not closed"));
+    assert!(erase(data, &["--after-days", "1"], 0).contains("No record"));
+    erase(data, &["--after-days", "0"], 0);
+    assert_eq!(files_with(data, GONE), [] as [PathBuf; 0]);
+    assert!(files_with(data, STAYS).contains(&data.join("ledger.db")));
+    expect(&run_dibs(&["audit", "--data", data.to_str().unwrap()]), 0);
+}
+
+#[test]
+fn an_interrupted_erasure_locks_the_folder_until_it_is_run_again() {
+    let folder = two_campaigns();
+    let (data, audit) = (folder.path(), ["audit", "--data", folder.path().to_str().unwrap()]);
+    let sql = |sql| rusqlite::Connection::open(data.join("ledger.db")).unwrap().execute_batch(sql).unwrap();
+    sql("CREATE TRIGGER no BEFORE UPDATE ON outbox BEGIN SELECT RAISE(ABORT, 'no'); END");
+    assert!(erase(data, &["--user", GONE], 3).contains("not finished"));
+    assert!(expect(&run_dibs(&audit), 3).contains("`dibs erase` has not finished"));
+    sql("DROP TRIGGER no");
+    erase(data, &["--user", GONE], 0);
+    assert_eq!(files_with(data, GONE), [] as [PathBuf; 0]);
+    expect(&run_dibs(&audit), 0);
+}
+
+#[test]
+fn a_draw_can_be_checked_after_its_users_are_erased() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut server = Server::start_in(folder.path(), &[]);
+    let api = Api::new(&server.address);
+    let now = jiff::Timestamp::now().to_string();
+    api.post("/v1/campaigns", &json!({"id": "d", "stock": 4, "opens_at": now, "draw_seconds": 2}))
+        .expect_status(201);
+    (0..10).for_each(|n| drop(api.claim("d", &format!("{n}{GONE}")).expect_status(202)));
+    let seed = json!({"seed": "0123456789abcdef"});
+    wait_until("the draw", || (api.post("/v1/campaigns/d/draw", &seed).status == 200).then_some(()));
+    api.post("/v1/campaigns/d/close", &Value::Null).expect_status(200);
+    let entries = |server: &Server| {
+        Api::new(&server.address).get_as_admin("/v1/campaigns/d/draw/entries").text().to_owned()
+    };
+    let before = entries(&server);
+    assert!(server.stop().success());
+    erase(folder.path(), &["--campaign", "d"], 0);
+    assert_eq!(files_with(folder.path(), GONE), [] as [PathBuf; 0]);
+    let server = Server::start_in(folder.path(), &[]);
+    assert_eq!(entries(&server), before);
+    expect(&run_dibs(&["audit", "--draw", "d", "--url", &server.url()]), 0);
+}

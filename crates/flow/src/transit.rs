@@ -1,0 +1,40 @@
+//! Events that bypass the outbox (docs/decisions/0019).
+//!
+//! The issuer commits a batch without its events, and then publishes them. In between, they exist only as a function of the log. So a
+//! note in the data folder names their records. After a crash, the next issuer computes them again.
+
+use std::{io, ops::Range, sync::Arc};
+
+use dibs_ledger::OutboxRow;
+use dibs_log::Store;
+use dibs_model::Offset;
+
+use crate::partition::Partition;
+
+/// Publishes events durably and in their order. Returns those that it could not publish. Blocks. The partition knows their traces.
+pub type Publish = Arc<dyn Fn(Option<&Partition>, Vec<OutboxRow>) -> Vec<OutboxRow> + Send + Sync>;
+
+/// Names the records of a partition whose events may be neither in the outbox nor published.
+pub(crate) struct TransitNote {
+    store: Arc<Store>,
+    file: String,
+}
+
+impl TransitNote {
+    pub(crate) fn new(store: Arc<Store>, partition: u32) -> TransitNote {
+        TransitNote { store, file: format!("events-{partition}.transit") }
+    }
+
+    pub(crate) fn read(&self) -> io::Result<Option<Range<Offset>>> {
+        let parse = |bytes: Vec<u8>| serde_json::from_slice(&bytes).map_err(io::Error::from);
+        self.store.get(&self.file)?.map(parse).transpose()
+    }
+
+    pub(crate) fn write(&self, records: Range<Offset>) -> io::Result<()> {
+        self.store.put(&self.file, &serde_json::to_vec(&records)?)
+    }
+
+    pub(crate) fn remove(&self) -> io::Result<()> {
+        self.store.remove(&self.file)
+    }
+}

@@ -1,0 +1,46 @@
+//! Copies of batches with other contents.
+
+use super::{Batch, BatchError, Header, Record, rebuild};
+
+/// New contents of a record. It keeps its offset and its time.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Replacement {
+    /// The new key. `None` keeps it.
+    pub key: Option<Vec<u8>>,
+    /// The new value.
+    pub value: Vec<u8>,
+    /// The new value of the headers with this name.
+    pub header: Option<(&'static str, Vec<u8>)>,
+}
+
+impl Batch<'_> {
+    /// Returns a copy in which some records are replaced, with the same offsets, times, producer and codec. `None` if `replace`
+    /// changes nothing.
+    pub fn convert(
+        &self,
+        replace: &mut dyn FnMut(&Record<'_>) -> Option<Replacement>,
+    ) -> Result<Option<Vec<u8>>, BatchError> {
+        let mut unpacked = Vec::new();
+        let mut records = Vec::new();
+        for record in self.records_in(&mut unpacked)? {
+            let record = record?;
+            records.push((record, replace(&record)));
+        }
+        if records.iter().all(|(_, new)| new.is_none()) {
+            return Ok(None);
+        }
+        let copy = rebuild(self, self.header.delete_horizon(), records.len(), |put| {
+            for (record, new) in &records {
+                let (mut record, mut headers) = (*record, record.headers.iter().collect::<Vec<Header<'_>>>());
+                if let Some(Replacement { key, value, header }) = new {
+                    (record.key, record.value) = (key.as_deref().or(record.key), Some(&value[..]));
+                    if let Some((name, value)) = header {
+                        headers.iter_mut().filter(|h| h.name == *name).for_each(|h| h.value = Some(value));
+                    }
+                }
+                put(&record, &headers);
+            }
+        });
+        copy.map(Some)
+    }
+}
