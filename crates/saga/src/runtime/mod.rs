@@ -83,10 +83,15 @@ pub enum CancelError {
 /// Starts the sagas of a node. The task ends after `stop` becomes true.
 pub fn start(config: SagaConfig, stop: watch::Receiver<bool>) -> (Sagas, JoinHandle<()>) {
     let (publish, node) = watch::channel(None);
-    (Sagas::new(node), tokio::spawn(run(config, publish, stop)))
+    (Sagas::new(node), tokio::spawn(run(config, now(), publish, stop)))
 }
 
-async fn run(config: SagaConfig, publish: watch::Sender<Option<Arc<Node>>>, mut stop: watch::Receiver<bool>) {
+async fn run(
+    config: SagaConfig,
+    started: u64,
+    publish: watch::Sender<Option<Arc<Node>>>,
+    mut stop: watch::Receiver<bool>,
+) {
     while !*stop.borrow() {
         let mut stopping = stop.clone();
         let late = async {
@@ -94,7 +99,7 @@ async fn run(config: SagaConfig, publish: watch::Sender<Option<Arc<Node>>>, mut 
             sleep(STOP_TIMEOUT).await;
         };
         let ended = tokio::select! {
-            ended = run_node(&config, &publish, &mut stop) => ended,
+            ended = run_node(&config, started, &publish, &mut stop) => ended,
             // Another node repeats what was not committed.
             () = late => Ok(()),
         };
@@ -113,6 +118,7 @@ async fn run(config: SagaConfig, publish: watch::Sender<Option<Arc<Node>>>, mut 
 /// Runs the sagas until an error or the stop. Everything is read from Kafka again after an error.
 async fn run_node(
     config: &SagaConfig,
+    started: u64,
     publish: &watch::Sender<Option<Arc<Node>>>,
     stop: &mut watch::Receiver<bool>,
 ) -> Result<(), ClientError> {
@@ -129,7 +135,7 @@ async fn run_node(
     let mut tasks = JoinSet::new();
     let (writer, writing) = log_writer::log_writer(cluster.clone(), &topic);
     tasks.spawn(writing);
-    let node = Arc::new(Node::new(cluster, writer, machines));
+    let node = Arc::new(Node::new(cluster, writer, machines, started));
     let (commands, queue) = mpsc::channel(QUEUED_BATCHES);
     tasks.spawn(follower::follow(node.clone(), commands.clone()));
     tasks.spawn(sender::send_commands(node.clone(), config.cancel_coupon.clone(), queue));

@@ -22,6 +22,8 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The sagas on this node.
 pub(crate) struct Node {
+    /// When this process started its sagas, in ms.
+    pub(crate) started: u64,
     pub(crate) cluster: Cluster,
     pub(crate) writer: LogWriter,
     pub(crate) partitions: Vec<Partition>,
@@ -75,9 +77,9 @@ impl Partition {
 }
 
 impl Node {
-    pub(crate) fn new(cluster: Cluster, writer: LogWriter, machines: Vec<Machine>) -> Node {
+    pub(crate) fn new(cluster: Cluster, writer: LogWriter, machines: Vec<Machine>, started: u64) -> Node {
         let partitions = machines.into_iter().map(Partition::new).collect();
-        Node { cluster, writer, partitions, traces: Recent::default() }
+        Node { started, cluster, writer, partitions, traces: Recent::default() }
     }
 
     /// The partition of a saga.

@@ -191,7 +191,7 @@ mod tests {
         let connector = broker.in_process();
         let cluster = Cluster::connect(ClientConfig::in_process(move || connector.connect())).await.unwrap();
         let (writer, _writing) = log_writer(cluster.clone(), &topics::prepare(&cluster).await.unwrap());
-        let node = Arc::new(Node::new(cluster, writer, vec![Machine::default()]));
+        let node = Arc::new(Node::new(cluster, writer, vec![Machine::default()], 0));
         let mut sender = Sender::new(node.clone(), Arc::new(|_| Box::pin(async { Ok(()) })));
         let command = |topic: &str, offset| Command {
             target: Target::Topic(topic.to_owned()),

@@ -42,7 +42,8 @@ impl Positions {
 
 /// Starts sagas for all events of some partitions. Never returns.
 ///
-/// A partition without a position begins with the events since its saga was defined first.
+/// A partition without a position begins with the events since its saga was defined first, or since the start of this process.
+/// A server answers claims a moment before a new definition is in the log, and these wins need their sagas too.
 pub(crate) async fn start_sagas(
     node: Arc<Node>,
     definitions: Vec<Definition>,
@@ -53,7 +54,7 @@ pub(crate) async fn start_sagas(
         let replica = node.partitions[0].read();
         let starts_here = definitions.iter().filter(|d| topic_of(d) == Some(&*partition.topic));
         let since = starts_here.filter_map(|d| replica.machine.defined_at(&d.name)).min().unwrap_or(0);
-        (partition, offset.ok_or(OffsetSpec::Time(since as i64)))
+        (partition, offset.ok_or(OffsetSpec::Time(since.min(node.started) as i64)))
     };
     let mut assigned: Vec<_> = partitions.into_iter().map(start).collect();
     loop {

@@ -271,3 +271,25 @@ async fn the_log_is_deleted_after_a_snapshot_and_waiting_sagas_stay() {
     running.await.unwrap();
     broker.stop().await;
 }
+
+#[tokio::test]
+async fn an_event_between_the_start_and_the_first_definition_starts_a_saga() {
+    let (broker, client) = broker().await;
+    let (stop, stopped) = watch::channel(false);
+    let (sagas, running) = start(config(&client, &Arc::default()), stopped);
+    // This runtime has one thread, so nothing is defined before the next `await`.
+    let now = || std::time::UNIX_EPOCH.elapsed().unwrap().as_millis() as i64;
+    let won_at = now();
+    while now() == won_at {}
+    let mut batch = BatchBuilder::new();
+    let headers = [("ce_id", "early"), ("ce_type", "issued")]
+        .map(|(name, value)| Header { name, value: Some(value.as_bytes()) });
+    batch.push_with(None, Some(b"{}"), &headers);
+    let cluster = Cluster::connect(client).await.unwrap();
+    cluster.topic("dibs.coupons", true).await.unwrap();
+    cluster.write_batch(&TopicPartition::new("dibs.coupons", 0), batch.finish(won_at).into()).await.unwrap();
+    reach(&sagas, "fulfil:early", SagaState::Running).await;
+    stop.send_replace(true);
+    running.await.unwrap();
+    broker.stop().await;
+}
