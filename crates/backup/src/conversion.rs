@@ -10,15 +10,13 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use dibs_log::{
-    DiskStorage, Storage as _,
-    batch::{Batch, BatchHeader, HEADER_BYTES},
-};
+use dibs_log::batch::{Batch, BatchHeader, HEADER_BYTES};
 
 use crate::{
     BackupError,
-    files::{self, CONVERTED, CONVERTING, Kind, LOCK},
+    files::{self, CONVERTED, CONVERTING, Kind},
     source::{list, partitions},
+    target::lock_folder,
 };
 
 /// Gets topic, partition and batch, in the order of the log. Returns the bytes that replace the batch.
@@ -64,7 +62,7 @@ impl Conversion {
         if copies.exists() { fs::remove_dir_all(&copies).map_err(failed(&copies)) } else { Ok(()) }
     }
 
-    /// Decides for the copies.
+    /// Commits the conversion. No server can use the folder until [`Conversion::end`].
     pub fn commit(&self) -> Result<(), BackupError> {
         fs::rename(self.0.join(CONVERTING), self.0.join(CONVERTED)).map_err(failed(&self.0))?;
         sync(&self.0)
@@ -72,9 +70,7 @@ impl Conversion {
 
     /// Moves the copies into their places, and deletes what was made from the old files. The store must be closed.
     pub fn replace_files(&self) -> Result<(), BackupError> {
-        let lock =
-            DiskStorage::new(&self.0).and_then(|storage| storage.try_lock(LOCK)).map_err(failed(&self.0))?;
-        let _lock = lock.ok_or_else(|| BackupError::Locked(self.0.display().to_string()))?;
+        let _lock = lock_folder(&self.0)?;
         remove_all(&self.0, |name| {
             name == "clean-shutdown" || (name.starts_with("decider-") && name.contains(".snapshot"))
         })?;

@@ -105,7 +105,7 @@ impl Source {
         // Snapshots of the state must not be ahead of the ledger, and the ledger must not be ahead of the log.
         let mut whole = self.open_whole_files(false)?;
         let ledger = self.copy_ledger()?;
-        // Events of the copied coupons are in their topic by now, or such a note names them.
+        // Events of the copied coupons are in their topic by now, or a `.transit` file names their records.
         whole.extend(self.open_whole_files(true)?);
         let begun = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as i64;
         let mut present: BTreeSet<String> = whole.iter().map(|opened| opened.name.clone()).collect();

@@ -33,11 +33,7 @@ pub struct Target {
 impl Target {
     /// Opens an empty folder, or one that an earlier copy has filled.
     pub fn open(folder: &Path) -> Result<Target, BackupError> {
-        let storage = DiskStorage::new(folder)
-            .map_err(BackupError::io(format!("cannot use the folder {}", folder.display())))?;
-        let lock = storage.try_lock(LOCK);
-        let lock = lock.map_err(BackupError::io(format!("cannot lock {}", folder.display())))?;
-        let lock = lock.ok_or_else(|| BackupError::Locked(folder.display().to_string()))?;
+        let lock = lock_folder(folder)?;
         let last = match fs::read(folder.join(STATE)) {
             Ok(text) => Some(serde_json::from_slice(&text).map_err(|_| {
                 BackupError::Damaged(format!("{} cannot be read", folder.join(STATE).display()))
@@ -186,4 +182,13 @@ impl Target {
         fs::rename(new, path)?;
         fs::File::open(&self.folder)?.sync_all()
     }
+}
+
+/// Locks a data folder as a server does. Creates it if it is missing.
+pub(crate) fn lock_folder(folder: &Path) -> Result<Lock, BackupError> {
+    let storage = DiskStorage::new(folder)
+        .map_err(BackupError::io(format!("cannot use the folder {}", folder.display())))?;
+    let lock = storage.try_lock(LOCK);
+    let lock = lock.map_err(BackupError::io(format!("cannot lock {}", folder.display())))?;
+    lock.ok_or_else(|| BackupError::Locked(folder.display().to_string()))
 }

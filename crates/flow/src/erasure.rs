@@ -11,10 +11,10 @@ use dibs_decide::{State, draw};
 use dibs_log::batch::{Batch, Record, Replacement};
 use dibs_model::{Command, Offset, UserId, alias};
 
-use crate::{reader::records_of, secret::Secret, snapshot::initial_state, topics::Place};
+use crate::{
+    reader::records_of, records::USER_MEMBERS, secret::Secret, snapshot::initial_state, topics::Place,
+};
 
-/// Members of JSON objects that name a user.
-const USER_MEMBERS: [&str; 3] = ["user", "userId", "user_id"];
 /// Header of an event with its user.
 const SUBJECT: &str = "ce_subject";
 
@@ -88,7 +88,7 @@ impl Erasure {
         Some(Replacement { value, ..Replacement::default() })
     }
 
-    /// Converts a record whose JSON names campaign and user. If its subject is this user, the key can be too.
+    /// Converts a record whose JSON names campaign and user. Also replaces the user in `ce_subject` and in the key.
     pub fn event(&self, record: &Record<'_>) -> Option<Replacement> {
         let (old, value) = (record.value?, self.json(record.value?)?);
         let subject =
@@ -135,9 +135,9 @@ impl VerdictCheck {
             self.0.entry(place.number).or_insert_with(|| [initial_state(), initial_state()]);
         let (mut unpacked, mut unpacked_new) = (Vec::new(), Vec::new());
         for (old, new) in records_of(old, &mut unpacked).zip(records_of(new, &mut unpacked_new)) {
-            let (mut caused, mut causes) = (Vec::new(), Vec::new());
-            if place.apply(before, &old, &mut caused) != place.apply(after, &new, &mut causes)
-                || caused != causes
+            let (mut old_events, mut new_events) = (Vec::new(), Vec::new());
+            if place.apply(before, &old, &mut old_events) != place.apply(after, &new, &mut new_events)
+                || old_events != new_events
             {
                 return Err(old.offset);
             }

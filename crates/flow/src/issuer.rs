@@ -408,16 +408,8 @@ impl<L: Ledger> Issuer<L> {
     /// Checks that the ledger still has everything that this issuer has written. It may have failed over since.
     async fn check_position(&self, issuance: &Issuance) -> Result<(), IssueError> {
         issuance.wait_for_ledger();
-        let Lease { partition, epoch, next_offset, .. } = self.lease;
-        let nothing = LedgerBatch {
-            partition,
-            epoch,
-            from: next_offset,
-            to: next_offset,
-            changes: Vec::new(),
-            fills_outbox: true,
-        };
-        match self.ledger.commit(&nothing).await {
+        let partition = self.lease.partition;
+        match self.ledger.commit(&empty_batch(self.lease)).await {
             Ok(()) => issuance.ledger_answers(),
             Err(LedgerError::Fenced { expected, found, .. }) => return Err(self.displaced(expected, found)),
             Err(error) => tracing::warn!(partition, %error, "the ledger is not available"),
@@ -469,7 +461,7 @@ impl<L: Ledger> Issuer<L> {
                     tracing::error!(partition = self.place.number, %error, "left out; `dibs audit` names it");
                     self.keep_refused(offset, &error).await?;
                     partition.inspect(|p| p.counters.dead_letters.increment(1));
-                    // The log does not tell which rows were left out, so their events could not be left out again.
+                    // A recovery from the log would also publish the event of the refused row.
                     self.use_outbox(batch)?;
                     batch.changes.retain(|(at, _)| *at != offset);
                 }
@@ -534,6 +526,19 @@ impl<L: Ledger> Issuer<L> {
             keeping.since = 0;
             snapshot::save(&keeping.store, self.place.number, &self.state);
         }
+    }
+}
+
+/// A batch without changes that keeps the ledger's position.
+fn empty_batch(lease: Lease) -> LedgerBatch {
+    let Lease { partition, epoch, next_offset } = lease;
+    LedgerBatch {
+        partition,
+        epoch,
+        from: next_offset,
+        to: next_offset,
+        changes: Vec::new(),
+        fills_outbox: true,
     }
 }
 

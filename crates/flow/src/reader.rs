@@ -167,7 +167,7 @@ impl RecordReader {
     }
 
     /// Reads to the end and passes everything on.
-    pub(crate) fn pass_all(&mut self, mut each: impl FnMut(&Entry<'_>)) -> Result<(), RecordError> {
+    pub fn pass_all(&mut self, mut each: impl FnMut(&Entry<'_>)) -> Result<(), RecordError> {
         while !self.is_at_end() {
             self.fill(CHUNK_BYTES)?;
             self.pass(|entry| {

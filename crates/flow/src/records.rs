@@ -15,6 +15,9 @@ use crate::{
 /// How the value of nearly every record begins: that of a claim.
 const CLAIM: &[u8] = br#"{"type":"claim","#;
 
+/// Members of JSON objects that name a user.
+pub(crate) const USER_MEMBERS: [&str; 3] = ["user", "userId", "user_id"];
+
 /// Header with the name of the API key that sent a command.
 pub(crate) const ACTOR_HEADER: &str = "dibs-key";
 

@@ -26,7 +26,7 @@ use super::{
     draw,
     extract::{Body, Path, parse},
     live::last_win_at,
-    problem::{PROBLEM_JSON, Problem},
+    problem::{PROBLEM_JSON, Problem, assemble_response},
     view::{self, WinView},
 };
 
@@ -35,7 +35,7 @@ pub(crate) type Plain = hyper::Response<Full<Bytes>>;
 
 /// The answer to a claim.
 pub(crate) enum Reply {
-    /// Most answers of a rush. It needs no memory.
+    /// Most answers of a rush. It needs no allocation.
     SoldOut,
     Json(StatusCode, Vec<u8>),
     Problem(Problem),
@@ -56,10 +56,7 @@ impl Reply {
     }
 
     pub(crate) fn response(self) -> Plain {
-        let mut response = hyper::Response::default();
-        let (status, body) = self.into_parts(response.headers_mut());
-        *response.status_mut() = status;
-        response.map(|()| Full::new(body))
+        assemble_response(|headers| self.into_parts(headers))
     }
 }
 

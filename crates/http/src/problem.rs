@@ -145,10 +145,7 @@ impl Problem {
 
     /// The problem as HTTP.
     pub(crate) fn response(self) -> Response<Full<Bytes>> {
-        let mut response = Response::default();
-        let (status, body) = self.into_parts(response.headers_mut());
-        *response.status_mut() = status;
-        response.map(|()| Full::new(body))
+        assemble_response(|headers| self.into_parts(headers))
     }
 
     /// Adds the headers of the response. Returns its status and its body.
@@ -162,6 +159,16 @@ impl Problem {
         }
         (self.status, self.body().into())
     }
+}
+
+/// Builds a response. `parts` adds the headers, and returns status and body.
+pub(crate) fn assemble_response(
+    parts: impl FnOnce(&mut hyper::HeaderMap) -> (StatusCode, Bytes),
+) -> Response<Full<Bytes>> {
+    let mut response = Response::default();
+    let (status, body) = parts(response.headers_mut());
+    *response.status_mut() = status;
+    response.map(|()| Full::new(body))
 }
 
 /// Media type of a problem.

@@ -50,7 +50,7 @@ impl ShortPath {
     /// Waits for the next request. Returns whether it is a plain claim. Can be cancelled without a loss of bytes.
     pub(crate) async fn next_claim(&mut self) -> io::Result<bool> {
         if self.unread.is_empty() {
-            // Without references to the buffer, the read needs no new one.
+            // Drops all references to the buffer, so that the read can reuse it.
             self.request.headers_mut().clear();
             *self.request.uri_mut() = Uri::default();
             (*self.request.body_mut(), self.unread) = (Bytes::new(), Bytes::new());

@@ -171,11 +171,11 @@ impl Machine {
 
     /// Counts the sagas by name, first open step (empty if there is none) and state.
     pub fn count(&self) -> Vec<(String, String, SagaState, u32)> {
-        let mut counts: BTreeMap<(u16, Option<u8>, SagaState), u32> = BTreeMap::new();
+        let mut counts: BTreeMap<Class, u32> = BTreeMap::new();
         for header in self.headers() {
-            *counts.entry((header.definition, header.step, header.state)).or_default() += 1;
+            *counts.entry(class_of(header)).or_default() += 1;
         }
-        let named = |((definition, step, state), count): ((u16, Option<u8>, SagaState), u32)| {
+        let named = |((definition, step, state), count): (Class, u32)| {
             let version = &self.versions[usize::from(definition)];
             let step = step.map_or(String::new(), |step| version.step_name(step).to_owned());
             (version.definition.name.to_string(), step, state, count)

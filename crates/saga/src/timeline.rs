@@ -27,7 +27,7 @@ pub(crate) struct Block {
 }
 
 impl Timeline {
-    /// Adds a saga that is not older than any other.
+    /// Adds a saga. Sagas must be added in the order of their start.
     pub(crate) fn push(&mut self, slot: u32, header: Header) {
         let started = header.started;
         if self.0.last().is_none_or(|block| block.slots.len() >= BLOCK_SAGAS && block.last < started) {

@@ -86,7 +86,7 @@ impl EraseCommand {
             log.with_context(|| format!("{folder} is no data folder that you can read: set --data"))?.uid();
         if owner != rustix::process::geteuid().as_raw() {
             bail!(
-                "the server could not read files of yours. Run this as the owner of {folder}: sudo -u '#{owner}' dibs erase …"
+                "the new files would belong to you, and the server could not read them. Run this as the owner of {folder}: sudo -u '#{owner}' dibs erase …"
             );
         }
         if self.data.join(COPIED_TOPICS_FILE).exists() {
@@ -219,9 +219,9 @@ fn print(report: &Report, result: &str) -> Outcome {
     if report.values().all(|records| records.left == 0) {
         return Outcome::Success;
     }
+    println!("LEFT counts records that still contain the id, or cannot be read.");
     println!(
-        "LEFT are records that cannot be read, or have the id where Dibs does not know that it means a user."
+        "In sagas and dead letters, name the JSON member with --member. Give your own topics a retention.ms."
     );
-    println!("In sagas and dead letters, name the place with --member. Give your own topics a retention.ms.");
     Outcome::Failure
 }

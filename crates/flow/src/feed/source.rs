@@ -9,6 +9,7 @@ use super::{IntakePartition, IntakeReader, IntakeTopics, blocking};
 use crate::{
     dead_letter::{Cause, DeadLetters},
     flow::Flow,
+    records::USER_MEMBERS,
 };
 
 /// A record that names a user.
@@ -135,7 +136,7 @@ fn user_of(format: IntakeFormat, value: Option<&[u8]>) -> Result<Cow<'_, str>, S
         }
         IntakeFormat::Json => {
             let json: Value = serde_json::from_slice(value).map_err(|e| format!("not JSON: {e}"))?;
-            let named = ["user", "userId", "user_id"].iter().find_map(|name| json.get(name));
+            let named = USER_MEMBERS.iter().find_map(|name| json.get(name));
             match named.unwrap_or(&json) {
                 Value::String(user) => user.clone().into(),
                 Value::Number(n) if n.is_i64() || n.is_u64() => n.to_string().into(),

@@ -3,11 +3,11 @@
 use std::ops::{ControlFlow, Range};
 
 use dibs_ledger::{
-    Change, EventKind, Lease, Ledger, LedgerBatch, LedgerError, OutboxRow, event_id, outbox::record_of,
+    Change, EventKind, Ledger, LedgerBatch, LedgerError, OutboxRow, event_id, outbox::record_of,
 };
 use dibs_model::Offset;
 
-use super::{IssueError, Issuer};
+use super::{IssueError, Issuer, empty_batch};
 use crate::{
     partition::Partition,
     reader::CHUNK_BYTES,
@@ -91,19 +91,11 @@ impl<L: Ledger> Issuer<L> {
         let Some(keeping) = &mut self.keeping else { return Ok(()) };
         if !unpublished.is_empty() {
             keeping.outbox_is_empty = false;
-            let Lease { partition, epoch, next_offset } = self.lease;
             let change = |row: OutboxRow| {
                 (record_of(&row.id).expect("an event id names its record").1, Change::Event(row))
             };
             let changes = unpublished.into_iter().map(change).collect();
-            let batch = LedgerBatch {
-                partition,
-                epoch,
-                from: next_offset,
-                to: next_offset,
-                changes,
-                fills_outbox: true,
-            };
+            let batch = LedgerBatch { changes, ..empty_batch(self.lease) };
             match self.ledger.commit(&batch).await {
                 Err(LedgerError::Fenced { expected, found, .. }) => {
                     return Err(self.displaced(expected, found));

@@ -4,7 +4,6 @@ use std::{
     cell::Cell,
     collections::{BTreeMap, HashMap},
     io,
-    ops::ControlFlow,
 };
 
 use dibs_flow::{
@@ -23,13 +22,13 @@ use dibs_saga::{
 };
 
 /// The topics that have named a selected user.
-pub(super) type Report = BTreeMap<String, Records>;
+pub(super) type Report = BTreeMap<String, RecordCounts>;
 
 /// Numbers of records.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Records {
+pub(super) struct RecordCounts {
     pub(super) erased: u64,
-    /// They still have the id, or cannot be read.
+    /// Records that still have the id, or cannot be read.
     pub(super) left: u64,
 }
 
@@ -44,25 +43,23 @@ pub(super) struct Converter<'a> {
 
 impl<'a> Converter<'a> {
     pub(super) fn new(store: &Store, erasure: &'a Erasure) -> anyhow::Result<Converter<'a>> {
-        let (mut snapshots, counts) = (Vec::new(), Cell::new(Records::default()));
+        let (mut snapshots, counts) = (Vec::new(), Cell::new(RecordCounts::default()));
         let convert = |text: &[u8]| {
             let new = erasure.json(text).filter(|new| fits_saga(text, new));
-            let Records { erased, left } = counts.get();
+            let RecordCounts { erased, left } = counts.get();
             let is_left = erasure.is_named_in(new.as_deref().unwrap_or(text));
-            counts
-                .set(Records { erased: erased + u64::from(new.is_some()), left: left + u64::from(is_left) });
+            counts.set(RecordCounts {
+                erased: erased + u64::from(new.is_some()),
+                left: left + u64::from(is_left),
+            });
             new
         };
         for log in store.topic(SNAPSHOTS_TOPIC).iter().flat_map(|topic| topic.partitions()) {
-            let (mut reader, mut records) = (RecordReader::of_all_records(log.clone(), 0), HashMap::new());
-            while !reader.is_at_end() {
-                reader.fill(1)?;
-                reader.pass(|entry| {
-                    let key = String::from_utf8_lossy(entry.key.unwrap_or_default()).into_owned();
-                    records.insert(key, entry.value.unwrap_or_default().to_vec());
-                    ControlFlow::Continue(())
-                })?;
-            }
+            let mut records = HashMap::new();
+            RecordReader::of_all_records(log.clone(), 0).pass_all(|entry| {
+                let key = String::from_utf8_lossy(entry.key.unwrap_or_default()).into_owned();
+                records.insert(key, entry.value.unwrap_or_default().to_vec());
+            })?;
             snapshots.push(convert_snapshots(records, &convert)?);
         }
         let (places, check) = (places(store).collect(), VerdictCheck::default());
@@ -86,7 +83,7 @@ impl<'a> Converter<'a> {
                 .convert(&mut |record| self.snapshot_part(partition, record))
                 .map_err(io::Error::other);
         }
-        let mut counts = Records::default();
+        let mut counts = RecordCounts::default();
         let converted = batch.convert(&mut |record| {
             let new = self.replacement(topic, record);
             let key = new.as_ref().and_then(|new| new.key.as_deref()).or(record.key);
@@ -96,7 +93,7 @@ impl<'a> Converter<'a> {
                 u64::from([key, value].into_iter().flatten().any(|part| self.erasure.is_named_in(part)));
             new
         });
-        self.count(topic, if converted.is_ok() { counts } else { Records { erased: 0, left: 1 } });
+        self.count(topic, if converted.is_ok() { counts } else { RecordCounts { erased: 0, left: 1 } });
         let converted = converted.unwrap_or_default();
         if let Some(place) = self.places.get(partition as usize).filter(|_| topic == CLAIMS_TOPIC) {
             let new = Batch::parse(converted.as_deref().unwrap_or(batch.bytes)).map_err(io::Error::other)?;
@@ -131,7 +128,7 @@ impl<'a> Converter<'a> {
         (record.value? != value).then(|| Replacement { value, ..Replacement::default() })
     }
 
-    fn count(&mut self, topic: &str, more: Records) {
+    fn count(&mut self, topic: &str, more: RecordCounts) {
         if more.erased + more.left > 0 {
             let records = self.report.entry(topic.to_owned()).or_default();
             records.erased += more.erased;
