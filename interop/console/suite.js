@@ -101,6 +101,20 @@ await test('the opening plays in slow motion, and the whole crowd can be seen', 
   await page.finish();
 });
 
+await test('the film runs by itself from the opening to its end', async () => {
+  const page = await open(at('live#campaign=rush'), { context: await browser.newContext({ viewport: sizes.desk, locale: 'ko' }) });
+  await shown(page, '.live.film');
+  for (const share of [0.6, 0.98]) {
+    await page.waitForFunction((part) => {
+      const { valueAsNumber, max } = document.getElementById('slider');
+      return valueAsNumber > part * max;
+    }, share, { timeout: 120_000 });
+    equal((await page.locator('main').innerText()).includes('NaN'), false, 'the page shows numbers');
+  }
+  await inspect(page, 'live-film-playing');
+  await page.finish();
+});
+
 await test('a dot stands for ten people if there are thousands of coupons', async () => {
   await server.dibs('rush', '--campaign', 'large', '--create-stock', '1600', '--users', '2500', '--press', '2', '--json');
   const page = await open(at('live?lang=en#campaign=large'));

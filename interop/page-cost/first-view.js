@@ -1,5 +1,5 @@
-// Time from the navigation to the first painted content of each screen, in ms. A page with one line of text shows what the browser
-// needs by itself. Run it with `interop/console/run interop/page-cost/first-view.js`.
+// Time from the navigation to the first and to the largest paint of each screen, in ms. The largest one has the data. A page with one
+// line of text shows what the browser needs by itself. Run it with `interop/console/run interop/page-cost/first-view.js`.
 import { browser, serve } from './kit.js';
 
 const ROUNDS = 5;
@@ -8,16 +8,15 @@ await server.dibs('rush', '--campaign', 'summer', '--create-stock', '1000', '--u
 
 async function paint(page, path) {
   await page.goto(`${server.url}/${path}`);
-  const time = await page.evaluate(() => new Promise((resolve) => {
-    new PerformanceObserver((list) => list.getEntriesByName('first-contentful-paint').forEach((entry) => resolve(entry.startTime)))
-      .observe({ type: 'paint', buffered: true });
-  }));
   await page.waitForLoadState('networkidle');
-  return time;
+  return page.evaluate(() => new Promise((resolve) => {
+    new PerformanceObserver((list) => resolve([0, -1].map((index) => list.getEntries().at(index).startTime)))
+      .observe({ type: 'largest-contentful-paint', buffered: true });
+  }));
 }
 
-const median = (times) => Math.round(times.sort((a, b) => a - b)[times.length >> 1]);
-console.log('| page | empty cache | next visit |');
+const median = (pairs) => [0, 1].map((i) => Math.round(pairs.map((pair) => pair[i]).sort((a, b) => a - b)[pairs.length >> 1])).join(' / ');
+console.log('| page | empty cache: first / with data | next visit: first / with data |');
 for (const path of ['healthz', 'console/live', 'console/person', 'console/campaigns', 'console/attention']) {
   const first = [], next = [];
   for (let round = 0; round < ROUNDS; round++) {

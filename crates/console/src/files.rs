@@ -11,7 +11,7 @@ use flate2::{Compression, bufread::GzEncoder};
 use http_body_util::Full;
 use hyper::{
     HeaderMap, Response, StatusCode,
-    header::{self, HeaderName},
+    header::{self, HeaderName, HeaderValue},
 };
 
 pub(crate) const HTML: &str = "text/html; charset=utf-8";
@@ -108,6 +108,16 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
 /// Identifies the content of all files. Every file has this tag, so an open page notices any change of the console.
 static TAG: LazyLock<String> = LazyLock::new(|| tag(FILES.iter().map(|(_, _, content)| *content)));
 
+/// The files that each page needs. Otherwise the browser finds them one level after the other. The stylesheet is first, because a
+/// browser opens only six connections.
+static LINKS: LazyLock<[HeaderValue; 5]> = LazyLock::new(|| {
+    PAGES.map(|page| {
+        let modules = modules(if page.is_empty() { "live" } else { page });
+        let links: String = modules.iter().map(|name| format!(", <{name}>; rel=modulepreload")).collect();
+        format!("<dibs.css>; rel=preload; as=style{links}").parse().expect("the names are ASCII")
+    })
+});
+
 /// Answers a request for a file. `path` is relative to the console's folder. `None` if there is no such file.
 pub fn respond(path: &str, request: &HeaderMap) -> Option<Response<Full<Bytes>>> {
     let name = if PAGES.contains(&path) { "index.html" } else { path };
@@ -119,13 +129,8 @@ pub fn respond(path: &str, request: &HeaderMap) -> Option<Response<Full<Bytes>>>
         (header::REFERRER_POLICY, "no-referrer"),
     ];
     let mut response = send(request, &TAG, FILES[index].1, headers, &CONTENTS[index]);
-    if PAGES.contains(&path) {
-        // Otherwise the browser finds the modules one level after the other.
-        let links = modules(if path.is_empty() { "live" } else { path })
-            .into_iter()
-            .map(|name| format!("<{name}>; rel=modulepreload"));
-        let links = links.collect::<Vec<_>>().join(", ").parse().expect("the names are ASCII");
-        response.headers_mut().insert(header::LINK, links);
+    if let Some(page) = PAGES.iter().position(|page| *page == path) {
+        response.headers_mut().insert(header::LINK, LINKS[page].clone());
     }
     Some(response)
 }

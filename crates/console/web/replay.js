@@ -22,7 +22,7 @@ export function replay({ draw, slider, button, labels, until, end, show, done })
     draw(now, calm.matches ? 0 : 350 / slowness(now, end, until));
   }
   function tick(time) {
-    seek(now + Math.min(50, time - before) / slowness(now, end));
+    seek(now + Math.min(50, time - before) / slowness(now, end, until));
     before = time;
     if (now < until) { frame = requestAnimationFrame(tick); return; }
     pause();
@@ -50,7 +50,7 @@ export function replay({ draw, slider, button, labels, until, end, show, done })
   button.addEventListener('click', toggle);
   slider.addEventListener('input', () => { pause(); seek(slider.valueAsNumber); });
   addEventListener('keydown', key);
-  seek(until);
+  seek(calm.matches ? until : 0);
   if (!calm.matches) play();
   return { redraw: () => seek(now), stop() { pause(); removeEventListener('keydown', key); } };
 }
