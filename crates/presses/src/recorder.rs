@@ -10,7 +10,11 @@ use std::{
     time::{SystemTime, UNIX_EPOCH},
 };
 
-use crate::late::{LatePress, LatePresses};
+use crate::{
+    late::{LatePress, LatePresses},
+    line::TOO_LATE,
+    record::PressRecord,
+};
 
 /// Presses in a chunk.
 const CHUNK: usize = 1_024;
@@ -106,29 +110,30 @@ impl Recorder {
         counts.get(campaign).cloned().unwrap_or_default()
     }
 
-    /// Adds a press to the counts.
-    pub(crate) fn count(&self, press: &Press, is_repeated: bool) {
+    /// Counts presses, and remembers those that came too late. A repeated press has no record.
+    pub(crate) fn note(&self, presses: &[(&Press, Option<PressRecord<'_>>)]) {
         let mut counts = self.counts.lock().unwrap_or_else(PoisonError::into_inner);
-        let of_campaign = match counts.get_mut(&press.campaign) {
-            Some(known) => known,
-            None => counts.entry(press.campaign.clone()).or_default(),
-        };
-        if is_repeated || press.verdict == "already_won" {
-            of_campaign.repeated += 1;
-        } else {
-            *of_campaign.people.entry(press.verdict).or_default() += 1;
+        for same in presses.chunk_by(|a, b| a.0.campaign == b.0.campaign) {
+            let of_campaign = counts.entry(same[0].0.campaign.clone()).or_default();
+            for (press, record) in same {
+                if record.is_none() || press.verdict == "already_won" {
+                    of_campaign.repeated += 1;
+                } else {
+                    *of_campaign.people.entry(press.verdict).or_default() += 1;
+                }
+            }
+        }
+        let mut late = self.late.lock().unwrap_or_else(PoisonError::into_inner);
+        for (press, record) in presses.iter().filter(|(press, _)| press.verdict == TOO_LATE) {
+            if let Some(number) = record.as_ref().and_then(|record| record.number) {
+                late.add(&press.campaign, &press.user, LatePress { at_us: press.at_us, number });
+            }
         }
     }
 
     /// Returns the press of a user who came too late. It is known about a second after its answer, as long as this process runs.
     pub fn late_press(&self, campaign: &str, user: &str) -> Option<LatePress> {
         self.late.lock().unwrap_or_else(PoisonError::into_inner).find(campaign, user)
-    }
-
-    /// Remembers a press that came too late.
-    pub(crate) fn remember_late(&self, press: &Press, number: u64) {
-        let mut late = self.late.lock().unwrap_or_else(PoisonError::into_inner);
-        late.add(&press.campaign, &press.user, LatePress { at_us: press.at_us, number });
     }
 
     /// Until when the topic has all presses of this process, in µs since the epoch. 0 before the first write.

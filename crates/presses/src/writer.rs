@@ -15,7 +15,7 @@ use tokio::{
 };
 
 use crate::{
-    line::{Line, TOO_LATE},
+    line::Line,
     record::{Gap, PRESSES_TOPIC, PressRecord},
     recorder::{Chunk, Press, Recorder, now_us},
     topic::{self, Found, TopicLimits},
@@ -25,6 +25,8 @@ use crate::{
 const INTERVAL: Duration = Duration::from_millis(250);
 /// Largest number of full chunks that are taken at once. Their presses need more memory than in the chunks.
 const CHUNKS_AT_ONCE: usize = 64;
+/// Presses that go through each table together. The tables are large, and the cache misses of a short loop overlap.
+const GROUP: usize = 128;
 /// How long the writer waits for the answers to earlier presses, in µs. A win is answered later than a refusal, because it must be
 /// on disk first.
 const LATE_ANSWERS_US: i64 = 500_000;
@@ -81,19 +83,19 @@ impl Writer {
                 is_drained = self.take(&mut waiting);
                 let until = if is_last { i64::MAX } else { now_us() - LATE_ANSWERS_US };
                 let ready = waiting.partition_point(|press: &Press| press.at_us <= until);
-                for press in waiting.drain(..ready) {
-                    let record = line.add(&press);
-                    self.recorder.count(&press, record.is_none());
-                    if let Some(record) = record {
-                        if let Some(number) = record.number.filter(|_| press.verdict == TOO_LATE) {
-                            self.recorder.remember_late(&press, number);
+                for group in waiting[..ready].chunks(GROUP) {
+                    let group: Vec<_> = group.iter().map(|press| (press, line.add(press))).collect();
+                    self.recorder.note(&group);
+                    for (press, record) in &group {
+                        if let Some(record) = record {
+                            output.push(&press.campaign, record).await;
                         }
-                        output.push(&press.campaign, &record).await;
                     }
                     if line.is_full() {
                         output.push_repeated(&mut line).await;
                     }
                 }
+                waiting.drain(..ready);
                 if is_last || Instant::now() >= next_repeated {
                     output.push_repeated(&mut line).await;
                     next_repeated = Instant::now() + REPEATED_EVERY;
