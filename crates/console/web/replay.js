@@ -19,7 +19,7 @@ export function replay({ draw, slider, button, labels, until, end, show, done })
     now = Math.min(until, Math.max(0, time));
     slider.value = now;
     show(now);
-    draw(now, calm.matches ? 0 : 350 / slowness(now, end, until));
+    draw(now, calm.matches || now === until ? 0 : 350 / slowness(now, end, until));
   }
   function tick(time) {
     seek(now + Math.min(50, time - before) / slowness(now, end, until));

@@ -4,15 +4,16 @@ use std::{collections::HashMap, hash::BuildHasher};
 
 use foldhash::quality::RandomState;
 
-use crate::{record::PressRecord, recorder::Press};
+use crate::{
+    record::{PressRecord, TOO_LATE},
+    recorder::Press,
+};
 
 /// Number of latest answers whose repetitions are recognised. A user who presses on and on stays among them.
 const REMEMBERED: usize = 65_536;
 
 /// Verdicts of presses that were in line for a coupon.
 pub(crate) const IN_LINE: [&str; 3] = ["won", "waitlisted", TOO_LATE];
-/// Verdict of presses after the last coupon.
-pub(crate) const TOO_LATE: &str = "sold_out";
 
 /// The presses of all campaigns, in the order of their arrival.
 #[derive(Default)]

@@ -6,6 +6,8 @@ use serde::{Deserialize, Serialize};
 
 /// Topic of all answered presses. The key of a record is the campaign's id.
 pub const PRESSES_TOPIC: &str = "dibs.presses";
+/// Verdict of presses after the last coupon.
+pub(crate) const TOO_LATE: &str = "sold_out";
 
 /// A press, or several presses of one user with the same answer. The JSON is a format.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -12,8 +12,7 @@ use std::{
 
 use crate::{
     late::{LatePress, LatePresses},
-    line::TOO_LATE,
-    record::PressRecord,
+    record::{PressRecord, TOO_LATE},
 };
 
 /// Presses in a chunk.
