@@ -30,6 +30,10 @@ use super::{
     view::{self, WinView},
 };
 
+// A name that is given as a text would be parsed for each claim.
+static IDEMPOTENCY_KEY: header::HeaderName = header::HeaderName::from_static("idempotency-key");
+static TRACEPARENT: header::HeaderName = header::HeaderName::from_static(dibs_trace::HEADER);
+
 /// A response whose body is in one piece.
 pub(crate) type Plain = hyper::Response<Full<Bytes>>;
 
@@ -124,7 +128,7 @@ pub(crate) fn trace_of(headers: &HeaderMap) -> Option<Trace> {
     if !dibs_trace::is_on() {
         return None;
     }
-    headers.get(dibs_trace::HEADER).and_then(|value| Trace::parse(value.as_bytes()))
+    headers.get(&TRACEPARENT).and_then(|value| Trace::parse(value.as_bytes()))
 }
 
 /// Claims, and answers with the verdict.
@@ -201,7 +205,7 @@ static SOLD_OUT: LazyLock<Vec<u8>> = LazyLock::new(|| Problem::verdict(Verdict::
 
 /// The `Idempotency-Key` header; empty without one.
 pub(crate) fn request_key(headers: &HeaderMap) -> Result<&str, Problem> {
-    let Some(value) = headers.get("idempotency-key") else { return Ok("") };
+    let Some(value) = headers.get(&IDEMPOTENCY_KEY) else { return Ok("") };
     let key = std::str::from_utf8(value.as_bytes());
     let key = key.map_err(|_| Problem::invalid("the Idempotency-Key is not UTF-8"))?;
     RequestKey::check(key).map_err(Problem::invalid)?;

@@ -20,7 +20,7 @@ use futures_util::future::BoxFuture;
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use http_body_util::{BodyExt, Either, Full, LengthLimitError, Limited};
 use hyper::{
-    HeaderMap, Method, Request, Response,
+    Method, Request, Response,
     body::{Body as _, Frame, Incoming},
     header::{self, HeaderValue},
     server::conn::http1,
@@ -204,7 +204,7 @@ async fn plain_claims(
     short: &mut ShortPath,
     end: &mut FuturesUnordered<impl Future<Output = End>>,
 ) -> io::Result<bool> {
-    let (app, mut headers) = (&connection.app, HeaderMap::new());
+    let app = &connection.app;
     loop {
         tokio::select! {
             biased;
@@ -212,24 +212,23 @@ async fn plain_claims(
             end = end.next() => return Ok(end != Some(End::Idle)),
         }
         connection.begun.fetch_add(1, Ordering::Relaxed);
-        let (request, arrived) = (&short.request, Instant::now());
-        headers.clear();
+        let ((request, headers), arrived) = (short.claim(), Instant::now());
         let reply = match app.check_origin(request) {
             Ok(page) => {
-                page.inspect(|origin| let_read(&mut headers, origin));
+                page.inspect(|origin| let_read(headers, origin));
                 plain_claim(app, request).await.unwrap_or_else(Reply::Problem)
             }
             Err(problem) => Reply::Problem(problem),
         };
         app.answer_times.record(arrived, Instant::now());
-        let (status, body) = reply.into_parts(&mut headers);
+        let (status, body) = reply.into_parts(headers);
         let is_last = app.stop.has_changed().unwrap_or(true);
         if is_last {
             headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
         }
         tokio::select! {
             biased;
-            sent = short.send(status, &headers, &body) => sent?,
+            sent = short.send(status, &body) => sent?,
             // The client does not read its answers.
             Some(End::Idle) = end.next() => return Ok(false),
         }

@@ -5,6 +5,7 @@
 
 use std::{
     cell::RefCell,
+    future::poll_fn,
     io::{self, Cursor, Write},
     mem::MaybeUninit,
     time::{Duration, SystemTime, UNIX_EPOCH},
@@ -27,68 +28,94 @@ const MAX_BYTES: usize = 4 * 1024;
 const MAX_HEADERS: usize = 40;
 /// How long the body may follow its head. Many clients write the two one after the other.
 const BODY_WAIT: Duration = Duration::from_millis(10);
+/// Most unused buffers that a thread keeps.
+const SPARE_BUFFERS: usize = 256;
 
-/// A connection that has had only plain claims. It uses its buffers and its request again.
+/// What a connection needs from reading a claim until its answer is sent.
+#[derive(Default)]
+struct Buffers {
+    input: BytesMut,
+    /// Its parts refer to `input`.
+    request: Request<Bytes>,
+    response_headers: HeaderMap,
+    response: Vec<u8>,
+}
+
+thread_local! {
+    /// A waiting connection has no buffers. So all refusals of a thread use the same ones, which stay in the processor's cache.
+    #[expect(clippy::vec_box, reason = "they move with each request")]
+    static SPARE: RefCell<Vec<Box<Buffers>>> = const { RefCell::new(Vec::new()) };
+}
+
+fn take_spare() -> Box<Buffers> {
+    SPARE.with_borrow_mut(Vec::pop).unwrap_or_default()
+}
+
+fn give_back(mut buffers: Box<Buffers>) {
+    // Drops all references to the input, so that the next read can reuse it.
+    buffers.request.headers_mut().clear();
+    (*buffers.request.uri_mut(), *buffers.request.body_mut()) = Default::default();
+    SPARE.with_borrow_mut(|spare| {
+        if spare.len() < SPARE_BUFFERS {
+            spare.push(buffers);
+        }
+    });
+}
+
+/// A connection that has had only plain claims.
 pub(crate) struct ShortPath {
     stream: TcpStream,
-    /// Where the next bytes are read to.
-    buffer: BytesMut,
     /// Bytes that belong to no answered request.
     unread: Bytes,
-    /// The latest claim. Its parts refer to the buffer.
-    pub(crate) request: Request<Bytes>,
-    response: Vec<u8>,
+    buffers: Option<Box<Buffers>>,
 }
 
 impl ShortPath {
     pub(crate) fn new(stream: TcpStream) -> ShortPath {
-        let mut request = Request::default();
-        *request.method_mut() = Method::POST;
-        ShortPath { stream, buffer: BytesMut::new(), unread: Bytes::new(), request, response: Vec::new() }
+        ShortPath { stream, unread: Bytes::new(), buffers: None }
+    }
+
+    /// The latest claim, and the headers of its response.
+    pub(crate) fn claim(&mut self) -> (&Request<Bytes>, &mut HeaderMap) {
+        let buffers = self.buffers.as_mut().expect("a claim was read");
+        buffers.response_headers.clear();
+        (&buffers.request, &mut buffers.response_headers)
     }
 
     /// Waits for the next request. Returns whether it is a plain claim. Can be cancelled without a loss of bytes.
     pub(crate) async fn next_claim(&mut self) -> io::Result<bool> {
         if self.unread.is_empty() {
-            // Drops all references to the buffer, so that the read can reuse it.
-            self.request.headers_mut().clear();
-            *self.request.uri_mut() = Uri::default();
-            (*self.request.body_mut(), self.unread) = (Bytes::new(), Bytes::new());
-            self.unread = self.read().await?;
+            self.unread = Bytes::new();
+            self.buffers.take().into_iter().for_each(give_back);
+            poll_fn(|cx| self.stream.poll_read_ready(cx)).await?;
         }
-        let Some((head, end)) = read_head(&self.unread, &mut self.request) else { return Ok(false) };
+        let Buffers { input, request, .. } = &mut **self.buffers.get_or_insert_with(take_spare);
+        if self.unread.is_empty() {
+            self.unread = read(&mut self.stream, input).await?;
+        }
+        let Some((head, end)) = read_head(&self.unread, request) else { return Ok(false) };
         if self.unread.len() < end
-            && let Ok(more) = tokio::time::timeout(BODY_WAIT, self.read()).await
+            && let Ok(more) = tokio::time::timeout(BODY_WAIT, read(&mut self.stream, input)).await
         {
             self.unread = [&self.unread[..], &more?].concat().into();
         }
         if self.unread.len() < end {
             return Ok(false);
         }
-        *self.request.body_mut() = self.unread.split_to(end).split_off(head);
+        *request.body_mut() = self.unread.split_to(end).split_off(head);
         Ok(true)
     }
 
-    async fn read(&mut self) -> io::Result<Bytes> {
-        self.buffer.reserve(MAX_BYTES);
-        self.stream.read_buf(&mut self.buffer).await?;
-        Ok(self.buffer.split().freeze())
-    }
-
     /// Sends a response with one write.
-    pub(crate) async fn send(
-        &mut self,
-        status: StatusCode,
-        headers: &HeaderMap,
-        body: &[u8],
-    ) -> io::Result<()> {
-        let out = &mut self.response;
+    pub(crate) async fn send(&mut self, status: StatusCode, body: &[u8]) -> io::Result<()> {
+        let Buffers { response: out, response_headers: headers, .. } =
+            &mut **self.buffers.as_mut().expect("a claim was read");
         out.clear();
         for part in ["HTTP/1.1 ", status.as_str(), " ", status.canonical_reason().unwrap_or_default(), "\r\n"]
         {
             out.extend_from_slice(part.as_bytes());
         }
-        for (name, value) in headers {
+        for (name, value) in &*headers {
             for part in [name.as_ref(), &b": "[..], value.as_bytes(), b"\r\n"] {
                 out.extend_from_slice(part);
             }
@@ -108,6 +135,12 @@ impl ShortPath {
     }
 }
 
+async fn read(stream: &mut TcpStream, input: &mut BytesMut) -> io::Result<Bytes> {
+    input.reserve(MAX_BYTES);
+    stream.read_buf(input).await?;
+    Ok(input.split().freeze())
+}
+
 /// The campaign id in `/v1/campaigns/{id}/claims`. `None` if the path is percent-encoded: the router handles that,
 /// and valid ids never need it.
 pub(crate) fn claim_path(path: &str) -> Option<&str> {
@@ -121,6 +154,7 @@ fn read_head(bytes: &Bytes, request: &mut Request<Bytes>) -> Option<(usize, usiz
     let mut head = httparse::Request::new(&mut []);
     let Ok(Status::Complete(size)) = head.parse_with_uninit_headers(bytes, &mut headers) else { return None };
     let (Some("POST"), Some(path), Some(1)) = (head.method, head.path, head.version) else { return None };
+    *request.method_mut() = Method::POST;
     *request.uri_mut() = Uri::from_maybe_shared(bytes.slice_ref(path.as_bytes())).ok()?;
     claim_path(request.uri().path())?;
     request.headers_mut().clear();
