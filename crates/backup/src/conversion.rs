@@ -4,20 +4,24 @@
 //! data until the copies are in their places. Every step can be repeated after a crash.
 
 use std::{
-    fs::{self, File},
+    fs::{self, File, TryLockError},
     io::{self, BufReader, BufWriter, Read, Write},
     os::unix::fs::{DirBuilderExt, OpenOptionsExt},
     path::{Path, PathBuf},
+    time::{Duration, Instant},
 };
 
 use dibs_log::batch::{Batch, BatchHeader, HEADER_BYTES};
 
 use crate::{
     BackupError,
-    files::{self, CONVERTED, CONVERTING, Kind},
-    source::{list, partitions},
+    files::{self, CONVERTED, CONVERTING, GENERATION, Kind},
+    source::{list, new_id, partitions},
     target::lock_folder,
 };
+
+/// How long a conversion waits for the running round of a copy.
+const ROUND_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Gets topic, partition and batch, in the order of the log. Returns the bytes that replace the batch.
 type Convert<'a> = dyn FnMut(&str, u32, &Batch<'_>) -> io::Result<Option<Vec<u8>>> + 'a;
@@ -29,6 +33,21 @@ impl Conversion {
     /// Refers to a data folder. Changes nothing.
     pub fn of(folder: &Path) -> Conversion {
         Conversion(folder.into())
+    }
+
+    /// Makes the next round of each copy wait until the returned file is dropped.
+    pub fn hold_copies(&self) -> Result<File, BackupError> {
+        let (folder, start) = (File::open(&self.0).map_err(failed(&self.0))?, Instant::now());
+        // NFS cannot lock a folder. There a copy fails if it meets a conversion.
+        while matches!(folder.try_lock(), Err(TryLockError::WouldBlock)) {
+            if start.elapsed() > ROUND_TIMEOUT {
+                return Err(BackupError::Order(
+                    "a backup or another erasure is running. Erase when it has ended".into(),
+                ));
+            }
+            std::thread::sleep(Duration::from_millis(5));
+        }
+        Ok(folder)
     }
 
     /// Whether a conversion is committed and has not ended.
@@ -91,6 +110,9 @@ impl Conversion {
 
     /// Lets a server use the folder again.
     pub fn end(&self) -> Result<(), BackupError> {
+        let generation = self.0.join(GENERATION);
+        fs::write(&generation, new_id()).map_err(failed(&generation))?;
+        sync(&generation)?;
         fs::remove_dir_all(self.0.join(CONVERTED)).map_err(failed(&self.0))?;
         sync(&self.0)
     }

@@ -25,6 +25,8 @@ pub(crate) const INCOMING: &str = "copy.incoming";
 pub(crate) const CONVERTING: &str = ".converting";
 /// The same folder when all files are complete.
 pub(crate) const CONVERTED: &str = ".converted";
+/// Has another content after each conversion.
+pub(crate) const GENERATION: &str = ".generation";
 /// The file that is locked while a process uses the folder.
 pub(crate) const LOCK: &str = ".lock";
 

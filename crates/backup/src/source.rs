@@ -42,6 +42,9 @@ pub struct Known {
     files: BTreeMap<String, KnownFile>,
     /// Hashes of the ledger's blocks.
     ledger: Vec<u64>,
+    /// Content of [`files::GENERATION`].
+    #[serde(default)]
+    generation: String,
 }
 
 impl Known {
@@ -101,7 +104,10 @@ impl Source {
 
     /// Sends everything that is new, and a mark. Copies the ledger if the last copy is old enough.
     pub fn round(&mut self, send: &mut Send<'_>) -> Result<Mark, BackupError> {
+        // See `Conversion::hold_copies`.
+        let _no_conversion = fs::File::open(&self.folder).inspect(|folder| drop(folder.lock_shared()));
         self.check_unconverted()?;
+        self.forget_converted_files();
         // Snapshots of the state must not be ahead of the ledger, and the ledger must not be ahead of the log.
         let mut whole = self.open_whole_files(false)?;
         let ledger = self.copy_ledger()?;
@@ -139,6 +145,15 @@ impl Source {
         self.known.mark.clone_from(&mark.id);
         send(Step::Mark(mark.clone()))?;
         Ok(mark)
+    }
+
+    /// After a conversion, sends all files again in one round. A new file may have the inode of the old one.
+    fn forget_converted_files(&mut self) {
+        let generation = fs::read_to_string(self.folder.join(files::GENERATION)).unwrap_or_default();
+        if generation != self.known.generation {
+            self.known.files.values_mut().for_each(|file| file.inode = u64::MAX);
+            (self.known.generation, self.ledger_due) = (generation, None);
+        }
     }
 
     /// Old and converted files do not fit each other.
@@ -390,7 +405,7 @@ pub(crate) fn list(folder: &Path) -> Result<Vec<(String, bool)>, BackupError> {
 }
 
 /// A number that no other mark has.
-fn new_id() -> String {
+pub(crate) fn new_id() -> String {
     let random = std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), SystemTime::now());
     format!("{random:016x}")
 }

@@ -550,7 +550,7 @@ mod tests {
             apply(&mut state, format!(r#"{{"type":"create","rules":{rules},{create}}}"#));
             assert_eq!(state.at(0).max_rank, if rules == 1 { Rank::MAX } else { (1 << 20) - 1 });
             // A million wins would take seconds, so the test pretends that the pattern has only three codes.
-            state.campaigns[0].max_rank = 3;
+            state.campaigns[0].load_mut(Timestamp(0)).max_rank = 3;
             let claim = |user| format!(r#"{{"type":"claim","user":"{user}"}}"#);
             let cancel = |user| format!(r#"{{"type":"cancel","user":"{user}"}}"#);
             assert_eq!(apply(&mut state, claim("ann")), Verdict::Won { rank: 1 });

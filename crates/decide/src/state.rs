@@ -3,6 +3,7 @@
 use alloc::{
     boxed::Box,
     collections::{BTreeMap, BTreeSet},
+    sync::Arc,
     vec::Vec,
 };
 use core::ops::Bound;
@@ -14,8 +15,14 @@ use crate::{
     campaign::{Campaign, ChangeKind},
     code_numbers::CodeNumbers,
     event::Event,
+    listing::{Archive, Listing},
     record::{Context, Record},
 };
+
+/// Most campaigns that one step of archiving looks at.
+const STEP_CAMPAIGNS: usize = 2_000;
+/// Written bytes after which a step of archiving ends.
+const STEP_BYTES: usize = 1 << 20;
 
 /// Index of a campaign in its [`State`], in the order of creation. It never changes.
 pub type CampaignIndex = u32;
@@ -32,7 +39,9 @@ pub struct State {
     pub(crate) next: Offset,
     /// Index by campaign id. Never iterated, because the order depends on the seed.
     pub(crate) names: HashMap<CampaignId, CampaignIndex, foldhash::quality::FixedState>,
-    pub(crate) campaigns: Vec<Campaign>,
+    pub(crate) campaigns: Vec<Listing>,
+    /// Campaigns that have an intake topic.
+    with_intake: Vec<CampaignIndex>,
     /// The same campaigns in the order of their ids.
     sorted: BTreeMap<CampaignId, CampaignIndex>,
     /// Campaigns in which time alone changes something, by the next time at which it does.
@@ -54,6 +63,7 @@ impl State {
             next: 0,
             names: HashMap::with_hasher(hasher),
             campaigns: Vec::new(),
+            with_intake: Vec::new(),
             sorted: BTreeMap::new(),
             due: BTreeSet::new(),
             touched: BTreeSet::new(),
@@ -77,7 +87,7 @@ impl State {
         match (self.names.get(campaign), command) {
             (Some(&index), command) => {
                 let emit = |event| events.push((index, event));
-                let campaign = &mut self.campaigns[index as usize];
+                let campaign = self.campaigns[index as usize].load_mut(self.now);
                 let (due_at, touched_at) = (campaign.due_at(), campaign.touched_at());
                 let verdict = campaign.apply(context, &command, emit);
                 move_key(&mut self.due, index, due_at, campaign.due_at());
@@ -129,10 +139,38 @@ impl State {
         let index = self.campaigns.len() as CampaignIndex;
         self.names.insert(campaign.id.clone(), index);
         self.sorted.insert(campaign.id.clone(), index);
-        self.due.insert((campaign.due_at(), index));
+        move_key(&mut self.due, index, Timestamp::NEVER, campaign.due_at());
         self.touched.insert((campaign.touched_at(), index));
-        self.campaigns.push(campaign);
+        self.with_intake.extend(campaign.spec.intake.as_ref().map(|_| index));
+        self.campaigns.push(Listing::new(campaign));
         index
+    }
+
+    /// Archives some of the campaigns that ended long ago, from the index `from` on. Returns where the next step begins. `None` at
+    /// the end of the list, or after a failed write.
+    pub fn archive_idle(
+        &mut self,
+        archive: &Arc<dyn Archive>,
+        now: Timestamp,
+        from: CampaignIndex,
+    ) -> Option<CampaignIndex> {
+        let (mut next, mut written) = (from as usize, 0);
+        while next < from as usize + STEP_CAMPAIGNS && written < STEP_BYTES {
+            written += self.campaigns.get_mut(next)?.archive_if_idle(archive, now, self.seed)?;
+            next += 1;
+        }
+        Some(next as CampaignIndex)
+    }
+
+    /// A campaign that opens after `now` and within this time.
+    pub fn next_opening(&self, now: Timestamp, seconds: u32) -> Option<&Campaign> {
+        let until = now.plus_seconds(seconds);
+        self.due(until).find(|campaign| (now..=until).contains(&campaign.spec.opens_at))
+    }
+
+    /// Campaigns that have an intake topic.
+    pub fn with_intake(&self) -> impl Iterator<Item = &Listing> {
+        self.with_intake.iter().map(|index| &self.campaigns[*index as usize])
     }
 
     /// Campaigns for which an `open`, `end`, `expire` or `remind` may be due at this time.
@@ -141,15 +179,15 @@ impl State {
     }
 
     /// Campaigns in the order of their last change or win, from the one after this position on.
-    pub fn touched_after(&self, position: Touched) -> impl DoubleEndedIterator<Item = (Touched, &Campaign)> {
+    pub fn touched_after(&self, position: Touched) -> impl DoubleEndedIterator<Item = (Touched, &Listing)> {
         let after = (Bound::Excluded(position), Bound::Unbounded);
-        self.touched.range(after).map(|position| (*position, self.at(position.1)))
+        self.touched.range(after).map(|position| (*position, &self.campaigns[position.1 as usize]))
     }
 
     /// Campaigns in the order of their ids, from the one after `id` on.
-    pub fn campaigns_after<'a>(&'a self, id: &str) -> impl Iterator<Item = &'a Campaign> + use<'a> {
+    pub fn campaigns_after<'a>(&'a self, id: &str) -> impl Iterator<Item = &'a Listing> + use<'a> {
         let after = (Bound::Excluded(id), Bound::Unbounded);
-        self.sorted.range::<str, _>(after).map(|(_, index)| self.at(*index))
+        self.sorted.range::<str, _>(after).map(|(_, index)| &self.campaigns[*index as usize])
     }
 
     /// Offset after the last applied record, where the next read starts.
@@ -164,7 +202,7 @@ impl State {
 
     /// Finds a campaign by id.
     pub fn campaign(&self, id: &str) -> Option<&Campaign> {
-        self.names.get(id).map(|i| &self.campaigns[*i as usize])
+        self.names.get(id).map(|i| self.at(*i))
     }
 
     /// Which win has which imported code, and which codes were removed. `None` if the campaign does not exist and has no
@@ -175,16 +213,16 @@ impl State {
 
     /// Returns the campaign with this index.
     pub fn at(&self, index: CampaignIndex) -> &Campaign {
-        &self.campaigns[index as usize]
+        self.campaigns[index as usize].load()
     }
 
     /// All campaigns, in the order of creation.
-    pub fn campaigns(&self) -> &[Campaign] {
+    pub fn campaigns(&self) -> &[Listing] {
         &self.campaigns
     }
 }
 
-/// Moves a campaign in an index by time.
+/// Moves a campaign in an index by time. The index leaves out [`Timestamp::NEVER`].
 fn move_key(
     keys: &mut BTreeSet<(Timestamp, CampaignIndex)>,
     index: CampaignIndex,
@@ -193,6 +231,6 @@ fn move_key(
 ) {
     if from != to {
         keys.remove(&(from, index));
-        keys.insert((to, index));
+        keys.extend((to != Timestamp::NEVER).then_some((to, index)));
     }
 }

@@ -112,6 +112,8 @@ pub(crate) struct Winners {
     hasher: foldhash::quality::FixedState,
     /// Number of wins that use a unit.
     live: u64,
+    /// Number of wins with the flag [`ISSUED`].
+    issued: u64,
 }
 
 impl Winners {
@@ -122,6 +124,7 @@ impl Winners {
             by_user: HashTable::new(),
             hasher: foldhash::quality::FixedState::with_seed(seed),
             live: 0,
+            issued: 0,
         }
     }
 
@@ -135,6 +138,7 @@ impl Winners {
         (status, flags): (Status, u8),
     ) {
         let rank = self.push(user, key, claim, decided, status);
+        self.issued += u64::from(status != Status::Won && flags & ISSUED != 0);
         self.slots[rank as usize - 1].flags = flags;
     }
 
@@ -161,6 +165,10 @@ impl Winners {
 
     pub(crate) fn live(&self) -> u64 {
         self.live
+    }
+
+    pub(crate) fn issued(&self) -> u64 {
+        self.issued
     }
 
     pub(crate) fn get(&self, rank: Rank) -> Option<Win<'_>> {
@@ -214,6 +222,7 @@ impl Winners {
             }
         };
         self.live += u64::from(status.is_live());
+        self.issued += u64::from(status == Status::Won);
         self.slots.push(Slot {
             text,
             offset: claim.0,
@@ -236,6 +245,7 @@ impl Winners {
         self.live -= u64::from(slot.status.is_live());
         slot.status = status;
         if status == Status::Won {
+            self.issued += u64::from(slot.flags & ISSUED == 0);
             slot.flags |= ISSUED;
         }
         slot.decided = decided.unwrap_or(slot.decided);

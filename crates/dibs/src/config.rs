@@ -7,6 +7,7 @@ mod cluster;
 mod events;
 mod file;
 mod redacted;
+mod retention;
 mod settings;
 
 use std::{
@@ -31,6 +32,7 @@ pub(crate) use cluster::client_config;
 pub(crate) use events::{EventsConfig, is_webhook, webhook};
 pub(crate) use redacted::Redacted;
 use redacted::{LedgerSetting, is_secret_name};
+pub(crate) use retention::Retention;
 pub(crate) use settings::{CLUSTER_SCHEME, ServerSettings};
 
 use crate::text_file;
@@ -39,7 +41,7 @@ use crate::text_file;
 const MAX_CONNECTIONS: usize = 1 << 30;
 
 /// The sources of a server's configuration: flags, variables and a file.
-#[derive(clap::Args)]
+#[derive(Clone, clap::Args)]
 pub(crate) struct ConfigSource {
     #[command(flatten)]
     settings: ServerSettings,
@@ -125,6 +127,8 @@ pub(crate) struct ServerConfig {
     pub(crate) secret: Option<Secret>,
     /// How many presses are kept. `None` if presses are not recorded.
     pub(crate) presses: Option<TopicLimits>,
+    /// `None` if user ids are kept.
+    pub(crate) retention: Option<Retention>,
     /// Definitions of the sagas that the server runs.
     pub(crate) sagas: Vec<Definition>,
     /// How the shop presents its event pages.
@@ -204,8 +208,9 @@ impl ServerConfig {
         let gate = cluster::gate(&settings)?;
         let sagas = settings.sagas.as_deref().map(read_sagas).transpose()?.unwrap_or_default();
         let shop = settings.event_page.as_deref().map(read_shop).transpose()?.unwrap_or_default();
-        let presses = press_limits(&settings)?;
         Ok(ServerConfig {
+            presses: press_limits(&settings)?,
+            retention: Retention::new(&settings)?,
             data: settings.data.expect("has a default"),
             listen,
             kafka,
@@ -226,7 +231,6 @@ impl ServerConfig {
             cluster,
             gate,
             secret,
-            presses,
             sagas,
             shop,
         })

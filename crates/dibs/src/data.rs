@@ -59,8 +59,13 @@ fn delete_copy(folder: &Path) -> std::io::Result<()> {
 fn open_with(folder: &Path, config: StoreConfig) -> anyhow::Result<Arc<Store>> {
     let store = open_while_converted(folder, config)?;
     // Checked under the lock of the store, so that no conversion is committed afterwards.
-    if dibs_backup::Conversion::of(folder).is_committed() {
-        bail!("`dibs erase` has not finished in {}. Run the same command again", folder.display());
+    let conversion = dibs_backup::Conversion::of(folder);
+    conversion.discard()?;
+    if conversion.is_committed() {
+        bail!(
+            "`dibs erase` has not finished in {}. Start the server, or run the same command again",
+            folder.display()
+        );
     }
     Ok(store)
 }

@@ -172,7 +172,9 @@ impl SmallTables {
         }
         let mut rows: BTreeMap<Arc<str>, _> =
             self.campaigns.into_iter().map(|(row, counts)| (row.id.clone(), (row, counts))).collect();
-        for (campaign, expected_counts) in replay.state.campaigns().iter().zip(&expected.counts) {
+        for (campaign, expected_counts) in
+            replay.state.campaigns().iter().map(|c| c.load()).zip(&expected.counts)
+        {
             let id = campaign.id().as_str();
             match rows.remove(id) {
                 None => audit.differ(format!("{id}: the log has this campaign, the ledger does not")),
@@ -246,7 +248,7 @@ async fn compare_coupons<L: Ledger>(
     audit: &mut Audit,
 ) -> Result<Sums, AuditError> {
     let (state, number) = (&replay.state, replay.place.number);
-    let campaigns = state.campaigns();
+    let campaigns: Vec<_> = state.campaigns().iter().map(|c| c.load()).collect();
     let index: BTreeMap<&str, usize> =
         campaigns.iter().enumerate().map(|(i, c)| (c.id().as_str(), i)).collect();
     let mut sums = Sums { counts: vec![Counts::default(); campaigns.len()], windows: BTreeMap::new() };
@@ -261,7 +263,7 @@ async fn compare_coupons<L: Ledger>(
         for row in &page {
             audit.rows += 1;
             let expected =
-                index.get(&*row.campaign).and_then(|&i| Some((i, replay.row(&campaigns[i], row.rank)?)));
+                index.get(&*row.campaign).and_then(|&i| Some((i, replay.row(campaigns[i], row.rank)?)));
             let Some((i, expected)) = expected else {
                 if !advanced {
                     audit.differ(describe::extra(row));

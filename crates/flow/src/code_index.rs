@@ -84,10 +84,11 @@ impl Partition {
         let mut asked = 0;
         {
             let (state, table) = (self.state(), self.code_index.table.read().expect("no panic while locked"));
-            let quiet = table.campaigns(codes::hash(code)).map(|index| state.at(index));
+            let quiet = table.campaigns(codes::hash(code)).map(|index| &state.campaigns()[index as usize]);
             for campaign in quiet.chain(state.touched_after(table.end).map(|(_, campaign)| campaign)) {
                 asked += 1;
-                if let Some(rank) = codes.rank(campaign, code).filter(|rank| is_meant(campaign, *rank))
+                if let Some(rank) =
+                    codes.find_win(campaign, code).filter(|rank| is_meant(campaign.load(), *rank))
                     && found.iter().all(|(id, _)| id != campaign.id())
                 {
                     found.push((campaign.id().clone(), rank));
@@ -121,7 +122,8 @@ impl Partition {
         let table = self.code_index.table.read().expect("no panic while locked");
         let (position, campaign) = state.touched_after(table.end).next()?;
         let known = table.counts.get(&position.1).copied().unwrap_or(0);
-        let (id, codes, ranks) = (campaign.id().clone(), campaign.spec().codes.clone(), campaign.ranks());
+        let (id, codes, ranks) =
+            (campaign.id().clone(), campaign.spec().codes.clone(), campaign.summary().ranks);
         let is_quiet = position.0.0 < state.now().0.max(self.clock.now().0) - QUIET_MS;
         is_quiet.then_some(Next { position, id, codes, ranks, known })
     }

@@ -10,7 +10,7 @@ use std::{
     sync::{Arc, RwLock},
 };
 
-use dibs_decide::Campaign;
+use dibs_decide::{Campaign, Listing};
 use dibs_model::{CampaignId, CodeSource, Pattern, Rank};
 use siphasher::sip::SipHasher24;
 
@@ -174,14 +174,30 @@ impl Codes {
 
     /// The rank of a code. It can be a rank that no win has yet.
     pub fn rank(&self, campaign: &Campaign, code: &str) -> Option<Rank> {
-        match &campaign.spec().codes {
+        let number = self.number_of(campaign.id(), &campaign.spec().codes, code)?;
+        match campaign.spec().codes {
+            CodeSource::Pattern(_) => Some(number),
+            CodeSource::Imported => campaign.code_numbers().rank(number),
+        }
+    }
+
+    /// The rank of the win with this code. An archived campaign is loaded only if the code is one of its own.
+    pub(crate) fn find_win(&self, campaign: &Listing, code: &str) -> Option<Rank> {
+        let number = self.number_of(campaign.id(), &campaign.spec().codes, code)?;
+        match campaign.spec().codes {
+            CodeSource::Pattern(_) => (number <= campaign.summary().ranks).then_some(number),
+            CodeSource::Imported => campaign.load().code_numbers().rank(number),
+        }
+    }
+
+    /// The inverse of [`Codes::code_of`].
+    fn number_of(&self, id: &CampaignId, source: &CodeSource, code: &str) -> Option<u32> {
+        match source {
             CodeSource::Pattern(pattern) => {
-                let value = self.permutation(campaign.id(), pattern).backward(pattern.parse(code)?);
-                Rank::try_from(value).ok().filter(|r| *r > 0)
+                let value = self.permutation(id, pattern).backward(pattern.parse(code)?);
+                u32::try_from(value).ok().filter(|number| *number > 0)
             }
-            CodeSource::Imported => {
-                campaign.code_numbers().rank(self.with_list(campaign.id(), |list| list.number(code))?)
-            }
+            CodeSource::Imported => self.with_list(id, |list| list.number(code)),
         }
     }
 

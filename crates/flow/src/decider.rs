@@ -17,6 +17,7 @@ use dibs_model::{CampaignId, Command, Offset, Timestamp, Verdict};
 use tokio::time::Instant;
 
 use crate::{
+    archive::Archiver,
     intake::Answer,
     partition::Partition,
     reader::{Isolation, RecordError, RecordReader},
@@ -91,6 +92,7 @@ pub struct Decider {
     sent: Option<(CampaignId, Command<'static>, Instant)>,
     /// See [`Decider::probe`].
     probed: Option<Instant>,
+    archiver: Archiver,
 }
 
 #[derive(Clone, Copy)]
@@ -108,6 +110,7 @@ impl Decider {
         let reader = RecordReader::new(partition.log.clone(), next, Isolation::All);
         let checked = Timestamp(i64::MIN);
         Decider {
+            archiver: Archiver::new(partition.archive.clone()),
             partition,
             reader,
             decided: Vec::new(),
@@ -126,6 +129,9 @@ impl Decider {
                 self.catch_up()?;
                 self.send_due_commands();
                 self.probe();
+                if committed.is_none_or(|group| group.to - group.from < RUSH) {
+                    self.archive_if_due();
+                }
                 Ok(committed)
             }
             Err(error) => {
@@ -229,6 +235,13 @@ impl Decider {
                     self.sent = Some((campaign.id().clone(), command, Instant::now()));
                 }
             }
+        }
+    }
+
+    fn archive_if_due(&mut self) {
+        let now = self.partition.clock.now();
+        if self.archiver.is_due(now) {
+            self.archiver.step(&mut self.partition.state.write().expect("no panic while locked"), now);
         }
     }
 

@@ -18,6 +18,9 @@ use crate::{
 /// Header of an event with its user.
 const SUBJECT: &str = "ce_subject";
 
+/// Shortest id that is searched inside other texts. Shorter ones look like amounts and words.
+const DISTINCT_BYTES: usize = 8;
+
 /// Whose ids are erased.
 #[derive(Default)]
 pub struct Selection {
@@ -110,6 +113,16 @@ impl Erasure {
                 USER_MEMBERS.contains(&member) || self.selection.members.iter().any(|m| m == member);
             names_user.then(|| self.alias(campaign, value))?
         })
+    }
+
+    /// Whether a selected user is a word of a longer text, such as an error message or the id of a saga.
+    pub fn is_mentioned_in(&self, bytes: &[u8]) -> bool {
+        let text = String::from_utf8_lossy(bytes);
+        let in_word = |c: char| c.is_ascii_alphanumeric();
+        let users = self.selection.users.iter().filter(|user| user.len() >= DISTINCT_BYTES);
+        users
+            .flat_map(|user| text.match_indices(user))
+            .any(|(at, user)| !text[..at].ends_with(in_word) && !text[at + user.len()..].starts_with(in_word))
     }
 
     /// Whether these bytes are the id of a selected user, also as a Java long, or JSON with such a text anywhere.

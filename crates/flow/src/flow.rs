@@ -18,6 +18,7 @@ use metrics::gauge;
 use tokio::sync::watch;
 
 use crate::{
+    archive::new_archive,
     clock::Clock,
     code_import::{CodeImport, ImportError, RemoveCodesError, RemovedCodes},
     codes::Codes,
@@ -134,8 +135,16 @@ impl Flow {
         for place in places(&store) {
             let number = place.number;
             let log = store.partition(CLAIMS_TOPIC, number).expect("the topic has this partition");
-            let state = snapshot::load(&store, number, &log).unwrap_or_else(initial_state);
-            partitions.push(Arc::new(Partition::new(place, log, cluster.clone(), state, config)));
+            let state =
+                snapshot::load(&store, number, &log, config.clock.now()).unwrap_or_else(initial_state);
+            partitions.push(Arc::new(Partition::new(
+                place,
+                log,
+                cluster.clone(),
+                state,
+                new_archive(&store),
+                config,
+            )));
         }
         let assigned =
             if cluster.is_none() { partitions.iter().map(|p| p.number).collect() } else { BTreeSet::new() };
@@ -348,6 +357,14 @@ impl Flow {
     /// The partition of a campaign.
     pub fn partition(&self, campaign: &str) -> &Arc<Partition> {
         &self.partitions[partition_of(campaign, self.partitions.len() as u32) as usize]
+    }
+
+    /// A campaign that opens within this time.
+    pub fn next_opening(&self, seconds: u32) -> Option<CampaignId> {
+        let now = self.clock.now();
+        self.partitions
+            .iter()
+            .find_map(|partition| Some(partition.state().next_opening(now, seconds)?.id().clone()))
     }
 
     /// All partitions.

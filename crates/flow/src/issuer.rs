@@ -19,6 +19,7 @@ use tokio::{
 };
 
 use crate::{
+    archive::{Archiver, new_archive},
     clock::Clock,
     code_import::CodeImport,
     codes::Codes,
@@ -27,7 +28,7 @@ use crate::{
     partition::Partition,
     reader::{CHUNK_BYTES, Isolation, RecordError, RecordReader},
     remote::{RemoteLog, end_offset},
-    rows::{coupons_of, event_of, ledger_changes},
+    rows::{event_of, ledger_changes},
     snapshot::{self, initial_state},
     throttle::{IssueLimit, OBSERVATION, Throttle},
     topics::{CLAIMS_TOPIC, Place},
@@ -148,6 +149,7 @@ struct Keeping {
     dead: DeadLetters,
     publish: Option<Publish>,
     note: TransitNote,
+    archiver: Archiver,
     /// Whether the outbox is known to have no row of this partition. Only this issuer adds some.
     outbox_is_empty: bool,
 }
@@ -204,7 +206,17 @@ impl<L: Ledger> Issuer<L> {
                 let dead = open_dead_letters(&storage, &place, &log, lease.next_offset).await?;
                 let IssuerStorage { store, import, publish, .. } = storage;
                 let note = TransitNote::new(store.clone(), number);
-                Some(Keeping { store, import, since: 0, dead, publish, note, outbox_is_empty: false })
+                let archiver = Archiver::new(new_archive(&store));
+                Some(Keeping {
+                    archiver,
+                    store,
+                    import,
+                    since: 0,
+                    dead,
+                    publish,
+                    note,
+                    outbox_is_empty: false,
+                })
             }
             None => None,
         };
@@ -229,11 +241,13 @@ impl<L: Ledger> Issuer<L> {
         partition.issuance.set_fenced(false);
         let mut paced = Instant::now();
         loop {
+            self.archive_if_due(&partition.clock);
             if self.reader.is_at_end() {
                 let more = async {
                     // Wakes up now and then, so that the reported limit is up to date.
                     while self.wait_for_records(OBSERVATION).await.is_err() {
                         self.check_position(&partition.issuance).await?;
+                        self.archive_if_due(&partition.clock);
                     }
                     tokio::time::sleep_until(paced).await;
                     self.wait_for_calm().await;
@@ -262,7 +276,7 @@ impl<L: Ledger> Issuer<L> {
         while !self.reader.is_at_end() {
             self.step(None).await?;
         }
-        Ok(self.state.campaigns().iter().map(coupons_of).sum())
+        Ok(self.state.campaigns().iter().map(|c| c.summary().coupons).sum())
     }
 
     /// Reads a chunk of the log, decides it and writes it. Returns its bytes; 0 at the end of the log. Updates the
@@ -512,9 +526,16 @@ impl<L: Ledger> Issuer<L> {
                 if is_last { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
             })?;
         }
-        let coupons = state.campaigns().iter().map(|c| (c.id().clone(), coupons_of(c)));
+        let coupons = state.campaigns().iter().map(|c| (c.id().clone(), c.summary().coupons));
         issuance.start(lease.next_offset, coupons);
         Ok(())
+    }
+
+    fn archive_if_due(&mut self, clock: &Clock) {
+        while let Some(keeping) = self.keeping.as_mut().filter(|keeping| keeping.archiver.is_due(clock.now()))
+        {
+            keeping.archiver.step(&mut self.state, clock.now());
+        }
     }
 
     /// Writes a snapshot of the state once enough log was read since the last one; `read` are the bytes read since the
@@ -549,8 +570,9 @@ fn trace_rows(partition: &Partition, changes: &[(Offset, Change)]) {
     }
     for (offset, change) in changes {
         if let (Change::Issued(coupon), Some(parent)) = (change, partition.trace_of(*offset)) {
-            let start =
-                partition.time_of(*offset).map_or_else(dibs_trace::now, |time| time.0 as u64 * 1_000_000);
+            let time =
+                if coupon.offset == *offset { Some(coupon.timestamp) } else { partition.time_of(*offset) };
+            let start = time.map_or_else(dibs_trace::now, |time| time.0 as u64 * 1_000_000);
             let attributes = [("dibs.campaign", &*coupon.campaign)];
             parent.child().end(parent, Kind::Internal, "write coupon", start, &attributes);
         }

@@ -156,7 +156,7 @@ impl<L: Ledger> Issuers<L> {
         let (place, log, issuers) = (partition.place, partition.log.clone(), self.clone());
         async move {
             let Issuers { ledger, codes, throttle, storage, failed: _ } = issuers;
-            let state = snapshot::load(&storage.store, place.number, &log);
+            let state = snapshot::load(&storage.store, place.number, &log, storage.clock.now());
             Issuer::start(place, log, ledger, codes, throttle, state, Some(storage)).await
         }
     }

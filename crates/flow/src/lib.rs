@@ -9,6 +9,7 @@
 //! [`codes`] and [`receipt`] make what a winner gets, [`audit`] compares log and ledger, and [`Flow`] starts everything
 //! over a [`Store`](dibs_log::Store) and a ledger. This crate does not know HTTP, the command line or the Kafka protocol.
 
+mod archive;
 pub mod audit;
 mod batch_writer;
 mod clock;

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use dibs_decide::{Campaign, State};
+use dibs_decide::{Archive, Listing, State};
 use dibs_log::PartitionLog;
 use dibs_model::{Command, Offset, Timestamp, Verdict};
 use dibs_trace::{Recent, Trace};
@@ -25,7 +25,6 @@ use crate::{
     issuance::Issuance,
     reader::{Entry, Isolation, RecordReader},
     remote::{Appender, RemoteLog, Tickets, end_offset},
-    rows::coupons_of,
     topics::{CLAIMS_TOPIC, Place},
 };
 
@@ -58,6 +57,8 @@ pub struct Partition {
     pub(crate) is_active: AtomicBool,
     /// Written by the decider only, a chunk of log at a time.
     pub(crate) state: RwLock<State>,
+    /// Takes the old campaigns of the state.
+    pub(crate) archive: Arc<dyn Archive>,
     intake: Mutex<Intake>,
     /// Notified after each group of records that was decided.
     pub(crate) moved: Notify,
@@ -94,6 +95,7 @@ impl Partition {
         log: Arc<PartitionLog>,
         cluster: Option<Arc<dyn RemoteLog>>,
         state: State,
+        archive: Arc<dyn Archive>,
         config: &FlowConfig,
     ) -> Self {
         let appender = Appender::new(&log, cluster.as_ref());
@@ -104,6 +106,7 @@ impl Partition {
             tickets: appender.tickets(),
             is_active: AtomicBool::new(cluster.is_none()),
             state: RwLock::new(state),
+            archive,
             intake: Mutex::new(Intake::new(appender, config.in_flight)),
             moved: Notify::new(),
             caught_up: AtomicBool::new(false),
@@ -208,7 +211,7 @@ impl Partition {
     pub fn follow_issuer(&self, next: Offset) {
         let coupons: Option<Vec<_>> = {
             let state = self.state();
-            let of_campaign = |campaign: &Campaign| (campaign.id().clone(), coupons_of(campaign));
+            let of_campaign = |campaign: &Listing| (campaign.id().clone(), campaign.summary().coupons);
             (next >= state.next_offset()).then(|| state.campaigns().iter().map(of_campaign).collect())
         };
         match coupons {

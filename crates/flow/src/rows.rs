@@ -11,11 +11,6 @@ use crate::codes::Codes;
 /// Days after the closing time during which an event still tells of it.
 const NEWS_DAYS: u32 = 7;
 
-/// Number of rows that a campaign has in the ledger, once everything decided is written.
-pub(crate) fn coupons_of(campaign: &Campaign) -> u64 {
-    (1..=campaign.ranks()).filter_map(|r| campaign.win_by_rank(r)).filter(|w| w.issued).count() as u64
-}
-
 /// Turns an event of a campaign into changes of the ledger. The campaign's state must be the one after the record.
 pub(crate) fn ledger_changes(
     campaign: &Campaign,

@@ -1,8 +1,13 @@
 //! Snapshots of a partition's state, so that a start need not replay the whole log. Decider and issuer both start from
 //! them.
 
+use std::sync::Arc;
+
 use dibs_decide::State;
 use dibs_log::{PartitionLog, Store};
+use dibs_model::Timestamp;
+
+use crate::archive::new_archive;
 
 /// Name of a partition's snapshot in the data folder.
 fn file_name(partition: u32) -> String {
@@ -20,11 +25,11 @@ pub(crate) fn initial_state() -> State {
 }
 
 /// Reads a partition's snapshot. `None` if there is none that fits the log: the log is replayed then.
-pub(crate) fn load(store: &Store, partition: u32, log: &PartitionLog) -> Option<State> {
+pub(crate) fn load(store: &Arc<Store>, partition: u32, log: &PartitionLog, now: Timestamp) -> Option<State> {
     let name = file_name(partition);
     let state = match store.get(&name) {
         Ok(None) => None,
-        Ok(Some(bytes)) => State::restore(&bytes, seed(partition))
+        Ok(Some(bytes)) => State::restore_with(&bytes, seed(partition), Some((&new_archive(store), now)))
             .inspect_err(|error| tracing::warn!(name, %error, "the snapshot is not used"))
             .ok(),
         Err(error) => {

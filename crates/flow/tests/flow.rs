@@ -244,3 +244,33 @@ async fn a_stop_also_ends_if_the_issuer_of_another_node_is_ahead() {
     flow.partition("c").follow_issuer(1_000);
     flow.stop().await;
 }
+
+#[tokio::test]
+async fn an_old_campaign_leaves_memory_and_its_coupon_can_still_be_redeemed() {
+    let (folder, clock) = (tempfile::tempdir().unwrap(), dibs_flow::Clock::by_hand(Timestamp(1)));
+    let disk = Arc::new(dibs_log::DiskStorage::new(folder.path()).unwrap());
+    let store = Arc::new(Store::open(disk, StoreConfig::default()).unwrap());
+    let config = FlowConfig { clock: clock.clone(), ..FlowConfig::default() };
+    let (flow, ledger) = (Flow::start(store, &Secret::new([1; 32]), &config).unwrap(), ledger(folder.path()));
+    flow.issue_into(&ledger).unwrap();
+    create(&flow, "old", generated()).await;
+    for user in ["ann", "bob", "cho"] {
+        claim(&flow, "old", user).await.unwrap();
+    }
+    let partition = flow.partition("old");
+    let [won, never_won] = [2, 4].map(|rank| flow.codes().code(partition.state().at(0), rank).unwrap());
+    clock.set(Timestamp(1).plus_days(30));
+    // The decider archives after it has answered, so only the second answer comes later.
+    create(&flow, "new", generated()).await;
+    create(&flow, "newer", generated()).await;
+    partition.issuance.reached(partition.high_watermark()).await;
+    assert!(partition.find_code(flow.codes(), &never_won, |_, _| true).is_empty());
+    assert!(!partition.state().campaigns()[0].is_in_memory());
+    assert_eq!(partition.find_code(flow.codes(), &won, |_, _| true), [(CampaignId::new("old").unwrap(), 2)]);
+    assert_eq!(claim(&flow, "old", "bob").await.unwrap(), Verdict::AlreadyWon { rank: 2 });
+    let redeem = Command::Redeem { rank: 2, by: "till".into(), key: "".into() };
+    assert!(matches!(partition.command("old", &redeem, "").await.unwrap().verdict, Verdict::Redeemed { .. }));
+    partition.issuance.reached(partition.high_watermark()).await;
+    assert!(audit(flow.store(), &*ledger, flow.codes()).await.unwrap().is_exact());
+    flow.stop().await;
+}

@@ -60,7 +60,9 @@ pub(crate) async fn list(State(app): State<Arc<App>>) -> Json<Value> {
             }
             // Nobody opens or ends a campaign: its time comes.
             let by_people = |kind| !matches!(kind, ChangeKind::Open | ChangeKind::End);
-            for change in campaign.changes().filter(|change| by_people(change.kind) && change.at >= since.0) {
+            for change in
+                campaign.load().changes().filter(|change| by_people(change.kind) && change.at >= since.0)
+            {
                 let mut details = json!({ "subject": campaign.id().as_str() });
                 match change.kind {
                     ChangeKind::Restock { units } => details["count"] = units.into(),

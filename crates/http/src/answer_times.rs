@@ -34,7 +34,7 @@ thread_local! {
     static OWN: OnceCell<Arc<Counts>> = const { OnceCell::new() };
 }
 
-/// Answer times of this process, which has only one of these.
+/// Answer times of a server. Each runtime may have only one of these, because its threads remember their counts.
 pub(crate) struct AnswerTimes {
     start: Instant,
     threads: Mutex<Vec<Arc<Counts>>>,

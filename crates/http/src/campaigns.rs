@@ -95,8 +95,9 @@ pub(crate) async fn list(
         return Err(Problem::invalid("limit must be 1 to 1000"));
     }
     let after = page.after.as_deref().unwrap_or_default();
-    let has_label =
-        |campaign: &&Campaign| page.label.as_deref().is_none_or(|label| campaign.spec().has_label(label));
+    let has_label = |campaign: &&dibs_decide::Listing| {
+        page.label.as_deref().is_none_or(|label| campaign.spec().has_label(label))
+    };
     let mut ids: Vec<CampaignId> = Vec::new();
     for partition in app.flow.partitions() {
         // One more tells whether there is another page.

@@ -186,7 +186,7 @@ pub(crate) async fn of_user(
     let mut coupons = Vec::new();
     for partition in app.flow.partitions() {
         let mut wins = Vec::new();
-        for campaign in partition.state().campaigns() {
+        for campaign in partition.state().campaigns().iter().filter_map(|c| c.load_for(&user)) {
             let from = wins.len();
             let held = campaign.wins_of(&user).filter(|w| w.issued || w.status == Status::Reserved);
             wins.extend(held.map(|win| WinView::new(campaign, win)));

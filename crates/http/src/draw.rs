@@ -7,9 +7,9 @@ use axum::{
     extract::State,
     response::{IntoResponse, Response},
 };
-use dibs_decide::Campaign;
+use dibs_decide::{Campaign, Summary};
 use dibs_flow::{audit::draw_entries, now};
-use dibs_model::{Command, Timestamp, Verdict};
+use dibs_model::{CampaignSpec, Command, Timestamp, Verdict};
 use hyper::{StatusCode, header};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -42,20 +42,20 @@ fn round_after(end: Timestamp) -> i64 {
 pub(crate) const STATES: [&str; 3] = ["open", "due", "drawn"];
 
 /// The state of the draw. `None` if nothing is drawn.
-pub(crate) fn state(campaign: &Campaign) -> Option<&'static str> {
-    let end = campaign.spec().draw_end()?;
+pub(crate) fn state(spec: &CampaignSpec, summary: Summary) -> Option<&'static str> {
+    let end = spec.draw_end()?;
     let [open, due, drawn] = STATES;
-    match campaign.draw_seed() {
-        Some(_) => Some(drawn),
-        None if campaign.is_closed() => None,
-        None if now() < end => Some(open),
-        None => Some(due),
+    match summary {
+        Summary { is_drawn: true, .. } => Some(drawn),
+        Summary { is_closed: true, .. } => None,
+        _ if now() < end => Some(open),
+        _ => Some(due),
     }
 }
 
 /// The draw as a part of the campaign. `None` if nothing is drawn.
 pub(crate) fn shown(campaign: &Campaign) -> Option<Value> {
-    let (end, state) = (campaign.spec().draw_end()?, state(campaign)?);
+    let (end, state) = (campaign.spec().draw_end()?, state(campaign.spec(), campaign.summary())?);
     let round = round_after(end);
     let mut shown = json!({
         "seconds": campaign.spec().draw_seconds, "until": view::time(end), "state": state,

@@ -23,6 +23,7 @@ mod ops;
 mod origin;
 mod overview;
 mod own_page;
+mod pause;
 mod people;
 mod presses;
 mod problem;
@@ -75,6 +76,7 @@ pub use jwt::{JwtConfig, KeyFile, Verifier};
 use live::Proofs;
 use ops::Audits;
 pub use origin::WebOrigin;
+pub use pause::{SHORT_PAUSE, serve_pause};
 pub use presses::Presses;
 use problem::Problem;
 pub use prometheus::Metrics;
@@ -83,6 +85,8 @@ pub use server::serve;
 use streams::Streams;
 pub use user::UserSource;
 
+/// Recent claims that mean a rush.
+const RUSH_CLAIMS: u64 = 500;
 /// Largest body of a request, in bytes.
 const BODY_BYTES: usize = 64 * 1024;
 /// Largest body of a code import, in bytes.
@@ -195,6 +199,11 @@ impl App {
         };
         app.set_admin_key(config.admin_key.as_deref());
         app
+    }
+
+    /// Whether the server has answered many claims in the last seconds.
+    pub fn is_in_rush(&self) -> bool {
+        self.answer_times.summary(Instant::now()).is_some_and(|latest| latest.count >= RUSH_CLAIMS)
     }
 
     /// Adds the sagas of this server.

@@ -7,7 +7,7 @@ use std::{
 };
 
 use axum::{Json, extract::State};
-use dibs_decide::{Campaign, ChangeKind, Win};
+use dibs_decide::{Campaign, Win};
 use dibs_flow::now;
 use dibs_model::{Rank, Timestamp};
 use serde_json::{Value, json};
@@ -28,7 +28,7 @@ pub(crate) async fn show(
     let waiting = {
         let state = partition.state();
         let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
-        if let Some(at) = started_at(campaign).filter(|at| *at <= now()) {
+        if let Some(at) = campaign.started_at().filter(|at| *at <= now()) {
             live["started_at"] = view::time(at).into();
             if let Some(counts) = app.presses.as_ref().and_then(|presses| presses.counts(&id, at)) {
                 let has_all = !app.flow.is_in_cluster();
@@ -65,13 +65,6 @@ pub(crate) async fn show(
         live["proof"] = proof;
     }
     Ok(Json(live))
-}
-
-/// When the first claim could win. `None` if an old log does not tell.
-pub(crate) fn started_at(campaign: &Campaign) -> Option<Timestamp> {
-    let created = campaign.changes().find(|change| change.kind == ChangeKind::Create).map(|change| change.at);
-    let opens_at = Some(campaign.spec().opens_at).filter(|at| at.0 > 0);
-    created.max(opens_at)
 }
 
 /// When the latest win was claimed.

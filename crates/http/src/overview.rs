@@ -3,13 +3,13 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use axum::{Json, extract::State};
-use dibs_decide::{Campaign, Phase};
+use dibs_decide::{Listing, Phase};
 use dibs_flow::{Partition, now};
 use dibs_model::Timestamp;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{App, campaigns::with_note, draw, extract::Query, live::started_at, problem::Problem};
+use super::{App, campaigns::with_note, draw, extract::Query, problem::Problem};
 
 #[derive(Deserialize)]
 pub(crate) struct Search {
@@ -42,17 +42,17 @@ impl Search {
     }
 
     /// Whether texts, label and draw match. The text to find is in small letters.
-    fn matches(&self, campaign: &Campaign, text: &str) -> bool {
+    fn matches(&self, campaign: &Listing, text: &str) -> bool {
         let spec = campaign.spec();
         let texts = [campaign.id().as_str(), &*spec.title, &*spec.labels, &*spec.note];
         self.label.as_deref().is_none_or(|label| spec.has_label(label))
-            && self.draw.as_deref().is_none_or(|wanted| draw::state(campaign) == Some(wanted))
+            && self.draw.as_deref().is_none_or(|wanted| draw::state(spec, campaign.summary()) == Some(wanted))
             && (text.is_empty() || texts.iter().any(|own| own.to_lowercase().contains(text)))
     }
 }
 
 /// Reads all campaigns of a partition in steps.
-fn read_all(partition: &Partition, mut read: impl FnMut(&Campaign, Timestamp)) {
+fn read_all(partition: &Partition, mut read: impl FnMut(&Listing, Timestamp)) {
     for from in (0..).step_by(AT_ONCE) {
         let state = partition.state();
         let Some(campaigns) = state.campaigns().get(from..).filter(|rest| !rest.is_empty()) else { return };
@@ -78,19 +78,21 @@ pub(crate) async fn show(
     }
     let (text, now) = (search.find.to_lowercase(), now());
     let (mut counts, mut found, mut older) = (BTreeMap::<&str, usize>::new(), Vec::new(), 0);
-    let mut see = |campaign: &Campaign, decided: Timestamp| {
+    let mut see = |campaign: &Listing, decided: Timestamp| {
         if !search.matches(campaign, &text) {
             return;
         }
         let phase = campaign.display_phase_at(now.max(decided)).name();
-        if !search.is_search() && phase == Phase::Closed.name() && campaign.touched_at().0 < now.0 - RECENT_MS
+        if !search.is_search()
+            && phase == Phase::Closed.name()
+            && campaign.summary().touched_at.0 < now.0 - RECENT_MS
         {
             older += 1;
             return;
         }
         *counts.entry(phase).or_default() += 1;
         if search.state.as_deref().is_none_or(|wanted| wanted == phase) {
-            let distance = started_at(campaign).map_or(i64::MAX, |at| (at.0 - now.0).abs());
+            let distance = campaign.summary().started_at.map_or(i64::MAX, |at| (at.0 - now.0).abs());
             found.push((distance, campaign.id().clone()));
         }
     };

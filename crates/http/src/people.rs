@@ -14,7 +14,7 @@ use super::{
     campaigns::shown,
     coupons::{self, In},
     extract::Query,
-    live::{last_win_at, read_wins, started_at},
+    live::{last_win_at, read_wins},
     problem::Problem,
     sagas,
     server::Peer,
@@ -131,9 +131,11 @@ fn campaigns_of(app: &App, user: &str) -> Vec<Value> {
     for partition in app.flow.partitions() {
         let state = partition.state();
         for campaign in state.campaigns() {
-            let claimed = campaign.wins_of(user).next().map(|win| win.timestamp);
-            let has_place = claimed.is_some() || campaign.position_of(user).is_some();
-            let Some(at) = claimed.or_else(|| started_at(campaign).filter(|at| *at <= dibs_flow::now()))
+            let own = campaign.load_for(user);
+            let claimed = own.and_then(|own| own.wins_of(user).next()).map(|win| win.timestamp);
+            let has_place = claimed.is_some() || own.is_some_and(|own| own.position_of(user).is_some());
+            let Some(at) =
+                claimed.or_else(|| campaign.summary().started_at.filter(|at| *at <= dibs_flow::now()))
             else {
                 continue;
             };
@@ -159,7 +161,7 @@ fn add_claims(app: &App, id: &str, user: &str, person: &mut Value) -> Result<Vec
     {
         let state = partition.state();
         let campaign = state.campaign(id).ok_or_else(|| Problem::unknown_campaign(id))?;
-        for (name, at) in [("started_at", started_at(campaign)), ("last_win_at", last_win_at(campaign))] {
+        for (name, at) in [("started_at", campaign.started_at()), ("last_win_at", last_win_at(campaign))] {
             if let Some(at) = at {
                 person[name] = view::time(at).into();
             }

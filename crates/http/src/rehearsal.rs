@@ -18,8 +18,8 @@ use super::{
 
 /// Most users of a rehearsal. It uses the processors of the server.
 const USERS: u64 = 1_000_000;
-/// A rehearsal must not slow down an opening, so none begins within this time before one, in ms.
-const QUIET_MS: i64 = 120_000;
+/// A rehearsal must not slow down an opening, so none begins within this time before one.
+const QUIET_SECONDS: u32 = 120;
 
 /// Rehearses an opening with this stock and this number of users.
 pub type Rehearse =
@@ -67,8 +67,8 @@ pub(crate) async fn rehearse(
         Problem::new(StatusCode::CONFLICT, "no_rehearsal_now", "A rehearsal would disturb something")
             .detail(why)
     };
-    if let Some(next) = next_opening(&app) {
-        return Err(refused(format!("the campaign {next:?} opens within {} s", QUIET_MS / 1_000)));
+    if let Some(next) = app.flow.next_opening(QUIET_SECONDS) {
+        return Err(refused(format!("the campaign {:?} opens within {QUIET_SECONDS} s", next.as_str())));
     }
     let _running =
         app.rehearsing.try_lock().map_err(|_| refused("another rehearsal is running".to_owned()))?;
@@ -81,14 +81,4 @@ pub(crate) async fn rehearse(
     shown["at"] = view::time(now()).into();
     app.actions.add(&caller, "rehearse", json!({ "subject": id, "count": request.users }));
     Ok(Json(shown))
-}
-
-/// A campaign that opens soon.
-fn next_opening(app: &App) -> Option<String> {
-    let soon = now().0..now().0 + QUIET_MS;
-    app.flow.partitions().iter().find_map(|partition| {
-        let state = partition.state();
-        let next = state.campaigns().iter().find(|campaign| soon.contains(&campaign.spec().opens_at.0));
-        next.map(|campaign| campaign.id().as_str().to_owned())
-    })
 }

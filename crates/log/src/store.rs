@@ -381,6 +381,15 @@ impl Store {
         }
     }
 
+    /// Creates a file without a name on the disk of the data folder. The system frees it when it is dropped or the process ends.
+    pub fn scratch_file(&self) -> io::Result<Box<dyn crate::storage::File>> {
+        const NAME: &str = ".scratch";
+        let _one_at_a_time = self.catalog.lock().unwrap_or_else(PoisonError::into_inner);
+        let file = self.folder.storage.open(NAME, true)?;
+        self.folder.storage.remove(NAME)?;
+        Ok(file)
+    }
+
     /// Names of the small files in the data folder.
     pub fn files(&self) -> io::Result<Vec<String>> {
         let entries = self.folder.storage.list("")?;

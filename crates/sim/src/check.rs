@@ -246,7 +246,7 @@ fn counts_towards_limit(campaign: &Campaign, status: Status) -> bool {
 
 /// Checks the stock, the limit per user and the ranks of every campaign.
 fn check_winners(state: &State) -> Result<(), String> {
-    for campaign in state.campaigns() {
+    for campaign in state.campaigns().iter().map(|c| c.load()) {
         let id = campaign.id().as_str();
         let (mut live, mut users) = (0, BTreeMap::<&str, u32>::new());
         for rank in 1..=campaign.ranks() {

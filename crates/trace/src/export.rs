@@ -2,12 +2,12 @@
 
 use std::{
     env, io,
-    sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel},
+    sync::mpsc::{Receiver, SyncSender, sync_channel},
     thread,
     time::{Duration, Instant},
 };
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::{Kind, Trace};
 
@@ -53,7 +53,7 @@ impl Collector {
     }
 }
 
-pub(crate) struct Exporter(SyncSender<Value>);
+pub(crate) struct Exporter(SyncSender<String>);
 
 impl Exporter {
     pub(crate) fn start(collector: Collector) -> io::Result<Exporter> {
@@ -63,27 +63,29 @@ impl Exporter {
     }
 
     /// Nothing waits for a collector that is slow or away.
-    pub(crate) fn send(&self, span: Value) {
+    pub(crate) fn send(&self, span: String) {
         let _ = self.0.try_send(span);
     }
 }
 
-fn run(collector: &Collector, spans: &Receiver<Value>) {
+fn run(collector: &Collector, spans: &Receiver<String>) {
     let agent: ureq::Agent = ureq::Agent::config_builder().timeout_global(Some(TIMEOUT)).build().into();
     let mut is_failing = false;
     while let Ok(first) = spans.recv() {
         let (mut batch, deadline) = (vec![first], Instant::now() + PAUSE);
-        while batch.len() < BATCH {
-            match spans.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
-                Ok(span) => batch.push(span),
-                Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => break,
+        loop {
+            batch.extend(spans.try_iter().take(BATCH - batch.len()));
+            if batch.len() == BATCH || Instant::now() >= deadline {
+                break;
             }
+            // Waiting on the channel would cost each sender a system call to wake this thread.
+            thread::sleep(PAUSE / 20);
         }
         let mut request = agent.post(&collector.url).header("content-type", "application/json");
         for (name, value) in &collector.headers {
             request = request.header(name, value);
         }
-        let sent = request.send(body(collector, batch).to_string());
+        let sent = request.send(body(collector, &batch));
         // Said once, because it can go on for hours.
         if let Err(error) = &sent
             && !is_failing
@@ -94,13 +96,14 @@ fn run(collector: &Collector, spans: &Receiver<Value>) {
     }
 }
 
-fn body(collector: &Collector, spans: Vec<Value>) -> Value {
-    json!({ "resourceSpans": [{
-        "resource": { "attributes": [attribute("service.name", &collector.service)] },
-        "scopeSpans": [{ "scope": { "name": "dibs", "version": env!("CARGO_PKG_VERSION") }, "spans": spans }],
-    }] })
+fn body(collector: &Collector, spans: &[String]) -> String {
+    let (service, version, spans) =
+        (attribute("service.name", &collector.service), env!("CARGO_PKG_VERSION"), spans.join(","));
+    let scope = format!(r#"{{"scope":{{"name":"dibs","version":"{version}"}},"spans":[{spans}]}}"#);
+    format!(r#"{{"resourceSpans":[{{"resource":{{"attributes":[{service}]}},"scopeSpans":[{scope}]}}]}}"#)
 }
 
+/// A span as JSON. A tree of values would cost the claim dozens of allocations.
 pub(crate) fn span(
     own: &Trace,
     parent: &Trace,
@@ -108,22 +111,27 @@ pub(crate) fn span(
     name: &str,
     (start, end): (u64, u64),
     attributes: &[(&str, &str)],
-) -> Value {
-    json!({
-        "traceId": format!("{:032x}", own.trace),
-        "spanId": format!("{:016x}", own.span),
-        "parentSpanId": format!("{:016x}", parent.span),
-        "name": name,
-        "kind": kind as u8,
+) -> String {
+    let attributes: Vec<_> = attributes.iter().map(|(name, value)| attribute(name, value)).collect();
+    format!(
         // 64-bit numbers are texts in OTLP's JSON.
-        "startTimeUnixNano": start.to_string(),
-        "endTimeUnixNano": end.max(start).to_string(),
-        "attributes": attributes.iter().map(|(name, value)| attribute(name, value)).collect::<Vec<_>>(),
-    })
+        concat!(
+            r#"{{"traceId":"{:032x}","spanId":"{:016x}","parentSpanId":"{:016x}","name":{},"kind":{},"#,
+            r#""startTimeUnixNano":"{}","endTimeUnixNano":"{}","attributes":[{}]}}"#
+        ),
+        own.trace,
+        own.span,
+        parent.span,
+        json!(name),
+        kind as u8,
+        start,
+        end.max(start),
+        attributes.join(",")
+    )
 }
 
-fn attribute(name: &str, value: &str) -> Value {
-    json!({ "key": name, "value": { "stringValue": value } })
+fn attribute(name: &str, value: &str) -> String {
+    format!(r#"{{"key":{},"value":{{"stringValue":{}}}}}"#, json!(name), json!(value))
 }
 
 #[cfg(test)]

@@ -75,7 +75,8 @@ pub fn now() -> u64 {
 pub async fn serve<T>(parent: Option<Trace>, name: &str, answer: impl Future<Output = T>) -> T {
     let Some(parent) = parent else { return answer.await };
     let (span, start) = (parent.child(), now());
-    let answer = CURRENT.scope(span, answer).await;
+    // Boxed, so that all other requests have a smaller future.
+    let answer = Box::pin(CURRENT.scope(span, answer)).await;
     span.end(parent, Kind::Server, name, start, &[]);
     answer
 }
@@ -83,8 +84,11 @@ pub async fn serve<T>(parent: Option<Trace>, name: &str, answer: impl Future<Out
 impl Trace {
     /// Reads a `traceparent`. `None` if no spans are sent, or if the caller does not sample this request.
     pub fn parse(header: &[u8]) -> Option<Trace> {
-        let text = std::str::from_utf8(header).ok().filter(|_| is_on())?;
-        Trace::read(text)
+        // Most callers send the header with every request, and sample few of them.
+        if !is_on() || matches!(header, [b'0', b'0', .., b'0' | b'2']) {
+            return None;
+        }
+        Trace::read(std::str::from_utf8(header).ok()?)
     }
 
     fn read(text: &str) -> Option<Trace> {

@@ -13,7 +13,7 @@ const MOST: usize = 100_000;
 
 /// The traces of the latest sampled things, such as records by offset.
 #[derive(Debug)]
-pub struct Recent<K>(Mutex<(HashMap<K, Trace>, VecDeque<K>)>);
+pub struct Recent<K>(Mutex<(HashMap<K, Trace, foldhash::fast::RandomState>, VecDeque<K>)>);
 
 impl<K> Default for Recent<K> {
     fn default() -> Recent<K> {

@@ -9,6 +9,7 @@ use std::{
 };
 
 use anyhow::{Context, ensure};
+use serde_json::json;
 
 use crate::{
     Common,
@@ -58,8 +59,56 @@ pub(super) fn run(common: &Common) -> anyhow::Result<()> {
     audit.args(["audit", "--secret", std::fs::read_to_string(&installation.secret)?.trim(), "--data"]);
     audit.arg(&copy).args(["--ledger", &installation.database.url]);
     complete(audit)?;
+    erase(&mut installation, &copy, &cluster)?;
+    judge.check_all(installation.node(0))?;
     installation.stop()?;
     judge.report("moved to a cluster and back")
+}
+
+/// Erases a winner with the steps of docs/privacy.md.
+fn erase(installation: &mut Installation, copy: &Path, cluster: &str) -> anyhow::Result<()> {
+    let mut node = installation.node(0).connect()?;
+    node.call("POST", "/v1/campaigns", "", Some(&json!({"id": "private", "stock": 1})))?;
+    let won = node.call("POST", "/v1/campaigns/private/claims", "", Some(&json!({"user": "kim"})))?.body;
+    crate::judge::wait_for_issuers(&mut node)?;
+    installation.remove_nodes()?;
+    let dibs = |args: &[&str]| {
+        let mut command = Command::new(&installation.binary);
+        command.args(args);
+        complete(command)
+    };
+    let folder = copy.display().to_string();
+    let erase = [
+        "erase",
+        "--cluster-copy",
+        "--data",
+        &folder,
+        "--ledger",
+        &installation.database.url,
+        "--user",
+        "kim",
+    ];
+    ensure!(dibs(&erase).is_err(), "an old copy was erased");
+    dibs(&["migrate", "--from", cluster, "--to", &folder])?;
+    dibs(&erase)?;
+    for topic in ["dibs.claims", "dibs.claims-dlt"] {
+        dibs(&["topic", "delete", "--bootstrap-server", &installation.kafka.bootstrap, "--topic", topic])?;
+        // Brokers learn of the deletion one after the other.
+        for broker in installation.kafka.bootstrap.split(',') {
+            let is_gone =
+                |_| dibs(&["topic", "describe", "--bootstrap-server", broker, "--topic", topic]).is_err();
+            ensure!((0..1_000).any(is_gone), "{broker} still has {topic}");
+        }
+    }
+    dibs(&["migrate", "--from", &folder, "--to", cluster])?;
+    installation.start_nodes(1)?;
+    let path = format!("/v1/coupons/{}?campaign=private", won["code"].as_str().context("no win")?);
+    let coupon = installation.node(0).connect()?.call("GET", &path, "", None)?.body;
+    ensure!(
+        coupon["user"].as_str().is_some_and(|user| user.starts_with("erased:")),
+        "the winner stays: {coupon}"
+    );
+    Ok(())
 }
 
 fn migrate(installation: &Installation, from: &Path, to: &str) -> Command {

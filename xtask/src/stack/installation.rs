@@ -119,6 +119,15 @@ impl Installation {
         self.runtime.block_on(self.kafka.await_replicas(CLAIMS_TOPIC))
     }
 
+    /// Stops all nodes, and deletes their copies of the log.
+    pub(crate) fn remove_nodes(&mut self) -> anyhow::Result<()> {
+        for (number, node) in self.nodes.drain(..).enumerate() {
+            node.map(Server::stop).transpose()?;
+            fs::remove_dir_all(self.folder.join(format!("node-{number}")))?;
+        }
+        Ok(())
+    }
+
     /// Stops the nodes in an orderly way, then everything else.
     pub(crate) fn stop(mut self) -> anyhow::Result<()> {
         self.nodes.drain(..).flatten().try_for_each(Server::stop)

@@ -90,7 +90,12 @@ pub(crate) fn run(command: &MigrateCommand) -> anyhow::Result<()> {
             })?;
             store.close()?;
             println!("copied {copied} records");
-            if is_stopped {
+            if is_stopped && !data.join("secret.key").exists() {
+                println!(
+                    "The cluster has the whole log. Start the nodes with --log {} and the same secret as before",
+                    command.to
+                );
+            } else if is_stopped {
                 println!(
                     "The cluster has the whole log. Start the nodes with --log {} and the secret of this server: \
                      --secret-file with a copy of {}",

@@ -18,12 +18,9 @@ const RELOADABLE_WITH_JWT: [&str; 4] = ["jwt_key", "jwt_hmac_secret_file", "jwt_
 /// Reads the configuration again and applies it to the running server.
 pub(super) struct ConfigReloader {
     source: ConfigSource,
-    /// The settings at the start. A difference from them needs a restart, even after several reloads.
-    initial: ServerSettings,
+    /// The settings at the start, with the changes that reloads have applied. Any other difference needs a restart.
+    pub(super) in_effect: ServerSettings,
     initial_kafka: BTreeMap<String, String>,
-    /// The settings of the last successful reload.
-    current: ServerSettings,
-    flow: Arc<Flow>,
     jwt_verifier: Option<Arc<Verifier>>,
 }
 
@@ -32,18 +29,16 @@ impl ConfigReloader {
         source: ConfigSource,
         settings: ServerSettings,
         config: &ServerConfig,
-        flow: Arc<Flow>,
     ) -> ConfigReloader {
         let jwt_verifier =
             if let UserSource::Jwt(verifier) = &config.api.users { Some(verifier.clone()) } else { None };
         let initial_kafka = config.kafka_settings.iter().cloned().collect();
-        let current = settings.clone();
-        ConfigReloader { source, initial: settings, initial_kafka, current, flow, jwt_verifier }
+        ConfigReloader { source, in_effect: settings, initial_kafka, jwt_verifier }
     }
 
     /// Applies the reloadable settings, and logs which changes need a restart. An invalid configuration changes
     /// nothing.
-    pub(super) fn reload(&mut self, app: &App) {
+    pub(super) fn reload(&mut self, app: &App, flow: &Flow) {
         let (settings, config) = match self.source.load() {
             Ok(loaded) => loaded,
             Err(error) => {
@@ -52,25 +47,28 @@ impl ConfigReloader {
             }
         };
         let mut reloadable = BTreeSet::from(RELOADABLE.map(str::to_owned));
+        let changed = settings.differences(&self.in_effect);
+        let own = &mut self.in_effect;
+        (own.admin_key, own.issue_rate, own.hold_ms) =
+            (settings.admin_key, settings.issue_rate, settings.hold_ms);
         app.set_admin_key(config.api.admin_key.as_deref());
-        self.flow.set_issue_rate(config.flow.issue_rate);
-        self.flow.set_gate_wait(config.flow.gate_wait);
+        flow.set_issue_rate(config.flow.issue_rate);
+        flow.set_gate_wait(config.flow.gate_wait);
         if let (Some(verifier), UserSource::Jwt(new)) = (&self.jwt_verifier, &config.api.users) {
             verifier.replace(new);
+            (own.jwt_key, own.jwt_hmac_secret_file) = (settings.jwt_key, settings.jwt_hmac_secret_file);
+            (own.jwt_issuer, own.jwt_audience) = (settings.jwt_issuer, settings.jwt_audience);
             reloadable.extend(RELOADABLE_WITH_JWT.map(str::to_owned));
         }
-        let changed = settings.differences(&self.current);
         let applied: Vec<&str> = changed.intersection(&reloadable).map(String::as_str).collect();
         let applied = if applied.is_empty() { "no change".to_owned() } else { applied.join(", ") };
         tracing::info!("the configuration was reloaded: {applied}");
-        let mut need_restart: BTreeSet<String> =
-            settings.differences(&self.initial).difference(&reloadable).cloned().collect();
+        let mut need_restart: BTreeSet<String> = changed.difference(&reloadable).cloned().collect();
         need_restart.extend(self.changed_kafka_settings(config.kafka_settings));
         if !need_restart.is_empty() {
             let names = need_restart.into_iter().collect::<Vec<_>>().join(", ");
             tracing::warn!("these changed settings take effect after a restart: {names}");
         }
-        self.current = settings;
     }
 
     /// Returns the names of the Kafka settings that differ from those at the start.

@@ -191,6 +191,15 @@ pub(crate) struct ServerSettings {
     #[arg(long, env = "DIBS_PRESS_DAYS", value_name = "DAYS")]
     pub(crate) press_days: Option<u64>,
 
+    /// Erase the user ids of a campaign this many days after it has closed. The server pauses for this, about once a day at most
+    /// [default: never]
+    #[arg(long, env = "DIBS_ERASE_AFTER_DAYS", value_name = "DAYS")]
+    pub(crate) erase_after_days: Option<u16>,
+
+    /// Begin that pause within an hour after this time of day, such as 04:00+09:00 [default: at any quiet time]
+    #[arg(long, env = "DIBS_ERASE_AT", value_name = "TIME")]
+    pub(crate) erase_at: Option<String>,
+
     /// Secret from which coupon codes and receipts are made, 64 hexadecimal digits [default: secret.key in the data
     /// folder, created at the first start]
     #[arg(long, env = "DIBS_SECRET", value_name = "HEX", hide_env_values = true)]
@@ -249,6 +258,8 @@ impl ServerSettings {
             import_ms: self.import_ms.or(fallback.import_ms),
             press_mb: self.press_mb.or(fallback.press_mb),
             press_days: self.press_days.or(fallback.press_days),
+            erase_after_days: self.erase_after_days.or(fallback.erase_after_days),
+            erase_at: self.erase_at.or(fallback.erase_at),
             secret: self.secret.or(fallback.secret),
             secret_file: self.secret_file.or(fallback.secret_file),
         }

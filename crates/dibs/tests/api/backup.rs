@@ -43,7 +43,7 @@ fn under_load(address: &str, name: &str, during: impl FnOnce()) -> Vec<String> {
 }
 
 /// Starts a server on a copy. These users must have their coupons there, and the ledger must fit the log.
-fn check(folder: &Path, users: &[String]) {
+pub(crate) fn check(folder: &Path, users: &[String]) {
     let server = Server::start_in(folder, &[]);
     let api = Api::new(&server.address);
     for user in users {
@@ -54,6 +54,15 @@ fn check(folder: &Path, users: &[String]) {
         assert_eq!(audit["exact"], true, "{audit}");
         (audit["not_yet_issued"] == 0).then_some(())
     });
+}
+
+pub(crate) fn wait_for_copy(copy: &Path) {
+    let mark = || {
+        let state = std::fs::read(copy.join("copy.state")).ok()?;
+        serde_json::from_slice::<Value>(&state).ok()?["time"].as_i64()
+    };
+    let now = jiff::Timestamp::now().as_millisecond();
+    wait_until("the copy has everything up to now", || mark().filter(|time| *time > now));
 }
 
 fn create_campaign(server: &Server) {
@@ -96,14 +105,7 @@ fn another_server_continues_with_a_copy_that_follows() {
     std::fs::create_dir(&copy).unwrap();
     let (data, to) = (server.folder().to_str().unwrap(), copy.to_str().unwrap());
     let mut follower = dibs_command(&["backup", "--follow", "--data", data, "--to", to]).spawn().unwrap();
-    let mark = || {
-        let state = std::fs::read(copy.join("copy.state")).ok()?;
-        serde_json::from_slice::<Value>(&state).ok()?["time"].as_i64()
-    };
-    let users = under_load(&server.address, "u", || {
-        let now = jiff::Timestamp::now().as_millisecond();
-        wait_until("the copy has everything up to now", || mark().filter(|time| *time > now));
-    });
+    let users = under_load(&server.address, "u", || wait_for_copy(&copy));
     // Both machines lose their power at once.
     follower.kill().unwrap();
     follower.wait().unwrap();

@@ -9,10 +9,11 @@ use std::{
 use serde_json::{Value, json};
 
 use crate::{
+    backup::{check, wait_for_copy},
     cli::stdout,
     contract::Api,
     events::read_events,
-    server::{Server, run_dibs, wait_until},
+    server::{ADMIN_KEY, Server, dibs_command, run_dibs, wait_until},
 };
 
 const GONE: &str = "김철수@example.com";
@@ -77,7 +78,7 @@ fn an_erased_user_is_in_no_file_and_everything_else_holds() {
     wait_until("the commands of the sagas", || {
         (!files_with(&data.join("payments.commands-0"), STAYS).is_empty()).then_some(())
     });
-    assert!(erase(&data, &["--user", GONE], 3).contains("Stop it"));
+    assert!(erase(&data, &["--user", GONE, "--dry-run"], 3).contains("dry run"));
     assert!(server.stop().success());
 
     let before = files_with(&data, GONE);
@@ -118,7 +119,7 @@ fn only_campaigns_that_closed_long_enough_ago_lose_their_users() {
 }
 
 #[test]
-fn an_interrupted_erasure_locks_the_folder_until_it_is_run_again() {
+fn an_interrupted_erasure_locks_the_folder_until_it_is_finished() {
     let folder = two_campaigns();
     let (data, audit) = (folder.path(), ["audit", "--data", folder.path().to_str().unwrap()]);
     let sql = |sql| rusqlite::Connection::open(data.join("ledger.db")).unwrap().execute_batch(sql).unwrap();
@@ -126,7 +127,7 @@ fn an_interrupted_erasure_locks_the_folder_until_it_is_run_again() {
     assert!(erase(data, &["--user", GONE], 3).contains("not finished"));
     assert!(expect(&run_dibs(&audit), 3).contains("`dibs erase` has not finished"));
     sql("DROP TRIGGER no");
-    erase(data, &["--user", GONE], 0);
+    assert!(Server::start_in(data, &["--events", "off"]).stop().success());
     assert_eq!(files_with(data, GONE), [] as [PathBuf; 0]);
     expect(&run_dibs(&audit), 0);
 }
@@ -153,4 +154,109 @@ fn a_draw_can_be_checked_after_its_users_are_erased() {
     let server = Server::start_in(folder.path(), &[]);
     assert_eq!(entries(&server), before);
     expect(&run_dibs(&["audit", "--draw", "d", "--url", &server.url()]), 0);
+}
+
+fn server_with_a_winner(args: &[&str]) -> Server {
+    let server = Server::start(args);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 2})).expect_status(201);
+    api.claim("c", GONE).expect_status(201);
+    wait_until("the event", || {
+        (!files_with(&server.folder().join("dibs.coupons-0"), GONE).is_empty()).then_some(())
+    });
+    server
+}
+
+#[test]
+fn a_running_server_erases_and_continues_with_its_reloaded_settings() {
+    let config = tempfile::NamedTempFile::new().unwrap();
+    let mut server = server_with_a_winner(&["--config", config.path().to_str().unwrap()]);
+    fs::write(&config, format!("admin_key = '{ADMIN_KEY}'\nuser_header = 'needs-a-restart'")).unwrap();
+    server.send_sighup();
+    server.wait_for_log("was reloaded");
+    erase(server.folder(), &["--user", GONE], 0);
+    assert!(erase(server.folder(), &["--user", GONE], 0).contains("No record"));
+    assert_eq!(files_with(server.folder(), GONE), [] as [PathBuf; 0]);
+    let api = Api::new(&server.address);
+    assert_eq!(api.post("/v1/campaigns/c/claims", &json!({"user": STAYS})).expect_status(201)["rank"], 2);
+    api.call("POST", "/v1/audit", &[], b"").expect_status(401);
+    assert_eq!(api.post("/v1/audit", &Value::Null).expect_status(200)["exact"], true);
+    assert!(server.stop().success());
+    assert!(!server.log().contains(GONE));
+}
+
+#[test]
+fn a_server_does_not_pause_before_an_opening_or_for_a_wrong_request() {
+    let server = server_with_a_winner(&[]);
+    assert!(erase(server.folder(), &["--campaign", "c"], 3).contains("is not closed"));
+    let soon = (jiff::Timestamp::now() + jiff::SignedDuration::from_mins(9)).to_string();
+    Api::new(&server.address)
+        .post("/v1/campaigns", &json!({"id": "soon", "stock": 1, "opens_at": soon}))
+        .expect_status(201);
+    assert!(erase(server.folder(), &["--user", GONE], 3).contains("soon opens within"));
+    assert!(!server.log().contains("pausing"));
+}
+
+#[test]
+fn users_disappear_by_themselves_after_the_retention_period() {
+    let folder = two_campaigns();
+    let server = Server::start_in(folder.path(), &["--erase-after-days", "0"]);
+    server.wait_for_log("user ids were erased");
+    Api::new(&server.address).claim("runs", STAYS).expect_status(200);
+    assert_eq!(files_with(folder.path(), GONE), [] as [PathBuf; 0]);
+    drop(server);
+    let server = Server::start_in(folder.path(), &["--erase-after-days", "0"]);
+    wait_until("the search for due campaigns", || {
+        Api::new(&server.address)
+            .get_as_admin("/metrics")
+            .text()
+            .contains("dibs_erasure_due_campaigns 0")
+            .then_some(())
+    });
+    assert!(!server.log().contains("pausing"));
+}
+
+#[test]
+fn a_long_pause_answers_503_and_ends_when_the_ledger_is_repaired() {
+    let server = server_with_a_winner(&[]);
+    let sql = |sql| {
+        rusqlite::Connection::open(server.folder().join("ledger.db")).unwrap().execute_batch(sql).unwrap()
+    };
+    sql("CREATE TRIGGER no BEFORE UPDATE ON coupons BEGIN SELECT RAISE(ABORT, 'no'); END");
+    assert!(erase(server.folder(), &["--user", GONE], 3).contains("not finished"));
+    let api = || Api::new(&server.address);
+    api().claim("c", STAYS).expect_problem(503, "not_ready");
+    assert_eq!(api().get("/healthz").status, 200);
+    sql("DROP TRIGGER no");
+    wait_until("the server continues", || (api().claim("c", STAYS).status == 201).then_some(()));
+    assert_eq!(files_with(server.folder(), GONE), [] as [PathBuf; 0]);
+}
+
+#[test]
+fn a_copy_that_follows_loses_the_erased_user_too() {
+    let (server, copy) = (server_with_a_winner(&[]), tempfile::tempdir().unwrap());
+    let (data, to) = (server.folder().to_str().unwrap(), copy.path().to_str().unwrap());
+    let mut follower = dibs_command(&["backup", "--follow", "--data", data, "--to", to]).spawn().unwrap();
+    wait_for_copy(copy.path());
+    assert!(!files_with(&copy.path().join("ledger.db"), GONE).is_empty());
+    erase(server.folder(), &["--user", GONE], 0);
+    Api::new(&server.address).claim("c", STAYS).expect_status(201);
+    wait_for_copy(copy.path());
+    follower.kill().unwrap();
+    follower.wait().unwrap();
+    assert_eq!(files_with(copy.path(), GONE), [] as [PathBuf; 0]);
+    check(copy.path(), &[STAYS.into()]);
+}
+
+#[test]
+fn a_user_inside_a_text_of_a_saga_is_reported() {
+    let sagas = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&sagas, SAGAS).unwrap();
+    let server =
+        server_with_a_winner(&["--kafka-listen", "127.0.0.1:0", "--sagas", sagas.path().to_str().unwrap()]);
+    let start = || Api::new(&server.address).post_with_key("/v1/sagas/fulfil", "order-20261225", &json!({}));
+    wait_until("the sagas run", || (start().status != 503).then_some(()));
+    assert!(erase(server.folder(), &["--user", "20261225"], 1).contains("dibs.sagas"));
+    erase(server.folder(), &["--user", GONE], 0);
+    wait_until("the sagas run again", || (start().status == 200).then_some(()));
 }

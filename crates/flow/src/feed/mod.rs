@@ -156,7 +156,7 @@ async fn find_partitions(
 fn campaigns(flow: &Flow) -> Vec<(CampaignId, IntakeTopic)> {
     let mut found = Vec::new();
     for partition in flow.partitions().iter().filter(|partition| flow.is_assigned(partition.number)) {
-        for campaign in partition.state().campaigns().iter().filter(|c| !c.is_closed()) {
+        for campaign in partition.state().with_intake().filter(|c| !c.summary().is_closed) {
             found.extend(campaign.spec().intake.clone().map(|intake| (campaign.id().clone(), intake)));
         }
     }

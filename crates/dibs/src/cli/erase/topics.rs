@@ -25,7 +25,7 @@ use dibs_saga::{
 pub(super) type Report = BTreeMap<String, RecordCounts>;
 
 /// Numbers of records.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Default, serde::Serialize, serde::Deserialize)]
 pub(super) struct RecordCounts {
     pub(super) erased: u64,
     /// Records that still have the id, or cannot be read.
@@ -86,11 +86,8 @@ impl<'a> Converter<'a> {
         let mut counts = RecordCounts::default();
         let converted = batch.convert(&mut |record| {
             let new = self.replacement(topic, record);
-            let key = new.as_ref().and_then(|new| new.key.as_deref()).or(record.key);
-            let value = new.as_ref().map(|new| &*new.value).or(record.value);
             counts.erased += u64::from(new.is_some());
-            counts.left +=
-                u64::from([key, value].into_iter().flatten().any(|part| self.erasure.is_named_in(part)));
+            counts.left += u64::from(self.is_left(topic, record, new.as_ref()));
             new
         });
         self.count(topic, if converted.is_ok() { counts } else { RecordCounts { erased: 0, left: 1 } });
@@ -102,6 +99,21 @@ impl<'a> Converter<'a> {
             self.check.compare(*place, batch, &new).map_err(differs)?;
         }
         Ok(converted)
+    }
+
+    /// Whether a record still has a selected user after its conversion.
+    fn is_left(&self, topic: &str, record: &Record<'_>, new: Option<&Replacement>) -> bool {
+        let key = new.and_then(|new| new.key.as_deref()).or(record.key);
+        let parts = [key, new.map(|new| &*new.value).or(record.value)].into_iter().flatten();
+        let replaced = new.and_then(|new| new.header.as_ref()).map(|(name, _)| *name);
+        let headers = record
+            .headers
+            .iter()
+            .filter(|header| Some(header.name) != replaced)
+            .filter_map(|header| header.value);
+        let has_free_text = topic == SAGAS_TOPIC || dibs_dead_letters::is_dead_letter_topic(topic);
+        parts.clone().any(|part| self.erasure.is_named_in(part))
+            || (has_free_text && parts.chain(headers).any(|part| self.erasure.is_mentioned_in(part)))
     }
 
     fn replacement(&self, topic: &str, record: &Record<'_>) -> Option<Replacement> {

@@ -1,0 +1,52 @@
+//! What lists and searches need to know about a campaign.
+
+use dibs_model::{Rank, Timestamp};
+
+use crate::campaign::{Campaign, ChangeKind};
+
+/// Figures of a campaign that always stay in memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Summary {
+    /// Highest rank so far.
+    pub ranks: Rank,
+    /// Number of issued coupons, including cancelled ones.
+    pub coupons: u64,
+    /// See [`Campaign::started_at`].
+    pub started_at: Option<Timestamp>,
+    /// See [`Campaign::touched_at`].
+    pub touched_at: Timestamp,
+    /// When the campaign closed or will close, by its definition or by an operator.
+    pub closes_at: Timestamp,
+    /// Whether an operator closed the campaign.
+    pub is_closed: bool,
+    /// Whether its draw has happened.
+    pub is_drawn: bool,
+}
+
+impl Campaign {
+    /// Counts and times of the campaign.
+    pub fn summary(&self) -> Summary {
+        let touched_at = self.touched_at();
+        // The campaign remembers only its latest changes.
+        let close = || {
+            self.changes()
+                .rfind(|change| change.kind == ChangeKind::Close)
+                .map_or(touched_at, |change| change.at)
+        };
+        Summary {
+            ranks: self.ranks(),
+            coupons: self.winners.issued(),
+            started_at: self.started_at(),
+            touched_at,
+            closes_at: if self.closed { close().min(self.spec.closes_at) } else { self.spec.closes_at },
+            is_closed: self.closed,
+            is_drawn: self.seed.is_some(),
+        }
+    }
+
+    /// When the first claim could win. `None` if the campaign no longer remembers it.
+    pub fn started_at(&self) -> Option<Timestamp> {
+        let create = self.changes.front().filter(|change| change.kind == ChangeKind::Create);
+        create.map(|change| change.at).max(Some(self.spec.opens_at).filter(|at| at.0 > 0))
+    }
+}

@@ -1,0 +1,79 @@
+//! Moves campaigns that ended long ago from memory to a file (docs/decisions/0025).
+
+use std::{
+    io,
+    sync::{Arc, Mutex, OnceLock},
+};
+
+use dibs_decide::{Archive, CampaignIndex, State};
+use dibs_log::{File, Store};
+use dibs_model::Timestamp;
+
+/// Time between two passes over all campaigns. A campaign that was read back stays in memory at least this long.
+const PASS_SECONDS: u32 = 60;
+
+/// A file without a name, so no backup, erasure or later release has to know it. It is created with the first campaign.
+struct ScratchArchive {
+    store: Arc<Store>,
+    file: OnceLock<Box<dyn File>>,
+    end: Mutex<u64>,
+}
+
+/// Returns an empty archive on the disk of the data folder.
+pub(crate) fn new_archive(store: &Arc<Store>) -> Arc<dyn Archive> {
+    Arc::new(ScratchArchive { store: store.clone(), file: OnceLock::new(), end: Mutex::new(0) })
+}
+
+impl ScratchArchive {
+    fn write(&self, bytes: &[u8]) -> io::Result<u64> {
+        let mut end = self.end.lock().expect("no panic while locked");
+        let file = match self.file.get() {
+            Some(file) => file,
+            None => self.store.scratch_file().map(|file| self.file.get_or_init(|| file))?,
+        };
+        let position = *end;
+        // On a full disk, the log needs the space of a partial write.
+        file.write_at(bytes, position).inspect_err(|_| drop(file.set_len(position)))?;
+        *end += bytes.len() as u64;
+        Ok(position)
+    }
+}
+
+impl Archive for ScratchArchive {
+    fn append(&self, bytes: &[u8]) -> Option<u64> {
+        self.write(bytes).inspect_err(|error| tracing::warn!(%error, "cannot write to the data folder, so old campaigns stay in memory")).ok()
+    }
+
+    fn read(&self, position: u64, bytes: &mut [u8]) {
+        if let Err(error) = self.file.get().expect("the bytes were written").read_at(bytes, position) {
+            panic!("cannot read an old campaign from the disk: {error}. A restart computes it from the log");
+        }
+    }
+}
+
+/// Archives the campaigns of one state in short steps.
+pub(crate) struct Archiver {
+    archive: Arc<dyn Archive>,
+    next: CampaignIndex,
+    due_at: Timestamp,
+}
+
+impl Archiver {
+    pub(crate) fn new(archive: Arc<dyn Archive>) -> Archiver {
+        Archiver { archive, next: 0, due_at: Timestamp(0) }
+    }
+
+    /// Whether a pass has begun or should begin.
+    pub(crate) fn is_due(&self, now: Timestamp) -> bool {
+        now >= self.due_at
+    }
+
+    pub(crate) fn step(&mut self, state: &mut State, now: Timestamp) {
+        // A monthly event opens just when the previous one becomes old.
+        let is_quiet = state.next_opening(now, PASS_SECONDS).is_none();
+        match is_quiet.then(|| state.archive_idle(&self.archive, now, self.next)).flatten() {
+            Some(next) => self.next = next,
+            None => (self.next, self.due_at) = (0, now.plus_seconds(PASS_SECONDS)),
+        }
+    }
+}
