@@ -73,6 +73,8 @@ enum Bench {
     Ledger(bench::ledger::Args),
     /// Measure claims with one to three nodes, next to the embedded log and to Kafka itself
     Cluster(bench::cluster::Args),
+    /// Measure what traces, backups and hyper cost, next to a server without them
+    Extras(bench::extras::Args),
     /// Measure publishing an outbox in PostgreSQL, next to a plain read and delete
     Relay(bench::relay::Args),
     /// Measure `dibs broker` and Apache Kafka with the same clients
@@ -127,6 +129,7 @@ fn main() -> anyhow::Result<()> {
         Command::Bench(Bench::Http(args)) => bench::http::run(&args),
         Command::Bench(Bench::Ledger(args)) => bench::ledger::run(&args),
         Command::Bench(Bench::Cluster(args)) => bench::cluster::run(&args),
+        Command::Bench(Bench::Extras(args)) => bench::extras::run(&args),
         Command::Bench(Bench::Relay(args)) => bench::relay::run(&args),
         Command::Bench(Bench::Broker(args)) => bench::broker::run(&args),
         Command::Bench(Bench::Growth(args)) => bench::growth::run(&args),

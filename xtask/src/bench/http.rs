@@ -155,7 +155,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
 }
 
 /// Waits until Dibs has written its coupons and presses. Otherwise this work would slow down the yardstick.
-fn wait_until_idle(dibs: &Server) -> anyhow::Result<()> {
+pub(super) fn wait_until_idle(dibs: &Server) -> anyhow::Result<()> {
     loop {
         let before = process::cpu(dibs.pid())?;
         std::thread::sleep(Duration::from_millis(500));

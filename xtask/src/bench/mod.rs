@@ -3,6 +3,7 @@
 
 pub(crate) mod broker;
 pub(crate) mod cluster;
+pub(crate) mod extras;
 pub(crate) mod growth;
 pub(crate) mod http;
 pub(crate) mod ledger;

@@ -8,7 +8,7 @@ use anyhow::{Context, bail, ensure};
 pub(super) struct Wrk<'a> {
     /// Servers that share the connections.
     pub(super) servers: &'a [SocketAddr],
-    /// Lua code that returns campaign and user of request `n`. `u` is a unique number.
+    /// Lua code that returns campaign and user of request `n`, and perhaps more header lines. `u` is a unique number.
     pub(super) choose: &'a str,
     pub(super) threads: usize,
     /// Number of connections, each with one request at a time.
@@ -34,7 +34,7 @@ pub(super) fn ensure_installed() -> anyhow::Result<()> {
 impl Wrk<'_> {
     /// Runs the load. `run` must be another number each time, because it makes the user names unique.
     pub(super) fn run(&self, folder: &Path, run: usize) -> anyhow::Result<Measured> {
-        let script = folder.join("load.lua");
+        let script = folder.join(format!("load-{run}.lua"));
         fs::write(&script, self.lua(run))?;
         let (threads, connections) = (self.threads.to_string(), self.connections.to_string());
         let wrk = Command::new("wrk")
@@ -83,9 +83,9 @@ local n = 0
 local function choose(u) {choose} end
 function request()
   n = n + 1
-  local campaign, user = choose(({run} * 16 + tid) * 1e9 + n)
-  return string.format("POST /v1/campaigns/%s/claims HTTP/1.1\r\nHost: x\r\nContent-Length: 28\r\n\r\n" ..
-    "{{\"user\":\"u%016.0f\"}}", campaign, user)
+  local campaign, user, headers = choose(({run} * 16 + tid) * 1e9 + n)
+  return string.format("POST /v1/campaigns/%s/claims HTTP/1.1\r\nHost: x\r\n%sContent-Length: 28\r\n\r\n" ..
+    "{{\"user\":\"u%016.0f\"}}", campaign, headers or "", user)
 end
 "#
         )
