@@ -409,6 +409,8 @@ public class Suite {
                 for (int t = 0; t < 30; t++) {
                     producer.beginTransaction();
                     for (int i = 0; i < 20; i++) producer.send(new ProducerRecord<>(topic, i % 5, "k", t + " " + i));
+                    // Otherwise the commit can overtake the records (docs/kafka-compatibility.md). Aborts meet unsent records.
+                    if (t % 3 != 0) producer.flush();
                     if (t % 3 == 0) producer.abortTransaction(); else producer.commitTransaction();
                 }
                 consumer.assign(List.of(0, 1, 2, 3, 4).stream().map(p -> new TopicPartition(topic, p)).toList());
@@ -424,7 +426,7 @@ public class Suite {
             fails(ProducerFencedException.class, old::commitTransaction);
             old.close();
             next.beginTransaction();
-            next.send(new ProducerRecord<>(topic, "new"));
+            next.send(new ProducerRecord<>(topic, "new")).get();
             next.commitTransaction();
             var newest = transactional(id);
             next.beginTransaction();

@@ -238,6 +238,7 @@ public class Suite {
             var template = new KafkaTemplate<>(factory);
             template.executeInTransaction(t -> {
                 for (int i = 0; i < 10; i++) t.send(prefix + "-from", "k" + i, "v" + i);
+                t.flush();
                 return null;
             });
             var properties = new ContainerProperties(prefix + "-from");
