@@ -71,7 +71,7 @@ await test('the countdown runs by the clock of the server', async () => {
 await test('a rush ends on the Live screen with the numbers of the audit', async () => {
   const page = await open(at('live#campaign=rush'), { ignore: /404/ });
   const rush = server.dibs('rush', '--campaign', 'rush', '--create-stock', '300', '--users', '5000', '--press', '2', '--early', '0.1', '--connections', '32', '--json');
-  await page.waitForFunction(async () => (await fetch('../v1/campaigns/rush')).ok);
+  await until(async () => (await server.api('campaigns/rush')).id);
   await page.reload();
   await shown(page, '#audit');
   const report = JSON.parse(await rush), audit = await server.api('audit', {});
@@ -350,7 +350,7 @@ await test('refused events are tried one by one, then all, and nothing is left t
   await shop.api('campaigns', { id: 'a', stock: 5 });
   await shop.api('campaigns', { id: 'b', stock: 5 });
   const page = await open(`${shop.url}/console/attention`);
-  await page.waitForFunction(async () => (await (await fetch('../v1/refused-events')).json()).causes[0]?.count === 2);
+  await until(async () => (await shop.api('refused-events')).causes[0]?.count === 2);
   await page.reload();
   await shown(page, '.decision');
   await every(page, 'attention');
@@ -359,7 +359,7 @@ await test('refused events are tried one by one, then all, and nothing is left t
   status = 200;
   await page.getByRole('button', { name: '1건만 보내 보기' }).click();
   await page.getByRole('button', { name: '나머지 1건 보내기' }).click();
-  await page.waitForFunction(async () => (await (await fetch('../v1/refused-events')).json()).causes.length === 0);
+  await until(async () => (await shop.api('refused-events')).causes.length === 0);
   await page.reload();
   await shown(page, '.calm');
   equal(await heading(page), '결정할 일이 없습니다');
