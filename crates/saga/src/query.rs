@@ -99,24 +99,27 @@ impl Machine {
         for block in
             self.table.timeline().0.iter().filter(|block| block.last >= since && block.first <= until)
         {
-            let counts = block.counts.iter().filter(|(class, _)| self.matches(*class, filter));
-            let candidates: usize = counts.map(|(_, count)| count).sum();
-            let all_match = filter.error.is_none() && block.first > since && block.last <= until;
+            let sagas = block.slots.iter().map(|slot| StoredSaga(self.table.get(*slot))).filter(|saga| {
+                filter.error.as_deref().is_none_or(|text| last_error(*saga).is_some_and(|e| e.contains(text)))
+            });
+            let is_wanted = |class| self.matches(class, filter);
+            let candidates = match (&filter.error, block.count(is_wanted)) {
+                (Some(text), 1..) => {
+                    block.count_with_text(text, sagas.clone().map(|saga| saga.header()), is_wanted)
+                }
+                (_, count) => count,
+            };
+            let all_match = block.first > since && block.last <= until;
             if candidates == 0 || (all_match && first.len() == limit) {
                 matching += candidates;
                 continue;
             }
-            let sagas = block.slots.iter().map(|slot| StoredSaga(self.table.get(*slot)));
             let mut found: Vec<_> =
                 sagas.map(|saga| ((saga.header().started, saga.id_bytes()), saga)).collect();
             found.retain(|(position, saga)| {
-                self.matches(class_of(saga.header()), filter)
+                is_wanted(class_of(saga.header()))
                     && position.0 <= until
                     && after.is_none_or(|after| *position > (after.started, after.id.as_bytes()))
-                    && filter
-                        .error
-                        .as_deref()
-                        .is_none_or(|text| last_error(*saga).is_some_and(|e| e.contains(text)))
             });
             matching += found.len();
             found.sort_unstable_by_key(|(position, _)| *position);

@@ -1,5 +1,7 @@
 //! The sagas in blocks by their start, with counts. A page of the list reads a few blocks, and adds up the counts of the others.
 
+use std::sync::{Mutex, PoisonError};
+
 use crate::{SagaState, stored::Header};
 
 /// Sagas after which a block is full. Sagas of the same millisecond stay together.
@@ -16,6 +18,7 @@ pub(crate) fn class_of(header: Header) -> Class {
 #[derive(Default)]
 pub(crate) struct Timeline(pub(crate) Vec<Block>);
 
+#[derive(Default)]
 pub(crate) struct Block {
     /// No saga of the block started before this time, in ms.
     pub(crate) first: u64,
@@ -23,7 +26,9 @@ pub(crate) struct Block {
     pub(crate) last: u64,
     /// Their numbers in the table, in any order.
     pub(crate) slots: Vec<u32>,
-    pub(crate) counts: Vec<(Class, usize)>,
+    counts: Counts,
+    /// The text of the latest search and the sagas that have it, for the next pages. Each change of the block removes it.
+    searched: Mutex<Option<(String, Counts)>>,
 }
 
 impl Timeline {
@@ -31,7 +36,7 @@ impl Timeline {
     pub(crate) fn push(&mut self, slot: u32, header: Header) {
         let started = header.started;
         if self.0.last().is_none_or(|block| block.slots.len() >= BLOCK_SAGAS && block.last < started) {
-            self.0.push(Block { first: started, last: started, slots: Vec::new(), counts: Vec::new() });
+            self.0.push(Block { first: started, ..Block::default() });
         }
         let block = self.0.last_mut().expect("there is a block now");
         block.last = started;
@@ -61,12 +66,66 @@ impl Timeline {
 }
 
 impl Block {
-    fn count_of(&mut self, header: Header) -> &mut usize {
-        let class = class_of(header);
-        let index = self.counts.iter().position(|(known, _)| *known == class).unwrap_or_else(|| {
-            self.counts.push((class, 0));
-            self.counts.len() - 1
+    /// Counts the sagas of the wanted classes.
+    pub(crate) fn count(&self, is_wanted: impl Fn(Class) -> bool) -> usize {
+        self.counts.sum(is_wanted)
+    }
+
+    /// Counts those of them that have a text. `search` yields all sagas with this text. It is read only if the count is not known.
+    pub(crate) fn count_with_text(
+        &self,
+        text: &str,
+        search: impl Iterator<Item = Header>,
+        is_wanted: impl Fn(Class) -> bool,
+    ) -> usize {
+        let mut searched = self.searched.lock().unwrap_or_else(PoisonError::into_inner);
+        searched.take_if(|(known, _)| known != text);
+        let (_, counts) = searched.get_or_insert_with(|| {
+            let mut counts = Counts::default();
+            search.for_each(|header| *counts.of(header) += 1);
+            (text.to_owned(), counts)
         });
-        &mut self.counts[index].1
+        counts.sum(is_wanted)
+    }
+
+    fn count_of(&mut self, header: Header) -> &mut usize {
+        self.searched = Mutex::default();
+        self.counts.of(header)
+    }
+}
+
+#[derive(Default)]
+struct Counts(Vec<(Class, usize)>);
+
+impl Counts {
+    fn of(&mut self, header: Header) -> &mut usize {
+        let class = class_of(header);
+        let index = self.0.iter().position(|(known, _)| *known == class).unwrap_or_else(|| {
+            self.0.push((class, 0));
+            self.0.len() - 1
+        });
+        &mut self.0[index].1
+    }
+
+    fn sum(&self, is_wanted: impl Fn(Class) -> bool) -> usize {
+        self.0.iter().filter(|(class, _)| is_wanted(*class)).map(|(_, count)| count).sum()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_next_page_of_a_search_does_not_read_the_block_again() {
+        let (block, mut searches) = (Block::default(), Vec::new());
+        for text in ["closed", "closed", "busy"] {
+            let search = std::iter::from_fn(|| {
+                searches.push(text);
+                None
+            });
+            block.count_with_text(text, search, |_| true);
+        }
+        assert_eq!(searches, ["closed", "busy"]);
     }
 }
