@@ -75,6 +75,20 @@ pub(crate) fn ledger_changes(
     }
 }
 
+/// Adds the outbox rows for an event of a campaign. The campaign's state must be the one after the record.
+pub(crate) fn push_outbox_rows(
+    campaign: &Campaign,
+    offset: Offset,
+    event: Event,
+    partition: u32,
+    codes: &Codes,
+    rows: &mut Vec<OutboxRow>,
+) {
+    ledger_changes(campaign, offset, event, partition, codes, |change| {
+        rows.extend(event_of(&change, campaign, offset, partition, codes));
+    });
+}
+
 /// The event of a change, as the ledger writes it to the outbox. The campaign's state must be the one after the record.
 pub(crate) fn event_of(
     change: &Change,

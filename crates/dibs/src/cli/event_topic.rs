@@ -16,6 +16,11 @@ use crate::{
 /// Events in a batch: about 256 KB.
 const BATCH_EVENTS: usize = 512;
 
+/// The `ce_source` of the installation whose claims are in the topic with this id.
+pub(super) fn event_source(topic_id: uuid::Uuid) -> String {
+    format!("dibs/{topic_id}")
+}
+
 /// Returns the function that publishes events. `None` if that is the task of the relay alone.
 pub(super) fn publisher(store: &Arc<Store>, config: Option<&EventsConfig>) -> Option<Publish> {
     // The broker decides what may be written to the topics of Dibs and of Kafka.
@@ -23,7 +28,7 @@ pub(super) fn publisher(store: &Arc<Store>, config: Option<&EventsConfig>) -> Op
         |name: &str| name.starts_with("__") || data::own_topics(true).iter().any(|own| own.topic == name);
     let config = config
         .filter(|config| !is_webhook(&config.to) && !config.to.contains('{') && !is_guarded(&config.to))?;
-    let source = format!("dibs/{}", uuid::Uuid::from_bytes(store.topic(CLAIMS_TOPIC)?.id().0));
+    let source = event_source(uuid::Uuid::from_bytes(store.topic(CLAIMS_TOPIC)?.id().0));
     let topic = EventTopic { store: store.clone(), name: config.to.clone(), key: config.key.clone(), source };
     Some(Arc::new(move |partition, events| topic.publish(partition, events)))
 }

@@ -16,6 +16,7 @@ use serde_json::json;
 use tokio::sync::watch;
 
 use super::{
+    event_topic::event_source,
     outcome::{InvalidConfig, Outcome},
     process::StopSignals,
     table::format_table,
@@ -217,7 +218,7 @@ async fn installation(kafka: ClientConfig, mut stop: watch::Receiver<bool>) -> S
             if let Ok(cluster) = Cluster::connect(kafka.clone()).await
                 && let Ok(Some(topic)) = cluster.find_topic(CLAIMS_TOPIC).await
             {
-                return topic.id.map_or_else(|| "dibs".to_owned(), |id| format!("dibs/{id}"));
+                return topic.id.map_or_else(|| "dibs".to_owned(), event_source);
             }
             tokio::time::sleep(Duration::from_secs(1)).await;
         }

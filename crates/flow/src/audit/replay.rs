@@ -11,7 +11,7 @@ use dibs_model::{Offset, Rank};
 use crate::{
     codes::Codes,
     reader::{CHUNK_BYTES, Isolation, RecordError, RecordReader},
-    rows::{current_row, event_of, ledger_changes},
+    rows::{current_row, push_outbox_rows},
     snapshot::initial_state,
     topics::{CLAIMS_TOPIC, Place},
 };
@@ -52,10 +52,7 @@ impl Replay {
             if entry.offset < *reached {
                 place.apply(state, entry, &mut events);
                 for (index, event) in events.drain(..) {
-                    let (campaign, number) = (state.at(index), place.number);
-                    ledger_changes(campaign, entry.offset, event, number, codes, |change| {
-                        rows.extend(event_of(&change, campaign, entry.offset, number, codes));
-                    });
+                    push_outbox_rows(state.at(index), entry.offset, event, place.number, codes, &mut rows);
                 }
             } else {
                 let latest = latest.get_or_insert_with(|| clone_state(state));

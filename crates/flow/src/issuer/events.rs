@@ -8,11 +8,7 @@ use dibs_ledger::{
 use dibs_model::Offset;
 
 use super::{IssueError, Issuer, empty_batch};
-use crate::{
-    partition::Partition,
-    reader::CHUNK_BYTES,
-    rows::{event_of, ledger_changes},
-};
+use crate::{partition::Partition, reader::CHUNK_BYTES, rows::push_outbox_rows};
 
 impl<L: Ledger> Issuer<L> {
     /// Whether the next events may bypass the outbox. They must not overtake those that wait there.
@@ -72,9 +68,7 @@ impl<L: Ledger> Issuer<L> {
             reader.pass(|entry| {
                 place.apply(state, entry, &mut decided);
                 for (index, event) in decided.drain(..).filter(|_| records.contains(&entry.offset)) {
-                    ledger_changes(state.at(index), entry.offset, event, number, codes, |change| {
-                        events.extend(event_of(&change, state.at(index), entry.offset, number, codes));
-                    });
+                    push_outbox_rows(state.at(index), entry.offset, event, number, codes, &mut events);
                 }
                 if entry.offset + 1 < records.end {
                     ControlFlow::Continue(())
