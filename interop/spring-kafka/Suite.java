@@ -238,6 +238,7 @@ public class Suite {
             var template = new KafkaTemplate<>(factory);
             template.executeInTransaction(t -> {
                 for (int i = 0; i < 10; i++) t.send(prefix + "-from", "k" + i, "v" + i);
+                // Without a flush, the client can send the commit before the records (docs/kafka-compatibility.md).
                 t.flush();
                 return null;
             });

@@ -28,7 +28,7 @@ async fn rush_at(url: &str, more: &str) -> Result<Report, RushError> {
 async fn rush_with(fault: Fault) -> Report {
     let fake = FakeServer::start(fault).await;
     fake.campaign("c", 50, 1, 20);
-    // A win whose response is dropped is not acknowledged, so forgetting it would be another problem.
+    // `ForgetsAWin` needs an acknowledged win, so every response must arrive.
     let drop = if fault == Fault::ForgetsAWin { 0.0 } else { 0.1 };
     rush(&fake, &format!("--users 300 --press 3 --drop {drop}")).await.unwrap()
 }

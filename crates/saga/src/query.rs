@@ -105,7 +105,7 @@ impl Machine {
             let is_wanted = |class| self.matches(class, filter);
             let candidates = match (&filter.error, block.count(is_wanted)) {
                 (Some(text), 1..) => {
-                    block.count_with_text(text, sagas.clone().map(|saga| saga.header()), is_wanted)
+                    block.count_with_error(text, sagas.clone().map(|saga| saga.header()), is_wanted)
                 }
                 (_, count) => count,
             };

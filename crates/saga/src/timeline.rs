@@ -27,7 +27,7 @@ pub(crate) struct Block {
     /// Their numbers in the table, in any order.
     pub(crate) slots: Vec<u32>,
     counts: Counts,
-    /// The text of the latest search and the sagas that have it, for the next pages. Each change of the block removes it.
+    /// The error text of the latest search, and the counts of its matches. Cleared when the block changes.
     searched: Mutex<Option<(String, Counts)>>,
 }
 
@@ -41,19 +41,19 @@ impl Timeline {
         let block = self.0.last_mut().expect("there is a block now");
         block.last = started;
         block.slots.push(slot);
-        *block.count_of(header) += 1;
+        *block.count_mut(header) += 1;
     }
 
     pub(crate) fn change(&mut self, old: Header, new: Header) {
         let index = self.block_of(old);
-        *self.0[index].count_of(old) -= 1;
-        *self.0[index].count_of(new) += 1;
+        *self.0[index].count_mut(old) -= 1;
+        *self.0[index].count_mut(new) += 1;
     }
 
     pub(crate) fn remove(&mut self, slot: u32, header: Header) {
         let index = self.block_of(header);
         let block = &mut self.0[index];
-        *block.count_of(header) -= 1;
+        *block.count_mut(header) -= 1;
         block.slots.retain(|other| *other != slot);
         if block.slots.is_empty() {
             self.0.remove(index);
@@ -71,8 +71,9 @@ impl Block {
         self.counts.sum(is_wanted)
     }
 
-    /// Counts those of them that have a text. `search` yields all sagas with this text. It is read only if the count is not known.
-    pub(crate) fn count_with_text(
+    /// Counts the sagas of the wanted classes whose last error contains `text`.
+    /// `search` must yield the matches of all classes. It is read only if the text or the block has changed.
+    pub(crate) fn count_with_error(
         &self,
         text: &str,
         search: impl Iterator<Item = Header>,
@@ -88,7 +89,8 @@ impl Block {
         counts.sum(is_wanted)
     }
 
-    fn count_of(&mut self, header: Header) -> &mut usize {
+    /// Returns a count that the caller will change, and clears the latest search.
+    fn count_mut(&mut self, header: Header) -> &mut usize {
         self.searched = Mutex::default();
         self.counts.of(header)
     }
@@ -124,7 +126,7 @@ mod tests {
                 searches.push(text);
                 None
             });
-            block.count_with_text(text, search, |_| true);
+            block.count_with_error(text, search, |_| true);
         }
         assert_eq!(searches, ["closed", "busy"]);
     }
