@@ -15,7 +15,15 @@ use crate::{
 };
 
 fn batch(lease: Lease, from: Offset, to: Offset, changes: Vec<(Offset, Change)>) -> LedgerBatch {
-    LedgerBatch { partition: lease.partition, epoch: lease.epoch, from, to, changes, fills_outbox: true }
+    LedgerBatch {
+        partition: lease.partition,
+        epoch: lease.epoch,
+        from,
+        to,
+        changes,
+        fills_outbox: true,
+        traces: Default::default(),
+    }
 }
 
 fn issued(campaign: &str, rank: Rank, partition: Partition, offset: Offset) -> (Offset, Change) {
@@ -453,5 +461,24 @@ pub async fn events_can_be_left_out_and_added_later<D: Database>(database: &D) {
     assert_eq!(ledger.outbox(0, "", 10).await.unwrap(), []);
     ledger.commit(&batch(lease, 120, 120, vec![(119, Change::Event(event.clone()))])).await.unwrap();
     assert_eq!(ledger.outbox(0, "", 10).await.unwrap(), [event]);
+    ledger.close().await;
+}
+
+/// The outbox passes on the `traceparent`, also after a restart and to other readers than the relay.
+pub async fn events_of_a_sampled_record_have_its_trace<D: Database>(database: &D) {
+    let ledger = database.open().await;
+    let mut sampled = first_coupons(120, ledger.acquire(0).await.unwrap());
+    let event = dibs_ledger::OutboxRow::new(119, EventKind::Expiring, &coupon("summer", 1, 0, 0));
+    sampled.changes.push((119, Change::Event(event.clone())));
+    let early = sampled.changes[10].0;
+    sampled.traces = [(early, "00-a".into()), (119, "00-b".into())].into();
+    ledger.commit(&sampled).await.unwrap();
+    let rows = ledger.outbox(0, "", 1_000).await.unwrap();
+    for row in &rows {
+        let trace = sampled.traces.get(&dibs_ledger::outbox::record_of(&row.id).unwrap().1);
+        let member = row.payload.split_once("\"traceparent\":").map(|(_, value)| value.to_owned());
+        assert_eq!(member, trace.map(|trace| format!("\"{trace}\"}}")), "{}", row.id);
+    }
+    assert_eq!(rows.last().cloned().map(dibs_ledger::OutboxRow::without_trace), Some(event));
     ledger.close().await;
 }

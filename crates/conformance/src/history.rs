@@ -147,7 +147,15 @@ impl History {
     pub fn batch(&self, epoch: u64, from: Offset, to: Offset) -> LedgerBatch {
         let changes =
             self.changes.iter().filter(|(offset, _)| (from..to).contains(offset)).cloned().collect();
-        LedgerBatch { partition: self.partition, epoch, from, to, changes, fills_outbox: true }
+        LedgerBatch {
+            partition: self.partition,
+            epoch,
+            from,
+            to,
+            changes,
+            fills_outbox: true,
+            traces: Default::default(),
+        }
     }
 
     /// Expected number of coupons in each status.

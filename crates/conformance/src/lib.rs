@@ -28,6 +28,7 @@ macro_rules! conformance_tests {
             ranks_and_claims_are_unique
             coupon_changes_reach_rows_counts_and_outbox
             events_can_be_left_out_and_added_later
+            events_of_a_sampled_record_have_its_trace
             window_checksums_match_the_coupons
             pages_return_every_row_once
             partitions_are_independent

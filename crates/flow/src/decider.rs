@@ -23,6 +23,7 @@ use crate::{
     reader::{Isolation, RecordError, RecordReader},
     receipt::Group,
     remote::Ticket,
+    spans,
 };
 
 /// Bytes of log that are applied at a time. Readers of the state wait as long.
@@ -162,14 +163,16 @@ impl Decider {
         let awaited = partition.intake().first_ticket();
         let mut state = partition.state.write().expect("no panic while locked");
         reader.pass(|entry| {
-            if dibs_trace::is_on() {
-                partition.note_trace(entry);
-            }
-            let verdict = partition.place.apply(&mut state, entry, events);
+            let ticket =
+                awaited.and_then(|first| partition.tickets.of(entry).filter(|ticket| *ticket >= first));
+            let mut decide = || partition.place.apply(&mut state, entry, events);
+            // Every node decides the record, and so does every start. Only the one with the caller sends spans.
+            let verdict = match ticket.and_then(|_| spans::trace_of(entry)) {
+                Some(trace) => spans::decide_in(trace, partition.number, entry, decide),
+                None => decide(),
+            };
             partition.counters.count(verdict);
-            if let Some(first) = awaited
-                && let Some(ticket) = partition.tickets.of(entry).filter(|ticket| *ticket >= first)
-            {
+            if let Some(ticket) = ticket {
                 decided.push(Decided { ticket, offset: entry.offset, timestamp: state.now(), verdict });
             }
             events.clear();

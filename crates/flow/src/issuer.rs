@@ -9,10 +9,9 @@ mod events;
 use std::{ops::ControlFlow, sync::Arc, time::Duration};
 
 use dibs_decide::State;
-use dibs_ledger::{Change, Lease, Ledger, LedgerBatch, LedgerError, OutboxRow, Position};
+use dibs_ledger::{Change, Lease, Ledger, LedgerBatch, LedgerError, OutboxRow, Position, Traces};
 use dibs_log::{PartitionLog, Store};
 use dibs_model::Offset;
-use dibs_trace::Kind;
 use tokio::{
     sync::watch,
     time::{Instant, error::Elapsed},
@@ -30,6 +29,7 @@ use crate::{
     remote::{RemoteLog, end_offset},
     rows::{event_of, ledger_changes},
     snapshot::{self, initial_state},
+    spans,
     throttle::{IssueLimit, OBSERVATION, Throttle},
     topics::{CLAIMS_TOPIC, Place},
     transit::{Publish, TransitNote},
@@ -126,6 +126,8 @@ pub struct Issuer<L> {
     state: State,
     lease: Lease,
     keeping: Option<Keeping>,
+    /// Traces of the records that are decided and not written yet.
+    traces: Traces,
 }
 
 /// Where an issuer writes snapshots and dead letters. A replay writes neither.
@@ -224,7 +226,18 @@ impl<L: Ledger> Issuer<L> {
         let first = in_transit.as_ref().map_or(Offset::MAX, |records| records.start).min(lease.next_offset);
         let state = state.filter(|s| s.next_offset() <= first).unwrap_or_else(initial_state);
         let reader = RecordReader::new(log.clone(), state.next_offset(), Isolation::All);
-        let mut issuer = Issuer { place, log, reader, ledger, codes, throttle, state, lease, keeping };
+        let mut issuer = Issuer {
+            place,
+            log,
+            reader,
+            ledger,
+            codes,
+            throttle,
+            state,
+            lease,
+            keeping,
+            traces: Traces::new(),
+        };
         if let Some(records) = in_transit {
             issuer.recover_events(records).await?;
         }
@@ -306,7 +319,7 @@ impl<L: Ledger> Issuer<L> {
         to_publish: &mut Option<Vec<OutboxRow>>,
         partition: Option<&Partition>,
     ) -> Result<Vec<(Offset, Change)>, IssueError> {
-        let Issuer { place, reader, codes, state, lease, keeping, .. } = self;
+        let Issuer { place, reader, codes, state, lease, keeping, traces, .. } = self;
         let (mut changes, mut events) = (Vec::new(), Vec::new());
         reader.pass(|entry| {
             let verdict = place.apply(state, entry, &mut events);
@@ -315,6 +328,11 @@ impl<L: Ledger> Issuer<L> {
                 if let (Some(keeping), Some(cause)) = (keeping.as_mut(), Cause::of(verdict)) {
                     keeping.dead.keep(entry, cause, &place.reason(entry, cause));
                     partition.inspect(|p| p.counters.dead_letters.increment(1));
+                }
+                if !events.is_empty()
+                    && let Some(trace) = spans::trace_of(entry)
+                {
+                    traces.insert(entry.offset, trace.header());
                 }
                 for (index, event) in events.drain(..) {
                     let put = |change| {
@@ -357,23 +375,22 @@ impl<L: Ledger> Issuer<L> {
         self.wait_for_turn(coupons, partition).await?;
         // First, because the ledger must not pass a record that is in no dead-letter topic.
         self.flush_dead_letters().await?;
-        let (from, epoch) = (self.lease.next_offset, self.lease.epoch);
-        let mut batch =
-            LedgerBatch { partition: self.place.number, epoch, from, to, changes, fills_outbox: true };
+        let traces = std::mem::take(&mut self.traces);
+        let mut batch = LedgerBatch { to, changes, traces, ..empty_batch(self.lease) };
         if !events.is_empty() {
             self.bypass_outbox(&mut batch)?;
         }
         self.commit(&mut batch, partition).await?;
         self.lease.next_offset = to;
         if !batch.fills_outbox {
-            self.publish(events, partition).await?;
+            self.publish(events, &batch.traces).await?;
         }
         if let Some(keeping) = &mut self.keeping {
             keeping.dead.forget_before(to);
         }
         if let Some(p) = partition {
             p.counters.issued.increment(coupons);
-            trace_rows(p, &batch.changes);
+            spans::send_rows(p, &batch);
             p.issuance.add(to, &batch.changes, coupons, start.elapsed());
         }
         Ok(())
@@ -560,22 +577,7 @@ fn empty_batch(lease: Lease) -> LedgerBatch {
         to: next_offset,
         changes: Vec::new(),
         fills_outbox: true,
-    }
-}
-
-/// Sends a span for each new coupon whose command was sampled: from the record to the row.
-fn trace_rows(partition: &Partition, changes: &[(Offset, Change)]) {
-    if !dibs_trace::is_on() {
-        return;
-    }
-    for (offset, change) in changes {
-        if let (Change::Issued(coupon), Some(parent)) = (change, partition.trace_of(*offset)) {
-            let time =
-                if coupon.offset == *offset { Some(coupon.timestamp) } else { partition.time_of(*offset) };
-            let start = time.map_or_else(dibs_trace::now, |time| time.0 as u64 * 1_000_000);
-            let attributes = [("dibs.campaign", &*coupon.campaign)];
-            parent.child().end(parent, Kind::Internal, "write coupon", start, &attributes);
-        }
+        traces: Traces::new(),
     }
 }
 

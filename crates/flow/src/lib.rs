@@ -39,6 +39,7 @@ mod rows;
 pub mod secret;
 mod settings;
 mod snapshot;
+mod spans;
 mod throttle;
 mod topics;
 mod transit;

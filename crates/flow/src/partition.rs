@@ -12,7 +12,6 @@ use std::{
 use dibs_decide::{Archive, Listing, State};
 use dibs_log::PartitionLog;
 use dibs_model::{Command, Offset, Timestamp, Verdict};
-use dibs_trace::{Recent, Trace};
 use tokio::{sync::Notify, time::Instant};
 
 use crate::{
@@ -23,7 +22,7 @@ use crate::{
     gate::{self, Gate},
     intake::{Answer, CommandError, Intake, Waiter},
     issuance::Issuance,
-    reader::{Entry, Isolation, RecordReader},
+    reader::{Isolation, RecordReader},
     remote::{Appender, RemoteLog, Tickets, end_offset},
     topics::{CLAIMS_TOPIC, Place},
 };
@@ -77,8 +76,6 @@ pub struct Partition {
     /// Number of nodes that share the limit of claims in flight.
     nodes: AtomicU64,
     pub(crate) code_index: CodeIndex,
-    /// Traces of the latest sampled commands.
-    traces: Recent<Offset>,
 }
 
 /// Outcome of a claim.
@@ -119,7 +116,6 @@ impl Partition {
             gate_wait_ms: AtomicU64::new(config.gate_wait.as_millis() as u64),
             nodes: AtomicU64::new(1),
             code_index: CodeIndex::default(),
-            traces: Recent::default(),
             cluster,
         }
     }
@@ -142,17 +138,6 @@ impl Partition {
     pub(crate) fn is_answering(&self) -> bool {
         let is_short = |since: Instant| since.elapsed() < MAX_SILENCE;
         self.cluster.is_none() || self.intake().silent_since().is_none_or(is_short)
-    }
-
-    /// Remembers the trace of a record, if its sender samples it.
-    pub(crate) fn note_trace(&self, entry: &Entry<'_>) {
-        let header = || entry.headers?.iter().find(|header| header.name == dibs_trace::HEADER)?.value;
-        self.traces.note(|| entry.offset, header());
-    }
-
-    /// The trace to which a record belongs.
-    pub fn trace_of(&self, offset: Offset) -> Option<Trace> {
-        self.traces.get(&offset)
     }
 
     /// The time of a record. `None` if the log does not have it.

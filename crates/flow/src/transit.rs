@@ -5,14 +5,12 @@
 
 use std::{io, ops::Range, sync::Arc};
 
-use dibs_ledger::OutboxRow;
+use dibs_ledger::{OutboxRow, Traces};
 use dibs_log::Store;
 use dibs_model::Offset;
 
-use crate::partition::Partition;
-
-/// Publishes events durably and in their order. Returns those that it could not publish. Blocks. The partition knows their traces.
-pub type Publish = Arc<dyn Fn(Option<&Partition>, Vec<OutboxRow>) -> Vec<OutboxRow> + Send + Sync>;
+/// Publishes events durably and in their order. Returns those that it could not publish. Blocks.
+pub type Publish = Arc<dyn Fn(&Traces, Vec<OutboxRow>) -> Vec<OutboxRow> + Send + Sync>;
 
 /// Names the records of a partition whose events may be neither in the outbox nor published.
 pub(crate) struct TransitNote {

@@ -137,8 +137,9 @@ async fn a_ledger_that_has_lost_coupons_is_noticed_without_another_claim() {
 #[tokio::test]
 async fn events_of_an_issuer_that_died_after_its_commit_reach_the_outbox() {
     let (sender, unpublished) = std::sync::mpsc::channel();
-    let flow = start().with_publisher(Some(Arc::new(move |partition, events| {
-        if partition.is_none() {
+    let has_died = std::sync::atomic::AtomicBool::new(false);
+    let flow = start().with_publisher(Some(Arc::new(move |_, events| {
+        if has_died.swap(true, std::sync::atomic::Ordering::Relaxed) {
             // The next issuer finds the topic away.
             return events;
         }

@@ -196,7 +196,7 @@ fn campaign_of(path: &str) -> Option<&str> {
 
 /// Middleware of every route: admits or refuses the request.
 pub(crate) async fn authorize(
-    State((app, access)): State<(Arc<App>, Access)>,
+    State((app, access, route)): State<(Arc<App>, Access, &'static str)>,
     mut request: Request,
     next: Next,
 ) -> Response {
@@ -213,9 +213,11 @@ pub(crate) async fn authorize(
     match admitted {
         Ok(caller) => {
             let trace = trace_of(request.headers());
-            let name = trace.map(|_| format!("{} {}", request.method(), request.uri().path()));
+            // The path can contain a user id or a coupon code.
+            let name = trace.map(|_| format!("{} {route}", request.method()));
             request.extensions_mut().insert(caller);
-            dibs_trace::serve(trace, &name.unwrap_or_default(), next.run(request)).await
+            let status = |response: &Response| ("dibs.status", response.status().as_u16().to_string().into());
+            dibs_trace::serve(trace, &name.unwrap_or_default(), next.run(request), status).await
         }
         Err(problem) => problem.into_response(),
     }

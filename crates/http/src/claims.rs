@@ -136,7 +136,12 @@ pub(crate) async fn claim(app: &App, request: ClaimRequest<'_>) -> Reply {
     let ClaimRequest { campaign: id, user, key, actor, trace } = &request;
     let partition = app.flow.partition(id);
     let arrived = app.presses.as_ref().map(|_| now_us());
-    let claimed = dibs_trace::serve(*trace, "claim", partition.claim(id, user, key, actor));
+    let claimed =
+        dibs_trace::serve(*trace, "claim", partition.claim(id, user, key, actor), |outcome| match outcome {
+            Ok(ClaimOutcome::Refused(verdict)) => ("dibs.verdict", verdict.name().into()),
+            Ok(ClaimOutcome::Answered(answer)) => ("dibs.verdict", answer.verdict.name().into()),
+            Err(error) => ("error.type", error.to_string().into()),
+        });
     let outcome = match claimed.await {
         Ok(outcome) => outcome,
         Err(error) => return Reply::Problem(error.into()),

@@ -359,7 +359,7 @@ fn no_such_route() -> Problem {
 pub(crate) fn router(app: &Arc<App>) -> Router {
     let mut router = Router::new();
     for (access, path, handler) in routes() {
-        let authorize = middleware::from_fn_with_state((app.clone(), access), access::authorize);
+        let authorize = middleware::from_fn_with_state((app.clone(), access, path), access::authorize);
         router = router.route(path, handler.route_layer(authorize));
     }
     router

@@ -86,7 +86,9 @@ impl<'a> BatchRows<'a> {
                     continue;
                 }
                 Change::Event(event) => {
-                    rows.events.extend(batch.fills_outbox.then(|| event.clone()));
+                    rows.events.extend(
+                        batch.fills_outbox.then(|| event.clone().with_trace(batch.traces.get(offset))),
+                    );
                     continue;
                 }
                 Change::Issued(coupon) => {
@@ -111,7 +113,11 @@ impl<'a> BatchRows<'a> {
                 }
             };
             let kind = change.event_kind().expect("every change of a coupon causes an event");
-            rows.events.extend(batch.fills_outbox.then(|| OutboxRow::new(*offset, kind, coupon)));
+            rows.events.extend(
+                batch
+                    .fills_outbox
+                    .then(|| OutboxRow::new(*offset, kind, coupon).with_trace(batch.traces.get(offset))),
+            );
         }
         Ok(rows)
     }

@@ -1,6 +1,6 @@
 //! Changes of coupons and campaigns, and the batches in which they are written.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use dibs_model::{Offset, Partition, Rank, Timestamp};
 
@@ -39,7 +39,12 @@ pub struct LedgerBatch {
     pub changes: Vec<(Offset, Change)>,
     /// Whether the events of the changes become rows of the outbox. If not, the writer publishes them after the commit.
     pub fills_outbox: bool,
+    /// Traces that the events in the outbox continue.
+    pub traces: Traces,
 }
+
+/// The `traceparent` of sampled records, by offset.
+pub type Traces = BTreeMap<Offset, String>;
 
 /// A change of one campaign or coupon.
 #[derive(Clone, Debug, PartialEq, Eq)]

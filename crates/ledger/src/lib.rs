@@ -45,7 +45,7 @@ mod sums;
 
 pub use any::{AnyLedger, ServerOptions};
 pub use audit::{WINDOW_OFFSETS, Window, coupon_hash, window_start};
-pub use change::{Change, Lease, LedgerBatch, MAX_OFFSET};
+pub use change::{Change, Lease, LedgerBatch, MAX_OFFSET, Traces};
 pub use dibs_sql::TransientCause;
 pub use error::{LedgerError, OpenError, Poison, Position};
 pub use ledger::{Ledger, LedgerFuture};

@@ -62,6 +62,24 @@ impl OutboxRow {
         Some(OutboxRow { aggregateid: user.into(), payload, ..self.clone() })
     }
 
+    /// The same event with a `traceparent` in its payload, if there is one.
+    pub(crate) fn with_trace(self, trace: Option<&String>) -> OutboxRow {
+        let Some(trace) = trace else { return self };
+        let mut payload = self.payload.into_boxed_bytes().into_vec();
+        add_trace(&mut payload, trace);
+        OutboxRow { payload: String::from_utf8(payload).expect("JSON is UTF-8").into(), ..self }
+    }
+
+    /// The event as the log describes it. Only an issuer with a collector adds a trace.
+    #[must_use]
+    pub fn without_trace(self) -> OutboxRow {
+        let is_last = |(_, trace): &(&str, &str)| !trace.contains(',');
+        match self.payload.rsplit_once(TRACE_MEMBER).filter(is_last) {
+            Some((rest, _)) => OutboxRow { payload: format!("{rest}}}").into(), ..self },
+            None => self,
+        }
+    }
+
     /// Creates the row for an event of a campaign. `campaign` must already contain the change.
     pub fn of_campaign(offset: Offset, kind: EventKind, campaign: &Campaign) -> OutboxRow {
         let payload = CampaignPayload {
@@ -73,6 +91,7 @@ impl OutboxRow {
             closes_at: Some(campaign.closes_at).filter(|at| *at != Timestamp::NEVER).map(|at| at.0),
             partition: campaign.partition,
             offset,
+            traceparent: None,
         };
         OutboxRow {
             id: event_id(campaign.partition, offset, kind, 0),
@@ -209,6 +228,8 @@ struct Payload<'a> {
     redeemed_at: Option<i64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     valid_until: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    traceparent: Option<Cow<'a, str>>,
 }
 
 /// A campaign in the column `payload`.
@@ -223,6 +244,8 @@ struct CampaignPayload<'a> {
     closes_at: Option<i64>,
     partition: Partition,
     offset: Offset,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    traceparent: Option<Cow<'a, str>>,
 }
 
 impl Payload<'_> {
@@ -240,6 +263,7 @@ impl Payload<'_> {
             redeemed_by: coupon.redeemed_by.as_deref().map(Cow::Borrowed),
             redeemed_at: coupon.redeemed_at.map(|at| at.0),
             valid_until: coupon.valid_until.map(|at| at.0),
+            traceparent: None,
         }
     }
 }
@@ -257,6 +281,17 @@ fn to_json(payload: &impl Serialize) -> Box<str> {
 pub(crate) fn write_payload(into: &mut Vec<u8>, coupon: &Coupon) {
     into.clear();
     serde_json::to_writer(into, &Payload::of(coupon)).expect(ALWAYS_JSON);
+}
+
+/// Begins the last member of a payload that has a trace.
+const TRACE_MEMBER: &str = r#","traceparent":"#;
+
+/// Adds the member `traceparent` to the end of a payload.
+pub(crate) fn add_trace(payload: &mut Vec<u8>, trace: &str) {
+    payload.pop();
+    payload.extend_from_slice(TRACE_MEMBER.as_bytes());
+    serde_json::to_writer(&mut *payload, trace).expect(ALWAYS_JSON);
+    payload.push(b'}');
 }
 
 /// Returns a payload with the order of fields and the spaces that this module writes. `None` if it is not a payload.

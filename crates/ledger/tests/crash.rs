@@ -37,6 +37,7 @@ fn writer() {
                     to,
                     changes,
                     fills_outbox: true,
+                    traces: Default::default(),
                 })
                 .await
                 .unwrap();

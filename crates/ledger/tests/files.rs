@@ -12,7 +12,7 @@ use rusqlite::Connection;
 
 fn coupons(epoch: u64, from: u64, to: u64) -> LedgerBatch {
     let changes = (from..to).map(|o| (o, Change::Issued(coupon("summer", o as u32 + 1, 0, o)))).collect();
-    LedgerBatch { partition: 0, epoch, from, to, changes, fills_outbox: true }
+    LedgerBatch { partition: 0, epoch, from, to, changes, fills_outbox: true, traces: Default::default() }
 }
 
 /// Creates a ledger with ten coupons and closes it.
@@ -160,7 +160,15 @@ async fn a_full_disk_is_transient_for_a_single_row_too() {
     let mut large = coupon("summer", 1, 0, 0);
     large.user = "u".repeat(100_000).into();
     let changes = vec![(0, Change::Issued(large))];
-    let batch = LedgerBatch { partition: 0, epoch: lease.epoch, from: 0, to: 1, changes, fills_outbox: true };
+    let batch = LedgerBatch {
+        partition: 0,
+        epoch: lease.epoch,
+        from: 0,
+        to: 1,
+        changes,
+        fills_outbox: true,
+        traces: Default::default(),
+    };
     let answer = ledger.commit(&batch).await;
     assert!(
         matches!(answer, Err(LedgerError::Transient { cause: TransientCause::DiskFull, .. })),
@@ -186,7 +194,15 @@ async fn a_value_that_the_database_cannot_hold_is_permanent() {
         created_offset: 7,
     };
     let changes = vec![(7, Change::Campaign(campaign))];
-    let batch = LedgerBatch { partition: 0, epoch: lease.epoch, from: 0, to: 8, changes, fills_outbox: true };
+    let batch = LedgerBatch {
+        partition: 0,
+        epoch: lease.epoch,
+        from: 0,
+        to: 8,
+        changes,
+        fills_outbox: true,
+        traces: Default::default(),
+    };
     let answer = ledger.commit(&batch).await;
     assert!(
         matches!(answer, Err(LedgerError::Permanent { offset: 7, reason: Poison::Refused(_) })),

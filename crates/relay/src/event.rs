@@ -1,6 +1,6 @@
 //! One event of an outbox.
 
-use dibs_trace::{Kind, Trace};
+use dibs_trace::{HEADER, Kind, Trace};
 
 /// A row of an outbox table.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -24,6 +24,21 @@ pub struct Event {
     /// Size of the payload in bytes, as the database tells.
     pub(crate) size: usize,
     pub(crate) row: RowId,
+}
+
+/// Finds the trace of a row: in its column, or as the member `traceparent` of its payload.
+pub(crate) fn find_trace(column: Option<&str>, payload: Option<&[u8]>) -> Option<Trace> {
+    if !dibs_trace::is_on() {
+        return None;
+    }
+    if let Some(text) = column {
+        // Debezium's column has Java properties.
+        let property = text.lines().find_map(|line| line.strip_prefix(HEADER)?.strip_prefix('='));
+        return Trace::parse(property.unwrap_or(text).as_bytes());
+    }
+    // The search is much faster than parsing every payload.
+    let payload = std::str::from_utf8(payload?).ok().filter(|payload| payload.contains(HEADER))?;
+    Trace::parse(serde_json::from_str::<serde_json::Value>(payload).ok()?.get(HEADER)?.as_str()?.as_bytes())
 }
 
 /// The delivery of an event in its trace.

@@ -9,7 +9,6 @@ use std::{
     time::Duration,
 };
 
-use dibs_trace::Trace;
 use futures_util::future::BoxFuture;
 use metrics::{counter, gauge};
 use tokio::{
@@ -114,13 +113,6 @@ impl Relay {
         time_of: impl Fn(&str) -> Option<jiff::Timestamp> + Send + Sync + 'static,
     ) -> Relay {
         self.knowledge.times = Some(Arc::new(time_of));
-        self
-    }
-
-    /// Sets a function that returns the trace of an event with this id.
-    #[must_use]
-    pub fn read_traces(mut self, trace_of: impl Fn(&str) -> Option<Trace> + Send + Sync + 'static) -> Relay {
-        self.knowledge.traces = Some(Arc::new(trace_of));
         self
     }
 

@@ -7,7 +7,6 @@ use std::{
 };
 
 use dibs_sql::{Connection, Dialect, Sql, SqlError, Value};
-use dibs_trace::Trace;
 use jiff::tz::TimeZone;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -15,6 +14,7 @@ use crate::{
     Event, Outbox, RelayError,
     errors::{BlockedEvent, Errors},
     event::RowId,
+    event::find_trace,
     identity::Identity,
     layout::{INLINE_BYTES, Layout},
     lease::{Lease, has_several_writers},
@@ -56,15 +56,10 @@ pub(crate) struct Knowledge {
     pub(crate) restore: Option<fn(&str) -> Option<String>>,
     /// See [`Relay::read_times`](crate::Relay::read_times).
     pub(crate) times: Option<EventTimes>,
-    /// See [`Relay::read_traces`](crate::Relay::read_traces).
-    pub(crate) traces: Option<EventTraces>,
 }
 
 /// Returns the time of an event with this id.
 pub(crate) type EventTimes = Arc<dyn Fn(&str) -> Option<jiff::Timestamp> + Send + Sync>;
-
-/// Returns the trace of an event with this id.
-pub(crate) type EventTraces = Arc<dyn Fn(&str) -> Option<Trace> + Send + Sync>;
 
 /// The open outbox. Only one relay has it at a time.
 pub(crate) struct Source {
@@ -483,7 +478,7 @@ impl Source {
     /// Reads a row with the columns of [`Layout::select`].
     fn event(&self, row: Vec<Value<'static>>) -> Event {
         let mut columns = row.into_iter();
-        let [id, aggregate_type, aggregate, kind, topic, time] =
+        let [id, aggregate_type, aggregate, kind, topic, time, trace] =
             [(); PARTS.len()].map(|()| columns.next().unwrap_or(Value::Null));
         let [payload, size, place] = [(); 3].map(|()| columns.next().unwrap_or(Value::Null));
         let row =
@@ -492,7 +487,7 @@ impl Source {
             Some(identity) if self.layout.rows.reuse_ids => identity.event_id(&row.id),
             _ => row.id.clone(),
         };
-        let aggregate_type = aggregate_type.into_text().unwrap_or_default();
+        let (aggregate_type, payload) = (aggregate_type.into_text().unwrap_or_default(), bytes(payload));
         let kind = kind.into_text().filter(|kind| !kind.is_empty());
         let other_kind =
             || if aggregate_type.is_empty() { self.outbox.name() } else { &aggregate_type }.to_owned();
@@ -505,9 +500,9 @@ impl Source {
             time: self
                 .time(time)
                 .or_else(|| self.knowledge.times.as_ref()?(&row.id).map(|time| time.to_string())),
-            trace: self.knowledge.traces.as_ref().and_then(|trace_of| trace_of(&row.id)),
+            trace: find_trace(trace.into_text().as_deref(), payload.as_deref()),
             size: if let Value::Int(size) = size { size as usize } else { 0 },
-            payload: bytes(payload),
+            payload,
             row,
         }
     }

@@ -36,18 +36,20 @@ pub struct Columns(HashMap<&'static str, String>);
 
 /// Parts of an event, in the order of the relay's queries. The first four and the payload are those of Debezium's outbox event
 /// router.
-pub(crate) const PARTS: [&str; 6] = ["id", "aggregatetype", "aggregateid", "type", "topic", "time"];
+pub(crate) const PARTS: [&str; 7] =
+    ["id", "aggregatetype", "aggregateid", "type", "topic", "time", "traceparent"];
 pub(crate) const PAYLOAD: &str = "payload";
 /// The column that sorts the events.
 pub(crate) const ORDER: &str = "order";
 
 /// Other names in public examples. Capitals and underscores do not matter.
-const OTHER_NAMES: [(&str, &[&str]); 7] = [
+const OTHER_NAMES: [(&str, &[&str]); 8] = [
     ("id", &["eventid", "outboxid", "messageid"]),
     ("aggregatetype", &["entitytype"]),
     ("aggregateid", &["entityid", "aggregatekey", "partitionkey", "messagekey", "eventkey", "shardkey"]),
     ("type", &["eventtype", "messagetype", "eventname"]),
     (PAYLOAD, &["eventpayload", "eventdata", "data", "body", "message", "content"]),
+    ("traceparent", &["tracingspancontext"]),
     ("topic", &["topicname", "kafkatopic", "destination"]),
     (
         "time",

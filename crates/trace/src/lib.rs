@@ -10,12 +10,12 @@ mod export;
 mod recent;
 
 use std::{
+    borrow::Cow,
     sync::OnceLock,
     time::{SystemTime, UNIX_EPOCH},
 };
 
-pub use export::Collector;
-use export::Exporter;
+use export::{Collector, Exporter};
 pub use recent::Recent;
 
 /// Name of the header in requests, records, events and webhooks.
@@ -45,15 +45,25 @@ pub enum Kind {
     Producer = 4,
 }
 
-/// Sends spans to a collector from now on. Only the first call has an effect.
+/// Sends spans from now on, if OpenTelemetry's variables name a collector. Call it once, and keep the result until the process ends.
 ///
 /// # Errors
 /// If the thread cannot be started.
-pub fn start(collector: Collector) -> std::io::Result<()> {
-    if EXPORTER.get().is_none() {
+pub fn start_from_env() -> std::io::Result<Tracing> {
+    if let Some(collector) = Collector::from_env() {
+        tracing::info!(url = collector.url, "sampled requests are traced");
         let _ = EXPORTER.set(Exporter::start(collector)?);
     }
-    Ok(())
+    Ok(Tracing(()))
+}
+
+/// Sends the last spans when it is dropped.
+pub struct Tracing(());
+
+impl Drop for Tracing {
+    fn drop(&mut self) {
+        EXPORTER.get().inspect(|exporter| exporter.flush());
+    }
 }
 
 /// Whether spans are sent.
@@ -71,13 +81,19 @@ pub fn now() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos() as u64
 }
 
-/// Answers a request in a span of its own, if its caller samples it.
-pub async fn serve<T>(parent: Option<Trace>, name: &str, answer: impl Future<Output = T>) -> T {
+/// Answers a request in a span of its own, if its caller samples it. `describe` returns an attribute for the answer.
+pub async fn serve<T>(
+    parent: Option<Trace>,
+    name: &str,
+    answer: impl Future<Output = T>,
+    describe: impl FnOnce(&T) -> (&'static str, Cow<'static, str>),
+) -> T {
     let Some(parent) = parent else { return answer.await };
     let (span, start) = (parent.child(), now());
     // Boxed, so that all other requests have a smaller future.
     let answer = Box::pin(CURRENT.scope(span, answer)).await;
-    span.end(parent, Kind::Server, name, start, &[]);
+    let (attribute, value) = describe(&answer);
+    span.end(parent, Kind::Server, name, start, &[(attribute, &value)]);
     answer
 }
 

@@ -11,7 +11,7 @@ use crate::{Trace, is_on};
 /// Traces that are remembered. The oldest are forgotten first.
 const MOST: usize = 100_000;
 
-/// The traces of the latest sampled things, such as records by offset.
+/// The traces of the latest sampled things, such as sagas by id.
 #[derive(Debug)]
 pub struct Recent<K>(Mutex<(HashMap<K, Trace, foldhash::fast::RandomState>, VecDeque<K>)>);
 

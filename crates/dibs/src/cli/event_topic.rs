@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use dibs_flow::{CLAIMS_TOPIC, Partition, Publish, now};
-use dibs_ledger::{OutboxRow, outbox::record_of};
+use dibs_flow::{CLAIMS_TOPIC, Publish, now};
+use dibs_ledger::{OutboxRow, Traces, outbox::record_of};
 use dibs_log::{Origin, PartitionLog, Store, batch::BatchBuilder, partition_for_key};
 use dibs_relay::{Envelope, RecordKey};
+use dibs_trace::Trace;
 use futures_util::FutureExt;
 
 use crate::{
@@ -30,7 +31,7 @@ pub(super) fn publisher(store: &Arc<Store>, config: Option<&EventsConfig>) -> Op
         .filter(|config| !is_webhook(&config.to) && !config.to.contains('{') && !is_guarded(&config.to))?;
     let source = event_source(uuid::Uuid::from_bytes(store.topic(CLAIMS_TOPIC)?.id().0));
     let topic = EventTopic { store: store.clone(), name: config.to.clone(), key: config.key.clone(), source };
-    Some(Arc::new(move |partition, events| topic.publish(partition, events)))
+    Some(Arc::new(move |traces, events| topic.publish(traces, events)))
 }
 
 struct EventTopic {
@@ -43,7 +44,7 @@ struct EventTopic {
 
 impl EventTopic {
     /// Returns the events that are not published. The relay creates a missing topic, retries, and reports the reason.
-    fn publish(&self, from: Option<&Partition>, events: Vec<OutboxRow>) -> Vec<OutboxRow> {
+    fn publish(&self, traces: &Traces, events: Vec<OutboxRow>) -> Vec<OutboxRow> {
         let Some(topic) = self.store.topic(&self.name) else { return events };
         let logs = topic.partitions();
         let mut shares = vec![Vec::new(); logs.len()];
@@ -55,7 +56,7 @@ impl EventTopic {
         for (log, share) in logs.iter().zip(&shares) {
             let batches = share.chunks(BATCH_EVENTS).map(|chunk| {
                 let mut batch = BatchBuilder::new();
-                chunk.iter().for_each(|(key, event)| self.push(&mut batch, from, key, event));
+                chunk.iter().for_each(|(key, event)| self.push(&mut batch, traces, key, event));
                 batch.finish(now().0)
             });
             let published = write(log, batches) * BATCH_EVENTS;
@@ -65,9 +66,10 @@ impl EventTopic {
         left
     }
 
-    fn push(&self, batch: &mut BatchBuilder, from: Option<&Partition>, key: &str, event: &OutboxRow) {
+    fn push(&self, batch: &mut BatchBuilder, traces: &Traces, key: &str, event: &OutboxRow) {
         let OutboxRow { id, kind, aggregateid, payload, .. } = event;
-        let trace = dibs_trace::is_on().then(|| from?.trace_of(record_of(id)?.1)).flatten();
+        let trace =
+            (!traces.is_empty()).then(|| Trace::parse(traces.get(&record_of(id)?.1)?.as_bytes())).flatten();
         let envelope = Envelope { id, kind, source: &self.source, subject: aggregateid, time: None, trace };
         envelope.send(|headers| batch.push_with(Some(key.as_bytes()), Some(payload.as_bytes()), headers));
     }

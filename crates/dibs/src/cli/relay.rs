@@ -165,6 +165,7 @@ pub(crate) fn run(command: RelayCommand) -> anyhow::Result<Outcome> {
 
 async fn relay(command: RelayCommand, outbox: Outbox) -> anyhow::Result<Outcome> {
     let mut stop_signals = StopSignals::new()?;
+    let _tracing = dibs_trace::start_from_env().context("cannot send traces")?;
     let to = command.to.as_deref().unwrap_or_default();
     let target = if is_webhook(to) {
         webhook(to, command.webhook_secret_file.as_deref(), command.webhook_ca_file.as_deref())
@@ -265,7 +266,6 @@ pub(super) fn publish_events(
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     // The log has the time of each event. A webhook is slow enough to read it.
     let times = matches!(target, Target::Webhook(_)).then(|| flow.partitions().to_vec());
-    let traced = dibs_trace::is_on().then(|| flow.partitions().to_vec());
     let publish = move || {
         lower_thread_priority();
         let published = runtime.block_on(async {
@@ -276,12 +276,6 @@ pub(super) fn publish_events(
                     let (partition, offset) = record_of(event)?;
                     let time = partitions.get(partition as usize)?.time_of(offset)?;
                     jiff::Timestamp::from_millisecond(time.0).ok()
-                });
-            }
-            if let Some(partitions) = traced {
-                relay = relay.read_traces(move |event| {
-                    let (partition, offset) = record_of(event)?;
-                    partitions.get(partition as usize)?.trace_of(offset)
                 });
             }
             relay.run(stop).await

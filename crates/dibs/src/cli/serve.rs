@@ -49,10 +49,7 @@ pub(crate) fn run(command: ServeCommand) -> anyhow::Result<()> {
     raise_open_file_limit();
     // Created first, so that Ctrl-C during the start also leads to a clean shutdown.
     let stop_signals = runtime.block_on(async { StopSignals::new() })?;
-    if let Some(collector) = dibs_trace::Collector::from_env() {
-        tracing::info!(url = collector.url, "sampled requests are traced");
-        dibs_trace::start(collector).context("cannot send traces")?;
-    }
+    let _tracing = dibs_trace::start_from_env().context("cannot send traces")?;
     let metrics = Metrics::install().context("cannot set up the metrics")?;
     let (source, erasures) = (command.source, Erasures::new(&config));
     let mut server = Server { source, settings, metrics, hangup, stop_signals, erasures, listener: None };

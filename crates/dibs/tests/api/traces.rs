@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::{
     contract::Api,
-    server::{Server, run_dibs, wait_until},
+    server::{Server, dibs_command, run_dibs, wait_until},
 };
 
 const TRACE: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
@@ -75,7 +75,7 @@ fn a_sampled_claim_is_one_trace_up_to_its_event() {
     // The caller decides what is sampled.
     claim("ann", "00");
     claim("kim", "01");
-    let names = ["claim", "write coupon", "publish issued", "command to payments"];
+    let names = ["claim", "write log", "decide", "write coupon", "publish issued", "command to payments"];
     let found = wait_until("all spans arrive", || {
         let spans = spans.lock().unwrap();
         (spans.len() >= names.len()).then(|| spans.clone())
@@ -84,10 +84,11 @@ fn a_sampled_claim_is_one_trace_up_to_its_event() {
     assert_eq!(found.len(), names.len(), "{found:?}");
     assert!(found.iter().all(|span| span["traceId"] == TRACE));
     assert_eq!(span("claim")["parentSpanId"], "00f067aa0ba902b7");
-    assert_eq!(span(names[3])["parentSpanId"], span(names[2])["spanId"]);
-    for child in &names[1..3] {
+    assert_eq!(span(names[5])["parentSpanId"], span(names[4])["spanId"]);
+    for child in &names[1..5] {
         assert_eq!(span(child)["parentSpanId"], span("claim")["spanId"], "{child}");
     }
+    assert_eq!(span("decide")["attributes"][0]["value"]["stringValue"], "won");
     // Consumers continue the trace.
     let consume = ["consume", "--bootstrap-server", &kafka, "--topic", "dibs.coupons", "--from-beginning"];
     let print = ["--property", "print.headers=true", "--max-messages", "4"];
@@ -96,4 +97,74 @@ fn a_sampled_claim_is_one_trace_up_to_its_event() {
     let parent = format!("traceparent:00-{TRACE}-{}-01", span("publish issued")["spanId"].as_str().unwrap());
     assert!(events.contains(&parent), "{events}");
     assert_eq!(events.matches("traceparent:").count(), 1, "{events}");
+}
+
+fn parent() -> String {
+    format!("00-{TRACE}-00f067aa0ba902b7-01")
+}
+
+fn wait_for_span(spans: &Mutex<Vec<Value>>, name: &str) -> Value {
+    wait_until(name, || spans.lock().unwrap().iter().find(|span| span["name"] == name).cloned())
+}
+
+#[test]
+fn an_event_in_the_outbox_keeps_its_trace_through_a_restart() {
+    let ((collector, spans), folder) = (start_collector(), tempfile::tempdir().unwrap());
+    let start =
+        |args| Server::start_with_env(folder.path(), args, &[("OTEL_EXPORTER_OTLP_ENDPOINT", &collector)]);
+    let mut server = start(&["--events", "off"]);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 9})).expect_status(201);
+    api.call("POST", "/v1/campaigns/c/claims", &[("traceparent", &parent())], br#"{"user":"kim"}"#)
+        .expect_status(201);
+    assert!(server.stop().success());
+    let audit = run_dibs(&["audit", "--data", folder.path().to_str().unwrap()]);
+    assert!(audit.status.success(), "{audit:?}");
+    let _server = start(&[]);
+    // The first process has sent its spans while it stopped.
+    assert_eq!(
+        wait_for_span(&spans, "publish issued")["parentSpanId"],
+        wait_for_span(&spans, "claim")["spanId"]
+    );
+}
+
+#[test]
+fn spans_have_no_user_ids_and_no_codes() {
+    let ((collector, spans), folder) = (start_collector(), tempfile::tempdir().unwrap());
+    let server = Server::start_with_env(folder.path(), &[], &[("OTEL_EXPORTER_OTLP_ENDPOINT", &collector)]);
+    let (api, parent) = (Api::new(&server.address), parent());
+    let sampled = [("traceparent", &*parent)];
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 9})).expect_status(201);
+    let won = api.call("POST", "/v1/campaigns/c/claims", &sampled, br#"{"user":"kim"}"#).expect_status(201);
+    let code = won["code"].as_str().unwrap();
+    api.call("GET", "/v1/campaigns/c/claims/kim", &sampled, b"").expect_status(200);
+    api.call("GET", &format!("/v1/coupons/{code}"), &sampled, b"").expect_status(200);
+    wait_for_span(&spans, "GET /v1/coupons/{code}");
+    let sent = json!(*spans.lock().unwrap()).to_string();
+    assert!(!sent.contains("kim") && !sent.contains(code), "{sent}");
+}
+
+#[test]
+fn the_relay_continues_the_trace_in_the_outbox_of_another_service() {
+    let (collector, spans) = start_collector();
+    let mut server = Server::start(&["--kafka-listen", "127.0.0.1:0"]);
+    let file = server.folder().join("shop.db");
+    let db = rusqlite::Connection::open(&file).unwrap();
+    let create = "CREATE TABLE outbox (id INTEGER PRIMARY KEY, aggregatetype TEXT, type TEXT, payload TEXT, tracingspancontext TEXT)";
+    db.execute_batch(create).unwrap();
+    let (parent, plain) = (parent(), "{}".to_owned());
+    let rows = [
+        ("plain", &plain, Some(parent.clone())),
+        ("debezium", &plain, Some(format!("#Fri Dec 25\ntraceparent={parent}\n"))),
+        ("payload", &json!({"traceparent": parent}).to_string(), None),
+    ];
+    for row in &rows {
+        db.execute("INSERT INTO outbox VALUES (NULL, 'parcel', ?, ?, ?)", row.clone()).unwrap();
+    }
+    let args = ["relay", "--from", &format!("sqlite:{}", file.display()), "--to", &server.kafka_address()];
+    let mut relay = dibs_command(&args).env("OTEL_EXPORTER_OTLP_ENDPOINT", collector).spawn().unwrap();
+    let sent = rows.map(|(kind, ..)| wait_for_span(&spans, &format!("publish {kind}"))["traceId"].clone());
+    relay.kill().unwrap();
+    relay.wait().unwrap();
+    assert_eq!(sent, [TRACE; 3]);
 }

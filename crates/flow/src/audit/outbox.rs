@@ -42,7 +42,9 @@ impl Outbox {
                 audit.published += 1;
                 continue;
             }
-            if let Some(what) = self.page.pop_front().and_then(|row| describe::event(event, &row)) {
+            if let Some(what) =
+                self.page.pop_front().and_then(|row| describe::event(event, &row.without_trace()))
+            {
                 audit.differ(format!("outbox: {}: {what}", describe::name(event)));
             }
         }

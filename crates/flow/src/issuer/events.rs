@@ -3,12 +3,12 @@
 use std::ops::{ControlFlow, Range};
 
 use dibs_ledger::{
-    Change, EventKind, Ledger, LedgerBatch, LedgerError, OutboxRow, event_id, outbox::record_of,
+    Change, EventKind, Ledger, LedgerBatch, LedgerError, OutboxRow, Traces, event_id, outbox::record_of,
 };
 use dibs_model::Offset;
 
 use super::{IssueError, Issuer, empty_batch};
-use crate::{partition::Partition, reader::CHUNK_BYTES, rows::push_outbox_rows};
+use crate::{reader::CHUNK_BYTES, rows::push_outbox_rows, spans};
 
 impl<L: Ledger> Issuer<L> {
     /// Whether the next events may bypass the outbox. They must not overtake those that wait there.
@@ -43,21 +43,22 @@ impl<L: Ledger> Issuer<L> {
     pub(super) async fn publish(
         &mut self,
         mut events: Vec<OutboxRow>,
-        partition: Option<&Partition>,
+        traces: &Traces,
     ) -> Result<(), IssueError> {
         // The order of the outbox.
         events.sort_by(|a, b| a.id.cmp(&b.id));
         let publish = self.keeping.as_ref().and_then(|keeping| keeping.publish.as_ref());
         if let Some(publish) = publish {
-            events = publish(partition, events);
+            events = publish(traces, events);
         }
-        self.end_transit(events).await
+        self.end_transit(events, traces).await
     }
 
     /// Publishes the events that an earlier issuer may have left in transit. The state must not be past their records.
     pub(super) async fn recover_events(&mut self, records: Range<Offset>) -> Result<(), IssueError> {
         let Issuer { place, reader, codes, state, lease, ledger, .. } = self;
         let (number, mut decided, mut events) = (place.number, Vec::new(), Vec::new());
+        let mut traces = Traces::new();
         // Sorts right before the ids of these records. Rows after it mean that the outbox has taken over.
         let first = event_id(number, records.start, EventKind::Created, 0);
         let before = &first[..first.len() - 1];
@@ -67,6 +68,11 @@ impl<L: Ledger> Issuer<L> {
             reader.fill(CHUNK_BYTES)?;
             reader.pass(|entry| {
                 place.apply(state, entry, &mut decided);
+                if records.contains(&entry.offset)
+                    && let Some(trace) = spans::trace_of(entry)
+                {
+                    traces.insert(entry.offset, trace.header());
+                }
                 for (index, event) in decided.drain(..).filter(|_| records.contains(&entry.offset)) {
                     push_outbox_rows(state.at(index), entry.offset, event, number, codes, &mut events);
                 }
@@ -77,11 +83,11 @@ impl<L: Ledger> Issuer<L> {
                 }
             })?;
         }
-        self.publish(events, None).await
+        self.publish(events, &traces).await
     }
 
     /// Leaves unpublished events to the relay, and removes the note. After an error, the next issuer finds the note.
-    async fn end_transit(&mut self, unpublished: Vec<OutboxRow>) -> Result<(), IssueError> {
+    async fn end_transit(&mut self, unpublished: Vec<OutboxRow>, traces: &Traces) -> Result<(), IssueError> {
         let Some(keeping) = &mut self.keeping else { return Ok(()) };
         if !unpublished.is_empty() {
             keeping.outbox_is_empty = false;
@@ -89,7 +95,7 @@ impl<L: Ledger> Issuer<L> {
                 (record_of(&row.id).expect("an event id names its record").1, Change::Event(row))
             };
             let changes = unpublished.into_iter().map(change).collect();
-            let batch = LedgerBatch { changes, ..empty_batch(self.lease) };
+            let batch = LedgerBatch { changes, traces: traces.clone(), ..empty_batch(self.lease) };
             match self.ledger.commit(&batch).await {
                 Err(LedgerError::Fenced { expected, found, .. }) => {
                     return Err(self.displaced(expected, found));

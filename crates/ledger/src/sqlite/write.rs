@@ -10,9 +10,9 @@ use rusqlite::{
 use super::{faults::sql_error, read};
 use crate::{
     audit::WINDOW_OFFSETS,
-    change::{Change, Lease, LedgerBatch},
+    change::{Change, Lease, LedgerBatch, Traces},
     error::{LedgerError, Poison, Position},
-    outbox::{EventKind, OutboxRow, write_event_id, write_payload},
+    outbox::{EventKind, OutboxRow, add_trace, write_event_id, write_payload},
     rows::{Campaign, Coupon},
     sums::Sums,
 };
@@ -190,7 +190,7 @@ struct RowWriter<'t> {
     event: CachedStatement<'t>,
     events: CachedStatement<'t>,
     fills_outbox: bool,
-    encoder: Encoder,
+    encoder: Encoder<'t>,
 }
 
 /// Number of coupons in a multi-row insert. It needs a quarter fewer instructions than single inserts,
@@ -212,7 +212,7 @@ fn insert_events(rows: usize) -> String {
 }
 
 impl<'t> RowWriter<'t> {
-    fn prepare(tx: &'t Transaction<'t>, batch: &LedgerBatch) -> Result<Self> {
+    fn prepare(tx: &'t Transaction<'t>, batch: &'t LedgerBatch) -> Result<Self> {
         Ok(RowWriter {
             tx,
             coupon: tx.prepare_cached(&insert_coupons(1))?,
@@ -220,7 +220,12 @@ impl<'t> RowWriter<'t> {
             event: tx.prepare_cached(&insert_events(1))?,
             events: tx.prepare_cached(&insert_events(ROWS_PER_INSERT))?,
             fills_outbox: batch.fills_outbox,
-            encoder: Encoder { partition: batch.partition, id: String::new(), payload: Vec::new() },
+            encoder: Encoder {
+                partition: batch.partition,
+                traces: &batch.traces,
+                id: String::new(),
+                payload: Vec::new(),
+            },
         })
     }
 
@@ -252,7 +257,9 @@ impl<'t> RowWriter<'t> {
     fn write(&mut self, offset: Offset, change: &Change, sums: &mut Sums) -> Result<(), Fault> {
         match change {
             Change::Campaign(campaign) => Ok(self.upsert_campaign(campaign)?),
-            Change::Event(event) if self.fills_outbox => Ok(self.insert_row(event)?),
+            Change::Event(event) if self.fills_outbox => {
+                Ok(self.insert_row(&event.clone().with_trace(self.encoder.traces.get(&offset)))?)
+            }
             Change::Event(_) => Ok(()),
             Change::Issued(coupon) => {
                 self.insert_coupon(coupon)?;
@@ -354,13 +361,14 @@ fn bind_coupon(insert: &mut Statement<'_>, at: usize, coupon: &Coupon) -> Result
 }
 
 /// Encoder for outbox rows. Reuses its buffers, because SQLite copies bound texts.
-struct Encoder {
+struct Encoder<'t> {
     partition: Partition,
+    traces: &'t Traces,
     id: String,
     payload: Vec<u8>,
 }
 
-impl Encoder {
+impl Encoder<'_> {
     /// Binds an event, starting at parameter `at`. Returns the next parameter number.
     fn bind_event(
         &mut self,
@@ -372,6 +380,9 @@ impl Encoder {
     ) -> Result<usize> {
         write_event_id(&mut self.id, self.partition, offset, kind, coupon.rank);
         write_payload(&mut self.payload, coupon);
+        if let Some(trace) = self.traces.get(&offset) {
+            add_trace(&mut self.payload, trace);
+        }
         insert.raw_bind_parameter(at, &self.id)?;
         insert.raw_bind_parameter(at + 1, &coupon.user)?;
         insert.raw_bind_parameter(at + 2, kind.name())?;

@@ -29,6 +29,7 @@ async fn check_connection_limit(server: Server) {
                     to: offset + 1,
                     changes,
                     fills_outbox: true,
+                    traces: Default::default(),
                 };
                 ledger.commit(&batch).await.unwrap();
                 ledger.next_offset(partition).await.unwrap();
