@@ -339,6 +339,22 @@ await test('thousands of campaigns are found by name and state', async () => {
   await page.finish();
 });
 
+await test('old campaigns are counted, and found by name', async () => {
+  const own = await serve();
+  await own.api('campaigns', { id: 'may', title: 'May sale', stock: 1 });
+  const context = await browser.newContext({ viewport: sizes.desk, locale: 'en' });
+  // The answer of a month later. The tests of the API have campaigns that are really old.
+  await context.route(/overview\?.*find=$/, (route) => route.fulfill({ json: { matching: 0, older: 1, states: {}, campaigns: [] } }));
+  const page = await open(`${own.url}/console/campaigns`, { context });
+  await page.getByText('ended 30 days ago or earlier: 1.').waitFor();
+  await inspect(page, 'campaigns-old');
+  await page.getByRole('searchbox').fill('may');
+  await page.keyboard.press('Enter');
+  await page.getByRole('link', { name: 'May sale' }).waitFor();
+  await page.finish();
+  await own.stop();
+});
+
 await test('refused events are tried one by one, then all, and nothing is left to decide', async () => {
   let status = 401;
   const receiver = createServer((request, response) => {

@@ -7,6 +7,7 @@ const gigabytes = (bytes) => `${count(Math.floor(bytes / 1e9))} GB`;
 export const words = {
   ko: {
     title: '캠페인', create: '캠페인 만들기', name: '캠페인', state: '상태', opens: '오픈', issued: '발급', action: '작업', find: '이름으로 찾기', all: '전체', more: '더 보기', none: '캠페인이 없습니다', noMatch: '조건에 맞는 캠페인이 없습니다',
+    noRecent: '최근 캠페인이 없습니다', older: (n) => `끝난 지 30일이 지난 캠페인 ${n}개는 이름으로 찾을 수 있습니다.`,
     states: { scheduled: '예정', open: '진행 중', sold_out: '마감', paused: '일시정지', closed: '종료' }, anytime: '만든 즉시', back: '캠페인 목록', live: '라이브로 보기',
     actions: { change: '변경', pause: '일시정지', resume: '다시 열기', restock: '수량 추가', close: '종료' },
     edit: '캠페인 변경', save: '저장', opened: '이미 오픈해서 참여 조건은 바꿀 수 없습니다. 쿠폰을 늘리려면 수량 추가를 이용해 주세요.', fixed: '종료한 캠페인입니다. 쿠폰 사용 기한은 늘릴 수 있습니다.', unchanged: '바뀐 내용이 없습니다', never: '없음',
@@ -43,6 +44,7 @@ export const words = {
   },
   en: {
     title: 'Campaigns', create: 'New campaign', name: 'Campaign', state: 'State', opens: 'Opens', issued: 'Issued', action: 'Action', find: 'Find by name', all: 'All', more: 'Show more', none: 'No campaign yet', noMatch: 'No campaign matches',
+    noRecent: 'No recent campaign', older: (n) => `Campaigns that ended 30 days ago or earlier: ${n}. Find them by name.`,
     states: { scheduled: 'Scheduled', open: 'Open', sold_out: 'Sold out', paused: 'Paused', closed: 'Closed' }, anytime: 'At once', back: 'All campaigns', live: 'Watch live',
     actions: { change: 'Edit', pause: 'Pause', resume: 'Resume', restock: 'Restock', close: 'Close' },
     edit: 'Edit campaign', save: 'Save', opened: 'The campaign has opened, so the conditions for taking part stay. To add coupons, use Restock.', fixed: 'The campaign is closed. Its coupons can stay valid longer.', unchanged: 'Nothing was changed', never: 'none',

@@ -54,22 +54,23 @@ const Row = (t, c) => {
     </tr>`;
 };
 
-const List = (t, { campaigns, matching, states }) => {
+const List = (t, { campaigns, matching, states, older }) => {
   const chosen = params().get('state') ?? '', find = params().get('find') ?? '';
   const all = Object.values(states).reduce((sum, n) => sum + n, 0);
   return html`
     <div class="title"><h1 tabindex="-1">${t.title}</h1>${canOperate() && html`<a class="button" href="#new">${t.create}</a>`}</div>
-    ${(all > 0 || find) && html`<form class="filter" role="search">
+    ${(all > 0 || older > 0 || find) && html`<form class="filter" role="search">
       <input type="search" name="find" value="${find}" placeholder="${t.find}" aria-label="${t.find}">
       <div class="tabs" role="group" aria-label="${t.state}">${['', ...STATES].filter((state) => !state || states[state]).map((state) => html`
         <button type="button" data-do="filter" value="${state}" aria-pressed="${state === chosen}">${state ? t.states[state] : t.all} <small>${count(state ? states[state] : all)}</small></button>`)}</div>
     </form>`}
-    ${campaigns.length === 0 ? html`<p class="soft">${all || find ? t.noMatch : t.none}</p>` : html`
+    ${campaigns.length === 0 ? html`<p class="soft">${all || find ? t.noMatch : older ? t.noRecent : t.none}</p>` : html`
       <table class="campaigns">
         <thead><tr>${[t.name, t.state, t.opens, t.issued].map((name) => html`<th scope="col">${name}</th>`)}<th scope="col"><span class="hidden">${t.action}</span></th></tr></thead>
         <tbody>${campaigns.map((c) => Row(t, c))}</tbody>
       </table>`}
-    ${campaigns.length < matching && html`<p class="row more"><button class="button quiet" data-do="more">${t.more}</button><span class="soft">${count(campaigns.length)} / ${count(matching)}</span></p>`}`;
+    ${campaigns.length < matching && html`<p class="row more"><button class="button quiet" data-do="more">${t.more}</button><span class="soft">${count(campaigns.length)} / ${count(matching)}</span></p>`}
+    ${older > 0 && html`<p class="soft">${t.older(count(older))}</p>`}`;
 };
 
 const Field = (t, name, type, { value = '', required, hint = t.hints[name], ...more } = {}) => html`

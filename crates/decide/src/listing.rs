@@ -114,6 +114,18 @@ impl Listing {
         }
     }
 
+    /// Whether the campaign has been closed or sold out for 30 days. Lists leave it out, unless somebody searches.
+    pub fn is_old(&self, now: Timestamp) -> bool {
+        let Form::InMemory(campaign, _) = &self.0 else { return true };
+        let closed_at = Some(campaign.summary().closes_at).filter(|at| *at <= now);
+        let ended_at = campaign.touched_at().max(closed_at.unwrap_or(Timestamp(0)));
+        has_ended(campaign.display_phase_at(now)) && ended_at.plus_days(IDLE_DAYS) <= now
+    }
+
+    pub(crate) fn is_archived(&self) -> bool {
+        matches!(self.0, Form::Archived(_))
+    }
+
     /// Whether the whole campaign is in memory now.
     pub fn is_in_memory(&self) -> bool {
         !matches!(&self.0, Form::Archived(archived) if archived.loaded.get().is_none())
@@ -175,9 +187,8 @@ impl Listing {
             }
         };
         let phase = campaign.display_phase_at(now);
-        let has_ended =
-            matches!(phase, Phase::Closed | Phase::SoldOut) && campaign.due_at() == Timestamp::NEVER;
-        if !has_ended || now < applied_at.plus_days(IDLE_DAYS) {
+        if !has_ended(phase) || campaign.due_at() != Timestamp::NEVER || now < applied_at.plus_days(IDLE_DAYS)
+        {
             return Some(0);
         }
         let mut bytes = Vec::new();
@@ -198,6 +209,10 @@ impl Listing {
         }));
         Some(bytes.len())
     }
+}
+
+fn has_ended(phase: Phase) -> bool {
+    matches!(phase, Phase::Closed | Phase::SoldOut)
 }
 
 fn user_hashes(campaign: &Campaign, seed: u64) -> Box<[u32]> {

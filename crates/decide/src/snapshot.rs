@@ -87,9 +87,7 @@ impl SnapshotReader<'_> {
             let campaign = self.campaign(seed)?;
             let index = state.add(campaign) as usize;
             // After a failed write, all others stay in memory too.
-            archive = archive.filter(|(archive, now)| {
-                state.campaigns[index].archive_if_idle(archive, *now, seed).is_some()
-            });
+            archive = archive.filter(|(archive, now)| state.archive_if_idle(index, archive, *now).is_some());
         }
         for _ in 0..self.u64()? {
             let id = CampaignId::new(self.text()?).ok()?;

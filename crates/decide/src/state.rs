@@ -42,8 +42,10 @@ pub struct State {
     pub(crate) campaigns: Vec<Listing>,
     /// Campaigns that have an intake topic.
     with_intake: Vec<CampaignIndex>,
-    /// The same campaigns in the order of their ids.
+    /// All campaigns in the order of their ids.
     sorted: BTreeMap<CampaignId, CampaignIndex>,
+    /// The part of `sorted` that is not archived.
+    unarchived: BTreeMap<CampaignId, CampaignIndex>,
     /// Campaigns in which time alone changes something, by the next time at which it does.
     due: BTreeSet<(Timestamp, CampaignIndex)>,
     /// All campaigns by [`Campaign::touched_at`].
@@ -65,6 +67,7 @@ impl State {
             campaigns: Vec::new(),
             with_intake: Vec::new(),
             sorted: BTreeMap::new(),
+            unarchived: BTreeMap::new(),
             due: BTreeSet::new(),
             touched: BTreeSet::new(),
             early_removals: BTreeMap::new(),
@@ -87,7 +90,11 @@ impl State {
         match (self.names.get(campaign), command) {
             (Some(&index), command) => {
                 let emit = |event| events.push((index, event));
-                let campaign = self.campaigns[index as usize].load_mut(self.now);
+                let listing = &mut self.campaigns[index as usize];
+                if listing.is_archived() {
+                    self.unarchived.insert(listing.id().clone(), index);
+                }
+                let campaign = listing.load_mut(self.now);
                 let (due_at, touched_at) = (campaign.due_at(), campaign.touched_at());
                 let verdict = campaign.apply(context, &command, emit);
                 move_key(&mut self.due, index, due_at, campaign.due_at());
@@ -139,6 +146,7 @@ impl State {
         let index = self.campaigns.len() as CampaignIndex;
         self.names.insert(campaign.id.clone(), index);
         self.sorted.insert(campaign.id.clone(), index);
+        self.unarchived.insert(campaign.id.clone(), index);
         move_key(&mut self.due, index, Timestamp::NEVER, campaign.due_at());
         self.touched.insert((campaign.touched_at(), index));
         self.with_intake.extend(campaign.spec.intake.as_ref().map(|_| index));
@@ -156,10 +164,25 @@ impl State {
     ) -> Option<CampaignIndex> {
         let (mut next, mut written) = (from as usize, 0);
         while next < from as usize + STEP_CAMPAIGNS && written < STEP_BYTES {
-            written += self.campaigns.get_mut(next)?.archive_if_idle(archive, now, self.seed)?;
+            written += self.archive_if_idle(next, archive, now)?;
             next += 1;
         }
         Some(next as CampaignIndex)
+    }
+
+    /// See [`Listing::archive_if_idle`]. Also returns `None` after the last campaign.
+    pub(crate) fn archive_if_idle(
+        &mut self,
+        index: usize,
+        archive: &Arc<dyn Archive>,
+        now: Timestamp,
+    ) -> Option<usize> {
+        let listing = self.campaigns.get_mut(index)?;
+        let written = listing.archive_if_idle(archive, now, self.seed)?;
+        if written > 0 {
+            self.unarchived.remove(listing.id());
+        }
+        Some(written)
     }
 
     /// A campaign that opens after `now` and within this time.
@@ -188,6 +211,16 @@ impl State {
     pub fn campaigns_after<'a>(&'a self, id: &str) -> impl Iterator<Item = &'a Listing> + use<'a> {
         let after = (Bound::Excluded(id), Bound::Unbounded);
         self.sorted.range::<str, _>(after).map(|(_, index)| &self.campaigns[*index as usize])
+    }
+
+    /// Like [`State::campaigns_after`], without [old](Listing::is_old) campaigns. Archived ones cost no time.
+    pub fn current_after<'a>(
+        &'a self,
+        id: &str,
+        now: Timestamp,
+    ) -> impl Iterator<Item = &'a Listing> + use<'a> {
+        let after = self.unarchived.range::<str, _>((Bound::Excluded(id), Bound::Unbounded));
+        after.map(|(_, index)| &self.campaigns[*index as usize]).filter(move |campaign| !campaign.is_old(now))
     }
 
     /// Offset after the last applied record, where the next read starts.

@@ -67,6 +67,16 @@ fn a_campaign_leaves_memory_30_days_after_its_last_command() {
 }
 
 #[test]
+fn an_old_campaign_is_current_again_after_a_restock() {
+    let is_current = |state: &State, today| state.current_after("", day(today)).count() == 1;
+    let mut state = sold_out(0);
+    assert_eq!([29, 30].map(|today| is_current(&state, today)), [true, false]);
+    assert!(!stays(&mut state, day(30)) && !is_current(&state, 30));
+    apply(&mut state, day(40), r#""restock","units":5"#);
+    assert!(is_current(&state, 400), "it is open");
+}
+
+#[test]
 fn only_a_search_for_its_own_users_loads_a_campaign_for_one_pass() {
     let mut state = sold_out(0);
     assert!(!stays(&mut state, day(30)));

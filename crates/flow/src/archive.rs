@@ -5,9 +5,9 @@ use std::{
     sync::{Arc, Mutex, OnceLock},
 };
 
-use dibs_decide::{Archive, CampaignIndex, State};
+use dibs_decide::{Archive, CampaignIndex, Listing, State};
 use dibs_log::{File, Store};
-use dibs_model::Timestamp;
+use dibs_model::{CodeSource, Timestamp};
 
 /// Time between two passes over all campaigns. A campaign that was read back stays in memory at least this long.
 const PASS_SECONDS: u32 = 60;
@@ -51,6 +51,11 @@ impl Archive for ScratchArchive {
     }
 }
 
+/// Whether a campaign has imported codes that need not be in memory.
+pub(crate) fn has_archived_codes(campaign: &Listing) -> bool {
+    !campaign.is_in_memory() && campaign.spec().codes == CodeSource::Imported
+}
+
 /// Archives the campaigns of one state in short steps.
 pub(crate) struct Archiver {
     archive: Arc<dyn Archive>,
@@ -68,12 +73,21 @@ impl Archiver {
         now >= self.due_at
     }
 
-    pub(crate) fn step(&mut self, state: &mut State, now: Timestamp) {
+    /// Returns the campaigns that it has looked at.
+    pub(crate) fn step<'a>(&mut self, state: &'a mut State, now: Timestamp) -> &'a [Listing] {
         // A monthly event opens just when the previous one becomes old.
         let is_quiet = state.next_opening(now, PASS_SECONDS).is_none();
-        match is_quiet.then(|| state.archive_idle(&self.archive, now, self.next)).flatten() {
-            Some(next) => self.next = next,
-            None => (self.next, self.due_at) = (0, now.plus_seconds(PASS_SECONDS)),
-        }
+        let from = self.next as usize;
+        let end = match is_quiet.then(|| state.archive_idle(&self.archive, now, self.next)).flatten() {
+            Some(next) => {
+                self.next = next;
+                next as usize
+            }
+            None => {
+                (self.next, self.due_at) = (0, now.plus_seconds(PASS_SECONDS));
+                if is_quiet { state.campaigns().len() } else { from }
+            }
+        };
+        &state.campaigns()[from..end]
     }
 }

@@ -1,7 +1,4 @@
 //! Imports partner codes: from a request into the topic `dibs.codes`, and from there into memory.
-//!
-//! The value of a record is a code that is added to the end of its campaign's list. With [`REMOVED`] before it, the code is
-//! taken out of the list, so that it can be imported again.
 
 use std::sync::{Arc, Mutex};
 
@@ -11,18 +8,16 @@ use dibs_model::{CampaignId, CodeSource, Verdict, limits};
 use crate::{
     batch_writer::{BATCH_BYTES, BatchWriter},
     clock::Clock,
+    code_lists::{REMOVED, is_code},
     codes::Codes,
     error::FlowError,
     intake::CommandError,
-    reader::{Entry, Isolation, RecordError, RecordReader},
+    reader::{Isolation, RecordError, RecordReader},
     remote::{RemoteLog, end_offset},
     secret::Secret,
     settings::check_secret,
     topics::CODES_TOPIC,
 };
-
-/// Marks a removed code. No code can begin with it.
-const REMOVED: char = '!';
 
 /// Why codes are not imported.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -88,8 +83,16 @@ impl CodeImport {
 
     /// Adds the codes that were written since the last time to their lists.
     pub(crate) fn catch_up(&self) -> Result<(), RecordError> {
+        self.catch_up_without(&|_| false)
+    }
+
+    /// Like [`CodeImport::catch_up`], but leaves the lists of archived campaigns out of memory.
+    pub(crate) fn catch_up_without(
+        &self,
+        is_archived: &dyn Fn(&CampaignId) -> bool,
+    ) -> Result<(), RecordError> {
         let mut reader = self.reader.lock().expect("no panic while locked");
-        reader.pass_all(|record| import(&self.codes, record))
+        reader.pass_all(|record| self.codes.lists.apply(record, is_archived))
     }
 
     /// Waits until the lists have every code that is in the log now. Without a cluster they always have.
@@ -147,30 +150,11 @@ impl CodeImport {
     }
 }
 
-/// Adds the code of a record to the list of its campaign. Does nothing if the record has none.
-fn import(codes: &Codes, record: &Entry<'_>) {
-    let text = |bytes: Option<&[u8]>| bytes.and_then(|b| std::str::from_utf8(b).ok().map(String::from));
-    if let (Some(key), Some(code)) = (text(record.key), text(record.value))
-        && let Ok(campaign) = CampaignId::new(&key)
-    {
-        match code.strip_prefix(REMOVED) {
-            Some(code) => codes.remove(&campaign, code),
-            None if is_code(&code) => codes.import(&campaign, &code),
-            None => {}
-        }
-    }
-}
-
-fn is_code(code: &str) -> bool {
-    (1..=limits::CODE_BYTES).contains(&code.len())
-        && code.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_')
-}
-
 /// The codes of an installation: made from its secret, which must be the log's, or imported earlier.
 pub fn load_codes(store: &Store, secret: &Secret) -> Result<Codes, FlowError> {
     check_secret(store, secret)?;
-    let codes = Codes::new(secret.clone());
-    let Some(log) = store.partition(CODES_TOPIC, 0) else { return Ok(codes) };
-    RecordReader::new(log, 0, Isolation::All).pass_all(|record| import(&codes, record))?;
+    let Some(log) = store.partition(CODES_TOPIC, 0) else { return Ok(Codes::new(secret.clone())) };
+    let codes = Codes::with_log(secret.clone(), Some(log.clone()));
+    RecordReader::new(log, 0, Isolation::All).pass_all(|record| codes.lists.apply(record, &|_| false))?;
     Ok(codes)
 }

@@ -15,10 +15,7 @@ use dibs_decide::{Campaign, CampaignIndex, Touched};
 use dibs_model::{CampaignId, CodeSource, Rank};
 use hashbrown::HashTable;
 
-use crate::{
-    codes::{self, Codes},
-    partition::Partition,
-};
+use crate::{code_lists, codes::Codes, partition::Partition};
 
 /// Campaigns that are asked one by one before their codes go into the table. This takes about 0.1 ms.
 const ASKED: usize = 100;
@@ -84,7 +81,8 @@ impl Partition {
         let mut asked = 0;
         {
             let (state, table) = (self.state(), self.code_index.table.read().expect("no panic while locked"));
-            let quiet = table.campaigns(codes::hash(code)).map(|index| &state.campaigns()[index as usize]);
+            let quiet =
+                table.campaigns(code_lists::hash(code)).map(|index| &state.campaigns()[index as usize]);
             for campaign in quiet.chain(state.touched_after(table.end).map(|(_, campaign)| campaign)) {
                 asked += 1;
                 if let Some(rank) =

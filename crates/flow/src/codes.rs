@@ -5,16 +5,20 @@
 //! leads back to its rank without a table.
 
 use std::{
-    collections::{HashMap, hash_map::Entry},
-    hash::{DefaultHasher, Hasher},
+    collections::HashMap,
+    hash::Hasher,
     sync::{Arc, RwLock},
 };
 
 use dibs_decide::{Campaign, Listing};
+use dibs_log::PartitionLog;
 use dibs_model::{CampaignId, CodeSource, Pattern, Rank};
 use siphasher::sip::SipHasher24;
 
-use crate::secret::Secret;
+use crate::{
+    code_lists::{CodeLists, hash},
+    secret::Secret,
+};
 
 /// Rounds of the Feistel network. Four are enough for a large domain; small domains need more (Patarin). One round
 /// takes about 15 ns.
@@ -66,92 +70,28 @@ fn mask(bits: u32) -> u64 {
     (1 << bits) - 1
 }
 
-/// The imported codes of one campaign, in the order of `dibs.codes`.
-#[derive(Default)]
-struct Imported {
-    /// Number `n` is at index `n - 1`. Removed codes keep their place.
-    list: Vec<Arc<str>>,
-    /// Numbers of the codes that were not removed.
-    numbers: HashMap<Arc<str>, u32>,
-    /// Numbers by the hash of [`simple`] codes.
-    simple: HashMap<u32, Numbers>,
-}
-
-/// A set of numbers. It can tell its member if there is only one.
-#[derive(Default)]
-struct Numbers {
-    count: u32,
-    /// The exclusive or of all members. With one member, it is that number.
-    combined: u32,
-}
-
-impl Imported {
-    /// Adds a code to the end, unless the list has it.
-    fn add(&mut self, code: &str) {
-        if self.numbers.contains_key(code) {
-            return;
-        }
-        let code: Arc<str> = code.into();
-        self.list.push(code.clone());
-        let number = self.list.len() as u32;
-        let same = self.simple.entry(hash(&code)).or_default();
-        same.count += 1;
-        same.combined ^= number;
-        self.numbers.insert(code, number);
-    }
-
-    /// Forgets a code, so that it can be added again with another number.
-    fn remove(&mut self, code: &str) {
-        let Some(number) = self.numbers.remove(code) else { return };
-        if let Entry::Occupied(mut same) = self.simple.entry(hash(code)) {
-            same.get_mut().count -= 1;
-            same.get_mut().combined ^= number;
-            if same.get().count == 0 {
-                same.remove();
-            }
-        }
-    }
-
-    /// The code with a number, removed or not.
-    fn code(&self, number: u32) -> Option<&Arc<str>> {
-        self.list.get((number as usize).checked_sub(1)?)
-    }
-
-    /// The number of a code as people type it: in small letters, or without hyphens. `None` if several codes can be
-    /// meant.
-    fn number(&self, code: &str) -> Option<u32> {
-        let typed = || {
-            let same = self.simple.get(&hash(code)).filter(|same| same.count == 1)?;
-            simple(self.code(same.combined)?).eq(simple(code)).then_some(same.combined)
-        };
-        self.numbers.get(code).copied().or_else(typed)
-    }
-}
-
-/// The letters and digits of a code, in capitals.
-fn simple(code: &str) -> impl Iterator<Item = char> {
-    code.chars().filter(|char| char.is_ascii_alphanumeric()).map(|char| char.to_ascii_uppercase())
-}
-
-/// A hash of a code that does not depend on how people type it.
-pub(crate) fn hash(code: &str) -> u32 {
-    let mut hasher = DefaultHasher::new();
-    simple(code).for_each(|char| hasher.write_u8(char as u8));
-    hasher.finish() as u32
-}
-
 /// Converts ranks to codes and back, for every campaign. Clones share the imported codes.
 #[derive(Clone)]
 pub struct Codes {
     secret: Secret,
     keys: Arc<RwLock<HashMap<CampaignId, Permutation>>>,
-    imported: Arc<RwLock<HashMap<CampaignId, Imported>>>,
+    pub(crate) lists: Arc<CodeLists>,
 }
 
 impl Codes {
     /// Starts without imported codes.
     pub fn new(secret: Secret) -> Codes {
-        Codes { secret, keys: Arc::default(), imported: Arc::default() }
+        Codes::with_log(secret, None)
+    }
+
+    /// Takes imported codes from a log. The caller applies its records to [`Codes::lists`].
+    pub(crate) fn with_log(secret: Secret, log: Option<Arc<PartitionLog>>) -> Codes {
+        Codes { secret, keys: Arc::default(), lists: Arc::new(CodeLists::new(log)) }
+    }
+
+    /// Whether the imported codes of a campaign are in memory now.
+    pub fn is_in_memory(&self, campaign: &CampaignId) -> bool {
+        self.lists.is_in_memory(campaign)
     }
 
     /// The code of a win. `None` if it has none yet.
@@ -168,7 +108,9 @@ impl Codes {
                 pattern.fill(self.permutation(id, pattern).forward(u64::from(number)), &mut code);
                 Some(code)
             }
-            CodeSource::Imported => self.with_list(id, |list| list.code(number).map(|code| code.to_string())),
+            CodeSource::Imported => {
+                self.lists.with(id, |list| list.code(number).map(|code| code.to_string()))
+            }
         }
     }
 
@@ -197,7 +139,7 @@ impl Codes {
                 let value = self.permutation(id, pattern).backward(pattern.parse(code)?);
                 u32::try_from(value).ok().filter(|number| *number > 0)
             }
-            CodeSource::Imported => self.with_list(id, |list| list.number(code)),
+            CodeSource::Imported => self.lists.number(id, code),
         }
     }
 
@@ -208,35 +150,18 @@ impl Codes {
                 let codes = (known + 1..=ranks).filter_map(|rank| self.code_of(id, source, rank));
                 codes.map(|code| hash(&code)).collect()
             }
-            CodeSource::Imported => {
-                let hashes = |list: &Imported| {
-                    Some(list.list.iter().skip(known as usize).map(|code| hash(code)).collect())
-                };
-                self.with_list(id, hashes).unwrap_or_default()
-            }
-        }
-    }
-
-    /// Adds a code to the end of a campaign's list, unless the list has it. Call it in the order of the log.
-    pub(crate) fn import(&self, campaign: &CampaignId, code: &str) {
-        self.imported.write().expect("no panic while locked").entry(campaign.clone()).or_default().add(code);
-    }
-
-    /// Forgets a code of a campaign's list. Its number stays unused. Call it in the order of the log.
-    pub(crate) fn remove(&self, campaign: &CampaignId, code: &str) {
-        if let Some(list) = self.imported.write().expect("no panic while locked").get_mut(campaign) {
-            list.remove(code);
+            CodeSource::Imported => self.lists.hashes(id, known),
         }
     }
 
     /// Length of a campaign's imported list, with removed codes.
     pub fn imported(&self, campaign: &CampaignId) -> u64 {
-        self.with_list(campaign, |list| Some(list.list.len() as u64)).unwrap_or(0)
+        self.lists.with(campaign, |list| Some(list.list.len() as u64)).unwrap_or(0)
     }
 
     /// Numbers of imported codes, each as somebody may type it. Without codes: of the whole list. Removed codes have none.
     pub(crate) fn numbers(&self, campaign: &CampaignId, codes: Option<&[&str]>) -> Vec<u32> {
-        let numbers = self.with_list(campaign, |list| {
+        let numbers = self.lists.with(campaign, |list| {
             Some(match codes {
                 Some(codes) => codes.iter().filter_map(|code| list.number(code)).collect(),
                 None => list.numbers.values().copied().collect::<Vec<u32>>(),
@@ -246,10 +171,6 @@ impl Codes {
         numbers.sort_unstable();
         numbers.dedup();
         numbers
-    }
-
-    fn with_list<T>(&self, campaign: &CampaignId, read: impl FnOnce(&Imported) -> Option<T>) -> Option<T> {
-        self.imported.read().expect("no panic while locked").get(campaign).and_then(read)
     }
 
     fn permutation(&self, id: &CampaignId, pattern: &Pattern) -> Permutation {
@@ -277,22 +198,6 @@ mod tests {
             prop_assert!(p.forward(value) <= mask(bits));
             prop_assert_eq!(p.backward(p.forward(value)), value);
         }
-    }
-
-    #[test]
-    fn imported_codes_are_found_as_people_type_them() {
-        let mut list = Imported::default();
-        ["GIFT-0001-AB", "a-1", "A1", "a-1"].into_iter().for_each(|code| list.add(code));
-        for code in ["GIFT-0001-AB", "gift-0001-ab", "gift0001AB", "GIFT 0001 AB"] {
-            assert_eq!(list.number(code), Some(1), "{code}");
-        }
-        assert_eq!((list.number("a-1"), list.number("A1"), list.number("a1")), (Some(2), Some(3), None));
-        assert_eq!(list.number("GIFT-0002"), None);
-        // Without one of the two, only the other can be meant.
-        list.remove("a-1");
-        assert_eq!((list.number("a-1"), list.number("a1")), (Some(3), Some(3)));
-        list.add("a-1");
-        assert_eq!((list.number("a-1"), list.number("a1")), (Some(4), None));
     }
 
     #[test]

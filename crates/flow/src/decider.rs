@@ -17,7 +17,7 @@ use dibs_model::{CampaignId, Command, Offset, Timestamp, Verdict};
 use tokio::time::Instant;
 
 use crate::{
-    archive::Archiver,
+    archive::{Archiver, has_archived_codes},
     intake::Answer,
     partition::Partition,
     reader::{Isolation, RecordError, RecordReader},
@@ -244,7 +244,10 @@ impl Decider {
     fn archive_if_due(&mut self) {
         let now = self.partition.clock.now();
         if self.archiver.is_due(now) {
-            self.archiver.step(&mut self.partition.state.write().expect("no panic while locked"), now);
+            let mut state = self.partition.state.write().expect("no panic while locked");
+            for campaign in self.archiver.step(&mut state, now).iter().filter(|c| has_archived_codes(c)) {
+                self.partition.code_lists.release_if_unused(campaign.id());
+            }
         }
     }
 

@@ -1,7 +1,7 @@
 //! The whole pipeline over one data folder and one ledger.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeSet, HashSet},
     sync::{
         Arc, Mutex,
         atomic::{AtomicBool, Ordering},
@@ -18,7 +18,7 @@ use metrics::gauge;
 use tokio::sync::watch;
 
 use crate::{
-    archive::new_archive,
+    archive::{has_archived_codes, new_archive},
     clock::Clock,
     code_import::{CodeImport, ImportError, RemoveCodesError, RemovedCodes},
     codes::Codes,
@@ -125,10 +125,9 @@ impl Flow {
         create_topic(&store, CLAIMS_TOPIC, config.partitions)?;
         create_topic(&store, CODES_TOPIC, 1)?;
         let settings = Settings::open(&store, cluster.clone(), secret, config.clock.clone())?;
-        let codes = Arc::new(Codes::new(secret.clone()));
+        let codes = Arc::new(Codes::with_log(secret.clone(), store.partition(CODES_TOPIC, 0)));
         let import = Arc::new(CodeImport::new(&store, cluster.clone(), config.clock.clone(), codes.clone()));
-        import.catch_up()?;
-        let mut partitions = Vec::new();
+        let (mut partitions, mut archived) = (Vec::new(), HashSet::new());
         if cluster.is_some() {
             settings.fix_partitions(places(&store).count())?;
         }
@@ -137,15 +136,19 @@ impl Flow {
             let log = store.partition(CLAIMS_TOPIC, number).expect("the topic has this partition");
             let state =
                 snapshot::load(&store, number, &log, config.clock.now()).unwrap_or_else(initial_state);
+            archived
+                .extend(state.campaigns().iter().filter(|c| has_archived_codes(c)).map(|c| c.id().clone()));
             partitions.push(Arc::new(Partition::new(
                 place,
                 log,
                 cluster.clone(),
                 state,
                 new_archive(&store),
+                codes.lists.clone(),
                 config,
             )));
         }
+        import.catch_up_without(&|campaign| archived.contains(campaign))?;
         let assigned =
             if cluster.is_none() { partitions.iter().map(|p| p.number).collect() } else { BTreeSet::new() };
         Ok(Flow {

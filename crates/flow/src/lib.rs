@@ -15,6 +15,7 @@ mod batch_writer;
 mod clock;
 mod code_import;
 pub mod code_index;
+mod code_lists;
 mod codes;
 mod config;
 mod counters;

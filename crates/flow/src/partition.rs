@@ -17,6 +17,7 @@ use tokio::{sync::Notify, time::Instant};
 use crate::{
     clock::Clock,
     code_index::CodeIndex,
+    code_lists::CodeLists,
     config::FlowConfig,
     counters::Counters,
     gate::{self, Gate},
@@ -58,6 +59,8 @@ pub struct Partition {
     pub(crate) state: RwLock<State>,
     /// Takes the old campaigns of the state.
     pub(crate) archive: Arc<dyn Archive>,
+    /// The imported codes of all partitions. Those of old campaigns leave memory with them.
+    pub(crate) code_lists: Arc<CodeLists>,
     intake: Mutex<Intake>,
     /// Notified after each group of records that was decided.
     pub(crate) moved: Notify,
@@ -93,6 +96,7 @@ impl Partition {
         cluster: Option<Arc<dyn RemoteLog>>,
         state: State,
         archive: Arc<dyn Archive>,
+        code_lists: Arc<CodeLists>,
         config: &FlowConfig,
     ) -> Self {
         let appender = Appender::new(&log, cluster.as_ref());
@@ -104,6 +108,7 @@ impl Partition {
             is_active: AtomicBool::new(cluster.is_none()),
             state: RwLock::new(state),
             archive,
+            code_lists,
             intake: Mutex::new(Intake::new(appender, config.in_flight)),
             moved: Notify::new(),
             caught_up: AtomicBool::new(false),

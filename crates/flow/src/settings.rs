@@ -26,8 +26,9 @@ const PARTITIONS: &str = "partitions";
 const API_KEY: &str = "api-key/";
 
 /// Version of the defaults that a new installation gets. Existing installations keep theirs, so that an update does not
-/// change what they accept. Version 1 refuses JWTs for an audience that is not configured.
-const DEFAULTS: u32 = 1;
+/// change what they accept or answer. Version 1 refuses JWTs for an audience that is not configured. Version 2 leaves old campaigns
+/// out of the default list.
+const DEFAULTS: u32 = 2;
 
 /// Value of the record `secret`, which the first start writes.
 #[derive(Serialize, Deserialize)]

@@ -274,3 +274,41 @@ async fn an_old_campaign_leaves_memory_and_its_coupon_can_still_be_redeemed() {
     assert!(audit(flow.store(), &*ledger, flow.codes()).await.unwrap().is_exact());
     flow.stop().await;
 }
+
+#[tokio::test]
+async fn the_imported_codes_of_an_old_campaign_leave_memory_and_come_back() {
+    let (folder, clock) = (tempfile::tempdir().unwrap(), dibs_flow::Clock::by_hand(Timestamp(1)));
+    let store = Arc::new(
+        Store::open(Arc::new(dibs_log::DiskStorage::new(folder.path()).unwrap()), StoreConfig::default())
+            .unwrap(),
+    );
+    let config = FlowConfig { clock: clock.clone(), ..FlowConfig::default() };
+    let flow = Flow::start(store, &Secret::new([1; 32]), &config).unwrap();
+    let [old, other] = ["old", "other"].map(|id| CampaignId::new(id).unwrap());
+    // Longer than one read, and interrupted by another campaign.
+    let many: Vec<String> = (0..50_000).map(|n| format!("M-{n}")).collect();
+    for (campaign, codes) in [(&old, &["A", "B"][..]), (&other, &["X"]), (&old, &["A", "C"])] {
+        flow.import_codes(campaign, codes.iter().copied()).unwrap();
+    }
+    flow.import_codes(&old, many.iter().map(String::as_str)).unwrap();
+    flow.remove_codes(&old, Some(&["B"]), "").await.unwrap();
+    create(&flow, "old", CodeSource::Imported).await;
+    flow.announce_codes(&old, "").await.unwrap();
+    for user in ["ann", "bob", "cho"] {
+        claim(&flow, "old", user).await.unwrap();
+    }
+    // The first pass finds the list used. The decider archives after it has answered, so each pass needs two commands.
+    for day in [30, 31] {
+        assert!(flow.codes().is_in_memory(&old));
+        clock.set(Timestamp(1).plus_days(day));
+        create(&flow, &format!("a{day}"), generated()).await;
+        create(&flow, &format!("b{day}"), generated()).await;
+    }
+    assert_eq!(flow.partition("old").find_code(flow.codes(), "X", |_, _| true), []);
+    assert_eq!([&old, &other].map(|id| flow.codes().is_in_memory(id)), [false, true]);
+    assert_eq!(flow.import_codes(&old, ["C", "B"].into_iter()), Ok(50_004));
+    let codes = [1, 2, 3].map(|rank| flow.codes().code(flow.partition("old").state().at(0), rank).unwrap());
+    assert_eq!(codes, ["A", "C", "M-0"]);
+    assert_eq!(flow.partition("old").find_code(flow.codes(), "m0", |_, _| true), [(old, 3)]);
+    flow.stop().await;
+}

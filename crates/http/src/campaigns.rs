@@ -79,6 +79,8 @@ pub(crate) struct Page {
     limit: usize,
     after: Option<String>,
     label: Option<String>,
+    /// Whether old campaigns are listed too.
+    all: Option<bool>,
 }
 
 fn fifty() -> usize {
@@ -98,11 +100,16 @@ pub(crate) async fn list(
     let has_label = |campaign: &&dibs_decide::Listing| {
         page.label.as_deref().is_none_or(|label| campaign.spec().has_label(label))
     };
+    let all = page.all.unwrap_or_else(|| page.label.is_some() || app.flow.settings().defaults() < 2);
     let mut ids: Vec<CampaignId> = Vec::new();
     for partition in app.flow.partitions() {
         // One more tells whether there is another page.
         let state = partition.state();
-        let found = state.campaigns_after(after).filter(has_label).take(page.limit + 1);
+        let campaigns: Box<dyn Iterator<Item = _>> = match all {
+            true => Box::new(state.campaigns_after(after)),
+            false => Box::new(state.current_after(after, dibs_flow::now())),
+        };
+        let found = campaigns.filter(has_label).take(page.limit + 1);
         ids.extend(found.map(|campaign| campaign.id().clone()));
     }
     ids.sort();

@@ -30,8 +30,6 @@ fn fifty() -> usize {
     50
 }
 
-/// Campaigns that are over are shown for 30 days, in ms. Later, people search for them.
-const RECENT_MS: i64 = 30 * 86_400_000;
 /// Campaigns that are read at once. The decider waits meanwhile.
 const AT_ONCE: usize = 5_000;
 
@@ -60,6 +58,21 @@ fn read_all(partition: &Partition, mut read: impl FnMut(&Listing, Timestamp)) {
     }
 }
 
+/// Reads the campaigns of a partition that are not old, in steps. Returns the number of the others.
+fn read_current(partition: &Partition, now: Timestamp, mut read: impl FnMut(&Listing, Timestamp)) -> usize {
+    let (mut after, mut count) = (String::new(), 0);
+    loop {
+        let state = partition.state();
+        let step: Vec<&Listing> = state.current_after(&after, now).take(AT_ONCE).collect();
+        step.iter().for_each(|campaign| read(campaign, state.now()));
+        count += step.len();
+        match step.get(AT_ONCE - 1) {
+            Some(last) => after = last.id().to_string(),
+            None => return state.campaigns().len() - count,
+        }
+    }
+}
+
 /// `GET /v1/overview`: a page of the campaigns that match, and the number of them in each state.
 pub(crate) async fn show(
     State(app): State<Arc<App>>,
@@ -83,20 +96,19 @@ pub(crate) async fn show(
             return;
         }
         let phase = campaign.display_phase_at(now.max(decided)).name();
-        if !search.is_search()
-            && phase == Phase::Closed.name()
-            && campaign.summary().touched_at.0 < now.0 - RECENT_MS
-        {
-            older += 1;
-            return;
-        }
         *counts.entry(phase).or_default() += 1;
         if search.state.as_deref().is_none_or(|wanted| wanted == phase) {
             let distance = campaign.summary().started_at.map_or(i64::MAX, |at| (at.0 - now.0).abs());
             found.push((distance, campaign.id().clone()));
         }
     };
-    app.flow.partitions().iter().for_each(|partition| read_all(partition, &mut see));
+    for partition in app.flow.partitions() {
+        if search.is_search() {
+            read_all(partition, &mut see);
+        } else {
+            older += read_current(partition, now, &mut see);
+        }
+    }
     found.sort();
     let page = found.iter().skip(search.skip).take(search.limit);
     let campaigns: Result<Vec<Value>, Problem> = page.map(|(_, id)| with_note(&app, id.as_str())).collect();

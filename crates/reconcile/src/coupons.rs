@@ -70,7 +70,7 @@ impl CouponSource {
     async fn campaigns(&self) -> Result<Vec<String>, ReconcileError> {
         let mut ids = Vec::new();
         let each = &mut |campaign: &Value| ids.extend(campaign["id"].as_str().map(str::to_owned));
-        self.read_pages("/v1/campaigns", "campaigns", each).await?;
+        self.read_pages("/v1/campaigns?all=true", "campaigns", each).await?;
         Ok(ids)
     }
 
@@ -81,7 +81,9 @@ impl CouponSource {
         list: &str,
         each: &mut (dyn FnMut(&Value) + Send),
     ) -> Result<(), ReconcileError> {
-        let mut url = format!("{}{path}?limit={PAGE}", self.coupons.server);
+        let separator = if path.contains('?') { '&' } else { '?' };
+        let first = format!("{}{path}{separator}limit={PAGE}", self.coupons.server);
+        let mut url = first.clone();
         loop {
             let page = self.get(url).await?;
             page[list].as_array().into_iter().flatten().for_each(&mut *each);
@@ -90,7 +92,7 @@ impl CouponSource {
                 Value::Number(rank) => rank.to_string(),
                 _ => return Ok(()),
             };
-            url = format!("{}{path}?limit={PAGE}&after={next}", self.coupons.server);
+            url = format!("{first}&after={next}");
         }
     }
 

@@ -31,6 +31,9 @@ pub(crate) enum CampaignCommand {
         /// Only campaigns with this label
         #[arg(long)]
         label: Option<String>,
+        /// Also those that have been closed or sold out for 30 days
+        #[arg(long)]
+        all: bool,
     },
     /// Show a campaign
     Show {
@@ -304,7 +307,7 @@ pub(crate) fn run_campaign(command: &CampaignCommand, api: &ApiClient) -> anyhow
     };
     let response = match command {
         CampaignCommand::Create(create) => api.post("/v1/campaigns", None, &create.to_json())?,
-        CampaignCommand::List { label } => return list_campaigns(api, label.as_deref()),
+        CampaignCommand::List { label, all } => return list_campaigns(api, label.as_deref(), *all),
         CampaignCommand::Show { id } => api.get(&format!("/v1/campaigns/{}", encode_segment(id)))?,
         CampaignCommand::Change(change) => {
             let path = format!("/v1/campaigns/{}/change", encode_segment(&change.id));
@@ -398,13 +401,14 @@ fn read_codes(file: &Path, options: &CodeFileOptions) -> anyhow::Result<String> 
     Ok(lines)
 }
 
-/// Prints all campaigns with a label, or all. The server returns them in pages.
-fn list_campaigns(api: &ApiClient, label: Option<&str>) -> anyhow::Result<()> {
+/// Prints a list of campaigns. The server returns it in pages.
+fn list_campaigns(api: &ApiClient, label: Option<&str>, with_old: bool) -> anyhow::Result<()> {
     let mut all = Vec::new();
     let mut after = String::new();
     let label = label.map(|label| format!("&label={}", encode_segment(label))).unwrap_or_default();
+    let old = if with_old { "&all=true" } else { "" };
     loop {
-        let page = api.get(&format!("/v1/campaigns?limit=1000{label}{after}"))?.into_body()?;
+        let page = api.get(&format!("/v1/campaigns?limit=1000{label}{old}{after}"))?.into_body()?;
         all.extend(page["campaigns"].as_array().cloned().unwrap_or_default());
         match page["next"].as_str() {
             Some(next) => after = format!("&after={}", encode_segment(next)),

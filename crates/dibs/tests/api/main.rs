@@ -17,6 +17,7 @@ mod event_page;
 mod events;
 mod http;
 mod invalid_requests;
+mod old_campaigns;
 mod operate;
 mod overload;
 mod pages;

@@ -1,0 +1,255 @@
+//! The lists of imported codes, as `dibs.codes` has them.
+//!
+//! The value of a record is a code that is added to the end of its campaign's list. With [`REMOVED`] before it, the code is
+//! taken out of the list, so that it can be imported again. The list of an archived campaign leaves memory, and is read from the
+//! log when it is needed (docs/decisions/0025).
+
+use std::{
+    collections::{HashMap, hash_map::Entry},
+    hash::{DefaultHasher, Hasher},
+    ops::{ControlFlow, Range},
+    sync::{
+        Arc, OnceLock, RwLock, RwLockReadGuard,
+        atomic::{AtomicBool, Ordering},
+    },
+};
+
+use dibs_log::PartitionLog;
+use dibs_model::{CampaignId, Offset, limits};
+
+use crate::reader::{self, Isolation, RecordError, RecordReader};
+
+/// Marks a removed code. No code can begin with it.
+pub(crate) const REMOVED: char = '!';
+/// Bytes of log that are read at a time for one list. Most old lists are short.
+const READ_BYTES: usize = 16 * 1024;
+
+/// The lists of all campaigns.
+#[derive(Default)]
+pub(crate) struct CodeLists {
+    /// `None` if there are no lists.
+    log: Option<Arc<PartitionLog>>,
+    lists: RwLock<HashMap<CampaignId, Stored>>,
+}
+
+/// A list, and where the log has it.
+#[derive(Default)]
+struct Stored {
+    records: Vec<Range<Offset>>,
+    /// The [`hash`] of every code, perhaps more than once. A search for a code loads only the lists that can have it.
+    hashes: Vec<u32>,
+    /// Empty while the list is not in memory. Otherwise it has all `records`.
+    loaded: OnceLock<Box<Imported>>,
+    /// Whether the list was read since the last [`CodeLists::release_if_unused`].
+    is_used: AtomicBool,
+}
+
+impl CodeLists {
+    pub(crate) fn new(log: Option<Arc<PartitionLog>>) -> CodeLists {
+        CodeLists { log, lists: RwLock::default() }
+    }
+
+    fn lists(&self) -> RwLockReadGuard<'_, HashMap<CampaignId, Stored>> {
+        self.lists.read().expect("no panic while locked")
+    }
+
+    /// Applies the next record of the log. A new list stays out of memory if its campaign `is_archived`.
+    pub(crate) fn apply(&self, record: &reader::Entry<'_>, is_archived: &dyn Fn(&CampaignId) -> bool) {
+        let Some(campaign) = record.key.and_then(|key| CampaignId::new(std::str::from_utf8(key).ok()?).ok())
+        else {
+            return;
+        };
+        let mut lists = self.lists.write().expect("no panic while locked");
+        let stored = lists.entry(campaign).or_insert_with_key(|campaign| match is_archived(campaign) {
+            true => Stored::default(),
+            false => Stored { loaded: OnceLock::from(Box::default()), ..Stored::default() },
+        });
+        match stored.records.last_mut() {
+            Some(last) if last.end == record.offset => last.end += 1,
+            _ => stored.records.push(record.offset..record.offset + 1),
+        }
+        let may_be_new = stored.loaded.get_mut().is_none_or(|list| {
+            let before = list.list.len();
+            list.apply(record.value);
+            list.list.len() > before
+        });
+        if may_be_new {
+            stored.hashes.push(hash(&String::from_utf8_lossy(record.value.unwrap_or_default())));
+        }
+    }
+
+    /// Reads a list, and keeps it in memory. `None` if the campaign has none.
+    pub(crate) fn with<T>(
+        &self,
+        campaign: &CampaignId,
+        read: impl FnOnce(&Imported) -> Option<T>,
+    ) -> Option<T> {
+        let lists = self.lists();
+        let stored = lists.get(campaign)?;
+        stored.is_used.store(true, Ordering::Relaxed);
+        read(stored.loaded.get_or_init(|| self.load(stored)))
+    }
+
+    /// The number of a code as people type it. See [`Imported::number`].
+    pub(crate) fn number(&self, campaign: &CampaignId, code: &str) -> Option<u32> {
+        let may_have = |stored: &Stored| stored.loaded.get().is_some() || stored.hashes.contains(&hash(code));
+        let may_have = self.lists().get(campaign).is_some_and(may_have);
+        may_have.then(|| self.with(campaign, |list| list.number(code)))?
+    }
+
+    /// Hashes of a campaign's codes, without the first `known` ones.
+    pub(crate) fn hashes(&self, campaign: &CampaignId, known: u32) -> Vec<u32> {
+        let new = |stored: &Stored| stored.hashes.iter().skip(known as usize).copied().collect();
+        self.lists().get(campaign).map(new).unwrap_or_default()
+    }
+
+    /// Frees a list, unless it was read since the last call.
+    pub(crate) fn release_if_unused(&self, campaign: &CampaignId) {
+        // The decider calls this, and must not wait for a reader. Its next pass tries again.
+        if let Ok(mut lists) = self.lists.try_write()
+            && let Some(stored) = lists.get_mut(campaign)
+            && !std::mem::take(stored.is_used.get_mut())
+        {
+            stored.loaded.take();
+        }
+    }
+
+    pub(crate) fn is_in_memory(&self, campaign: &CampaignId) -> bool {
+        self.lists().get(campaign).is_some_and(|stored| stored.loaded.get().is_some())
+    }
+
+    /// Reads a list from the log. Panics if that fails, because winners would get no codes.
+    #[cold]
+    fn load(&self, stored: &Stored) -> Box<Imported> {
+        let (log, mut list) = (self.log.as_ref().expect("lists come from a log"), Box::<Imported>::default());
+        let mut read = |records: &Range<Offset>| {
+            let mut reader = RecordReader::new(log.clone(), records.start, Isolation::All);
+            while reader.next_offset() < records.end {
+                reader.fill(READ_BYTES)?;
+                reader.pass(|record| {
+                    list.apply(record.value);
+                    if record.offset + 1 < records.end {
+                        ControlFlow::Continue(())
+                    } else {
+                        ControlFlow::Break(())
+                    }
+                })?;
+            }
+            Ok::<_, RecordError>(())
+        };
+        if let Err(error) = stored.records.iter().try_for_each(&mut read) {
+            panic!("cannot read the codes of an old campaign: {error}");
+        }
+        list
+    }
+}
+
+pub(crate) fn is_code(code: &str) -> bool {
+    (1..=limits::CODE_BYTES).contains(&code.len())
+        && code.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_')
+}
+
+/// The imported codes of one campaign, in the order of `dibs.codes`.
+#[derive(Default)]
+pub(crate) struct Imported {
+    /// Number `n` is at index `n - 1`. Removed codes keep their place.
+    pub(crate) list: Vec<Arc<str>>,
+    /// Numbers of the codes that were not removed.
+    pub(crate) numbers: HashMap<Arc<str>, u32>,
+    /// Numbers by the hash of [`simple`] codes.
+    simple: HashMap<u32, Numbers>,
+}
+
+/// A set of numbers. It can tell its member if there is only one.
+#[derive(Default)]
+struct Numbers {
+    count: u32,
+    /// The exclusive or of all members. With one member, it is that number.
+    combined: u32,
+}
+
+impl Imported {
+    /// Applies the value of a record. Ignores values that are no codes.
+    fn apply(&mut self, value: Option<&[u8]>) {
+        let Some(code) = value.and_then(|value| std::str::from_utf8(value).ok()) else { return };
+        match code.strip_prefix(REMOVED) {
+            Some(code) => self.remove(code),
+            None if is_code(code) => self.add(code),
+            None => {}
+        }
+    }
+
+    /// Adds a code to the end, unless the list has it.
+    fn add(&mut self, code: &str) {
+        if self.numbers.contains_key(code) {
+            return;
+        }
+        let code: Arc<str> = code.into();
+        self.list.push(code.clone());
+        let number = self.list.len() as u32;
+        let same = self.simple.entry(hash(&code)).or_default();
+        same.count += 1;
+        same.combined ^= number;
+        self.numbers.insert(code, number);
+    }
+
+    /// Forgets a code, so that it can be added again with another number.
+    fn remove(&mut self, code: &str) {
+        let Some(number) = self.numbers.remove(code) else { return };
+        if let Entry::Occupied(mut same) = self.simple.entry(hash(code)) {
+            same.get_mut().count -= 1;
+            same.get_mut().combined ^= number;
+            if same.get().count == 0 {
+                same.remove();
+            }
+        }
+    }
+
+    /// The code with a number, removed or not.
+    pub(crate) fn code(&self, number: u32) -> Option<&Arc<str>> {
+        self.list.get((number as usize).checked_sub(1)?)
+    }
+
+    /// The number of a code as people type it: in small letters, or without hyphens. `None` if several codes can be
+    /// meant.
+    pub(crate) fn number(&self, code: &str) -> Option<u32> {
+        let typed = || {
+            let same = self.simple.get(&hash(code)).filter(|same| same.count == 1)?;
+            simple(self.code(same.combined)?).eq(simple(code)).then_some(same.combined)
+        };
+        self.numbers.get(code).copied().or_else(typed)
+    }
+}
+
+/// The letters and digits of a code, in capitals.
+fn simple(code: &str) -> impl Iterator<Item = char> {
+    code.chars().filter(|char| char.is_ascii_alphanumeric()).map(|char| char.to_ascii_uppercase())
+}
+
+/// A hash of a code that does not depend on how people type it.
+pub(crate) fn hash(code: &str) -> u32 {
+    let mut hasher = DefaultHasher::new();
+    simple(code).for_each(|char| hasher.write_u8(char as u8));
+    hasher.finish() as u32
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn imported_codes_are_found_as_people_type_them() {
+        let mut list = Imported::default();
+        ["GIFT-0001-AB", "a-1", "A1", "a-1"].into_iter().for_each(|code| list.add(code));
+        for code in ["GIFT-0001-AB", "gift-0001-ab", "gift0001AB", "GIFT 0001 AB"] {
+            assert_eq!(list.number(code), Some(1), "{code}");
+        }
+        assert_eq!((list.number("a-1"), list.number("A1"), list.number("a1")), (Some(2), Some(3), None));
+        assert_eq!(list.number("GIFT-0002"), None);
+        // Without one of the two, only the other can be meant.
+        list.remove("a-1");
+        assert_eq!((list.number("a-1"), list.number("a1")), (Some(3), Some(3)));
+        list.add("a-1");
+        assert_eq!((list.number("a-1"), list.number("a1")), (Some(4), None));
+    }
+}
