@@ -1,18 +1,38 @@
 //! Copies partitions from the cluster into the data folder.
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{collections::HashMap, convert::Infallible, sync::Arc, time::Duration};
 
 use dibs_client::{
     ClientError, Cluster, Fetcher, FetcherConfig, Isolation, OffsetReset, Properties, ResponseError,
     TopicPartition, batch::BatchHeader,
 };
+use dibs_flow::CLAIMS_TOPIC;
 use dibs_log::{AppendError, PartitionLog};
 use tokio::time::{sleep, timeout};
+
+use crate::{ClusterError, history::Barrier, renewal::any_is_outdated};
 
 /// Delay before a failed step is repeated.
 const RETRY: Duration = Duration::from_millis(100);
 /// Most bytes of one partition in a response.
 const PARTITION_BYTES: i32 = 8 << 20;
+
+/// Why a copy cannot go on.
+pub(crate) enum Stop {
+    /// An erasure has replaced the log. The copy must be made again.
+    Outdated,
+    /// The cluster has lost records.
+    Failed(ClusterError),
+}
+
+/// Why a fetcher is given up.
+enum Interruption {
+    /// The batches must be fetched again.
+    Append,
+    Fetch(ClientError),
+    /// Contains the error for a barrier without a history.
+    Barrier(ClusterError),
+}
 
 /// Copies some partitions.
 pub(crate) struct Copier {
@@ -28,31 +48,38 @@ impl Copier {
         Copier { cluster, copies: copies.into_iter().map(named).collect() }
     }
 
-    /// Appends everything that the cluster has to the copies, and calls `appended` each time. Returns an error after which
-    /// the copy cannot go on: the cluster has lost records that were copied.
-    pub(crate) async fn run(self, appended: impl Fn(&PartitionLog)) -> ClientError {
+    /// Appends everything that the cluster has to the copies, and calls `appended` each time. Runs until a copy cannot go on.
+    pub(crate) async fn run(self, appended: impl Fn(&PartitionLog)) -> Stop {
         loop {
-            let mut fetcher = match self.fetcher() {
-                Ok(fetcher) => fetcher,
-                Err(error) => return error,
-            };
-            loop {
-                match fetcher.next().await {
-                    Ok(fetched) => {
-                        let copy = &self.copies[&fetched.partition];
-                        if !append(copy, fetched.bytes()).await {
-                            break;
-                        }
-                        appended(copy);
-                    }
-                    Err(error) if is_fatal(&error) => return error,
-                    Err(error) => {
-                        tracing::warn!(%error, "the log cannot be copied, trying again");
-                        sleep(RETRY).await;
-                        break;
-                    }
+            let Err(interruption) = self.copy(&appended).await;
+            let error = match interruption {
+                Interruption::Append => continue,
+                Interruption::Fetch(error) if !is_fatal(&error) => {
+                    tracing::warn!(%error, "the log cannot be copied, trying again");
+                    sleep(RETRY).await;
+                    continue;
                 }
+                Interruption::Fetch(error) => error.into(),
+                Interruption::Barrier(error) => error,
+            };
+            let copies: Vec<_> = self.copies.values().cloned().collect();
+            match any_is_outdated(&self.cluster, &copies).await {
+                Ok(true) => return Stop::Outdated,
+                Err(ClusterError::Client(error)) if error.is_transient() || is_fatal(&error) => {
+                    sleep(RETRY).await
+                }
+                Ok(false) | Err(_) => return Stop::Failed(error),
             }
+        }
+    }
+
+    async fn copy(&self, appended: &impl Fn(&PartitionLog)) -> Result<Infallible, Interruption> {
+        let mut fetcher = self.fetcher().map_err(Interruption::Fetch)?;
+        loop {
+            let fetched = fetcher.next().await.map_err(Interruption::Fetch)?;
+            let copy = &self.copies[&fetched.partition];
+            append(copy, fetched.bytes()).await?;
+            appended(copy);
         }
     }
 
@@ -87,11 +114,17 @@ fn is_fatal(error: &ClientError) -> bool {
     is_gone || matches!(error, ClientError::Truncated { .. })
 }
 
-/// Appends batches, and waits while too many bytes are pending. Returns false if the batches must be fetched again.
-async fn append(copy: &PartitionLog, batches: &[u8]) -> bool {
+/// Appends batches, and waits while too many bytes are pending.
+async fn append(copy: &PartitionLog, batches: &[u8]) -> Result<(), Interruption> {
     let mut rest = batches;
     while !rest.is_empty() {
         let size = BatchHeader::parse(rest).map_or(rest.len(), |header| header.size().min(rest.len()));
+        if copy.topic() == CLAIMS_TOPIC
+            && let Some(Barrier { offset, .. }) = Barrier::in_batch(&rest[..size])
+        {
+            // The records after it must be decided on the converted log.
+            return Err(Interruption::Barrier(ClusterError::History { partition: copy.partition(), offset }));
+        }
         let committed = copy.high_watermark();
         match copy.append_copy(&rest[..size]) {
             Ok(()) => rest = &rest[size..],
@@ -99,9 +132,9 @@ async fn append(copy: &PartitionLog, batches: &[u8]) -> bool {
             Err(error) => {
                 tracing::debug!(%error, topic = copy.topic(), "reading the partition again");
                 sleep(RETRY).await;
-                return false;
+                return Err(Interruption::Append);
             }
         }
     }
-    true
+    Ok(())
 }

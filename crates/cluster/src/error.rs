@@ -2,7 +2,7 @@
 
 use dibs_client::ClientError;
 
-/// Why a node cannot start on a cluster.
+/// Why a node cannot start on a cluster, or cannot erase in it.
 #[derive(Debug, thiserror::Error)]
 pub enum ClusterError {
     /// A broker is down, so a new topic would get too few replicas and keep them.
@@ -42,6 +42,31 @@ pub enum ClusterError {
     /// The copy cannot be written.
     #[error("the copy of the log cannot be written: {0}")]
     Copy(String),
+    /// The history that a barrier names is incomplete or damaged.
+    #[error(
+        "partition {partition} of the log cannot be read at offset {offset}: dibs.history or dibs.claims has lost records. Keep the \
+         data folders of the nodes: `dibs migrate` copies their log to new topics"
+    )]
+    History {
+        /// Number of the partition.
+        partition: u32,
+        /// The first offset that is missing.
+        offset: u64,
+    },
+    /// Records cannot be converted.
+    #[error("{0}")]
+    Conversion(String),
+    /// Only one erasure can run at a time.
+    #[error("another erasure is running in the cluster. Try again when it has ended")]
+    OtherErasure,
+    /// An erasure finds no moment without new records.
+    #[error("many people are claiming. Try again when the rush is over")]
+    Busy,
+    /// The cluster refuses DeleteRecords.
+    #[error(
+        "the cluster does not delete records: {0}. docs/cluster.md lists the permissions that an erasure needs"
+    )]
+    Deletion(ClientError),
     /// A thread cannot be started.
     #[error("cannot start a thread: {0}")]
     Thread(#[from] std::io::Error),

@@ -18,22 +18,26 @@ use futures_util::future::BoxFuture;
 use tokio::{
     sync::{mpsc, oneshot, watch},
     task::{LocalSet, spawn_local},
-    time::timeout,
+    time::{sleep, timeout},
 };
 
 use crate::{
     ClusterError,
-    copier::Copier,
+    copier::{Copier, Stop},
     ends::Ends,
     identity,
     intake::KafkaTopics,
     member,
+    renewal::renew_if_outdated,
     sender::{self, Outgoing, OutgoingHeader},
     topics,
 };
 
 /// How long a written batch may need until the copy has it.
 const COPY_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How often the callers of a node with an outdated copy are told to ask again.
+const ABANDON_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How a node uses a cluster.
 pub struct KafkaLogConfig {
@@ -52,6 +56,7 @@ pub struct KafkaLog {
     /// The pipeline, once it has started.
     flow: mpsc::UnboundedSender<Arc<Flow>>,
     stop: watch::Sender<bool>,
+    is_outdated: watch::Sender<bool>,
 }
 
 /// A batch to write, and where to report the result.
@@ -72,6 +77,7 @@ struct Node {
     /// For the tasks that run before the pipeline.
     flow: Rc<OnceCell<Arc<Flow>>>,
     stop: watch::Receiver<bool>,
+    is_outdated: watch::Sender<bool>,
 }
 
 impl KafkaLog {
@@ -108,6 +114,14 @@ impl KafkaLog {
     /// The topics of the cluster from which campaigns take claims.
     pub fn intake_topics(&self) -> KafkaTopics {
         KafkaTopics::new(self.cluster.with_own_connections())
+    }
+
+    /// Waits until an erasure has replaced the log. The node must then stop its pipeline and connect again, which renews the copy.
+    pub fn outdated(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            // Fails only without a sender, and this is one.
+            let _ = self.is_outdated.subscribe().wait_for(|is_outdated| *is_outdated).await;
+        })
     }
 
     /// Leaves the consumer group, so that other nodes take over at once. Call it after [`Flow::stop`].
@@ -154,15 +168,20 @@ async fn connect(store: &Store, config: KafkaLogConfig) -> Result<(KafkaLog, Nod
     let cluster = Cluster::connect(config.client).await?;
     let topics = topics::prepare(&cluster, config.partitions).await?;
     identity::prepare(store, &topics)?;
+    renew_if_outdated(&cluster, store).await?;
     let copies = topics.iter().filter_map(|t| store.topic(&t.name)).flat_map(|t| t.partitions().to_vec());
     let (claims, others): (Vec<_>, Vec<_>) = copies.partition(|copy| copy.topic() == CLAIMS_TOPIC);
     let mut ends = Ends::default();
     for copy in claims.iter().chain(&others) {
         spawn_local(ends.add(&cluster, copy.clone()).run());
     }
-    let flow = Rc::new(OnceCell::new());
-    spawn_local(copy_others(Copier::new(&cluster, others.clone()), flow.clone()));
-    copied(&ends, &others).await?;
+    let (flow, is_outdated) = (Rc::new(OnceCell::new()), watch::Sender::new(false));
+    let copying =
+        spawn_local(copy_others(Copier::new(&cluster, others.clone()), flow.clone(), is_outdated.clone()));
+    tokio::select! {
+        copied = copied(&ends, &others) => copied?,
+        _ = copying => return Err(ClusterError::Copy("it cannot follow the cluster. Start the node again".into())),
+    }
     let (commands, outgoing) = mpsc::unbounded_channel();
     let (writes, batches) = mpsc::unbounded_channel();
     spawn_local(write_batches(cluster.clone(), others, batches));
@@ -177,8 +196,9 @@ async fn connect(store: &Store, config: KafkaLogConfig) -> Result<(KafkaLog, Nod
         attached,
         flow,
         stop: stopped,
+        is_outdated: is_outdated.clone(),
     };
-    Ok((KafkaLog { cluster, commands, writes, ends, flow: pipeline, stop }, node))
+    Ok((KafkaLog { cluster, commands, writes, ends, flow: pipeline, stop, is_outdated }, node))
 }
 
 /// Waits until the copies have what the cluster has now.
@@ -194,8 +214,8 @@ async fn copied(ends: &Ends, copies: &[Arc<PartitionLog>]) -> Result<(), Cluster
 }
 
 /// Copies all topics but `dibs.claims`, and tells the pipeline what other nodes have written there.
-async fn copy_others(copier: Copier, flow: Rc<OnceCell<Arc<Flow>>>) {
-    let error = copier.run(|copy| {
+async fn copy_others(copier: Copier, flow: Rc<OnceCell<Arc<Flow>>>, is_outdated: watch::Sender<bool>) {
+    let stop = copier.run(|copy| {
         let changed = copy.commit(now().0).map_err(|e| e.to_string());
         let applied = changed.and_then(|_| match flow.get() {
             Some(flow) => flow.catch_up_settings().map_err(|e| e.to_string()),
@@ -207,10 +227,10 @@ async fn copy_others(copier: Copier, flow: Rc<OnceCell<Arc<Flow>>>) {
             let _ = copy.reset();
         }
     });
-    let error = error.await;
-    match flow.get() {
-        Some(flow) => flow.fail(error.to_string()),
-        None => tracing::error!(%error, "the log cannot be copied"),
+    match (stop.await, flow.get()) {
+        (Stop::Outdated, _) => drop(is_outdated.send_replace(true)),
+        (Stop::Failed(error), Some(flow)) => flow.fail(error.to_string()),
+        (Stop::Failed(error), None) => tracing::error!(%error, "the log cannot be copied"),
     }
 }
 
@@ -267,8 +287,15 @@ impl Node {
         let copier = Copier::new(&self.cluster, self.copies);
         let copying = async {
             // The deciders commit what was appended.
-            let error = copier.run(|_| {}).await;
-            flow.fail(format!("{error}. The copy of the log in the data folder cannot go on"));
+            if let Stop::Failed(error) = copier.run(|_| {}).await {
+                return flow.fail(format!("{error}. The copy of the log in the data folder cannot go on"));
+            }
+            self.is_outdated.send_replace(true);
+            // No verdict will arrive, and waiting callers would delay the renewal.
+            loop {
+                flow.partitions().iter().for_each(|partition| partition.abandon());
+                sleep(ABANDON_INTERVAL).await;
+            }
         };
         let sending = async {
             if let Err(error) = sender::send(&self.cluster, &self.claims, self.commands, flow.clone()).await {

@@ -7,16 +7,22 @@ use std::{ops::ControlFlow, sync::Arc};
 
 use dibs_client::{
     ClientConfig, ClientError, Cluster, ConfigChange, FetchedBatches, Fetcher, FetcherConfig, Isolation,
-    OffsetReset, OffsetSpec, Producer, ProducerConfig, ProducerRecord, Properties, TopicPartition,
-    batch::Header,
+    OffsetReset, Producer, ProducerConfig, ProducerRecord, Properties, TopicPartition, batch::Header,
 };
-use dibs_flow::{Entry, RecordReader, now};
+use dibs_flow::{BARRIER_HEADER, Entry, RecordReader, now};
 use dibs_log::{PartitionLog, Store};
 use dibs_model::Offset;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, LocalBoxFuture};
 use tokio::time::Instant;
 
-use crate::{ClusterError, copier::Copier, identity, topics};
+use crate::{
+    ClusterError,
+    copier::{Copier, Stop},
+    fetch::bounds,
+    identity,
+    renewal::renew_if_outdated,
+    topics,
+};
 
 const SETTINGS: &str = "acks=all\nlinger.ms=5\nbatch.size=262144";
 
@@ -113,16 +119,21 @@ async fn copy_partition(
 
 /// Adds a record, and empty ones for the offsets before it that have none: batches that cannot be read, which every reader
 /// treats as one empty record, and records that were removed.
-fn push(
+fn push<'a>(
     producer: &mut Producer,
     partition: &TopicPartition,
-    entry: &Entry<'_>,
+    entry: &Entry<'a>,
     next: &mut Offset,
 ) -> Result<(), ClientError> {
     while *next <= entry.offset {
         let is_here = *next == entry.offset;
-        let headers: Vec<Header<'_>> =
-            entry.headers.iter().filter(|_| is_here).flat_map(|headers| headers.iter()).collect();
+        let headers = entry.headers.iter().filter(|_| is_here).flat_map(|headers| headers.iter());
+        // The new cluster gets the whole log, and has no history that a barrier could name.
+        let disarm = |header: Header<'a>| Header {
+            value: header.value.filter(|_| header.name != BARRIER_HEADER),
+            ..header
+        };
+        let headers: Vec<Header<'_>> = headers.map(disarm).collect();
         producer.push(&ProducerRecord {
             partition: Some(partition.partition),
             key: entry.key.filter(|_| is_here),
@@ -152,9 +163,7 @@ fn check_offsets(
 }
 
 async fn end_of(cluster: &Cluster, partition: &TopicPartition) -> Result<Offset, ClusterError> {
-    let found =
-        cluster.offsets(&[(partition.clone(), OffsetSpec::Latest)], Isolation::ReadUncommitted).await?;
-    Ok(found.get(partition).and_then(|found| found.as_ref()).map_or(0, |found| found.offset as Offset))
+    Ok(bounds(cluster, partition).await?.end)
 }
 
 /// Whether the cluster has the same key, value and time at an offset.
@@ -197,7 +206,10 @@ fn different(partition: &TopicPartition, offset: Offset) -> ClusterError {
 
 /// Copies Dibs' topics from a cluster into a data folder, for `dibs audit` and `dibs replay`. Returns the number of records
 /// that were missing there. It can be interrupted and repeated.
-pub fn copy_from_cluster(client: ClientConfig, store: &Store) -> BoxFuture<'_, Result<u64, ClusterError>> {
+pub fn copy_from_cluster(
+    client: ClientConfig,
+    store: &Store,
+) -> LocalBoxFuture<'_, Result<u64, ClusterError>> {
     Box::pin(async move {
         let cluster = Cluster::connect(client).await?;
         let mut topics = Vec::new();
@@ -205,6 +217,7 @@ pub fn copy_from_cluster(client: ClientConfig, store: &Store) -> BoxFuture<'_, R
             topics.push(cluster.topic(&name, false).await?);
         }
         identity::prepare(store, &topics)?;
+        renew_if_outdated(&cluster, store).await?;
         let copies: Vec<Arc<PartitionLog>> = topics
             .iter()
             .filter_map(|t| store.topic(&t.name))
@@ -232,7 +245,10 @@ pub fn copy_from_cluster(client: ClientConfig, store: &Store) -> BoxFuture<'_, R
             }
         };
         tokio::select! {
-            error = copying => Err(error.into()),
+            stop = copying => Err(match stop {
+                Stop::Outdated => ClusterError::OtherErasure,
+                Stop::Failed(error) => error,
+            }),
             () = complete => Ok(copied),
         }
     })

@@ -6,7 +6,10 @@ use dibs_client::{ClientError, Cluster, ConfigEntry, NewTopic, ResponseError, To
 use dibs_flow::{CLAIMS_TOPIC, CODES_TOPIC, SETTINGS_TOPIC};
 use dibs_log::batch::DEAD_LETTER_SUFFIX;
 
-use crate::ClusterError;
+use crate::{
+    ClusterError,
+    history::{self, HISTORY_TOPIC},
+};
 
 /// Replicas of each partition, if the cluster has as many brokers.
 const REPLICAS: usize = 3;
@@ -39,15 +42,34 @@ pub(crate) async fn prepare(
     cluster: &Cluster,
     partitions: u32,
 ) -> Result<Vec<TopicDescription>, ClusterError> {
-    // Brokers that are down do not count.
-    let brokers = cluster.nodes().len();
     let topics = create(cluster, partitions, "LogAppendTime").await?;
     let replicas = topics.iter().map(replicas).min().unwrap_or(0);
     if replicas < REPLICAS {
         tracing::warn!(replicas, "the log is lost with its brokers: use a cluster with at least 3 brokers");
     }
+    check_all(cluster, &topics).await?;
+    if history::exists(cluster).await? {
+        prepare_history(cluster, topics[0].partitions.len() as u32).await?;
+    }
+    Ok(topics)
+}
+
+/// Creates `dibs.history`, or checks it. It needs the settings of the log, because it is a part of it.
+pub(crate) async fn prepare_history(
+    cluster: &Cluster,
+    partitions: u32,
+) -> Result<TopicDescription, ClusterError> {
+    let topic = ensure(cluster, HISTORY_TOPIC, partitions as i32, "LogAppendTime").await?;
+    check_all(cluster, std::slice::from_ref(&topic)).await?;
+    Ok(topic)
+}
+
+/// Refuses topics whose settings could lose or change records.
+async fn check_all(cluster: &Cluster, topics: &[TopicDescription]) -> Result<(), ClusterError> {
+    // Brokers that are down do not count.
+    let brokers = cluster.nodes().len();
     let mut wrong = String::new();
-    for topic in &topics {
+    for topic in topics {
         let settings = match cluster.topic_configs(&topic.name).await {
             Err(error) if error.is_transient() => return Err(error.into()),
             Err(error) => {
@@ -65,7 +87,7 @@ pub(crate) async fn prepare(
             );
         }
     }
-    if wrong.is_empty() { Ok(topics) } else { Err(ClusterError::Settings(wrong)) }
+    if wrong.is_empty() { Ok(()) } else { Err(ClusterError::Settings(wrong)) }
 }
 
 /// Creates the topics that are missing, so that they keep the times of copied records. Set `LogAppendTime` afterwards.

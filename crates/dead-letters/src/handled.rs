@@ -78,10 +78,10 @@ impl Handled {
         (self.ids.get(topic)? == id).then_some((partition, first.parse().ok()?, last.parse().ok()?))
     }
 
-    /// Whether the letter was handled.
-    pub fn contains(&self, letter: &Letter) -> bool {
-        let before = self.ranges.get(&letter.partition).and_then(|r| r.range(..=letter.offset).next_back());
-        before.is_some_and(|(_, last)| letter.offset <= *last)
+    /// Whether the letter at this offset was handled.
+    pub fn contains(&self, partition: &TopicPartition, offset: i64) -> bool {
+        let before = self.ranges.get(partition).and_then(|r| r.range(..=offset).next_back());
+        before.is_some_and(|(_, last)| offset <= *last)
     }
 
     /// Adds letters to the topic, durably. They must be in their order.

@@ -62,7 +62,7 @@ impl Letters {
             let mut letters = Vec::new();
             let is_read = self.reader.read_next(|partition, record| {
                 let letter = Letter::new(partition, record);
-                if self.filter.accepts(&letter) && !self.handled.contains(&letter) {
+                if self.filter.accepts(&letter) && !self.handled.contains(partition, letter.offset) {
                     letters.push(letter);
                 }
             });

@@ -42,10 +42,10 @@ pub struct Erasure {
 
 impl Erasure {
     /// Makes a new key. `states` are those of all partitions.
-    pub fn new(selection: Selection, states: &[State]) -> Erasure {
+    pub fn new(selection: Selection, states: &[&State]) -> Erasure {
         let mut key = [0; 32];
         getrandom::fill(&mut key).expect("the operating system has random bytes");
-        let draws = states.iter().flat_map(State::campaigns).filter(|c| c.spec().draw_seconds > 0);
+        let draws = states.iter().flat_map(|state| state.campaigns()).filter(|c| c.spec().draw_seconds > 0);
         Erasure { selection, draws: draws.map(|c| c.id().to_string()).collect(), key: Secret::new(key) }
     }
 
@@ -156,6 +156,11 @@ impl VerdictCheck {
             }
         }
         Ok(())
+    }
+
+    /// The state of a partition after its converted batches so far. `None` before the first one.
+    pub fn converted(&self, partition: u32) -> Option<&State> {
+        self.0.get(&partition).map(|[_, after]| after)
     }
 }
 

@@ -236,6 +236,11 @@ impl Flow {
         self.assigned.send_replace(partitions);
     }
 
+    /// Ends the issuers at once, so that [`Flow::stop`] does not wait for their backlog.
+    pub fn cut_issuing(&self) {
+        self.issuing.send_replace(Issuing::Cut);
+    }
+
     /// Answers the commands in flight, lets the issuers finish within the grace period, and closes the log. Send no
     /// more commands.
     pub async fn stop(&self) {
@@ -246,7 +251,9 @@ impl Flow {
         let joined = tokio::task::spawn_blocking(move || deciders.into_iter().for_each(|d| drop(d.join())));
         joined.await.expect("joining does not panic");
         // `closed()` returns when the issuer thread exits.
-        self.issuing.send_replace(Issuing::Finish);
+        if *self.issuing.borrow() == Issuing::On {
+            self.issuing.send_replace(Issuing::Finish);
+        }
         if tokio::time::timeout(self.issue_grace, self.issuing.closed()).await.is_err() {
             for partition in &self.partitions {
                 // The issuer of another node can be ahead of this node's copy of the log.
@@ -272,7 +279,7 @@ impl Flow {
     }
 
     /// Whether this process writes the coupons of a partition.
-    pub(crate) fn is_assigned(&self, partition: u32) -> bool {
+    pub fn is_assigned(&self, partition: u32) -> bool {
         self.assigned.borrow().contains(&partition)
     }
 

@@ -26,6 +26,7 @@ use crate::{
     issuance::Issuance,
     partition::Partition,
     reader::{CHUNK_BYTES, Isolation, RecordError, RecordReader},
+    records::is_barrier,
     remote::{RemoteLog, end_offset},
     rows::{event_of, ledger_changes},
     snapshot::{self, initial_state},
@@ -325,7 +326,9 @@ impl<L: Ledger> Issuer<L> {
             let verdict = place.apply(state, entry, &mut events);
             // What comes before the lease is in the ledger already.
             if entry.offset >= lease.next_offset {
-                if let (Some(keeping), Some(cause)) = (keeping.as_mut(), Cause::of(verdict)) {
+                if let (Some(keeping), Some(cause)) = (keeping.as_mut(), Cause::of(verdict))
+                    && !is_barrier(entry)
+                {
                     keeping.dead.keep(entry, cause, &place.reason(entry, cause));
                     partition.inspect(|p| p.counters.dead_letters.increment(1));
                 }

@@ -21,6 +21,14 @@ pub(crate) const USER_MEMBERS: [&str; 3] = ["user", "userId", "user_id"];
 /// Header with the name of the API key that sent a command.
 pub(crate) const ACTOR_HEADER: &str = "dibs-key";
 
+/// Header of the record with which an erasure replaces the log of a cluster.
+pub const BARRIER_HEADER: &str = "dibs-history";
+
+/// Whether an erasure has written the record. Nobody needs its dead letter.
+pub(crate) fn is_barrier(entry: &Entry<'_>) -> bool {
+    entry.headers.is_some_and(|headers| headers.iter().any(|header| header.name == BARRIER_HEADER))
+}
+
 /// Name of the API key that sent a command. Empty if the header is missing or has no valid name.
 fn actor<'a>(entry: &Entry<'a>) -> &'a str {
     let headers = entry.headers.filter(|h| !h.is_empty());

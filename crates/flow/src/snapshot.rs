@@ -7,7 +7,7 @@ use dibs_decide::State;
 use dibs_log::{PartitionLog, Store};
 use dibs_model::Timestamp;
 
-use crate::archive::new_archive;
+use crate::{archive::new_archive, topics::places};
 
 /// Name of a partition's snapshot in the data folder.
 fn file_name(partition: u32) -> String {
@@ -38,6 +38,11 @@ pub(crate) fn load(store: &Arc<Store>, partition: u32, log: &PartitionLog, now: 
         }
     };
     state.filter(|s| s.next_offset() <= log.high_watermark())
+}
+
+/// Removes the snapshots of all partitions.
+pub fn remove_snapshots(store: &Store) -> std::io::Result<()> {
+    places(store).try_for_each(|place| store.remove(&file_name(place.number)))
 }
 
 /// Replaces a partition's snapshot. An error only makes the next start slower.

@@ -1,12 +1,15 @@
-//! Gives erased winners their new names, in coupons, checksums and the outbox. No issuer may run meanwhile.
+//! Gives erased winners their new names, in coupons, checksums and the outbox. Issuers may run meanwhile, if they know the new names.
 
-use dibs_model::{Partition, Rank, Timestamp};
+use dibs_model::{Offset, Partition, Rank, Timestamp};
 use dibs_sql::{Connection, DatabaseUrl, Dialect};
 
 use crate::{AnyLedger, Coupon, Ledger, LedgerError, LedgerFuture, sums::Sums};
 
 /// Rows that are read at a time. Their changes are one transaction.
 const PAGE: u32 = 2_000;
+
+/// Rows that one statement changes. The database compares each of them with all cases.
+const ROWS_PER_UPDATE: usize = 200;
 
 /// The new name of a winner, by campaign, rank and time of the claim. `None` if there is none.
 pub(crate) type NewName<'a> = dyn Fn(&str, Rank, Timestamp) -> Option<&'a str> + Sync + 'a;
@@ -55,31 +58,63 @@ impl Renamer<'_> {
     }
 
     async fn coupons(&mut self, partition: Partition, new_name: &NewName<'_>) -> Result<usize, LedgerError> {
-        let (coupons, windows, dialect) = (self.table("coupons"), self.table("windows"), self.db.dialect());
         let (mut from, mut changed) = (0, 0);
         loop {
             let page = self.ledger.coupons_claimed(partition, from, PAGE).await?;
             let Some(last) = page.last() else { return Ok(changed) };
-            from = last.offset + 1;
-            let (mut statements, mut sums) = (Vec::new(), Sums::default());
-            for row in page {
-                let Some(user) =
-                    new_name(&row.campaign, row.rank, row.timestamp).filter(|new| **new != *row.user)
-                else {
-                    continue;
-                };
-                let (name, offset) = (dialect.quote_text(user), row.offset);
-                statements.push(format!("UPDATE {coupons} SET user_id = {name} WHERE log_partition = {partition} AND log_offset = {offset}"));
-                sums.change_coupon((row.status, row.hash()), &Coupon { user: user.into(), ..row });
+            let mut next = last.offset + 1;
+            if page.iter().any(|row| other_name(row, new_name).is_some()) {
+                self.db.begin().await?;
+                let renamed = self.rename_page(partition, from, new_name).await;
+                let ended = self.db.run(if renamed.is_ok() { "COMMIT" } else { "ROLLBACK" }).await;
+                let rows;
+                (rows, next) = renamed?;
+                ended?;
+                changed += rows;
             }
-            changed += statements.len();
-            for (start, (_, added)) in sums.windows {
-                let Some(window) = self.ledger.windows(partition, start, 1).await?.pop() else { continue };
-                let hash = window.hash.wrapping_add(added).cast_signed();
-                statements.push(format!("UPDATE {windows} SET hash = {hash} WHERE log_partition = {partition} AND from_offset = {start}"));
-            }
-            self.commit(&statements).await?;
+            from = next;
         }
+    }
+
+    /// Renames the winners of one page, in an open transaction. Returns the number of changed rows, and where the next page begins.
+    async fn rename_page(
+        &mut self,
+        partition: Partition,
+        from: Offset,
+        new_name: &NewName<'_>,
+    ) -> Result<(usize, Offset), LedgerError> {
+        let (progress, coupons, windows) =
+            (self.table("progress"), self.table("coupons"), self.table("windows"));
+        // Issuers lock this row too, so rows and checksums stay as they are read.
+        self.db
+            .run(&format!("UPDATE {progress} SET epoch = epoch WHERE log_partition = {partition}"))
+            .await?;
+        let (mut names, mut next, mut sums) = (Vec::new(), from, Sums::default());
+        for row in self.ledger.coupons_claimed(partition, from, PAGE).await? {
+            next = row.offset + 1;
+            let Some(user) = other_name(&row, new_name) else { continue };
+            names.push((row.offset, self.db.dialect().quote_text(user)));
+            sums.change_coupon((row.status, row.hash()), &Coupon { user: user.into(), ..row });
+        }
+        for names in names.chunks(ROWS_PER_UPDATE) {
+            let cases: Vec<String> =
+                names.iter().map(|(offset, name)| format!("WHEN {offset} THEN {name}")).collect();
+            let offsets: Vec<String> = names.iter().map(|(offset, _)| offset.to_string()).collect();
+            let (cases, offsets) = (cases.join(" "), offsets.join(", "));
+            let update = format!(
+                "UPDATE {coupons} SET user_id = CASE log_offset {cases} END WHERE log_partition = {partition} AND log_offset IN ({offsets})"
+            );
+            self.db.run(&update).await?;
+        }
+        for (start, (_, added)) in sums.windows {
+            let Some(window) = self.ledger.windows(partition, start, 1).await?.pop() else { continue };
+            let hash = window.hash.wrapping_add(added).cast_signed();
+            let update = format!(
+                "UPDATE {windows} SET hash = {hash} WHERE log_partition = {partition} AND from_offset = {start}"
+            );
+            self.db.run(&update).await?;
+        }
+        Ok((names.len(), next))
     }
 
     async fn events(&mut self, partition: Partition, new_name: &NewName<'_>) -> Result<usize, LedgerError> {
@@ -96,14 +131,14 @@ impl Renamer<'_> {
             });
             let statements: Vec<String> = updates.collect();
             changed += statements.len();
-            self.commit(&statements).await?;
+            if !statements.is_empty() {
+                self.db.transaction(&statements).await?;
+            }
         }
     }
+}
 
-    async fn commit(&mut self, statements: &[String]) -> Result<(), LedgerError> {
-        if !statements.is_empty() {
-            self.db.transaction(statements).await?;
-        }
-        Ok(())
-    }
+/// The new name of a winner whose row still has the old one.
+fn other_name<'a>(row: &Coupon, new_name: &NewName<'a>) -> Option<&'a str> {
+    new_name(&row.campaign, row.rank, row.timestamp).filter(|new| **new != *row.user)
 }

@@ -90,7 +90,7 @@ impl PressReader {
                 }
                 let new = || Followed {
                     opening: Opening::new(opened_at_us, stock),
-                    position: None,
+                    position: Position::default(),
                     read_at: None,
                     is_final: false,
                 };
@@ -148,20 +148,31 @@ impl PressReader {
             };
             let since_ms = Some(since_us / 1_000);
             let (mut presses, mut complete_since_us) = (BTreeMap::new(), since_us);
-            topic::read(cluster, topic.clone(), Some(campaign), since_ms, &mut None, |found| match found {
-                Found::Press(_, press) if press.user == user => {
-                    // A later record has the new count.
-                    presses.insert((press.at_us, press.verdict.to_string()), press.into_owned());
-                }
-                Found::Press(..) => {}
-                Found::Gap(gap) => complete_since_us = complete_since_us.max(gap.missing_until_us),
-            })
+            topic::read(
+                cluster,
+                topic.clone(),
+                Some(campaign),
+                since_ms,
+                &mut Position::default(),
+                |found| match found {
+                    Found::Press(_, press) if press.user == user => {
+                        // A repetition has a higher count. An erasure can move the earlier record behind it.
+                        let key = (press.at_us, press.verdict.to_string());
+                        if presses.get(&key).is_none_or(|known: &PressRecord<'_>| known.count <= press.count)
+                        {
+                            presses.insert(key, press.into_owned());
+                        }
+                    }
+                    Found::Press(..) => {}
+                    Found::Gap(gap) => complete_since_us = complete_since_us.max(gap.missing_until_us),
+                },
+            )
             .await?;
             let mut presses: Vec<_> = presses.into_values().collect();
             if self.is_shared && presses.iter().any(|press| press.number.is_some()) {
                 // Each node has numbered its own presses, so count those of all.
                 presses.iter_mut().filter_map(|press| press.number.as_mut()).for_each(|number| *number = 1);
-                topic::read(cluster, topic, Some(campaign), since_ms, &mut None, |found| {
+                topic::read(cluster, topic, Some(campaign), since_ms, &mut Position::default(), |found| {
                     let Found::Press(_, other) = found else { return };
                     if other.count == 1 && IN_LINE.contains(&&*other.verdict) {
                         let later = presses.iter_mut().filter(|press| press.at_us > other.at_us);

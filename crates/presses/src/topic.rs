@@ -61,7 +61,13 @@ pub(crate) enum Found<'r> {
 }
 
 /// Where the next reading continues.
-pub(crate) type Position = Option<(TopicPartition, i64)>;
+#[derive(Default)]
+pub(crate) struct Position {
+    /// The last record that was read.
+    last: Option<(TopicPartition, i64)>,
+    /// The topic's first offset at the first reading.
+    start: Option<u64>,
+}
 
 /// Reads the records that the topic has now behind a position, from a time on (ms). Skips what is no press, and the presses of
 /// other campaigns if `campaign` names one.
@@ -80,14 +86,18 @@ pub(crate) async fn read(
     let earliest = [(partition.clone(), OffsetSpec::Earliest)];
     let earliest = cluster.offsets(&earliest, Isolation::ReadCommitted).await?;
     let first_kept = earliest.get(&partition).copied().flatten().map_or(0, |found| found.offset);
+    let start = *position.start.get_or_insert(first_kept as u64);
     let topics = [topic];
-    let mut reader = TopicReader::open(cluster, &topics, since_ms, position.as_ref()).await?;
+    let mut reader = TopicReader::open(cluster, &topics, since_ms, position.last.as_ref()).await?;
     let mut last = None;
     let more = async {
         while reader
             .read_next(|partition, record| {
                 let offset = record.offset as i64;
                 last = Some((partition.partition, offset));
+                if record.is_second_copy(start) {
+                    return;
+                }
                 if offset == first_kept && offset > 0 {
                     // Earlier records were deleted because of their age, or because there were too many.
                     each(Found::Gap(Gap { missing_from_us: 0, missing_until_us: record.timestamp * 1_000 }));
@@ -110,7 +120,7 @@ pub(crate) async fn read(
     };
     let read = more.await;
     if let Some((partition, offset)) = last {
-        *position = Some((TopicPartition::new(PRESSES_TOPIC, partition), offset));
+        position.last = Some((TopicPartition::new(PRESSES_TOPIC, partition), offset));
     }
     read
 }

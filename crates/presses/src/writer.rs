@@ -178,7 +178,7 @@ impl Output {
         let (mut numbers, mut last_at) = (HashMap::<Box<str>, u64>::new(), 0);
         let read = async {
             let topic = self.cluster.topic(PRESSES_TOPIC, false).await?;
-            topic::read(&self.cluster, topic, None, None, &mut None, |found| {
+            topic::read(&self.cluster, topic, None, None, &mut topic::Position::default(), |found| {
                 let Found::Press(campaign, press) = found else { return };
                 last_at = press.at_us.max(last_at);
                 let number = press.number.unwrap_or(0);

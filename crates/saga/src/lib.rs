@@ -14,7 +14,7 @@
 //! - [`Definition`]: what a saga does. `draw` makes a diagram of it.
 //! - [`LogRecord`]: the records of `dibs.sagas`.
 //! - [`Machine`]: all sagas of one partition. `saga` has the rules of one saga, `stored` its bytes, `holds` the paused
-//!   topics.
+//!   topics. `texts` replaces inputs and replies for an erasure.
 //! - [`Replica`]: a machine on a node, which sends commands only while the node runs the partition.
 //! - [`runtime`]: reads the log, sends commands, and takes snapshots.
 //!
@@ -32,6 +32,7 @@ pub mod runtime;
 mod saga;
 mod snapshot;
 mod stored;
+mod texts;
 mod timeline;
 
 pub use command::{Command, Target};
@@ -44,6 +45,7 @@ pub use record::{Action, CORRELATION_HEADER, LogRecord, check_id};
 pub use replica::Replica;
 pub use snapshot::SnapshotError;
 pub use stored::{Direction, EventKind, Task};
+pub use texts::{ConvertText, TextPlace};
 
 /// The log of all sagas. Services reply to it.
 pub const SAGAS_TOPIC: &str = "dibs.sagas";

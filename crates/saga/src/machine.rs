@@ -75,6 +75,7 @@ impl Machine {
                     self.change(slot, out, |saga, now, _| saga.act(now, action, operator));
                 }
             }
+            Some(Input::Replace { place, text }) => self.replace_text(place, text),
             Some(Input::Reply(correlation)) => self.reply(&correlation, record, out),
         }
     }

@@ -3,7 +3,7 @@
 use dibs_client::batch::{Header, Record};
 
 use crate::{
-    Definition, MAX_INPUT, MAX_REPLY, SagaState,
+    Definition, MAX_INPUT, MAX_REPLY, SagaState, TextPlace,
     definition::{Mark, ReplyRules},
     saga::Outcome,
     stored::Direction,
@@ -15,6 +15,10 @@ const KIND_HEADER: &str = "dibs-record";
 const SAGA_HEADER: &str = "dibs-saga";
 /// Names who gave an operator's command.
 const OPERATOR_HEADER: &str = "dibs-operator";
+/// Number of the text that a record replaces.
+const TEXT_HEADER: &str = "dibs-text";
+/// Kind of the record that asks for a snapshot.
+const SNAPSHOT: &str = "snapshot";
 /// Header of commands and replies that says which command a reply answers.
 pub const CORRELATION_HEADER: &str = "kafka_correlationId";
 
@@ -124,6 +128,23 @@ impl LogRecord {
         LogRecord::new("resume", topic, Vec::new())
     }
 
+    /// Replaces an input, a reply or a dictionary.
+    pub fn replace(place: TextPlace<'_>, text: Vec<u8>) -> LogRecord {
+        LogRecord::new("replace", place.saga, text).with(TEXT_HEADER, &place.number.to_string())
+    }
+
+    /// Asks the node that runs the partition for a snapshot, after which it deletes the log. The machine ignores this record.
+    pub(crate) fn snapshot() -> LogRecord {
+        LogRecord::new(SNAPSHOT, "", Vec::new())
+    }
+
+    /// Whether a record is a [`LogRecord::snapshot`].
+    pub(crate) fn is_snapshot(record: &Record<'_>) -> bool {
+        let is_kind =
+            |header: Header<'_>| header.name == KIND_HEADER && header.value == Some(SNAPSHOT.as_bytes());
+        record.value.is_none_or(<[u8]>::is_empty) && record.headers.iter().any(is_kind)
+    }
+
     /// Answers a command, as a service does.
     pub fn reply(correlation: &str, value: Vec<u8>) -> LogRecord {
         LogRecord { key: Vec::new(), value, headers: vec![(CORRELATION_HEADER, correlation.into())] }
@@ -138,6 +159,7 @@ pub(crate) enum Input<'a> {
     Act { action: Action, id: &'a str, operator: &'a [u8] },
     Pause(&'a str),
     Resume(&'a str),
+    Replace { place: TextPlace<'a>, text: &'a [u8] },
     Reply(Correlation<'a>),
 }
 
@@ -169,6 +191,13 @@ impl<'a> Input<'a> {
                     return None;
                 }
                 Input::Start { saga: text(saga)?, id, input: input.as_bytes() }
+            }
+            "replace" => {
+                let number = record.headers.iter().find(|header| header.name == TEXT_HEADER)?.value;
+                Input::Replace {
+                    place: TextPlace { saga: key?, number: text(number)?.parse().ok()? },
+                    text: value,
+                }
             }
             "tick" => Input::Tick,
             "pause" => Input::Pause(key?),

@@ -7,7 +7,7 @@ use crate::{
     holds::Holds,
     machine::Table,
     saga::Version,
-    stored::{Event, Reader, StoredSaga, put_event, put_field},
+    stored::{Reader, StoredSaga, put_field},
 };
 
 /// Version of the format. Increase it with every change of the layout or of the meaning of events.
@@ -75,36 +75,6 @@ impl Machine {
         }
         chunks.push(chunk);
         chunks
-    }
-
-    /// Replaces inputs and replies for which `convert` returns another text.
-    pub fn convert_texts(&mut self, convert: &dyn Fn(&[u8]) -> Option<Vec<u8>>) {
-        let old = self.versions.clone();
-        for version in &mut self.versions {
-            // The dictionary is the input of the first saga.
-            if let Some(dictionary) = convert(&version.dictionary) {
-                std::sync::Arc::make_mut(version).dictionary = dictionary;
-            }
-        }
-        for slot in self.table.slots.iter_mut().filter(|slot| !slot.is_empty()) {
-            let saga = StoredSaga(slot);
-            let (header, version) = (saga.header(), usize::from(saga.header().definition));
-            let input = saga.input(&old[version].dictionary);
-            let input = convert(&input).unwrap_or(input);
-            let mut bytes = StoredSaga::encode(saga.id(), &input, &self.versions[version].dictionary);
-            header.write(&mut bytes);
-            let mut previous = header.started;
-            for event in saga.events() {
-                let text = convert(event.text);
-                put_event(
-                    &mut bytes,
-                    previous,
-                    &Event { text: text.as_deref().unwrap_or(event.text), ..event },
-                );
-                previous = event.at;
-            }
-            *slot = bytes.into();
-        }
     }
 
     /// Restores a state from the joined chunks of a snapshot.

@@ -2,6 +2,7 @@
 
 mod client;
 mod dibs_writer;
+mod erasure;
 mod faults;
 mod librdkafka;
 mod migration;
@@ -19,6 +20,8 @@ pub(crate) enum Failover {
     Nodes(nodes::Args),
     /// Move an installation to a Kafka cluster, with an interruption, and copy it back
     Migration(crate::Common),
+    /// Erase users in a cluster while others claim and nodes fail, and search the disks of the brokers
+    Erasure(crate::Common),
     /// Check that a fetcher reports records that an unclean leader election has removed
     Truncation,
 }
@@ -28,6 +31,7 @@ pub(crate) fn run(scenario: &Failover) -> anyhow::Result<()> {
         Failover::Client(args) => client::run(args),
         Failover::Nodes(args) => nodes::run(args),
         Failover::Migration(common) => migration::run(common),
+        Failover::Erasure(common) => erasure::run(common),
         Failover::Truncation => truncation::run(),
     }
 }

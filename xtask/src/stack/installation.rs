@@ -85,6 +85,11 @@ impl Installation {
         self.nodes[number].as_ref().expect("every fault starts its nodes again")
     }
 
+    /// The data folder of a node.
+    pub(crate) fn data(&self, number: usize) -> PathBuf {
+        self.folder.join(format!("node-{number}"))
+    }
+
     pub(crate) fn node_count(&self) -> usize {
         self.nodes.len()
     }

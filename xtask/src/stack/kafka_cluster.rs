@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 use crate::interop;
 
 /// Short timeouts, so that a new leader is elected about 3 s after a broker hangs.
-const SETTINGS: [&str; 5] = [
+const SETTINGS: [&str; 8] = [
     "broker.session.timeout.ms=3000",
     "broker.heartbeat.interval.ms=500",
     "controller.quorum.fetch.timeout.ms=1000",
@@ -22,6 +22,10 @@ const SETTINGS: [&str; 5] = [
     // A follower that asks the new leader too early waits for this time. By default it is 1 s, and hides
     // differences between clients.
     "replica.fetch.backoff.ms=100",
+    // Deleted records leave the disks within seconds. By default, this takes up to 6 minutes.
+    "log.retention.check.interval.ms=2000",
+    "log.initial.task.delay.ms=2000",
+    "log.segment.delete.delay.ms=1000",
 ];
 pub(crate) const NODES: i32 = 3;
 const MIN_IN_SYNC: &str = "2";

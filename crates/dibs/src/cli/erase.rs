@@ -1,5 +1,6 @@
-//! `dibs erase`: replaces user ids by aliases in the data folder and the ledger (docs/privacy.md).
+//! `dibs erase`: replaces user ids by aliases in the log and the ledger (docs/privacy.md).
 
+mod cluster;
 mod eraser;
 mod pause;
 mod socket;
@@ -30,7 +31,7 @@ pub(crate) struct EraseCommand {
     #[command(flatten)]
     request: Request,
 
-    /// Data folder. A server that uses it pauses for the erasure
+    /// Data folder. A server that uses it pauses for the erasure. A node erases in its whole cluster
     #[arg(long, env = "DIBS_DATA", value_name = "DIR", default_value = "dibs-data")]
     data: PathBuf,
 
@@ -51,7 +52,7 @@ pub(crate) fn run(command: &EraseCommand) -> anyhow::Result<Outcome> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let erased = runtime.block_on(async {
         if let Some(server) = socket::connect(&command.data)? {
-            eprintln!("The running server was asked to pause and erase. Ctrl-C does not stop it.");
+            eprintln!("The running server was asked to erase. Ctrl-C does not stop it.");
             return socket::ask(server, &command.request).await;
         }
         let eraser = command.eraser().context(InvalidConfig)?;
@@ -77,15 +78,18 @@ impl EraseCommand {
                 "the new files would belong to you, and the server could not read them. Run this as the owner of {folder}: sudo -u '#{owner}' dibs erase …"
             );
         }
-        if self.data.join(COPIED_TOPICS_FILE).exists() && !self.cluster_copy {
-            bail!(
-                "{folder} is a copy of a Kafka cluster, which would keep the ids. See --cluster-copy in docs/privacy.md"
-            );
-        }
         Ok(())
     }
 
+    /// Prepares the erasure in a folder without a server.
     fn eraser(&self) -> anyhow::Result<Eraser> {
+        if self.data.join(COPIED_TOPICS_FILE).exists() && !self.cluster_copy {
+            bail!(
+                "{} is a copy of a Kafka cluster, which would keep the ids. Run this beside a running node, with its --data",
+                self.data.display()
+            );
+        }
+        self.request.check_for_folder()?;
         let url = match &self.ledger {
             Some(url) => url.parse().map_err(|error| anyhow!("--ledger: {error}"))?,
             None => DatabaseUrl::Sqlite(self.data.join("ledger.db")),
@@ -113,7 +117,7 @@ fn print(Erased { report, result }: &Erased) -> Outcome {
     }
     println!("LEFT counts records that still contain the id, or cannot be read.");
     println!(
-        "In sagas and dead letters, name the JSON member with --member. Give your own topics a retention.ms."
+        "In sagas and dead letters, name the JSON member with --member. Other topics need a retention.ms, or --truncate in a cluster."
     );
     Outcome::Failure
 }

@@ -110,7 +110,7 @@ enum Command {
     Backup(backup::BackupCommand),
     /// Make a data folder from copies
     Restore(backup::RestoreCommand),
-    /// Erase user ids from the data folder and the ledger
+    /// Erase user ids from the log and the ledger
     Erase(erase::EraseCommand),
     /// Move the log from a data folder to a Kafka cluster, or copy a cluster's log into a folder
     Migrate(migrate::MigrateCommand),

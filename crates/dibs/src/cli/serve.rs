@@ -12,6 +12,7 @@ use tokio::{
     runtime::Runtime,
     signal::unix::Signal,
     sync::watch,
+    task::JoinHandle,
 };
 
 use self::services::Services;
@@ -56,13 +57,18 @@ pub(crate) fn run(command: ServeCommand) -> anyhow::Result<()> {
     while let Some((pause, next)) = runtime.block_on(server.serve(config))? {
         // Ends all tasks and threads that could still use the old log.
         (runtime, config) = (Runtime::new()?, next);
-        if !runtime.block_on(server.erase(pause))? {
+        if let Some(pause) = pause
+            && !runtime.block_on(server.erase(pause))?
+        {
             break;
         }
     }
     tracing::info!("stopped");
     Ok(())
 }
+
+/// Why the services start again, and with which configuration. `None` renews the copy of a cluster's log.
+type Restart = (Option<Pause>, ServerConfig);
 
 /// The parts of a server that last through the pause for an erasure.
 struct Server {
@@ -78,11 +84,20 @@ struct Server {
 
 impl Server {
     /// Runs the services until SIGINT, SIGTERM, a fatal error or an erasure. SIGHUP reloads the configuration.
-    async fn serve(&mut self, config: ServerConfig) -> anyhow::Result<Option<(Pause, ServerConfig)>> {
+    async fn serve(&mut self, config: ServerConfig) -> anyhow::Result<Option<Restart>> {
         let (stop, stopped) = watch::channel(false);
         let (address, folder, connections) = (config.listen, config.data.clone(), config.connections);
         let mut reloader = ConfigReloader::new(self.source.clone(), self.settings.clone(), &config);
+        // A node copies the whole log again after an erasure.
+        let answering = self
+            .listener
+            .is_some()
+            .then(|| self.clone_listener())
+            .transpose()?
+            .map(dibs_http::serve_pause)
+            .map(tokio::spawn);
         let services = Services::start(&self.settings, config, self.metrics.clone(), stopped.clone()).await?;
+        answering.inspect(JoinHandle::abort);
         let Services { flow, ledger, app, broker, .. } = &services;
         match self.listener {
             None => self.listen(address, &folder, broker.as_ref())?,
@@ -96,7 +111,8 @@ impl Server {
             tokio::select! {
                 () = self.stop_signals.recv() => break None,
                 Some(()) = self.hangup.recv() => reloader.reload(app, flow),
-                pause = self.erasures.next(flow, ledger, app, next_config) => break Some(pause),
+                (pause, config) = self.erasures.next(flow, ledger, app, &next_config) => break Some((Some(pause), config)),
+                () = services.outdated() => break Some((None, next_config().context("cannot continue after an erasure")?)),
                 // The log cannot be read, so no further verdict would be reliable. The process must end at once.
                 error = flow.failed() => {
                     bail!("{error}. Restore the data folder from a backup; see docs/failure-model.md")

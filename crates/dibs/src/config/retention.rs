@@ -3,7 +3,7 @@
 use anyhow::{anyhow, ensure};
 use dibs_model::Timestamp;
 
-use super::settings::{CLUSTER_SCHEME, ServerSettings};
+use super::settings::ServerSettings;
 
 const HOUR_MS: i64 = 3_600_000;
 
@@ -23,10 +23,6 @@ impl Retention {
             ensure!(settings.erase_at.is_none(), "--erase-at needs --erase-after-days");
             return Ok(None);
         };
-        ensure!(
-            !settings.log.as_ref().is_some_and(|log| log.starts_with(CLUSTER_SCHEME)),
-            "--erase-after-days cannot change the records of a Kafka cluster. See docs/privacy.md"
-        );
         Ok(Some(Retention { days, hour: settings.erase_at.as_deref().map(time_of_day).transpose()? }))
     }
 

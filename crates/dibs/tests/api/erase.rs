@@ -13,7 +13,7 @@ use crate::{
     cli::stdout,
     contract::Api,
     events::read_events,
-    server::{ADMIN_KEY, Server, dibs_command, run_dibs, wait_until},
+    server::{ADMIN_KEY, Server, dibs_command, files_with, run_dibs, wait_until},
 };
 
 const GONE: &str = "김철수@example.com";
@@ -23,15 +23,6 @@ const SAGAS: &str = r#"
 start = { topic = "dibs.coupons", type = "issued" }
 step = [{ name = "charge", command = "payments.commands", timeout = "1h" }]
 "#;
-
-/// The files in a folder that contain a text.
-pub(crate) fn files_with(path: &Path, text: &str) -> Vec<PathBuf> {
-    if path.is_dir() {
-        return path.read_dir().unwrap().flat_map(|entry| files_with(&entry.unwrap().path(), text)).collect();
-    }
-    let bytes = fs::read(path).unwrap_or_default();
-    String::from_utf8_lossy(&bytes).contains(text).then(|| path.into()).into_iter().collect()
-}
 
 #[track_caller]
 pub(crate) fn erase(folder: &Path, args: &[&str], code: i32) -> String {

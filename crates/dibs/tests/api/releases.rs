@@ -10,9 +10,9 @@ use rustix::process::{Signal, kill_process};
 use serde_json::Value;
 
 use crate::{
-    erase::{erase, files_with},
+    erase::erase,
     http::Connection,
-    server::{ADMIN_KEY, Server, dibs_command, run_dibs, wait_until},
+    server::{ADMIN_KEY, Server, dibs_command, files_with, run_dibs, wait_until},
 };
 
 /// The data of a release, in a temporary copy.

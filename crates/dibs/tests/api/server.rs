@@ -30,6 +30,15 @@ pub(crate) fn fixture(name: &str) -> String {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data").join(name).to_str().unwrap().to_owned()
 }
 
+/// The files in a folder that contain a text.
+pub(crate) fn files_with(path: &Path, text: &str) -> Vec<PathBuf> {
+    if path.is_dir() {
+        return path.read_dir().unwrap().flat_map(|entry| files_with(&entry.unwrap().path(), text)).collect();
+    }
+    let bytes = std::fs::read(path).unwrap_or_default();
+    String::from_utf8_lossy(&bytes).contains(text).then(|| path.into()).into_iter().collect()
+}
+
 /// Calls `probe` repeatedly until it returns a value. Fails after [`TIMEOUT`].
 #[track_caller]
 pub(crate) fn wait_until<T>(what: &str, mut probe: impl FnMut() -> Option<T>) -> T {

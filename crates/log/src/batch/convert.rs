@@ -1,6 +1,11 @@
 //! Copies of batches with other contents.
 
+use dibs_model::Offset;
+
 use super::{Batch, BatchError, Header, Record, rebuild};
+
+/// Header of a record that an erasure has moved to the end of its partition. Its value is the original's offset, as a decimal number.
+pub const COPY_HEADER: &str = "dibs-copy-of";
 
 /// New contents of a record. It keeps its offset and its time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -11,6 +16,27 @@ pub struct Replacement {
     pub value: Vec<u8>,
     /// The new value of the headers with this name.
     pub header: Option<(&'static str, Vec<u8>)>,
+}
+
+impl<'a> Record<'a> {
+    /// Returns the record with its new key and value, and its new headers beside it.
+    pub fn replaced(&self, new: Option<&'a Replacement>) -> (Record<'a>, Vec<Header<'a>>) {
+        let (mut record, mut headers) = (*self, self.headers.iter().collect::<Vec<Header<'_>>>());
+        if let Some(Replacement { key, value, header }) = new {
+            (record.key, record.value) = (key.as_deref().or(record.key), Some(&value[..]));
+            if let Some((name, value)) = header {
+                headers.iter_mut().filter(|h| h.name == *name).for_each(|h| h.value = Some(value));
+            }
+        }
+        (record, headers)
+    }
+
+    /// Whether this is a copy, and a reader that began at the offset `start` has met its original.
+    pub fn is_second_copy(&self, start: Offset) -> bool {
+        let original = self.headers.iter().find(|header| header.name == COPY_HEADER);
+        let original = original.and_then(|header| std::str::from_utf8(header.value?).ok()?.parse().ok());
+        original.is_some_and(|offset| (start..self.offset).contains(&offset))
+    }
 }
 
 impl Batch<'_> {
@@ -31,13 +57,7 @@ impl Batch<'_> {
         }
         let copy = rebuild(self, self.header.delete_horizon(), records.len(), |put| {
             for (record, new) in &records {
-                let (mut record, mut headers) = (*record, record.headers.iter().collect::<Vec<Header<'_>>>());
-                if let Some(Replacement { key, value, header }) = new {
-                    (record.key, record.value) = (key.as_deref().or(record.key), Some(&value[..]));
-                    if let Some((name, value)) = header {
-                        headers.iter_mut().filter(|h| h.name == *name).for_each(|h| h.value = Some(value));
-                    }
-                }
+                let (record, headers) = record.replaced(new.as_ref());
                 put(&record, &headers);
             }
         });

@@ -22,7 +22,7 @@ pub(crate) use build::{
     open_batch, put_record, rebuild, recompress, record_size, seal_batch, set_max_timestamp, stamp_batch,
 };
 pub use codec::MAX_UNPACKED_BYTES;
-pub use convert::Replacement;
+pub use convert::{COPY_HEADER, Replacement};
 pub use dead_letter::{DEAD_LETTER_SUFFIX, Failure, ORIGINAL_OFFSET};
 pub use read::{Batch, Batches, Header, Headers, Record, Records};
 

@@ -13,7 +13,7 @@ use dibs_client::{
 use tokio::{sync::mpsc, time::sleep};
 
 use super::{node::Node, sender::Work};
-use crate::SAGAS_TOPIC;
+use crate::{LogRecord, SAGAS_TOPIC};
 
 /// Delay before a failed fetch is repeated.
 const RETRY: Duration = Duration::from_millis(200);
@@ -68,6 +68,9 @@ fn apply(node: &Node, fetched: &FetchedBatches) -> Result<Work, ClientError> {
             node.traces.note(saga, header.and_then(|header| header.value));
         }
         replica.apply(record, &mut commands);
+        if LogRecord::is_snapshot(record) {
+            partition.snapshot_at.store(record.offset + 1, Ordering::Relaxed);
+        }
         ControlFlow::Continue(())
     })?;
     replica.machine.skip_to(fetched.next as u64);

@@ -11,6 +11,7 @@
 
 mod api;
 mod duty;
+mod erasure;
 mod follower;
 mod log_writer;
 mod metrics;
@@ -21,7 +22,7 @@ mod starter;
 mod topic_queue;
 mod topics;
 
-pub use self::{snapshots::convert_snapshots, topics::SNAPSHOTS_TOPIC};
+pub use self::{erasure::replace_texts, snapshots::convert_snapshots, topics::SNAPSHOTS_TOPIC};
 
 use std::{pin::Pin, sync::Arc, time::Duration};
 

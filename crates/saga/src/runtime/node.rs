@@ -40,6 +40,8 @@ pub(crate) struct Partition {
     pub(crate) sent: AtomicU64,
     /// Bytes of log since the last snapshot.
     pub(crate) unsaved: AtomicU64,
+    /// Offset after the latest request for a snapshot. 0 once the snapshot is taken.
+    pub(crate) snapshot_at: AtomicU64,
 }
 
 impl Partition {
@@ -48,6 +50,7 @@ impl Partition {
             applied: watch::Sender::new(machine.next_offset()),
             sent: AtomicU64::new(0),
             unsaved: AtomicU64::new(0),
+            snapshot_at: AtomicU64::new(0),
             replica: RwLock::new(Replica::new(machine)),
         }
     }

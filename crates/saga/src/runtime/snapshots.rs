@@ -15,7 +15,7 @@ use dibs_client::{
 };
 
 use super::{node::Node, now, topics::SNAPSHOTS_TOPIC};
-use crate::{Machine, SAGAS_TOPIC, SnapshotError};
+use crate::{ConvertText, Machine, SAGAS_TOPIC, SnapshotError};
 
 /// Size of a record, in bytes. Kafka accepts 1 MB by default.
 const CHUNK_BYTES: usize = 512 << 10;
@@ -27,12 +27,11 @@ type Parts = (usize, BTreeMap<usize, Vec<u8>>);
 
 /// Restores all partitions from their newest complete snapshots.
 pub(crate) async fn load(cluster: &Cluster, partitions: usize) -> Result<Vec<Machine>, ClientError> {
-    let snapshots = read(cluster, partitions).await?;
     let log: Vec<_> = (0..partitions).map(|p| TopicPartition::new(SAGAS_TOPIC, p as i32)).collect();
-    let (starts, ends) = (
-        offsets(cluster, &log, OffsetSpec::Earliest).await?,
-        offsets(cluster, &log, OffsetSpec::Latest).await?,
-    );
+    // Another node may take a snapshot meanwhile. In this order, the snapshots are between both offsets.
+    let starts = offsets(cluster, &log, OffsetSpec::Earliest).await?;
+    let snapshots = read(cluster, partitions).await?;
+    let ends = offsets(cluster, &log, OffsetSpec::Latest).await?;
     let mut machines = Vec::with_capacity(partitions);
     for (partition, snapshot) in log.iter().zip(snapshots) {
         let (start, end) = (starts[partition], ends[partition]);
@@ -51,7 +50,7 @@ pub(crate) async fn load(cluster: &Cluster, partitions: usize) -> Result<Vec<Mac
     Ok(machines)
 }
 
-async fn offsets(
+pub(crate) async fn offsets(
     cluster: &Cluster,
     partitions: &[TopicPartition],
     spec: OffsetSpec,
@@ -87,6 +86,10 @@ async fn read(cluster: &Cluster, partitions: usize) -> Result<Vec<Option<Vec<u8>
             open.remove(&fetched.partition);
         }
     }
+    if offsets(cluster, &topic, OffsetSpec::Earliest).await? != starts {
+        // A newer snapshot has replaced the one that was being read.
+        return Box::pin(read(cluster, partitions)).await;
+    }
     let newest = |snapshots: BTreeMap<_, Parts>| {
         let complete = snapshots.into_values().rev().find(|(count, parts)| parts.len() == *count)?;
         Some(complete.1.into_values().flatten().collect())
@@ -98,7 +101,7 @@ async fn read(cluster: &Cluster, partitions: usize) -> Result<Vec<Option<Vec<u8>
 /// Incomplete snapshots are left out.
 pub fn convert_snapshots(
     records: HashMap<String, Vec<u8>>,
-    convert: &dyn Fn(&[u8]) -> Option<Vec<u8>>,
+    convert: &mut ConvertText<'_>,
 ) -> Result<HashMap<String, Vec<u8>>, SnapshotError> {
     let mut found: BTreeMap<(u64, String), Parts> = BTreeMap::new();
     for (key, value) in records {
@@ -128,7 +131,7 @@ fn parse_key(key: &str) -> Option<((u64, String), usize, usize)> {
     Some(((offset, nonce), next()?.parse().ok()?, next()?.parse().ok()?))
 }
 
-/// Takes a snapshot of a partition if its log has grown much since the last one. Then deletes the log before it.
+/// Takes a snapshot of a partition if its log has grown much since the last one, or for an erasure. Then deletes the log before it.
 ///
 /// # Errors
 /// If Kafka cannot be reached, or if another node runs the partition now.
@@ -136,7 +139,9 @@ pub(crate) async fn save_if_due(node: &Node, number: usize, member: &GroupMember
     let partition = &node.partitions[number];
     let unsaved = partition.unsaved.load(Ordering::Relaxed);
     // With more state than log, the snapshots would be most of the traffic.
-    if unsaved < MIN_LOG_BYTES || unsaved < partition.read().machine.size() as u64 {
+    let has_grown = unsaved >= MIN_LOG_BYTES && unsaved >= partition.read().machine.size() as u64;
+    let requested = partition.snapshot_at.load(Ordering::Relaxed);
+    if !has_grown && requested == 0 {
         return Ok(());
     }
     let (chunks, next) = {
@@ -154,9 +159,12 @@ pub(crate) async fn save_if_due(node: &Node, number: usize, member: &GroupMember
     // The group rejects this if another node has taken over. Its snapshots may be newer, and must stay.
     let log = TopicPartition::new(SAGAS_TOPIC, number as i32);
     member.commit(&BTreeMap::from([(log.clone(), node.sent(number) as i64)])).await?;
-    node.cluster.delete_records(&log, next as i64).await?;
     node.cluster.delete_records(&topic, first.unwrap_or(0)).await?;
+    // Last, because an erasure waits for this step.
+    node.cluster.delete_records(&log, next as i64).await?;
     partition.unsaved.fetch_sub(unsaved, Ordering::Relaxed);
+    // Fails if another request has arrived meanwhile.
+    let _ = partition.snapshot_at.compare_exchange(requested, 0, Ordering::Relaxed, Ordering::Relaxed);
     tracing::info!(partition = number, offset = next, records = count, "took a snapshot of the sagas");
     Ok(())
 }

@@ -1,8 +1,8 @@
-//! Erases users in a data folder that nothing else uses, and in its ledger.
+//! Erases users in a data folder that nothing else uses, and in the ledger.
 
 use std::{fs::File, path::PathBuf};
 
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, anyhow, bail, ensure};
 use dibs_backup::Conversion;
 use dibs_decide::{Listing, State, Summary};
 use dibs_flow::{
@@ -24,6 +24,9 @@ use crate::{
     data,
 };
 
+/// No pause begins this long before an opening.
+pub(super) const QUIET_MINUTES: u32 = 10;
+
 /// Whose ids are erased.
 #[derive(Default, clap::Args, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -44,6 +47,12 @@ pub(super) struct Request {
     #[arg(long, value_name = "NAME")]
     pub(super) member: Vec<String>,
 
+    /// In a Kafka cluster: delete all records of this topic up to the last one that names the users, such as the events in
+    /// dibs.coupons. Can be repeated
+    #[arg(long, value_name = "TOPIC")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) truncate: Vec<String>,
+
     /// Show what would be erased, and change nothing
     #[arg(long)]
     pub(super) dry_run: bool,
@@ -62,17 +71,29 @@ impl Request {
         Ok(())
     }
 
-    fn selection(&self, states: &[State]) -> anyhow::Result<Selection> {
+    /// Refuses what only a cluster needs.
+    pub(super) fn check_for_folder(&self) -> anyhow::Result<()> {
+        ensure!(
+            self.truncate.is_empty(),
+            "--truncate is for a running node of a Kafka cluster. Here, events are converted without it"
+        );
+        Ok(())
+    }
+
+    /// Selects the users, and makes the key of their aliases. `states` are those of all partitions.
+    pub(super) fn erasure(&self, states: &[&State]) -> anyhow::Result<Erasure> {
         self.check_campaigns(|id| states.iter().find_map(|state| Some(state.campaign(id)?.summary())))?;
         let is_due = |c: &&Listing| {
             self.after_days.is_some_and(|days| c.summary().closes_at.plus_days(days.into()) <= now())
         };
-        let due = states.iter().flat_map(State::campaigns).filter(is_due).map(|c| c.id().to_string());
-        Ok(Selection {
+        let due =
+            states.iter().flat_map(|state| state.campaigns()).filter(is_due).map(|c| c.id().to_string());
+        let selection = Selection {
             users: self.user.iter().cloned().collect(),
             campaigns: due.chain(self.campaign.iter().cloned()).collect(),
             members: self.member.clone(),
-        })
+        };
+        Ok(Erasure::new(selection, states))
     }
 }
 
@@ -85,6 +106,7 @@ pub(super) struct Erased {
 }
 
 /// A data folder and its ledger.
+#[derive(Clone)]
 pub(in crate::cli) struct Eraser {
     pub(super) folder: PathBuf,
     pub(super) url: DatabaseUrl,
@@ -106,7 +128,7 @@ impl Eraser {
         Ok(tokio::task::spawn_blocking(move || conversion.hold_copies()).await??)
     }
 
-    async fn open_ledger(&self) -> anyhow::Result<AnyLedger> {
+    pub(super) async fn open_ledger(&self) -> anyhow::Result<AnyLedger> {
         let options = ServerOptions { password: self.password.clone(), ..ServerOptions::default() };
         let ledger = open_ledger(&self.url, &options)?;
         ledger.ready().await.context("cannot open the ledger")?;
@@ -147,14 +169,16 @@ impl Eraser {
         store.close()?;
         ended?;
         let report = report.context("nothing was erased")?;
-        if request.dry_run {
-            return Ok(Erased { report, result: "This was a dry run. Nothing was changed.".into() });
+        let rows = if request.dry_run { 0 } else { self.finish(&conversion).await? };
+        Ok(Erased { report, result: self.describe(request, rows) })
+    }
+
+    /// Tells people the result of an erasure that has changed this many rows.
+    pub(super) fn describe(&self, request: &Request, rows: usize) -> String {
+        match request.dry_run {
+            true => "This was a dry run. Nothing was changed.".into(),
+            false => format!("Rows changed in {}: {rows}. Earlier backups still have the ids.", self.url),
         }
-        let rows = self.finish(&conversion).await?;
-        Ok(Erased {
-            report,
-            result: format!("Rows changed in {}: {rows}. Earlier backups still have the ids.", self.url),
-        })
     }
 
     /// Writes converted copies of the log files.
@@ -168,11 +192,8 @@ impl Eraser {
         let checked = self.check_ledger(store, &ledger).await;
         ledger.close().await;
         checked?;
-        let erasure = {
-            let states = decide_log(store)?;
-            Erasure::new(request.selection(&states)?, &states)
-        };
-        let mut converter = Converter::new(store, &erasure)?;
+        let erasure = request.erasure(&decide_log(store)?.iter().collect::<Vec<_>>())?;
+        let mut converter = Converter::of_folder(store, &erasure)?;
         conversion.prepare(&mut |topic, partition, batch| converter.convert(topic, partition, batch))?;
         Ok(converter.report)
     }
@@ -193,7 +214,7 @@ impl Eraser {
             conversion.replace_files()?;
             let ledger = self.open_ledger().await?;
             let store = data::open_while_converted(&self.folder, StoreConfig::default())?;
-            let rows = self.rename_winners(&store, &ledger).await;
+            let rows = self.update_ledger(&store, &ledger).await;
             ledger.close().await;
             let rows = rows.and_then(|rows| Ok(conversion.end().map(|()| rows)?));
             store.close()?;
@@ -203,22 +224,31 @@ impl Eraser {
     }
 
     /// Gives the ledger the names that the log has now.
-    async fn rename_winners(&self, store: &Store, ledger: &AnyLedger) -> anyhow::Result<usize> {
+    async fn update_ledger(&self, store: &Store, ledger: &AnyLedger) -> anyhow::Result<usize> {
         self.check_ledger(store, ledger).await?;
         // No node may continue this log from its cluster any more.
         store.remove(dibs_cluster::COPIED_TOPICS_FILE)?;
-        let (states, url) = (decide_log(store)?, &self.url);
+        self.rename_winners(ledger, &(0..).zip(&decide_log(store)?).collect::<Vec<_>>()).await
+    }
+
+    /// Gives the ledger the aliases in the states of these partitions. Returns the number of changed rows.
+    pub(super) async fn rename_winners(
+        &self,
+        ledger: &AnyLedger,
+        states: &[(u32, &State)],
+    ) -> anyhow::Result<usize> {
+        let url = &self.url;
         let mut db = Connection::open(url, self.password.as_deref()).await?;
-        // The list of refused events names their users.
-        dibs_relay::Errors::clear(&mut db, &outbox_of(url, None)).await?;
         let (mut renamer, mut rows) = (Renamer { ledger, url, db: &mut db }, 0);
-        for (partition, state) in (0..).zip(&states) {
+        for &(partition, state) in states {
             let new_name = |campaign: &str, rank, claimed_at| {
                 let win = state.campaign(campaign)?.win_by_rank(rank)?;
                 (is_alias(win.user) && win.timestamp == claimed_at).then_some(win.user)
             };
             rows += renamer.rename(partition, &new_name).await?;
         }
+        // The list of refused events names their users.
+        dibs_relay::Errors::clear(renamer.db, &outbox_of(url, None)).await?;
         renamer.finish().await?;
         Ok(rows)
     }

@@ -1,23 +1,27 @@
-//! When a running server pauses for an erasure: on request, or at the end of the retention period (docs/decisions/0024).
+//! When a running server erases: on request, or at the end of the retention period (docs/decisions/0024).
+//!
+//! A server with its own log stops its services first. A node of a cluster erases on a thread, and all nodes pause when it has replaced
+//! the log.
 
-use std::{
-    fs,
-    os::unix::net::UnixListener,
-    time::{Duration, Instant},
-};
+use std::{fs, os::unix::net::UnixListener, time::Duration};
 
 use anyhow::{Context, bail, ensure};
+use dibs_cluster::ClusterErasure;
 use dibs_decide::Summary;
-use dibs_flow::{Flow, now};
+use dibs_flow::{Flow, erasure::Erasure, now};
 use dibs_http::App;
 use dibs_ledger::{AnyLedger, Ledger};
 use dibs_model::Timestamp;
 use metrics::{counter, gauge};
 use serde::{Deserialize, Serialize};
-use tokio::time::{sleep, timeout};
+use tokio::{
+    sync::oneshot,
+    time::{sleep, timeout},
+};
 
 use super::{
-    eraser::{Eraser, Request},
+    cluster::{self, ClusterSettings},
+    eraser::{Erased, Eraser, QUIET_MINUTES, Request},
     socket::{self, Asker},
 };
 use crate::{
@@ -31,8 +35,8 @@ const PROGRESS_FILE: &str = "erasure.state";
 const INTERVAL: Duration = Duration::from_secs(5);
 /// Shortest time between two pauses that nobody has asked for. Less than a day, so that each night has one.
 const REST_SECONDS: u32 = 23 * 3_600;
-/// No pause begins this long before an opening.
-const QUIET_MINUTES: u32 = 10;
+/// Shortest time between two attempts to finish an interrupted erasure in a cluster.
+const RETRY_SECONDS: u32 = 600;
 
 /// The latest erasure at the end of the retention period.
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
@@ -56,13 +60,31 @@ pub(in crate::cli) struct Erasures {
     retention: Option<Retention>,
     progress: Progress,
     rests_until: Timestamp,
+    /// `None` if the log is in the data folder.
+    cluster: Option<ClusterSettings>,
+    /// The erasure that this node runs in its cluster. It lasts through the pause.
+    running: Option<oneshot::Receiver<(Task, anyhow::Result<Erased>)>>,
+    retries_at: Timestamp,
+}
+
+/// An erasure that has begun.
+struct Task {
+    request: Request,
+    /// `None` if nobody has asked for it.
+    asker: Option<Asker>,
+    at: Timestamp,
+}
+
+/// How an erasure begins.
+enum Begin {
+    /// Contains the lock that makes backups wait, and the next configuration.
+    Pause(fs::File, Box<ServerConfig>),
+    InCluster(Box<ClusterSettings>, Erasure),
 }
 
 /// An erasure for which the server stops its services.
 pub(in crate::cli) struct Pause {
-    request: Request,
-    /// `None` at the end of the retention period.
-    asker: Option<Asker>,
+    task: Task,
     _backups: fs::File,
 }
 
@@ -75,6 +97,12 @@ impl Erasures {
             retention: config.retention,
             progress: serde_json::from_slice(&progress).unwrap_or_default(),
             rests_until: Timestamp(0),
+            cluster: config.cluster.as_ref().map(|cluster| ClusterSettings {
+                client: cluster.client.clone(),
+                events: config.events.as_ref().map(|events| events.to.clone()),
+            }),
+            running: None,
+            retries_at: Timestamp(0),
         }
     }
 
@@ -88,34 +116,86 @@ impl Erasures {
         }
     }
 
-    /// Waits until an erasure can begin. `next_config` makes the configuration with which the server continues afterwards.
+    /// Waits until the server must stop its services for an erasure. A node of a cluster never must: this function runs its erasures.
+    /// `next_config` makes the configuration with which the server continues afterwards.
     pub(in crate::cli) async fn next(
-        &self,
+        &mut self,
         flow: &Flow,
         ledger: &AnyLedger,
         app: &App,
         next_config: impl Fn() -> anyhow::Result<ServerConfig>,
     ) -> (Pause, ServerConfig) {
-        flow.replayed().await;
         let mut reported = String::new();
         loop {
+            if let Some(running) = &mut self.running {
+                let ended = running.await;
+                self.running = None;
+                // After a panic, the command gets no answer.
+                ended.into_iter().for_each(|(task, result)| self.conclude(task, result));
+            }
+            flow.replayed().await;
             let (request, asker) = tokio::select! {
                 (request, asker) = self.asked() => (request, Some(asker)),
                 request = self.due(flow) => (request, None),
+                () = self.interrupted(flow) => (Request::default(), None),
             };
             let prepare = async {
                 check(&request, flow, ledger, app).await?;
                 let config = next_config().context("the server could not continue after its pause")?;
-                anyhow::Ok((self.eraser.hold_backups().await?, config))
+                anyhow::Ok(match &self.cluster {
+                    Some(cluster) => Begin::InCluster(Box::new(cluster.clone()), select(&request, flow)?),
+                    None => Begin::Pause(self.eraser.hold_backups().await?, Box::new(config)),
+                })
             };
-            match (prepare.await, asker) {
-                (Ok((_backups, config)), asker) => return (Pause { request, asker, _backups }, config),
-                (Err(error), Some(asker)) => asker.answer(Err(error.context("nothing was erased"))),
-                (Err(error), None) if reported != message(&error) => {
+            let (prepared, task) = (prepare.await, Task { request, asker, at: now() });
+            match (prepared, task) {
+                (Ok(Begin::Pause(_backups, config)), task) => return (Pause { task, _backups }, *config),
+                (Ok(Begin::InCluster(cluster, erasure)), task) => self.spawn(task, *cluster, erasure),
+                (Err(error), Task { asker: Some(asker), .. }) => {
+                    asker.answer(Err(error.context("nothing was erased")))
+                }
+                (Err(error), _) if reported != message(&error) => {
                     reported = message(&error);
                     tracing::warn!("the erasure of old campaigns is postponed: {reported}");
                 }
-                (Err(_), None) => {}
+                (Err(_), _) => {}
+            }
+        }
+    }
+
+    /// Starts an erasure in the cluster. It needs a runtime of its own, because the pause ends that of the services.
+    fn spawn(&mut self, task: Task, cluster: ClusterSettings, erasure: Erasure) {
+        let (eraser, (done, running)) = (self.eraser.clone(), oneshot::channel());
+        let erase = move || {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+            let erasing = cluster::erase(cluster, &eraser, &erasure, &task.request);
+            let result = runtime.map_err(Into::into).and_then(|runtime| runtime.block_on(erasing));
+            // An error means that the node has stopped.
+            let _ = done.send((task, result));
+        };
+        match std::thread::Builder::new().name("dibs-erase".into()).spawn(erase) {
+            Ok(_) => self.running = Some(running),
+            Err(error) => tracing::error!(%error, "cannot start the thread of an erasure"),
+        }
+    }
+
+    /// Waits until an erasure in the cluster has ended half-way, and this node is the one to finish it.
+    async fn interrupted(&self, flow: &Flow) {
+        let Some(settings) = &self.cluster else { return std::future::pending().await };
+        let mut cluster = None;
+        loop {
+            sleep(INTERVAL).await;
+            if !flow.is_assigned(0) || now() < self.retries_at {
+                continue;
+            }
+            // Other parts of the node report a cluster that does not answer.
+            if cluster.is_none() {
+                cluster = ClusterErasure::connect(settings.client.clone()).await.ok();
+            }
+            if let Some(cluster) = &cluster
+                && cluster.is_interrupted().await.unwrap_or(false)
+            {
+                return;
             }
         }
     }
@@ -139,7 +219,8 @@ impl Erasures {
             let (now, mut due) = (now(), 0);
             let is_due =
                 |c: Summary| c.closes_at.plus_days(retention.days.into()) <= now && !self.progress.covers(c);
-            for partition in flow.partitions() {
+            // In a cluster, one node erases for all. Only this node knows what it has erased.
+            for partition in flow.partitions().iter().filter(|_| flow.is_assigned(0)) {
                 due += partition.state().campaigns().iter().filter(|c| is_due(c.summary())).count();
             }
             gauge!("dibs_erasure_due_campaigns").set(due as f64);
@@ -151,33 +232,38 @@ impl Erasures {
 
     /// Erases, after the server has closed its log and its ledger. Returns when it can open them again.
     pub(in crate::cli) async fn run(&mut self, pause: Pause) {
-        let (start, at) = (Instant::now(), now());
-        let result = self.eraser.erase(&pause.request).await;
+        let result = self.eraser.erase(&pause.task.request).await;
+        self.conclude(pause.task, result);
+        while let Err(error) = self.eraser.finish_interrupted().await {
+            tracing::error!("{}", message(&error));
+            sleep(INTERVAL).await;
+        }
+    }
+
+    /// Reports the result, and notes when the next erasure may begin.
+    fn conclude(&mut self, Task { request, asker, at }: Task, result: anyhow::Result<Erased>) {
+        let asker = match asker {
+            Some(asker) if request.dry_run => return asker.answer(result),
+            asker => asker,
+        };
         counter!("dibs_erasures_total", "result" => if result.is_ok() { "done" } else { "failed" })
             .increment(1);
         match &result {
             Ok(erased) => {
                 let records: u64 = erased.report.values().map(|records| records.erased).sum();
                 let left: u64 = erased.report.values().map(|records| records.left).sum();
-                tracing::info!(
-                    records,
-                    left,
-                    ms = start.elapsed().as_millis() as u64,
-                    "user ids were erased"
-                );
+                tracing::info!(records, left, ms = now().0 - at.0, "user ids were erased");
             }
             Err(error) => tracing::error!("{}", message(error)),
         }
-        if let Some(days) = pause.request.after_days.filter(|_| result.is_ok()) {
+        if let Some(days) = request.after_days.filter(|_| result.is_ok()) {
             self.save(Progress { at: at.0, days });
         }
-        match pause.asker {
+        match asker {
             Some(asker) => asker.answer(result),
-            None => self.rests_until = at.plus_seconds(REST_SECONDS),
-        }
-        while let Err(error) = self.eraser.finish_interrupted().await {
-            tracing::error!("{}", message(&error));
-            sleep(INTERVAL).await;
+            None if request.after_days.is_some() => self.rests_until = at.plus_seconds(REST_SECONDS),
+            None if result.is_err() => self.retries_at = now().plus_seconds(RETRY_SECONDS),
+            None => {}
         }
     }
 
@@ -191,10 +277,23 @@ impl Erasures {
     }
 }
 
+/// Selects the users by the states of a running node.
+fn select(request: &Request, flow: &Flow) -> anyhow::Result<Erasure> {
+    let states: Vec<_> = flow.partitions().iter().map(|partition| partition.state()).collect();
+    request.erasure(&states.iter().map(|state| &**state).collect::<Vec<_>>())
+}
+
 /// Refuses a pause that would disturb an event or have no result.
 async fn check(request: &Request, flow: &Flow, ledger: &AnyLedger, app: &App) -> anyhow::Result<()> {
-    ensure!(!flow.is_in_cluster(), "the records of a Kafka cluster cannot be changed");
-    ensure!(!request.dry_run, "a server does not pause for a dry run. Try it on a copy from `dibs backup`");
+    if !flow.is_in_cluster() {
+        request.check_for_folder()?;
+        ensure!(
+            !request.dry_run,
+            "a server does not pause for a dry run. Try it on a copy from `dibs backup`"
+        );
+    }
+    // Another node may have closed the campaign a moment ago.
+    flow.catch_up(None).await?;
     request.check_campaigns(|id| Some(flow.partition(id).state().campaign(id)?.summary()))?;
     if let Some(id) = flow.next_opening(QUIET_MINUTES * 60) {
         bail!("{id} opens within {QUIET_MINUTES} minutes. The server can pause after that");

@@ -1,11 +1,11 @@
 //! What an erasure does with the records of each topic.
 
 use std::{
-    cell::Cell,
     collections::{BTreeMap, HashMap},
     io,
 };
 
+use dibs_decide::State;
 use dibs_flow::{
     CLAIMS_TOPIC, CODES_TOPIC, Place, RecordReader, SETTINGS_TOPIC,
     erasure::{Erasure, VerdictCheck},
@@ -32,9 +32,20 @@ pub(super) struct RecordCounts {
     pub(super) left: u64,
 }
 
+impl RecordCounts {
+    pub(super) fn add_to(self, report: &mut Report, topic: &str) {
+        if self.erased + self.left > 0 {
+            let records = report.entry(topic.to_owned()).or_default();
+            records.erased += self.erased;
+            records.left += self.left;
+        }
+    }
+}
+
 pub(super) struct Converter<'a> {
     erasure: &'a Erasure,
-    places: Vec<Place>,
+    /// Number of partitions of `dibs.claims`.
+    partitions: u32,
     check: VerdictCheck,
     /// The converted snapshots of the sagas, by partition and key. A snapshot has several records.
     snapshots: Vec<HashMap<String, Vec<u8>>>,
@@ -42,30 +53,59 @@ pub(super) struct Converter<'a> {
 }
 
 impl<'a> Converter<'a> {
-    pub(super) fn new(store: &Store, erasure: &'a Erasure) -> anyhow::Result<Converter<'a>> {
-        let (mut snapshots, counts) = (Vec::new(), Cell::new(RecordCounts::default()));
-        let convert = |text: &[u8]| {
-            let new = erasure.json(text).filter(|new| fits_saga(text, new));
-            let RecordCounts { erased, left } = counts.get();
-            let is_left = erasure.is_named_in(new.as_deref().unwrap_or(text));
-            counts.set(RecordCounts {
-                erased: erased + u64::from(new.is_some()),
-                left: left + u64::from(is_left),
-            });
-            new
-        };
+    pub(super) fn new(erasure: &'a Erasure, partitions: u32) -> Converter<'a> {
+        let (check, snapshots, report) = (VerdictCheck::default(), Vec::new(), Report::new());
+        Converter { erasure, partitions, check, snapshots, report }
+    }
+
+    /// Prepares the conversion of all topics in a data folder.
+    pub(super) fn of_folder(store: &Store, erasure: &'a Erasure) -> anyhow::Result<Converter<'a>> {
+        let mut converter = Converter::new(erasure, places(store).count() as u32);
         for log in store.topic(SNAPSHOTS_TOPIC).iter().flat_map(|topic| topic.partitions()) {
             let mut records = HashMap::new();
             RecordReader::of_all_records(log.clone(), 0).pass_all(|entry| {
                 let key = String::from_utf8_lossy(entry.key.unwrap_or_default()).into_owned();
                 records.insert(key, entry.value.unwrap_or_default().to_vec());
             })?;
-            snapshots.push(convert_snapshots(records, &convert)?);
+            let converted =
+                convert_snapshots(records, &mut |place, text| converter.convert_saga_text(place.saga, text))?;
+            converter.snapshots.push(converted);
         }
-        let (places, check) = (places(store).collect(), VerdictCheck::default());
-        let mut converter = Converter { erasure, places, check, snapshots, report: Report::new() };
-        converter.count(SNAPSHOTS_TOPIC, counts.get());
         Ok(converter)
+    }
+
+    /// Whether a record has changed so far.
+    pub(super) fn has_erased(&self) -> bool {
+        self.report.values().any(|records| records.erased > 0)
+    }
+
+    /// The state of a partition of the log after its converted batches.
+    pub(super) fn state(&self, partition: u32) -> Option<&State> {
+        self.check.converted(partition)
+    }
+
+    /// Returns the input or reply of a saga without the selected users. `None` if it stays.
+    pub(super) fn convert_saga_text(&mut self, saga: &str, text: &[u8]) -> Option<Vec<u8>> {
+        let new = self.erasure.json(text).filter(|new| fits_saga(text, new));
+        let after = new.as_deref().unwrap_or(text);
+        let is_left = self.erasure.is_named_in(after)
+            || [after, saga.as_bytes()].iter().any(|part| self.erasure.is_mentioned_in(part));
+        RecordCounts { erased: new.is_some().into(), left: is_left.into() }
+            .add_to(&mut self.report, SNAPSHOTS_TOPIC);
+        new
+    }
+
+    /// Returns the contents of a record without the selected users. `None` if it stays.
+    pub(super) fn convert_record(&mut self, topic: &str, record: &Record<'_>) -> Option<Replacement> {
+        let new = self.replacement(topic, record);
+        let is_left = self.is_left(topic, record, new.as_ref());
+        RecordCounts { erased: new.is_some().into(), left: is_left.into() }.add_to(&mut self.report, topic);
+        new
+    }
+
+    /// Whether a record names a selected user.
+    pub(super) fn names_user(&self, topic: &str, record: &Record<'_>) -> bool {
+        self.replacement(topic, record).is_some() || self.is_left(topic, record, None)
     }
 
     /// Returns the batch without the selected users. `None` if it stays.
@@ -90,13 +130,15 @@ impl<'a> Converter<'a> {
             counts.left += u64::from(self.is_left(topic, record, new.as_ref()));
             new
         });
-        self.count(topic, if converted.is_ok() { counts } else { RecordCounts { erased: 0, left: 1 } });
+        if converted.is_ok() { counts } else { RecordCounts { erased: 0, left: 1 } }
+            .add_to(&mut self.report, topic);
         let converted = converted.unwrap_or_default();
-        if let Some(place) = self.places.get(partition as usize).filter(|_| topic == CLAIMS_TOPIC) {
+        if topic == CLAIMS_TOPIC {
+            let place = Place { number: partition, partitions: self.partitions };
             let new = Batch::parse(converted.as_deref().unwrap_or(batch.bytes)).map_err(io::Error::other)?;
             let differs =
                 |offset| io::Error::other(format!("the record at offset {offset} would get another verdict"));
-            self.check.compare(*place, batch, &new).map_err(differs)?;
+            self.check.compare(place, batch, &new).map_err(differs)?;
         }
         Ok(converted)
     }
@@ -138,14 +180,6 @@ impl<'a> Converter<'a> {
         let key = String::from_utf8_lossy(record.key?);
         let value = self.snapshots.get(partition as usize)?.get(&*key).cloned().unwrap_or_default();
         (record.value? != value).then(|| Replacement { value, ..Replacement::default() })
-    }
-
-    fn count(&mut self, topic: &str, more: RecordCounts) {
-        if more.erased + more.left > 0 {
-            let records = self.report.entry(topic.to_owned()).or_default();
-            records.erased += more.erased;
-            records.left += more.left;
-        }
     }
 }
 

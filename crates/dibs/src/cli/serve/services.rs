@@ -10,7 +10,7 @@ use dibs_flow::{Answer, Flow, IntakeTopics, LocalTopics, Secret, audit::audit};
 use dibs_http::{App, Auditor, Metrics};
 use dibs_ledger::{AnyLedger, Ledger};
 use dibs_log::Store;
-use dibs_model::{CampaignId, Command, UserId, Verdict};
+use dibs_model::{CampaignId, Command, UserId, Verdict, alias::is_alias};
 use dibs_saga::{
     Definition,
     runtime::{CancelCoupon, CancelError, SagaConfig, Sagas},
@@ -108,6 +108,16 @@ impl Services {
         Ok(Services { flow, ledger, app, broker, cluster, press_thread, relaying, sagas, feeding })
     }
 
+    /// Waits until an erasure has replaced the log of the cluster. The services must then start again.
+    pub(super) async fn outdated(&self) {
+        match &self.cluster {
+            Some(cluster) => cluster.outdated().await,
+            None => std::future::pending().await,
+        }
+        // No claim is answered until the new start, after which the issuers continue.
+        self.flow.cut_issuing();
+    }
+
     /// Waits until the services have finished, and closes the log and the ledger.
     pub(super) async fn close(self) -> anyhow::Result<()> {
         let Services { flow, ledger, broker, cluster, press_thread, relaying, sagas, feeding, .. } = self;
@@ -172,12 +182,16 @@ fn cancel_coupon(flow: Arc<Flow>) -> CancelCoupon {
             CampaignId::check(&coupon.campaign).map_err(|e| CancelError::Refused(e.to_string()))?;
             UserId::check(&coupon.user).map_err(|e| CancelError::Refused(e.to_string()))?;
             let partition = flow.partition(&coupon.campaign);
+            // In a cluster, an erasure reaches the saga after the log, and a repeated one gives it another alias.
+            let alias = partition.state().campaign(&coupon.campaign).and_then(|campaign| {
+                campaign
+                    .win_by_rank(coupon.rank)
+                    .filter(|win| is_alias(win.user))
+                    .map(|win| win.user.to_owned())
+            });
             // With a rank, a repeated command has no further effect.
-            let command = Command::Cancel {
-                user: coupon.user.as_str().into(),
-                rank: Some(coupon.rank),
-                key: "".into(),
-            };
+            let user = alias.unwrap_or(coupon.user).into();
+            let command = Command::Cancel { user, rank: Some(coupon.rank), key: "".into() };
             match partition.command(&coupon.campaign, &command, SAGA_ACTOR).await {
                 // The unit of an expired win has already gone to the next user.
                 Ok(Answer { verdict: Verdict::Cancelled | Verdict::Expired { .. }, .. }) => Ok(()),

@@ -1,6 +1,4 @@
-//! Ledgers on database servers that earlier releases have written. `interop/ledger` starts the servers.
-
-#![allow(missing_docs, reason = "tests need no documentation for users")]
+//! Ledgers on database servers that earlier releases have written.
 
 use std::{fs, path::Path, process::Command};
 

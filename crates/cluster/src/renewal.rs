@@ -1,0 +1,125 @@
+//! Replaces a copy of the log that an erasure has made outdated.
+//!
+//! No copier appends a barrier. So a copy that contains one was made from its history, and any other copy is outdated. This needs no
+//! further file, and holds after every crash.
+
+use std::{fmt::Display, sync::Arc};
+
+use dibs_client::{
+    Cluster, TopicPartition,
+    batch::{Batch, BatchBuilder},
+};
+use dibs_flow::{CLAIMS_TOPIC, now, remove_snapshots};
+use dibs_log::{AppendError, PartitionLog, Store};
+use dibs_model::Offset;
+
+use crate::{
+    ClusterError,
+    fetch::bounds,
+    history::{self, Barrier, LogReader},
+    topics,
+};
+
+/// Empty records in a batch that stands for deleted dead letters.
+const FILLER_RECORDS: Offset = 65_536;
+
+/// Whether an erasure has replaced records that one of these copies has or needs.
+pub(crate) async fn any_is_outdated(
+    cluster: &Cluster,
+    copies: &[Arc<PartitionLog>],
+) -> Result<bool, ClusterError> {
+    if !history::exists(cluster).await? {
+        return Ok(false);
+    }
+    for copy in copies {
+        let is_outdated = match copy.topic().strip_prefix(CLAIMS_TOPIC) {
+            Some("") => Barrier::last(cluster, copy.partition(), copy.log_end_offset()).await?.is_some(),
+            Some(_dead_letters) => copy.log_end_offset() < first_kept(cluster, copy).await?,
+            None => false,
+        };
+        if is_outdated {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Makes the copies of the claims and their dead letters again, if one is outdated. Nothing may read them meanwhile.
+pub(crate) async fn renew_if_outdated(cluster: &Cluster, store: &Store) -> Result<(), ClusterError> {
+    let [claims, letters, ..] = topics::names();
+    // Repeated, because the erasure may replace further partitions meanwhile.
+    while any_is_outdated(cluster, &[copies(store, &claims), copies(store, &letters)].concat()).await? {
+        tracing::info!("an erasure has replaced the log: copying it again");
+        // The old copy stays if a history is lost. It may be the last one.
+        let mut readers = Vec::new();
+        for copy in copies(store, &claims) {
+            if let Some(barrier) = Barrier::last(cluster, copy.partition(), 0).await? {
+                readers.push((
+                    copy.partition(),
+                    barrier.offset,
+                    LogReader::open(cluster, copy.partition(), Some(barrier)).await?,
+                ));
+            }
+        }
+        // First, because a snapshot of the old log would fit the offsets of the new one.
+        remove_snapshots(store).map_err(failed)?;
+        for name in [&letters, &claims] {
+            let partitions = copies(store, name).len() as u32;
+            store.delete_topic(name).and_then(|()| store.create_topic(name, partitions)).map_err(failed)?;
+        }
+        for (number, barrier, reader) in readers {
+            copy_history(&copies(store, &claims)[number as usize], reader, barrier).await?;
+        }
+        for copy in copies(store, &letters) {
+            fill_until(&copy, first_kept(cluster, &copy).await?)?;
+        }
+    }
+    Ok(())
+}
+
+fn copies(store: &Store, topic: &str) -> Vec<Arc<PartitionLog>> {
+    store.topic(topic).map(|topic| topic.partitions().to_vec()).unwrap_or_default()
+}
+
+/// Fills an empty copy with the records up to a barrier, and with the barrier.
+async fn copy_history(
+    copy: &PartitionLog,
+    mut reader: LogReader,
+    barrier: Offset,
+) -> Result<(), ClusterError> {
+    let mut add = |batch: &Batch<'_>| append(copy, batch.bytes);
+    while reader.next_offset() <= barrier && reader.read(barrier + 1, &mut add).await?.is_none() {}
+    copy.commit(now().0).map(drop).map_err(failed)
+}
+
+/// Fills an empty copy with empty records, because its offsets must begin at 0.
+fn fill_until(copy: &PartitionLog, end: Offset) -> Result<(), ClusterError> {
+    for from in (0..end).step_by(FILLER_RECORDS as usize) {
+        let mut records = BatchBuilder::new();
+        (from..end.min(from + FILLER_RECORDS)).for_each(|_| records.push(None, None));
+        let mut batch = records.finish(0);
+        // The checksum covers neither the offset nor the leader epoch. −1 is an unknown epoch.
+        batch[..8].copy_from_slice(&from.to_be_bytes());
+        batch[12..16].copy_from_slice(&(-1_i32).to_be_bytes());
+        append(copy, &batch)?;
+    }
+    copy.commit(now().0).map(drop).map_err(failed)
+}
+
+fn append(copy: &PartitionLog, batch: &[u8]) -> Result<(), ClusterError> {
+    match copy.append_copy(batch) {
+        Err(AppendError::Full) => {
+            copy.commit(now().0).map_err(failed)?;
+            copy.append_copy(batch).map_err(failed)
+        }
+        appended => appended.map_err(failed),
+    }
+}
+
+async fn first_kept(cluster: &Cluster, copy: &PartitionLog) -> Result<Offset, ClusterError> {
+    Ok(bounds(cluster, &TopicPartition::new(copy.topic(), copy.partition() as i32)).await?.start)
+}
+
+fn failed(why: impl Display) -> ClusterError {
+    ClusterError::Copy(why.to_string())
+}

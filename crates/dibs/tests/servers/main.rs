@@ -1,0 +1,19 @@
+//! Tests of the binary that need database servers. `interop/ledger` starts them.
+
+#![allow(missing_docs, reason = "tests need no documentation for users")]
+
+mod cluster_erasure;
+mod releases;
+
+#[expect(dead_code, reason = "shared with the tests of the Kafka tools")]
+#[path = "../kafka/broker.rs"]
+mod broker;
+#[expect(dead_code, reason = "shared with the tests of the API")]
+#[path = "../api/contract.rs"]
+mod contract;
+#[expect(dead_code, reason = "shared with the tests of the API")]
+#[path = "../api/http.rs"]
+mod http;
+#[expect(dead_code, reason = "shared with the tests of the API")]
+#[path = "../api/server.rs"]
+mod server;
