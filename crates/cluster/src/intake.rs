@@ -15,7 +15,8 @@ use dibs_client::{
     ClientError, Cluster, FetchedBatches, Fetcher, FetcherConfig, Isolation, OffsetReset, OffsetSpec,
     Properties, TopicPartition,
 };
-use dibs_flow::{Entry, FoundTopic, IntakePartition, IntakeReader, IntakeTopics, records_of};
+use dibs_flow::{FoundTopic, IntakePartition, IntakeReader, IntakeTopics};
+use dibs_log::records::{Entry, records_of};
 use dibs_model::{CampaignId, Offset, Timestamp};
 use futures_util::future::BoxFuture;
 use tokio::time::sleep;

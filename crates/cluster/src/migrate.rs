@@ -9,8 +9,11 @@ use dibs_client::{
     ClientConfig, ClientError, Cluster, ConfigChange, FetchedBatches, Fetcher, FetcherConfig, Isolation,
     OffsetReset, Producer, ProducerConfig, ProducerRecord, Properties, TopicPartition, batch::Header,
 };
-use dibs_flow::{BARRIER_HEADER, Entry, RecordReader, now};
-use dibs_log::{PartitionLog, Store};
+use dibs_flow::{BARRIER_HEADER, now};
+use dibs_log::{
+    PartitionLog, Store,
+    records::{Entry, RecordReader},
+};
 use dibs_model::Offset;
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use tokio::time::Instant;
@@ -90,7 +93,7 @@ async fn copy_partition(
     let mut reader = RecordReader::of_all_records(log.clone(), from);
     let mut next = from;
     while !reader.is_at_end() || reader.has_records() {
-        let read = |e: dibs_flow::RecordError| ClusterError::Copy(e.to_string());
+        let read = |e: dibs_log::records::RecordError| ClusterError::Copy(e.to_string());
         reader.fill(1 << 20).map_err(read)?;
         let mut refused = Ok(());
         reader
@@ -187,7 +190,7 @@ async fn has_same_record(
     })?;
     let mut ours: Option<Record> = None;
     let mut reader = RecordReader::of_all_records(log.clone(), offset);
-    let read = |e: dibs_flow::RecordError| ClusterError::Copy(e.to_string());
+    let read = |e: dibs_log::records::RecordError| ClusterError::Copy(e.to_string());
     reader.fill(1).map_err(read)?;
     reader
         .pass(|entry| {

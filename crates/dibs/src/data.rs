@@ -10,7 +10,8 @@ use std::{
 use anyhow::{Context, anyhow, bail};
 use dibs_broker::OwnedTopic;
 use dibs_cluster::COPIED_TOPICS_FILE;
-use dibs_flow::{CLAIMS_TOPIC, CODES_TOPIC, SETTINGS_TOPIC, Secret};
+use dibs_flow::{CLAIMS_TOPIC, CODES_TOPIC, SETTINGS_TOPIC};
+use dibs_keys::Secret;
 use dibs_log::{
     Damage, DiskStorage, OpenError, STORE_FILES, Store, StoreConfig, TOPICS_FILE, batch::DEAD_LETTER_SUFFIX,
 };

@@ -13,7 +13,8 @@ use std::{
 };
 
 use dibs_decide::{Record, State};
-use dibs_flow::{Flow, FlowConfig, Secret};
+use dibs_flow::{Flow, FlowConfig};
+use dibs_keys::Secret;
 use dibs_ledger::SqliteLedger;
 use dibs_log::{
     DiskStorage, Store, StoreConfig,

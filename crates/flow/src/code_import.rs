@@ -2,19 +2,21 @@
 
 use std::sync::{Arc, Mutex};
 
-use dibs_log::{PartitionLog, Store, batch::BatchBuilder};
+use dibs_coupon::{Codes, REMOVED, is_code};
+use dibs_keys::Secret;
+use dibs_log::{
+    PartitionLog, Store,
+    batch::BatchBuilder,
+    records::{Isolation, RecordError, RecordReader},
+};
 use dibs_model::{CampaignId, CodeSource, Verdict, limits};
 
 use crate::{
     batch_writer::{BATCH_BYTES, BatchWriter},
     clock::Clock,
-    code_lists::{REMOVED, is_code},
-    codes::Codes,
     error::FlowError,
     intake::CommandError,
-    reader::{Isolation, RecordError, RecordReader},
     remote::{RemoteLog, end_offset},
-    secret::Secret,
     settings::check_secret,
     topics::CODES_TOPIC,
 };

@@ -6,13 +6,13 @@ use std::{collections::HashSet, fmt::Display, sync::Arc};
 use dibs_log::{
     PartitionLog, Store, TimestampType, Topic, TopicError,
     batch::{BatchBuilder, DEAD_LETTER_SUFFIX, Failure, ORIGINAL_OFFSET, Record},
+    records::{Entry, Isolation, RecordError, RecordReader},
 };
 use dibs_model::{Offset, Verdict};
 
 use crate::{
     batch_writer::{BATCH_BYTES, BatchWriter, WriteError},
     clock::Clock,
-    reader::{Entry, Isolation, RecordError, RecordReader},
     remote::RemoteLog,
 };
 

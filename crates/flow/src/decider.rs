@@ -11,8 +11,12 @@ use std::{
     time::Duration,
 };
 
+use dibs_coupon::receipt::Group;
 use dibs_decide::{Campaign, Status};
-use dibs_log::{CommitError, Committed};
+use dibs_log::{
+    CommitError, Committed,
+    records::{Isolation, RecordError, RecordReader},
+};
 use dibs_model::{CampaignId, Command, Offset, Timestamp, Verdict};
 use tokio::time::Instant;
 
@@ -20,8 +24,6 @@ use crate::{
     archive::{Archiver, has_archived_codes},
     intake::Answer,
     partition::Partition,
-    reader::{Isolation, RecordError, RecordReader},
-    receipt::Group,
     remote::Ticket,
     spans,
 };

@@ -8,12 +8,14 @@ mod json;
 use std::collections::{BTreeMap, HashSet};
 
 use dibs_decide::{State, draw};
-use dibs_log::batch::{Batch, Record, Replacement};
+use dibs_keys::Secret;
+use dibs_log::{
+    batch::{Batch, Record, Replacement},
+    records::records_of,
+};
 use dibs_model::{Command, Offset, UserId, alias};
 
-use crate::{
-    reader::records_of, records::USER_MEMBERS, secret::Secret, snapshot::initial_state, topics::Place,
-};
+use crate::{records::USER_MEMBERS, snapshot::initial_state, topics::Place};
 
 /// Header of an event with its user.
 const SUBJECT: &str = "ce_subject";

@@ -1,6 +1,7 @@
 //! Errors at the start of the pipeline.
 
-use crate::{reader::RecordError, secret::WrongSecret};
+use dibs_keys::WrongSecret;
+use dibs_log::records::RecordError;
 
 /// Why the pipeline cannot start.
 #[derive(Debug, thiserror::Error)]

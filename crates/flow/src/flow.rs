@@ -10,6 +10,8 @@ use std::{
     time::Duration,
 };
 
+use dibs_coupon::{Codes, receipt::ReceiptSigner};
+use dibs_keys::Secret;
 use dibs_ledger::Ledger;
 use dibs_log::Store;
 use dibs_model::{CampaignId, CodeSource, Command, Verdict};
@@ -21,7 +23,6 @@ use crate::{
     archive::{has_archived_codes, new_archive},
     clock::Clock,
     code_import::{CodeImport, ImportError, RemoveCodesError, RemovedCodes},
-    codes::Codes,
     config::FlowConfig,
     decider,
     error::FlowError,
@@ -29,9 +30,7 @@ use crate::{
     issuer::{IssueError, Issuer, IssuerStorage, Issuing, check_log},
     issuing::Issuers,
     partition::{Partition, reach_end},
-    receipt::ReceiptSigner,
     remote::RemoteLog,
-    secret::Secret,
     settings::Settings,
     snapshot::{self, initial_state},
     throttle::Throttle,

@@ -6,13 +6,13 @@ use std::{
     sync::Arc,
 };
 
+use dibs_coupon::receipt::Group;
 use dibs_log::{AppendError, batch::Header};
 use dibs_model::{Command, Offset, Timestamp, Verdict};
 use hashbrown::HashTable;
 use tokio::{sync::oneshot, time::Instant};
 
 use crate::{
-    receipt::Group,
     records::ACTOR_HEADER,
     remote::{Appender, Ticket},
 };

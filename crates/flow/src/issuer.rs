@@ -8,9 +8,13 @@ mod events;
 
 use std::{ops::ControlFlow, sync::Arc, time::Duration};
 
+use dibs_coupon::Codes;
 use dibs_decide::State;
 use dibs_ledger::{Change, Lease, Ledger, LedgerBatch, LedgerError, OutboxRow, Position, Traces};
-use dibs_log::{PartitionLog, Store};
+use dibs_log::{
+    PartitionLog, Store,
+    records::{CHUNK_BYTES, Isolation, RecordError, RecordReader},
+};
 use dibs_model::Offset;
 use tokio::{
     sync::watch,
@@ -21,11 +25,9 @@ use crate::{
     archive::{Archiver, new_archive},
     clock::Clock,
     code_import::CodeImport,
-    codes::Codes,
     dead_letter::{Cause, DeadLetters},
     issuance::Issuance,
     partition::Partition,
-    reader::{CHUNK_BYTES, Isolation, RecordError, RecordReader},
     records::is_barrier,
     remote::{RemoteLog, end_offset},
     rows::{event_of, ledger_changes},

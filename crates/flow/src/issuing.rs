@@ -6,11 +6,11 @@ use std::{
     time::Duration,
 };
 
+use dibs_coupon::Codes;
 use dibs_ledger::Ledger;
 use tokio::{sync::watch, task::JoinSet};
 
 use crate::{
-    codes::Codes,
     error::FlowError,
     issuer::{Backoff, IssueError, Issuer, IssuerStorage, Issuing},
     partition::Partition,

@@ -9,21 +9,22 @@ use std::{
     time::Duration,
 };
 
-use dibs_decide::{Archive, Listing, State};
-use dibs_log::PartitionLog;
-use dibs_model::{Command, Offset, Timestamp, Verdict};
+use dibs_coupon::{CodeIndex, CodeLists, Codes};
+use dibs_decide::{Archive, Campaign, Listing, State};
+use dibs_log::{
+    PartitionLog,
+    records::{Isolation, RecordReader},
+};
+use dibs_model::{CampaignId, Command, Offset, Rank, Timestamp, Verdict};
 use tokio::{sync::Notify, time::Instant};
 
 use crate::{
     clock::Clock,
-    code_index::CodeIndex,
-    code_lists::CodeLists,
     config::FlowConfig,
     counters::Counters,
     gate::{self, Gate},
     intake::{Answer, CommandError, Intake, Waiter},
     issuance::Issuance,
-    reader::{Isolation, RecordReader},
     remote::{Appender, RemoteLog, Tickets, end_offset},
     topics::{CLAIMS_TOPIC, Place},
 };
@@ -78,7 +79,7 @@ pub struct Partition {
     gate_wait_ms: AtomicU64,
     /// Number of nodes that share the limit of claims in flight.
     nodes: AtomicU64,
-    pub(crate) code_index: CodeIndex,
+    code_index: CodeIndex,
 }
 
 /// Outcome of a claim.
@@ -128,6 +129,23 @@ impl Partition {
     /// The decided state. The decider waits while it is locked: copy what you need, and release it.
     pub fn state(&self) -> RwLockReadGuard<'_, State> {
         self.state.read().expect("no panic while locked")
+    }
+
+    /// Finds the coupons with a code, as somebody may type it, for which `is_meant` holds.
+    pub fn find_code(
+        self: &Arc<Partition>,
+        codes: &Codes,
+        code: &str,
+        is_meant: impl Fn(&Campaign, Rank) -> bool,
+    ) -> Vec<(CampaignId, Rank)> {
+        let search = self.code_index.find(&self.state(), codes, code, is_meant);
+        if search.must_grow {
+            let (partition, codes) = (self.clone(), codes.clone());
+            tokio::task::spawn_blocking(move || {
+                partition.code_index.grow(|| partition.state(), &codes, || partition.clock.now());
+            });
+        }
+        search.found
     }
 
     pub(crate) fn intake(&self) -> MutexGuard<'_, Intake> {

@@ -4,11 +4,11 @@
 //! partition. Decider, issuer and auditor give each record the same verdict, because they all apply it here.
 
 use dibs_decide::{CampaignIndex, Event, Record, State};
+use dibs_log::records::Entry;
 use dibs_model::{Command, Verdict, limits::ACTOR_BYTES};
 
 use crate::{
     dead_letter::Cause,
-    reader::Entry,
     topics::{Place, partition_of},
 };
 
@@ -40,7 +40,7 @@ fn actor<'a>(entry: &Entry<'a>) -> &'a str {
 impl Place {
     /// Applies a record to the state. A command to a campaign of another partition is malformed: otherwise two partitions
     /// could create the same campaign.
-    pub(crate) fn apply(
+    pub fn apply(
         &self,
         state: &mut State,
         entry: &Entry<'_>,
@@ -72,18 +72,22 @@ impl Place {
 
 #[cfg(test)]
 mod tests {
-    use dibs_log::batch::{BatchBuilder, Header};
+    use dibs_log::{
+        batch::{Batch, BatchBuilder, Header},
+        records::records_of,
+    };
     use dibs_model::Timestamp;
 
     use super::*;
-    use crate::reader::tests::read;
 
     #[test]
     fn a_header_names_the_sender_of_a_command() {
         let sender = |headers: &[Header<'_>]| {
             let mut builder = BatchBuilder::new();
             builder.push_with(Some(b"c"), Some(b"{}"), headers);
-            read(&builder.finish(0), |entry| actor(entry).to_owned()).remove(0)
+            let bytes = builder.finish(0);
+            let batch = Batch::parse(&bytes).unwrap();
+            actor(&records_of(&batch, &mut Vec::new()).next().unwrap()).to_owned()
         };
         let named = |value| Header { name: ACTOR_HEADER, value };
         let other = Header { name: "trace", value: Some(b"1") };

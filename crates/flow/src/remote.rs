@@ -5,11 +5,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use dibs_log::{AppendError, PartitionLog, batch::Header};
+use dibs_log::{AppendError, PartitionLog, batch::Header, records::Entry};
 use dibs_model::Offset;
 use futures_util::future::BoxFuture;
-
-use crate::reader::Entry;
 
 /// A Kafka cluster that keeps the log.
 pub trait RemoteLog: Send + Sync {

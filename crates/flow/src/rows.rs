@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
+use dibs_coupon::Codes;
 use dibs_decide::{Campaign, ChangeKind, Event, Status};
 use dibs_ledger::{CampaignState, Change, Coupon, CouponStatus, EventKind, OutboxRow};
 use dibs_model::{CodeSource, Offset, Rank};
-
-use crate::codes::Codes;
 
 /// Days after the closing time during which an event still tells of it.
 const NEWS_DAYS: u32 = 7;
@@ -76,7 +75,7 @@ pub(crate) fn ledger_changes(
 }
 
 /// Adds the outbox rows for an event of a campaign. The campaign's state must be the one after the record.
-pub(crate) fn push_outbox_rows(
+pub fn push_outbox_rows(
     campaign: &Campaign,
     offset: Offset,
     event: Event,
@@ -109,7 +108,7 @@ pub(crate) fn event_of(
 }
 
 /// Returns the coupon row for the current state of a win, or `None` if the win has no coupon.
-pub(crate) fn current_row(campaign: &Campaign, rank: Rank, partition: u32, codes: &Codes) -> Option<Coupon> {
+pub fn current_row(campaign: &Campaign, rank: Rank, partition: u32, codes: &Codes) -> Option<Coupon> {
     let win = campaign.win_by_rank(rank).filter(|win| win.issued)?;
     let mut row = Coupon { valid_until: None, ..coupon(campaign, rank, partition, codes) };
     row.status = match win.status {
@@ -169,7 +168,7 @@ fn reservation(campaign: &Campaign, offset: Offset, kind: EventKind, rank: Rank,
 }
 
 /// The row of a campaign.
-pub(crate) fn campaign_row(campaign: &Campaign, partition: u32) -> dibs_ledger::Campaign {
+pub fn campaign_row(campaign: &Campaign, partition: u32) -> dibs_ledger::Campaign {
     let state = match (campaign.is_closed() || campaign.has_ended(), campaign.is_paused()) {
         (true, _) => CampaignState::Closed,
         (false, true) => CampaignState::Paused,

@@ -3,7 +3,12 @@
 
 use std::sync::{Arc, Mutex, RwLock, RwLockReadGuard};
 
-use dibs_log::{PartitionLog, Store, batch::BatchBuilder};
+use dibs_keys::{ApiKey, KeyRing, Role, Secret, Token, TokenHash, WrongSecret};
+use dibs_log::{
+    PartitionLog, Store,
+    batch::BatchBuilder,
+    records::{Entry, Isolation, RecordError, RecordReader},
+};
 use dibs_model::{KeyName, Offset, Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -11,10 +16,7 @@ use crate::{
     batch_writer::BatchWriter,
     clock::Clock,
     error::FlowError,
-    keys::{ApiKey, KeyRing, Role, Token, TokenHash},
-    reader::{Entry, Isolation, RecordError, RecordReader},
     remote::RemoteLog,
-    secret::{Secret, WrongSecret},
     topics::{SETTINGS_TOPIC, create_topic},
 };
 

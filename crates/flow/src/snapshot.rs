@@ -20,7 +20,7 @@ fn seed(partition: u32) -> u64 {
 }
 
 /// The state before the first record.
-pub(crate) fn initial_state() -> State {
+pub fn initial_state() -> State {
     State::new(seed(0))
 }
 

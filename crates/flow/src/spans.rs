@@ -1,10 +1,11 @@
 //! The spans of a sampled command: in the log, at the decider and in the ledger.
 
 use dibs_ledger::{Change, LedgerBatch};
+use dibs_log::records::Entry;
 use dibs_model::{Timestamp, Verdict};
 use dibs_trace::{Kind, Trace};
 
-use crate::{partition::Partition, reader::Entry};
+use crate::partition::Partition;
 
 /// The trace of a record, if its sender samples it.
 pub(crate) fn trace_of(entry: &Entry<'_>) -> Option<Trace> {

@@ -10,10 +10,11 @@ use std::{
 
 use dibs_decide::Status;
 use dibs_flow::{
-    BoxFuture, CLAIMS_TOPIC, CODES_TOPIC, ClaimOutcome, CommandError, Flow, FlowConfig, RemoteLog, Role,
-    SETTINGS_TOPIC, Secret,
+    BoxFuture, CLAIMS_TOPIC, CODES_TOPIC, ClaimOutcome, CommandError, Flow, FlowConfig, RemoteLog,
+    SETTINGS_TOPIC,
     gate::{Gate, SLACK},
 };
+use dibs_keys::{Role, Secret};
 use dibs_log::{AppendError, MemoryStorage, PartitionLog, Store, StoreConfig, batch::Header};
 use dibs_model::{
     CampaignSpec, CodeSource, Command, KeyName, Offset, Pattern, RULES, Timestamp, Validity, Verdict,
@@ -278,7 +279,7 @@ async fn an_api_key_is_valid_on_every_node() {
     let (a, b) = (cluster.start_node().await, cluster.start_node().await);
     let name = KeyName::new("shop").unwrap();
     let (_, token) = a.settings().create_key(name, Role::Service, None, "", true).unwrap();
-    let hash = dibs_flow::TokenHash::of(token.reveal());
+    let hash = dibs_keys::TokenHash::of(token.reveal());
     assert!(b.settings().key_of(hash).is_none());
     b.refresh_settings().await.unwrap();
     assert!(b.settings().key_of(hash).is_some());

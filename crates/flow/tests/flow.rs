@@ -2,7 +2,9 @@
 
 use std::{path::Path, sync::Arc, time::Duration};
 
-use dibs_flow::{ClaimOutcome, CommandError, Flow, FlowConfig, IssueError, Secret, audit::audit, gate::Gate};
+use dibs_audit::audit;
+use dibs_flow::{ClaimOutcome, CommandError, Flow, FlowConfig, IssueError, gate::Gate};
+use dibs_keys::Secret;
 use dibs_ledger::{Ledger, SqliteLedger};
 use dibs_log::{Call, MemoryStorage, Store, StoreConfig};
 use dibs_model::{

@@ -2,10 +2,10 @@
 
 use std::{collections::HashMap, path::Path, sync::Arc, time::Duration};
 
-use dibs_flow::{
-    CLAIMS_TOPIC, Clock, Codes, Flow, FlowConfig, Issuer, LocalTopics, Secret, Throttle, audit::audit, feed,
-    places,
-};
+use dibs_audit::audit;
+use dibs_coupon::Codes;
+use dibs_flow::{CLAIMS_TOPIC, Clock, Flow, FlowConfig, Issuer, LocalTopics, Throttle, feed, places};
+use dibs_keys::Secret;
 use dibs_ledger::{Ledger, SqliteLedger};
 use dibs_log::{
     Marker, MemoryStorage, Origin, PartitionLog, Store, StoreConfig,

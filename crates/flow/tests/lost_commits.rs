@@ -2,7 +2,9 @@
 
 use std::{path::Path, sync::Arc, time::Duration};
 
-use dibs_flow::{ClaimOutcome, Flow, FlowConfig, Secret, audit::audit};
+use dibs_audit::audit;
+use dibs_flow::{ClaimOutcome, Flow, FlowConfig};
+use dibs_keys::Secret;
 use dibs_ledger::{Ledger, SqliteLedger};
 use dibs_log::{MemoryStorage, Store, StoreConfig};
 use dibs_model::{CampaignSpec, CodeSource, Command, Pattern, RULES, Timestamp, Validity, Verdict};

@@ -7,7 +7,7 @@ use axum::{
     middleware::Next,
     response::{IntoResponse, Response},
 };
-use dibs_flow::{Role, TokenHash};
+use dibs_keys::{Role, TokenHash};
 use hyper::{HeaderMap, http::request::Parts};
 
 use super::{
@@ -234,7 +234,8 @@ impl<S: Send + Sync> FromRequestParts<S> for Caller {
 mod tests {
     use axum::body::Body;
     use dibs_client::ClientConfig;
-    use dibs_flow::{Flow, FlowConfig, Secret};
+    use dibs_flow::{Flow, FlowConfig};
+    use dibs_keys::Secret;
     use dibs_log::{MemoryStorage, Store, StoreConfig};
     use hyper::StatusCode;
     use tokio::sync::watch;

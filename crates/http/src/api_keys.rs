@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use axum::{Json, extract::State};
-use dibs_flow::{ApiKey, KeyError, Role};
+use dibs_flow::KeyError;
+use dibs_keys::{ApiKey, Role};
 use dibs_model::KeyName;
 use hyper::StatusCode;
 use serde::Deserialize;

@@ -7,8 +7,9 @@ use axum::{
     extract::State,
     response::{IntoResponse, Response},
 };
+use dibs_audit::draw_entries;
 use dibs_decide::{Campaign, Summary};
-use dibs_flow::{audit::draw_entries, now};
+use dibs_flow::now;
 use dibs_model::{CampaignSpec, Command, Timestamp, Verdict};
 use hyper::{StatusCode, header};
 use serde::Deserialize;

@@ -7,7 +7,8 @@ use std::{
 };
 
 use axum::{Json, extract::State};
-use dibs_flow::{BoxFuture, Secret};
+use dibs_flow::BoxFuture;
+use dibs_keys::Secret;
 use dibs_model::{Offset, Rank};
 use dibs_relay::RefusedEvents;
 use serde_json::{Value, json};

@@ -45,6 +45,9 @@ use std::{
     time::{Duration, Instant},
 };
 
+use access::{ACT_FOR_USER, ADMINISTER, Access, OPERATE, READ, READ_USER, REDEEM};
+use actions::Actions;
+use answer_times::AnswerTimes;
 use axum::{
     Router,
     body::Body,
@@ -54,24 +57,18 @@ use axum::{
     response::{IntoResponse, Redirect, Response},
     routing::{MethodRouter, delete, get, post},
 };
+use dead_letters::DeadLetters;
+use dibs_audit::{Audit, AuditError};
 use dibs_client::ClientConfig;
 pub use dibs_console::Shop;
-use dibs_flow::{
-    Flow, TokenHash,
-    audit::{Audit, AuditError},
-};
+use dibs_flow::Flow;
+use dibs_keys::TokenHash;
 use dibs_saga::runtime::Sagas;
 use futures_util::future::BoxFuture;
-use hyper::StatusCode;
-use tokio::sync::{Mutex, watch};
-
-use access::{ACT_FOR_USER, ADMINISTER, Access, OPERATE, READ, READ_USER, REDEEM};
-use actions::Actions;
-use answer_times::AnswerTimes;
-use dead_letters::DeadLetters;
 use guesses::Guesses;
 pub use host::Host;
 use host::LedgerPing;
+use hyper::StatusCode;
 pub use jwt::{JwtConfig, KeyFile, Verifier};
 use live::Proofs;
 use ops::Audits;
@@ -83,6 +80,7 @@ pub use prometheus::Metrics;
 pub use rehearsal::{RehearsalResult, Rehearse};
 pub use server::serve;
 use streams::Streams;
+use tokio::sync::{Mutex, watch};
 pub use user::UserSource;
 
 /// Recent claims that mean a rush.

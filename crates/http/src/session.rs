@@ -9,7 +9,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use dibs_console::cookie;
-use dibs_flow::Role;
+use dibs_keys::Role;
 use hyper::header;
 use serde::Deserialize;
 use serde_json::{Value, json};

@@ -120,7 +120,7 @@ impl WinView {
     /// The win as JSON with a receipt of its own. Without a verdict, the member `verdict` shows the state of the
     /// win.
     pub(crate) fn to_json(&self, flow: &Flow, partition: &Partition, verdict: Option<Verdict>) -> Vec<u8> {
-        let receipt = flow.receipt_signer().sign(&dibs_flow::receipt::SignedWin {
+        let receipt = flow.receipt_signer().sign(&dibs_coupon::receipt::SignedWin {
             campaign: self.campaign.as_str().into(),
             user: self.user.as_ref().into(),
             partition: partition.number,

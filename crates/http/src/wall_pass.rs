@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use axum::{Json, extract::State, http::Request};
 use data_encoding::BASE64URL_NOPAD;
-use dibs_flow::{Secret, now};
+use dibs_flow::now;
+use dibs_keys::Secret;
 use dibs_model::Timestamp;
 use hyper::{Method, header};
 use ring::hmac;

@@ -30,7 +30,7 @@
 //! - formats: [`batch`], `segment`, `index`, `txn_index`, `snapshot`, `checkpoint`, `topics`
 //! - disk access: [`Storage`], `files`, `scan`
 //! - writing: `appender`, `validate`, `producers`, `pending`, `writer`, `committer`
-//! - reading: `reader`, `notifier`
+//! - reading: `reader`, `notifier`, [`records`]
 //! - deleting and compacting: `maintenance`, `compact`
 //! - opening and closing: [`Store`], `data_folder`, `partition`, `partition_dirs`, `recover`, `shutdown`, `verify`
 
@@ -52,6 +52,7 @@ mod partitioner;
 mod pending;
 mod producers;
 mod reader;
+pub mod records;
 mod recover;
 mod scan;
 mod segment;

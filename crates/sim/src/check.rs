@@ -7,8 +7,10 @@ use std::{
     sync::Arc,
 };
 
+use dibs_audit::audit;
+use dibs_coupon::{Codes, receipt};
 use dibs_decide::{Campaign, Record, State, Status};
-use dibs_flow::{CLAIMS_TOPIC, Codes, Flow, audit::audit, receipt};
+use dibs_flow::{CLAIMS_TOPIC, Flow};
 use dibs_ledger::Ledger;
 use dibs_log::{
     PartitionLog, Store,

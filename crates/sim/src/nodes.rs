@@ -9,7 +9,8 @@ use std::{
     time::Duration,
 };
 
-use dibs_flow::{Clock, Flow, Secret};
+use dibs_flow::{Clock, Flow};
+use dibs_keys::Secret;
 use dibs_ledger::Ledger;
 use dibs_log::{MemoryStorage, Store};
 use dibs_model::Timestamp;

@@ -2,7 +2,8 @@
 
 use std::{future::Future, sync::Arc, task};
 
-use dibs_flow::{Clock, Flow, IssueError, Issuer, Publish, Secret};
+use dibs_flow::{Clock, Flow, IssueError, Issuer, Publish};
+use dibs_keys::Secret;
 use dibs_ledger::{Ledger, LedgerError};
 use dibs_log::{Call, MemoryStorage, Storage, Store, StoreConfig};
 use dibs_model::Timestamp;

@@ -3,12 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
+use dibs_audit::{Audit, audit, check_receipts};
+use dibs_coupon::receipt::ReceiptSigner;
 use dibs_decide::draw;
-use dibs_flow::{
-    ReceiptSigner,
-    audit::{Audit, audit, check_receipts},
-    load_codes,
-};
+use dibs_flow::load_codes;
 use dibs_ledger::Ledger;
 use dibs_sql::DatabaseUrl as LedgerUrl;
 use serde_json::{Value, json};

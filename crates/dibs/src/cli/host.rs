@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use dibs_flow::Secret;
 use dibs_http::Host;
+use dibs_keys::Secret;
 use dibs_ledger::{AnyLedger, EventKind, Ledger, event_id};
 use dibs_relay::RefusedEvents;
 

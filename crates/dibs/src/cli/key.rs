@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::Context;
 use clap::{Subcommand, builder::PossibleValuesParser};
-use dibs_flow::Role;
+use dibs_keys::Role;
 use serde_json::{Value, json};
 
 use super::api_client::{ApiClient, encode_segment};

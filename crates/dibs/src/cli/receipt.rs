@@ -3,7 +3,7 @@
 use std::io::Read;
 
 use clap::Subcommand;
-use dibs_flow::receipt::verify;
+use dibs_coupon::receipt::verify;
 
 use super::outcome::Outcome;
 

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use dibs_flow::Secret;
+use dibs_keys::Secret;
 use dibs_log::Store;
 
 use crate::{config::secret, data};

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use dibs_flow::{CLAIMS_TOPIC, SETTINGS_TOPIC, Secret, now};
+use dibs_flow::{CLAIMS_TOPIC, SETTINGS_TOPIC, now};
+use dibs_keys::Secret;
 use dibs_log::{DiskStorage, Store, StoreConfig};
 use serde_json::{Value, json};
 

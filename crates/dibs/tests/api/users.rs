@@ -6,7 +6,8 @@ use std::{
     time::{SystemTime, UNIX_EPOCH},
 };
 
-use dibs_flow::{SETTINGS_TOPIC, Secret};
+use dibs_flow::SETTINGS_TOPIC;
+use dibs_keys::Secret;
 use dibs_log::{DiskStorage, Store, StoreConfig, batch::BatchBuilder};
 use ring::{hmac, rand::SystemRandom, signature};
 use serde_json::{Value, json};

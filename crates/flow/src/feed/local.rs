@@ -6,12 +6,14 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use dibs_log::{PartitionLog, Store, TimestampType};
+use dibs_log::{
+    PartitionLog, Store, TimestampType,
+    records::{Entry, Isolation, RecordReader},
+};
 use dibs_model::{CampaignId, Offset, Timestamp};
 use futures_util::future::BoxFuture;
 
 use super::{FoundTopic, IntakePartition, IntakeReader, IntakeTopics, blocking};
-use crate::reader::{Entry, Isolation, RecordReader};
 
 /// The small file with the positions: a line `campaign partition topic-id offset` each.
 const POSITIONS: &str = "intake.positions";

@@ -18,8 +18,10 @@ use futures_util::future::BoxFuture;
 use tokio::{sync::watch, task::AbortHandle, task::JoinSet, time::timeout};
 
 pub use self::local::LocalTopics;
+use dibs_log::records::Entry;
+
 use self::{feeder::Feeder, source::Source};
-use crate::{flow::Flow, reader::Entry};
+use crate::flow::Flow;
 
 /// How often new campaigns and topics are looked for, and positions are saved.
 const INTERVAL: Duration = Duration::from_millis(500);

@@ -5,10 +5,11 @@ use std::ops::{ControlFlow, Range};
 use dibs_ledger::{
     Change, EventKind, Ledger, LedgerBatch, LedgerError, OutboxRow, Traces, event_id, outbox::record_of,
 };
+use dibs_log::records::CHUNK_BYTES;
 use dibs_model::Offset;
 
 use super::{IssueError, Issuer, empty_batch};
-use crate::{reader::CHUNK_BYTES, rows::push_outbox_rows, spans};
+use crate::{rows::push_outbox_rows, spans};
 
 impl<L: Ledger> Issuer<L> {
     /// Whether the next events may bypass the outbox. They must not overtake those that wait there.

@@ -3,11 +3,11 @@
 use std::{fs::File, path::PathBuf};
 
 use anyhow::{Context, anyhow, bail, ensure};
+use dibs_audit::decide_log;
 use dibs_backup::Conversion;
 use dibs_decide::{Listing, State, Summary};
 use dibs_flow::{
     CLAIMS_TOPIC,
-    audit::decide_log,
     erasure::{Erasure, Selection},
     now, places,
 };

@@ -7,13 +7,14 @@ use std::{
 
 use dibs_decide::State;
 use dibs_flow::{
-    CLAIMS_TOPIC, CODES_TOPIC, Place, RecordReader, SETTINGS_TOPIC,
+    CLAIMS_TOPIC, CODES_TOPIC, Place, SETTINGS_TOPIC,
     erasure::{Erasure, VerdictCheck},
     places,
 };
 use dibs_log::{
     Store,
     batch::{Batch, DEAD_LETTER_SUFFIX, Record, Replacement},
+    records::RecordReader,
 };
 use dibs_presses::PRESSES_TOPIC;
 use dibs_saga::{

@@ -3,11 +3,13 @@
 use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context, anyhow};
+use dibs_audit::audit;
 use dibs_broker::Broker;
 use dibs_client::ClientConfig;
 use dibs_cluster::KafkaLog;
-use dibs_flow::{Answer, Flow, IntakeTopics, LocalTopics, Secret, audit::audit};
+use dibs_flow::{Answer, Flow, IntakeTopics, LocalTopics};
 use dibs_http::{App, Auditor, Metrics};
+use dibs_keys::Secret;
 use dibs_ledger::{AnyLedger, Ledger};
 use dibs_log::Store;
 use dibs_model::{CampaignId, Command, UserId, Verdict, alias::is_alias};
@@ -18,11 +20,11 @@ use dibs_saga::{
 use dibs_sql::DatabaseUrl as LedgerUrl;
 use tokio::{sync::watch, task::JoinHandle};
 
-use crate::cli::{
-    broker::add_scram_users, erase::Eraser, event_topic::publisher, host::host_functions,
-    ledger::open_ledger, presses::PressThread, relay::publish_events,
-};
 use crate::{
+    cli::{
+        broker::add_scram_users, erase::Eraser, event_topic::publisher, host::host_functions,
+        ledger::open_ledger, presses::PressThread, relay::publish_events,
+    },
     config::{ServerConfig, ServerSettings},
     data,
 };

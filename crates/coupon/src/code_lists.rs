@@ -14,19 +14,20 @@ use std::{
     },
 };
 
-use dibs_log::PartitionLog;
+use dibs_log::{
+    PartitionLog,
+    records::{self, Isolation, RecordError, RecordReader},
+};
 use dibs_model::{CampaignId, Offset, limits};
 
-use crate::reader::{self, Isolation, RecordError, RecordReader};
-
 /// Marks a removed code. No code can begin with it.
-pub(crate) const REMOVED: char = '!';
+pub const REMOVED: char = '!';
 /// Bytes of log that are read at a time for one list. Most old lists are short.
 const READ_BYTES: usize = 16 * 1024;
 
 /// The lists of all campaigns.
 #[derive(Default)]
-pub(crate) struct CodeLists {
+pub struct CodeLists {
     /// `None` if there are no lists.
     log: Option<Arc<PartitionLog>>,
     lists: RwLock<HashMap<CampaignId, Stored>>,
@@ -54,7 +55,7 @@ impl CodeLists {
     }
 
     /// Applies the next record of the log. A new list stays out of memory if its campaign `is_archived`.
-    pub(crate) fn apply(&self, record: &reader::Entry<'_>, is_archived: &dyn Fn(&CampaignId) -> bool) {
+    pub fn apply(&self, record: &records::Entry<'_>, is_archived: &dyn Fn(&CampaignId) -> bool) {
         let Some(campaign) = record.key.and_then(|key| CampaignId::new(std::str::from_utf8(key).ok()?).ok())
         else {
             return;
@@ -104,7 +105,7 @@ impl CodeLists {
     }
 
     /// Frees a list, unless it was read since the last call.
-    pub(crate) fn release_if_unused(&self, campaign: &CampaignId) {
+    pub fn release_if_unused(&self, campaign: &CampaignId) {
         // The decider calls this, and must not wait for a reader. Its next pass tries again.
         if let Ok(mut lists) = self.lists.try_write()
             && let Some(stored) = lists.get_mut(campaign)
@@ -144,7 +145,8 @@ impl CodeLists {
     }
 }
 
-pub(crate) fn is_code(code: &str) -> bool {
+/// Whether a text can be imported as a code.
+pub fn is_code(code: &str) -> bool {
     (1..=limits::CODE_BYTES).contains(&code.len())
         && code.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_')
 }

@@ -50,9 +50,11 @@ impl Role {
 pub struct Token(String);
 
 impl Token {
+    /// Makes a new token.
+    ///
     /// # Panics
     /// If the operating system gives no randomness.
-    pub(crate) fn random() -> Token {
+    pub fn random() -> Token {
         let mut bytes = [0; 20];
         getrandom::fill(&mut bytes).expect("the operating system gives randomness");
         Token(format!("dibs_{}", data_encoding::HEXLOWER.encode(&bytes)))
@@ -114,7 +116,8 @@ pub struct ApiKey {
 }
 
 impl ApiKey {
-    pub(crate) fn new(
+    /// Describes a key. It keeps only the hash of the token.
+    pub fn new(
         name: KeyName,
         role: Role,
         token: &Token,
@@ -163,46 +166,53 @@ mod name_as_text {
 
 /// The API keys that are not revoked.
 #[derive(Default)]
-pub(crate) struct KeyRing {
+pub struct KeyRing {
     by_name: BTreeMap<KeyName, ApiKey>,
     names: HashMap<TokenHash, KeyName>,
 }
 
 impl KeyRing {
-    pub(crate) fn insert(&mut self, key: ApiKey) {
+    /// Adds a key, or replaces the one with the same name.
+    pub fn insert(&mut self, key: ApiKey) {
         self.remove(&key.name.clone());
         self.names.insert(key.sha256, key.name.clone());
         self.by_name.insert(key.name.clone(), key);
     }
 
-    pub(crate) fn remove(&mut self, name: &KeyName) {
+    /// Revokes a key.
+    pub fn remove(&mut self, name: &KeyName) {
         if let Some(key) = self.by_name.remove(name) {
             self.names.remove(&key.sha256);
         }
     }
 
-    pub(crate) fn get(&self, name: &KeyName) -> Option<&ApiKey> {
+    /// Finds a key by its name.
+    pub fn get(&self, name: &KeyName) -> Option<&ApiKey> {
         self.by_name.get(name)
     }
 
-    pub(crate) fn by_token(&self, token: TokenHash) -> Option<&ApiKey> {
+    /// Finds a key by the hash of its token.
+    pub fn by_token(&self, token: TokenHash) -> Option<&ApiKey> {
         self.names.get(&token).and_then(|name| self.by_name.get(name))
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &ApiKey> {
+    /// All keys, in the order of their names.
+    pub fn iter(&self) -> impl Iterator<Item = &ApiKey> {
         self.by_name.values()
     }
 
-    pub(crate) fn len(&self) -> usize {
+    /// Number of keys.
+    pub fn len(&self) -> usize {
         self.by_name.len()
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    /// Whether there is no key.
+    pub fn is_empty(&self) -> bool {
         self.by_name.is_empty()
     }
 
     /// Whether a valid key, other than the one left out, has the role admin.
-    pub(crate) fn has_admin_without(&self, left_out: Option<&KeyName>, now: Timestamp) -> bool {
+    pub fn has_admin_without(&self, left_out: Option<&KeyName>, now: Timestamp) -> bool {
         self.iter().any(|k| k.role == Role::Admin && k.is_valid_at(now) && Some(&k.name) != left_out)
     }
 }

@@ -10,11 +10,10 @@
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use data_encoding::BASE64URL_NOPAD as BASE64;
+use dibs_keys::Secret;
 use ring::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-
-use crate::secret::Secret;
 
 /// Prefix of what is signed, so that the signature is valid for receipts only.
 const CONTEXT: &[u8] = b"dibs receipt 1\0";

@@ -1,15 +1,16 @@
-//! Reads the records of a partition, for every step that reads the log.
+//! Reads the records of a partition, one by one.
 //!
-//! Any Kafka client may write to `dibs.claims`, and compressed batches may turn out to be unreadable. Such a batch is one
-//! record without a value, at the batch's last offset. So every step sees the same records.
+//! Any Kafka client may write to a topic, and compressed batches may turn out to be unreadable. Such a batch is one
+//! record without a value, at the batch's last offset. So every reader sees the same records.
 
 use std::{ops::ControlFlow, sync::Arc};
 
-use dibs_log::{
+use dibs_model::{Offset, Timestamp};
+
+use crate::{
     Aborted, PartitionLog, ReadError,
     batch::{Batch, BatchError, BatchHeader, Headers, Records},
 };
-use dibs_model::{Offset, Timestamp};
 
 /// The log cannot be read any further. What follows cannot be trusted.
 #[derive(Debug, thiserror::Error)]
@@ -42,7 +43,7 @@ pub enum RecordError {
 
 /// Which records are read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Isolation {
+pub enum Isolation {
     /// Every durable record.
     All,
     /// No record of an open or aborted transaction, and no control record, as Kafka's `read_committed`.
@@ -88,14 +89,14 @@ impl RecordReader {
     }
 
     /// Starts at an offset, or at the first record that is there.
-    pub(crate) fn new(log: Arc<PartitionLog>, from: Offset, isolation: Isolation) -> RecordReader {
+    pub fn new(log: Arc<PartitionLog>, from: Offset, isolation: Isolation) -> RecordReader {
         let next = from.max(log.log_start_offset());
         let (chunk, aborted, unpacked) = (Vec::new(), Vec::new(), Vec::new());
         RecordReader { log, isolation, next, chunk, position: 0, aborted, unpacked }
     }
 
     /// The first record that was not passed on.
-    pub(crate) fn next_offset(&self) -> Offset {
+    pub fn next_offset(&self) -> Offset {
         self.next
     }
 
@@ -162,7 +163,7 @@ impl RecordReader {
     }
 
     /// Passes the record at `offset` on again. It must be the last one that was passed on.
-    pub(crate) fn rewind(&mut self, offset: Offset) {
+    pub fn rewind(&mut self, offset: Offset) {
         self.next = offset;
     }
 
@@ -190,7 +191,7 @@ impl RecordReader {
 }
 
 /// Bytes of log that are read at a time where nobody waits for the result.
-pub(crate) const CHUNK_BYTES: usize = 1024 * 1024;
+pub const CHUNK_BYTES: usize = 1024 * 1024;
 
 /// Whether a batch has records for readers with this isolation.
 fn is_visible(header: &BatchHeader, isolation: Isolation, aborted: &[Aborted]) -> bool {
@@ -243,13 +244,12 @@ impl<'a> Iterator for Entries<'a> {
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
-    use dibs_log::batch::{BatchBuilder, HEADER_BYTES};
-
+mod tests {
     use super::*;
+    use crate::batch::{BatchBuilder, HEADER_BYTES};
 
     /// What `each` returns for the records of a batch.
-    pub(crate) fn read<T>(bytes: &[u8], each: impl Fn(&Entry<'_>) -> T) -> Vec<T> {
+    fn read<T>(bytes: &[u8], each: impl Fn(&Entry<'_>) -> T) -> Vec<T> {
         let batch = Batch::parse(bytes).unwrap();
         records_of(&batch, &mut Vec::new()).map(|entry| each(&entry)).collect()
     }

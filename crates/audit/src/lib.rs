@@ -17,14 +17,11 @@ use dibs_model::{Offset, alias::is_alias};
 use serde::Serialize;
 
 pub use self::draw::draw_entries;
+use dibs_coupon::{Codes, receipt};
+use dibs_flow::{CLAIMS_TOPIC, places, rows::campaign_row};
+use dibs_log::records::RecordError;
+
 use self::{outbox::Outbox, replay::Replay};
-use crate::{
-    codes::Codes,
-    reader::RecordError,
-    receipt,
-    rows::campaign_row,
-    topics::{CLAIMS_TOPIC, places},
-};
 
 /// Rows per page that is read from the ledger.
 const PAGE: u32 = 10_000;

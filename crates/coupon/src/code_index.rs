@@ -5,17 +5,18 @@
 
 use std::{
     collections::HashMap,
+    ops::Deref,
     sync::{
-        Arc, RwLock,
+        RwLock,
         atomic::{AtomicBool, Ordering},
     },
 };
 
-use dibs_decide::{Campaign, CampaignIndex, Touched};
-use dibs_model::{CampaignId, CodeSource, Rank};
+use dibs_decide::{Campaign, CampaignIndex, State, Touched};
+use dibs_model::{CampaignId, CodeSource, Rank, Timestamp};
 use hashbrown::HashTable;
 
-use crate::{code_lists, codes::Codes, partition::Partition};
+use crate::{code_lists, codes::Codes};
 
 /// Campaigns that are asked one by one before their codes go into the table. This takes about 0.1 ms.
 const ASKED: usize = 100;
@@ -24,7 +25,7 @@ const QUIET_MS: i64 = 1_000;
 
 /// The codes of campaigns in which little happens.
 #[derive(Default)]
-pub(crate) struct CodeIndex {
+pub struct CodeIndex {
     table: RwLock<Table>,
     is_growing: AtomicBool,
 }
@@ -69,60 +70,65 @@ struct Next {
     known: u32,
 }
 
-impl Partition {
+/// The result of [`CodeIndex::find`].
+pub struct Search {
+    /// Campaign and rank of each coupon with the code.
+    pub found: Vec<(CampaignId, Rank)>,
+    /// Whether the caller must call [`CodeIndex::grow`], because the search asked many campaigns.
+    pub must_grow: bool,
+}
+
+impl CodeIndex {
     /// Finds the coupons with a code, as somebody may type it, for which `is_meant` holds.
-    pub fn find_code(
-        self: &Arc<Partition>,
+    pub fn find(
+        &self,
+        state: &State,
         codes: &Codes,
         code: &str,
         is_meant: impl Fn(&Campaign, Rank) -> bool,
-    ) -> Vec<(CampaignId, Rank)> {
+    ) -> Search {
         let mut found: Vec<(CampaignId, Rank)> = Vec::new();
         let mut asked = 0;
-        {
-            let (state, table) = (self.state(), self.code_index.table.read().expect("no panic while locked"));
-            let quiet =
-                table.campaigns(code_lists::hash(code)).map(|index| &state.campaigns()[index as usize]);
-            for campaign in quiet.chain(state.touched_after(table.end).map(|(_, campaign)| campaign)) {
-                asked += 1;
-                if let Some(rank) =
-                    codes.find_win(campaign, code).filter(|rank| is_meant(campaign.load(), *rank))
-                    && found.iter().all(|(id, _)| id != campaign.id())
-                {
-                    found.push((campaign.id().clone(), rank));
-                }
+        let table = self.table.read().expect("no panic while locked");
+        let quiet = table.campaigns(code_lists::hash(code)).map(|index| &state.campaigns()[index as usize]);
+        for campaign in quiet.chain(state.touched_after(table.end).map(|(_, campaign)| campaign)) {
+            asked += 1;
+            if let Some(rank) = codes.find_win(campaign, code).filter(|rank| is_meant(campaign.load(), *rank))
+                && found.iter().all(|(id, _)| id != campaign.id())
+            {
+                found.push((campaign.id().clone(), rank));
             }
         }
-        if asked > ASKED && !self.code_index.is_growing.swap(true, Ordering::AcqRel) {
-            let (partition, codes) = (self.clone(), codes.clone());
-            tokio::task::spawn_blocking(move || {
-                partition.index_codes(&codes);
-                partition.code_index.is_growing.store(false, Ordering::Release);
-            });
-        }
-        found
+        let must_grow = asked > ASKED && !self.is_growing.swap(true, Ordering::AcqRel);
+        Search { found, must_grow }
     }
 
-    /// Adds the codes of all quiet campaigns to the table.
-    fn index_codes(&self, codes: &Codes) {
-        while let Some(next) = self.next_to_index() {
+    /// Adds the codes of all quiet campaigns to the table. It locks the state for one campaign at a time.
+    pub fn grow<S: Deref<Target = State>>(
+        &self,
+        lock_state: impl Fn() -> S,
+        codes: &Codes,
+        now: impl Fn() -> Timestamp,
+    ) {
+        let find_next = || self.next_to_index(&lock_state(), now());
+        while let Some(next) = find_next() {
             // Computed without a lock, because it takes half a second for a million coupons.
             let hashes = codes.hashes(&next.id, &next.codes, next.known, next.ranks);
-            let mut table = self.code_index.table.write().expect("no panic while locked");
+            let mut table = self.table.write().expect("no panic while locked");
             table.add(&hashes, next.position.1);
             table.end = next.position;
         }
+        self.is_growing.store(false, Ordering::Release);
     }
 
     /// The first quiet campaign after the end of the table.
-    fn next_to_index(&self) -> Option<Next> {
-        let state = self.state();
-        let table = self.code_index.table.read().expect("no panic while locked");
+    fn next_to_index(&self, state: &State, now: Timestamp) -> Option<Next> {
+        let table = self.table.read().expect("no panic while locked");
         let (position, campaign) = state.touched_after(table.end).next()?;
         let known = table.counts.get(&position.1).copied().unwrap_or(0);
         let (id, codes, ranks) =
             (campaign.id().clone(), campaign.spec().codes.clone(), campaign.summary().ranks);
-        let is_quiet = position.0.0 < state.now().0.max(self.clock.now().0) - QUIET_MS;
+        let is_quiet = position.0.0 < state.now().0.max(now.0) - QUIET_MS;
         is_quiet.then_some(Next { position, id, codes, ranks, known })
     }
 }

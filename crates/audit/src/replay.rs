@@ -3,18 +3,18 @@
 
 use std::{ops::ControlFlow, sync::Arc};
 
+use dibs_coupon::Codes;
 use dibs_decide::{Campaign, Event, State};
-use dibs_ledger::{Coupon, OutboxRow};
-use dibs_log::{PartitionLog, Store};
-use dibs_model::{Offset, Rank};
-
-use crate::{
-    codes::Codes,
-    reader::{CHUNK_BYTES, Isolation, RecordError, RecordReader},
+use dibs_flow::{
+    CLAIMS_TOPIC, Place, initial_state,
     rows::{current_row, push_outbox_rows},
-    snapshot::initial_state,
-    topics::{CLAIMS_TOPIC, Place},
 };
+use dibs_ledger::{Coupon, OutboxRow};
+use dibs_log::{
+    PartitionLog, Store,
+    records::{CHUNK_BYTES, Isolation, RecordError, RecordReader},
+};
+use dibs_model::{Offset, Rank};
 
 /// Decides a partition from its first record.
 pub(super) struct Replay {

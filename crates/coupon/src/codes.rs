@@ -11,14 +11,12 @@ use std::{
 };
 
 use dibs_decide::{Campaign, Listing};
+use dibs_keys::Secret;
 use dibs_log::PartitionLog;
 use dibs_model::{CampaignId, CodeSource, Pattern, Rank};
 use siphasher::sip::SipHasher24;
 
-use crate::{
-    code_lists::{CodeLists, hash},
-    secret::Secret,
-};
+use crate::code_lists::{CodeLists, hash};
 
 /// Rounds of the Feistel network. Four are enough for a large domain; small domains need more (Patarin). One round
 /// takes about 15 ns.
@@ -75,7 +73,8 @@ fn mask(bits: u32) -> u64 {
 pub struct Codes {
     secret: Secret,
     keys: Arc<RwLock<HashMap<CampaignId, Permutation>>>,
-    pub(crate) lists: Arc<CodeLists>,
+    /// The imported codes.
+    pub lists: Arc<CodeLists>,
 }
 
 impl Codes {
@@ -85,7 +84,7 @@ impl Codes {
     }
 
     /// Takes imported codes from a log. The caller applies its records to [`Codes::lists`].
-    pub(crate) fn with_log(secret: Secret, log: Option<Arc<PartitionLog>>) -> Codes {
+    pub fn with_log(secret: Secret, log: Option<Arc<PartitionLog>>) -> Codes {
         Codes { secret, keys: Arc::default(), lists: Arc::new(CodeLists::new(log)) }
     }
 
@@ -160,7 +159,7 @@ impl Codes {
     }
 
     /// Numbers of imported codes, each as somebody may type it. Without codes: of the whole list. Removed codes have none.
-    pub(crate) fn numbers(&self, campaign: &CampaignId, codes: Option<&[&str]>) -> Vec<u32> {
+    pub fn numbers(&self, campaign: &CampaignId, codes: Option<&[&str]>) -> Vec<u32> {
         let numbers = self.lists.with(campaign, |list| {
             Some(match codes {
                 Some(codes) => codes.iter().filter_map(|code| list.number(code)).collect(),

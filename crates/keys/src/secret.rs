@@ -40,7 +40,7 @@ impl Secret {
     }
 
     /// A key for one purpose and one subject (HMAC-SHA-256, as in HKDF's expand step, RFC 5869).
-    pub(crate) fn derive(&self, purpose: &str, subject: &str) -> [u8; 32] {
+    pub fn derive(&self, purpose: &str, subject: &str) -> [u8; 32] {
         let mut mac = Hmac::<Sha256>::new_from_slice(&self.0).expect("HMAC takes keys of any length");
         mac.update(purpose.as_bytes());
         mac.update(&[0]);

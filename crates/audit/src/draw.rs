@@ -3,14 +3,12 @@
 use std::sync::Arc;
 
 use dibs_decide::{State, draw};
-use dibs_log::Store;
-use dibs_model::Command;
-
-use crate::{
-    reader::{Entry, Isolation, RecordError, RecordReader},
-    snapshot::initial_state,
-    topics::{CLAIMS_TOPIC, partition_of, places},
+use dibs_flow::{CLAIMS_TOPIC, initial_state, partition_of, places};
+use dibs_log::{
+    Store,
+    records::{Entry, Isolation, RecordError, RecordReader},
 };
+use dibs_model::Command;
 
 /// The [entries](draw::entry) of a campaign's draw, in the order of the presses. Empty if there is no draw.
 pub fn draw_entries(store: &Arc<Store>, campaign: &str) -> Result<Vec<String>, RecordError> {
