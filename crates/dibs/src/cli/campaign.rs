@@ -197,10 +197,8 @@ impl About {
 
 /// `dibs campaign change`
 #[derive(clap::Args)]
-#[group(id = "changes", required = true, multiple = true)]
 pub(crate) struct ChangeCampaign {
     /// ID of the campaign
-    #[arg(group = "campaign")]
     id: String,
     /// New title
     #[arg(long)]
