@@ -1,25 +1,12 @@
 //! What the API asks about the server's database and machine. These are functions, so that the API does not depend on them.
 
-use std::{
-    io,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::io;
 
-use axum::{Json, extract::State};
 use dibs_flow::BoxFuture;
 use dibs_keys::Secret;
 use dibs_model::{Offset, Rank};
 use dibs_relay::RefusedEvents;
-use serde_json::{Value, json};
-use tokio::sync::Mutex;
-
-use super::{App, Rehearse, ops::failure};
-
-/// How long an answer of the database is valid. All consoles share it.
-const VALID: Duration = Duration::from_secs(2);
-/// Longest wait for the database.
-const TIMEOUT: Duration = Duration::from_secs(2);
+use serde::Serialize;
 
 /// Functions of the server that the API needs.
 pub struct Host {
@@ -39,56 +26,23 @@ pub struct Host {
     pub saga_names: Vec<String>,
 }
 
-/// The latest answer of the ledger.
-#[derive(Default)]
-pub(crate) struct LedgerPing(Mutex<Option<(Instant, Result<Duration, String>)>>);
+/// Rehearses an opening with this stock and this number of users.
+pub type Rehearse =
+    Box<dyn Fn(u64, u64) -> BoxFuture<'static, Result<RehearsalResult, String>> + Send + Sync>;
 
-impl LedgerPing {
-    /// How long the ledger takes for a small question, or why it does not answer.
-    pub(crate) async fn latency(&self, app: &App) -> Result<Duration, String> {
-        let mut latest = self.0.lock().await;
-        if let Some((at, answer)) = &*latest
-            && at.elapsed() < VALID
-        {
-            return answer.clone();
-        }
-        let Some(host) = &app.host else { return Err("the server has no ledger".to_owned()) };
-        let start = Instant::now();
-        let answer = match tokio::time::timeout(TIMEOUT, (host.ping_ledger)()).await {
-            Ok(answer) => answer.map(|()| start.elapsed()),
-            Err(_) => Err(format!("no answer within {} s", TIMEOUT.as_secs())),
-        };
-        *latest = Some((Instant::now(), answer.clone()));
-        answer
-    }
-
-    /// Why coupons wait for the ledger.
-    pub(crate) async fn reason(&self, app: &App) -> Value {
-        let limit = app.metrics.active_label("dibs_issue_limit", "limited_by");
-        let mut reason = match self.latency(app).await {
-            Ok(latency) => json!({ "latency_us": latency.as_micros() as u64 }),
-            Err(error) => json!({ "error": error }),
-        };
-        if let Some(limit) = limit {
-            reason["limited_by"] = limit.into();
-        }
-        reason
-    }
-}
-
-/// `GET /v1/ledger`: how far the ledger is behind the log, and why. Also tells if this node answers no claims.
-pub(crate) async fn ledger(State(app): State<Arc<App>>) -> Json<Value> {
-    let (mut records, mut is_stalled, mut is_fenced) = (0, false, false);
-    for partition in app.flow.partitions() {
-        records += partition.state().next_offset().saturating_sub(partition.issuance.next_offset());
-        is_stalled |= partition.issuance.is_stalled();
-        is_fenced |= partition.issuance.is_fenced();
-    }
-    let reason = app.ledger.reason(&app).await;
-    let mut shown =
-        json!({ "records_behind": records, "stalled": is_stalled, "fenced": is_fenced, "reason": reason });
-    if let Some(failure) = failure(&app) {
-        shown["node_failure"] = failure.into();
-    }
-    Json(shown)
+/// What a rehearsal has shown.
+#[derive(Clone, Debug, Serialize)]
+pub struct RehearsalResult {
+    /// Number of wins.
+    pub won: u64,
+    /// Wins beyond the stock.
+    pub over: u64,
+    /// Wins beyond the limit of their user.
+    pub twice: u64,
+    /// Time until the last answer.
+    pub elapsed_ms: u64,
+    /// 99th percentile of the answer times.
+    pub p99_us: u64,
+    /// Whether every answer was right.
+    pub exact: bool,
 }

@@ -1,53 +1,23 @@
-//! The HTTP API. The table of routes is here; `access` decides who may call them. Claims are the hot path: `short_path` reads
-//! plain ones without hyper, and `server` answers all of them beneath the router.
+//! The HTTP API. The table of routes is here; `caller::access` decides who may call them. Claims are the hot path: `server` reads
+//! plain ones without hyper, and answers all of them beneath the router.
+//!
+//! The handlers are in `staff`, `shop` and `customers`, by who calls them. Each module uses only those after it in this order:
+//! `server`, `staff`, `shop`, `customers`, `caller`, `view`, `wire`, `host`.
 
-mod access;
-mod actions;
-mod answer_times;
-mod api_keys;
-mod campaigns;
-mod checks;
-mod claims;
-mod codes;
-mod coupons;
-mod dead_letters;
-mod definition;
-mod draw;
-mod event_page;
-mod extract;
-mod guesses;
+mod caller;
+mod customers;
 mod host;
-mod jwt;
-mod live;
-mod ops;
-mod origin;
-mod overview;
-mod own_page;
-mod pause;
-mod people;
-mod presses;
-mod problem;
-mod prometheus;
-mod refused_events;
-mod rehearsal;
-mod room;
-mod sagas;
 mod server;
-mod session;
-mod short_path;
-mod streams;
-mod user;
+mod shop;
+mod staff;
 mod view;
-mod wall_pass;
+mod wire;
 
 use std::{
     sync::{Arc, RwLock},
     time::{Duration, Instant},
 };
 
-use access::{ACT_FOR_USER, ADMINISTER, Access, OPERATE, READ, READ_USER, REDEEM};
-use actions::Actions;
-use answer_times::AnswerTimes;
 use axum::{
     Router,
     body::Body,
@@ -57,7 +27,21 @@ use axum::{
     response::{IntoResponse, Redirect, Response},
     routing::{MethodRouter, delete, get, post},
 };
-use dead_letters::DeadLetters;
+use caller::{
+    access::{self, ACT_FOR_USER, ADMINISTER, Access, OPERATE, READ, READ_USER, REDEEM},
+    session, wall_pass,
+};
+pub use caller::{
+    jwt::{JwtConfig, KeyFile, Verifier},
+    origin::WebOrigin,
+    user::UserSource,
+};
+pub use customers::presses::Presses;
+use customers::{
+    answer_times::AnswerTimes,
+    claims, event_page,
+    streams::{self, Streams},
+};
 use dibs_audit::{Audit, AuditError};
 use dibs_client::ClientConfig;
 pub use dibs_console::Shop;
@@ -65,23 +49,26 @@ use dibs_flow::Flow;
 use dibs_keys::TokenHash;
 use dibs_saga::runtime::Sagas;
 use futures_util::future::BoxFuture;
-use guesses::Guesses;
-pub use host::Host;
-use host::LedgerPing;
+pub use host::{Host, RehearsalResult, Rehearse};
 use hyper::StatusCode;
-pub use jwt::{JwtConfig, KeyFile, Verifier};
-use live::Proofs;
-use ops::Audits;
-pub use origin::WebOrigin;
-pub use pause::{SHORT_PAUSE, serve_pause};
-pub use presses::Presses;
-use problem::Problem;
-pub use prometheus::Metrics;
-pub use rehearsal::{RehearsalResult, Rehearse};
-pub use server::serve;
-use streams::Streams;
+pub use server::{
+    pause::{SHORT_PAUSE, serve_pause},
+    serve,
+};
+use shop::{coupons, guesses::Guesses};
+pub use staff::prometheus::Metrics;
+use staff::{
+    actions::{self, Actions},
+    api_keys, campaigns, checks, codes,
+    dead_letters::{self, DeadLetters},
+    draw,
+    ledger::{self, LedgerPing},
+    live::{self, Proofs},
+    ops::{self, Audits},
+    overview, people, refused_events, rehearsal, sagas,
+};
 use tokio::sync::{Mutex, watch};
-pub use user::UserSource;
+use wire::problem::Problem;
 
 /// Recent claims that mean a rush.
 const RUSH_CLAIMS: u64 = 500;
@@ -290,8 +277,8 @@ fn routes() -> Vec<(Access, &'static str, MethodRouter<Arc<App>>)> {
         (Key(READ_USER), "/v1/campaigns/{id}/changes", get(campaigns::changes)),
         (Anyone, "/v1/campaigns/{id}/status", get(event_page::status)),
         (Anyone, "/e/{id}", get(event_page::show).post(event_page::press)),
-        (Anyone, "/v1/campaigns/{id}/opening", get(presses::opening)),
-        (Key(READ_USER), "/v1/campaigns/{id}/presses", get(presses::of_user)),
+        (Anyone, "/v1/campaigns/{id}/opening", get(customers::presses::opening)),
+        (Key(READ_USER), "/v1/campaigns/{id}/presses", get(staff::presses::of_user)),
         (Key(READ_USER), "/v1/campaigns/{id}/coupons", get(coupons::of_campaign)),
         (Anyone, "/v1/campaigns/{id}/events", get(streams::events)),
         (claims::ACCESS, "/v1/campaigns/{id}/claims", post(claims::routed)),
@@ -311,7 +298,7 @@ fn routes() -> Vec<(Access, &'static str, MethodRouter<Arc<App>>)> {
         (Key(OPERATE), "/v1/dead-letters/{topic}/drop", post(dead_letters::drop)),
         (Key(READ_USER), "/v1/sagas", get(sagas::list)),
         (Key(OPERATE), "/v1/sagas", post(sagas::act)),
-        (Key(ACT_FOR_USER), "/v1/sagas/{saga}", post(sagas::start)),
+        (Key(ACT_FOR_USER), "/v1/sagas/{saga}", post(shop::sagas::start)),
         (Key(READ_USER), "/v1/sagas/{saga}", get(sagas::show)),
         (Key(OPERATE), "/v1/audit", post(ops::audit)),
         (Key(READ_USER), "/v1/campaigns/{id}/live", get(live::show)),
@@ -325,7 +312,7 @@ fn routes() -> Vec<(Access, &'static str, MethodRouter<Arc<App>>)> {
         (Key(OPERATE), "/v1/refused-events", post(refused_events::retry)),
         (Key(OPERATE), "/v1/refused-events/{id}", get(refused_events::show)),
         (Key(OPERATE), "/v1/refused-events/{id}", delete(refused_events::skip)),
-        (Key(READ_USER), "/v1/ledger", get(host::ledger)),
+        (Key(READ_USER), "/v1/ledger", get(ledger::show)),
         (Key(READ_USER), "/v1/actions", get(actions::list)),
         (Anyone, "/v1/session", post(session::sign_in)),
         (Anyone, "/v1/session", get(session::show)),
@@ -345,13 +332,8 @@ async fn console(uri: Uri, headers: HeaderMap) -> Response {
     };
     match dibs_console::respond(file, &headers) {
         Some(response) => response.map(Body::new),
-        None => no_such_route().into_response(),
+        None => Problem::no_such_route().into_response(),
     }
-}
-
-fn no_such_route() -> Problem {
-    Problem::new(StatusCode::NOT_FOUND, "no_such_route", "There is nothing here")
-        .detail("the routes are described at /v1/openapi.json")
 }
 
 pub(crate) fn router(app: &Arc<App>) -> Router {

@@ -1,10 +1,13 @@
 //! Accepts connections, limits them, and ends them in order.
 
+pub(crate) mod pause;
+mod room;
+mod short_path;
+
 use std::{
     convert::Infallible,
     future::poll_fn,
     io,
-    net::IpAddr,
     pin::{Pin, pin},
     sync::{
         Arc,
@@ -34,24 +37,20 @@ use tokio::{
 };
 use tower::ServiceExt;
 
-use super::{
+use crate::{
     App, BODY_BYTES,
-    claims::{self, ClaimRequest, Reply},
-    origin::let_read,
-    problem::Problem,
-    room::{Admission, Entry, Room},
+    caller::origin::let_read,
+    customers::claims::{self, ClaimRequest, Reply},
     router,
-    short_path::{ShortPath, claim_path},
+    wire::{extract::Peer, problem::Problem},
 };
+use room::{Admission, Entry, Room};
+use short_path::{ShortPath, claim_path};
 
 /// Time for open connections to finish after the server was told to stop.
 const GRACE: Duration = Duration::from_secs(10);
 
 type Body = Either<Full<Bytes>, axum::body::Body>;
-
-/// The address of the client that sent a request.
-#[derive(Clone, Copy)]
-pub(crate) struct Peer(pub(crate) IpAddr);
 
 /// Serves until `stop` is true, then answers the requests in flight and returns. Serves at most `connections` at a
 /// time; more wait.

@@ -259,19 +259,30 @@ fn every_route_is_in_openapi() {
     assert_eq!(routes, documented.collect());
 }
 
+/// The texts of the Rust files in a folder and below it.
+fn sources_in(folder: &std::path::Path) -> Vec<String> {
+    let mut sources = Vec::new();
+    for path in std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
+        if path.is_dir() {
+            sources.extend(sources_in(&path));
+        } else if path.extension().is_some_and(|extension| extension == "rs") {
+            sources.push(std::fs::read_to_string(path).unwrap());
+        }
+    }
+    sources
+}
+
 /// The code, `openapi.json` and docs/api.md have the same problem types.
 #[test]
 fn every_problem_type_is_in_openapi_and_the_docs() {
-    let files = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../http/src")).unwrap();
-    let files = files.map(|f| f.unwrap().path()).filter(|f| f.extension().is_some_and(|e| e == "rs"));
-    let sources: Vec<String> = files.map(|f| std::fs::read_to_string(f).unwrap()).collect();
+    let sources = sources_in(concat!(env!("CARGO_MANIFEST_DIR"), "/../http/src").as_ref());
     let mut names = BTreeSet::new();
     for part in sources.iter().flat_map(|s| s.split("Problem::new(").skip(1)) {
         // The name is the second argument. It is no literal in `Problem::verdict`, which uses the verdict's name.
         let argument = part.split(',').nth(1).unwrap().trim();
         names.extend(argument.strip_prefix('"').map(|name| name.trim_end_matches('"').to_owned()));
     }
-    let verdicts = include_str!("../../../http/src/problem.rs").split("let name =").next().unwrap();
+    let verdicts = include_str!("../../../http/src/wire/problem.rs").split("let name =").next().unwrap();
     for part in verdicts.split("            Verdict::").skip(1) {
         let variant: String = part.chars().take_while(|c| c.is_alphanumeric()).collect();
         let name: String = variant.chars().fold(String::new(), |name, c| {

@@ -1,0 +1,297 @@
+//! Decides who may call a route, from the head of the request, before its body is read.
+
+use std::{borrow::Cow, sync::Arc, time::Duration};
+
+use axum::{
+    extract::{FromRequestParts, Request, State},
+    middleware::Next,
+    response::{IntoResponse, Response},
+};
+use dibs_keys::{Role, TokenHash};
+use hyper::{HeaderMap, http::request::Parts};
+
+use super::{
+    own_page::is_from_own_page,
+    user::{UserSource, bearer},
+    wall_pass::has_wall_pass,
+};
+use crate::{
+    App,
+    wire::{extract::trace_of, problem::Problem},
+};
+
+/// How long a request waits while the log is replayed. Most starts are faster.
+const REPLAY_WAIT: Duration = Duration::from_secs(3);
+
+/// Who may call a route.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Access {
+    /// Everybody. The answer does not depend on the log, so it is given during a replay too.
+    Always,
+    /// Everybody.
+    Anyone,
+    /// The user that the request is about, and API keys with one of these roles for any user.
+    User(&'static [Role]),
+    /// API keys with one of these roles. Everybody while no key is configured.
+    Key(&'static [Role]),
+}
+
+/// Roles that read data of any user.
+pub(crate) const READ_USER: &[Role] = &[Role::Viewer, Role::Service, Role::Operator, Role::Admin];
+/// Roles that claim, confirm and cancel for any user.
+pub(crate) const ACT_FOR_USER: &[Role] = &[Role::Service, Role::Admin];
+/// Roles that look up coupons.
+pub(crate) const READ: &[Role] = &Role::ALL;
+/// Roles that redeem coupons.
+pub(crate) const REDEEM: &[Role] = &[Role::Till, Role::Admin];
+/// Roles that manage campaigns.
+pub(crate) const OPERATE: &[Role] = &[Role::Operator, Role::Admin];
+/// Roles that manage API keys.
+pub(crate) const ADMINISTER: &[Role] = &[Role::Admin];
+
+/// The sender of an admitted request.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Caller {
+    /// Name of the API key; empty without one. The log records it.
+    pub(crate) key: Box<str>,
+    /// Role of the API key. `None` without a key. While no key is configured, everybody is an admin.
+    role: Option<Role>,
+    /// User that a header or a JWT names.
+    user: Option<String>,
+}
+
+impl Caller {
+    /// The user that the request is about. A user from a header or a JWT overrides the one that the path names.
+    pub(crate) fn user(&self, named: String) -> String {
+        self.user.clone().unwrap_or(named)
+    }
+
+    /// Role of the API key. `None` without a key.
+    pub(crate) fn role(&self) -> Option<Role> {
+        self.role
+    }
+
+    /// The user that a header or a JWT names.
+    pub(crate) fn proven_user(&self) -> Option<&str> {
+        self.user.as_deref()
+    }
+
+    /// Refuses callers that may act only for themselves.
+    pub(crate) fn must_act_for_users(&self) -> Result<(), Problem> {
+        match self.role {
+            Some(role) if ACT_FOR_USER.contains(&role) => Ok(()),
+            Some(role) => Err(wrong_role(&self.key, role, ACT_FOR_USER)),
+            None => Err(Problem::key_required().detail(format!("this needs {}", roles(ACT_FOR_USER)))),
+        }
+    }
+}
+
+impl App {
+    /// Admits a request to a route, or returns the reason for the refusal.
+    pub(crate) async fn admit(&self, access: Access, headers: &HeaderMap) -> Result<Caller, Problem> {
+        if matches!(access, Access::Always) {
+            return Ok(Caller::default());
+        }
+        if !self.flow.is_replayed() {
+            let replayed = tokio::time::timeout(REPLAY_WAIT, self.flow.replayed()).await;
+            replayed.map_err(|_| Problem::not_ready())?;
+            if !self.flow.is_replayed() {
+                return Err(
+                    Problem::not_ready().detail("the Kafka cluster does not answer: ask another node")
+                );
+            }
+        }
+        if self.flow.is_in_cluster()
+            && token(headers).is_some_and(|token| token.starts_with("dibs_"))
+            && self.key_holder(headers).is_none()
+        {
+            // Another node may have created the key a moment ago.
+            self.flow.refresh_settings().await?;
+        }
+        match access {
+            Access::Always | Access::Anyone => Ok(Caller::default()),
+            Access::Key(_) if !self.has_keys() => Ok(Caller { role: Some(Role::Admin), ..Caller::default() }),
+            Access::Key(permitted) => {
+                let caller = self.key_holder(headers).ok_or_else(Problem::key_required)?;
+                caller.must_be(permitted)
+            }
+            Access::User(permitted) => match self.key_holder(headers) {
+                Some(caller) => {
+                    let user = self.user_beside_key(headers)?;
+                    Ok(Caller { user, ..caller.must_be(permitted)? })
+                }
+                None => {
+                    let role = if self.has_keys() { None } else { Some(Role::Admin) };
+                    Ok(Caller { key: Box::default(), role, user: self.users.user(headers)? })
+                }
+            },
+        }
+    }
+
+    /// Whether the sender of a request that everybody may send could also read the data of customers.
+    pub(crate) async fn is_staff(&self, headers: &HeaderMap) -> bool {
+        self.admit(Access::Key(READ_USER), headers).await.is_ok()
+    }
+
+    /// The user that a gateway's header names in a request with an API key.
+    fn user_beside_key(&self, headers: &HeaderMap) -> Result<Option<String>, Problem> {
+        match &self.users {
+            UserSource::Header(name) if headers.contains_key(name) => self.users.user(headers),
+            _ => Ok(None),
+        }
+    }
+
+    /// Whether any API key exists.
+    pub(crate) fn has_keys(&self) -> bool {
+        self.admin_key().is_some() || self.flow.settings().has_keys()
+    }
+
+    /// The caller, if the request has a valid API key.
+    fn key_holder(&self, headers: &HeaderMap) -> Option<Caller> {
+        let hash = TokenHash::of(&token(headers)?);
+        if self.admin_key() == Some(hash) {
+            return Some(Caller { key: ADMIN_KEY.into(), role: Some(Role::Admin), user: None });
+        }
+        let key = self.flow.settings().key_of(hash)?;
+        Some(Caller { key: key.name.as_str().into(), role: Some(key.role), user: None })
+    }
+}
+
+/// The API key of a request, from its header or from the console's cookie. Pages of other origins cannot use the cookie. `SameSite`
+/// does not stop those on other ports and sibling domains.
+fn token(headers: &HeaderMap) -> Option<Cow<'_, str>> {
+    let cookie = || dibs_console::cookie::api_key(headers).filter(|_| is_from_own_page(headers));
+    bearer(headers).map(Cow::Borrowed).or_else(|| cookie().map(Cow::Owned))
+}
+
+/// Name of the key that `--admin-key` configures.
+pub(crate) const ADMIN_KEY: &str = "admin";
+
+impl Caller {
+    fn must_be(self, permitted: &[Role]) -> Result<Caller, Problem> {
+        match self.role {
+            Some(role) if !permitted.contains(&role) => Err(wrong_role(&self.key, role, permitted)),
+            _ => Ok(self),
+        }
+    }
+}
+
+fn wrong_role(key: &str, role: Role, permitted: &[Role]) -> Problem {
+    Problem::forbidden(format!(
+        "the key {key:?} has the role {}; this needs {}",
+        role.name(),
+        roles(permitted)
+    ))
+}
+
+fn roles(permitted: &[Role]) -> String {
+    let names: Vec<&str> = permitted.iter().map(|r| r.name()).collect();
+    format!("the role {}", names.join(" or "))
+}
+
+/// The campaign that a path names. `None` if it names none, or is percent-encoded.
+fn campaign_of(path: &str) -> Option<&str> {
+    let id = path.strip_prefix("/v1/campaigns/")?.split('/').next()?;
+    (!id.is_empty() && !id.contains('%')).then_some(id)
+}
+
+/// Middleware of every route: admits or refuses the request.
+pub(crate) async fn authorize(
+    State((app, access, route)): State<(Arc<App>, Access, &'static str)>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    let has_pass = app.host.as_ref().is_some_and(|host| has_wall_pass(&host.secret, &request));
+    let access = if has_pass { Access::Anyone } else { access };
+    let admitted = match app.admit(access, request.headers()).await {
+        // Another node may have answered a command that this one has not decided yet.
+        Ok(caller) if !matches!(access, Access::Always) => {
+            let current = app.flow.catch_up(campaign_of(request.uri().path())).await;
+            current.map(|()| caller).map_err(Problem::from)
+        }
+        admitted => admitted,
+    };
+    match admitted {
+        Ok(caller) => {
+            let trace = trace_of(request.headers());
+            // The path can contain a user id or a coupon code.
+            let name = trace.map(|_| format!("{} {route}", request.method()));
+            request.extensions_mut().insert(caller);
+            let status = |response: &Response| ("dibs.status", response.status().as_u16().to_string().into());
+            dibs_trace::serve(trace, &name.unwrap_or_default(), next.run(request), status).await
+        }
+        Err(problem) => problem.into_response(),
+    }
+}
+
+impl<S: Send + Sync> FromRequestParts<S> for Caller {
+    type Rejection = Problem;
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
+        Ok(parts.extensions.get::<Caller>().cloned().expect("every route is authorised"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::body::Body;
+    use dibs_client::ClientConfig;
+    use dibs_flow::{Flow, FlowConfig};
+    use dibs_keys::Secret;
+    use dibs_log::{MemoryStorage, Store, StoreConfig};
+    use hyper::StatusCode;
+    use tokio::sync::watch;
+    use tower::ServiceExt;
+
+    use super::*;
+    use crate::{ApiConfig, Metrics, Timeouts, UserSource, router, routes};
+
+    /// The deciders do not run, so the replay never ends.
+    #[tokio::test(start_paused = true)]
+    async fn routes_answer_503_while_the_log_is_replayed() {
+        let store = Store::open(Arc::new(MemoryStorage::new(1)), StoreConfig::default()).unwrap();
+        let flow = Flow::open(Arc::new(store), &Secret::new([1; 32]), &FlowConfig::default()).unwrap();
+        let config = ApiConfig {
+            users: UserSource::Body,
+            admin_key: None,
+            timeouts: Timeouts::default(),
+            event_streams: 1,
+            allowed_origins: Vec::new(),
+        };
+        let (_stop, stopped) = watch::channel(false);
+        let kafka = ClientConfig::in_process(|| unreachable!());
+        let auditor = Box::new(|| unreachable!());
+        let app = Arc::new(App::new(Arc::new(flow), auditor, kafka, config, Metrics::default(), stopped));
+        let router = router(&app);
+        for (access, path, _) in routes() {
+            let methods: &[&str] = if path == "/v1/api-keys/{name}" { &["DELETE"] } else { &["GET", "POST"] };
+            for method in methods {
+                let request = Request::builder().method(*method).uri(path.replace(['{', '}'], ""));
+                let answer = router.clone().oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
+                let other = answer.status() == StatusCode::METHOD_NOT_ALLOWED;
+                if !other && !matches!(access, Access::Always) {
+                    assert_eq!(answer.status(), StatusCode::SERVICE_UNAVAILABLE, "{method} {path}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn pages_of_other_origins_cannot_use_the_cookie() {
+        let cookie = dibs_console::cookie::sign_in("x", &HeaderMap::new());
+        let from = |origin: &str| {
+            let headers = [("cookie", &*cookie), ("host", "dibs.example:8080"), ("origin", origin)];
+            let headers = headers.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
+            HeaderMap::from_iter(headers)
+        };
+        assert_eq!(token(&from("http://dibs.example:8080")), Some("x".into()));
+        for other in ["http://dibs.example:9090", "http://shop.dibs.example:8080", "null"] {
+            assert_eq!(token(&from(other)), None, "{other}");
+        }
+        let behind_a_gateway = |site| {
+            let mut headers = from("https://shop.example");
+            headers.insert("sec-fetch-site", hyper::header::HeaderValue::from_static(site));
+            token(&headers).is_some()
+        };
+        assert!(behind_a_gateway("same-origin") && !behind_a_gateway("same-site"));
+    }
+}

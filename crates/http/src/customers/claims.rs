@@ -1,0 +1,331 @@
+//! Claims: the hot path, then reading, confirming and cancelling them.
+
+use std::{
+    borrow::Cow,
+    sync::{Arc, LazyLock},
+};
+
+use axum::{
+    extract::State,
+    http::HeaderMap,
+    response::{IntoResponse, Response},
+};
+use bytes::Bytes;
+use dibs_decide::LatestClaim;
+use dibs_flow::{ClaimOutcome, CommandError, Partition};
+use dibs_model::{CampaignId, Command, Rank, Timestamp, UserId, Verdict};
+use dibs_presses::now_us;
+use dibs_trace::Trace;
+use hyper::{StatusCode, header};
+use serde::Deserialize;
+
+use crate::{
+    App,
+    caller::access::{ACT_FOR_USER, Access, Caller},
+    view::{self, WinView, draw, last_win_at},
+    wire::{
+        extract::{Body, Path, parse, request_key, trace_of},
+        problem::{PROBLEM_JSON, Problem},
+        response::{JSON, Plain, assemble_response, json_response},
+    },
+};
+
+/// The answer to a claim.
+pub(crate) enum Reply {
+    /// Most answers of a rush. It needs no allocation.
+    SoldOut,
+    Json(StatusCode, Vec<u8>),
+    Problem(Problem),
+}
+
+impl Reply {
+    /// Adds the headers of the response. Returns its status and its body.
+    pub(crate) fn into_parts(self, headers: &mut HeaderMap) -> (StatusCode, Bytes) {
+        let (status, media, body) = match self {
+            Reply::SoldOut => (StatusCode::CONFLICT, PROBLEM_JSON, Bytes::from_static(&SOLD_OUT)),
+            Reply::Json(status, body) => (status, JSON, body.into()),
+            Reply::Problem(problem) => return problem.into_parts(headers),
+        };
+        headers.insert(header::CONTENT_TYPE, media);
+        (status, body)
+    }
+
+    pub(crate) fn response(self) -> Plain {
+        assemble_response(|headers| self.into_parts(headers))
+    }
+}
+
+#[derive(Deserialize)]
+struct Claim<'a> {
+    #[serde(borrow, default)]
+    user: Option<Text<'a>>,
+}
+
+/// serde borrows a `Cow` only if it is a field itself, and not inside an `Option`.
+#[derive(Deserialize)]
+#[serde(transparent)]
+struct Text<'a>(#[serde(borrow)] Cow<'a, str>);
+
+/// Who may claim.
+pub(crate) const ACCESS: Access = Access::User(ACT_FOR_USER);
+
+/// A claim that was read from its request.
+pub(crate) struct ClaimRequest<'a> {
+    campaign: &'a str,
+    user: Cow<'a, str>,
+    /// The `Idempotency-Key`; empty without one.
+    key: &'a str,
+    /// Name of the API key that sent the claim; empty without one.
+    actor: &'a str,
+    trace: Option<Trace>,
+}
+
+impl<'a> ClaimRequest<'a> {
+    pub(crate) fn read(
+        id: &'a str,
+        caller: &'a Caller,
+        headers: &'a HeaderMap,
+        body: &'a [u8],
+    ) -> Result<ClaimRequest<'a>, Problem> {
+        CampaignId::check(id).map_err(Problem::invalid)?;
+        let user = match caller.proven_user() {
+            Some(user) => user.into(),
+            None => {
+                let body: Claim<'_> = parse(body)?;
+                let Text(user) = body.user.ok_or_else(|| Problem::invalid("the body must name the user"))?;
+                UserId::check(&user).map_err(Problem::invalid)?;
+                user
+            }
+        };
+        let key = request_key(headers)?;
+        Ok(ClaimRequest { campaign: id, user, key, actor: &caller.key, trace: trace_of(headers) })
+    }
+}
+
+/// `POST /v1/campaigns/{id}/claims`, called by the router.
+pub(crate) async fn routed(
+    caller: Caller,
+    State(app): State<Arc<App>>,
+    Path(id): Path<String>,
+    headers: HeaderMap,
+    Body(body): Body,
+) -> Result<Response, Problem> {
+    let request = ClaimRequest::read(&id, &caller, &headers, &body)?;
+    Ok(claim(&app, request).await.response().map(axum::body::Body::new))
+}
+
+/// Claims, and answers with the verdict.
+pub(crate) async fn claim(app: &App, request: ClaimRequest<'_>) -> Reply {
+    let ClaimRequest { campaign: id, user, key, actor, trace } = &request;
+    let partition = app.flow.partition(id);
+    let arrived = app.presses.as_ref().map(|_| now_us());
+    let claimed =
+        dibs_trace::serve(*trace, "claim", partition.claim(id, user, key, actor), |outcome| match outcome {
+            Ok(ClaimOutcome::Refused(verdict)) => ("dibs.verdict", verdict.name().into()),
+            Ok(ClaimOutcome::Answered(answer)) => ("dibs.verdict", answer.verdict.name().into()),
+            Err(error) => ("error.type", error.to_string().into()),
+        });
+    let outcome = match claimed.await {
+        Ok(outcome) => outcome,
+        Err(error) => return Reply::Problem(error.into()),
+    };
+    if let (Some(presses), Some(arrived)) = (&app.presses, arrived) {
+        presses.record(id, user, arrived, &outcome);
+    }
+    let answer = match outcome {
+        ClaimOutcome::Refused(verdict) => return refused(app, id, user, verdict),
+        ClaimOutcome::Answered(answer) => answer,
+    };
+    let Verdict::Won { rank } = answer.verdict else {
+        return refused(app, id, user, answer.verdict);
+    };
+    let (group, index) = answer.receipt.expect("a win has a receipt");
+    let win = decided_win(partition, id, rank);
+    let receipt = group.receipt(index, app.flow.receipt_signer());
+    app.flow.receipt_signer().remember(partition.number, answer.offset, &group, index);
+    Reply::Json(StatusCode::CREATED, win.with_receipt(&app.flow, partition, "won", &receipt))
+}
+
+/// Copies a decided win from the state.
+fn decided_win(partition: &Partition, id: &str, rank: Rank) -> WinView {
+    let state = partition.state();
+    let campaign = state.campaign(id).expect("a decided campaign exists");
+    WinView::new(campaign, campaign.win_by_rank(rank).expect("a decided win exists"))
+}
+
+/// The response to a claim that did not win.
+fn refused(app: &App, id: &str, user: &str, verdict: Verdict) -> Reply {
+    match verdict {
+        Verdict::AlreadyWon { rank } => {
+            let partition = app.flow.partition(id);
+            let win = decided_win(partition, id, rank);
+            Reply::Json(StatusCode::OK, win.to_json(&app.flow, partition, Some(verdict)))
+        }
+        Verdict::Waitlisted { position } => {
+            Reply::Json(StatusCode::ACCEPTED, waiting(app, id, user, position))
+        }
+        Verdict::SoldOut => Reply::SoldOut,
+        Verdict::NotOpen => {
+            let mut problem = Problem::verdict(verdict);
+            if let Some(campaign) = app.flow.partition(id).state().campaign(id) {
+                problem = problem.with("opens_at", view::time(campaign.spec().opens_at));
+            }
+            Reply::Problem(problem)
+        }
+        Verdict::UnknownCampaign => Reply::Problem(Problem::unknown_campaign(id)),
+        other => Reply::Problem(Problem::verdict(other)),
+    }
+}
+
+fn waiting(app: &App, id: &str, user: &str, position: u64) -> Vec<u8> {
+    let mut body = serde_json::json!({
+        "verdict": "waitlisted", "campaign": id, "user": user, "position": position,
+    });
+    let state = app.flow.partition(id).state();
+    if let Some(campaign) = state.campaign(id).filter(|campaign| campaign.awaits_draw()) {
+        body["draw"] = draw::shown(campaign).expect("a draw is due");
+    }
+    body.to_string().into_bytes()
+}
+
+/// Body of the sold-out response. A static needs no reference count, which all cores would write.
+static SOLD_OUT: LazyLock<Vec<u8>> = LazyLock::new(|| Problem::verdict(Verdict::SoldOut).body());
+
+/// `GET /v1/campaigns/{id}/claims/{user}`
+pub(crate) async fn show(
+    caller: Caller,
+    State(app): State<Arc<App>>,
+    Path((id, user)): Path<(String, String)>,
+) -> Result<Response, Problem> {
+    let user = caller.user(user);
+    UserId::check(&user).map_err(Problem::invalid)?;
+    let partition = app.flow.partition(&id);
+    let (win, position) = {
+        let state = partition.state();
+        let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
+        let win = campaign.wins_of(&user).next().map(|win| WinView::new(campaign, win));
+        (win, campaign.position_of(&user))
+    };
+    if let Some(mut win) = win {
+        win.waitlist_position = position;
+        return Ok(json_response(StatusCode::OK, win.to_json(&app.flow, partition, None)));
+    }
+    let position = position.ok_or_else(|| no_claim(&app, &id, &user))?;
+    Ok(json_response(StatusCode::OK, waiting(&app, &id, &user, position)))
+}
+
+/// The answer about a user without a win. People who came too late learn their place in the line here, and not with the verdict:
+/// it is known only after all earlier presses have arrived, and the body of the verdict is the same for everybody.
+fn no_claim(app: &App, id: &str, user: &str) -> Problem {
+    let problem =
+        Problem::new(StatusCode::NOT_FOUND, "no_claim", "This user holds nothing and does not wait here");
+    let Some(press) = app.presses.as_ref().and_then(|presses| presses.recorder.late_press(id, user)) else {
+        return problem;
+    };
+    let last_win = app.flow.partition(id).state().campaign(id).and_then(last_win_at);
+    let mut problem = problem.with("pressed_at", view::time(Timestamp(press.at_us / 1_000)));
+    if let Some(at) = last_win {
+        problem = problem.with("last_win_at", view::time(at));
+    }
+    // In a cluster, each node numbers its own presses only.
+    if app.flow.is_in_cluster() { problem } else { problem.with("number", press.number) }
+}
+
+#[derive(Deserialize, Default)]
+#[serde(deny_unknown_fields)]
+struct RankBody {
+    #[serde(default)]
+    rank: Option<u32>,
+}
+
+/// Reads the optional rank from the body of a `confirm` or `cancel`.
+fn requested_rank(body: &[u8]) -> Result<Option<u32>, Problem> {
+    if body.is_empty() {
+        return Ok(None);
+    }
+    let body: RankBody = parse(body)?;
+    match body.rank {
+        Some(0) => Err(Problem::invalid("ranks count from 1")),
+        rank => Ok(rank),
+    }
+}
+
+/// `POST …/confirm`
+pub(crate) async fn confirm(
+    caller: Caller,
+    State(app): State<Arc<App>>,
+    Path((id, user)): Path<(String, String)>,
+    headers: HeaderMap,
+    Body(body): Body,
+) -> Result<Response, Problem> {
+    let user = caller.user(user);
+    UserId::check(&user).map_err(Problem::invalid)?;
+    let (rank, key) = (requested_rank(&body)?, request_key(&headers)?);
+    let partition = app.flow.partition(&id);
+    let service_confirms = {
+        let state = partition.state();
+        state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?.spec().service_confirms
+    };
+    if service_confirms {
+        caller.must_act_for_users()?;
+    }
+    let command = Command::Confirm { user: user.into(), rank, key: key.into() };
+    match partition.command(&id, &command, &caller.key).await?.verdict {
+        verdict @ Verdict::Confirmed { rank } => {
+            let win = decided_win(partition, &id, rank);
+            Ok(json_response(StatusCode::OK, win.to_json(&app.flow, partition, Some(verdict))))
+        }
+        other => Err(Problem::verdict(other)),
+    }
+}
+
+/// `POST …/cancel`
+pub(crate) async fn cancel(
+    caller: Caller,
+    State(app): State<Arc<App>>,
+    Path((id, user)): Path<(String, String)>,
+    headers: HeaderMap,
+    Body(body): Body,
+) -> Result<Response, Problem> {
+    let user = caller.user(user);
+    UserId::check(&user).map_err(Problem::invalid)?;
+    let (requested, key) = (requested_rank(&body)?, request_key(&headers)?);
+    let partition = app.flow.partition(&id);
+    let rank = {
+        let state = partition.state();
+        let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
+        // Under rules 1, the log would give up another win for each repeated `cancel` without a rank.
+        match campaign.latest_claim(&user) {
+            _ if campaign.spec().rules > 1 || requested.is_some() => requested,
+            Some(LatestClaim::Won(win)) => Some(win.rank),
+            Some(LatestClaim::Left) => return Ok(left_waitlist(&id, &user)),
+            _ => None,
+        }
+    };
+    let command = Command::Cancel { user: user.as_str().into(), rank, key: key.into() };
+    match partition.command(&id, &command, &caller.key).await?.verdict {
+        Verdict::Cancelled => {}
+        other => return Err(Problem::verdict(other)),
+    }
+    let win = {
+        let state = partition.state();
+        let campaign = state.campaign(&id).ok_or(CommandError::Unknown)?;
+        let win = match rank {
+            Some(rank) => campaign.win_by_rank(rank),
+            None => campaign.cancelled_win(&user, key),
+        };
+        win.map(|win| WinView::new(campaign, win))
+    };
+    Ok(match win {
+        Some(win) => {
+            json_response(StatusCode::OK, win.to_json(&app.flow, partition, Some(Verdict::Cancelled)))
+        }
+        None => left_waitlist(&id, &user),
+    })
+}
+
+/// The response to a `cancel` that gave up a place on the waitlist, so that there is no win to show.
+fn left_waitlist(campaign: &str, user: &str) -> Response {
+    axum::Json(serde_json::json!({"verdict": "cancelled", "campaign": campaign, "user": user}))
+        .into_response()
+}

@@ -1,0 +1,87 @@
+//! Presses: records them, and shows the opening of a campaign.
+
+use std::{sync::Arc, time::Duration};
+
+use axum::{Json, extract::State};
+use dibs_client::ClientError;
+use dibs_flow::{Answer, ClaimOutcome};
+use dibs_model::{Timestamp, Verdict};
+use dibs_presses::{PressCounts, PressReader, Recorder, STEP_MS};
+use serde_json::{Value, json};
+use tokio::time::timeout;
+
+use crate::{
+    App, view,
+    wire::{extract::Path, problem::Problem},
+};
+
+/// Longest time for reading the presses.
+const READ_TIME: Duration = Duration::from_secs(20);
+
+/// Where presses are recorded and read.
+pub struct Presses {
+    /// Takes the answered presses.
+    pub recorder: Arc<Recorder>,
+    /// Reads the presses of all nodes.
+    pub reader: PressReader,
+}
+
+impl Presses {
+    /// Records the answer to a claim. Unknown campaigns are left out, because anybody can name any number of them.
+    pub(crate) fn record(&self, campaign: &str, user: &str, arrived_us: i64, outcome: &ClaimOutcome) {
+        let (ClaimOutcome::Refused(verdict) | ClaimOutcome::Answered(Answer { verdict, .. })) = outcome;
+        if *verdict != Verdict::UnknownCampaign {
+            let rank = if let Verdict::Won { rank } = verdict { *rank } else { 0 };
+            self.recorder.record(campaign, user, arrived_us, verdict.name(), rank);
+        }
+    }
+
+    /// Counts of a campaign. `None` if it opened before this process, which does not know the earlier presses.
+    pub(crate) fn counts(&self, campaign: &str, started_at: Timestamp) -> Option<PressCounts> {
+        (self.recorder.started_us() <= started_at.0 * 1_000).then(|| self.recorder.counts(campaign))
+    }
+}
+
+/// Formats a time in microseconds since the epoch.
+pub(crate) fn time(us: i64) -> String {
+    view::time(Timestamp(us / 1_000))
+}
+
+pub(crate) async fn within<T>(read: impl Future<Output = Result<T, ClientError>>) -> Result<T, Problem> {
+    let read = timeout(READ_TIME, read).await;
+    read.map_err(|_| Problem::kafka_failed("the presses could not be read in time; ask again"))?
+        .map_err(Problem::kafka_failed)
+}
+
+/// `GET /v1/campaigns/{id}/opening`
+pub(crate) async fn opening(
+    State(app): State<Arc<App>>,
+    Path(id): Path<String>,
+) -> Result<Json<Value>, Problem> {
+    let partition = app.flow.partition(&id);
+    let (opens_at, created, stock, is_sold_out) = {
+        let state = partition.state();
+        let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
+        (campaign.spec().opens_at, campaign.created(), campaign.spec().stock, campaign.free() == 0)
+    };
+    // Without an opening time, a campaign opens when it is created.
+    let opens_at = partition.time_of(created).map_or(opens_at, |created| opens_at.max(created));
+    let mut shown = json!({
+        "opens_at": view::time(opens_at), "recorded_from": null, "recorded_until": null, "last_coupon": null, "each": 1, "presses": [],
+        "crowd": { "step_ms": STEP_MS, "counts": [] },
+    });
+    let Some(presses) = app.presses.as_ref().filter(|_| opens_at <= dibs_flow::now()) else {
+        return Ok(Json(shown));
+    };
+    let opening = within(presses.reader.opening(&id, opens_at.0 * 1_000, stock)).await?;
+    shown["recorded_from"] = opening.recorded_from_us.map(time).into();
+    shown["recorded_until"] = time(opening.recorded_until_us).into();
+    shown["last_coupon"] = opening.last_coupon(is_sold_out).map_or(Value::Null, |last| {
+        json!({ "at": time(opening.opened_at_us + last.after_us), "number": last.number, "after_us": last.after_us })
+    });
+    shown["each"] = opening.each.into();
+    let press = |press: &dibs_presses::FirstPress| json!({ "after_us": press.after_us, "number": press.number, "verdict": press.verdict });
+    shown["presses"] = opening.presses.iter().map(press).collect();
+    shown["crowd"]["counts"] = opening.crowd.into();
+    Ok(Json(shown))
+}

@@ -1,0 +1,55 @@
+//! Answers requests while the server pauses for an erasure.
+
+use std::{sync::Arc, time::Duration};
+
+use futures_util::future::BoxFuture;
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::{TcpListener, TcpStream},
+    sync::Semaphore,
+    time::{sleep, timeout},
+};
+
+use crate::wire::problem::Problem;
+
+/// For this long, new connections wait in the kernel's queue. So callers notice a short pause only as a delay.
+pub const SHORT_PAUSE: Duration = Duration::from_secs(3);
+/// Most connections at a time. The erasure needs open files too.
+const CONNECTIONS: usize = 256;
+const HEALTH: &[u8] = b"GET /healthz";
+
+/// Answers 503 to everything but `/healthz`, so that no supervisor kills the process. Runs until it is dropped.
+pub fn serve_pause(listener: TcpListener) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        sleep(SHORT_PAUSE).await;
+        let room = Arc::new(Semaphore::new(CONNECTIONS));
+        while let (Ok(permit), Ok((stream, _))) =
+            (room.clone().acquire_owned().await, listener.accept().await)
+        {
+            tokio::spawn(async move {
+                // An error concerns the client only.
+                let _ = timeout(SHORT_PAUSE, answer(stream)).await;
+                drop(permit);
+            });
+        }
+    })
+}
+
+async fn answer(mut stream: TcpStream) -> std::io::Result<u64> {
+    let mut start = [0; HEALTH.len()];
+    stream.read_exact(&mut start).await?;
+    let (head, body) = if start == HEALTH {
+        ("200 OK\r\ncontent-type: text/plain; charset=utf-8", b"ok\n".to_vec())
+    } else {
+        let problem = Problem::not_ready().detail("the server pauses to erase personal data; ask again");
+        (
+            "503 Service Unavailable\r\ncontent-type: application/problem+json\r\nretry-after: 1",
+            problem.body(),
+        )
+    };
+    let head = format!("HTTP/1.1 {head}\r\nconnection: close\r\ncontent-length: {}\r\n\r\n", body.len());
+    stream.write_all(&[head.as_bytes(), &body].concat()).await?;
+    stream.shutdown().await?;
+    // Closing with unread bytes would reset the connection, and the client could lose the answer.
+    tokio::io::copy(&mut stream, &mut tokio::io::sink()).await
+}

@@ -1,0 +1,268 @@
+//! Coupons: look up by code, redeem, take a redemption back.
+
+use std::{sync::Arc, time::Instant};
+
+use axum::{Extension, Json, extract::State, http::HeaderMap, response::Response};
+use dibs_decide::{Campaign, Status, Win};
+use dibs_model::{CampaignId, Command, Rank, Timestamp, UserId, Verdict};
+use hyper::StatusCode;
+use metrics::counter;
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::guesses::Client;
+use crate::{
+    App,
+    caller::access::Caller,
+    view::{self, WinView},
+    wire::{
+        extract::{Body, Path, Peer, Query, parse, request_key},
+        problem::Problem,
+        response::json_response,
+    },
+};
+
+#[derive(Default, Deserialize)]
+pub(crate) struct In {
+    campaign: Option<String>,
+    /// The customer who typed the code. Only coupons of this user are found, so that nobody can guess those of others.
+    user: Option<String>,
+}
+
+/// The win that a code belongs to. Limits only lookups of codes that do not exist.
+pub(crate) fn find(
+    app: &App,
+    caller: &Caller,
+    peer: Peer,
+    code: &str,
+    within: &In,
+) -> Result<(CampaignId, Rank), Problem> {
+    let found = look_up(app, code, within);
+    if found.as_ref().is_err_and(|p| p.is(StatusCode::NOT_FOUND)) {
+        counter!("dibs_unknown_codes_total", "api_key" => caller.key.to_string()).increment(1);
+        app.guesses.count(Client::new(&caller.key, peer.0), Instant::now()).map_err(|wait| {
+            let seconds = wait.as_secs() as u32 + 1;
+            Problem::new(StatusCode::TOO_MANY_REQUESTS, "too_many_guesses", "Too many unknown codes")
+                .detail("there is no such coupon, and too many codes that do not exist were looked up")
+                .retry_after(seconds)
+        })?;
+    }
+    found
+}
+
+/// Finds a code in the campaigns. No table is needed, because the code contains the rank.
+pub(crate) fn look_up(app: &App, code: &str, within: &In) -> Result<(CampaignId, Rank), Problem> {
+    // Scanners add a line end.
+    let code = code.trim();
+    let is_meant = |campaign: &Campaign, rank: Rank| {
+        let is_of_user = |win: &Win<'_>| within.user.as_deref().is_none_or(|user| user == win.user);
+        campaign.win_by_rank(rank).is_some_and(|win| win.issued && is_of_user(&win))
+    };
+    let mut found = Vec::new();
+    match within.campaign.as_deref() {
+        Some(id) => {
+            let state = app.flow.partition(id).state();
+            let codes = app.flow.codes();
+            let rank = |campaign| codes.rank(campaign, code).filter(|rank| is_meant(campaign, *rank));
+            found.extend(state.campaign(id).and_then(|c| Some((c.id().clone(), rank(c)?))));
+        }
+        None => {
+            for partition in app.flow.partitions() {
+                found.extend(partition.find_code(app.flow.codes(), code, is_meant));
+            }
+        }
+    }
+    match found.len() {
+        1 => Ok(found.remove(0)),
+        0 => Err(Problem::new(StatusCode::NOT_FOUND, "unknown_coupon", "There is no such coupon")),
+        _ => {
+            let ids: Vec<Value> = found.iter().map(|(id, _)| id.as_str().into()).collect();
+            Err(Problem::new(StatusCode::CONFLICT, "ambiguous_code", "More than one campaign has this code")
+                .detail("add ?campaign=ID")
+                .with("campaigns", ids))
+        }
+    }
+}
+
+fn shown(app: &App, id: &CampaignId, rank: Rank, verdict: Option<Verdict>) -> Response {
+    let partition = app.flow.partition(id.as_str());
+    let win = {
+        let state = partition.state();
+        let campaign = state.campaign(id.as_str()).expect("a found campaign exists");
+        let mut win = WinView::new(campaign, campaign.win_by_rank(rank).expect("a found win exists"));
+        win.api_key = campaign.actor(rank).map(Into::into);
+        win
+    };
+    json_response(StatusCode::OK, win.to_json(&app.flow, partition, verdict))
+}
+
+/// `GET /v1/coupons/{code}`
+pub(crate) async fn show(
+    caller: Caller,
+    Extension(peer): Extension<Peer>,
+    State(app): State<Arc<App>>,
+    Path(code): Path<String>,
+    Query(within): Query<In>,
+) -> Result<Response, Problem> {
+    let (id, rank) = find(&app, &caller, peer, &code, &within)?;
+    Ok(shown(&app, &id, rank, None))
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Redeem {
+    by: String,
+}
+
+/// `POST /v1/coupons/{code}/redeem`
+pub(crate) async fn redeem(
+    caller: Caller,
+    Extension(peer): Extension<Peer>,
+    State(app): State<Arc<App>>,
+    Path(code): Path<String>,
+    Query(within): Query<In>,
+    headers: HeaderMap,
+    Body(body): Body,
+) -> Result<Response, Problem> {
+    let request: Redeem = parse(&body)?;
+    let long = request.by.len() > dibs_model::limits::REDEEMER_BYTES;
+    if request.by.is_empty() || long || request.by.chars().any(char::is_control) {
+        return Err(Problem::invalid("by must be 1 to 128 bytes without control characters"));
+    }
+    let key = request_key(&headers)?;
+    let (id, rank) = find(&app, &caller, peer, &code, &within)?;
+    let command = Command::Redeem { rank, by: request.by.as_str().into(), key: key.into() };
+    let partition = app.flow.partition(id.as_str());
+    match partition.command(id.as_str(), &command, &caller.key).await?.verdict {
+        verdict @ Verdict::Redeemed { .. } => Ok(shown(&app, &id, rank, Some(verdict))),
+        verdict @ Verdict::AlreadyRedeemed { at, .. } => {
+            let state = partition.state();
+            let current = state.campaign(id.as_str()).and_then(|c| c.redemption(rank));
+            Err(already_redeemed(verdict, at, current.map(|r| (r.at, &*r.by))))
+        }
+        verdict @ Verdict::CouponExpired { at, .. } => {
+            Err(Problem::verdict(verdict).with("valid_until", view::time(at)))
+        }
+        other => Err(Problem::verdict(other)),
+    }
+}
+
+/// The refusal of a coupon that was redeemed `at` this time. `current` is the redemption now: it may have been taken back
+/// since, and even be another one.
+fn already_redeemed(verdict: Verdict, at: Timestamp, current: Option<(Timestamp, &str)>) -> Problem {
+    let problem = Problem::verdict(verdict).with("redeemed_at", view::time(at));
+    match current {
+        Some((now, by)) if now == at => problem.with("redeemed_by", by),
+        _ => problem,
+    }
+}
+
+/// `POST /v1/coupons/{code}/unredeem`
+pub(crate) async fn unredeem(
+    caller: Caller,
+    Extension(peer): Extension<Peer>,
+    State(app): State<Arc<App>>,
+    Path(code): Path<String>,
+    Query(within): Query<In>,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    let key = request_key(&headers)?;
+    let (id, rank) = find(&app, &caller, peer, &code, &within)?;
+    let partition = app.flow.partition(id.as_str());
+    let command = Command::Unredeem { rank, key: key.into() };
+    match partition.command(id.as_str(), &command, &caller.key).await?.verdict {
+        verdict @ Verdict::Unredeemed { .. } => Ok(shown(&app, &id, rank, Some(verdict))),
+        other => Err(Problem::verdict(other)),
+    }
+}
+
+/// `GET /v1/users/{user}/coupons`: the user's coupons and reservations in all campaigns.
+pub(crate) async fn of_user(
+    caller: Caller,
+    State(app): State<Arc<App>>,
+    Path(user): Path<String>,
+) -> Result<Json<Value>, Problem> {
+    let user = caller.user(user);
+    UserId::check(&user).map_err(Problem::invalid)?;
+    let mut coupons = Vec::new();
+    for partition in app.flow.partitions() {
+        let mut wins = Vec::new();
+        for campaign in partition.state().campaigns().iter().filter_map(|c| c.load_for(&user)) {
+            let from = wins.len();
+            let held = campaign.wins_of(&user).filter(|w| w.issued || w.status == Status::Reserved);
+            wins.extend(held.map(|win| WinView::new(campaign, win)));
+            // Oldest first.
+            wins[from..].reverse();
+        }
+        for win in wins {
+            let shown = win.to_json(&app.flow, partition, None);
+            coupons.push(serde_json::from_slice::<Value>(&shown).expect("our own JSON"));
+        }
+    }
+    Ok(Json(serde_json::json!({ "coupons": coupons })))
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Page {
+    after: Option<Rank>,
+    limit: Option<Rank>,
+}
+
+/// `GET /v1/campaigns/{id}/coupons`: a page of all coupons, in the order of their ranks.
+pub(crate) async fn of_campaign(
+    State(app): State<Arc<App>>,
+    Path(id): Path<String>,
+    Query(page): Query<Page>,
+) -> Result<Json<Value>, Problem> {
+    let limit = page.limit.unwrap_or(100);
+    if !(1..=1_000).contains(&limit) {
+        return Err(Problem::invalid("limit must be 1 to 1000"));
+    }
+    let after = page.after.unwrap_or(0);
+    let last = after.saturating_add(limit);
+    let (mut coupons, mut code_numbers) = (Vec::new(), Vec::new());
+    let (campaign, codes, ranks) = {
+        let state = app.flow.partition(&id).state();
+        let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
+        for rank in after.saturating_add(1)..=last.min(campaign.ranks()) {
+            if let Some(win) = campaign.win_by_rank(rank).filter(|win| win.issued) {
+                code_numbers.push(campaign.code_number(rank));
+                coupons.push(serde_json::json!({
+                    "campaign": id, "rank": rank, "user": win.user, "state": win.status.name(),
+                    "claimed_at": view::time(win.timestamp),
+                }));
+            }
+        }
+        (campaign.id().clone(), campaign.spec().codes.clone(), campaign.ranks())
+    };
+    // The codes are computed after the state was released, because the decider needs it.
+    for (coupon, number) in coupons.iter_mut().zip(code_numbers) {
+        let code = number.and_then(|number| app.flow.codes().code_of(&campaign, &codes, number));
+        if let Some(code) = code {
+            coupon["code"] = code.to_string().into();
+        }
+    }
+    let mut body = serde_json::json!({ "coupons": coupons });
+    if last < ranks {
+        body["next"] = last.into();
+    }
+    Ok(Json(body))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_redemption_that_was_taken_back_meanwhile_has_no_redeemer() {
+        let (rank, at) = (1, Timestamp(1_000));
+        let shown = |current| {
+            let problem = already_redeemed(Verdict::AlreadyRedeemed { rank, at }, at, current);
+            let body: Value = serde_json::from_slice(&problem.body()).unwrap();
+            (body["redeemed_at"].is_string(), body["redeemed_by"].as_str().map(str::to_owned))
+        };
+        assert_eq!(shown(Some((at, "till 1"))), (true, Some("till 1".into())));
+        assert_eq!(shown(None), (true, None));
+        assert_eq!(shown(Some((Timestamp(2_000), "till 2"))), (true, None));
+    }
+}

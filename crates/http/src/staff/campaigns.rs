@@ -1,0 +1,304 @@
+//! Campaigns: create, list, show, change.
+
+use std::sync::Arc;
+
+use axum::{
+    Json,
+    extract::State,
+    http::HeaderMap,
+    response::{IntoResponse, Response},
+};
+use dibs_decide::{Campaign, CampaignChange, ChangeKind};
+use dibs_model::{CampaignId, CodeSource, Command, Verdict};
+use hyper::StatusCode;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::{
+    codes,
+    definition::{Change, Create, invalid_field},
+};
+use crate::{
+    App,
+    caller::access::Caller,
+    view::{self, shown, with_note},
+    wire::{
+        extract::{Body, Path, Query, parse, request_key},
+        problem::Problem,
+    },
+};
+
+/// `POST /v1/campaigns`
+pub(crate) async fn create(
+    caller: Caller,
+    State(app): State<Arc<App>>,
+    Body(body): Body,
+) -> Result<Response, Problem> {
+    let request: Create = parse(&body)?;
+    let partition = app.flow.partition(&request.id);
+    let existing = partition.state().campaign(&request.id).map(|campaign| campaign.spec().clone());
+    let (id, spec) = request.spec(existing.as_ref())?;
+    let imported = spec.codes == CodeSource::Imported;
+    if imported {
+        codes::check_stock(&app, &id, spec.stock)?;
+    }
+    let answer = partition.command(id.as_str(), &Command::Create(Box::new(spec)), &caller.key).await?;
+    match answer.verdict {
+        Verdict::Created => {
+            if imported {
+                app.flow.announce_codes(&id, &caller.key).await?;
+            }
+            let status = if existing.is_some() { StatusCode::OK } else { StatusCode::CREATED };
+            Ok((status, Json(with_note(&app, id.as_str())?)).into_response())
+        }
+        other => Err(Problem::verdict(other)),
+    }
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Page {
+    #[serde(default = "fifty")]
+    limit: usize,
+    after: Option<String>,
+    label: Option<String>,
+    /// Whether old campaigns are listed too.
+    all: Option<bool>,
+}
+
+fn fifty() -> usize {
+    50
+}
+
+/// `GET /v1/campaigns`
+pub(crate) async fn list(
+    State(app): State<Arc<App>>,
+    headers: HeaderMap,
+    Query(page): Query<Page>,
+) -> Result<Json<Value>, Problem> {
+    if !(1..=1_000).contains(&page.limit) {
+        return Err(Problem::invalid("limit must be 1 to 1000"));
+    }
+    let after = page.after.as_deref().unwrap_or_default();
+    let has_label = |campaign: &&dibs_decide::Listing| {
+        page.label.as_deref().is_none_or(|label| campaign.spec().has_label(label))
+    };
+    let all = page.all.unwrap_or_else(|| page.label.is_some() || app.flow.settings().defaults() < 2);
+    let mut ids: Vec<CampaignId> = Vec::new();
+    for partition in app.flow.partitions() {
+        // One more tells whether there is another page.
+        let state = partition.state();
+        let campaigns: Box<dyn Iterator<Item = _>> = match all {
+            true => Box::new(state.campaigns_after(after)),
+            false => Box::new(state.current_after(after, dibs_flow::now())),
+        };
+        let found = campaigns.filter(has_label).take(page.limit + 1);
+        ids.extend(found.map(|campaign| campaign.id().clone()));
+    }
+    ids.sort();
+    let has_more = ids.len() > page.limit;
+    ids.truncate(page.limit);
+    let is_staff = app.is_staff(&headers).await;
+    let campaigns: Result<Vec<Value>, Problem> = ids
+        .iter()
+        .map(|id| if is_staff { with_note(&app, id.as_str()) } else { shown(&app, id.as_str()) })
+        .collect();
+    let mut body = json!({ "campaigns": campaigns? });
+    if let Some(last) = ids.last().filter(|_| has_more) {
+        body["next"] = last.as_str().into();
+    }
+    Ok(Json(body))
+}
+
+/// `GET /v1/campaigns/{id}`
+pub(crate) async fn show(
+    State(app): State<Arc<App>>,
+    headers: HeaderMap,
+    Path(id): Path<String>,
+) -> Result<Json<Value>, Problem> {
+    if app.is_staff(&headers).await { with_note(&app, &id) } else { shown(&app, &id) }.map(Json)
+}
+
+/// `POST /v1/campaigns/{id}/change`
+pub(crate) async fn change_definition(
+    caller: Caller,
+    State(app): State<Arc<App>>,
+    Path(id): Path<String>,
+    headers: HeaderMap,
+    Body(body): Body,
+) -> Result<Json<Value>, Problem> {
+    let change = parse::<Change>(&body)?.spec()?;
+    let key = request_key(&headers)?;
+    let (campaign, needs_codes, fixed) = {
+        let state = app.flow.partition(&id).state();
+        let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
+        change.apply(campaign.spec()).check().map_err(|error| {
+            // The pattern stays, so the stock is too large for it.
+            let field = if error.field() == "code_pattern" { "stock" } else { error.field() };
+            invalid_field(field, &error)
+        })?;
+        let spec = campaign.spec();
+        let is_open = spec.opens_at <= dibs_flow::now();
+        let fixed = change.fixed_field(spec).filter(|_| is_open).unwrap_or("opens_at");
+        (campaign.id().clone(), spec.codes == CodeSource::Imported, fixed)
+    };
+    if let Some(stock) = change.stock.filter(|_| needs_codes) {
+        codes::check_stock(&app, &campaign, stock).map_err(|problem| problem.with("field", "stock"))?;
+    }
+    let command = Command::Change { change: Box::new(change), key: key.into() };
+    match app.flow.partition(&id).command(&id, &command, &caller.key).await?.verdict {
+        Verdict::Done => with_note(&app, &id).map(Json),
+        Verdict::Conflict => {
+            Err(Problem::new(StatusCode::CONFLICT, "too_late", "It is too late for this change").detail(
+                "after the opening, stock, opens_at, per_user_limit, hold_seconds and draw_seconds stay, and coupons can only be \
+                 valid for longer; add coupons with a restock. opens_at cannot change if the campaign has an intake topic",
+            )
+            .with("field", fixed))
+        }
+        other => Err(Problem::verdict(other)),
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Restock {
+    units: u64,
+}
+
+/// `POST /v1/campaigns/{id}/restock`
+pub(crate) async fn restock(
+    caller: Caller,
+    State(app): State<Arc<App>>,
+    Path(id): Path<String>,
+    headers: HeaderMap,
+    Body(body): Body,
+) -> Result<Json<Value>, Problem> {
+    let request: Restock = parse(&body)?;
+    if !(1..=dibs_model::limits::STOCK).contains(&request.units) {
+        return Err(Problem::invalid(format!("units must be 1 to {}", dibs_model::limits::STOCK)));
+    }
+    let key = request_key(&headers)?;
+    let codes_needed = {
+        let state = app.flow.partition(&id).state();
+        let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
+        // A retry adds nothing, so it needs no codes.
+        let units = if campaign.restocked(key).is_some() { 0 } else { request.units };
+        if units > 0 && !campaign.has_codes_for(units) {
+            return Err(Problem::verdict(Verdict::StockLimit).detail(
+                "the codes of so many coupons could be guessed: create a campaign with a longer code pattern",
+            ));
+        }
+        let imported = campaign.spec().codes == CodeSource::Imported && units > 0;
+        imported.then(|| (campaign.id().clone(), campaign.stock() + units))
+    };
+    if let Some((id, stock)) = codes_needed {
+        codes::check_stock(&app, &id, stock)?;
+    }
+    let command = Command::Restock { units: request.units, key: key.into() };
+    let partition = app.flow.partition(&id);
+    match partition.command(&id, &command, &caller.key).await?.verdict {
+        Verdict::Restocked { stock } => {
+            let earlier =
+                partition.state().campaign(&id).and_then(|campaign| restocked_units(campaign, stock));
+            match earlier.filter(|units| *units != request.units) {
+                Some(units) => {
+                    Err(Problem::key_reused(format!("the restock with this key added {units} units")))
+                }
+                None => shown(&app, &id).map(Json),
+            }
+        }
+        other => Err(Problem::verdict(other)),
+    }
+}
+
+/// Units of the restock that led to this stock. `None` if the list of changes does not tell.
+fn restocked_units(campaign: &Campaign, stock: u64) -> Option<u64> {
+    let mut reached = campaign.stock();
+    for change in campaign.changes().rev() {
+        match change.kind {
+            ChangeKind::Restock { units } if reached == stock => return Some(units),
+            ChangeKind::Restock { units } => reached -= units,
+            // It may have replaced the stock.
+            ChangeKind::Change => return None,
+            _ => {}
+        }
+    }
+    None
+}
+
+/// `POST /v1/campaigns/{id}/pause`
+pub(crate) async fn pause(
+    caller: Caller,
+    State(app): State<Arc<App>>,
+    Path(id): Path<String>,
+    headers: HeaderMap,
+) -> Result<Json<Value>, Problem> {
+    let key = request_key(&headers)?.into();
+    change(&app, &caller, &id, Command::Pause { key }).await
+}
+
+/// `POST /v1/campaigns/{id}/resume`
+pub(crate) async fn resume(
+    caller: Caller,
+    State(app): State<Arc<App>>,
+    Path(id): Path<String>,
+    headers: HeaderMap,
+) -> Result<Json<Value>, Problem> {
+    let key = request_key(&headers)?.into();
+    change(&app, &caller, &id, Command::Resume { key }).await
+}
+
+/// `POST /v1/campaigns/{id}/close`
+pub(crate) async fn close(
+    caller: Caller,
+    State(app): State<Arc<App>>,
+    Path(id): Path<String>,
+    headers: HeaderMap,
+) -> Result<Json<Value>, Problem> {
+    let key = request_key(&headers)?.into();
+    change(&app, &caller, &id, Command::Close { key }).await
+}
+
+async fn change(app: &App, caller: &Caller, id: &str, command: Command<'_>) -> Result<Json<Value>, Problem> {
+    if app.flow.partition(id).state().campaign(id).is_none() {
+        return Err(Problem::unknown_campaign(id));
+    }
+    match app.flow.partition(id).command(id, &command, &caller.key).await?.verdict {
+        Verdict::Done => shown(app, id).map(Json),
+        other => Err(Problem::verdict(other)),
+    }
+}
+
+/// `GET /v1/campaigns/{id}/changes`: what happened to the campaign, when and with which API key.
+pub(crate) async fn changes(
+    State(app): State<Arc<App>>,
+    Path(id): Path<String>,
+) -> Result<Json<Value>, Problem> {
+    let partition = app.flow.partition(&id);
+    let (mut changes, last_coupon) = {
+        let state = partition.state();
+        let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
+        let last_win = campaign.win_by_rank(campaign.ranks()).filter(|_| campaign.free() == 0);
+        let changes: Vec<_> = campaign.changes().map(|change| (change.at, shown_change(change))).collect();
+        (changes, last_win.map(|win| win.decided))
+    };
+    // No command sells a campaign out, so the state does not list it.
+    if let Some(at) = last_coupon.and_then(|offset| partition.time_of(offset)) {
+        let place = changes.partition_point(|(time, _)| *time <= at);
+        changes.insert(place, (at, json!({ "at": view::time(at), "change": Verdict::SoldOut.name() })));
+    }
+    Ok(Json(json!({ "changes": changes.into_iter().map(|(_, shown)| shown).collect::<Vec<_>>() })))
+}
+
+fn shown_change(change: &CampaignChange) -> Value {
+    let mut shown = json!({ "at": view::time(change.at), "change": change.kind.name() });
+    match change.kind {
+        ChangeKind::Restock { units } => shown["units"] = units.into(),
+        ChangeKind::Codes { imported } => shown["imported"] = imported.into(),
+        ChangeKind::RemoveCodes { removed } => shown["removed"] = removed.into(),
+        _ => {}
+    }
+    if !change.actor.is_empty() {
+        shown["api_key"] = (&*change.actor).into();
+    }
+    shown
+}

@@ -1,0 +1,88 @@
+//! For operators: health, readiness, metrics, public keys, the audit and the API's description.
+
+use std::{sync::Arc, time::Instant};
+
+use axum::{Json, extract::State, response::IntoResponse};
+use hyper::{StatusCode, header};
+use serde_json::{Value, json};
+use tokio::sync::Mutex;
+
+use crate::{App, wire::problem::Problem};
+
+/// The OpenAPI 3.1 document. Tests compare it with the routes and their responses.
+pub(crate) const OPENAPI: &str = include_str!("../openapi.json");
+
+/// `GET /healthz`: the process runs.
+pub(crate) async fn health() -> &'static str {
+    "ok\n"
+}
+
+/// `GET /readyz`: whether claims can be answered.
+pub(crate) async fn ready(State(app): State<Arc<App>>) -> Result<&'static str, Problem> {
+    if app.flow.is_ready() {
+        return Ok("ready\n");
+    }
+    let problem = Problem::not_ready();
+    Err(match failure(&app) {
+        Some(failure) => problem.detail(failure),
+        None => problem,
+    })
+}
+
+/// Why this node cannot answer claims. `None` if it can, or will as soon as it has replayed the log.
+pub(crate) fn failure(app: &App) -> Option<String> {
+    match app.flow.damage() {
+        Some(damage) => Some(format!("restore the data folder from a copy: {damage}")),
+        None if app.flow.is_broken() => {
+            Some("the log cannot be written any more: restart the server, which verifies it".to_owned())
+        }
+        None if !app.flow.is_answering() => {
+            Some("the Kafka cluster accepts no claims: the log of this server names the cause".to_owned())
+        }
+        None => None,
+    }
+}
+
+/// `GET /metrics`
+pub(crate) async fn metrics(State(app): State<Arc<App>>) -> impl IntoResponse {
+    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], app.render_metrics())
+}
+
+/// `GET /v1/keys`
+pub(crate) async fn keys(State(app): State<Arc<App>>) -> Json<Value> {
+    Json(
+        json!({ "keys": [{ "use": "receipts", "algorithm": "Ed25519", "public_key": app.flow.receipt_signer().public_key() }] }),
+    )
+}
+
+/// `GET /v1/openapi.json`
+pub(crate) async fn openapi() -> impl IntoResponse {
+    ([(header::CONTENT_TYPE, "application/json")], OPENAPI)
+}
+
+/// The latest audit and its start. An audit reads the whole log and has a state of its own, so only one runs at a time.
+#[derive(Default)]
+pub(crate) struct Audits(Mutex<Option<(Instant, Value)>>);
+
+/// `POST /v1/audit`: decides the whole log again and compares the ledger with it. Callers that wait for the same audit share
+/// the next one.
+pub(crate) async fn audit(State(app): State<Arc<App>>) -> Result<Json<Value>, Problem> {
+    let asked_at = Instant::now();
+    let mut latest = app.audits.0.lock().await;
+    if let Some((_, shared)) = latest.as_ref().filter(|(begun_at, _)| *begun_at >= asked_at) {
+        return Ok(Json(shared.clone()));
+    }
+    let begun_at = Instant::now();
+    match (app.auditor)().await {
+        Ok(audit) => {
+            let mut shown = serde_json::to_value(&audit).expect("an audit is JSON");
+            shown["exact"] = audit.is_exact().into();
+            *latest = Some((begun_at, shown.clone()));
+            Ok(Json(shown))
+        }
+        Err(error) => {
+            Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "audit_failed", "The audit could not be made")
+                .detail(error))
+        }
+    }
+}

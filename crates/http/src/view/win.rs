@@ -1,0 +1,141 @@
+//! A win as the API shows it.
+
+use dibs_decide::{Campaign, Redemption, Status, Win};
+use dibs_flow::{Flow, Partition};
+use dibs_model::{CampaignId, CodeSource, Offset, Rank, Timestamp, Verdict, command::write_json_string};
+
+use super::time::time;
+
+/// A copy of a win. Code and receipt are made from it after the state was released, because the decider needs the
+/// state.
+pub(crate) struct WinView {
+    campaign: CampaignId,
+    codes: CodeSource,
+    code_number: Option<u32>,
+    pub(crate) user: Box<str>,
+    rank: Rank,
+    pub(crate) status: Status,
+    offset: Offset,
+    timestamp: Timestamp,
+    decided: Offset,
+    issued: bool,
+    confirm_by: Option<Timestamp>,
+    redemption: Option<Redemption>,
+    valid_until: Option<Timestamp>,
+    /// The user's place on the waitlist for another win.
+    pub(crate) waitlist_position: Option<u64>,
+    /// Name of the API key that redeemed or cancelled the coupon. Shown to staff only.
+    pub(crate) api_key: Option<Box<str>>,
+}
+
+impl WinView {
+    pub(crate) fn new(campaign: &Campaign, win: Win<'_>) -> WinView {
+        WinView {
+            campaign: campaign.id().clone(),
+            codes: campaign.spec().codes.clone(),
+            code_number: campaign.code_number(win.rank),
+            user: win.user.into(),
+            rank: win.rank,
+            status: win.status,
+            offset: win.offset,
+            timestamp: win.timestamp,
+            decided: win.decided,
+            issued: win.issued,
+            confirm_by: campaign.confirm_by(win.rank),
+            redemption: campaign.redemption(win.rank).cloned(),
+            valid_until: campaign.valid_until(&win),
+            waitlist_position: None,
+            api_key: None,
+        }
+    }
+
+    /// The win as JSON with a receipt of its own. Without a verdict, the member `verdict` shows the state of the
+    /// win.
+    pub(crate) fn to_json(&self, flow: &Flow, partition: &Partition, verdict: Option<Verdict>) -> Vec<u8> {
+        let receipt = flow.receipt_signer().sign(&dibs_coupon::receipt::SignedWin {
+            campaign: self.campaign.as_str().into(),
+            user: self.user.as_ref().into(),
+            partition: partition.number,
+            offset: self.offset,
+            timestamp: self.timestamp.0,
+            rank: self.rank,
+        });
+        let verdict =
+            verdict.map_or(if self.status == Status::Reserved { "held" } else { "won" }, Verdict::name);
+        self.with_receipt(flow, partition, verdict, &receipt)
+    }
+
+    /// The win as JSON. Written by hand, because this is the response of the hot path.
+    pub(crate) fn with_receipt(
+        &self,
+        flow: &Flow,
+        partition: &Partition,
+        verdict: &str,
+        receipt: &str,
+    ) -> Vec<u8> {
+        use std::io::Write;
+        const INFALLIBLE: &str = "writing into memory";
+        let mut out = Vec::with_capacity(1_024);
+        out.extend_from_slice(br#"{"verdict":""#);
+        out.extend_from_slice(verdict.as_bytes());
+        out.extend_from_slice(br#"","campaign":"#);
+        write_json_string(self.campaign.as_str(), &mut out);
+        out.extend_from_slice(br#","user":"#);
+        write_json_string(&self.user, &mut out);
+        write!(out, r#","rank":{},"state":"{}""#, self.rank, self.status.name()).expect(INFALLIBLE);
+        if let Some(deadline) = self.confirm_by {
+            write!(out, r#","confirm_by":"{}""#, time(deadline)).expect(INFALLIBLE);
+        }
+        if self.issued
+            && let Some(number) = self.code_number
+            && let Some(code) = flow.codes().code_of(&self.campaign, &self.codes, number)
+        {
+            out.extend_from_slice(br#","code":"#);
+            write_json_string(&code, &mut out);
+        }
+        let (partition_number, offset, timestamp) = (partition.number, self.offset, time(self.timestamp));
+        write!(
+            out,
+            r#","claim":{{"partition":{partition_number},"offset":{offset},"timestamp":"{timestamp}"}}"#
+        )
+        .expect(INFALLIBLE);
+        if self.issued {
+            self.write_issuance(flow, partition, &mut out);
+        }
+        if let Some(end) = self.valid_until {
+            write!(out, r#","valid_until":"{}""#, time(end)).expect(INFALLIBLE);
+        }
+        if let Some(used) = &self.redemption {
+            out.extend_from_slice(br#","redeemed_by":"#);
+            write_json_string(&used.by, &mut out);
+            write!(out, r#","redeemed_at":"{}""#, time(used.at)).expect(INFALLIBLE);
+        }
+        if let Some(key) = &self.api_key {
+            out.extend_from_slice(br#","api_key":"#);
+            write_json_string(key, &mut out);
+        }
+        if let Some(position) = self.waitlist_position {
+            write!(out, r#","waitlist_position":{position}"#).expect(INFALLIBLE);
+        }
+        out.extend_from_slice(br#","receipt":""#);
+        out.extend_from_slice(receipt.as_bytes());
+        out.extend_from_slice(br#""}"#);
+        out
+    }
+
+    /// Writes whether the coupon is in the ledger, or how soon it will be.
+    fn write_issuance(&self, flow: &Flow, partition: &Partition, out: &mut Vec<u8>) {
+        use std::io::Write;
+        if self.decided < partition.issuance.next_offset() {
+            out.extend_from_slice(br#","issuance":{"state":"issued"}"#);
+            return;
+        }
+        let issued = partition.issuance.issued(self.campaign.as_str());
+        let position = u64::from(self.rank).saturating_sub(issued).max(1);
+        write!(out, r#","issuance":{{"state":"pending","position":{position}"#).expect("writing into memory");
+        if let Some(rate) = flow.issue_rate(partition) {
+            write!(out, r#","eta_ms":{}"#, position * 1_000 / rate).expect("writing into memory");
+        }
+        out.push(b'}');
+    }
+}

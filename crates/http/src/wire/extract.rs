@@ -1,0 +1,107 @@
+//! Extractors for handlers. They answer unreadable requests with problem details; those of axum would answer with plain text.
+
+use std::{net::IpAddr, sync::Arc, time::Duration};
+
+use axum::extract::{FromRequest, FromRequestParts, Request, rejection::BytesRejection};
+use bytes::Bytes;
+use dibs_model::RequestKey;
+use dibs_trace::Trace;
+use hyper::{HeaderMap, StatusCode, header, http::request::Parts};
+use serde::{Deserialize, de::DeserializeOwned};
+
+use super::problem::Problem;
+use crate::App;
+
+// A name that is given as a text would be parsed for each claim.
+static IDEMPOTENCY_KEY: header::HeaderName = header::HeaderName::from_static("idempotency-key");
+static TRACEPARENT: header::HeaderName = header::HeaderName::from_static(dibs_trace::HEADER);
+
+/// The address of the client that sent a request.
+#[derive(Clone, Copy)]
+pub(crate) struct Peer(pub(crate) IpAddr);
+
+/// The variables of the path.
+pub(crate) struct Path<T>(pub(crate) T);
+
+impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequestParts<S> for Path<T> {
+    type Rejection = Problem;
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
+        let axum::extract::Path(path) = axum::extract::Path::from_request_parts(parts, state)
+            .await
+            .map_err(|e| Problem::invalid(format!("the path: {e}")))?;
+        Ok(Path(path))
+    }
+}
+
+/// The query string.
+pub(crate) struct Query<T>(pub(crate) T);
+
+impl<T: DeserializeOwned, S: Send + Sync> FromRequestParts<S> for Query<T> {
+    type Rejection = Problem;
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
+        let axum::extract::Query(query) = axum::extract::Query::from_request_parts(parts, state)
+            .await
+            .map_err(|e| Problem::invalid(format!("the query: {}", e.body_text())))?;
+        Ok(Query(query))
+    }
+}
+
+/// Parses a body that must be a JSON object. Serde alone would accept an array for a struct.
+pub(crate) fn parse<'b, T: Deserialize<'b>>(body: &'b [u8]) -> Result<T, Problem> {
+    if body.trim_ascii_start().first() != Some(&b'{') {
+        return Err(Problem::invalid("the body must be a JSON object"));
+    }
+    serde_json::from_slice(body).map_err(|e| Problem::invalid(format!("the body: {e}")))
+}
+
+/// The whole body. It must fit the route's size limit and arrive within [`Timeouts::body`](crate::Timeouts::body).
+pub(crate) struct Body(pub(crate) Bytes);
+
+impl FromRequest<Arc<App>> for Body {
+    type Rejection = Problem;
+    async fn from_request(request: Request, app: &Arc<App>) -> Result<Self, Problem> {
+        read_body(request, app.timeouts.body).await.map(Body)
+    }
+}
+
+/// The whole body of a code import. It must arrive within [`Timeouts::import`](crate::Timeouts::import).
+pub(crate) struct ImportBody(pub(crate) Bytes);
+
+impl FromRequest<Arc<App>> for ImportBody {
+    type Rejection = Problem;
+    async fn from_request(request: Request, app: &Arc<App>) -> Result<Self, Problem> {
+        read_body(request, app.timeouts.import).await.map(ImportBody)
+    }
+}
+
+async fn read_body(request: Request, within: Duration) -> Result<Bytes, Problem> {
+    match tokio::time::timeout(within, Bytes::from_request(request, &())).await {
+        Ok(Ok(body)) => Ok(body),
+        Ok(Err(error)) => Err(unread(&error)),
+        Err(_) => Err(Problem::body_late()),
+    }
+}
+
+fn unread(error: &BytesRejection) -> Problem {
+    match error.status() {
+        StatusCode::PAYLOAD_TOO_LARGE => Problem::body_too_large(),
+        _ => Problem::invalid(format!("the body could not be read: {}", error.body_text())),
+    }
+}
+
+/// The `Idempotency-Key` header; empty without one.
+pub(crate) fn request_key(headers: &HeaderMap) -> Result<&str, Problem> {
+    let Some(value) = headers.get(&IDEMPOTENCY_KEY) else { return Ok("") };
+    let key = std::str::from_utf8(value.as_bytes());
+    let key = key.map_err(|_| Problem::invalid("the Idempotency-Key is not UTF-8"))?;
+    RequestKey::check(key).map_err(Problem::invalid)?;
+    Ok(key)
+}
+
+/// The trace of a request that its caller samples.
+pub(crate) fn trace_of(headers: &HeaderMap) -> Option<Trace> {
+    if !dibs_trace::is_on() {
+        return None;
+    }
+    headers.get(&TRACEPARENT).and_then(|value| Trace::parse(value.as_bytes()))
+}

@@ -1,0 +1,33 @@
+//! Responses whose body is in one piece.
+
+use bytes::Bytes;
+use http_body_util::Full;
+use hyper::{
+    Response, StatusCode,
+    header::{self, HeaderValue},
+};
+
+/// Media type of an answer that is no problem.
+pub(crate) const JSON: HeaderValue = HeaderValue::from_static("application/json");
+
+/// A response whose body is in one piece.
+pub(crate) type Plain = Response<Full<Bytes>>;
+
+/// Builds a response. `parts` adds the headers, and returns status and body.
+pub(crate) fn assemble_response(
+    parts: impl FnOnce(&mut hyper::HeaderMap) -> (StatusCode, Bytes),
+) -> Response<Full<Bytes>> {
+    let mut response = Response::default();
+    let (status, body) = parts(response.headers_mut());
+    *response.status_mut() = status;
+    response.map(|()| Full::new(body))
+}
+
+/// A response with a JSON body, for axum handlers.
+pub(crate) fn json_response(status: StatusCode, body: Vec<u8>) -> axum::response::Response {
+    let response = assemble_response(|headers| {
+        headers.insert(header::CONTENT_TYPE, JSON);
+        (status, body.into())
+    });
+    response.map(axum::body::Body::new)
+}
