@@ -1,53 +1,18 @@
 //! The page with the button. It is the same for everybody, so that a CDN can carry it. Its script replaces the content of
 //! `<dibs-button>`. Browsers without scripts send the form in it, and get the answer as a page.
 
-use std::{fmt::Write, sync::LazyLock};
+use std::fmt::Write;
 
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::{HeaderMap, Response, header};
-use serde::Deserialize;
 use serde_json::Value;
 
 use crate::{
     files::{HTML, send, tag},
-    shop::{Shop, Text},
+    language::Language,
+    shop::{POLICY, Shop, Text},
 };
-
-/// Nothing may be loaded from elsewhere, and no text can become a script or a style.
-pub(crate) const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
-                                 form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
-
-/// The texts of the page and its script, from the same file.
-static WORDS: LazyLock<Value> = LazyLock::new(|| {
-    let json = include_str!("../event/dibs-words.js").trim_start_matches("export default ");
-    serde_json::from_str(json).expect("the words are JSON")
-});
-
-/// Language of the page.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Language {
-    /// Korean.
-    #[default]
-    Ko,
-    /// English.
-    En,
-}
-
-impl Language {
-    fn code(self) -> &'static str {
-        if self == Language::Ko { "ko" } else { "en" }
-    }
-
-    fn other(self) -> Language {
-        if self == Language::Ko { Language::En } else { Language::Ko }
-    }
-
-    fn words(self) -> &'static Value {
-        &WORDS[self.code()]
-    }
-}
 
 /// How the server knows who presses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,8 +6,10 @@
 pub mod cookie;
 mod event_page;
 mod files;
+mod language;
 mod shop;
 
-pub use event_page::{Event, Language, Users};
+pub use event_page::{Event, Users};
 pub use files::respond;
+pub use language::Language;
 pub use shop::Shop;

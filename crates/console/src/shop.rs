@@ -8,9 +8,13 @@ use hyper::{HeaderMap, Response, header};
 use serde::Deserialize;
 
 use crate::{
-    event_page::{Language, POLICY},
     files::{Content, IMAGE, SCRIPT, STYLE, hash, send, tag},
+    language::Language,
 };
+
+/// Nothing may be loaded from elsewhere, and no text can become a script or a style.
+pub(crate) const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
+                                 form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
 /// Largest logo in bytes. Without it, the page has less than 30 KB.
 const LOGO_BYTES: usize = 20_000;

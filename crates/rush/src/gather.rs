@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use tokio::task::JoinSet;
 
 use crate::api::{Api, ApiError, CampaignJson, ShownClaim, ShownWin};
-use crate::load::answer;
 use crate::plan::RushPlan;
+use crate::state::answer;
 use crate::tally::Win;
 
 /// Number of connections for lookups.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::api::{ShownClaim, ShownWin};
 use crate::gather::Evidence;
-use crate::load::answer;
+use crate::state::answer;
 use crate::tally::Win;
 
 /// Number of problems with a description. Further ones are only counted.

@@ -7,7 +7,7 @@
 //!
 //! 1. [`RushArgs`]: the arguments as typed.
 //! 2. [`RushPlan`]: the validated arguments.
-//! 3. `order`, `pace`, `identity`, `wire`, `load`, `pages` and `tally`: the load.
+//! 3. `order`, `pace`, `identity`, `wire`, `state`, `load`, `pages` and `tally`: the load.
 //! 4. `gather`: reads what the server shows afterwards.
 //! 5. `judge`: finds every difference.
 //! 6. [`Report`] and [`table`]: the result.
@@ -32,6 +32,7 @@ mod progress;
 mod reply;
 mod report;
 mod run;
+mod state;
 mod table;
 mod tally;
 mod target;

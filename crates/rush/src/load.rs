@@ -2,8 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use tokio::task::JoinSet;
@@ -12,109 +11,20 @@ use crate::api::{excerpt, retry_delay};
 use crate::client::HttpClient;
 use crate::order::Press;
 use crate::outcome::Outcome;
-use crate::pace::Schedule;
 use crate::pages::Pages;
-use crate::plan::{Pace, RushPlan};
+use crate::plan::Pace;
 use crate::reply::Reply;
-use crate::tally::{Tally, Win};
+use crate::state::{Rush, STOP_CHECK_INTERVAL, answer};
+use crate::tally::{Tally, Win, lock};
 use crate::wire::{ClaimRequests, WinJson, outcome_of};
 
 /// A worker with this many waiting retries takes no new press.
 const MAX_WAITING_RETRIES: usize = 64;
-/// Interval at which a sleeping worker checks whether the load has stopped.
-pub(crate) const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// Resolution of the timer. In open mode, claims may be sent this much early, so that the timer does not
 /// delay them.
 const TIMER_RESOLUTION: Duration = Duration::from_millis(1);
 /// Longest time in µs between sending a claim and closing its connection on purpose.
 const DROP_WITHIN_US: u64 = 2_000;
-
-/// Answers that a user has received, as bits. One byte per user, because there may be millions.
-pub(crate) mod answer {
-    /// A win was acknowledged.
-    pub(crate) const WON: u8 = 1;
-    pub(crate) const SOLD_OUT: u8 = 2;
-    pub(crate) const WAITLISTED: u8 = 4;
-    /// A press ended without a verdict. It may have won.
-    pub(crate) const UNKNOWN: u8 = 8;
-}
-
-/// State that all workers share.
-pub(crate) struct Rush {
-    pub(crate) plan: RushPlan,
-    pub(crate) schedule: Schedule,
-    pub(crate) presses: Vec<Press>,
-    /// Number of idempotency keys. 0 if no keys are sent.
-    pub(crate) key_count: u16,
-    /// Answers of each user, as bits of [`answer`].
-    pub(crate) answers: Box<[AtomicU8]>,
-    /// Index of the next press.
-    next: AtomicUsize,
-    /// Time of the last response, in ms since the start.
-    last_response: AtomicU64,
-    /// Number of workers that still send presses.
-    pressing: AtomicUsize,
-    /// Whether the load has stopped.
-    stopped: AtomicBool,
-}
-
-impl Rush {
-    pub(crate) fn new(plan: RushPlan, schedule: Schedule, presses: Vec<Press>, key_count: u16) -> Rush {
-        Rush {
-            answers: (0..plan.users).map(|_| AtomicU8::new(0)).collect(),
-            pressing: AtomicUsize::new(plan.connections),
-            plan,
-            schedule,
-            presses,
-            key_count,
-            next: AtomicUsize::new(0),
-            last_response: AtomicU64::new(0),
-            stopped: AtomicBool::new(false),
-        }
-    }
-
-    /// Stops the load. Claims in flight still finish.
-    pub(crate) fn stop(&self) {
-        self.stopped.store(true, Relaxed);
-    }
-
-    pub(crate) fn is_stopped(&self) -> bool {
-        self.stopped.load(Relaxed)
-    }
-
-    /// Returns whether presses are still sent.
-    pub(crate) fn is_pressing(&self) -> bool {
-        self.pressing.load(Relaxed) > 0
-    }
-
-    /// Returns the answers of a user, as bits of [`answer`].
-    pub(crate) fn answer_of(&self, user: u32) -> u8 {
-        self.answers[user as usize].load(Relaxed)
-    }
-
-    /// Returns whether `--duration` is over.
-    fn duration_is_over(&self, now: Instant) -> bool {
-        self.plan.duration.is_some_and(|d| now >= self.schedule.opening + d)
-    }
-
-    fn next_press(&self) -> Option<Job> {
-        let index = self.next.fetch_add(1, Relaxed);
-        let press = *self.presses.get(index)?;
-        let due = self.schedule.due(index);
-        Some(Job { due, press, attempt: 0, first_sent: due })
-    }
-
-    fn ms_since_start(&self, at: Instant) -> u64 {
-        at.duration_since(self.schedule.start).as_millis() as u64
-    }
-
-    fn record_answer(&self, user: u32, answer: u8) {
-        let answers = &self.answers[user as usize];
-        if answers.load(Relaxed) & answer == 0 {
-            answers.fetch_or(answer, Relaxed);
-        }
-    }
-}
 
 /// A press to send or to retry. The order is that of `due`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -128,11 +38,6 @@ struct Job {
 
 /// One tally for each thread. Other threads lock it only for snapshots.
 pub(crate) type Tallies = Vec<Arc<Mutex<Tally>>>;
-
-/// Locks a tally. A poisoned lock is harmless, because all updates are simple additions.
-pub(crate) fn lock(tally: &Mutex<Tally>) -> MutexGuard<'_, Tally> {
-    tally.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// Starts the load threads on half of the cores, because the server may run on the same machine.
 pub(crate) fn start(rush: &Arc<Rush>) -> (Tallies, JoinSet<()>) {
@@ -203,7 +108,7 @@ impl Worker {
             }
             self.send(job).await;
         }
-        self.rush.pressing.fetch_sub(1, Relaxed);
+        self.rush.end_pressing();
     }
 
     /// Returns the next job: the earliest retry or a new press.
@@ -212,7 +117,8 @@ impl Worker {
             return self.give_up_retries();
         }
         if self.upcoming.is_none() {
-            self.upcoming = self.rush.next_press();
+            self.upcoming =
+                self.rush.next_press().map(|(press, due)| Job { due, press, attempt: 0, first_sent: due });
         }
         let now = Instant::now();
         let next_retry = self.retries.peek().map(|job| job.0.due.max(now));
@@ -266,7 +172,7 @@ impl Worker {
         let now = Instant::now();
         let (outcome, status, retry_after) = match &reply {
             Ok(reply) => {
-                self.rush.last_response.store(self.rush.ms_since_start(now), Relaxed);
+                self.rush.record_response(now);
                 (self.record_reply(&job, reply), Some(reply.status), reply.retry_after)
             }
             Err(why) => {
@@ -348,7 +254,7 @@ impl Worker {
         self.rush.record_answer(job.press.user, answer::UNKNOWN);
         lock(&self.tally).given_up += 1;
         // Without any response since the first attempt, the server is gone. Stop the load.
-        if self.rush.last_response.load(Relaxed) < self.rush.ms_since_start(job.first_sent) {
+        if !self.rush.has_response_since(job.first_sent) {
             self.rush.stop();
         }
     }

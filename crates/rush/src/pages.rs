@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use crate::client::HttpClient;
-use crate::load::{Rush, STOP_CHECK_INTERVAL, answer, lock};
-use crate::tally::Tally;
+use crate::state::{Rush, STOP_CHECK_INTERVAL, answer};
+use crate::tally::{Tally, lock};
 use crate::wire::encode_segment;
 
 /// What a browser loads with the page.

@@ -12,14 +12,15 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 use crate::api::{Api, ApiError, CampaignJson};
 use crate::gather::Evidence;
 use crate::judge::{ProblemKind, judge};
-use crate::load::{self, Rush, Tallies, lock};
+use crate::load::{self, Tallies};
 use crate::order::presses;
 use crate::outcome::Outcome;
 use crate::pace::Schedule;
 use crate::plan::{PlanError, RushPlan};
 use crate::progress::{Phase, Progress, Snapshot};
 use crate::report::{Latency, Report};
-use crate::tally::{Tally, histogram};
+use crate::state::Rush;
+use crate::tally::{Tally, histogram, lock};
 
 /// Interval at which the campaign is read. It limits the accuracy of `sold_out_after_ms` and
 /// `ledger_after_ms`.

@@ -42,6 +42,17 @@ impl ConnectOptions {
     }
 }
 
+impl DatabaseUrl {
+    /// Checks all parameters without connecting.
+    ///
+    /// # Errors
+    ///
+    /// Names the invalid parameter, without the password.
+    pub fn check(&self) -> Result<(), String> {
+        ConnectOptions::new(self, None).map(drop)
+    }
+}
+
 /// A connection. If a statement fails, [`SqlError`] tells whether the connection stays usable.
 ///
 /// In an SQLite file, calls block the thread. So use one where nothing else has to run.

@@ -11,6 +11,7 @@
 //!
 //! Public async functions return boxed futures. Otherwise each crate that awaits them would compile them again.
 
+mod column;
 mod connection;
 mod dialect;
 mod error;
@@ -27,6 +28,7 @@ mod tls;
 mod url;
 mod value;
 
+pub use column::Column;
 pub use connection::{ConnectOptions, Connection};
 pub use dialect::Dialect;
 pub use error::{SqlError, TransientCause};
@@ -35,6 +37,6 @@ pub use pool::{Pool, Pooled};
 pub use rules::ColumnRules;
 pub use sqlite::sqlite_error;
 pub use statement::Sql;
-pub use table::{Column, Table};
+pub use table::Table;
 pub use url::{Address, DatabaseUrl, without_password};
 pub use value::{TextRow, Value};

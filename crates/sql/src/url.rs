@@ -6,7 +6,7 @@ use std::{
     str::FromStr,
 };
 
-use crate::{connection::ConnectOptions, dialect::Dialect, table::Table, tls::TlsMode};
+use crate::{dialect::Dialect, table::Table, tls::TlsMode};
 
 /// Where a database is. Its texts omit the password.
 #[derive(Clone, PartialEq, Eq)]
@@ -47,15 +47,6 @@ impl FromStr for DatabaseUrl {
 }
 
 impl DatabaseUrl {
-    /// Checks all parameters without connecting.
-    ///
-    /// # Errors
-    ///
-    /// Names the invalid parameter, without the password.
-    pub fn check(&self) -> Result<(), String> {
-        ConnectOptions::new(self, None).map(drop)
-    }
-
     /// What the database understands. MariaDB is not known before a connection, and counts as MySQL.
     pub fn dialect(&self) -> Dialect {
         match self {

@@ -1,0 +1,37 @@
+//! The languages of the event page, and their words.
+
+use std::sync::LazyLock;
+
+use serde::Deserialize;
+use serde_json::Value;
+
+/// The texts of the page and its script, from the same file.
+static WORDS: LazyLock<Value> = LazyLock::new(|| {
+    let json = include_str!("../event/dibs-words.js").trim_start_matches("export default ");
+    serde_json::from_str(json).expect("the words are JSON")
+});
+
+/// Language of the page.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Language {
+    /// Korean.
+    #[default]
+    Ko,
+    /// English.
+    En,
+}
+
+impl Language {
+    pub(crate) fn code(self) -> &'static str {
+        if self == Language::Ko { "ko" } else { "en" }
+    }
+
+    pub(crate) fn other(self) -> Language {
+        if self == Language::Ko { Language::En } else { Language::Ko }
+    }
+
+    pub(crate) fn words(self) -> &'static Value {
+        &WORDS[self.code()]
+    }
+}
