@@ -141,6 +141,11 @@ fn find_people(api: &Api<'_>, code: &str) {
     let seen = at_the_till(code);
     assert_eq!(seen.expect_status(200)["user"], "ji•••");
     assert!(!seen.text().contains("jiwoo88") && seen.json()["claims"][0].get("receipt").is_none());
+    let mut expected = find(code).expect_status(200);
+    (expected["user"], expected["campaigns"]) = (json!("ji•••"), json!([]));
+    expected["claims"][0]["user"] = json!("ji•••");
+    expected["claims"][0].as_object_mut().unwrap().remove("receipt");
+    assert_eq!(seen.json(), expected);
     at_the_till("jiwoo88").expect_problem(404, "unknown_coupon");
     let refused = (0..40).map(|n| at_the_till(&format!("WRONG-{n}"))).find(|response| response.status == 429);
     refused.unwrap().expect_problem(429, "too_many_guesses");
@@ -164,8 +169,8 @@ fn rehearse(server: &Server, api: &Api<'_>) {
     rehearse(50).expect_problem(409, "no_rehearsal_now");
 }
 
-/// Answers every webhook with the current status, until the test ends.
-fn serve_webhooks(listener: TcpListener, status: Arc<AtomicU16>) {
+/// Answers every webhook with the current status, until the test ends. 429 asks for a pause of an hour.
+pub(crate) fn serve_webhooks(listener: TcpListener, status: Arc<AtomicU16>) {
     std::thread::spawn(move || {
         for stream in listener.incoming() {
             let mut stream = stream.unwrap();
@@ -178,7 +183,11 @@ fn serve_webhooks(listener: TcpListener, status: Arc<AtomicU16>) {
                 }
             }
             let status = status.load(Ordering::SeqCst);
-            let _ = write!(stream, "HTTP/1.1 {status} X\r\ncontent-length: 0\r\nconnection: close\r\n\r\n");
+            let pause = if status == 429 { "retry-after: 3600\r\n" } else { "" };
+            let _ = write!(
+                stream,
+                "HTTP/1.1 {status} X\r\n{pause}content-length: 0\r\nconnection: close\r\n\r\n"
+            );
         }
     });
 }

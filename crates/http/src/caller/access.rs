@@ -71,6 +71,11 @@ impl Caller {
         self.role
     }
 
+    /// Whether the caller may read the data of any user.
+    pub(crate) fn reads_users(&self) -> bool {
+        self.role.is_some_and(|role| READ_USER.contains(&role))
+    }
+
     /// The user that a header or a JWT names.
     pub(crate) fn proven_user(&self) -> Option<&str> {
         self.user.as_deref()

@@ -14,7 +14,7 @@ use hyper::header;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::access::{Access, Caller, READ, READ_USER};
+use super::access::{Access, Caller, READ};
 use crate::{
     App,
     wire::{
@@ -63,9 +63,8 @@ pub(crate) async fn sign_out(State(app): State<Arc<App>>, headers: HeaderMap) ->
 fn shown(app: &App, caller: Option<&Caller>) -> Value {
     let mut shown = json!({ "signed_in": caller.is_some(), "keys_exist": app.has_keys() });
     if let Some(caller) = caller {
-        let role = caller.role().unwrap_or(Role::Admin);
-        shown["role"] = role.name().into();
-        shown["reads_users"] = READ_USER.contains(&role).into();
+        shown["role"] = caller.role().map(Role::name).into();
+        shown["reads_users"] = caller.reads_users().into();
         if !caller.key.is_empty() {
             shown["api_key"] = (&*caller.key).into();
         }

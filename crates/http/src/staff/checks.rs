@@ -1,13 +1,15 @@
 //! The checks before an opening: what would make customers wait, or leave them without an answer.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use axum::{Json, extract::State};
+use dibs_decide::Phase;
 use dibs_flow::now;
 use dibs_model::{CodeSource, Timestamp};
+use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::codes;
+use super::{codes, ledger::Ping};
 use crate::{
     App,
     caller::user::UserSource,
@@ -21,80 +23,185 @@ const FREE_BYTES: u64 = 1 << 30;
 const CLOCK_MS: i64 = 1_000;
 /// Latency of the database above which coupons are written later than usual, in µs.
 const LEDGER_US: u64 = 100_000;
+/// Longest wait for the list of refused events.
+const LIST_TIMEOUT: Duration = Duration::from_secs(2);
+/// Most reasons whose refused events are counted.
+const CAUSES: usize = 1_000;
+
+/// What a check has found.
+enum Finding {
+    Opening {
+        phase: Phase,
+        opens_at: Timestamp,
+    },
+    Codes {
+        imported: u64,
+        stock: u64,
+    },
+    /// Log time never decreases. After the clock was set back, the log waits for it, and campaigns open by the log.
+    Clock {
+        log_ahead_ms: i64,
+    },
+    /// Free bytes, or why they are unknown.
+    Disk(Result<u64, String>),
+    Database(Ping),
+    /// Who says which customer claims. All of them are right in some network, so a person must judge it.
+    Claimers {
+        proven_by: &'static str,
+    },
+    /// `is_ready` is the answer of `/readyz`.
+    Log {
+        is_ready: bool,
+        ready: usize,
+        partitions: usize,
+    },
+    Events(Events),
+}
+
+/// Whether events reach their target.
+enum Events {
+    /// This server publishes none.
+    Off,
+    /// This node publishes them.
+    Here { refused: u64, failing_seconds: u64 },
+    /// Another relay publishes them. The ledger lists the refused ones, but only that relay knows if its target is away.
+    Elsewhere { refused: u64 },
+    /// Why the state is unknown.
+    Unknown(String),
+}
+
+#[derive(Serialize)]
+struct Check {
+    name: &'static str,
+    ok: bool,
+    value: Value,
+}
+
+/// The checks of a campaign.
+#[derive(Serialize)]
+pub(crate) struct Checks {
+    at: String,
+    ready: bool,
+    checks: Vec<Check>,
+}
+
+impl Finding {
+    /// Whether the event can open like this. What is unknown is never good.
+    fn is_ok(&self) -> bool {
+        match *self {
+            Finding::Opening { phase, .. } => {
+                matches!(phase, Phase::Scheduled | Phase::Open | Phase::SoldOut)
+            }
+            Finding::Codes { imported, stock } => imported >= stock,
+            Finding::Clock { log_ahead_ms } => log_ahead_ms <= CLOCK_MS,
+            Finding::Disk(Ok(free_bytes)) => free_bytes >= FREE_BYTES,
+            Finding::Database(Ping::LatencyUs(latency)) => latency <= LEDGER_US,
+            Finding::Log { is_ready, ready, partitions } => is_ready && ready == partitions,
+            Finding::Events(Events::Here { refused, failing_seconds }) => {
+                refused == 0 && failing_seconds == 0
+            }
+            Finding::Events(Events::Elsewhere { refused }) => refused == 0,
+            Finding::Claimers { .. } | Finding::Events(Events::Off) => true,
+            Finding::Disk(Err(_))
+            | Finding::Database(Ping::Error(_))
+            | Finding::Events(Events::Unknown(_)) => false,
+        }
+    }
+
+    fn check(&self) -> Check {
+        let (name, value) = match self {
+            Finding::Opening { phase, opens_at } => {
+                ("opening", json!({ "state": phase.name(), "opens_at": view::time(*opens_at) }))
+            }
+            Finding::Codes { imported, stock } => ("codes", json!({ "imported": imported, "stock": stock })),
+            Finding::Clock { log_ahead_ms } => ("clock", json!({ "log_ahead_ms": log_ahead_ms })),
+            Finding::Disk(Ok(bytes)) => ("disk", json!({ "free_bytes": bytes })),
+            Finding::Disk(Err(error)) => ("disk", json!({ "error": error })),
+            Finding::Database(ping) => ("database", json!(ping)),
+            Finding::Claimers { proven_by } => ("claimers", json!({ "proven_by": proven_by })),
+            Finding::Log { ready, partitions, .. } => {
+                ("log", json!({ "ready": ready, "partitions": partitions }))
+            }
+            Finding::Events(Events::Off) => ("events", json!({ "refused": 0, "failing_seconds": 0 })),
+            Finding::Events(Events::Here { refused, failing_seconds }) => {
+                ("events", json!({ "refused": refused, "failing_seconds": failing_seconds }))
+            }
+            Finding::Events(Events::Elsewhere { refused }) => ("events", json!({ "refused": refused })),
+            Finding::Events(Events::Unknown(error)) => ("events", json!({ "error": error })),
+        };
+        Check { name, ok: self.is_ok(), value }
+    }
+}
 
 /// `GET /v1/campaigns/{id}/checks`
 pub(crate) async fn show(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
-) -> Result<Json<Value>, Problem> {
-    let partition = app.flow.partition(&id);
-    let (mut checks, codes_needed, log_time) = {
-        let state = partition.state();
+) -> Result<Json<Checks>, Problem> {
+    let (opening, codes_needed, log_time) = {
+        let state = app.flow.partition(&id).state();
         let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
-        let phase = campaign.display_phase_at(now().max(state.now())).name();
-        let checks = vec![check(
-            "opening",
-            !matches!(phase, "paused" | "closed"),
-            json!({ "state": phase, "opens_at": view::time(campaign.spec().opens_at) }),
-        )];
+        let phase = campaign.display_phase_at(now().max(state.now()));
+        let opening = Finding::Opening { phase, opens_at: campaign.spec().opens_at };
         let needs_codes = campaign.spec().codes == CodeSource::Imported;
-        (checks, needs_codes.then(|| (campaign.id().clone(), campaign.stock())), state.now())
+        (opening, needs_codes.then(|| (campaign.id().clone(), campaign.stock())), state.now())
     };
+    let mut findings = vec![opening];
     if let Some((id, stock)) = codes_needed {
-        let imported = codes::count(&app, &id);
-        checks.push(check("codes", imported >= stock, json!({ "imported": imported, "stock": stock })));
+        findings.push(Finding::Codes { imported: codes::count(&app, &id), stock });
     }
-    checks.push(clock(log_time));
-    if let Some(host) = &app.host {
-        let free = (host.free_bytes)();
-        let value = free.as_ref().map_or_else(
-            |error| json!({ "error": error.to_string() }),
-            |bytes| json!({ "free_bytes": bytes }),
-        );
-        checks.push(check("disk", free.is_ok_and(|bytes| bytes >= FREE_BYTES), value));
-    }
-    checks.push(match app.ledger.latency(&app).await {
-        Ok(latency) => {
-            let micros = latency.as_micros() as u64;
-            check("database", micros <= LEDGER_US, json!({ "latency_us": micros }))
-        }
-        Err(error) => check("database", false, json!({ "error": error })),
-    });
-    checks.push(claimers(&app));
-    let ready = app.flow.partitions().iter().filter(|partition| partition.is_ready()).count();
-    let partitions = app.flow.partitions().len();
-    checks.push(check(
-        "log",
-        ready == partitions && !app.flow.is_broken(),
-        json!({ "ready": ready, "partitions": partitions }),
-    ));
-    let refused = app.metrics.gauge("dibs_relay_blocked").unwrap_or(0.0) as u64;
-    let failing = app.metrics.gauge("dibs_relay_failing_seconds").unwrap_or(0.0) as u64;
-    checks.push(check(
-        "events",
-        refused == 0 && failing == 0,
-        json!({ "refused": refused, "failing_seconds": failing }),
-    ));
-    let ready = checks.iter().all(|check| check["ok"] == true);
-    Ok(Json(json!({ "at": view::time(now()), "ready": ready, "checks": checks })))
+    findings.extend([
+        Finding::Clock { log_ahead_ms: (log_time.0 - now().0).max(0) },
+        Finding::Disk(free_bytes(&app)),
+        Finding::Database(app.ledger.ping(&app).await),
+        claimers(&app),
+        log(&app),
+        Finding::Events(events(&app).await),
+    ]);
+    let ready = findings.iter().all(Finding::is_ok);
+    Ok(Json(Checks { at: view::time(now()), ready, checks: findings.iter().map(Finding::check).collect() }))
 }
 
-fn check(name: &str, ok: bool, value: Value) -> Value {
-    json!({ "name": name, "ok": ok, "value": value })
+fn free_bytes(app: &App) -> Result<u64, String> {
+    let host = app.host.as_ref().ok_or("the server has no data folder")?;
+    (host.free_bytes)().map_err(|error| error.to_string())
 }
 
-/// Log time never decreases. After the clock was set back, the log waits for it, and campaigns open by the log.
-fn clock(log_time: Timestamp) -> Value {
-    let ahead = (log_time.0 - now().0).max(0);
-    check("clock", ahead <= CLOCK_MS, json!({ "log_ahead_ms": ahead }))
-}
-
-/// Who says which customer claims. All of them are right in some network, so a person must judge it.
-fn claimers(app: &App) -> Value {
+fn claimers(app: &App) -> Finding {
     let proven_by = match app.users {
         UserSource::Header(_) => "gateway",
         UserSource::Jwt(_) => "jwt",
         UserSource::Body | UserSource::Demo => "request",
     };
-    check("claimers", true, json!({ "proven_by": proven_by }))
+    Finding::Claimers { proven_by }
+}
+
+fn log(app: &App) -> Finding {
+    let partitions = app.flow.partitions();
+    let ready = partitions.iter().filter(|partition| partition.is_ready()).count();
+    Finding::Log { is_ready: app.flow.is_ready(), ready, partitions: partitions.len() }
+}
+
+async fn events(app: &App) -> Events {
+    let Some(list) = app.host.as_ref().and_then(|host| host.refused_events.as_ref()) else {
+        return Events::Off;
+    };
+    let gauge = |name| app.metrics.gauge(name);
+    match (gauge("dibs_relay_active"), gauge("dibs_relay_blocked"), gauge("dibs_relay_failing_seconds")) {
+        (Some(0.0), ..) => match tokio::time::timeout(LIST_TIMEOUT, list.causes(CAUSES)).await {
+            Ok(Ok(causes)) => {
+                Events::Elsewhere { refused: causes.iter().map(|cause| cause.count as u64).sum() }
+            }
+            Ok(Err(error)) => Events::Unknown(error.to_string()),
+            Err(_) => Events::Unknown(format!("no answer within {} s", LIST_TIMEOUT.as_secs())),
+        },
+        (Some(_), Some(refused), Some(failing)) => {
+            // The gauge changes only with an attempt. After the first failure, it stays near 0 for a whole `Retry-After`.
+            let failing_seconds = if failing > 0.0 { (failing as u64).max(1) } else { 0 };
+            Events::Here { refused: refused as u64, failing_seconds }
+        }
+        _ => Events::Unknown(
+            "the outbox has not been read yet: the log of this server names the cause".to_owned(),
+        ),
+    }
 }

@@ -6,6 +6,7 @@ use std::{
 };
 
 use axum::{Json, extract::State};
+use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
@@ -17,40 +18,52 @@ const VALID: Duration = Duration::from_secs(2);
 /// Longest wait for the database.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
+/// How long the ledger takes for a small question, or why it does not answer.
+#[derive(Clone, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Ping {
+    LatencyUs(u64),
+    Error(String),
+}
+
+/// Why coupons wait for the ledger. A wall shows it too.
+#[derive(Serialize)]
+pub(crate) struct Reason {
+    #[serde(flatten)]
+    ping: Ping,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    limited_by: Option<String>,
+}
+
 /// The latest answer of the ledger.
 #[derive(Default)]
-pub(crate) struct LedgerPing(Mutex<Option<(Instant, Result<Duration, String>)>>);
+pub(crate) struct LedgerPing(Mutex<Option<(Instant, Ping)>>);
 
 impl LedgerPing {
-    /// How long the ledger takes for a small question, or why it does not answer.
-    pub(crate) async fn latency(&self, app: &App) -> Result<Duration, String> {
+    /// Asks the ledger a small question, unless its latest answer is still valid.
+    pub(crate) async fn ping(&self, app: &App) -> Ping {
         let mut latest = self.0.lock().await;
         if let Some((at, answer)) = &*latest
             && at.elapsed() < VALID
         {
             return answer.clone();
         }
-        let Some(host) = &app.host else { return Err("the server has no ledger".to_owned()) };
+        let Some(host) = &app.host else { return Ping::Error("the server has no ledger".to_owned()) };
         let start = Instant::now();
         let answer = match tokio::time::timeout(TIMEOUT, (host.ping_ledger)()).await {
-            Ok(answer) => answer.map(|()| start.elapsed()),
-            Err(_) => Err(format!("no answer within {} s", TIMEOUT.as_secs())),
+            Ok(answer) => {
+                answer.map_or_else(Ping::Error, |()| Ping::LatencyUs(start.elapsed().as_micros() as u64))
+            }
+            Err(_) => Ping::Error(format!("no answer within {} s", TIMEOUT.as_secs())),
         };
         *latest = Some((Instant::now(), answer.clone()));
         answer
     }
 
     /// Why coupons wait for the ledger.
-    pub(crate) async fn reason(&self, app: &App) -> Value {
-        let limit = app.metrics.active_label("dibs_issue_limit", "limited_by");
-        let mut reason = match self.latency(app).await {
-            Ok(latency) => json!({ "latency_us": latency.as_micros() as u64 }),
-            Err(error) => json!({ "error": error }),
-        };
-        if let Some(limit) = limit {
-            reason["limited_by"] = limit.into();
-        }
-        reason
+    pub(crate) async fn reason(&self, app: &App) -> Reason {
+        let limited_by = app.metrics.active_label("dibs_issue_limit", "limited_by");
+        Reason { ping: self.ping(app).await, limited_by }
     }
 }
 

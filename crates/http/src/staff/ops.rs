@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Instant};
 
 use axum::{Json, extract::State, response::IntoResponse};
+use dibs_audit::Audit;
 use hyper::{StatusCode, header};
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
@@ -62,24 +63,26 @@ pub(crate) async fn openapi() -> impl IntoResponse {
 
 /// The latest audit and its start. An audit reads the whole log and has a state of its own, so only one runs at a time.
 #[derive(Default)]
-pub(crate) struct Audits(Mutex<Option<(Instant, Value)>>);
+pub(crate) struct Audits(Mutex<Option<(Instant, Arc<Audit>)>>);
 
-/// `POST /v1/audit`: decides the whole log again and compares the ledger with it. Callers that wait for the same audit share
-/// the next one.
+/// `POST /v1/audit`: decides the whole log again and compares the ledger with it.
 pub(crate) async fn audit(State(app): State<Arc<App>>) -> Result<Json<Value>, Problem> {
+    let audit = run_audit(&app).await?;
+    let mut shown = serde_json::to_value(&*audit).expect("an audit is JSON");
+    shown["exact"] = audit.is_exact().into();
+    Ok(Json(shown))
+}
+
+/// Audits the server. Callers that wait for the same audit share the next one.
+pub(crate) async fn run_audit(app: &App) -> Result<Arc<Audit>, Problem> {
     let asked_at = Instant::now();
     let mut latest = app.audits.0.lock().await;
     if let Some((_, shared)) = latest.as_ref().filter(|(begun_at, _)| *begun_at >= asked_at) {
-        return Ok(Json(shared.clone()));
+        return Ok(shared.clone());
     }
     let begun_at = Instant::now();
     match (app.auditor)().await {
-        Ok(audit) => {
-            let mut shown = serde_json::to_value(&audit).expect("an audit is JSON");
-            shown["exact"] = audit.is_exact().into();
-            *latest = Some((begun_at, shown.clone()));
-            Ok(Json(shown))
-        }
+        Ok(audit) => Ok(latest.insert((begun_at, Arc::new(audit))).1.clone()),
         Err(error) => {
             Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "audit_failed", "The audit could not be made")
                 .detail(error))

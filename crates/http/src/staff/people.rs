@@ -1,17 +1,24 @@
 //! One look-up for everything that is known about a customer, by user id, coupon code or order number.
 
+mod till;
+
 use std::{cmp::Reverse, sync::Arc};
 
-use axum::{Extension, Json, extract::State};
+use axum::{
+    Extension, Json,
+    extract::State,
+    response::{IntoResponse, Response},
+};
 use dibs_model::{CampaignId, Rank, Timestamp, UserId};
 use hyper::StatusCode;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use till::TillPerson;
 
 use super::{live::read_wins, sagas};
 use crate::{
     App,
-    caller::access::{Caller, READ_USER},
+    caller::access::Caller,
     shop::coupons::{self, In},
     view::{self, WinView, last_win_at, shown},
     wire::{
@@ -42,67 +49,93 @@ struct Found {
     order: Option<Value>,
 }
 
+/// A customer, for the roles that read the data of users. A till gets a [`TillPerson`].
+#[derive(Serialize)]
+struct Person {
+    found_by: &'static str,
+    user: String,
+    campaigns: Vec<Place>,
+    #[serde(flatten)]
+    claims: Option<Claims>,
+    orders: Vec<Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    similar: Option<Vec<String>>,
+}
+
+/// A campaign in which a customer may have claimed.
+#[derive(Serialize)]
+struct Place {
+    id: String,
+    title: Box<str>,
+    has_place: bool,
+}
+
+/// A campaign, and the claims of a customer in it.
+#[derive(Serialize)]
+struct Claims {
+    campaign: Value,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    started_at: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last_win_at: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    waitlist_position: Option<u64>,
+    claims: Vec<Value>,
+    /// Ids of the events that issued the coupons.
+    #[serde(skip)]
+    events: Vec<Box<str>>,
+}
+
 /// `GET /v1/people`: a customer, and what happened to their claims in one campaign.
 pub(crate) async fn find(
     caller: Caller,
     Extension(peer): Extension<Peer>,
     State(app): State<Arc<App>>,
     Query(search): Query<Search>,
-) -> Result<Json<Value>, Problem> {
-    let reads_users = caller.role().is_none_or(|role| READ_USER.contains(&role));
-    let found = resolve(&app, &caller, peer, search.find.trim(), reads_users).await?;
-    let campaigns = campaigns_of(&app, &found.user);
+) -> Result<Response, Problem> {
+    if caller.reads_users() {
+        return Ok(Json(find_person(app, search).await?).into_response());
+    }
     // A coupon code shows a till its own campaign, and not the others of the same user.
-    let asked = search.campaign.filter(|_| reads_users).or(found.campaign);
-    let chosen = asked.or_else(|| Some(campaigns.first()?["id"].as_str()?.to_owned()));
-    let mut person = json!({
-        "found_by": found.by,
-        "user": if reads_users { found.user.clone() } else { mask(&found.user) },
-        "campaigns": if reads_users { campaigns } else { Vec::new() },
-    });
-    let mut orders: Vec<Value> = found.order.into_iter().collect();
-    if let Some(id) = chosen {
-        for event in add_claims(&app, &id, &found.user, &mut person)? {
-            for order in sagas::started_by(&app, &event).await? {
-                // The one that was looked for is there already.
-                if orders.first().is_none_or(|first| first["id"] != order["id"]) {
-                    orders.push(order);
-                }
-            }
-        }
-        if reads_users && person["claims"].as_array().is_some_and(Vec::is_empty) {
-            let (app, user) = (app.clone(), found.user);
-            let similar = tokio::task::spawn_blocking(move || similar_users(&app, &id, &user));
-            person["similar"] = similar.await.expect("comparing does not panic").into();
-        }
-    }
-    person["orders"] = orders.into();
-    if !reads_users {
-        hide_user(&mut person);
-    }
-    Ok(Json(person))
+    let (id, rank) = coupons::find(&app, &caller, peer, search.find.trim(), &In::default())?;
+    let user = user_of(&app, &id, rank);
+    Ok(Json(TillPerson::new(&user, claims_of(&app, id.as_str(), &user)?)).into_response())
 }
 
-async fn resolve(
-    app: &App,
-    caller: &Caller,
-    peer: Peer,
-    text: &str,
-    reads_users: bool,
-) -> Result<Found, Problem> {
-    let anywhere = In::default();
+async fn find_person(app: Arc<App>, search: Search) -> Result<Person, Problem> {
+    let found = resolve(&app, search.find.trim()).await?;
+    let campaigns = campaigns_of(&app, &found.user);
+    let chosen = search.campaign.or(found.campaign).or_else(|| Some(campaigns.first()?.id.clone()));
+    let orders = found.order.into_iter().collect();
+    let mut person =
+        Person { found_by: found.by, user: found.user, campaigns, claims: None, orders, similar: None };
+    let Some(id) = chosen else { return Ok(person) };
+    let claims = claims_of(&app, &id, &person.user)?;
+    for event in &claims.events {
+        for order in sagas::started_by(&app, event).await? {
+            // The one that was looked for is there already.
+            if person.orders.first().is_none_or(|first| first["id"] != order["id"]) {
+                person.orders.push(order);
+            }
+        }
+    }
+    if claims.claims.is_empty() {
+        let user = person.user.clone();
+        let similar = tokio::task::spawn_blocking(move || similar_users(&app, &id, &user));
+        person.similar = Some(similar.await.expect("comparing does not panic"));
+    }
+    person.claims = Some(claims);
+    Ok(person)
+}
+
+async fn resolve(app: &App, text: &str) -> Result<Found, Problem> {
     // Who reads all coupons need not guess their codes, so a mistyped name is no failed guess.
-    let coupon = if reads_users {
-        coupons::look_up(app, text, &anywhere)
-    } else {
-        coupons::find(app, caller, peer, text, &anywhere)
-    };
-    match coupon {
+    match coupons::look_up(app, text, &In::default()) {
         Ok((id, rank)) => {
             let user = user_of(app, &id, rank);
             return Ok(Found { by: "code", user, campaign: Some(id.as_str().to_owned()), order: None });
         }
-        Err(problem) if !reads_users || !problem.is(StatusCode::NOT_FOUND) => return Err(problem),
+        Err(problem) if !problem.is(StatusCode::NOT_FOUND) => return Err(problem),
         Err(_) => {}
     }
     if let Some(order) = sagas::started_by(app, text).await?.into_iter().next()
@@ -125,7 +158,7 @@ fn user_of(app: &App, id: &CampaignId, rank: Rank) -> String {
 
 /// The campaigns in which the user has a place, latest first. Then those that opened last, because a press that came too late
 /// leaves no place.
-fn campaigns_of(app: &App, user: &str) -> Vec<Value> {
+fn campaigns_of(app: &App, user: &str) -> Vec<Place> {
     let mut found = Vec::new();
     for partition in app.flow.partitions() {
         let state = partition.state();
@@ -144,37 +177,36 @@ fn campaigns_of(app: &App, user: &str) -> Vec<Value> {
         found.sort();
         found.truncate(CAMPAIGNS);
     }
-    let campaign = |(Reverse((has_place, _)), id, title): (
-        Reverse<(bool, Timestamp)>,
-        CampaignId,
-        Box<str>,
-    )| { json!({ "id": id.as_str(), "title": &*title, "has_place": has_place }) };
+    let campaign =
+        |(Reverse((has_place, _)), id, title): (Reverse<(bool, Timestamp)>, CampaignId, Box<str>)| Place {
+            id: id.to_string(),
+            title,
+            has_place,
+        };
     found.into_iter().map(campaign).collect()
 }
 
-/// Adds a campaign, and the user's claims in it. Returns the ids of the events that issued their coupons.
-fn add_claims(app: &App, id: &str, user: &str, person: &mut Value) -> Result<Vec<Box<str>>, Problem> {
-    person["campaign"] = shown(app, id)?;
+fn claims_of(app: &App, id: &str, user: &str) -> Result<Claims, Problem> {
+    let public = shown(app, id)?;
     let partition = app.flow.partition(id);
     let mut wins = Vec::new();
-    {
+    let mut found = {
         let state = partition.state();
         let campaign = state.campaign(id).ok_or_else(|| Problem::unknown_campaign(id))?;
-        for (name, at) in [("started_at", campaign.started_at()), ("last_win_at", last_win_at(campaign))] {
-            if let Some(at) = at {
-                person[name] = view::time(at).into();
-            }
-        }
-        if let Some(position) = campaign.position_of(user) {
-            person["waitlist_position"] = position.into();
-        }
         for win in campaign.wins_of(user).take(CLAIMS) {
             let mut shown = WinView::new(campaign, win);
             shown.api_key = campaign.actor(win.rank).map(Into::into);
             wins.push((shown, win.offset, win.decided, win.rank));
         }
-    }
-    let (mut claims, mut events) = (Vec::new(), Vec::new());
+        Claims {
+            campaign: public,
+            started_at: campaign.started_at().map(view::time),
+            last_win_at: last_win_at(campaign).map(view::time),
+            waitlist_position: campaign.position_of(user),
+            claims: Vec::new(),
+            events: Vec::new(),
+        }
+    };
     for (win, claimed, decided, rank) in wins {
         let shown = win.to_json(&app.flow, partition, None);
         let mut claim: Value = serde_json::from_slice(&shown).expect("our own JSON");
@@ -184,11 +216,12 @@ fn add_claims(app: &App, id: &str, user: &str, person: &mut Value) -> Result<Vec
         {
             claim["decided_at"] = view::time(at).into();
         }
-        claims.push(claim);
-        events.extend(app.host.as_ref().map(|host| (host.issued_event)(partition.number, decided, rank)));
+        found.claims.push(claim);
+        found
+            .events
+            .extend(app.host.as_ref().map(|host| (host.issued_event)(partition.number, decided, rank)));
     }
-    person["claims"] = claims.into();
-    Ok(events)
+    Ok(found)
 }
 
 /// Winners of a campaign whose ids differ from this one by a character.
@@ -213,21 +246,6 @@ fn is_similar(a: &str, b: &str) -> bool {
     rest <= 1
         || (rest <= 4
             && [a, b].iter().all(|text| text[..text.len() - end].iter().all(|byte| !byte.is_ascii())))
-}
-
-/// The beginning of a user id, enough to compare it with one that the customer shows.
-fn mask(user: &str) -> String {
-    user.chars().take(2).chain("•••".chars()).collect()
-}
-
-/// Removes what names the user elsewhere: their name in claims and receipts, and the input of sagas.
-fn hide_user(person: &mut Value) {
-    let user = person["user"].clone();
-    person["orders"] = json!([]);
-    for claim in person["claims"].as_array_mut().into_iter().flatten() {
-        claim["user"] = user.clone();
-        claim.as_object_mut().expect("a claim").remove("receipt");
-    }
 }
 
 #[cfg(test)]
