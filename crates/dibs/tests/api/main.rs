@@ -9,6 +9,7 @@ mod audit;
 mod backup;
 mod checks;
 mod cli;
+mod commands;
 mod connections;
 mod console;
 mod contract;

@@ -1,0 +1,59 @@
+//! Runs every command that `--help` lists, as a user would. A new command fails this test until a scenario runs it.
+
+mod data;
+mod kafka;
+mod server;
+mod shell;
+
+use std::collections::BTreeSet;
+
+use shell::Shell;
+
+use crate::server::run_dibs;
+
+/// The commands at and below this one that do something themselves. `dibs relay` does, although it has subcommands.
+fn listed_commands(command: &[&str]) -> Vec<String> {
+    let output = run_dibs(&[command, &["--help"]].concat());
+    assert!(output.status.success(), "{command:?}: {output:?}");
+    let help = String::from_utf8(output.stdout).unwrap();
+    let section = |title| {
+        help.lines().skip_while(move |line| !line.starts_with(title)).take_while(|line| !line.is_empty())
+    };
+    let mut listed = Vec::new();
+    if section("Usage:").any(|usage| !usage.contains("<COMMAND>")) {
+        listed.push(command.join(" "));
+    }
+    // The further lines of a description are indented more.
+    let names = section("Commands:").filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+    for name in names.filter(|name| !["", "help"].contains(name)) {
+        listed.extend(listed_commands(&[command, &[name]].concat()));
+    }
+    listed
+}
+
+#[test]
+fn every_command_of_the_help_succeeds() {
+    let scenarios: [fn(&Shell); 6] = [
+        server::use_a_server,
+        server::try_it_out,
+        data::copy_and_move_data,
+        data::reconcile_tables,
+        data::relay_an_outbox,
+        kafka::use_a_broker,
+    ];
+    let shells = scenarios.map(|_| Shell::new());
+    let (listed, failed) = std::thread::scope(|scope| {
+        let running: Vec<_> =
+            scenarios.iter().zip(&shells).map(|(scenario, shell)| scope.spawn(|| scenario(shell))).collect();
+        let listed: BTreeSet<String> = listed_commands(&[]).into_iter().collect();
+        (listed, running.into_iter().filter_map(|scenario| scenario.join().err()).count())
+    });
+    let mut missing = listed.clone();
+    for line in shells.iter().flat_map(Shell::succeeded) {
+        // Of `relay` and `relay skip`, the longer one is the later one.
+        let command = listed.iter().rfind(|command| format!("{line} ").starts_with(&format!("{command} ")));
+        missing.remove(command.unwrap_or_else(|| panic!("the help does not list `dibs {line}`")));
+    }
+    assert!(missing.is_empty(), "no scenario has run these commands to success: {missing:?}");
+    assert_eq!(failed, 0, "scenarios failed");
+}

@@ -1,0 +1,86 @@
+//! The commands that work on data folders and databases.
+
+use std::{
+    net::TcpListener,
+    sync::{
+        Arc,
+        atomic::{AtomicU16, Ordering},
+    },
+};
+
+use rusqlite::Connection;
+
+use super::shell::Shell;
+use crate::{
+    console::serve_webhooks,
+    server::{files_with, wait_until},
+};
+
+/// The texts that a query selects in an SQLite file.
+fn select(shell: &Shell, file: &str, query: &str) -> Vec<String> {
+    let db = Connection::open(shell.path(file)).unwrap();
+    let mut statement = db.prepare(query).unwrap();
+    statement.query_map([], |row| row.get(0)).unwrap().map(Result::unwrap).collect()
+}
+
+pub(super) fn copy_and_move_data(shell: &Shell) {
+    let mut server = shell.start("serve --listen 127.0.0.1:0 --data first");
+    let url = server.address();
+    shell.run(&format!("campaign create summer --stock 2 --url {url}"));
+    let win = shell.json(&format!("claim summer jiwoo88 --url {url}"));
+    server.stop();
+
+    shell.run("backup --data first --to copy.dibs");
+    shell.run("restore --data second copy.dibs");
+    assert_ne!(files_with(&shell.path("second"), "jiwoo88").len(), 0);
+    shell.run("erase --data second --user jiwoo88");
+    assert_eq!(files_with(&shell.path("second"), "jiwoo88").len(), 0);
+
+    let mut broker = shell.start("broker --listen 127.0.0.1:0 --data cluster");
+    let cluster = format!("kafka://{}", broker.address());
+    shell.run(&format!("migrate --from second --to {cluster}"));
+    shell.run(&format!("migrate --from {cluster} --to third"));
+    broker.stop();
+    shell.run("replay --data third --secret-file first/secret.key --into sqlite:rebuilt.db");
+    assert_eq!(select(shell, "rebuilt.db", "SELECT code FROM coupons"), [win["code"].as_str().unwrap()]);
+}
+
+pub(super) fn reconcile_tables(shell: &Shell) {
+    let sql = "CREATE TABLE users (id INTEGER PRIMARY KEY, name TEXT); INSERT INTO users VALUES (1, 'kim'), (2, 'lee')";
+    for file in ["left.db", "right.db"] {
+        Connection::open(shell.path(file)).unwrap().execute_batch(sql).unwrap();
+    }
+    let sides = "--left sqlite:left.db?table=users&key=id --right sqlite:right.db?table=users&key=id";
+    shell.expect(
+        &format!("reconcile {sides} --columns name --settle 0s"),
+        "2 rows in users in right.db\nno differences",
+    );
+}
+
+/// A webhook refuses two events. One is skipped, and the other one is sent again.
+pub(super) fn relay_an_outbox(shell: &Shell) {
+    let sql = "CREATE TABLE outbox (id INTEGER PRIMARY KEY, aggregatetype TEXT, aggregateid TEXT, type TEXT, payload TEXT);
+               INSERT INTO outbox VALUES (1, 'order', 'a', 'paid', '{}'), (2, 'order', 'b', 'paid', '{}')";
+    Connection::open(shell.path("shop.db")).unwrap().execute_batch(sql).unwrap();
+    shell.write("secret", "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw\n");
+    let (listener, status) = (TcpListener::bind("127.0.0.1:0").unwrap(), Arc::new(AtomicU16::new(400)));
+    let from = "--from sqlite:shop.db";
+    let relay =
+        format!("relay {from} --to http://{}/ --webhook-secret-file secret", listener.local_addr().unwrap());
+    serve_webhooks(listener, status.clone());
+    let refused = || shell.json(&format!("relay refused {from}")).as_array().unwrap().len();
+    let waiting = || select(shell, "shop.db", "SELECT aggregateid FROM outbox");
+
+    let running = shell.start(&relay);
+    wait_until("both events are refused", || (refused() == 2).then_some(()));
+    running.stop();
+    shell.run(&format!("relay skip 1 {from}"));
+    assert_eq!((refused(), waiting()), (1, vec!["b".to_owned()]));
+    shell.run(&format!("relay retry 2 {from}"));
+    assert_eq!((refused(), waiting()), (0, vec!["b".to_owned()]));
+
+    status.store(200, Ordering::SeqCst);
+    let running = shell.start(&relay);
+    wait_until("the event is published", || waiting().is_empty().then_some(()));
+    running.stop();
+}

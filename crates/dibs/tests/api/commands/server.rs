@@ -1,0 +1,108 @@
+//! The commands that call the API of a server.
+
+use serde_json::Value;
+
+use super::shell::Shell;
+use crate::{
+    contract::Api,
+    server::{ADMIN_KEY, wait_until},
+};
+
+const SAGAS: &str = r#"
+[saga.fulfil]
+step = [{ name = "charge", command = "payments.commands", timeout = "1h" }]
+"#;
+
+pub(super) fn try_it_out(shell: &Shell) {
+    let report = shell.json("demo --users 10 --stock 3 --connections 2");
+    assert_eq!(report["audit"]["coupons"], 3, "{report}");
+    shell.expect("completions bash", "dead-letter");
+}
+
+pub(super) fn use_a_server(shell: &Shell) {
+    shell.write("sagas.toml", SAGAS);
+    let mut server =
+        shell.start(&format!("serve --listen 127.0.0.1:0 --sagas sagas.toml --admin-key {ADMIN_KEY}"));
+    let url = server.address();
+    let api = Api::new(url.trim_start_matches("http://"));
+    let at = format!("--url {url} --admin-key {ADMIN_KEY}");
+    let now = jiff::Timestamp::now();
+    shell.run(&format!("campaign create lots --stock 1 --draw-seconds 1 --opens-at {now} {at}"));
+
+    manage_a_campaign(shell, &at);
+    use_a_coupon(shell, &api, &at);
+    manage_codes_and_keys(shell, &at);
+    repair_sagas(shell, &api, &at);
+
+    let draw = || shell.json(&format!("campaign show lots {at}"))["draw"].clone();
+    wait_until("the draw is due", || (draw()["state"] == "due").then_some(()));
+    shell.run(&format!("campaign draw lots --seed 0123456789abcdef {at}"));
+    assert_eq!(draw()["state"], "drawn");
+
+    shell.run(&format!("rush --campaign rush --create-stock 3 --users 10 --connections 2 {at}"));
+    assert_eq!(shell.json(&format!("campaign show rush {at}"))["won"], 3);
+    assert_eq!(shell.json(&format!("audit {at}"))["exact"], true);
+    server.stop();
+}
+
+fn manage_a_campaign(shell: &Shell, at: &str) {
+    for (command, member, expected) in [
+        ("create summer --stock 2", "stock", Value::from(2)),
+        ("change summer --title Summer", "title", "Summer".into()),
+        ("restock summer 3", "stock", 5.into()),
+        ("pause summer", "state", "paused".into()),
+        ("resume summer", "state", "open".into()),
+        ("close summer", "state", "closed".into()),
+    ] {
+        shell.run(&format!("campaign {command} {at}"));
+        assert_eq!(shell.json(&format!("campaign show summer {at}"))[member], expected, "{command}");
+    }
+    shell.expect(&format!("campaign list {at}"), "summer");
+    shell.expect(&format!("campaign changes summer {at}"), "restock 3");
+}
+
+fn use_a_coupon(shell: &Shell, api: &Api<'_>, at: &str) {
+    shell.run(&format!("campaign create winter --stock 1 {at}"));
+    let win = shell.json(&format!("claim winter jiwoo {at}"));
+    let (code, receipt) = (win["code"].as_str().unwrap(), win["receipt"].as_str().unwrap());
+    let state = || shell.json(&format!("coupon show {code} {at}"))["state"].clone();
+    shell.run(&format!("coupon redeem {code} --by till-7 {at}"));
+    assert_eq!(state(), "redeemed");
+    shell.run(&format!("coupon unredeem {code} {at}"));
+    assert_eq!(state(), "won");
+    let keys = api.get("/v1/keys").expect_status(200);
+    let key = keys["keys"][0]["public_key"].as_str().unwrap();
+    shell.expect(&format!("receipt verify {receipt} --public-key {key}"), "jiwoo");
+}
+
+fn manage_codes_and_keys(shell: &Shell, at: &str) {
+    shell.write("codes.txt", "A-1\nA-2\nA-3\n");
+    shell.write("wrong.txt", "A-2\n");
+    shell.run(&format!("campaign import-codes partner codes.txt {at}"));
+    shell.run(&format!("campaign remove-codes partner wrong.txt {at}"));
+    assert_eq!(shell.run(&format!("campaign codes partner {at}")).matches("A-").count(), 2);
+
+    shell.expect(&format!("key create desk --role till {at}"), "dibs_");
+    shell.expect(&format!("key list {at}"), "desk");
+    shell.run(&format!("key revoke desk {at}"));
+    assert!(!shell.run(&format!("key list {at}")).contains("desk"));
+}
+
+fn repair_sagas(shell: &Shell, api: &Api<'_>, at: &str) {
+    shell.expect("saga check sagas.toml", "fulfil");
+    shell.expect("saga draw sagas.toml", "flowchart");
+    wait_until("the sagas run", || (api.get_as_admin("/v1/sagas").status == 200).then_some(()));
+    for (action, effect) in
+        [("retry", "retried"), ("skip", "skipped"), ("done", "completed"), ("compensate", "aborted")]
+    {
+        shell.expect(&format!("saga start fulfil {{}} --key {action} {at}"), &format!("fulfil:{action}"));
+        shell.run(&format!("saga {action} fulfil:{action} {at}"));
+        shell.expect(&format!("saga show fulfil:{action} {at}"), effect);
+    }
+    shell.expect(&format!("saga list {at}"), "fulfil:retry");
+    let paused = || api.get_as_admin("/v1/sagas").expect_status(200)["paused_topics"][0]["topic"].clone();
+    shell.run(&format!("saga pause payments.commands {at}"));
+    assert_eq!(paused(), "payments.commands");
+    shell.run(&format!("saga resume payments.commands {at}"));
+    assert_eq!(paused(), Value::Null);
+}

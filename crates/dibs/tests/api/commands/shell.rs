@@ -1,0 +1,115 @@
+//! Runs commands in a folder of their own, and remembers those that succeeded.
+
+use std::{
+    fs::{self, File},
+    io::{BufRead, BufReader},
+    path::PathBuf,
+    process::{Child, Command, Stdio},
+    sync::Mutex,
+};
+
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::Value;
+
+use crate::server::{dibs_command, wait_until};
+
+pub(super) struct Shell {
+    folder: tempfile::TempDir,
+    succeeded: Mutex<Vec<String>>,
+}
+
+impl Shell {
+    pub(super) fn new() -> Shell {
+        Shell { folder: tempfile::tempdir().unwrap(), succeeded: Mutex::default() }
+    }
+
+    /// The lines that ended with exit code 0.
+    pub(super) fn succeeded(&self) -> Vec<String> {
+        self.succeeded.lock().unwrap().clone()
+    }
+
+    pub(super) fn path(&self, name: &str) -> PathBuf {
+        self.folder.path().join(name)
+    }
+
+    pub(super) fn write(&self, name: &str, text: &str) {
+        fs::write(self.path(name), text).unwrap();
+    }
+
+    /// A line is what follows `dibs`. Its arguments have no spaces, and it can end with `< FILE`.
+    fn command(&self, line: &str) -> Command {
+        let (args, input) = line.split_once(" < ").map_or((line, None), |(args, file)| (args, Some(file)));
+        let mut command = dibs_command(&args.split(' ').collect::<Vec<_>>());
+        command.current_dir(self.folder.path());
+        if let Some(file) = input {
+            command.stdin(File::open(self.path(file)).unwrap());
+        }
+        command
+    }
+
+    /// Runs a line that must succeed. Returns its standard output.
+    #[track_caller]
+    pub(super) fn run(&self, line: &str) -> String {
+        let output = self.command(line).output().unwrap();
+        assert!(output.status.success(), "dibs {line}: {output:?}");
+        self.succeeded.lock().unwrap().push(line.to_owned());
+        String::from_utf8(output.stdout).unwrap()
+    }
+
+    /// Runs a line that must succeed and print this text.
+    #[track_caller]
+    pub(super) fn expect(&self, line: &str, text: &str) {
+        let printed = self.run(line);
+        assert!(printed.contains(text), "dibs {line} printed no {text:?}: {printed}");
+    }
+
+    #[track_caller]
+    pub(super) fn json(&self, line: &str) -> Value {
+        serde_json::from_str(&self.run(&format!("{line} --json"))).unwrap()
+    }
+
+    /// Starts a command that runs until it is stopped.
+    pub(super) fn start(&self, line: &str) -> Running<'_> {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let process =
+            self.command(line).stdout(Stdio::piped()).stderr(log.reopen().unwrap()).spawn().unwrap();
+        Running { shell: self, line: line.to_owned(), process, log }
+    }
+}
+
+pub(super) struct Running<'a> {
+    shell: &'a Shell,
+    line: String,
+    process: Child,
+    /// Its standard error, which a failing test prints.
+    log: tempfile::NamedTempFile,
+}
+
+impl Running<'_> {
+    /// The address at the end of the first line. Can be called once.
+    pub(super) fn address(&mut self) -> String {
+        let mut line = String::new();
+        BufReader::new(self.process.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
+        let address = line.trim().rsplit(' ').next().unwrap();
+        assert!(address.contains("127.0.0.1:"), "dibs {} printed {line:?}", self.line);
+        address.to_owned()
+    }
+
+    /// Sends SIGTERM. The command must end with success.
+    pub(super) fn stop(mut self) {
+        kill_process(Pid::from_child(&self.process), Signal::TERM).unwrap();
+        let status = wait_until("the command exits", || self.process.try_wait().unwrap());
+        assert!(status.success(), "dibs {}: {status}", self.line);
+        self.shell.succeeded.lock().unwrap().push(self.line.clone());
+    }
+}
+
+impl Drop for Running<'_> {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+        if std::thread::panicking() {
+            eprintln!("dibs {}:\n{}", self.line, fs::read_to_string(self.log.path()).unwrap_or_default());
+        }
+    }
+}
