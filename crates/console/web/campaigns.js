@@ -31,9 +31,9 @@ const possible = ({ state }) => ({ scheduled: ['restock', 'pause', 'close'], ope
 // The parts of a definition that can change now. After the opening, the conditions under which people have pressed must stay. A
 // campaign that has reached its closing time can go on, one that was closed cannot.
 function changeable({ campaign: c, checks, changes }) {
-  const names = Object.keys(parts), late = ['title', 'valid_until', 'valid_days', 'labels', 'note'];
-  if (changes.some(({ change }) => change === 'close')) return late;
-  if (Date.parse(c.opens_at) <= Date.parse(checks.at)) return names.filter((name) => [...late, 'closes_at', 'waitlist'].includes(name));
+  const names = Object.keys(parts), until = (...ends) => names.filter((name) => ends.includes(parts[name][1]));
+  if (changes.some(({ change }) => change === 'close')) return until('always');
+  if (Date.parse(c.opens_at) <= Date.parse(checks.at)) return until('always', 'close');
   return names.filter((name) => name !== 'opens_at' || !c.intake_topic);
 }
 
@@ -78,27 +78,27 @@ const Field = (t, name, type, { value = '', required, hint = t.hints[name], ...m
     <input id="${name}" name="${name}" type="${type}" value="${value}" ${flag('required', required)} ${Object.entries(more).map(([key, given]) => html`${key}="${given}" `)} ${hint && html`aria-describedby="${name}-hint"`}>
     ${hint && html`<p id="${name}-hint" class="hint">${hint}</p>`}</div>`;
 
-// The parts of a definition, with their inputs.
+// The parts of a definition: their inputs, until when they can change, and their limits. A test compares them with the server's settings.
 const parts = {
-  title: ['text', { maxlength: 200 }],
-  stock: ['number', { min: 1, max: 1_000_000_000 }],
-  opens_at: ['datetime-local', { step: 1 }],
-  closes_at: ['datetime-local', { step: 1 }],
-  per_user_limit: ['number', { min: 1, max: 1000 }],
-  hold_seconds: ['number', { min: 0, max: 2_592_000 }],
-  waitlist: ['number', { min: 0, max: 10_000_000 }],
-  valid_until: ['datetime-local', { step: 1 }],
-  valid_days: ['number', { min: 0, max: 3650 }],
-  draw_seconds: ['number', { min: 0, max: 604_800 }],
-  labels: ['text'],
-  note: ['text'],
+  title: ['text', 'always', { maxlength: 200 }],
+  stock: ['number', 'opening', { min: 1, max: 1_000_000_000 }],
+  opens_at: ['datetime-local', 'opening', { step: 1 }],
+  closes_at: ['datetime-local', 'close', { step: 1 }],
+  per_user_limit: ['number', 'opening', { min: 1, max: 1000 }],
+  hold_seconds: ['number', 'opening', { min: 0, max: 2_592_000 }],
+  waitlist: ['number', 'close', { min: 0, max: 10_000_000 }],
+  valid_until: ['datetime-local', 'always', { step: 1 }],
+  valid_days: ['number', 'always', { min: 0, max: 3650 }],
+  draw_seconds: ['number', 'opening', { min: 0, max: 604_800 }],
+  labels: ['text', 'always'],
+  note: ['text', 'always'],
 };
-const RARE = Object.keys(parts).slice(-5);
+const RARE = Object.keys(parts).slice(Object.keys(parts).indexOf('valid_until'));
 const isOptional = (name) => name === 'closes_at' || RARE.includes(name);
 const isTime = (name) => parts[name]?.[0] === 'datetime-local';
 const zone = (t) => t.zone(Intl.DateTimeFormat().resolvedOptions().timeZone);
 const Part = (t, name, value, required = false) => {
-  const [type, limits] = parts[name];
+  const [type, , limits] = parts[name];
   const hint = [!(name === 'opens_at' && required) && t.hints[name], isTime(name) && zone(t)].filter(Boolean).join(' ');
   return Field(t, name, type, { value, required, hint, ...limits });
 };
@@ -263,18 +263,18 @@ async function ask(button, t, page) {
   say(done);
 }
 
-const time = (text) => (text ? new Date(text).toISOString() : undefined);
+const time = (text) => (text ? new Date(text).toISOString() : null);
+const typed = (name, value) => (isTime(name) ? time(value) : parts[name][0] === 'number' ? Number(value) : name === 'labels' ? labels(value) : value);
 
 async function create(form, t) {
   const given = Object.fromEntries(new FormData(form)), isImported = given.codes === 'imported';
-  const number = (name) => Number(given[name] || 0);
+  const filled = Object.keys(parts).filter((name) => given[name]);
   if (isImported) await api(`${path(given.id)}/codes`, { method: 'POST', body: form.querySelector('#list').value });
   await api('campaigns', {
     method: 'POST',
     body: {
-      id: given.id, title: given.title, stock: number('stock'), opens_at: time(given.opens_at), closes_at: time(given.closes_at),
-      per_user_limit: number('per_user_limit') || 1, hold_seconds: number('hold_seconds'), waitlist: number('waitlist'),
-      valid_until: time(given.valid_until), valid_days: number('valid_days'), draw_seconds: number('draw_seconds'), labels: labels(given.labels), note: given.note,
+      id: given.id,
+      ...Object.fromEntries(filled.map((name) => [name, typed(name, given[name])])),
       ...(isImported ? { imported_codes: true } : given.code_pattern && { code_pattern: given.code_pattern }),
     },
   });
@@ -298,7 +298,6 @@ function effectsOf(t, campaign, change) {
 async function save(form, t, { campaign }, before) {
   const changed = Object.entries(Object.fromEntries(new FormData(form))).filter(([name, value]) => value !== before[name]);
   if (changed.length === 0) throw new Error(t.unchanged);
-  const typed = (name, value) => (isTime(name) ? time(value) ?? null : parts[name][0] === 'number' ? Number(value) : name === 'labels' ? labels(value) : value);
   const change = Object.fromEntries(changed.map(([name, value]) => [name, typed(name, value)]));
   if (!(await confirm(t, 'change', campaign, () => effectsOf(t, campaign, change)))) return;
   await api(`${path(campaign.id)}/change`, { method: 'POST', key: randomKey(), body: change });

@@ -5,7 +5,7 @@
 //! docs/decisions/0021-rules-version-3.md, and for version 4 docs/decisions/0022-rules-version-4.md.
 
 use dibs_model::{
-    CampaignSpec, CodeSource, Command, Offset, Rank, SpecChange, Timestamp, Verdict,
+    CampaignSpec, CodeSource, Command, Offset, Rank, Setting, SpecChange, Timestamp, Verdict,
     limits::{REMINDERS, RESTOCK_KEYS, STOCK},
 };
 
@@ -362,15 +362,15 @@ impl Campaign {
         if self.closed && !change.is_allowed_after_closing() {
             return Verdict::Closed;
         }
-        let spec = change.apply(&self.spec);
-        let is_late = context.now >= self.spec.opens_at && change.fixed_field(&self.spec).is_some();
+        let Ok(spec) = change.apply(&self.spec) else { return Verdict::Conflict };
+        let is_late = context.now >= self.spec.opens_at && change.fixed_setting(&self.spec).is_some();
         // The records of an intake topic are read from the opening time on.
         let moves_intake = spec.intake.is_some() && spec.opens_at != self.spec.opens_at;
-        if is_late || moves_intake || spec.check().is_err() {
+        if is_late || moves_intake {
             return Verdict::Conflict;
         }
         self.operator_requests.insert(Action::Change, "", key, NO_RANK);
-        let stock = change.stock.unwrap_or(self.stock);
+        let stock = if change.has(Setting::Stock) { spec.stock } else { self.stock };
         if (&spec, stock) != (&*self.spec, self.stock) {
             let before = core::mem::replace(&mut *self.spec, spec);
             self.stock = stock;

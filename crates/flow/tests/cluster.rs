@@ -16,9 +16,7 @@ use dibs_flow::{
 };
 use dibs_keys::{Role, Secret};
 use dibs_log::{AppendError, MemoryStorage, PartitionLog, Store, StoreConfig, batch::Header};
-use dibs_model::{
-    CampaignSpec, CodeSource, Command, KeyName, Offset, Pattern, RULES, Timestamp, Validity, Verdict,
-};
+use dibs_model::{CampaignSpec, Command, KeyName, Offset, Verdict};
 
 const DEAD_LETTERS: &str = "dibs.claims-dlt";
 
@@ -112,24 +110,7 @@ impl RemoteLog for FakeCluster {
 }
 
 async fn create(flow: &Flow, stock: u64) {
-    let spec = CampaignSpec {
-        rules: RULES,
-        title: "c".into(),
-        stock,
-        opens_at: Timestamp(0),
-        closes_at: Timestamp::NEVER,
-        per_user_limit: 1,
-        codes: CodeSource::Pattern(Pattern::default()),
-        hold_seconds: 0,
-        waitlist: 0,
-        intake: None,
-        claim_again_after_cancel: false,
-        service_confirms: false,
-        draw_seconds: 0,
-        validity: Validity::default(),
-        note: "".into(),
-        labels: "".into(),
-    };
+    let spec = CampaignSpec::new("c", stock);
     let answer = flow.partition("c").command("c", &Command::Create(Box::new(spec)), "").await.unwrap();
     assert_eq!(answer.verdict, Verdict::Created);
 }

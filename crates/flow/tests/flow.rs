@@ -7,9 +7,7 @@ use dibs_flow::{ClaimOutcome, CommandError, Flow, FlowConfig, IssueError, gate::
 use dibs_keys::Secret;
 use dibs_ledger::{Ledger, SqliteLedger};
 use dibs_log::{Call, MemoryStorage, Store, StoreConfig};
-use dibs_model::{
-    CampaignId, CampaignSpec, CodeSource, Command, Pattern, RULES, Timestamp, Validity, Verdict,
-};
+use dibs_model::{CampaignId, CampaignSpec, CodeSource, Command, Pattern, Timestamp, Verdict};
 
 const EIO: i32 = 5;
 
@@ -31,24 +29,7 @@ fn lock_ledger(folder: &Path) -> rusqlite::Connection {
 }
 
 async fn create(flow: &Flow, id: &str, codes: CodeSource) {
-    let spec = CampaignSpec {
-        rules: RULES,
-        title: id.into(),
-        stock: 3,
-        opens_at: Timestamp(0),
-        closes_at: Timestamp::NEVER,
-        per_user_limit: 1,
-        codes,
-        hold_seconds: 0,
-        waitlist: 0,
-        intake: None,
-        claim_again_after_cancel: false,
-        service_confirms: false,
-        draw_seconds: 0,
-        validity: Validity::default(),
-        note: "".into(),
-        labels: "".into(),
-    };
+    let spec = CampaignSpec { codes, ..CampaignSpec::new(id, 3) };
     let answer = flow.partition(id).command(id, &Command::Create(Box::new(spec)), "").await.ok().unwrap();
     assert_eq!(answer.verdict, Verdict::Created);
 }

@@ -11,10 +11,7 @@ use dibs_log::{
     Marker, MemoryStorage, Origin, PartitionLog, Store, StoreConfig,
     batch::{BatchBuilder, Batches, HEADER_BYTES, Header, MAX_UNPACKED_BYTES},
 };
-use dibs_model::{
-    CampaignSpec, CodeSource, Command, IntakeFormat, IntakeTopic, Pattern, RULES, Timestamp, Validity,
-    Verdict,
-};
+use dibs_model::{CampaignSpec, Command, IntakeFormat, IntakeTopic, Timestamp, Verdict};
 use tokio::{sync::watch, task::JoinHandle};
 
 fn start(storage: &MemoryStorage) -> Arc<Flow> {
@@ -36,24 +33,7 @@ async fn create(flow: &Flow, id: &str, stock: u64, intake: Option<IntakeTopic>) 
 }
 
 async fn create_for(flow: &Flow, id: &str, stock: u64, intake: Option<IntakeTopic>, opens_at: Timestamp) {
-    let spec = CampaignSpec {
-        rules: RULES,
-        title: id.into(),
-        stock,
-        opens_at,
-        closes_at: Timestamp::NEVER,
-        per_user_limit: 2,
-        codes: CodeSource::Pattern(Pattern::default()),
-        hold_seconds: 0,
-        waitlist: 0,
-        intake,
-        claim_again_after_cancel: false,
-        service_confirms: false,
-        draw_seconds: 0,
-        validity: Validity::default(),
-        note: "".into(),
-        labels: "".into(),
-    };
+    let spec = CampaignSpec { opens_at, per_user_limit: 2, intake, ..CampaignSpec::new(id, stock) };
     let answer = flow.partition(id).command(id, &Command::Create(Box::new(spec)), "").await.ok().unwrap();
     assert_eq!(answer.verdict, Verdict::Created);
 }

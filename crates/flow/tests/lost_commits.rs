@@ -7,7 +7,7 @@ use dibs_flow::{ClaimOutcome, Flow, FlowConfig};
 use dibs_keys::Secret;
 use dibs_ledger::{Ledger, SqliteLedger};
 use dibs_log::{MemoryStorage, Store, StoreConfig};
-use dibs_model::{CampaignSpec, CodeSource, Command, Pattern, RULES, Timestamp, Validity, Verdict};
+use dibs_model::{CampaignSpec, Command, Verdict};
 
 const TABLES: [&str; 6] = ["campaigns", "campaign_counts", "coupons", "outbox", "windows", "progress"];
 
@@ -17,24 +17,7 @@ fn start() -> Flow {
 }
 
 async fn create(flow: &Flow, id: &str) {
-    let spec = CampaignSpec {
-        rules: RULES,
-        title: id.into(),
-        stock: 100,
-        opens_at: Timestamp(0),
-        closes_at: Timestamp::NEVER,
-        per_user_limit: 1,
-        codes: CodeSource::Pattern(Pattern::default()),
-        hold_seconds: 0,
-        waitlist: 0,
-        intake: None,
-        claim_again_after_cancel: false,
-        service_confirms: false,
-        draw_seconds: 0,
-        validity: Validity::default(),
-        note: "".into(),
-        labels: "".into(),
-    };
+    let spec = CampaignSpec::new(id, 100);
     let answer = flow.partition(id).command(id, &Command::Create(Box::new(spec)), "").await.unwrap();
     assert_eq!(answer.verdict, Verdict::Created);
 }

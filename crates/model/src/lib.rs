@@ -11,12 +11,14 @@ pub mod command;
 pub mod ids;
 pub mod limits;
 pub mod pattern;
+mod rules;
 pub mod verdict;
 
 pub use campaign::{
-    CampaignSpec, CodeSource, IntakeFormat, IntakeTopic, RULES, SpecChange, SpecError, Validity,
+    CampaignSpec, CodeSource, IntakeFormat, IntakeTopic, Setting, SpecChange, SpecError, Validity,
 };
-pub use command::{Command, Malformed};
+pub use command::{Command, CommandKind, Malformed};
 pub use ids::{CampaignId, IdError, KeyName, Offset, Partition, Rank, RequestKey, Timestamp, UserId};
 pub use pattern::{Pattern, PatternError};
+pub use rules::{RULES, Rule};
 pub use verdict::Verdict;

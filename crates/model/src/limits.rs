@@ -64,11 +64,5 @@ const _: () = assert!(STOCK < u32::MAX as u64 / 2);
 // The decider stores the lengths of user ids and request keys in one byte each.
 const _: () = assert!(USER_ID_BYTES <= u8::MAX as usize);
 const _: () = assert!(REQUEST_KEY_BYTES <= u8::MAX as usize);
-// The longest `create` fits, even if every character of its texts is escaped. They have no control characters, so only
-// quotes and backslashes are.
-const _: () = assert!(
-    2 * (TITLE_BYTES + CODE_BYTES + NOTE_BYTES + LABELS * (LABEL_BYTES + 1)) + INTAKE_TOPIC_BYTES + 700
-        < COMMAND_BYTES
-);
-// The longest claim and the longest redeem fit too.
+// The longest claim and the longest redeem fit into a command. A test shows this for `create`.
 const _: () = assert!(6 * (USER_ID_BYTES + REQUEST_KEY_BYTES + REDEEMER_BYTES) + 256 < COMMAND_BYTES);

@@ -1,5 +1,7 @@
 //! `dibs campaign`, `dibs claim` and `dibs coupon`: the HTTP API as commands.
 
+mod settings;
+
 use std::{
     fs::File,
     io::Read,
@@ -11,6 +13,7 @@ use clap::Subcommand;
 use dibs_http::IMPORT_BYTES;
 use serde_json::{Value, json};
 
+use self::settings::{ChangedSettings, NewSettings};
 use super::{
     api_client::{ApiClient, encode_segment},
     code_file::{CodeFile, CodeFileOptions},
@@ -114,85 +117,8 @@ pub(crate) enum CampaignCommand {
 pub(crate) struct CreateCampaign {
     /// ID of the new campaign: letters, digits, dots, hyphens and underscores
     id: String,
-    /// Number of coupons
-    #[arg(long)]
-    stock: u64,
-    /// Title to display [default: the ID]
-    #[arg(long)]
-    title: Option<String>,
-    /// Time of the first possible claim, such as 2026-07-01T12:00:00Z [default: now]
-    #[arg(long, value_name = "TIME")]
-    opens_at: Option<String>,
-    /// Time from which claims are refused, such as 2026-07-02T00:00:00Z [default: never]
-    #[arg(long, value_name = "TIME")]
-    closes_at: Option<String>,
-    /// Maximum number of coupons per user
-    #[arg(long, value_name = "N", default_value_t = 1)]
-    per_user_limit: u32,
-    /// Format of the coupon codes. Each # becomes an unpredictable character [default: ####-####-####]
-    #[arg(long, value_name = "PATTERN", conflicts_with = "imported_codes")]
-    code_pattern: Option<String>,
-    /// Use the imported codes, in the order of their import
-    #[arg(long)]
-    imported_codes: bool,
-    /// Seconds in which the user must confirm a win. After that, another user can win the coupon. 0: no confirmation
-    #[arg(long, value_name = "SECONDS", default_value_t = 0)]
-    hold_seconds: u32,
-    /// Maximum number of users who wait for a coupon after all are taken
-    #[arg(long, value_name = "N", default_value_t = 0)]
-    waitlist: u64,
-    /// Let a user claim again after a cancelled win
-    #[arg(long)]
-    claim_again_after_cancel: bool,
-    /// Allow only API keys with the role service to confirm wins
-    #[arg(long)]
-    service_confirms: bool,
-    /// Kafka topic with user IDs. Each record in it is a claim, from the creation and opening of the campaign on
-    #[arg(long, value_name = "TOPIC")]
-    intake_topic: Option<String>,
-    /// Format of the user IDs in the intake topic: text, a Java Long (8 bytes) or JSON [default: string]
-    #[arg(long, value_name = "FORMAT", requires = "intake_topic", value_parser = ["string", "long", "json"])]
-    intake_format: Option<String>,
-    /// Also take the claims that are already in the intake topic
-    #[arg(long, requires = "intake_topic")]
-    intake_from_start: bool,
-    /// Seconds after the opening in which it does not matter who is faster. A draw decides. 0: no draw
-    #[arg(long, value_name = "SECONDS", default_value_t = 0)]
-    draw_seconds: u32,
-    /// Time from which coupons cannot be used any more, such as 2026-09-01T00:00:00+09:00 [default: never]
-    #[arg(long, value_name = "TIME")]
-    valid_until: Option<String>,
-    /// Number of days after the win in which a coupon can be used. 0: no limit
-    #[arg(long, value_name = "DAYS", default_value_t = 0)]
-    valid_days: u32,
-    /// Number of days between the event that reminds of an unused coupon and its end. 0: no event [default: 3]
-    #[arg(long, value_name = "DAYS")]
-    remind_days: Option<u32>,
     #[command(flatten)]
-    about: About,
-}
-
-/// What colleagues should know of a campaign.
-#[derive(clap::Args)]
-struct About {
-    /// Note for colleagues. Customers do not see it
-    #[arg(long, value_name = "TEXT")]
-    note: Option<String>,
-    /// Label to find the campaign by. Repeat the option for more labels
-    #[arg(long = "label", value_name = "TEXT")]
-    labels: Option<Vec<String>>,
-}
-
-impl About {
-    fn add_to(&self, body: &mut Value) {
-        if let Some(note) = &self.note {
-            body["note"] = note.as_str().into();
-        }
-        if let Some(labels) = &self.labels {
-            // `--label ""` removes all.
-            body["labels"] = labels.iter().filter(|label| !label.is_empty()).cloned().collect();
-        }
-    }
+    settings: NewSettings,
 }
 
 /// `dibs campaign change`
@@ -200,103 +126,8 @@ impl About {
 pub(crate) struct ChangeCampaign {
     /// ID of the campaign
     id: String,
-    /// New title
-    #[arg(long)]
-    title: Option<String>,
-    /// New number of coupons. Replaces earlier restocks
-    #[arg(long)]
-    stock: Option<u64>,
-    /// New time of the first possible claim, such as 2026-07-01T12:00:00Z
-    #[arg(long, value_name = "TIME")]
-    opens_at: Option<String>,
-    /// New time from which claims are refused, or never
-    #[arg(long, value_name = "TIME")]
-    closes_at: Option<String>,
-    /// New maximum number of coupons per user
-    #[arg(long, value_name = "N")]
-    per_user_limit: Option<u32>,
-    /// New number of seconds in which the user must confirm a win
-    #[arg(long, value_name = "SECONDS")]
-    hold_seconds: Option<u32>,
-    /// New maximum number of users who wait for a coupon
-    #[arg(long, value_name = "N")]
-    waitlist: Option<u64>,
-    /// New number of seconds that take part in the draw
-    #[arg(long, value_name = "SECONDS")]
-    draw_seconds: Option<u32>,
-    /// New time from which coupons cannot be used any more, or never
-    #[arg(long, value_name = "TIME")]
-    valid_until: Option<String>,
-    /// New number of days after the win in which a coupon can be used. 0: no limit
-    #[arg(long, value_name = "DAYS")]
-    valid_days: Option<u32>,
-    /// New number of days between the event that reminds of an unused coupon and its end
-    #[arg(long, value_name = "DAYS")]
-    remind_days: Option<u32>,
     #[command(flatten)]
-    about: About,
-}
-
-impl ChangeCampaign {
-    fn to_json(&self) -> Value {
-        let mut body = json!({
-            "title": self.title, "stock": self.stock, "opens_at": self.opens_at, "per_user_limit": self.per_user_limit,
-            "hold_seconds": self.hold_seconds, "waitlist": self.waitlist, "valid_days": self.valid_days,
-            "remind_days": self.remind_days, "draw_seconds": self.draw_seconds,
-        });
-        for (name, time) in [("closes_at", &self.closes_at), ("valid_until", &self.valid_until)] {
-            if let Some(time) = time {
-                body[name] = Some(time.as_str()).filter(|time| *time != "never").into();
-            }
-        }
-        self.about.add_to(&mut body);
-        body
-    }
-}
-
-impl CreateCampaign {
-    fn to_json(&self) -> Value {
-        let mut body = json!({
-            "id": self.id, "stock": self.stock, "per_user_limit": self.per_user_limit,
-            "hold_seconds": self.hold_seconds, "waitlist": self.waitlist,
-        });
-        let optional = [
-            ("title", &self.title),
-            ("opens_at", &self.opens_at),
-            ("closes_at", &self.closes_at),
-            ("code_pattern", &self.code_pattern),
-            ("intake_topic", &self.intake_topic),
-            ("intake_format", &self.intake_format),
-            ("valid_until", &self.valid_until),
-        ];
-        for (name, value) in optional {
-            if let Some(value) = value {
-                body[name] = value.as_str().into();
-            }
-        }
-        for (name, number) in [("valid_days", self.valid_days), ("draw_seconds", self.draw_seconds)] {
-            if number > 0 {
-                body[name] = number.into();
-            }
-        }
-        if let Some(days) = self.remind_days {
-            body["remind_days"] = days.into();
-        }
-        self.about.add_to(&mut body);
-        if self.imported_codes {
-            body["imported_codes"] = true.into();
-        }
-        for (name, value) in [
-            ("intake_from_start", self.intake_from_start),
-            ("claim_again_after_cancel", self.claim_again_after_cancel),
-            ("service_confirms", self.service_confirms),
-        ] {
-            if value {
-                body[name] = true.into();
-            }
-        }
-        body
-    }
+    settings: ChangedSettings,
 }
 
 pub(crate) fn run_campaign(command: &CampaignCommand, api: &ApiClient) -> anyhow::Result<()> {
@@ -304,12 +135,16 @@ pub(crate) fn run_campaign(command: &CampaignCommand, api: &ApiClient) -> anyhow
         api.post(&format!("/v1/campaigns/{}/{action}", encode_segment(id)), None, &json!({}))
     };
     let response = match command {
-        CampaignCommand::Create(create) => api.post("/v1/campaigns", None, &create.to_json())?,
+        CampaignCommand::Create(create) => {
+            let mut body = create.settings.body.clone();
+            body["id"] = create.id.as_str().into();
+            api.post("/v1/campaigns", None, &body)?
+        }
         CampaignCommand::List { label, all } => return list_campaigns(api, label.as_deref(), *all),
         CampaignCommand::Show { id } => api.get(&format!("/v1/campaigns/{}", encode_segment(id)))?,
         CampaignCommand::Change(change) => {
             let path = format!("/v1/campaigns/{}/change", encode_segment(&change.id));
-            api.post(&path, None, &change.to_json())?
+            api.post(&path, None, &change.settings.body)?
         }
         CampaignCommand::Restock { id, units, key } => {
             let path = format!("/v1/campaigns/{}/restock", encode_segment(id));

@@ -32,6 +32,7 @@ mod sagas;
 mod scenario;
 mod secrets;
 mod server;
+mod settings;
 mod target;
 mod traces;
 mod users;

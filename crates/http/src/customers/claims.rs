@@ -13,7 +13,7 @@ use axum::{
 use bytes::Bytes;
 use dibs_decide::LatestClaim;
 use dibs_flow::{ClaimOutcome, CommandError, Partition};
-use dibs_model::{CampaignId, Command, Rank, Timestamp, UserId, Verdict};
+use dibs_model::{CampaignId, Command, Rank, Rule, Timestamp, UserId, Verdict};
 use dibs_presses::now_us;
 use dibs_trace::Trace;
 use hyper::{StatusCode, header};
@@ -296,7 +296,7 @@ pub(crate) async fn cancel(
         let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
         // Under rules 1, the log would give up another win for each repeated `cancel` without a rank.
         match campaign.latest_claim(&user) {
-            _ if campaign.spec().rules > 1 || requested.is_some() => requested,
+            _ if campaign.spec().has(Rule::LatestClaimIsMeant) || requested.is_some() => requested,
             Some(LatestClaim::Won(win)) => Some(win.rank),
             Some(LatestClaim::Left) => return Ok(left_waitlist(&id, &user)),
             _ => None,

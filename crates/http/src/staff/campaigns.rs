@@ -9,14 +9,14 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use dibs_decide::{Campaign, CampaignChange, ChangeKind};
-use dibs_model::{CampaignId, CodeSource, Command, Verdict};
+use dibs_model::{CampaignId, CodeSource, Command, Setting, Verdict, campaign};
 use hyper::StatusCode;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{
     codes,
-    definition::{Change, Create, invalid_field},
+    definition::{Change, Create, check_change, too_late},
 };
 use crate::{
     App,
@@ -131,29 +131,19 @@ pub(crate) async fn change_definition(
     let (campaign, needs_codes, fixed) = {
         let state = app.flow.partition(&id).state();
         let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
-        change.apply(campaign.spec()).check().map_err(|error| {
-            // The pattern stays, so the stock is too large for it.
-            let field = if error.field() == "code_pattern" { "stock" } else { error.field() };
-            invalid_field(field, &error)
-        })?;
         let spec = campaign.spec();
+        check_change(&change, spec)?;
         let is_open = spec.opens_at <= dibs_flow::now();
-        let fixed = change.fixed_field(spec).filter(|_| is_open).unwrap_or("opens_at");
+        let fixed = change.fixed_setting(spec).filter(|_| is_open).unwrap_or(Setting::OpensAt);
         (campaign.id().clone(), spec.codes == CodeSource::Imported, fixed)
     };
-    if let Some(stock) = change.stock.filter(|_| needs_codes) {
-        codes::check_stock(&app, &campaign, stock).map_err(|problem| problem.with("field", "stock"))?;
+    if needs_codes && let Some(campaign::Value::Number(stock)) = change.values().get(&Setting::Stock) {
+        codes::check_stock(&app, &campaign, *stock).map_err(|problem| problem.with("field", "stock"))?;
     }
-    let command = Command::Change { change: Box::new(change), key: key.into() };
+    let command = Command::Change { change, key: key.into() };
     match app.flow.partition(&id).command(&id, &command, &caller.key).await?.verdict {
         Verdict::Done => with_note(&app, &id).map(Json),
-        Verdict::Conflict => {
-            Err(Problem::new(StatusCode::CONFLICT, "too_late", "It is too late for this change").detail(
-                "after the opening, stock, opens_at, per_user_limit, hold_seconds and draw_seconds stay, and coupons can only be \
-                 valid for longer; add coupons with a restock. opens_at cannot change if the campaign has an intake topic",
-            )
-            .with("field", fixed))
-        }
+        Verdict::Conflict => Err(too_late(fixed)),
         other => Err(Problem::verdict(other)),
     }
 }

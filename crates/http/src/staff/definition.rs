@@ -1,49 +1,61 @@
-//! The definition of a campaign and its changes, as people write them.
+//! The definition of a campaign and its changes, as people write them. The members are those of the table of settings.
+
+#[cfg(test)]
+mod tests;
+
+use std::{collections::BTreeMap, fmt, sync::LazyLock};
 
 use dibs_model::{
-    CampaignId, CampaignSpec, CodeSource, IntakeFormat, IntakeTopic, Pattern, RULES, SpecChange, Timestamp,
-    Validity,
+    CampaignId, CampaignSpec, RULES, Setting, SpecChange, Timestamp,
+    campaign::{Changes, Fallback, Kind, SettingValues, Value},
 };
-use serde::{Deserialize, Deserializer};
+use hyper::StatusCode;
+use serde::{
+    Deserialize, Deserializer,
+    de::{Error, MapAccess, Visitor},
+};
 
 use crate::{view, wire::problem::Problem};
 
 /// Days before the end of a coupon at which an event reminds of it, unless the definition says otherwise.
-const REMIND_DAYS: u32 = 3;
+const REMIND_DAYS: u64 = 3;
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
+/// Members that cannot be `null` in a new campaign. For the others, `null` means the default.
+const NOT_NULL: [Setting; 10] = [
+    Setting::Stock,
+    Setting::ImportedCodes,
+    Setting::HoldSeconds,
+    Setting::Waitlist,
+    Setting::ClaimAgainAfterCancel,
+    Setting::ServiceConfirms,
+    Setting::DrawSeconds,
+    Setting::ValidDays,
+    Setting::Note,
+    Setting::Labels,
+];
+
+/// The body of `POST /v1/campaigns`.
 pub(crate) struct Create {
     pub(crate) id: String,
-    title: Option<String>,
-    stock: u64,
-    opens_at: Option<String>,
-    closes_at: Option<String>,
-    per_user_limit: Option<u32>,
-    code_pattern: Option<String>,
-    #[serde(default)]
-    imported_codes: bool,
-    #[serde(default)]
-    hold_seconds: u32,
-    #[serde(default)]
-    waitlist: u64,
-    intake_topic: Option<String>,
-    intake_format: Option<String>,
-    intake_from_start: Option<bool>,
-    #[serde(default)]
-    claim_again_after_cancel: bool,
-    #[serde(default)]
-    service_confirms: bool,
-    #[serde(default)]
-    draw_seconds: u32,
-    valid_until: Option<String>,
-    #[serde(default)]
-    valid_days: u32,
-    remind_days: Option<u32>,
-    #[serde(default)]
-    note: String,
-    #[serde(default)]
-    labels: Vec<String>,
+    members: Members,
+}
+
+impl<'de> Deserialize<'de> for Create {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Create, D::Error> {
+        static NAMES: LazyLock<Vec<&str>> =
+            LazyLock::new(|| ["id"].into_iter().chain(Setting::ALL.iter().map(|s| s.name())).collect());
+        let (id, members) = from.deserialize_map(BodyVisitor { names: &NAMES })?;
+        let id = id.ok_or_else(|| Error::missing_field("id"))?;
+        if let Some(null) = NOT_NULL.iter().find(|setting| matches!(members.get(setting), Some(None))) {
+            return Err(Error::custom(format!("{} cannot be null", null.name())));
+        }
+        // The id stands in for a title.
+        let is_required = |s: &&Setting| s.info().default == Fallback::Required && **s != Setting::Title;
+        match Setting::ALL.iter().filter(is_required).find(|setting| !members.contains_key(setting)) {
+            Some(missing) => Err(Error::missing_field(missing.name())),
+            None => Ok(Create { id, members }),
+        }
+    }
 }
 
 impl Create {
@@ -51,68 +63,151 @@ impl Create {
     /// a retry describes the same campaign.
     pub(crate) fn spec(self, existing: Option<&CampaignSpec>) -> Result<(CampaignId, CampaignSpec), Problem> {
         let id = CampaignId::new(&self.id).map_err(Problem::invalid)?;
-        let codes = match (&self.code_pattern, self.imported_codes) {
-            (Some(_), true) => {
-                return Err(Problem::invalid("code_pattern and imported_codes exclude each other"));
-            }
-            (None, true) => CodeSource::Imported,
-            (None, false) => CodeSource::Pattern(Pattern::default()),
-            (Some(pattern), false) => CodeSource::Pattern(Pattern::new(pattern).map_err(Problem::invalid)?),
-        };
-        let format = self.intake_format.as_deref().map(|name| {
-            let wrong = || Problem::invalid("intake_format must be string, long or json");
-            IntakeFormat::parse(name).ok_or_else(wrong)
-        });
-        let existing = existing.and_then(|spec| spec.intake.as_ref());
-        let from_start = self.intake_from_start.or(existing.map(|intake| !intake.since_opening));
-        let intake = match (self.intake_topic, format.transpose()?) {
-            (None, Some(_)) => return Err(Problem::invalid("intake_format needs an intake_topic")),
-            (None, None) if self.intake_from_start.is_some() => {
-                return Err(Problem::invalid("intake_from_start needs an intake_topic"));
-            }
-            (topic, format) => topic.map(|topic| IntakeTopic {
-                topic: topic.into(),
-                format: format.unwrap_or_default(),
-                since_opening: !from_start.unwrap_or(false),
-            }),
-        };
-        if self.draw_seconds > 0 && self.opens_at.is_none() {
+        let mut values = values(self.members, |_| None)?;
+        values.entry(Setting::Title).or_insert(Value::text(self.id));
+        if let Some(intake) = existing.and_then(|spec| spec.intake.as_ref())
+            && values.contains_key(&Setting::IntakeTopic)
+        {
+            values.entry(Setting::IntakeFromStart).or_insert(Value::Flag(!intake.since_opening));
+        }
+        let has_days = values.get(&Setting::ValidDays).is_some_and(|days| *days != Value::Number(0));
+        if has_days || values.contains_key(&Setting::ValidUntil) {
+            values.entry(Setting::RemindDays).or_insert(Value::Number(REMIND_DAYS));
+        }
+        let has_opening = values.contains_key(&Setting::OpensAt);
+        let spec = CampaignSpec::from_values(RULES, values).map_err(Problem::invalid)?;
+        if spec.draw_seconds > 0 && !has_opening {
             return Err(invalid_field(
                 "opens_at",
                 "a draw needs opens_at, so that people know when to press",
             ));
         }
-        let ends = self.valid_until.is_some() || self.valid_days > 0;
-        let spec = CampaignSpec {
-            rules: RULES,
-            title: self.title.unwrap_or(self.id).into(),
-            stock: self.stock,
-            // The default must be constant: with the current time, a retry would describe another campaign.
-            opens_at: self.opens_at.map_or(Ok(Timestamp(0)), |text| time("opens_at", &text))?,
-            closes_at: self.closes_at.map_or(Ok(Timestamp::NEVER), |text| time("closes_at", &text))?,
-            per_user_limit: self.per_user_limit.unwrap_or(1),
-            codes,
-            hold_seconds: self.hold_seconds,
-            waitlist: self.waitlist,
-            intake,
-            claim_again_after_cancel: self.claim_again_after_cancel,
-            service_confirms: self.service_confirms,
-            draw_seconds: self.draw_seconds,
-            validity: Validity {
-                until: self.valid_until.map_or(Ok(Timestamp::NEVER), |text| time("valid_until", &text))?,
-                days: self.valid_days,
-                remind_days: self.remind_days.unwrap_or(if ends { REMIND_DAYS } else { 0 }),
-            },
-            note: self.note.into(),
-            labels: joined(&self.labels)?,
-        };
         spec.check().map_err(|error| invalid_field(error.field(), &error))?;
         Ok((id, spec))
     }
 }
 
+/// The body of `POST /v1/campaigns/{id}/change`.
+pub(crate) struct Change(Members);
+
+impl<'de> Deserialize<'de> for Change {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Change, D::Error> {
+        static NAMES: LazyLock<Vec<&str>> =
+            LazyLock::new(|| Setting::ALL.iter().filter(|s| s.can_change()).map(|s| s.name()).collect());
+        from.deserialize_map(BodyVisitor { names: &NAMES }).map(|(_, members)| Change(members))
+    }
+}
+
+impl Change {
+    /// `null` removes an end, and keeps every other setting.
+    pub(crate) fn spec(self) -> Result<SpecChange, Problem> {
+        let for_null = |kind| (kind == Kind::End).then_some(Value::Time(Timestamp::NEVER));
+        values(self.0, for_null).map(SpecChange::new)
+    }
+}
+
+/// Checks that a change gives a valid definition, and that the rules of the campaign know its settings.
+pub(crate) fn check_change(change: &SpecChange, spec: &CampaignSpec) -> Result<(), Problem> {
+    if let Some(new) = change.values().keys().find(|setting| setting.info().since > spec.rules) {
+        let name = new.name();
+        return Err(invalid_field(name, format!("this campaign is older than {name}. Create a new one")));
+    }
+    change.apply(spec).map(drop).map_err(|error| {
+        // The pattern stays, so the stock is too large for it.
+        let field = if error.field() == "code_pattern" { "stock" } else { error.field() };
+        invalid_field(field, &error)
+    })
+}
+
+/// The answer to a change of a setting that is fixed by now.
+pub(crate) fn too_late(setting: Setting) -> Problem {
+    let fixed = Setting::ALL.iter().filter(|setting| setting.info().changes == Changes::UntilOpening);
+    let mut names: Vec<&str> = fixed.map(|setting| setting.name()).collect();
+    let last = names.pop().unwrap_or_default();
+    let detail = format!(
+        "after the opening, {} and {last} stay, and coupons can only be valid for longer; add coupons with a restock. opens_at \
+         cannot change if the campaign has an intake topic",
+        names.join(", ")
+    );
+    Problem::new(StatusCode::CONFLICT, "too_late", "It is too late for this change")
+        .detail(detail)
+        .with("field", setting.name())
+}
+
+/// Names the wrong member, so that a form can show the problem beside it.
+fn invalid_field(field: &str, detail: impl ToString) -> Problem {
+    Problem::invalid(detail).with("field", field)
+}
+
+/// The members of a body. `None` is `null`.
+type Members = BTreeMap<Setting, Option<Member>>;
+
+/// A member whose type is right.
+enum Member {
+    /// It is written as in the log.
+    Plain(Value),
+    Time(String),
+    Labels(Vec<String>),
+}
+
+/// Reads an object with these members: settings, and perhaps `id`.
+struct BodyVisitor {
+    names: &'static [&'static str],
+}
+
+impl<'de> Visitor<'de> for BodyVisitor {
+    type Value = (Option<String>, Members);
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+        let (mut id, mut members) = (None, Members::new());
+        while let Some(name) = map.next_key::<String>()? {
+            let known = self.names.iter().find(|known| **known == name);
+            let name = known.ok_or_else(|| Error::unknown_field(&name, self.names))?;
+            let is_repeated = match Setting::parse(name) {
+                Some(setting) => {
+                    members.insert(setting, read_member(&mut map, setting.info().kind)?).is_some()
+                }
+                None => id.replace(map.next_value()?).is_some(),
+            };
+            if is_repeated {
+                return Err(Error::duplicate_field(name));
+            }
+        }
+        Ok((id, members))
+    }
+}
+
+fn read_member<'de, A: MapAccess<'de>>(map: &mut A, kind: Kind) -> Result<Option<Member>, A::Error> {
+    Ok(match kind {
+        Kind::Time | Kind::End => map.next_value::<Option<_>>()?.map(Member::Time),
+        Kind::Labels => map.next_value::<Option<_>>()?.map(Member::Labels),
+        Kind::Flag | Kind::U32(..) | Kind::U64(..) | Kind::Text(_) | Kind::OneOf(_) => {
+            map.next_value_seed(kind)?.map(Member::Plain)
+        }
+    })
+}
+
+/// Converts members to values as the log has them.
+fn values(members: Members, for_null: fn(Kind) -> Option<Value>) -> Result<SettingValues, Problem> {
+    let mut values = SettingValues::new();
+    for (setting, member) in members {
+        let value = match member {
+            None => for_null(setting.info().kind),
+            Some(Member::Plain(value)) => Some(value),
+            Some(Member::Time(text)) => Some(Value::Time(time(setting.name(), &text)?)),
+            Some(Member::Labels(labels)) => Some(Value::text(joined(&labels)?)),
+        };
+        values.extend(value.map(|value| (setting, value)));
+    }
+    Ok(values)
+}
+
 /// Labels as the log has them.
-fn joined(labels: &[String]) -> Result<Box<str>, Problem> {
+fn joined(labels: &[String]) -> Result<String, Problem> {
     let mut joined: Vec<&str> = Vec::new();
     for label in labels.iter().map(|label| label.trim()) {
         if label.is_empty() || label.contains(',') {
@@ -122,65 +217,9 @@ fn joined(labels: &[String]) -> Result<Box<str>, Problem> {
             joined.push(label);
         }
     }
-    Ok(joined.join(",").into())
+    Ok(joined.join(","))
 }
 
 fn time(field: &str, text: &str) -> Result<Timestamp, Problem> {
     view::parse_time(text).map_err(|e| invalid_field(field, format!("{field}: {e}")))
-}
-
-/// Names the wrong member, so that a form can show the problem beside it.
-pub(crate) fn invalid_field(field: &str, detail: impl ToString) -> Problem {
-    Problem::invalid(detail).with("field", field)
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Change {
-    title: Option<String>,
-    stock: Option<u64>,
-    opens_at: Option<String>,
-    /// `null` removes the closing time.
-    #[serde(default, deserialize_with = "given")]
-    closes_at: Option<Option<String>>,
-    per_user_limit: Option<u32>,
-    hold_seconds: Option<u32>,
-    waitlist: Option<u64>,
-    draw_seconds: Option<u32>,
-    /// `null` removes the end.
-    #[serde(default, deserialize_with = "given")]
-    valid_until: Option<Option<String>>,
-    valid_days: Option<u32>,
-    remind_days: Option<u32>,
-    note: Option<String>,
-    labels: Option<Vec<String>>,
-}
-
-fn given<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Option<String>>, D::Error> {
-    Option::deserialize(deserializer).map(Some)
-}
-
-impl Change {
-    pub(crate) fn spec(self) -> Result<SpecChange, Problem> {
-        Ok(SpecChange {
-            title: self.title.map(Into::into),
-            stock: self.stock,
-            opens_at: self.opens_at.map(|text| time("opens_at", &text)).transpose()?,
-            closes_at: end("closes_at", self.closes_at)?,
-            per_user_limit: self.per_user_limit,
-            hold_seconds: self.hold_seconds,
-            waitlist: self.waitlist,
-            draw_seconds: self.draw_seconds,
-            valid_until: end("valid_until", self.valid_until)?,
-            valid_days: self.valid_days,
-            remind_days: self.remind_days,
-            note: self.note.map(Into::into),
-            labels: self.labels.map(|labels| joined(&labels)).transpose()?,
-        })
-    }
-}
-
-/// A time that `null` removes.
-fn end(field: &str, given: Option<Option<String>>) -> Result<Option<Timestamp>, Problem> {
-    given.map(|text| text.map_or(Ok(Timestamp::NEVER), |text| time(field, &text))).transpose()
 }

@@ -1,0 +1,104 @@
+//! The options of `dibs campaign create` and `dibs campaign change`, made from the table of settings.
+
+use clap::{Arg, ArgAction, ArgGroup, ArgMatches, Args, Command, FromArgMatches, value_parser};
+use dibs_model::{
+    Setting,
+    campaign::{Fallback, Kind, Value},
+};
+use serde_json::{Value as Json, json};
+
+pub(super) type NewSettings = GivenSettings<false>;
+pub(super) type ChangedSettings = GivenSettings<true>;
+
+/// The settings that the user has given.
+pub(super) struct GivenSettings<const IS_CHANGE: bool> {
+    /// The settings as members of a request.
+    pub(super) body: Json,
+}
+
+impl<const IS_CHANGE: bool> GivenSettings<IS_CHANGE> {
+    fn settings() -> impl Iterator<Item = Setting> {
+        Setting::ALL.iter().copied().filter(|setting| !IS_CHANGE || setting.can_change())
+    }
+}
+
+impl<const IS_CHANGE: bool> Args for GivenSettings<IS_CHANGE> {
+    fn augment_args(command: Command) -> Command {
+        if IS_CHANGE {
+            let any = ArgGroup::new("changes").required(true).multiple(true);
+            command.args(Self::settings().map(option)).group(any.args(Self::settings().map(Setting::name)))
+        } else {
+            command.args(Self::settings().map(create_option))
+        }
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Self::augment_args(command)
+    }
+}
+
+impl<const IS_CHANGE: bool> FromArgMatches for GivenSettings<IS_CHANGE> {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let members =
+            Self::settings().filter_map(|setting| Some((setting.name(), member(matches, setting)?)));
+        Ok(GivenSettings { body: members.collect() })
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        Self::from_arg_matches(matches).map(|given| *self = given)
+    }
+}
+
+/// The server checks the ranges, so that an older program can talk to a newer server.
+fn option(setting: Setting) -> Arg {
+    let info = setting.info();
+    let arg = Arg::new(info.name).long(info.name.replace('_', "-")).help(info.help);
+    let last_word = info.name.rsplit('_').next().unwrap_or_default().to_uppercase();
+    let unit = if matches!(&*last_word, "SECONDS" | "DAYS") { last_word.clone() } else { "N".to_owned() };
+    match info.kind {
+        Kind::Flag => arg.action(ArgAction::SetTrue),
+        Kind::U32(..) => arg.value_name(unit).value_parser(value_parser!(u32)),
+        Kind::U64(..) => arg.value_name(unit).value_parser(value_parser!(u64)),
+        Kind::Time | Kind::End => arg.value_name("TIME"),
+        Kind::Text(_) => arg.value_name(last_word),
+        Kind::OneOf(names) => arg.value_name(last_word).value_parser(names.to_vec()),
+        Kind::Labels => {
+            arg.long(info.name.trim_end_matches('s')).value_name("TEXT").action(ArgAction::Append)
+        }
+    }
+}
+
+fn create_option(setting: Setting) -> Arg {
+    let (arg, info) = (option(setting), setting.info());
+    let with_default = |arg: Arg, default: &str| arg.help(format!("{} [default: {default}]", info.help));
+    match (setting, &info.default) {
+        (Setting::Title, _) => with_default(arg, "the ID"),
+        (Setting::OpensAt, _) => with_default(arg, "now"),
+        (Setting::RemindDays, _) => with_default(arg, "3"),
+        (Setting::CodePattern, _) => arg.conflicts_with(Setting::ImportedCodes.name()),
+        (Setting::IntakeFormat | Setting::IntakeFromStart, _) => arg.requires(Setting::IntakeTopic.name()),
+        (_, Fallback::Required) => arg.required(true),
+        (_, default) => match default.value() {
+            Some(Value::Number(number)) => with_default(arg, &number.to_string()),
+            Some(_) if info.kind == Kind::End => with_default(arg, "never"),
+            _ => arg,
+        },
+    }
+}
+
+/// The member of the request for a setting. `None` if the option was not given.
+fn member(matches: &ArgMatches, setting: Setting) -> Option<Json> {
+    let name = setting.name();
+    let text = || matches.get_one::<String>(name);
+    Some(match setting.info().kind {
+        Kind::Flag => json!(matches.get_flag(name).then_some(true)?),
+        Kind::U32(..) => json!(matches.get_one::<u32>(name)?),
+        Kind::U64(..) => json!(matches.get_one::<u64>(name)?),
+        Kind::End if text()? == "never" => Json::Null,
+        Kind::Time | Kind::End | Kind::Text(_) | Kind::OneOf(_) => json!(text()?),
+        // `--label ""` removes all.
+        Kind::Labels => {
+            matches.get_many::<String>(name)?.filter(|label| !label.is_empty()).cloned().collect()
+        }
+    })
+}

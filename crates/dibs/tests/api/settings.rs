@@ -1,0 +1,134 @@
+//! Every setting of a campaign, on its way from the command line and the console to the log and back.
+
+use dibs_model::{
+    Setting,
+    campaign::{Audience, Changes, Kind},
+};
+use serde_json::{Value, json};
+
+use crate::{
+    cli::{expect_exit, run_json},
+    contract::Api,
+    server::{ADMIN_KEY, Server, run_dibs},
+};
+
+/// A value that is not the default, as typed and as shown. The values of one `round` fit together.
+fn sample(setting: Setting, round: u64) -> (Option<String>, Value) {
+    let shown = match setting.info().kind {
+        Kind::Flag => return (None, json!(true)),
+        Kind::Labels => return (Some(format!("여름 {round}")), json!([format!("여름 {round}")])),
+        Kind::U32(min, _) => json!(u64::from(min) + round),
+        Kind::U64(min, _) => json!(min + round),
+        Kind::Time => json!(format!("208{round}-01-01T00:00:00.000Z")),
+        Kind::End => json!(format!("209{round}-01-01T00:00:00.000Z")),
+        Kind::Text(_) if setting == Setting::CodePattern => json!("A-########"),
+        Kind::Text(_) => json!(format!("text-{round}")),
+        Kind::OneOf(names) => json!(names.last()),
+    };
+    (Some(shown.as_str().map_or(shown.to_string(), str::to_owned)), shown)
+}
+
+/// Runs `dibs campaign ACTION c` with these settings, and returns the campaign.
+fn run_with(server: &Server, action: &str, settings: &[Setting], round: u64) -> Value {
+    let mut args = ["campaign", action, "c", "--json", "--url", &server.url()].map(str::to_owned).to_vec();
+    for setting in settings {
+        args.push(format!("--{}", setting.name().replace('_', "-").replace("labels", "label")));
+        args.extend(sample(*setting, round).0);
+    }
+    run_json(&args.iter().map(String::as_str).collect::<Vec<_>>())
+}
+
+fn value_in(campaign: &Value, setting: Setting) -> &Value {
+    if setting == Setting::DrawSeconds { &campaign["draw"]["seconds"] } else { &campaign[setting.name()] }
+}
+
+/// All settings, except the one that excludes a code pattern.
+fn compatible_settings() -> Vec<Setting> {
+    Setting::ALL.iter().copied().filter(|setting| *setting != Setting::ImportedCodes).collect()
+}
+
+#[test]
+fn every_option_of_create_and_change_reaches_the_log_and_survives_a_restart() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut server = Server::start_in(folder.path(), &[]);
+    let settings = compatible_settings();
+    let mut campaign = run_with(&server, "create", &settings, 1);
+    for setting in &settings {
+        assert_eq!(value_in(&campaign, *setting), &sample(*setting, 1).1, "{setting:?}");
+    }
+    // An intake topic fixes the opening time. The next test changes it.
+    for setting in settings.iter().filter(|setting| setting.can_change() && **setting != Setting::OpensAt) {
+        let changed = run_with(&server, "change", &[*setting], 2);
+        for other in &settings {
+            let expected =
+                if other == setting { &sample(*setting, 2).1 } else { value_in(&campaign, *other) };
+            assert_eq!(value_in(&changed, *other), expected, "{other:?} after a change of {setting:?}");
+        }
+        campaign = changed;
+    }
+    assert_eq!(server.stop().code(), Some(0));
+    let server = Server::start_in(folder.path(), &["--admin-key", ADMIN_KEY]);
+    let api = Api::new(&server.address);
+    assert_eq!(api.get_as_admin("/v1/campaigns/c").expect_status(200), campaign);
+    let public = api.get("/v1/campaigns/c").expect_status(200);
+    for setting in settings {
+        let is_hidden = setting.info().audience == Audience::Staff;
+        assert_eq!(value_in(&public, setting).is_null(), is_hidden, "{setting:?}");
+    }
+}
+
+#[test]
+fn change_moves_the_opening_removes_ends_and_labels_and_needs_an_option() {
+    let server = Server::start(&[]);
+    let removable = [Setting::ClosesAt, Setting::ValidUntil, Setting::Labels, Setting::Note];
+    run_with(&server, "create", &[&[Setting::Stock, Setting::OpensAt], &removable[..]].concat(), 1);
+    assert_eq!(
+        run_with(&server, "change", &[Setting::OpensAt], 2)["opens_at"],
+        sample(Setting::OpensAt, 2).1
+    );
+    let change = ["campaign", "change", "c", "--json", "--url", &server.url()];
+    let ends = ["--closes-at", "never", "--valid-until", "never", "--remind-days", "0"];
+    let campaign = run_json(&[&change[..], &ends, &["--label", "", "--note", ""]].concat());
+    assert!(removable.iter().all(|setting| value_in(&campaign, *setting).is_null()), "{campaign}");
+    assert!(expect_exit(&run_dibs(&change), 2).contains("--title"));
+}
+
+#[test]
+fn the_form_of_the_console_has_the_settings_with_their_ranges() {
+    let form = include_str!("../../../console/web/campaigns.js");
+    let words = include_str!("../../../console/web/campaigns-words.js");
+    let with_own_inputs = [Setting::CodePattern, Setting::ImportedCodes];
+    let only_for_programs = [
+        Setting::IntakeTopic,
+        Setting::IntakeFormat,
+        Setting::IntakeFromStart,
+        Setting::ClaimAgainAfterCancel,
+        Setting::ServiceConfirms,
+        Setting::RemindDays,
+    ];
+    for setting in
+        Setting::ALL.iter().filter(|s| !with_own_inputs.contains(s) && !only_for_programs.contains(s))
+    {
+        let info = setting.info();
+        let input = match info.kind {
+            Kind::U32(..) | Kind::U64(..) => "number",
+            Kind::Time | Kind::End => "datetime-local",
+            Kind::Text(_) | Kind::OneOf(_) | Kind::Labels => "text",
+            Kind::Flag => "checkbox",
+        };
+        let until = match info.changes {
+            Changes::Never => "never",
+            Changes::UntilOpening => "opening",
+            Changes::UntilClosed => "close",
+            Changes::OnlyLonger | Changes::Always => "always",
+        };
+        let range = info.kind.range().map(|(min, max)| format!(", {{ min: {min}, max: {max} }}"));
+        let part = format!("  {}: ['{input}', '{until}'{}", info.name, range.unwrap_or_default());
+        // JavaScript groups digits with underscores.
+        let is_part = |line: &str| line.replace('_', "").starts_with(&part.replace('_', ""));
+        assert!(form.lines().any(is_part), "`parts` in campaigns.js needs the line\n{part}],");
+        let labels = words.lines().filter(|line| line.trim_start().starts_with("fields:"));
+        let languages = labels.filter(|line| line.contains(&format!(" {}: ", info.name))).count();
+        assert_eq!(languages, 2, "{} needs a label in both languages in campaigns-words.js", info.name);
+    }
+}

@@ -1,0 +1,59 @@
+//! A change of a definition, and until when it is allowed.
+
+use super::{
+    error::SpecError,
+    info::{Changes, Value},
+    settings::{CampaignSpec, Setting, SettingValues},
+};
+
+/// New values for some settings. The others stay.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SpecChange(SettingValues);
+
+impl SpecChange {
+    /// Takes the values of the settings that [can change](Setting::can_change), and ignores the others.
+    pub fn new(values: impl IntoIterator<Item = (Setting, Value)>) -> SpecChange {
+        SpecChange(values.into_iter().filter(|(setting, _)| setting.can_change()).collect())
+    }
+
+    /// The new values.
+    pub fn values(&self) -> &SettingValues {
+        &self.0
+    }
+
+    /// Whether it has a new value for this setting.
+    pub fn has(&self, setting: Setting) -> bool {
+        self.0.contains_key(&setting)
+    }
+
+    /// Returns the changed definition, if it is valid.
+    pub fn apply(&self, spec: &CampaignSpec) -> Result<CampaignSpec, SpecError> {
+        let mut values = spec.values();
+        values.extend(self.0.clone());
+        let changed = CampaignSpec::from_values(spec.rules, values)?;
+        changed.check().map(|()| changed)
+    }
+
+    /// The first setting that cannot change like this after the opening.
+    pub fn fixed_setting(&self, spec: &CampaignSpec) -> Option<Setting> {
+        let promised = spec.values();
+        let with = |changes| self.0.iter().filter(move |(setting, _)| setting.info().changes == changes);
+        let shortened =
+            with(Changes::OnlyLonger).filter(|(setting, new)| is_shorter(new, &promised[setting]));
+        with(Changes::UntilOpening).chain(shortened).map(|(setting, _)| *setting).next()
+    }
+
+    /// Whether the change is allowed after the campaign was closed: its coupons and the way to find it live on.
+    pub fn is_allowed_after_closing(&self) -> bool {
+        self.0.keys().all(|setting| matches!(setting.info().changes, Changes::Always | Changes::OnlyLonger))
+    }
+}
+
+/// See [`Changes::OnlyLonger`].
+fn is_shorter(new: &Value, old: &Value) -> bool {
+    match (new, old) {
+        (Value::Time(new), Value::Time(old)) => new < old,
+        (Value::Number(new), Value::Number(old)) => *new != 0 && (*old == 0 || new < old),
+        _ => new != old,
+    }
+}

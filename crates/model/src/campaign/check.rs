@@ -1,0 +1,82 @@
+//! Checks a definition: each setting against its range, and the settings against each other.
+
+use alloc::{format, string::ToString, vec::Vec};
+
+use super::{
+    error::SpecError,
+    fields::{CodeSource, IntakeTopic},
+    info::{Kind, SettingInfo, Value},
+    settings::CampaignSpec,
+};
+use crate::{RULES, Timestamp, ids, limits};
+
+impl CampaignSpec {
+    /// Validates all fields.
+    pub fn check(&self) -> Result<(), SpecError> {
+        check_range("rules", self.rules.into(), 1, RULES.into())?;
+        self.intake.as_ref().map_or(Ok(()), IntakeTopic::check)?;
+        for (setting, value) in self.values() {
+            check_value(setting.info(), &value)?;
+        }
+        if self.closes_at <= self.opens_at {
+            return Err(SpecError::Order);
+        }
+        if self.draw_end().is_some_and(|end| self.closes_at < end) {
+            return Err(SpecError::Draw);
+        }
+        if self.validity.until <= self.opens_at {
+            return Err(SpecError::Validity);
+        }
+        if self.validity.remind_days > 0 && self.validity.end(Timestamp(0)) == Timestamp::NEVER {
+            return Err(SpecError::Reminder);
+        }
+        if let CodeSource::Pattern(pattern) = &self.codes {
+            pattern.check_stock(self.stock)?;
+        }
+        Ok(())
+    }
+}
+
+fn check_value(info: &SettingInfo, value: &Value) -> Result<(), SpecError> {
+    let field = info.name;
+    match (info.kind, value) {
+        (kind, Value::Number(number)) => {
+            kind.range().map_or(Ok(()), |(min, max)| check_range(field, *number, min, max))
+        }
+        (Kind::Labels, Value::Text(labels)) => check_labels(labels),
+        (Kind::Text(max), Value::Text(text)) if info.default.value().is_none() => {
+            ids::check_text(field, text, max)
+                .map_err(|e| SpecError::Text { field, problem: e.to_string().into() })
+        }
+        (Kind::Text(max), Value::Text(text)) if text.len() > max || text.chars().any(char::is_control) => {
+            let problem = format!("{field} must have up to {max} bytes and no control characters");
+            Err(SpecError::Text { field, problem: problem.into() })
+        }
+        (Kind::OneOf(names), Value::Text(text)) if !names.contains(&&**text) => {
+            let problem = format!("{field} must be one of {}", names.join(", "));
+            Err(SpecError::Text { field, problem: problem.into() })
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Checks labels: up to [`limits::LABELS`], each of 1 to [`limits::LABEL_BYTES`], without spaces around it, and none twice.
+fn check_labels(labels: &str) -> Result<(), SpecError> {
+    if labels.is_empty() {
+        return Ok(());
+    }
+    let all: Vec<&str> = labels.split(',').collect();
+    let is_valid = |label: &&str| {
+        let fits = (1..=limits::LABEL_BYTES).contains(&label.len());
+        fits && label.trim() == *label && !label.chars().any(char::is_control)
+    };
+    let is_twice = (1..all.len()).any(|i| all[..i].contains(&all[i]));
+    if all.len() > limits::LABELS || is_twice || !all.iter().all(is_valid) {
+        return Err(SpecError::Labels);
+    }
+    Ok(())
+}
+
+fn check_range(field: &'static str, value: u64, min: u64, max: u64) -> Result<(), SpecError> {
+    if (min..=max).contains(&value) { Ok(()) } else { Err(SpecError::Range { field, value, min, max }) }
+}

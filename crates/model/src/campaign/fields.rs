@@ -1,0 +1,209 @@
+//! The types of the fields of a definition, and how their settings make them.
+
+use alloc::boxed::Box;
+
+use super::{error::SpecError, info::Value};
+use crate::{Pattern, Timestamp, ids::DAY_MS, limits};
+
+/// A field that `N` settings make.
+pub(super) trait Field<const N: usize>: Sized {
+    /// Panics if a value is not of the kind of its setting.
+    fn from_values(values: [Option<Value>; N]) -> Result<Self, SpecError>;
+    fn to_values(&self) -> [Option<Value>; N];
+}
+
+/// Implements [`Field`] for a type that is the value of one setting.
+macro_rules! plain_field {
+    ($type:ty, $variant:ident, $to_value:expr) => {
+        impl Field<1> for $type {
+            fn from_values([value]: [Option<Value>; 1]) -> Result<$type, SpecError> {
+                let Some(Value::$variant(value)) = value else {
+                    panic!("{value:?} does not fit its setting")
+                };
+                Ok(<$type>::try_from(value).expect("the kind of the setting limits its bits"))
+            }
+
+            fn to_values(&self) -> [Option<Value>; 1] {
+                [Some($to_value(self.clone()))]
+            }
+        }
+    };
+}
+
+plain_field!(bool, Flag, Value::Flag);
+plain_field!(u32, Number, |number: u32| Value::Number(number.into()));
+plain_field!(u64, Number, Value::Number);
+plain_field!(Timestamp, Time, Value::Time);
+plain_field!(Box<str>, Text, Value::text);
+
+/// Reads a setting that has a value.
+fn plain<T: Field<1>>(value: Option<Value>) -> Result<T, SpecError> {
+    T::from_values([value])
+}
+
+/// Reads a setting that can be unset.
+fn optional<T: Field<1>>(value: Option<Value>) -> Result<Option<T>, SpecError> {
+    value.map(|value| plain(Some(value))).transpose()
+}
+
+/// Source of a campaign's coupon codes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum CodeSource {
+    /// Codes are generated from the rank in this pattern (a keyed permutation, so no two ranks share a code).
+    Pattern(Pattern),
+    /// Codes come from the imported list in the topic `dibs.codes`, one per rank.
+    Imported,
+}
+
+impl Field<2> for CodeSource {
+    fn from_values([pattern, is_imported]: [Option<Value>; 2]) -> Result<CodeSource, SpecError> {
+        match (optional::<Box<str>>(pattern)?, plain(is_imported)?) {
+            (None, true) => Ok(CodeSource::Imported),
+            (None, false) => Ok(CodeSource::Pattern(Pattern::default())),
+            (Some(pattern), false) => Ok(CodeSource::Pattern(Pattern::new(&pattern)?)),
+            (Some(_), true) => Err(SpecError::Combination {
+                field: "code_pattern",
+                problem: "and imported_codes exclude each other",
+            }),
+        }
+    }
+
+    fn to_values(&self) -> [Option<Value>; 2] {
+        match self {
+            CodeSource::Pattern(pattern) => [Some(Value::text(pattern.as_str())), Some(Value::Flag(false))],
+            CodeSource::Imported => [None, Some(Value::Flag(true))],
+        }
+    }
+}
+
+/// A topic of user ids. Every record is a claim of the user that its value names. An application that already
+/// writes user ids to a topic can claim without any change.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct IntakeTopic {
+    /// Topic name by Kafka's rules, 1 to [`limits::INTAKE_TOPIC_BYTES`] bytes. Topics of Dibs itself are not
+    /// allowed.
+    pub topic: Box<str>,
+    /// Encoding of the user id in the record value.
+    pub format: IntakeFormat,
+    /// Whether only records since the creation and opening of the campaign are claims. Otherwise all records are.
+    pub since_opening: bool,
+}
+
+/// Encoding of the user id in a record value.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum IntakeFormat {
+    /// Plain text. A JSON object or a quoted text is read as [`IntakeFormat::Json`].
+    #[default]
+    String,
+    /// Java's `LongSerializer`: 8 bytes, big-endian. The user id is the number in decimal.
+    Long,
+    /// JSON: a string or an integer, or an object that has one as `user`, `userId` or `user_id`.
+    Json,
+}
+
+impl IntakeFormat {
+    /// All formats.
+    pub const ALL: [IntakeFormat; 3] = [IntakeFormat::String, IntakeFormat::Long, IntakeFormat::Json];
+
+    /// Names of all formats.
+    pub(super) const NAMES: [&str; 3] =
+        [IntakeFormat::String.name(), IntakeFormat::Long.name(), IntakeFormat::Json.name()];
+
+    /// Stable name, as used in the API and in the log.
+    pub const fn name(self) -> &'static str {
+        match self {
+            IntakeFormat::String => "string",
+            IntakeFormat::Long => "long",
+            IntakeFormat::Json => "json",
+        }
+    }
+
+    /// Finds a format by its stable name.
+    pub fn parse(name: &str) -> Option<IntakeFormat> {
+        IntakeFormat::ALL.into_iter().find(|f| f.name() == name)
+    }
+}
+
+impl IntakeTopic {
+    pub(super) fn check(&self) -> Result<(), SpecError> {
+        let topic = &*self.topic;
+        let problem = if topic.is_empty() || topic.len() > limits::INTAKE_TOPIC_BYTES {
+            "must have 1 to 245 characters"
+        } else if !topic.bytes().all(|b| b.is_ascii_alphanumeric() || b"._-".contains(&b)) {
+            "may contain ASCII letters, digits, '.', '_' and '-'"
+        } else if matches!(topic, "." | "..") {
+            "is not a valid topic name"
+        } else if topic.starts_with("dibs.") || topic.starts_with("__") {
+            "must be a topic of your own; claims to dibs.claims need no intake topic"
+        } else {
+            return Ok(());
+        };
+        Err(SpecError::Intake(problem))
+    }
+}
+
+impl Field<3> for Option<IntakeTopic> {
+    fn from_values([topic, format, from_start]: [Option<Value>; 3]) -> Result<Self, SpecError> {
+        let parse = |name: Box<str>| {
+            let problem = "must be string, long or json";
+            IntakeFormat::parse(&name).ok_or(SpecError::Combination { field: "intake_format", problem })
+        };
+        let format = optional(format)?.map(parse).transpose()?;
+        let from_start: Option<bool> = optional(from_start)?;
+        let needs_topic = |field| Err(SpecError::Combination { field, problem: "needs an intake_topic" });
+        match optional(topic)? {
+            None if format.is_some() => needs_topic("intake_format"),
+            None if from_start.is_some() => needs_topic("intake_from_start"),
+            None => Ok(None),
+            Some(topic) => {
+                let since_opening = from_start != Some(true);
+                Ok(Some(IntakeTopic { topic, format: format.unwrap_or_default(), since_opening }))
+            }
+        }
+    }
+
+    fn to_values(&self) -> [Option<Value>; 3] {
+        let Some(IntakeTopic { topic, format, since_opening }) = self else { return [None, None, None] };
+        [Value::text(&**topic), Value::text(format.name()), Value::Flag(!since_opening)].map(Some)
+    }
+}
+
+/// How long the coupons of a campaign can be redeemed. If both ends are set, the earlier one counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Validity {
+    /// First time at which no coupon can be redeemed any more. [`Timestamp::NEVER`] if there is none.
+    pub until: Timestamp,
+    /// Days after the win, each of 24 hours. 0 if they do not matter.
+    pub days: u32,
+    /// Days before the end of a coupon at which an event reminds of it. 0 if none does.
+    pub remind_days: u32,
+}
+
+impl Validity {
+    /// First time at which a coupon won at this time can no longer be redeemed. [`Timestamp::NEVER`] if it always can.
+    pub fn end(&self, won_at: Timestamp) -> Timestamp {
+        if self.days == 0 { self.until } else { self.until.min(won_at.plus_days(self.days)) }
+    }
+
+    /// When an event reminds of a coupon won at this time. [`Timestamp::NEVER`] if none does, and if it would come with the
+    /// coupon. Then no later coupon has one either.
+    pub fn reminder(&self, won_at: Timestamp) -> Timestamp {
+        let end = self.end(won_at);
+        let reminder = Timestamp(end.0 - i64::from(self.remind_days) * DAY_MS);
+        if self.remind_days == 0 || end == Timestamp::NEVER || reminder <= won_at {
+            return Timestamp::NEVER;
+        }
+        reminder
+    }
+}
+
+impl Field<3> for Validity {
+    fn from_values([until, days, remind_days]: [Option<Value>; 3]) -> Result<Validity, SpecError> {
+        Ok(Validity { until: plain(until)?, days: plain(days)?, remind_days: plain(remind_days)? })
+    }
+
+    fn to_values(&self) -> [Option<Value>; 3] {
+        let Validity { until, days, remind_days } = *self;
+        [Value::Time(until), Value::Number(days.into()), Value::Number(remind_days.into())].map(Some)
+    }
+}

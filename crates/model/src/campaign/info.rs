@@ -1,0 +1,142 @@
+//! What the table of settings says about each of them.
+
+use alloc::{borrow::Cow, string::String};
+
+use serde::{Deserialize, Deserializer, de::DeserializeSeed};
+
+use crate::Timestamp;
+
+/// Everything that the log, the API and the command line need to know about a setting.
+#[derive(Debug)]
+pub struct SettingInfo {
+    /// Name in the log and in the API.
+    pub name: &'static str,
+    /// One or more sentences for `--help`.
+    pub help: &'static str,
+    /// Type and range of its values.
+    pub kind: Kind,
+    /// What holds if a `create` leaves it out.
+    pub default: Fallback,
+    /// Until when `change` can change it.
+    pub changes: Changes,
+    /// Lowest version of the rules under which it has an effect.
+    pub since: u32,
+    /// Who sees it in the API.
+    pub audience: Audience,
+}
+
+/// Type and range of a setting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// Yes or no.
+    Flag,
+    /// A number from the first to the second. The log refuses more than 32 bits as malformed.
+    U32(u32, u32),
+    /// A number from the first to the second.
+    U64(u64, u64),
+    /// A time.
+    Time,
+    /// A time, or [`Timestamp::NEVER`].
+    End,
+    /// A text without control characters, with at most so many bytes. It can be empty only if that is its default.
+    Text(usize),
+    /// One of these texts.
+    OneOf(&'static [&'static str]),
+    /// Texts that the log separates by commas.
+    Labels,
+}
+
+impl Kind {
+    /// Smallest and largest value of a number.
+    pub fn range(self) -> Option<(u64, u64)> {
+        match self {
+            Kind::U32(min, max) => Some((min.into(), max.into())),
+            Kind::U64(min, max) => Some((min, max)),
+            _ => None,
+        }
+    }
+}
+
+/// Reads a value as the log has it, without checking its range. `null` is no value.
+impl<'de> DeserializeSeed<'de> for Kind {
+    type Value = Option<Value>;
+
+    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<Option<Value>, D::Error> {
+        Ok(match self {
+            Kind::Flag => Option::deserialize(from)?.map(Value::Flag),
+            Kind::U32(..) => Option::<u32>::deserialize(from)?.map(|number| Value::Number(number.into())),
+            Kind::U64(..) => Option::deserialize(from)?.map(Value::Number),
+            Kind::Time | Kind::End => Option::deserialize(from)?.map(|ms| Value::Time(Timestamp(ms))),
+            Kind::Text(_) | Kind::OneOf(_) | Kind::Labels => {
+                Option::<String>::deserialize(from)?.map(Value::text)
+            }
+        })
+    }
+}
+
+/// The value of a setting. Its variant follows from the [`Kind`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Value {
+    /// Yes or no.
+    Flag(bool),
+    /// A number.
+    Number(u64),
+    /// A time.
+    Time(Timestamp),
+    /// A text.
+    Text(Cow<'static, str>),
+}
+
+impl Value {
+    /// Makes a text.
+    pub fn text(text: impl Into<String>) -> Value {
+        Value::Text(Cow::Owned(text.into()))
+    }
+}
+
+/// What holds if a `create` leaves a setting out.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Fallback {
+    /// The `create` is invalid.
+    Required,
+    /// The setting has no value, or gets one from the other settings of its field.
+    Unset,
+    /// This value. The log and the API leave it out.
+    Implied(Value),
+    /// This value. The log and the API always state it.
+    Stated(Value),
+}
+
+impl Fallback {
+    /// The default value, if there is one.
+    pub fn value(&self) -> Option<&Value> {
+        match self {
+            Fallback::Required | Fallback::Unset => None,
+            Fallback::Implied(value) | Fallback::Stated(value) => Some(value),
+        }
+    }
+}
+
+/// Until when a setting can change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Changes {
+    /// `change` ignores it.
+    Never,
+    /// Until the opening time, because the conditions under which people have pressed must stay.
+    UntilOpening,
+    /// Until an operator closes the campaign.
+    UntilClosed,
+    /// Always, but after the opening time coupons can only get longer. As a number, 0 is the longest.
+    OnlyLonger,
+    /// Always.
+    Always,
+}
+
+/// Who looks at a campaign.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Audience {
+    /// Anybody, customers included.
+    Public,
+    /// Holders of API keys. They also see what is public.
+    Staff,
+}

@@ -1,0 +1,377 @@
+//! The table of settings. A new setting is one more entry (HACKING: adding a setting).
+
+use alloc::{borrow::Cow, boxed::Box, collections::BTreeMap};
+
+use super::{
+    error::SpecError,
+    fields::{CodeSource, Field, IntakeFormat, IntakeTopic, Validity},
+    info::{Audience, Changes, Fallback, Kind, SettingInfo, Value},
+};
+use crate::{RULES, Rule, Timestamp, limits};
+
+/// Values of some settings, in the order of the table.
+pub type SettingValues = BTreeMap<Setting, Value>;
+
+/// Defines [`CampaignSpec`] and [`Setting`] from one table, so that no field can lack its way into the log. A field has one or more
+/// settings, in the order of its [`Field`] implementation.
+macro_rules! settings {
+    ($($(#[$doc:meta])+ $field:ident: $type:ty { $($setting:ident $info:tt)+ })+) => {
+        /// The definition of a campaign. Only `change` can change it. The commands `restock`, `pause`, `resume` and `close` change
+        /// the rest.
+        #[derive(Clone, Debug, PartialEq, Eq)]
+        pub struct CampaignSpec {
+            /// Version of the rules for this campaign, 1 to [`RULES`].
+            pub rules: u32,
+            $($(#[$doc])+ pub $field: $type,)+
+        }
+
+        /// A part of the definition of a campaign.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Setting {
+            $($(#[doc = concat!("Part of [`CampaignSpec::", stringify!($field), "`].")] $setting,)+)+
+        }
+
+        impl Setting {
+            /// All settings, in the order in which `create` writes them.
+            pub const ALL: &[Setting] = &[$($(Setting::$setting,)+)+];
+
+            /// Its entry in the table.
+            pub fn info(self) -> &'static SettingInfo {
+                match self {
+                    $($(Setting::$setting => {
+                        static INFO: SettingInfo = SettingInfo $info;
+                        &INFO
+                    })+)+
+                }
+            }
+        }
+
+        impl CampaignSpec {
+            /// Builds a definition from values and defaults. The caller must still [check](CampaignSpec::check) it.
+            pub fn from_values(rules: u32, mut given: SettingValues) -> Result<CampaignSpec, SpecError> {
+                Ok(CampaignSpec {
+                    rules,
+                    $($field: Field::from_values([$(Setting::$setting.take_from(&mut given)?),+])?,)+
+                })
+            }
+
+            /// The settings that have a value.
+            pub fn values(&self) -> SettingValues {
+                let mut all = SettingValues::new();
+                $(for (setting, value) in [$(Setting::$setting),+].into_iter().zip(self.$field.to_values()) {
+                    all.extend(value.map(|value| (setting, value)));
+                })+
+                all
+            }
+        }
+    };
+}
+
+const NO: Fallback = Fallback::Implied(Value::Flag(false));
+const ZERO: Fallback = Fallback::Implied(Value::Number(0));
+const NEVER: Fallback = Fallback::Implied(Value::Time(Timestamp::NEVER));
+const EMPTY: Fallback = Fallback::Implied(Value::Text(Cow::Borrowed("")));
+
+settings! {
+    /// Title for people.
+    title: Box<str> {
+        Title {
+            name: "title",
+            help: "Title to display",
+            kind: Kind::Text(limits::TITLE_BYTES),
+            default: Fallback::Required,
+            changes: Changes::Always,
+            since: 1,
+            audience: Audience::Public,
+        }
+    }
+
+    /// Number of coupons at creation.
+    stock: u64 {
+        Stock {
+            name: "stock",
+            help: "Number of coupons. A change replaces earlier restocks",
+            kind: Kind::U64(1, limits::STOCK),
+            default: Fallback::Required,
+            changes: Changes::UntilOpening,
+            since: 1,
+            audience: Audience::Public,
+        }
+    }
+
+    /// First time at which a claim can win.
+    opens_at: Timestamp {
+        OpensAt {
+            name: "opens_at",
+            help: "Time of the first possible claim, such as 2026-07-01T12:00:00Z",
+            kind: Kind::Time,
+            default: Fallback::Stated(Value::Time(Timestamp(0))),
+            changes: Changes::UntilOpening,
+            since: 1,
+            audience: Audience::Public,
+        }
+    }
+
+    /// First time at which a claim can no longer win. [`Timestamp::NEVER`] if the campaign has no end.
+    closes_at: Timestamp {
+        ClosesAt {
+            name: "closes_at",
+            help: "Time from which claims are refused, such as 2026-07-02T00:00:00Z, or never",
+            kind: Kind::End,
+            default: NEVER,
+            changes: Changes::UntilClosed,
+            since: 1,
+            audience: Audience::Public,
+        }
+    }
+
+    /// Number of wins per user. See [`Rule::SecondChance`] for those that were cancelled or have expired.
+    per_user_limit: u32 {
+        PerUserLimit {
+            name: "per_user_limit",
+            help: "Maximum number of coupons per user",
+            kind: Kind::U32(1, limits::PER_USER),
+            default: Fallback::Stated(Value::Number(1)),
+            changes: Changes::UntilOpening,
+            since: 1,
+            audience: Audience::Public,
+        }
+    }
+
+    /// Source of the coupon codes.
+    codes: CodeSource {
+        CodePattern {
+            name: "code_pattern",
+            help: "Format of the coupon codes. Each # becomes an unpredictable character [default: ####-####-####]",
+            kind: Kind::Text(limits::CODE_BYTES),
+            default: Fallback::Unset,
+            changes: Changes::Never,
+            since: 1,
+            audience: Audience::Public,
+        }
+        ImportedCodes {
+            name: "imported_codes",
+            help: "Use the imported codes, in the order of their import",
+            kind: Kind::Flag,
+            default: NO,
+            changes: Changes::Never,
+            since: 1,
+            audience: Audience::Public,
+        }
+    }
+
+    /// Seconds within which a win must be confirmed. 0 if wins need no confirmation.
+    hold_seconds: u32 {
+        HoldSeconds {
+            name: "hold_seconds",
+            help: "Seconds in which the user must confirm a win. After that, another user can win the coupon. 0: no confirmation",
+            kind: Kind::U32(0, limits::HOLD_SECONDS),
+            default: Fallback::Stated(Value::Number(0)),
+            changes: Changes::UntilOpening,
+            since: 1,
+            audience: Audience::Public,
+        }
+    }
+
+    /// Capacity of the waitlist, in claims. 0 if there is no waitlist.
+    waitlist: u64 {
+        Waitlist {
+            name: "waitlist",
+            help: "Maximum number of users who wait for a coupon after all are taken",
+            kind: Kind::U64(0, limits::WAITLIST),
+            default: Fallback::Stated(Value::Number(0)),
+            changes: Changes::UntilClosed,
+            since: 1,
+            audience: Audience::Public,
+        }
+    }
+
+    /// Topic of user ids that also supplies claims.
+    intake: Option<IntakeTopic> {
+        IntakeTopic {
+            name: "intake_topic",
+            help: "Kafka topic with user IDs. Each record in it is a claim, from the creation and opening of the campaign on",
+            kind: Kind::Text(limits::INTAKE_TOPIC_BYTES),
+            default: Fallback::Unset,
+            changes: Changes::Never,
+            since: 1,
+            audience: Audience::Public,
+        }
+        IntakeFormat {
+            name: "intake_format",
+            help: "Format of the user IDs in the intake topic: text, a Java Long (8 bytes) or JSON [default: string]",
+            kind: Kind::OneOf(&IntakeFormat::NAMES),
+            default: Fallback::Unset,
+            changes: Changes::Never,
+            since: 1,
+            audience: Audience::Public,
+        }
+        IntakeFromStart {
+            name: "intake_from_start",
+            help: "Also take the claims that are already in the intake topic",
+            kind: Kind::Flag,
+            default: Fallback::Unset,
+            changes: Changes::Never,
+            since: 1,
+            audience: Audience::Public,
+        }
+    }
+
+    /// Whether a cancelled win does not count towards `per_user_limit`.
+    claim_again_after_cancel: bool {
+        ClaimAgainAfterCancel {
+            name: "claim_again_after_cancel",
+            help: "Let a user claim again after a cancelled win",
+            kind: Kind::Flag,
+            default: NO,
+            changes: Changes::Never,
+            since: Rule::SecondChance.since(),
+            audience: Audience::Public,
+        }
+    }
+
+    /// Whether only a backend with the role `service` may confirm a reservation. The API enforces it.
+    service_confirms: bool {
+        ServiceConfirms {
+            name: "service_confirms",
+            help: "Allow only API keys with the role service to confirm wins",
+            kind: Kind::Flag,
+            default: NO,
+            changes: Changes::Never,
+            since: 1,
+            audience: Audience::Public,
+        }
+    }
+
+    /// How long coupons can be redeemed.
+    validity: Validity {
+        ValidUntil {
+            name: "valid_until",
+            help: "Time from which coupons cannot be used any more, such as 2026-09-01T00:00:00+09:00, or never",
+            kind: Kind::End,
+            default: NEVER,
+            changes: Changes::OnlyLonger,
+            since: 1,
+            audience: Audience::Public,
+        }
+        ValidDays {
+            name: "valid_days",
+            help: "Number of days after the win in which a coupon can be used. 0: no limit",
+            kind: Kind::U32(0, limits::VALID_DAYS),
+            default: ZERO,
+            changes: Changes::OnlyLonger,
+            since: 1,
+            audience: Audience::Public,
+        }
+        RemindDays {
+            name: "remind_days",
+            help: "Number of days between the event that reminds of an unused coupon and its end. 0: no event",
+            kind: Kind::U32(0, limits::VALID_DAYS),
+            default: ZERO,
+            changes: Changes::Always,
+            since: 1,
+            audience: Audience::Public,
+        }
+    }
+
+    /// Seconds after the opening in which the order of presses does not matter: a draw decides it. 0 if nothing is drawn.
+    draw_seconds: u32 {
+        DrawSeconds {
+            name: "draw_seconds",
+            help: "Seconds after the opening in which it does not matter who is faster. A draw decides. 0: no draw",
+            kind: Kind::U32(0, limits::DRAW_SECONDS),
+            default: ZERO,
+            changes: Changes::UntilOpening,
+            since: 1,
+            audience: Audience::Public,
+        }
+    }
+
+    /// Note for colleagues.
+    note: Box<str> {
+        Note {
+            name: "note",
+            help: "Note for colleagues. Customers do not see it",
+            kind: Kind::Text(limits::NOTE_BYTES),
+            default: EMPTY,
+            changes: Changes::Always,
+            since: 1,
+            audience: Audience::Staff,
+        }
+    }
+
+    /// Labels to find the campaign by, separated by commas.
+    labels: Box<str> {
+        Labels {
+            name: "labels",
+            help: "Label to find the campaign by. Repeat the option for more labels",
+            kind: Kind::Labels,
+            default: EMPTY,
+            changes: Changes::Always,
+            since: 1,
+            audience: Audience::Public,
+        }
+    }
+}
+
+impl Setting {
+    /// Name in the log and in the API.
+    pub fn name(self) -> &'static str {
+        self.info().name
+    }
+
+    /// Finds a setting by its name.
+    pub fn parse(name: &str) -> Option<Setting> {
+        Setting::ALL.iter().copied().find(|setting| setting.name() == name)
+    }
+
+    /// Whether `change` can change it at any time of a campaign's life.
+    pub fn can_change(self) -> bool {
+        self.info().changes != Changes::Never
+    }
+
+    /// Takes its value out of the given ones, or returns its default.
+    fn take_from(self, given: &mut SettingValues) -> Result<Option<Value>, SpecError> {
+        match (given.remove(&self), &self.info().default) {
+            (None, Fallback::Required) => Err(SpecError::Missing(self.name())),
+            (value, default) => Ok(value.or_else(|| default.value().cloned())),
+        }
+    }
+}
+
+impl CampaignSpec {
+    /// A definition with the newest rules and all defaults.
+    pub fn new(title: &str, stock: u64) -> CampaignSpec {
+        let given = [(Setting::Title, Value::text(title)), (Setting::Stock, Value::Number(stock))];
+        CampaignSpec::from_values(RULES, given.into()).expect("all other settings have defaults")
+    }
+
+    /// The values that the log and the API state: all but [implied](Fallback::Implied) defaults.
+    pub fn stated_values(&self) -> SettingValues {
+        let mut values = self.values();
+        values
+            .retain(|setting, value| !matches!(&setting.info().default, Fallback::Implied(v) if v == value));
+        values
+    }
+
+    /// Whether the campaign's version of the rules has this behaviour.
+    pub fn has(&self, rule: Rule) -> bool {
+        self.rules >= rule.since()
+    }
+
+    /// Whether the campaign has this label.
+    pub fn has_label(&self, label: &str) -> bool {
+        self.labels.split(',').any(|own| own == label)
+    }
+
+    /// First time after which a press cannot take part in the draw. `None` if nothing is drawn.
+    pub fn draw_end(&self) -> Option<Timestamp> {
+        (self.draw_seconds > 0).then(|| self.opens_at.plus_seconds(self.draw_seconds))
+    }
+
+    /// Compares two definitions without the version of the rules. A client may retry a `create` after an
+    /// upgrade, and the retry then has a newer version.
+    pub fn is_same_campaign(&self, other: &CampaignSpec) -> bool {
+        *self == CampaignSpec { rules: self.rules, ..other.clone() }
+    }
+}

@@ -1,0 +1,245 @@
+//! Reads a command from JSON.
+
+use alloc::{borrow::Cow, boxed::Box, string::String, vec::Vec};
+use core::fmt;
+
+use serde::{
+    Deserialize, Deserializer,
+    de::{self, DeserializeSeed, IntoDeserializer, MapAccess, Visitor, value::MapAccessDeserializer},
+};
+
+use super::{Command, CommandKind};
+use crate::{
+    CampaignSpec, Rank, RequestKey, Setting, SpecChange, UserId,
+    campaign::{SettingValues, Value},
+    limits,
+};
+
+/// Why a record is not a valid command. The reason is stored with the dead letter.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Malformed {
+    /// The value is not JSON or has fields of the wrong type.
+    #[error("not a command: {0}")]
+    Json(Box<str>),
+    /// A field is missing or has an invalid value.
+    #[error("{0}")]
+    Field(Box<str>),
+    /// The value is larger than [`limits::COMMAND_BYTES`].
+    #[error("a command is at most {max} bytes, this has {0}", max = limits::COMMAND_BYTES)]
+    TooLarge(usize),
+}
+
+/// All fields of all commands, apart from settings. This decodes twice as fast as an internally tagged enum, for which serde
+/// copies the object to find the tag.
+#[derive(Deserialize)]
+struct RawCommand<'a> {
+    #[serde(rename = "type", borrow)]
+    kind: Cow<'a, str>,
+    #[serde(borrow)]
+    user: Option<Cow<'a, str>>,
+    #[serde(borrow)]
+    key: Option<Cow<'a, str>>,
+    #[serde(borrow)]
+    by: Option<Cow<'a, str>>,
+    rank: Option<Rank>,
+    units: Option<u64>,
+    rules: Option<u32>,
+    imported: Option<u64>,
+    from: Option<u32>,
+    to: Option<u32>,
+    intake_since_opening: Option<bool>,
+    #[serde(borrow)]
+    seed: Option<Cow<'a, str>>,
+}
+
+impl<'a> Command<'a> {
+    /// Decodes the value of a record.
+    pub fn decode(value: &'a [u8]) -> Result<Command<'a>, Malformed> {
+        if let Some(claim) = decode_canonical_claim(value) {
+            return Ok(claim);
+        }
+        if value.len() > limits::COMMAND_BYTES {
+            return Err(Malformed::TooLarge(value.len()));
+        }
+        let mut json = serde_json::Deserializer::from_slice(value);
+        let read = json.deserialize_map(CommandVisitor).and_then(|read| json.end().map(|()| read));
+        let (raw, settings) = read.map_err(|e| Malformed::Json(boxed_message(e)))?;
+        raw.into_command(settings)
+    }
+}
+
+/// Fast path for claims exactly as [`Command::encode`] writes them, in printable ASCII without escapes.
+/// Almost all records of a rush are such claims. `None` means that the JSON parser must decode the value.
+fn decode_canonical_claim(value: &[u8]) -> Option<Command<'_>> {
+    let rest = value.strip_prefix(br#"{"type":"claim","user":""#)?;
+    let (user, rest) = split_plain_text(rest)?;
+    let (key, rest) = match rest.strip_prefix(br#","key":""#) {
+        Some(rest) => split_plain_text(rest)?,
+        None => ("", rest),
+    };
+    let fits = (1..=limits::USER_ID_BYTES).contains(&user.len()) && key.len() <= limits::REQUEST_KEY_BYTES;
+    (rest == b"}" && fits).then_some(Command::Claim { user: Cow::Borrowed(user), key: Cow::Borrowed(key) })
+}
+
+/// Splits at the closing quote. Returns `None` if the text before it has escapes or is not printable ASCII.
+fn split_plain_text(bytes: &[u8]) -> Option<(&str, &[u8])> {
+    let end = bytes.iter().position(|b| *b == b'"' || *b == b'\\' || !(0x20..0x7f).contains(b))?;
+    if bytes[end] != b'"' {
+        return None;
+    }
+    Some((core::str::from_utf8(&bytes[..end]).ok()?, &bytes[end + 1..]))
+}
+
+/// Reads an object in one pass: its settings by their table, and its other members as a [`RawCommand`].
+struct CommandVisitor;
+
+impl<'de> Visitor<'de> for CommandVisitor {
+    type Value = (RawCommand<'de>, SettingValues);
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Self::Value, A::Error> {
+        let mut others = OtherMembers { map, settings: Vec::new() };
+        let raw = RawCommand::deserialize(MapAccessDeserializer::new(&mut others))?;
+        let given = others.settings.into_iter().filter_map(|(setting, value)| Some((setting, value?)));
+        Ok((raw, given.collect()))
+    }
+}
+
+/// The members of an object that are no settings. It collects the settings that it passes over.
+struct OtherMembers<A> {
+    map: A,
+    settings: Vec<(Setting, Option<Value>)>,
+}
+
+/// The name of a member, borrowed unless it has escapes.
+#[derive(Deserialize)]
+struct Name<'a>(#[serde(borrow)] Cow<'a, str>);
+
+impl<'de, A: MapAccess<'de>> MapAccess<'de> for OtherMembers<A> {
+    type Error = A::Error;
+
+    fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, A::Error> {
+        while let Some(Name(name)) = self.map.next_key()? {
+            // The log has `intake_since_opening` instead.
+            let Some(setting) = Setting::parse(&name).filter(|s| *s != Setting::IntakeFromStart) else {
+                return seed.deserialize(name.into_deserializer()).map(Some);
+            };
+            if self.settings.iter().any(|(earlier, _)| *earlier == setting) {
+                return Err(de::Error::duplicate_field(setting.name()));
+            }
+            self.settings.push((setting, self.map.next_value_seed(setting.info().kind)?));
+        }
+        Ok(None)
+    }
+
+    fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, A::Error> {
+        self.map.next_value_seed(seed)
+    }
+}
+
+impl<'a> RawCommand<'a> {
+    fn into_command(self, settings: SettingValues) -> Result<Command<'a>, Malformed> {
+        let Some(kind) = CommandKind::ALL.iter().find(|kind| kind.name() == self.kind) else {
+            return Err(invalid_field(alloc::format!("there is no command {:?}", self.kind)));
+        };
+        Ok(match kind {
+            CommandKind::Claim => Command::Claim { user: self.user()?, key: self.key()? },
+            CommandKind::Confirm => {
+                Command::Confirm { user: self.user()?, rank: self.rank, key: self.key_or_empty() }
+            }
+            CommandKind::Cancel => {
+                Command::Cancel { user: self.user()?, rank: self.rank, key: self.key_or_empty() }
+            }
+            CommandKind::Expire => Command::Expire { rank: self.rank()? },
+            CommandKind::Redeem => Command::Redeem { rank: self.rank()?, by: self.by()?, key: self.key()? },
+            CommandKind::Unredeem => Command::Unredeem { rank: self.rank()?, key: self.key_or_empty() },
+            CommandKind::Restock => Command::Restock { units: self.units()?, key: self.key()? },
+            CommandKind::Codes => Command::Codes { imported: self.imported()? },
+            CommandKind::RemoveCodes => self.remove_codes()?,
+            // The new definition as a whole is checked when the command is applied.
+            CommandKind::Change => Command::Change { change: SpecChange::new(settings), key: self.key()? },
+            CommandKind::Pause => Command::Pause { key: self.key_or_empty() },
+            CommandKind::Resume => Command::Resume { key: self.key_or_empty() },
+            CommandKind::Open => Command::Open,
+            CommandKind::End => Command::End,
+            CommandKind::Remind => Command::Remind,
+            CommandKind::Draw => Command::Draw { seed: self.seed()? },
+            CommandKind::Close => Command::Close { key: self.key_or_empty() },
+            CommandKind::Create => Command::Create(Box::new(self.spec(settings)?)),
+        })
+    }
+
+    fn user(&self) -> Result<Cow<'a, str>, Malformed> {
+        let user = self.user.clone().ok_or_else(|| missing("user"))?;
+        UserId::check(&user).map_err(|e| Malformed::Field(boxed_message(e)))?;
+        Ok(user)
+    }
+
+    fn key(&self) -> Result<Cow<'a, str>, Malformed> {
+        let key = self.key.clone().unwrap_or_default();
+        RequestKey::check(&key).map_err(|e| Malformed::Field(boxed_message(e)))?;
+        Ok(key)
+    }
+
+    /// Request key of a command type that had none in the first version of the format. Old logs can contain
+    /// any text in this field, so an invalid key counts as no key.
+    fn key_or_empty(&self) -> Cow<'a, str> {
+        self.key().unwrap_or_default()
+    }
+
+    fn by(&self) -> Result<Cow<'a, str>, Malformed> {
+        let by = self.by.clone().ok_or_else(|| missing("by"))?;
+        crate::ids::check_text("by", &by, limits::REDEEMER_BYTES)
+            .map_err(|e| Malformed::Field(boxed_message(e)))?;
+        Ok(by)
+    }
+
+    fn seed(&self) -> Result<Cow<'a, str>, Malformed> {
+        let is_long_enough = |seed: &Cow<'a, str>| seed.len() >= 16;
+        let seed = self.seed.clone().filter(is_long_enough).ok_or_else(|| missing("seed"))?;
+        crate::ids::check_text("seed", &seed, limits::SEED_BYTES)
+            .map_err(|e| Malformed::Field(boxed_message(e)))?;
+        Ok(seed)
+    }
+
+    fn rank(&self) -> Result<Rank, Malformed> {
+        self.rank.filter(|r| *r > 0).ok_or_else(|| missing("rank"))
+    }
+
+    fn units(&self) -> Result<u64, Malformed> {
+        self.units.filter(|u| (1..=limits::STOCK).contains(u)).ok_or_else(|| missing("units"))
+    }
+
+    fn imported(&self) -> Result<u64, Malformed> {
+        self.imported.filter(|n| *n <= limits::STOCK).ok_or_else(|| missing("imported"))
+    }
+
+    fn remove_codes(&self) -> Result<Command<'a>, Malformed> {
+        let from = self.from.filter(|from| *from > 0).ok_or_else(|| missing("from"))?;
+        let fits = |to: &u32| *to >= from && u64::from(*to) <= limits::STOCK;
+        Ok(Command::RemoveCodes { from, to: self.to.filter(fits).ok_or_else(|| missing("to"))? })
+    }
+
+    fn spec(&self, mut settings: SettingValues) -> Result<CampaignSpec, Malformed> {
+        if settings.contains_key(&Setting::IntakeTopic) {
+            settings.insert(Setting::IntakeFromStart, Value::Flag(self.intake_since_opening != Some(true)));
+        }
+        let spec = CampaignSpec::from_values(self.rules.unwrap_or(1), settings);
+        spec.and_then(|spec| spec.check().map(|()| spec)).map_err(|e| Malformed::Field(boxed_message(e)))
+    }
+}
+
+fn missing(name: &str) -> Malformed {
+    invalid_field(alloc::format!("{name} is missing or out of range"))
+}
+
+fn invalid_field(message: impl Into<String>) -> Malformed {
+    Malformed::Field(message.into().into())
+}
+
+fn boxed_message(e: impl alloc::string::ToString) -> Box<str> {
+    e.to_string().into()
+}

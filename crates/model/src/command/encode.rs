@@ -1,0 +1,120 @@
+//! Writes a command as JSON.
+
+use alloc::{string::ToString, vec::Vec};
+
+use super::Command;
+use crate::{CampaignSpec, Rank, Setting, SpecChange, campaign::Value};
+
+impl Command<'_> {
+    /// Appends the canonical JSON: fields in the order of declaration, no white space.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        let o = ObjectWriter::begin(self.kind().name(), out);
+        let o = match self {
+            Command::Create(spec) => write_spec(o, spec),
+            Command::Claim { user, key } => o.text("user", user).key(key),
+            Command::Confirm { user, rank, key } | Command::Cancel { user, rank, key } => {
+                o.text("user", user).optional_number("rank", *rank).key(key)
+            }
+            Command::Expire { rank } => o.number("rank", rank),
+            Command::Redeem { rank, by, key } => o.number("rank", rank).text("by", by).key(key),
+            Command::Unredeem { rank, key } => o.number("rank", rank).key(key),
+            Command::Restock { units, key } => o.number("units", units).key(key),
+            Command::Codes { imported } => o.number("imported", imported),
+            Command::RemoveCodes { from, to } => o.number("from", from).number("to", to),
+            Command::Change { change, key } => write_change(o, change).key(key),
+            Command::Pause { key } | Command::Resume { key } | Command::Close { key } => o.key(key),
+            Command::Open | Command::End | Command::Remind => o,
+            Command::Draw { seed } => o.text("seed", seed),
+        };
+        o.end();
+    }
+
+    /// Returns the canonical JSON, see [`Command::encode`].
+    pub fn to_json(&self) -> Vec<u8> {
+        let mut out = Vec::with_capacity(64);
+        self.encode(&mut out);
+        out
+    }
+}
+
+fn write_spec<'o>(o: ObjectWriter<'o>, spec: &CampaignSpec) -> ObjectWriter<'o> {
+    spec.stated_values().iter().fold(o.number("rules", spec.rules), |o, entry| match entry {
+        // The log has the opposite, because campaigns of the first format read their topic from the start.
+        (Setting::IntakeFromStart, Value::Flag(true)) => o,
+        (Setting::IntakeFromStart, _) => o.raw("intake_since_opening", b"true"),
+        entry => o.setting(entry),
+    })
+}
+
+/// Texts come first, as in the stored samples.
+fn write_change<'o>(o: ObjectWriter<'o>, change: &SpecChange) -> ObjectWriter<'o> {
+    let mut values: Vec<_> = change.values().iter().collect();
+    values.sort_by_key(|(_, value)| !matches!(value, Value::Text(_)));
+    values.into_iter().fold(o, ObjectWriter::setting)
+}
+
+/// Writer of one flat JSON object.
+struct ObjectWriter<'o>(&'o mut Vec<u8>);
+
+impl<'o> ObjectWriter<'o> {
+    fn begin(kind: &str, out: &'o mut Vec<u8>) -> Self {
+        out.extend_from_slice(br#"{"type":""#);
+        out.extend_from_slice(kind.as_bytes());
+        out.push(b'"');
+        ObjectWriter(out)
+    }
+
+    fn raw(self, name: &str, value: &[u8]) -> Self {
+        self.0.extend_from_slice(br#",""#);
+        self.0.extend_from_slice(name.as_bytes());
+        self.0.extend_from_slice(br#"":"#);
+        self.0.extend_from_slice(value);
+        self
+    }
+
+    fn text(self, name: &str, value: &str) -> Self {
+        let this = self.raw(name, b"");
+        write_json_string(value, this.0);
+        this
+    }
+
+    fn number(self, name: &str, value: impl ToString) -> Self {
+        self.raw(name, value.to_string().as_bytes())
+    }
+
+    fn setting(self, (setting, value): (&Setting, &Value)) -> Self {
+        match value {
+            Value::Flag(flag) => self.raw(setting.name(), if *flag { b"true" } else { b"false" }),
+            Value::Number(number) => self.number(setting.name(), number),
+            Value::Time(time) => self.number(setting.name(), time.0),
+            Value::Text(text) => self.text(setting.name(), text),
+        }
+    }
+
+    fn optional_number(self, name: &str, value: Option<Rank>) -> Self {
+        match value {
+            Some(value) => self.number(name, value),
+            None => self,
+        }
+    }
+
+    /// Writes the request key unless it is empty.
+    fn key(self, key: &str) -> Self {
+        if key.is_empty() { self } else { self.text("key", key) }
+    }
+
+    fn end(self) {
+        self.0.push(b'}');
+    }
+}
+
+/// Appends `value` as a quoted JSON string.
+pub fn write_json_string(value: &str, out: &mut Vec<u8>) {
+    if value.bytes().all(|b| b >= 0x20 && b != b'"' && b != b'\\') {
+        out.push(b'"');
+        out.extend_from_slice(value.as_bytes());
+        out.push(b'"');
+    } else {
+        serde_json::to_writer(out, value).expect("a string always serialises into memory");
+    }
+}

@@ -1,0 +1,183 @@
+use alloc::{
+    boxed::Box,
+    string::{String, ToString},
+};
+
+use proptest::prelude::*;
+
+use super::*;
+use crate::{
+    IntakeFormat, IntakeTopic, RULES, Setting, Timestamp, Validity,
+    campaign::{Kind, Value},
+    limits,
+};
+
+#[test]
+fn command_json_equals_the_stored_samples() {
+    let opens_at = Timestamp(1_700_000_000_000);
+    let spec = CampaignSpec { rules: 1, opens_at, ..CampaignSpec::new("Summer", 1_000) };
+    let long =
+        IntakeTopic { topic: "coupon_create".into(), format: IntakeFormat::Long, since_opening: false };
+    let since_opening = Some(IntakeTopic { since_opening: true, ..long.clone() });
+    let lines = [
+        Command::Create(Box::new(spec.clone())),
+        Command::Create(Box::new(CampaignSpec { intake: Some(long), ..spec.clone() })),
+        Command::Claim { user: "u".into(), key: "".into() },
+        Command::Claim { user: "u\"".into(), key: "k".into() },
+        Command::Confirm { user: "u".into(), rank: Some(3), key: "".into() },
+        Command::Cancel { user: "u".into(), rank: None, key: "".into() },
+        Command::Expire { rank: 3 },
+        Command::Open,
+        Command::Redeem { rank: 3, by: "till 7".into(), key: "".into() },
+        Command::Unredeem { rank: 3, key: "".into() },
+        Command::Restock { units: 10, key: "r1".into() },
+        Command::Codes { imported: 5 },
+        Command::Pause { key: "".into() },
+        Command::Resume { key: "".into() },
+        Command::Close { key: "".into() },
+        Command::Create(Box::new(CampaignSpec { rules: 2, service_confirms: true, ..spec.clone() })),
+        Command::Confirm { user: "u".into(), rank: None, key: "k".into() },
+        Command::Cancel { user: "u".into(), rank: Some(3), key: "k".into() },
+        Command::Unredeem { rank: 3, key: "k".into() },
+        Command::Pause { key: "k".into() },
+        Command::Resume { key: "k".into() },
+        Command::Close { key: "k".into() },
+        Command::Create(Box::new(CampaignSpec { rules: 3, claim_again_after_cancel: true, ..spec.clone() })),
+        Command::RemoveCodes { from: 1, to: 500 },
+        Command::Create(Box::new(CampaignSpec { intake: since_opening, ..spec.clone() })),
+        Command::Change {
+            key: "k".into(),
+            change: SpecChange::new([
+                (Setting::Title, Value::text("Autumn")),
+                (Setting::Stock, Value::Number(5)),
+                (Setting::OpensAt, Value::Time(Timestamp(1))),
+                (Setting::ClosesAt, Value::Time(Timestamp(2))),
+                (Setting::PerUserLimit, Value::Number(3)),
+                (Setting::HoldSeconds, Value::Number(4)),
+                (Setting::Waitlist, Value::Number(6)),
+            ]),
+        },
+        Command::Draw { seed: "0123456789abcdef".into() },
+        Command::Create(Box::new(CampaignSpec {
+            draw_seconds: 10,
+            validity: Validity { until: Timestamp(1_800_000_000_000), days: 7, remind_days: 3 },
+            note: "for \"VIPs\"".into(),
+            labels: "app,여름".into(),
+            ..spec
+        })),
+        Command::Change {
+            key: "".into(),
+            change: SpecChange::new([
+                (Setting::ValidUntil, Value::Time(Timestamp(1_900_000_000_000))),
+                (Setting::ValidDays, Value::Number(8)),
+                (Setting::RemindDays, Value::Number(0)),
+                (Setting::Note, Value::text("")),
+                (Setting::Labels, Value::text("app")),
+            ]),
+        },
+        Command::End,
+        Command::Remind,
+    ]
+    .map(|c| String::from_utf8(c.to_json()).unwrap());
+    assert_eq!(lines.join("\n"), include_str!("../../testdata/commands.jsonl").trim_end());
+    for line in &lines {
+        assert_eq!(Command::decode(line.as_bytes()).unwrap().to_json(), line.as_bytes());
+    }
+}
+
+#[test]
+fn decode_errors_name_the_problem() {
+    let wrong = |json: &str| Command::decode(json.as_bytes()).unwrap_err().to_string();
+    assert_eq!(wrong(r#"{"type":"claim"}"#), "user is missing or out of range");
+    assert_eq!(wrong(r#"{"type":"claim","user":""}"#), "user id is empty");
+    assert_eq!(wrong(r#"{"type":"clam","user":"u"}"#), r#"there is no command "clam""#);
+    assert!(wrong("[]").starts_with("not a command"));
+    assert!(wrong("").starts_with("not a command"));
+    assert!(Command::decode(br#"{"type":"claim","user":"u","user":"v"}"#).is_err());
+    assert!(Command::decode(&[0xff; 9]).is_err());
+    let huge = alloc::format!(r#"{{"type":"claim","user":"u","x":"{}"}}"#, "y".repeat(5_000));
+    assert!(wrong(&huge).contains("at most 4096 bytes"));
+}
+
+#[test]
+fn create_without_rules_version_means_version_1() {
+    let rules = |json: &str| match Command::decode(json.as_bytes()) {
+        Ok(Command::Create(spec)) => Ok(spec.rules),
+        other => Err(other.unwrap_err().to_string()),
+    };
+    assert_eq!(rules(r#"{"type":"create","title":"t","stock":1}"#), Ok(1));
+    assert_eq!(rules(r#"{"type":"create","rules":2,"title":"t","stock":1}"#), Ok(2));
+    for unknown in [0, 5] {
+        let json = alloc::format!(r#"{{"type":"create","rules":{unknown},"title":"t","stock":1}}"#);
+        assert_eq!(rules(&json), Err(alloc::format!("rules is {unknown}, it must be 1 to 4")));
+    }
+}
+
+/// Old logs can contain such records: these commands had no request key in the first version.
+#[test]
+fn invalid_request_key_is_ignored_only_where_old_logs_may_contain_one() {
+    let key = "k".repeat(limits::REQUEST_KEY_BYTES + 1);
+    let json = alloc::format!(r#"{{"type":"pause","key":"{key}"}}"#);
+    assert_eq!(Command::decode(json.as_bytes()), Ok(Command::Pause { key: "".into() }));
+    let json = alloc::format!(r#"{{"type":"claim","user":"u","key":"{key}"}}"#);
+    assert!(Command::decode(json.as_bytes()).is_err());
+}
+
+/// Every character of a text may be escaped. Texts have no control characters, so an escape has two bytes.
+#[test]
+fn the_longest_create_fits_into_a_command() {
+    let longest = |kind| match kind {
+        Kind::Flag | Kind::U32(..) | Kind::U64(..) | Kind::Time | Kind::End => 20,
+        Kind::Text(bytes) => 2 * bytes,
+        Kind::OneOf(names) => names.iter().map(|name| name.len()).max().unwrap(),
+        Kind::Labels => 2 * limits::LABELS * (limits::LABEL_BYTES + 1),
+    };
+    let member = |setting: &Setting| r#","":"""#.len() + setting.name().len() + longest(setting.info().kind);
+    let frame = r#"{"type":"create","rules":99}"#.len();
+    assert!(frame + Setting::ALL.iter().map(member).sum::<usize>() <= limits::COMMAND_BYTES);
+}
+
+#[test]
+fn settings_have_different_names_and_known_rules() {
+    for setting in Setting::ALL {
+        assert_eq!(Setting::parse(setting.name()), Some(*setting));
+        assert!((1..=RULES).contains(&setting.info().since), "{setting:?}");
+    }
+}
+
+/// Any client can write to the log, so these verdicts are part of its format.
+#[test]
+fn a_setting_of_the_wrong_type_makes_any_command_malformed() {
+    let decodes = |members: &str| Command::decode(alloc::format!("{{{members}}}").as_bytes()).is_ok();
+    assert!(decodes(r#""type":"pause","stock":null,"intake_from_start":7"#));
+    assert!(decodes(r#""type":"change","stock":4294967296,"code_pattern":"?""#));
+    for members in [
+        r#""type":"pause","stock":"many""#,
+        r#""type":"pause","stock":null,"stock":1"#,
+        r#""type":"change","hold_seconds":4294967296"#,
+    ] {
+        assert!(!decodes(members), "{members}");
+    }
+}
+
+proptest! {
+    /// Compares the fast path with the JSON parser. A space in the JSON forces the parser.
+    #[test]
+    fn fast_path_and_json_parser_decode_the_same_claim(user in "[ -~]{1,40}|\\PC{1,20}", key in "[ -~]{0,20}") {
+        let json = Command::Claim { user: user.as_str().into(), key: key.as_str().into() }.to_json();
+        let mut spaced = json.clone();
+        spaced.insert(1, b' ');
+        let direct = Command::decode(&json);
+        prop_assert_eq!(&direct, &Command::decode(&spaced));
+        prop_assert_eq!(direct.unwrap(), Command::Claim { user: user.as_str().into(), key: key.as_str().into() });
+    }
+
+    /// Decoding never panics, and every decoded command survives another round trip.
+    #[test]
+    fn any_bytes_decode_without_panic_and_survive_a_round_trip(value in proptest::collection::vec(any::<u8>(), 0..200)) {
+        if let Ok(command) = Command::decode(&value) {
+            let json = command.to_json();
+            prop_assert_eq!(&Command::decode(&json).unwrap(), &command);
+        }
+    }
+}
