@@ -16,7 +16,9 @@ use dibs_log::{
     PartitionLog, Store,
     batch::{self, Batches},
 };
-use dibs_model::{CodeSource, Command, Offset, Rank, Timestamp, Verdict, limits::MAX_CLOCK_SKEW_MS};
+use dibs_model::{
+    CodeSource, Command, CommandKind, Offset, Rank, Timestamp, Verdict, limits::MAX_CLOCK_SKEW_MS,
+};
 
 use crate::{ledger::FaultyLedger, mutation::Mutation};
 
@@ -58,6 +60,8 @@ pub(crate) struct History {
     checked: (usize, usize),
     /// Hash and verdict of every record, by partition. Committed records must never change.
     records: BTreeMap<u32, Vec<(u64, Verdict)>>,
+    /// Commands that caused events, by partition and offset.
+    pub(crate) with_events: BTreeMap<(u32, Offset), CommandKind>,
     /// Oldest rules version that must keep the promises of rules 2.
     first_checked_rules: u32,
 }
@@ -136,6 +140,9 @@ fn replay(history: &mut History, number: u32, log: &PartitionLog) -> Result<Stat
                 let before = waitlist_length(&state, record.key);
                 let verdict = state.apply_record(to_decide_record(&record), &mut events);
                 let changed = !events.is_empty() || waitlist_length(&state, record.key) != before;
+                if let Some(Ok(command)) = record.value.filter(|_| !events.is_empty()).map(Command::decode) {
+                    history.with_events.insert((number, record.offset), command.kind());
+                }
                 events.clear();
                 check_rules_2(
                     history.first_checked_rules,
@@ -195,13 +202,19 @@ fn check_rules_2(
     if campaign.spec().rules < from {
         return Ok(());
     }
+    if changed && text.starts_with(r#"{"type":"draw""#) {
+        // A claim that loses the draw is refused. Like every refused claim, it can be tried again.
+        let has_lost = |claim: &[u8]| matches!(Command::decode(claim), Ok(Command::Claim { user, .. }) if campaign.latest_claim(&user).is_none());
+        effective.retain(|(id, command)| id != key || !has_lost(command));
+    }
     if changed && text.contains(r#","key":""#) {
         let first = effective.insert((key.into(), value.into()));
         ensure!(first, "the retry at offset {} changed something: {text}", record.offset);
     }
     let stopped = campaign.is_closed() || campaign.is_paused();
+    let is_claim = text.starts_with(r#"{"type":"claim""#);
     ensure!(
-        !stopped || verdict != Verdict::NotOpen,
+        !is_claim || !stopped || verdict != Verdict::NotOpen,
         "offset {}: not open yet, and never will be",
         record.offset
     );

@@ -6,19 +6,14 @@ use std::{
 };
 
 use dibs_flow::{Answer, ClaimOutcome, CommandError, Flow};
-use dibs_model::{
-    CampaignSpec, CodeSource, Command, Pattern, RULES, Rank, Timestamp, Validity, Verdict,
-    limits::MAX_CLOCK_SKEW_MS,
-};
+use dibs_model::{CampaignSpec, CodeSource, Command, CommandKind, RULES, Rank, Timestamp, Verdict};
 
 use crate::{
     check::{ClientAnswer, GateRefusal, History},
+    commands,
     mutation::Mutation,
     report::Summary,
 };
-
-/// Start time of every world, in milliseconds since the Unix epoch.
-pub(crate) const BEGIN: i64 = 1_700_000_000_000;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Request {
@@ -95,7 +90,8 @@ pub(crate) struct Clients {
 impl Clients {
     pub(crate) fn new(mut random: fastrand::Rng, mutation: Mutation) -> Clients {
         let indexes = 0..random.u32(1..4);
-        let campaigns = indexes.map(|i| (format!("c{i}").into(), spec(&mut random, mutation))).collect();
+        let campaigns =
+            indexes.map(|i| (format!("c{i}").into(), commands::random_spec(&mut random, mutation))).collect();
         Clients {
             campaigns,
             users: random.u32(2..16),
@@ -110,6 +106,14 @@ impl Clients {
             transcript: Vec::new(),
             random,
         }
+    }
+
+    /// What has happened so far.
+    pub(crate) fn totals(&self) -> Summary {
+        let count = |kind| self.history.with_events.values().filter(|k| **k == kind).count() as u64;
+        let [draws, changes, reminders] =
+            [CommandKind::Draw, CommandKind::Change, CommandKind::Remind].map(count);
+        Summary { draws, changes, reminders, ..self.summary }
     }
 
     pub(crate) fn log_step(&mut self, what: String) {
@@ -139,31 +143,17 @@ impl Clients {
         Request::command(self.random_campaign(), Command::Claim { user, key })
     }
 
-    /// Any other command, or a late duplicate of an answered request.
+    /// A command of any kind, or a late duplicate of an answered request.
     pub(crate) fn next_command(&mut self) -> Request {
         if !self.answered.is_empty() && self.random.u32(..4) == 0 {
             return self.answered[self.random.usize(..self.answered.len())].clone();
         }
-        let (choice, campaign) = (self.random.u32(..20), self.random_campaign());
-        let key = ["", "k1", "k2", "k3"][self.random.usize(..4)].into();
-        let user = self.random_user().into();
-        let rank = self.random.u32(1..12);
-        let command = match choice {
-            0..5 => Command::Confirm { user, rank: None, key },
-            5..9 => Command::Cancel { user, rank: self.random.bool().then_some(rank), key },
-            9..12 => Command::Redeem { rank, by: user, key },
-            12 | 13 => Command::Unredeem { rank, key },
-            14 | 15 => {
-                // The large value exceeds the number of codes of some patterns.
-                let units = if self.random.u32(..8) == 0 { 2_000_000 } else { self.random.u64(1..4) };
-                Command::Restock { units, key }
-            }
-            16 => Command::Pause { key },
-            17 | 18 => Command::Resume { key },
-            _ if self.random.u32(..4) == 0 => Command::Close { key },
-            _ => Command::Expire { rank },
-        };
-        Request::command(campaign, command)
+        let index = self.random.usize(..self.campaigns.len());
+        let (campaign, user) = (self.campaigns[index].0.clone(), self.random_user());
+        match commands::random_command(&mut self.random, user) {
+            Some(command) => Request::command(campaign, command),
+            None => self.creation(index, self.created.contains(&campaign)),
+        }
     }
 
     /// Asks for the coupon of a user, often of one who has won.
@@ -306,32 +296,5 @@ impl Clients {
     fn contradict(&mut self, request: &Request, what: &str) {
         let what = format!("contradiction: {what}: {} {:?}", request.campaign, request.action);
         self.contradiction.get_or_insert(what);
-    }
-}
-
-fn spec(random: &mut fastrand::Rng, mutation: Mutation) -> CampaignSpec {
-    let opens_at = Timestamp(BEGIN + [-MAX_CLOCK_SKEW_MS, 0, 3_000][random.usize(..3)]);
-    CampaignSpec {
-        rules: if mutation == Mutation::OldRules { 1 } else { random.u32(1..=RULES) },
-        title: "t".into(),
-        stock: random.u64(1..12),
-        opens_at,
-        closes_at: if random.u32(..4) == 0 { Timestamp(BEGIN + 30_000) } else { Timestamp::NEVER },
-        per_user_limit: random.u32(1..4),
-        codes: match random.u32(..4) {
-            0 => CodeSource::Imported,
-            // Enough codes for a stock of 32.
-            1 => CodeSource::Pattern(Pattern::new("#####").expect("a pattern")),
-            _ => CodeSource::Pattern(Pattern::default()),
-        },
-        hold_seconds: [0, 0, 1, 4][random.usize(..4)],
-        waitlist: [0, 0, 1, 4][random.usize(..4)],
-        intake: None,
-        claim_again_after_cancel: random.bool(),
-        service_confirms: false,
-        draw_seconds: 0,
-        validity: Validity::default(),
-        note: "".into(),
-        labels: "".into(),
     }
 }

@@ -9,6 +9,7 @@
 
 mod check;
 mod clients;
+mod commands;
 mod kafka;
 pub mod ledger;
 mod mutation;

@@ -17,7 +17,8 @@ use dibs_model::Timestamp;
 
 use crate::{
     check,
-    clients::{BEGIN, Clients, Request},
+    clients::{Clients, Request},
+    commands::BEGIN,
     kafka::{Connection, Delivery, Kafka},
     ledger::{Fault, FaultyLedger},
     mutation::Mutation,
@@ -95,7 +96,7 @@ impl ClusterWorld {
             self.clients.check()?;
         }
         self.finish().await?;
-        Ok(self.clients.summary)
+        Ok(self.clients.totals())
     }
 
     async fn step(&mut self) -> Result<(), String> {

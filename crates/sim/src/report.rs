@@ -19,6 +19,12 @@ pub struct Summary {
     pub faults: u64,
     /// Number of coupon rows at the end.
     pub rows: u64,
+    /// Number of draws.
+    pub draws: u64,
+    /// Number of changed definitions.
+    pub changes: u64,
+    /// Number of commands that reminded of coupons.
+    pub reminders: u64,
 }
 
 impl std::ops::AddAssign for Summary {
@@ -30,6 +36,9 @@ impl std::ops::AddAssign for Summary {
         self.issuers += other.issuers;
         self.faults += other.faults;
         self.rows += other.rows;
+        self.draws += other.draws;
+        self.changes += other.changes;
+        self.reminders += other.reminders;
     }
 }
 

@@ -10,7 +10,8 @@ use dibs_model::Timestamp;
 
 use crate::{
     check,
-    clients::{BEGIN, Clients, Request},
+    clients::{Clients, Request},
+    commands::{BEGIN, DAY_MS},
     ledger::{Fault, FaultyLedger, lock},
     mutation::Mutation,
     process::{self, Process, TurnResult},
@@ -81,7 +82,7 @@ impl World {
             self.clients.check()?;
         }
         self.finish().await?;
-        Ok(self.clients.summary)
+        Ok(self.clients.totals())
     }
 
     /// All steps so far.
@@ -239,7 +240,7 @@ impl World {
             0..5 => self.random.i64(0..1_500),
             5 => self.random.i64(0..10_000),
             6 => -self.random.i64(0..5_000),
-            _ => [-100_000, 40_000][self.random.usize(..2)],
+            _ => [-100_000, -100_000, 40_000, 40_000, DAY_MS][self.random.usize(..5)],
         };
         self.clock.set(Timestamp(self.time));
         self.log_step(format!("the clock shows {}", self.time - BEGIN));

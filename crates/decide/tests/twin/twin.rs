@@ -1,19 +1,20 @@
-//! Compares `decide` with a second, deliberately simple implementation of the same rules (the twin). For any
-//! order of commands, both must return the same verdicts.
+//! The twin: the rules again, as simply as possible.
 
-use std::collections::BTreeSet;
-
-use dibs_decide::{Campaign, Event, Record, State, Status};
+use dibs_decide::{Event, Status};
 use dibs_model::{
-    CampaignSpec, CodeSource, Command, Pattern, RULES, SpecChange, Timestamp, Validity, Verdict,
+    CampaignSpec, CodeSource, Command, Setting, SpecChange, Timestamp, Verdict, campaign::Value,
 };
-use proptest::prelude::*;
+use sha2::{Digest, Sha256};
+
+pub(crate) const DAY_MS: i64 = 86_400_000;
 
 #[derive(Clone)]
 struct TwinWin {
     user: String,
     key: String,
     status: Status,
+    won_at: i64,
+    is_reminded: bool,
     deadline: i64,
     redeemed: Option<(String, String, i64)>,
 }
@@ -27,26 +28,32 @@ enum ClaimState {
 }
 
 #[derive(Default)]
-struct Twin {
-    spec: Option<CampaignSpec>,
+pub(crate) struct Twin {
+    pub(crate) spec: Option<CampaignSpec>,
     now: i64,
     stock: u64,
     paused: bool,
     closed: bool,
+    opened: bool,
+    ended: bool,
+    seed: Option<String>,
+    /// The events `Campaign` and `Remind` of the last command.
+    pub(crate) events: Vec<Event>,
     wins: Vec<TwinWin>,
-    waitlist: Vec<(String, String)>,
+    /// User, request key and time of each claim.
+    pub(crate) waitlist: Vec<(String, String, i64)>,
     /// Claims that were not refused, in order.
     claims: Vec<(String, ClaimState)>,
     /// Request keys under rules 2: command, subject, key, and the claim that the command referred to.
     requests: Vec<(&'static str, String, String, ClaimState)>,
     restocks: Vec<(String, u64)>,
-    codes: u64,
+    pub(crate) codes: u64,
     /// The definition at first, and now.
     created_as: Vec<CampaignSpec>,
     /// Request keys of changes.
     changes: Vec<String>,
     /// Ranks by the number of their imported code, and the removed numbers.
-    given: Vec<(u64, usize)>,
+    pub(crate) given: Vec<(u64, usize)>,
     removed: Vec<u64>,
 }
 
@@ -75,8 +82,8 @@ impl Twin {
     }
 
     fn leave_waitlist(&mut self, user: &str) -> bool {
-        let Some(i) = self.waitlist.iter().position(|(u, _)| u == user) else { return false };
-        let (_, key) = self.waitlist.remove(i);
+        let Some(i) = self.waitlist.iter().position(|(u, ..)| u == user) else { return false };
+        let (_, key, _) = self.waitlist.remove(i);
         self.set_waiting_claim(user, ClaimState::Left);
         self.remember("claim", user, &key, ClaimState::Left);
         true
@@ -86,7 +93,8 @@ impl Twin {
         let hold = self.spec.as_ref().unwrap().hold_seconds;
         let status = if hold > 0 { Status::Reserved } else { Status::Won };
         let deadline = self.now + i64::from(hold) * 1_000;
-        self.wins.push(TwinWin { user: user.into(), key: key.into(), status, deadline, redeemed: None });
+        let (user, key, won_at) = (user.into(), key.into(), self.now);
+        self.wins.push(TwinWin { user, key, status, won_at, is_reminded: false, deadline, redeemed: None });
         if status == Status::Won || self.rules() < 3 {
             self.give_code(self.wins.len());
         }
@@ -101,13 +109,13 @@ impl Twin {
         }
     }
 
-    fn last_given(&self) -> u64 {
+    pub(crate) fn last_given(&self) -> u64 {
         self.given.last().map_or(0, |(number, _)| *number)
     }
 
     fn serve_waitlist(&mut self) {
-        while !self.closed && self.live() < self.stock && !self.waitlist.is_empty() {
-            let (user, key) = self.waitlist.remove(0);
+        while !self.closed && !self.awaits_draw() && self.live() < self.stock && !self.waitlist.is_empty() {
+            let (user, key, _) = self.waitlist.remove(0);
             let rank = self.win(&user, &key);
             self.set_waiting_claim(&user, ClaimState::Won(rank as usize - 1));
         }
@@ -124,7 +132,8 @@ impl Twin {
         }
     }
 
-    fn apply(&mut self, ts: i64, command: &Command<'_>) -> Verdict {
+    pub(crate) fn apply(&mut self, ts: i64, command: &Command<'_>) -> Verdict {
+        self.events.clear();
         self.now = self.now.max(ts);
         let Some(spec) = self.spec.clone() else {
             return match command {
@@ -133,6 +142,8 @@ impl Twin {
                     self.stock = spec.stock;
                     self.created_as.push((**spec).clone());
                     self.spec = Some((**spec).clone());
+                    self.opened = self.is_due_to_open();
+                    self.events.push(Event::Campaign);
                     Verdict::Created
                 }
                 _ => Verdict::UnknownCampaign,
@@ -165,12 +176,13 @@ impl Twin {
             Command::Change { change, key } => self.change(spec, change, key),
             Command::Pause { key } => self.set_phase("pause", key, |t| t.paused = true),
             Command::Resume { key } => self.set_phase("resume", key, |t| t.paused = false),
-            Command::Open | Command::End | Command::Remind => Verdict::Done,
-            // The transcripts have draws.
-            Command::Draw { .. } => Verdict::Conflict,
+            Command::Open => self.note_if(self.is_due_to_open(), |t| t.opened = true),
+            Command::End => self.note_if(self.is_due_to_end(), |t| t.ended = true),
+            Command::Remind => self.remind(),
+            Command::Draw { seed } => self.draw(&spec, seed),
             Command::Close { key } => self.set_phase("close", key, |t| {
                 t.closed = true;
-                while let Some((user, _)) = t.waitlist.pop() {
+                while let Some((user, ..)) = t.waitlist.pop() {
                     t.set_waiting_claim(&user, ClaimState::Left);
                 }
             }),
@@ -181,36 +193,115 @@ impl Twin {
         if !key.is_empty() && self.changes.iter().any(|k| k == key) {
             return Verdict::Done;
         }
-        let only_coupons = SpecChange {
-            title: change.title.clone(),
-            valid_until: change.valid_until,
-            ..SpecChange::default()
-        };
-        if self.closed && *change != only_coupons {
+        let mut changed = spec.clone();
+        let limits: Vec<_> = change.values().iter().map(|(s, value)| set(&mut changed, *s, value)).collect();
+        if self.closed && limits.iter().any(|limit| *limit != Limit::None) {
             return Verdict::Closed;
         }
-        let changed = CampaignSpec {
-            title: change.title.clone().unwrap_or(spec.title.clone()),
-            opens_at: change.opens_at.unwrap_or(spec.opens_at),
-            closes_at: change.closes_at.unwrap_or(spec.closes_at),
-            stock: change.stock.unwrap_or(spec.stock),
-            per_user_limit: change.per_user_limit.unwrap_or(spec.per_user_limit),
-            validity: Validity { until: change.valid_until.unwrap_or(spec.validity.until), ..spec.validity },
-            ..spec.clone()
-        };
-        let is_open = self.now >= spec.opens_at.0;
-        let only_before = change.opens_at.is_some()
-            || change.stock.is_some()
-            || change.per_user_limit.is_some()
-            || changed.validity.until < spec.validity.until;
-        if is_open && only_before || changed.check().is_err() {
+        let days = |spec: &CampaignSpec| if spec.validity.days == 0 { u32::MAX } else { spec.validity.days };
+        let is_shorter = changed.validity.until < spec.validity.until || days(&changed) < days(&spec);
+        let is_late = self.now >= spec.opens_at.0 && (is_shorter || limits.contains(&Limit::BeforeOpening));
+        let moves_intake = spec.intake.is_some() && changed.opens_at != spec.opens_at;
+        if is_late || moves_intake || changed.check().is_err() {
             return Verdict::Conflict;
         }
         self.changes.push(key.into());
-        self.stock = change.stock.unwrap_or(self.stock);
+        let stock = if change.has(Setting::Stock) { changed.stock } else { self.stock };
+        if (&changed, stock) != (&spec, self.stock) {
+            self.events.push(Event::Campaign);
+        }
+        if changed.validity != spec.validity {
+            self.wins.iter_mut().for_each(|win| win.is_reminded = false);
+        }
+        self.ended &= self.now >= changed.closes_at.0;
+        self.stock = stock;
         self.created_as.truncate(1);
         self.created_as.push(changed.clone());
         self.spec = Some(changed);
+        Verdict::Done
+    }
+
+    fn is_due_to_open(&self) -> bool {
+        !self.opened && self.refused(self.spec.as_ref().unwrap()).is_none()
+    }
+
+    fn is_due_to_end(&self) -> bool {
+        !self.ended && !self.closed && self.now >= self.spec.as_ref().unwrap().closes_at.0
+    }
+
+    /// Whether `open`, `end`, `remind` or `expire` would do something now.
+    pub(crate) fn is_anything_due(&self) -> bool {
+        let is_due =
+            |w: &TwinWin| self.needs_reminder(w) || w.status == Status::Reserved && w.deadline < self.now;
+        self.is_due_to_open() && !self.ended || self.is_due_to_end() || self.wins.iter().any(is_due)
+    }
+
+    fn note_if(&mut self, is_due: bool, note: fn(&mut Twin)) -> Verdict {
+        if is_due {
+            note(self);
+            self.events.push(Event::Campaign);
+        }
+        Verdict::Done
+    }
+
+    /// The end of a coupon. `i64::MAX` if it has none.
+    fn end_of(&self, win: &TwinWin) -> i64 {
+        let validity = self.spec.as_ref().unwrap().validity;
+        let by_days =
+            if validity.days > 0 { win.won_at + i64::from(validity.days) * DAY_MS } else { i64::MAX };
+        by_days.min(validity.until.0)
+    }
+
+    fn needs_reminder(&self, win: &TwinWin) -> bool {
+        let days = i64::from(self.spec.as_ref().unwrap().validity.remind_days);
+        let at = self.end_of(win) - days * DAY_MS;
+        days > 0 && !win.is_reminded && win.won_at < at && at <= self.now
+    }
+
+    fn remind(&mut self) -> Verdict {
+        for i in 0..self.wins.len() {
+            if self.needs_reminder(&self.wins[i]) {
+                self.wins[i].is_reminded = true;
+                if self.wins[i].status == Status::Won && self.now < self.end_of(&self.wins[i]) {
+                    self.events.push(Event::Remind { rank: i as u32 + 1 });
+                }
+            }
+        }
+        Verdict::Done
+    }
+
+    fn awaits_draw(&self) -> bool {
+        self.spec.as_ref().unwrap().draw_seconds > 0 && self.seed.is_none()
+    }
+
+    fn draw_end(&self) -> i64 {
+        let spec = self.spec.as_ref().unwrap();
+        spec.opens_at.0 + i64::from(spec.draw_seconds) * 1_000
+    }
+
+    /// Follows docs/draw.md.
+    fn draw(&mut self, spec: &CampaignSpec, seed: &str) -> Verdict {
+        let end = self.draw_end();
+        match &self.seed {
+            _ if spec.draw_seconds == 0 => return Verdict::Conflict,
+            Some(drawn) if drawn == seed => return Verdict::Done,
+            Some(_) => return Verdict::Conflict,
+            None if self.closed => return Verdict::Closed,
+            None if self.now < end => return Verdict::NotOpen,
+            None => {}
+        }
+        let sha =
+            |text: String| Sha256::digest(text).iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+        let score = |user: &str| sha(format!("{seed}:{}", sha(format!("c:{user}"))));
+        // The sort is stable, and "late" is greater than every score.
+        self.waitlist.sort_by_key(|(user, _, at)| if *at < end { score(user) } else { "late".into() });
+        while self.waitlist.len() as u64 > self.stock + spec.waitlist {
+            let (user, ..) = self.waitlist.pop().unwrap();
+            self.set_waiting_claim(&user, ClaimState::Left);
+        }
+        self.seed = Some(seed.into());
+        self.events.push(Event::Campaign);
+        self.serve_waitlist();
         Verdict::Done
     }
 
@@ -223,7 +314,11 @@ impl Twin {
     fn set_phase(&mut self, command: &'static str, key: &str, change: fn(&mut Twin)) -> Verdict {
         if self.request(command, "", key).is_none() {
             self.remember(command, "", key, ClaimState::Left);
+            let before = (self.paused, self.closed);
             change(self);
+            if (self.paused, self.closed) != before {
+                self.events.push(Event::Campaign);
+            }
         }
         Verdict::Done
     }
@@ -243,6 +338,7 @@ impl Twin {
             }
         }
         self.stock += units;
+        self.events.push(Event::Campaign);
         self.restocks.push((key.to_string(), self.stock));
         self.serve_waitlist();
         Verdict::Restocked { stock: self.stock }
@@ -286,18 +382,18 @@ impl Twin {
         if let Some(verdict) = self.refused(spec) {
             return verdict;
         }
-        if self.live() < self.stock {
+        if self.live() < self.stock && !self.awaits_draw() {
             let rank = self.win(user, key);
             self.claims.push((user.into(), ClaimState::Won(rank as usize - 1)));
             return Verdict::Won { rank };
         }
-        if let Some(i) = self.waitlist.iter().position(|(u, _)| u == user) {
+        if let Some(i) = self.waitlist.iter().position(|(u, ..)| u == user) {
             return Verdict::Waitlisted { position: i as u64 + 1 };
         }
-        if self.waitlist.len() as u64 >= spec.waitlist {
+        if self.waitlist.len() as u64 >= spec.waitlist && !self.awaits_draw() {
             return Verdict::SoldOut;
         }
-        self.waitlist.push((user.into(), key.into()));
+        self.waitlist.push((user.into(), key.into(), self.now));
         self.claims.push((user.into(), ClaimState::Waiting));
         Verdict::Waitlisted { position: self.waitlist.len() as u64 }
     }
@@ -341,6 +437,10 @@ impl Twin {
     }
 
     fn cancel(&mut self, user: &str, rank: Option<u32>, key: &str) -> Verdict {
+        if self.awaits_draw() && self.now >= self.draw_end() && self.waitlist.iter().any(|(u, ..)| u == user)
+        {
+            return Verdict::DrawPending;
+        }
         let found = match (self.rules(), rank) {
             (2.., None) => {
                 // `decide` forgets users who were only on the waitlist and never won.
@@ -392,7 +492,7 @@ impl Twin {
     fn redeem(&mut self, i: usize, by: &str, key: &str) -> Verdict {
         let (rank, now) = (i as u32 + 1, self.now);
         let was_undone = self.request("redeem", &format!("{rank} {by}"), key).is_some();
-        let end = self.spec.as_ref().unwrap().validity.until;
+        let end = Timestamp(self.wins.get(i).map_or(0, |win| self.end_of(win)));
         let Some(w) = self.wins.get_mut(i) else { return Verdict::NoSuchWin };
         match w.status {
             Status::Won if was_undone => Verdict::NotRedeemed,
@@ -434,224 +534,43 @@ impl Twin {
     }
 }
 
-fn spec() -> impl Strategy<Value = CampaignSpec> {
-    let codes = prop_oneof![
-        Just(CodeSource::Imported),
-        Just(CodeSource::Pattern(Pattern::default())),
-        // Enough codes for a stock of 32.
-        Just(CodeSource::Pattern(Pattern::new("A-#####").unwrap())),
-    ];
-    let options = (codes, any::<bool>(), valid_until());
-    (1..=RULES, 1u64..6, 0i64..20, 20i64..60, 1u32..4, 0u32..3, 0u64..4, options).prop_map(
-        |(rules, stock, opens, closes, limit, hold, waitlist, (codes, again, until))| CampaignSpec {
-            rules,
-            title: "t".into(),
-            stock,
-            opens_at: Timestamp(opens * 1_000),
-            closes_at: Timestamp(closes * 1_000),
-            per_user_limit: limit,
-            codes,
-            hold_seconds: hold,
-            waitlist,
-            intake: None,
-            claim_again_after_cancel: again,
-            service_confirms: false,
-            draw_seconds: 0,
-            validity: Validity { until, ..Validity::default() },
-            note: "".into(),
-            labels: "".into(),
-        },
-    )
+/// When a setting can be changed.
+#[derive(PartialEq)]
+enum Limit {
+    BeforeOpening,
+    BeforeClose,
+    None,
 }
 
-fn valid_until() -> impl Strategy<Value = Timestamp> {
-    prop_oneof![Just(Timestamp::NEVER), (20i64..80).prop_map(|seconds| Timestamp(seconds * 1_000))]
-}
-
-fn command() -> impl Strategy<Value = Command<'static>> {
-    let user = || (0u8..8).prop_map(|u| format!("u{u}").into());
-    let key = || (0u8..3).prop_map(|k| if k == 0 { "".into() } else { format!("k{k}").into() });
-    let rank = || 1u32..9;
-    let which = || proptest::option::of(rank());
-    prop_oneof![
-        12 => (user(), key()).prop_map(|(user, key)| Command::Claim { user, key }),
-        3 => (user(), which(), key()).prop_map(|(user, rank, key)| Command::Confirm { user, rank, key }),
-        3 => (user(), which(), key()).prop_map(|(user, rank, key)| Command::Cancel { user, rank, key }),
-        3 => rank().prop_map(|rank| Command::Expire { rank }),
-        2 => (rank(), user(), key()).prop_map(|(rank, by, key)| Command::Redeem { rank, by, key }),
-        1 => (rank(), key()).prop_map(|(rank, key)| Command::Unredeem { rank, key }),
-        1 => (prop_oneof![1u64..4, 20u64..40], key()).prop_map(|(units, key)| Command::Restock { units, key }),
-        1 => (0u64..9).prop_map(|imported| Command::Codes { imported }),
-        1 => (1u32..9, 0u32..3).prop_map(|(from, more)| Command::RemoveCodes { from, to: from + more }),
-        1 => change(),
-        1 => prop_oneof![Just(Command::Open), Just(Command::End), Just(Command::Remind),
-            Just(Command::Draw { seed: "0123456789abcdef".into() })],
-        1 => key().prop_map(|key| Command::Pause { key }),
-        2 => key().prop_map(|key| Command::Resume { key }),
-        1 => (0u8..8, key()).prop_map(|(n, key)| if n == 0 { Command::Close { key } } else { Command::Resume { key } }),
-    ]
-}
-
-fn change() -> impl Strategy<Value = Command<'static>> {
-    use proptest::option::of;
-    let time = |range: std::ops::Range<i64>| of(range.prop_map(|seconds| Timestamp(seconds * 1_000)));
-    let parts =
-        (of(Just("new".into())), of(0u64..6), time(0..20), time(20..60), of(1u32..4), of(valid_until()));
-    parts.prop_map(|(title, stock, opens_at, closes_at, per_user_limit, valid_until)| {
-        let dates = SpecChange { opens_at, closes_at, valid_until, ..SpecChange::default() };
-        let change = SpecChange { title, stock, per_user_limit, ..dates };
-        Command::Change { change: Box::new(change), key: "".into() }
-    })
-}
-
-fn record(offset: u64, time: i64, value: &[u8]) -> Record<'_> {
-    Record { offset, timestamp: Timestamp(time), key: Some(b"c"), value: Some(value), actor: "" }
-}
-
-/// Totals that can change without an event.
-fn totals(c: &Campaign) -> (u64, u64, u64) {
-    (c.waiting(), c.live(), c.stock())
-}
-
-/// Replaces the request key, if the command has one.
-fn with_key(mut command: Command<'static>, new: String) -> Command<'static> {
-    match &mut command {
-        Command::Claim { key, .. }
-        | Command::Confirm { key, .. }
-        | Command::Cancel { key, .. }
-        | Command::Redeem { key, .. }
-        | Command::Unredeem { key, .. }
-        | Command::Restock { key, .. }
-        | Command::Change { key, .. }
-        | Command::Pause { key }
-        | Command::Resume { key }
-        | Command::Close { key } => *key = new.into(),
-        Command::Create(_)
-        | Command::Expire { .. }
-        | Command::Codes { .. }
-        | Command::RemoveCodes { .. }
-        | Command::Open
-        | Command::End
-        | Command::Remind
-        | Command::Draw { .. } => {}
-    }
-    command
-}
-
-/// Checks the invariants that must hold after every command (ARCHITECTURE: invariants 5 and 6).
-fn check_invariants(state: &State, issued: &mut [bool]) {
-    let Some(c) = state.campaign("c") else { return };
-    assert!(c.live() <= c.stock(), "oversold");
-    assert_eq!(
-        c.live(),
-        (1..=c.ranks()).filter(|r| c.win_by_rank(*r).unwrap().status.is_live()).count() as u64
-    );
-    for rank in 1..=c.ranks() {
-        let win = c.win_by_rank(rank).expect("ranks are contiguous from 1");
-        let same = c.wins_of(win.user).filter(|w| c.spec().rules < 3 || w.status.is_live()).count();
-        assert!(same <= c.spec().per_user_limit as usize, "{} has {same}", win.user);
-        let coupon = matches!(win.status, Status::Won | Status::Redeemed);
-        assert!(!coupon || issued[rank as usize], "rank {rank} has a coupon that was never issued");
-    }
-}
-
-proptest! {
-    #![proptest_config(ProptestConfig { cases: 2_000, ..ProptestConfig::default() })]
-    #[test]
-    fn decide_equals_its_twin(
-        spec in spec(),
-        steps in proptest::collection::vec((0i64..1_500, any::<bool>(), command(), 1u64..3), 1..120),
-        cut in 0usize..120,
-    ) {
-        let mut state = State::new(7);
-        let mut twin = Twin::default();
-        let (mut clock, mut offset) = (0i64, 0u64);
-        let (mut issued, mut coded, mut late) = (vec![false; 200], vec![false; 200], vec![false; 200]);
-        let create = Command::Create(Box::new(spec));
-        for (i, (step, back, command, gap)) in
-            std::iter::once((0, false, create, 1)).chain(steps).enumerate()
-        {
-            // Simulates a broker's clock that sometimes goes back.
-            clock = if back { clock - step / 2 } else { clock + step };
-            let (last_given, codes) = (twin.last_given(), twin.codes);
-            let mut events = Vec::new();
-            let json = command.to_json();
-            let verdict = state.apply_record(record(offset, clock, &json), &mut events);
-            prop_assert_eq!(verdict, twin.apply(clock, &command), "{:?} at {}", command, clock);
-            for (_, event) in events {
-                match event {
-                    Event::Issue { rank } => {
-                        prop_assert!(!std::mem::replace(&mut issued[rank as usize], true), "issued twice");
-                    }
-                    Event::Codes { from, to } => {
-                        for number in from..=to {
-                            prop_assert!(!std::mem::replace(&mut coded[number as usize], true), "two codes");
-                        }
-                    }
-                    _ => {}
-                }
-            }
-            // Only codes that arrive after the win cause an event. Other codes are issued with the coupon.
-            for number in codes + 1..=twin.codes.min(last_given) {
-                late[number as usize] = true;
-            }
-            prop_assert_eq!(&coded, &late);
-            if let Some(campaign) = state.campaign("c").filter(|c| c.spec().codes == CodeSource::Imported) {
-                let given = (1..=campaign.ranks()).filter_map(|r| Some((campaign.code_number(r)?.into(), r as usize)));
-                prop_assert_eq!(given.collect::<BTreeSet<_>>(), twin.given.iter().copied().collect());
-            }
-            check_invariants(&state, &mut issued);
-            offset += gap;
-            if i == cut {
-                // Restores the state from a snapshot in the middle of the test.
-                let bytes = state.snapshot();
-                state = State::restore(&bytes, 8).unwrap();
-                prop_assert_eq!(&state.snapshot(), &bytes);
-            }
-        }
-    }
-
-    /// From rules 2 on, a retry with the same request key never changes anything, no matter what happened in
-    /// between.
-    #[test]
-    fn retry_with_the_same_request_key_changes_nothing(
-        spec in spec(),
-        steps in proptest::collection::vec((0i64..1_000, command(), any::<proptest::sample::Index>()), 1..80),
-    ) {
-        let (mut state, mut offset, mut clock) = (State::new(7), 0, 0);
-        let mut apply = |clock: i64, command: &Command<'_>| {
-            let mut events = Vec::new();
-            let before = state.campaign("c").map(totals);
-            state.apply_record(record(offset, clock, &command.to_json()), &mut events);
-            offset += 1;
-            !events.is_empty() || before != state.campaign("c").map(totals)
-        };
-        apply(0, &Command::Create(Box::new(CampaignSpec { rules: 2 + spec.rules % 2, ..spec })));
-        let mut effective = Vec::new();
-        for (i, (step, command, retried)) in steps.into_iter().enumerate() {
-            clock += step;
-            let command = with_key(command, format!("request-{i}"));
-            if apply(clock, &command) {
-                effective.push(command);
-            }
-            if !effective.is_empty() {
-                let command = retried.get(&effective);
-                prop_assert!(!apply(clock, command), "a retry of {:?} changed something", command);
-            }
-        }
-    }
-
-    /// Flips one random bit.
-    #[test]
-    fn a_damaged_snapshot_is_refused(bit in any::<proptest::sample::Index>()) {
-        let mut state = State::new(1);
-        let mut events = Vec::new();
-        for (offset, value) in include_str!("../../model/testdata/commands.jsonl").lines().enumerate() {
-            state.apply_record(record(offset as u64, 1, value.as_bytes()), &mut events);
-        }
-        let mut bytes = state.snapshot();
-        let bit = bit.index(bytes.len() * 8);
-        bytes[bit / 8] ^= 1 << (bit % 8);
-        prop_assert!(State::restore(&bytes, 1).is_err());
-    }
+/// Changes one setting, without the table of settings.
+fn set(spec: &mut CampaignSpec, setting: Setting, value: &Value) -> Limit {
+    let (number, time, text) = match value {
+        Value::Flag(_) => unreachable!("no flag can change"),
+        Value::Number(number) => (*number, Timestamp(0), ""),
+        Value::Time(time) => (0, *time, ""),
+        Value::Text(text) => (0, Timestamp(0), &**text),
+    };
+    let ((), limit) = match setting {
+        Setting::Stock => (spec.stock = number, Limit::BeforeOpening),
+        Setting::OpensAt => (spec.opens_at = time, Limit::BeforeOpening),
+        Setting::PerUserLimit => (spec.per_user_limit = number as u32, Limit::BeforeOpening),
+        Setting::HoldSeconds => (spec.hold_seconds = number as u32, Limit::BeforeOpening),
+        Setting::DrawSeconds => (spec.draw_seconds = number as u32, Limit::BeforeOpening),
+        Setting::ClosesAt => (spec.closes_at = time, Limit::BeforeClose),
+        Setting::Waitlist => (spec.waitlist = number, Limit::BeforeClose),
+        Setting::ValidUntil => (spec.validity.until = time, Limit::None),
+        Setting::ValidDays => (spec.validity.days = number as u32, Limit::None),
+        Setting::RemindDays => (spec.validity.remind_days = number as u32, Limit::None),
+        Setting::Title => (spec.title = text.into(), Limit::None),
+        Setting::Note => (spec.note = text.into(), Limit::None),
+        Setting::Labels => (spec.labels = text.into(), Limit::None),
+        Setting::CodePattern
+        | Setting::ImportedCodes
+        | Setting::IntakeTopic
+        | Setting::IntakeFormat
+        | Setting::IntakeFromStart
+        | Setting::ClaimAgainAfterCancel
+        | Setting::ServiceConfirms => unreachable!("{setting:?} cannot change"),
+    };
+    limit
 }

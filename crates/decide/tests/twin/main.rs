@@ -1,0 +1,224 @@
+//! Compares `decide` with a second, deliberately simple implementation of the same rules (the twin). For any
+//! order of commands, both must return the same verdicts.
+
+mod schedules;
+mod twin;
+
+use std::collections::BTreeSet;
+
+use dibs_decide::{Campaign, Event, Record, State, Status};
+use dibs_model::{CampaignSpec, CodeSource, Command, Setting, Timestamp, Verdict};
+use proptest::{prelude::*, strategy::ValueTree, test_runner::TestRunner};
+
+use crate::{
+    schedules::{Step, command, schedule, spec},
+    twin::Twin,
+};
+
+fn record(offset: u64, time: i64, value: &[u8]) -> Record<'_> {
+    Record { offset, timestamp: Timestamp(time), key: Some(b"c"), value: Some(value), actor: "" }
+}
+
+/// Totals that can change without an event.
+fn totals(c: &Campaign) -> (u64, u64, u64) {
+    (c.waiting(), c.live(), c.stock())
+}
+
+/// Replaces the request key, if the command has one.
+fn with_key(mut command: Command<'static>, new: String) -> Command<'static> {
+    match &mut command {
+        Command::Claim { key, .. }
+        | Command::Confirm { key, .. }
+        | Command::Cancel { key, .. }
+        | Command::Redeem { key, .. }
+        | Command::Unredeem { key, .. }
+        | Command::Restock { key, .. }
+        | Command::Change { key, .. }
+        | Command::Pause { key }
+        | Command::Resume { key }
+        | Command::Close { key } => *key = new.into(),
+        Command::Create(_)
+        | Command::Expire { .. }
+        | Command::Codes { .. }
+        | Command::RemoveCodes { .. }
+        | Command::Open
+        | Command::End
+        | Command::Remind
+        | Command::Draw { .. } => {}
+    }
+    command
+}
+
+/// Checks the invariants that must hold after every command (ARCHITECTURE: invariants 5 and 6).
+fn check_invariants(state: &State, issued: &mut [bool]) {
+    let Some(c) = state.campaign("c") else { return };
+    assert!(c.live() <= c.stock(), "oversold");
+    assert_eq!(
+        c.live(),
+        (1..=c.ranks()).filter(|r| c.win_by_rank(*r).unwrap().status.is_live()).count() as u64
+    );
+    for rank in 1..=c.ranks() {
+        let win = c.win_by_rank(rank).expect("ranks are contiguous from 1");
+        let same = c.wins_of(win.user).filter(|w| c.spec().rules < 3 || w.status.is_live()).count();
+        assert!(same <= c.spec().per_user_limit as usize, "{} has {same}", win.user);
+        let coupon = matches!(win.status, Status::Won | Status::Redeemed);
+        assert!(!coupon || issued[rank as usize], "rank {rank} has a coupon that was never issued");
+    }
+}
+
+/// Applies a step to the state. Returns its verdict and its events.
+fn apply(state: &mut State, step: &Step) -> (Verdict, Vec<Event>) {
+    let mut events = Vec::new();
+    let verdict = state.apply_record(record(step.offset, step.time, &step.command.to_json()), &mut events);
+    (verdict, events.into_iter().map(|(_, event)| event).collect())
+}
+
+/// Compares what verdicts do not show.
+fn compare_states(state: &State, twin: &Twin) {
+    let campaign = state.campaign("c").unwrap();
+    assert_eq!(Some(campaign.spec()), twin.spec.as_ref());
+    let positions = twin.waitlist.iter().map(|(user, ..)| campaign.position_of(user));
+    assert!(positions.eq((1..=campaign.waiting()).map(Some)), "the waitlist is {:?}", twin.waitlist);
+    assert!(!twin.is_anything_due() || state.due(state.now()).count() == 1, "the decider would not wake up");
+    if campaign.spec().codes == CodeSource::Imported {
+        let given =
+            (1..=campaign.ranks()).filter_map(|r| Some((campaign.code_number(r)?.into(), r as usize)));
+        assert_eq!(given.collect::<BTreeSet<_>>(), twin.given.iter().copied().collect());
+    }
+}
+
+/// The comparison with the twin is useless for what the schedules never reach.
+#[test]
+fn schedules_reach_draws_reminders_ends_and_every_change() {
+    let (mut runner, schedules) = (TestRunner::deterministic(), schedule());
+    let mut reached = BTreeSet::new();
+    for _ in 0..500 {
+        let mut state = State::new(7);
+        for step in schedules.new_tree(&mut runner).unwrap().current() {
+            let (verdict, events) = apply(&mut state, &step);
+            reached.insert(verdict.name());
+            match &step.command {
+                Command::Draw { .. } if events.len() > 2 => reached.extend(["a draw with two winners"]),
+                Command::Remind if !events.is_empty() => reached.extend(["a reminder"]),
+                Command::End if !events.is_empty() => reached.extend(["an end"]),
+                Command::Change { change, .. } if !events.is_empty() => {
+                    reached.extend(change.values().keys().map(|setting| setting.name()));
+                }
+                _ => {}
+            }
+        }
+    }
+    let changes = Setting::ALL.iter().filter(|setting| setting.can_change()).map(|setting| setting.name());
+    let others =
+        ["a draw with two winners", "a reminder", "an end", "draw_pending", "coupon_expired", "expired"];
+    let missing: Vec<_> = changes.chain(others).filter(|name| !reached.contains(name)).collect();
+    assert_eq!(missing, [""; 0]);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 2_000, ..ProptestConfig::default() })]
+    #[test]
+    fn decide_equals_its_twin(steps in schedule(), cut in 0usize..120) {
+        let mut state = State::new(7);
+        let mut twin = Twin::default();
+        let (mut issued, mut coded, mut late) = (vec![false; 200], vec![false; 200], vec![false; 200]);
+        for (i, step) in steps.iter().enumerate() {
+            let (last_given, codes) = (twin.last_given(), twin.codes);
+            let (verdict, events) = apply(&mut state, step);
+            prop_assert_eq!(verdict, twin.apply(step.time, &step.command), "{:?}", step);
+            let mut notices = Vec::new();
+            for event in events {
+                match event {
+                    Event::Issue { rank } => {
+                        prop_assert!(!std::mem::replace(&mut issued[rank as usize], true), "issued twice");
+                    }
+                    Event::Codes { from, to } => {
+                        for number in from..=to {
+                            prop_assert!(!std::mem::replace(&mut coded[number as usize], true), "two codes");
+                        }
+                    }
+                    Event::Campaign | Event::Remind { .. } => notices.push(event),
+                    _ => {}
+                }
+            }
+            prop_assert_eq!(&notices, &twin.events, "{:?}", step);
+            // Only codes that arrive after the win cause an event. Other codes are issued with the coupon.
+            for number in codes + 1..=twin.codes.min(last_given) {
+                late[number as usize] = true;
+            }
+            prop_assert_eq!(&coded, &late);
+            compare_states(&state, &twin);
+            check_invariants(&state, &mut issued);
+            if i == cut {
+                // Restores the state from a snapshot in the middle of the test.
+                let bytes = state.snapshot();
+                state = State::restore(&bytes, 8).unwrap();
+                prop_assert_eq!(&state.snapshot(), &bytes);
+            }
+        }
+    }
+
+    /// Leaves out the settings that the campaign's rules are too old for.
+    #[test]
+    fn a_setting_has_no_effect_before_its_version_of_the_rules(steps in schedule()) {
+        let Command::Create(spec) = &steps[0].command else { unreachable!("a schedule begins so") };
+        let mut values = spec.values();
+        values.retain(|setting, _| setting.info().since <= spec.rules);
+        let plain = Command::Create(Box::new(CampaignSpec::from_values(spec.rules, values).unwrap()));
+        let (mut with, mut without) = (State::new(7), State::new(7));
+        apply(&mut with, &steps[0]);
+        apply(&mut without, &Step { command: plain, ..steps[0] });
+        for step in steps.iter().filter(|step| !matches!(step.command, Command::Create(_))) {
+            prop_assert_eq!(apply(&mut with, step), apply(&mut without, step));
+        }
+    }
+
+    /// From rules 2 on, a retry with the same request key never changes anything, no matter what happened in
+    /// between.
+    #[test]
+    fn retry_with_the_same_request_key_changes_nothing(
+        spec in spec(),
+        steps in proptest::collection::vec((0i64..1_000, command(), any::<proptest::sample::Index>()), 1..80),
+    ) {
+        let (mut state, mut time) = (State::new(7), 0);
+        let has_effect = |state: &mut State, time: i64, command: &Command<'static>| {
+            let before = state.campaign("c").map(totals);
+            let (_, events) = apply(state, &Step { offset: state.next_offset(), time, command: command.clone() });
+            !events.is_empty() || before != state.campaign("c").map(totals)
+        };
+        has_effect(&mut state, 0, &Command::Create(Box::new(CampaignSpec { rules: spec.rules.max(2), ..spec })));
+        let mut effective = Vec::new();
+        for (i, (step, command, retried)) in steps.into_iter().enumerate() {
+            time += step;
+            let command = with_key(command, format!("request-{i}"));
+            let is_effective = has_effect(&mut state, time, &command);
+            if is_effective && matches!(command, Command::Draw { .. }) {
+                // A claim that loses the draw is refused. Like every refused claim, it can be tried again.
+                let campaign = state.campaign("c").unwrap();
+                effective.retain(|c| !matches!(c, Command::Claim { user, .. } if campaign.latest_claim(user).is_none()));
+            }
+            // Without a request key, a second `remind` or `end` is no retry.
+            if is_effective && !matches!(command, Command::Remind | Command::End) {
+                effective.push(command);
+            }
+            if !effective.is_empty() {
+                let command = retried.get(&effective);
+                prop_assert!(!has_effect(&mut state, time, command), "a retry of {:?} changed something", command);
+            }
+        }
+    }
+
+    /// Flips one random bit.
+    #[test]
+    fn a_damaged_snapshot_is_refused(bit in any::<proptest::sample::Index>()) {
+        let mut state = State::new(1);
+        let mut events = Vec::new();
+        for (offset, value) in include_str!("../../../model/testdata/commands.jsonl").lines().enumerate() {
+            state.apply_record(record(offset as u64, 1, value.as_bytes()), &mut events);
+        }
+        let mut bytes = state.snapshot();
+        let bit = bit.index(bytes.len() * 8);
+        bytes[bit / 8] ^= 1 << (bit % 8);
+        prop_assert!(State::restore(&bytes, 1).is_err());
+    }
+}

@@ -1,0 +1,138 @@
+//! Random campaigns and commands. A new setting or command does not compile until it has values here.
+
+use dibs_model::{
+    CampaignSpec, Command, CommandKind, RULES, Setting, SpecChange, Timestamp,
+    campaign::{SettingValues, Value},
+};
+use proptest::{option, prelude::*, sample::select, strategy::Union};
+
+use crate::twin::DAY_MS;
+
+/// Values of a setting. A few are out of range.
+fn value(setting: Setting) -> BoxedStrategy<Value> {
+    let number = |all: &'static [u64]| select(all).prop_map(Value::Number).boxed();
+    let text = |all: &'static [&str]| select(all).prop_map(Value::text).boxed();
+    let time = |unit: i64, from: i64, to: i64| (from..to).prop_map(move |n| Value::Time(Timestamp(n * unit)));
+    let never = || Just(Value::Time(Timestamp::NEVER));
+    match setting {
+        Setting::Title => text(&["t", "new"]),
+        Setting::Stock => number(&[0, 1, 1, 2, 2, 3, 3, 4, 5, 5]),
+        Setting::OpensAt => time(1_000, 0, 12).boxed(),
+        Setting::ClosesAt => prop_oneof![3 => time(1_000, 15, 60), 1 => never()].boxed(),
+        Setting::PerUserLimit => number(&[1, 2, 3]),
+        // The first has enough codes for a stock of 32.
+        Setting::CodePattern => text(&["A-#####", "####-####"]),
+        Setting::HoldSeconds => number(&[0, 0, 1, 2]),
+        Setting::Waitlist => number(&[0, 1, 2, 3]),
+        Setting::IntakeTopic => text(&["users"]),
+        Setting::IntakeFormat => text(&["string", "long", "json"]),
+        Setting::ImportedCodes
+        | Setting::IntakeFromStart
+        | Setting::ClaimAgainAfterCancel
+        | Setting::ServiceConfirms => any::<bool>().prop_map(Value::Flag).boxed(),
+        Setting::ValidUntil => prop_oneof![never(), time(1_000, 10, 60), time(DAY_MS / 2, 1, 9)].boxed(),
+        Setting::ValidDays => number(&[0, 0, 1, 2, 3]),
+        Setting::RemindDays => number(&[0, 1, 1, 2]),
+        Setting::DrawSeconds => number(&[0, 0, 0, 2, 6]),
+        Setting::Note => text(&["", "for \"VIPs\""]),
+        Setting::Labels => text(&["", "app", "app,여름"]),
+    }
+}
+
+/// A valid definition with any version of the rules.
+pub(crate) fn spec() -> impl Strategy<Value = CampaignSpec> {
+    let values: Vec<_> = Setting::ALL.iter().map(|setting| (Just(*setting), value(*setting))).collect();
+    (1..=RULES, values, 0..6).prop_filter_map("an invalid definition", |(rules, values, intake)| {
+        let mut values: SettingValues = values.into_iter().collect();
+        if values[&Setting::ImportedCodes] == Value::Flag(true) {
+            values.remove(&Setting::CodePattern);
+        }
+        values.retain(|setting, _| intake == 0 || !setting.name().starts_with("intake_"));
+        CampaignSpec::from_values(rules, values).ok().filter(|spec| spec.check().is_ok())
+    })
+}
+
+fn change() -> impl Strategy<Value = SpecChange> {
+    let settings: Vec<_> = Setting::ALL.iter().copied().filter(|setting| setting.can_change()).collect();
+    let entry = Union::new(settings.into_iter().map(|setting| (Just(setting), value(setting))));
+    proptest::collection::vec(entry, 1..4).prop_map(SpecChange::new)
+}
+
+/// Commands of one kind, and their weight among all commands.
+fn commands_of(kind: CommandKind) -> (u32, BoxedStrategy<Command<'static>>) {
+    let user = || (0u8..8).prop_map(|u| format!("u{u}").into());
+    let key = || select(&["", "k1", "k2"][..]).prop_map(Into::into);
+    let rank = || prop_oneof![1u32..4, 1u32..9];
+    let which = || (user(), option::of(rank()), key());
+    match kind {
+        CommandKind::Create => (1, spec().prop_map(|spec| Command::Create(Box::new(spec))).boxed()),
+        CommandKind::Claim => {
+            (96, (user(), key()).prop_map(|(user, key)| Command::Claim { user, key }).boxed())
+        }
+        CommandKind::Confirm => {
+            (24, which().prop_map(|(user, rank, key)| Command::Confirm { user, rank, key }).boxed())
+        }
+        CommandKind::Cancel => {
+            (24, which().prop_map(|(user, rank, key)| Command::Cancel { user, rank, key }).boxed())
+        }
+        CommandKind::Expire => (24, rank().prop_map(|rank| Command::Expire { rank }).boxed()),
+        CommandKind::Redeem => (
+            16,
+            (rank(), user(), key()).prop_map(|(rank, by, key)| Command::Redeem { rank, by, key }).boxed(),
+        ),
+        CommandKind::Unredeem => {
+            (8, (rank(), key()).prop_map(|(rank, key)| Command::Unredeem { rank, key }).boxed())
+        }
+        CommandKind::Restock => {
+            let units = prop_oneof![1u64..4, 20u64..40];
+            (8, (units, key()).prop_map(|(units, key)| Command::Restock { units, key }).boxed())
+        }
+        CommandKind::Codes => (8, (0u64..9).prop_map(|imported| Command::Codes { imported }).boxed()),
+        CommandKind::RemoveCodes => (
+            8,
+            (1u32..9, 0u32..3)
+                .prop_map(|(from, more)| Command::RemoveCodes { from, to: from + more })
+                .boxed(),
+        ),
+        CommandKind::Change => {
+            (20, (change(), key()).prop_map(|(change, key)| Command::Change { change, key }).boxed())
+        }
+        CommandKind::Pause => (8, key().prop_map(|key| Command::Pause { key }).boxed()),
+        CommandKind::Resume => (23, key().prop_map(|key| Command::Resume { key }).boxed()),
+        CommandKind::Open => (4, Just(Command::Open).boxed()),
+        CommandKind::End => (4, Just(Command::End).boxed()),
+        CommandKind::Remind => (16, Just(Command::Remind).boxed()),
+        CommandKind::Draw => {
+            (12, "0123456789abcde[a-f]".prop_map(|seed| Command::Draw { seed: seed.into() }).boxed())
+        }
+        CommandKind::Close => (1, key().prop_map(|key| Command::Close { key }).boxed()),
+    }
+}
+
+pub(crate) fn command() -> impl Strategy<Value = Command<'static>> {
+    Union::new_weighted(CommandKind::ALL.iter().map(|kind| commands_of(*kind)).collect())
+}
+
+/// A command in a log.
+#[derive(Clone, Debug)]
+pub(crate) struct Step {
+    pub(crate) offset: u64,
+    pub(crate) time: i64,
+    pub(crate) command: Command<'static>,
+}
+
+/// A `create` and commands after it. The broker's clock sometimes goes back. From some step on, hours pass between two commands, so
+/// that coupons end.
+pub(crate) fn schedule() -> impl Strategy<Value = Vec<Step>> {
+    let steps = proptest::collection::vec((-600i64..1_500, 1u64..3, command()), 1..120);
+    (spec(), steps, 20usize..140).prop_map(|(spec, steps, slow_from)| {
+        let (mut offset, mut time) = (0, 0);
+        let mut all = vec![Step { offset, time, command: Command::Create(Box::new(spec)) }];
+        for (i, (pause, gap, command)) in steps.into_iter().enumerate() {
+            time += if i < slow_from { pause } else { pause * 15_000 };
+            offset += gap;
+            all.push(Step { offset, time, command });
+        }
+        all
+    })
+}

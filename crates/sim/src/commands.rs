@@ -1,0 +1,125 @@
+//! Random campaigns and commands. A new setting or command does not compile until it has values here.
+
+use dibs_model::{
+    CampaignSpec, Command, CommandKind, RULES, Setting, SpecChange, Timestamp,
+    campaign::{SettingValues, Value},
+    limits::MAX_CLOCK_SKEW_MS,
+};
+use fastrand::Rng;
+
+use crate::mutation::Mutation;
+
+/// Start time of every world, in milliseconds since the Unix epoch.
+pub(crate) const BEGIN: i64 = 1_700_000_000_000;
+pub(crate) const DAY_MS: i64 = 86_400_000;
+
+fn pick<T: Copy>(random: &mut Rng, all: &[T]) -> T {
+    all[random.usize(..all.len())]
+}
+
+fn random_value(random: &mut Rng, setting: Setting) -> Value {
+    const NEVER: i64 = Timestamp::NEVER.0;
+    let time = |ms| Value::Time(Timestamp(ms));
+    match setting {
+        Setting::Title => Value::text(pick(random, &["t", "여름"])),
+        Setting::Stock => Value::Number(random.u64(1..12)),
+        Setting::OpensAt => time(BEGIN + pick(random, &[-MAX_CLOCK_SKEW_MS, 0, 3_000])),
+        Setting::ClosesAt => time(pick(random, &[BEGIN + 30_000, NEVER, NEVER, NEVER])),
+        Setting::PerUserLimit => Value::Number(random.u64(1..4)),
+        // The first has enough codes for a stock of 32.
+        Setting::CodePattern => Value::text(pick(random, &["#####", "####-####-####", "####-####-####"])),
+        Setting::ImportedCodes => Value::Flag(random.u32(..4) == 0),
+        Setting::HoldSeconds | Setting::Waitlist => Value::Number(pick(random, &[0, 0, 1, 4])),
+        // Nobody reads the topic, but it fixes the opening time.
+        Setting::IntakeTopic => Value::text("users"),
+        Setting::IntakeFormat => Value::text(pick(random, &["string", "long", "json"])),
+        Setting::IntakeFromStart | Setting::ClaimAgainAfterCancel | Setting::ServiceConfirms => {
+            Value::Flag(random.bool())
+        }
+        Setting::ValidUntil => time(pick(random, &[BEGIN + 4_000, BEGIN + DAY_MS + 4_000, NEVER, NEVER])),
+        Setting::ValidDays => Value::Number(pick(random, &[0, 0, 1, 2])),
+        Setting::RemindDays => Value::Number(random.u64(..2)),
+        Setting::DrawSeconds => Value::Number(pick(random, &[0, 0, 0, 2])),
+        Setting::Note => Value::text(pick(random, &["", "for \"VIPs\""])),
+        Setting::Labels => Value::text(pick(random, &["", "app,web"])),
+    }
+}
+
+/// A valid definition.
+pub(crate) fn random_spec(random: &mut Rng, mutation: Mutation) -> CampaignSpec {
+    loop {
+        let mut values: SettingValues = Setting::ALL.iter().map(|s| (*s, random_value(random, *s))).collect();
+        if values[&Setting::ImportedCodes] == Value::Flag(true) {
+            values.remove(&Setting::CodePattern);
+        }
+        if random.u32(..6) > 0 {
+            values.retain(|setting, _| !setting.name().starts_with("intake_"));
+        }
+        let rules = if mutation == Mutation::OldRules { 1 } else { random.u32(1..=RULES) };
+        let spec = CampaignSpec::from_values(rules, values).expect("the values fit together");
+        if spec.check().is_ok() {
+            return spec;
+        }
+    }
+}
+
+fn random_change(random: &mut Rng) -> SpecChange {
+    let settings: Vec<_> = Setting::ALL.iter().copied().filter(|setting| setting.can_change()).collect();
+    let count = random.usize(1..3);
+    SpecChange::new((0..count).map(|_| {
+        let setting = pick(random, &settings);
+        (setting, random_value(random, setting))
+    }))
+}
+
+/// How often clients send a kind of command, compared with the others. Most claims, and most commands that time causes, come on top.
+fn weight(kind: CommandKind) -> usize {
+    match kind {
+        CommandKind::Confirm => 20,
+        CommandKind::Cancel | CommandKind::Draw => 16,
+        CommandKind::Redeem | CommandKind::Change => 12,
+        CommandKind::Unredeem | CommandKind::Restock | CommandKind::Resume => 8,
+        CommandKind::Pause => 4,
+        CommandKind::Expire | CommandKind::RemoveCodes => 3,
+        CommandKind::Create
+        | CommandKind::Claim
+        | CommandKind::Codes
+        | CommandKind::Open
+        | CommandKind::End
+        | CommandKind::Remind
+        | CommandKind::Close => 1,
+    }
+}
+
+/// A command of any kind. `None` stands for a `create`, because the caller has the definition.
+pub(crate) fn random_command(random: &mut Rng, user: String) -> Option<Command<'static>> {
+    let kinds = CommandKind::ALL.iter().flat_map(|kind| std::iter::repeat_n(*kind, weight(*kind)));
+    let kind = pick(random, &kinds.collect::<Vec<_>>());
+    let user = user.into();
+    let key = pick(random, &["", "k1", "k2", "k3"]).into();
+    let rank = random.u32(1..12);
+    Some(match kind {
+        CommandKind::Create => return None,
+        CommandKind::Claim => Command::Claim { user, key },
+        CommandKind::Confirm => Command::Confirm { user, rank: None, key },
+        CommandKind::Cancel => Command::Cancel { user, rank: random.bool().then_some(rank), key },
+        CommandKind::Expire => Command::Expire { rank },
+        CommandKind::Redeem => Command::Redeem { rank, by: user, key },
+        CommandKind::Unredeem => Command::Unredeem { rank, key },
+        // The large value exceeds the number of codes of some patterns.
+        CommandKind::Restock => {
+            Command::Restock { units: pick(random, &[1, 1, 1, 2, 2, 3, 3, 2_000_000]), key }
+        }
+        // A node that is behind reports fewer codes. Imports report the true number.
+        CommandKind::Codes => Command::Codes { imported: 0 },
+        CommandKind::RemoveCodes => Command::RemoveCodes { from: rank, to: rank + random.u32(..3) },
+        CommandKind::Change => Command::Change { change: random_change(random), key },
+        CommandKind::Pause => Command::Pause { key },
+        CommandKind::Resume => Command::Resume { key },
+        CommandKind::Open => Command::Open,
+        CommandKind::End => Command::End,
+        CommandKind::Remind => Command::Remind,
+        CommandKind::Draw => Command::Draw { seed: format!("{:016x}", random.u32(..3)).into() },
+        CommandKind::Close => Command::Close { key },
+    })
+}
