@@ -7,22 +7,24 @@ use alloc::{
 
 use dibs_model::Rank;
 
+use crate::encoding::{Encoded, Reader};
+
 /// The codes of an imported list by their place in it, from 1: who has them, and which were removed. Wins get them in
 /// the order of the list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CodeNumbers {
     /// Up to this rank, each win has the code with the number of its rank. An ordinary campaign needs only this.
-    pub(crate) same: Rank,
+    same: Rank,
     /// Numbers of the other wins.
-    pub(crate) numbers: BTreeMap<Rank, u32>,
+    numbers: BTreeMap<Rank, u32>,
     /// The same the other way round.
-    pub(crate) ranks: BTreeMap<u32, Rank>,
+    ranks: BTreeMap<u32, Rank>,
     /// Highest number that a win has.
-    pub(crate) last: u32,
+    last: u32,
     /// Removed numbers above `last`, as first and last of each range. Ascending, with gaps between them.
-    pub(crate) removed: VecDeque<(u32, u32)>,
+    removed: VecDeque<(u32, u32)>,
     /// Count of removed numbers up to `last`.
-    pub(crate) passed: u64,
+    passed: u64,
 }
 
 impl CodeNumbers {
@@ -45,7 +47,7 @@ impl CodeNumbers {
     }
 
     /// Adds an entry of `numbers`.
-    pub(crate) fn restore(&mut self, rank: Rank, number: u32) {
+    fn restore(&mut self, rank: Rank, number: u32) {
         self.numbers.insert(rank, number);
         self.ranks.insert(number, rank);
     }
@@ -76,6 +78,11 @@ impl CodeNumbers {
         if (1..=self.same).contains(&number) { Some(number) } else { self.ranks.get(&number).copied() }
     }
 
+    /// Highest number that a win has.
+    pub(crate) fn last(&self) -> u32 {
+        self.last
+    }
+
     /// Count of codes that wins have.
     pub fn given(&self) -> u64 {
         u64::from(self.last) - self.passed
@@ -92,6 +99,24 @@ impl CodeNumbers {
             let next = self.removed.partition_point(|(_, last)| last < number);
             self.removed.get(next).is_none_or(|(first, _)| number < first)
         })
+    }
+}
+
+impl Encoded for CodeNumbers {
+    fn put(&self, out: &mut Vec<u8>) {
+        let CodeNumbers { same, numbers, ranks: _, last, removed, passed } = self;
+        same.put(out);
+        last.put(out);
+        passed.put(out);
+        numbers.put(out);
+        removed.put(out);
+    }
+
+    fn read(from: &mut Reader<'_>) -> Option<CodeNumbers> {
+        let (same, last, passed) = (from.read()?, from.read()?, from.read()?);
+        let numbers: BTreeMap<Rank, u32> = from.read()?;
+        let ranks = numbers.iter().map(|(rank, number)| (*number, *rank)).collect();
+        Some(CodeNumbers { same, numbers, ranks, last, removed: from.read()?, passed })
     }
 }
 

@@ -1,8 +1,19 @@
 //! Events that the decision of a command causes.
 
-use dibs_model::Rank;
+use alloc::boxed::Box;
 
-use crate::campaign::Redemption;
+use dibs_model::{Rank, Timestamp};
+
+/// The use of a coupon.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Redemption {
+    /// Who redeemed the coupon, such as a till, a shop or a person.
+    pub by: Box<str>,
+    /// Request key of the `redeem`.
+    pub key: Box<str>,
+    /// Time of the redemption, from the log.
+    pub at: Timestamp,
+}
 
 /// A change that a command caused. Events come in the order of the log, and the same log always gives the
 /// same events.

@@ -13,7 +13,7 @@ use once_cell::sync::OnceCell;
 
 use crate::{
     campaign::{Campaign, Phase},
-    encoding::{SnapshotReader, put_campaign},
+    encoding::{Encoded, Reader},
     summary::Summary,
 };
 
@@ -72,7 +72,7 @@ impl Archived {
     fn decode(&self) -> Box<Campaign> {
         let mut bytes = Vec::new();
         self.read_into(&mut bytes);
-        Box::new(SnapshotReader(&bytes).campaign(self.seed).expect("this process has encoded it"))
+        Box::new(Reader { rest: &bytes, seed: self.seed }.read().expect("this process has encoded it"))
     }
 }
 
@@ -165,7 +165,7 @@ impl Listing {
     /// Appends the campaign to a snapshot.
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         match &self.0 {
-            Form::InMemory(campaign, _) => put_campaign(out, campaign),
+            Form::InMemory(campaign, _) => campaign.put(out),
             Form::Archived(archived) => archived.read_into(out),
         }
     }
@@ -192,10 +192,10 @@ impl Listing {
             return Some(0);
         }
         let mut bytes = Vec::new();
-        put_campaign(&mut bytes, campaign);
+        campaign.put(&mut bytes);
         self.0 = Form::Archived(Box::new(Archived {
             position: archive.append(&bytes)?,
-            id: campaign.id.clone(),
+            id: campaign.id().clone(),
             spec: campaign.spec().clone(),
             summary: campaign.summary(),
             phase,
@@ -217,7 +217,7 @@ fn has_ended(phase: Phase) -> bool {
 
 fn user_hashes(campaign: &Campaign, seed: u64) -> Box<[u32]> {
     let winners = (1..=campaign.ranks()).filter_map(|rank| campaign.win_by_rank(rank)).map(|win| win.user);
-    let users = winners.chain(campaign.waitlist.iter().map(|claim| &*claim.user));
+    let users = winners.chain(campaign.waiting_users());
     let mut hashes = Vec::with_capacity(campaign.ranks() as usize + campaign.waiting() as usize);
     hashes.extend(users.map(|user| hash(seed, user)));
     hashes.sort_unstable();

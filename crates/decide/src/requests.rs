@@ -5,10 +5,13 @@ use alloc::{
     format,
     string::String,
     sync::Arc,
+    vec::Vec,
 };
 use core::fmt::Display;
 
 use dibs_model::{Rank, limits::REQUEST_KEYS};
+
+use crate::encoding::{Encoded, Reader, encode_fields, put_bytes};
 
 /// Stored instead of a rank if the request did not refer to a win.
 pub(crate) const NO_RANK: Rank = 0;
@@ -27,6 +30,16 @@ pub(crate) enum Action<'a> {
     Resume,
     Close,
 }
+
+/// The request keys of a campaign. The lists are separate so that requests of users cannot displace those of tills and operators.
+#[derive(Default)]
+pub(crate) struct Requests {
+    pub(crate) users: RequestHistory,
+    pub(crate) coupons: RequestHistory,
+    pub(crate) operators: RequestHistory,
+}
+
+encode_fields!(Requests { users, coupons, operators });
 
 /// The latest [`REQUEST_KEYS`] requests and the win that each of them referred to. Drops the oldest first.
 #[derive(Default)]
@@ -50,12 +63,11 @@ impl RequestHistory {
     /// Stores a request unless it has no key.
     pub(crate) fn insert(&mut self, action: Action<'_>, subject: impl Display, key: &str, rank: Rank) {
         if !key.is_empty() {
-            self.restore(&request_id(action, subject, key), rank);
+            self.insert_id(&request_id(action, subject, key), rank);
         }
     }
 
-    /// Stores an entry from [`RequestHistory::iter`].
-    pub(crate) fn restore(&mut self, id: &str, rank: Rank) {
+    fn insert_id(&mut self, id: &str, rank: Rank) {
         let id = Arc::from(id);
         if self.ranks.insert(Arc::clone(&id), rank).is_some() {
             return;
@@ -67,10 +79,23 @@ impl RequestHistory {
             self.ranks.remove(&oldest);
         }
     }
+}
 
-    /// All requests, oldest first.
-    pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = (&str, Rank)> {
-        self.order.iter().map(|id| (&**id, self.ranks[id]))
+impl Encoded for RequestHistory {
+    fn put(&self, out: &mut Vec<u8>) {
+        (self.order.len() as u64).put(out);
+        for id in &self.order {
+            put_bytes(out, id.as_bytes());
+            self.ranks[id].put(out);
+        }
+    }
+
+    fn read(from: &mut Reader<'_>) -> Option<RequestHistory> {
+        let mut history = RequestHistory::default();
+        for _ in 0..from.read::<u64>()? {
+            history.insert_id(from.text()?, from.read()?);
+        }
+        Some(history)
     }
 }
 

@@ -4,15 +4,14 @@
 //! instead.
 //!
 //! Layout, with big-endian integers: magic, version (u32), next offset, log time, number of campaigns, the
-//! campaigns in the order of creation, removed codes of campaigns that do not exist yet, CRC-32C of everything before. Texts are their length (u32) and their
-//! bytes.
+//! campaigns in the order of creation, removed codes of campaigns that do not exist yet, CRC-32C of everything before.
 
 use alloc::{sync::Arc, vec::Vec};
 
-use dibs_model::{CampaignId, Timestamp};
+use dibs_model::Timestamp;
 
 use crate::{
-    encoding::{SnapshotReader, put_bytes, put_code_numbers, put_u64},
+    encoding::{Encoded, Reader},
     listing::Archive,
     state::State,
 };
@@ -38,17 +37,13 @@ impl State {
         let mut out = Vec::new();
         out.extend_from_slice(MAGIC);
         out.extend_from_slice(&VERSION.to_be_bytes());
-        put_u64(&mut out, self.next);
-        put_u64(&mut out, self.now.0 as u64);
-        put_u64(&mut out, self.campaigns.len() as u64);
+        self.next.put(&mut out);
+        self.now.put(&mut out);
+        (self.campaigns.len() as u64).put(&mut out);
         for campaign in &self.campaigns {
             campaign.encode(&mut out);
         }
-        put_u64(&mut out, self.early_removals.len() as u64);
-        for (id, codes) in &self.early_removals {
-            put_bytes(&mut out, id.as_str().as_bytes());
-            put_code_numbers(&mut out, codes);
-        }
+        self.early_removals.put(&mut out);
         let crc = crc32c::crc32c(&out);
         out.extend_from_slice(&crc.to_be_bytes());
         out
@@ -72,27 +67,21 @@ impl State {
         let body = body.strip_prefix(MAGIC).ok_or(SnapshotError::Damaged)?;
         let (version, body) = body.split_first_chunk::<4>().ok_or(SnapshotError::Damaged)?;
         match u32::from_be_bytes(*version) {
-            VERSION => SnapshotReader(body).state(seed, archive).ok_or(SnapshotError::Damaged),
+            VERSION => read_state(Reader { rest: body, seed }, archive).ok_or(SnapshotError::Damaged),
             other => Err(SnapshotError::Version(other)),
         }
     }
 }
 
-impl SnapshotReader<'_> {
-    fn state(mut self, seed: u64, mut archive: Option<(&Arc<dyn Archive>, Timestamp)>) -> Option<State> {
-        let mut state = State::new(seed);
-        state.next = self.u64()?;
-        state.now = self.time()?;
-        for _ in 0..self.u64()? {
-            let campaign = self.campaign(seed)?;
-            let index = state.add(campaign) as usize;
-            // After a failed write, all others stay in memory too.
-            archive = archive.filter(|(archive, now)| state.archive_if_idle(index, archive, *now).is_some());
-        }
-        for _ in 0..self.u64()? {
-            let id = CampaignId::new(self.text()?).ok()?;
-            state.early_removals.insert(id, self.code_numbers()?);
-        }
-        self.0.is_empty().then_some(state)
-    }
+fn read_state(mut from: Reader<'_>, mut archive: Option<(&Arc<dyn Archive>, Timestamp)>) -> Option<State> {
+    let mut state = State::new(from.seed);
+    state.next = from.read()?;
+    state.now = from.read()?;
+    from.read_each(|campaign| {
+        let index = state.add(campaign) as usize;
+        // After a failed write, all others stay in memory too.
+        archive = archive.filter(|(archive, now)| state.archive_if_idle(index, archive, *now).is_some());
+    })?;
+    state.early_removals = from.read()?;
+    from.rest.is_empty().then_some(state)
 }

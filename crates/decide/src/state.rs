@@ -12,7 +12,7 @@ use dibs_model::{CampaignId, CampaignSpec, Command, Offset, Timestamp, Verdict, 
 use hashbrown::HashMap;
 
 use crate::{
-    campaign::{Campaign, ChangeKind},
+    campaign::Campaign,
     code_numbers::CodeNumbers,
     event::Event,
     listing::{Archive, Listing},
@@ -133,10 +133,8 @@ impl State {
         spec: Box<CampaignSpec>,
         events: &mut Vec<(CampaignIndex, Event)>,
     ) -> Verdict {
-        let mut campaign = Campaign::new(id.clone(), spec, context.offset, self.seed);
-        campaign.code_numbers = self.early_removals.remove(&id).unwrap_or_default();
-        campaign.opened = campaign.is_due_to_open(context.now);
-        campaign.record_change(context, ChangeKind::Create);
+        let removed_codes = self.early_removals.remove(&id).unwrap_or_default();
+        let campaign = Campaign::create(context, id, spec, removed_codes, self.seed);
         events.push((self.add(campaign), Event::Campaign));
         Verdict::Created
     }
@@ -144,12 +142,12 @@ impl State {
     /// Adds a new campaign, or the next one of a snapshot.
     pub(crate) fn add(&mut self, campaign: Campaign) -> CampaignIndex {
         let index = self.campaigns.len() as CampaignIndex;
-        self.names.insert(campaign.id.clone(), index);
-        self.sorted.insert(campaign.id.clone(), index);
-        self.unarchived.insert(campaign.id.clone(), index);
+        self.names.insert(campaign.id().clone(), index);
+        self.sorted.insert(campaign.id().clone(), index);
+        self.unarchived.insert(campaign.id().clone(), index);
         move_key(&mut self.due, index, Timestamp::NEVER, campaign.due_at());
         self.touched.insert((campaign.touched_at(), index));
-        self.with_intake.extend(campaign.spec.intake.as_ref().map(|_| index));
+        self.with_intake.extend(campaign.spec().intake.as_ref().map(|_| index));
         self.campaigns.push(Listing::new(campaign));
         index
     }
@@ -188,7 +186,7 @@ impl State {
     /// A campaign that opens after `now` and within this time.
     pub fn next_opening(&self, now: Timestamp, seconds: u32) -> Option<&Campaign> {
         let until = now.plus_seconds(seconds);
-        self.due(until).find(|campaign| (now..=until).contains(&campaign.spec.opens_at))
+        self.due(until).find(|campaign| (now..=until).contains(&campaign.spec().opens_at))
     }
 
     /// Campaigns that have an intake topic.

@@ -35,18 +35,22 @@ impl Campaign {
         };
         Summary {
             ranks: self.ranks(),
-            coupons: self.winners.issued(),
+            coupons: self.issued(),
             started_at: self.started_at(),
             touched_at,
-            closes_at: if self.closed { close().min(self.spec.closes_at) } else { self.spec.closes_at },
-            is_closed: self.closed,
-            is_drawn: self.seed.is_some(),
+            closes_at: if self.is_closed() {
+                close().min(self.spec().closes_at)
+            } else {
+                self.spec().closes_at
+            },
+            is_closed: self.is_closed(),
+            is_drawn: self.draw_seed().is_some(),
         }
     }
 
     /// When the first claim could win. `None` if the campaign no longer remembers it.
     pub fn started_at(&self) -> Option<Timestamp> {
-        let create = self.changes.front().filter(|change| change.kind == ChangeKind::Create);
-        create.map(|change| change.at).max(Some(self.spec.opens_at).filter(|at| at.0 > 0))
+        let create = self.changes().next().filter(|change| change.kind == ChangeKind::Create);
+        create.map(|change| change.at).max(Some(self.spec().opens_at).filter(|at| at.0 > 0))
     }
 }

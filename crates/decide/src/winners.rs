@@ -6,6 +6,8 @@ use core::hash::{BuildHasher, Hasher};
 use dibs_model::{Offset, Rank, Timestamp};
 use hashbrown::{HashTable, hash_table::Entry};
 
+use crate::encoding::{Encoded, Reader, put_bytes};
+
 /// State of a win.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
@@ -39,7 +41,7 @@ impl Status {
         matches!(self, Status::Reserved | Status::Won | Status::Redeemed)
     }
 
-    pub(crate) fn from_byte(byte: u8) -> Option<Status> {
+    fn from_byte(byte: u8) -> Option<Status> {
         [Status::Reserved, Status::Won, Status::Redeemed, Status::Cancelled, Status::Expired]
             .into_iter()
             .find(|s| *s as u8 == byte)
@@ -128,25 +130,6 @@ impl Winners {
         }
     }
 
-    /// Adds a win from a snapshot.
-    pub(crate) fn restore(
-        &mut self,
-        user: &str,
-        key: &str,
-        claim: (Offset, Timestamp),
-        decided: Offset,
-        (status, flags): (Status, u8),
-    ) {
-        let rank = self.push(user, key, claim, decided, status);
-        self.issued += u64::from(status != Status::Won && flags & ISSUED != 0);
-        self.slots[rank as usize - 1].flags = flags;
-    }
-
-    /// Bit set of [`ISSUED`] and [`LEFT_WAITLIST`], for snapshots.
-    pub(crate) fn flags(&self, rank: Rank) -> u8 {
-        self.slots[rank as usize - 1].flags
-    }
-
     /// Notes at the user's latest win that a later claim left the waitlist.
     pub(crate) fn mark_left_waitlist(&mut self, user: &str) {
         if let Some(index) = self.latest(user) {
@@ -156,7 +139,7 @@ impl Winners {
 
     /// Whether a later claim of this winner left the waitlist. `rank` must be the user's latest win.
     pub(crate) fn has_left_waitlist(&self, rank: Rank) -> bool {
-        self.flags(rank) & LEFT_WAITLIST != 0
+        self.slots[rank as usize - 1].flags & LEFT_WAITLIST != 0
     }
 
     pub(crate) fn len(&self) -> u64 {
@@ -177,7 +160,7 @@ impl Winners {
     }
 
     /// Allocates memory for `wins` additional wins.
-    pub(crate) fn reserve(&mut self, wins: usize) {
+    fn reserve(&mut self, wins: usize) {
         self.slots.reserve(wins);
         self.by_user.reserve(wins, |l| spread_hash(l.hash));
     }
@@ -276,6 +259,35 @@ impl Winners {
         let mut h = self.hasher.build_hasher();
         h.write(user);
         h.finish() as u32
+    }
+}
+
+impl Encoded for Winners {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.len().put(out);
+        for (index, slot) in (0..).zip(&self.slots) {
+            let win = self.win(index);
+            (win.status as u8, slot.flags).put(out);
+            (win.offset, win.timestamp).put(out);
+            win.decided.put(out);
+            put_bytes(out, win.user.as_bytes());
+            put_bytes(out, win.key.as_bytes());
+        }
+    }
+
+    fn read(from: &mut Reader<'_>) -> Option<Winners> {
+        let mut winners = Winners::new(from.seed);
+        let wins: u64 = from.read()?;
+        // Limits the allocation for a corrupt count: every win has more than 20 bytes.
+        winners.reserve((wins as usize).min(from.rest.len() / 20));
+        for _ in 0..wins {
+            let (status, flags): (Status, u8) = (Status::from_byte(from.read()?)?, from.read()?);
+            let (claim, decided) = from.read()?;
+            let rank = winners.push(from.text()?, from.text()?, claim, decided, status);
+            winners.issued += u64::from(status != Status::Won && flags & ISSUED != 0);
+            winners.slots[rank as usize - 1].flags = flags;
+        }
+        Some(winners)
     }
 }
 

@@ -4,7 +4,7 @@
 //! node's clock (ARCHITECTURE: invariant 1). It also limits the claims in flight: a rush of a million claims for a
 //! thousand coupons appends little more than a thousand records.
 
-use dibs_decide::{Campaign, Phase};
+use dibs_decide::{Admission, Campaign, Claim};
 use dibs_model::{Timestamp, Verdict, limits::MAX_CLOCK_SKEW_MS};
 
 /// Claims of one campaign that may be in flight beyond its free units. It keeps commit groups full, and is small
@@ -32,32 +32,18 @@ pub fn judge(
     decided: Timestamp,
     in_flight: u64,
 ) -> Gate {
-    if let Some(verdict) = campaign.earlier_verdict(user, key) {
-        return Gate::Refuse(verdict);
-    }
     // The log stamps the claim within `MAX_CLOCK_SKEW_MS` of this clock, and never earlier than the last decided
     // record. If the claim could win at either end of that range, only the log may decide.
     let earliest = decided.max(Timestamp(now.0.saturating_sub(MAX_CLOCK_SKEW_MS)));
     let latest = decided.max(Timestamp(now.0.saturating_add(MAX_CLOCK_SKEW_MS)));
-    match campaign.phase_at(earliest) {
-        Phase::Paused => return Gate::Refuse(Verdict::Paused),
-        Phase::Closed => return Gate::Refuse(Verdict::Closed),
-        Phase::Scheduled if campaign.phase_at(latest) == Phase::Scheduled => {
-            return Gate::Refuse(Verdict::NotOpen);
-        }
-        phase if phase == Phase::SoldOut || campaign.awaits_draw() => {
-            if let Some(position) = campaign.position_of(user) {
-                return Gate::Refuse(Verdict::Waitlisted { position });
-            }
-            if !campaign.has_waitlist_room() {
-                return Gate::Refuse(Verdict::SoldOut);
-            }
-        }
-        _ => {}
+    let admit = |time| campaign.admit(Claim { user, key }, time);
+    let too_early = Admission::Refuse(Verdict::NotOpen);
+    match admit(earliest) {
+        early if early == too_early && admit(latest) != too_early => {}
+        Admission::Refuse(verdict) => return Gate::Refuse(verdict),
+        Admission::Win | Admission::Waitlist => {}
     }
-    let capacity = campaign.waitlist_capacity();
-    let room = campaign.free().saturating_add(capacity - campaign.waiting().min(capacity));
-    if in_flight < room.saturating_add(SLACK) { Gate::Admit } else { Gate::Wait }
+    if in_flight < campaign.room().saturating_add(SLACK) { Gate::Admit } else { Gate::Wait }
 }
 
 #[cfg(test)]

@@ -1,8 +1,10 @@
-//! Waitlist of a campaign. Each user has at most one place.
+//! The claims on a waitlist. Each user has at most one place.
 
 use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
 
 use dibs_model::{Offset, Timestamp};
+
+use crate::encoding::{Encoded, Reader, encode_fields};
 
 /// log2 of the number of tickets in a block, and of the number of blocks in a block of the next level.
 const BLOCK_BITS: u32 = 8;
@@ -21,7 +23,7 @@ pub(crate) struct WaitingClaim {
 /// Queue from which any user can leave. Memory is proportional to the current length, and all operations take
 /// logarithmic time.
 #[derive(Default)]
-pub(crate) struct Waitlist {
+pub(crate) struct Queue {
     /// Claims by ticket number. Ticket numbers only increase.
     claims: BTreeMap<u64, WaitingClaim>,
     /// Next ticket number.
@@ -32,7 +34,7 @@ pub(crate) struct Waitlist {
     blocks: [BTreeMap<u64, u64>; LEVELS],
 }
 
-impl Waitlist {
+impl Queue {
     pub(crate) fn len(&self) -> u64 {
         self.claims.len() as u64
     }
@@ -84,12 +86,11 @@ impl Waitlist {
         core::mem::take(self).claims.into_values()
     }
 
-    /// Puts the claims before `end` in the order of their scores, and keeps the first `keep` claims of the line.
-    pub(crate) fn draw<S: Ord>(&mut self, end: Timestamp, keep: usize, score: impl Fn(&WaitingClaim) -> S) {
-        let (drawn, others): (Vec<_>, Vec<_>) = self.take().partition(|claim| claim.timestamp < end);
-        let mut drawn: Vec<_> = drawn.into_iter().map(|claim| (score(&claim), claim)).collect();
-        drawn.sort_unstable_by(|a, b| a.0.cmp(&b.0));
-        for claim in drawn.into_iter().map(|(_, claim)| claim).chain(others).take(keep) {
+    /// Sorts the claims, and keeps the first `keep` of them. Equal ones keep their order.
+    pub(crate) fn sort_and_truncate<K: Ord>(&mut self, key: impl Fn(&WaitingClaim) -> K, keep: usize) {
+        let mut claims: Vec<_> = self.take().collect();
+        claims.sort_by_cached_key(key);
+        for claim in claims.into_iter().take(keep) {
             self.push(claim);
         }
     }
@@ -115,6 +116,21 @@ fn blocks_of(ticket: u64) -> impl Iterator<Item = u64> {
     (1..).map(move |level| ticket >> (BLOCK_BITS * level))
 }
 
+encode_fields!(WaitingClaim { user, key, offset, timestamp });
+
+impl Encoded for Queue {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.len().put(out);
+        self.iter().for_each(|claim| claim.put(out));
+    }
+
+    fn read(from: &mut Reader<'_>) -> Option<Queue> {
+        let mut queue = Queue::default();
+        from.read_each(|claim| _ = queue.push(claim))?;
+        Some(queue)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use alloc::format;
@@ -128,7 +144,7 @@ mod tests {
     }
 
     /// Number of entries in all maps, as a measure of memory.
-    fn map_entries(waitlist: &Waitlist) -> usize {
+    fn map_entries(waitlist: &Queue) -> usize {
         waitlist.claims.len()
             + waitlist.tickets.len()
             + waitlist.blocks.iter().map(BTreeMap::len).sum::<usize>()
@@ -136,7 +152,7 @@ mod tests {
 
     #[test]
     fn claims_that_left_use_no_memory() {
-        let mut waitlist = Waitlist::default();
+        let mut waitlist = Queue::default();
         waitlist.push(waiting(0));
         for _ in 0..100_000 {
             assert_eq!(waitlist.push(waiting(1)), 2);
@@ -155,7 +171,7 @@ mod tests {
             next in prop_oneof![Just(0u64), Just(1 << 16), Just(1 << 24), Just(1 << 32)],
             steps in proptest::collection::vec((0u32..900, 0u8..8), 1..3_000),
         ) {
-            let mut waitlist = Waitlist { next: next.saturating_sub(300), ..Waitlist::default() };
+            let mut waitlist = Queue { next: next.saturating_sub(300), ..Queue::default() };
             let mut plain = Vec::new();
             for (user, action) in steps {
                 let name = format!("u{user}");

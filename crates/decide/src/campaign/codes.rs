@@ -1,0 +1,81 @@
+//! Imported codes: how many the log has reported, and which win has which.
+
+use dibs_model::{CodeSource, Rank, Verdict};
+
+use super::{Campaign, history::ChangeKind};
+use crate::{code_numbers::CodeNumbers, encoding::encode_fields, event::Event, record::Context};
+
+/// Empty if codes are generated.
+pub(super) struct ImportedCodes {
+    /// Number of imported codes that the log has reported. Never decreases.
+    reported: u64,
+    numbers: CodeNumbers,
+}
+
+encode_fields!(ImportedCodes { reported, numbers });
+
+impl ImportedCodes {
+    pub(super) fn new(numbers: CodeNumbers) -> ImportedCodes {
+        ImportedCodes { reported: 0, numbers }
+    }
+}
+
+impl Campaign {
+    /// Number of imported codes that the log has reported. 0 if codes are generated.
+    pub fn imported_codes(&self) -> u64 {
+        self.codes.reported
+    }
+
+    /// Number that leads to the code of a win: its rank if codes are generated, and else the place of its code in the
+    /// imported list, from 1. `None` if the win has no code yet, because it is a reservation (rules 3).
+    pub fn code_number(&self, rank: Rank) -> Option<u32> {
+        match self.spec().codes {
+            CodeSource::Pattern(_) => Some(rank),
+            CodeSource::Imported => self.codes.numbers.number(rank),
+        }
+    }
+
+    /// Which win has which imported code.
+    pub fn code_numbers(&self) -> &CodeNumbers {
+        &self.codes.numbers
+    }
+
+    pub(super) fn give_code(&mut self, rank: Rank) {
+        if self.spec().codes == CodeSource::Imported {
+            self.codes.numbers.give(rank);
+        }
+    }
+
+    pub(super) fn remove_codes(&mut self, context: Context<'_>, from: u32, to: u32) -> Verdict {
+        if self.spec().codes != CodeSource::Imported {
+            return Verdict::Conflict;
+        }
+        let before = self.codes.numbers.removed();
+        self.codes.numbers.remove(from, to);
+        let removed = self.codes.numbers.removed();
+        if removed > before {
+            self.record_change(context, ChangeKind::RemoveCodes { removed });
+        }
+        Verdict::Done
+    }
+
+    pub(super) fn report_codes(
+        &mut self,
+        context: Context<'_>,
+        imported: u64,
+        emit: &mut impl FnMut(Event),
+    ) -> Verdict {
+        if self.spec().codes != CodeSource::Imported {
+            return Verdict::Conflict;
+        }
+        if imported > self.codes.reported {
+            let (from, to) = (self.codes.reported + 1, imported.min(self.codes.numbers.last().into()));
+            self.codes.reported = imported;
+            self.record_change(context, ChangeKind::Codes { imported });
+            if from <= to {
+                emit(Event::Codes { from: from as u32, to: to as u32 });
+            }
+        }
+        Verdict::Done
+    }
+}

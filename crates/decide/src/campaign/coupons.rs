@@ -1,0 +1,87 @@
+//! The use of coupons: `redeem` and `unredeem`.
+
+use alloc::collections::BTreeMap;
+
+use dibs_model::{Rank, Rule, Verdict};
+
+use super::Campaign;
+use crate::{
+    encoding::encode_fields,
+    event::{Event, Redemption},
+    record::Context,
+    requests::Action,
+    winners::Status,
+};
+
+#[derive(Default)]
+pub(super) struct Coupons {
+    redemptions: BTreeMap<Rank, Redemption>,
+}
+
+encode_fields!(Coupons { redemptions });
+encode_fields!(Redemption { by, key, at });
+
+impl Campaign {
+    /// Redemption of the coupon with this rank.
+    pub fn redemption(&self, rank: Rank) -> Option<&Redemption> {
+        self.coupons.redemptions.get(&rank)
+    }
+
+    pub(super) fn redeem(
+        &mut self,
+        context: Context<'_>,
+        rank: Rank,
+        by: &str,
+        key: &str,
+        emit: &mut impl FnMut(Event),
+    ) -> Verdict {
+        match self.winners.get(rank).map(|w| w.status) {
+            None | Some(Status::Cancelled | Status::Expired) => Verdict::NoSuchWin,
+            Some(Status::Reserved) => Verdict::Unconfirmed,
+            Some(Status::Redeemed) => {
+                let earlier = &self.coupons.redemptions[&rank];
+                if !key.is_empty() && *earlier.key == *key && *earlier.by == *by {
+                    Verdict::Redeemed { rank, at: earlier.at }
+                } else {
+                    Verdict::AlreadyRedeemed { rank, at: earlier.at }
+                }
+            }
+            // Late retry of a redemption that was undone. Only rules 2 store its key.
+            Some(Status::Won) if self.requests.coupons.get(Action::Redeem(by), rank, key).is_some() => {
+                Verdict::NotRedeemed
+            }
+            Some(Status::Won) => {
+                if let Some(at) = self.ended_at(rank, context.now) {
+                    return Verdict::CouponExpired { rank, at };
+                }
+                let redemption = Redemption { by: by.into(), key: key.into(), at: context.now };
+                self.winners.set(rank, Status::Redeemed, None);
+                self.coupons.redemptions.insert(rank, redemption.clone());
+                self.set_actor(rank, context.actor);
+                emit(Event::Redeem { rank, redemption });
+                Verdict::Redeemed { rank, at: context.now }
+            }
+        }
+    }
+
+    pub(super) fn unredeem(&mut self, rank: Rank, key: &str, emit: &mut impl FnMut(Event)) -> Verdict {
+        if self.requests.coupons.get(Action::Unredeem, rank, key).is_some() {
+            return Verdict::Unredeemed { rank };
+        }
+        match self.winners.get(rank).map(|w| w.status) {
+            Some(Status::Redeemed) => {
+                self.winners.set(rank, Status::Won, None);
+                let used = self.coupons.redemptions.remove(&rank).expect("a redeemed win has a redemption");
+                self.forget_actor(rank);
+                if self.spec().has(Rule::RetriesHaveNoEffect) {
+                    self.requests.coupons.insert(Action::Redeem(&used.by), rank, &used.key, rank);
+                    self.requests.coupons.insert(Action::Unredeem, rank, key, rank);
+                }
+                emit(Event::Unredeem { rank });
+                Verdict::Unredeemed { rank }
+            }
+            Some(Status::Won) => Verdict::NotRedeemed,
+            _ => Verdict::NoSuchWin,
+        }
+    }
+}

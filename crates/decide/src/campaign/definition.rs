@@ -1,0 +1,119 @@
+//! The definition of a campaign, and `change`.
+
+use alloc::{boxed::Box, vec::Vec};
+
+use dibs_model::{
+    CampaignId, CampaignSpec, CodeSource, Command, Offset, Rank, Rule, Setting, SpecChange, Verdict,
+};
+
+use super::{Campaign, history::ChangeKind};
+use crate::{
+    encoding::{Encoded, Reader, put_bytes},
+    event::Event,
+    record::Context,
+    requests::{Action, NO_RANK},
+};
+
+pub(super) struct Definition {
+    id: CampaignId,
+    spec: Box<CampaignSpec>,
+    /// Definition before the first change. A repeated `create` is compared with it, too.
+    first_spec: Option<Box<CampaignSpec>>,
+    created: Offset,
+    /// Highest rank with a unique code. Unlimited under rules 1.
+    pub(super) max_rank: Rank,
+}
+
+impl Definition {
+    pub(super) fn new(id: CampaignId, spec: Box<CampaignSpec>, created: Offset) -> Definition {
+        let max_rank = match &spec.codes {
+            CodeSource::Pattern(pattern) if spec.has(Rule::PatternLimitsWins) => pattern.max_rank(),
+            _ => Rank::MAX,
+        };
+        Definition { id, spec, first_spec: None, created, max_rank }
+    }
+}
+
+/// A definition is stored as its `create`, so the snapshot has every setting that the log has.
+impl Encoded for Definition {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.id.put(out);
+        for spec in [Some(&self.spec), self.first_spec.as_ref()] {
+            put_bytes(out, &spec.map_or(Vec::new(), |spec| Command::Create(spec.clone()).to_json()));
+        }
+        self.created.put(out);
+    }
+
+    fn read(from: &mut Reader<'_>) -> Option<Definition> {
+        let decode = |create| match Command::decode(create) {
+            Ok(Command::Create(spec)) => Some(spec),
+            _ => None,
+        };
+        let (id, spec) = (from.read()?, decode(from.bytes()?)?);
+        let first_spec = match from.bytes()? {
+            [] => None,
+            create => Some(decode(create)?),
+        };
+        Some(Definition { first_spec, ..Definition::new(id, spec, from.read()?) })
+    }
+}
+
+impl Campaign {
+    /// Campaign id.
+    pub fn id(&self) -> &CampaignId {
+        &self.definition.id
+    }
+
+    /// Definition of the campaign.
+    pub fn spec(&self) -> &CampaignSpec {
+        &self.definition.spec
+    }
+
+    /// Offset of the `create`.
+    pub fn created(&self) -> Offset {
+        self.definition.created
+    }
+
+    pub(super) fn is_created_as(&self, spec: &CampaignSpec) -> bool {
+        [Some(self.spec()), self.definition.first_spec.as_deref()]
+            .into_iter()
+            .flatten()
+            .any(|own| own.is_same_campaign(spec))
+    }
+
+    pub(super) fn change(
+        &mut self,
+        context: Context<'_>,
+        change: &SpecChange,
+        key: &str,
+        emit: &mut impl FnMut(Event),
+    ) -> Verdict {
+        if self.requests.operators.get(Action::Change, "", key).is_some() {
+            return Verdict::Done;
+        }
+        if self.is_closed() && !change.is_allowed_after_closing() {
+            return Verdict::Closed;
+        }
+        let Ok(spec) = change.apply(self.spec()) else { return Verdict::Conflict };
+        let is_late = context.now >= self.spec().opens_at && change.fixed_setting(self.spec()).is_some();
+        // The records of an intake topic are read from the opening time on.
+        let moves_intake = spec.intake.is_some() && spec.opens_at != self.spec().opens_at;
+        if is_late || moves_intake {
+            return Verdict::Conflict;
+        }
+        self.requests.operators.insert(Action::Change, "", key, NO_RANK);
+        let stock = if change.has(Setting::Stock) { spec.stock } else { self.stock };
+        if (&spec, stock) != (self.spec(), self.stock) {
+            let before = core::mem::replace(&mut *self.definition.spec, spec);
+            self.stock = stock;
+            self.forget_end_if_extended(context.now);
+            if before.validity != self.spec().validity {
+                self.restart_reminders();
+            }
+            self.definition.first_spec.get_or_insert_with(|| before.into());
+            self.record_change(context, ChangeKind::Change);
+            emit(Event::Campaign);
+        }
+        Verdict::Done
+    }
+}

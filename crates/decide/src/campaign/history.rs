@@ -1,0 +1,167 @@
+//! What operators and tills have done, and with which API key. No verdict depends on it.
+
+use alloc::{
+    boxed::Box,
+    collections::{BTreeMap, VecDeque},
+    vec::Vec,
+};
+
+use dibs_model::{Rank, Timestamp, limits::CHANGES};
+
+use super::Campaign;
+use crate::{
+    encoding::{Encoded, Reader, encode_fields},
+    record::Context,
+};
+
+/// A change of the whole campaign by an operator.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CampaignChange {
+    /// Time of the change, from the log.
+    pub at: Timestamp,
+    /// Type of the change.
+    pub kind: ChangeKind,
+    /// Name of the API key that made the change. Empty if unknown.
+    pub actor: Box<str>,
+}
+
+/// Type of a campaign change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ChangeKind {
+    /// The campaign was created.
+    Create,
+    /// The stock was increased.
+    Restock {
+        /// Number of added coupons.
+        units: u64,
+    },
+    /// The definition was changed.
+    Change,
+    /// The campaign was paused.
+    Pause,
+    /// The pause ended.
+    Resume,
+    /// The opening time came.
+    Open,
+    /// The order of the first claims was drawn.
+    Draw,
+    /// The closing time came.
+    End,
+    /// The campaign was closed permanently.
+    Close,
+    /// More codes were imported.
+    Codes {
+        /// Number of imported codes after the change.
+        imported: u64,
+    },
+    /// Codes that no win had were removed.
+    RemoveCodes {
+        /// Number of removed codes after the change.
+        removed: u64,
+    },
+}
+
+impl ChangeKind {
+    /// Stable name, equal to the name of the command.
+    pub fn name(self) -> &'static str {
+        match self {
+            ChangeKind::Create => "create",
+            ChangeKind::Restock { .. } => "restock",
+            ChangeKind::Change => "change",
+            ChangeKind::Pause => "pause",
+            ChangeKind::Resume => "resume",
+            ChangeKind::Open => "open",
+            ChangeKind::Draw => "draw",
+            ChangeKind::End => "end",
+            ChangeKind::Close => "close",
+            ChangeKind::Codes { .. } => "codes",
+            ChangeKind::RemoveCodes { .. } => "remove_codes",
+        }
+    }
+}
+
+#[derive(Default)]
+pub(super) struct History {
+    /// Name of the API key that redeemed the coupon or cancelled the win, if known.
+    actors: BTreeMap<Rank, Box<str>>,
+    /// Latest changes, oldest first.
+    changes: VecDeque<CampaignChange>,
+}
+
+encode_fields!(History { actors, changes });
+encode_fields!(CampaignChange { at, kind, actor });
+
+/// A type number and an amount, which is 0 if the type has none.
+impl Encoded for ChangeKind {
+    fn put(&self, out: &mut Vec<u8>) {
+        let numbers: (u8, u64) = match *self {
+            ChangeKind::Create => (0, 0),
+            ChangeKind::Restock { units } => (1, units),
+            ChangeKind::Pause => (2, 0),
+            ChangeKind::Resume => (3, 0),
+            ChangeKind::Close => (4, 0),
+            ChangeKind::Codes { imported } => (5, imported),
+            ChangeKind::Open => (6, 0),
+            ChangeKind::RemoveCodes { removed } => (7, removed),
+            ChangeKind::Change => (8, 0),
+            ChangeKind::End => (9, 0),
+            ChangeKind::Draw => (10, 0),
+        };
+        numbers.put(out);
+    }
+
+    fn read(from: &mut Reader<'_>) -> Option<ChangeKind> {
+        let (kind, amount): (u8, u64) = from.read()?;
+        Some(match kind {
+            0 => ChangeKind::Create,
+            1 => ChangeKind::Restock { units: amount },
+            2 => ChangeKind::Pause,
+            3 => ChangeKind::Resume,
+            4 => ChangeKind::Close,
+            5 => ChangeKind::Codes { imported: amount },
+            6 => ChangeKind::Open,
+            7 => ChangeKind::RemoveCodes { removed: amount },
+            8 => ChangeKind::Change,
+            9 => ChangeKind::End,
+            10 => ChangeKind::Draw,
+            _ => return None,
+        })
+    }
+}
+
+impl Campaign {
+    /// Latest changes of the campaign, oldest first. At most [`CHANGES`].
+    pub fn changes(&self) -> impl ExactSizeIterator<Item = &CampaignChange> + DoubleEndedIterator {
+        self.history.changes.iter()
+    }
+
+    /// Time of the last change or win.
+    pub fn touched_at(&self) -> Timestamp {
+        let last_win = self.winners.get(self.ranks()).map(|win| self.won_at(&win));
+        self.history.changes.back().map(|change| change.at).max(last_win).unwrap_or(Timestamp(0))
+    }
+
+    /// Name of the API key that redeemed this coupon or cancelled this win, if known.
+    pub fn actor(&self, rank: Rank) -> Option<&str> {
+        self.history.actors.get(&rank).map(|a| &**a)
+    }
+
+    /// Adds a change to the history.
+    pub(super) fn record_change(&mut self, context: Context<'_>, kind: ChangeKind) {
+        if self.history.changes.len() == CHANGES {
+            self.history.changes.pop_front();
+        }
+        self.history.changes.push_back(CampaignChange { at: context.now, kind, actor: context.actor.into() });
+    }
+
+    /// Stores who redeemed the coupon or cancelled the win.
+    pub(super) fn set_actor(&mut self, rank: Rank, actor: &str) {
+        if !actor.is_empty() {
+            self.history.actors.insert(rank, actor.into());
+        }
+    }
+
+    pub(super) fn forget_actor(&mut self, rank: Rank) {
+        self.history.actors.remove(&rank);
+    }
+}

@@ -1,0 +1,116 @@
+//! Wins that must be confirmed in time: `confirm` and `expire`.
+
+use alloc::collections::BTreeMap;
+
+use dibs_model::{Rank, Rule, Timestamp, Verdict};
+
+use super::Campaign;
+use crate::{encoding::encode_fields, event::Event, record::Context, requests::Action, winners::Status};
+
+#[derive(Default)]
+pub(super) struct Reservations {
+    /// Deadlines of unconfirmed wins. The order of ranks is also the order of deadlines: log time never
+    /// decreases, and `hold_seconds` is the same for all wins.
+    deadlines: BTreeMap<Rank, Timestamp>,
+}
+
+encode_fields!(Reservations { deadlines });
+
+impl Campaign {
+    /// Number of reservations: wins that wait for `confirm`.
+    pub fn reserved(&self) -> u64 {
+        self.reservations.deadlines.len() as u64
+    }
+
+    /// Deadline for the confirmation of a reservation.
+    pub fn confirm_by(&self, rank: Rank) -> Option<Timestamp> {
+        self.reservations.deadlines.get(&rank).copied()
+    }
+
+    /// Reservation that expires first, and its deadline.
+    pub fn first_deadline(&self) -> Option<(Rank, Timestamp)> {
+        self.reservations.deadlines.first_key_value().map(|(r, t)| (*r, *t))
+    }
+
+    /// Reservations and their deadlines, earliest first.
+    pub fn deadlines(&self) -> impl Iterator<Item = (Rank, Timestamp)> {
+        self.reservations.deadlines.iter().map(|(r, t)| (*r, *t))
+    }
+
+    pub(super) fn confirm(
+        &mut self,
+        context: Context<'_>,
+        user: &str,
+        rank: Option<Rank>,
+        key: &str,
+        emit: &mut impl FnMut(Event),
+    ) -> Verdict {
+        let rank = match rank {
+            None if self.spec().has(Rule::LatestClaimIsMeant) => match self.win_to_confirm(user, key) {
+                None => return Verdict::NoSuchWin,
+                rank => rank,
+            },
+            rank => rank,
+        };
+        let Some((rank, status)) = self.find_win(user, rank, |s| s == Status::Reserved) else {
+            return Verdict::NoSuchWin;
+        };
+        match status {
+            Status::Reserved if self.reservations.deadlines[&rank] < context.now => {
+                self.expire(context, rank, emit)
+            }
+            Status::Reserved => {
+                self.end_reservation(rank);
+                self.winners.set(rank, Status::Won, Some(context.offset));
+                // A reservation that is never confirmed uses up no code.
+                if self.spec().has(Rule::CodeComesWithCoupon) {
+                    self.give_code(rank);
+                }
+                emit(Event::Issue { rank });
+                Verdict::Confirmed { rank }
+            }
+            Status::Won | Status::Redeemed => Verdict::Confirmed { rank },
+            Status::Expired => Verdict::Expired { rank },
+            Status::Cancelled => Verdict::NoSuchWin,
+        }
+    }
+
+    /// Finds the win for a `confirm` without a rank (rules 2). It is the user's latest win, or none while the
+    /// user is on the waitlist. So a repeated `confirm` never confirms a second win, unless the user claims
+    /// again. A retry with the same request key always gets the same win.
+    fn win_to_confirm(&mut self, user: &str, key: &str) -> Option<Rank> {
+        if let Some(rank) = self.requests.users.get(Action::Confirm, user, key) {
+            return Some(rank);
+        }
+        let latest = self.winners.wins_of(user).next().filter(|_| self.waitlist.position(user).is_none())?;
+        let rank = latest.rank;
+        self.requests.users.insert(Action::Confirm, user, key, rank);
+        Some(rank)
+    }
+
+    pub(super) fn expire(
+        &mut self,
+        context: Context<'_>,
+        rank: Rank,
+        emit: &mut impl FnMut(Event),
+    ) -> Verdict {
+        match self.reservations.deadlines.get(&rank) {
+            Some(deadline) if *deadline < context.now => {
+                self.release(context, rank, Status::Expired, emit);
+                Verdict::Expired { rank }
+            }
+            _ => Verdict::NotExpired,
+        }
+    }
+
+    /// Starts the time in which a new win must be confirmed.
+    pub(super) fn reserve(&mut self, rank: Rank, now: Timestamp) {
+        let deadline = now.plus_seconds(self.spec().hold_seconds);
+        self.reservations.deadlines.insert(rank, deadline);
+    }
+
+    /// Returns whether the win was a reservation.
+    pub(super) fn end_reservation(&mut self, rank: Rank) -> bool {
+        self.reservations.deadlines.remove(&rank).is_some()
+    }
+}

@@ -1,0 +1,183 @@
+//! When claims can win: the opening, pauses and the end.
+
+use dibs_model::{Rule, Timestamp, Verdict};
+
+use super::{Campaign, history::ChangeKind};
+use crate::{
+    encoding::encode_fields,
+    event::Event,
+    record::Context,
+    requests::{Action, NO_RANK},
+};
+
+/// Phase of a campaign. It decides how new claims are treated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Phase {
+    /// The campaign is not open yet.
+    Scheduled,
+    /// Claims can win.
+    Open,
+    /// Claims are refused until `resume`.
+    Paused,
+    /// No unit is free. The waitlist may still have room.
+    SoldOut,
+    /// The campaign has ended.
+    Closed,
+}
+
+impl Phase {
+    /// Stable name, as used in the API.
+    pub fn name(self) -> &'static str {
+        match self {
+            Phase::Scheduled => "scheduled",
+            Phase::Open => "open",
+            Phase::Paused => "paused",
+            Phase::SoldOut => "sold_out",
+            Phase::Closed => "closed",
+        }
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Schedule {
+    paused: bool,
+    closed: bool,
+    /// Whether the log has recorded the opening.
+    opened: bool,
+    /// Whether the log has recorded that the closing time came.
+    ended: bool,
+}
+
+encode_fields!(Schedule { paused, closed, opened, ended });
+
+impl Campaign {
+    /// Phase that a claim at this time meets, by the rules version of the campaign.
+    pub fn phase_at(&self, now: Timestamp) -> Phase {
+        match self.spec().has(Rule::ClosedBeforeOpening) {
+            // Rules 1 check the opening time first, and a pause before the closing time.
+            false if now < self.spec().opens_at => Phase::Scheduled,
+            false if self.schedule.paused && !self.schedule.closed => Phase::Paused,
+            _ => self.display_phase_at(now),
+        }
+    }
+
+    /// Phase to display at this time. It is the same for all rules versions: a campaign that is closed or
+    /// paused before it opens is displayed as such.
+    pub fn display_phase_at(&self, now: Timestamp) -> Phase {
+        if self.schedule.closed || now >= self.spec().closes_at {
+            Phase::Closed
+        } else if self.schedule.paused {
+            Phase::Paused
+        } else if now < self.spec().opens_at {
+            Phase::Scheduled
+        } else if self.free() == 0 {
+            Phase::SoldOut
+        } else {
+            Phase::Open
+        }
+    }
+
+    /// Whether the log has recorded that the campaign opened: with its `create`, or with an `open`.
+    pub fn has_opened(&self) -> bool {
+        self.schedule.opened
+    }
+
+    /// Whether an `open` at this time would record the opening.
+    pub fn is_due_to_open(&self, now: Timestamp) -> bool {
+        !self.schedule.opened && matches!(self.display_phase_at(now), Phase::Open | Phase::SoldOut)
+    }
+
+    /// Whether the log has recorded that the closing time came.
+    pub fn has_ended(&self) -> bool {
+        self.schedule.ended
+    }
+
+    /// Whether an `end` at this time would record the end.
+    pub fn is_due_to_end(&self, now: Timestamp) -> bool {
+        !self.schedule.ended && !self.schedule.closed && now >= self.spec().closes_at
+    }
+
+    /// Whether an operator closed the campaign.
+    pub fn is_closed(&self) -> bool {
+        self.schedule.closed
+    }
+
+    /// Whether the campaign is paused.
+    pub fn is_paused(&self) -> bool {
+        self.schedule.paused
+    }
+
+    pub(super) fn open(&mut self, context: Context<'_>, emit: &mut impl FnMut(Event)) -> Verdict {
+        if self.is_due_to_open(context.now) {
+            self.schedule.opened = true;
+            self.record_change(context, ChangeKind::Open);
+            emit(Event::Campaign);
+        }
+        Verdict::Done
+    }
+
+    pub(super) fn end(&mut self, context: Context<'_>, emit: &mut impl FnMut(Event)) -> Verdict {
+        if self.is_due_to_end(context.now) {
+            self.schedule.ended = true;
+            self.record_change(context, ChangeKind::End);
+            emit(Event::Campaign);
+        }
+        Verdict::Done
+    }
+
+    /// Applies `pause`, `resume` or `close`.
+    pub(super) fn set_phase(
+        &mut self,
+        context: Context<'_>,
+        change: ChangeKind,
+        key: &str,
+        emit: &mut impl FnMut(Event),
+    ) -> Verdict {
+        let (action, paused, closed) = match change {
+            ChangeKind::Pause => (Action::Pause, true, self.schedule.closed),
+            ChangeKind::Resume => (Action::Resume, false, self.schedule.closed),
+            _ => (Action::Close, self.schedule.paused, true),
+        };
+        if self.spec().has(Rule::RetriesHaveNoEffect) {
+            if self.requests.operators.get(action, "", key).is_some() {
+                return Verdict::Done;
+            }
+            self.requests.operators.insert(action, "", key, NO_RANK);
+        }
+        if (paused, closed) != (self.schedule.paused, self.schedule.closed) {
+            (self.schedule.paused, self.schedule.closed) = (paused, closed);
+            if closed {
+                self.empty_waitlist();
+            }
+            self.record_change(context, change);
+            emit(Event::Campaign);
+        }
+        Verdict::Done
+    }
+
+    /// The first time at which `open` or `end` has something to do. [`Timestamp::NEVER`] if there is none.
+    pub(super) fn next_opening_or_end(&self) -> Timestamp {
+        let opening =
+            if self.schedule.opened || self.schedule.ended || self.schedule.paused || self.schedule.closed {
+                Timestamp::NEVER
+            } else {
+                self.spec().opens_at
+            };
+        let end = if self.schedule.ended || self.schedule.closed {
+            Timestamp::NEVER
+        } else {
+            self.spec().closes_at
+        };
+        opening.min(end)
+    }
+
+    /// A campaign that is open at its creation needs no `open`.
+    pub(super) fn open_with_create(&mut self, now: Timestamp) {
+        self.schedule.opened = self.is_due_to_open(now);
+    }
+
+    /// A later closing time needs an `end` of its own.
+    pub(super) fn forget_end_if_extended(&mut self, now: Timestamp) {
+        self.schedule.ended &= now >= self.spec().closes_at;
+    }
+}

@@ -1,0 +1,85 @@
+//! When coupons end, and `remind`.
+
+use alloc::collections::BTreeMap;
+
+use dibs_model::{Rank, Timestamp, Verdict, limits::REMINDERS};
+
+use super::Campaign;
+use crate::{
+    encoding::encode_fields,
+    event::Event,
+    record::Context,
+    winners::{Status, Win},
+};
+
+#[derive(Default)]
+pub(super) struct Ends {
+    /// Highest rank whose reminder was due.
+    reminded: Rank,
+    /// Time of wins that were later than their claims, because they came from the waitlist.
+    won_at: BTreeMap<Rank, Timestamp>,
+}
+
+encode_fields!(Ends { reminded, won_at });
+
+impl Campaign {
+    /// When this win came about: with its claim, or later from the waitlist.
+    pub fn won_at(&self, win: &Win<'_>) -> Timestamp {
+        self.ends.won_at.get(&win.rank).copied().unwrap_or(win.timestamp)
+    }
+
+    /// First time at which this coupon can no longer be redeemed. `None` if it always can.
+    pub fn valid_until(&self, win: &Win<'_>) -> Option<Timestamp> {
+        Some(self.spec().validity.end(self.won_at(win))).filter(|end| *end != Timestamp::NEVER)
+    }
+
+    /// The time at which a coupon ended, if it has.
+    pub(super) fn ended_at(&self, rank: Rank, now: Timestamp) -> Option<Timestamp> {
+        self.winners.get(rank).and_then(|win| self.valid_until(&win)).filter(|end| *end <= now)
+    }
+
+    /// Whether a `remind` at this time would remind of a coupon.
+    pub fn is_due_to_remind(&self, now: Timestamp) -> bool {
+        self.next_reminder() <= now
+    }
+
+    /// When the next coupon in the order of ranks needs a reminder.
+    pub(super) fn next_reminder(&self) -> Timestamp {
+        let next = || {
+            self.winners
+                .get(self.ends.reminded + 1)
+                .map(|win| self.spec().validity.reminder(self.won_at(&win)))
+        };
+        if self.spec().validity.remind_days == 0 {
+            Timestamp::NEVER
+        } else {
+            next().unwrap_or(Timestamp::NEVER)
+        }
+    }
+
+    /// Reminds of the next coupons in the order of their ranks. Later wins end later.
+    pub(super) fn remind(&mut self, context: Context<'_>, emit: &mut impl FnMut(Event)) -> Verdict {
+        for _ in 0..REMINDERS {
+            if !self.is_due_to_remind(context.now) {
+                break;
+            }
+            self.ends.reminded += 1;
+            let rank = self.ends.reminded;
+            let is_unused = self.winners.get(rank).is_some_and(|win| win.status == Status::Won);
+            // Too late after a long pause of the server.
+            if is_unused && self.ended_at(rank, context.now).is_none() {
+                emit(Event::Remind { rank });
+            }
+        }
+        Verdict::Done
+    }
+
+    pub(super) fn set_won_at(&mut self, rank: Rank, at: Timestamp) {
+        self.ends.won_at.insert(rank, at);
+    }
+
+    /// A later end needs a reminder of its own.
+    pub(super) fn restart_reminders(&mut self) {
+        self.ends.reminded = 0;
+    }
+}

@@ -1,0 +1,192 @@
+//! A win takes a unit, and `cancel` gives it back.
+
+use dibs_model::{Offset, Rank, Rule, Timestamp, Verdict};
+
+use super::Campaign;
+use crate::{
+    event::Event,
+    record::Context,
+    requests::{Action, NO_RANK},
+    winners::{Status, Win},
+};
+
+/// State of a user's latest claim. Refused claims do not count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LatestClaim<'a> {
+    /// The claim is on the waitlist.
+    Waiting {
+        /// Position on the waitlist, from 1.
+        position: u64,
+    },
+    /// The claim left the waitlist without a win, because the user cancelled it or the campaign closed. Only
+    /// known for users who have an earlier win.
+    Left,
+    /// The claim won.
+    Won(Win<'a>),
+}
+
+impl Campaign {
+    /// Number of wins that use a unit, including reservations.
+    pub fn live(&self) -> u64 {
+        self.winners.live()
+    }
+
+    /// Highest rank so far.
+    pub fn ranks(&self) -> Rank {
+        self.winners.len() as Rank
+    }
+
+    /// Finds a win by rank.
+    pub fn win_by_rank(&self, rank: Rank) -> Option<Win<'_>> {
+        self.winners.get(rank)
+    }
+
+    /// Wins of a user, latest first.
+    pub fn wins_of<'a>(&'a self, user: &str) -> impl Iterator<Item = Win<'a>> + use<'a> {
+        self.winners.wins_of(user)
+    }
+
+    /// State of the user's latest claim. `None` if the user has no win and is not on the waitlist. Under
+    /// rules 2 a `cancel` without a rank refers to this claim. Under rules 1 the caller must send the rank of
+    /// this win.
+    pub fn latest_claim(&self, user: &str) -> Option<LatestClaim<'_>> {
+        if let Some(position) = self.waitlist.position(user) {
+            return Some(LatestClaim::Waiting { position });
+        }
+        let win = self.winners.wins_of(user).next()?;
+        Some(if self.winners.has_left_waitlist(win.rank) { LatestClaim::Left } else { LatestClaim::Won(win) })
+    }
+
+    /// Win that a `cancel` without a rank gave up: the one stored for the request key, or else the user's
+    /// latest win. `None` if the `cancel` gave up a place on the waitlist.
+    pub fn cancelled_win(&self, user: &str, key: &str) -> Option<Win<'_>> {
+        match self.requests.users.get(Action::Cancel, user, key) {
+            Some(NO_RANK) => None,
+            Some(rank) => self.winners.get(rank),
+            None => match self.latest_claim(user) {
+                Some(LatestClaim::Won(win)) => Some(win),
+                _ => None,
+            },
+        }
+    }
+
+    /// Assigns the next rank, either with a coupon or as a reservation. `claim` is the offset and time of the
+    /// claim. A claim from the waitlist is older than `context`.
+    pub(super) fn add_win(
+        &mut self,
+        context: Context<'_>,
+        user: &str,
+        key: &str,
+        claim: (Offset, Timestamp),
+        emit: &mut impl FnMut(Event),
+    ) -> Rank {
+        assert!(self.winners.live() < self.stock, "a win without a free unit");
+        let hold = self.spec().hold_seconds;
+        let status = if hold == 0 { Status::Won } else { Status::Reserved };
+        let rank = self.winners.push(user, key, claim, context.offset, status);
+        if claim.1 != context.now {
+            self.set_won_at(rank, context.now);
+        }
+        if hold == 0 || !self.spec().has(Rule::CodeComesWithCoupon) {
+            self.give_code(rank);
+        }
+        if hold == 0 {
+            emit(Event::Issue { rank });
+        } else {
+            self.reserve(rank, context.now);
+            emit(Event::Hold { rank });
+        }
+        rank
+    }
+
+    pub(super) fn cancel(
+        &mut self,
+        context: Context<'_>,
+        user: &str,
+        rank: Option<Rank>,
+        key: &str,
+        emit: &mut impl FnMut(Event),
+    ) -> Verdict {
+        if self.is_fixed_entry(user, context.now) {
+            return Verdict::DrawPending;
+        }
+        let rank = match rank {
+            None if self.spec().has(Rule::LatestClaimIsMeant) => match self.claim_to_cancel(user, key) {
+                None => return Verdict::NoSuchWin,
+                Some(NO_RANK) => return Verdict::Cancelled,
+                rank => rank,
+            },
+            None if self.leave_waitlist(user) => return Verdict::Cancelled,
+            rank => rank,
+        };
+        let Some((rank, status)) = self.find_win(user, rank, Status::is_live) else {
+            return Verdict::NoSuchWin;
+        };
+        match status {
+            Status::Redeemed => Verdict::InUse,
+            Status::Cancelled => Verdict::Cancelled,
+            Status::Expired => Verdict::Expired { rank },
+            Status::Reserved | Status::Won => {
+                self.set_actor(rank, context.actor);
+                self.release(context, rank, Status::Cancelled, emit);
+                Verdict::Cancelled
+            }
+        }
+    }
+
+    /// Finds the win for a `cancel` without a rank (rules 2). It refers to the user's latest claim, so a
+    /// repeated `cancel` never gives up a second one. If that claim is on the waitlist, it is removed here
+    /// and the result is [`NO_RANK`]. A retry with the same request key always gets the same result.
+    fn claim_to_cancel(&mut self, user: &str, key: &str) -> Option<Rank> {
+        if let Some(rank) = self.requests.users.get(Action::Cancel, user, key) {
+            return Some(rank);
+        }
+        let rank = match self.latest_claim(user)? {
+            LatestClaim::Won(win) => win.rank,
+            LatestClaim::Waiting { .. } | LatestClaim::Left => {
+                self.leave_waitlist(user);
+                NO_RANK
+            }
+        };
+        self.requests.users.insert(Action::Cancel, user, key, rank);
+        Some(rank)
+    }
+
+    /// Takes the unit back from a win and offers it to the waitlist.
+    pub(super) fn release(
+        &mut self,
+        context: Context<'_>,
+        rank: Rank,
+        status: Status,
+        emit: &mut impl FnMut(Event),
+    ) {
+        let issued = !self.end_reservation(rank);
+        self.winners.set(rank, status, None);
+        emit(Event::Release { rank, issued });
+        self.serve_waitlist(context, emit);
+    }
+
+    /// Finds the user's win with this rank. Without a rank: the latest win that `wanted` accepts, or else the
+    /// latest win.
+    pub(super) fn find_win(
+        &self,
+        user: &str,
+        rank: Option<Rank>,
+        wanted: fn(Status) -> bool,
+    ) -> Option<(Rank, Status)> {
+        let win = match rank {
+            Some(rank) => self.winners.get(rank).filter(|w| w.user == user),
+            None => self
+                .winners
+                .wins_of(user)
+                .find(|w| wanted(w.status))
+                .or_else(|| self.winners.wins_of(user).next()),
+        }?;
+        Some((win.rank, win.status))
+    }
+
+    /// Number of issued coupons, including cancelled ones.
+    pub(crate) fn issued(&self) -> u64 {
+        self.winners.issued()
+    }
+}
