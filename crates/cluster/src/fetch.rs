@@ -7,23 +7,26 @@ use dibs_client::{
     Properties, TopicPartition,
 };
 use dibs_model::Offset;
+use futures_util::future::BoxFuture;
 use tokio::time::timeout;
 
 /// Time limit for records that are known to exist. It covers the election of a new leader.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The offsets of the records that a partition has now.
-pub(crate) async fn bounds(
-    cluster: &Cluster,
-    partition: &TopicPartition,
-) -> Result<Range<Offset>, ClientError> {
-    let offset = async |spec| {
-        let found = cluster.offsets(&[(partition.clone(), spec)], Isolation::ReadUncommitted).await?;
-        Ok::<_, ClientError>(
-            found.get(partition).copied().flatten().map_or(0, |found| found.offset as Offset),
-        )
-    };
-    Ok(offset(OffsetSpec::Earliest).await?..offset(OffsetSpec::Latest).await?)
+pub fn bounds<'a>(
+    cluster: &'a Cluster,
+    partition: &'a TopicPartition,
+) -> BoxFuture<'a, Result<Range<Offset>, ClientError>> {
+    Box::pin(async move {
+        let offset = async |spec| {
+            let found = cluster.offsets(&[(partition.clone(), spec)], Isolation::ReadUncommitted).await?;
+            Ok::<_, ClientError>(
+                found.get(partition).copied().flatten().map_or(0, |found| found.offset as Offset),
+            )
+        };
+        Ok(offset(OffsetSpec::Earliest).await?..offset(OffsetSpec::Latest).await?)
+    })
 }
 
 /// Fetches the batches of a partition as they are stored.

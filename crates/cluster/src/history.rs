@@ -9,6 +9,7 @@
 //! ```
 
 mod reader;
+mod replaced;
 mod writer;
 
 use dibs_client::{
@@ -19,6 +20,7 @@ use dibs_flow::{BARRIER_HEADER, CLAIMS_TOPIC, now};
 use dibs_model::{Command, Offset};
 
 pub(crate) use reader::LogReader;
+pub use replaced::Replaced;
 pub use writer::{Convert, HistoryWriter};
 
 use crate::{
@@ -81,6 +83,11 @@ impl Barrier {
             last = barriers(fetched.bytes()).last().or(last);
         }
         Ok(last)
+    }
+
+    /// Finds the barrier that applies to a partition now.
+    async fn current(cluster: &Cluster, number: u32) -> Result<Option<Barrier>, ClusterError> {
+        if exists(cluster).await? { Barrier::last(cluster, number, 0).await } else { Ok(None) }
     }
 }
 

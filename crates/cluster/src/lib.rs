@@ -12,12 +12,10 @@
 //!
 //! `gate` counts the nodes in Redis, so that they share the limit of claims in flight. `redis` is a small client for it.
 //!
-//! `erasure` removes user ids from the cluster. It replaces the beginning of the log by a converted `history`, and `renewal` makes
-//! the copies of the nodes again.
+//! `history` replaces the beginning of the log by a converted copy, and `renewal` makes the copies of the nodes again.
 
 mod copier;
 mod ends;
-mod erasure;
 mod error;
 mod fetch;
 mod gate;
@@ -32,11 +30,12 @@ mod renewal;
 mod sender;
 mod topics;
 
-pub use erasure::{ClusterErasure, Edit, Replaced, Truncation};
 pub use error::ClusterError;
+pub use fetch::bounds;
 pub use gate::SharedGate;
-pub use history::{Convert, HISTORY_TOPIC, HistoryWriter};
+pub use history::{Convert, HISTORY_TOPIC, HistoryWriter, Replaced};
 pub use identity::COPIED_TOPICS_FILE;
 pub use intake::KafkaTopics;
 pub use log::{KafkaLog, KafkaLogConfig};
 pub use migrate::{copy_from_cluster, copy_to_cluster};
+pub use topics::prepare_history;

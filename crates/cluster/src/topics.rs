@@ -5,6 +5,7 @@ use std::fmt::Write;
 use dibs_client::{ClientError, Cluster, ConfigEntry, NewTopic, ResponseError, TopicDescription};
 use dibs_flow::{CLAIMS_TOPIC, CODES_TOPIC, SETTINGS_TOPIC};
 use dibs_log::batch::DEAD_LETTER_SUFFIX;
+use futures_util::future::BoxFuture;
 
 use crate::{
     ClusterError,
@@ -55,13 +56,15 @@ pub(crate) async fn prepare(
 }
 
 /// Creates `dibs.history`, or checks it. It needs the settings of the log, because it is a part of it.
-pub(crate) async fn prepare_history(
+pub fn prepare_history(
     cluster: &Cluster,
     partitions: u32,
-) -> Result<TopicDescription, ClusterError> {
-    let topic = ensure(cluster, HISTORY_TOPIC, partitions as i32, "LogAppendTime").await?;
-    check_all(cluster, std::slice::from_ref(&topic)).await?;
-    Ok(topic)
+) -> BoxFuture<'_, Result<TopicDescription, ClusterError>> {
+    Box::pin(async move {
+        let topic = ensure(cluster, HISTORY_TOPIC, partitions as i32, "LogAppendTime").await?;
+        check_all(cluster, std::slice::from_ref(&topic)).await?;
+        Ok(topic)
+    })
 }
 
 /// Refuses topics whose settings could lose or change records.

@@ -1,12 +1,8 @@
 //! `dibs`: first-come-first-served events that never oversell.
 //!
-//! Only this crate combines the HTTP API, the Kafka broker, the command line and the configuration. Libraries return
-//! typed errors. This crate turns them into messages and exit codes.
+//! This crate parses the command line, calls the libraries, and turns their results into messages and exit codes.
 
 mod cli;
-mod config;
-mod data;
-mod text_file;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -16,7 +16,7 @@ use crate::{
 const CLAIM: &[u8] = br#"{"type":"claim","#;
 
 /// Members of JSON objects that name a user.
-pub(crate) const USER_MEMBERS: [&str; 3] = ["user", "userId", "user_id"];
+pub const USER_MEMBERS: [&str; 3] = ["user", "userId", "user_id"];
 
 /// Header with the name of the API key that sent a command.
 pub(crate) const ACTOR_HEADER: &str = "dibs-key";

@@ -34,21 +34,24 @@ pub struct HistoryWriter {
 }
 
 impl HistoryWriter {
-    pub(crate) async fn open(
+    /// Starts to convert a partition of the log. A dry run writes nothing, and cannot be committed.
+    pub fn open(
         cluster: &Cluster,
         number: u32,
-        last: Option<Barrier>,
         is_dry_run: bool,
-    ) -> Result<HistoryWriter, ClusterError> {
-        let start = if is_dry_run { 0 } else { bounds(cluster, &history(number)).await?.end };
-        let id = getrandom::u64().expect("the operating system has random bytes");
-        Ok(HistoryWriter {
-            cluster: cluster.clone(),
-            number,
-            reader: LogReader::open(cluster, number, last).await?,
-            barrier: Barrier { offset: 0, start, id },
-            parts: (!is_dry_run).then_some(0),
-            unwritten: Vec::new(),
+    ) -> LocalBoxFuture<'_, Result<HistoryWriter, ClusterError>> {
+        Box::pin(async move {
+            let last = Barrier::current(cluster, number).await?;
+            let start = if is_dry_run { 0 } else { bounds(cluster, &history(number)).await?.end };
+            let id = getrandom::u64().expect("the operating system has random bytes");
+            Ok(HistoryWriter {
+                cluster: cluster.clone(),
+                number,
+                reader: LogReader::open(cluster, number, last).await?,
+                barrier: Barrier { offset: 0, start, id },
+                parts: (!is_dry_run).then_some(0),
+                unwritten: Vec::new(),
+            })
         })
     }
 

@@ -8,6 +8,7 @@ use dibs_coupon::receipt::ReceiptSigner;
 use dibs_decide::draw;
 use dibs_flow::load_codes;
 use dibs_ledger::Ledger;
+use dibs_server::data;
 use dibs_sql::DatabaseUrl as LedgerUrl;
 use serde_json::{Value, json};
 
@@ -17,7 +18,6 @@ use super::{
     outcome::Outcome,
     secret::InstallationSecret,
 };
-use crate::data;
 
 /// `dibs audit`
 #[derive(clap::Args)]

@@ -2,16 +2,17 @@
 
 use std::path::PathBuf;
 
-use anyhow::{Context, anyhow};
+use anyhow::Context;
 use dibs_broker::{Broker, BrokerConfig};
+use dibs_server::{
+    add_scram_users,
+    config::{Redacted, kafka_settings},
+    data,
+};
 
 use super::{
     outcome::InvalidConfig,
     process::{StopSignals, raise_open_file_limit, server_runtime},
-};
-use crate::{
-    config::{Redacted, kafka_settings},
-    data,
 };
 
 /// `dibs broker`
@@ -71,10 +72,4 @@ async fn serve(command: &BrokerCommand, config: BrokerConfig) -> anyhow::Result<
     store.close().context("cannot close the log")?;
     tracing::info!("stopped");
     Ok(())
-}
-
-/// Creates the users of `--add-scram`. They are in the data folder when this returns.
-pub(super) fn add_scram_users(broker: &Broker, users: &[Redacted]) -> anyhow::Result<()> {
-    let mut users = users.iter();
-    users.try_for_each(|user| broker.add_scram(user.reveal()).map_err(|e| anyhow!("--add-scram {e}")))
 }

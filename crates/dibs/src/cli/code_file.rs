@@ -5,8 +5,7 @@
 use std::{collections::HashSet, fmt};
 
 use dibs_model::limits;
-
-use crate::text_file::decode;
+use dibs_server::text_file::decode;
 
 /// Words in the names of columns with codes, without capitals and signs.
 const CODE_WORDS: [&str; 14] = [

@@ -1,23 +1,14 @@
 //! `dibs erase`: replaces user ids by aliases in the log and the ledger (docs/privacy.md).
 
-mod cluster;
-mod eraser;
-mod pause;
-mod socket;
-mod topics;
-
 use std::{os::unix::fs::MetadataExt, path::PathBuf};
 
 use anyhow::{Context, anyhow, bail};
 use dibs_cluster::COPIED_TOPICS_FILE;
+use dibs_erasure::{Erased, Eraser, Request};
 use dibs_model::UserId;
+use dibs_server::{data, socket};
 use dibs_sql::DatabaseUrl;
 
-use self::eraser::{Erased, Request};
-pub(super) use self::{
-    eraser::Eraser,
-    pause::{Erasures, Pause},
-};
 use super::{
     ledger::LedgerLogin,
     outcome::{InvalidConfig, Outcome},
@@ -29,7 +20,7 @@ use super::{
 #[command(group = clap::ArgGroup::new("whom").required(true).multiple(true))]
 pub(crate) struct EraseCommand {
     #[command(flatten)]
-    request: Request,
+    request: RequestArgs,
 
     /// Data folder. A server that uses it pauses for the erasure. A node erases in its whole cluster
     #[arg(long, env = "DIBS_DATA", value_name = "DIR", default_value = "dibs-data")]
@@ -47,17 +38,53 @@ pub(crate) struct EraseCommand {
     login: LedgerLogin,
 }
 
+/// Whose ids are erased.
+#[derive(Clone, clap::Args)]
+struct RequestArgs {
+    /// Erase this user in all campaigns. Can be repeated
+    #[arg(long, value_name = "USER", group = "whom")]
+    user: Vec<String>,
+
+    /// Erase all users of this closed campaign. Can be repeated
+    #[arg(long, value_name = "ID", group = "whom")]
+    campaign: Vec<String>,
+
+    /// Erase all users of the campaigns that closed at least this many days ago
+    #[arg(long, value_name = "DAYS", group = "whom")]
+    after_days: Option<u16>,
+
+    /// Member of your JSON that names a user in sagas and dead letters, beside user, userId and user_id. Can be repeated
+    #[arg(long, value_name = "NAME")]
+    member: Vec<String>,
+
+    /// In a Kafka cluster: delete all records of this topic up to the last one that names the users, such as the events in
+    /// dibs.coupons. Can be repeated
+    #[arg(long, value_name = "TOPIC")]
+    truncate: Vec<String>,
+
+    /// Show what would be erased, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+}
+
+impl From<RequestArgs> for Request {
+    fn from(RequestArgs { user, campaign, after_days, member, truncate, dry_run }: RequestArgs) -> Request {
+        Request { user, campaign, after_days, member, truncate, dry_run }
+    }
+}
+
 pub(crate) fn run(command: &EraseCommand) -> anyhow::Result<Outcome> {
     command.check().context(InvalidConfig)?;
+    let request = Request::from(command.request.clone());
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let erased = runtime.block_on(async {
         if let Some(server) = socket::connect(&command.data)? {
             eprintln!("The running server was asked to erase. Ctrl-C does not stop it.");
-            return socket::ask(server, &command.request).await;
+            return socket::ask(server, &request).await;
         }
-        let eraser = command.eraser().context(InvalidConfig)?;
+        let eraser = command.eraser(&request).context(InvalidConfig)?;
         let _backups = eraser.hold_backups().await?;
-        eraser.erase(&command.request).await
+        eraser.erase(&request).await
     })?;
     Ok(print(&erased))
 }
@@ -82,14 +109,14 @@ impl EraseCommand {
     }
 
     /// Prepares the erasure in a folder without a server.
-    fn eraser(&self) -> anyhow::Result<Eraser> {
+    fn eraser(&self, request: &Request) -> anyhow::Result<Eraser> {
         if self.data.join(COPIED_TOPICS_FILE).exists() && !self.cluster_copy {
             bail!(
                 "{} is a copy of a Kafka cluster, which would keep the ids. Run this beside a running node, with its --data",
                 self.data.display()
             );
         }
-        self.request.check_for_folder()?;
+        request.check_for_folder()?;
         let url = match &self.ledger {
             Some(url) => url.parse().map_err(|error| anyhow!("--ledger: {error}"))?,
             None => DatabaseUrl::Sqlite(self.data.join("ledger.db")),
@@ -97,7 +124,7 @@ impl EraseCommand {
         if matches!(&url, DatabaseUrl::Sqlite(file) if !file.is_file()) {
             bail!("the ledger {url} does not exist: set --ledger as for `dibs serve`");
         }
-        Ok(Eraser { folder: self.data.clone(), url, password: self.login.password()? })
+        Ok(data::eraser(&self.data, url, self.login.password()?))
     }
 }
 

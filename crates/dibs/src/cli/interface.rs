@@ -6,13 +6,13 @@ use std::{collections::BTreeSet, path::Path};
 
 use anyhow::anyhow;
 use clap::{Arg, Command, CommandFactory, Parser};
+use dibs_server::config::ServerSettings;
 use serde_json::Value;
 
 use super::{
     Dibs,
     outcome::{InvalidConfig, Refused, exit_code},
 };
-use crate::config::ServerSettings;
 
 type Lines = BTreeSet<String>;
 

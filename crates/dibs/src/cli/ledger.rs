@@ -2,11 +2,10 @@
 
 use std::path::PathBuf;
 
-use anyhow::{Context, anyhow};
+use anyhow::Context;
 use dibs_ledger::{AnyLedger, ServerOptions};
+use dibs_server::{config::ledger_password, open_ledger};
 use dibs_sql::DatabaseUrl as LedgerUrl;
-
-use crate::config::ledger_password;
 
 /// Password for a database server. Commands get it in the same way as the server.
 #[derive(clap::Args)]
@@ -32,9 +31,4 @@ impl LedgerLogin {
         ledger.ready().await.context("cannot open the ledger")?;
         Ok(ledger)
     }
-}
-
-/// Prepares a ledger. The first call opens the database.
-pub(super) fn open_ledger(url: &LedgerUrl, options: &ServerOptions) -> anyhow::Result<AnyLedger> {
-    AnyLedger::open_later(url, options).map_err(|error| anyhow!("the ledger {url}: {error}"))
 }

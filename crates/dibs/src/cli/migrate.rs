@@ -9,12 +9,12 @@ use std::{
 use anyhow::{Context, bail};
 use dibs_backup::{Known, Source, Target};
 use dibs_log::OpenError;
-
-use super::process::StopSignals;
-use crate::{
+use dibs_server::{
     config::{CLUSTER_SCHEME, client_config},
     data,
 };
+
+use super::process::StopSignals;
 
 /// `dibs migrate`
 #[derive(clap::Args)]

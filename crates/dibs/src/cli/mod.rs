@@ -8,8 +8,6 @@ mod campaign;
 mod code_file;
 mod demo;
 mod erase;
-mod event_topic;
-mod host;
 #[cfg(test)]
 mod interface;
 mod kafka;
@@ -18,13 +16,10 @@ mod ledger;
 mod log_lines;
 mod migrate;
 mod outcome;
-mod presses;
 mod process;
 mod receipt;
 mod reconcile;
-mod rehearsal;
 mod relay;
-mod reload;
 mod replay;
 mod rush;
 mod saga;
@@ -204,7 +199,7 @@ pub(crate) fn run(dibs: Dibs) -> ExitCode {
         Ok(Outcome::Failure) => ExitCode::from(1),
         Err(error) => {
             // `eprintln` would panic if the terminal has been closed.
-            let _ = writeln!(std::io::stderr(), "dibs: {}", outcome::message(&error));
+            let _ = writeln!(std::io::stderr(), "dibs: {}", dibs_server::message(&error));
             ExitCode::from(exit_code(&error))
         }
     }
@@ -212,7 +207,7 @@ pub(crate) fn run(dibs: Dibs) -> ExitCode {
 
 fn dispatch(command: Command, verbose: bool) -> anyhow::Result<Outcome> {
     match command {
-        Command::Serve(command) => serve::run(*command)?,
+        Command::Serve(command) => serve::run(&command)?,
         Command::Broker(command) => broker::run(&command)?,
         Command::Demo(command) => return demo::run(&command),
         Command::Campaign { command, api } => campaign::run_campaign(&command, &api)?,

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use clap::error::{ContextKind, ContextValue};
+pub(crate) use dibs_server::InvalidConfig;
 
 /// Result of a command that ran without an error.
 pub(crate) enum Outcome {
@@ -24,16 +25,6 @@ impl fmt::Display for Refused {
 
 impl std::error::Error for Refused {}
 
-/// Context of errors about invalid arguments or settings. Exit code 2.
-#[derive(Debug)]
-pub(crate) struct InvalidConfig;
-
-impl fmt::Display for InvalidConfig {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("invalid configuration")
-    }
-}
-
 /// Returns the exit code for a command's error.
 pub(crate) fn exit_code(error: &anyhow::Error) -> u8 {
     if error.is::<Refused>() {
@@ -43,17 +34,6 @@ pub(crate) fn exit_code(error: &anyhow::Error) -> u8 {
     } else {
         3
     }
-}
-
-/// Returns the error with its causes. Many errors already contain the text of their cause, which is then not repeated.
-pub(crate) fn message(error: &anyhow::Error) -> String {
-    let mut text = error.to_string();
-    for cause in error.chain().skip(1).map(ToString::to_string) {
-        if !text.ends_with(&cause) {
-            text = format!("{text}: {cause}");
-        }
-    }
-    text
 }
 
 /// If an argument conflicts with one that is not in `args`, adds the variable that has set it.
@@ -67,20 +47,4 @@ pub(crate) fn name_variable(mut error: clap::Error, args: &[String]) -> clap::Er
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip]));
     }
     error
-}
-
-#[cfg(test)]
-mod tests {
-    use anyhow::Context;
-
-    use super::*;
-
-    #[test]
-    fn a_cause_is_named_once() {
-        let io = std::io::Error::other("disk full");
-        let wrapped = anyhow::Error::from(io).context("cannot write a: disk full").context("the log");
-        assert_eq!(message(&wrapped), "the log: cannot write a: disk full");
-        let error = Err::<(), _>(std::io::Error::other("disk full")).context("the log").unwrap_err();
-        assert_eq!(message(&error), "the log: disk full");
-    }
 }

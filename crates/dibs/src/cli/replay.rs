@@ -5,10 +5,10 @@ use std::{path::PathBuf, sync::Arc};
 use anyhow::bail;
 use dibs_flow::{CLAIMS_TOPIC, Issuer, Throttle, load_codes, places};
 use dibs_ledger::Ledger;
+use dibs_server::data;
 use dibs_sql::DatabaseUrl as LedgerUrl;
 
 use super::{ledger::LedgerLogin, secret::InstallationSecret};
-use crate::data;
 
 /// `dibs replay`
 #[derive(clap::Args)]

@@ -5,6 +5,7 @@ use std::{path::PathBuf, time::Duration};
 use anyhow::Context;
 use clap::{Subcommand, builder::PossibleValuesParser};
 use dibs_saga::SagaState;
+use dibs_server::config::read_sagas;
 use serde_json::{Value, json};
 
 use super::{
@@ -12,7 +13,6 @@ use super::{
     outcome::{InvalidConfig, Refused},
     table::format_table,
 };
-use crate::config::read_sagas;
 
 /// `dibs saga …`
 #[derive(Subcommand)]

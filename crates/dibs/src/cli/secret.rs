@@ -4,8 +4,7 @@ use std::path::PathBuf;
 
 use dibs_keys::Secret;
 use dibs_log::Store;
-
-use crate::{config::secret, data};
+use dibs_server::{config::secret, data};
 
 /// Where the secret is if it is not in the data folder.
 #[derive(clap::Args)]

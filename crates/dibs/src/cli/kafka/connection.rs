@@ -4,9 +4,10 @@ use std::{future::Future, path::PathBuf};
 
 use anyhow::Context;
 use dibs_client::{ClientConfig, Cluster, Properties};
+use dibs_server::text_file;
 
 use super::error::with_exit_code;
-use crate::{cli::outcome::InvalidConfig, text_file};
+use crate::cli::outcome::InvalidConfig;
 
 /// Default address of `dibs broker` and of Apache Kafka.
 const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";

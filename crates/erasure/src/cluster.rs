@@ -1,0 +1,318 @@
+//! Erases users in a Kafka cluster, while its nodes run (docs/decisions/0026).
+//!
+//! The steps follow the flow of the data, so that no step gets old ids from an earlier one. Each can be repeated.
+
+mod partitions;
+mod segments;
+mod session;
+
+use std::{collections::BTreeSet, time::Duration};
+
+use anyhow::{Context, bail, ensure};
+use dibs_client::{ClientConfig, TopicDescription, TopicPartition, batch::Record};
+use dibs_cluster::{HISTORY_TOPIC, HistoryWriter, Replaced};
+use dibs_dead_letters::{Handled, is_dead_letter_topic};
+use dibs_decide::State;
+use dibs_flow::{CLAIMS_TOPIC, CODES_TOPIC, SETTINGS_TOPIC, now};
+use dibs_ledger::{AnyLedger, Ledger, LedgerError};
+use dibs_log::batch::DEAD_LETTER_SUFFIX;
+use dibs_model::{Offset, Timestamp};
+use dibs_presses::PRESSES_TOPIC;
+use dibs_saga::{
+    SAGAS_TOPIC, TextPlace,
+    runtime::{SNAPSHOTS_TOPIC, replace_texts},
+};
+use futures_util::future::LocalBoxFuture;
+use tokio::time::{Instant, sleep};
+
+use self::partitions::{Edit, Truncation};
+pub use self::session::ClusterErasure;
+use crate::{
+    eraser::Eraser,
+    records::Erasure,
+    report::{Erased, RecordCounts, Report},
+    request::{QUIET_MINUTES, Request},
+    topics::Converter,
+};
+
+/// How long the ledger may stand still before it has passed a barrier. The nodes read the whole log again meanwhile.
+const STALL_TIMEOUT: Duration = Duration::from_secs(600);
+/// Time between two questions to the ledger.
+const INTERVAL: Duration = Duration::from_millis(100);
+
+/// What a node knows about its cluster.
+#[derive(Clone)]
+pub struct ClusterSettings {
+    /// How to connect to it.
+    pub client: ClientConfig,
+    /// Where events are published.
+    pub events: Option<String>,
+}
+
+/// The topics that an erasure looks at, beside the log.
+struct Topics {
+    letters: Vec<TopicDescription>,
+    presses: Vec<TopicDescription>,
+    sagas: Vec<TopicDescription>,
+    /// Topics with consumers, to which a copy would be a second event.
+    events: Vec<TopicDescription>,
+}
+
+impl Topics {
+    async fn find(
+        cluster: &ClusterErasure,
+        events: Option<&str>,
+        truncated: &[String],
+    ) -> anyhow::Result<Topics> {
+        let mut topics = Topics { letters: vec![], presses: vec![], sagas: vec![], events: vec![] };
+        for topic in cluster.cluster().topics(None, false).await?.into_iter().flatten() {
+            let original = topic.name.strip_suffix(DEAD_LETTER_SUFFIX).unwrap_or(&topic.name);
+            let is_own = topic.name.starts_with("dibs.") || events == Some(original);
+            match &*topic.name {
+                CLAIMS_TOPIC | HISTORY_TOPIC | CODES_TOPIC | SETTINGS_TOPIC => {}
+                PRESSES_TOPIC => topics.presses.push(topic),
+                SAGAS_TOPIC | SNAPSHOTS_TOPIC => topics.sagas.push(topic),
+                name if is_own && is_dead_letter_topic(name) => topics.letters.push(topic),
+                _ if is_own || truncated.contains(&topic.name) => topics.events.push(topic),
+                _ => {}
+            }
+        }
+        match truncated.iter().find(|name| topics.events.iter().all(|topic| topic.name != **name)) {
+            Some(name) => bail!("--truncate: {name} does not exist, or Dibs erases in it without this flag"),
+            None => Ok(topics),
+        }
+    }
+}
+
+fn partitions(topics: &[TopicDescription]) -> impl Iterator<Item = TopicPartition> {
+    topics.iter().flat_map(|topic| topic.partitions.iter().map(|p| TopicPartition::new(&topic.name, p.index)))
+}
+
+/// Runs one erasure, from the connection to the report.
+pub fn erase_in_cluster<'a>(
+    settings: ClusterSettings,
+    eraser: &'a Eraser,
+    erasure: &'a Erasure,
+    request: &'a Request,
+) -> LocalBoxFuture<'a, anyhow::Result<Erased>> {
+    Box::pin(async move {
+        const UNCHANGED: &str = "nothing was erased";
+        let mut cluster = ClusterErasure::connect(settings.client).await.context(UNCHANGED)?;
+        let topics =
+            Topics::find(&cluster, settings.events.as_deref(), &request.truncate).await.context(UNCHANGED)?;
+        let result = async {
+            if !request.dry_run {
+                let own = [&topics.letters[..], &topics.presses, &topics.sagas].concat();
+                cluster.begin(&own).await.context(UNCHANGED)?;
+            }
+            let steps = Steps { cluster: &cluster, eraser, erasure, request, report: Report::new() };
+            steps
+                .run(&topics)
+                .await
+                .context("the erasure is not finished. Remove this cause, and run it again")
+        };
+        let result = result.await;
+        cluster.end(result.is_ok()).await;
+        result
+    })
+}
+
+struct Steps<'a> {
+    cluster: &'a ClusterErasure,
+    eraser: &'a Eraser,
+    erasure: &'a Erasure,
+    request: &'a Request,
+    report: Report,
+}
+
+impl<'a> Steps<'a> {
+    async fn run(mut self, topics: &Topics) -> anyhow::Result<Erased> {
+        // Before the log, because the nodes renew their copies of the dead letters with it.
+        let with_letters = self.move_records(&topics.letters).await?;
+        let converters = self.replace_log(&with_letters).await?;
+        let rows = if self.request.dry_run { 0 } else { self.finish_log(&converters).await? };
+        drop(converters);
+        self.move_records(&topics.presses).await?;
+        self.replace_sagas(&topics.sagas).await?;
+        let mut result = self.eraser.describe(self.request, rows);
+        for partition in partitions(&topics.events) {
+            if let Some(group) = self.truncate(&partition).await? {
+                result += &format!(
+                    "\n{partition} is not truncated, because the group {group} has not read so far."
+                );
+            }
+        }
+        Ok(Erased { report: self.report, result })
+    }
+
+    fn converter(&self) -> Converter<'a> {
+        Converter::new(self.erasure, self.cluster.partitions())
+    }
+
+    fn add(&mut self, converter: &Converter<'_>) {
+        converter.report.iter().for_each(|(topic, counts)| counts.add_to(&mut self.report, topic));
+    }
+
+    /// Moves the records of the partitions that name a selected user. Returns these partitions.
+    async fn move_records(
+        &mut self,
+        topics: &[TopicDescription],
+    ) -> anyhow::Result<BTreeSet<TopicPartition>> {
+        let mut moved = BTreeSet::new();
+        for partition in partitions(topics) {
+            let mut converter = self.converter();
+            self.cluster
+                .scan(&partition, &mut |record| drop(converter.convert_record(&partition.topic, record)))
+                .await?;
+            self.add(&converter);
+            if self.request.dry_run || !converter.has_erased() {
+                continue;
+            }
+            let handled = match is_dead_letter_topic(&partition.topic) {
+                true => Some(Handled::read(self.cluster.cluster(), topics).await?),
+                false => None,
+            };
+            let mut edit = |record: &Record<'_>| {
+                // At a new offset, a handled letter would count as open again.
+                if handled.as_ref().is_some_and(|handled| handled.contains(&partition, record.offset as i64))
+                {
+                    return Edit::Drop;
+                }
+                converter.convert_record(&partition.topic, record).map_or(Edit::Keep, Edit::Replace)
+            };
+            self.cluster.move_records(&partition, &mut edit).await?;
+            moved.insert(partition);
+        }
+        Ok(moved)
+    }
+
+    /// Replaces the partitions of the log that name a selected user, or whose dead letters have moved. Returns a converter for each
+    /// partition, which has its state.
+    async fn replace_log(&mut self, moved: &BTreeSet<TopicPartition>) -> anyhow::Result<Vec<Converter<'a>>> {
+        let (mut converters, mut writers, began) = (Vec::new(), Vec::new(), now());
+        for number in 0..self.cluster.partitions() {
+            let convert = async |is_dry_run| {
+                let (mut writer, mut converter) = (
+                    HistoryWriter::open(self.cluster.cluster(), number, is_dry_run).await?,
+                    self.converter(),
+                );
+                writer.convert(&mut |batch| converter.convert(CLAIMS_TOPIC, number, batch)).await?;
+                anyhow::Ok((writer, converter))
+            };
+            let letters = TopicPartition::new(format!("{CLAIMS_TOPIC}{DEAD_LETTER_SUFFIX}"), number as i32);
+            let (_, converter) = convert(true).await?;
+            if self.request.dry_run || !(converter.has_erased() || moved.contains(&letters)) {
+                converters.push(converter);
+                continue;
+            }
+            drop(converter);
+            let (writer, converter) = convert(false).await?;
+            converters.push(converter);
+            writers.push((number, writer));
+        }
+        if !writers.is_empty() {
+            check_openings(&converters, began)?;
+        }
+        // All barriers within a moment, so that the nodes pause only once.
+        for (number, writer) in &mut writers {
+            let converter = &mut converters[*number as usize];
+            writer.commit(&mut |batch| converter.convert(CLAIMS_TOPIC, *number, batch)).await?;
+        }
+        converters.iter().for_each(|converter| self.add(converter));
+        Ok(converters)
+    }
+
+    /// Renames the winners in the ledger, and deletes the replaced records. Returns the number of changed rows.
+    async fn finish_log(&self, converters: &[Converter<'_>]) -> anyhow::Result<usize> {
+        let ledger = self.eraser.open_ledger().await?;
+        let finish = async {
+            let mut replaced = Vec::new();
+            for number in 0..self.cluster.partitions() {
+                if let Some(part) = Replaced::find(self.cluster.cluster(), number).await? {
+                    // From then on, no issuer can write old names. It also proves that a node can read the history.
+                    await_ledger(&ledger, number, part.end() + 1).await?;
+                    replaced.push(part);
+                }
+            }
+            let states = (0..)
+                .zip(converters)
+                .filter_map(|(number, converter)| Some((number, converter.state(number)?)));
+            let rows = self.eraser.rename_winners(&ledger, &states.collect::<Vec<_>>()).await?;
+            for part in &replaced {
+                part.delete(self.cluster.cluster()).await?;
+            }
+            Ok(rows)
+        };
+        let rows = finish.await;
+        ledger.close().await;
+        rows
+    }
+
+    async fn replace_sagas(&mut self, topics: &[TopicDescription]) -> anyhow::Result<()> {
+        let (mut converter, mut in_log) = (self.converter(), RecordCounts::default());
+        for partition in partitions(topics).filter(|partition| partition.topic == SAGAS_TOPIC) {
+            let mut count =
+                |record: &Record<'_>| in_log.erased += u64::from(converter.names_user(SAGAS_TOPIC, record));
+            self.cluster.scan(&partition, &mut count).await?;
+        }
+        if !topics.is_empty() {
+            let convert =
+                &mut |place: TextPlace<'_>, text: &[u8]| converter.convert_saga_text(place.saga, text);
+            replace_texts(self.cluster.cluster(), convert, in_log.erased > 0, self.request.dry_run).await?;
+        }
+        in_log.add_to(&mut self.report, SAGAS_TOPIC);
+        self.add(&converter);
+        Ok(())
+    }
+
+    /// Counts the records that name a selected user. On request, deletes them and all earlier ones. Returns the consumer group that
+    /// prevents this.
+    async fn truncate(&mut self, partition: &TopicPartition) -> anyhow::Result<Option<String>> {
+        let (converter, mut found, mut end) = (self.converter(), 0, 0);
+        let mut count = |record: &Record<'_>| {
+            if converter.names_user(&partition.topic, record) {
+                (found, end) = (found + 1, record.offset + 1);
+            }
+        };
+        self.cluster.scan(partition, &mut count).await?;
+        let (mut is_deleted, mut behind) = (self.request.truncate.contains(&partition.topic), None);
+        if is_deleted
+            && found > 0
+            && !self.request.dry_run
+            && let Truncation::Unread(group) = self.cluster.truncate(partition, end).await?
+        {
+            (is_deleted, behind) = (false, Some(group));
+        }
+        let (erased, left) = if is_deleted { (found, 0) } else { (0, found) };
+        RecordCounts { erased, left }.add_to(&mut self.report, &partition.topic);
+        Ok(behind)
+    }
+}
+
+/// Refuses the pause near an opening. The conversion of a large log takes long, so the check before it is not enough.
+fn check_openings(converters: &[Converter<'_>], since: Timestamp) -> anyhow::Result<()> {
+    let near = since..=now().plus_seconds(QUIET_MINUTES * 60);
+    let states = (0..).zip(converters).filter_map(|(number, converter)| converter.state(number));
+    match states.flat_map(State::campaigns).find(|campaign| near.contains(&campaign.spec().opens_at)) {
+        Some(campaign) => bail!("{} opens at about this time. The nodes can pause after that", campaign.id()),
+        None => Ok(()),
+    }
+}
+
+/// Waits until the ledger has all records of a partition before `end`.
+async fn await_ledger(ledger: &AnyLedger, partition: u32, end: Offset) -> anyhow::Result<()> {
+    let (mut reached, mut moved_at) = (0, Instant::now());
+    loop {
+        match ledger.next_offset(partition).await {
+            Ok(Some(next)) if next >= end => return Ok(()),
+            Ok(Some(next)) if next > reached => (reached, moved_at) = (next, Instant::now()),
+            Ok(_) | Err(LedgerError::Transient { .. }) => {}
+            Err(error) => return Err(error.into()),
+        }
+        ensure!(
+            moved_at.elapsed() < STALL_TIMEOUT,
+            "no node writes the coupons of partition {partition} to the ledger"
+        );
+        sleep(INTERVAL).await;
+    }
+}

@@ -1,0 +1,69 @@
+//! What an operator asks to erase.
+
+use anyhow::{Context, bail, ensure};
+use dibs_decide::{Listing, State, Summary};
+use dibs_flow::now;
+use serde::{Deserialize, Serialize};
+
+use crate::records::{Erasure, Selection};
+
+/// No pause begins this long before an opening.
+pub const QUIET_MINUTES: u32 = 10;
+
+/// Whose ids are erased. `dibs erase` sends it to a running server as JSON.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Request {
+    /// These users, in all campaigns.
+    pub user: Vec<String>,
+    /// All users of these closed campaigns.
+    pub campaign: Vec<String>,
+    /// All users of the campaigns that closed at least this many days ago.
+    pub after_days: Option<u16>,
+    /// Further members of JSON objects that name a user.
+    pub member: Vec<String>,
+    /// Topics of a cluster whose records are deleted, up to the last one that names the users.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub truncate: Vec<String>,
+    /// Only reports what would be erased.
+    pub dry_run: bool,
+}
+
+impl Request {
+    /// Refuses campaigns that do not exist or are not closed.
+    pub fn check_campaigns(&self, find: impl Fn(&str) -> Option<Summary>) -> anyhow::Result<()> {
+        for id in &self.campaign {
+            if find(id).with_context(|| format!("there is no campaign {id:?}"))?.closes_at > now() {
+                bail!(
+                    "{id} is not closed, so all its winners could win again. Run `dibs campaign close {id}` first"
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Refuses what only a cluster needs.
+    pub fn check_for_folder(&self) -> anyhow::Result<()> {
+        ensure!(
+            self.truncate.is_empty(),
+            "--truncate is for a running node of a Kafka cluster. Here, events are converted without it"
+        );
+        Ok(())
+    }
+
+    /// Selects the users, and makes the key of their aliases. `states` are those of all partitions.
+    pub fn erasure(&self, states: &[&State]) -> anyhow::Result<Erasure> {
+        self.check_campaigns(|id| states.iter().find_map(|state| Some(state.campaign(id)?.summary())))?;
+        let is_due = |c: &&Listing| {
+            self.after_days.is_some_and(|days| c.summary().closes_at.plus_days(days.into()) <= now())
+        };
+        let due =
+            states.iter().flat_map(|state| state.campaigns()).filter(is_due).map(|c| c.id().to_string());
+        let selection = Selection {
+            users: self.user.iter().cloned().collect(),
+            campaigns: due.chain(self.campaign.iter().cloned()).collect(),
+            members: self.member.clone(),
+        };
+        Ok(Erasure::new(selection, states))
+    }
+}

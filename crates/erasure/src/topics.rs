@@ -1,0 +1,176 @@
+//! What an erasure does with the records of each topic.
+
+use std::{collections::HashMap, io};
+
+use dibs_decide::State;
+use dibs_flow::{CLAIMS_TOPIC, CODES_TOPIC, Place, SETTINGS_TOPIC, places};
+use dibs_log::{
+    Store,
+    batch::{Batch, DEAD_LETTER_SUFFIX, Record, Replacement},
+    records::RecordReader,
+};
+use dibs_presses::PRESSES_TOPIC;
+use dibs_saga::{
+    MAX_INPUT, MAX_REPLY, SAGAS_TOPIC,
+    runtime::{SNAPSHOTS_TOPIC, convert_snapshots},
+};
+
+use crate::{
+    records::Erasure,
+    report::{RecordCounts, Report},
+    verdicts::VerdictCheck,
+};
+
+pub(crate) struct Converter<'a> {
+    erasure: &'a Erasure,
+    /// Number of partitions of `dibs.claims`.
+    partitions: u32,
+    check: VerdictCheck,
+    /// The converted snapshots of the sagas, by partition and key. A snapshot has several records.
+    snapshots: Vec<HashMap<String, Vec<u8>>>,
+    pub(crate) report: Report,
+}
+
+impl<'a> Converter<'a> {
+    pub(crate) fn new(erasure: &'a Erasure, partitions: u32) -> Converter<'a> {
+        let (check, snapshots, report) = (VerdictCheck::default(), Vec::new(), Report::new());
+        Converter { erasure, partitions, check, snapshots, report }
+    }
+
+    /// Prepares the conversion of all topics in a data folder.
+    pub(crate) fn of_folder(store: &Store, erasure: &'a Erasure) -> anyhow::Result<Converter<'a>> {
+        let mut converter = Converter::new(erasure, places(store).count() as u32);
+        for log in store.topic(SNAPSHOTS_TOPIC).iter().flat_map(|topic| topic.partitions()) {
+            let mut records = HashMap::new();
+            RecordReader::of_all_records(log.clone(), 0).pass_all(|entry| {
+                let key = String::from_utf8_lossy(entry.key.unwrap_or_default()).into_owned();
+                records.insert(key, entry.value.unwrap_or_default().to_vec());
+            })?;
+            let converted =
+                convert_snapshots(records, &mut |place, text| converter.convert_saga_text(place.saga, text))?;
+            converter.snapshots.push(converted);
+        }
+        Ok(converter)
+    }
+
+    /// Whether a record has changed so far.
+    pub(crate) fn has_erased(&self) -> bool {
+        self.report.values().any(|records| records.erased > 0)
+    }
+
+    /// The state of a partition of the log after its converted batches.
+    pub(crate) fn state(&self, partition: u32) -> Option<&State> {
+        self.check.converted(partition)
+    }
+
+    /// Returns the input or reply of a saga without the selected users. `None` if it stays.
+    pub(crate) fn convert_saga_text(&mut self, saga: &str, text: &[u8]) -> Option<Vec<u8>> {
+        let new = self.erasure.json(text).filter(|new| fits_saga(text, new));
+        let after = new.as_deref().unwrap_or(text);
+        let is_left = self.erasure.is_named_in(after)
+            || [after, saga.as_bytes()].iter().any(|part| self.erasure.is_mentioned_in(part));
+        RecordCounts { erased: new.is_some().into(), left: is_left.into() }
+            .add_to(&mut self.report, SNAPSHOTS_TOPIC);
+        new
+    }
+
+    /// Returns the contents of a record without the selected users. `None` if it stays.
+    pub(crate) fn convert_record(&mut self, topic: &str, record: &Record<'_>) -> Option<Replacement> {
+        let new = self.replacement(topic, record);
+        let is_left = self.is_left(topic, record, new.as_ref());
+        RecordCounts { erased: new.is_some().into(), left: is_left.into() }.add_to(&mut self.report, topic);
+        new
+    }
+
+    /// Whether a record names a selected user.
+    pub(crate) fn names_user(&self, topic: &str, record: &Record<'_>) -> bool {
+        self.replacement(topic, record).is_some() || self.is_left(topic, record, None)
+    }
+
+    /// Returns the batch without the selected users. `None` if it stays.
+    pub(crate) fn convert(
+        &mut self,
+        topic: &str,
+        partition: u32,
+        batch: &Batch<'_>,
+    ) -> io::Result<Option<Vec<u8>>> {
+        if topic.starts_with("__") || [CODES_TOPIC, SETTINGS_TOPIC].contains(&topic) {
+            return Ok(None);
+        }
+        if topic == SNAPSHOTS_TOPIC {
+            return batch
+                .convert(&mut |record| self.snapshot_part(partition, record))
+                .map_err(io::Error::other);
+        }
+        let mut counts = RecordCounts::default();
+        let converted = batch.convert(&mut |record| {
+            let new = self.replacement(topic, record);
+            counts.erased += u64::from(new.is_some());
+            counts.left += u64::from(self.is_left(topic, record, new.as_ref()));
+            new
+        });
+        if converted.is_ok() { counts } else { RecordCounts { erased: 0, left: 1 } }
+            .add_to(&mut self.report, topic);
+        let converted = converted.unwrap_or_default();
+        if topic == CLAIMS_TOPIC {
+            let place = Place { number: partition, partitions: self.partitions };
+            let new = Batch::parse(converted.as_deref().unwrap_or(batch.bytes)).map_err(io::Error::other)?;
+            let differs =
+                |offset| io::Error::other(format!("the record at offset {offset} would get another verdict"));
+            self.check.compare(place, batch, &new).map_err(differs)?;
+        }
+        Ok(converted)
+    }
+
+    /// Whether a record still has a selected user after its conversion.
+    fn is_left(&self, topic: &str, record: &Record<'_>, new: Option<&Replacement>) -> bool {
+        let key = new.and_then(|new| new.key.as_deref()).or(record.key);
+        let parts = [key, new.map(|new| &*new.value).or(record.value)].into_iter().flatten();
+        let replaced = new.and_then(|new| new.header.as_ref()).map(|(name, _)| *name);
+        let headers = record
+            .headers
+            .iter()
+            .filter(|header| Some(header.name) != replaced)
+            .filter_map(|header| header.value);
+        let has_free_text = topic == SAGAS_TOPIC || dibs_dead_letters::is_dead_letter_topic(topic);
+        parts.clone().any(|part| self.erasure.is_named_in(part))
+            || (has_free_text && parts.chain(headers).any(|part| self.erasure.is_mentioned_in(part)))
+    }
+
+    fn replacement(&self, topic: &str, record: &Record<'_>) -> Option<Replacement> {
+        match topic {
+            _ if topic.strip_suffix(DEAD_LETTER_SUFFIX).unwrap_or(topic) == CLAIMS_TOPIC => {
+                self.erasure.command(record)
+            }
+            PRESSES_TOPIC => self.erasure.press(record),
+            SAGAS_TOPIC => self
+                .erasure
+                .event(record)
+                .filter(|new| fits_saga(record.value.unwrap_or_default(), &new.value)),
+            _ if is_from_dibs(record) || dibs_dead_letters::is_dead_letter_topic(topic) => {
+                self.erasure.event(record)
+            }
+            _ => None,
+        }
+    }
+
+    /// Parts of deleted or incomplete snapshots become empty. Nobody reads them, but they are still in the files.
+    fn snapshot_part(&self, partition: u32, record: &Record<'_>) -> Option<Replacement> {
+        let key = String::from_utf8_lossy(record.key?);
+        let value = self.snapshots.get(partition as usize)?.get(&*key).cloned().unwrap_or_default();
+        (record.value? != value).then(|| Replacement { value, ..Replacement::default() })
+    }
+}
+
+/// Whether a record is an event of Dibs or a command of a saga, in whichever topic.
+fn is_from_dibs(record: &Record<'_>) -> bool {
+    record.headers.iter().any(|header| match (header.name, header.value) {
+        ("ce_source", Some(source)) => source == b"dibs" || source.starts_with(b"dibs/"),
+        (name, _) => name == "dibs-direction",
+    })
+}
+
+/// Whether the sagas treat both texts alike. They ignore inputs and replies above a size.
+fn fits_saga(old: &[u8], new: &[u8]) -> bool {
+    [MAX_INPUT, MAX_REPLY].iter().all(|limit| (old.len() <= *limit) == (new.len() <= *limit))
+}

@@ -1,0 +1,60 @@
+//! Proves that a converted log gives the same verdicts.
+
+use std::collections::BTreeMap;
+
+use dibs_decide::State;
+use dibs_flow::{Place, initial_state};
+use dibs_log::{batch::Batch, records::records_of};
+use dibs_model::Offset;
+
+/// Decides the old and the converted log side by side.
+#[derive(Default)]
+pub(crate) struct VerdictCheck(BTreeMap<u32, [State; 2]>);
+
+impl VerdictCheck {
+    /// Applies the next batch of a partition in both forms. Fails with the offset of a record that has another effect.
+    pub(crate) fn compare(&mut self, place: Place, old: &Batch<'_>, new: &Batch<'_>) -> Result<(), Offset> {
+        let [before, after] =
+            self.0.entry(place.number).or_insert_with(|| [initial_state(), initial_state()]);
+        let (mut unpacked, mut unpacked_new) = (Vec::new(), Vec::new());
+        for (old, new) in records_of(old, &mut unpacked).zip(records_of(new, &mut unpacked_new)) {
+            let (mut old_events, mut new_events) = (Vec::new(), Vec::new());
+            if place.apply(before, &old, &mut old_events) != place.apply(after, &new, &mut new_events)
+                || old_events != new_events
+            {
+                return Err(old.offset);
+            }
+        }
+        Ok(())
+    }
+
+    /// The state of a partition after its converted batches so far. `None` before the first one.
+    pub(crate) fn converted(&self, partition: u32) -> Option<&State> {
+        self.0.get(&partition).map(|[_, after]| after)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use dibs_log::batch::BatchBuilder;
+    use dibs_model::Command;
+
+    use super::*;
+
+    #[test]
+    fn a_conversion_that_merges_two_users_is_found_out() {
+        let log = |users: [&str; 2]| {
+            let mut batch = BatchBuilder::new();
+            batch.push(Some(b"c"), Some(br#"{"type":"create","title":"t","stock":5}"#));
+            for user in users {
+                batch.push(Some(b"c"), Some(&Command::Claim { user: user.into(), key: "".into() }.to_json()));
+            }
+            batch.finish(1)
+        };
+        let compare = |new| {
+            let (old, new, place) = (log(["a", "b"]), log(new), Place { number: 0, partitions: 1 });
+            VerdictCheck::default().compare(place, &Batch::parse(&old).unwrap(), &Batch::parse(&new).unwrap())
+        };
+        assert_eq!((compare(["x", "y"]), compare(["x", "x"])), (Ok(()), Err(2)));
+    }
+}

@@ -1,0 +1,495 @@
+//! Configuration of `dibs serve`.
+//!
+//! A flag overrides its `DIBS_…` variable. The variable overrides the configuration file, and the file overrides the
+//! default. [`ServerSettings`] contains the values as given, and [`Config`] the validated ones.
+
+mod cluster;
+mod events;
+mod file;
+mod redacted;
+mod retention;
+mod settings;
+
+use std::{
+    net::SocketAddr,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
+use anyhow::{Context, anyhow, bail};
+use dibs_broker::BrokerConfig;
+use dibs_client::Properties;
+use dibs_cluster::{KafkaLogConfig, SharedGate};
+use dibs_flow::{CLAIMS_TOPIC, FlowConfig};
+use dibs_http::{ApiConfig, JwtConfig, KeyFile, Shop, Timeouts, UserSource, Verifier, WebOrigin};
+use dibs_keys::Secret;
+use dibs_ledger::ServerOptions;
+use dibs_presses::TopicLimits;
+use dibs_saga::{Definition, parse_definitions};
+use dibs_sql::DatabaseUrl as LedgerUrl;
+
+pub use cluster::client_config;
+pub(crate) use events::EventsConfig;
+pub use events::{is_webhook, webhook};
+use redacted::is_secret_name;
+pub use redacted::{KafkaSetting, LedgerSetting, Redacted};
+pub(crate) use retention::Retention;
+pub use settings::{CLUSTER_SCHEME, ServerSettings};
+
+use crate::text_file;
+
+/// No system has as many open files. A larger setting means "no limit".
+const MAX_CONNECTIONS: usize = 1 << 30;
+
+/// The sources of a server's configuration: flags, variables and a file.
+#[derive(Clone, clap::Args)]
+pub struct ConfigSource {
+    #[command(flatten)]
+    settings: ServerSettings,
+
+    /// Configuration file in TOML. Its settings are named like the flags, with _ instead of -
+    #[arg(long, env = "DIBS_CONFIG", value_name = "FILE")]
+    config: Option<PathBuf>,
+}
+
+impl ConfigSource {
+    /// Combines settings with a configuration file. The file has the lower priority.
+    pub fn new(settings: ServerSettings, file: Option<PathBuf>) -> ConfigSource {
+        ConfigSource { settings, config: file }
+    }
+
+    /// Reads the configuration file and returns all settings, without defaults and without validation.
+    pub fn read(&self) -> anyhow::Result<ServerSettings> {
+        let settings = self.settings.clone();
+        match &self.config {
+            Some(path) => Ok(settings.or(file::read(path)?)),
+            None => Ok(settings),
+        }
+    }
+
+    /// Reads and validates the configuration.
+    pub fn load(&self) -> anyhow::Result<Config> {
+        let settings = self.read()?.with_defaults();
+        let validated = ServerConfig::new(settings.clone())?;
+        Ok(Config { source: self.clone(), settings, validated })
+    }
+
+    /// Returns the configured files that contain secrets or personal data.
+    pub(crate) fn private_files(&self, settings: &ServerSettings) -> Vec<PathBuf> {
+        let has_secret_settings = |path: &Path| {
+            file::read(path).is_ok_and(|file| {
+                file.admin_key.is_some()
+                    || file.secret.is_some()
+                    || file.gate.is_some()
+                    || file.kafka_set.iter().any(|setting| setting.is_secret())
+                    || !file.kafka_add_scram.is_empty()
+            })
+        };
+        let has_secret_properties = |path: &Path| {
+            let text = text_file::read(path).unwrap_or_default();
+            Properties::parse(&text).names().any(is_secret_name)
+        };
+        let ledger_file = match settings.ledger.as_ref().map(LedgerSetting::url) {
+            Some(Ok(LedgerUrl::Sqlite(path))) => Some(path),
+            _ => None,
+        };
+        let files = [
+            ledger_file.as_deref(),
+            settings.ledger_password_file.as_deref(),
+            settings.jwt_hmac_secret_file.as_deref(),
+            settings.secret_file.as_deref(),
+            settings.webhook_secret_file.as_deref(),
+            settings.log_config.as_deref().filter(|path| has_secret_properties(path)),
+            self.config.as_deref().filter(|path| has_secret_settings(path)),
+            settings.kafka_config.as_deref().filter(|path| has_secret_properties(path)),
+        ];
+        files.into_iter().flatten().map(Path::to_owned).collect()
+    }
+}
+
+/// A configuration with which a server can start.
+pub struct Config {
+    /// A reload reads it again.
+    pub(crate) source: ConfigSource,
+    /// With defaults.
+    pub(crate) settings: ServerSettings,
+    pub(crate) validated: ServerConfig,
+}
+
+impl Config {
+    /// Validates settings that have no configuration file.
+    pub fn new(settings: ServerSettings) -> anyhow::Result<Config> {
+        ConfigSource::new(settings, None).load()
+    }
+}
+
+/// Validated configuration of a server. Each start of the services consumes one.
+pub(crate) struct ServerConfig {
+    pub(crate) data: PathBuf,
+    pub(crate) listen: SocketAddr,
+    /// Settings of the built-in broker. It has no listeners if the server does not accept Kafka clients.
+    pub(crate) kafka: BrokerConfig,
+    /// The names and values from which `kafka` was built.
+    pub(crate) kafka_settings: Vec<(String, String)>,
+    /// SCRAM users to create, in the format of Kafka's `--add-scram`.
+    pub(crate) kafka_users: Vec<Redacted>,
+    pub(crate) ledger: LedgerUrl,
+    pub(crate) ledger_server: ServerOptions,
+    /// Where events are published. `None` if they stay in the outbox.
+    pub(crate) events: Option<EventsConfig>,
+    pub(crate) api: ApiConfig,
+    pub(crate) flow: FlowConfig,
+    /// Maximum number of open HTTP connections.
+    pub(crate) connections: usize,
+    /// The Kafka cluster that has the log. `None` if the log is in the data folder.
+    pub(crate) cluster: Option<KafkaLogConfig>,
+    /// Shares the limit of claims in flight with the other nodes.
+    pub(crate) gate: Option<SharedGate>,
+    /// `None` if the secret is in the data folder.
+    pub(crate) secret: Option<Secret>,
+    /// How many presses are kept. `None` if presses are not recorded.
+    pub(crate) presses: Option<TopicLimits>,
+    /// `None` if user ids are kept.
+    pub(crate) retention: Option<Retention>,
+    /// Definitions of the sagas that the server runs.
+    pub(crate) sagas: Vec<Definition>,
+    /// How the shop presents its event pages.
+    pub(crate) shop: Shop,
+}
+
+impl ServerConfig {
+    /// Fills in the defaults and validates all settings.
+    pub(crate) fn new(settings: ServerSettings) -> anyhow::Result<ServerConfig> {
+        let settings = settings.with_defaults();
+        let listen = listen_address(&settings)?;
+        let users =
+            if settings.demo_users { demo_users(&settings, listen)? } else { user_source(&settings)? };
+        let kafka_settings = kafka_settings(
+            settings.kafka_config.as_deref(),
+            &settings.kafka_set,
+            settings.kafka_listen.as_deref(),
+        )?;
+        let kafka = broker_config(&kafka_settings)?.unwrap_or_else(BrokerConfig::in_process);
+        let kafka_users = settings.kafka_add_scram.clone();
+        if !kafka_users.is_empty() && kafka.listeners.is_empty() {
+            bail!("--kafka-add-scram needs an address where Kafka clients log in: see --kafka-config");
+        }
+        let partitions = settings.partitions.expect("has a default");
+        if !(1..=1_000).contains(&partitions) {
+            bail!("--partitions must be 1 to 1000");
+        }
+        let in_flight = settings.in_flight.expect("has a default");
+        let connections = settings.connections.expect("has a default").min(MAX_CONNECTIONS);
+        if in_flight == 0 || connections == 0 {
+            bail!("--in-flight and --connections must be at least 1");
+        }
+        let milliseconds = |value: Option<u64>| Duration::from_millis(value.expect("has a default"));
+        let timeouts = Timeouts {
+            idle: milliseconds(settings.idle_ms),
+            body: milliseconds(settings.body_ms),
+            import: milliseconds(settings.import_ms),
+        };
+        if [timeouts.idle, timeouts.body, timeouts.import].contains(&Duration::ZERO) {
+            bail!("--idle-ms, --body-ms and --import-ms must be at least 1");
+        }
+        let ledger = settings.ledger.as_ref().expect("has a default").url()?;
+        let events = events::config(&settings)?;
+        let mut ledger_server = ServerOptions {
+            password: ledger_password(
+                settings.ledger_password.as_ref().map(Redacted::reveal),
+                settings.ledger_password_file.as_deref(),
+            )?,
+            connections: settings.ledger_connections.expect("has a default"),
+        };
+        if ledger_server.connections == 0 {
+            bail!("--ledger-connections must be at least 1");
+        }
+        if events.is_some() {
+            // Publishing events needs a connection of its own.
+            ledger_server.connections = (ledger_server.connections - 1).max(1);
+        }
+        // Only Dibs uses an SQLite ledger, so it can be written at full speed.
+        let ledger_latency = match (&ledger, settings.ledger_latency_ms) {
+            (LedgerUrl::Sqlite(_), _) | (_, Some(0)) => None,
+            (_, latency) => Some(milliseconds(latency)),
+        };
+        let flow = FlowConfig {
+            partitions,
+            ledger_latency,
+            issue_rate: parse_issue_rate(settings.issue_rate.as_deref().expect("has a default"))?,
+            issue_delay: milliseconds(settings.issue_delay_ms),
+            in_flight,
+            gate_wait: milliseconds(settings.hold_ms),
+            ..FlowConfig::default()
+        };
+        let origins: Result<Vec<WebOrigin>, _> =
+            settings.allow_origin.iter().map(|text| text.parse()).collect();
+        let allowed_origins = origins.map_err(|error| anyhow!("--allow-origin: {error}"))?;
+        let secret = secret(settings.secret.as_ref().map(Redacted::reveal), settings.secret_file.as_deref())?;
+        let cluster = cluster::config(&settings, &ledger, secret.is_some())?;
+        let gate = cluster::gate(&settings)?;
+        let sagas = settings.sagas.as_deref().map(read_sagas).transpose()?.unwrap_or_default();
+        let shop = settings.event_page.as_deref().map(read_shop).transpose()?.unwrap_or_default();
+        Ok(ServerConfig {
+            presses: press_limits(&settings)?,
+            retention: Retention::new(&settings)?,
+            data: settings.data.expect("has a default"),
+            listen,
+            kafka,
+            kafka_settings,
+            kafka_users,
+            ledger,
+            ledger_server,
+            events,
+            api: ApiConfig {
+                users,
+                admin_key: settings.admin_key.map(|key| key.reveal().to_owned()),
+                timeouts,
+                event_streams: settings.event_streams.expect("has a default").min(MAX_CONNECTIONS),
+                allowed_origins,
+            },
+            flow,
+            connections,
+            cluster,
+            gate,
+            secret,
+            sagas,
+            shop,
+        })
+    }
+}
+
+/// Returns how many presses are kept. `None` if presses are not recorded.
+fn press_limits(settings: &ServerSettings) -> anyhow::Result<Option<TopicLimits>> {
+    let megabytes = settings.press_mb.expect("has a default");
+    let days = settings.press_days.expect("has a default");
+    if megabytes > 1_000_000 || !(1..=36_500).contains(&days) {
+        bail!("--press-mb must be 0 to 1000000, and --press-days 1 to 36500");
+    }
+    let limits = TopicLimits { bytes: megabytes * 1_000_000, age_ms: days * 24 * 3_600 * 1_000 };
+    Ok((megabytes > 0).then_some(limits))
+}
+
+/// Reads and validates the definitions of sagas.
+pub fn read_sagas(file: &Path) -> anyhow::Result<Vec<Definition>> {
+    parse_definitions(&text_file::read(file)?).with_context(|| format!("{} is not valid", file.display()))
+}
+
+/// Reads and validates the settings of the event page.
+fn read_shop(file: &Path) -> anyhow::Result<Shop> {
+    let shop = Shop::parse(&text_file::read(file)?, file.parent().unwrap_or(Path::new("")));
+    shop.map_err(|error| anyhow!("{} is not valid: {error}", file.display()))
+}
+
+/// Returns the secret, from a setting or from a file. `None` if it is in the data folder.
+pub fn secret(secret: Option<&str>, file: Option<&Path>) -> anyhow::Result<Option<Secret>> {
+    let (name, hex) = match (secret, file) {
+        (Some(_), Some(_)) => bail!("--secret and --secret-file exclude each other"),
+        (Some(hex), None) => ("--secret".to_owned(), hex.to_owned()),
+        (None, Some(file)) => (file.display().to_string(), text_file::read(file)?),
+        (None, None) => return Ok(None),
+    };
+    let secret = Secret::from_hex(&hex);
+    secret.map(Some).with_context(|| {
+        format!("{name} must have 64 hexadecimal digits, such as the output of `openssl rand -hex 32`")
+    })
+}
+
+/// Lets a cookie identify the user. Everybody can change it, so only this machine may send requests.
+fn demo_users(settings: &ServerSettings, listen: SocketAddr) -> anyhow::Result<UserSource> {
+    if !listen.ip().is_loopback() {
+        bail!(
+            "--demo-users is for trials: anyone who can reach {listen} could take all coupons. Listen on 127.0.0.1, or identify \
+             your users with --user-header or --jwt-key"
+        );
+    }
+    if settings.user_header.is_some() || settings.jwt_key.is_some() || settings.jwt_hmac_secret_file.is_some()
+    {
+        bail!(
+            "--demo-users excludes --user-header, --jwt-key and --jwt-hmac-secret-file: only one of them can identify the user"
+        );
+    }
+    Ok(UserSource::Demo)
+}
+
+/// Returns the part of a request that identifies its user: the body, a header or a JWT.
+fn user_source(settings: &ServerSettings) -> anyhow::Result<UserSource> {
+    let key = match (&settings.jwt_key, &settings.jwt_hmac_secret_file) {
+        (Some(_), Some(_)) => bail!("--jwt-key and --jwt-hmac-secret-file exclude each other"),
+        (Some(path), None) => Some(KeyFile::Public(path.clone())),
+        (None, Some(path)) => Some(KeyFile::HmacSecret(path.clone())),
+        (None, None) => None,
+    };
+    match (&settings.user_header, key) {
+        (Some(_), Some(_)) => bail!(
+            "--user-header and JWTs (--jwt-key, --jwt-hmac-secret-file) exclude each other: only one of them can \
+             identify the user"
+        ),
+        (None, Some(key)) => {
+            let (issuer, audience) = (settings.jwt_issuer.clone(), settings.jwt_audience.clone());
+            Ok(UserSource::Jwt(Arc::new(Verifier::open(JwtConfig { key, issuer, audience })?)))
+        }
+        (_, None) if settings.jwt_issuer.is_some() || settings.jwt_audience.is_some() => {
+            bail!("--jwt-issuer and --jwt-audience need --jwt-key or --jwt-hmac-secret-file")
+        }
+        (Some(name), None) => Ok(UserSource::Header(
+            name.parse().with_context(|| format!("--user-header {name:?} is not a valid header name"))?,
+        )),
+        (None, None) => Ok(UserSource::Body),
+    }
+}
+
+/// Returns the address of the HTTP API. Every address except loopback requires an admin key.
+fn listen_address(settings: &ServerSettings) -> anyhow::Result<SocketAddr> {
+    let listen = settings.listen.as_deref().expect("has a default");
+    let listen: SocketAddr = listen.parse().with_context(|| {
+        format!("--listen {listen:?} is not an IP address and a port, such as 127.0.0.1:8080 or [::1]:8080")
+    })?;
+    match settings.admin_key.as_ref().map(Redacted::reveal) {
+        Some(key) if key.len() < 16 || !key.bytes().all(|b| b.is_ascii_graphic()) => bail!(
+            "--admin-key must have at least 16 characters. Clients send it in a header, so only ASCII letters, digits \
+             and punctuation are allowed"
+        ),
+        None if !listen.ip().is_loopback() => bail!(
+            "without an admin key, anyone who can reach {listen} could create campaigns: set --admin-key (or \
+             DIBS_ADMIN_KEY), or listen on 127.0.0.1"
+        ),
+        _ => Ok(listen),
+    }
+}
+
+/// Collects Kafka broker settings from a file, from `NAME=VALUE` texts and from the listen address.
+///
+/// If a name occurs more than once, the last value applies.
+pub fn kafka_settings(
+    file: Option<&Path>,
+    pairs: &[impl AsRef<str>],
+    listen: Option<&str>,
+) -> anyhow::Result<Vec<(String, String)>> {
+    let mut settings = Vec::new();
+    if let Some(file) = file {
+        settings.extend(Properties::parse(&text_file::read(file)?));
+    }
+    for (number, pair) in (1..).zip(pairs) {
+        // The error does not quote the text, because it may contain a password.
+        let (name, value) = pair
+            .as_ref()
+            .split_once('=')
+            .with_context(|| format!("Kafka setting {number} on the command line is not NAME=VALUE"))?;
+        settings.push((name.trim().to_owned(), value.trim().to_owned()));
+    }
+    if let Some(listen) = listen {
+        settings.push(("listeners".to_owned(), format!("PLAINTEXT://{listen}")));
+    }
+    Ok(settings)
+}
+
+/// Validates the Kafka settings of a server. Returns `None` if there are none.
+fn broker_config(settings: &[(String, String)]) -> anyhow::Result<Option<BrokerConfig>> {
+    if settings.is_empty() {
+        return Ok(None);
+    }
+    if !settings.iter().any(|(name, _)| name == "listeners") {
+        bail!(
+            "Kafka settings need an address for Kafka clients: set --kafka-listen or the setting listeners"
+        );
+    }
+    let config = BrokerConfig::new(settings.iter().map(|(name, value)| (name, value)))?;
+    if let Some(open) = config.listeners.iter().find(|l| !l.is_loopback() && !l.protocol.sasl) {
+        bail!(
+            "anyone who can reach {open} could write commands to {CLAIMS_TOPIC}, for example to create or close \
+             campaigns: listen on 127.0.0.1, or require a login (a SASL_SSL listener)"
+        );
+    }
+    Ok(Some(config))
+}
+
+/// Returns the password for the ledger, from a setting or from a file.
+pub fn ledger_password(text: Option<&str>, file: Option<&Path>) -> anyhow::Result<Option<String>> {
+    match (text, file) {
+        (Some(_), Some(_)) => bail!("--ledger-password and --ledger-password-file exclude each other"),
+        (text, None) => Ok(text.map(str::to_owned)),
+        (None, Some(file)) => Ok(Some(text_file::read(file)?.trim_end_matches(['\r', '\n']).to_owned())),
+    }
+}
+
+/// Parses `500`, `500/s` or `unlimited`. Returns coupons per second, or `None` for no limit.
+fn parse_issue_rate(text: &str) -> anyhow::Result<Option<u64>> {
+    if text == "unlimited" {
+        return Ok(None);
+    }
+    match text.strip_suffix("/s").unwrap_or(text).parse() {
+        Ok(rate) if rate > 0 => Ok(Some(rate)),
+        _ => {
+            bail!("--issue-rate {text:?} is not a number of coupons per second, such as 500/s, or unlimited")
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn error_of(settings: ServerSettings) -> String {
+        ServerConfig::new(settings).map(|_| ()).unwrap_err().to_string()
+    }
+
+    #[test]
+    fn public_addresses_require_a_strong_admin_key() {
+        let public = ServerSettings { listen: Some("0.0.0.0:8080".into()), ..Default::default() };
+        assert!(error_of(public.clone()).contains("set --admin-key"));
+        let strong =
+            ServerSettings { admin_key: Some("0123456789abcdef".to_owned().into()), ..public.clone() };
+        assert!(ServerConfig::new(strong).is_ok());
+        let weak = ServerSettings { admin_key: Some("short".to_owned().into()), ..public };
+        assert!(error_of(weak).contains("at least 16"));
+    }
+
+    #[test]
+    fn demo_users_need_a_loopback_address_and_exclude_real_users() {
+        let demo = ServerSettings { demo_users: true, ..Default::default() };
+        assert!(ServerConfig::new(demo.clone()).is_ok());
+        let public = ServerSettings {
+            listen: Some("0.0.0.0:8080".into()),
+            admin_key: Some("0123456789abcdef".to_owned().into()),
+            ..demo.clone()
+        };
+        assert!(error_of(public).contains("Listen on 127.0.0.1"));
+        assert!(error_of(ServerSettings { user_header: Some("x-user".into()), ..demo }).contains("excludes"));
+    }
+
+    #[test]
+    fn errors_contain_an_example_of_a_valid_value() {
+        let rate = ServerSettings { issue_rate: Some("fast".into()), ..Default::default() };
+        assert!(error_of(rate).contains("such as 500/s"));
+        let kafka =
+            |pair: &str| ServerSettings { kafka_set: vec![pair.to_owned().into()], ..Default::default() };
+        assert!(error_of(kafka("num.partitions=4")).contains("--kafka-listen"));
+        assert!(error_of(kafka("num.partitions")).contains("NAME=VALUE"));
+        assert!(error_of(kafka("listeners=PLAINTEXT://dibs.example.com:0")).contains("127.0.0.1"));
+        assert!(
+            ServerConfig::new(kafka("listeners=PLAINTEXT://[::1]:0")).unwrap().kafka.listeners.len() == 1
+        );
+        let listen = ServerSettings { listen: Some("localhost".into()), ..Default::default() };
+        assert!(error_of(listen).contains("127.0.0.1:8080"));
+        assert_eq!(parse_issue_rate("500/s").unwrap(), Some(500));
+        assert_eq!(parse_issue_rate("unlimited").unwrap(), None);
+    }
+
+    #[test]
+    fn flags_override_the_file_and_the_file_overrides_defaults() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("dibs.toml");
+        std::fs::write(&file, "listen = \"127.0.0.1:1\"\nissue_rate = \"7\"\n").unwrap();
+        let flags = ServerSettings { listen: Some("127.0.0.1:2".into()), ..Default::default() };
+        let source = ConfigSource { settings: flags, config: Some(file.clone()) };
+        let config = source.load().unwrap().validated;
+        assert_eq!(config.listen.port(), 2);
+        assert_eq!(config.flow.issue_rate, Some(7));
+        assert_eq!(config.connections, 16_384);
+        std::fs::write(&file, "lisen = \"127.0.0.1:1\"\n").unwrap();
+        let error = format!("{:#}", source.read().unwrap_err());
+        assert!(error.contains("lisen"), "{error}");
+    }
+}

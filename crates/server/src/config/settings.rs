@@ -1,0 +1,326 @@
+//! The settings of `dibs serve` as given by flags, variables or the configuration file.
+
+use std::{collections::BTreeSet, path::PathBuf};
+
+use dibs_flow::FlowConfig;
+use dibs_http::Timeouts;
+use dibs_ledger::ServerOptions;
+use serde::{Deserialize, Serialize};
+
+use super::redacted::{KafkaSetting, LedgerSetting, Redacted};
+
+/// How `--log` begins if it names a Kafka cluster, and not a folder.
+pub const CLUSTER_SCHEME: &str = "kafka://";
+
+/// Settings of a server, not validated. `None` if a setting is not given.
+#[derive(clap::Args, Deserialize, Serialize, Default, Clone, Debug)]
+#[serde(deny_unknown_fields)]
+pub struct ServerSettings {
+    /// Folder for all data: the log, snapshots, the secret and the ledger [default: dibs-data]
+    #[arg(long, env = "DIBS_DATA", value_name = "DIR")]
+    pub data: Option<PathBuf>,
+
+    /// Where the log is: a folder, or a Kafka cluster as kafka://HOST:PORT,HOST:PORT,... [default: the data folder]
+    #[arg(long, env = "DIBS_LOG", value_name = "DIR|URL")]
+    pub log: Option<String>,
+
+    /// File with settings for the connection to the Kafka cluster, in the format of Kafka's client.properties
+    #[arg(long, env = "DIBS_LOG_CONFIG", value_name = "FILE")]
+    pub log_config: Option<PathBuf>,
+
+    /// Address of the HTTP API. Port 0 selects a free port [default: 127.0.0.1:8080]
+    #[arg(long, env = "DIBS_LISTEN", value_name = "ADDR:PORT")]
+    pub listen: Option<String>,
+
+    /// Address for Kafka clients, such as 127.0.0.1:9092. Port 0 selects a free port [default: no Kafka clients]
+    #[arg(long, env = "DIBS_KAFKA_LISTEN", value_name = "HOST:PORT")]
+    pub kafka_listen: Option<String>,
+
+    /// Broker setting for Kafka clients, named as in Apache Kafka, such as num.partitions=4. Can be repeated
+    #[arg(long, value_name = "NAME=VALUE")]
+    #[serde(default)]
+    pub kafka_set: Vec<KafkaSetting>,
+
+    /// File with broker settings for Kafka clients, in the format of Kafka's server.properties
+    #[arg(long, env = "DIBS_KAFKA_CONFIG", value_name = "FILE")]
+    pub kafka_config: Option<PathBuf>,
+
+    /// Create a user with a password for SCRAM logins of Kafka clients, such as
+    /// SCRAM-SHA-512=[name=alice,password=secret]. Can be repeated
+    #[arg(long, value_name = "MECHANISM=[…]")]
+    #[serde(default)]
+    pub kafka_add_scram: Vec<Redacted>,
+
+    /// Database of issued coupons: sqlite:PATH, postgres://USER@HOST/DATABASE or mysql://USER@HOST/DATABASE [default:
+    /// ledger.db in the data folder]
+    #[arg(long, env = "DIBS_LEDGER", value_name = "URL", hide_env_values = true)]
+    pub ledger: Option<LedgerSetting>,
+
+    /// Password for the ledger. Other users of this machine can see flags, so use the variable or a file
+    #[arg(long, env = "DIBS_LEDGER_PASSWORD", value_name = "TEXT", hide_env_values = true)]
+    pub ledger_password: Option<Redacted>,
+
+    /// File with the password for the ledger
+    #[arg(long, env = "DIBS_LEDGER_PASSWORD_FILE", value_name = "FILE", conflicts_with = "ledger_password")]
+    pub ledger_password_file: Option<PathBuf>,
+
+    /// Maximum number of connections to a database server, whatever the number of partitions [default: 4]
+    #[arg(long, env = "DIBS_LEDGER_CONNECTIONS", value_name = "N")]
+    pub ledger_connections: Option<usize>,
+
+    /// How much longer than a small transaction a large one may take in a database server. Dibs writes fewer coupons at
+    /// once if it takes longer. 0 uses the full speed of the server [default: 25]
+    #[arg(long, env = "DIBS_LEDGER_LATENCY_MS", value_name = "MS")]
+    pub ledger_latency_ms: Option<u64>,
+
+    /// Where events such as "issued" and "sold_out" go: a topic, or a webhook as https://... With "off" they stay in the
+    /// ledger's outbox table, for a relay of your own [default: dibs.coupons]
+    #[arg(long, env = "DIBS_EVENTS", value_name = "TOPIC|URL|off")]
+    pub events: Option<String>,
+
+    /// Record key of events: user or campaign. Events with the same key stay in order [default: user]
+    #[arg(long, env = "DIBS_EVENT_KEY", value_name = "user|campaign")]
+    pub event_key: Option<String>,
+
+    /// File with the secret that signs webhooks: whsec_ and a key in base64 (Standard Webhooks). While you replace it, the
+    /// file has both
+    #[arg(long, env = "DIBS_WEBHOOK_SECRET_FILE", value_name = "FILE")]
+    pub webhook_secret_file: Option<PathBuf>,
+
+    /// File with certificates of authorities that the webhook may use, in PEM [default: those of the system]
+    #[arg(long, env = "DIBS_WEBHOOK_CA_FILE", value_name = "FILE")]
+    pub webhook_ca_file: Option<PathBuf>,
+
+    /// File with the definitions of sagas, in TOML. `dibs saga check FILE` validates it [default: no sagas]
+    #[arg(long, env = "DIBS_SAGAS", value_name = "FILE")]
+    pub sagas: Option<PathBuf>,
+
+    /// File with the name, logo, colour and texts of the shop on its event pages, in TOML [default: only the campaign's title]
+    #[arg(long, env = "DIBS_EVENT_PAGE", value_name = "FILE")]
+    pub event_page: Option<PathBuf>,
+
+    /// API key with all permissions: at least 16 ASCII characters without spaces. Required unless the server listens
+    /// on a loopback address
+    #[arg(long, env = "DIBS_ADMIN_KEY", value_name = "KEY", hide_env_values = true)]
+    pub admin_key: Option<Redacted>,
+
+    /// HTTP header that contains the user's ID. Use it only behind a gateway that sets this header
+    #[arg(long, env = "DIBS_USER_HEADER", value_name = "NAME")]
+    pub user_header: Option<String>,
+
+    /// Give each browser that opens an event page a user of its own, by a cookie. For trials on this machine: only with a
+    /// loopback address
+    #[arg(long, env = "DIBS_DEMO_USERS")]
+    #[serde(default)]
+    pub demo_users: bool,
+
+    /// File with the public keys that verify users' JWTs: a JWKS, or a PEM public key or certificate
+    #[arg(long, env = "DIBS_JWT_KEY", value_name = "FILE")]
+    pub jwt_key: Option<PathBuf>,
+
+    /// File with the HS256 secret that verifies users' JWTs, at least 32 bytes. Replaces --jwt-key
+    #[arg(long, env = "DIBS_JWT_HMAC_SECRET_FILE", value_name = "FILE")]
+    pub jwt_hmac_secret_file: Option<PathBuf>,
+
+    /// Required issuer (iss) of users' JWTs, or several with commas between them [default: any]
+    #[arg(long, env = "DIBS_JWT_ISSUER", value_name = "TEXT")]
+    pub jwt_issuer: Option<String>,
+
+    /// Required audience (aud) of users' JWTs, or several with commas, such as those of website and app [default: JWTs with an audience are refused]
+    #[arg(long, env = "DIBS_JWT_AUDIENCE", value_name = "TEXT")]
+    pub jwt_audience: Option<String>,
+
+    /// Web pages of other sites that may use the API, such as https://shop.example.com. Separate several with commas [default:
+    /// none]
+    #[arg(long, env = "DIBS_ALLOW_ORIGIN", value_name = "ORIGIN", value_delimiter = ',')]
+    #[serde(default)]
+    pub allow_origin: Vec<String>,
+
+    /// Number of partitions for claims, 1 to 1000. Cannot be changed after the first start [default: 1]
+    #[arg(long, env = "DIBS_PARTITIONS", value_name = "N")]
+    pub partitions: Option<u32>,
+
+    /// Maximum number of coupons written to the ledger per second, such as 500/s, or "unlimited" [default: unlimited]
+    #[arg(long, env = "DIBS_ISSUE_RATE", value_name = "N/s")]
+    pub issue_rate: Option<String>,
+
+    /// Longest time in milliseconds for which coupons are written to the ledger later during a rush, so that claims are
+    /// answered faster [default: 5000]
+    #[arg(long, env = "DIBS_ISSUE_DELAY_MS", value_name = "MS")]
+    pub issue_delay_ms: Option<u64>,
+
+    /// Redis that lets the nodes of a cluster share the limit of claims in flight: redis://HOST:PORT,
+    /// redis-sentinel://HOST:PORT?sentinelServiceName=NAME or redis-cluster://HOST:PORT
+    #[arg(long, env = "DIBS_GATE", value_name = "URL", hide_env_values = true)]
+    pub gate: Option<Redacted>,
+
+    /// Maximum number of unanswered commands per partition. Further requests get status 429 [default: 65536]
+    #[arg(long, env = "DIBS_IN_FLIGHT", value_name = "N")]
+    pub in_flight: Option<usize>,
+
+    /// Milliseconds that a claim may wait for earlier claims to be decided. Then it gets status 429 [default: 3000]
+    #[arg(long, env = "DIBS_HOLD_MS", value_name = "MS")]
+    pub hold_ms: Option<u64>,
+
+    /// Maximum number of open connections. Further clients wait until one is closed [default: 16384]
+    #[arg(long, env = "DIBS_CONNECTIONS", value_name = "N")]
+    pub connections: Option<usize>,
+
+    /// Maximum number of connections that watch a campaign (event streams) [default: 3/4 of --connections]
+    #[arg(long, env = "DIBS_EVENT_STREAMS", value_name = "N")]
+    pub event_streams: Option<usize>,
+
+    /// Milliseconds in which the first request of a connection must arrive. Later, the connection is closed after 6 times as long
+    /// without a request [default: 15000]
+    #[arg(long, env = "DIBS_IDLE_MS", value_name = "MS")]
+    pub idle_ms: Option<u64>,
+
+    /// Milliseconds in which the body of a request must arrive [default: 10000]
+    #[arg(long, env = "DIBS_BODY_MS", value_name = "MS")]
+    pub body_ms: Option<u64>,
+
+    /// Milliseconds in which the body of a code import must arrive [default: 300000]
+    #[arg(long, env = "DIBS_IMPORT_MS", value_name = "MS")]
+    pub import_ms: Option<u64>,
+
+    /// Largest size in MB of the topic dibs.presses, which records every answered claim. 0 records none [default: 1024]
+    #[arg(long, env = "DIBS_PRESS_MB", value_name = "MB")]
+    pub press_mb: Option<u64>,
+
+    /// Days after which recorded presses are deleted [default: 30]
+    #[arg(long, env = "DIBS_PRESS_DAYS", value_name = "DAYS")]
+    pub press_days: Option<u64>,
+
+    /// Erase the user ids of a campaign this many days after it has closed. The server pauses for this, about once a day at most
+    /// [default: never]
+    #[arg(long, env = "DIBS_ERASE_AFTER_DAYS", value_name = "DAYS")]
+    pub erase_after_days: Option<u16>,
+
+    /// Begin that pause within an hour after this time of day, such as 04:00+09:00 [default: at any quiet time]
+    #[arg(long, env = "DIBS_ERASE_AT", value_name = "TIME")]
+    pub erase_at: Option<String>,
+
+    /// Secret from which coupon codes and receipts are made, 64 hexadecimal digits [default: secret.key in the data
+    /// folder, created at the first start]
+    #[arg(long, env = "DIBS_SECRET", value_name = "HEX", hide_env_values = true)]
+    pub secret: Option<Redacted>,
+
+    /// File with the secret. All nodes of a cluster need the same one
+    #[arg(long, env = "DIBS_SECRET_FILE", value_name = "FILE", conflicts_with = "secret")]
+    pub secret_file: Option<PathBuf>,
+}
+
+impl ServerSettings {
+    /// Takes each setting that is not given from `fallback`.
+    pub(crate) fn or(self, fallback: ServerSettings) -> ServerSettings {
+        ServerSettings {
+            data: self.data.or(fallback.data),
+            log: self.log.or(fallback.log),
+            log_config: self.log_config.or(fallback.log_config),
+            listen: self.listen.or(fallback.listen),
+            kafka_listen: self.kafka_listen.or(fallback.kafka_listen),
+            kafka_config: self.kafka_config.or(fallback.kafka_config),
+            kafka_set: if self.kafka_set.is_empty() { fallback.kafka_set } else { self.kafka_set },
+            kafka_add_scram: [self.kafka_add_scram, fallback.kafka_add_scram].concat(),
+            ledger: self.ledger.or(fallback.ledger),
+            ledger_password: self.ledger_password.or(fallback.ledger_password),
+            ledger_password_file: self.ledger_password_file.or(fallback.ledger_password_file),
+            ledger_connections: self.ledger_connections.or(fallback.ledger_connections),
+            ledger_latency_ms: self.ledger_latency_ms.or(fallback.ledger_latency_ms),
+            events: self.events.or(fallback.events),
+            event_key: self.event_key.or(fallback.event_key),
+            webhook_secret_file: self.webhook_secret_file.or(fallback.webhook_secret_file),
+            webhook_ca_file: self.webhook_ca_file.or(fallback.webhook_ca_file),
+            sagas: self.sagas.or(fallback.sagas),
+            event_page: self.event_page.or(fallback.event_page),
+            admin_key: self.admin_key.or(fallback.admin_key),
+            user_header: self.user_header.or(fallback.user_header),
+            demo_users: self.demo_users || fallback.demo_users,
+            jwt_key: self.jwt_key.or(fallback.jwt_key),
+            jwt_hmac_secret_file: self.jwt_hmac_secret_file.or(fallback.jwt_hmac_secret_file),
+            jwt_issuer: self.jwt_issuer.or(fallback.jwt_issuer),
+            jwt_audience: self.jwt_audience.or(fallback.jwt_audience),
+            allow_origin: if self.allow_origin.is_empty() {
+                fallback.allow_origin
+            } else {
+                self.allow_origin
+            },
+            partitions: self.partitions.or(fallback.partitions),
+            issue_rate: self.issue_rate.or(fallback.issue_rate),
+            issue_delay_ms: self.issue_delay_ms.or(fallback.issue_delay_ms),
+            gate: self.gate.or(fallback.gate),
+            in_flight: self.in_flight.or(fallback.in_flight),
+            hold_ms: self.hold_ms.or(fallback.hold_ms),
+            connections: self.connections.or(fallback.connections),
+            event_streams: self.event_streams.or(fallback.event_streams),
+            idle_ms: self.idle_ms.or(fallback.idle_ms),
+            body_ms: self.body_ms.or(fallback.body_ms),
+            import_ms: self.import_ms.or(fallback.import_ms),
+            press_mb: self.press_mb.or(fallback.press_mb),
+            press_days: self.press_days.or(fallback.press_days),
+            erase_after_days: self.erase_after_days.or(fallback.erase_after_days),
+            erase_at: self.erase_at.or(fallback.erase_at),
+            secret: self.secret.or(fallback.secret),
+            secret_file: self.secret_file.or(fallback.secret_file),
+        }
+    }
+
+    /// Fills in the defaults.
+    pub fn with_defaults(mut self) -> ServerSettings {
+        let flow = FlowConfig::default();
+        let folder = self.log.as_deref().filter(|log| !log.starts_with(CLUSTER_SCHEME));
+        let data = self.data.get_or_insert_with(|| folder.unwrap_or("dibs-data").into()).clone();
+        self.listen.get_or_insert_with(|| "127.0.0.1:8080".into());
+        self.ledger.get_or_insert_with(|| data.join("ledger.db").to_string_lossy().into_owned().into());
+        self.ledger_connections.get_or_insert(ServerOptions::default().connections);
+        self.ledger_latency_ms.get_or_insert(25);
+        self.events.get_or_insert_with(|| "dibs.coupons".into());
+        self.event_key.get_or_insert_with(|| "user".into());
+        self.partitions.get_or_insert(flow.partitions);
+        self.issue_rate.get_or_insert_with(|| "unlimited".into());
+        self.issue_delay_ms.get_or_insert(flow.issue_delay.as_millis() as u64);
+        self.in_flight.get_or_insert(flow.in_flight);
+        self.hold_ms.get_or_insert(flow.gate_wait.as_millis() as u64);
+        let connections = *self.connections.get_or_insert(16_384);
+        self.event_streams.get_or_insert(connections.saturating_mul(3) / 4);
+        self.press_mb.get_or_insert(1_024);
+        self.press_days.get_or_insert(30);
+        let timeouts = Timeouts::default();
+        self.idle_ms.get_or_insert(timeouts.idle.as_millis() as u64);
+        self.body_ms.get_or_insert(timeouts.body.as_millis() as u64);
+        self.import_ms.get_or_insert(timeouts.import.as_millis() as u64);
+        self
+    }
+
+    /// Returns the settings as a configuration file, without secrets.
+    pub fn to_toml(&self) -> anyhow::Result<String> {
+        // Texts, numbers and lists of JSON are valid TOML, but for one control character.
+        let values = serde_json::to_value(self)?;
+        let set = values.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());
+        Ok(set.map(|(name, value)| format!("{name} = {value}\n").replace('\x7f', "\\u007f")).collect())
+    }
+
+    /// Returns the names of the settings whose values differ from those in `other`.
+    pub(crate) fn differences(&self, other: &ServerSettings) -> BTreeSet<String> {
+        // TOML cannot contain a path that is not UTF-8. Then only the secrets below are compared.
+        let table = |settings: &ServerSettings| -> toml::Table {
+            settings.to_toml().ok().and_then(|text| text.parse().ok()).unwrap_or_default()
+        };
+        let (ours, theirs) = (table(self), table(other));
+        let names = ours.keys().chain(theirs.keys());
+        let mut different: BTreeSet<String> =
+            names.filter(|name| ours.get(*name) != theirs.get(*name)).cloned().collect();
+        // All secrets have the same text in the tables, so they are compared here.
+        let secrets = [
+            ("admin_key", self.admin_key != other.admin_key),
+            ("ledger", self.ledger != other.ledger),
+            ("ledger_password", self.ledger_password != other.ledger_password),
+            ("secret", self.secret != other.secret),
+            ("kafka_set", self.kafka_set != other.kafka_set),
+            ("kafka_add_scram", self.kafka_add_scram != other.kafka_add_scram),
+        ];
+        different
+            .extend(secrets.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name.to_owned()));
+        different
+    }
+}

@@ -1,0 +1,203 @@
+//! The data folder: its lock, log, secret and file permissions.
+
+use std::{
+    collections::BTreeMap,
+    os::unix::fs::{MetadataExt, PermissionsExt},
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use anyhow::{Context, anyhow, bail};
+use dibs_broker::OwnedTopic;
+use dibs_cluster::COPIED_TOPICS_FILE;
+use dibs_erasure::Eraser;
+use dibs_flow::{CLAIMS_TOPIC, CODES_TOPIC, SETTINGS_TOPIC};
+use dibs_keys::Secret;
+use dibs_log::{
+    Damage, DiskStorage, OpenError, STORE_FILES, Store, StoreConfig, TOPICS_FILE, batch::DEAD_LETTER_SUFFIX,
+};
+use dibs_sql::DatabaseUrl;
+
+use crate::ledger::outbox_of;
+
+const SECRET_FILE: &str = "secret.key";
+/// Files that need private permissions of their own, because operators copy them out of the data folder.
+const PRIVATE_FILES: [&str; 2] = [SECRET_FILE, "scram.credentials"];
+
+/// Opens a data folder and locks it for this process. Creates the folder if it does not exist.
+///
+/// `topic_defaults` are Kafka topic settings. They apply to topics that do not set them.
+pub fn open(folder: &Path, topic_defaults: BTreeMap<String, String>) -> anyhow::Result<Arc<Store>> {
+    open_with(folder, StoreConfig { defaults: topic_defaults, ..StoreConfig::default() })
+}
+
+/// Opens the data folder of a node in a cluster. If its copy of the log is damaged, deletes it: the node makes a new one.
+pub(crate) fn open_copy(folder: &Path) -> anyhow::Result<Arc<Store>> {
+    let config = || StoreConfig { sync_writes: false, ..StoreConfig::default() };
+    match open_with(folder, config()) {
+        Err(error)
+            if matches!(error.downcast_ref(), Some(OpenError::Damaged(_)))
+                && folder.join(COPIED_TOPICS_FILE).is_file() =>
+        {
+            tracing::warn!("{error:#}. Perhaps the power was cut. The log is copied from the cluster again");
+            delete_copy(folder).with_context(|| format!("cannot delete the copy in {}", folder.display()))?;
+            open_with(folder, config())
+        }
+        opened => opened,
+    }
+}
+
+/// Deletes the topics, and the files that describe them. Leaves the files of other programs.
+fn delete_copy(folder: &Path) -> std::io::Result<()> {
+    for entry in folder.read_dir()? {
+        let path = entry?.path();
+        let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        if path.is_dir() && name.starts_with("dibs.") {
+            std::fs::remove_dir_all(path)?;
+        } else if STORE_FILES.contains(&&*name) || name == COPIED_TOPICS_FILE || name.ends_with(".snapshot") {
+            std::fs::remove_file(path)?;
+        }
+    }
+    Ok(())
+}
+
+fn open_with(folder: &Path, config: StoreConfig) -> anyhow::Result<Arc<Store>> {
+    let store = open_while_converted(folder, config)?;
+    // Checked under the lock of the store, so that no conversion is committed afterwards.
+    let conversion = dibs_backup::Conversion::of(folder);
+    conversion.discard()?;
+    if conversion.is_committed() {
+        bail!(
+            "`dibs erase` has not finished in {}. Start the server, or run the same command again",
+            folder.display()
+        );
+    }
+    Ok(store)
+}
+
+/// Opens a data folder, also if `dibs erase` has not finished in it.
+fn open_while_converted(folder: &Path, config: StoreConfig) -> anyhow::Result<Arc<Store>> {
+    if folder.starts_with("~") {
+        bail!(
+            "{} is not your home folder: a shell replaces ~ only at the start of an argument, and files and variables \
+             need the whole path",
+            folder.display()
+        );
+    }
+    let storage = DiskStorage::new(folder)
+        .with_context(|| format!("cannot use the data folder {}", folder.display()))?;
+    let store = Store::open(Arc::new(storage), config)
+        .with_context(|| format!("cannot open the log in {}", folder.display()))?;
+    dibs_backup::take_over(folder).context("cannot take over the copy")?;
+    for found in store.recovery() {
+        tracing::debug!(?found, "recovered");
+    }
+    store.start_verifier(report_verification).context("cannot start the thread that verifies the log")?;
+    Ok(Arc::new(store))
+}
+
+/// Logs the result of the background verification. `None` means that the whole log is intact.
+fn report_verification(damage: Option<&Damage>) {
+    match damage {
+        Some(damage) => {
+            tracing::error!("the log is damaged: {damage}. Restore the data folder from a backup")
+        }
+        None => tracing::debug!("the whole log was read and is intact"),
+    }
+}
+
+/// Opens the data folder of an existing `dibs serve` installation. Fails if there is none, and creates nothing.
+pub fn open_existing(folder: &Path) -> anyhow::Result<Arc<Store>> {
+    let missing = |name: &str| anyhow!("{} is not a Dibs data folder: {name} is missing", folder.display());
+    if !folder.join(TOPICS_FILE).is_file() {
+        return Err(missing(TOPICS_FILE));
+    }
+    let store = open(folder, BTreeMap::new())?;
+    let has_claims = store.topic(CLAIMS_TOPIC).is_some();
+    has_claims.then_some(store).ok_or_else(|| missing(CLAIMS_TOPIC))
+}
+
+/// Returns what erases in a data folder and in its ledger.
+pub fn eraser(folder: &Path, url: DatabaseUrl, password: Option<String>) -> Eraser {
+    Eraser {
+        folder: folder.to_owned(),
+        open: open_existing,
+        open_while_converted: |folder| open_while_converted(folder, StoreConfig::default()),
+        outbox: outbox_of(&url, None),
+        url,
+        password,
+    }
+}
+
+/// Returns the installation's secret: `configured`, or the secret in the data folder.
+///
+/// Creates a random secret in a new data folder.
+pub fn load_secret(store: &Store, configured: Option<Secret>) -> anyhow::Result<Secret> {
+    if let Some(secret) = configured {
+        return Ok(secret);
+    }
+    if let Some(bytes) = store.get(SECRET_FILE).context("cannot read the secret")? {
+        let text = String::from_utf8_lossy(&bytes);
+        return Secret::from_hex(&text)
+            .with_context(|| format!("{SECRET_FILE} in the data folder is damaged"));
+    }
+    if store.topics().iter().any(|(name, _)| name == CLAIMS_TOPIC) {
+        bail!(
+            "the data folder contains claims, but {SECRET_FILE} is missing. Restore the file or set --secret; a new \
+             secret would change every coupon code"
+        );
+    }
+    let mut bytes = [0; 32];
+    getrandom::fill(&mut bytes).context("cannot get random bytes from the operating system")?;
+    let secret = Secret::new(bytes);
+    store
+        .put(SECRET_FILE, format!("{}\n", secret.to_hex()).as_bytes())
+        .with_context(|| format!("cannot write {SECRET_FILE}"))?;
+    Ok(secret)
+}
+
+/// Returns the topics of `dibs serve` with the access that Kafka clients have to them.
+///
+/// Clients may append claims only while a server decides them (`is_serving`).
+pub fn own_topics(is_serving: bool) -> Vec<OwnedTopic> {
+    let dead_letters = format!("{CLAIMS_TOPIC}{DEAD_LETTER_SUFFIX}");
+    let topic = |name: &str, read, produce| OwnedTopic { topic: name.to_owned(), read, produce };
+    vec![
+        topic(CLAIMS_TOPIC, true, is_serving),
+        topic(CODES_TOPIC, true, false),
+        topic(&dead_letters, true, false),
+        topic(SETTINGS_TOPIC, false, false),
+    ]
+}
+
+/// Logs a warning for the data folder and each private file that other users of the machine can access.
+///
+/// `files` are further files with secrets or personal data. Dibs creates private files, but never changes the mode of
+/// existing ones. That is the operator's decision.
+pub(crate) fn warn_of_shared_files(folder: &Path, files: &[PathBuf]) {
+    const CONTENT: &str = "which contains secrets or personal data";
+    let folder_is_shared = is_shared(folder);
+    if folder_is_shared {
+        tracing::warn!("other users can access {0}, {CONTENT}: run `chmod -R go-rwx {0}`", folder.display());
+    }
+    let private = PRIVATE_FILES.map(|name| folder.join(name));
+    let all = files.iter().chain(&private);
+    // The command for the folder also changes the files in it.
+    for file in all.filter(|file| is_shared(file) && !(folder_is_shared && file.starts_with(folder))) {
+        // The server writes the folder, so they have the same owner. It could not read a private file of somebody else.
+        let chown = match (owner(folder), owner(file)) {
+            (Some(own), Some(other)) if own != other => format!("chown {own} {} && ", file.display()),
+            _ => String::new(),
+        };
+        tracing::warn!("other users can access {0}, {CONTENT}: run `{chown}chmod 600 {0}`", file.display());
+    }
+}
+
+fn owner(path: &Path) -> Option<u32> {
+    std::fs::metadata(path).ok().map(|metadata| metadata.uid())
+}
+
+/// Whether the mode of a file or folder grants any access to group or others.
+fn is_shared(path: &Path) -> bool {
+    std::fs::metadata(path).is_ok_and(|metadata| metadata.permissions().mode() & 0o077 != 0)
+}

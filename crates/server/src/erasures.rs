@@ -1,0 +1,287 @@
+//! When a running server erases: on request, or at the end of the retention period (docs/decisions/0024).
+//!
+//! A server with its own log stops its services first. A node of a cluster erases on a thread, and all nodes pause when it has replaced
+//! the log.
+
+use std::{fs, os::unix::net::UnixListener, time::Duration};
+
+use anyhow::{Context, bail, ensure};
+use dibs_decide::Summary;
+use dibs_erasure::{
+    ClusterErasure, ClusterSettings, Erased, Eraser, Erasure, Progress, QUIET_MINUTES, Request,
+    erase_in_cluster,
+};
+use dibs_flow::{Flow, now};
+use dibs_http::App;
+use dibs_ledger::{AnyLedger, Ledger};
+use dibs_model::Timestamp;
+use metrics::{counter, gauge};
+use tokio::{
+    sync::oneshot,
+    time::{sleep, timeout},
+};
+
+use crate::{
+    config::{Retention, ServerConfig},
+    data,
+    error::message,
+    socket::{self, Asker},
+};
+
+/// Time between two searches for campaigns whose retention period has ended.
+const INTERVAL: Duration = Duration::from_secs(5);
+/// Shortest time between two pauses that nobody has asked for. Less than a day, so that each night has one.
+const REST_SECONDS: u32 = 23 * 3_600;
+/// Shortest time between two attempts to finish an interrupted erasure in a cluster.
+const RETRY_SECONDS: u32 = 600;
+
+/// The erasures of a server.
+pub(crate) struct Erasures {
+    eraser: Eraser,
+    listener: Option<UnixListener>,
+    retention: Option<Retention>,
+    progress: Progress,
+    rests_until: Timestamp,
+    /// `None` if the log is in the data folder.
+    cluster: Option<ClusterSettings>,
+    /// The erasure that this node runs in its cluster. It lasts through the pause.
+    running: Option<oneshot::Receiver<(Task, anyhow::Result<Erased>)>>,
+    retries_at: Timestamp,
+}
+
+/// An erasure that has begun.
+struct Task {
+    request: Request,
+    /// `None` if nobody has asked for it.
+    asker: Option<Asker>,
+    at: Timestamp,
+}
+
+/// How an erasure begins.
+enum Begin {
+    /// Contains the lock that makes backups wait, and the next configuration.
+    Pause(fs::File, Box<ServerConfig>),
+    InCluster(Box<ClusterSettings>, Erasure),
+}
+
+/// An erasure for which the server stops its services.
+pub(crate) struct Pause {
+    task: Task,
+    _backups: fs::File,
+}
+
+impl Erasures {
+    pub(crate) fn new(config: &ServerConfig) -> Erasures {
+        Erasures {
+            eraser: eraser_of(config),
+            listener: None,
+            retention: config.retention,
+            progress: Progress::load(&config.data),
+            rests_until: Timestamp(0),
+            cluster: config.cluster.as_ref().map(|cluster| ClusterSettings {
+                client: cluster.client.clone(),
+                events: config.events.as_ref().map(|events| events.to.clone()),
+            }),
+            running: None,
+            retries_at: Timestamp(0),
+        }
+    }
+
+    /// Listens for `dibs erase`. The server must have locked its data folder.
+    pub(crate) fn listen(&mut self) {
+        match socket::listen(&self.eraser.folder) {
+            Ok(listener) => self.listener = Some(listener),
+            Err(error) => {
+                tracing::warn!(%error, "cannot open a Unix socket: stop this server for `dibs erase`")
+            }
+        }
+    }
+
+    /// Waits until the server must stop its services for an erasure. A node of a cluster never must: this function runs its erasures.
+    /// `next_config` makes the configuration with which the server continues afterwards.
+    pub(crate) async fn next(
+        &mut self,
+        flow: &Flow,
+        ledger: &AnyLedger,
+        app: &App,
+        next_config: impl Fn() -> anyhow::Result<ServerConfig>,
+    ) -> (Pause, ServerConfig) {
+        let mut reported = String::new();
+        loop {
+            if let Some(running) = &mut self.running {
+                let ended = running.await;
+                self.running = None;
+                // After a panic, the command gets no answer.
+                ended.into_iter().for_each(|(task, result)| self.conclude(task, result));
+            }
+            flow.replayed().await;
+            let (request, asker) = tokio::select! {
+                (request, asker) = self.asked() => (request, Some(asker)),
+                request = self.due(flow) => (request, None),
+                () = self.interrupted(flow) => (Request::default(), None),
+            };
+            let prepare = async {
+                check(&request, flow, ledger, app).await?;
+                let config = next_config().context("the server could not continue after its pause")?;
+                anyhow::Ok(match &self.cluster {
+                    Some(cluster) => Begin::InCluster(Box::new(cluster.clone()), select(&request, flow)?),
+                    None => Begin::Pause(self.eraser.hold_backups().await?, Box::new(config)),
+                })
+            };
+            let (prepared, task) = (prepare.await, Task { request, asker, at: now() });
+            match (prepared, task) {
+                (Ok(Begin::Pause(_backups, config)), task) => return (Pause { task, _backups }, *config),
+                (Ok(Begin::InCluster(cluster, erasure)), task) => self.spawn(task, *cluster, erasure),
+                (Err(error), Task { asker: Some(asker), .. }) => {
+                    asker.answer(Err(error.context("nothing was erased")))
+                }
+                (Err(error), _) if reported != message(&error) => {
+                    reported = message(&error);
+                    tracing::warn!("the erasure of old campaigns is postponed: {reported}");
+                }
+                (Err(_), _) => {}
+            }
+        }
+    }
+
+    /// Starts an erasure in the cluster. It needs a runtime of its own, because the pause ends that of the services.
+    fn spawn(&mut self, task: Task, cluster: ClusterSettings, erasure: Erasure) {
+        let (eraser, (done, running)) = (self.eraser.clone(), oneshot::channel());
+        let erase = move || {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+            let erasing = erase_in_cluster(cluster, &eraser, &erasure, &task.request);
+            let result = runtime.map_err(Into::into).and_then(|runtime| runtime.block_on(erasing));
+            // An error means that the node has stopped.
+            let _ = done.send((task, result));
+        };
+        match std::thread::Builder::new().name("dibs-erase".into()).spawn(erase) {
+            Ok(_) => self.running = Some(running),
+            Err(error) => tracing::error!(%error, "cannot start the thread of an erasure"),
+        }
+    }
+
+    /// Waits until an erasure in the cluster has ended half-way, and this node is the one to finish it.
+    async fn interrupted(&self, flow: &Flow) {
+        let Some(settings) = &self.cluster else { return std::future::pending().await };
+        let mut cluster = None;
+        loop {
+            sleep(INTERVAL).await;
+            if !flow.is_assigned(0) || now() < self.retries_at {
+                continue;
+            }
+            // Other parts of the node report a cluster that does not answer.
+            if cluster.is_none() {
+                cluster = ClusterErasure::connect(settings.client.clone()).await.ok();
+            }
+            if let Some(cluster) = &cluster
+                && cluster.is_interrupted().await.unwrap_or(false)
+            {
+                return;
+            }
+        }
+    }
+
+    async fn asked(&self) -> (Request, Asker) {
+        let Some(listener) = &self.listener else { return std::future::pending().await };
+        loop {
+            match socket::accept(listener).await {
+                Ok(asked) => return asked,
+                Err(error) => tracing::warn!("a request to erase is ignored: {error}"),
+            }
+            sleep(INTERVAL).await;
+        }
+    }
+
+    /// Waits until the retention period of a campaign has ended, and the time of day allows a pause.
+    async fn due(&self, flow: &Flow) -> Request {
+        let Some(retention) = self.retention else { return std::future::pending().await };
+        loop {
+            sleep(INTERVAL).await;
+            let (now, mut due) = (now(), 0);
+            let is_due =
+                |c: Summary| c.closes_at.plus_days(retention.days.into()) <= now && !self.progress.covers(c);
+            // In a cluster, one node erases for all. Only this node knows what it has erased.
+            for partition in flow.partitions().iter().filter(|_| flow.is_assigned(0)) {
+                due += partition.state().campaigns().iter().filter(|c| is_due(c.summary())).count();
+            }
+            gauge!("dibs_erasure_due_campaigns").set(due as f64);
+            if due > 0 && now >= self.rests_until && retention.allows_pause_at(now) {
+                return Request { after_days: Some(retention.days), ..Request::default() };
+            }
+        }
+    }
+
+    /// Erases, after the server has closed its log and its ledger. Returns when it can open them again.
+    pub(crate) async fn run(&mut self, pause: Pause) {
+        let result = self.eraser.erase(&pause.task.request).await;
+        self.conclude(pause.task, result);
+        while let Err(error) = self.eraser.finish_interrupted().await {
+            tracing::error!("{}", message(&error));
+            sleep(INTERVAL).await;
+        }
+    }
+
+    /// Reports the result, and notes when the next erasure may begin.
+    fn conclude(&mut self, Task { request, asker, at }: Task, result: anyhow::Result<Erased>) {
+        let asker = match asker {
+            Some(asker) if request.dry_run => return asker.answer(result),
+            asker => asker,
+        };
+        counter!("dibs_erasures_total", "result" => if result.is_ok() { "done" } else { "failed" })
+            .increment(1);
+        match &result {
+            Ok(erased) => {
+                let records: u64 = erased.report.values().map(|records| records.erased).sum();
+                let left: u64 = erased.report.values().map(|records| records.left).sum();
+                tracing::info!(records, left, ms = now().0 - at.0, "user ids were erased");
+            }
+            Err(error) => tracing::error!("{}", message(error)),
+        }
+        if let Some(days) = request.after_days.filter(|_| result.is_ok()) {
+            self.save(Progress { at: at.0, days });
+        }
+        match asker {
+            Some(asker) => asker.answer(result),
+            None if request.after_days.is_some() => self.rests_until = at.plus_seconds(REST_SECONDS),
+            None if result.is_err() => self.retries_at = now().plus_seconds(RETRY_SECONDS),
+            None => {}
+        }
+    }
+
+    fn save(&mut self, progress: Progress) {
+        self.progress = progress;
+        gauge!("dibs_erasure_due_campaigns").set(0);
+        progress.save(&self.eraser.folder);
+    }
+}
+
+/// Returns the eraser of a server's folder and ledger.
+pub(crate) fn eraser_of(config: &ServerConfig) -> Eraser {
+    data::eraser(&config.data, config.ledger.clone(), config.ledger_server.password.clone())
+}
+
+/// Selects the users by the states of a running node.
+fn select(request: &Request, flow: &Flow) -> anyhow::Result<Erasure> {
+    let states: Vec<_> = flow.partitions().iter().map(|partition| partition.state()).collect();
+    request.erasure(&states.iter().map(|state| &**state).collect::<Vec<_>>())
+}
+
+/// Refuses a pause that would disturb an event or have no result.
+async fn check(request: &Request, flow: &Flow, ledger: &AnyLedger, app: &App) -> anyhow::Result<()> {
+    if !flow.is_in_cluster() {
+        request.check_for_folder()?;
+        ensure!(
+            !request.dry_run,
+            "a server does not pause for a dry run. Try it on a copy from `dibs backup`"
+        );
+    }
+    // Another node may have closed the campaign a moment ago.
+    flow.catch_up(None).await?;
+    request.check_campaigns(|id| Some(flow.partition(id).state().campaign(id)?.summary()))?;
+    if let Some(id) = flow.next_opening(QUIET_MINUTES * 60) {
+        bail!("{id} opens within {QUIET_MINUTES} minutes. The server can pause after that");
+    }
+    ensure!(!app.is_in_rush(), "many people are claiming. The server can pause when the rush is over");
+    let position = timeout(INTERVAL, ledger.next_offset(0)).await.context("the ledger does not answer")?;
+    position.map(drop).context("the ledger is not available")
+}

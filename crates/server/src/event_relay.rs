@@ -1,0 +1,98 @@
+//! Publishes the outbox of the server's ledger, as `dibs relay` does for any service.
+
+use std::{thread::JoinHandle, time::Duration};
+
+use anyhow::Context;
+use dibs_client::{ClientConfig, Cluster, Properties};
+use dibs_flow::{CLAIMS_TOPIC, Flow};
+use dibs_ledger::{
+    lower_thread_priority,
+    outbox::{normalize_payload, record_of},
+};
+use dibs_relay::{KafkaTarget, Outbox, Relay, Target};
+use dibs_sql::DatabaseUrl as LedgerUrl;
+use tokio::sync::watch;
+
+use crate::{
+    config::{EventsConfig, is_webhook, webhook},
+    error::InvalidConfig,
+    event_topic::event_source,
+    ledger::outbox_of,
+};
+
+/// Publishes the events of this server, on a thread with a low priority. The thread ends when `stop` is true.
+pub(crate) fn publish_events(
+    flow: &Flow,
+    config: &EventsConfig,
+    ledger: &LedgerUrl,
+    password: Option<String>,
+    kafka: ClientConfig,
+    stop: watch::Receiver<bool>,
+) -> anyhow::Result<JoinHandle<()>> {
+    let target = if is_webhook(&config.to) {
+        webhook(&config.to, config.webhook_secret_file.as_deref(), config.webhook_ca_file.as_deref())
+            .context(InvalidConfig)?
+    } else {
+        let mut properties = Properties::default();
+        let key = config.key.clone();
+        Target::Kafka(Box::new(KafkaTarget::new(kafka.clone(), &mut properties, &config.to, key)?))
+    };
+    let written = matches!(ledger, LedgerUrl::Sqlite(_)).then(|| report_written(flow));
+    let mut outbox = Outbox { written, ..outbox_of(ledger, password) };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    // The log has the time of each event. A webhook is slow enough to read it.
+    let times = matches!(target, Target::Webhook(_)).then(|| flow.partitions().to_vec());
+    let publish = move || {
+        lower_thread_priority();
+        let published = runtime.block_on(async {
+            outbox.source = Some(installation(kafka, stop.clone()).await);
+            let mut relay = Relay::new(outbox, target).restore_payloads(normalize_payload);
+            if let Some(partitions) = times {
+                relay = relay.read_times(move |event| {
+                    let (partition, offset) = record_of(event)?;
+                    let time = partitions.get(partition as usize)?.time_of(offset)?;
+                    jiff::Timestamp::from_millisecond(time.0).ok()
+                });
+            }
+            relay.run(stop).await
+        });
+        if let Err(error) = published {
+            tracing::error!(%error, "events stay in the outbox until a restart");
+        }
+        runtime.shutdown_background();
+    };
+    Ok(std::thread::Builder::new().name("dibs-relay".into()).spawn(publish)?)
+}
+
+/// Reports whenever the ledger gets new rows.
+fn report_written(flow: &Flow) -> watch::Receiver<()> {
+    let (sender, receiver) = watch::channel(());
+    for partition in flow.partitions() {
+        let (partition, sender) = (partition.clone(), sender.clone());
+        tokio::spawn(async move {
+            while !sender.is_closed() {
+                partition.issuance.reached(partition.issuance.next_offset() + 1).await;
+                sender.send_replace(());
+            }
+        });
+    }
+    receiver
+}
+
+/// A name for this installation that no other one has: the id of the topic with its claims. Event ids are unique only within it.
+async fn installation(kafka: ClientConfig, mut stop: watch::Receiver<bool>) -> String {
+    let find = async {
+        loop {
+            if let Ok(cluster) = Cluster::connect(kafka.clone()).await
+                && let Ok(Some(topic)) = cluster.find_topic(CLAIMS_TOPIC).await
+            {
+                return topic.id.map_or_else(|| "dibs".to_owned(), event_source);
+            }
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    };
+    tokio::select! {
+        name = find => name,
+        _ = stop.wait_for(|stop| *stop) => "dibs".to_owned(),
+    }
+}

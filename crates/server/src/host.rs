@@ -1,0 +1,43 @@
+//! What the HTTP API asks about the database and the machine.
+
+use std::sync::Arc;
+
+use dibs_http::Host;
+use dibs_keys::Secret;
+use dibs_ledger::{AnyLedger, EventKind, Ledger, event_id};
+use dibs_relay::RefusedEvents;
+
+use crate::{
+    config::{ServerConfig, ServerSettings},
+    ledger::outbox_of,
+    rehearsal::rehearse,
+};
+
+/// Returns the functions for a server with this ledger.
+pub(crate) fn host_functions(
+    settings: &ServerSettings,
+    config: &ServerConfig,
+    secret: &Secret,
+    ledger: &Arc<AnyLedger>,
+    saga_names: &[String],
+) -> Host {
+    let (ledger, folder) = (ledger.clone(), config.data.clone());
+    let password = config.ledger_server.password.clone();
+    let refused_events =
+        config.events.as_ref().map(|_| RefusedEvents::new(outbox_of(&config.ledger, password)));
+    Host {
+        secret: secret.clone(),
+        ping_ledger: Box::new(move || {
+            let ledger = ledger.clone();
+            Box::pin(async move { ledger.next_offset(0).await.map(drop).map_err(|error| error.to_string()) })
+        }),
+        free_bytes: Box::new(move || {
+            let disk = rustix::fs::statvfs(&folder)?;
+            Ok(disk.f_bavail * disk.f_frsize)
+        }),
+        refused_events,
+        issued_event: |partition, offset, rank| event_id(partition, offset, EventKind::Issued, rank),
+        rehearse: rehearse(settings, &config.data),
+        saga_names: saga_names.to_vec(),
+    }
+}

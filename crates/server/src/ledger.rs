@@ -1,0 +1,25 @@
+//! The ledger of a server.
+
+use anyhow::anyhow;
+use dibs_ledger::{AnyLedger, ServerOptions};
+use dibs_relay::{Columns, Outbox};
+use dibs_sql::DatabaseUrl as LedgerUrl;
+
+/// Prepares a ledger. The first call opens the database.
+pub fn open_ledger(url: &LedgerUrl, options: &ServerOptions) -> anyhow::Result<AnyLedger> {
+    AnyLedger::open_later(url, options).map_err(|error| anyhow!("the ledger {url}: {error}"))
+}
+
+/// The outbox of a ledger.
+pub(crate) fn outbox_of(ledger: &LedgerUrl, password: Option<String>) -> Outbox {
+    Outbox {
+        url: ledger.clone(),
+        password,
+        table: None,
+        columns: Columns::default(),
+        condition: None,
+        time_zone: None,
+        source: None,
+        written: None,
+    }
+}

@@ -1,0 +1,36 @@
+//! The whole product as a library: what `dibs serve` runs.
+//!
+//! ```text
+//! ServerSettings ─> Config ─> Server::start ─> Server::run
+//!                                   └─> Control: reload, stop
+//! ```
+//!
+//! `server` keeps the port, and `services` has everything that stops and starts again for an erasure. `erasures` decides when to
+//! erase, and [`socket`] receives the requests of `dibs erase`. `event_topic` and `event_relay` publish events, `presses` records
+//! presses, and `host` answers what the API asks about the machine.
+//!
+//! Commands that work without a server share [`config`], [`data`] and [`text_file`] with it.
+//!
+//! This crate handles no signals and prints nothing. It installs no logger and no recorder of metrics.
+
+pub mod config;
+pub mod data;
+mod erasures;
+mod error;
+mod event_relay;
+mod event_topic;
+mod host;
+mod ledger;
+mod presses;
+mod rehearsal;
+mod reload;
+mod server;
+mod services;
+pub mod socket;
+pub mod text_file;
+
+pub use dibs_http::Metrics;
+pub use error::{InvalidConfig, message};
+pub use ledger::open_ledger;
+pub use server::{Control, Server};
+pub use services::add_scram_users;

@@ -1,0 +1,62 @@
+//! Records the presses of `dibs serve`, on a thread with a low priority.
+
+use std::{thread::JoinHandle, time::Duration};
+
+use anyhow::{Context, anyhow};
+use dibs_client::ClientConfig;
+use dibs_flow::Flow;
+use dibs_http::Presses;
+use dibs_ledger::lower_thread_priority;
+use dibs_presses::{PressReader, TopicLimits, Writer};
+use tokio::sync::watch;
+
+/// File in the data folder with the state of the writer. It exists only after a process has recorded all presses to its end.
+const STATE_FILE: &str = "presses.state";
+
+/// How long a stopping server waits for the last presses to be written.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The thread that writes the presses. `None` if they are not recorded.
+pub(crate) struct PressThread(Option<(watch::Sender<bool>, JoinHandle<()>)>);
+
+impl PressThread {
+    /// Starts the thread, unless `limits` is `None`. Returns it with what the API needs.
+    pub(crate) fn start(
+        flow: &Flow,
+        limits: Option<TopicLimits>,
+        kafka: ClientConfig,
+    ) -> anyhow::Result<(PressThread, Option<Presses>)> {
+        let store = flow.store().clone();
+        let state = store.get(STATE_FILE).with_context(|| format!("cannot read {STATE_FILE}"))?;
+        store.remove(STATE_FILE).with_context(|| format!("cannot remove {STATE_FILE}"))?;
+        let Some(limits) = limits else { return Ok((PressThread(None), None)) };
+        let (writer, recorder) = Writer::new(kafka.clone(), limits);
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let (stop, stopped) = watch::channel(false);
+        let write = move || {
+            lower_thread_priority();
+            if let Some(state) = runtime.block_on(writer.run(state, stopped))
+                && let Err(error) = store.put(STATE_FILE, &state)
+            {
+                tracing::warn!(%error, "cannot write {STATE_FILE}: the last presses will count as incomplete");
+            }
+            runtime.shutdown_background();
+        };
+        let thread = std::thread::Builder::new().name("dibs-presses".into()).spawn(write)?;
+        let reader = PressReader::new(kafka, recorder.clone(), flow.is_in_cluster());
+        Ok((PressThread(Some((stop, thread))), Some(Presses { recorder, reader })))
+    }
+
+    /// Writes the last presses. Call it after all requests are answered.
+    pub(crate) async fn stop(self) -> anyhow::Result<()> {
+        let Some((stop, thread)) = self.0 else { return Ok(()) };
+        stop.send_replace(true);
+        // A cluster that does not answer must not hold up the stop.
+        if tokio::time::timeout(FLUSH_TIMEOUT, stop.closed()).await.is_err() {
+            tracing::warn!("the last presses are not recorded: Kafka does not answer");
+            return Ok(());
+        }
+        let joined = tokio::task::spawn_blocking(move || thread.join()).await?;
+        joined.map_err(|_| anyhow!("recording presses failed"))
+    }
+}

@@ -1,0 +1,64 @@
+//! Rehearses an opening with `dibs demo`: a second server with the same limits and on the same disk gets the claims of many users.
+//! It has its own log and its own ledger, and deletes them in the end.
+
+use std::{
+    path::Path,
+    process::{Command, Stdio},
+};
+
+use anyhow::{Context, ensure};
+use dibs_http::{RehearsalResult, Rehearse};
+use serde_json::Value;
+
+use crate::config::ServerSettings;
+
+/// Returns the function that rehearses an opening on this machine.
+pub(crate) fn rehearse(settings: &ServerSettings, data: &Path) -> Rehearse {
+    let (limits, data) = (limits(settings), data.to_owned());
+    Box::new(move |stock, users| {
+        let (limits, data) = (limits.clone(), data.clone());
+        Box::pin(async move {
+            let demo = tokio::task::spawn_blocking(move || run_demo(&limits, &data, stock, users));
+            demo.await.expect("a demo does not panic").map_err(|error| format!("{error:#}"))
+        })
+    })
+}
+
+/// The settings that decide how many claims a server can answer, as arguments of `dibs serve`.
+fn limits(settings: &ServerSettings) -> Vec<String> {
+    let text = |value: Option<&dyn ToString>| value.map(ToString::to_string);
+    let given = [
+        ("--partitions", text(settings.partitions.as_ref().map(|value| value as _))),
+        ("--issue-rate", settings.issue_rate.clone()),
+        ("--issue-delay-ms", text(settings.issue_delay_ms.as_ref().map(|value| value as _))),
+        ("--in-flight", text(settings.in_flight.as_ref().map(|value| value as _))),
+        ("--hold-ms", text(settings.hold_ms.as_ref().map(|value| value as _))),
+        ("--connections", text(settings.connections.as_ref().map(|value| value as _))),
+    ];
+    let arguments = given.into_iter().filter_map(|(name, value)| Some([name.to_owned(), value?]));
+    arguments.flatten().collect()
+}
+
+fn run_demo(limits: &[String], data: &Path, stock: u64, users: u64) -> anyhow::Result<RehearsalResult> {
+    let program = std::env::current_exe().context("cannot find the program file of dibs")?;
+    let demo = Command::new(program)
+        .args(["demo", "--json", "--stock", &stock.to_string(), "--users", &users.to_string(), "--"])
+        .args(limits)
+        // The disk of the log is the one to rehearse.
+        .env("TMPDIR", data)
+        .stdin(Stdio::null())
+        .output()
+        .context("cannot start the rehearsal")?;
+    let result: Value = serde_json::from_slice(&demo.stdout).unwrap_or_default();
+    let report = &result["report"];
+    ensure!(report.is_object(), "{}", String::from_utf8_lossy(&demo.stderr).trim());
+    let number = |name: &str| report[name].as_u64().unwrap_or(0);
+    Ok(RehearsalResult {
+        won: number("won"),
+        over: number("oversold"),
+        twice: number("issued_twice"),
+        elapsed_ms: number("elapsed_ms"),
+        p99_us: report["latency"]["p99_us"].as_u64().unwrap_or(0),
+        exact: result["exact"] == true,
+    })
+}

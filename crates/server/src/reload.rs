@@ -1,0 +1,83 @@
+//! Reloads the configuration of a running server.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use dibs_flow::Flow;
+use dibs_http::{App, UserSource, Verifier};
+
+use crate::config::{Config, ConfigSource, ServerConfig, ServerSettings};
+
+/// Settings that a reload applies. All others need a restart.
+const RELOADABLE: [&str; 3] = ["admin_key", "issue_rate", "hold_ms"];
+/// Settings that a reload applies if the server verified JWTs before the reload and still does.
+const RELOADABLE_WITH_JWT: [&str; 4] = ["jwt_key", "jwt_hmac_secret_file", "jwt_issuer", "jwt_audience"];
+
+/// Reads the configuration again and applies it to the running server.
+pub(crate) struct ConfigReloader {
+    source: ConfigSource,
+    /// The settings at the start, with the changes that reloads have applied. Any other difference needs a restart.
+    pub(crate) in_effect: ServerSettings,
+    initial_kafka: BTreeMap<String, String>,
+    jwt_verifier: Option<Arc<Verifier>>,
+}
+
+impl ConfigReloader {
+    pub(crate) fn new(
+        source: ConfigSource,
+        settings: ServerSettings,
+        config: &ServerConfig,
+    ) -> ConfigReloader {
+        let jwt_verifier =
+            if let UserSource::Jwt(verifier) = &config.api.users { Some(verifier.clone()) } else { None };
+        let initial_kafka = config.kafka_settings.iter().cloned().collect();
+        ConfigReloader { source, in_effect: settings, initial_kafka, jwt_verifier }
+    }
+
+    /// Applies the reloadable settings, and logs which changes need a restart. An invalid configuration changes
+    /// nothing.
+    pub(crate) fn reload(&mut self, app: &App, flow: &Flow) {
+        let (settings, config) = match self.source.load() {
+            Ok(Config { settings, validated, .. }) => (settings, validated),
+            Err(error) => {
+                tracing::error!("the configuration was not reloaded, the old one stays in use: {error:#}");
+                return;
+            }
+        };
+        let mut reloadable = BTreeSet::from(RELOADABLE.map(str::to_owned));
+        let changed = settings.differences(&self.in_effect);
+        let own = &mut self.in_effect;
+        (own.admin_key, own.issue_rate, own.hold_ms) =
+            (settings.admin_key, settings.issue_rate, settings.hold_ms);
+        app.set_admin_key(config.api.admin_key.as_deref());
+        flow.set_issue_rate(config.flow.issue_rate);
+        flow.set_gate_wait(config.flow.gate_wait);
+        if let (Some(verifier), UserSource::Jwt(new)) = (&self.jwt_verifier, &config.api.users) {
+            verifier.replace(new);
+            (own.jwt_key, own.jwt_hmac_secret_file) = (settings.jwt_key, settings.jwt_hmac_secret_file);
+            (own.jwt_issuer, own.jwt_audience) = (settings.jwt_issuer, settings.jwt_audience);
+            reloadable.extend(RELOADABLE_WITH_JWT.map(str::to_owned));
+        }
+        let applied: Vec<&str> = changed.intersection(&reloadable).map(String::as_str).collect();
+        let applied = if applied.is_empty() { "no change".to_owned() } else { applied.join(", ") };
+        tracing::info!("the configuration was reloaded: {applied}");
+        let mut need_restart: BTreeSet<String> = changed.difference(&reloadable).cloned().collect();
+        need_restart.extend(self.changed_kafka_settings(config.kafka_settings));
+        if !need_restart.is_empty() {
+            let names = need_restart.into_iter().collect::<Vec<_>>().join(", ");
+            tracing::warn!("these changed settings take effect after a restart: {names}");
+        }
+    }
+
+    /// Returns the names of the Kafka settings that differ from those at the start.
+    ///
+    /// Compares the merged settings, because the same name can be set by a flag and in two files.
+    fn changed_kafka_settings(&self, settings: Vec<(String, String)>) -> Vec<String> {
+        let new: BTreeMap<String, String> = settings.into_iter().collect();
+        let names: BTreeSet<&String> = self.initial_kafka.keys().chain(new.keys()).collect();
+        let differs = |name: &&String| self.initial_kafka.get(*name) != new.get(*name);
+        names.into_iter().filter(differs).cloned().collect()
+    }
+}

@@ -1,0 +1,240 @@
+//! Starts and stops the parts of a server, in the order in which they need each other.
+
+use std::{sync::Arc, time::Duration};
+
+use anyhow::{Context, anyhow};
+use dibs_audit::audit;
+use dibs_broker::Broker;
+use dibs_client::ClientConfig;
+use dibs_cluster::KafkaLog;
+use dibs_flow::{Answer, Flow, IntakeTopics, LocalTopics};
+use dibs_http::{App, Auditor, Metrics};
+use dibs_keys::Secret;
+use dibs_ledger::{AnyLedger, Ledger};
+use dibs_log::Store;
+use dibs_model::{CampaignId, Command, UserId, Verdict, alias::is_alias};
+use dibs_saga::{
+    Definition,
+    runtime::{CancelCoupon, CancelError, SagaConfig, Sagas},
+};
+use dibs_sql::DatabaseUrl as LedgerUrl;
+use tokio::{sync::watch, task::JoinHandle};
+
+use crate::{
+    config::{Redacted, ServerConfig, ServerSettings},
+    data,
+    erasures::eraser_of,
+    event_relay::publish_events,
+    event_topic::publisher,
+    host::host_functions,
+    ledger::open_ledger,
+    presses::PressThread,
+};
+
+/// How long the start waits for the ledger to open. The server then starts without it.
+const LEDGER_OPEN_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Who cancels the coupons of failed sagas. The log records it like the name of an API key.
+const SAGA_ACTOR: &str = "saga";
+
+/// The running services, without the HTTP listener.
+pub(crate) struct Services {
+    pub(crate) flow: Arc<Flow>,
+    pub(crate) ledger: Arc<AnyLedger>,
+    pub(crate) app: Arc<App>,
+    pub(crate) broker: Option<Broker>,
+    cluster: Option<Arc<KafkaLog>>,
+    press_thread: PressThread,
+    relaying: Option<std::thread::JoinHandle<()>>,
+    sagas: Option<RunningSagas>,
+    feeding: JoinHandle<()>,
+}
+
+impl Services {
+    /// Opens the log and the ledger, and starts everything that uses them. `stopped` tells them to finish.
+    pub(crate) async fn start(
+        settings: &ServerSettings,
+        mut config: ServerConfig,
+        metrics: Metrics,
+        stopped: watch::Receiver<bool>,
+    ) -> anyhow::Result<Services> {
+        eraser_of(&config).finish_interrupted().await?;
+        let store = match config.cluster {
+            Some(_) => data::open_copy(&config.data)?,
+            None => data::open(&config.data, config.kafka.topic_defaults())?,
+        };
+        let secret = data::load_secret(&store, config.secret.clone())?;
+        let ledger = Arc::new(open_ledger(&config.ledger, &config.ledger_server)?);
+        let remote = config.cluster.as_ref().map(|cluster| cluster.client.clone());
+        let cluster = match config.cluster.take() {
+            Some(cluster) => Some(KafkaLog::connect(store.clone(), cluster).await?),
+            None => None,
+        };
+        let flow = Arc::new(match &cluster {
+            Some(cluster) => Flow::start_in_cluster(store.clone(), cluster.clone(), &secret, &config.flow)?,
+            None => start_flow(&store, &secret, &config)?,
+        });
+        cluster.iter().for_each(|cluster| cluster.attach(&flow));
+        check_ledger(&config.ledger, &ledger, &flow).await?;
+        flow.issue_into(&ledger)?;
+        let broker = match cluster {
+            Some(_) => None,
+            None => Some(Broker::start_beside(store, config.kafka.clone(), data::own_topics(true)).await?),
+        };
+        if let Some(broker) = &broker {
+            add_scram_users(broker, &config.kafka_users)?;
+        }
+        let kafka = kafka_client(broker.as_ref(), remote);
+        let relaying = match &config.events {
+            Some(events) => {
+                let password = config.ledger_server.password.clone();
+                Some(publish_events(&flow, events, &config.ledger, password, kafka.clone(), stopped.clone())?)
+            }
+            None => None,
+        };
+        let intake_topics: Arc<dyn IntakeTopics> = match &cluster {
+            Some(cluster) => Arc::new(cluster.intake_topics()),
+            None => Arc::new(LocalTopics::open(flow.store())),
+        };
+        let feeding = tokio::spawn(dibs_flow::feed(flow.clone(), intake_topics, stopped.clone()));
+        if let Some(gate) = config.gate.take() {
+            tokio::spawn(gate.run(secret.fingerprint(), flow.clone(), stopped.clone()));
+        }
+        let definitions = std::mem::take(&mut config.sagas);
+        let sagas = start_sagas(definitions, kafka.clone(), &flow, stopped.clone());
+        let names = sagas.as_ref().map_or(&[][..], |(names, ..)| names);
+        let host = host_functions(settings, &config, &secret, &ledger, names);
+        let (press_thread, presses) = PressThread::start(&flow, config.presses, kafka.clone())?;
+        let auditor = auditor(flow.clone(), ledger.clone());
+        let app = App::new(flow.clone(), auditor, kafka, config.api, metrics, stopped);
+        let app = app.with_host(host).with_sagas(sagas.as_ref().map(|(_, sagas, _)| sagas.clone()));
+        let app = Arc::new(app.with_presses(presses).with_shop(config.shop));
+        Ok(Services { flow, ledger, app, broker, cluster, press_thread, relaying, sagas, feeding })
+    }
+
+    /// Waits until an erasure has replaced the log of the cluster. The services must then start again.
+    pub(crate) async fn outdated(&self) {
+        match &self.cluster {
+            Some(cluster) => cluster.outdated().await,
+            None => std::future::pending().await,
+        }
+        // No claim is answered until the new start, after which the issuers continue.
+        self.flow.cut_issuing();
+    }
+
+    /// Waits until the services have finished, and closes the log and the ledger.
+    pub(crate) async fn close(self) -> anyhow::Result<()> {
+        let Services { flow, ledger, broker, cluster, press_thread, relaying, sagas, feeding, .. } = self;
+        press_thread.stop().await?;
+        if let Some(relaying) = relaying {
+            let joined = tokio::task::spawn_blocking(move || relaying.join());
+            joined.await?.map_err(|_| anyhow!("publishing events failed"))?;
+        }
+        if let Some((.., running)) = sagas {
+            running.await.context("the sagas failed")?;
+        }
+        if let Some(broker) = broker {
+            broker.stop().await;
+        }
+        feeding.await.context("reading the intake topics failed")?;
+        flow.stop().await;
+        if let Some(cluster) = cluster {
+            cluster.stop().await;
+        }
+        ledger.close().await;
+        Ok(())
+    }
+}
+
+/// Starts the pipeline on the log in the data folder.
+fn start_flow(store: &Arc<Store>, secret: &Secret, config: &ServerConfig) -> anyhow::Result<Flow> {
+    let flow = Flow::start(store.clone(), secret, &config.flow)?;
+    Ok(flow.with_publisher(publisher(store, config.events.as_ref())))
+}
+
+/// Creates the users of `--add-scram`. They are in the data folder when this returns.
+pub fn add_scram_users(broker: &Broker, users: &[Redacted]) -> anyhow::Result<()> {
+    let mut users = users.iter();
+    users.try_for_each(|user| broker.add_scram(user.reveal()).map_err(|e| anyhow!("--add-scram {e}")))
+}
+
+/// How the services of this process reach Kafka: the cluster with the log, or the built-in broker.
+fn kafka_client(broker: Option<&Broker>, cluster: Option<ClientConfig>) -> ClientConfig {
+    let built_in = broker.map(Broker::in_process);
+    let built_in = built_in.map(|broker| ClientConfig::in_process(move || broker.connect()));
+    cluster.or(built_in).expect("without a cluster, the broker runs in this process")
+}
+
+/// Names of the definitions, the sagas, and their task.
+type RunningSagas = (Vec<String>, Sagas, JoinHandle<()>);
+
+/// Starts the sagas. `None` without definitions.
+fn start_sagas(
+    definitions: Vec<Definition>,
+    client: ClientConfig,
+    flow: &Arc<Flow>,
+    stopped: watch::Receiver<bool>,
+) -> Option<RunningSagas> {
+    if definitions.is_empty() {
+        return None;
+    }
+    let names = definitions.iter().map(|definition| definition.name.to_string()).collect();
+    let config = SagaConfig { client, definitions, cancel_coupon: cancel_coupon(flow.clone()) };
+    let (sagas, running) = dibs_saga::runtime::start(config, stopped);
+    Some((names, sagas, running))
+}
+
+/// Returns the function that gives up the coupon of a failed saga.
+fn cancel_coupon(flow: Arc<Flow>) -> CancelCoupon {
+    Arc::new(move |coupon| {
+        let flow = flow.clone();
+        Box::pin(async move {
+            CampaignId::check(&coupon.campaign).map_err(|e| CancelError::Refused(e.to_string()))?;
+            UserId::check(&coupon.user).map_err(|e| CancelError::Refused(e.to_string()))?;
+            let partition = flow.partition(&coupon.campaign);
+            // In a cluster, an erasure reaches the saga after the log, and a repeated one gives it another alias.
+            let alias = partition.state().campaign(&coupon.campaign).and_then(|campaign| {
+                campaign
+                    .win_by_rank(coupon.rank)
+                    .filter(|win| is_alias(win.user))
+                    .map(|win| win.user.to_owned())
+            });
+            // With a rank, a repeated command has no further effect.
+            let user = alias.unwrap_or(coupon.user).into();
+            let command = Command::Cancel { user, rank: Some(coupon.rank), key: "".into() };
+            match partition.command(&coupon.campaign, &command, SAGA_ACTOR).await {
+                // The unit of an expired win has already gone to the next user.
+                Ok(Answer { verdict: Verdict::Cancelled | Verdict::Expired { .. }, .. }) => Ok(()),
+                Ok(answer) => Err(CancelError::Refused(format!("the coupon: {}", answer.verdict.name()))),
+                Err(error) => Err(CancelError::Unavailable(error.to_string())),
+            }
+        })
+    })
+}
+
+/// Returns the function that compares the log with this ledger.
+fn auditor(flow: Arc<Flow>, ledger: Arc<AnyLedger>) -> Auditor {
+    Box::new(move || {
+        let (flow, ledger) = (flow.clone(), ledger.clone());
+        Box::pin(async move { audit(flow.store(), &*ledger, flow.codes()).await })
+    })
+}
+
+/// Fails if the ledger can never be written.
+///
+/// Examples are a file that is no database, tables of a newer version, and coupons that are not in the log. If the
+/// ledger is only unavailable, the server starts without it, because claims are decided from the log.
+async fn check_ledger(url: &LedgerUrl, ledger: &AnyLedger, flow: &Flow) -> anyhow::Result<()> {
+    let reason = match tokio::time::timeout(LEDGER_OPEN_TIMEOUT, ledger.ready()).await {
+        Ok(Ok(())) => return Ok(flow.check_ledger(ledger).await?),
+        Ok(Err(error)) if !error.is_transient() => {
+            return Err(error).context("cannot open the ledger");
+        }
+        Ok(Err(error)) => error.to_string(),
+        Err(_) => format!("{url} is still being opened"),
+    };
+    tracing::warn!(
+        "the ledger is not available: {reason}. Claims are decided without it, and their coupons are written later"
+    );
+    Ok(())
+}
