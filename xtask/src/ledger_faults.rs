@@ -22,6 +22,7 @@ use crate::{
     volume::{self, Volume},
 };
 
+const DATABASES: [&str; 2] = ["postgres", "mariadb"];
 const DISK_MIB: u64 = 1_024;
 /// Time limit for a replaced server to notice that it was replaced.
 const FENCE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -29,8 +30,8 @@ const FENCE_TIMEOUT: Duration = Duration::from_secs(30);
 /// `cargo xtask ledger-faults`
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// Only test this database: postgres or mariadb
-    #[arg(long)]
+    /// Only test this database
+    #[arg(long, value_parser = DATABASES)]
     only: Option<String>,
     #[command(flatten)]
     common: Common,
@@ -62,7 +63,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
         return Ok(());
     }
     let binary = server::binary(args.common.binary.as_deref())?;
-    for kind in ["postgres", "mariadb"] {
+    for kind in DATABASES {
         if args.only.as_deref().is_none_or(|only| only == kind) {
             test(kind, &binary, &mut args.common.random()).with_context(|| format!("with {kind}"))?;
         }

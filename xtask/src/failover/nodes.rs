@@ -50,6 +50,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<()> {
     };
     let (skipped, chosen): (Vec<_>, Vec<_>) =
         FAULTS.iter().filter(is_chosen).partition(|fault| fault.needs_root && no_root.is_some());
+    ensure!(chosen.len() + skipped.len() > 0, "no fault matches --only {}", args.only.join(", "));
     let folder = tempfile::tempdir()?;
     let mut random = args.common.random();
     let binary = server::binary(args.common.binary.as_deref())?;
