@@ -1,0 +1,63 @@
+#!/usr/bin/env python3
+"""Runs the simulations with seeds that `cargo test` never uses. It always starts at 0."""
+
+import argparse
+import json
+import os
+import random
+import subprocess
+import sys
+from pathlib import Path
+
+from counts import CARGO, Counts, find_counts
+
+# The tests that read SEED or WORLD, by the root of their test binary.
+SIMULATIONS = {
+    "crates/sim/tests/worlds.rs": ["nothing_acknowledged_is_ever_lost", "nodes_never_contradict_each_other"],
+    "crates/saga/tests/machine/main.rs": ["every_saga_ends_and_the_databases_agree"],
+    "crates/broker/src/lib.rs": [
+        "one_log_explains_everything_that_clients_see",
+        "no_partition_has_two_owners",
+        "clients_never_get_contradicting_answers",
+        "readers_see_exactly_the_committed_transactions",
+        "write_errors_never_tear_a_transaction",
+    ],
+}
+
+
+def build_test_binaries() -> dict[Path, str]:
+    """Returns the paths of the test binaries by their source."""
+    command = ["cargo", "test", "--workspace", "--locked", "--no-run", "--message-format=json-render-diagnostics"]
+    messages = map(json.loads, subprocess.check_output(command, text=True).splitlines())
+    tests = [message for message in messages if message.get("executable") and message["profile"]["test"]]
+    return {Path(test["target"]["src_path"]).resolve(): test["executable"] for test in tests}
+
+
+def passes(binary: str, tests: list[str], seeds: range) -> bool:
+    for seed in seeds:
+        environment = {**os.environ, "SEED": str(seed), "WORLD": str(seed)}
+        result = subprocess.run([binary, *tests], env=environment, capture_output=True, text=True, check=False)
+        # A renamed test would match nothing, and the binary would succeed.
+        if result.returncode != 0 or find_counts(CARGO, result.stdout) != [Counts(passed=len(tests))]:
+            print(result.stdout, result.stderr)
+            print(f"FAILED: expected {len(tests)} passed tests. Repeat it: .ci/fresh_seeds.py --first {seed} --count 1")
+            return False
+    return True
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--first", type=int, default=random.randrange(10**6, 10**9), help="[default: random]")
+    parser.add_argument("--count", type=int, default=1000, help="number of seeds [default: 1000]")
+    arguments = parser.parse_args()
+    seeds = range(arguments.first, arguments.first + arguments.count)
+    print(f"SEEDS: --first {arguments.first} --count {arguments.count}", flush=True)
+    os.chdir(Path(__file__).resolve().parents[1])
+    binaries = build_test_binaries()
+    results = [passes(binaries[Path(source).resolve()], tests, seeds) for source, tests in SIMULATIONS.items()]
+    print(Counts(results.count(True), results.count(False)))
+    return 0 if all(results) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,144 @@
+"""The stages of `.ci/run`, in the order in which they start.
+
+Every cargo command of the gate names the whole workspace and the dev profile. Another selection would build the
+dependencies again.
+"""
+
+import os
+import sys
+from pathlib import Path
+
+from runner import Stage, main
+
+MINUTE = 60
+DEBUG = '"$CARGO_TARGET_DIR/debug/dibs"'
+RELEASE = '"$CARGO_TARGET_DIR/release/dibs"'
+DATABASES = ("postgresql", "mariadb")
+CLUSTER = ("java", "maven", "postgresql", "redis")
+BROWSER = ("chromium", "korean-fonts", "npm")
+CLIENTS = ("java", "maven", "npm", "go", "c++", "venv", "kcat", "postgresql")
+
+
+def xtask(arguments: str) -> str:
+    return f'"$CARGO_TARGET_DIR/debug/xtask" {arguments}'
+
+
+def experiment(name: str, arguments: str, minutes: int, *packages: str, is_gate: bool = False) -> Stage:
+    """A fault experiment of xtask with the debug build."""
+    needs = ("programs", "system", *(("kafka-jars",) if "java" in packages else ()))
+    return Stage(name, xtask(f"{arguments} --binary {DEBUG}"), minutes * MINUTE, is_gate, needs, packages)
+
+
+def debug_suite(name: str, command: str, minutes: int, *packages: str, is_background: bool = False) -> Stage:
+    """A suite of the gate."""
+    needs = ("programs", "system")
+    return Stage(name, f"DIBS={DEBUG} {command}", minutes * MINUTE, True, needs, packages, is_background)
+
+
+def release_suite(name: str, command: str, minutes: int, *packages: str) -> Stage:
+    return Stage(name, f"DIBS={RELEASE} {command}", minutes * MINUTE, False, ("release", "system"), packages)
+
+
+STAGES = (
+    # Downloads and linters run beside the build.
+    Stage("system", ".ci/install system $PACKAGES", 15 * MINUTE, is_background=True),
+    Stage(
+        "linters",
+        ".ci/install linters",
+        15 * MINUTE,
+        needs=("system",),
+        packages=("npm", "venv"),
+        is_background=True,
+    ),
+    Stage(
+        "kafka-jars",
+        "interop/apache-kafka download",
+        15 * MINUTE,
+        needs=("system",),
+        packages=("java", "maven"),
+        is_background=True,
+    ),
+    Stage(
+        "mysql",
+        "interop/database download",
+        15 * MINUTE,
+        # Maven does not lock its repository, so one download follows the other.
+        needs=("system", "kafka-jars"),
+        packages=("maven", "unzip", "libaio"),
+        is_background=True,
+    ),
+    Stage("lint", ".ci/lint.py && interop/table --check", 5 * MINUTE, True, ("linters",), is_background=True),
+    Stage(
+        "self-test",
+        '"$CARGO_TARGET_DIR/linters/python/bin/pytest" -q -rfEs -p no:cacheprovider .ci/tests',
+        10 * MINUTE,
+        is_gate=True,
+        needs=("linters",),
+        packages=("jq",),
+        is_background=True,
+    ),
+    Stage("format", "cargo fmt --all --check", 5 * MINUTE, is_gate=True),
+    Stage("build", "cargo test --workspace --locked --no-run", 30 * MINUTE),
+    # The part of `build` that experiments and suites need. After `build`, it has nothing to do.
+    Stage("programs", "cargo build --workspace --locked --bins", 20 * MINUTE),
+    Stage("tests", "cargo test --workspace --locked --no-fail-fast", 20 * MINUTE, True, ("build",), is_alone=True),
+    # These two mostly wait, and the databases leave a processor free.
+    debug_suite("docs", "interop/docs/run", 15, "jq", "curl", is_background=True),
+    debug_suite("kafka-client", "interop/run java", 15, "java", "maven", is_background=True),
+    Stage(
+        "databases",
+        "interop/ledger --locked --no-fail-fast",
+        25 * MINUTE,
+        is_gate=True,
+        needs=("system", "mysql"),
+        packages=DATABASES,
+    ),
+    # Clippy uses the time in which the next stages wait. It locks the target folder, so none of them may call cargo.
+    Stage(
+        "clippy",
+        "nice -n 19 cargo clippy --workspace --all-targets --test servers --locked -- -D warnings",
+        40 * MINUTE,
+        is_gate=True,
+        is_background=True,
+    ),
+    Stage("demo", f"{DEBUG} demo --users 20000", 5 * MINUTE, is_gate=True, needs=("programs",)),
+    experiment("crash", "crash --rounds 10", 5, is_gate=True),
+    experiment("broker-crash", "kill-broker --rounds 3", 5, is_gate=True),
+    Stage(
+        "failover",
+        "KAFKA_TIER=1 " + xtask(f"failover nodes --quick --only 'partition leader' --binary {DEBUG}"),
+        10 * MINUTE,
+        is_gate=True,
+        needs=("programs", "system", "kafka-jars"),
+        packages=CLUSTER,
+    ),
+    debug_suite("console", "interop/console/run", 15, *BROWSER),
+    debug_suite("event-page", "interop/event-page/run", 15, *BROWSER),
+    # The gate ends here.
+    Stage("first-build", ".ci/first-build", 25 * MINUTE, is_alone=True),
+    Stage("advisories", ".ci/install cargo-deny && .ci/advisories", 15 * MINUTE),
+    Stage("fresh-seeds", ".ci/fresh_seeds.py", 30 * MINUTE, needs=("build",)),
+    experiment("crash-long", "crash --rounds 30", 25),
+    experiment("broker-crash-long", "kill-broker --rounds 15", 25),
+    experiment("stall", "stall", 10),
+    experiment("disk-full", "disk-full", 10, "e2fsprogs"),
+    experiment("power-cut", "power-cut --rounds 5", 25, "e2fsprogs"),
+    experiment("ledger-faults", "ledger-faults", 25, "e2fsprogs", *DATABASES),
+    experiment("relay-faults", "relay-faults --rounds 20", 25, "postgresql"),
+    experiment("cluster-faults", "failover nodes", 60, "e2fsprogs", "iproute2", *CLUSTER),
+    experiment("cluster-migration", "failover migration", 25, *CLUSTER),
+    experiment("cluster-erasure", "failover erasure", 25, *CLUSTER),
+    Stage("client-failover", xtask("failover client"), 25 * MINUTE, False, ("programs", "kafka-jars"), ("venv",)),
+    Stage("truncation", xtask("failover truncation"), 15 * MINUTE, needs=("programs", "kafka-jars")),
+    Stage("release", "cargo build --locked --release --bin dibs", 30 * MINUTE),
+    release_suite("deploy", "deploy/check", 25),
+    release_suite("packages", "deploy/package-check", 25, "npm", "iproute2"),
+    release_suite("examples", "examples/check", 40, "java", "maven", "npm", "go", "venv", "curl"),
+    release_suite("openapi", "interop/run openapi", 25, "venv"),
+    release_suite("kafka-clients", "interop/run", 60, *CLIENTS),
+    release_suite("apache-kafka", "interop/conformance", 40, *CLIENTS),
+    Stage("fuzz", "fuzz/run", 40 * MINUTE, needs=("system",), packages=("c++",)),
+)
+
+if __name__ == "__main__":
+    sys.exit(main(STAGES, Path(os.environ["CARGO_TARGET_DIR"], "ci")))

@@ -1,0 +1,49 @@
+"""Compares the table of stages with the repository and its pages."""
+
+import re
+import subprocess
+from pathlib import Path
+
+from stages import STAGES
+
+ROOT = Path(__file__).resolve().parents[2]
+NAMES = [stage.name for stage in STAGES]
+
+
+def read_table_of_changes():
+    """Returns the folders and the stages that HACKING.md names in its table."""
+    table = (ROOT / "HACKING.md").read_text().split("| a change in |")[1].split("\n\n")[0]
+    rows = [[re.findall(r"`([^`]+)`", cell) for cell in row.split("|")[1:-1]] for row in table.splitlines()[2:]]
+    return {name for row in rows for name in row[0]}, {name for row in rows for cell in row[1:] for name in cell}
+
+
+def test_names_are_unique_and_needs_come_first():
+    assert len(set(NAMES)) == len(NAMES)
+    for place, stage in enumerate(STAGES):
+        assert set(stage.needs) <= set(NAMES[:place]), stage.name
+
+
+def test_the_installer_knows_every_package():
+    known = " ".join(re.findall(r"^    (\S[^)]*)\) ", (ROOT / ".ci/install").read_text(), re.MULTILINE)).split()
+    assert {package for stage in STAGES for package in stage.packages} <= set(known)
+
+
+def test_the_gate_runs_the_test_command_of_the_readme():
+    (command,) = re.findall(r"^(cargo test.*?) +#", (ROOT / "README.md").read_text(), re.MULTILINE)
+    assert f"{command} --locked --no-fail-fast" in [stage.command for stage in STAGES if stage.is_gate]
+
+
+def test_the_gate_needs_no_release_build():
+    listing = subprocess.check_output([ROOT / ".ci/run", "--list"], text=True)
+    gate = [line for line in listing.splitlines() if line.split()[1] == "gate"]
+    assert gate
+    assert [line for line in gate if "release" in line] == []
+
+
+def test_hacking_names_the_stages_of_every_crate():
+    crates = {manifest.parent.name for manifest in ROOT.glob("crates/*/Cargo.toml")}
+    assert crates - read_table_of_changes()[0] == set()
+
+
+def test_hacking_names_only_stages_that_exist():
+    assert read_table_of_changes()[1] - set(NAMES) == set()
