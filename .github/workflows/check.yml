@@ -1,0 +1,45 @@
+name: check
+
+on:
+  push:
+  pull_request:
+  schedule:
+    # 03:17 in Seoul.
+    - cron: '17 18 * * *'
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.event_name }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+env:
+  # Pushes and pull requests run the gate.
+  STAGES: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && '--all' || '' }}
+
+jobs:
+  check:
+    runs-on: ubuntu-24.04
+    timeout-minutes: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && 300 || 45 }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v3
+        with:
+          init-shell: none
+      - name: Install the compiler of rust-toolchain.toml
+        run: rustup toolchain install
+      - name: Install a nightly compiler for fuzzing
+        if: env.STAGES == '--all'
+        run: rustup toolchain install nightly --profile minimal
+      # Namespaces and loop devices need root. Without it, their checks are skipped.
+      - name: Run the stages
+        run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run ${STAGES:+"$STAGES"}
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: logs
+          path: target/ci
