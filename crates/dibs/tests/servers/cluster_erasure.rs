@@ -329,7 +329,10 @@ fn another_node_finishes_an_erasure_that_has_replaced_the_log() {
 
     // The saga still has the id, and the log has the alias.
     let api = ready(&second);
-    let saga = json!({"action": "compensate", "id": sagas(&second)[0]["id"]});
+    // Both winners have a saga. Its id ends with the rank.
+    let is_first = |saga: &Value| saga["id"].as_str().unwrap().ends_with("-00000001");
+    let first = wait_until("the saga of the first winner", || sagas(&second).into_iter().find(is_first));
+    let saga = json!({"action": "compensate", "id": first["id"]});
     api.post("/v1/sagas", &saga).expect_status(200);
     let coupon = format!("/v1/coupons/{}", won["code"].as_str().unwrap());
     wait_until("the cancellation", || (api.get(&coupon).json()["state"] == "cancelled").then_some(()));
