@@ -138,13 +138,13 @@ pub(crate) fn run_campaign(command: &CampaignCommand, api: &ApiClient) -> anyhow
         CampaignCommand::Create(create) => {
             let mut body = create.settings.body.clone();
             body["id"] = create.id.as_str().into();
-            api.post("/v1/campaigns", None, &body)?
+            return send_settings(api, "/v1/campaigns", &body);
         }
         CampaignCommand::List { label, all } => return list_campaigns(api, label.as_deref(), *all),
         CampaignCommand::Show { id } => api.get(&format!("/v1/campaigns/{}", encode_segment(id)))?,
         CampaignCommand::Change(change) => {
             let path = format!("/v1/campaigns/{}/change", encode_segment(&change.id));
-            api.post(&path, None, &change.settings.body)?
+            return send_settings(api, &path, &change.settings.body);
         }
         CampaignCommand::Restock { id, units, key } => {
             let path = format!("/v1/campaigns/{}/restock", encode_segment(id));
@@ -189,6 +189,15 @@ pub(crate) fn run_campaign(command: &CampaignCommand, api: &ApiClient) -> anyhow
         }
     };
     print_body(api, &response.into_body()?, |body| format_fields(body, ""))
+}
+
+/// Creates or changes a campaign, and prints it.
+fn send_settings(api: &ApiClient, path: &str, body: &Value) -> anyhow::Result<()> {
+    let campaign = api.post(path, None, body)?.into_body()?;
+    for doubt in settings::doubts(&campaign) {
+        eprintln!("warning: {doubt}");
+    }
+    print_body(api, &campaign, |campaign| format_fields(campaign, ""))
 }
 
 /// Prints the unused codes one by one, and the counts to standard error.

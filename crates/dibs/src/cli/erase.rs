@@ -79,7 +79,9 @@ pub(crate) fn run(command: &EraseCommand) -> anyhow::Result<Outcome> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let erased = runtime.block_on(async {
         if let Some(server) = socket::connect(&command.data)? {
-            eprintln!("The running server was asked to erase. Ctrl-C does not stop it.");
+            if !request.dry_run {
+                eprintln!("The running server was asked to erase. Ctrl-C does not stop it.");
+            }
             return socket::ask(server, &request).await;
         }
         let eraser = command.eraser(&request).context(InvalidConfig)?;

@@ -7,7 +7,7 @@ use dibs_model::{
 use serde_json::{Value, json};
 
 use crate::{
-    cli::{expect_exit, run_json},
+    cli::{expect_exit, run_json, stdout},
     contract::Api,
     server::{ADMIN_KEY, Server, run_dibs},
 };
@@ -87,10 +87,68 @@ fn change_moves_the_opening_removes_ends_and_labels_and_needs_an_option() {
         sample(Setting::OpensAt, 2).1
     );
     let change = ["campaign", "change", "c", "--json", "--url", &server.url()];
-    let ends = ["--closes-at", "never", "--valid-until", "never", "--remind-days", "0"];
+    let ends = ["--closes-at", "never", "--valid-until", "never"];
     let campaign = run_json(&[&change[..], &ends, &["--label", "", "--note", ""]].concat());
     assert!(removable.iter().all(|setting| value_in(&campaign, *setting).is_null()), "{campaign}");
     assert!(expect_exit(&run_dibs(&change), 2).contains("--title"));
+}
+
+/// Runs `dibs campaign …`, checks its exit code, and returns all that it prints.
+fn type_command(server: &Server, line: &str, code: i32) -> String {
+    let url = server.url();
+    let output =
+        run_dibs(&["campaign", "--url", &url].into_iter().chain(line.split(' ')).collect::<Vec<_>>());
+    expect_exit(&output, code) + &stdout(&output)
+}
+
+#[test]
+fn a_reminder_comes_with_the_first_end_of_coupons_and_goes_with_the_last() {
+    let server = Server::start(&[]);
+    type_command(&server, "create c --stock 1 --opens-at 2090-01-01T00:00:00Z", 0);
+    for (change, days) in [
+        ("--valid-days 10", json!(3)),
+        ("--remind-days 0", Value::Null),
+        ("--valid-days 20", Value::Null),
+        ("--valid-days 0", Value::Null),
+        ("--valid-until 2091-01-01T00:00:00Z --remind-days 5", json!(5)),
+        ("--valid-until never", Value::Null),
+    ] {
+        let shown = type_command(&server, &format!("change c --json {change}"), 0);
+        assert_eq!(serde_json::from_str::<Value>(&shown).unwrap()["remind_days"], days, "{change}");
+    }
+}
+
+#[test]
+fn mistakes_in_a_plan_get_a_warning_or_a_refusal_with_the_next_step() {
+    let server = Server::start(&[]);
+    for (line, code, text) in [
+        ("create c --stock 5 --opens-at 2090-01-01T00:00:00Z --valid-days 9", 0, "scheduled"),
+        ("create c --stock 6 --opens-at 2090-01-01T00:00:00Z --valid-days 9", 1, "it differs in stock."),
+        ("change c --opens-at 2090-01-01T10:00", 1, "+09:00 for Korea"),
+        ("change c --opens-at 2020-01-01T00:00:00Z", 2, "use --opens-at now"),
+        ("change c --opens-at now", 0, " open\n"),
+        ("change c --stock 9", 1, "stock cannot change after the opening. Add coupons with a restock"),
+        ("change c --valid-days 8", 1, "valid_days can only make coupons valid for longer"),
+        ("close c", 0, "closed"),
+        ("change c --waitlist 9", 1, "Only these can still change: title, valid_until"),
+        ("create i --stock 1 --opens-at 2090-01-01T00:00:00Z --intake-topic users", 0, "scheduled"),
+        ("change i --opens-at now", 1, "because the campaign has an intake topic"),
+        (
+            "create old --stock 1 --opens-at now --valid-until 2020-01-01T00:00:00Z",
+            0,
+            "no coupon can be used",
+        ),
+        ("create over --stock 1 --closes-at 2020-01-01T00:00:00Z", 0, "nobody can win"),
+        (
+            "create e --stock 1 --valid-until 2090-01-01T00:00:00Z --closes-at 2091-01-01T00:00:00Z",
+            0,
+            "late winners",
+        ),
+        ("create unpaid --stock 1 --service-confirms", 0, "no effect without --hold-seconds"),
+    ] {
+        let said = type_command(&server, line, code);
+        assert!(said.contains(text), "{line}: {said}");
+    }
 }
 
 #[test]

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use super::{
     codes,
-    definition::{Change, Create, check_change, too_late},
+    definition::{Change, Create, check_change, closed, conflict, too_late, with_reminder},
 };
 use crate::{
     App,
@@ -42,7 +42,8 @@ pub(crate) async fn create(
     if imported {
         codes::check_stock(&app, &id, spec.stock)?;
     }
-    let answer = partition.command(id.as_str(), &Command::Create(Box::new(spec)), &caller.key).await?;
+    let answer =
+        partition.command(id.as_str(), &Command::Create(Box::new(spec.clone())), &caller.key).await?;
     match answer.verdict {
         Verdict::Created => {
             if imported {
@@ -51,6 +52,7 @@ pub(crate) async fn create(
             let status = if existing.is_some() { StatusCode::OK } else { StatusCode::CREATED };
             Ok((status, Json(with_note(&app, id.as_str())?)).into_response())
         }
+        Verdict::Conflict if let Some(existing) = &existing => Err(conflict(&spec, existing)),
         other => Err(Problem::verdict(other)),
     }
 }
@@ -128,14 +130,22 @@ pub(crate) async fn change_definition(
 ) -> Result<Json<Value>, Problem> {
     let change = parse::<Change>(&body)?.spec()?;
     let key = request_key(&headers)?;
-    let (campaign, needs_codes, fixed) = {
+    let (campaign, change, needs_codes, too_late) = {
         let state = app.flow.partition(&id).state();
         let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
         let spec = campaign.spec();
+        let change = with_reminder(change, spec);
         check_change(&change, spec)?;
         let is_open = spec.opens_at <= dibs_flow::now();
-        let fixed = change.fixed_setting(spec).filter(|_| is_open).unwrap_or(Setting::OpensAt);
-        (campaign.id().clone(), spec.codes == CodeSource::Imported, fixed)
+        // The campaign can open before the log has the change.
+        let is_fixed_by_intake = !is_open && spec.intake.is_some() && change.has(Setting::OpensAt);
+        let fixed = change.fixed_setting(spec).filter(|_| !is_fixed_by_intake).unwrap_or(Setting::OpensAt);
+        (
+            campaign.id().clone(),
+            change,
+            spec.codes == CodeSource::Imported,
+            too_late(fixed, is_fixed_by_intake),
+        )
     };
     if needs_codes && let Some(campaign::Value::Number(stock)) = change.values().get(&Setting::Stock) {
         codes::check_stock(&app, &campaign, *stock).map_err(|problem| problem.with("field", "stock"))?;
@@ -143,7 +153,8 @@ pub(crate) async fn change_definition(
     let command = Command::Change { change, key: key.into() };
     match app.flow.partition(&id).command(&id, &command, &caller.key).await?.verdict {
         Verdict::Done => with_note(&app, &id).map(Json),
-        Verdict::Conflict => Err(too_late(fixed)),
+        Verdict::Conflict => Err(too_late),
+        Verdict::Closed => Err(closed()),
         other => Err(Problem::verdict(other)),
     }
 }

@@ -6,7 +6,7 @@ mod tests;
 use std::{collections::BTreeMap, fmt, sync::LazyLock};
 
 use dibs_model::{
-    CampaignId, CampaignSpec, RULES, Setting, SpecChange, Timestamp,
+    CampaignId, CampaignSpec, RULES, Setting, SpecChange, Timestamp, Verdict,
     campaign::{Changes, Fallback, Kind, SettingValues, Value},
 };
 use hyper::StatusCode;
@@ -70,8 +70,7 @@ impl Create {
         {
             values.entry(Setting::IntakeFromStart).or_insert(Value::Flag(!intake.since_opening));
         }
-        let has_days = values.get(&Setting::ValidDays).is_some_and(|days| *days != Value::Number(0));
-        if has_days || values.contains_key(&Setting::ValidUntil) {
+        if has_end(&values) {
             values.entry(Setting::RemindDays).or_insert(Value::Number(REMIND_DAYS));
         }
         let has_opening = values.contains_key(&Setting::OpensAt);
@@ -106,6 +105,26 @@ impl Change {
     }
 }
 
+/// Adds what a new campaign would get: a reminder comes with the first end of coupons, and goes with the last one.
+pub(crate) fn with_reminder(change: SpecChange, spec: &CampaignSpec) -> SpecChange {
+    let mut changed = spec.values();
+    changed.extend(change.values().clone());
+    let days = match (has_end(&spec.values()), has_end(&changed)) {
+        (false, true) => REMIND_DAYS,
+        (true, false) => 0,
+        _ => return change,
+    };
+    // A given value comes later, and replaces this one.
+    SpecChange::new([(Setting::RemindDays, Value::Number(days))].into_iter().chain(change.values().clone()))
+}
+
+/// Whether coupons end.
+fn has_end(values: &SettingValues) -> bool {
+    let is_set =
+        |setting: Setting| values.get(&setting).is_some_and(|v| Some(v) != setting.info().default.value());
+    is_set(Setting::ValidUntil) || is_set(Setting::ValidDays)
+}
+
 /// Checks that a change gives a valid definition, and that the rules of the campaign know its settings.
 pub(crate) fn check_change(change: &SpecChange, spec: &CampaignSpec) -> Result<(), Problem> {
     if let Some(new) = change.values().keys().find(|setting| setting.info().since > spec.rules) {
@@ -120,18 +139,34 @@ pub(crate) fn check_change(change: &SpecChange, spec: &CampaignSpec) -> Result<(
 }
 
 /// The answer to a change of a setting that is fixed by now.
-pub(crate) fn too_late(setting: Setting) -> Problem {
-    let fixed = Setting::ALL.iter().filter(|setting| setting.info().changes == Changes::UntilOpening);
-    let mut names: Vec<&str> = fixed.map(|setting| setting.name()).collect();
-    let last = names.pop().unwrap_or_default();
-    let detail = format!(
-        "after the opening, {} and {last} stay, and coupons can only be valid for longer; add coupons with a restock. opens_at \
-         cannot change if the campaign has an intake topic",
-        names.join(", ")
-    );
+pub(crate) fn too_late(setting: Setting, is_fixed_by_intake: bool) -> Problem {
+    let why = match (setting, setting.info().changes) {
+        _ if is_fixed_by_intake => "cannot change, because the campaign has an intake topic",
+        (Setting::Stock, _) => "cannot change after the opening. Add coupons with a restock",
+        (_, Changes::OnlyLonger) => "can only make coupons valid for longer after the opening",
+        _ => "cannot change after the opening, because people have pressed under these conditions",
+    };
     Problem::new(StatusCode::CONFLICT, "too_late", "It is too late for this change")
-        .detail(detail)
+        .detail(format!("{} {why}", setting.name()))
         .with("field", setting.name())
+}
+
+/// The answer to a change that a closed campaign does not take.
+pub(crate) fn closed() -> Problem {
+    let open =
+        Setting::ALL.iter().filter(|s| matches!(s.info().changes, Changes::Always | Changes::OnlyLonger));
+    let names: Vec<&str> = open.map(|setting| setting.name()).collect();
+    Problem::verdict(Verdict::Closed)
+        .detail(format!("the campaign was closed. Only these can still change: {}", names.join(", ")))
+}
+
+/// The answer to a `create` for a campaign that exists with another definition.
+pub(crate) fn conflict(wanted: &CampaignSpec, existing: &CampaignSpec) -> Problem {
+    let (wanted, existing) = (wanted.values(), existing.values());
+    let different = Setting::ALL.iter().filter(|setting| wanted.get(setting) != existing.get(setting));
+    let names: Vec<&str> = different.map(|setting| setting.name()).collect();
+    Problem::verdict(Verdict::Conflict)
+        .detail(format!("it differs in {}. Change it, or choose another id", names.join(", ")))
 }
 
 /// Names the wrong member, so that a form can show the problem beside it.

@@ -11,5 +11,5 @@ pub(crate) fn time(t: Timestamp) -> String {
 pub(crate) fn parse_time(text: &str) -> Result<Timestamp, String> {
     text.parse::<jiff::Timestamp>()
         .map(|t| Timestamp(t.as_millisecond()))
-        .map_err(|_| format!("{text:?} is not a time; write it as 2026-07-01T12:00:00Z"))
+        .map_err(|_| format!("{text:?} is not a time; write it with its zone, as 2026-07-01T21:00:00+09:00 for Korea or 2026-07-01T12:00:00Z for UTC"))
 }

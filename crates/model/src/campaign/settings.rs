@@ -90,7 +90,7 @@ settings! {
     stock: u64 {
         Stock {
             name: "stock",
-            help: "Number of coupons. A change replaces earlier restocks",
+            help: "Number of coupons",
             kind: Kind::U64(1, limits::STOCK),
             default: Fallback::Required,
             changes: Changes::UntilOpening,
@@ -103,7 +103,7 @@ settings! {
     opens_at: Timestamp {
         OpensAt {
             name: "opens_at",
-            help: "Time of the first possible claim, such as 2026-07-01T12:00:00Z",
+            help: "Time of the first possible claim, such as 2026-07-01T21:00:00+09:00, or now",
             kind: Kind::Time,
             default: Fallback::Stated(Value::Time(Timestamp(0))),
             changes: Changes::UntilOpening,
@@ -116,7 +116,7 @@ settings! {
     closes_at: Timestamp {
         ClosesAt {
             name: "closes_at",
-            help: "Time from which claims are refused, such as 2026-07-02T00:00:00Z, or never",
+            help: "Time from which claims are refused, such as 2026-07-02T00:00:00+09:00, or never",
             kind: Kind::End,
             default: NEVER,
             changes: Changes::UntilClosed,
@@ -304,7 +304,7 @@ settings! {
     labels: Box<str> {
         Labels {
             name: "labels",
-            help: "Label to find the campaign by. Repeat the option for more labels",
+            help: "Label to find the campaign by. Customers can see it. Repeat the option for more labels",
             kind: Kind::Labels,
             default: EMPTY,
             changes: Changes::Always,

@@ -3,7 +3,7 @@
 use clap::{Arg, ArgAction, ArgGroup, ArgMatches, Args, Command, FromArgMatches, value_parser};
 use dibs_model::{
     Setting,
-    campaign::{Fallback, Kind, Value},
+    campaign::{Changes, Fallback, Kind, Value},
 };
 use serde_json::{Value as Json, json};
 
@@ -26,7 +26,11 @@ impl<const IS_CHANGE: bool> Args for GivenSettings<IS_CHANGE> {
     fn augment_args(command: Command) -> Command {
         if IS_CHANGE {
             let any = ArgGroup::new("changes").required(true).multiple(true);
-            command.args(Self::settings().map(option)).group(any.args(Self::settings().map(Setting::name)))
+            let command = command.args(Self::settings().map(change_option));
+            // The usual line would list all options of the group.
+            command
+                .group(any.args(Self::settings().map(Setting::name)))
+                .override_usage("dibs campaign change <ID> <OPTIONS>")
         } else {
             command.args(Self::settings().map(create_option))
         }
@@ -68,6 +72,51 @@ fn option(setting: Setting) -> Arg {
     }
 }
 
+fn change_option(setting: Setting) -> Arg {
+    let info = setting.info();
+    let effect = match (setting, info.kind) {
+        (Setting::Stock, _) => ". Replaces earlier restocks",
+        (Setting::Note, _) => ". \"\" removes it",
+        (_, Kind::Labels) => ". Replaces all labels, and \"\" removes them",
+        _ => "",
+    };
+    let limit = match info.changes {
+        Changes::UntilOpening => " [until the opening]",
+        Changes::UntilClosed => " [until you close the campaign]",
+        Changes::OnlyLonger => " [after the opening: only longer]",
+        Changes::Always | Changes::Never => "",
+    };
+    let arg = option(setting).help(format!("{}{effect}{limit}", info.help));
+    if info.kind == Kind::Time { arg.value_parser(parse_new_opening) } else { arg }
+}
+
+/// An opening cannot be undone, so a wrong year must not cause one. The server refuses what is no time.
+fn parse_new_opening(text: &str) -> Result<String, &'static str> {
+    let now = jiff::Timestamp::now();
+    match text.parse::<jiff::Timestamp>() {
+        Ok(time) if time < now => Err("it is in the past. To open the campaign at once, use --opens-at now"),
+        _ if text == "now" => Ok(now.to_string()),
+        _ => Ok(text.to_owned()),
+    }
+}
+
+/// Describes settings of a campaign that the server accepts, but that hardly anybody means.
+pub(super) fn doubts(campaign: &Json) -> impl Iterator<Item = &'static str> {
+    let time = |name: &str| campaign[name].as_str().and_then(|text| text.parse::<jiff::Timestamp>().ok());
+    let is_past = |name: &str| time(name).is_some_and(|time| time <= jiff::Timestamp::now());
+    let ends_early = time("valid_until").zip(time("closes_at")).is_some_and(|(end, closing)| end < closing);
+    let doubts = [
+        (is_past("closes_at"), "--closes-at is in the past, so nobody can win"),
+        (is_past("valid_until"), "--valid-until is in the past, so no coupon can be used"),
+        (ends_early, "--valid-until is before --closes-at, so late winners get coupons that have ended"),
+        (
+            campaign["service_confirms"] == true && campaign["hold_seconds"] == 0,
+            "--service-confirms has no effect without --hold-seconds: winners get their coupons at once",
+        ),
+    ];
+    doubts.into_iter().filter(|(applies, _)| *applies).map(|(_, doubt)| doubt)
+}
+
 fn create_option(setting: Setting) -> Arg {
     let (arg, info) = (option(setting), setting.info());
     let with_default = |arg: Arg, default: &str| arg.help(format!("{} [default: {default}]", info.help));
@@ -95,6 +144,8 @@ fn member(matches: &ArgMatches, setting: Setting) -> Option<Json> {
         Kind::U32(..) => json!(matches.get_one::<u32>(name)?),
         Kind::U64(..) => json!(matches.get_one::<u64>(name)?),
         Kind::End if text()? == "never" => Json::Null,
+        // The default of `create`. With the present time, a retry would describe another campaign.
+        Kind::Time if text()? == "now" => return None,
         Kind::Time | Kind::End | Kind::Text(_) | Kind::OneOf(_) => json!(text()?),
         // `--label ""` removes all.
         Kind::Labels => {
