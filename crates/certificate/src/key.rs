@@ -1,17 +1,17 @@
 //! Public keys.
 
-use crate::{
-    Malformed, Part, algorithm,
-    der::{Reader, SEQUENCE},
-};
+use der::{AnyRef, Decode, Sequence, asn1::UintRef};
+use spki::{ObjectIdentifier, SubjectPublicKeyInfoRef};
+
+use crate::{Malformed, Part};
 
 /// A public key and its algorithm (`SubjectPublicKeyInfo`, RFC 5280, section 4.1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PublicKey<'a> {
-    /// The content bytes of the algorithm's object identifier.
-    pub algorithm: &'a [u8],
-    /// The algorithm's parameters in DER, such as the curve. Empty if there are none.
-    pub parameters: &'a [u8],
+    /// The kind of the key.
+    pub algorithm: ObjectIdentifier,
+    /// The elliptic curve, if the algorithm's parameters name one.
+    pub curve: Option<ObjectIdentifier>,
     /// The key. Its form depends on the algorithm.
     pub key: &'a [u8],
 }
@@ -23,18 +23,20 @@ impl<'a> PublicKey<'a> {
     ///
     /// If the structure is another one, or if bytes follow the key.
     pub fn parse(der: &'a [u8]) -> Result<PublicKey<'a>, Malformed> {
-        Reader::new(der).take_last(SEQUENCE).and_then(PublicKey::read).part("public key")
-    }
-
-    pub(crate) fn read(content: &'a [u8]) -> Option<PublicKey<'a>> {
-        let mut reader = Reader::new(content);
-        let (algorithm, parameters) = algorithm(&mut reader)?;
-        let key = reader.take_bytes()?;
-        reader.is_empty().then_some(PublicKey { algorithm, parameters, key })
+        let info = SubjectPublicKeyInfoRef::from_der(der).part("public key")?;
+        let key = info.subject_public_key.as_bytes().part("public key")?;
+        Ok(PublicKey { algorithm: info.algorithm.oid, curve: info.algorithm.parameters_oid().ok(), key })
     }
 }
 
-/// An RSA public key (PKCS#1; RFC 8017, appendix A.1.1). Both numbers are big endian, without leading zeros.
+/// `RSAPublicKey` of RFC 8017, appendix A.1.1. Both numbers are required. They are read later, so that errors can name them.
+#[derive(Sequence)]
+struct RsaNumbers<'a> {
+    modulus: Option<AnyRef<'a>>,
+    exponent: Option<AnyRef<'a>>,
+}
+
+/// An RSA public key (PKCS#1). Both numbers are big endian, without leading zeros.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RsaPublicKey<'a> {
     /// The modulus.
@@ -50,9 +52,14 @@ impl<'a> RsaPublicKey<'a> {
     ///
     /// If the input is not a sequence of two positive integers, or if bytes follow it.
     pub fn parse(der: &'a [u8]) -> Result<RsaPublicKey<'a>, Malformed> {
-        let mut key = Reader::of_only(der, SEQUENCE).part("RSA public key")?;
-        let modulus = key.take_positive().part("modulus")?;
-        let exponent = key.take_positive().filter(|_| key.is_empty()).part("exponent")?;
+        let numbers = RsaNumbers::from_der(der).part("RSA public key")?;
+        let modulus = numbers.modulus.and_then(positive).part("modulus")?;
+        let exponent = numbers.exponent.and_then(positive).part("exponent")?;
         Ok(RsaPublicKey { modulus, exponent })
     }
+}
+
+fn positive(number: AnyRef<'_>) -> Option<&[u8]> {
+    let bytes = number.decode_as::<UintRef<'_>>().ok()?.as_bytes();
+    bytes.iter().any(|byte| *byte != 0).then_some(bytes)
 }

@@ -2,10 +2,9 @@
 
 use std::{borrow::Cow, fmt::Write};
 
-use crate::{
-    der::{Element, Reader, SEQUENCE, SET},
-    oid::oid_text,
-};
+use der::{AnyRef, Decode, Length, Reader, SliceReader, Tag, Tagged};
+
+use crate::oid;
 
 /// Attributes that RFC 2253 names (section 2.3), by the content bytes of their object identifiers. All others are
 /// written as numbers.
@@ -25,64 +24,56 @@ const KEYWORDS: [(&[u8], &str); 9] = [
 /// and BMPString.
 const TEXTS: [u8; 6] = [0x0c, 0x13, 0x14, 0x16, 0x1b, 0x1e];
 
-/// A distinguished name whose structure was checked.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Name<'a> {
-    content: &'a [u8],
-}
-
-impl<'a> Name<'a> {
-    /// Takes the content of the sequence.
-    pub(crate) fn parse(content: &'a [u8]) -> Option<Name<'a>> {
-        let mut sets = Reader::new(content);
-        while !sets.is_empty() {
-            let mut attributes = Reader::new(sets.take(SET)?);
-            attribute(&mut attributes)?;
-            while !attributes.is_empty() {
-                attribute(&mut attributes)?;
-            }
-        }
-        Some(Name { content })
+/// Writes the last set first, and the attributes of a set in the order of the encoding. Takes the content of the name's
+/// sequence. Returns `None` if it is malformed.
+pub(crate) fn text(name: &[u8]) -> Option<String> {
+    let mut sets = Vec::new();
+    for set in contents(name, Tag::Set)?.into_iter().rev() {
+        let attributes = contents(set, Tag::Sequence).filter(|attributes| !attributes.is_empty())?;
+        sets.push(attributes.into_iter().map(attribute_text).collect::<Option<Vec<_>>>()?.join("+"));
     }
+    Some(sets.join(","))
+}
 
-    /// Writes the last set first, and the attributes of a set in the order of the encoding.
-    pub(crate) fn text(&self) -> String {
-        let mut sets = Reader::new(self.content);
-        let sets: Vec<_> = std::iter::from_fn(|| sets.take(SET)).collect();
-        let mut text = String::new();
-        for (index, set) in sets.into_iter().rev().enumerate() {
-            let mut attributes = Reader::new(set);
-            let mut separator = if index == 0 { "" } else { "," };
-            while let Some((id, value)) = attribute(&mut attributes) {
-                text.push_str(separator);
-                write_attribute(id, value, &mut text);
-                separator = "+";
-            }
-        }
-        text
+/// Returns the content of each value in a list. All values must have this tag.
+fn contents(list: &[u8], tag: Tag) -> Option<Vec<&[u8]>> {
+    let mut reader = SliceReader::new(list).ok()?;
+    let mut contents = Vec::new();
+    while !reader.is_finished() {
+        contents.push(AnyRef::decode(&mut reader).ok().filter(|value| value.tag() == tag)?.value());
     }
+    Some(contents)
 }
 
-fn attribute<'a>(attributes: &mut Reader<'a>) -> Option<(&'a [u8], Element<'a>)> {
-    let mut attribute = Reader::new(attributes.take(SEQUENCE)?);
-    let id = attribute.take_oid()?;
-    let value = attribute.take_any()?;
-    attribute.is_empty().then_some((id, value))
-}
+fn attribute_text(attribute: &[u8]) -> Option<String> {
+    let mut reader = SliceReader::new(attribute).ok()?;
+    let id = AnyRef::decode(&mut reader).ok().filter(|id| id.tag() == Tag::ObjectIdentifier)?.value();
+    let encoding = reader.read_slice(reader.remaining_len()).ok()?;
+    let (tag, content) = tag_and_content(encoding)?;
 
-fn write_attribute(id: &[u8], value: Element<'_>, text: &mut String) {
     let keyword = KEYWORDS.iter().find(|(known, _)| *known == id).map(|(_, keyword)| *keyword);
-    text.push_str(&keyword.map_or_else(|| Cow::Owned(oid_text(id)), Cow::Borrowed));
-    text.push('=');
-    if keyword.is_some() && TEXTS.contains(&value.tag) {
+    let label = keyword.map(Cow::Borrowed).or_else(|| oid::text(id).map(Cow::Owned))?;
+    let mut text = format!("{label}=");
+    if keyword.is_some() && TEXTS.contains(&tag) {
         // Java reads every text as UTF-8, whatever its tag says.
-        write_escaped(&String::from_utf8_lossy(value.content), text);
-        return;
+        write_escaped(&String::from_utf8_lossy(content), &mut text);
+    } else {
+        text.push('#');
+        for byte in encoding {
+            write!(text, "{byte:02x}").expect("writing into memory");
+        }
     }
-    text.push('#');
-    for byte in value.encoding {
-        write!(text, "{byte:02x}").expect("writing into memory");
-    }
+    Some(text)
+}
+
+/// Splits one value. `AnyRef` cannot, because it refuses the tag of a UniversalString, which RFC 5280 allows in names.
+fn tag_and_content(encoding: &[u8]) -> Option<(u8, &[u8])> {
+    let mut reader = SliceReader::new(encoding).ok()?;
+    // Tags of several bytes do not occur in certificates.
+    let tag = reader.read_byte().ok().filter(|tag| tag & 0x1f != 0x1f)?;
+    let length = Length::decode(&mut reader).ok()?;
+    let content = reader.read_slice(length).ok()?;
+    reader.is_finished().then_some((tag, content))
 }
 
 /// RFC 2253, section 2.4. Java also escapes `=`, every `#`, and carriage returns at both ends.

@@ -6,8 +6,10 @@ use super::*;
 const VERSION_1: &[u8] = include_bytes!("../testdata/version-1.der");
 /// A P-256 key, signed with ECDSA and SHA-384, subject `DC=example, CN=db`.
 const VERSION_3: &[u8] = include_bytes!("../testdata/version-3.der");
+/// Made by OpenSSL, with a serial number of 24 bytes, and an extension whose object identifier is made from a UUID.
+const UNUSUAL: &[u8] = include_bytes!("../testdata/unusual.der");
 
-const ED25519: &[u8] = &[0x2b, 0x65, 0x70];
+const ED25519: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.101.112");
 const COMMON_NAME: &[u8] = &[0x55, 4, 3];
 const EMAIL_ADDRESS: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 9, 1];
 
@@ -27,7 +29,7 @@ fn attribute(id: &[u8], tag: u8, value: &[u8]) -> Vec<u8> {
 
 fn subject(sets: &[Vec<u8>]) -> Option<String> {
     let content: Vec<u8> = sets.iter().flat_map(|set| der(0x31, set)).collect();
-    Name::parse(&content).map(|name| name.text())
+    name::text(&content)
 }
 
 fn common_name(tag: u8, value: &[u8]) -> String {
@@ -38,21 +40,27 @@ fn common_name(tag: u8, value: &[u8]) -> String {
 fn certificates_of_version_1_are_read() {
     let certificate = Certificate::parse(VERSION_1).unwrap();
     let email = "1.2.840.113549.1.9.1=#160f6b696d406578616d706c652e636f6d";
-    assert_eq!(certificate.subject(), format!("{email},CN=김철수,OU=shop+UID=7,O=Dibs\\, Inc.,C=KR"));
-    assert_eq!(certificate.signature_algorithm(), ED25519);
-    let key = certificate.public_key();
-    assert_eq!((key.algorithm, key.parameters, key.key.len()), (ED25519, &[][..], 32));
+    assert_eq!(certificate.subject, format!("{email},CN=김철수,OU=shop+UID=7,O=Dibs\\, Inc.,C=KR"));
+    assert_eq!(certificate.signature_algorithm, ED25519);
+    let key = PublicKey::parse(&certificate.public_key).unwrap();
+    assert_eq!((key.algorithm, key.curve, key.key.len()), (ED25519, None, 32));
 }
 
 #[test]
 fn certificates_of_version_3_are_read() {
     let certificate = Certificate::parse(VERSION_3).unwrap();
-    assert_eq!(certificate.subject(), "CN=db,DC=example");
-    assert_eq!(oid_text(certificate.signature_algorithm()), "1.2.840.10045.4.3.3");
-    let key = certificate.public_key();
-    assert_eq!(oid_text(key.algorithm), "1.2.840.10045.2.1");
-    assert_eq!(oid_text(&key.parameters[2..]), "1.2.840.10045.3.1.7");
+    assert_eq!(certificate.subject, "CN=db,DC=example");
+    assert_eq!(certificate.signature_algorithm.to_string(), "1.2.840.10045.4.3.3");
+    let key = PublicKey::parse(&certificate.public_key).unwrap();
+    assert_eq!(key.algorithm.to_string(), "1.2.840.10045.2.1");
+    assert_eq!(key.curve.unwrap().to_string(), "1.2.840.10045.3.1.7");
     assert_eq!((key.key.len(), key.key[0]), (65, 4));
+}
+
+/// rustls accepts such a certificate. A client that shows it must not lose its name.
+#[test]
+fn unusual_serial_numbers_and_extensions_are_skipped() {
+    assert_eq!(Certificate::parse(UNUSUAL).unwrap().subject, "CN=kim");
 }
 
 /// Each expected text is the output of `X500Principal.getName()` in OpenJDK 17.
@@ -87,7 +95,7 @@ fn attributes_without_a_keyword_are_written_as_numbers() {
         assert_eq!(subject(&[attribute(id, 0x0c, b"v")]), Some(format!("{number}=#0c0176")));
     }
     let uuid = [&[0x69, 0x83][..], &[0xff; 17], &[0x7f]].concat();
-    assert_eq!(oid_text(&uuid), "2.25.340282366920938463463374607431768211455");
+    assert_eq!(oid::text(&uuid).unwrap(), "2.25.340282366920938463463374607431768211455");
 }
 
 #[test]
@@ -106,11 +114,14 @@ fn object_identifiers_in_a_longer_form_are_refused() {
 
 #[test]
 fn lengths_that_are_not_the_shortest_form_are_refused() {
-    for encoding in
-        [&[0x30, 0x81, 0][..], &[0x30, 0x82, 0, 0x80], &[0x30, 0x80, 0, 0], &[0x30, 0x85, 1, 0, 0, 0, 0]]
+    let with_length = |length: &[u8], bytes: usize| {
+        subject(&[der(0x30, &[&der(0x06, COMMON_NAME), &[0x0c][..], length, &vec![0; bytes]].concat())])
+    };
+    assert!(with_length(&[0x81, 0x80], 128).is_some());
+    for (length, bytes) in
+        [(&[0x81, 0][..], 0), (&[0x82, 0, 0x80], 128), (&[0x80], 2), (&[0x85, 1, 0, 0, 0, 0], 0)]
     {
-        let padded = [encoding, &[0; 128]].concat();
-        assert!(Reader::new(&padded).take_any().is_none(), "{encoding:?}");
+        assert_eq!(with_length(length, bytes), None, "{length:?}");
     }
 }
 
@@ -162,7 +173,7 @@ proptest! {
             bytes[at] = byte;
         }
         if let Ok(certificate) = Certificate::parse(&bytes) {
-            prop_assert!(certificate.subject().len() <= 4 * bytes.len());
+            prop_assert!(certificate.subject.len() <= 4 * bytes.len());
         }
     }
 

@@ -1,4 +1,7 @@
 //! TLS for `tokio-postgres` by rustls, with channel binding.
+//!
+//! `tokio-postgres-rustls` 0.14 cannot replace this file: it has no channel binding for certificates that are signed with
+//! ECDSA and SHA-512 (docs/decisions/0027).
 
 use std::{
     io,
@@ -7,7 +10,7 @@ use std::{
     task::{Context, Poll},
 };
 
-use dibs_certificate::Certificate;
+use dibs_certificate::{Certificate, ObjectIdentifier};
 use futures_util::future::BoxFuture;
 use ring::digest::{Algorithm, SHA256, SHA384, SHA512, digest};
 use rustls::{ClientConfig, pki_types::ServerName};
@@ -65,7 +68,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> tls::TlsStream for TlsStream<S> {
         let certificate = self.0.get_ref().1.peer_certificates().and_then(<[_]>::first);
         let hash = certificate.and_then(|der| {
             let parsed = Certificate::parse(der).ok()?;
-            Some(digest(hash_of_signature(parsed.signature_algorithm())?, der).as_ref().to_vec())
+            Some(digest(hash_of_signature(parsed.signature_algorithm)?, der).as_ref().to_vec())
         });
         hash.map_or_else(ChannelBinding::none, ChannelBinding::tls_server_end_point)
     }
@@ -73,14 +76,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin> tls::TlsStream for TlsStream<S> {
 
 /// The hash for a certificate with this signature algorithm (RFC 5929, section 4.1). MD5 and SHA-1 are replaced by SHA-256.
 /// `None` if the algorithm has no single hash, such as Ed25519. PostgreSQL has none for these either.
-fn hash_of_signature(algorithm: &[u8]) -> Option<&'static Algorithm> {
-    // The object identifiers 1.2.840.113549.1.1 (PKCS#1) and 1.2.840.10045.4 (ECDSA).
-    const RSA: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x01];
-    const ECDSA: &[u8] = &[0x2a, 0x86, 0x48, 0xce, 0x3d, 0x04];
+fn hash_of_signature(algorithm: ObjectIdentifier) -> Option<&'static Algorithm> {
+    const RSA: &str = "1.2.840.113549.1.1.";
+    const ECDSA: &str = "1.2.840.10045.4.";
+    let algorithm = algorithm.to_string();
     match (algorithm.strip_prefix(RSA), algorithm.strip_prefix(ECDSA)) {
-        (Some([4 | 5 | 11]), _) | (_, Some([1] | [3, 2])) => Some(&SHA256),
-        (Some([12]), _) | (_, Some([3, 3])) => Some(&SHA384),
-        (Some([13]), _) | (_, Some([3, 4])) => Some(&SHA512),
+        (Some("4" | "5" | "11"), _) | (_, Some("1" | "3.2")) => Some(&SHA256),
+        (Some("12"), _) | (_, Some("3.3")) => Some(&SHA384),
+        (Some("13"), _) | (_, Some("3.4")) => Some(&SHA512),
         _ => None,
     }
 }
@@ -119,12 +122,19 @@ mod tests {
 
     #[test]
     fn channel_binding_uses_the_hash_of_the_signature() {
-        let rsa = |last| [0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x01, last];
-        let ecdsa = |last| [0x2a, 0x86, 0x48, 0xce, 0x3d, 0x04, 0x03, last];
-        assert_eq!(hash_of_signature(&rsa(5)), Some(&SHA256), "SHA-1 is replaced");
-        assert_eq!(hash_of_signature(&rsa(11)), Some(&SHA256));
-        assert_eq!(hash_of_signature(&rsa(13)), Some(&SHA512));
-        assert_eq!(hash_of_signature(&ecdsa(3)), Some(&SHA384));
-        assert_eq!(hash_of_signature(&[0x2b, 0x65, 0x70]), None, "Ed25519");
+        for (name, algorithm, hash) in [
+            ("RSA, MD5", "1.2.840.113549.1.1.4", Some(&SHA256)),
+            ("RSA, SHA-1", "1.2.840.113549.1.1.5", Some(&SHA256)),
+            ("RSA, SHA-256", "1.2.840.113549.1.1.11", Some(&SHA256)),
+            ("RSA, SHA-384", "1.2.840.113549.1.1.12", Some(&SHA384)),
+            ("RSA, SHA-512", "1.2.840.113549.1.1.13", Some(&SHA512)),
+            ("ECDSA, SHA-1", "1.2.840.10045.4.1", Some(&SHA256)),
+            ("ECDSA, SHA-256", "1.2.840.10045.4.3.2", Some(&SHA256)),
+            ("ECDSA, SHA-384", "1.2.840.10045.4.3.3", Some(&SHA384)),
+            ("ECDSA, SHA-512", "1.2.840.10045.4.3.4", Some(&SHA512)),
+            ("Ed25519", "1.3.101.112", None),
+        ] {
+            assert_eq!(hash_of_signature(ObjectIdentifier::new_unwrap(algorithm)), hash, "{name}");
+        }
     }
 }

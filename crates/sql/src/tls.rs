@@ -4,15 +4,15 @@ use std::{path::Path, sync::Arc};
 
 use dibs_certificate::Certificate;
 use rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, Error, PeerMisbehaved, RootCertStore,
-    SignatureScheme,
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
     client::{
         WebPkiServerVerifier,
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
     },
-    crypto::{CryptoProvider, WebPkiSupportedAlgorithms, ring},
-    pki_types::{CertificateDer, ServerName, UnixTime, pem::PemObject},
+    crypto::{CryptoProvider, ring, verify_tls13_signature_with_raw_key},
+    pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime, pem::PemObject},
 };
+use webpki::RawPublicKeyEntity;
 
 /// How a connection is protected (libpq, `sslmode`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -104,7 +104,19 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_signature(message, certificate, signed, &self.provider.signature_verification_algorithms)
+        let key = public_key(certificate)?;
+        let key = RawPublicKeyEntity::try_from(&key).map_err(|_| CertificateError::BadEncoding)?;
+        // In TLS 1.2, a scheme does not name the curve, so it can stand for several algorithms.
+        let schemes = self.provider.signature_verification_algorithms.mapping.iter();
+        let is_valid = schemes
+            .filter(|(scheme, _)| *scheme == signed.scheme)
+            .flat_map(|(_, algorithms)| *algorithms)
+            .any(|algorithm| key.verify_signature(*algorithm, message, signed.signature()).is_ok());
+        if is_valid {
+            Ok(HandshakeSignatureValid::assertion())
+        } else {
+            Err(CertificateError::BadSignature.into())
+        }
     }
 
     fn verify_tls13_signature(
@@ -113,12 +125,8 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        use SignatureScheme::{RSA_PKCS1_SHA256, RSA_PKCS1_SHA384, RSA_PKCS1_SHA512};
-        // RFC 8446, section 4.2.3: these are only for certificates.
-        if [RSA_PKCS1_SHA256, RSA_PKCS1_SHA384, RSA_PKCS1_SHA512].contains(&signed.scheme) {
-            return Err(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme.into());
-        }
-        verify_signature(message, certificate, signed, &self.provider.signature_verification_algorithms)
+        let algorithms = &self.provider.signature_verification_algorithms;
+        verify_tls13_signature_with_raw_key(message, &public_key(certificate)?, signed, algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -126,30 +134,13 @@ impl ServerCertVerifier for Verifier {
     }
 }
 
-/// Verifies that the server has the private key of its certificate. Without this, channel binding would prove nothing.
-///
-/// The functions of rustls refuse certificates of version 1.
-fn verify_signature(
-    message: &[u8],
+/// Returns the key with which the server must have signed the handshake. Without that check, channel binding would prove
+/// nothing. The functions of rustls that take a whole certificate refuse version 1.
+fn public_key(
     certificate: &CertificateDer<'_>,
-    signed: &DigitallySignedStruct,
-    supported: &WebPkiSupportedAlgorithms,
-) -> Result<HandshakeSignatureValid, Error> {
-    let certificate = Certificate::parse(certificate)
-        .map_err(|_| Error::InvalidCertificate(CertificateError::BadEncoding))?;
-    let key = certificate.public_key();
-    // The object identifier with its tag and length, and the parameters.
-    let id = [&[0x06, key.algorithm.len() as u8], key.algorithm, key.parameters].concat();
-    let algorithms = supported.mapping.iter().filter(|(scheme, _)| *scheme == signed.scheme);
-    let is_valid = algorithms
-        .flat_map(|(_, algorithms)| *algorithms)
-        .filter(|algorithm| algorithm.public_key_alg_id().as_ref() == id)
-        .any(|algorithm| algorithm.verify_signature(key.key, message, signed.signature()).is_ok());
-    if is_valid {
-        Ok(HandshakeSignatureValid::assertion())
-    } else {
-        Err(Error::InvalidCertificate(CertificateError::BadSignature))
-    }
+) -> Result<SubjectPublicKeyInfoDer<'static>, CertificateError> {
+    let certificate = Certificate::parse(certificate).map_err(|_| CertificateError::BadEncoding)?;
+    Ok(certificate.public_key.into())
 }
 
 /// The names in a certificate that does not have the expected one.

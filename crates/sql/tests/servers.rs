@@ -31,13 +31,14 @@ async fn text(db: &mut Connection, sql: &str) -> String {
     rows.concat().pop().and_then(Value::into_text).unwrap_or_default()
 }
 
-/// Changes the certificate of PostgreSQL, and waits until new connections get it.
-async fn use_certificate(admin: &str, name: &str) {
+/// Changes the certificate of PostgreSQL and its newest version of TLS, and waits until new connections get both.
+async fn use_certificate(admin: &str, name: &str, version: &str) {
     let file = certificate(name);
     let mut db = connect(admin, "sslmode=disable").await.unwrap();
     for setting in [
         format!("ssl_cert_file = '{file}'"),
         format!("ssl_key_file = '{}'", certificate("server.key")),
+        format!("ssl_max_protocol_version = '{version}'"),
         "ssl = on".to_owned(),
     ] {
         db.run(&format!("ALTER SYSTEM SET {setting}")).await.unwrap();
@@ -45,9 +46,9 @@ async fn use_certificate(admin: &str, name: &str) {
     db.run("SELECT pg_reload_conf()").await.unwrap();
     loop {
         let mut db = connect(admin, "sslmode=disable").await.unwrap();
-        if text(&mut db, "SELECT current_setting('ssl') || current_setting('ssl_cert_file')").await
-            == format!("on{file}")
-        {
+        let settings = "SELECT current_setting('ssl') || current_setting('ssl_cert_file') \
+                        || current_setting('ssl_max_protocol_version')";
+        if text(&mut db, settings).await == format!("on{file}{version}") {
             return;
         }
     }
@@ -63,18 +64,20 @@ async fn postgres_certificates_are_checked_only_on_request() {
     let mut db = connect(&admin, "sslmode=disable").await.unwrap();
     db.run("DROP ROLE IF EXISTS scram; CREATE ROLE scram LOGIN PASSWORD 'secret'").await.unwrap();
 
-    use_certificate(&admin, "old.crt").await;
-    for parameters in ["sslmode=prefer", "sslmode=require", "sslmode=require&channel_binding=require"] {
-        let mut db = connect(&with_password, parameters).await.unwrap();
-        let is_encrypted = "SELECT ssl::text FROM pg_stat_ssl WHERE pid = pg_backend_pid()";
-        assert_eq!(text(&mut db, is_encrypted).await, "true", "{parameters}");
+    for (name, version) in [("sha512.crt", "TLSv1.3"), ("old.crt", "TLSv1.2"), ("old.crt", "TLSv1.3")] {
+        use_certificate(&admin, name, version).await;
+        for parameters in ["sslmode=prefer", "sslmode=require", "sslmode=require&channel_binding=require"] {
+            let mut db = connect(&with_password, parameters).await.unwrap();
+            let in_use = "SELECT version FROM pg_stat_ssl WHERE pid = pg_backend_pid()";
+            assert_eq!(text(&mut db, in_use).await, version, "{name} {parameters}");
+        }
     }
     for mode in ["verify-ca", "verify-full"] {
         let why = refusal(&by_name, &format!("sslmode={mode}&sslrootcert=FILE")).await;
         assert!(why.contains("version 1") && why.contains("openssl x509"), "{why}");
     }
 
-    use_certificate(&admin, "server.crt").await;
+    use_certificate(&admin, "server.crt", "TLSv1.3").await;
     connect(&by_name, "sslmode=verify-full&sslrootcert=FILE").await.unwrap();
     connect(&url, "sslmode=verify-ca&sslrootcert=FILE").await.unwrap();
     connect(&with_password, "sslmode=require&channel_binding=require").await.unwrap();

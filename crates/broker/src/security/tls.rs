@@ -76,5 +76,5 @@ fn certificates(pem: &str) -> Result<Vec<CertificateDer<'static>>, String> {
 /// RFC 2253.
 pub(crate) fn principal(certificates: Option<&[CertificateDer<'_>]>) -> Option<String> {
     let first = Certificate::parse(certificates?.first()?).ok()?;
-    Some(format!("User:{}", first.subject()))
+    Some(format!("User:{}", first.subject))
 }

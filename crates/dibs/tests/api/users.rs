@@ -1,6 +1,7 @@
 //! Tests of how requests identify their user: by the body, by a header of the gateway, or by a JWT.
 
 use std::{
+    collections::HashMap,
     path::Path,
     sync::Arc,
     time::{SystemTime, UNIX_EPOCH},
@@ -25,7 +26,7 @@ fn claim(api: &Api<'_>, token: &str) -> Response {
 }
 
 fn start_with_key_file(file: &str) -> Server {
-    let flag = if file == "hs256.txt" { "--jwt-hmac-secret-file" } else { "--jwt-key" };
+    let flag = if file.starts_with("hs") { "--jwt-hmac-secret-file" } else { "--jwt-key" };
     start_with_args(&[flag, &fixture(file)])
 }
 
@@ -63,6 +64,9 @@ impl SigningKey {
         match (self, algorithm) {
             (SigningKey::Secret(s), "HS256") => {
                 hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, s), message).as_ref().to_vec()
+            }
+            (SigningKey::Secret(s), "HS384") => {
+                hmac::sign(&hmac::Key::new(hmac::HMAC_SHA384, s), message).as_ref().to_vec()
             }
             (SigningKey::Secret(s), "HS512") => {
                 hmac::sign(&hmac::Key::new(hmac::HMAC_SHA512, s), message).as_ref().to_vec()
@@ -181,7 +185,7 @@ fn check_forged_tokens(api: &Api<'_>, algorithm: &str, key: &SigningKey) {
 }
 
 #[test]
-fn an_hmac_secret_verifies_only_hs256() {
+fn an_hmac_secret_verifies_only_hs256_hs384_and_hs512() {
     let server = start_with_key_file("hs256.txt");
     let api = Api::new(&server.address);
     let win = claim(&api, &token("HS256", &valid_claims("김철수"), &hs256())).expect_status(201);
@@ -189,11 +193,13 @@ fn an_hmac_secret_verifies_only_hs256() {
     let again = claim(&api, &token("HS256", &valid_claims("김철수"), &hs256())).expect_status(200);
     assert_eq!(again["rank"], win["rank"]);
     let wrong = secret(b"another-secret-of-the-same-length-more");
-    claim(&api, &token("HS256", &valid_claims("u"), &wrong)).expect_problem(401, "user_unknown");
-    claim(&api, &token("HS512", &valid_claims("u"), &hs256())).expect_problem(401, "user_unknown");
+    for algorithm in ["HS256", "HS384", "HS512"] {
+        claim(&api, &token(algorithm, &valid_claims("김철수"), &hs256())).expect_status(200);
+        claim(&api, &token(algorithm, &valid_claims("u"), &wrong)).expect_problem(401, "user_unknown");
+        check_invalid_claims(&api, algorithm, &hs256());
+        check_forged_tokens(&api, algorithm, &hs256());
+    }
     claim(&api, &token("RS256", &valid_claims("u"), &rsa())).expect_problem(401, "user_unknown");
-    check_invalid_claims(&api, "HS256", &hs256());
-    check_forged_tokens(&api, "HS256", &hs256());
     assert_eq!(api.get("/v1/campaigns/c").expect_status(200)["won"], 1);
 }
 
@@ -224,6 +230,22 @@ fn an_ed25519_public_key_verifies_only_eddsa() {
     claim(&api, &token("RS256", &valid_claims("u"), &rsa())).expect_problem(401, "user_unknown");
     check_invalid_claims(&api, "EdDSA", &ed25519());
     check_forged_tokens(&api, "EdDSA", &ed25519());
+}
+
+/// The first lines of `tokens.txt` say how the tokens were made.
+#[test]
+fn tokens_of_other_libraries_are_accepted() {
+    let text = String::from_utf8(read("tokens.txt")).unwrap();
+    let mut servers = HashMap::new();
+    for line in text.lines().filter(|line| !line.starts_with('#')) {
+        let [library, algorithm, file, token] = line.split(' ').collect::<Vec<_>>()[..] else {
+            panic!("{line}")
+        };
+        let server = servers.entry(file).or_insert_with(|| start_with_key_file(file));
+        let win = claim(&Api::new(&server.address), token).expect_status(201);
+        assert_eq!(win["user"], format!("김철수-{library}-{algorithm}"));
+    }
+    assert_eq!(servers.len(), 6);
 }
 
 /// An RSA key in PKCS#1 format, and a P-256 key as a public key and as a certificate.
@@ -435,7 +457,10 @@ fn a_jwks_can_contain_an_hmac_secret() {
     let key = json!({"kty": "oct", "kid": "s", "k": data_encoding::BASE64URL_NOPAD.encode(&bytes)});
     std::fs::write(&file, json!({"keys": [key]}).to_string()).unwrap();
     let server = start_with_key_file(file.to_str().unwrap());
-    claim(&Api::new(&server.address), &with_kid("s", "HS256", &secret(&bytes))).expect_status(201);
+    let api = Api::new(&server.address);
+    claim(&api, &with_kid("s", "HS256", &secret(&bytes))).expect_status(201);
+    // In a JWKS, `alg` names another algorithm.
+    claim(&api, &with_kid("s", "HS512", &secret(&bytes))).expect_problem(401, "user_unknown");
 }
 
 #[test]

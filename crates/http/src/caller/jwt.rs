@@ -1,9 +1,10 @@
 //! Users' JWTs: verifies a token and returns the user that it names.
 
 mod jwks;
-mod keys;
+mod key;
+mod key_file;
 mod pem;
-mod signature;
+mod provider;
 mod token;
 
 use std::{
@@ -12,13 +13,14 @@ use std::{
         Arc, Mutex, MutexGuard, Once, PoisonError, RwLock,
         atomic::{AtomicBool, Ordering},
     },
-    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+    time::{Duration, Instant},
 };
 
 use anyhow::Context;
 use dibs_model::UserId;
+use jsonwebtoken::Validation;
 
-use self::{signature::Key, token::Token};
+use self::{key::Key, token::Token};
 use crate::wire::problem::Problem;
 
 /// Delay between two looks at the key file. A key that was added or withdrawn takes effect within this time.
@@ -42,7 +44,7 @@ pub struct JwtConfig {
 pub enum KeyFile {
     /// A JWKS, or one public key or certificate in PEM (RSA, Ed25519, P-256, P-384).
     Public(PathBuf),
-    /// The secret of HS256, at least 32 bytes.
+    /// The secret of HS256, HS384 and HS512, at least 32 bytes.
     HmacSecret(PathBuf),
 }
 
@@ -54,15 +56,14 @@ impl KeyFile {
     }
 
     fn read(&self) -> Result<Vec<u8>, String> {
-        keys::read(self.path()).map_err(|e| format!("cannot read {}: {e}", self.path().display()))
+        key_file::read(self.path()).map_err(|e| format!("cannot read {}: {e}", self.path().display()))
     }
 
     fn parse(&self, bytes: &[u8]) -> anyhow::Result<Vec<Key>> {
         match self {
-            KeyFile::Public(path) => {
-                keys::public(bytes).with_context(|| format!("{} cannot be used as --jwt-key", path.display()))
-            }
-            KeyFile::HmacSecret(path) => keys::secret(bytes)
+            KeyFile::Public(path) => key_file::public(bytes)
+                .with_context(|| format!("{} cannot be used as --jwt-key", path.display())),
+            KeyFile::HmacSecret(path) => key_file::secret(bytes)
                 .with_context(|| format!("{} cannot be used as --jwt-hmac-secret-file", path.display())),
         }
     }
@@ -78,9 +79,8 @@ pub struct Verifier {
 
 /// What a token must fulfil.
 struct Trusted {
-    keys: Vec<Key>,
-    issuer: Option<String>,
-    audience: Option<String>,
+    keys: Vec<(Key, Validation)>,
+    has_audience: bool,
 }
 
 struct Source {
@@ -186,8 +186,7 @@ impl Verifier {
     /// The user of a valid token.
     pub(crate) fn subject(&self, token: &str) -> Result<String, Problem> {
         self.follow_file();
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_secs());
-        let user = self.trusted().subject(token, now, |audience| self.judge_audience(audience));
+        let user = self.trusted().subject(token, |audience| self.judge_audience(audience));
         let user = user.map_err(Problem::unauthorized)?;
         UserId::check(&user).map_err(Problem::invalid)?;
         Ok(user)
@@ -195,40 +194,34 @@ impl Verifier {
 }
 
 impl Trusted {
-    /// Returns `sub`, or why the token is not valid. `now` is in seconds since the epoch. `judge_audience` is asked about
-    /// the token's audience if none is configured.
+    /// `issuer` and `audience` are as in [`JwtConfig`].
+    fn new(keys: Vec<Key>, issuer: Option<&str>, audience: Option<&str>) -> Trusted {
+        provider::install();
+        let with_validation = |key| {
+            let validation = token::validation(&key, issuer, audience);
+            (key, validation)
+        };
+        Trusted { keys: keys.into_iter().map(with_validation).collect(), has_audience: audience.is_some() }
+    }
+
+    /// Returns `sub`, or why the token is not valid. `judge_audience` is asked about the token's audience if none is
+    /// configured.
     fn subject(
         &self,
         token: &str,
-        now: u64,
         judge_audience: impl FnOnce(&str) -> Result<(), &'static str>,
     ) -> Result<String, &'static str> {
-        let token = Token::decode(token)?;
-        let header = token.header()?;
-        // A key serves only its own algorithm: a public key must never verify an HMAC.
-        let fits = |key: &&Key| {
-            Some(key.algorithm) == header.algorithm
-                && (key.id.is_none()
-                    || header.key_id.is_none()
-                    || key.id.as_deref() == header.key_id.as_deref())
-        };
-        let mut fitting = self.keys.iter().filter(fits).peekable();
-        fitting.peek().ok_or("no configured key fits the JWT's alg and kid")?;
-        // A token without a kid may belong to any key: while keys are exchanged there are two.
-        if !fitting.any(|key| token.is_signed_by(key)) {
-            return Err("the JWT's signature is not valid");
-        }
-        let claims = token.claims()?;
-        if self.audience.is_none() {
+        let claims = Token::verify(token, &self.keys)?;
+        if !self.has_audience {
             claims.audience().map_or(Ok(()), judge_audience)?;
         }
-        claims.subject(self.issuer.as_deref(), self.audience.as_deref(), now)
+        claims.into_subject()
     }
 }
 
 fn trusted(config: &JwtConfig, bytes: &[u8]) -> anyhow::Result<Arc<Trusted>> {
-    let (issuer, audience) = (config.issuer.clone(), config.audience.clone());
-    Ok(Arc::new(Trusted { keys: config.key.parse(bytes)?, issuer, audience }))
+    let keys = config.key.parse(bytes)?;
+    Ok(Arc::new(Trusted::new(keys, config.issuer.as_deref(), config.audience.as_deref())))
 }
 
 #[cfg(test)]

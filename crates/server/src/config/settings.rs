@@ -118,7 +118,7 @@ pub struct ServerSettings {
     #[arg(long, env = "DIBS_JWT_KEY", value_name = "FILE")]
     pub jwt_key: Option<PathBuf>,
 
-    /// File with the HS256 secret that verifies users' JWTs, at least 32 bytes. Replaces --jwt-key
+    /// File with the secret (HS256, HS384, HS512) that verifies users' JWTs, at least 32 bytes. Replaces --jwt-key
     #[arg(long, env = "DIBS_JWT_HMAC_SECRET_FILE", value_name = "FILE")]
     pub jwt_hmac_secret_file: Option<PathBuf>,
 

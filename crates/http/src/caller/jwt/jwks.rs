@@ -2,9 +2,14 @@
 
 use anyhow::{Context, anyhow, bail, ensure};
 use data_encoding::BASE64URL_NOPAD;
+use jsonwebtoken::{
+    Algorithm, AlgorithmFamily, DecodingKey,
+    jwk::{AlgorithmParameters, CommonParameters, EllipticCurve, Jwk},
+};
+use serde::Deserialize;
 use serde_json::Value;
 
-use super::signature::{Algorithm, Key, Material};
+use super::key::{self, Key};
 
 /// Reads the keys that verify tokens. The others are skipped, because providers also publish keys for other uses, and of
 /// kinds that are new (RFC 7517, 5).
@@ -47,19 +52,53 @@ fn verifying(jwk: &Value) -> anyhow::Result<Option<Key>> {
     if text(jwk, "use")? == Some("enc") {
         return Ok(None);
     }
-    let algorithm = match text(jwk, "alg")? {
-        Some(name) => Some(Algorithm::of_name(name).context("its algorithm is unknown, or not for tokens")?),
+    let named = match text(jwk, "alg")? {
+        Some(name) => Some(key::algorithm(name).context("its algorithm is unknown, or not for tokens")?),
         None => None,
     };
-    let material = match (text(jwk, "kty")?, text(jwk, "crv")?) {
-        (Some("oct"), _) => Material::Secret(bytes(jwk, "k")?),
-        (Some("RSA"), _) => Material::Rsa(number(jwk, "n")?, number(jwk, "e")?),
-        (Some("EC"), Some("P-256")) => Material::P256(point(jwk)?),
-        (Some("EC"), Some("P-384")) => Material::P384(point(jwk)?),
-        (Some("OKP"), Some("Ed25519")) => Material::Ed25519(bytes(jwk, "x")?),
-        _ => bail!("its kind or curve is unknown"),
+    let kind = (text(jwk, "kty")?, text(jwk, "crv")?);
+    let (usual, material) = material(jwk).ok_or_else(|| {
+        check_members(jwk, kind).err().unwrap_or_else(|| anyhow!("its kind or curve is unknown"))
+    })?;
+    let algorithm = named.unwrap_or(usual);
+    // Each curve has one algorithm.
+    ensure!(
+        usual.family() != AlgorithmFamily::Ec || algorithm == usual,
+        "its algorithm does not fit its kind"
+    );
+    Ok(Some(Key { id: text(jwk, "kid")?.map(Into::into), ..Key::new(algorithm, material)? }))
+}
+
+/// Returns the usual algorithm of a key, and its content. Members that Dibs does not use, such as `x5c`, may have any type.
+fn material(jwk: &Value) -> Option<(Algorithm, DecodingKey)> {
+    let parameters = AlgorithmParameters::deserialize(jwk).ok()?;
+    let usual = match &parameters {
+        AlgorithmParameters::OctetKey(_) => Algorithm::HS256,
+        AlgorithmParameters::RSA(_) => Algorithm::RS256,
+        AlgorithmParameters::EllipticCurve(key) if key.curve == EllipticCurve::P256 => Algorithm::ES256,
+        AlgorithmParameters::EllipticCurve(key) if key.curve == EllipticCurve::P384 => Algorithm::ES384,
+        AlgorithmParameters::OctetKeyPair(key) if key.curve == EllipticCurve::Ed25519 => Algorithm::EdDSA,
+        _ => return None,
     };
-    Key::new(text(jwk, "kid")?.map(Into::into), algorithm, material).map(Some)
+    let jwk = Jwk { common: CommonParameters::default(), algorithm: parameters };
+    Some((usual, DecodingKey::from_jwk(&jwk).ok()?))
+}
+
+/// Names the member that makes a key of a known type and curve unreadable. The library's errors do not.
+fn check_members(jwk: &Value, kind: (Option<&str>, Option<&str>)) -> anyhow::Result<()> {
+    let members: &[&str] = match kind {
+        (Some("oct"), _) => &["k"],
+        (Some("RSA"), _) => &["n", "e"],
+        (Some("EC"), Some("P-256" | "P-384")) => &["x", "y"],
+        (Some("OKP"), Some("Ed25519")) => &["x"],
+        _ => &[],
+    };
+    for name in members {
+        let text =
+            text(jwk, name)?.filter(|text| !text.is_empty()).with_context(|| format!("it has no {name}"))?;
+        ensure!(BASE64URL_NOPAD.decode(text.as_bytes()).is_ok(), "its {name} is not base64url");
+    }
+    Ok(())
 }
 
 fn text<'j>(jwk: &'j Value, name: &str) -> anyhow::Result<Option<&'j str>> {
@@ -68,22 +107,4 @@ fn text<'j>(jwk: &'j Value, name: &str) -> anyhow::Result<Option<&'j str>> {
         Some(Value::String(text)) => Ok(Some(text)),
         Some(_) => bail!("its {name} is not text"),
     }
-}
-
-fn bytes(jwk: &Value, name: &str) -> anyhow::Result<Vec<u8>> {
-    let text = text(jwk, name)?.with_context(|| format!("it has no {name}"))?;
-    BASE64URL_NOPAD.decode(text.as_bytes()).map_err(|_| anyhow!("its {name} is not base64url"))
-}
-
-/// Reads a number without leading zeros, which some libraries write and ring refuses (RFC 7518, 6.3.1.1).
-fn number(jwk: &Value, name: &str) -> anyhow::Result<Vec<u8>> {
-    let mut number = bytes(jwk, name)?;
-    let zeros = number.iter().take_while(|byte| **byte == 0).count();
-    number.drain(..zeros);
-    Ok(number)
-}
-
-/// Reads both coordinates as an uncompressed point (SEC 1, 2.3.3).
-fn point(jwk: &Value) -> anyhow::Result<Vec<u8>> {
-    Ok([&[4][..], &bytes(jwk, "x")?, &bytes(jwk, "y")?].concat())
 }

@@ -1,4 +1,5 @@
 use data_encoding::BASE64URL_NOPAD;
+use jsonwebtoken::{Algorithm, DecodingKey, get_current_timestamp};
 use ring::{
     hmac,
     rand::SystemRandom,
@@ -8,7 +9,8 @@ use serde_json::{Value, json};
 
 use super::*;
 
-const NOW: u64 = 1_800_000_000;
+/// 2100-01-01, in seconds since the epoch.
+const LATER: u64 = 4_102_444_800;
 const SECRET: [u8; 32] = [7; 32];
 
 fn base64(bytes: impl AsRef<[u8]>) -> String {
@@ -29,45 +31,57 @@ fn hmac_token(header: &Value, claims: &Value) -> String {
 }
 
 fn trusted(keys: Vec<Key>) -> Trusted {
-    Trusted { keys, issuer: None, audience: None }
+    Trusted::new(keys, None, None)
+}
+
+fn strict(issuer: &str, audience: &str) -> Trusted {
+    Trusted::new(key_file::secret(&SECRET).unwrap(), Some(issuer), Some(audience))
 }
 
 fn secret() -> Trusted {
-    trusted(keys::secret(&SECRET).unwrap())
+    trusted(key_file::secret(&SECRET).unwrap())
 }
 
 fn jwks(keys: &Value) -> anyhow::Result<Trusted> {
-    Ok(trusted(keys::public(json!({"keys": keys}).to_string().as_bytes())?))
+    Ok(trusted(key_file::public(json!({"keys": keys}).to_string().as_bytes())?))
 }
 
 fn valid() -> Value {
-    json!({"sub": "kim", "exp": NOW + 60})
+    json!({"sub": "kim", "exp": LATER})
 }
 
 impl Trusted {
     /// Returns the user of a token, whatever its audience.
-    fn user(&self, token: &str, now: u64) -> Result<String, &'static str> {
-        self.subject(token, now, |_| Ok(()))
+    fn user(&self, token: &str) -> Result<String, &'static str> {
+        self.subject(token, |_| Ok(()))
     }
 }
 
-/// Whether a token with `change` in its claims is accepted.
-fn accepts(trusted: &Trusted, change: &Value) -> bool {
+/// Returns the user of a token with `change` in its claims. The answer must be the same if the library cannot read the header.
+fn judge(trusted: &Trusted, change: &Value) -> Result<String, &'static str> {
+    let [usual, unusual] = judge_with_both_headers(trusted, change);
+    assert_eq!(usual, unusual, "{change}");
+    usual
+}
+
+fn judge_with_both_headers(trusted: &Trusted, change: &Value) -> [Result<String, &'static str>; 2] {
     let mut claims = valid();
     claims.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
-    trusted.user(&hmac_token(&json!({"alg": "HS256"}), &claims), NOW).is_ok()
+    [json!({"alg": "HS256"}), json!({"alg": "HS256", "typ": 5})]
+        .map(|header| trusted.user(&hmac_token(&header, &claims)))
+}
+
+fn accepts(trusted: &Trusted, change: &Value) -> bool {
+    judge(trusted, change).is_ok()
 }
 
 #[test]
 fn a_token_with_critical_extensions_is_refused() {
     for crit in [json!(["b64"]), json!([]), json!(null), json!("exp")] {
-        let refused = secret().user(&hmac_token(&json!({"alg": "HS256", "crit": crit}), &valid()), NOW);
+        let refused = secret().user(&hmac_token(&json!({"alg": "HS256", "crit": crit}), &valid()));
         assert!(refused.unwrap_err().contains("crit"));
     }
-    assert_eq!(
-        secret().user(&hmac_token(&json!({"alg": "HS256", "x": {}}), &valid()), NOW),
-        Ok("kim".into())
-    );
+    assert_eq!(secret().user(&hmac_token(&json!({"alg": "HS256", "x": {}}), &valid())), Ok("kim".into()));
 }
 
 #[test]
@@ -78,7 +92,7 @@ fn ed25519_has_two_names() {
         let keys = jwks(&json!([{"kty": "OKP", "crv": "Ed25519", "x": x, "alg": key_name}])).unwrap();
         for name in ["EdDSA", "Ed25519"] {
             let signed = token(&json!({"alg": name}), &valid(), |m| pair.sign(m).as_ref().to_vec());
-            assert_eq!(keys.user(&signed, NOW), Ok("kim".into()), "{key_name} {name}");
+            assert_eq!(keys.user(&signed), Ok("kim".into()), "{key_name} {name}");
         }
     }
 }
@@ -121,7 +135,7 @@ fn keys_on_both_curves_verify_their_tokens() {
         let keys = jwks(&json!([{"kty": "EC", "crv": curve, "x": base64(x), "y": base64(y)}])).unwrap();
         let signed =
             token(&json!({"alg": name}), &valid(), |m| pair.sign(&random, m).unwrap().as_ref().to_vec());
-        assert_eq!(keys.user(&signed, NOW), Ok("kim".into()), "{name}");
+        assert_eq!(keys.user(&signed), Ok("kim".into()), "{name}");
     }
 }
 
@@ -149,7 +163,7 @@ fn rsa_keys_verify_the_algorithm_that_is_named_with_them() {
             pair.sign(encoding, &SystemRandom::new(), message, &mut signature).unwrap();
             signature
         });
-        assert_eq!(keys.user(&signed, NOW), Ok("kim".into()), "{name}");
+        assert_eq!(keys.user(&signed), Ok("kim".into()), "{name}");
         let other = jwks(&json!([{"kty": "RSA", "alg": "RS257", "n": n, "e": "AQAB"}]));
         assert!(other.is_err());
     }
@@ -157,29 +171,39 @@ fn rsa_keys_verify_the_algorithm_that_is_named_with_them() {
 
 #[test]
 fn times_have_a_leeway_of_one_minute() {
-    for (claims, accepted) in [
-        (json!({"exp": NOW - 60}), true),
-        (json!({"exp": NOW - 61}), false),
-        (json!({"exp": (NOW - 60) as f64 + 0.25}), true),
-        (json!({"exp": -1}), false),
-        (json!({"exp": 1e300}), false),
-        (json!({"exp": null}), false),
-        (json!({"exp": u64::MAX}), true),
-        (json!({"nbf": NOW + 60}), true),
-        (json!({"nbf": NOW + 61}), false),
-        (json!({"nbf": "now"}), false),
-        (json!({"nbf": null}), false),
-    ] {
-        assert_eq!(accepts(&secret(), &claims), accepted, "{claims}");
+    // The library reads the clock itself. A round counts only if it ends in the second in which it began.
+    let judged = loop {
+        let now = get_current_timestamp();
+        let judged = [
+            (json!({"exp": now - 60}), true),
+            (json!({"exp": now - 61}), false),
+            (json!({"exp": (now - 60) as f64 + 0.25}), true),
+            (json!({"exp": -1}), false),
+            (json!({"exp": 1e300}), false),
+            (json!({"exp": null}), false),
+            (json!({"exp": u64::MAX}), true),
+            (json!({"nbf": now + 60}), true),
+            (json!({"nbf": now + 61}), false),
+            (json!({"nbf": "now"}), false),
+            (json!({"nbf": null}), false),
+        ]
+        .map(|(claims, accepted)| (judge_with_both_headers(&secret(), &claims), claims, accepted));
+        if get_current_timestamp() == now {
+            break judged;
+        }
+    };
+    for (users, claims, accepted) in judged {
+        assert_eq!(users.map(|user| user.is_ok()), [accepted; 2], "{claims}");
     }
 }
 
 #[test]
 fn a_configured_issuer_and_audience_may_be_in_a_list() {
-    let strict = Trusted { issuer: Some("login".into()), audience: Some("shop".into()), ..secret() };
+    let strict = strict("login", "shop");
     for (claims, accepted) in [
         (json!({"iss": "login", "aud": "shop"}), true),
         (json!({"iss": ["login"], "aud": ["app", "sh\u{6f}p"]}), true),
+        (json!({"iss": [5, "login"], "aud": ["shop", null]}), true),
         (json!({"iss": "login"}), false),
         (json!({"aud": "shop"}), false),
         (json!({"iss": "login", "aud": [["shop"]]}), false),
@@ -194,11 +218,7 @@ fn a_configured_issuer_and_audience_may_be_in_a_list() {
 /// Google, for example, gives an audience to each app of a shop, and writes its own name in two ways.
 #[test]
 fn one_of_several_issuers_and_audiences_is_enough() {
-    let several = Trusted {
-        issuer: Some("login, https://login".into()),
-        audience: Some("web,app,".into()),
-        ..secret()
-    };
+    let several = strict("login, https://login", "web,app,");
     for (claims, accepted) in [
         (json!({"iss": "login", "aud": "web"}), true),
         (json!({"iss": "https://login", "aud": ["tv", "app"]}), true),
@@ -213,23 +233,25 @@ fn one_of_several_issuers_and_audiences_is_enough() {
 
 #[test]
 fn claims_with_escapes_are_read() {
-    let claims = format!(r#"{{"s\u0075b":"k\u0069m","\u0065xp":{NOW},"other":[{{}},1.5,-3,true]}}"#);
+    let claims = format!(r#"{{"s\u0075b":"k\u0069m","\u0065xp":{LATER},"other":[{{}},1.5,-3,true]}}"#);
     let message = format!("{}.{}", base64(r#"{"alg":"HS\u003256"}"#), base64(claims));
     let signature = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &SECRET), message.as_bytes());
-    assert_eq!(secret().user(&format!("{message}.{}", base64(signature)), NOW), Ok("kim".into()));
+    assert_eq!(secret().user(&format!("{message}.{}", base64(signature))), Ok("kim".into()));
 }
 
 #[test]
 fn arrays_and_repeated_claims_are_refused() {
     for (header, claims) in [
-        (r#"["HS256"]"#, r#"{"sub":"kim","exp":1800000000}"#),
-        (r#"{"alg":"HS256"}"#, r#"["kim",1800000000]"#),
-        (r#"{"alg":"HS256"}"#, r#"{"sub":"kim","exp":1800000000,"sub":"lee"}"#),
-        (r#"{"alg":"HS256"}"#, r#"{"sub":"kim","exp":1800000000} "#.trim_end_matches("} ")),
+        (r#"["HS256"]"#, r#"{"sub":"kim","exp":4102444800}"#),
+        (r#"{"alg":"HS256"}"#, r#"[4102444800,0,"kim",null,null]"#),
+        (r#"{"alg":"HS256"}"#, r#"{"sub":"kim","exp":1,"exp":4102444800}"#),
+        (r#"{"alg":"HS256"}"#, r#"["kim",4102444800]"#),
+        (r#"{"alg":"HS256"}"#, r#"{"sub":"kim","exp":4102444800,"sub":"lee"}"#),
+        (r#"{"alg":"HS256"}"#, r#"{"sub":"kim","exp":4102444800} "#.trim_end_matches("} ")),
     ] {
         let message = format!("{}.{}", base64(header), base64(claims));
         let signature = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &SECRET), message.as_bytes());
-        let refused = secret().user(&format!("{message}.{}", base64(signature)), NOW);
+        let refused = secret().user(&format!("{message}.{}", base64(signature)));
         assert!(refused.unwrap_err().ends_with("malformed"), "{header} {claims}");
     }
 }
@@ -237,7 +259,93 @@ fn arrays_and_repeated_claims_are_refused() {
 #[test]
 fn a_pem_file_with_two_keys_is_refused() {
     let pem = include_str!("../../../../dibs/tests/data/rsa.pub.pem");
-    assert_eq!(keys::public(format!("a comment: é\r\n{pem}\n\n").as_bytes()).unwrap().len(), 1);
-    let error = keys::public(format!("{pem}{pem}").as_bytes()).err().unwrap();
+    assert_eq!(key_file::public(format!("a comment: é\r\n{pem}\n\n").as_bytes()).unwrap().len(), 1);
+    let error = key_file::public(format!("{pem}{pem}").as_bytes()).err().unwrap();
     assert!(format!("{error:#}").contains("several keys"));
+}
+
+#[test]
+fn a_pasted_pem_key_may_have_any_white_space() {
+    let pem = include_str!("../../../../dibs/tests/data/rsa.pub.pem");
+    for line_end in ["\r\n", "\r", "\n\n", "\r\n\r\n", " ", "", "\n    ", " \t\n"] {
+        let keys = key_file::public(pem.replace('\n', line_end).as_bytes());
+        assert_eq!(keys.unwrap().len(), 1, "{line_end:?}");
+    }
+}
+
+#[test]
+fn a_secret_may_start_with_a_byte_order_mark() {
+    let text = "0123456789-0123456789-0123456789";
+    let marked = format!("\u{feff}{text}");
+    let keys = trusted(key_file::secret(format!("{marked}\r\n").as_bytes()).unwrap());
+    for secret in [text, &marked] {
+        let key = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
+        let signed = token(&json!({"alg": "HS256"}), &valid(), |m| hmac::sign(&key, m).as_ref().to_vec());
+        assert_eq!(keys.user(&signed), Ok("kim".into()), "{secret:?}");
+    }
+}
+
+#[test]
+fn unused_members_of_a_header_may_have_any_value() {
+    for (name, value) in [("typ", json!(5)), ("x5c", json!("AA")), ("jwk", json!([])), ("b64", json!(false))]
+    {
+        let header = json!({"alg": "HS256", name: value});
+        assert_eq!(secret().user(&hmac_token(&header, &valid())), Ok("kim".into()), "{header}");
+        let forged = token(&header, &valid(), |_| vec![0; 32]);
+        assert_eq!(secret().user(&forged), Err("the JWT's signature is not valid"), "{header}");
+    }
+}
+
+#[test]
+fn unused_members_of_a_jwk_may_have_any_value() {
+    let keys = jwks(&json!([{"kty": "oct", "k": base64(SECRET), "x5c": "AA", "key_ops": "verify"}])).unwrap();
+    assert!(accepts(&keys, &json!({})));
+}
+
+#[test]
+fn an_unusable_jwk_is_refused_with_the_reason() {
+    let half = base64([1; 32]);
+    for (jwk, reason) in [
+        (json!({"kty": "RSA", "e": "AQAB"}), "it has no n"),
+        (json!({"kty": "RSA", "n": "AA", "e": 3}), "its e is not text"),
+        (json!({"kty": "EC", "crv": "P-256", "x": half, "y": "+/"}), "its y is not base64url"),
+        (json!({"kty": "EC", "crv": "P-521", "x": half, "y": half}), "its kind or curve is unknown"),
+        (json!({"kty": "OKP", "crv": "P-256", "x": half}), "its kind or curve is unknown"),
+        (json!({"kty": "EC", "crv": "P-256", "alg": "ES384", "x": half, "y": half}), "does not fit its kind"),
+        (json!({"kty": "OKP", "crv": "Ed25519", "alg": "HS256", "x": half}), "does not fit its kind"),
+    ] {
+        let error = format!("{:#}", jwks(&json!([jwk])).err().unwrap());
+        assert!(error.ends_with(reason), "{jwk}: {error}");
+    }
+}
+
+#[test]
+fn a_refusal_names_the_claim() {
+    let strict = strict("login", "shop");
+    for (name, value, reason) in [
+        ("exp", json!(1), "the JWT has expired"),
+        ("exp", json!("tomorrow"), "the JWT has no exp, or it is not a number"),
+        ("exp", json!([LATER]), "the JWT has no exp, or it is not a number"),
+        ("nbf", json!(LATER), "the JWT is not valid yet"),
+        ("nbf", json!({"at": 1}), "the JWT's nbf is not a number"),
+        ("iss", json!("other"), "the JWT is from another issuer (iss)"),
+        ("iss", json!(null), "the JWT is from another issuer (iss)"),
+        ("aud", json!(["other"]), "the JWT is for another audience (aud)"),
+        ("aud", json!(5), "the JWT is for another audience (aud)"),
+        ("sub", json!(["kim"]), "the JWT has no sub, or it is not text"),
+    ] {
+        let mut claims = json!({"iss": "login", "aud": "shop"});
+        claims[name] = value;
+        assert_eq!(judge(&strict, &claims), Err(reason), "{claims}");
+    }
+}
+
+/// The choice of the key prevents this too. The provider is the second barrier.
+#[test]
+fn the_provider_never_takes_a_public_key_for_a_secret() {
+    provider::install();
+    let signature = base64(hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &SECRET), b"message"));
+    let verify = |key| jsonwebtoken::crypto::verify(&signature, b"message", &key, Algorithm::HS256).ok();
+    assert_eq!(verify(DecodingKey::from_secret(&SECRET).unwrap()), Some(true));
+    assert_eq!(verify(DecodingKey::from_ed_der(&SECRET)), None);
 }

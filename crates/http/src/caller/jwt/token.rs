@@ -1,240 +1,238 @@
-//! The compact form of a JWT (RFC 7515, 7.1), and its claims (RFC 7519). Every claim that a user sends passes this code, so
-//! it decodes a token once, into one buffer, and copies only what has escapes.
+//! Verifies one token with `jsonwebtoken`, and says why it is refused.
 
-use std::{borrow::Cow, fmt};
+use std::{fmt, marker::PhantomData};
 
 use data_encoding::BASE64URL_NOPAD;
+use jsonwebtoken::{
+    Algorithm, DecodingKey, EncodingKey, Header, Validation, crypto,
+    dangerous::insecure_decode_claims,
+    decode, encode,
+    errors::{Error, ErrorKind},
+};
 use serde::{
     Deserialize, Deserializer,
-    de::{IgnoredAny, MapAccess, SeqAccess, Visitor},
+    de::{IgnoredAny, MapAccess, Visitor, value::MapAccessDeserializer},
 };
+use serde_json::{Value, json};
 
-use super::signature::{Algorithm, Key};
+use super::key::{self, Key};
 
 /// Tolerated difference between the clocks of the issuer and of this server, in seconds.
 const LEEWAY: u64 = 60;
 
-/// A token of which nothing is checked yet.
+const MALFORMED: &str = "the JWT is malformed: expected HEADER.CLAIMS.SIGNATURE in base64url";
+const NO_KEY: &str = "no configured key fits the JWT's alg and kid";
+
+/// Returns what a token of this key must fulfil. A configured issuer or audience must be in the token.
+pub(super) fn validation(key: &Key, issuer: Option<&str>, audience: Option<&str>) -> Validation {
+    let mut validation = Validation {
+        algorithms: key.algorithms.clone(),
+        leeway: LEEWAY,
+        validate_nbf: true,
+        validate_aud: audience.is_some(),
+        ..Validation::default()
+    };
+    for (claim, accepted, configured) in
+        [("iss", &mut validation.iss, issuer), ("aud", &mut validation.aud, audience)]
+    {
+        let Some(configured) = configured else { continue };
+        // The text is one name, or several with commas between them.
+        let several = configured.split(',').map(str::trim).filter(|name| !name.is_empty());
+        *accepted = Some(several.chain([configured]).map(str::to_owned).collect());
+        validation.required_spec_claims.insert(claim.to_owned());
+    }
+    validation
+}
+
+/// A token of which only the header is read. Nothing is verified yet.
 pub(super) struct Token<'t> {
-    /// Header and claims as they were sent: what is signed.
-    message: &'t str,
-    /// Header, claims and signature, one after the other.
-    decoded: Vec<u8>,
-    header_end: usize,
-    claims_end: usize,
+    text: &'t str,
+    algorithm: Algorithm,
+    key_id: Option<String>,
+}
+
+/// What selects the key. `jsonwebtoken::Header` does not know the algorithm `Ed25519`.
+#[derive(Deserialize)]
+struct KeyChoice {
+    #[serde(default)]
+    alg: Value,
+    #[serde(default)]
+    kid: Value,
+    #[serde(default, deserialize_with = "present")]
+    crit: Option<IgnoredAny>,
 }
 
 impl<'t> Token<'t> {
-    pub(super) fn decode(token: &'t str) -> Result<Token<'t>, &'static str> {
-        const MALFORMED: &str = "the JWT is malformed: expected HEADER.CLAIMS.SIGNATURE in base64url";
-        let (message, signature) = token.rsplit_once('.').ok_or(MALFORMED)?;
-        let (header, claims) = message.split_once('.').ok_or(MALFORMED)?;
-        let mut decoded = Vec::with_capacity(token.len());
-        let mut decode = |part: &str| {
-            let start = decoded.len();
-            decoded.resize(start + BASE64URL_NOPAD.decode_len(part.len()).ok()?, 0);
-            BASE64URL_NOPAD.decode_mut(part.as_bytes(), &mut decoded[start..]).ok()?;
-            Some(decoded.len())
-        };
-        let header_end = decode(header).ok_or(MALFORMED)?;
-        let claims_end = decode(claims).ok_or(MALFORMED)?;
-        decode(signature).ok_or(MALFORMED)?;
-        Ok(Token { message, decoded, header_end, claims_end })
+    /// Returns the claims of a token if one of the keys has signed it, and if it fulfils that key's validation.
+    pub(super) fn verify(text: &'t str, keys: &[(Key, Validation)]) -> Result<Claims, &'static str> {
+        let token = Token::read_header(text)?;
+        let mut refusal = NO_KEY;
+        // A token without a kid may belong to any key: while keys are exchanged there are two.
+        for (key, validation) in keys.iter().filter(|(key, _)| token.fits(key)) {
+            match token.decode(key, validation) {
+                Err(error) if matches!(error.kind(), ErrorKind::InvalidSignature) => refusal = reason(&error),
+                decoded => return decoded.map_err(|error| reason(&error)),
+            }
+        }
+        Err(refusal)
     }
 
-    pub(super) fn header(&self) -> Result<Header<'_>, &'static str> {
-        let header: RawHeader<'_> =
-            object(&self.decoded[..self.header_end]).ok_or("the JWT's header is malformed")?;
+    fn read_header(text: &'t str) -> Result<Token<'t>, &'static str> {
+        let mut parts = text.split('.');
+        let (Some(header), 2) = (parts.next(), parts.count()) else { return Err(MALFORMED) };
+        let header = BASE64URL_NOPAD.decode(header.as_bytes()).map_err(|_| MALFORMED)?;
+        let Object::<KeyChoice>(header) =
+            serde_json::from_slice(&header).map_err(|_| "the JWT's header is malformed")?;
         // RFC 7515, 4.1.11: the names of extensions that the reader must understand. There is none that Dibs does.
-        if !matches!(header.crit, Value::Missing) {
+        if header.crit.is_some() {
             return Err("the JWT needs an extension (crit) that this server does not understand");
         }
-        let Value::Text(algorithm) = header.alg else { return Err("the JWT's header has no alg") };
+        let name = header.alg.as_str().ok_or("the JWT's header has no alg")?;
         let key_id = match header.kid {
-            Value::Text(id) => Some(id),
-            Value::Missing | Value::Null => None,
+            Value::String(id) => Some(id),
+            Value::Null => None,
             _ => return Err("the JWT's kid is not text"),
         };
-        Ok(Header { algorithm: Algorithm::of_name(&algorithm), key_id })
+        Ok(Token { text, algorithm: key::algorithm(name).ok_or(NO_KEY)?, key_id })
     }
 
-    pub(super) fn is_signed_by(&self, key: &Key) -> bool {
-        key.verifies(self.message.as_bytes(), &self.decoded[self.claims_end..])
+    fn fits(&self, key: &Key) -> bool {
+        key.algorithms.contains(&self.algorithm)
+            && (key.id.is_none() || self.key_id.is_none() || key.id == self.key_id)
     }
 
-    pub(super) fn claims(&self) -> Result<Claims<'_>, &'static str> {
-        object(&self.decoded[self.header_end..self.claims_end]).ok_or("the JWT's claims are malformed")
+    fn decode(&self, key: &Key, validation: &Validation) -> Result<Claims, Error> {
+        match decode::<Object<Claims>>(self.text, &key.material, validation) {
+            Ok(token) => Ok(token.claims.0),
+            Err(error) => match error.kind() {
+                ErrorKind::Json(_) | ErrorKind::InvalidToken | ErrorKind::MissingRequiredClaim(_) => {
+                    self.decode_unusual(key, validation)
+                }
+                _ => Err(error),
+            },
+        }
+    }
+
+    /// Decodes a token that `jsonwebtoken` cannot read as it is. Such a token has the algorithm `Ed25519`, an unexpected type in
+    /// its header, or other values than texts in the list of `iss` or `aud`.
+    ///
+    /// The library validates claims only as part of a token. So after the signature is verified, it gets them in a new one.
+    fn decode_unusual(&self, key: &Key, validation: &Validation) -> Result<Claims, Error> {
+        /// Protects nothing: the new token does not leave this function.
+        const SECRET: &[u8] = b"local";
+        let (message, signature) = self.text.rsplit_once('.').ok_or(ErrorKind::InvalidToken)?;
+        if !crypto::verify(signature, message.as_bytes(), &key.material, self.algorithm)? {
+            return Err(ErrorKind::InvalidSignature.into());
+        }
+        let Object::<Validated>(validated) = insecure_decode_claims(self.text)?;
+        let usual = encode(
+            &Header::new(Algorithm::HS256),
+            &validated.normalize(),
+            &EncodingKey::from_secret(SECRET)?,
+        )?;
+        let validation = Validation { algorithms: vec![Algorithm::HS256], ..validation.clone() };
+        decode::<IgnoredAny>(usual, &DecodingKey::from_secret(SECRET)?, &validation)?;
+        insecure_decode_claims(self.text).map(|Object(claims)| claims)
     }
 }
 
-/// Reads a JSON object. serde also takes an array for a struct, which RFC 7515 and RFC 7519 do not allow.
-fn object<'a, T: Deserialize<'a>>(json: &'a [u8]) -> Option<T> {
-    json.trim_ascii_start().starts_with(b"{").then(|| serde_json::from_slice(json).ok()).flatten()
+/// Says why a token is refused. The library's own texts can quote the token.
+fn reason(error: &Error) -> &'static str {
+    let claim = match error.kind() {
+        ErrorKind::InvalidSignature => return "the JWT's signature is not valid",
+        ErrorKind::ExpiredSignature => return "the JWT has expired",
+        ErrorKind::ImmatureSignature => return "the JWT is not valid yet",
+        ErrorKind::Json(_) => return "the JWT's claims are malformed",
+        ErrorKind::InvalidIssuer => "iss",
+        ErrorKind::InvalidAudience => "aud",
+        ErrorKind::MissingRequiredClaim(claim) | ErrorKind::InvalidClaimFormat(claim) => claim,
+        _ => return MALFORMED,
+    };
+    match claim {
+        "exp" => "the JWT has no exp, or it is not a number",
+        "nbf" => "the JWT's nbf is not a number",
+        "iss" => "the JWT is from another issuer (iss)",
+        _ => "the JWT is for another audience (aud)",
+    }
 }
 
-/// What selects the key.
-pub(super) struct Header<'a> {
-    /// `None` if the algorithm is unknown.
-    pub(super) algorithm: Option<Algorithm>,
-    pub(super) key_id: Option<Cow<'a, str>>,
-}
-
+/// The claims that Dibs reads itself.
 #[derive(Deserialize)]
-struct RawHeader<'a> {
-    #[serde(borrow, default)]
-    alg: Value<'a>,
-    #[serde(borrow, default)]
-    kid: Value<'a>,
-    #[serde(borrow, default)]
-    crit: Value<'a>,
+pub(super) struct Claims {
+    #[serde(default)]
+    sub: Value,
+    #[serde(default)]
+    aud: Value,
 }
 
-/// The claims that Dibs reads.
-#[derive(Deserialize)]
-pub(super) struct Claims<'a> {
-    #[serde(borrow, default)]
-    sub: Value<'a>,
-    #[serde(borrow, default)]
-    exp: Value<'a>,
-    #[serde(borrow, default)]
-    nbf: Value<'a>,
-    #[serde(borrow, default)]
-    iss: Value<'a>,
-    #[serde(borrow, default)]
-    aud: Value<'a>,
-}
-
-impl Claims<'_> {
+impl Claims {
     /// The (first) audience. `None` if the token is for everybody.
     pub(super) fn audience(&self) -> Option<&str> {
         match &self.aud {
-            Value::Missing | Value::Null => None,
-            Value::Text(text) => Some(text),
-            Value::List(list) => list.iter().find_map(Value::text).or(Some("")),
-            _ => Some(""),
+            Value::Null => None,
+            Value::Array(list) => list.iter().find_map(Value::as_str).or(Some("")),
+            other => other.as_str().or(Some("")),
         }
     }
 
-    /// Returns `sub` if the claims are valid now. A configured issuer or audience must be there.
-    pub(super) fn subject(
-        self,
-        issuer: Option<&str>,
-        audience: Option<&str>,
-        now: u64,
-    ) -> Result<String, &'static str> {
-        match self.exp {
-            Value::Seconds(end) if end.saturating_add(LEEWAY) < now => return Err("the JWT has expired"),
-            Value::Seconds(_) => {}
-            _ => return Err("the JWT has no exp, or it is not a number"),
-        }
-        match self.nbf {
-            Value::Seconds(start) if start > now.saturating_add(LEEWAY) => {
-                return Err("the JWT is not valid yet");
-            }
-            Value::Seconds(_) | Value::Missing => {}
-            _ => return Err("the JWT's nbf is not a number"),
-        }
-        if issuer.is_some_and(|issuers| !self.iss.names_one_of(issuers)) {
-            return Err("the JWT is from another issuer (iss)");
-        }
-        if audience.is_some_and(|audiences| !self.aud.names_one_of(audiences)) {
-            return Err("the JWT is for another audience (aud)");
-        }
+    pub(super) fn into_subject(self) -> Result<String, &'static str> {
         match self.sub {
-            Value::Text(user) => Ok(user.into_owned()),
+            Value::String(user) => Ok(user),
             _ => Err("the JWT has no sub, or it is not text"),
         }
     }
 }
 
-/// A value in the header or in the claims. A value of an unexpected type is no error until it is needed.
-#[derive(Debug, Default, PartialEq)]
-enum Value<'a> {
-    #[default]
-    Missing,
-    Null,
-    Text(Cow<'a, str>),
-    /// A `NumericDate`: seconds since the epoch. Fractions are rounded.
-    Seconds(u64),
-    List(Vec<Value<'a>>),
-    Other,
+/// The claims that `jsonwebtoken` validates.
+#[derive(Deserialize)]
+struct Validated {
+    #[serde(default)]
+    exp: Value,
+    #[serde(default, deserialize_with = "present")]
+    nbf: Option<Value>,
+    #[serde(default)]
+    iss: Value,
+    #[serde(default)]
+    aud: Value,
 }
 
-impl Value<'_> {
-    fn text(&self) -> Option<&str> {
-        if let Value::Text(text) = self { Some(text) } else { None }
-    }
-
-    /// Whether this is the text, or a list that contains it.
-    fn names(&self, wanted: &str) -> bool {
-        match self {
-            Value::Text(text) => text == wanted,
-            Value::List(list) => list.iter().any(|value| value.text() == Some(wanted)),
-            _ => false,
-        }
-    }
-
-    /// Whether this [names](Value::names) a configured text, or one of several with commas between them.
-    fn names_one_of(&self, configured: &str) -> bool {
-        let mut several = configured.split(',').map(str::trim).filter(|text| !text.is_empty());
-        self.names(configured) || several.any(|text| self.names(text))
+impl Validated {
+    /// Returns the claims in types that the library reads. A time that is no number becomes `null`, which it refuses.
+    fn normalize(self) -> Value {
+        let time = |value: Value| if value.is_number() { value } else { Value::Null };
+        let names = |value| match value {
+            Value::Array(list) => list.into_iter().filter(Value::is_string).collect(),
+            other => other,
+        };
+        let nbf = self.nbf.map_or(json!(0), time);
+        json!({"exp": time(self.exp), "nbf": nbf, "iss": names(self.iss), "aud": names(self.aud)})
     }
 }
 
-impl<'de: 'a, 'a> Deserialize<'de> for Value<'a> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Value<'a>, D::Error> {
-        deserializer.deserialize_any(ValueVisitor)
+/// Reads a member for which `null` is not the same as its absence.
+fn present<'de, D: Deserializer<'de>, T: Deserialize<'de>>(member: D) -> Result<Option<T>, D::Error> {
+    T::deserialize(member).map(Some)
+}
+
+/// A JSON object. serde also takes an array for a struct, which RFC 7515 and RFC 7519 do not allow.
+struct Object<T>(T);
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for Object<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Object<T>, D::Error> {
+        deserializer.deserialize_map(ObjectVisitor(PhantomData))
     }
 }
 
-struct ValueVisitor;
+struct ObjectVisitor<T>(PhantomData<T>);
 
-impl<'de> Visitor<'de> for ValueVisitor {
-    type Value = Value<'de>;
+impl<'de, T: Deserialize<'de>> Visitor<'de> for ObjectVisitor<T> {
+    type Value = Object<T>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a JSON value")
+        f.write_str("a JSON object")
     }
 
-    fn visit_borrowed_str<E>(self, text: &'de str) -> Result<Value<'de>, E> {
-        Ok(Value::Text(Cow::Borrowed(text)))
-    }
-
-    fn visit_str<E>(self, text: &str) -> Result<Value<'de>, E> {
-        Ok(Value::Text(Cow::Owned(text.into())))
-    }
-
-    fn visit_u64<E>(self, number: u64) -> Result<Value<'de>, E> {
-        Ok(Value::Seconds(number))
-    }
-
-    fn visit_f64<E>(self, number: f64) -> Result<Value<'de>, E> {
-        let is_time = number >= 0.0 && number < u64::MAX as f64;
-        Ok(if is_time { Value::Seconds(number.round() as u64) } else { Value::Other })
-    }
-
-    fn visit_i64<E>(self, _: i64) -> Result<Value<'de>, E> {
-        Ok(Value::Other)
-    }
-
-    fn visit_bool<E>(self, _: bool) -> Result<Value<'de>, E> {
-        Ok(Value::Other)
-    }
-
-    fn visit_unit<E>(self) -> Result<Value<'de>, E> {
-        Ok(Value::Null)
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Value<'de>, A::Error> {
-        let mut values = Vec::new();
-        while let Some(value) = list.next_element()? {
-            values.push(value);
-        }
-        Ok(Value::List(values))
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Value<'de>, A::Error> {
-        while map.next_entry::<IgnoredAny, IgnoredAny>()?.is_some() {}
-        Ok(Value::Other)
+    fn visit_map<A: MapAccess<'de>>(self, members: A) -> Result<Object<T>, A::Error> {
+        T::deserialize(MapAccessDeserializer::new(members)).map(Object)
     }
 }

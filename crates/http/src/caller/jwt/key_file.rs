@@ -3,11 +3,9 @@
 use std::{fs::File, io::Read, path::Path};
 
 use anyhow::bail;
+use data_encoding::BASE64;
 
-use super::{
-    jwks, pem,
-    signature::{Key, Material},
-};
+use super::{jwks, key::Key, pem};
 
 /// Largest key file, in bytes. The sets of large providers have some 10 KB.
 const MAX_BYTES: u64 = 1024 * 1024;
@@ -33,13 +31,13 @@ pub(super) fn public(file: &[u8]) -> anyhow::Result<Vec<Key>> {
         Form::Pem => Ok(vec![pem::public_key(file)?]),
         Form::Known(what) => bail!("it is {what}"),
         Form::Unknown => bail!(
-            "it is neither a JWKS (JSON) nor a public key or certificate in PEM. If it is the secret of HS256, \
+            "it is neither a JWKS (JSON) nor a public key or certificate in PEM. If it is an HMAC secret, \
              use --jwt-hmac-secret-file"
         ),
     }
 }
 
-/// Takes the secret of HS256: the bytes of the file, or its text without white space at both ends.
+/// Takes an HMAC secret: the bytes of the file, or its text without white space at both ends.
 pub(super) fn secret(file: &[u8]) -> anyhow::Result<Vec<Key>> {
     match Form::of(without_byte_order_mark(file)) {
         Form::Json => bail!("it is JSON, not a secret. A JWKS is given by --jwt-key"),
@@ -47,8 +45,13 @@ pub(super) fn secret(file: &[u8]) -> anyhow::Result<Vec<Key>> {
         Form::Known(what) => bail!("it is {what}, not a secret"),
         Form::Unknown => {}
     }
-    let secret = std::str::from_utf8(file).map_or(file, |text| text.trim().as_bytes());
-    Ok(vec![Key::new(None, None, Material::Secret(secret.to_vec()))?])
+    let key = |file| Key::of_secret(std::str::from_utf8(file).map_or(file, |text| text.trim().as_bytes()));
+    let mut keys = vec![key(file)?];
+    // An editor adds a byte order mark unnoticed. The issuer has the secret without it, unless it reads the same file.
+    if without_byte_order_mark(file) != file {
+        keys.extend(key(without_byte_order_mark(file)).ok());
+    }
+    Ok(keys)
 }
 
 /// What a file looks like.
@@ -86,7 +89,8 @@ impl Form {
         {
             return Form::Known("an SSH public key: convert it to PEM with ssh-keygen -e -m PKCS8");
         }
-        if pem::base64(text).is_some_and(|der| pem::is_der(&der)) {
+        let base64: Vec<u8> = text.iter().copied().filter(|byte| !byte.is_ascii_whitespace()).collect();
+        if BASE64.decode(&base64).is_ok_and(|der| pem::is_der(&der)) {
             return Form::Known(
                 "a public key in base64 without its frame: put it between the lines -----BEGIN PUBLIC KEY----- and \
                  -----END PUBLIC KEY-----",
