@@ -54,7 +54,10 @@ pub(crate) fn client_config(mode: TlsMode, root_certificates: Option<&Path>) -> 
             let mut roots = RootCertStore::empty();
             let unreadable =
                 |e: &dyn std::fmt::Display| format!("sslrootcert: cannot read {}: {e}", file.display());
-            for certificate in CertificateDer::pem_file_iter(file).map_err(|e| unreadable(&e))? {
+            let pem = std::fs::read(file).map_err(|e| unreadable(&e))?;
+            // A byte order mark would hide the first certificate.
+            let pem = pem.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&pem);
+            for certificate in CertificateDer::pem_slice_iter(pem) {
                 // Bundles of a system may contain certificates that rustls does not accept. Skip those.
                 let _ = roots.add(certificate.map_err(|e| unreadable(&e))?);
             }
@@ -192,4 +195,17 @@ pub(crate) fn certificate_problem(error: &std::io::Error) -> Option<String> {
          -CAcreateserial -days 365 -extfile names.txt -out server.crt. Or use sslmode=require, which encrypts without \
          verification"
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn root_certificates_may_start_with_a_byte_order_mark() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let pem = include_str!("../../dibs/tests/data/p256.crt.pem");
+        std::fs::write(&file, format!("\u{feff}{}", pem.replace('\n', "\r\n"))).unwrap();
+        client_config(TlsMode::VerifyFull, Some(file.path())).unwrap();
+    }
 }

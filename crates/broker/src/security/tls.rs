@@ -26,8 +26,11 @@ pub(crate) fn server_config<'s>(
         }
     }
     let file = |name: &str| {
-        setting(name)
-            .map(|path| fs::read_to_string(path).map_err(|e| format!("{name}: cannot read {path}: {e}")))
+        setting(name).map(|path| {
+            let pem = fs::read_to_string(path).map_err(|e| format!("{name}: cannot read {path}: {e}"));
+            // A byte order mark would hide the first key or certificate.
+            pem.map(|pem| pem.trim_start_matches('\u{feff}').to_owned())
+        })
     };
     let text = |inline: &str| setting(inline).map(|text| Ok(text.replace("\\n", "\n")));
     let keystore = file("ssl.keystore.location");
@@ -77,4 +80,23 @@ fn certificates(pem: &str) -> Result<Vec<CertificateDer<'static>>, String> {
 pub(crate) fn principal(certificates: Option<&[CertificateDer<'_>]>) -> Option<String> {
     let first = Certificate::parse(certificates?.first()?).ok()?;
     Some(format!("User:{}", first.subject))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_store_may_start_with_a_byte_order_mark() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let key = include_str!("../../../dibs/tests/data/p256.pem");
+        let certificate = include_str!("../../../dibs/tests/data/p256.crt.pem");
+        fs::write(&file, format!("\u{feff}{key}{certificate}").replace('\n', "\r\n")).unwrap();
+        server_config(|name| match name {
+            "ssl.keystore.type" => Some("PEM"),
+            "ssl.keystore.location" => file.path().to_str(),
+            _ => None,
+        })
+        .unwrap();
+    }
 }
