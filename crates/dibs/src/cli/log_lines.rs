@@ -1,10 +1,12 @@
-//! Writes log messages to standard error, one line for each: time, level, message and fields.
+//! Writes log messages to standard error, one line for each: time, level, message and fields, as text or as JSON.
 
 use std::{
     fmt::{self, Write as _},
     io::{IsTerminal, Write as _},
+    sync::OnceLock,
 };
 
+use serde_json::{Map, Value, json};
 use tracing::{
     Event, Level, Metadata, Subscriber,
     field::{Field, Visit},
@@ -13,8 +15,21 @@ use tracing::{
     subscriber::Interest,
 };
 
+/// The form of a line.
+#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub(super) enum LogFormat {
+    Text,
+    Json,
+}
+
+static FORMAT: OnceLock<LogFormat> = OnceLock::new();
+
 /// Sets up logging. Servers log their normal operation, and other commands only warnings.
-pub(super) fn write_to_stderr(verbose: u8, is_server: bool) {
+pub(super) fn write_to_stderr(verbose: u8, is_server: bool, format: LogFormat) {
+    FORMAT.get_or_init(|| format);
+    if is_json() {
+        std::panic::set_hook(Box::new(|panic| print(Level::ERROR, "", &panic.to_string())));
+    }
     let default = match (verbose, is_server) {
         (0, false) => LevelFilter::WARN,
         (0, true) => LevelFilter::INFO,
@@ -26,6 +41,25 @@ pub(super) fn write_to_stderr(verbose: u8, is_server: bool) {
     let lines =
         LogLines { levels: levels.unwrap_or_else(|| Levels(vec![(String::new(), default)])), is_colored };
     tracing::subscriber::set_global_default(lines).expect("logging is set up once");
+}
+
+/// Writes a message that no level hides, such as the last error. Only the text form has the `prefix`.
+pub(super) fn print(level: Level, prefix: &str, message: &str) {
+    write_line(if is_json() {
+        json_line(level, "dibs", Map::from_iter([("message".to_owned(), message.into())]))
+    } else {
+        format!("{prefix}{message}")
+    });
+}
+
+fn is_json() -> bool {
+    FORMAT.get() == Some(&LogFormat::Json)
+}
+
+fn write_line(mut line: String) {
+    line.push('\n');
+    // The terminal may have been closed.
+    let _ = std::io::stderr().write_all(line.as_bytes());
 }
 
 /// The least important level that is written, by the first letters of a module's path. Longer ones come first.
@@ -73,6 +107,11 @@ impl Subscriber for LogLines {
     }
 
     fn event(&self, event: &Event<'_>) {
+        if is_json() {
+            let mut fields = JsonFields(Map::new());
+            event.record(&mut fields);
+            return write_line(json_line(*event.metadata().level(), event.metadata().target(), fields.0));
+        }
         let (dimmed, color, end) = if self.is_colored {
             ("\x1b[2m", color(*event.metadata().level()), "\x1b[0m")
         } else {
@@ -82,9 +121,7 @@ impl Subscriber for LogLines {
         let level = event.metadata().level();
         let mut line = Line(format!("{dimmed}{now:.6}{end} {color}{level:>5}{end}"));
         event.record(&mut line);
-        line.0.push('\n');
-        // The terminal may have been closed.
-        let _ = std::io::stderr().write_all(line.0.as_bytes());
+        write_line(line.0);
     }
 
     // Dibs has no spans.
@@ -138,6 +175,45 @@ impl fmt::Write for WithoutControls<'_> {
     }
 }
 
+/// The fields have an object of their own, so that one with the name `level` or `target` replaces nothing.
+fn json_line(level: Level, target: &str, mut fields: Map<String, Value>) -> String {
+    let message = fields.remove("message").unwrap_or_else(|| "".into());
+    let (now, target, fields) = (jiff::Timestamp::now(), json!(target), Value::Object(fields));
+    format!(
+        r#"{{"timestamp":"{now:.6}","level":"{level}","message":{message},"target":{target},"fields":{fields}}}"#
+    )
+}
+
+/// The fields of an event. Numbers and booleans keep their type.
+struct JsonFields(Map<String, Value>);
+
+impl JsonFields {
+    fn insert(&mut self, field: &Field, value: impl Into<Value>) {
+        self.0.insert(field.name().to_owned(), value.into());
+    }
+}
+
+impl Visit for JsonFields {
+    fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
+        self.insert(field, format!("{value:?}"));
+    }
+    fn record_str(&mut self, field: &Field, value: &str) {
+        self.insert(field, value);
+    }
+    fn record_i64(&mut self, field: &Field, value: i64) {
+        self.insert(field, value);
+    }
+    fn record_u64(&mut self, field: &Field, value: u64) {
+        self.insert(field, value);
+    }
+    fn record_f64(&mut self, field: &Field, value: f64) {
+        self.insert(field, value);
+    }
+    fn record_bool(&mut self, field: &Field, value: bool) {
+        self.insert(field, value);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -149,6 +225,15 @@ mod tests {
         assert_eq!(levels.of("dibs_flow::issuer"), LevelFilter::DEBUG);
         assert_eq!(levels.of("dibs_flow::gate"), LevelFilter::OFF);
         assert_eq!(Levels::parse("dibs_http").unwrap().of("dibs_http::jwt"), LevelFilter::TRACE);
+    }
+
+    #[test]
+    fn dibs_selects_all_crates_of_dibs() {
+        let levels = Levels::parse("dibs=debug").unwrap();
+        for module in ["dibs::cli::relay", "dibs_server::data", "dibs_erasure::cluster::session"] {
+            assert_eq!(levels.of(module), LevelFilter::DEBUG);
+        }
+        assert_eq!(levels.of("hyper"), LevelFilter::OFF);
     }
 
     #[test]

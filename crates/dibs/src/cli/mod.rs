@@ -27,12 +27,13 @@ mod secret;
 mod serve;
 mod table;
 
-use std::{io::Write, process::ExitCode};
+use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
 
 use api_client::ApiClient;
 use kafka::ConnectionArgs;
+use log_lines::LogFormat;
 use outcome::{Outcome, exit_code};
 
 /// First-come-first-served events that never oversell.
@@ -51,6 +52,10 @@ pub(crate) struct Dibs {
     /// Write more log messages to stderr. Use -vv for all messages, or RUST_LOG to select them by module
     #[arg(short, long, global = true, action = clap::ArgAction::Count)]
     verbose: u8,
+
+    /// Form of the log messages on stderr. json writes one object per line
+    #[arg(long, env = "DIBS_LOG_FORMAT", value_name = "FORMAT", default_value = "text", global = true)]
+    log_format: LogFormat,
 }
 
 #[derive(Subcommand)]
@@ -193,13 +198,12 @@ pub(crate) fn parse_args() -> Dibs {
 /// Runs the command, prints its error if it fails, and returns the exit code.
 pub(crate) fn run(dibs: Dibs) -> ExitCode {
     let is_server = matches!(dibs.command, Command::Serve(_) | Command::Broker(_));
-    log_lines::write_to_stderr(dibs.verbose, is_server);
+    log_lines::write_to_stderr(dibs.verbose, is_server, dibs.log_format);
     match dispatch(dibs.command, dibs.verbose > 0) {
         Ok(Outcome::Success) => ExitCode::SUCCESS,
         Ok(Outcome::Failure) => ExitCode::from(1),
         Err(error) => {
-            // `eprintln` would panic if the terminal has been closed.
-            let _ = writeln!(std::io::stderr(), "dibs: {}", dibs_server::message(&error));
+            log_lines::print(tracing::Level::ERROR, "dibs: ", &dibs_server::message(&error));
             ExitCode::from(exit_code(&error))
         }
     }

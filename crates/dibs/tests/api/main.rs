@@ -19,6 +19,7 @@ mod event_page;
 mod events;
 mod http;
 mod invalid_requests;
+mod logs;
 mod old_campaigns;
 mod operate;
 mod overload;
