@@ -37,7 +37,6 @@ mod properties;
 mod queue;
 mod sasl;
 mod strings;
-mod system_certificates;
 mod tls;
 mod topic_partition;
 mod topic_reader;
@@ -57,7 +56,6 @@ pub use metadata::{Node, PartitionDescription, TopicDescription};
 pub use offsets::{FoundOffset, OffsetSpec};
 pub use producer::{Delivery, Producer, ProducerRecord};
 pub use properties::Properties;
-pub use system_certificates::system_certificates;
 pub use topic_partition::TopicPartition;
 pub use topic_reader::TopicReader;
 

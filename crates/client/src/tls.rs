@@ -16,7 +16,7 @@ use rustls::{
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
-use crate::{ClientError, Properties, error::OpenError, system_certificates};
+use crate::{ClientError, Properties, error::OpenError};
 
 /// TLS settings as configured. Files are read by [`TlsSettings::load`].
 pub(crate) struct TlsSettings {
@@ -60,7 +60,10 @@ impl TlsSettings {
     /// [`ClientError::Config`] if a file cannot be read, or if there is no certificate to trust.
     pub(crate) fn load(&self) -> Result<Tls, ClientError> {
         let mut roots = RootCertStore::empty();
-        let trusted = self.truststore.as_ref().map_or_else(system_certificates, certificates)?;
+        let trusted = match &self.truststore {
+            Some(truststore) => certificates(truststore)?,
+            None => dibs_outbound::system_certificates().map_err(|e| config_error(&e.to_string()))?,
+        };
         for certificate in &trusted {
             // System bundles may contain certificates that rustls does not accept. Skip those.
             let _ = roots.add(certificate.clone());

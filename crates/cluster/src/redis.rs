@@ -61,7 +61,7 @@ impl Redis {
     pub(crate) fn new(url: &str) -> Result<Redis, String> {
         let url = RedisUrl::parse(url)?;
         let tls = match url.has_tls {
-            true => Some(trust(dibs_client::system_certificates().map_err(|error| error.to_string())?)?),
+            true => Some(trust(dibs_outbound::system_certificates().map_err(|error| error.to_string())?)?),
             false => None,
         };
         Ok(Redis { url, tls, response_timeout: RESPONSE_TIMEOUT })

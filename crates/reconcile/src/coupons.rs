@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use dibs_outbound::{Client, Options, without_secrets};
 use serde_json::Value;
 
 use crate::{
@@ -12,6 +13,8 @@ use crate::{
 
 /// Most coupons in a response.
 const PAGE: usize = 1_000;
+/// Largest response, in bytes.
+const MAX_RESPONSE: u64 = 64 << 20;
 
 /// `http://HOST:PORT?campaign=ID`. Parameters: `campaign` (default: all campaigns) and `key` (default: `code`).
 #[derive(Clone, Debug)]
@@ -23,9 +26,10 @@ pub(crate) struct Coupons {
 
 impl fmt::Display for Coupons {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let server = without_secrets(&self.server);
         match &self.campaign {
-            Some(campaign) => write!(f, "coupons of {campaign} at {}", self.server),
-            None => write!(f, "coupons at {}", self.server),
+            Some(campaign) => write!(f, "coupons of {campaign} at {server}"),
+            None => write!(f, "coupons at {server}"),
         }
     }
 }
@@ -52,9 +56,11 @@ pub(crate) struct CouponSource {
 
 impl CouponSource {
     pub(crate) async fn read(&mut self, columns: &[String], each: Each<'_>) -> Result<(), ReconcileError> {
+        let client = Client::new(&self.coupons.server, Options::default());
+        let client = client.map_err(|error| self.unreadable(error.to_string()))?;
         let campaigns = match &self.coupons.campaign {
             Some(campaign) => vec![campaign.clone()],
-            None => self.campaigns().await?,
+            None => self.campaigns(&client).await?,
         };
         for campaign in campaigns {
             let path = format!("/v1/campaigns/{campaign}/coupons");
@@ -62,59 +68,61 @@ impl CouponSource {
                 let value = |name: &String| member(coupon, name).cloned().unwrap_or_default();
                 each(value(&self.coupons.key), Some(columns.iter().map(value).collect()));
             };
-            self.read_pages(&path, "coupons", each).await?;
+            self.read_pages(&client, &path, "coupons", each).await?;
         }
         Ok(())
     }
 
-    async fn campaigns(&self) -> Result<Vec<String>, ReconcileError> {
+    async fn campaigns(&self, client: &Client) -> Result<Vec<String>, ReconcileError> {
         let mut ids = Vec::new();
         let each = &mut |campaign: &Value| ids.extend(campaign["id"].as_str().map(str::to_owned));
-        self.read_pages("/v1/campaigns?all=true", "campaigns", each).await?;
+        self.read_pages(client, "/v1/campaigns?all=true", "campaigns", each).await?;
         Ok(ids)
     }
 
     /// Passes all members of a list to `each`.
     async fn read_pages(
         &self,
+        client: &Client,
         path: &str,
         list: &str,
         each: &mut (dyn FnMut(&Value) + Send),
     ) -> Result<(), ReconcileError> {
         let separator = if path.contains('?') { '&' } else { '?' };
-        let first = format!("{}{path}{separator}limit={PAGE}", self.coupons.server);
-        let mut url = first.clone();
+        let first = format!("{path}{separator}limit={PAGE}");
+        let mut path = first.clone();
         loop {
-            let page = self.get(url).await?;
+            let page = self.get(client.clone(), path).await?;
             page[list].as_array().into_iter().flatten().for_each(&mut *each);
             let next = match &page["next"] {
                 Value::String(id) => id.clone(),
                 Value::Number(rank) => rank.to_string(),
                 _ => return Ok(()),
             };
-            url = format!("{first}&after={next}");
+            path = format!("{first}&after={next}");
         }
     }
 
-    async fn get(&self, url: String) -> Result<Value, ReconcileError> {
-        let api_key = self.api_key.clone();
+    async fn get(&self, client: Client, path: String) -> Result<Value, ReconcileError> {
+        let login = self.api_key.as_ref().map(|key| format!("Bearer {key}"));
         let request = move || {
-            let agent: ureq::Agent = ureq::Agent::config_builder().http_status_as_error(false).build().into();
-            let mut request = agent.get(&url);
-            if let Some(key) = api_key {
-                request = request.header("authorization", format!("Bearer {key}"));
-            }
-            let mut response = request.call().map_err(|e| e.to_string())?;
-            let status = response.status().as_u16();
-            let body = response.body_mut().read_json::<Value>().map_err(|e| e.to_string())?;
-            match status {
-                200 => Ok(body),
-                _ => {
+            let header = login.as_deref().map(|login| ("authorization", login));
+            let response = client.get(&path, header.as_slice()).map_err(|e| e.to_string())?;
+            let status = response.status();
+            let body = response.read(MAX_RESPONSE).map_err(|e| e.to_string())?;
+            match (status, serde_json::from_slice::<Value>(&body)) {
+                (200, body) => body.map_err(|e| format!("the response is not JSON ({e}). Check the URL")),
+                (_, body) => {
+                    let body = body.unwrap_or_default();
                     Err(format!("{} ({status})", body["title"].as_str().unwrap_or("the request was refused")))
                 }
             }
         };
         let answer = tokio::task::spawn_blocking(request).await.unwrap_or_else(|e| Err(e.to_string()));
-        answer.map_err(|why| ReconcileError::Unreadable { side: self.coupons.to_string(), why })
+        answer.map_err(|why| self.unreadable(why))
+    }
+
+    fn unreadable(&self, why: String) -> ReconcileError {
+        ReconcileError::Unreadable { side: self.coupons.to_string(), why }
     }
 }

@@ -1,6 +1,6 @@
 //! One event of an outbox.
 
-use dibs_trace::{HEADER, Kind, Trace};
+use dibs_trace::{ERROR_TYPE, HEADER, Kind, Trace};
 
 /// A row of an outbox table.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -59,9 +59,11 @@ impl Delivery {
         self.own.header()
     }
 
-    pub(crate) fn end(&self, kind: &str, id: &str) {
-        let name = format!("publish {kind}");
-        self.own.end(self.parent, Kind::Producer, &name, self.start, &[("messaging.message.id", id)]);
+    /// Sends the span. `error` says why the delivery failed.
+    pub(crate) fn end(&self, kind: &str, id: &str, error: Option<&str>) {
+        let mut attributes = vec![("messaging.message.id", id)];
+        attributes.extend(error.map(|error| (ERROR_TYPE, error)));
+        self.own.end(self.parent, Kind::Producer, &format!("publish {kind}"), self.start, &attributes);
     }
 }
 

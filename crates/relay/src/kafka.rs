@@ -79,7 +79,7 @@ impl Envelope<'_> {
         let trace = delivery.as_ref().map(Delivery::header);
         headers.extend(trace.as_deref().map(|trace| header(dibs_trace::HEADER, trace)));
         let pushed = push(&headers);
-        delivery.inspect(|delivery| delivery.end(self.kind, self.id));
+        delivery.inspect(|delivery| delivery.end(self.kind, self.id, None));
         pushed
     }
 }

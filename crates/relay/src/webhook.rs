@@ -3,7 +3,6 @@
 
 use std::{
     collections::{BTreeMap, HashMap},
-    io::ErrorKind,
     path::Path,
     sync::{
         Arc,
@@ -13,15 +12,11 @@ use std::{
 };
 
 use data_encoding::BASE64;
+use dibs_outbound::{CallError, Client, Options};
 use hmac::{Hmac, KeyInit, Mac};
-use jiff::{Timestamp, fmt::rfc2822};
+use jiff::Timestamp;
 use sha2::Sha256;
 use tokio::{sync::Semaphore, task::JoinSet};
-use ureq::{
-    Agent, Error,
-    http::Response,
-    tls::{Certificate, PemItem, RootCerts, TlsConfig, parse_pem},
-};
 
 use crate::{
     Event,
@@ -37,8 +32,6 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 const PROBES: usize = 3;
 /// When an endpoint that is gone (status 410) is asked again. The specification wants no more requests, but people repair it.
 const RETRY_GONE: Duration = Duration::from_secs(3_600);
-/// Longest `Retry-After` that is respected.
-const MAX_RETRY_AFTER: Duration = Duration::from_secs(24 * 3_600);
 /// Shortest secret in bytes, as the specification requires.
 const SECRET_BYTES: usize = 24;
 
@@ -95,8 +88,7 @@ pub struct WebhookTarget {
 }
 
 struct Endpoint {
-    agent: Agent,
-    url: String,
+    client: Client,
     secret: WebhookSecret,
 }
 
@@ -125,23 +117,19 @@ impl WebhookTarget {
     /// Longest delay between two attempts while the endpoint takes no events, unless it wants another one.
     pub(crate) const MAX_PAUSE: Duration = Duration::from_secs(300);
 
-    /// Sends events to `url`. Trusts the authorities of the system, and those in the PEM file `authorities`.
+    /// Sends events to `url`. Trusts the usual authorities, and those in the PEM file `authorities`.
     ///
     /// # Errors
-    /// If a file with certificates cannot be read.
+    /// If the URL or the proxy is invalid, or a file with certificates cannot be read.
     pub fn new(
         url: &str,
         secret: WebhookSecret,
         authorities: Option<&Path>,
     ) -> Result<WebhookTarget, String> {
-        let config = Agent::config_builder()
-            .timeout_global(Some(TIMEOUT))
-            .http_status_as_error(false)
-            .max_redirects(0)
-            .tls_config(TlsConfig::builder().root_certs(trusted(authorities)?).build())
-            .user_agent(concat!("dibs/", env!("CARGO_PKG_VERSION")))
-            .build();
-        let endpoint = Endpoint { agent: config.into(), url: url.to_owned(), secret };
+        let options =
+            Options { timeout: Some(TIMEOUT), authorities: authorities.map(Path::to_owned), identity: None };
+        let client = Client::new(url, options).map_err(|error| error.to_string())?;
+        let endpoint = Endpoint { client, secret };
         Ok(WebhookTarget { endpoint: Arc::new(endpoint), is_failing: false, first_attempts: HashMap::new() })
     }
 
@@ -263,48 +251,43 @@ impl Endpoint {
         let body = body(event).map_err(Problem::Event)?;
         let (id, now) = (header_value(&event.id), Timestamp::now().as_second());
         let delivery = event.trace.map(crate::event::Delivery::begin);
-        let mut request = self.agent.post(&self.url);
-        if let Some(delivery) = &delivery {
-            request = request.header(dibs_trace::HEADER, delivery.header());
+        let trace = delivery.as_ref().map(crate::event::Delivery::header);
+        let (timestamp, signature) = (now.to_string(), self.secret.sign(&id, now, &body));
+        let mut headers = vec![
+            ("content-type", "application/json"),
+            ("webhook-id", &id),
+            ("webhook-timestamp", &timestamp),
+            ("webhook-signature", &signature),
+            ("ce-source", source),
+        ];
+        headers.extend(trace.as_deref().map(|trace| (dibs_trace::HEADER, trace)));
+        let answer = self.client.post("", &headers, body.as_bytes());
+        if let Some(delivery) = delivery {
+            let error = match answer.as_ref().map(|answer| answer.status()) {
+                Ok(200..=299) => None,
+                Ok(status) => Some(status.to_string()),
+                Err(_) => Some("no response".to_owned()),
+            };
+            delivery.end(&event.kind, &event.id, error.as_deref());
         }
-        let answer = request
-            .header("content-type", "application/json")
-            .header("webhook-id", &id)
-            .header("webhook-timestamp", now.to_string())
-            .header("webhook-signature", self.secret.sign(&id, now, &body))
-            .header("ce-source", source)
-            .send(&body);
-        delivery.inspect(|delivery| delivery.end(&event.kind, &event.id));
         let failure = |reason: String, retry_after| Err(Problem::Endpoint(Failure { reason, retry_after }));
         let answer = match answer {
             Ok(answer) => answer,
-            Err(error) => {
-                let reason = format!("{} cannot be reached: {error}", self.url);
-                let is_absent = matches!(error, Error::HostNotFound | Error::ConnectionFailed)
-                    || matches!(&error, Error::Io(error) if error.kind() == ErrorKind::ConnectionRefused);
-                return if is_absent { failure(reason, None) } else { Err(Problem::Server(reason)) };
+            Err(error @ (CallError::NotListening(_) | CallError::Unreachable(_))) => {
+                return failure(error.to_string(), None);
             }
+            Err(error) => return Err(Problem::Server(error.to_string())),
         };
-        let status = answer.status().as_u16();
-        let reason = format!("{} answers with status {status}", self.url);
+        let status = answer.status();
+        let reason = format!("{} answers with status {status}", self.client.shown_url());
         match status {
             200..=299 => Ok(()),
             410 => failure(reason, Some(RETRY_GONE)),
-            429 | 503 => failure(reason, retry_after(&answer)),
+            429 | 503 => failure(reason, answer.retry_after()),
             408 | 425 | 500.. => Err(Problem::Server(reason)),
             _ => Err(Problem::Event(reason)),
         }
     }
-}
-
-/// The delay that an answer asks for: seconds, or a date.
-fn retry_after<T>(answer: &Response<T>) -> Option<Duration> {
-    let text = answer.headers().get("retry-after")?.to_str().ok()?.trim();
-    let seconds = text.parse::<u64>().ok().or_else(|| {
-        let date = rfc2822::DateTimeParser::new().parse_timestamp(text).ok()?;
-        u64::try_from(date.as_second() - Timestamp::now().as_second()).ok()
-    });
-    seconds.map(|seconds| Duration::from_secs(seconds).min(MAX_RETRY_AFTER))
 }
 
 /// The payload stays as it is: another program could change large numbers.
@@ -329,27 +312,6 @@ fn header_value(text: &str) -> String {
         }
     }
     value
-}
-
-/// The authorities that endpoints may have their certificates from.
-fn trusted(file: Option<&Path>) -> Result<RootCerts, String> {
-    let system = dibs_client::system_certificates().map_err(|error| error.to_string())?;
-    let mut trusted: Vec<Certificate<'static>> =
-        system.iter().map(|certificate| Certificate::from_der(certificate).to_owned()).collect();
-    if let Some(file) = file {
-        let failed = |error: &dyn std::fmt::Display| format!("cannot read {}: {error}", file.display());
-        let pem = std::fs::read(file).map_err(|error| failed(&error))?;
-        let before = trusted.len();
-        for item in parse_pem(&pem) {
-            if let PemItem::Certificate(certificate) = item.map_err(|error| failed(&error))? {
-                trusted.push(certificate);
-            }
-        }
-        if trusted.len() == before {
-            return Err(failed(&"it has no certificate in the form of PEM"));
-        }
-    }
-    Ok(if trusted.is_empty() { RootCerts::WebPki } else { RootCerts::new_with_certs(&trusted) })
 }
 
 #[cfg(test)]
@@ -384,17 +346,6 @@ mod tests {
         let expected = r#"{"data":{"b": 12345678901234567890123, "a": 1.10},"timestamp":"2026-12-01T10:00:00Z","type":"\"paid\""}"#;
         assert_eq!(body(&event).unwrap(), expected);
         assert!(body(&Event { payload: Some(b"hello".into()), ..event }).unwrap_err().contains("not JSON"));
-    }
-
-    #[test]
-    fn the_pause_that_the_endpoint_wants_is_seconds_or_a_date() {
-        let pause =
-            |text: &str| retry_after(&Response::builder().header("retry-after", text).body(()).unwrap());
-        assert_eq!(pause("120"), Some(Duration::from_secs(120)));
-        assert_eq!(pause("99999999"), Some(MAX_RETRY_AFTER));
-        assert_eq!(pause("Sun, 06 Nov 1994 08:49:37 GMT"), None, "it has passed");
-        assert_eq!(pause("Fri, 31 Dec 2100 23:59:59 GMT"), Some(MAX_RETRY_AFTER));
-        assert_eq!(pause("soon"), None);
     }
 
     #[test]

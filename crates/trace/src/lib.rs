@@ -6,8 +6,10 @@
 //!
 //! Formats: <https://www.w3.org/TR/trace-context/>, <https://opentelemetry.io/docs/specs/otlp/#otlphttp>.
 
+mod collector;
 mod export;
 mod recent;
+mod settings;
 
 use std::{
     borrow::Cow,
@@ -15,11 +17,21 @@ use std::{
     time::{SystemTime, UNIX_EPOCH},
 };
 
-use export::{Collector, Exporter};
+use collector::Collector;
+use export::Exporter;
 pub use recent::Recent;
+use settings::Settings;
 
 /// Name of the header in requests, records, events and webhooks.
 pub const HEADER: &str = "traceparent";
+
+/// The attribute that says why an operation failed. A span with it has the status `Error`.
+pub const ERROR_TYPE: &str = "error.type";
+
+/// The flag of a trace that its caller records.
+const SAMPLED: u8 = 1;
+/// The flag of a trace whose id is random. Level 2 of Trace Context requires that it is passed on.
+const RANDOM: u8 = 2;
 
 static EXPORTER: OnceLock<Exporter> = OnceLock::new();
 
@@ -32,6 +44,7 @@ tokio::task_local! {
 pub struct Trace {
     trace: u128,
     span: u64,
+    flags: u8,
 }
 
 /// The role of a span, as OTLP numbers it.
@@ -50,9 +63,19 @@ pub enum Kind {
 /// # Errors
 /// If the thread cannot be started.
 pub fn start_from_env() -> std::io::Result<Tracing> {
-    if let Some(collector) = Collector::from_env() {
-        tracing::info!(url = collector.url, "sampled requests are traced");
-        let _ = EXPORTER.set(Exporter::start(collector)?);
+    let text = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
+    let (settings, warnings) =
+        Settings::read(std::env::vars_os().map(|(name, value)| (text(name), text(value))));
+    for warning in warnings {
+        tracing::warn!("{warning}");
+    }
+    let Some(settings) = settings else { return Ok(Tracing(())) };
+    match Collector::new(&settings) {
+        Ok(collector) => {
+            tracing::info!(url = collector.shown_url(), "sampled requests are traced");
+            let _ = EXPORTER.set(Exporter::start(collector, settings.resource)?);
+        }
+        Err(error) => tracing::warn!(%error, "no traces are sent: correct the settings of the collector"),
     }
     Ok(Tracing(()))
 }
@@ -81,19 +104,20 @@ pub fn now() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos() as u64
 }
 
-/// Answers a request in a span of its own, if its caller samples it. `describe` returns an attribute for the answer.
+/// Answers a request in a span of its own, if its caller samples it. `describe` returns the attributes of the answer.
 pub async fn serve<T>(
     parent: Option<Trace>,
     name: &str,
     answer: impl Future<Output = T>,
-    describe: impl FnOnce(&T) -> (&'static str, Cow<'static, str>),
+    describe: impl FnOnce(&T) -> Vec<(&'static str, Cow<'static, str>)>,
 ) -> T {
     let Some(parent) = parent else { return answer.await };
     let (span, start) = (parent.child(), now());
     // Boxed, so that all other requests have a smaller future.
     let answer = Box::pin(CURRENT.scope(span, answer)).await;
-    let (attribute, value) = describe(&answer);
-    span.end(parent, Kind::Server, name, start, &[(attribute, &value)]);
+    let attributes = describe(&answer);
+    let attributes: Vec<_> = attributes.iter().map(|(name, value)| (*name, &**value)).collect();
+    span.end(parent, Kind::Server, name, start, &attributes);
     answer
 }
 
@@ -109,26 +133,28 @@ impl Trace {
 
     fn read(text: &str) -> Option<Trace> {
         let mut parts = text.trim().split('-');
-        let (version, trace, span, flags) = (parts.next()?, parts.next()?, parts.next()?, parts.next()?);
-        let fits = version.len() == 2 && trace.len() == 32 && span.len() == 16 && flags.len() == 2;
+        let mut hex = |digits: usize| {
+            let is_hex = |part: &&str| part.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+            u128::from_str_radix(parts.next().filter(|part| part.len() == digits).filter(is_hex)?, 16).ok()
+        };
+        let (version, trace, span, flags) = (hex(2)?, hex(32)?, hex(16)? as u64, hex(2)? as u8);
         // Later versions may have more parts.
-        if !fits || version == "ff" || (version == "00" && parts.next().is_some()) {
+        if version == 0xff || (version == 0 && parts.next().is_some()) {
             return None;
         }
-        let trace =
-            Trace { trace: u128::from_str_radix(trace, 16).ok()?, span: u64::from_str_radix(span, 16).ok()? };
-        let is_sampled = u8::from_str_radix(flags, 16).ok()? & 1 == 1;
-        (is_sampled && trace.trace != 0 && trace.span != 0).then_some(trace)
+        // Unknown flags must not be passed on.
+        let flags = flags & (SAMPLED | RANDOM);
+        (flags & SAMPLED != 0 && trace != 0 && span != 0).then_some(Trace { trace, span, flags })
     }
 
     /// The value of the header for what follows.
     pub fn header(&self) -> String {
-        format!("00-{:032x}-{:016x}-01", self.trace, self.span)
+        format!("00-{:032x}-{:016x}-{:02x}", self.trace, self.span, self.flags)
     }
 
     /// A new span in the same trace.
     pub fn child(&self) -> Trace {
-        Trace { trace: self.trace, span: fastrand::u64(1..) }
+        Trace { span: fastrand::u64(1..), ..*self }
     }
 
     /// Sends this span. `start` is in ns since the Unix epoch.
@@ -154,11 +180,30 @@ mod tests {
             "00-00000000000000000000000000000000-00f067aa0ba902b7-01",
             "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01-more",
             "ff-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01",
+            "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-02",
+            "00-4bf92f3577b34da6a3ce929d0e0e4736-0000000000000000-01",
+            "00-4BF92F3577B34DA6A3CE929D0E0E4736-00f067aa0ba902b7-01",
+            "00-+bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01",
+            "0x-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01",
+            "cc-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01.more",
+            "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-1",
             "00-xyz-00f067aa0ba902b7-01",
             "",
         ] {
             assert_eq!(Trace::read(other), None, "{other}");
         }
         assert_eq!(Trace::parse(sampled.as_bytes()), None, "without a collector");
+    }
+
+    #[test]
+    fn version_0_and_the_known_flags_are_passed_on() {
+        let ids = "4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7";
+        for (version, end, flags) in
+            [("00", "03", "03"), ("00", "fd", "01"), ("cc", "01-more", "01"), ("01", "01\t", "01")]
+        {
+            let trace = Trace::read(&format!("{version}-{ids}-{end}")).unwrap();
+            assert_eq!(trace.header(), format!("00-{ids}-{flags}"));
+            assert!(trace.child().header().ends_with(flags));
+        }
     }
 }

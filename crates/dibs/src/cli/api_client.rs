@@ -1,7 +1,9 @@
 //! HTTP client for the commands that send requests to a running server.
 
-use anyhow::{Context, anyhow};
-use dibs_rush::without_user;
+use std::time::Duration;
+
+use anyhow::anyhow;
+use dibs_outbound::{CallError, Client, Headers, Options, Response};
 use serde_json::Value;
 
 use super::outcome::Refused;
@@ -30,6 +32,9 @@ pub(crate) struct ApiClient {
 
 /// Largest response, in bytes. The list of a draw with ten million entries has 650 MB.
 const MAX_BODY: u64 = 1 << 30;
+/// Time limit of a request. It leaves room for the largest response.
+const TIMEOUT: Option<Duration> = Some(Duration::from_secs(600));
+const JSON: (&str, &str) = ("content-type", "application/json");
 
 /// Response to an API request. The body is a JSON string if the server did not send JSON.
 pub(crate) struct ApiResponse {
@@ -39,13 +44,11 @@ pub(crate) struct ApiResponse {
 
 impl ApiClient {
     pub(crate) fn get(&self, path: &str) -> anyhow::Result<ApiResponse> {
-        let request = agent().get(self.url_of(path));
-        self.read(self.authorize(request).call())
+        self.call(TIMEOUT, &[], |client, headers| client.get(path, headers))
     }
 
     pub(crate) fn delete(&self, path: &str) -> anyhow::Result<ApiResponse> {
-        let request = agent().delete(self.url_of(path));
-        self.read(self.authorize(request).call())
+        self.call(TIMEOUT, &[], |client, headers| client.delete(path, headers))
     }
 
     /// Sends a JSON body. With an idempotency key, the server recognizes retries.
@@ -55,46 +58,46 @@ impl ApiClient {
         idempotency_key: Option<&str>,
         body: &Value,
     ) -> anyhow::Result<ApiResponse> {
-        let mut request = agent().post(self.url_of(path));
-        if let Some(key) = idempotency_key {
-            request = request.header("idempotency-key", key);
-        }
-        let request = self.authorize(request).header("content-type", "application/json");
-        self.read(request.send(body.to_string()))
+        let mut headers = vec![JSON];
+        headers.extend(idempotency_key.map(|key| ("idempotency-key", key)));
+        self.call(TIMEOUT, &headers, |client, headers| {
+            client.post(path, headers, body.to_string().as_bytes())
+        })
     }
 
+    /// Sends a list of codes. The server sets the time limit, with `--import-ms`.
     pub(crate) fn post_text(&self, path: &str, text: &str) -> anyhow::Result<ApiResponse> {
-        let request = agent().post(self.url_of(path));
-        self.read(self.authorize(request).header("content-type", "text/plain").send(text))
+        let headers = [("content-type", "text/plain")];
+        self.call(None, &headers, |client, headers| client.post(path, headers, text.as_bytes()))
     }
 
-    fn url_of(&self, path: &str) -> String {
-        let scheme = if self.url.contains("://") { "" } else { "http://" };
-        format!("{scheme}{}{path}", self.url.trim_end_matches('/'))
+    /// Lets the server audit itself. There is no time limit, because the time grows with the log.
+    pub(crate) fn audit(&self) -> anyhow::Result<ApiResponse> {
+        self.call(None, &[JSON], |client, headers| client.post("/v1/audit", headers, b"{}"))
     }
 
-    fn authorize<B>(&self, request: ureq::RequestBuilder<B>) -> ureq::RequestBuilder<B> {
-        match &self.admin_key {
-            Some(key) => request.header("authorization", format!("Bearer {key}")),
-            None => request,
-        }
-    }
-
-    fn read(
+    /// Adds the API key to `headers`, lets `send` make the request, and reads the response.
+    fn call(
         &self,
-        response: Result<ureq::http::Response<ureq::Body>, ureq::Error>,
+        timeout: Option<Duration>,
+        headers: Headers<'_>,
+        send: impl FnOnce(&Client, Headers<'_>) -> Result<Response, CallError>,
     ) -> anyhow::Result<ApiResponse> {
-        let mut response = response
-            .with_context(|| format!("cannot reach {}: is `dibs serve` running?", without_user(&self.url)))?;
-        let status = response.status().as_u16();
-        let text = response.body_mut().with_config().limit(MAX_BODY).read_to_string()?;
-        let body = serde_json::from_str(&text).unwrap_or(Value::String(text));
+        let scheme = if self.url.contains("://") { "" } else { "http://" };
+        let url = format!("{scheme}{}", self.url.trim_end_matches('/'));
+        let client = Client::new(&url, Options { timeout, ..Options::default() })?;
+        let login = self.admin_key.as_ref().map(|key| format!("Bearer {key}"));
+        let mut headers = headers.to_vec();
+        headers.extend(login.as_deref().map(|login| ("authorization", login)));
+        let response = send(&client, &headers).map_err(|error| match error {
+            CallError::NotListening(url) => anyhow!("cannot reach {url}: is `dibs serve` running?"),
+            error => error.into(),
+        })?;
+        let status = response.status();
+        let bytes = response.read(MAX_BODY)?;
+        let body = serde_json::from_slice(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into());
         Ok(ApiResponse { status, body })
     }
-}
-
-fn agent() -> ureq::Agent {
-    ureq::Agent::config_builder().http_status_as_error(false).build().into()
 }
 
 impl ApiResponse {

@@ -10,7 +10,7 @@ use dibs_flow::load_codes;
 use dibs_ledger::Ledger;
 use dibs_server::data;
 use dibs_sql::DatabaseUrl as LedgerUrl;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{
     api_client::{ApiClient, encode_segment},
@@ -59,7 +59,7 @@ pub(crate) fn run(command: &AuditCommand) -> anyhow::Result<Outcome> {
             report["exact"] = audit.is_exact().into();
             report
         }
-        None => command.api.post("/v1/audit", None, &json!({}))?.into_body()?,
+        None => command.api.audit()?.into_body()?,
     };
     if command.api.json {
         println!("{report}");

@@ -160,7 +160,7 @@ async fn run_demo(command: &DemoCommand, folder: &Path) -> anyhow::Result<(Serve
     let handle = ServerHandle { url: server.url.clone(), admin_key: None, pid: server.process.id() };
     let opens_in = if command.has_audience() { OPENS_IN_FOR_PEOPLE } else { OPENS_IN };
     let report = dibs_rush::demo(&command.rush, opens_in, &handle, &*progress_for(command.json)).await?;
-    let response = tokio::task::spawn_blocking(move || api.post("/v1/audit", None, &json!({}))).await??;
+    let response = tokio::task::spawn_blocking(move || api.audit()).await??;
     let audit_report = response.into_body()?;
     let exact = report.exact && audit_report["exact"] == true;
     if command.json {

@@ -175,7 +175,9 @@ async fn relay(command: RelayCommand, outbox: Outbox) -> anyhow::Result<Outcome>
         Target::Kafka(Box::new(target.context(InvalidConfig)?))
     };
     let (stop, stopped) = watch::channel(false);
-    eprintln!("dibs relay publishes {} of {} to {to}", command.outbox.table, outbox.url);
+    let to = dibs_outbound::without_secrets(to);
+    let start = format!("dibs relay publishes {} of {} to {to}", command.outbox.table, outbox.url);
+    super::log_lines::print(tracing::Level::INFO, "", &start);
     let mut relaying = std::pin::pin!(Relay::new(outbox, target).run(stopped));
     let result = tokio::select! {
         result = &mut relaying => result,

@@ -1,55 +1,30 @@
 //! One trace from the press to the event, at a collector that runs here.
 
-use std::{
-    io::{BufRead, BufReader, Read, Write},
-    net::TcpListener,
-    sync::{Arc, Mutex},
-    thread,
-};
-
 use serde_json::{Value, json};
 
 use crate::{
     contract::Api,
+    endpoint::{Endpoint, Tls, certificate},
     server::{Server, dibs_command, run_dibs, wait_until},
 };
 
 const TRACE: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
 
-/// Accepts traces as OpenTelemetry's collector does. Returns its address and the spans.
-fn start_collector() -> (String, Arc<Mutex<Vec<Value>>>) {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = format!("http://{}", listener.local_addr().unwrap());
-    let spans = Arc::new(Mutex::new(Vec::new()));
-    let received = spans.clone();
-    thread::spawn(move || {
-        for stream in listener.incoming() {
-            let mut reader = BufReader::new(stream.unwrap());
-            let mut line = String::new();
-            // One connection can have several requests.
-            while reader.read_line(&mut line).is_ok_and(|read| read > 0) {
-                assert_eq!(line, "POST /v1/traces HTTP/1.1\r\n");
-                let mut length = 0;
-                while line != "\r\n" {
-                    line.clear();
-                    reader.read_line(&mut line).unwrap();
-                    if let Some(value) = line.to_lowercase().strip_prefix("content-length:") {
-                        length = value.trim().parse().unwrap();
-                    }
-                }
-                let mut body = vec![0; length];
-                reader.read_exact(&mut body).unwrap();
-                let body: Value = serde_json::from_slice(&body).unwrap();
-                let sent = body["resourceSpans"][0]["scopeSpans"][0]["spans"].as_array().unwrap().clone();
-                received.lock().unwrap().extend(sent);
-                let answer =
-                    b"HTTP/1.1 200 OK\r\ncontent-type: application/json\r\ncontent-length: 2\r\n\r\n{}";
-                reader.get_mut().write_all(answer).unwrap();
-                line.clear();
-            }
-        }
+/// Accepts traces as OpenTelemetry's collector does. Returns its URL too.
+fn start_collector() -> (String, Endpoint) {
+    let collector = Endpoint::start(Tls::Off, &[]);
+    (collector.url.clone(), collector)
+}
+
+/// The spans that the collector has accepted.
+fn accepted(collector: &Endpoint) -> Vec<Value> {
+    let requests = collector.requests().into_iter().filter(|request| request.is_accepted);
+    let spans = requests.flat_map(|request| {
+        assert!(request.head.starts_with("POST /v1/traces HTTP/1.1\r\n"), "{}", request.head);
+        let body: Value = serde_json::from_slice(&request.body).unwrap();
+        body["resourceSpans"][0]["scopeSpans"][0]["spans"].as_array().unwrap().clone()
     });
-    (address, spans)
+    spans.collect()
 }
 
 #[test]
@@ -77,8 +52,8 @@ fn a_sampled_claim_is_one_trace_up_to_its_event() {
     claim("kim", "01");
     let names = ["claim", "write log", "decide", "write coupon", "publish issued", "command to payments"];
     let found = wait_until("all spans arrive", || {
-        let spans = spans.lock().unwrap();
-        (spans.len() >= names.len()).then(|| spans.clone())
+        let spans = accepted(&spans);
+        (spans.len() >= names.len()).then_some(spans)
     });
     let span = |name: &str| found.iter().find(|span| span["name"] == name).expect(name);
     assert_eq!(found.len(), names.len(), "{found:?}");
@@ -103,8 +78,8 @@ fn parent() -> String {
     format!("00-{TRACE}-00f067aa0ba902b7-01")
 }
 
-fn wait_for_span(spans: &Mutex<Vec<Value>>, name: &str) -> Value {
-    wait_until(name, || spans.lock().unwrap().iter().find(|span| span["name"] == name).cloned())
+fn wait_for_span(collector: &Endpoint, name: &str) -> Value {
+    wait_until(name, || accepted(collector).into_iter().find(|span| span["name"] == name))
 }
 
 #[test]
@@ -140,7 +115,7 @@ fn spans_have_no_user_ids_and_no_codes() {
     api.call("GET", "/v1/campaigns/c/claims/kim", &sampled, b"").expect_status(200);
     api.call("GET", &format!("/v1/coupons/{code}"), &sampled, b"").expect_status(200);
     wait_for_span(&spans, "GET /v1/coupons/{code}");
-    let sent = json!(*spans.lock().unwrap()).to_string();
+    let sent = json!(accepted(&spans)).to_string();
     assert!(!sent.contains("kim") && !sent.contains(code), "{sent}");
 }
 
@@ -167,4 +142,78 @@ fn the_relay_continues_the_trace_in_the_outbox_of_another_service() {
     relay.kill().unwrap();
     relay.wait().unwrap();
     assert_eq!(sent, [TRACE; 3]);
+}
+
+/// Starts a server that sends traces to `collector`, and makes a sampled claim.
+fn claim_with(
+    folder: &tempfile::TempDir,
+    collector: &Endpoint,
+    args: &[&str],
+    env: &[(&str, &str)],
+) -> Server {
+    let env = [&[("OTEL_EXPORTER_OTLP_ENDPOINT", &*collector.url)], env].concat();
+    let server = Server::start_with_env(folder.path(), args, &env);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 9})).expect_status(201);
+    api.call("POST", "/v1/campaigns/c/claims", &[("traceparent", &parent())], br#"{"user":"kim"}"#)
+        .expect_status(201);
+    server
+}
+
+#[test]
+fn spans_arrive_after_the_collector_was_busy() {
+    let collector = Endpoint::start(Tls::Off, &[("429 Busy\r\nretry-after: 1", "")]);
+    let folder = tempfile::tempdir().unwrap();
+    let server = claim_with(&folder, &collector, &[], &[]);
+    wait_for_span(&collector, "claim");
+    server.wait_for_log("the collector is busy");
+}
+
+#[test]
+fn rejected_spans_are_logged_with_the_reason() {
+    let partial = r#"{"partialSuccess":{"rejectedSpans":"4","errorMessage":"no quota"}}"#;
+    let (collector, folder) =
+        (Endpoint::start(Tls::Off, &[("200 OK", partial)]), tempfile::tempdir().unwrap());
+    claim_with(&folder, &collector, &[], &[]).wait_for_log("4 spans were rejected: no quota");
+}
+
+#[test]
+fn a_collector_of_a_private_authority_gets_client_certificate_headers_and_gzip() {
+    let (collector, folder) = (Endpoint::start(Tls::Mutual, &[]), tempfile::tempdir().unwrap());
+    let env = [
+        ("OTEL_EXPORTER_OTLP_CERTIFICATE", &*certificate("ca.pem")),
+        ("OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE", &certificate("localhost.pem")),
+        ("OTEL_EXPORTER_OTLP_CLIENT_KEY", &certificate("localhost.key.pem")),
+        ("OTEL_EXPORTER_OTLP_HEADERS", "x-key=a%20b"),
+        ("OTEL_EXPORTER_OTLP_COMPRESSION", "gzip"),
+        ("OTEL_SERVICE_NAME", "summer-events"),
+    ];
+    let _server = claim_with(&folder, &collector, &[], &env);
+    wait_for_span(&collector, "claim");
+    let request = &collector.requests()[0];
+    for header in ["x-key: a b", "content-encoding: gzip", "content-type: application/json"] {
+        assert!(request.head.contains(header), "{}", request.head);
+    }
+    assert!(String::from_utf8_lossy(&request.body).contains("summer-events"));
+}
+
+#[test]
+fn unusable_settings_of_traces_are_logged_and_the_server_runs() {
+    let (collector, folder) = (Endpoint::start(Tls::On, &[]), tempfile::tempdir().unwrap());
+    let env = [("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc"), ("OTEL_EXPORTER_OTLP_CERTIFICATE", "missing.pem")];
+    let log = claim_with(&folder, &collector, &[], &env).log();
+    assert!(log.contains("OTEL_EXPORTER_OTLP_PROTOCOL=grpc is not supported"), "{log}");
+    assert!(log.contains("no traces are sent") && log.contains("cannot read missing.pem"), "{log}");
+}
+
+#[test]
+fn the_span_of_a_refused_webhook_has_the_status_error() {
+    let ((_, collector), folder) = (start_collector(), tempfile::tempdir().unwrap());
+    let webhook = Endpoint::start(Tls::Off, &[("400 Bad", ""); 1_000]);
+    let secret = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&secret, "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw").unwrap();
+    let args = ["--events", &webhook.url, "--webhook-secret-file", secret.path().to_str().unwrap()];
+    let _server = claim_with(&folder, &collector, &args, &[]);
+    assert_eq!(wait_for_span(&collector, "publish issued")["status"], json!({"code": 2, "message": "400"}));
+    assert_eq!(wait_for_span(&collector, "claim")["status"], Value::Null);
 }

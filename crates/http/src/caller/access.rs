@@ -222,7 +222,12 @@ pub(crate) async fn authorize(
             // The path can contain a user id or a coupon code.
             let name = trace.map(|_| format!("{} {route}", request.method()));
             request.extensions_mut().insert(caller);
-            let status = |response: &Response| ("dibs.status", response.status().as_u16().to_string().into());
+            let status = |response: &Response| {
+                let code = || response.status().as_u16().to_string().into();
+                // For OpenTelemetry, a 4xx is a failure of the caller and not of the server.
+                let error = response.status().is_server_error().then(|| (dibs_trace::ERROR_TYPE, code()));
+                [("dibs.status", code())].into_iter().chain(error).collect()
+            };
             dibs_trace::serve(trace, &name.unwrap_or_default(), next.run(request), status).await
         }
         Err(problem) => problem.into_response(),

@@ -121,9 +121,9 @@ pub(crate) async fn claim(app: &App, request: ClaimRequest<'_>) -> Reply {
     let arrived = app.presses.as_ref().map(|_| now_us());
     let claimed =
         dibs_trace::serve(*trace, "claim", partition.claim(id, user, key, actor), |outcome| match outcome {
-            Ok(ClaimOutcome::Refused(verdict)) => ("dibs.verdict", verdict.name().into()),
-            Ok(ClaimOutcome::Answered(answer)) => ("dibs.verdict", answer.verdict.name().into()),
-            Err(error) => ("error.type", error.to_string().into()),
+            Ok(ClaimOutcome::Refused(verdict)) => vec![("dibs.verdict", verdict.name().into())],
+            Ok(ClaimOutcome::Answered(answer)) => vec![("dibs.verdict", answer.verdict.name().into())],
+            Err(error) => vec![(dibs_trace::ERROR_TYPE, error.to_string().into())],
         });
     let outcome = match claimed.await {
         Ok(outcome) => outcome,

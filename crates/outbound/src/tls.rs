@@ -1,0 +1,117 @@
+//! Authorities and client certificates.
+
+use std::{
+    env, fs,
+    path::{Path, PathBuf},
+};
+
+use rustls::{
+    crypto::ring,
+    pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
+    sign::CertifiedKey,
+};
+use ureq::tls::{Certificate, ClientCert, PrivateKey, RootCerts, TlsConfig};
+
+use crate::CallError;
+
+/// The PEM files with which a client proves who it is.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Identity {
+    /// The certificate, followed by those of intermediate authorities.
+    pub certificate: PathBuf,
+    /// The private key, not encrypted.
+    pub key: PathBuf,
+}
+
+/// Reads the certificates that the system trusts. `SSL_CERT_FILE` and `SSL_CERT_DIR` replace them, as in OpenSSL.
+///
+/// # Errors
+/// [`CallError::Config`] if a file or folder that these variables name cannot be read.
+pub fn system_certificates() -> Result<Vec<CertificateDer<'static>>, CallError> {
+    let loaded = rustls_native_certs::load_native_certs();
+    let is_set = |name: &&str| env::var_os(name).is_some_and(|value| !value.is_empty());
+    let variables: Vec<_> = ["SSL_CERT_FILE", "SSL_CERT_DIR"].into_iter().filter(is_set).collect();
+    match loaded.errors.first() {
+        // The system's own folders may have files that only root can read.
+        Some(error) if !variables.is_empty() => {
+            Err(CallError::Config(format!("{error}. Correct or unset {}", variables.join(" and "))))
+        }
+        _ => Ok(loaded.certs),
+    }
+}
+
+/// Trusts `system`, the file `authorities`, and Mozilla's public authorities, which an image without certificates needs.
+pub(crate) fn config(
+    system: Vec<CertificateDer<'static>>,
+    authorities: Option<&Path>,
+    identity: Option<&Identity>,
+) -> Result<TlsConfig, CallError> {
+    let own = authorities.map(read_certificates).transpose()?.unwrap_or_default();
+    let trusted = system.iter().chain(&own).chain(webpki_root_certs::TLS_SERVER_ROOT_CERTS);
+    let trusted = RootCerts::new_with_certs(&trusted.map(for_ureq).collect::<Vec<_>>());
+    Ok(TlsConfig::builder().root_certs(trusted).client_cert(identity.map(read_identity).transpose()?).build())
+}
+
+fn read_identity(identity: &Identity) -> Result<ClientCert, CallError> {
+    let chain = read_certificates(&identity.certificate)?;
+    let pem = fs::read(&identity.key).map_err(|error| unreadable(&identity.key, error))?;
+    let (Ok(key), Ok(der)) = (PrivateKey::from_pem(&pem), PrivateKeyDer::from_pem_slice(&pem)) else {
+        return Err(unreadable(&identity.key, "it has no unencrypted private key in the form of PEM"));
+    };
+    // ureq would panic at the first connection.
+    CertifiedKey::from_der(chain.clone(), der, &ring::default_provider()).map_err(|error| {
+        let (key, certificate) = (identity.key.display(), identity.certificate.display());
+        CallError::Config(format!("{key} is not a usable key for the certificate {certificate}: {error}"))
+    })?;
+    Ok(ClientCert::new_with_certs(&chain.iter().map(for_ureq).collect::<Vec<_>>(), key))
+}
+
+fn read_certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, CallError> {
+    let pem = fs::read(file).map_err(|error| unreadable(file, error))?;
+    match CertificateDer::pem_slice_iter(&pem).collect::<Result<Vec<_>, _>>() {
+        Ok(certificates) if certificates.is_empty() => {
+            Err(unreadable(file, "it has no certificate in the form of PEM"))
+        }
+        read => read.map_err(|error| unreadable(file, error)),
+    }
+}
+
+fn for_ureq(certificate: &CertificateDer<'_>) -> Certificate<'static> {
+    Certificate::from_der(certificate).to_owned()
+}
+
+fn unreadable(file: &Path, cause: impl std::fmt::Display) -> CallError {
+    CallError::Config(format!("cannot read {}: {cause}", file.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn file(path: &str) -> PathBuf {
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)
+    }
+
+    #[test]
+    fn public_authorities_are_trusted_on_a_system_without_certificates() {
+        let config = config(Vec::new(), Some(&file("cluster/testdata/ca.pem")), None).unwrap();
+        let RootCerts::Specific(trusted) = config.root_certs() else { panic!("no list of authorities") };
+        assert!(trusted.iter().any(|root| String::from_utf8_lossy(root.der()).contains("ISRG Root X1")));
+    }
+
+    #[test]
+    fn unusable_files_are_reported_before_the_first_call() {
+        let certificate = file("cluster/testdata/localhost.pem");
+        for (key, expected) in [
+            ("cluster/testdata/missing.pem", "cannot read"),
+            ("cluster/testdata/ca.pem", "no unencrypted private key"),
+            ("dibs/tests/data/p256.pem", "is not a usable key for the certificate"),
+        ] {
+            let identity = Identity { certificate: certificate.clone(), key: file(key) };
+            let error = config(Vec::new(), None, Some(&identity)).unwrap_err().to_string();
+            assert!(error.contains(key) && error.contains(expected), "{error}");
+        }
+        let error = config(Vec::new(), Some(&file("outbound/Cargo.toml")), None).unwrap_err();
+        assert!(error.to_string().contains("it has no certificate"), "{error}");
+    }
+}
