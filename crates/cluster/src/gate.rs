@@ -7,19 +7,22 @@ use std::{sync::Arc, time::Duration};
 
 use dibs_flow::Flow;
 use futures_util::future::BoxFuture;
+use redis::{Cmd, Value, cmd};
 use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout},
 };
 
-use crate::redis::{Client, Redis, Reply, encode};
+use crate::redis::{Client, Failure, Redis};
 
 /// Time between two counts.
 const INTERVAL: Duration = Duration::from_millis(25);
 /// How long Redis may take. Then the node uses the whole limit.
 const TIMEOUT: Duration = Duration::from_millis(75);
-/// How long Redis must be silent before the log mentions it.
+/// How long Redis must fail before the log mentions it.
 const SILENCE: Duration = Duration::from_secs(1);
+/// Most warnings until Redis works again.
+const MAX_WARNINGS: usize = 8;
 /// A node that does not count for this time no longer gets a part.
 const EXPIRY_MS: i64 = 1_000;
 
@@ -59,24 +62,34 @@ impl SharedGate {
 
 async fn share_limit(client: &Client, name: &str, flow: &Flow, mut stop: watch::Receiver<bool>) {
     let node = format!("{:016x}", getrandom::u64().expect("the operating system has random bytes"));
-    let command = encode(&["EVAL", COUNT, "1", &format!("dibs:nodes:{name}"), &node, &EXPIRY_MS.to_string()]);
-    let (mut answered, mut is_silent) = (Instant::now(), false);
+    let mut command = cmd("EVAL");
+    command.arg(COUNT).arg(1).arg(format!("dibs:nodes:{name}")).arg(node).arg(EXPIRY_MS);
+    // Each reason is logged once. The servers of a cluster are tried in turn, and may have different ones.
+    let (mut answered, mut logged) = (Instant::now(), Vec::new());
     while !*stop.borrow() {
         let nodes = timeout(TIMEOUT, count(client, &command)).await.ok().flatten();
         flow.share_limit(nodes.unwrap_or(1));
         match nodes {
             Some(nodes) => {
                 answered = Instant::now();
-                if std::mem::take(&mut is_silent) {
+                if !std::mem::take(&mut logged).is_empty() {
                     tracing::info!(
                         nodes,
                         "Redis answers again: the nodes share the limit of claims in flight"
                     );
                 }
             }
-            None if !is_silent && answered.elapsed() > SILENCE => {
-                is_silent = true;
-                tracing::warn!("Redis does not answer: this node uses the whole limit of claims in flight");
+            None if answered.elapsed() > SILENCE && logged.len() < MAX_WARNINGS => {
+                let failure =
+                    client.failure().unwrap_or_else(|| Failure::Silent("it is too slow".to_owned()));
+                let is_repeated = |earlier: &Failure| {
+                    *earlier == failure
+                        || matches!((earlier, &failure), (Failure::Silent(_), Failure::Silent(_)))
+                };
+                if !logged.iter().any(is_repeated) {
+                    warn(&failure);
+                    logged.push(failure);
+                }
             }
             None => {}
         }
@@ -87,9 +100,24 @@ async fn share_limit(client: &Client, name: &str, flow: &Flow, mut stop: watch::
     }
 }
 
-async fn count(client: &Client, command: &[u8]) -> Option<u64> {
-    match client.call(command.to_vec()).await? {
-        Reply::Integer(nodes) => nodes.try_into().ok(),
+async fn count(client: &Client, command: &Cmd) -> Option<u64> {
+    match client.call(command.clone()).await? {
+        Value::Int(nodes) => nodes.try_into().ok(),
         _ => None,
+    }
+}
+
+fn warn(failure: &Failure) {
+    match failure {
+        Failure::Silent(reason) => {
+            tracing::warn!(
+                reason,
+                "Redis does not answer: this node uses the whole limit of claims in flight"
+            );
+        }
+        Failure::Refused(reason) => tracing::warn!(
+            reason,
+            "Redis refuses to count the nodes: this node uses the whole limit of claims in flight. Check --gate and Redis"
+        ),
     }
 }

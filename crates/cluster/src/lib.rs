@@ -10,7 +10,7 @@
 //!                      └── member: which partitions does this node issue?
 //! ```
 //!
-//! `gate` counts the nodes in Redis, so that they share the limit of claims in flight. `redis` is a small client for it.
+//! `gate` counts the nodes in Redis, so that they share the limit of claims in flight. `redis` keeps its connection.
 //!
 //! `history` replaces the beginning of the log by a converted copy, and `renewal` makes the copies of the nodes again.
 

@@ -1,27 +1,31 @@
-//! A small client for Redis: one server, a master that sentinels know, or a cluster. It sends one command at a time.
+//! The connection to Redis: one server, a master that sentinels know, or a cluster. It sends one command at a time. The crate `redis`
+//! writes commands and reads replies.
 //!
 //! - `url`: where Redis is, and how to log in.
-//! - `connection`: a socket to one server, with `protocol`.
+//! - `connection`: a socket to one server.
 //! - `session`: finds the server of a cluster that has the key.
+//! - `failure`: why Redis gives no result.
 
 mod connection;
-mod protocol;
+mod failure;
 mod session;
 #[cfg(test)]
 mod tests;
 mod url;
 
-use std::{io, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
+use redis::{Cmd, Value, cmd, from_redis_value_ref};
 use rustls::{ClientConfig, RootCertStore, crypto::ring, pki_types::CertificateDer};
 use tokio::{
-    sync::{mpsc, oneshot},
+    sync::{mpsc, oneshot, watch},
     time::{sleep, timeout},
 };
 use tokio_rustls::TlsConnector;
 
 use connection::Connection;
-pub(crate) use protocol::{Reply, encode};
+pub(crate) use failure::Failure;
+use failure::describe;
 use session::Session;
 use url::{RedisUrl, Server};
 
@@ -29,21 +33,30 @@ use url::{RedisUrl, Server};
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Delay before Redis is connected again.
 const RECONNECT_DELAY: Duration = Duration::from_millis(100);
-/// Errors of a server that has lost its master or its role. Errors of scripts contain them.
-const WRONG_SERVER: [&str; 3] = ["READONLY", "MASTERDOWN", "CLUSTERDOWN"];
+/// Errors of a server that has lost its master or its role, or that closes the connection. Errors of scripts contain them.
+const NEEDS_RECONNECT: [&str; 5] =
+    ["READONLY", "MASTERDOWN", "CLUSTERDOWN", "DENIED", "max number of clients"];
 
-/// An encoded command, and who waits for its reply.
-type Request = (Vec<u8>, oneshot::Sender<Reply>);
+/// A command, and who waits for its result.
+type Request = (Cmd, oneshot::Sender<Value>);
 
 /// Sends commands over the connection that [`Redis::run`] keeps open.
-pub(crate) struct Client(mpsc::Sender<Request>);
+pub(crate) struct Client {
+    requests: mpsc::Sender<Request>,
+    failure: watch::Receiver<Option<Failure>>,
+}
 
 impl Client {
-    /// Waits for a connection, and for the reply to an encoded command. `None` if the connection fails meanwhile.
-    pub(crate) async fn call(&self, command: Vec<u8>) -> Option<Reply> {
-        let (sender, reply) = oneshot::channel();
-        self.0.send((command, sender)).await.ok()?;
-        reply.await.ok()
+    /// Waits for a connection, and for the result of a command. `None` if the command or the connection fails.
+    pub(crate) async fn call(&self, command: Cmd) -> Option<Value> {
+        let (sender, result) = oneshot::channel();
+        self.requests.send((command, sender)).await.ok()?;
+        result.await.ok()
+    }
+
+    /// The latest failure since the last result. A login fails without any call, so `call` cannot return it.
+    pub(crate) fn failure(&self) -> Option<Failure> {
+        self.failure.borrow().clone()
     }
 }
 
@@ -70,19 +83,13 @@ impl Redis {
     /// Returns a client, and the future that keeps it connected.
     pub(crate) fn client(self) -> (Client, impl Future<Output = ()>) {
         let (sender, requests) = mpsc::channel(1);
-        (Client(sender), self.run(requests))
+        let (report, failure) = watch::channel(None);
+        (Client { requests: sender, failure }, self.run(requests, report))
     }
 
-    async fn run(mut self, mut requests: mpsc::Receiver<Request>) {
-        let mut last_error = String::new();
-        let mut report = |error: String| {
-            if error != last_error {
-                tracing::debug!("Redis: {error}");
-                last_error = error;
-            }
-        };
-        while let Err(error) = self.answer(&mut requests, &mut report).await {
-            report(error.to_string());
+    async fn run(mut self, mut requests: mpsc::Receiver<Request>, report: watch::Sender<Option<Failure>>) {
+        while let Err(failure) = self.answer(&mut requests, &report).await {
+            report.send_replace(Some(failure));
             self.url.servers.rotate_left(1);
             sleep(RECONNECT_DELAY).await;
         }
@@ -92,52 +99,63 @@ impl Redis {
     async fn answer(
         &self,
         requests: &mut mpsc::Receiver<Request>,
-        report: &mut (impl FnMut(String) + Send),
-    ) -> io::Result<()> {
+        report: &watch::Sender<Option<Failure>>,
+    ) -> Result<(), Failure> {
         let mut session = timeout(self.response_timeout, Session::start(self)).await??;
         while let Some((command, sender)) = requests.recv().await {
             // The caller may have given up while an earlier reply was late.
             if sender.is_closed() {
                 continue;
             }
-            let reply = timeout(self.response_timeout, session.call(&command)).await??;
-            if let Reply::Error(error) = &reply {
-                report(error.clone());
-                if WRONG_SERVER.iter().any(|code| error.contains(code)) {
-                    return Err(io::Error::other(error.clone()));
+            match timeout(self.response_timeout, session.send(&command)).await?? {
+                Value::ServerError(error) => {
+                    let reason = describe(&error);
+                    if NEEDS_RECONNECT.iter().any(|code| reason.contains(code)) {
+                        return Err(Failure::Refused(reason));
+                    }
+                    report.send_replace(Some(Failure::Refused(reason)));
+                }
+                result => {
+                    report.send_replace(None);
+                    let _ = sender.send(result);
                 }
             }
-            let _ = sender.send(reply);
         }
         Ok(())
     }
 
     /// Connects to the first server of the URL, or to the master that this sentinel knows:
     /// <https://redis.io/docs/latest/develop/reference/sentinel-clients/>
-    async fn connect(&self) -> io::Result<(Server, Connection)> {
+    async fn connect(&self) -> Result<(Server, Connection), Failure> {
         let server = &self.url.servers[0];
         let Some(name) = &self.url.master else { return Ok((server.clone(), self.open(server).await?)) };
+        let master = self.ask_sentinel(server, name).await.map_err(|failure| match failure {
+            Failure::Refused(reason) => Failure::Refused(format!("sentinel: {reason}")),
+            silent => silent,
+        })?;
+        let mut connection = self.open(&master).await?;
+        let role = connection.call(&cmd("ROLE")).await?;
+        let role = role.as_sequence().and_then(|items| from_redis_value_ref::<String>(items.first()?).ok());
+        if role.as_deref() != Some("master") {
+            return Err(Failure::Refused("the sentinel names a server that is not the master".to_owned()));
+        }
+        Ok((master, connection))
+    }
+
+    async fn ask_sentinel(&self, server: &Server, name: &str) -> Result<Server, Failure> {
         let mut sentinel =
             Connection::open(server, self.tls.as_ref(), self.url.sentinel_login.as_ref()).await?;
-        let reply = sentinel.call(&encode(&["SENTINEL", "GET-MASTER-ADDR-BY-NAME", name])).await?;
-        let [Reply::Text(host), Reply::Text(port)] = reply.items() else {
-            return Err(io::Error::other(format!("the sentinel knows no master {name}")));
-        };
-        let master = Server { host: host.clone(), port: port.parse().map_err(io::Error::other)? };
-        let mut connection = self.open(&master).await?;
-        match connection.call(&encode(&["ROLE"])).await?.items().first() {
-            Some(Reply::Text(role)) if role == "master" => Ok((master, connection)),
-            _ => Err(io::Error::other("the sentinel names a server that is not the master")),
-        }
+        let reply = sentinel.call(cmd("SENTINEL").arg("GET-MASTER-ADDR-BY-NAME").arg(name)).await?;
+        let (host, port) = from_redis_value_ref(&reply)
+            .map_err(|_| Failure::Refused(format!("no master has the name {name}")))?;
+        Ok(Server { host, port })
     }
 
     /// Connects to a server with data.
-    async fn open(&self, server: &Server) -> io::Result<Connection> {
+    async fn open(&self, server: &Server) -> Result<Connection, Failure> {
         let mut connection = Connection::open(server, self.tls.as_ref(), self.url.login.as_ref()).await?;
-        if let Some(database) = self.url.database
-            && let Reply::Error(error) = connection.call(&encode(&["SELECT", &database.to_string()])).await?
-        {
-            return Err(io::Error::other(error));
+        if let Some(database) = self.url.database {
+            connection.call(cmd("SELECT").arg(database)).await?;
         }
         Ok(connection)
     }

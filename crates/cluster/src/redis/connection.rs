@@ -1,63 +1,69 @@
 //! A connection to one Redis server.
 
-use std::io;
-
+use redis::{Cmd, Value, cmd, parse_redis_value_async};
 use rustls::pki_types::ServerName;
 use tokio::{
-    io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufReader},
+    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
     net::TcpStream,
 };
 use tokio_rustls::TlsConnector;
 
 use super::{
-    protocol::{Reply, encode, read_reply},
+    failure::{Failure, describe},
     url::{Login, Server},
 };
+
+/// Longest reply in bytes. The longest one that Dibs asks for describes a cluster with thousands of slot ranges.
+const MAX_BYTES: u64 = 1024 * 1024;
 
 /// TCP, or TLS over TCP.
 trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
 /// A connection that is logged in. It cannot be used after an error or a cancelled call.
-pub(super) struct Connection(BufReader<Box<dyn Stream>>);
+///
+/// The library's `MultiplexedConnection` would drop the reason that Redis sends before any command, as in protected mode.
+pub(super) struct Connection(Box<dyn Stream>);
 
 impl Connection {
     pub(super) async fn open(
         server: &Server,
         tls: Option<&TlsConnector>,
         login: Option<&Login>,
-    ) -> io::Result<Connection> {
+    ) -> Result<Connection, Failure> {
         let socket = TcpStream::connect((server.host.as_str(), server.port)).await?;
         socket.set_nodelay(true)?;
         let stream: Box<dyn Stream> = match tls {
             Some(tls) => {
-                let name = ServerName::try_from(server.host.clone()).map_err(io::Error::other)?;
+                let name = ServerName::try_from(server.host.clone()).map_err(std::io::Error::other)?;
                 Box::new(tls.connect(name, socket).await?)
             }
             None => Box::new(socket),
         };
-        let mut connection = Connection(BufReader::new(stream));
-        if let Some(login) = login {
-            let command = match &login.user {
-                Some(user) => encode(&["AUTH", user, &login.password]),
-                None => encode(&["AUTH", &login.password]),
-            };
-            if let Reply::Error(error) = connection.call(&command).await? {
-                // Only the code, because the text can repeat the command with the password.
-                let code = error.split(' ').next().unwrap_or_default();
-                return Err(io::Error::other(format!("the login was refused ({code})")));
-            }
+        let mut connection = Connection(stream);
+        if let Some(Login { user, password }) = login
+            && let Value::ServerError(error) = connection.send(cmd("AUTH").arg(user).arg(password)).await?
+        {
+            // A proxy in front of Redis may repeat the password in a form of its own.
+            let reason = Some(describe(&error)).filter(|reason| !reason.contains(password));
+            let reason = reason.as_deref().unwrap_or(error.code());
+            return Err(Failure::Refused(format!("the login was refused: {reason}")));
         }
         Ok(connection)
     }
 
-    /// Sends an encoded command and waits for its reply.
-    pub(super) async fn call(&mut self, command: &[u8]) -> io::Result<Reply> {
-        if !self.0.buffer().is_empty() {
-            return Err(io::Error::other("the server sends replies without commands"));
-        }
-        self.0.write_all(command).await?;
+    /// Sends a command and waits for its reply, which may be an error.
+    pub(super) async fn send(&mut self, command: &Cmd) -> Result<Value, Failure> {
+        self.0.write_all(&command.get_packed_command()).await?;
         self.0.flush().await?;
-        read_reply(&mut self.0).await
+        Ok(parse_redis_value_async(&mut Default::default(), &mut (&mut self.0).take(MAX_BYTES)).await?)
+    }
+
+    /// Sends a command that must succeed.
+    pub(super) async fn call(&mut self, command: &Cmd) -> Result<Value, Failure> {
+        match self.send(command).await? {
+            Value::ServerError(error) => Err(Failure::Refused(describe(&error))),
+            value => Ok(value),
+        }
     }
 }

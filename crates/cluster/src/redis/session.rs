@@ -1,14 +1,11 @@
 //! Sends commands to the server that has their key. In a cluster, the other servers redirect to it:
 //! <https://redis.io/docs/latest/operate/oss_and_stack/reference/cluster-spec/#redirection-and-resharding>
 
-use std::{collections::HashMap, io, net::IpAddr};
+use std::{collections::HashMap, net::IpAddr};
 
-use super::{
-    Redis,
-    connection::Connection,
-    protocol::{Reply, encode},
-    url::Server,
-};
+use redis::{Cmd, RedisError, Value, cmd, from_redis_value_ref};
+
+use super::{Redis, connection::Connection, failure::Failure, url::Server};
 
 /// How many servers may be asked for one reply.
 const MAX_SERVERS: usize = 5;
@@ -22,13 +19,13 @@ pub(super) struct Session<'a> {
 }
 
 impl<'a> Session<'a> {
-    pub(super) async fn start(redis: &'a Redis) -> io::Result<Session<'a>> {
+    pub(super) async fn start(redis: &'a Redis) -> Result<Session<'a>, Failure> {
         let (owner, connection) = redis.connect().await?;
         Ok(Session { redis, owner: owner.clone(), connections: HashMap::from([(owner, connection)]) })
     }
 
-    /// Sends an encoded command, and follows redirections.
-    pub(super) async fn call(&mut self, command: &[u8]) -> io::Result<Reply> {
+    /// Sends a command, and follows redirections. The reply may be an error.
+    pub(super) async fn send(&mut self, command: &Cmd) -> Result<Value, Failure> {
         let (mut server, mut is_import) = (self.owner.clone(), false);
         for _ in 0..MAX_SERVERS {
             if !self.connections.contains_key(&server) {
@@ -36,45 +33,46 @@ impl<'a> Session<'a> {
             }
             let connection = self.connections.get_mut(&server).expect("inserted above");
             if is_import {
-                connection.call(&encode(&["ASKING"])).await?;
+                connection.call(&cmd("ASKING")).await?;
             }
-            let reply = connection.call(command).await?;
-            let Some((kind, host, port)) = redirection(&reply) else { return Ok(reply) };
-            let host = match host {
+            let reply = connection.send(command).await?;
+            let Some((is_ask, Server { host, port })) = redirection(&reply) else { return Ok(reply) };
+            let host = match host.as_str() {
                 // The cluster does not know the address. It is the host that was asked.
                 "" => server.host,
                 // Certificates usually contain names.
                 ip if self.redis.tls.is_some() && ip.parse::<IpAddr>().is_ok() => {
-                    let nodes = connection.call(&encode(&["CLUSTER", "SLOTS"])).await?;
-                    announced_name(&nodes, ip, port).unwrap_or(ip).to_owned()
+                    let nodes = connection.send(cmd("CLUSTER").arg("SLOTS")).await?;
+                    announced_name(&nodes, ip, port).unwrap_or(host)
                 }
-                host => host.to_owned(),
+                _ => host,
             };
             server = Server { host, port };
             // While the cluster moves the key, its owner stays the same.
-            is_import = kind == "ASK";
+            is_import = is_ask;
             if !is_import {
                 self.owner = server.clone();
             }
         }
-        Err(io::Error::other("the cluster redirects in circles"))
+        Err(Failure::Refused("the cluster redirects in circles".to_owned()))
     }
 }
 
-/// Parses `MOVED SLOT HOST:PORT` and `ASK SLOT HOST:PORT`.
-fn redirection(reply: &Reply) -> Option<(&str, &str, u16)> {
-    let Reply::Error(error) = reply else { return None };
-    let (kind, rest) = error.split_once(' ').filter(|(kind, _)| ["MOVED", "ASK"].contains(kind))?;
-    let (host, port) = rest.split_once(' ')?.1.rsplit_once(':')?;
-    Some((kind, host, port.parse().ok()?))
+/// The server to which a reply redirects, and whether it does so only for this command.
+fn redirection(reply: &Value) -> Option<(bool, Server)> {
+    let Value::ServerError(error) = reply else { return None };
+    let redirect = RedisError::from(error.clone());
+    let (host, port) = redirect.redirect_node()?.0.rsplit_once(':')?;
+    Some((error.code() == "ASK", Server { host: host.to_owned(), port: port.parse().ok()? }))
 }
 
 /// Finds the name of a node in the reply to `CLUSTER SLOTS`, which contains `[IP, PORT, ID, [KEY, VALUE, …]]`.
-fn announced_name<'a>(reply: &'a Reply, ip: &str, port: u16) -> Option<&'a str> {
-    match reply.items() {
-        [Reply::Text(host), Reply::Integer(number), _, names] if host == ip && *number == i64::from(port) => {
-            let [Reply::Text(key), Reply::Text(name), ..] = names.items() else { return None };
-            (key == "hostname").then_some(name)
+fn announced_name(reply: &Value, ip: &str, port: u16) -> Option<String> {
+    match reply.as_sequence()? {
+        [Value::BulkString(host), Value::Int(number), _, names]
+            if host == ip.as_bytes() && *number == i64::from(port) =>
+        {
+            from_redis_value_ref::<HashMap<String, String>>(names).ok()?.remove("hostname")
         }
         items => items.iter().find_map(|item| announced_name(item, ip, port)),
     }
@@ -86,17 +84,17 @@ mod tests {
 
     #[test]
     fn the_name_of_a_node_is_found_by_its_address() {
-        let text = |text: &str| Reply::Text(text.to_owned());
+        let text = |text: &str| Value::BulkString(text.into());
         let node = |port, names: &[&str]| {
             let names = names.iter().map(|name| text(name)).collect();
-            Reply::Array(vec![text("10.0.0.1"), Reply::Integer(port), text("id"), Reply::Array(names)])
+            Value::Array(vec![text("10.0.0.1"), Value::Int(port), text("id"), Value::Array(names)])
         };
-        let range = |first, last, node| Reply::Array(vec![Reply::Integer(first), Reply::Integer(last), node]);
-        let ranges = Reply::Array(vec![
+        let range = |first, last, node| Value::Array(vec![Value::Int(first), Value::Int(last), node]);
+        let ranges = Value::Array(vec![
             range(0, 5460, node(7000, &["hostname", "a.example"])),
             range(5461, 16383, node(7001, &[])),
         ]);
-        assert_eq!(announced_name(&ranges, "10.0.0.1", 7000), Some("a.example"));
+        assert_eq!(announced_name(&ranges, "10.0.0.1", 7000).as_deref(), Some("a.example"));
         for (ip, port) in [("10.0.0.1", 7001), ("10.0.0.2", 7000)] {
             assert_eq!(announced_name(&ranges, ip, port), None);
         }

@@ -8,21 +8,16 @@ use std::{
     time::Duration,
 };
 
+use redis::{Value, cmd, from_redis_value, parse_redis_value_async};
 use rustls::{
     ServerConfig,
     crypto::ring,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
 };
-use tokio::{
-    io::{AsyncWriteExt, BufReader},
-    net::TcpListener,
-    time::timeout,
-};
+use tokio::{io::AsyncWriteExt, net::TcpListener, time::timeout};
 use tokio_rustls::TlsAcceptor;
 
-use super::{
-    Client, Redis, Reply, connection::Connection, encode, protocol::read_reply, trust, url::RedisUrl,
-};
+use super::{Client, Failure, Redis, connection::Connection, trust, url::RedisUrl};
 
 /// What a server does with a command.
 enum Action {
@@ -41,12 +36,11 @@ async fn server(handle: impl Fn(&str) -> Action + Send + Sync + 'static) -> Stri
     let handle = Arc::new(handle);
     tokio::spawn(async move {
         loop {
-            let (socket, _) = listener.accept().await.unwrap();
+            let (mut socket, _) = listener.accept().await.unwrap();
             let handle = handle.clone();
             tokio::spawn(async move {
-                let mut socket = BufReader::new(socket);
-                while let Ok(command) = read_reply(&mut socket).await {
-                    match handle(&words(&command)) {
+                while let Ok(command) = parse_redis_value_async(&mut Default::default(), &mut socket).await {
+                    match handle(&from_redis_value::<Vec<String>>(command).unwrap().join(" ")) {
                         Answer(reply) => socket.write_all(format!("{reply}\r\n").as_bytes()).await.unwrap(),
                         Hang => {}
                         Close => return,
@@ -56,11 +50,6 @@ async fn server(handle: impl Fn(&str) -> Action + Send + Sync + 'static) -> Stri
         }
     });
     address
-}
-
-fn words(command: &Reply) -> String {
-    let word = |item: &Reply| if let Reply::Text(word) = item { word.clone() } else { String::new() };
-    command.items().iter().map(word).collect::<Vec<_>>().join(" ")
 }
 
 fn answer(reply: impl Into<String>) -> Action {
@@ -74,10 +63,10 @@ fn connect(url: &str) -> Client {
 }
 
 /// Sends `COUNT` until a connection does not fail.
-async fn count(client: &Client) -> Reply {
+async fn count(client: &Client) -> Value {
     let reply = async {
         loop {
-            if let Some(reply) = client.call(encode(&["COUNT"])).await {
+            if let Some(reply) = client.call(cmd("COUNT")).await {
                 return reply;
             }
         }
@@ -94,7 +83,7 @@ async fn the_client_logs_in_and_selects_the_database() {
         answer(if command == "COUNT" { ":3" } else { "+OK" })
     });
     let client = connect(&format!("redis://dibs:p%40ss@{}/7", address.await));
-    assert_eq!(count(&client).await, Reply::Integer(3));
+    assert_eq!(count(&client).await, Value::Int(3));
     assert_eq!(*commands.lock().unwrap(), ["AUTH dibs p@ss", "SELECT 7", "COUNT"]);
 }
 
@@ -103,9 +92,55 @@ async fn a_refused_login_does_not_reveal_the_password() {
     // Redis repeats commands that it does not know.
     let address =
         server(|command| answer(format!("-ERR unknown command, with args beginning with: {command}")));
-    let url = RedisUrl::parse(&format!("redis://:secret@{}", address.await)).unwrap();
-    let error = Connection::open(&url.servers[0], None, url.login.as_ref()).await.err().unwrap().to_string();
-    assert!(error.contains("ERR") && !error.contains("secret"), "{error}");
+    let refused = Failure::Refused("the login was refused: ERR unknown command".to_owned());
+    assert_eq!(first_failure(&format!("redis://:secret@{}", address.await)).await, refused);
+    let address = server(|command| answer(format!("-ERR cannot {command}"))).await;
+    let refused = Failure::Refused("the login was refused: ERR".to_owned());
+    assert_eq!(first_failure(&format!("redis://:secret@{address}")).await, refused);
+}
+
+/// Sends `COUNT`, and returns why it fails.
+async fn first_failure(url: &str) -> Failure {
+    let client = connect(url);
+    let mut failure = client.failure.clone();
+    tokio::spawn(async move { client.call(cmd("COUNT")).await });
+    failure.wait_for(Option::is_some).await.unwrap().clone().unwrap()
+}
+
+#[tokio::test]
+async fn a_refusal_has_the_reason_of_redis() {
+    let sentinel = "redis-sentinel://HOST?sentinelServiceName=gate";
+    for (url, start, error) in [
+        ("redis://:wrong@HOST", "the login was refused: ", "WRONGPASS invalid username-password pair"),
+        ("redis://HOST", "", "NOAUTH Authentication required."),
+        ("redis://HOST", "", "NOPERM this user has no permissions to run the 'eval' command"),
+        ("redis://HOST", "", "READONLY You can't write against a read only replica."),
+        ("redis://HOST/99", "", "ERR DB index is out of range"),
+        (sentinel, "sentinel: ", "NOAUTH Authentication required."),
+    ] {
+        let address = server(move |_| answer(format!("-{error}"))).await;
+        assert_eq!(
+            first_failure(&url.replace("HOST", &address)).await,
+            Failure::Refused(format!("{start}{error}"))
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_refusal_before_the_first_command_has_its_reason() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = RedisUrl::parse(&format!("redis://{}", listener.local_addr().unwrap())).unwrap();
+    let mut connection = Connection::open(&url.servers[0], None, None).await.unwrap();
+    let (mut socket, _) = listener.accept().await.unwrap();
+    socket.write_all(b"-DENIED protected mode\r\n").await.unwrap();
+    let refused = Failure::Refused("DENIED protected mode".to_owned());
+    assert_eq!(connection.call(&cmd("COUNT")).await, Err(refused));
+}
+
+#[tokio::test]
+async fn a_closed_connection_is_no_refusal() {
+    let failure = first_failure(&format!("redis://{}", server(|_| Close).await)).await;
+    assert!(matches!(failure, Failure::Silent(_)), "{failure:?}");
 }
 
 #[tokio::test]
@@ -123,7 +158,7 @@ async fn a_connection_that_fails_is_replaced() {
         redis.response_timeout = Duration::from_millis(200);
         let (client, connection) = redis.client();
         tokio::spawn(connection);
-        while count(&client).await != Reply::Integer(3) {}
+        while count(&client).await != Value::Int(3) {}
     }
 }
 
@@ -135,11 +170,10 @@ async fn an_error_of_a_command_does_not_close_the_connection() {
         _ => answer(":3"),
     });
     let client = connect(&format!("redis://{}", address.await));
-    assert_eq!(
-        client.call(encode(&["COUNT"])).await,
-        Some(Reply::Error("OOM command not allowed".to_owned()))
-    );
-    assert_eq!(client.call(encode(&["COUNT"])).await, Some(Reply::Integer(3)));
+    assert_eq!(client.call(cmd("COUNT")).await, None);
+    assert_eq!(client.failure(), Some(Failure::Refused("OOM command not allowed".to_owned())));
+    assert_eq!(client.call(cmd("COUNT")).await, Some(Value::Int(3)));
+    assert_eq!(client.failure(), None);
 }
 
 /// A server with data that knows its role.
@@ -170,7 +204,7 @@ async fn the_sentinels_are_asked_until_one_names_a_master() {
     let ignorant = sentinel(vec![String::new()]).await;
     let (stale, current) = (sentinel(vec![replica]).await, sentinel(vec![master]).await);
     let url = format!("redis-sentinel://{ignorant}?node={stale}&node={current}&sentinelServiceName=gate");
-    assert_eq!(count(&connect(&url)).await, Reply::Integer(3));
+    assert_eq!(count(&connect(&url)).await, Value::Int(3));
 }
 
 #[tokio::test]
@@ -180,7 +214,7 @@ async fn the_sentinel_is_asked_again_after_a_failover() {
     let promoted = instance("master", ":3").await;
     let sentinel = sentinel(vec![demoted, promoted]).await;
     let client = connect(&format!("redis-sentinel://{sentinel}?sentinelServiceName=gate"));
-    assert_eq!(count(&client).await, Reply::Integer(3));
+    assert_eq!(count(&client).await, Value::Int(3));
 }
 
 #[tokio::test]
@@ -196,7 +230,7 @@ async fn the_client_remembers_where_a_key_has_moved() {
     });
     let client = connect(&format!("redis-cluster://{}", seed.await));
     for _ in 0..3 {
-        assert_eq!(count(&client).await, Reply::Integer(3));
+        assert_eq!(count(&client).await, Value::Int(3));
     }
     assert_eq!(asked.load(Ordering::Relaxed), 1);
 }
@@ -217,7 +251,7 @@ async fn the_importing_server_is_asked_only_while_the_owner_says_so() {
     });
     let client = connect(&format!("redis-cluster://{}", owner.await));
     for expected in [1, 1, 3] {
-        assert_eq!(count(&client).await, Reply::Integer(expected));
+        assert_eq!(count(&client).await, Value::Int(expected));
     }
     assert_eq!(*commands.lock().unwrap(), ["ASKING", "COUNT", "ASKING", "COUNT"]);
 }
@@ -228,7 +262,7 @@ async fn another_node_of_the_cluster_is_asked_if_one_fails() {
         (server(|_| Close).await, server(|_| answer("-CLUSTERDOWN The cluster is down")).await);
     let healthy = server(|_| answer(":3")).await;
     let client = connect(&format!("redis-cluster://{down}?node={lost}&node={healthy}"));
-    assert_eq!(count(&client).await, Reply::Integer(3));
+    assert_eq!(count(&client).await, Value::Int(3));
 }
 
 #[tokio::test]
@@ -237,7 +271,7 @@ async fn redirections_in_circles_end() {
     let own = address.clone();
     let node = server(move |_| answer(format!("-MOVED 3999 {}", own.lock().unwrap()))).await;
     address.lock().unwrap().clone_from(&node);
-    assert_eq!(connect(&format!("redis-cluster://{node}")).call(encode(&["COUNT"])).await, None);
+    assert_eq!(connect(&format!("redis-cluster://{node}")).call(cmd("COUNT")).await, None);
 }
 
 /// Starts a server with a certificate for `localhost`. Returns its port.
@@ -257,9 +291,8 @@ async fn tls_server() -> u16 {
         loop {
             let (socket, _) = listener.accept().await.unwrap();
             // A client that does not trust the certificate ends the handshake.
-            let Ok(socket) = acceptor.accept(socket).await else { continue };
-            let mut socket = BufReader::new(socket);
-            while read_reply(&mut socket).await.is_ok() {
+            let Ok(mut socket) = acceptor.accept(socket).await else { continue };
+            while parse_redis_value_async(&mut Default::default(), &mut socket).await.is_ok() {
                 socket.write_all(b":3\r\n").await.unwrap();
                 socket.flush().await.unwrap();
             }
@@ -275,14 +308,15 @@ async fn a_certificate_must_be_trusted_and_name_the_host() {
     let ours = authority(include_bytes!("../../testdata/ca.pem"));
     let other = authority(include_bytes!("../../../dibs/tests/data/p256.crt.pem"));
     for (tls, host, expected) in [
-        (&ours, "localhost", "Integer(3)"),
+        (&ours, "localhost", "int(3)"),
         (&ours, "127.0.0.1", "not valid for name"),
         (&other, "localhost", "UnknownIssuer"),
     ] {
         let url = RedisUrl::parse(&format!("rediss://{host}:{port}")).unwrap();
         let result = match Connection::open(&url.servers[0], Some(tls), None).await {
-            Ok(mut connection) => format!("{:?}", connection.call(&encode(&["COUNT"])).await.unwrap()),
-            Err(error) => error.to_string(),
+            Ok(mut connection) => format!("{:?}", connection.call(&cmd("COUNT")).await.unwrap()),
+            Err(Failure::Refused(reason)) => reason,
+            Err(silent) => panic!("{silent:?}"),
         };
         assert!(result.contains(expected), "{host}: {result}");
     }

@@ -3,6 +3,7 @@
 #![allow(missing_docs, reason = "tests need no documentation for users")]
 
 mod cluster_erasure;
+mod gate;
 mod releases;
 
 #[expect(dead_code, reason = "shared with the tests of the Kafka tools")]
