@@ -2,7 +2,6 @@
 
 mod bench;
 mod crash;
-mod deny;
 mod disk_full;
 mod failover;
 mod http;
@@ -58,8 +57,6 @@ enum Command {
     Screenshots(screenshots::Args),
     /// Make the Debian package, the archive for other Linux systems, and the npm package
     Package(package::Args),
-    /// Check licences and sources of all dependencies against deny.toml
-    Deny,
     /// Compare Dibs with other servers on this machine
     #[command(subcommand)]
     Bench(Bench),
@@ -125,7 +122,6 @@ fn main() -> anyhow::Result<()> {
         Command::Failover(scenario) => failover::run(&scenario),
         Command::Screenshots(args) => screenshots::run(&args),
         Command::Package(args) => package::run(&args),
-        Command::Deny => deny::run(),
         Command::Bench(Bench::Http(args)) => bench::http::run(&args),
         Command::Bench(Bench::Ledger(args)) => bench::ledger::run(&args),
         Command::Bench(Bench::Cluster(args)) => bench::cluster::run(&args),

@@ -87,7 +87,7 @@ pub(crate) enum CampaignCommand {
     ImportCodes {
         /// ID of the campaign
         id: String,
-        /// File with one code per line or a table, as text or CSV, or - for standard input
+        /// File with one code per line or a table, as text, CSV or xlsx, or - for standard input
         file: PathBuf,
         #[command(flatten)]
         options: CodeFileOptions,

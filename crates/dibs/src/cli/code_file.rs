@@ -1,11 +1,16 @@
-//! Reads the codes in a partner's file: a text with one code on each line, or a table from a spreadsheet.
+//! Reads the codes in a partner's file: a text with one code on each line, a table as text, or an Excel workbook.
 //!
 //! The result is a list of codes and a description of what was understood, or the reason why this is not clear.
+
+mod row;
+mod text;
+mod workbook;
 
 use std::{collections::HashSet, fmt};
 
 use dibs_model::limits;
-use dibs_server::text_file::decode;
+
+use self::row::Row;
 
 /// Words in the names of columns with codes, without capitals and signs.
 const CODE_WORDS: [&str; 14] = [
@@ -28,9 +33,6 @@ const CODE_WORDS: [&str; 14] = [
 /// Most lines before the first code.
 const MAX_HEADER: usize = 5;
 
-/// Separators of columns.
-const SEPARATORS: [char; 4] = ['\t', ';', ',', '|'];
-
 /// Codes of a file.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct CodeFile {
@@ -52,12 +54,10 @@ pub(crate) struct CodeFileOptions {
     /// Number of lines before the first code [default: found by their content]
     #[arg(long, value_name = "N")]
     skip_lines: Option<usize>,
-}
 
-/// A row with the number of its line, from 1.
-struct Row {
-    line: usize,
-    cells: Vec<String>,
+    /// Sheet with the codes, if the file is an Excel workbook [default: the only one that is not empty]
+    #[arg(long, value_name = "NAME")]
+    sheet: Option<String>,
 }
 
 impl CodeFile {
@@ -67,9 +67,13 @@ impl CodeFile {
     ///
     /// If it is not clear what the codes are. The text names the line and the next step.
     pub(crate) fn read(bytes: &[u8], options: &CodeFileOptions) -> Result<CodeFile, String> {
-        // Codes are ASCII, so of an old code page such as CP949 only other characters are lost.
-        let text = decode(bytes);
-        let mut rows = rows(&text);
+        let mut rows = match options.sheet.as_deref() {
+            sheet if workbook::is_workbook(bytes) => workbook::rows(bytes, sheet)?,
+            Some(_) => {
+                return Err("the file is no Excel workbook, so it has no sheets. Leave out --sheet".into());
+            }
+            None => text::rows(bytes)?,
+        };
         if rows.is_empty() {
             return Err("the file has no codes".into());
         }
@@ -87,6 +91,9 @@ impl CodeFile {
         let (mut codes, mut seen, mut repeated) = (Vec::new(), HashSet::new(), 0);
         for row in &rows {
             let code = row.cells.get(column).map(String::as_str).unwrap_or_default();
+            if let Some(why) = row.doubt(column) {
+                return Err(format!("line {}: {why}", row.line));
+            }
             if !is_code(code) {
                 return Err(not_a_code(row.line, code));
             }
@@ -121,57 +128,6 @@ impl fmt::Display for CodeFile {
         let left_out: Vec<String> = header.into_iter().chain(repeated).collect();
         if left_out.is_empty() { Ok(()) } else { write!(f, ". Left out: {}", left_out.join(", ")) }
     }
-}
-
-/// Splits a text into rows and cells. Leaves out empty rows.
-fn rows(text: &str) -> Vec<Row> {
-    let separator = separator(text);
-    let (mut rows, mut cells, mut cell) = (Vec::new(), Vec::new(), String::new());
-    let (mut line, mut start, mut in_quotes) = (1, 1, false);
-    let mut chars = text.chars().peekable();
-    while let Some(char) = chars.next() {
-        let is_end = char == '\n' || char == '\r';
-        if char == '\r' && chars.peek() == Some(&'\n') {
-            chars.next();
-        }
-        line += usize::from(is_end);
-        match char {
-            '"' if in_quotes && chars.peek() == Some(&'"') => {
-                chars.next();
-                cell.push('"');
-            }
-            '"' if in_quotes || cell.trim().is_empty() => in_quotes = !in_quotes,
-            _ if in_quotes => cell.push(char),
-            _ if Some(char) == separator => cells.push(clean(&std::mem::take(&mut cell))),
-            _ if is_end => {
-                cells.push(clean(&std::mem::take(&mut cell)));
-                rows.push(Row { line: start, cells: std::mem::take(&mut cells) });
-                start = line;
-            }
-            _ => cell.push(char),
-        }
-    }
-    cells.push(clean(&cell));
-    rows.push(Row { line: start, cells });
-    rows.retain(|row| row.cells.iter().any(|cell| !cell.is_empty()));
-    rows
-}
-
-/// Spaces of all kinds, and the form `="0012"` that keeps zeros in a spreadsheet.
-fn clean(cell: &str) -> String {
-    let around = |char: char| char.is_whitespace() || ['\u{feff}', '\u{200b}', '\0'].contains(&char);
-    let cell = cell.trim_matches(around);
-    let formula = cell.strip_prefix("=\"").and_then(|cell| cell.strip_suffix('"'));
-    formula.unwrap_or(cell).trim_matches(around).to_owned()
-}
-
-/// The separator that most lines have. `None` if the file has a single column.
-fn separator(text: &str) -> Option<char> {
-    let lines: Vec<&str> =
-        text.split(['\n', '\r']).filter(|line| !line.trim().is_empty()).take(1_000).collect();
-    let count = |separator: char| lines.iter().filter(|line| line.contains(separator)).count();
-    let best = SEPARATORS.into_iter().max_by_key(|separator| count(*separator))?;
-    (count(best) * 2 > lines.len()).then_some(best)
 }
 
 fn is_code(text: &str) -> bool {
@@ -222,6 +178,10 @@ fn guess_column(rows: &[Row], width: usize) -> Result<usize, String> {
 /// Whether most rows after the header have a code in this column, most of them differ, and they do not just count the rows.
 fn can_have_codes(rows: &[Row], column: usize) -> bool {
     let rows = &rows[MAX_HEADER.min(rows.len() / 2)..];
+    // Otherwise a column with damaged codes would lose against one with order numbers.
+    if rows.iter().any(|row| row.doubt(column).is_some()) {
+        return true;
+    }
     let codes: Vec<&str> = rows
         .iter()
         .filter_map(|row| row.cells.get(column))
@@ -263,12 +223,6 @@ fn header_rows(rows: &[Row], column: usize) -> Result<usize, String> {
 }
 
 fn not_a_code(line: usize, cell: &str) -> String {
-    if cell.contains("E+") && cell.starts_with(|char: char| char.is_ascii_digit()) {
-        return format!(
-            "line {line}: a spreadsheet has shortened the code to {cell}. Give the column the type text before you import the \
-             partner's file into the spreadsheet, or use the partner's file itself"
-        );
-    }
     format!(
         "line {line}: {cell:?} is not a code. A code is 1 to {} letters, digits, '-' and '_'",
         limits::CODE_BYTES
@@ -315,7 +269,7 @@ mod tests {
         assert_eq!(read(table.replace(',', "\t")).as_deref(), Ok(expected));
         let error = read("A1,B1\nA2,B2\nA3,B3\n").unwrap_err();
         assert!(error.contains("--column"), "{error}");
-        let options = CodeFileOptions { column: Some("2".into()), skip_lines: None };
+        let options = CodeFileOptions { column: Some("2".into()), ..CodeFileOptions::default() };
         assert_eq!(CodeFile::read(b"A1,B1\nA2,B2\nA3,B3\n", &options).unwrap().codes, ["B1", "B2", "B3"]);
     }
 
@@ -326,11 +280,54 @@ mod tests {
             ("\n\r\n", "no codes"),
             ("P-3\nP 4\n", "line 2"),
             ("SUMMER\nA-1\nA-2\n", "--skip-lines 0 or --skip-lines 1"),
+            ("주문번호,PIN\nO-17,1.23457E+15\nO-41,1.23457E+15\n", "--column"),
+            ("code,name\n\nA-1,\"kim\nA-2,lee\n", "line 3: a quotation mark is never closed"),
+            ("A-1\r\r\rA 2\r", "line 4"),
             ("code\n1.23457E+15\n1.23458E+15\n", "a spreadsheet has shortened"),
         ] {
             let error = read(text).unwrap_err();
             assert!(error.contains(reason), "{text:?}: {error}");
         }
+    }
+
+    #[test]
+    fn a_column_is_found_by_its_korean_name_in_cp949() {
+        let (bytes, ..) =
+            encoding_rs::EUC_KR.encode("주문번호,똠얌 쿠폰\r\nORD-7731,GIFT-A81K\r\nORD-1902,GIFT-B22X\r\n");
+        let options = CodeFileOptions { column: Some("똠얌 쿠폰".into()), ..CodeFileOptions::default() };
+        assert_eq!(CodeFile::read(&bytes, &options).unwrap().codes, ["GIFT-A81K", "GIFT-B22X"]);
+    }
+
+    #[test]
+    fn a_quoted_cell_keeps_its_separators_also_after_a_space() {
+        let table = "name, code\n\"Kim,\nJ.\", A-1\n \"Lee, \"\"B\"\"\", \"A-2\"\nPark,=\"0012\"\n";
+        assert!(read(table).unwrap().starts_with("A-1 A-2 0012 |"));
+    }
+
+    /// `tests/data/codes.py` has made the workbook.
+    #[test]
+    fn a_workbook_gives_what_its_cells_show_or_a_reason() {
+        let bytes = include_bytes!("../../tests/data/codes.xlsx");
+        let sheet = |name: &str| {
+            let options = CodeFileOptions { sheet: Some(name.into()), ..CodeFileOptions::default() };
+            CodeFile::read(bytes, &options).map_or_else(|why| why, |file| file.codes.join(" "))
+        };
+        assert_eq!(sheet("쿠폰"), "GIFT-A81K 000123 GIFT-C93M");
+        assert_eq!(sheet("numbers"), "881234567890 770987654321");
+        assert!(sheet("long").starts_with("line 2: a spreadsheet has shortened the code to 1.23457E+15"));
+        assert!(
+            sheet("padded")
+                .starts_with("line 2: the cell has the number 123, but shows it in the format 000000")
+        );
+        assert!(sheet("dates").starts_with("line 3: \"(a date)\" is not a code"));
+        assert!(sheet("far").contains("more than 256 columns"));
+        assert!(sheet("other").contains("Its sheets are: 쿠폰, numbers"));
+        assert_eq!(
+            read(bytes).unwrap_err(),
+            "it is not clear which sheet has the codes: 쿠폰, numbers. Choose it with --sheet"
+        );
+        assert!(read(&bytes[..bytes.len() / 2]).unwrap_err().contains("damaged"));
+        assert!(read(b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1").unwrap_err().contains("password"));
     }
 
     #[test]
