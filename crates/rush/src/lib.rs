@@ -47,4 +47,4 @@ pub use progress::{Bar, Lines, Phase, Progress, Silent, Snapshot, progress_for};
 pub use report::{Latency, Memory, PageReport, Report};
 pub use run::{RushError, run};
 pub use table::{Mark, Row, bytes, count, millis, print, table};
-pub use target::{TargetError, without_user};
+pub use target::TargetError;

@@ -86,14 +86,20 @@ const TERMINAL_WIDTH: u16 = 80;
 /// One line with a progress bar on a terminal (standard error). Each snapshot replaces it.
 pub struct Bar;
 
-impl Progress for Bar {
-    fn show(&self, now: &Snapshot) {
+impl Bar {
+    /// The line for a terminal with so many columns. A longer line would wrap, and the next one would not replace all of it.
+    fn line(now: &Snapshot, columns: u16) -> String {
         let full = (now.pressed * BAR_WIDTH / now.presses.max(1)).min(BAR_WIDTH) as usize;
         let bar = "█".repeat(full) + &"░".repeat(BAR_WIDTH as usize - full);
+        let width = if columns == 0 { TERMINAL_WIDTH } else { columns };
+        format!("{bar} {}", now.line()).chars().take(usize::from(width) - 1).collect()
+    }
+}
+
+impl Progress for Bar {
+    fn show(&self, now: &Snapshot) {
         let mut stderr = std::io::stderr();
-        let width = tcgetwinsize(&stderr).map_or(TERMINAL_WIDTH, |size| size.ws_col).max(TERMINAL_WIDTH / 2);
-        // A longer line would wrap, and the next one would not replace all of it.
-        let line: String = format!("{bar} {}", now.line()).chars().take(usize::from(width) - 1).collect();
+        let line = Bar::line(now, tcgetwinsize(&stderr).map_or(0, |size| size.ws_col));
         let _ = write!(stderr, "\r{line}{CLEAR_TO_END}");
     }
 
@@ -137,9 +143,35 @@ impl Progress for Silent {
 pub fn progress_for(json: bool) -> Box<dyn Progress> {
     if json {
         Box::new(Silent)
-    } else if std::io::stderr().is_terminal() {
+    } else if std::io::stderr().is_terminal() && std::env::var_os("TERM").is_none_or(|name| name != "dumb") {
         Box::new(Bar)
     } else {
         Box::new(Lines::default())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_bar_never_fills_the_last_column() {
+        let now = Snapshot {
+            phase: Phase::Settling,
+            elapsed: Duration::ZERO,
+            opens_in: Duration::ZERO,
+            pressed: 100_000,
+            presses: 200_000,
+            rate: 50_000.0,
+            stock: 1_000,
+            remaining: 0,
+            issued: 900,
+            p50_us: 1_000,
+            p99_us: 9_000,
+        };
+        for (columns, width) in [(1, 0), (20, 19), (80, 79), (0, 79)] {
+            assert_eq!(Bar::line(&now, columns).chars().count(), width, "{columns} columns");
+        }
+        assert!(Bar::line(&now, 80).starts_with("████░░░░ waiting for the ledger"));
     }
 }

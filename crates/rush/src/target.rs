@@ -91,7 +91,7 @@ impl Target {
 }
 
 /// Removes user and password from a URL, for messages.
-pub fn without_user(url: &str) -> String {
+fn without_user(url: &str) -> String {
     match url.rsplit_once('@') {
         Some((before, host)) => format!("{}…@{host}", before.find("//").map_or("", |end| &before[..end + 2])),
         None => url.to_owned(),
