@@ -43,3 +43,17 @@ jobs:
         with:
           name: logs
           path: target/ci
+
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - name: Install the compiler of rust-toolchain.toml
+        run: rustup toolchain install
+      - name: Build everything
+        run: cargo build --workspace --all-targets --locked
+      - name: Run the first command of the README
+        run: cargo run --locked -- demo

@@ -13,7 +13,7 @@ use std::{
 
 use anyhow::{Context, ensure};
 use dibs_client::{ClientConfig, Cluster, Fetcher, FetcherConfig, OffsetSpec, Properties, TopicPartition};
-use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process, prlimit};
+use rustix::process::{Pid, Signal, kill_process};
 
 use crate::{Rounds, interop::Service, server, server::Server};
 
@@ -118,8 +118,11 @@ fn start_broker(binary: &Path, data: &Path, log: &Path, address: &str) -> anyhow
 
 /// Limits the size of files that the broker writes. Beyond it, writes fail as on a full disk.
 fn limit_files(broker: Option<&Server>, bytes: Option<u64>) -> anyhow::Result<()> {
-    let pid = broker.and_then(|broker| Pid::from_raw(broker.pid() as i32));
-    prlimit(pid, Resource::Fsize, Rlimit { current: bytes, maximum: None })?;
+    let pid = broker.context("the broker does not run")?.pid();
+    let bytes = bytes.map_or("unlimited".to_owned(), |bytes| bytes.to_string());
+    // Only Linux has the system call. With its command, xtask still compiles elsewhere.
+    let status = Command::new("prlimit").args([format!("--pid={pid}"), format!("--fsize={bytes}:")]).status();
+    ensure!(status.context("cannot run prlimit, which is in util-linux")?.success(), "prlimit fails");
     Ok(())
 }
 

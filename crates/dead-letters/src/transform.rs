@@ -176,7 +176,10 @@ fn own_program() -> io::Result<PathBuf> {
 /// If the limits cannot be set, or if the caller is gone.
 pub fn run_filter_process() -> io::Result<()> {
     let limits = [(Resource::Cpu, CPU_SECONDS), (Resource::As, MEMORY_BYTES), (Resource::Core, 0)];
-    for (resource, limit) in limits {
+    // macOS refuses a limit of memory. The limit of processor time still ends a filter there.
+    let is_supported =
+        |(resource, _): &(Resource, u64)| cfg!(target_os = "linux") || *resource != Resource::As;
+    for (resource, limit) in limits.into_iter().filter(is_supported) {
         setrlimit(resource, Rlimit { current: Some(limit), maximum: Some(limit) })?;
     }
     let input = io::read_to_string(io::stdin())?;

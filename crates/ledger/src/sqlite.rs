@@ -182,6 +182,8 @@ fn prepare_file(db: &Connection) -> rusqlite::Result<()> {
     db.pragma_update(None, "page_size", PAGE_BYTES)?;
     db.query_row("PRAGMA journal_mode = WAL", [], |_| Ok(()))?;
     db.pragma_update(None, "synchronous", "FULL")?;
+    // On macOS, only `F_FULLFSYNC` flushes the cache of the disk. Other systems ignore this.
+    db.pragma_update(None, "fullfsync", true)?;
     db.query_row(&format!("PRAGMA wal_autocheckpoint = {CHECKPOINT_PAGES}"), [], |_| Ok(()))?;
     db.pragma_update(None, "cache_size", -i64::from(WRITE_CACHE_KIB))
 }
@@ -260,9 +262,10 @@ mod tests {
         let settings = |db: &mut Connection| {
             let journal: String = db.query_row("PRAGMA journal_mode", [], |row| row.get(0))?;
             let synchronous: i64 = db.query_row("PRAGMA synchronous", [], |row| row.get(0))?;
-            Ok((journal, synchronous))
+            let fullfsync: bool = db.query_row("PRAGMA fullfsync", [], |row| row.get(0))?;
+            Ok((journal, synchronous, fullfsync))
         };
         let found = ledger.writer.run(move |db| settings(db).map_err(sql_error)).await.unwrap();
-        assert_eq!(found, ("wal".into(), 2), "2 is FULL");
+        assert_eq!(found, ("wal".into(), 2, true), "2 is FULL");
     }
 }

@@ -1,14 +1,11 @@
 //! How `dibs erase` reaches the server that uses a data folder.
 //!
-//! The socket has an abstract name (unix(7)) made from the folder, so the command cannot reach another server by mistake. Such a
-//! socket has no permissions. Both ends therefore check that the other one belongs to the same user.
+//! The name of the socket is made from the folder, so the command cannot reach another server by mistake. Any user of the machine can
+//! take such a name. Both ends therefore check that the other one belongs to the same user.
 
 use std::{
     io::{self, Write},
-    os::{
-        linux::net::SocketAddrExt,
-        unix::{fs::MetadataExt, net},
-    },
+    os::unix::{fs::MetadataExt, net},
     path::Path,
     time::Duration,
 };
@@ -28,9 +25,27 @@ const REQUEST_BYTES: u64 = 16 << 20;
 /// Time to send a request or to read an answer.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-fn address(folder: &Path) -> io::Result<net::SocketAddr> {
+fn name(folder: &Path) -> io::Result<String> {
     let folder = folder.metadata()?;
-    net::SocketAddr::from_abstract_name(format!("dibs-erase-{}-{}", folder.dev(), folder.ino()))
+    Ok(format!("dibs-erase-{}-{}", folder.dev(), folder.ino()))
+}
+
+/// An abstract name (unix(7)), which ends with its process.
+#[cfg(target_os = "linux")]
+fn address(folder: &Path) -> io::Result<net::SocketAddr> {
+    use std::os::linux::net::SocketAddrExt;
+    net::SocketAddr::from_abstract_name(name(folder)?)
+}
+
+#[cfg(not(target_os = "linux"))]
+use file_address as address;
+
+/// A file in `/tmp`. The path of a socket has at most 103 bytes on macOS, so it cannot be in the folder. `TMPDIR` can differ between
+/// the server and the command.
+#[cfg(any(test, not(target_os = "linux")))]
+fn file_address(folder: &Path) -> io::Result<net::SocketAddr> {
+    let user = rustix::process::geteuid().as_raw();
+    net::SocketAddr::from_pathname(format!("/tmp/{}-{user}", name(folder)?))
 }
 
 fn is_own(stream: &UnixStream) -> bool {
@@ -62,8 +77,17 @@ pub fn ask(mut server: UnixStream, request: &Request) -> BoxFuture<'_, anyhow::R
     })
 }
 
+/// The caller must have locked the folder.
 pub(crate) fn listen(folder: &Path) -> io::Result<net::UnixListener> {
-    let listener = net::UnixListener::bind_addr(&address(folder)?)?;
+    listen_at(&address(folder)?)
+}
+
+fn listen_at(address: &net::SocketAddr) -> io::Result<net::UnixListener> {
+    if let Some(stale) = address.as_pathname() {
+        // An earlier server has left the file. If it stays, `bind` reports it.
+        let _ = std::fs::remove_file(stale);
+    }
+    let listener = net::UnixListener::bind_addr(address)?;
     listener.set_nonblocking(true)?;
     Ok(listener)
 }
@@ -90,5 +114,25 @@ impl Asker {
         let answer = serde_json::to_vec(&result.map_err(|error| message(&error))).expect("a report is JSON");
         // The command may have been interrupted.
         let _ = self.0.write_all(&answer);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// This is the socket of macOS.
+    #[test]
+    fn a_socket_file_is_found_for_a_long_folder_and_after_a_restart() {
+        let parent = tempfile::tempdir().unwrap();
+        let folder = parent.path().join("long".repeat(40));
+        std::fs::create_dir(&folder).unwrap();
+        let address = file_address(&folder).unwrap();
+        for _restart in 0..2 {
+            let _listener = listen_at(&address).unwrap();
+            net::UnixStream::connect_addr(&file_address(&folder.join(".")).unwrap()).unwrap();
+            assert!(net::UnixStream::connect_addr(&file_address(parent.path()).unwrap()).is_err());
+        }
+        std::fs::remove_file(address.as_pathname().unwrap()).unwrap();
     }
 }

@@ -16,7 +16,7 @@ mod ledger;
 mod log_lines;
 mod migrate;
 mod outcome;
-mod process;
+pub(crate) mod process;
 mod receipt;
 mod reconcile;
 mod relay;

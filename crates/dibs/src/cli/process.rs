@@ -62,12 +62,15 @@ pub(crate) fn on_stop_signal() -> io::Result<Arc<AtomicBool>> {
 
 /// Raises the limit of open files to the maximum that the system allows.
 ///
-/// Each connection needs an open file, and most shells allow only 1024.
+/// Each connection needs an open file. Most shells allow only 1024, and those of macOS 256.
 pub(crate) fn raise_open_file_limit() {
-    use rustix::process::{Resource, getrlimit, setrlimit};
-    let mut limit = getrlimit(Resource::Nofile);
-    limit.current = limit.maximum;
-    if let Err(error) = setrlimit(Resource::Nofile, limit) {
-        tracing::warn!(%error, "cannot raise the limit of open files");
+    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+    /// `OPEN_MAX` of macOS. Its setrlimit(2) can refuse more, although it reports no maximum.
+    const OPEN_MAX: u64 = 10_240;
+    let limit = getrlimit(Resource::Nofile);
+    let raise = |current| setrlimit(Resource::Nofile, Rlimit { current, ..limit });
+    if raise(limit.maximum).is_err() && limit.current.is_some_and(|current| current < OPEN_MAX) {
+        // If this fails too, a later error says that too many files are open.
+        let _ = raise(Some(OPEN_MAX));
     }
 }

@@ -7,10 +7,7 @@ use dibs_server::{
 };
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::{
-    outcome::InvalidConfig,
-    process::{StopSignals, raise_open_file_limit},
-};
+use super::{outcome::InvalidConfig, process::StopSignals};
 
 /// `dibs serve`
 #[derive(clap::Args)]
@@ -35,7 +32,6 @@ pub(crate) fn run(command: &ServeCommand) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let mut hangup = runtime.block_on(async { signal(SignalKind::hangup()) })?;
     let config = command.source.load().context(InvalidConfig)?;
-    raise_open_file_limit();
     // Created first, so that Ctrl-C during the start also leads to a clean shutdown.
     let mut stop_signals = runtime.block_on(async { StopSignals::new() })?;
     let _tracing = dibs_trace::start_from_env().context("cannot send traces")?;

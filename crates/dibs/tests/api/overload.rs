@@ -1,8 +1,10 @@
 //! Calls write operations while the log cannot be written, and while the server is overloaded.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::{
+    process::Command,
+    sync::atomic::{AtomicBool, Ordering},
+};
 
-use rustix::process::{Resource, Rlimit, prlimit};
 use serde_json::{Value, json};
 
 use crate::{
@@ -43,6 +45,12 @@ fn create_campaign_with_win(api: &Api<'_>, campaign: &str) -> String {
     code
 }
 
+/// Only Linux can change the limit of another process. With its command, the tests still compile elsewhere.
+fn limit_file_size(server: &Server, bytes: &str) {
+    let arguments = [format!("--pid={}", server.pid().as_raw_nonzero()), format!("--fsize={bytes}:")];
+    assert!(Command::new("prlimit").args(arguments).status().expect("prlimit is in util-linux").success());
+}
+
 /// Limits the size of files, so that writes fail like on a full disk. Changes get status 503, and reads still work. After
 /// the limit is removed, changes work again.
 pub(crate) fn call_with_unwritable_log(server: &Server, api: &Api<'_>) {
@@ -50,8 +58,7 @@ pub(crate) fn call_with_unwritable_log(server: &Server, api: &Api<'_>) {
     api.post("/v1/api-keys", &json!({"name": "full", "role": "till"})).expect_status(201);
     let revoke =
         || api.call("DELETE", "/v1/api-keys/full", &[("authorization", &format!("Bearer {ADMIN_KEY}"))], b"");
-    let pid = Some(server.pid());
-    let before = prlimit(pid, Resource::Fsize, Rlimit { current: Some(0), maximum: None }).unwrap();
+    limit_file_size(server, "0");
     for (path, body) in write_requests("full", &code) {
         let response = api.post(&path, &body);
         assert_eq!(response.status, 503, "{path}: {}", response.text());
@@ -62,7 +69,7 @@ pub(crate) fn call_with_unwritable_log(server: &Server, api: &Api<'_>) {
     revoke().expect_problem(503, "unavailable");
     let shown = api.get("/v1/campaigns/full").expect_status(200);
     assert_eq!((&shown["state"], &shown["won"]), (&json!("open"), &json!(1)));
-    prlimit(pid, Resource::Fsize, before).unwrap();
+    limit_file_size(server, "unlimited");
     let win = wait_until("claims work again", || Some(api.claim("full", "w")).filter(|r| r.status != 503));
     assert_eq!(win.expect_status(201)["rank"], 2);
     wait_until("code imports work again", || {

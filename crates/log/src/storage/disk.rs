@@ -161,6 +161,7 @@ impl File for DiskFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
+        // On macOS, std uses `F_FULLFSYNC` here and in `sync_all`. A plain fsync leaves the data in the cache of the disk.
         self.0.sync_data()
     }
 }
