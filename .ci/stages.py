@@ -67,6 +67,8 @@ STAGES = (
         packages=("maven", "unzip", "libaio"),
         is_background=True,
     ),
+    Stage("cargo-deny", ".ci/install cargo-deny", 15 * MINUTE, needs=("linters",), is_background=True),
+    Stage("licences", ".ci/licences", 10 * MINUTE, True, ("cargo-deny",), is_background=True),
     Stage("lint", ".ci/lint.py && interop/table --check", 5 * MINUTE, True, ("linters",), is_background=True),
     Stage(
         "self-test",
@@ -101,7 +103,8 @@ STAGES = (
         is_gate=True,
         is_background=True,
     ),
-    Stage("demo", f"{DEBUG} demo --users 20000", 5 * MINUTE, is_gate=True, needs=("programs",)),
+    # A shell of macOS allows so few open files.
+    Stage("demo", f"ulimit -Sn 256; {DEBUG} demo --users 20000", 5 * MINUTE, is_gate=True, needs=("programs",)),
     experiment("crash", "crash --rounds 10", 5, is_gate=True),
     experiment("broker-crash", "kill-broker --rounds 3", 5, is_gate=True),
     Stage(
@@ -116,7 +119,8 @@ STAGES = (
     debug_suite("event-page", "interop/event-page/run", 15, *BROWSER),
     # The gate ends here.
     Stage("first-build", ".ci/first-build", 25 * MINUTE, is_alone=True),
-    Stage("advisories", ".ci/install cargo-deny && .ci/advisories", 15 * MINUTE),
+    Stage("advisories", ".ci/advisories", 15 * MINUTE, needs=("cargo-deny",)),
+    Stage("macos", ".ci/install macos && .ci/macos", 30 * MINUTE, needs=("system",), packages=("venv",)),
     Stage("fresh-seeds", ".ci/fresh_seeds.py", 30 * MINUTE, needs=("build",)),
     experiment("crash-long", "crash --rounds 30", 25),
     experiment("broker-crash-long", "kill-broker --rounds 15", 25),

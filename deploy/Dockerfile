@@ -18,6 +18,7 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry \
 # glibc and libgcc, without a shell or a package manager. Must have at least the glibc of the build image.
 FROM gcr.io/distroless/cc-debian12:nonroot
 COPY --from=build /out/dibs /usr/local/bin/dibs
+COPY LICENSE deploy/THIRD-PARTY-NOTICES.txt /usr/share/doc/dibs/
 # A new volume takes the owner of this folder.
 COPY --from=build --chown=65532:65532 /out/data /var/lib/dibs
 VOLUME /var/lib/dibs

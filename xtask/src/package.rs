@@ -17,6 +17,8 @@ use crate::server;
 
 /// All packages have the version of the workspace.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
+/// Most licences of libraries require that their text comes with the program.
+const NOTICES: &str = include_str!("../../deploy/THIRD-PARTY-NOTICES.txt");
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
@@ -126,6 +128,7 @@ fn archive(program: &Program, out: &Path) -> anyhow::Result<PathBuf> {
     let [bash, zsh, fish] = &program.completions;
     tree.add_program(&format!("{name}/dibs"), &program.binary)?;
     tree.add(&format!("{name}/LICENSE"), include_str!("../../LICENSE"))?;
+    tree.add(&format!("{name}/THIRD-PARTY-NOTICES.txt"), NOTICES)?;
     tree.add(&format!("{name}/README.md"), include_str!("../../deploy/package/archive/README.md"))?;
     tree.add(&format!("{name}/dibs.service"), include_str!("../../deploy/dibs.service"))?;
     tree.add(&format!("{name}/completions/dibs.bash"), bash)?;

@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Context, ensure};
 
-use super::{Program, Tree, VERSION};
+use super::{NOTICES, Program, Tree, VERSION};
 
 pub(super) fn build(program: &Program, out: &Path) -> anyhow::Result<PathBuf> {
     let mut tree = Tree::new()?;
@@ -25,6 +25,7 @@ pub(super) fn build(program: &Program, out: &Path) -> anyhow::Result<PathBuf> {
         tree.add(&format!("usr/share/man/man1/{page}.gz"), gzip(text)?)?;
     }
     tree.add("usr/share/doc/dibs/copyright", include_str!("../../../deploy/package/debian/copyright"))?;
+    tree.add("usr/share/doc/dibs/THIRD-PARTY-NOTICES.txt", NOTICES)?;
     tree.add("usr/share/doc/dibs/changelog.gz", gzip(include_str!("../../../CHANGELOG.md"))?)?;
 
     let architecture = output(Command::new("dpkg").arg("--print-architecture"))?;
