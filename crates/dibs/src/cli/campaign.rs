@@ -180,7 +180,11 @@ pub(crate) fn run_campaign(command: &CampaignCommand, api: &ApiClient) -> anyhow
                 Some(file) => api.post_text(&path, &read_codes(file, options)?)?,
                 None => api.post_text(&format!("{path}?all=true"), "")?,
             };
-            return print_body(api, &response.into_body()?, |body| {
+            let body = response.into_body()?;
+            if body["removed"] == 0 && body["used"] == 0 {
+                eprintln!("warning: the list of {id} has no such code. Check the ID of the campaign");
+            }
+            return print_body(api, &body, |body| {
                 format!(
                     "{} codes removed. {} stay, because winners have them\n",
                     body["removed"], body["used"]

@@ -3,6 +3,7 @@
 //! The result is a list of codes and a description of what was understood, or the reason why this is not clear.
 
 mod row;
+mod suspicion;
 mod text;
 mod workbook;
 
@@ -58,6 +59,10 @@ pub(crate) struct CodeFileOptions {
     /// Sheet with the codes, if the file is an Excel workbook [default: the only one that is not empty]
     #[arg(long, value_name = "NAME")]
     sheet: Option<String>,
+
+    /// Also take codes that look like a mistake, such as NULL or rounded numbers
+    #[arg(long)]
+    as_is: bool,
 }
 
 impl CodeFile {
@@ -98,6 +103,14 @@ impl CodeFile {
                 return Err(not_a_code(row.line, code));
             }
             if seen.insert(code) { codes.push(code.to_owned()) } else { repeated += 1 }
+        }
+        if let Some(why) =
+            suspicion::find(&header, &rows, column).filter(|_| !options.as_is && !rows.is_empty())
+        {
+            return Err(format!("{why}, or confirm the codes with --as-is"));
+        }
+        if options.column.is_none() && width > 1 && is_name_unclear(&header, &rows, column) {
+            return Err(unclear_column(&rows, width));
         }
         if codes.is_empty() {
             return Err("the file has no codes".into());
@@ -144,15 +157,27 @@ fn names_codes(cell: &str) -> bool {
 
 /// Finds a column by its name or number.
 fn find_column(rows: &[Row], name: &str, width: usize) -> Result<usize, String> {
-    let named = rows
-        .iter()
-        .take(10)
-        .find_map(|row| row.cells.iter().position(|cell| cell.to_lowercase() == name.trim().to_lowercase()));
-    let number = || name.parse::<usize>().ok().filter(|number| (1..=width).contains(number)).map(|n| n - 1);
-    named.or_else(number).ok_or_else(|| {
-        let names = rows[0].cells.join(", ");
-        format!("the file has no column {name}. Its first line is: {names}")
-    })
+    // The number comes first, because a column that counts the rows has it as a text.
+    if let Some(number) = name.trim().parse::<usize>().ok().filter(|number| (1..=width).contains(number)) {
+        return Ok(number - 1);
+    }
+    let named = |row: &Row| -> Vec<usize> {
+        (0..row.cells.len()).filter(|i| row.cells[*i].to_lowercase() == name.trim().to_lowercase()).collect()
+    };
+    match rows.iter().take(10).map(named).find(|columns| !columns.is_empty()).as_deref() {
+        Some([column]) => Ok(*column),
+        Some(columns) => {
+            let numbers: Vec<String> = columns.iter().map(|column| (column + 1).to_string()).collect();
+            Err(format!(
+                "the columns {} have the name {name}. Import each by its number",
+                numbers.join(" and ")
+            ))
+        }
+        None => Err(format!(
+            "the file has no column {name}. Give its name, or its number from 1. The first line is: {}",
+            rows[0].cells.join(", ")
+        )),
+    }
 }
 
 /// Finds the column whose name means codes, or the only one with different codes.
@@ -164,15 +189,24 @@ fn guess_column(rows: &[Row], width: usize) -> Result<usize, String> {
     let named: Vec<usize> = possible.iter().copied().filter(is_named).collect();
     match (&named[..], &possible[..]) {
         ([column], _) | ([], [column]) => Ok(*column),
-        _ => {
-            let is_full =
-                |row: &&Row| row.cells.len() == width && row.cells.iter().all(|cell| !cell.is_empty());
-            let names = rows.iter().find(is_full).unwrap_or(&rows[0]).cells.join(", ");
-            Err(format!(
-                "it is not clear which column has the codes: {names}. Choose it with --column and its name or number"
-            ))
-        }
+        _ => Err(unclear_column(rows, width)),
     }
+}
+
+fn unclear_column(rows: &[Row], width: usize) -> String {
+    let is_full = |row: &&Row| row.cells.len() == width && row.cells.iter().all(|cell| !cell.is_empty());
+    let names = rows.iter().find(is_full).unwrap_or(&rows[0]).cells.join(", ");
+    format!(
+        "it is not clear which column has the codes: {names}. Choose it with --column and its name or number"
+    )
+}
+
+/// Whether the column or its right neighbour has values without a name, as the parts of a code under a merged cell do.
+fn is_name_unclear(header: &[Row], rows: &[Row], column: usize) -> bool {
+    let has = |row: &Row, column: usize| row.cells.get(column).is_some_and(|cell| !cell.is_empty());
+    let is_unnamed =
+        |column| !header.iter().any(|row| has(row, column)) && rows.iter().all(|row| has(row, column));
+    !header.is_empty() && !rows.is_empty() && (is_unnamed(column) || is_unnamed(column + 1))
 }
 
 /// Whether most rows after the header have a code in this column, most of them differ, and they do not just count the rows.
@@ -224,7 +258,7 @@ fn header_rows(rows: &[Row], column: usize) -> Result<usize, String> {
 
 fn not_a_code(line: usize, cell: &str) -> String {
     format!(
-        "line {line}: {cell:?} is not a code. A code is 1 to {} letters, digits, '-' and '_'",
+        "line {line}: {cell:?} is not a code. A code is 1 to {} letters, digits, '-' and '_'. --skip-lines leaves out a header",
         limits::CODE_BYTES
     )
 }
@@ -315,11 +349,11 @@ mod tests {
         assert_eq!(sheet("쿠폰"), "GIFT-A81K 000123 GIFT-C93M");
         assert_eq!(sheet("numbers"), "881234567890 770987654321");
         assert!(sheet("long").starts_with("line 2: a spreadsheet has shortened the code to 1.23457E+15"));
-        assert!(
-            sheet("padded")
-                .starts_with("line 2: the cell has the number 123, but shows it in the format 000000")
-        );
+        assert!(sheet("padded").starts_with("line 2: the cell has 123, but shows it in the format 000000"));
         assert!(sheet("dates").starts_with("line 3: \"(a date)\" is not a code"));
+        assert!(sheet("formulas").starts_with("line 3: \"(a formula without a result)\""));
+        assert!(sheet("prefix").contains("shows it in the format \"GS-\"@"));
+        assert!(sheet("scientific").contains("the cell has 12300000"));
         assert!(sheet("far").contains("more than 256 columns"));
         assert!(sheet("other").contains("Its sheets are: 쿠폰, numbers"));
         assert_eq!(
@@ -328,6 +362,40 @@ mod tests {
         );
         assert!(read(&bytes[..bytes.len() / 2]).unwrap_err().contains("damaged"));
         assert!(read(b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1").unwrap_err().contains("password"));
+    }
+
+    #[test]
+    fn a_number_selects_a_column_although_a_cell_has_it_too() {
+        let table = "No,쿠폰,No,쿠폰\n1,A-1,4,B-1\n2,A-2,5,B-2\n3,A-3,6,B-3\n".as_bytes();
+        let column = |name: &str| {
+            CodeFile::read(
+                table,
+                &CodeFileOptions { column: Some(name.into()), ..CodeFileOptions::default() },
+            )
+        };
+        assert_eq!(column("2").unwrap().codes, ["A-1", "A-2", "A-3"]);
+        assert!(column("쿠폰").unwrap_err().starts_with("the columns 2 and 4 have the name"));
+    }
+
+    #[test]
+    fn codes_that_look_like_a_mistake_need_a_confirmation() {
+        for (text, reason) in [
+            ("PIN\nA-1\nPIN\nA-2\n", "line 3: \"PIN\" looks like a header"),
+            ("EVENT-2026\ncode\nA-1\n", "line 2"),
+            ("A-1\nNULL\n", "line 2"),
+            ("A-1\n-\n", "line 2"),
+            ("8801234567890120\n8801234567891230\n8801234567894560\n8801234567897890\n", "rounded"),
+            ("이름,휴대폰\n김,010-1234-5678\n이,010-2345-6789\n", "phone numbers"),
+            ("code,until\nA-100,12/31\nA-200,12/31\nA-3", "line 4: the file ends in the middle"),
+        ] {
+            let error = read(text).unwrap_err();
+            assert!(error.contains(reason) && error.ends_with("--as-is"), "{text:?}: {error}");
+            CodeFile::read(text.as_bytes(), &CodeFileOptions { as_is: true, ..CodeFileOptions::default() })
+                .unwrap();
+        }
+        assert!(read("code,note\nA-1,x y\nA-2,x y\nA-3\n").is_ok());
+        assert!(read("쿠폰번호,,\n4123,A523,Z123\n4914,A914,Z914\n").unwrap_err().contains("--column"));
+        assert!(read(b"\xff\xfeA\x001\x002").unwrap_err().contains("middle of a character"));
     }
 
     #[test]

@@ -16,6 +16,9 @@ with xlsxwriter.Workbook("codes.xlsx") as book:
         ("numbers", [881234567890, 770987654321], "0_ "),
         ("long", [1234567890123456], "0"),
         ("padded", [123], "000000"),
+        ("formulas", ["A-1", '="A-"&2'], "General"),
+        ("prefix", ["A123"], '"GS-"@'),
+        ("scientific", [123e5], "0.00E+00"),
         ("dates", ["A-1", datetime.date(2027, 3, 1)], "yyyy-mm-dd"),
     ]:
         sheet = book.add_worksheet(name)

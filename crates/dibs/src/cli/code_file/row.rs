@@ -7,6 +7,8 @@ pub(super) struct Row {
     pub(super) cells: Vec<String>,
     /// Columns whose cell may differ from what the partner means, each with the reason and the next step.
     pub(super) doubts: Vec<(usize, String)>,
+    /// Whether it ends a text without a line break.
+    pub(super) is_unfinished: bool,
 }
 
 impl Row {
@@ -15,7 +17,7 @@ impl Row {
         let cells: Vec<String> = cells.into_iter().map(|cell| clean(cell.as_ref())).collect();
         let shortened = cells.iter().enumerate().filter(|(_, cell)| is_shortened(cell));
         let doubts = shortened.map(|(column, cell)| (column, shortened_number(cell))).collect();
-        cells.iter().any(|cell| !cell.is_empty()).then_some(Row { line, cells, doubts })
+        cells.iter().any(|cell| !cell.is_empty()).then_some(Row { line, cells, doubts, is_unfinished: false })
     }
 
     pub(super) fn doubt(&self, column: usize) -> Option<&str> {

@@ -14,6 +14,10 @@ const NO_SEPARATOR: u8 = 0x1f;
 
 /// Splits a text into rows and cells. Leaves out empty rows.
 pub(super) fn rows(bytes: &[u8]) -> Result<Vec<Row>, String> {
+    if bytes.len() % 2 == 1 && matches!(bytes, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) && !bytes.ends_with(b"\n")
+    {
+        return Err("the file ends in the middle of a character. Get the whole file".into());
+    }
     let text = decode(bytes).replace("\r\n", "\n").replace('\r', "\n");
     let separator = separator(&text).unwrap_or(NO_SEPARATOR);
     let text = without_spaces_before_quotes(&text, separator);
@@ -33,6 +37,9 @@ pub(super) fn rows(bytes: &[u8]) -> Result<Vec<Row>, String> {
     // Such a quote takes all later rows into its cell.
     if last.trim_end().contains('\n') && last.matches('"').count() % 2 == 1 {
         return Err(format!("line {line}: a quotation mark is never closed. Remove it or close it"));
+    }
+    if let Some(row) = rows.last_mut() {
+        row.is_unfinished = row.line == line && !last.ends_with('\n');
     }
     Ok(rows)
 }

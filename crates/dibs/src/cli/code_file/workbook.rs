@@ -1,6 +1,9 @@
 //! Reads a sheet of an Excel workbook (xlsx).
 
-use std::{collections::BTreeMap, io::Cursor};
+use std::{
+    collections::{BTreeMap, HashSet},
+    io::Cursor,
+};
 
 use calamine::{DataRef, Reader, SheetType, SheetVisible, Xlsx, XlsxError};
 
@@ -56,11 +59,17 @@ pub(super) fn rows(bytes: &[u8], sheet: Option<&str>) -> Result<Vec<Row>, String
             names.join(", ")
         ));
     }
+    if rows.is_empty() && sheets.iter().any(|sheet| sheet.visible != SheetVisible::Visible) {
+        let names: Vec<&str> = sheets.iter().map(|sheet| sheet.name.as_str()).collect();
+        return Err(format!("the visible sheets are empty. Choose one with --sheet: {}", names.join(", ")));
+    }
     Ok(rows)
 }
 
 fn unreadable(error: XlsxError) -> String {
-    format!("the file is damaged, or is no Excel workbook ({error}). Save it as .xlsx or CSV")
+    format!(
+        "the file is damaged, or is no Excel workbook ({error}). Unpack it if it is an archive, or save it as .xlsx or CSV"
+    )
 }
 
 /// The cells of a row by their column, and the doubts about them.
@@ -72,10 +81,16 @@ struct Cells {
 
 /// Reads cell by cell, because a single cell far away would make a whole range huge.
 fn read_sheet(workbook: &mut Workbook<'_>, name: &str) -> Result<Vec<Row>, String> {
+    let formulas = formula_cells(workbook, name).map_err(unreadable)?;
     let mut reader = workbook.worksheet_cells_reader(name).map_err(unreadable)?;
     let (mut lines, mut count) = (BTreeMap::<u32, Cells>::new(), 0);
     while let Some((cell, style)) = reader.next_cell_with_style_id().map_err(unreadable)? {
-        let Some(text) = text_of(cell.get_value()) else { continue };
+        let value = cell.get_value();
+        // Libraries that write workbooks do not compute formulas. They store no result, or 0.
+        let is_uncomputed =
+            formulas.contains(&cell.get_position()) && matches!(value, DataRef::Empty | DataRef::Float(0.0));
+        let text = if is_uncomputed { Some("(a formula without a result)".into()) } else { text_of(value) };
+        let Some(text) = text else { continue };
         let (line, column) = cell.get_position();
         let cells = lines.entry(line).or_default();
         let width = cells.texts.len().max(column as usize + 1);
@@ -87,11 +102,10 @@ fn read_sheet(workbook: &mut Workbook<'_>, name: &str) -> Result<Vec<Row>, Strin
             ));
         }
         let format = reader.styles().get(style).and_then(|style| style.number_format.as_ref());
-        if let Some(format) = format.map(|format| &format.format_code).filter(|format| changes_digits(format))
-            && matches!(cell.get_value(), DataRef::Float(_) | DataRef::Int(_))
+        if let Some(format) = format.map(|format| &format.format_code).filter(|format| changes(value, format))
         {
             let why = format!(
-                "the cell has the number {text}, but shows it in the format {format}. Save the sheet as CSV, which has what it shows"
+                "the cell has {text}, but shows it in the format {format}. Save the sheet as CSV, which has what it shows"
             );
             cells.doubts.push((column as usize, why));
         }
@@ -104,6 +118,17 @@ fn read_sheet(workbook: &mut Workbook<'_>, name: &str) -> Result<Vec<Row>, Strin
         Some(row)
     };
     Ok(lines.into_iter().filter_map(row).collect())
+}
+
+/// Row and column of each formula.
+fn formula_cells(workbook: &mut Workbook<'_>, name: &str) -> Result<HashSet<(u32, u32)>, XlsxError> {
+    let (mut reader, mut found) = (workbook.worksheet_cells_reader(name)?, HashSet::new());
+    while let Some(cell) = reader.next_formula()?.filter(|_| found.len() <= MAX_CELLS) {
+        if !cell.get_value().is_empty() {
+            found.insert(cell.get_position());
+        }
+    }
+    Ok(found)
 }
 
 /// The text of a cell. `None` if it is empty. What cannot be a code gets a text that is none.
@@ -123,11 +148,21 @@ fn text_of(value: &DataRef<'_>) -> Option<String> {
     Some(text).filter(|text| !text.is_empty())
 }
 
-/// Whether a number format adds zeros or other characters of a code, as `000000` and `0000-0000` do.
-fn changes_digits(format: &str) -> bool {
-    let for_positive = format.split(';').next().unwrap_or_default();
+/// Whether a format shows a value as another code, as `000000`, `0000-0000` and `"GS-"@` do.
+fn changes(value: &DataRef<'_>, format: &str) -> bool {
     // `_x` is a space as wide as x.
-    let plain = for_positive.replace("_)", "").replace("_-", "").replace("_ ", "");
-    !matches!(plain.trim().to_lowercase().as_str(), "" | "general" | "@" | "0" | "#" | "0.00e+00")
-        && !plain.contains([',', '.'])
+    let plain = format.replace("_)", "").replace("_(", "").replace("_-", "").replace("_ ", "").to_lowercase();
+    let mut sections = plain.split(';').map(str::trim);
+    match value {
+        DataRef::String(_) | DataRef::SharedString(_) => {
+            sections.any(|text| text.contains('@') && text != "@")
+        }
+        DataRef::Float(_) | DataRef::Int(_) => {
+            let positive = sections.next().unwrap_or_default();
+            // Excel takes the code 123E5 for a number, and gives it a scientific format.
+            let is_amount = positive.contains([',', '.']) && !positive.contains("e+");
+            !is_amount && !matches!(positive, "" | "general" | "@" | "0" | "#")
+        }
+        _ => false,
+    }
 }
