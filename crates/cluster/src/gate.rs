@@ -82,13 +82,8 @@ async fn share_limit(client: &Client, name: &str, flow: &Flow, mut stop: watch::
             None if answered.elapsed() > SILENCE && logged.len() < MAX_WARNINGS => {
                 let failure =
                     client.failure().unwrap_or_else(|| Failure::Silent("it is too slow".to_owned()));
-                let is_repeated = |earlier: &Failure| {
-                    *earlier == failure
-                        || matches!((earlier, &failure), (Failure::Silent(_), Failure::Silent(_)))
-                };
-                if !logged.iter().any(is_repeated) {
-                    warn(&failure);
-                    logged.push(failure);
+                if let Some(failure) = remember_if_new(&mut logged, failure) {
+                    warn(failure);
                 }
             }
             None => {}
@@ -98,6 +93,20 @@ async fn share_limit(client: &Client, name: &str, flow: &Flow, mut stop: watch::
             _ = stop.wait_for(|stop| *stop) => {}
         }
     }
+}
+
+/// Returns the failure unless the log has it already.
+fn remember_if_new(logged: &mut Vec<Failure>, failure: Failure) -> Option<&Failure> {
+    let is_silent = |failure: &Failure| matches!(failure, Failure::Silent(_));
+    if logged.contains(&failure) || is_silent(&failure) && logged.iter().any(is_silent) {
+        return None;
+    }
+    if is_silent(&failure) {
+        // If Redis comes back and still refuses, the last warning must say so.
+        logged.clear();
+    }
+    logged.push(failure);
+    logged.last()
 }
 
 async fn count(client: &Client, command: &Cmd) -> Option<u64> {
@@ -119,5 +128,20 @@ fn warn(failure: &Failure) {
             reason,
             "Redis refuses to count the nodes: this node uses the whole limit of claims in flight. Check --gate and Redis"
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_is_logged_again_after_a_restart_of_redis() {
+        let (refused, silent) =
+            (|| Failure::Refused("WRONGPASS".into()), || Failure::Silent("refused".into()));
+        let mut logged = Vec::new();
+        let failures = [refused(), refused(), silent(), silent(), refused(), silent(), refused()];
+        let is_new = failures.map(|failure| remember_if_new(&mut logged, failure).is_some());
+        assert_eq!(is_new, [true, false, true, false, true, false, false]);
     }
 }

@@ -50,6 +50,9 @@ impl Route {
             Error::Http(error) => CallError::Config(format!("the request to {place} is invalid: {error}")),
             Error::HostNotFound => unreachable("the host name is unknown"),
             Error::ConnectionFailed => unreachable("the connection failed"),
+            Error::ConnectProxyFailed(cause) if cause.contains("407") => CallError::Unreachable(format!(
+                "{place}: the proxy refuses the login (407). Give it as http://USER:PASSWORD@HOST:PORT, and percent-encode characters such as # and @"
+            )),
             Error::ConnectProxyFailed(cause) => unreachable(&cause),
             Error::Timeout(Timeout::Resolve | Timeout::Connect) => unreachable("connecting takes too long"),
             Error::Timeout(_) => interrupted(format!(
@@ -114,6 +117,14 @@ pub fn without_secrets(url: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_refused_login_at_the_proxy_is_named() {
+        let route =
+            Route { url: "https://shop.example".into(), proxy: Some("proxy:3128".into()), timeout: None };
+        let error = route.explain(Error::ConnectProxyFailed("proxy server responded 407/407".into()));
+        assert!(error.to_string().contains("the proxy refuses the login"), "{error}");
+    }
 
     #[test]
     fn logins_and_queries_are_left_out_of_urls() {

@@ -36,8 +36,32 @@ pub fn system_certificates() -> Result<Vec<CertificateDer<'static>>, CallError> 
         Some(error) if !variables.is_empty() => {
             Err(CallError::Config(format!("{error}. Correct or unset {}", variables.join(" and "))))
         }
-        _ => Ok(loaded.certs),
+        // The library passes over the first certificate after a byte order mark, and accepts a file without any.
+        _ => match env::var_os("SSL_CERT_FILE").filter(|file| !file.is_empty()) {
+            Some(file) => with_file(loaded.certs, Path::new(&file)),
+            None => Ok(loaded.certs),
+        },
     }
+}
+
+/// Adds the certificates of `SSL_CERT_FILE`. An empty file has none.
+fn with_file(
+    mut certificates: Vec<CertificateDer<'static>>,
+    file: &Path,
+) -> Result<Vec<CertificateDer<'static>>, CallError> {
+    if file.metadata().is_ok_and(|file| file.len() > 0) {
+        let own = read_certificates(file)
+            .map_err(|error| CallError::Config(format!("{error}. Correct or unset SSL_CERT_FILE")))?;
+        certificates.retain(|certificate| !own.contains(certificate));
+        certificates.extend(own);
+    }
+    Ok(certificates)
+}
+
+/// Reads a file without the byte order mark that Windows' editors write.
+fn read_pem(file: &Path) -> Result<Vec<u8>, CallError> {
+    let bytes = fs::read(file).map_err(|error| unreadable(file, error))?;
+    Ok(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes).to_vec())
 }
 
 /// Trusts `system`, the file `authorities`, and Mozilla's public authorities, which an image without certificates needs.
@@ -54,7 +78,7 @@ pub(crate) fn config(
 
 fn read_identity(identity: &Identity) -> Result<ClientCert, CallError> {
     let chain = read_certificates(&identity.certificate)?;
-    let pem = fs::read(&identity.key).map_err(|error| unreadable(&identity.key, error))?;
+    let pem = read_pem(&identity.key)?;
     let (Ok(key), Ok(der)) = (PrivateKey::from_pem(&pem), PrivateKeyDer::from_pem_slice(&pem)) else {
         return Err(unreadable(&identity.key, "it has no unencrypted private key in the form of PEM"));
     };
@@ -67,7 +91,7 @@ fn read_identity(identity: &Identity) -> Result<ClientCert, CallError> {
 }
 
 fn read_certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, CallError> {
-    let pem = fs::read(file).map_err(|error| unreadable(file, error))?;
+    let pem = read_pem(file)?;
     match CertificateDer::pem_slice_iter(&pem).collect::<Result<Vec<_>, _>>() {
         Ok(certificates) if certificates.is_empty() => {
             Err(unreadable(file, "it has no certificate in the form of PEM"))
@@ -97,6 +121,15 @@ mod tests {
         let config = config(Vec::new(), Some(&file("cluster/testdata/ca.pem")), None).unwrap();
         let RootCerts::Specific(trusted) = config.root_certs() else { panic!("no list of authorities") };
         assert!(trusted.iter().any(|root| String::from_utf8_lossy(root.der()).contains("ISRG Root X1")));
+    }
+
+    #[test]
+    fn the_file_of_the_system_may_have_a_byte_order_mark_but_needs_a_certificate() {
+        let saved = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&saved, format!("\u{feff}{}", include_str!("../../cluster/testdata/ca.pem"))).unwrap();
+        assert_eq!(with_file(Vec::new(), saved.path()).unwrap().len(), 1);
+        let error = with_file(Vec::new(), &file("outbound/Cargo.toml")).unwrap_err().to_string();
+        assert!(error.contains("it has no certificate") && error.contains("SSL_CERT_FILE"), "{error}");
     }
 
     #[test]

@@ -85,11 +85,16 @@ impl Collector {
             Failure::Transient(error, Some(_)) => {
                 tracing::warn!(%error, url, "the collector is busy: spans wait")
             }
-            Failure::Transient(error, None) | Failure::Permanent(error) => tracing::warn!(
-                %error,
-                url,
-                "the collector takes no traces. Dibs sends OTLP over HTTP (usually port 4318), not gRPC"
-            ),
+            Failure::Transient(error, None) | Failure::Permanent(error) if url.contains(":4317") => {
+                tracing::warn!(
+                    %error,
+                    url,
+                    "the collector takes no traces. Dibs sends OTLP over HTTP (usually port 4318), not gRPC"
+                )
+            }
+            Failure::Transient(error, None) | Failure::Permanent(error) => {
+                tracing::warn!(%error, url, "the collector takes no traces")
+            }
             Failure::Partial(error) => tracing::warn!(%error, url, "the collector objects to some spans"),
         }
     }

@@ -18,6 +18,8 @@ use tracing::{
 /// The form of a line.
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(super) enum LogFormat {
+    // An empty variable counts as unset.
+    #[value(alias = "")]
     Text,
     Json,
 }

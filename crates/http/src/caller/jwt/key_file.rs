@@ -70,7 +70,7 @@ impl Form {
             return Form::Known("an empty file");
         }
         if file.starts_with(&[0xff, 0xfe]) || file.starts_with(&[0xfe, 0xff]) {
-            return Form::Known("UTF-16 text: save it as UTF-8");
+            return Form::Known("UTF-16 text (save it as UTF-8)");
         }
         if pem::is_der(file) {
             return Form::Known("a public key in DER: convert it to PEM with openssl");
