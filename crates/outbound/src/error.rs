@@ -50,9 +50,9 @@ impl Route {
             Error::Http(error) => CallError::Config(format!("the request to {place} is invalid: {error}")),
             Error::HostNotFound => unreachable("the host name is unknown"),
             Error::ConnectionFailed => unreachable("the connection failed"),
-            Error::ConnectProxyFailed(cause) if cause.contains("407") => CallError::Unreachable(format!(
-                "{place}: the proxy refuses the login (407). Give it as http://USER:PASSWORD@HOST:PORT, and percent-encode characters such as # and @"
-            )),
+            Error::ConnectProxyFailed(cause) if cause.contains("407") => unreachable(
+                "the proxy refuses the login (407). Give it as http://USER:PASSWORD@HOST:PORT, with characters such as # percent-encoded",
+            ),
             Error::ConnectProxyFailed(cause) => unreachable(&cause),
             Error::Timeout(Timeout::Resolve | Timeout::Connect) => unreachable("connecting takes too long"),
             Error::Timeout(_) => interrupted(format!(
