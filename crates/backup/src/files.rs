@@ -19,6 +19,8 @@ pub(crate) enum Kind {
 pub(crate) const LEDGER: &str = "ledger.db";
 /// What a copied folder remembers of its source.
 pub(crate) const STATE: &str = "copy.state";
+/// [`STATE`] after a take-over, until the log has recorded it.
+pub(crate) const RESTORED: &str = "copy.restored";
 /// Folder of files that are not complete.
 pub(crate) const INCOMING: &str = "copy.incoming";
 /// Folder of the files that a [`crate::Conversion`] is writing.
@@ -33,7 +35,7 @@ pub(crate) const LOCK: &str = ".lock";
 /// Tells how to copy a file of the data folder itself.
 pub(crate) fn kind_in_folder(name: &str) -> Kind {
     // `clean-shutdown` describes the files after a stop, and the copy has others.
-    let is_skipped = [LOCK, STATE, "clean-shutdown"].contains(&name)
+    let is_skipped = [LOCK, STATE, RESTORED, "clean-shutdown"].contains(&name)
         || name.starts_with(LEDGER)
         || name.starts_with('.')
         || name.ends_with(".tmp");

@@ -24,13 +24,31 @@ pub use source::{Known, Source};
 pub use stream::{Reader, Writer};
 pub use target::Target;
 
-use std::{io, path::Path};
+use std::{fs, io, path::Path};
 
 use serde::{Deserialize, Serialize};
 
-/// Tells that a server uses the folder from now on. Later copies no longer fit it.
+/// Tells that the folder is written from now on, so later copies do not fit it. If it was a copy, [`restored`] tells so.
 pub fn take_over(folder: &Path) -> io::Result<()> {
-    files::remove(&folder.join(files::STATE))
+    match fs::rename(folder.join(files::STATE), folder.join(files::RESTORED)) {
+        Ok(()) => fs::File::open(folder)?.sync_all(),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        Err(error) => Err(error),
+    }
+}
+
+/// The last mark of a copy that was taken over, until [`forget_restore`]. Its log may lack the end of the original.
+pub fn restored(folder: &Path) -> io::Result<Option<Mark>> {
+    match fs::read(folder.join(files::RESTORED)) {
+        Ok(text) => Ok(Some(serde_json::from_slice(&text)?)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// Tells that the log has recorded its restore.
+pub fn forget_restore(folder: &Path) -> io::Result<()> {
+    files::remove(&folder.join(files::RESTORED))
 }
 
 /// One step of a copy. File names are relative to the data folder and use `/`.
