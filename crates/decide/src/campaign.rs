@@ -12,6 +12,7 @@ mod draw;
 mod history;
 mod limit;
 mod reservations;
+mod safeguards;
 mod schedule;
 mod stock;
 mod validity;
@@ -20,7 +21,7 @@ mod wins;
 
 use alloc::boxed::Box;
 
-use dibs_model::{CampaignId, CampaignSpec, Command, Timestamp, Verdict};
+use dibs_model::{CampaignId, CampaignSpec, Command, Rule, Timestamp, Verdict};
 
 pub use self::{
     admission::{Admission, Claim},
@@ -49,7 +50,7 @@ pub struct Campaign {
     winners: Winners,
     reservations: Reservations,
     coupons: Coupons,
-    /// Empty while a unit is free and no draw is due, and after the campaign is closed.
+    /// Empty while a unit is free and no draw is due and coupons have not ended, and after the campaign is closed.
     waitlist: Queue,
     restocks: Restocks,
     history: History,
@@ -107,6 +108,11 @@ impl Campaign {
         command: &Command<'_>,
         mut emit: impl FnMut(Event),
     ) -> Verdict {
+        if self.spec().has(Rule::Safeguards)
+            && let Some(refusal) = self.safeguard(command, context.now)
+        {
+            return refusal;
+        }
         let emit = &mut emit;
         match command {
             Command::Claim { user, key } => self.claim(context, Claim { user, key }, emit),
@@ -126,14 +132,14 @@ impl Campaign {
             Command::Open => self.open(context, emit),
             Command::End => self.end(context, emit),
             Command::Remind => self.remind(context, emit),
-            Command::Draw { seed } => self.draw(context, seed, emit),
+            Command::Draw { seed, signature } => self.draw(context, seed, signature, emit),
             Command::Close { key } => self.set_phase(context, ChangeKind::Close, key, emit),
         }
     }
 
-    /// The first time at which `open`, `end`, `expire` or `remind` has something to do. [`Timestamp::NEVER`] if there is none.
+    /// The first time at which `open`, `end`, `close`, `expire` or `remind` has something to do. [`Timestamp::NEVER`] if there is none.
     pub(crate) fn due_at(&self) -> Timestamp {
         let deadline = self.first_deadline().map_or(Timestamp::NEVER, |(_, time)| time);
-        self.next_opening_or_end().min(deadline).min(self.next_reminder())
+        self.next_opening_or_end().min(deadline).min(self.next_reminder()).min(self.next_close())
     }
 }

@@ -41,7 +41,7 @@ struct Archived {
     id: CampaignId,
     spec: CampaignSpec,
     summary: Summary,
-    /// Only a command can change it, because nothing is due.
+    /// Only a command or the end of the coupons can change it, because nothing is due.
     phase: Phase,
     /// Sorted hashes of winners and waiting users. A search for a user loads only that user's campaigns.
     users: Box<[u32]>,
@@ -110,6 +110,7 @@ impl Listing {
     pub fn display_phase_at(&self, now: Timestamp) -> Phase {
         match &self.0 {
             Form::InMemory(campaign, _) => campaign.display_phase_at(now),
+            Form::Archived(archived) if now >= archived.spec.validity.until => Phase::Closed,
             Form::Archived(archived) => archived.phase,
         }
     }

@@ -8,7 +8,9 @@ use alloc::{
 };
 use core::ops::Bound;
 
-use dibs_model::{CampaignId, CampaignSpec, Command, Offset, Timestamp, Verdict, limits::EARLY_REMOVALS};
+use dibs_model::{
+    CampaignId, CampaignSpec, Command, Offset, Round, Timestamp, Verdict, limits::EARLY_REMOVALS,
+};
 use hashbrown::HashMap;
 
 use crate::{
@@ -48,6 +50,8 @@ pub struct State {
     unarchived: BTreeMap<CampaignId, CampaignIndex>,
     /// Campaigns in which time alone changes something, by the next time at which it does.
     due: BTreeSet<(Timestamp, CampaignIndex)>,
+    /// Campaigns whose draw can still happen, by the end of their presses.
+    undrawn: BTreeSet<(Timestamp, CampaignIndex)>,
     /// All campaigns by [`Campaign::touched_at`].
     touched: BTreeSet<Touched>,
     /// Removed codes of campaigns that do not exist yet.
@@ -69,6 +73,7 @@ impl State {
             sorted: BTreeMap::new(),
             unarchived: BTreeMap::new(),
             due: BTreeSet::new(),
+            undrawn: BTreeSet::new(),
             touched: BTreeSet::new(),
             early_removals: BTreeMap::new(),
             seed,
@@ -96,7 +101,9 @@ impl State {
                 }
                 let campaign = listing.load_mut(self.now);
                 let (due_at, touched_at) = (campaign.due_at(), campaign.touched_at());
+                let undrawn_from = campaign.undrawn_from();
                 let verdict = campaign.apply(context, &command, emit);
+                move_key(&mut self.undrawn, index, undrawn_from, campaign.undrawn_from());
                 move_key(&mut self.due, index, due_at, campaign.due_at());
                 move_key(&mut self.touched, index, touched_at, campaign.touched_at());
                 verdict
@@ -146,6 +153,7 @@ impl State {
         self.sorted.insert(campaign.id().clone(), index);
         self.unarchived.insert(campaign.id().clone(), index);
         move_key(&mut self.due, index, Timestamp::NEVER, campaign.due_at());
+        move_key(&mut self.undrawn, index, Timestamp::NEVER, campaign.undrawn_from());
         self.touched.insert((campaign.touched_at(), index));
         self.with_intake.extend(campaign.spec().intake.as_ref().map(|_| index));
         self.campaigns.push(Listing::new(campaign));
@@ -194,9 +202,17 @@ impl State {
         self.with_intake.iter().map(|index| &self.campaigns[*index as usize])
     }
 
-    /// Campaigns for which an `open`, `end`, `expire` or `remind` may be due at this time.
+    /// Campaigns for which an `open`, `end`, `close`, `expire` or `remind` may be due at this time.
     pub fn due(&self, now: Timestamp) -> impl Iterator<Item = &Campaign> {
         self.due.range(..=(now, CampaignIndex::MAX)).map(|(_, index)| self.at(*index))
+    }
+
+    /// Campaigns that wait for their draw although their round is published at this time, each with that round.
+    pub fn due_draws(&self, now: Timestamp) -> impl Iterator<Item = (&Listing, Round)> {
+        let ended = self.undrawn.range(..=(now, CampaignIndex::MAX));
+        let campaigns = ended.map(|(_, index)| &self.campaigns[*index as usize]);
+        let rounds = campaigns.filter_map(|campaign| Some((campaign, campaign.spec().draw_round()?)));
+        rounds.filter(move |(_, round)| round.at <= now)
     }
 
     /// Campaigns in the order of their last change or win, from the one after this position on.

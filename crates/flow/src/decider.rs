@@ -216,7 +216,7 @@ impl Decider {
         }
     }
 
-    /// Appends `open`, `end`, `remind` and `expire` for what is due by this node's clock. The log's time decides whether it is.
+    /// Appends `open`, `end`, `close`, `remind` and `expire` for what is due by this node's clock. The log's time decides whether it is.
     fn send_due_commands(&mut self) {
         let now = self.partition.clock.now();
         // The clock may have been set back.
@@ -230,6 +230,8 @@ impl Decider {
             let changes = [
                 (campaign.is_due_to_open(now), Command::Open),
                 (campaign.is_due_to_end(now), Command::End),
+                // Before `expire`, which would give the unit to the waitlist.
+                (campaign.is_due_to_close(now), Command::Close { key: "".into() }),
                 (campaign.is_due_to_remind(now), Command::Remind),
             ];
             let changes = changes.into_iter().filter(|(is_due, _)| *is_due).map(|(_, command)| command);
@@ -283,6 +285,7 @@ impl Decider {
                 campaign.win_by_rank(*rank).is_some_and(|win| win.status == Status::Reserved)
             }
             Command::End => !campaign.has_ended(),
+            Command::Close { .. } => !campaign.is_closed(),
             Command::Remind => campaign.is_due_to_remind(self.checked),
             _ => !campaign.has_opened(),
         };

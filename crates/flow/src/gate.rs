@@ -5,7 +5,7 @@
 //! thousand coupons appends little more than a thousand records.
 
 use dibs_decide::{Admission, Campaign, Claim};
-use dibs_model::{Timestamp, Verdict, limits::MAX_CLOCK_SKEW_MS};
+use dibs_model::{Rule, Timestamp, Verdict, limits::MAX_CLOCK_SKEW_MS};
 
 /// Claims of one campaign that may be in flight beyond its free units. It keeps commit groups full, and is small
 /// compared with the stock of any rush.
@@ -42,6 +42,10 @@ pub fn judge(
         early if early == too_early && admit(latest) != too_early => {}
         Admission::Refuse(verdict) => return Gate::Refuse(verdict),
         Admission::Win | Admission::Waitlist => {}
+    }
+    // Older rules would let the claim win a coupon that has ended.
+    if !campaign.spec().has(Rule::CouponsAreUsable) && campaign.have_coupons_ended(latest) {
+        return Gate::Refuse(Verdict::Closed);
     }
     if in_flight < campaign.room().saturating_add(SLACK) { Gate::Admit } else { Gate::Wait }
 }
@@ -134,6 +138,17 @@ mod tests {
             assert_eq!(ask(&state_of(2, &[(0, line)]), "u", 0, 0), Gate::Refuse(refusal));
             assert_eq!(ask(&state_of(1, &[(0, line)]), "u", 0, 0), Gate::Refuse(Verdict::NotOpen));
         }
+    }
+
+    #[test]
+    fn no_claim_of_older_rules_reaches_the_log_when_the_coupons_end() {
+        let end = T + 5_000;
+        let change = format!(r#"{{"type":"change","valid_until":{end}}}"#);
+        let (old, new) = (state_of(4, &[(0, &change)]), state_of(5, &[(0, &change)]));
+        assert_eq!(ask(&old, "u", end - MAX_CLOCK_SKEW_MS - 1, 0), Gate::Admit);
+        assert_eq!(ask(&old, "u", end - MAX_CLOCK_SKEW_MS, 0), Gate::Refuse(Verdict::Closed));
+        assert_eq!(ask(&new, "u", end, 0), Gate::Admit);
+        assert_eq!(ask(&new, "u", end + MAX_CLOCK_SKEW_MS, 0), Gate::Refuse(Verdict::Closed));
     }
 
     proptest! {

@@ -115,6 +115,9 @@ pub enum Command<'a> {
     Draw {
         /// A text that nobody could know or choose before, such as a value of a public beacon. 16 to 128 bytes.
         seed: Cow<'a, str>,
+        /// The beacon's signature in hexadecimal digits, whose SHA-256 is the seed. Empty if there is none. It never changes a
+        /// verdict, and readers must verify it.
+        signature: Cow<'a, str>,
     },
     /// Closes the campaign permanently.
     Close {

@@ -6,6 +6,7 @@
 extern crate alloc;
 
 pub mod alias;
+mod beacon;
 pub mod campaign;
 pub mod command;
 pub mod ids;
@@ -14,6 +15,7 @@ pub mod pattern;
 mod rules;
 pub mod verdict;
 
+pub use beacon::{Beacon, Round};
 pub use campaign::{
     CampaignSpec, CodeSource, IntakeFormat, IntakeTopic, Setting, SpecChange, SpecError, Validity,
 };

@@ -29,6 +29,8 @@ pub const HOLD_SECONDS: u32 = 30 * 24 * 3600;
 pub const DRAW_SECONDS: u32 = 7 * 24 * 3600;
 /// Longest seed of a draw, in bytes.
 pub const SEED_BYTES: usize = 128;
+/// Longest `draw_beacon`, in bytes: a key, a time and a period.
+pub const BEACON_BYTES: usize = 208;
 /// Largest `valid_days` and `remind_days` (10 years).
 pub const VALID_DAYS: u32 = 3_650;
 /// Longest note of a campaign, in bytes of UTF-8.

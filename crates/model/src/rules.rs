@@ -2,9 +2,9 @@
 
 /// Newest version of the rules that `decide` applies. A campaign keeps the version of its `create`, so an old
 /// log always gives the same verdicts. A `create` without a version means version 1.
-pub const RULES: u32 = 4;
+pub const RULES: u32 = 5;
 
-/// A behaviour that only campaigns with newer rules have. Decisions 0011 and 0021 give the reasons.
+/// A behaviour that only campaigns with newer rules have. Decisions 0011, 0021 and 0028 give the reasons.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
     /// Wins and restocks end where the code pattern has no more safe codes.
@@ -19,6 +19,14 @@ pub enum Rule {
     SecondChance,
     /// A reservation gets its imported code only when it is confirmed.
     CodeComesWithCoupon,
+    /// From `valid_until` on, nobody wins or leaves the waitlist with a win. A reservation whose coupon has ended cannot be confirmed.
+    CouponsAreUsable,
+    /// The log refuses commands that open a campaign after `closes_at`, move the result of a draw, or draw too early.
+    Safeguards,
+    /// An entry of a draw is a number, and does not follow from the user id.
+    NumberedEntries,
+    /// A campaign can name the beacon of its draw.
+    OwnBeacon,
 }
 
 impl Rule {
@@ -30,6 +38,7 @@ impl Rule {
             | Rule::LatestClaimIsMeant
             | Rule::RetriesHaveNoEffect => 2,
             Rule::SecondChance | Rule::CodeComesWithCoupon => 3,
+            Rule::CouponsAreUsable | Rule::Safeguards | Rule::NumberedEntries | Rule::OwnBeacon => 5,
         }
     }
 }

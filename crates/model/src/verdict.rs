@@ -22,7 +22,7 @@ pub enum Verdict {
     NotOpen,
     /// The campaign is paused.
     Paused,
-    /// The campaign has ended or was closed by an operator.
+    /// The campaign or its coupons have ended, or an operator has closed it.
     Closed,
     /// The claim won.
     Won {
@@ -92,9 +92,9 @@ pub enum Verdict {
     Unconfirmed,
     /// `cancel`: the coupon is redeemed and cannot be cancelled.
     InUse,
-    /// `cancel`: the user takes part in a draw that is due. The order must not change any more.
+    /// `cancel`, and from rules 5 `restock`, `close` and a `change` of the waitlist: a draw is due. Its result must not change any more.
     DrawPending,
-    /// `redeem`: the coupon was valid until an earlier time.
+    /// `redeem`, and from rules 5 `confirm`: the coupon was valid until an earlier time.
     CouponExpired {
         /// Rank of the win.
         rank: Rank,

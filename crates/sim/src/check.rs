@@ -211,6 +211,9 @@ fn check_rules_2(
         let first = effective.insert((key.into(), value.into()));
         ensure!(first, "the retry at offset {} changed something: {text}", record.offset);
     }
+    let last_win = campaign.win_by_rank(campaign.ranks()).filter(|_| campaign.spec().rules >= 5);
+    let is_unusable = last_win.is_some_and(|win| campaign.won_at(&win) >= campaign.spec().validity.until);
+    ensure!(!is_unusable, "offset {}: a win of a coupon that has ended", record.offset);
     let stopped = campaign.is_closed() || campaign.is_paused();
     let is_claim = text.starts_with(r#"{"type":"claim""#);
     ensure!(
@@ -237,8 +240,14 @@ fn check_refusal(state: &State, refused: &GateRefusal) -> Result<(), String> {
     let right = [0, -MAX_CLOCK_SKEW_MS, MAX_CLOCK_SKEW_MS]
         .into_iter()
         .any(|skew| log_verdict(skew) == refused.verdict);
+    // Up to rules 4, only the gate keeps users from coupons that have ended.
+    let latest = state.now().max(Timestamp(refused.clock.0 + MAX_CLOCK_SKEW_MS));
+    let is_unusable =
+        |campaign: &Campaign| campaign.spec().rules < 5 && latest >= campaign.spec().validity.until;
+    let protects =
+        refused.verdict == Verdict::Closed && state.campaign(&refused.campaign).is_some_and(is_unusable);
     ensure!(
-        right,
+        right || protects,
         "the gate told {} {:?} in {} at offset {}, the log says {:?}",
         refused.user,
         refused.verdict,

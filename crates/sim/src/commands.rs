@@ -40,6 +40,8 @@ fn random_value(random: &mut Rng, setting: Setting) -> Value {
         Setting::ValidDays => Value::Number(pick(random, &[0, 0, 1, 2])),
         Setting::RemindDays => Value::Number(random.u64(..2)),
         Setting::DrawSeconds => Value::Number(pick(random, &[0, 0, 0, 2])),
+        Setting::DrawBeacon if random.bool() => Value::text(format!("{}:0:1", "a".repeat(192))),
+        Setting::DrawBeacon => Value::text(""),
         Setting::Note => Value::text(pick(random, &["", "for \"VIPs\""])),
         Setting::Labels => Value::text(pick(random, &["", "app,web"])),
     }
@@ -119,7 +121,9 @@ pub(crate) fn random_command(random: &mut Rng, user: String) -> Option<Command<'
         CommandKind::Open => Command::Open,
         CommandKind::End => Command::End,
         CommandKind::Remind => Command::Remind,
-        CommandKind::Draw => Command::Draw { seed: format!("{:016x}", random.u32(..3)).into() },
+        CommandKind::Draw => {
+            Command::Draw { seed: format!("{:016x}", random.u32(..3)).into(), signature: "".into() }
+        }
         CommandKind::Close => Command::Close { key },
     })
 }

@@ -113,6 +113,10 @@ impl Campaign {
             self.definition.first_spec.get_or_insert_with(|| before.into());
             self.record_change(context, ChangeKind::Change);
             emit(Event::Campaign);
+            if self.spec().has(Rule::CouponsAreUsable) {
+                // Units that were released after the old `valid_until` are still free.
+                self.serve_waitlist(context, emit);
+            }
         }
         Verdict::Done
     }

@@ -59,6 +59,12 @@ impl Campaign {
             Status::Reserved if self.reservations.deadlines[&rank] < context.now => {
                 self.expire(context, rank, emit)
             }
+            Status::Reserved
+                if self.spec().has(Rule::CouponsAreUsable)
+                    && let Some(at) = self.ended_at(rank, context.now) =>
+            {
+                Verdict::CouponExpired { rank, at }
+            }
             Status::Reserved => {
                 self.end_reservation(rank);
                 self.winners.set(rank, Status::Won, Some(context.offset));
@@ -73,6 +79,18 @@ impl Campaign {
             Status::Expired => Verdict::Expired { rank },
             Status::Cancelled => Verdict::NoSuchWin,
         }
+    }
+
+    /// Refuses a `confirm` that would issue a coupon that has ended. Up to rules 4, the log does not check this.
+    pub(super) fn refuse_ended_coupon(
+        &self,
+        user: &str,
+        rank: Option<Rank>,
+        now: Timestamp,
+    ) -> Option<Verdict> {
+        let (rank, status) = self.find_win(user, rank, |status| status == Status::Reserved)?;
+        let at = self.ended_at(rank, now).filter(|_| status == Status::Reserved)?;
+        Some(Verdict::CouponExpired { rank, at })
     }
 
     /// Finds the win for a `confirm` without a rank (rules 2). It is the user's latest win, or none while the

@@ -57,13 +57,19 @@ impl Campaign {
             // Rules 1 check the opening time first, and a pause before the closing time.
             false if now < self.spec().opens_at => Phase::Scheduled,
             false if self.schedule.paused && !self.schedule.closed => Phase::Paused,
-            _ => self.display_phase_at(now),
+            _ if self.spec().has(Rule::CouponsAreUsable) => self.display_phase_at(now),
+            _ => self.scheduled_phase_at(now),
         }
     }
 
     /// Phase to display at this time. It is the same for all rules versions: a campaign that is closed or
-    /// paused before it opens is displayed as such.
+    /// paused before it opens is displayed as such, and one whose coupons have ended as closed.
     pub fn display_phase_at(&self, now: Timestamp) -> Phase {
+        if self.have_coupons_ended(now) { Phase::Closed } else { self.scheduled_phase_at(now) }
+    }
+
+    /// Phase without regard to the end of the coupons.
+    fn scheduled_phase_at(&self, now: Timestamp) -> Phase {
         if self.schedule.closed || now >= self.spec().closes_at {
             Phase::Closed
         } else if self.schedule.paused {
@@ -84,7 +90,7 @@ impl Campaign {
 
     /// Whether an `open` at this time would record the opening.
     pub fn is_due_to_open(&self, now: Timestamp) -> bool {
-        !self.schedule.opened && matches!(self.display_phase_at(now), Phase::Open | Phase::SoldOut)
+        !self.schedule.opened && matches!(self.scheduled_phase_at(now), Phase::Open | Phase::SoldOut)
     }
 
     /// Whether the log has recorded that the closing time came.

@@ -2,7 +2,7 @@
 
 use alloc::collections::BTreeMap;
 
-use dibs_model::{Rank, Timestamp, Verdict, limits::REMINDERS};
+use dibs_model::{Rank, Rule, Timestamp, Verdict, limits::REMINDERS};
 
 use super::Campaign;
 use crate::{
@@ -31,6 +31,22 @@ impl Campaign {
     /// First time at which this coupon can no longer be redeemed. `None` if it always can.
     pub fn valid_until(&self, win: &Win<'_>) -> Option<Timestamp> {
         Some(self.spec().validity.end(self.won_at(win))).filter(|end| *end != Timestamp::NEVER)
+    }
+
+    /// Whether a coupon that is won at this time could never be redeemed.
+    pub fn have_coupons_ended(&self, now: Timestamp) -> bool {
+        now >= self.spec().validity.until
+    }
+
+    /// Whether Dibs must append a `close`. Up to rules 4, nothing else keeps coupons that have ended from the waitlist.
+    pub fn is_due_to_close(&self, now: Timestamp) -> bool {
+        self.next_close() <= now
+    }
+
+    /// See [`Campaign::is_due_to_close`].
+    pub(super) fn next_close(&self) -> Timestamp {
+        let is_unprotected = !self.spec().has(Rule::CouponsAreUsable) && self.waiting() > 0;
+        if is_unprotected { self.spec().validity.until } else { Timestamp::NEVER }
     }
 
     /// The time at which a coupon ended, if it has.

@@ -30,6 +30,7 @@ impl Campaign {
     pub(super) fn leave_waitlist(&mut self, user: &str) -> bool {
         let Some(waiting) = self.waitlist.remove(user) else { return false };
         self.winners.mark_left_waitlist(user);
+        self.leave_draw(user);
         if self.spec().has(Rule::RetriesHaveNoEffect) {
             self.requests.users.insert(Action::Claim, user, &waiting.key, NO_RANK);
         }
@@ -38,6 +39,9 @@ impl Campaign {
 
     /// Gives free units to the waitlist in order.
     pub(super) fn serve_waitlist(&mut self, context: Context<'_>, emit: &mut impl FnMut(Event)) {
+        if self.spec().has(Rule::CouponsAreUsable) && self.have_coupons_ended(context.now) {
+            return;
+        }
         while !self.is_closed() && !self.awaits_draw() && self.free() > 0 {
             let Some(first) = self.waitlist.pop() else { return };
             self.add_win(context, &first.user, &first.key, (first.offset, first.timestamp), emit);
@@ -58,12 +62,14 @@ impl Campaign {
     /// Appends a claim, and returns its position.
     pub(super) fn join_waitlist(&mut self, context: Context<'_>, user: &str, key: &str) -> u64 {
         let (offset, timestamp) = (context.offset, context.now);
+        self.enter_draw(user, timestamp);
         self.waitlist.push(WaitingClaim { user: user.into(), key: key.into(), offset, timestamp })
     }
 
     pub(super) fn empty_waitlist(&mut self) {
         for waiting in self.waitlist.take() {
             self.winners.mark_left_waitlist(&waiting.user);
+            self.leave_draw(&waiting.user);
         }
     }
 }

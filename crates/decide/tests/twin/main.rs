@@ -97,7 +97,12 @@ fn schedules_reach_draws_reminders_ends_and_every_change() {
         for step in schedules.new_tree(&mut runner).unwrap().current() {
             let (verdict, events) = apply(&mut state, &step);
             reached.insert(verdict.name());
+            let is_new = state.campaign("c").unwrap().spec().rules >= 5;
             match &step.command {
+                Command::Draw { .. } if is_new && events.len() > 2 => reached.extend(["a numbered draw"]),
+                Command::Restock { .. } if verdict == Verdict::DrawPending => {
+                    reached.extend(["a late restock"])
+                }
                 Command::Draw { .. } if events.len() > 2 => reached.extend(["a draw with two winners"]),
                 Command::Remind if !events.is_empty() => reached.extend(["a reminder"]),
                 Command::End if !events.is_empty() => reached.extend(["an end"]),
@@ -109,8 +114,16 @@ fn schedules_reach_draws_reminders_ends_and_every_change() {
         }
     }
     let changes = Setting::ALL.iter().filter(|setting| setting.can_change()).map(|setting| setting.name());
-    let others =
-        ["a draw with two winners", "a reminder", "an end", "draw_pending", "coupon_expired", "expired"];
+    let others = [
+        "a numbered draw",
+        "a late restock",
+        "a draw with two winners",
+        "a reminder",
+        "an end",
+        "draw_pending",
+        "coupon_expired",
+        "expired",
+    ];
     let missing: Vec<_> = changes.chain(others).filter(|name| !reached.contains(name)).collect();
     assert_eq!(missing, [""; 0]);
 }

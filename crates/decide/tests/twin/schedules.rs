@@ -34,6 +34,10 @@ fn value(setting: Setting) -> BoxedStrategy<Value> {
         Setting::ValidDays => number(&[0, 0, 1, 2, 3]),
         Setting::RemindDays => number(&[0, 1, 1, 2]),
         Setting::DrawSeconds => number(&[0, 0, 0, 2, 6]),
+        // With the public drand, a draw under rules 5 would have to wait until 2023.
+        Setting::DrawBeacon => select(&[1, 3][..])
+            .prop_map(|period| Value::text(format!("{}:0:{period}", "a".repeat(192))))
+            .boxed(),
         Setting::Note => text(&["", "for \"VIPs\""]),
         Setting::Labels => text(&["", "app", "app,여름"]),
     }
@@ -102,9 +106,12 @@ fn commands_of(kind: CommandKind) -> (u32, BoxedStrategy<Command<'static>>) {
         CommandKind::Open => (4, Just(Command::Open).boxed()),
         CommandKind::End => (4, Just(Command::End).boxed()),
         CommandKind::Remind => (16, Just(Command::Remind).boxed()),
-        CommandKind::Draw => {
-            (12, "0123456789abcde[a-f]".prop_map(|seed| Command::Draw { seed: seed.into() }).boxed())
-        }
+        CommandKind::Draw => (
+            12,
+            "0123456789abcde[a-f]"
+                .prop_map(|seed| Command::Draw { seed: seed.into(), signature: "".into() })
+                .boxed(),
+        ),
         CommandKind::Close => (1, key().prop_map(|key| Command::Close { key }).boxed()),
     }
 }

@@ -37,6 +37,8 @@ pub(crate) struct Twin {
     opened: bool,
     ended: bool,
     seed: Option<String>,
+    /// Users who joined the list of the draw, in order. A user who left and came back is there twice.
+    entered: Vec<String>,
     /// The events `Campaign` and `Remind` of the last command.
     pub(crate) events: Vec<Event>,
     wins: Vec<TwinWin>,
@@ -113,7 +115,14 @@ impl Twin {
         self.given.last().map_or(0, |(number, _)| *number)
     }
 
+    fn is_too_late_to_win(&self) -> bool {
+        self.rules() >= 5 && self.now >= self.spec.as_ref().unwrap().validity.until.0
+    }
+
     fn serve_waitlist(&mut self) {
+        if self.is_too_late_to_win() {
+            return;
+        }
         while !self.closed && !self.awaits_draw() && self.live() < self.stock && !self.waitlist.is_empty() {
             let (user, key, _) = self.waitlist.remove(0);
             let rank = self.win(&user, &key);
@@ -179,7 +188,8 @@ impl Twin {
             Command::Open => self.note_if(self.is_due_to_open(), |t| t.opened = true),
             Command::End => self.note_if(self.is_due_to_end(), |t| t.ended = true),
             Command::Remind => self.remind(),
-            Command::Draw { seed } => self.draw(&spec, seed),
+            Command::Draw { seed, .. } => self.draw(&spec, seed),
+            Command::Close { .. } if self.is_result_fixed() => Verdict::DrawPending,
             Command::Close { key } => self.set_phase("close", key, |t| {
                 t.closed = true;
                 while let Some((user, ..)) = t.waitlist.pop() {
@@ -195,8 +205,11 @@ impl Twin {
         }
         let mut changed = spec.clone();
         let limits: Vec<_> = change.values().iter().map(|(s, value)| set(&mut changed, *s, value)).collect();
-        if self.closed && limits.iter().any(|limit| *limit != Limit::None) {
+        if self.is_over() && limits.iter().any(|limit| *limit != Limit::None) {
             return Verdict::Closed;
+        }
+        if self.is_result_fixed() && change.has(Setting::Waitlist) {
+            return Verdict::DrawPending;
         }
         let days = |spec: &CampaignSpec| if spec.validity.days == 0 { u32::MAX } else { spec.validity.days };
         let is_shorter = changed.validity.until < spec.validity.until || days(&changed) < days(&spec);
@@ -218,7 +231,21 @@ impl Twin {
         self.created_as.truncate(1);
         self.created_as.push(changed.clone());
         self.spec = Some(changed);
+        self.serve_waitlist();
         Verdict::Done
+    }
+
+    /// Whether the campaign can never open again.
+    fn is_over(&self) -> bool {
+        self.closed || self.rules() >= 5 && self.now >= self.spec.as_ref().unwrap().closes_at.0
+    }
+
+    fn is_result_fixed(&self) -> bool {
+        let end = self.draw_end();
+        self.rules() >= 5
+            && self.awaits_draw()
+            && self.now >= end
+            && self.waitlist.iter().any(|(.., at)| *at < end)
     }
 
     fn is_due_to_open(&self) -> bool {
@@ -282,17 +309,23 @@ impl Twin {
     /// Follows docs/draw.md.
     fn draw(&mut self, spec: &CampaignSpec, seed: &str) -> Verdict {
         let end = self.draw_end();
+        let period = spec.draw_beacon.rsplit(':').next().unwrap().parse::<i64>().unwrap() * 1_000;
+        let seed_at = (1..).map(|round| round * period).find(|at| *at > end + 10_000).unwrap();
         match &self.seed {
             _ if spec.draw_seconds == 0 => return Verdict::Conflict,
             Some(drawn) if drawn == seed => return Verdict::Done,
             Some(_) => return Verdict::Conflict,
             None if self.closed => return Verdict::Closed,
-            None if self.now < end => return Verdict::NotOpen,
+            None if self.now < if spec.rules < 5 { end } else { seed_at } => return Verdict::NotOpen,
             None => {}
         }
         let sha =
             |text: String| Sha256::digest(text).iter().map(|byte| format!("{byte:02x}")).collect::<String>();
-        let score = |user: &str| sha(format!("{seed}:{}", sha(format!("c:{user}"))));
+        let entry = |user: &str| match spec.rules {
+            ..5 => sha(format!("c:{user}")),
+            _ => format!("c#{}", self.entered.iter().rposition(|other| other == user).unwrap() + 1),
+        };
+        let score = |user: &str| sha(format!("{seed}:{}", entry(user)));
         // The sort is stable, and "late" is greater than every score.
         self.waitlist.sort_by_key(|(user, _, at)| if *at < end { score(user) } else { "late".into() });
         while self.waitlist.len() as u64 > self.stock + spec.waitlist {
@@ -327,8 +360,11 @@ impl Twin {
         if let Some((_, stock)) = self.restocks.iter().find(|(k, _)| !key.is_empty() && k == key) {
             return Verdict::Restocked { stock: *stock };
         }
-        if self.closed {
+        if self.is_over() {
             return Verdict::Closed;
+        }
+        if self.is_result_fixed() {
+            return Verdict::DrawPending;
         }
         if let (2.., CodeSource::Pattern(pattern)) = (spec.rules, &spec.codes) {
             // A random guess must hit a coupon at most once in 2^20 tries.
@@ -379,6 +415,9 @@ impl Twin {
         if self.request("claim", user, key).is_some() {
             return Verdict::Cancelled;
         }
+        if self.is_too_late_to_win() {
+            return Verdict::Closed;
+        }
         if let Some(verdict) = self.refused(spec) {
             return verdict;
         }
@@ -392,6 +431,9 @@ impl Twin {
         }
         if self.waitlist.len() as u64 >= spec.waitlist && !self.awaits_draw() {
             return Verdict::SoldOut;
+        }
+        if self.awaits_draw() && self.now < self.draw_end() {
+            self.entered.push(user.into());
         }
         self.waitlist.push((user.into(), key.into(), self.now));
         self.claims.push((user.into(), ClaimState::Waiting));
@@ -423,6 +465,9 @@ impl Twin {
         let rank = i as u32 + 1;
         match self.wins[i].status {
             Status::Reserved if self.wins[i].deadline < self.now => self.expire(i),
+            Status::Reserved if self.rules() >= 5 && self.now >= self.end_of(&self.wins[i]) => {
+                Verdict::CouponExpired { rank, at: Timestamp(self.end_of(&self.wins[i])) }
+            }
             Status::Reserved => {
                 self.wins[i].status = Status::Won;
                 if self.rules() > 2 {
@@ -570,6 +615,7 @@ fn set(spec: &mut CampaignSpec, setting: Setting, value: &Value) -> Limit {
         | Setting::IntakeFormat
         | Setting::IntakeFromStart
         | Setting::ClaimAgainAfterCancel
+        | Setting::DrawBeacon
         | Setting::ServiceConfirms => unreachable!("{setting:?} cannot change"),
     };
     limit

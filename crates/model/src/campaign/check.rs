@@ -8,7 +8,7 @@ use super::{
     info::{Kind, SettingInfo, Value},
     settings::CampaignSpec,
 };
-use crate::{RULES, Timestamp, ids, limits};
+use crate::{Beacon, RULES, Timestamp, ids, limits};
 
 impl CampaignSpec {
     /// Validates all fields.
@@ -23,6 +23,10 @@ impl CampaignSpec {
         }
         if self.draw_end().is_some_and(|end| self.closes_at < end) {
             return Err(SpecError::Draw);
+        }
+        if !self.draw_beacon.is_empty() && Beacon::parse(&self.draw_beacon).is_none() {
+            let problem = "draw_beacon must be PUBLIC_KEY:GENESIS_TIME:PERIOD, with 192 small hexadecimal digits and a period of 1 to 3600";
+            return Err(SpecError::Text { field: "draw_beacon", problem: problem.into() });
         }
         if self.validity.until <= self.opens_at {
             return Err(SpecError::Validity);

@@ -7,7 +7,7 @@ use super::{
     fields::{CodeSource, Field, IntakeFormat, IntakeTopic, Validity},
     info::{Audience, Changes, Fallback, Kind, SettingInfo, Value},
 };
-use crate::{RULES, Rule, Timestamp, limits};
+use crate::{Beacon, RULES, Round, Rule, Timestamp, limits};
 
 /// Values of some settings, in the order of the table.
 pub type SettingValues = BTreeMap<Setting, Value>;
@@ -287,6 +287,19 @@ settings! {
         }
     }
 
+    /// The chain whose round is the seed of the draw. Empty for the public drand. See [`CampaignSpec::beacon`].
+    draw_beacon: Box<str> {
+        DrawBeacon {
+            name: "draw_beacon",
+            help: "Another chain than the public drand for the draw, as PUBLIC_KEY:GENESIS_TIME:PERIOD. The draw then says so",
+            kind: Kind::Text(limits::BEACON_BYTES),
+            default: EMPTY,
+            changes: Changes::Never,
+            since: Rule::OwnBeacon.since(),
+            audience: Audience::Public,
+        }
+    }
+
     /// Note for colleagues.
     note: Box<str> {
         Note {
@@ -367,6 +380,16 @@ impl CampaignSpec {
     /// First time after which a press cannot take part in the draw. `None` if nothing is drawn.
     pub fn draw_end(&self) -> Option<Timestamp> {
         (self.draw_seconds > 0).then(|| self.opens_at.plus_seconds(self.draw_seconds))
+    }
+
+    /// The beacon of the draw.
+    pub fn beacon(&self) -> Beacon<'_> {
+        Beacon::parse(&self.draw_beacon).filter(|_| self.has(Rule::OwnBeacon)).unwrap_or(Beacon::DRAND)
+    }
+
+    /// The round of the beacon that is the seed. `None` if nothing is drawn.
+    pub fn draw_round(&self) -> Option<Round> {
+        self.draw_end().map(|end| self.beacon().round_after(end))
     }
 
     /// Compares two definitions without the version of the rules. A client may retry a `create` after an

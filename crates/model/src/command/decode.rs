@@ -50,6 +50,9 @@ struct RawCommand<'a> {
     intake_since_opening: Option<bool>,
     #[serde(borrow)]
     seed: Option<Cow<'a, str>>,
+    /// Old logs may have records with a member `signature` of any type, which must stay ignored.
+    #[serde(borrow)]
+    beacon_signature: Option<Cow<'a, str>>,
 }
 
 impl<'a> Command<'a> {
@@ -166,7 +169,9 @@ impl<'a> RawCommand<'a> {
             CommandKind::Open => Command::Open,
             CommandKind::End => Command::End,
             CommandKind::Remind => Command::Remind,
-            CommandKind::Draw => Command::Draw { seed: self.seed()? },
+            CommandKind::Draw => {
+                Command::Draw { seed: self.seed()?, signature: self.beacon_signature.unwrap_or_default() }
+            }
             CommandKind::Close => Command::Close { key: self.key_or_empty() },
             CommandKind::Create => Command::Create(Box::new(self.spec(settings)?)),
         })

@@ -24,7 +24,8 @@ impl Command<'_> {
             Command::Change { change, key } => write_change(o, change).key(key),
             Command::Pause { key } | Command::Resume { key } | Command::Close { key } => o.key(key),
             Command::Open | Command::End | Command::Remind => o,
-            Command::Draw { seed } => o.text("seed", seed),
+            Command::Draw { seed, signature } if signature.is_empty() => o.text("seed", seed),
+            Command::Draw { seed, signature } => o.text("seed", seed).text("beacon_signature", signature),
         };
         o.end();
     }

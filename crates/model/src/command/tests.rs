@@ -57,7 +57,7 @@ fn command_json_equals_the_stored_samples() {
                 (Setting::Waitlist, Value::Number(6)),
             ]),
         },
-        Command::Draw { seed: "0123456789abcdef".into() },
+        Command::Draw { seed: "0123456789abcdef".into(), signature: "".into() },
         Command::Create(Box::new(CampaignSpec {
             draw_seconds: 10,
             validity: Validity { until: Timestamp(1_800_000_000_000), days: 7, remind_days: 3 },
@@ -77,6 +77,7 @@ fn command_json_equals_the_stored_samples() {
         },
         Command::End,
         Command::Remind,
+        Command::Draw { seed: "0123456789abcdef".into(), signature: "b446".into() },
     ]
     .map(|c| String::from_utf8(c.to_json()).unwrap());
     assert_eq!(lines.join("\n"), include_str!("../../testdata/commands.jsonl").trim_end());
@@ -107,9 +108,9 @@ fn create_without_rules_version_means_version_1() {
     };
     assert_eq!(rules(r#"{"type":"create","title":"t","stock":1}"#), Ok(1));
     assert_eq!(rules(r#"{"type":"create","rules":2,"title":"t","stock":1}"#), Ok(2));
-    for unknown in [0, 5] {
+    for unknown in [0, 6] {
         let json = alloc::format!(r#"{{"type":"create","rules":{unknown},"title":"t","stock":1}}"#);
-        assert_eq!(rules(&json), Err(alloc::format!("rules is {unknown}, it must be 1 to 4")));
+        assert_eq!(rules(&json), Err(alloc::format!("rules is {unknown}, it must be 1 to 5")));
     }
 }
 
@@ -132,9 +133,11 @@ fn the_longest_create_fits_into_a_command() {
         Kind::OneOf(names) => names.iter().map(|name| name.len()).max().unwrap(),
         Kind::Labels => 2 * limits::LABELS * (limits::LABEL_BYTES + 1),
     };
+    // A beacon has only digits and colons, which need no escapes.
+    let saved = limits::BEACON_BYTES;
     let member = |setting: &Setting| r#","":"""#.len() + setting.name().len() + longest(setting.info().kind);
     let frame = r#"{"type":"create","rules":99}"#.len();
-    assert!(frame + Setting::ALL.iter().map(member).sum::<usize>() <= limits::COMMAND_BYTES);
+    assert!(frame + Setting::ALL.iter().map(member).sum::<usize>() - saved <= limits::COMMAND_BYTES);
 }
 
 #[test]

@@ -1,0 +1,43 @@
+//! Commands that would break a promise to customers: they open a campaign that has ended, or choose the result of a draw.
+//!
+//! From rules 5 on, the log refuses them. For older campaigns, the API asks the same function before it appends them.
+
+use dibs_model::{Command, Rule, Setting, Timestamp, Verdict};
+
+use super::Campaign;
+use crate::requests::Action;
+
+impl Campaign {
+    /// The verdict with which the newest rules refuse a command, if this campaign's own rules would accept it.
+    pub fn missing_safeguard(&self, command: &Command<'_>, now: Timestamp) -> Option<Verdict> {
+        match command {
+            Command::Confirm { user, rank, .. } if !self.spec().has(Rule::CouponsAreUsable) => {
+                self.refuse_ended_coupon(user, *rank, now)
+            }
+            _ if self.spec().has(Rule::Safeguards) => None,
+            _ => self.safeguard(command, now),
+        }
+    }
+
+    pub(super) fn safeguard(&self, command: &Command<'_>, now: Timestamp) -> Option<Verdict> {
+        let has_ended = now >= self.spec().closes_at;
+        let if_list_is_fixed = || self.is_list_fixed(now).then_some(Verdict::DrawPending);
+        match command {
+            // A retry changes nothing, and gets its first answer.
+            Command::Restock { key, .. } if self.restocked(key).is_some() => None,
+            Command::Change { key, .. } if self.requests.operators.get(Action::Change, "", key).is_some() => {
+                None
+            }
+            Command::Restock { .. } if has_ended => Some(Verdict::Closed),
+            Command::Change { change, .. } if has_ended && !change.is_allowed_after_closing() => {
+                Some(Verdict::Closed)
+            }
+            Command::Restock { .. } | Command::Close { .. } => if_list_is_fixed(),
+            Command::Change { change, .. } if change.has(Setting::Waitlist) => if_list_is_fixed(),
+            Command::Draw { .. } if self.awaits_draw() && !self.is_closed() => {
+                self.spec().draw_round().filter(|round| now < round.at).map(|_| Verdict::NotOpen)
+            }
+            _ => None,
+        }
+    }
+}
