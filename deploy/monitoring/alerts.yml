@@ -45,6 +45,10 @@ groups:
         expr: sum by (job, api_key) (increase(dibs_unknown_codes_total[5m])) > 1000
         annotations:
           summary: "The API key {{ $labels.api_key }} looks up many coupon codes that do not exist. Somebody may be guessing."
+      - alert: DibsDrawOverdue
+        expr: max by (job) (dibs_draw_overdue_seconds) > 120
+        annotations:
+          summary: "Customers wait for a draw whose seed was published over 2 minutes ago. The console lists it under \"To decide\"."
       - alert: DibsFenced
         expr: min by (job, partition) (dibs_issuer_fenced) == 1
         for: 1m

@@ -59,6 +59,8 @@ tests:
         values: 0+1x60
       - series: dibs_unknown_codes_total{job="dibs", instance="a", api_key="checkout"}
         values: 0+1000x60
+      - series: dibs_draw_overdue_seconds{job="dibs", instance="a", partition="0"}
+        values: 0+60x60
       - series: dibs_relay_blocked{job="dibs", instance="a"}
         values: 1x60
       - series: dibs_relay_failing_seconds{job="dibs", instance="a"}
@@ -88,6 +90,8 @@ tests:
           - labels: '{alertname="DibsEventsNotTaken"}'
             value: 1
           - labels: '{alertname="DibsCodesGuessed"}'
+            value: 1
+          - labels: '{alertname="DibsDrawOverdue"}'
             value: 1
           - labels: '{alertname="DibsFenced"}'
             value: 1

@@ -1,42 +1,151 @@
-//! Who takes part in a draw, read from the log again. So the list does not depend on what a server remembers.
+//! Checks a draw: whether its beacon has signed the seed, and whether the wins have the drawn order. docs/draw.md explains both.
 
-use std::sync::Arc;
+use std::collections::HashMap;
 
-use dibs_decide::{State, draw};
-use dibs_flow::{CLAIMS_TOPIC, initial_state, partition_of, places};
-use dibs_log::{
-    Store,
-    records::{Entry, Isolation, RecordError, RecordReader},
+use bls12_381::{
+    G1Affine, G1Projective, G2Affine,
+    hash_to_curve::{ExpandMsgXmd, HashToCurve},
+    pairing,
 };
-use dibs_model::Command;
+use data_encoding::HEXLOWER;
+use dibs_decide::draw::{score, seed_of, signature_bytes};
+use dibs_model::Beacon;
+use sha2_for_bls::{Digest, Sha256};
 
-/// The [entries](draw::entry) of a campaign's draw, in the order of the presses. Empty if there is no draw.
-pub fn draw_entries(store: &Arc<Store>, campaign: &str) -> Result<Vec<String>, RecordError> {
-    let is_home = |number: u32, partitions: u32| number == partition_of(campaign.as_bytes(), partitions);
-    let Some(place) = places(store).find(|place| is_home(place.number, place.partitions)) else {
-        return Ok(Vec::new());
-    };
-    let log = store.partition(CLAIMS_TOPIC, place.number).expect("the topic has this partition");
-    let (mut state, mut events, mut entries) = (initial_state(), Vec::new(), Vec::new());
-    RecordReader::new(log, 0, Isolation::All).pass_all(|entry| {
-        // The state forgets who was not drawn.
-        if is_draw(entry, campaign) {
-            remember(&state, campaign, &mut entries);
+/// Domain of drand's scheme `bls-unchained-g1-rfc9380`.
+const DOMAIN: &[u8] = b"BLS_SIG_BLS12381G1_XMD:SHA-256_SSWU_RO_NUL_";
+
+/// What is known about the origin of a seed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verification {
+    /// The public drand has signed it, in the round of the draw.
+    Verified,
+    /// The campaign's own beacon has signed it. Whoever has that beacon's private key knew it in advance.
+    OtherBeacon,
+    /// It has no signature, or a wrong one. Somebody may have chosen it.
+    NotVerified,
+}
+
+impl Verification {
+    /// Verifies the signature of a seed. Takes some milliseconds.
+    pub fn of(beacon: Beacon<'_>, round: u64, seed: &str, signature: &str) -> Verification {
+        let is_its_seed = seed_of(signature).is_some_and(|signed| signed == seed);
+        match is_its_seed && is_signed(beacon.key, round, signature) {
+            true if beacon == Beacon::DRAND => Verification::Verified,
+            true => Verification::OtherBeacon,
+            false => Verification::NotVerified,
         }
-        place.apply(&mut state, entry, &mut events);
-        events.clear();
-    })?;
-    remember(&state, campaign, &mut entries);
-    Ok(entries)
+    }
+
+    /// Stable name, as used in the API.
+    pub fn name(self) -> &'static str {
+        match self {
+            Verification::Verified => "verified",
+            Verification::OtherBeacon => "other_beacon",
+            Verification::NotVerified => "not_verified",
+        }
+    }
 }
 
-fn is_draw(entry: &Entry<'_>, campaign: &str) -> bool {
-    let command = || entry.value.map(Command::decode);
-    entry.key == Some(campaign.as_bytes()) && matches!(command(), Some(Ok(Command::Draw { .. })))
+/// The seed of a round, if this is the beacon's signature for it.
+pub fn signed_seed(beacon: Beacon<'_>, round: u64, signature: &str) -> Option<String> {
+    seed_of(signature).filter(|_| is_signed(beacon.key, round, signature))
 }
 
-fn remember(state: &State, campaign: &str, entries: &mut Vec<String>) {
-    if let Some(found) = state.campaign(campaign).filter(|campaign| campaign.awaits_draw()) {
-        *entries = found.draw_entries().map(|user| draw::entry(campaign, user)).collect();
+/// The message of a round is the SHA-256 of its number.
+fn is_signed(key: &str, round: u64, signature: &str) -> bool {
+    let Some((key, signature)) = points(key, signature) else { return false };
+    let message = Sha256::digest(round.to_be_bytes());
+    let point = <G1Projective as HashToCurve<ExpandMsgXmd<Sha256>>>::hash_to_curve([message], DOMAIN);
+    pairing(&signature, &G2Affine::generator()) == pairing(&point.into(), &key)
+}
+
+/// Decodes points of the right groups. Refuses the identity as a key, because it has the same signature for every round.
+fn points(key: &str, signature: &str) -> Option<(G2Affine, G1Affine)> {
+    let key = HEXLOWER.decode(key.as_bytes()).ok()?.try_into().ok()?;
+    let key = G2Affine::from_compressed(&key).into_option().filter(|key| !bool::from(key.is_identity()))?;
+    Some((key, G1Affine::from_compressed(&signature_bytes(signature)?).into_option()?))
+}
+
+/// Compares wins with the order that a seed gives to the public list.
+pub struct OrderCheck<'a> {
+    /// The place of each entry, from 1.
+    places: HashMap<&'a str, u64>,
+    /// Number of entries that won with the draw.
+    winners: u64,
+    /// Place of the last win that had an entry.
+    last_place: u64,
+}
+
+impl<'a> OrderCheck<'a> {
+    /// Computes the order.
+    pub fn new(seed: &str, entries: impl Iterator<Item = &'a str>, winners: u64) -> OrderCheck<'a> {
+        let mut order: Vec<_> = entries.collect();
+        order.sort_by_cached_key(|entry| score(seed, entry));
+        OrderCheck { places: order.into_iter().zip(1..).collect(), winners, last_place: 0 }
+    }
+
+    /// Whether the next win, in the order of ranks, fits the draw. `entry` is `None` if its claim came after the last press.
+    ///
+    /// The winners of the draw have their places as ranks. Later wins from the waitlist keep the order, but skip users who left.
+    pub fn accept(&mut self, rank: u64, entry: Option<&str>) -> bool {
+        let Some(entry) = entry else { return rank > self.winners };
+        let Some(&place) = self.places.get(entry) else { return false };
+        let previous = std::mem::replace(&mut self.last_place, place);
+        if rank <= self.winners { place == rank } else { place >= rank && place > previous }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Rounds 123 and 1000, as drand has published them.
+    const ROUND_123: &str =
+        "b75c69d0b72a5d906e854e808ba7e2accb1542ac355ae486d591aa9d43765482e26cd02df835d3546d23c4b13e0dfc92";
+    const ROUND_1000: &str =
+        "b44679b9a59af2ec876b1a6b1ad52ea9b1615fc3982b19576350f93447cb1125e342b73a8dd2bacbe47e4b6b63ed5e39";
+    const RANDOMNESS_1000: &str = "fe290beca10872ef2fb164d2aa4442de4566183ec51c56ff3cd603d930e54fdd";
+
+    #[test]
+    fn a_published_signature_verifies_only_its_own_round_and_seed() {
+        let verify = |round, seed| Verification::of(Beacon::DRAND, round, seed, ROUND_1000);
+        assert_eq!(verify(1000, RANDOMNESS_1000), Verification::Verified);
+        assert_eq!(verify(1001, RANDOMNESS_1000), Verification::NotVerified);
+        assert_eq!(verify(1000, "0123456789abcdef"), Verification::NotVerified);
+        assert!(signed_seed(Beacon::DRAND, 123, ROUND_123).is_some());
+        for wrong in ["", &ROUND_123[2..], &"f".repeat(96), &ROUND_123.to_uppercase()] {
+            assert_eq!(signed_seed(Beacon::DRAND, 123, wrong), None, "{wrong}");
+        }
+    }
+
+    /// An operator could otherwise choose the round, with a genesis time in the past.
+    #[test]
+    fn the_key_of_drand_with_other_times_is_another_beacon() {
+        let shifted = format!("{}:1792803367:3", Beacon::DRAND.key);
+        let found = Verification::of(Beacon::parse(&shifted).unwrap(), 1000, RANDOMNESS_1000, ROUND_1000);
+        assert_eq!(found, Verification::OtherBeacon);
+    }
+
+    #[test]
+    fn the_identity_is_no_key() {
+        let identity = |digits: usize| format!("c{}", "0".repeat(digits - 1));
+        assert!(!is_signed(&identity(192), 1, &identity(96)));
+    }
+
+    #[test]
+    fn wins_must_follow_the_drawn_order() {
+        let mut order = ["c#1", "c#2", "c#3", "c#4"];
+        order.sort_by_key(|entry| score(RANDOMNESS_1000, entry));
+        let [first, second, third, fourth] = order.map(Some);
+        let is_accepted = |wins: &[Option<&str>]| {
+            let mut check = OrderCheck::new(RANDOMNESS_1000, order.into_iter().rev(), 1);
+            (1..).zip(wins).all(|(rank, entry)| check.accept(rank, *entry))
+        };
+        assert!(is_accepted(&[first, second, third]));
+        assert!(is_accepted(&[first, fourth, None]), "two left the waitlist, and a late claim won");
+        for wrong in [&[second][..], &[None], &[Some("c#9")], &[first, first], &[first, fourth, third]] {
+            assert!(!is_accepted(wrong), "{wrong:?}");
+        }
     }
 }

@@ -2,9 +2,11 @@
 //!
 //! It decides all records again, from the first one, and compares the result with all tables of the ledger: campaigns
 //! and their counts, coupons, outbox, windows and progress. It changes nothing.
+//!
+//! [`draw`] checks the seed and the order of a draw.
 
 mod describe;
-mod draw;
+pub mod draw;
 mod outbox;
 mod replay;
 
@@ -16,7 +18,6 @@ use dibs_log::Store;
 use dibs_model::{Offset, alias::is_alias};
 use serde::Serialize;
 
-pub use self::draw::draw_entries;
 use dibs_coupon::{Codes, receipt};
 use dibs_flow::{CLAIMS_TOPIC, places, rows::campaign_row};
 use dibs_log::records::RecordError;

@@ -47,6 +47,7 @@ use dibs_client::ClientConfig;
 pub use dibs_console::Shop;
 use dibs_flow::Flow;
 use dibs_keys::TokenHash;
+use dibs_model::{Command, Verdict};
 use dibs_saga::runtime::Sagas;
 use futures_util::future::BoxFuture;
 pub use host::{Host, RehearsalResult, Rehearse};
@@ -68,6 +69,7 @@ use staff::{
     overview, people, refused_events, rehearsal, sagas,
 };
 use tokio::sync::{Mutex, watch};
+use view::draw::Verifications;
 use wire::problem::Problem;
 
 /// Recent claims that mean a rush.
@@ -137,6 +139,7 @@ pub struct App {
     ledger: LedgerPing,
     answer_times: AnswerTimes,
     proofs: Proofs,
+    verifications: Verifications,
     audits: Audits,
     actions: Actions,
     shop: Shop,
@@ -177,6 +180,7 @@ impl App {
             ledger: LedgerPing::default(),
             answer_times: AnswerTimes::new(Instant::now()),
             proofs: Proofs::default(),
+            verifications: Verifications::default(),
             audits: Audits::default(),
             actions: Actions::new(),
             shop: Shop::default(),
@@ -220,6 +224,25 @@ impl App {
         *self.admin_key.read().expect("no panic while locked")
     }
 
+    /// Sends a command to a campaign. Refuses it here if only the campaign's older rules would accept it.
+    pub(crate) async fn send(
+        &self,
+        id: &str,
+        command: &Command<'_>,
+        actor: &str,
+    ) -> Result<Verdict, Problem> {
+        let partition = self.flow.partition(id);
+        let refusal = {
+            let state = partition.state();
+            let campaign = state.campaign(id).ok_or_else(|| Problem::unknown_campaign(id))?;
+            campaign.missing_safeguard(command, dibs_flow::now().max(state.now()))
+        };
+        match refusal {
+            Some(verdict) => Ok(verdict),
+            None => Ok(partition.command(id, command, actor).await?.verdict),
+        }
+    }
+
     /// Waits until the server is told to stop.
     pub(crate) async fn stopping(&self) {
         let mut stop = self.stop.clone();
@@ -252,6 +275,18 @@ impl App {
         gauge("dibs_issuer_fenced", "1 when another issuer has taken over.", &|p| {
             p.issuance.is_fenced().into()
         });
+        gauge(
+            "dibs_draw_overdue_seconds",
+            "Longest time for which a draw has waited since its round.",
+            &|p| {
+                let now = dibs_flow::now();
+                p.state()
+                    .due_draws(now)
+                    .map(|(_, round)| now.0.abs_diff(round.at.0) / 1_000)
+                    .max()
+                    .unwrap_or(0)
+            },
+        );
         text
     }
 }

@@ -55,6 +55,12 @@ fn campaign(app: &App, id: &str, audience: Audience) -> Result<Value, Problem> {
             shown[setting.name()] = setting_value(setting, value);
         }
     }
+    drop(state);
+    if shown["draw"]["state"] == "drawn"
+        && let Some(verification) = app.verifications.verify(partition, id)
+    {
+        shown["draw"]["verification"] = verification.name().into();
+    }
     Ok(shown)
 }
 

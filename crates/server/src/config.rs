@@ -37,7 +37,7 @@ pub use redacted::{KafkaSetting, LedgerSetting, Redacted};
 pub(crate) use retention::Retention;
 pub use settings::{CLUSTER_SCHEME, ServerSettings};
 
-use crate::text_file;
+use crate::{beacon, text_file};
 
 /// No system has as many open files. A larger setting means "no limit".
 const MAX_CONNECTIONS: usize = 1 << 30;
@@ -152,6 +152,8 @@ pub(crate) struct ServerConfig {
     pub(crate) presses: Option<TopicLimits>,
     /// `None` if user ids are kept.
     pub(crate) retention: Option<Retention>,
+    /// Where seeds are fetched. `None` if operators draw.
+    pub(crate) beacon: Option<dibs_outbound::Client>,
     /// Definitions of the sagas that the server runs.
     pub(crate) sagas: Vec<Definition>,
     /// How the shop presents its event pages.
@@ -230,8 +232,9 @@ impl ServerConfig {
         let cluster = cluster::config(&settings, &ledger, secret.is_some())?;
         let gate = cluster::gate(&settings)?;
         let sagas = settings.sagas.as_deref().map(read_sagas).transpose()?.unwrap_or_default();
-        let shop = settings.event_page.as_deref().map(read_shop).transpose()?.unwrap_or_default();
         Ok(ServerConfig {
+            shop: settings.event_page.as_deref().map(read_shop).transpose()?.unwrap_or_default(),
+            beacon: settings.beacon.as_deref().map(beacon::client).transpose()?,
             presses: press_limits(&settings)?,
             retention: Retention::new(&settings)?,
             data: settings.data.expect("has a default"),
@@ -255,7 +258,6 @@ impl ServerConfig {
             gate,
             secret,
             sagas,
-            shop,
         })
     }
 }

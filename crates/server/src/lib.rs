@@ -7,12 +7,13 @@
 //!
 //! `server` keeps the port, and `services` has everything that stops and starts again for an erasure. `erasures` decides when to
 //! erase, and [`socket`] receives the requests of `dibs erase`. `event_topic` and `event_relay` publish events, `presses` records
-//! presses, and `host` answers what the API asks about the machine.
+//! presses, `beacon` draws, and `host` answers what the API asks about the machine.
 //!
 //! Commands that work without a server share [`config`], [`data`] and [`text_file`] with it.
 //!
 //! This crate handles no signals and prints nothing. It installs no logger and no recorder of metrics.
 
+mod beacon;
 pub mod config;
 pub mod data;
 mod erasures;

@@ -21,6 +21,7 @@ use dibs_sql::DatabaseUrl as LedgerUrl;
 use tokio::{sync::watch, task::JoinHandle};
 
 use crate::{
+    beacon,
     config::{Redacted, ServerConfig, ServerSettings},
     data,
     erasures::eraser_of,
@@ -48,6 +49,7 @@ pub(crate) struct Services {
     relaying: Option<std::thread::JoinHandle<()>>,
     sagas: Option<RunningSagas>,
     feeding: JoinHandle<()>,
+    drawing: Option<JoinHandle<()>>,
 }
 
 impl Services {
@@ -100,6 +102,8 @@ impl Services {
         if let Some(gate) = config.gate.take() {
             tokio::spawn(gate.run(secret.fingerprint(), flow.clone(), stopped.clone()));
         }
+        let drawing =
+            config.beacon.take().map(|at| tokio::spawn(beacon::run(at, flow.clone(), stopped.clone())));
         let definitions = std::mem::take(&mut config.sagas);
         let sagas = start_sagas(definitions, kafka.clone(), &flow, stopped.clone());
         let names = sagas.as_ref().map_or(&[][..], |(names, ..)| names);
@@ -109,7 +113,7 @@ impl Services {
         let app = App::new(flow.clone(), auditor, kafka, config.api, metrics, stopped);
         let app = app.with_host(host).with_sagas(sagas.as_ref().map(|(_, sagas, _)| sagas.clone()));
         let app = Arc::new(app.with_presses(presses).with_shop(config.shop));
-        Ok(Services { flow, ledger, app, broker, cluster, press_thread, relaying, sagas, feeding })
+        Ok(Services { flow, ledger, app, broker, cluster, press_thread, relaying, sagas, feeding, drawing })
     }
 
     /// Waits until an erasure has replaced the log of the cluster. The services must then start again.
@@ -124,7 +128,9 @@ impl Services {
 
     /// Waits until the services have finished, and closes the log and the ledger.
     pub(crate) async fn close(self) -> anyhow::Result<()> {
-        let Services { flow, ledger, broker, cluster, press_thread, relaying, sagas, feeding, .. } = self;
+        let Services {
+            flow, ledger, broker, cluster, press_thread, relaying, sagas, feeding, drawing, ..
+        } = self;
         press_thread.stop().await?;
         if let Some(relaying) = relaying {
             let joined = tokio::task::spawn_blocking(move || relaying.join());
@@ -137,6 +143,9 @@ impl Services {
             broker.stop().await;
         }
         feeding.await.context("reading the intake topics failed")?;
+        if let Some(drawing) = drawing {
+            drawing.await.context("drawing failed")?;
+        }
         flow.stop().await;
         if let Some(cluster) = cluster {
             cluster.stop().await;

@@ -1,5 +1,6 @@
 //! `dibs campaign`, `dibs claim` and `dibs coupon`: the HTTP API as commands.
 
+pub(super) mod draw_audit;
 mod settings;
 
 use std::{
@@ -55,11 +56,14 @@ pub(crate) enum CampaignCommand {
         #[arg(long)]
         key: Option<String>,
     },
-    /// Draw the order of those who pressed within --draw-seconds. Without a seed, show which public value to use
+    /// Draw the order of those who pressed within --draw-seconds. Without options, show the draw and its public value
     Draw {
         /// ID of the campaign
         id: String,
-        /// Value that nobody could know before, such as the randomness of a public beacon
+        /// The signature of the beacon's round. It proves that nobody has chosen the seed
+        #[arg(long, value_name = "HEX")]
+        signature: Option<String>,
+        /// The randomness of the beacon's round. Without --signature, the draw is shown as not verified
         #[arg(long, value_name = "VALUE")]
         seed: Option<String>,
     },
@@ -150,13 +154,14 @@ pub(crate) fn run_campaign(command: &CampaignCommand, api: &ApiClient) -> anyhow
             let path = format!("/v1/campaigns/{}/restock", encode_segment(id));
             api.post(&path, key.as_deref(), &json!({ "units": units }))?
         }
-        CampaignCommand::Draw { id, seed: Some(seed) } => {
-            api.post(&format!("/v1/campaigns/{}/draw", encode_segment(id)), None, &json!({ "seed": seed }))?
-        }
-        CampaignCommand::Draw { id, seed: None } => {
+        CampaignCommand::Draw { id, seed: None, signature: None } => {
             let campaign = api.get(&format!("/v1/campaigns/{}", encode_segment(id)))?.into_body()?;
             ensure!(campaign["draw"].is_object(), "{id} has no draw: create it with --draw-seconds");
             return print_body(api, &campaign["draw"], |draw| format_fields(draw, ""));
+        }
+        CampaignCommand::Draw { id, seed, signature } => {
+            let body = json!({ "seed": seed, "signature": signature });
+            api.post(&format!("/v1/campaigns/{}/draw", encode_segment(id)), None, &body)?
         }
         CampaignCommand::Pause { id } => post_action(id, "pause")?,
         CampaignCommand::Resume { id } => post_action(id, "resume")?,

@@ -126,14 +126,11 @@ fn an_interrupted_erasure_locks_the_folder_until_it_is_finished() {
 #[test]
 fn a_draw_can_be_checked_after_its_users_are_erased() {
     let folder = tempfile::tempdir().unwrap();
+    let users: Vec<_> = (0..10).map(|n| format!("{n}{GONE}")).collect();
+    crate::draws::write_log(folder.path(), &[("d", json!({"rules": 4}))], &users);
     let mut server = Server::start_in(folder.path(), &[]);
     let api = Api::new(&server.address);
-    let now = jiff::Timestamp::now().to_string();
-    api.post("/v1/campaigns", &json!({"id": "d", "stock": 4, "opens_at": now, "draw_seconds": 2}))
-        .expect_status(201);
-    (0..10).for_each(|n| drop(api.claim("d", &format!("{n}{GONE}")).expect_status(202)));
-    let seed = json!({"seed": "0123456789abcdef"});
-    wait_until("the draw", || (api.post("/v1/campaigns/d/draw", &seed).status == 200).then_some(()));
+    api.post("/v1/campaigns/d/draw", &json!({"seed": "0123456789abcdef"})).expect_status(200);
     api.post("/v1/campaigns/d/close", &Value::Null).expect_status(200);
     let entries = |server: &Server| {
         Api::new(&server.address).get_as_admin("/v1/campaigns/d/draw/entries").text().to_owned()

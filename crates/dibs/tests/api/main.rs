@@ -14,6 +14,7 @@ mod connections;
 mod console;
 mod contract;
 mod dead_letters;
+mod draws;
 mod endpoint;
 mod erase;
 mod event_page;

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::{
     contract::Api,
-    server::{ADMIN_KEY, Server, run_dibs, wait_until},
+    server::{Server, wait_until},
 };
 
 /// Marketing moves the date. After the opening, nobody may have pressed under other conditions.
@@ -43,24 +43,18 @@ pub(crate) fn change_plans(api: &Api<'_>) {
 }
 
 /// Coupons end. An operator can extend them, but not shorten what people were promised.
-pub(crate) fn redeem_in_time(api: &Api<'_>) {
+pub(crate) fn check_validity(api: &Api<'_>) {
     let campaign = json!({"id": "ends", "stock": 2, "opens_at": "2020-01-01T00:00:00Z", "valid_until": "2021-01-01T00:00:00Z"});
     let made = api.post("/v1/campaigns", &campaign).expect_status(201);
     assert_eq!((&made["valid_until"], &made["remind_days"]), (&json!("2021-01-01T00:00:00.000Z"), &json!(3)));
-    let won = api.claim("ends", "u").expect_status(201);
-    assert_eq!(won["valid_until"], "2021-01-01T00:00:00.000Z");
-    let redeem = || {
-        let path = format!("/v1/coupons/{}/redeem", won["code"].as_str().unwrap());
-        api.post(&path, &json!({"by": "till"}))
-    };
-    assert_eq!(redeem().expect_problem(410, "coupon_expired")["valid_until"], "2021-01-01T00:00:00.000Z");
+    api.claim("ends", "u").expect_problem(410, "closed");
     let change = |body: Value| api.post("/v1/campaigns/ends/change", &body);
     change(json!({"valid_until": "2020-06-01T00:00:00Z"})).expect_problem(409, "too_late");
     change(json!({"valid_days": 1})).expect_problem(409, "too_late");
     // Also after the end of the campaign.
     api.post("/v1/campaigns/ends/close", &Value::Null).expect_status(200);
-    change(json!({"valid_until": null, "remind_days": 0})).expect_status(200);
-    assert_eq!(redeem().expect_status(200).get("valid_until"), None);
+    let extended = change(json!({"valid_until": null, "remind_days": 0})).expect_status(200);
+    assert_eq!(extended.get("valid_until"), None);
     for wrong in [
         json!({"id": "x", "stock": 1, "valid_until": "soon"}),
         json!({"id": "x", "stock": 1, "opens_at": "2030-01-01T00:00:00Z", "valid_until": "2029-01-01T00:00:00Z"}),
@@ -93,50 +87,39 @@ pub(crate) fn find_by_label(api: &Api<'_>) {
     }
 }
 
-/// Whoever presses in time takes part in a draw. `dibs audit --draw` computes it again.
-pub(crate) fn draw_winners(api: &Api<'_>, url: &str) {
-    let soon = (jiff::Timestamp::now() - jiff::SignedDuration::from_millis(500)).to_string();
-    let campaign = json!({"id": "fair", "stock": 3, "opens_at": soon, "draw_seconds": 2});
+/// Whoever presses in time takes part in a draw. `draws` has the tests of what follows.
+pub(crate) fn prepare_draws(api: &Api<'_>) {
+    let now = jiff::Timestamp::now().to_string();
+    let campaign = json!({"id": "fair", "stock": 3, "opens_at": now, "draw_seconds": 3_600});
     let made = api.post("/v1/campaigns", &campaign).expect_status(201);
-    assert_eq!((&made["draw"]["state"], &made["draw"]["seconds"]), (&json!("open"), &json!(2)));
+    assert_eq!((&made["draw"]["state"], &made["draw"]["seconds"]), (&json!("open"), &json!(3_600)));
     for number in 1..=8 {
         let waiting = api.claim("fair", &format!("u{number}")).expect_status(202);
         assert_eq!((&waiting["position"], &waiting["draw"]["state"]), (&json!(number), &json!("open")));
+        assert_eq!(waiting["draw_entry"], format!("fair#{number}"));
     }
     let seed = json!({"seed": "FE290BECA10872EF2FB164D2AA4442DE4566183EC51C56FF3CD603D930E54FDD\n"});
     let draw = |id: &str| api.post(&format!("/v1/campaigns/{id}/draw"), &seed);
     draw("fair").expect_problem(425, "not_open");
-    wait_until("nobody can join any more", || {
-        let campaign = api.get("/v1/campaigns/fair").expect_status(200);
-        (campaign["draw"]["state"] == "due").then_some(())
-    });
-    let due = || api.get_as_admin("/v1/overview?draw=due").expect_status(200);
-    assert_eq!((&due()["matching"], &due()["campaigns"][0]["id"]), (&json!(1), &json!("fair")));
-    api.get_as_admin("/v1/overview?draw=late").expect_problem(422, "invalid_request");
-    api.post("/v1/campaigns/fair/claims/u1/cancel", &Value::Null).expect_problem(409, "draw_pending");
-    let drawn = draw("fair").expect_status(200);
-    assert_eq!((&drawn["won"], &drawn["draw"]["state"]), (&json!(3), &json!("drawn")));
-    assert_eq!(draw("fair").expect_status(200)["won"], 3);
-    let latest = &api.get_as_admin("/v1/actions").expect_status(200)["actions"][0];
-    assert_eq!((&latest["action"], &latest["subject"]), (&json!("draw"), &json!("fair")));
     draw("plain").expect_problem(409, "no_draw");
     draw("none").expect_problem(404, "unknown_campaign");
-    draw("changed").expect_problem(409, "no_draw");
-    api.post("/v1/campaigns/fair/draw", &json!({"seed": "short"})).expect_problem(422, "invalid_request");
+    for wrong in [json!({"seed": "short"}), json!({}), json!({"signature": "00"})] {
+        api.post("/v1/campaigns/fair/draw", &wrong).expect_problem(422, "invalid_request");
+    }
     let entries = api.get_as_admin("/v1/campaigns/fair/draw/entries");
     assert_eq!((entries.status, entries.text().lines().count()), (200, 8));
     api.get_as_admin("/v1/campaigns/none/draw/entries").expect_problem(404, "unknown_campaign");
     let closed = json!({"id": "never", "stock": 1, "opens_at": "2020-01-01T00:00:00Z", "draw_seconds": 1});
     api.post("/v1/campaigns", &closed).expect_status(201);
+    let due = || api.get_as_admin("/v1/overview?draw=due").expect_status(200);
+    assert_eq!((&due()["matching"], &due()["campaigns"][0]["id"]), (&json!(1), &json!("never")));
+    api.get_as_admin("/v1/overview?draw=late").expect_problem(422, "invalid_request");
     api.post("/v1/campaigns/never/close", &Value::Null).expect_status(200);
     draw("never").expect_problem(410, "closed");
     assert_eq!(due()["matching"], 0, "nothing is drawn in a closed campaign");
-    let audit = run_dibs(&["audit", "--draw", "fair", "--url", url, "--admin-key", ADMIN_KEY]);
-    let text = String::from_utf8_lossy(&audit.stdout).into_owned();
-    assert!(audit.status.success() && text.contains("coupons          3"), "{text}");
 }
 
-/// The closing time is a change like any other, and an event tells of it. It can be moved, and then comes again.
+/// The closing time is a change like any other, and an event tells of it. After it, the campaign stays closed.
 #[test]
 fn the_closing_time_is_recorded() {
     let server = Server::start(&["--events", "off"]);
@@ -154,8 +137,6 @@ fn the_closing_time_is_recorded() {
         ledger.query_row(sql, [], |row| row.get::<_, u32>(0)).unwrap()
     };
     wait_until("the event is written", || (events() == 1).then_some(()));
-    let later = (jiff::Timestamp::now() + jiff::SignedDuration::from_millis(300)).to_string();
-    api.post("/v1/campaigns/short/change", &json!({"closes_at": later})).expect_status(200);
-    wait_until("the second end is recorded", || (ends() == 2).then_some(()));
+    api.post("/v1/campaigns/short/change", &json!({"closes_at": null})).expect_problem(410, "closed");
     assert_eq!(api.post("/v1/audit", &Value::Null).expect_status(200)["exact"], true);
 }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::{
     console::call_console_operations,
     contract::{Api, Coverage, OPENAPI},
-    dead_letters, event_page,
+    dead_letters, draws, event_page,
     http::Connection,
     overload, pages, plans, presses, retries, roles, sagas,
     server::{ADMIN_KEY, Server, run_dibs, wait_until},
@@ -32,9 +32,11 @@ fn every_documented_response_occurs() {
     list_campaigns(&api);
     change_campaigns(&api);
     plans::change_plans(&api);
-    plans::redeem_in_time(&api);
+    plans::check_validity(&api);
     plans::find_by_label(&api);
-    plans::draw_winners(&api, &server.url());
+    plans::prepare_draws(&api);
+    draws::check_fixed_result(&coverage);
+    draws::check_ended_coupons(&coverage);
     import_codes(&api);
     remove_codes(&api);
     claim_again(&api);

@@ -22,6 +22,7 @@ fn sample(setting: Setting, round: u64) -> (Option<String>, Value) {
         Kind::Time => json!(format!("208{round}-01-01T00:00:00.000Z")),
         Kind::End => json!(format!("209{round}-01-01T00:00:00.000Z")),
         Kind::Text(_) if setting == Setting::CodePattern => json!("A-########"),
+        Kind::Text(_) if setting == Setting::DrawBeacon => json!(format!("{}:0:3", "a".repeat(192))),
         Kind::Text(_) => json!(format!("text-{round}")),
         Kind::OneOf(names) => json!(names.last()),
     };
@@ -142,7 +143,7 @@ fn mistakes_in_a_plan_get_a_warning_or_a_refusal_with_the_next_step() {
         (
             "create e --stock 1 --valid-until 2090-01-01T00:00:00Z --closes-at 2091-01-01T00:00:00Z",
             0,
-            "late winners",
+            "nobody can win in between",
         ),
         ("create unpaid --stock 1 --service-confirms", 0, "no effect without --hold-seconds"),
     ] {
@@ -163,6 +164,7 @@ fn the_form_of_the_console_has_the_settings_with_their_ranges() {
         Setting::ClaimAgainAfterCancel,
         Setting::ServiceConfirms,
         Setting::RemindDays,
+        Setting::DrawBeacon,
     ];
     for setting in
         Setting::ALL.iter().filter(|s| !with_own_inputs.contains(s) && !only_for_programs.contains(s))

@@ -182,8 +182,14 @@ fn waiting(app: &App, id: &str, user: &str, position: u64) -> Vec<u8> {
         "verdict": "waitlisted", "campaign": id, "user": user, "position": position,
     });
     let state = app.flow.partition(id).state();
-    if let Some(campaign) = state.campaign(id).filter(|campaign| campaign.awaits_draw()) {
-        body["draw"] = draw::shown(campaign).expect("a draw is due");
+    // A user who pressed too late for the draw only waits.
+    if let Some(campaign) = state.campaign(id)
+        && let Some(entry) = campaign.draw_entry(user)
+    {
+        body["draw_entry"] = entry.into();
+        if let Some(draw) = draw::shown(campaign).filter(|_| campaign.awaits_draw()) {
+            body["draw"] = draw;
+        }
     }
     body.to_string().into_bytes()
 }
@@ -217,8 +223,11 @@ pub(crate) async fn show(
 /// The answer about a user without a win. People who came too late learn their place in the line here, and not with the verdict:
 /// it is known only after all earlier presses have arrived, and the body of the verdict is the same for everybody.
 fn no_claim(app: &App, id: &str, user: &str) -> Problem {
-    let problem =
+    let mut problem =
         Problem::new(StatusCode::NOT_FOUND, "no_claim", "This user holds nothing and does not wait here");
+    if let Some(entry) = app.flow.partition(id).state().campaign(id).and_then(|c| c.draw_entry(user)) {
+        problem = problem.with("draw_entry", entry);
+    }
     let Some(press) = app.presses.as_ref().and_then(|presses| presses.recorder.late_press(id, user)) else {
         return problem;
     };
@@ -270,7 +279,10 @@ pub(crate) async fn confirm(
         caller.must_act_for_users()?;
     }
     let command = Command::Confirm { user: user.into(), rank, key: key.into() };
-    match partition.command(&id, &command, &caller.key).await?.verdict {
+    match app.send(&id, &command, &caller.key).await? {
+        verdict @ Verdict::CouponExpired { at, .. } => {
+            Err(Problem::verdict(verdict).with("valid_until", view::time(at)))
+        }
         verdict @ Verdict::Confirmed { rank } => {
             let win = decided_win(partition, &id, rank);
             Ok(json_response(StatusCode::OK, win.to_json(&app.flow, partition, Some(verdict))))

@@ -54,14 +54,19 @@ pub(crate) async fn status(State(app): State<Arc<App>>, Path(id): Path<String>) 
             "waitlist": campaign.has_waitlist_room(),
             "users": app.users.kind().name(),
         });
-        if let Some(draw) = draw::shown(campaign) {
-            shown["draw"] = draw["state"].clone();
+        if let Some(draw) = draw::state(campaign.spec(), campaign.summary()) {
+            shown["draw"] = draw.into();
         }
         if let Some(at) = last_win_at(campaign).filter(|_| phase == "sold_out") {
             shown["last_win_at"] = view::time(at).into();
         }
         shown
     };
+    if shown["draw"] == "drawn"
+        && let Some(verification) = app.verifications.verify(app.flow.partition(&id), &id)
+    {
+        shown["draw_verification"] = verification.name().into();
+    }
     // Pages set their clocks by this.
     shown["now"] = view::time(now()).into();
     let headers = [(header::CONTENT_TYPE, "application/json"), (header::CACHE_CONTROL, "public, max-age=1")];

@@ -227,10 +227,14 @@ pub(crate) async fn of_campaign(
         for rank in after.saturating_add(1)..=last.min(campaign.ranks()) {
             if let Some(win) = campaign.win_by_rank(rank).filter(|win| win.issued) {
                 code_numbers.push(campaign.code_number(rank));
-                coupons.push(serde_json::json!({
+                let mut coupon = serde_json::json!({
                     "campaign": id, "rank": rank, "user": win.user, "state": win.status.name(),
                     "claimed_at": view::time(win.timestamp),
-                }));
+                });
+                if let Some(entry) = campaign.draw_entry_of(&win) {
+                    coupon["draw_entry"] = entry.into();
+                }
+                coupons.push(coupon);
             }
         }
         (campaign.id().clone(), campaign.spec().codes.clone(), campaign.ranks())

@@ -151,7 +151,7 @@ pub(crate) async fn change_definition(
         codes::check_stock(&app, &campaign, *stock).map_err(|problem| problem.with("field", "stock"))?;
     }
     let command = Command::Change { change, key: key.into() };
-    match app.flow.partition(&id).command(&id, &command, &caller.key).await?.verdict {
+    match app.send(&id, &command, &caller.key).await? {
         Verdict::Done => with_note(&app, &id).map(Json),
         Verdict::Conflict => Err(too_late),
         Verdict::Closed => Err(closed()),
@@ -196,7 +196,7 @@ pub(crate) async fn restock(
     }
     let command = Command::Restock { units: request.units, key: key.into() };
     let partition = app.flow.partition(&id);
-    match partition.command(&id, &command, &caller.key).await?.verdict {
+    match app.send(&id, &command, &caller.key).await? {
         Verdict::Restocked { stock } => {
             let earlier =
                 partition.state().campaign(&id).and_then(|campaign| restocked_units(campaign, stock));
@@ -260,10 +260,7 @@ pub(crate) async fn close(
 }
 
 async fn change(app: &App, caller: &Caller, id: &str, command: Command<'_>) -> Result<Json<Value>, Problem> {
-    if app.flow.partition(id).state().campaign(id).is_none() {
-        return Err(Problem::unknown_campaign(id));
-    }
-    match app.flow.partition(id).command(id, &command, &caller.key).await?.verdict {
+    match app.send(id, &command, &caller.key).await? {
         Verdict::Done => shown(app, id).map(Json),
         other => Err(Problem::verdict(other)),
     }

@@ -157,7 +157,7 @@ pub(crate) fn closed() -> Problem {
         Setting::ALL.iter().filter(|s| matches!(s.info().changes, Changes::Always | Changes::OnlyLonger));
     let names: Vec<&str> = open.map(|setting| setting.name()).collect();
     Problem::verdict(Verdict::Closed)
-        .detail(format!("the campaign was closed. Only these can still change: {}", names.join(", ")))
+        .detail(format!("the campaign has ended. Only these can still change: {}", names.join(", ")))
 }
 
 /// The answer to a `create` for a campaign that exists with another definition.

@@ -7,8 +7,8 @@ use axum::{
     extract::State,
     response::{IntoResponse, Response},
 };
-use dibs_audit::draw_entries;
-use dibs_model::{Command, Verdict};
+use dibs_audit::draw::signed_seed;
+use dibs_model::{CampaignSpec, Command, Verdict, limits::SEED_BYTES};
 use hyper::{StatusCode, header};
 use serde::Deserialize;
 use serde_json::Value;
@@ -16,7 +16,7 @@ use serde_json::Value;
 use crate::{
     App,
     caller::access::Caller,
-    view::with_note,
+    view::{self, with_note},
     wire::{
         extract::{Body, Path, parse},
         problem::Problem,
@@ -26,7 +26,8 @@ use crate::{
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Draw {
-    seed: String,
+    seed: Option<String>,
+    signature: Option<String>,
 }
 
 /// `POST /v1/campaigns/{id}/draw`
@@ -36,25 +37,48 @@ pub(crate) async fn draw(
     Path(id): Path<String>,
     Body(body): Body,
 ) -> Result<Json<Value>, Problem> {
-    let Draw { seed } = parse(&body)?;
-    let seed = seed.trim().to_lowercase();
-    let is_valid = (16..=dibs_model::limits::SEED_BYTES).contains(&seed.len());
-    if !is_valid || seed.chars().any(char::is_control) {
-        return Err(Problem::invalid("seed must have 16 to 128 bytes: copy the randomness of the beacon"));
+    let request: Draw = parse(&body)?;
+    let [seed, signature] = [request.seed, request.signature].map(|text| Some(text?.trim().to_lowercase()));
+    let is_valid =
+        |seed: &str| (16..=SEED_BYTES).contains(&seed.len()) && !seed.chars().any(char::is_control);
+    if !seed.as_deref().map_or(signature.is_some(), is_valid) {
+        return Err(Problem::invalid(
+            "send the beacon's signature, or its randomness as a seed of 16 to 128 bytes",
+        ));
     }
-    if app.flow.partition(&id).state().campaign(&id).is_none() {
-        return Err(Problem::unknown_campaign(&id));
+    let spec = app.flow.partition(&id).state().campaign(&id).map(|campaign| campaign.spec().clone());
+    let spec = spec.ok_or_else(|| Problem::unknown_campaign(&id))?;
+    let signed = signature.as_deref().map(|signature| verify(&spec, signature)).transpose()?;
+    if seed.is_some() && signed.is_some() && seed != signed {
+        return Err(Problem::invalid(
+            "seed is not the randomness of this signature. Send only the signature",
+        ));
     }
-    let command = Command::Draw { seed: seed.into() };
-    match app.flow.partition(&id).command(&id, &command, &caller.key).await?.verdict {
+    let seed = seed.or(signed).expect("the request has one of them").into();
+    let command = Command::Draw { seed, signature: signature.unwrap_or_default().into() };
+    match app.send(&id, &command, &caller.key).await? {
         Verdict::Done => with_note(&app, &id).map(Json),
-        Verdict::Conflict => Err(Problem::new(StatusCode::CONFLICT, "no_draw", "There is nothing to draw")
-            .detail("the campaign has no draw_seconds, or another seed was drawn already")),
+        Verdict::Conflict => Err(no_draw()),
         Verdict::NotOpen => {
-            Err(Problem::verdict(Verdict::NotOpen).detail("people can still take part in the draw"))
+            let at = spec.draw_round().ok_or_else(no_draw)?.at;
+            let detail = format!("the beacon publishes the seed at {}. Draw after that", view::time(at));
+            Err(Problem::verdict(Verdict::NotOpen).detail(detail))
         }
         other => Err(Problem::verdict(other)),
     }
+}
+
+/// Returns the seed of a valid signature.
+fn verify(spec: &CampaignSpec, signature: &str) -> Result<String, Problem> {
+    let round = spec.draw_round().ok_or_else(no_draw)?.number;
+    signed_seed(spec.beacon(), round, signature).ok_or_else(|| {
+        Problem::invalid(format!("the campaign's beacon has not made this signature for round {round}"))
+    })
+}
+
+fn no_draw() -> Problem {
+    Problem::new(StatusCode::CONFLICT, "no_draw", "There is nothing to draw")
+        .detail("the campaign has no draw_seconds, or another seed was drawn already")
 }
 
 /// `GET /v1/campaigns/{id}/draw/entries`: a line for each user who takes part.
@@ -62,12 +86,12 @@ pub(crate) async fn entries(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
 ) -> Result<Response, Problem> {
-    if app.flow.partition(&id).state().campaign(&id).is_none() {
-        return Err(Problem::unknown_campaign(&id));
-    }
-    let store = app.flow.store().clone();
-    let read = tokio::task::spawn_blocking(move || draw_entries(&store, &id));
-    let mut entries = read.await.expect("reading does not panic").map_err(Problem::unavailable)?;
-    entries.push(String::new());
-    Ok(([(header::CONTENT_TYPE, "text/plain; charset=utf-8")], entries.join("\n")).into_response())
+    // The list can have millions of lines.
+    let write = tokio::task::spawn_blocking(move || {
+        let list = app.flow.partition(&id).state().campaign(&id).map(|campaign| campaign.draw_list());
+        let lines = list.ok_or_else(|| Problem::unknown_campaign(&id))?.into_lines();
+        Ok::<String, Problem>(lines.map(|line| line + "\n").collect())
+    });
+    let text = write.await.expect("writing the list does not panic")?;
+    Ok(([(header::CONTENT_TYPE, "text/plain; charset=utf-8")], text).into_response())
 }

@@ -1,26 +1,14 @@
 //! The draw as a part of a campaign. docs/draw.md explains it.
 
+use std::{collections::HashMap, sync::RwLock};
+
+use dibs_audit::draw::Verification;
 use dibs_decide::{Campaign, Summary};
-use dibs_flow::now;
-use dibs_model::{CampaignSpec, Timestamp};
+use dibs_flow::{Partition, now};
+use dibs_model::{Beacon, CampaignId, CampaignSpec};
 use serde_json::{Value, json};
 
 use super::time::time;
-
-/// drand's network "quicknet": <https://docs.drand.love/blog/2023/10/16/quicknet-is-live/>
-const BEACON: &str =
-    "https://api.drand.sh/52db9ba70e0cc0f6eaf7803dd07447a1f5477735fd3f661792ba94600c84e971/public/";
-/// Time of its first value, in ms.
-const BEACON_START: i64 = 1_692_803_367_000;
-/// Time between two values, in ms.
-const BEACON_PERIOD: i64 = 3_000;
-/// Time between the end of the presses and the value, in ms. The clocks of server and beacon can differ.
-const MARGIN: i64 = 10_000;
-
-/// The first value of the beacon that nobody can know while people press.
-fn round_after(end: Timestamp) -> i64 {
-    (end.0 + MARGIN - BEACON_START).div_euclid(BEACON_PERIOD).max(0) + 2
-}
 
 /// The states of a draw.
 pub(crate) const STATES: [&str; 3] = ["open", "due", "drawn"];
@@ -37,32 +25,51 @@ pub(crate) fn state(spec: &CampaignSpec, summary: Summary) -> Option<&'static st
     }
 }
 
-/// The draw as a part of the campaign. `None` if nothing is drawn.
+/// The draw as a part of the campaign, without its verification. `None` if nothing is drawn.
 pub(crate) fn shown(campaign: &Campaign) -> Option<Value> {
-    let (end, state) = (campaign.spec().draw_end()?, state(campaign.spec(), campaign.summary())?);
-    let round = round_after(end);
+    let spec = campaign.spec();
+    let (end, round, state) = (spec.draw_end()?, spec.draw_round()?, state(spec, campaign.summary())?);
     let mut shown = json!({
-        "seconds": campaign.spec().draw_seconds, "until": time(end), "state": state,
-        "round": round, "seed_at": time(Timestamp(BEACON_START + (round - 1) * BEACON_PERIOD)),
-        "seed_url": format!("{BEACON}{round}"),
+        "seconds": spec.draw_seconds, "until": time(end), "state": state,
+        "round": round.number, "seed_at": time(round.at), "beacon": "other",
     });
+    if spec.beacon() == Beacon::DRAND {
+        shown["beacon"] = "drand".into();
+        shown["seed_url"] = format!("{}/public/{}", Beacon::DRAND_URL, round.number).into();
+    }
     if let Some(seed) = campaign.draw_seed() {
         shown["seed"] = seed.into();
+        shown["winners"] = campaign.draw_winners().into();
+    }
+    if let Some(signature) = campaign.draw_signature() {
+        shown["signature"] = signature.into();
     }
     Some(shown)
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// Results for the signatures in the log, by campaign. A campaign's signature never changes.
+#[derive(Default)]
+pub(crate) struct Verifications(RwLock<HashMap<CampaignId, Verification>>);
 
-    /// The value of round 27946612 came at midnight of 20 April 2026.
-    #[test]
-    fn the_value_of_the_beacon_comes_after_the_presses() {
-        let midnight: jiff::Timestamp = "2026-04-20T00:00:00Z".parse().unwrap();
-        let end = |before_ms: i64| Timestamp(midnight.as_millisecond() - MARGIN - before_ms);
-        assert_eq!(round_after(end(1)), 27_946_612);
-        assert_eq!(round_after(end(BEACON_PERIOD)), 27_946_612);
-        assert_eq!(round_after(end(0)), 27_946_613);
+impl Verifications {
+    /// Verifies the seed of a campaign. `None` before its draw.
+    ///
+    /// Any Kafka client can append a `draw`, so the log proves nothing. The caller must not hold the state, because the decider
+    /// would wait for the first verification.
+    pub(crate) fn verify(&self, partition: &Partition, id: &str) -> Option<Verification> {
+        if let Some(known) = self.0.read().expect("no panic while locked").get(id) {
+            return Some(*known);
+        }
+        let (id, spec, seed, signature) = {
+            let state = partition.state();
+            let campaign = state.campaign(id)?;
+            let seed = campaign.draw_seed()?;
+            let Some(signature) = campaign.draw_signature() else { return Some(Verification::NotVerified) };
+            (campaign.id().clone(), campaign.spec().clone(), seed.to_owned(), signature.to_owned())
+        };
+        let round = spec.draw_round()?.number;
+        // Held meanwhile, so that all the pages that wait for the result cause one verification.
+        let mut known = self.0.write().expect("no panic while locked");
+        Some(*known.entry(id).or_insert_with(|| Verification::of(spec.beacon(), round, &seed, &signature)))
     }
 }

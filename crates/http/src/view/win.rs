@@ -22,6 +22,7 @@ pub(crate) struct WinView {
     confirm_by: Option<Timestamp>,
     redemption: Option<Redemption>,
     valid_until: Option<Timestamp>,
+    draw_entry: Option<String>,
     /// The user's place on the waitlist for another win.
     pub(crate) waitlist_position: Option<u64>,
     /// Name of the API key that redeemed or cancelled the coupon. Shown to staff only.
@@ -44,6 +45,7 @@ impl WinView {
             confirm_by: campaign.confirm_by(win.rank),
             redemption: campaign.redemption(win.rank).cloned(),
             valid_until: campaign.valid_until(&win),
+            draw_entry: campaign.draw_entry_of(&win),
             waitlist_position: None,
             api_key: None,
         }
@@ -104,6 +106,10 @@ impl WinView {
         }
         if let Some(end) = self.valid_until {
             write!(out, r#","valid_until":"{}""#, time(end)).expect(INFALLIBLE);
+        }
+        if let Some(entry) = &self.draw_entry {
+            out.extend_from_slice(br#","draw_entry":"#);
+            write_json_string(entry, &mut out);
         }
         if let Some(used) = &self.redemption {
             out.extend_from_slice(br#","redeemed_by":"#);

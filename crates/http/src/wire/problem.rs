@@ -137,7 +137,13 @@ impl Problem {
         };
         let name = if verdict == Verdict::Conflict { "campaign_conflict" } else { verdict.name() };
         let problem = Problem::new(status, name, title).with("verdict", verdict.name());
-        if verdict == Verdict::Paused { problem.retry_after(1) } else { problem }
+        match verdict {
+            Verdict::Paused => problem.retry_after(1),
+            Verdict::DrawPending => {
+                problem.detail("its result must not change any more. Try again after the draw")
+            }
+            _ => problem,
+        }
     }
 
     /// The problem as JSON.

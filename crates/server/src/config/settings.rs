@@ -91,6 +91,11 @@ pub struct ServerSettings {
     #[arg(long, env = "DIBS_WEBHOOK_CA_FILE", value_name = "FILE")]
     pub webhook_ca_file: Option<PathBuf>,
 
+    /// Address of a drand chain, from which the server fetches the seed of each draw, and draws by itself. The public one is
+    /// https://api.drand.sh/52db9ba70e0cc0f6eaf7803dd07447a1f5477735fd3f661792ba94600c84e971 [default: an operator draws]
+    #[arg(long, env = "DIBS_BEACON", value_name = "URL")]
+    pub beacon: Option<String>,
+
     /// File with the definitions of sagas, in TOML. `dibs saga check FILE` validates it [default: no sagas]
     #[arg(long, env = "DIBS_SAGAS", value_name = "FILE")]
     pub sagas: Option<PathBuf>,
@@ -231,6 +236,7 @@ impl ServerSettings {
             event_key: self.event_key.or(fallback.event_key),
             webhook_secret_file: self.webhook_secret_file.or(fallback.webhook_secret_file),
             webhook_ca_file: self.webhook_ca_file.or(fallback.webhook_ca_file),
+            beacon: self.beacon.or(fallback.beacon),
             sagas: self.sagas.or(fallback.sagas),
             event_page: self.event_page.or(fallback.event_page),
             admin_key: self.admin_key.or(fallback.admin_key),

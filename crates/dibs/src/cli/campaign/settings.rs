@@ -108,7 +108,7 @@ pub(super) fn doubts(campaign: &Json) -> impl Iterator<Item = &'static str> {
     let doubts = [
         (is_past("closes_at"), "--closes-at is in the past, so nobody can win"),
         (is_past("valid_until"), "--valid-until is in the past, so no coupon can be used"),
-        (ends_early, "--valid-until is before --closes-at, so late winners get coupons that have ended"),
+        (ends_early, "--valid-until is before --closes-at, so nobody can win in between"),
         (
             campaign["service_confirms"] == true && campaign["hold_seconds"] == 0,
             "--service-confirms has no effect without --hold-seconds: winners get their coupons at once",

@@ -26,8 +26,9 @@ pub(super) fn use_a_server(shell: &Shell) {
     let url = server.address();
     let api = Api::new(url.trim_start_matches("http://"));
     let at = format!("--url {url} --admin-key {ADMIN_KEY}");
-    let now = jiff::Timestamp::now();
-    shell.run(&format!("campaign create lots --stock 1 --draw-seconds 1 --opens-at {now} {at}"));
+    shell.run(&format!(
+        "campaign create lots --stock 1 --draw-seconds 1 --opens-at 2024-01-01T00:00:00Z {at}"
+    ));
 
     manage_a_campaign(shell, &at);
     use_a_coupon(shell, &api, &at);
@@ -35,7 +36,6 @@ pub(super) fn use_a_server(shell: &Shell) {
     repair_sagas(shell, &api, &at);
 
     let draw = || shell.json(&format!("campaign show lots {at}"))["draw"].clone();
-    wait_until("the draw is due", || (draw()["state"] == "due").then_some(()));
     shell.run(&format!("campaign draw lots --seed 0123456789abcdef {at}"));
     assert_eq!(draw()["state"], "drawn");
 

@@ -1,0 +1,120 @@
+//! Fetches the round of each due draw from a beacon, verifies it, and draws.
+//!
+//! The beacon's address needs no trust: the campaign's definition has the key.
+
+use std::{
+    collections::{HashMap, HashSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use anyhow::{Context, ensure};
+use dibs_audit::draw::signed_seed;
+use dibs_flow::{Flow, now};
+use dibs_model::{CampaignId, CampaignSpec, Command, Verdict};
+use dibs_outbound::{Client, Options};
+use serde::Deserialize;
+use tokio::{
+    sync::{oneshot, watch},
+    time::{Instant, sleep},
+};
+
+/// Who draws. The log records it like the name of an API key.
+const ACTOR: &str = "beacon";
+/// Time between two looks for due draws.
+const INTERVAL: Duration = Duration::from_millis(200);
+/// Delay after the first failure. A beacon needs a moment to publish a round. Each further failure doubles it.
+const FIRST_DELAY: Duration = Duration::from_millis(500);
+const LONGEST_DELAY: Duration = Duration::from_secs(30);
+/// Failures of a draw that are too few for a warning.
+const QUIET_FAILURES: u32 = 2;
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// Largest answer that is read. A round has about 200 bytes.
+const ANSWER_BYTES: u64 = 4_096;
+
+/// Prepares calls to the chain at this address. Does not connect.
+pub(crate) fn client(url: &str) -> anyhow::Result<Client> {
+    let options = Options { timeout: Some(TIMEOUT), ..Options::default() };
+    Client::new(url.trim_end_matches('/'), options).context("--beacon is not valid")
+}
+
+/// Draws until the server stops.
+pub(crate) async fn run(client: Client, flow: Arc<Flow>, mut stopped: watch::Receiver<bool>) {
+    tokio::select! {
+        _ = stopped.wait_for(|is_stopped| *is_stopped) => {}
+        () = draw_when_due(&client, &flow) => {}
+    }
+}
+
+async fn draw_when_due(client: &Client, flow: &Flow) {
+    // Number of failures, and time of the next attempt.
+    let mut retries: HashMap<CampaignId, (u32, Instant)> = HashMap::new();
+    loop {
+        let due = due_draws(flow);
+        let ids: HashSet<_> = due.iter().map(|(id, ..)| id).collect();
+        retries.retain(|id, _| ids.contains(id));
+        // The latest first, so that forgotten draws that fail do not delay the one for which customers wait.
+        let is_ready = |id| retries.get(id).is_none_or(|(_, at)| *at <= Instant::now());
+        let next = due.iter().filter(|(id, ..)| is_ready(id)).max_by_key(|(_, spec, _)| spec.draw_end());
+        let Some((id, spec, round)) = next else {
+            sleep(INTERVAL).await;
+            continue;
+        };
+        if let Err(error) = draw(client, flow, id, spec, *round).await {
+            let failures = retries.get(id).map_or(0, |(failures, _)| *failures);
+            if failures >= QUIET_FAILURES {
+                tracing::warn!("the draw of {id} waits for round {round}, and is tried again: {error:#}");
+            }
+            let delay = FIRST_DELAY.saturating_mul(2u32.saturating_pow(failures)).min(LONGEST_DELAY);
+            retries.insert(id.clone(), (failures + 1, Instant::now() + delay));
+        }
+    }
+}
+
+/// The due draws of this node's partitions, with their rounds.
+fn due_draws(flow: &Flow) -> Vec<(CampaignId, CampaignSpec, u64)> {
+    let mut due = Vec::new();
+    for partition in flow.partitions().iter().filter(|p| flow.is_replayed() && flow.is_assigned(p.number)) {
+        let state = partition.state();
+        due.extend(state.due_draws(now()).map(|(c, round)| (c.id().clone(), c.spec().clone(), round.number)));
+    }
+    due
+}
+
+async fn draw(
+    client: &Client,
+    flow: &Flow,
+    id: &CampaignId,
+    spec: &CampaignSpec,
+    round: u64,
+) -> anyhow::Result<()> {
+    let (client, spec, (send, fetched)) = (client.clone(), spec.clone(), oneshot::channel());
+    // Not in tokio's pool, for which a stopping server would wait.
+    let thread = std::thread::Builder::new().name("dibs-beacon".into());
+    thread.spawn(move || drop(send.send(fetch(&client, &spec, round))))?;
+    let command = fetched.await??;
+    let verdict = flow.partition(id.as_str()).command(id.as_str(), &command, ACTOR).await?.verdict;
+    ensure!(verdict == Verdict::Done, "the log answers {}", verdict.name());
+    Ok(())
+}
+
+/// What Dibs needs of the answer to `/public/ROUND`.
+#[derive(Deserialize)]
+struct Published {
+    signature: String,
+}
+
+/// Returns the `draw` with a verified round.
+fn fetch(client: &Client, spec: &CampaignSpec, round: u64) -> anyhow::Result<Command<'static>> {
+    let url = client.shown_url();
+    let response = client.get(&format!("/public/{round}"), &[])?;
+    ensure!(response.status() == 200, "{url} answers with status {}", response.status());
+    let Published { signature } = serde_json::from_slice(&response.read(ANSWER_BYTES)?)
+        .with_context(|| format!("{url} does not answer like drand"))?;
+    let seed = signed_seed(spec.beacon(), round, &signature).with_context(|| {
+        format!(
+            "the signature from {url} is not that of the campaign's beacon. Check the chain hash in --beacon"
+        )
+    })?;
+    Ok(Command::Draw { seed: seed.into(), signature: signature.into() })
+}
