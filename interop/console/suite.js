@@ -304,7 +304,7 @@ await test('a draw is created, and decided with the public random number', async
   await shown(page, '.checks');
   const { draw, valid_days: days } = await server.api('campaigns/lot');
   equal([draw.seconds, draw.state, days], [5, 'open', 30]);
-  await server.api('campaigns', { id: 'due', title: '추첨 쿠폰', stock: 2, draw_seconds: 1, opens_at: new Date(Date.now() - 5000).toISOString() });
+  await server.api('campaigns', { id: 'due', title: '추첨 쿠폰', stock: 2, draw_seconds: 1, opens_at: '2023-08-23T15:59:12Z' });
   await page.goto(at('attention'));
   await page.getByText('‘추첨 쿠폰’ 추첨을 기다리고 있습니다').waitFor();
   await inspect(page, 'attention-draw');
@@ -314,10 +314,10 @@ await test('a draw is created, and decided with the public random number', async
   await every(page, 'campaign-draw');
   await page.evaluate(() => { localStorage.setItem('dibs.lang', 'ko'); });
   await page.reload();
-  await page.getByLabel('공개 난수').fill('{"round":1,"randomness":"101297f1ca7dc44ef6088d94ad5fb7ba03455dc33d53ddb412bbc4564ed986ec"}');
+  await page.getByLabel('공개 난수').fill('{"round":1000,"signature":"b44679b9a59af2ec876b1a6b1ad52ea9b1615fc3982b19576350f93447cb1125e342b73a8dd2bacbe47e4b6b63ed5e39"}');
   await page.locator('.seed button').click();
-  await page.getByText('추첨을 마쳤습니다').first().waitFor();
-  equal((await server.api('campaigns/due')).draw.seed, '101297f1ca7dc44ef6088d94ad5fb7ba03455dc33d53ddb412bbc4564ed986ec');
+  await page.getByText('추첨을 마쳤습니다. drand의 서명을 검증했습니다').first().waitFor();
+  equal((await server.api('campaigns/due')).draw.seed, 'fe290beca10872ef2fb164d2aa4442de4566183ec51c56ff3cd603d930e54fdd');
   await page.goto(at('attention'));
   await page.locator('.log').getByText('추첨: due').waitFor();
   const actions = await page.locator('.log b').allInnerTexts();

@@ -32,7 +32,7 @@ const possible = ({ state }) => ({ scheduled: ['restock', 'pause', 'close'], ope
 // campaign that has reached its closing time can go on, one that was closed cannot.
 function changeable({ campaign: c, checks, changes }) {
   const names = Object.keys(parts), until = (...ends) => names.filter((name) => ends.includes(parts[name][1]));
-  if (changes.some(({ change }) => change === 'close')) return until('always');
+  if (changes.some(({ change }) => change === 'close') || Date.parse(c.closes_at) <= Date.parse(checks.at)) return until('always');
   if (Date.parse(c.opens_at) <= Date.parse(checks.at)) return until('always', 'close');
   return names.filter((name) => name !== 'opens_at' || !c.intake_topic);
 }
@@ -174,8 +174,9 @@ const Rehearsal = (t, { users, stock, result, error } = {}) => html`
 // Who gets a coupon is drawn with a public random number that nobody knew while people pressed.
 const Draw = (t, { draw }) => html`
   <section><h2>${t.draw}</h2><p>${t.draws[draw.state](draw)}</p>
+    ${draw.beacon === 'other' && html`<p>${t.otherBeacon}</p>`}
     ${draw.state === 'due' && canOperate() && html`<form class="form seed">
-      ${Field(t, 'seed', 'text', { required: true, minlength: 16, spellcheck: 'false', hint: html`<a href="${draw.seed_url}" target="_blank" rel="noreferrer">${t.seedHint(draw.round)}</a>` })}
+      ${Field(t, 'seed', 'text', { required: true, minlength: 16, spellcheck: 'false', hint: draw.seed_url && html`<a href="${draw.seed_url}" target="_blank" rel="noreferrer">${t.seedHint(draw.round)}</a>` })}
       <p class="hint" id="refused" role="alert"></p><div class="row"><button class="button">${t.draw}</button></div>
     </form>`}
   </section>`;
@@ -345,10 +346,11 @@ function run(app, t, data, page) {
   onSubmit(edit, t, () => save(edit, t, data, before));
   onSubmit(app.querySelector('.seed'), t, async ({ seed }) => {
     // Some copy the whole answer of the beacon.
-    const [, value = seed.value] = /"randomness":\s*"(\w+)"/.exec(seed.value) ?? [];
-    await api(`${path(data.campaign.id)}/draw`, { method: 'POST', body: { seed: value } });
+    const [signature] = /\b[0-9a-f]{96}\b/i.exec(seed.value) ?? [];
+    const [, randomness = seed.value] = /"randomness":\s*"(\w+)"/.exec(seed.value) ?? [];
+    const { draw } = await api(`${path(data.campaign.id)}/draw`, { method: 'POST', body: signature ? { signature } : { seed: randomness } });
     await page.load();
-    say(t.draws.drawn({ seed: value }));
+    say(t.draws.drawn(draw));
   });
   onSubmit(app.querySelector('.codes'), t, async (codes) => {
     const { imported } = await api(`${path(data.campaign.id)}/codes`, { method: 'POST', body: codes.querySelector('#list').value });

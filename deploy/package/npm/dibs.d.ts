@@ -17,6 +17,8 @@ export interface Campaign {
   users: 'header' | 'jwt' | 'body';
   /** State of the draw, if the campaign has one. */
   draw?: 'open' | 'due' | 'drawn';
+  /** After the draw: whether the public drand has signed its seed. */
+  draw_verification?: 'verified' | 'other_beacon' | 'not_verified';
   /** When the last coupon went, if the campaign is sold out. */
   last_win_at?: string;
 }
@@ -46,7 +48,9 @@ export interface Waiting {
   user: string;
   position: number;
   /** The draw in which the user takes part. */
-  draw?: { state: 'open' | 'due'; until: string; seed_at: string; seed_url: string };
+  draw?: { state: 'open' | 'due'; until: string; seed_at: string; seed_url?: string };
+  /** The user's line in the public list of the draw. */
+  draw_entry?: string;
 }
 
 /** A refusal. `type` is `urn:dibs:problem:NAME`. */
