@@ -51,6 +51,11 @@ impl Campaign {
         self.draw.winners
     }
 
+    /// Users who take part in the draw, before and after it, in the order of their ids.
+    pub fn draw_entries(&self) -> impl Iterator<Item = &str> {
+        self.draw.entries.keys().map(|user| &**user)
+    }
+
     /// The user's line in the public list, before and after the draw. `None` if the user does not take part.
     pub fn draw_entry(&self, user: &str) -> Option<String> {
         let (id, number) = (self.id().as_str(), *self.draw.entries.get(user)?);
