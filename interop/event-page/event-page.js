@@ -197,9 +197,12 @@ await test('a customer on the waitlist sees the place, and then the coupon', asy
 });
 
 await test('a draw decides, and the page tells everybody the result', async () => {
-  await create({ id: 'fair', stock: 1, opens_at: new Date(Date.now() - 1_000).toISOString(), draw_seconds: 5, valid_days: 7 });
+  await create({ id: 'fair', stock: 1, opens_at: later(3_600), draw_seconds: 5, valid_days: 7 });
   const pages = [await visit('early', 'fair'), await visit('late', 'fair')];
+  // Loading the pages must not use up the time for the presses.
+  await server.api('campaigns/fair/change', { opens_at: later(0) });
   for (const page of pages) {
+    await comeBack(page);
     await press(page);
     await state(page, 'entered');
   }
@@ -210,7 +213,7 @@ await test('a draw decides, and the page tells everybody the result', async () =
     return (await Promise.all(pages.map(shown))).sort().join() === 'not_drawn,won';
   });
   for (const [index, page] of pages.entries()) {
-    await page.getByText(`검증되지 않았어요. 참여 번호: fair#${index + 1}`).waitFor();
+    await page.getByText(new RegExp(`참여 번호 fair#${index + 1}\\s*검증되지 않은 추첨`)).waitFor();
     await inspect(page, await shown(page));
     await page.finish();
   }
@@ -231,7 +234,7 @@ await test('the public page of a draw verifies the signature of drand', async ()
   ]) {
     await page.getByLabel('End of the presses').fill(time);
     await page.getByLabel('Signature').fill(value);
-    await page.getByRole('button').click();
+    await page.getByRole('button', { name: 'Compute' }).click();
     await until(String(expected), async () => expected.test(await page.locator('output').textContent()));
   }
   await page.finish();

@@ -9,11 +9,8 @@ const entities = { '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&quot;' };
 const escape = (value) => String(value).replace(/[&<>"]/g, (c) => entities[c]);
 const fill = (text, values) => text.replace(/\{(\w+)\}/g, (_, name) => (typeof values[name] === 'number' ? values[name].toLocaleString('en-US') : values[name]));
 
-// What a user needs to check the result of a draw.
-const drawNote = (t, { state, answer, campaign }) => {
-  if (!campaign?.draw_verification || state === 'entered' || !(answer?.draw_entry || state === 'not_drawn')) return '';
-  return `<p class="soft">${t[campaign.draw_verification]} ${answer?.draw_entry ? escape(fill(t.entry, answer)) : ''}</p>`;
-};
+const entry = (t, { answer, campaign }) => (answer?.draw_entry
+  ? `<p class="soft">${t.entry} ${escape(answer.draw_entry)}${/other|not/.test(campaign?.draw_verification) ? `<br>${t.unverified}` : ''}</p>` : '');
 const circle = (label, value, kind = '') => `<div class="circle ${kind}"><span>${label}</span><b id="time">${value}</b></div>`;
 const button = (text) => `<button class="circle press" data-do="claim"><b>${text}</b></button>`;
 const link = (address, text) => (/^https?:/.test(address) ? `<a class="main" href="${escape(address)}">${text}</a>` : '');
@@ -110,7 +107,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
   #draw() {
     const { client, state, words: t } = this, { answer } = client;
     const [title, text] = t[state === 'sold_out' && answer?.number ? 'late' : state].map((line) => fill(line, answer ?? {}));
-    const view = `<h2 tabindex="-1">${escape(title)}</h2><p>${escape(text)}</p>${parts[state]?.(t, client, this) ?? ''}${drawNote(t, client)}`;
+    const view = `<h2 tabindex="-1">${escape(title)}</h2><p>${escape(text)}</p>${parts[state]?.(t, client, this) ?? ''}${entry(t, client)}`;
     // Drawing again would take the focus away.
     if (view !== this.#shown) {
       const root = this.shadowRoot, hadFocus = root.activeElement;
