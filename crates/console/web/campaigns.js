@@ -176,7 +176,7 @@ const Draw = (t, { draw }) => html`
   <section><h2>${t.draw}</h2><p>${t.draws[draw.state](draw)}</p>
     ${draw.beacon === 'other' && html`<p>${t.otherBeacon}</p>`}
     ${draw.state === 'due' && canOperate() && html`<form class="form seed">
-      ${Field(t, 'seed', 'text', { required: true, minlength: 16, spellcheck: 'false', hint: draw.seed_url && html`<a href="${draw.seed_url}" target="_blank" rel="noreferrer">${t.seedHint(draw.round)}</a>` })}
+      ${Field(t, 'seed', 'text', { required: true, minlength: 16, spellcheck: 'false', hint: draw.beacon === 'drand' && html`<a href="${draw.seed_url}" target="_blank" rel="noreferrer">${t.seedHint(draw.round)}</a>` })}
       <p class="hint" id="refused" role="alert"></p><div class="row"><button class="button">${t.draw}</button></div>
     </form>`}
   </section>`;

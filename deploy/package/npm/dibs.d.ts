@@ -48,7 +48,7 @@ export interface Waiting {
   user: string;
   position: number;
   /** The draw in which the user takes part. */
-  draw?: { state: 'open' | 'due'; until: string; seed_at: string; seed_url?: string };
+  draw?: { state: 'open' | 'due'; until: string; seed_at: string; seed_url: string };
   /** The user's line in the public list of the draw. */
   draw_entry?: string;
 }

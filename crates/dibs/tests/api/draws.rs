@@ -219,8 +219,8 @@ fn the_server_draws_with_the_first_valid_answer_of_its_beacon() {
     let drawn = wait_until("the draw", || Some(campaign()).filter(|campaign| campaign["won"] == 2));
     let draw = &drawn["draw"];
     assert_eq!(
-        (&draw["beacon"], &draw["verification"], draw.get("seed_url")),
-        (&json!("other"), &json!("other_beacon"), None)
+        (&draw["beacon"], &draw["verification"], &draw["seed_url"]),
+        (&json!("other"), &json!("other_beacon"), &json!("/public/1000"))
     );
     assert!(audit(&server, "c", 0).contains("not the public drand"));
     assert!(server.stop().success());

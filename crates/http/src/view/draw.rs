@@ -29,14 +29,13 @@ pub(crate) fn state(spec: &CampaignSpec, summary: Summary) -> Option<&'static st
 pub(crate) fn shown(campaign: &Campaign) -> Option<Value> {
     let spec = campaign.spec();
     let (end, round, state) = (spec.draw_end()?, spec.draw_round()?, state(spec, campaign.summary())?);
+    // The definition has no address for another beacon.
+    let (beacon, url) =
+        if spec.beacon() == Beacon::DRAND { ("drand", Beacon::DRAND_URL) } else { ("other", "") };
     let mut shown = json!({
-        "seconds": spec.draw_seconds, "until": time(end), "state": state,
-        "round": round.number, "seed_at": time(round.at), "beacon": "other",
+        "seconds": spec.draw_seconds, "until": time(end), "state": state, "beacon": beacon,
+        "round": round.number, "seed_at": time(round.at), "seed_url": format!("{url}/public/{}", round.number),
     });
-    if spec.beacon() == Beacon::DRAND {
-        shown["beacon"] = "drand".into();
-        shown["seed_url"] = format!("{}/public/{}", Beacon::DRAND_URL, round.number).into();
-    }
     if let Some(seed) = campaign.draw_seed() {
         shown["seed"] = seed.into();
         shown["winners"] = campaign.draw_winners().into();

@@ -52,9 +52,7 @@ pub(crate) fn run(api: &ApiClient, id: &str) -> anyhow::Result<Outcome> {
         }
     };
     println!("seed             {seed}");
-    if let Some(url) = draw["seed_url"].as_str() {
-        println!("public value     {url}");
-    }
+    println!("public value     {}", draw["seed_url"].as_str().unwrap_or_default());
     println!("signature        {origin}");
     println!("entries          {}", list.lines().count());
     println!("coupons          {coupons}");
