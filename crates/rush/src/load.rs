@@ -194,7 +194,11 @@ impl Worker {
             Outcome::Won | Outcome::AlreadyWon => match self.parse_win(job, reply) {
                 Ok(win) => {
                     self.rush.record_answer(user, answer::WON);
-                    lock(&self.tally).wins.push(win);
+                    let mut tally = lock(&self.tally);
+                    if outcome == Outcome::Won {
+                        tally.won_ranks.push(win.rank);
+                    }
+                    tally.wins.push(win);
                 }
                 Err(why) => {
                     lock(&self.tally)

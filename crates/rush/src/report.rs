@@ -91,6 +91,8 @@ pub struct Report {
     /// is status 429, `unavailable` 5xx, `lost` no response, and `unexpected` a response that does not match
     /// `docs/api.md`.
     pub outcomes: BTreeMap<&'static str, u64>,
+    /// Number of the outcomes `won` that name the same coupon as an earlier one, for example after a double click.
+    pub repeated_won: u64,
     /// Number of responses by HTTP status.
     pub statuses: BTreeMap<u16, u64>,
     /// Number of retries.
@@ -156,6 +158,7 @@ impl Report {
         self.claims_per_s = if seconds > 0.0 { tally.verdicts.len() as f64 / seconds } else { 0.0 };
         self.latency = Latency::of(&tally.verdicts);
         self.statuses = tally.statuses.clone();
+        self.repeated_won = tally.count_repeated_wins();
         (self.pressed, self.retries, self.drops, self.given_up) =
             (tally.pressed, tally.retries, tally.drops, tally.given_up);
         for outcome in Outcome::ALL.into_iter().filter(|outcome| tally.count(*outcome) > 0) {

@@ -117,17 +117,7 @@ fn rows(report: &Report) -> Vec<Row> {
         rows.push(Row::judged("pages: requests without an answer", count(pages.failed), pages.failed == 0));
         rows.push(Row::new("pages: latency p99", millis(pages.latency.p99_us)));
     }
-    for outcome in Outcome::ALL {
-        let n = report.outcome(outcome);
-        if n > 0 {
-            let label = if outcome.is_refusal() {
-                format!("refused: {}", outcome.label())
-            } else {
-                format!("presses: {}", outcome.label())
-            };
-            rows.push(Row::new(label, count(n)));
-        }
-    }
+    rows.extend(outcome_rows(report));
     for (label, n) in [("dropped connections", report.drops), ("retries", report.retries)] {
         if n > 0 {
             rows.push(Row::new(label, count(n)));
@@ -159,6 +149,19 @@ fn rows(report: &Report) -> Vec<Row> {
         rows.push(Row::new("server memory", value));
     }
     rows
+}
+
+/// Counts the answers. The row `won` counts each coupon once.
+fn outcome_rows(report: &Report) -> Vec<Row> {
+    let mut counts = Vec::new();
+    for outcome in Outcome::ALL {
+        let group = if outcome.is_refusal() { "refused" } else { "presses" };
+        let label = format!("{group}: {}", outcome.label());
+        let repeated = if outcome == Outcome::Won { report.repeated_won } else { 0 };
+        counts.push((label, report.outcome(outcome).saturating_sub(repeated)));
+        counts.push(("presses: 201 again, same coupon".to_owned(), repeated));
+    }
+    counts.into_iter().filter(|(_, n)| *n > 0).map(|(label, n)| Row::new(label, count(n))).collect()
 }
 
 fn paint(text: &str, mark: Mark, colour: bool) -> String {
@@ -194,7 +197,28 @@ pub fn bytes(n: u64) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::time::{Duration, Instant};
+
     use super::*;
+    use crate::tally::Tally;
+
+    #[test]
+    fn repeated_answers_for_one_coupon_are_no_further_wins() {
+        let mut total = Tally::new();
+        for ranks in [vec![1, 2, 2], vec![3, 1]] {
+            let mut thread = Tally::new();
+            ranks
+                .iter()
+                .for_each(|_| thread.record(Outcome::Won, Some(201), Duration::ZERO, Instant::now(), true));
+            thread.won_ranks = ranks;
+            total.merge(thread);
+        }
+        let mut report = Report::default();
+        report.fill_load(&total, Duration::ZERO);
+        assert_eq!((report.outcomes["won"], report.repeated_won), (5, 2));
+        let expected = [Row::new("presses: won", "3"), Row::new("presses: 201 again, same coupon", "2")];
+        assert_eq!(outcome_rows(&report), expected);
+    }
 
     #[test]
     fn numbers_have_separators_and_units() {

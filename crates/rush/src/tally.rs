@@ -62,6 +62,8 @@ pub(crate) struct Tally {
     pub(crate) statuses: BTreeMap<u16, u64>,
     /// Acknowledged wins.
     pub(crate) wins: Vec<Win>,
+    /// The rank in each answer `won`. Presses of one user at the same moment share this answer.
+    pub(crate) won_ranks: Vec<u32>,
     /// Number of presses that were sent at least once.
     pub(crate) pressed: u64,
     /// Number of retries.
@@ -89,6 +91,7 @@ impl Tally {
             verdicts: histogram(),
             statuses: BTreeMap::new(),
             wins: Vec::new(),
+            won_ranks: Vec::new(),
             pressed: 0,
             retries: 0,
             drops: 0,
@@ -133,6 +136,14 @@ impl Tally {
         self.by_outcome[outcome as usize].len()
     }
 
+    /// Number of answers `won` for a coupon that another one has named too.
+    pub(crate) fn count_repeated_wins(&self) -> u64 {
+        let mut ranks = self.won_ranks.clone();
+        ranks.sort_unstable();
+        ranks.dedup();
+        (self.won_ranks.len() - ranks.len()) as u64
+    }
+
     /// Adds the results of another thread.
     pub(crate) fn merge(&mut self, other: Tally) {
         for (mine, theirs) in self.by_outcome.iter_mut().zip(&other.by_outcome) {
@@ -143,6 +154,7 @@ impl Tally {
             *self.statuses.entry(status).or_default() += count;
         }
         self.wins.extend(other.wins);
+        self.won_ranks.extend(other.won_ranks);
         self.pressed += other.pressed;
         self.retries += other.retries;
         self.drops += other.drops;
