@@ -4,6 +4,7 @@ use std::{
     borrow::Cow,
     collections::{HashMap, HashSet, hash_map::Entry},
     sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
 };
 
 use dibs_client::{
@@ -11,7 +12,10 @@ use dibs_client::{
     TopicDescription, batch::Header, partition_for_key,
 };
 use serde_json::Value;
-use tokio::time::Instant;
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep},
+};
 
 use crate::{
     Event,
@@ -23,6 +27,8 @@ use crate::{
 const AGGREGATE_TYPE: &str = "{aggregatetype}";
 /// Size in bytes at which a batch is full. Larger batches cost less per event.
 const BATCH_BYTES: usize = 256 << 10;
+/// Time between two checks whether the topics of a slow delivery still exist.
+const TOPIC_CHECK: Duration = Duration::from_secs(1);
 
 /// What the key of a record is. It selects the partition, so events with the same key stay in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -93,6 +99,8 @@ pub struct KafkaTarget {
     topic: String,
     key: RecordKey,
     producers: HashMap<String, TopicProducer>,
+    /// The topics of the producers, as they were found. A delivery adds to them while [`find_deleted`] reads them.
+    topics: watch::Sender<Vec<TopicDescription>>,
 }
 
 /// Sends to one topic.
@@ -130,7 +138,15 @@ impl KafkaTarget {
             config.max_in_flight = 1;
         }
         let topic = topic.to_owned();
-        Ok(KafkaTarget { connection, cluster: None, config, topic, key, producers: HashMap::new() })
+        Ok(KafkaTarget {
+            connection,
+            cluster: None,
+            config,
+            topic,
+            key,
+            producers: HashMap::new(),
+            topics: watch::Sender::default(),
+        })
     }
 
     /// Creates the topic if it has a fixed name, so that consumers can wait for the first event.
@@ -157,26 +173,35 @@ impl KafkaTarget {
         is_lost: &AtomicBool,
     ) -> Delivered {
         let mut outcomes = vec![Outcome::Skipped; events.len()];
-        let failure = match self.try_deliver(events, source, is_lost, &mut outcomes).await {
-            Ok(()) => None,
-            Err(error) => {
-                // The producers may still have events of this call.
-                self.producers.clear();
-                Some(Failure { reason: error.to_string(), retry_after: None })
+        let reason = match self.cluster().await {
+            Ok(cluster) => {
+                let deleted = find_deleted(&cluster, self.topics.subscribe());
+                tokio::select! {
+                    result = self.try_deliver(&cluster, events, source, is_lost, &mut outcomes) => {
+                        result.err().map(|error| error.to_string())
+                    }
+                    topic = deleted => Some(format!("the topic {topic} was deleted")),
+                }
             }
+            Err(error) => Some(error.to_string()),
         };
-        Delivered { outcomes, failure }
+        if reason.is_some() {
+            // The producers may still have events of this call. A new one creates its topic.
+            self.producers.clear();
+            self.topics.send_replace(Vec::new());
+        }
+        Delivered { outcomes, failure: reason.map(|reason| Failure { reason, retry_after: None }) }
     }
 
     /// Fails if the cluster takes no events now.
     async fn try_deliver(
         &mut self,
+        cluster: &Cluster,
         events: &[Event],
         source: &str,
         is_lost: &AtomicBool,
         outcomes: &mut [Outcome],
     ) -> Result<(), ClientError> {
-        let cluster = self.cluster().await?;
         // Aggregates whose later events must wait.
         let mut refused = HashSet::new();
         let mut left: Vec<usize> = (0..events.len()).collect();
@@ -186,7 +211,7 @@ impl KafkaTarget {
                 if refused.contains(&*event.aggregate) {
                     continue;
                 }
-                match self.push(&cluster, index, event, source).await {
+                match self.push(cluster, index, event, source).await {
                     Ok(()) => {}
                     Err(error) if is_of_event(&error) => {
                         refused.insert(&*event.aggregate);
@@ -239,6 +264,7 @@ impl KafkaTarget {
                 let topic = find_or_create(cluster, entry.key()).await?;
                 let producer = Producer::new(cluster.clone(), &topic, self.config.clone());
                 let partitions = topic.partitions.iter().map(|_| Pushed::default()).collect();
+                self.topics.send_modify(|topics| topics.push(topic));
                 entry.insert(TopicProducer { producer, partitions })
             }
         };
@@ -285,6 +311,21 @@ impl TopicProducer {
 
 fn header<'a>(name: &'a str, value: &'a str) -> Header<'a> {
     Header { name, value: Some(value.as_bytes()) }
+}
+
+/// Waits until one of these topics is deleted, and returns its name. A producer would wait for it until `delivery.timeout.ms`.
+async fn find_deleted(cluster: &Cluster, topics: watch::Receiver<Vec<TopicDescription>>) -> String {
+    loop {
+        sleep(TOPIC_CHECK).await;
+        let topics = topics.borrow().clone();
+        for topic in topics {
+            // The producer reports a cluster that does not answer.
+            let found = cluster.find_topic(&topic.name).await;
+            if found.is_ok_and(|found| found.is_none_or(|found| found.id != topic.id)) {
+                return topic.name;
+            }
+        }
+    }
 }
 
 async fn find_or_create(cluster: &Cluster, name: &str) -> Result<TopicDescription, ClientError> {

@@ -33,6 +33,8 @@ const MAX_REFUSED: usize = 10_000;
 const PAUSE_IF_REFUSED: Duration = Duration::from_secs(60);
 /// How long a delivery may go on after the relay was told to stop.
 const GRACE: Duration = Duration::from_secs(5);
+/// A delivery to Kafka counts as failing after this time. The client itself retries for minutes.
+const SLOW_DELIVERY: Duration = Duration::from_secs(1);
 /// A target that fails for so long is reported as an error.
 const PATIENCE: Duration = Duration::from_secs(15 * 60);
 
@@ -267,8 +269,13 @@ impl Relay {
     ) -> (Delivered, Result<Vec<Event>, RelayError>) {
         let (published, delivered, name) = (&mut self.published, Notify::new(), source.name().to_owned());
         let is_lost = Arc::new(AtomicBool::new(false));
+        // A webhook reports each failure at once, and a batch may take long without one.
+        let retries_silently = matches!(self.target, Target::Kafka(_));
+        let began = Instant::now();
+        let failing = &mut self.failing;
         let delivering = async {
             let outcomes = tokio::select! {
+                outcomes = report_wait(failing, began), if retries_silently => outcomes,
                 outcomes = self.target.deliver(batch, &name, &is_lost) => outcomes,
                 () = grace_is_over(stop) => Delivered {
                     outcomes: vec![Outcome::Skipped; batch.len()],
@@ -335,6 +342,15 @@ impl Relay {
         source.delete(&self.published).await?;
         self.published.clear();
         Ok(())
+    }
+}
+
+/// Counts a delivery that takes long as a failure of the target. Never returns.
+async fn report_wait(failing: &mut Option<(Instant, u32)>, began: Instant) -> Delivered {
+    loop {
+        sleep(SLOW_DELIVERY).await;
+        let (since, _) = failing.get_or_insert((began, 0));
+        gauge!("dibs_relay_failing_seconds").set(since.elapsed().as_secs_f64());
     }
 }
 

@@ -198,3 +198,27 @@ fn events_use_the_outbox_only_while_their_topic_refuses_them() {
     assert_eq!([3, 4].map(|n| header(&events[n], "ce_type")), ["issued", "cancelled"]);
     assert_eq!(header(&events[2], "ce_source"), header(&events[3], "ce_source"));
 }
+
+#[test]
+fn a_deleted_topic_shows_in_a_metric_and_is_created_again() {
+    // With a placeholder in the name, the relay publishes all events.
+    let mut server = Server::start(&["--kafka-listen", "127.0.0.1:0", "--events", "dibs.{aggregatetype}s"]);
+    let (api, kafka) = (Api::new(&server.address), server.kafka_address());
+    let wait_for_metric = |name: &str, is_reached: fn(f64) -> bool| {
+        wait_until(name, || {
+            let metrics = api.get_as_admin("/metrics");
+            let value = metrics.text().lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok());
+            value.filter(|value| is_reached(*value))
+        })
+    };
+    api.post("/v1/campaigns", &json!({"id": "e", "stock": 5})).expect_status(201);
+    api.claim("e", "ann").expect_status(201);
+    wait_for_metric("dibs_relay_events_total", |events| events >= 3.0);
+    let deleted = run_dibs(&["topic", "delete", "--topic", "dibs.coupons", "--bootstrap-server", &kafka]);
+    assert!(deleted.status.success());
+    api.claim("e", "bob").expect_status(201);
+    wait_for_metric("dibs_relay_failing_seconds", |seconds| seconds > 0.0);
+    wait_for_metric("dibs_relay_failing_seconds", |seconds| seconds == 0.0);
+    assert_eq!(read_events(&kafka, 1)[0]["key"], "bob");
+    assert!(server.log().contains("the topic dibs.coupons was deleted"));
+}
