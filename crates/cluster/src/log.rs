@@ -29,7 +29,7 @@ use crate::{
     intake::KafkaTopics,
     member,
     renewal::renew_if_outdated,
-    sender::{self, Outgoing, OutgoingHeader},
+    sender::{self, CommandQueue, Commands, Outgoing, OutgoingHeader},
     topics,
 };
 
@@ -50,7 +50,7 @@ pub struct KafkaLogConfig {
 /// The log in a Kafka cluster.
 pub struct KafkaLog {
     cluster: Cluster,
-    commands: mpsc::UnboundedSender<Outgoing>,
+    commands: Commands,
     writes: mpsc::UnboundedSender<Write>,
     ends: Ends,
     /// The pipeline, once it has started.
@@ -72,7 +72,7 @@ struct Node {
     claims: TopicDescription,
     /// The copies of `dibs.claims`. The deciders commit them.
     copies: Vec<Arc<PartitionLog>>,
-    commands: mpsc::UnboundedReceiver<Outgoing>,
+    commands: CommandQueue,
     attached: mpsc::UnboundedReceiver<Arc<Flow>>,
     /// For the tasks that run before the pipeline.
     flow: Rc<OnceCell<Arc<Flow>>>,
@@ -144,7 +144,7 @@ impl RemoteLog for KafkaLog {
         let header = |h: &Header<'_>| OutgoingHeader { name: h.name.into(), value: h.value.map(Into::into) };
         let headers = headers.iter().map(header).collect();
         let record = Outgoing { partition, key: key.into(), value: value.into(), headers };
-        self.commands.send(record).map_err(|_| AppendError::Closed)
+        self.commands.add(record)
     }
 
     fn write(&self, topic: &str, partition: u32, batch: Vec<u8>) -> Result<(), String> {
@@ -182,7 +182,7 @@ async fn connect(store: &Store, config: KafkaLogConfig) -> Result<(KafkaLog, Nod
         copied = copied(&ends, &others) => copied?,
         _ = copying => return Err(ClusterError::Copy("it cannot follow the cluster. Start the node again".into())),
     }
-    let (commands, outgoing) = mpsc::unbounded_channel();
+    let (commands, outgoing) = sender::queue();
     let (writes, batches) = mpsc::unbounded_channel();
     spawn_local(write_batches(cluster.clone(), others, batches));
     let (pipeline, attached) = mpsc::unbounded_channel();
@@ -285,6 +285,7 @@ impl Node {
             return flow.fail(error.to_string());
         }
         let copier = Copier::new(&self.cluster, self.copies);
+        let abandon = || flow.partitions().iter().for_each(|partition| partition.abandon());
         let copying = async {
             // The deciders commit what was appended.
             if let Stop::Failed(error) = copier.run(|_| {}).await {
@@ -293,12 +294,12 @@ impl Node {
             self.is_outdated.send_replace(true);
             // No verdict will arrive, and waiting callers would delay the renewal.
             loop {
-                flow.partitions().iter().for_each(|partition| partition.abandon());
+                abandon();
                 sleep(ABANDON_INTERVAL).await;
             }
         };
         let sending = async {
-            if let Err(error) = sender::send(&self.cluster, &self.claims, self.commands, flow.clone()).await {
+            if let Err(error) = sender::send(&self.cluster, &self.claims, self.commands, &abandon).await {
                 flow.fail(error.to_string());
             }
         };

@@ -1,11 +1,16 @@
 //! Sends commands to `dibs.claims`, in order for each partition.
+//!
+//! No command overtakes a lost one. The claims of an intake topic depend on this, because they are sent again from the lost one on.
 
-use std::sync::Arc;
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
 
 use dibs_client::{
     Cluster, Producer, ProducerConfig, ProducerRecord, Properties, TopicDescription, batch::Header,
 };
-use dibs_flow::Flow;
+use dibs_log::AppendError;
 use tokio::{
     sync::mpsc,
     time::{Duration, Instant, sleep},
@@ -33,22 +38,65 @@ pub(crate) struct OutgoingHeader {
     pub(crate) value: Option<Box<[u8]>>,
 }
 
-/// Sends records until nobody can add any more.
+/// Takes the records to send.
+pub(crate) struct Commands {
+    records: mpsc::UnboundedSender<Outgoing>,
+    is_discarding: Arc<AtomicBool>,
+}
+
+/// The records that wait for the producer.
+pub(crate) struct CommandQueue {
+    records: mpsc::UnboundedReceiver<Outgoing>,
+    is_discarding: Arc<AtomicBool>,
+}
+
+/// Returns both ends of an empty queue.
+pub(crate) fn queue() -> (Commands, CommandQueue) {
+    let (sender, receiver) = mpsc::unbounded_channel();
+    let is_discarding = Arc::new(AtomicBool::new(false));
+    (
+        Commands { records: sender, is_discarding: is_discarding.clone() },
+        CommandQueue { records: receiver, is_discarding },
+    )
+}
+
+impl Commands {
+    /// Adds a record. The caller holds the lock of its partition's intake.
+    pub(crate) fn add(&self, record: Outgoing) -> Result<(), AppendError> {
+        if self.is_discarding.load(Ordering::SeqCst) {
+            return Err(AppendError::Unavailable);
+        }
+        self.records.send(record).map_err(|_| AppendError::Closed)
+    }
+}
+
+impl CommandQueue {
+    /// Drops exactly the records whose callers `abandon` has told. It takes the lock of each intake, so no record arrives after it.
+    fn discard(&mut self, abandon: &dyn Fn()) {
+        self.is_discarding.store(true, Ordering::SeqCst);
+        abandon();
+        while self.records.try_recv().is_ok() {}
+        self.is_discarding.store(false, Ordering::SeqCst);
+    }
+}
+
+/// Sends records until nobody can add any more. `abandon` tells the callers of all partitions that their outcome is unknown.
 pub(crate) async fn send(
     cluster: &Cluster,
     topic: &TopicDescription,
-    mut records: mpsc::UnboundedReceiver<Outgoing>,
-    flow: Arc<Flow>,
+    mut queue: CommandQueue,
+    abandon: &dyn Fn(),
 ) -> Result<(), ClusterError> {
-    let config = ProducerConfig::new(&mut Properties::parse(SETTINGS))?;
-    let mut producer = Producer::new(cluster.clone(), topic, config);
+    let config =
+        ProducerConfig { holds_back: true, ..ProducerConfig::new(&mut Properties::parse(SETTINGS))? };
+    let mut producer = Producer::new(cluster.clone(), topic, config.clone());
     loop {
         let step = tokio::select! {
             biased;
-            record = records.recv(), if producer.has_room() => {
+            record = queue.records.recv(), if producer.has_room() => {
                 let Some(record) = record else { return Ok(()) };
                 push(&mut producer, &record);
-                while producer.has_room() && let Ok(record) = records.try_recv() {
+                while producer.has_room() && let Ok(record) = queue.records.try_recv() {
                     push(&mut producer, &record);
                 }
                 producer.turn().await
@@ -59,11 +107,12 @@ pub(crate) async fn send(
             tracing::warn!(%error, "the log cannot be written, trying again");
             sleep(RETRY).await;
         }
-        for delivery in producer.take_deliveries() {
-            if let Err(error) = delivery.outcome {
-                tracing::warn!(partition = delivery.partition, %error, "commands may be lost");
-                flow.partitions()[delivery.partition as usize].abandon();
-            }
+        let mut deliveries = producer.take_deliveries().into_iter();
+        if let Some((partition, error)) = deliveries.find_map(|d| Some((d.partition, d.outcome.err()?))) {
+            tracing::warn!(partition, %error, "commands may be lost");
+            // A producer cannot drop the records of one partition.
+            producer = Producer::new(cluster.clone(), topic, config.clone());
+            queue.discard(abandon);
         }
     }
 }
@@ -81,4 +130,62 @@ fn push(producer: &mut Producer, record: &Outgoing) {
         at: Instant::now(),
     });
     pushed.expect("a command is small, and its partition exists");
+}
+
+#[cfg(test)]
+mod tests {
+    use dibs_broker::{Broker, BrokerConfig};
+    use dibs_client::ClientConfig;
+    use dibs_flow::CLAIMS_TOPIC;
+    use dibs_log::{
+        MemoryStorage, Store, StoreConfig,
+        records::{Isolation, RecordReader},
+    };
+    use tokio::sync::Notify;
+
+    use super::*;
+
+    fn record(value: &[u8]) -> Outgoing {
+        Outgoing { partition: 0, key: (*b"c").into(), value: value.into(), headers: Vec::new() }
+    }
+
+    #[tokio::test]
+    async fn no_command_overtakes_one_that_the_broker_has_refused() {
+        let store = Arc::new(Store::open(Arc::new(MemoryStorage::new(1)), StoreConfig::default()).unwrap());
+        store
+            .create_topic_with(CLAIMS_TOPIC, 1, [("max.message.bytes".into(), "1000".into())].into())
+            .unwrap();
+        let broker = Broker::start(store.clone(), BrokerConfig::in_process()).await.unwrap();
+        let in_process = broker.in_process();
+        let cluster = Cluster::connect(ClientConfig::in_process(move || in_process.connect())).await.unwrap();
+        let topic = cluster.topic(CLAIMS_TOPIC, false).await.unwrap();
+        let log = store.partition(CLAIMS_TOPIC, 0).unwrap();
+
+        let ((commands, queue), abandoned) = (queue(), Notify::new());
+        for value in [&b"first"[..], &[b'x'; 2_000], b"in the producer"] {
+            commands.add(record(value)).unwrap();
+        }
+        let abandon = || {
+            assert!(matches!(commands.add(record(b"meanwhile")), Err(AppendError::Unavailable)));
+            // This caller had passed the check, and was still holding the lock of the intake.
+            commands.records.send(record(b"in the queue")).unwrap();
+            abandoned.notify_one();
+        };
+        let repeat = async {
+            abandoned.notified().await;
+            commands.add(record(b"repeated")).unwrap();
+            log.committed(1).await;
+        };
+        tokio::select! {
+            _ = send(&cluster, &topic, queue, &abandon) => panic!("the sender has ended"),
+            () = repeat => {}
+            () = sleep(Duration::from_secs(120)) => panic!("the repeated command has not arrived"),
+        }
+        let mut values = Vec::new();
+        let mut reader = RecordReader::new(log, 0, Isolation::All);
+        reader
+            .pass_all(|entry| values.push(String::from_utf8_lossy(entry.value.unwrap()).into_owned()))
+            .unwrap();
+        assert_eq!(values, ["first", "repeated"]);
+    }
 }

@@ -88,6 +88,8 @@ pub(crate) struct Intake {
     limit: usize,
     /// Since when no command was decided although there are some, or although the last ones were abandoned.
     silent_since: Option<Instant>,
+    /// Number of commands whose callers were told that the outcome is unknown.
+    abandoned: u64,
 }
 
 impl Intake {
@@ -101,12 +103,18 @@ impl Intake {
             hasher: foldhash::fast::RandomState::default(),
             limit,
             silent_since: None,
+            abandoned: 0,
         }
     }
 
     /// See the field.
     pub(crate) fn silent_since(&self) -> Option<Instant> {
         self.silent_since
+    }
+
+    /// See the field. While it stays the same, a new command follows all earlier ones in the log.
+    pub(crate) fn abandoned(&self) -> u64 {
+        self.abandoned
     }
 
     /// Notes that a command was decided, or that there is none whose answer could end the silence.
@@ -225,6 +233,7 @@ impl Intake {
     }
 
     fn abandon_first(&mut self) {
+        self.abandoned += 1;
         for reply in self.pop().into_iter().flat_map(|pending| pending.replies) {
             // A caller that has gone away does not mind.
             let _ = reply.send(Err(CommandError::Unknown));

@@ -8,7 +8,7 @@ use dibs_flow::{CLAIMS_TOPIC, Clock, Flow, FlowConfig, Issuer, LocalTopics, Thro
 use dibs_keys::Secret;
 use dibs_ledger::{Ledger, SqliteLedger};
 use dibs_log::{
-    Marker, MemoryStorage, Origin, PartitionLog, Store, StoreConfig,
+    Call, Marker, MemoryStorage, Origin, PartitionLog, Store, StoreConfig,
     batch::{BatchBuilder, Batches, HEADER_BYTES, Header, MAX_UNPACKED_BYTES},
 };
 use dibs_model::{CampaignSpec, Command, IntakeFormat, IntakeTopic, Timestamp, Verdict};
@@ -378,5 +378,41 @@ async fn records_from_before_the_opening_are_claims_only_on_request() {
     assert_eq!(winners(&flow, "created"), ["park", "choi", "han", "jung", "yoon", "lim"]);
     stop.send_replace(true);
     task.await.unwrap();
+    flow.stop().await;
+}
+
+/// The feeder has thousands of claims in flight, and appends more while a commit fails.
+#[tokio::test(flavor = "multi_thread")]
+async fn records_of_an_intake_topic_keep_their_order_while_the_disk_is_full_for_a_moment() {
+    const USERS: u32 = 12_000;
+    const ENOSPC: i32 = 28;
+    let storage = MemoryStorage::new(1);
+    let flow = start(&storage);
+    let intake = IntakeTopic { topic: "users".into(), format: IntakeFormat::String, since_opening: false };
+    create(&flow, "c", USERS.into(), Some(intake)).await;
+    flow.store().create_topic("users", 1).unwrap();
+    let users: Vec<String> = (1..=USERS).map(|n| n.to_string()).collect();
+    let topic = flow.store().partition("users", 0).unwrap();
+    for users in users.chunks(100) {
+        let records: Vec<KeyValue<'_>> = users.iter().map(|user| (None, Some(user.as_bytes()))).collect();
+        topic.append_batch(&batch(0, &records)).unwrap();
+    }
+    topic.commit(1).unwrap();
+    for nth in [2, 4, 6] {
+        storage.fail(Call::Write, nth, 1, ENOSPC);
+    }
+
+    let (stop, task) = start_feed(&flow);
+    let partition = flow.partition("c");
+    wait_until_decided(&flow, "c", 1 + u64::from(USERS)).await;
+    stop.send_replace(true);
+    task.await.unwrap();
+    assert!(partition.log().failures() > 0);
+    let out_of_order = {
+        let state = partition.state();
+        let winner = |rank| state.campaign("c").unwrap().win_by_rank(rank).unwrap().user;
+        (1..=USERS).find(|rank| winner(*rank) != rank.to_string())
+    };
+    assert_eq!(out_of_order, None);
     flow.stop().await;
 }

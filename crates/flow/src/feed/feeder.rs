@@ -1,4 +1,6 @@
 //! Submits the claims of one partition of an intake topic.
+//!
+//! Many claims are in flight at once. If one of them is lost or meets a pause, no later one may be appended before it is repeated.
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
@@ -9,7 +11,12 @@ use super::{
     IntakePartition, blocking,
     source::{Press, Source},
 };
-use crate::{flow::Flow, intake::Waiter, partition::Submitted};
+use crate::{
+    flow::Flow,
+    gate::Gate,
+    intake::Waiter,
+    partition::{Partition, Submitted},
+};
 
 /// Claims of one partition of a topic that are in flight, at most.
 const IN_FLIGHT: usize = 4_096;
@@ -31,6 +38,9 @@ pub(super) struct Feeder {
     unsubmitted: VecDeque<Press>,
     /// Submitted and not answered, in the topic's order.
     unanswered: VecDeque<(Press, Waiter)>,
+    /// The intake's count of abandoned commands, from before the first unanswered claim.
+    abandoned: u64,
+    scratch: Vec<u8>,
 }
 
 /// A step failed, and may succeed later.
@@ -47,6 +57,8 @@ impl Feeder {
             position: None,
             unsubmitted: VecDeque::new(),
             unanswered: VecDeque::new(),
+            abandoned: 0,
+            scratch: Vec::new(),
         }
     }
 
@@ -106,27 +118,64 @@ impl Feeder {
 
     /// Submits the next claim. If that fails, the claim stays the next one.
     async fn submit_next(&mut self) -> Result<(), Retry> {
-        let Some(press) = self.unsubmitted.pop_front() else { return Ok(()) };
-        let campaign = self.campaign.as_str();
-        let request = format!("{}-{}", self.number, press.offset);
-        let partition = self.flow.partition(campaign).clone();
-        match partition.submit(campaign, &press.user, &request, "").await {
-            Ok(Submitted::Appended(waiter)) => self.unanswered.push_back((press, waiter)),
-            // Nobody presses again for this user, so the claim waits for the end of the pause.
-            Ok(Submitted::Refused(Verdict::Paused)) | Err(_) => {
-                self.unsubmitted.push_front(press);
-                return Err(Retry);
+        let Some(press) = self.unsubmitted.front() else { return Ok(()) };
+        let (user, request) = (press.user.clone(), format!("{}-{}", self.number, press.offset));
+        let partition = self.flow.partition(self.campaign.as_str()).clone();
+        let submitted = match self.submit_behind_unanswered(&partition, &user, &request) {
+            Some(submitted) => submitted,
+            None => {
+                self.settle(0).await?;
+                self.abandoned = partition.intake().abandoned();
+                partition.submit(self.campaign.as_str(), &user, &request, "").await.map_err(|_| Retry)?
             }
+        };
+        match submitted {
+            // Nobody presses again for this user, so the claim waits for the end of the pause.
+            Submitted::Refused(Verdict::Paused) => return Err(Retry),
             // Decided before, too early or too late, as for any user who presses.
-            Ok(Submitted::Refused(_)) => {}
+            Submitted::Refused(_) => drop(self.unsubmitted.pop_front()),
+            Submitted::Appended(waiter) => {
+                self.unanswered.extend(self.unsubmitted.pop_front().map(|press| (press, waiter)));
+            }
         }
         Ok(())
     }
 
-    /// Waits until at most `most` claims are unanswered. If an outcome is unknown, or the campaign was paused, the claims
-    /// from there on are submitted again.
+    /// Submits a claim while earlier ones are in flight. `None` if it needs their answers first, or if there are none.
+    fn submit_behind_unanswered(
+        &mut self,
+        partition: &Partition,
+        user: &str,
+        request: &str,
+    ) -> Option<Submitted> {
+        if self.unanswered.is_empty() {
+            return None;
+        }
+        match partition.peek(self.campaign.as_str(), user, request) {
+            Gate::Admit => {
+                // One lock covers the check and the append, so that no commit can fail between them.
+                let mut intake = partition.intake();
+                if intake.abandoned() != self.abandoned {
+                    return None;
+                }
+                let campaign = self.campaign.as_str().into();
+                intake.claim(&mut self.scratch, &campaign, user, request, "").ok().map(Submitted::Appended)
+            }
+            // In a cluster, a refusal needs the end of the log.
+            Gate::Refuse(verdict) if verdict != Verdict::Paused && partition.cluster.is_none() => {
+                partition.counters.refused(verdict);
+                Some(Submitted::Refused(verdict))
+            }
+            Gate::Refuse(_) | Gate::Wait => None,
+        }
+    }
+
+    /// Takes the answers that have arrived, and waits until at most `most` claims are unanswered. If an outcome is unknown, or the
+    /// campaign was paused, the claims from there on are submitted again.
     async fn settle(&mut self, most: usize) -> Result<(), Retry> {
-        while self.unanswered.len() > most {
+        while self.unanswered.len() > most
+            || self.unanswered.front().is_some_and(|(_, waiter)| !waiter.is_empty())
+        {
             let Some((press, waiter)) = self.unanswered.pop_front() else { break };
             let answer = self.flow.partition(self.campaign.as_str()).answer(waiter).await;
             if !answer.is_ok_and(|answer| answer.verdict != Verdict::Paused) {
