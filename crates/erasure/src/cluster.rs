@@ -6,14 +6,14 @@ mod partitions;
 mod segments;
 mod session;
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use anyhow::{Context, bail, ensure};
 use dibs_client::{ClientConfig, TopicDescription, TopicPartition, batch::Record};
 use dibs_cluster::{HISTORY_TOPIC, HistoryWriter, Replaced};
 use dibs_dead_letters::{Handled, is_dead_letter_topic};
 use dibs_decide::State;
-use dibs_flow::{CLAIMS_TOPIC, CODES_TOPIC, SETTINGS_TOPIC, now};
+use dibs_flow::{CLAIMS_TOPIC, CODES_TOPIC, Flow, SETTINGS_TOPIC, now};
 use dibs_ledger::{AnyLedger, Ledger, LedgerError};
 use dibs_log::batch::DEAD_LETTER_SUFFIX;
 use dibs_model::{Offset, Timestamp};
@@ -22,16 +22,18 @@ use dibs_saga::{
     SAGAS_TOPIC, TextPlace,
     runtime::{SNAPSHOTS_TOPIC, replace_texts},
 };
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{LocalBoxFuture, try_join_all};
 use tokio::time::{Instant, sleep};
 
 use self::partitions::{Edit, Truncation};
 pub use self::session::ClusterErasure;
 use crate::{
-    eraser::Eraser,
+    eraser::{Eraser, UNCHANGED},
+    files,
     records::Erasure,
-    report::{Erased, RecordCounts, Report},
+    report::{Erased, RecordCounts, Remarks, Report},
     request::{QUIET_MINUTES, Request},
+    survey::Survey,
     topics::Converter,
 };
 
@@ -39,6 +41,8 @@ use crate::{
 const STALL_TIMEOUT: Duration = Duration::from_secs(600);
 /// Time between two questions to the ledger.
 const INTERVAL: Duration = Duration::from_millis(100);
+/// Cancellations that are in flight at once.
+const CANCELLATIONS_AT_ONCE: usize = 1_000;
 
 /// What a node knows about its cluster.
 #[derive(Clone)]
@@ -56,6 +60,8 @@ struct Topics {
     sagas: Vec<TopicDescription>,
     /// Topics with consumers, to which a copy would be a second event.
     events: Vec<TopicDescription>,
+    /// Topics without users, which are only searched.
+    settings: Vec<TopicDescription>,
 }
 
 impl Topics {
@@ -64,12 +70,14 @@ impl Topics {
         events: Option<&str>,
         truncated: &[String],
     ) -> anyhow::Result<Topics> {
-        let mut topics = Topics { letters: vec![], presses: vec![], sagas: vec![], events: vec![] };
+        let mut topics =
+            Topics { letters: vec![], presses: vec![], sagas: vec![], events: vec![], settings: vec![] };
         for topic in cluster.cluster().topics(None, false).await?.into_iter().flatten() {
             let original = topic.name.strip_suffix(DEAD_LETTER_SUFFIX).unwrap_or(&topic.name);
             let is_own = topic.name.starts_with("dibs.") || events == Some(original);
             match &*topic.name {
-                CLAIMS_TOPIC | HISTORY_TOPIC | CODES_TOPIC | SETTINGS_TOPIC => {}
+                CLAIMS_TOPIC | HISTORY_TOPIC => {}
+                CODES_TOPIC | SETTINGS_TOPIC => topics.settings.push(topic),
                 PRESSES_TOPIC => topics.presses.push(topic),
                 SAGAS_TOPIC | SNAPSHOTS_TOPIC => topics.sagas.push(topic),
                 name if is_own && is_dead_letter_topic(name) => topics.letters.push(topic),
@@ -92,11 +100,10 @@ fn partitions(topics: &[TopicDescription]) -> impl Iterator<Item = TopicPartitio
 pub fn erase_in_cluster<'a>(
     settings: ClusterSettings,
     eraser: &'a Eraser,
-    erasure: &'a Erasure,
+    flow: Arc<Flow>,
     request: &'a Request,
 ) -> LocalBoxFuture<'a, anyhow::Result<Erased>> {
     Box::pin(async move {
-        const UNCHANGED: &str = "nothing was erased";
         let mut cluster = ClusterErasure::connect(settings.client).await.context(UNCHANGED)?;
         let topics =
             Topics::find(&cluster, settings.events.as_deref(), &request.truncate).await.context(UNCHANGED)?;
@@ -105,9 +112,10 @@ pub fn erase_in_cluster<'a>(
                 let own = [&topics.letters[..], &topics.presses, &topics.sagas].concat();
                 cluster.begin(&own).await.context(UNCHANGED)?;
             }
-            let steps = Steps { cluster: &cluster, eraser, erasure, request, report: Report::new() };
-            steps
-                .run(&topics)
+            let (survey, cancelled) = survey_and_cancel(flow, request).await.context(UNCHANGED)?;
+            let (erasure, report, remarks) = (&Erasure::new(survey), Report::new(), Remarks::default());
+            Steps { cluster: &cluster, eraser, erasure, request, report, remarks }
+                .run(&topics, cancelled)
                 .await
                 .context("the erasure is not finished. Remove this cause, and run it again")
         };
@@ -117,16 +125,40 @@ pub fn erase_in_cluster<'a>(
     })
 }
 
+/// Gives up the places and reservations of the selected users. Returns the survey after that, and their number.
+async fn survey_and_cancel(flow: Arc<Flow>, request: &Request) -> anyhow::Result<(Survey, usize)> {
+    let survey = async || {
+        flow.catch_up(None).await?;
+        // On another thread, because this one sends the heartbeats that exclude other erasures.
+        let (store, request) = (flow.store().clone(), request.clone());
+        tokio::task::spawn_blocking(move || Survey::of(&store, &request)).await?
+    };
+    let first = survey().await?;
+    let cancelled = first.cancellations.len();
+    if request.dry_run || cancelled == 0 {
+        return Ok((first, cancelled));
+    }
+    // Commands of a group may be appended in any order, so places and reservations never share one.
+    let kinds = first.cancellations.chunk_by(|a, b| a.is_of_reservation() == b.is_of_reservation());
+    for group in kinds.flat_map(|kind| kind.chunks(CANCELLATIONS_AT_ONCE)) {
+        let sent = group.iter().map(|c| flow.partition(&c.campaign).command(&c.campaign, &c.command, ""));
+        try_join_all(sent).await.context("cannot cancel the reservations and places of the users")?;
+    }
+    drop(first);
+    Ok((survey().await?, cancelled))
+}
+
 struct Steps<'a> {
     cluster: &'a ClusterErasure,
     eraser: &'a Eraser,
     erasure: &'a Erasure,
     request: &'a Request,
     report: Report,
+    remarks: Remarks,
 }
 
 impl<'a> Steps<'a> {
-    async fn run(mut self, topics: &Topics) -> anyhow::Result<Erased> {
+    async fn run(mut self, topics: &Topics, cancelled: usize) -> anyhow::Result<Erased> {
         // Before the log, because the nodes renew their copies of the dead letters with it.
         let with_letters = self.move_records(&topics.letters).await?;
         let converters = self.replace_log(&with_letters).await?;
@@ -134,7 +166,9 @@ impl<'a> Steps<'a> {
         drop(converters);
         self.move_records(&topics.presses).await?;
         self.replace_sagas(&topics.sagas).await?;
-        let mut result = self.eraser.describe(self.request, rows);
+        self.move_records(&topics.settings).await?;
+        files::report_others(&self.eraser.folder, None, &self.erasure.search, &mut self.report)?;
+        let mut result = self.eraser.describe(self.request, rows, cancelled);
         for partition in partitions(&topics.events) {
             if let Some(group) = self.truncate(&partition).await? {
                 result += &format!(
@@ -142,6 +176,7 @@ impl<'a> Steps<'a> {
                 );
             }
         }
+        result += &self.remarks.describe(&self.erasure.survey);
         Ok(Erased { report: self.report, result })
     }
 
@@ -151,6 +186,7 @@ impl<'a> Steps<'a> {
 
     fn add(&mut self, converter: &Converter<'_>) {
         converter.report.iter().for_each(|(topic, counts)| counts.add_to(&mut self.report, topic));
+        self.remarks.add(&converter.remarks);
     }
 
     /// Moves the records of the partitions that name a selected user. Returns these partitions.

@@ -1,7 +1,7 @@
 //! Erases users in a data folder that nothing else uses, and in the ledger.
 
 use std::{
-    fs::File,
+    fs::{self, File},
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -10,7 +10,7 @@ use anyhow::{Context, anyhow, bail};
 use dibs_audit::decide_log;
 use dibs_backup::Conversion;
 use dibs_decide::State;
-use dibs_flow::{CLAIMS_TOPIC, places};
+use dibs_flow::{CLAIMS_TOPIC, now, places};
 use dibs_ledger::{AnyLedger, Ledger, Renamer, ServerOptions};
 use dibs_log::{OpenError, Store};
 use dibs_model::alias::is_alias;
@@ -19,10 +19,18 @@ use dibs_sql::{Connection, DatabaseUrl};
 use futures_util::future::LocalBoxFuture;
 
 use crate::{
-    report::{Erased, Report},
+    files,
+    records::Erasure,
+    report::{Erased, RecordCounts, Report},
     request::Request,
+    survey::{Cancellation, Survey},
     topics::Converter,
 };
+
+/// Begins the message of an error before the first change of a record.
+pub(crate) const UNCHANGED: &str = "nothing was erased";
+/// File in the data folder that exists while free pages or the write-ahead log of an SQLite ledger may have erased ids.
+const OLD_PAGES_FILE: &str = "erasure.old-pages";
 
 /// Opens the log in a data folder, and locks the folder.
 pub type OpenLog = fn(&Path) -> anyhow::Result<Arc<Store>>;
@@ -77,54 +85,140 @@ impl Eraser {
         Ok(())
     }
 
+    /// The file of the ledger, if it is one.
+    pub(crate) fn ledger_file(&self) -> Option<&Path> {
+        match &self.url {
+            DatabaseUrl::Sqlite(file) => Some(file),
+            _ => None,
+        }
+    }
+
+    /// Refuses a ledger whose winners cannot be renamed now. After the commit of a conversion, such an error would prolong the pause.
+    pub fn check_writable(&self) -> LocalBoxFuture<'_, anyhow::Result<()>> {
+        Box::pin(async move {
+            self.ledger_file().map(files::check_room).transpose()?;
+            let checked = async {
+                let mut db = Connection::open(&self.url, self.password.as_deref()).await?;
+                anyhow::Ok(Renamer::check(&self.url, &mut db).await?)
+            };
+            checked.await.with_context(|| format!("the ledger {} cannot be changed", self.url))
+        })
+    }
+
     /// Erases in the folder and in the ledger. Fails if a process uses the folder.
     pub fn erase<'a>(&'a self, request: &'a Request) -> LocalBoxFuture<'a, anyhow::Result<Erased>> {
         Box::pin(async move {
             if !request.dry_run {
                 self.finish_interrupted().await?;
             }
-            let store = (self.open)(&self.folder).map_err(|error| match error.downcast_ref() {
+            let (store, survey, cancelled) = self.open_and_cancel(request).await?;
+            let conversion = Conversion::of(&self.folder);
+            let converted = self.convert(request, &store, &conversion, &Erasure::new(survey)).await;
+            let ended = if converted.is_ok() && !request.dry_run {
+                conversion.commit()
+            } else {
+                conversion.discard()
+            };
+            store.close()?;
+            ended?;
+            let (mut report, mut remarks) = converted.context(UNCHANGED)?;
+            let rows = if request.dry_run { 0 } else { self.finish(&conversion).await? };
+            if let Some(file) = self.ledger_file().filter(|_| !request.dry_run)
+                && let Err(error) = self.remove_old_pages().await
+            {
+                RecordCounts { erased: 0, left: 1 }.add_to(&mut report, &file.to_string_lossy());
+                remarks += &format!(
+                    "\nThe rows of {} are changed, but their old pages stay for now: {error:#}. A running server removes them as soon as it can.",
+                    file.display()
+                );
+            }
+            Ok(Erased { report, result: self.describe(request, rows, cancelled) + &remarks })
+        })
+    }
+
+    /// Opens the log, and gives up the places and reservations of the selected users. Also returns their number.
+    async fn open_and_cancel(&self, request: &Request) -> anyhow::Result<(Arc<Store>, Survey, usize)> {
+        let store = self.open_log()?;
+        let prepare = async {
+            let ledger = self.open_ledger().await?;
+            let checked = self.check_ledger(&store, &ledger).await;
+            ledger.close().await;
+            checked?;
+            let survey = Survey::of(&store, request)?;
+            if !request.dry_run {
+                self.check_writable().await?;
+                append(&store, &survey.cancellations)?;
+            }
+            anyhow::Ok(survey)
+        };
+        match prepare.await {
+            Ok(survey) if request.dry_run || survey.cancellations.is_empty() => {
+                let cancelled = survey.cancellations.len();
+                Ok((store, survey, cancelled))
+            }
+            prepared => {
+                // The conversion reads whole files, and only a closed log has no preallocated zeros.
+                store.close()?;
+                let cancelled = prepared.context(UNCHANGED)?.cancellations.len();
+                let store = self.open_log()?;
+                let survey = Survey::of(&store, request).inspect_err(|_| drop(store.close()));
+                Ok((store, survey.context(UNCHANGED)?, cancelled))
+            }
+        }
+    }
+
+    fn open_log(&self) -> anyhow::Result<Arc<Store>> {
+        (self.open)(&self.folder).map_err(|error| match error.downcast_ref() {
             Some(OpenError::Locked { .. }) => anyhow!(
                 "a process uses {} and does not answer. Run this in the server's container. Stop it first if that does not help",
                 self.folder.display()
             ),
             _ => error,
-        })?;
-            let conversion = Conversion::of(&self.folder);
-            let report = self.convert(request, &store, &conversion).await;
-            let ended =
-                if report.is_ok() && !request.dry_run { conversion.commit() } else { conversion.discard() };
-            store.close()?;
-            ended?;
-            let report = report.context("nothing was erased")?;
-            let rows = if request.dry_run { 0 } else { self.finish(&conversion).await? };
-            Ok(Erased { report, result: self.describe(request, rows) })
         })
     }
 
-    /// Tells people the result of an erasure that has changed this many rows.
-    pub(crate) fn describe(&self, request: &Request, rows: usize) -> String {
-        match request.dry_run {
-            true => "This was a dry run. Nothing was changed.".into(),
-            false => format!("Rows changed in {}: {rows}. Earlier backups still have the ids.", self.url),
+    /// Tells people the result of an erasure that has changed this many rows, and has cancelled this many claims.
+    pub(crate) fn describe(&self, request: &Request, rows: usize, cancelled: usize) -> String {
+        let (result, verb) = match request.dry_run {
+            true => ("This was a dry run. Nothing was changed.".into(), "to cancel"),
+            false => (
+                format!("Rows changed in {}: {rows}. Earlier backups still have the ids.", self.url),
+                "cancelled",
+            ),
+        };
+        match cancelled {
+            0 => result,
+            _ => format!("{result}\nReservations and places on waitlists {verb}: {cancelled}."),
         }
     }
 
-    /// Writes converted copies of the log files.
+    /// Writes converted copies of the log files. Returns the report, and remarks for people.
     async fn convert(
         &self,
         request: &Request,
         store: &Store,
         conversion: &Conversion,
-    ) -> anyhow::Result<Report> {
-        let ledger = self.open_ledger().await?;
-        let checked = self.check_ledger(store, &ledger).await;
-        ledger.close().await;
-        checked?;
-        let erasure = request.erasure(&decide_log(store)?.iter().collect::<Vec<_>>())?;
-        let mut converter = Converter::of_folder(store, &erasure)?;
+        erasure: &Erasure,
+    ) -> anyhow::Result<(Report, String)> {
+        let mut converter = Converter::of_folder(store, erasure)?;
         conversion.prepare(&mut |topic, partition, batch| converter.convert(topic, partition, batch))?;
-        Ok(converter.report)
+        files::report_others(&self.folder, self.ledger_file(), &erasure.search, &mut converter.report)?;
+        if !request.dry_run {
+            // Again, because the copies have taken time and room.
+            self.check_writable().await?;
+        }
+        Ok((converter.report, converter.remarks.describe(&erasure.survey)))
+    }
+
+    /// Removes the old pages that an erasure has left in an SQLite ledger, if there are any. Blocks. A server may use the ledger meanwhile.
+    pub fn remove_old_pages(&self) -> LocalBoxFuture<'_, anyhow::Result<()>> {
+        Box::pin(async move {
+            let mark = self.folder.join(OLD_PAGES_FILE);
+            let Some(file) = self.ledger_file().filter(|_| mark.exists()) else { return Ok(()) };
+            files::check_room(file)?;
+            Renamer::remove_old_pages(&mut Connection::open(&self.url, None).await?).await?;
+            Ok(fs::remove_file(mark)?)
+        })
     }
 
     /// Finishes an erasure that was committed and then interrupted, if there is one.
@@ -134,6 +228,9 @@ impl Eraser {
             if conversion.is_committed() {
                 tracing::warn!("finishing an interrupted erasure");
                 self.finish(&conversion).await?;
+                if let Err(error) = self.remove_old_pages().await {
+                    tracing::warn!("old pages of the ledger still have erased ids: {error:#}");
+                }
             }
             Ok(())
         })
@@ -159,6 +256,9 @@ impl Eraser {
         self.check_ledger(store, ledger).await?;
         // No node may continue this log from its cluster any more.
         store.remove(dibs_cluster::COPIED_TOPICS_FILE)?;
+        if self.ledger_file().is_some() {
+            store.put(OLD_PAGES_FILE, b"")?;
+        }
         self.rename_winners(ledger, &(0..).zip(&decide_log(store)?).collect::<Vec<_>>()).await
     }
 
@@ -180,7 +280,20 @@ impl Eraser {
         }
         // The list of refused events names their users.
         dibs_relay::Errors::clear(renamer.db, &self.outbox).await?;
-        renamer.finish().await?;
         Ok(rows)
     }
+}
+
+/// Appends commands to a log that nothing else writes.
+fn append(store: &Store, cancellations: &[Cancellation]) -> anyhow::Result<()> {
+    /// Commands in one commit.
+    const GROUP: usize = 1_000;
+    for group in cancellations.chunk_by(|a, b| a.partition == b.partition).flat_map(|all| all.chunks(GROUP)) {
+        let log = store.partition(CLAIMS_TOPIC, group[0].partition).expect("the survey has read it");
+        for Cancellation { campaign, command, .. } in group {
+            log.append(Some(campaign.as_bytes()), Some(&command.to_json()))?;
+        }
+        log.commit(now().0)?;
+    }
+    Ok(())
 }

@@ -1,27 +1,31 @@
 //! Replaces user ids by aliases, wherever Dibs has stored them (docs/privacy.md).
 //!
 //! ```text
-//! request ─ records ─ topics ─┬─ eraser:  a data folder and its ledger ─┬─ report
-//!                    verdicts └─ cluster: the topics in Kafka ──────────┘
+//! request ─ survey ─ records ─ topics ─┬─ eraser:  a data folder and its ledger ─┬─ report
+//!                     search  verdicts └─ cluster: the topics in Kafka ──────────┘
 //! ```
 //!
-//! A [`Request`] selects the users. `records` knows what one record becomes, and `topics` which conversion each topic needs.
+//! A [`Request`] selects the users, and `survey` finds what they have in the log. `records` knows what one record becomes, and `topics`
+//! which conversion each topic needs. `search` finds the ids that are left, and `files` looks outside the topics.
 //! `verdicts` proves that the converted log means the same. `progress` remembers the erasures at the end of the retention period.
 //!
 //! This crate does not know the configuration of a server, or when it can pause. Its errors are messages for the operator.
 
 mod cluster;
 mod eraser;
+mod files;
+mod json;
 mod progress;
 mod records;
 mod report;
 mod request;
+mod search;
+mod survey;
 mod topics;
 mod verdicts;
 
 pub use cluster::{ClusterErasure, ClusterSettings, erase_in_cluster};
 pub use eraser::{Eraser, OpenLog};
 pub use progress::Progress;
-pub use records::Erasure;
 pub use report::{Erased, RecordCounts, Report};
 pub use request::{QUIET_MINUTES, Request};

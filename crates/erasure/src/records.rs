@@ -3,83 +3,105 @@
 //! An alias is a keyed hash of campaign and user. Its key exists only in the memory of one [`Erasure`]. The rules only compare ids, so
 //! the converted log gives the same verdicts. `verdicts` proves this for every record.
 
-mod json;
-
-use std::collections::HashSet;
-
-use dibs_decide::{State, draw};
+use dibs_decide::draw;
 use dibs_flow::USER_MEMBERS;
 use dibs_keys::Secret;
 use dibs_log::batch::{Record, Replacement};
-use dibs_model::{Command, UserId, alias};
+use dibs_model::{Command, Rank, UserId, alias};
+
+use crate::{
+    json,
+    search::{Finding, Search},
+    survey::Survey,
+};
 
 /// Header of an event with its user.
-const SUBJECT: &str = "ce_subject";
-
-/// Shortest id that is searched inside other texts. Shorter ones look like amounts and words.
-const DISTINCT_BYTES: usize = 8;
-
-/// Whose ids are erased.
-#[derive(Default)]
-pub(crate) struct Selection {
-    /// These users, in all campaigns.
-    pub(crate) users: HashSet<String>,
-    /// All users of these campaigns.
-    pub(crate) campaigns: HashSet<String>,
-    /// Further members of JSON objects that name a user.
-    pub(crate) members: Vec<String>,
-}
+pub(crate) const SUBJECT: &str = "ce_subject";
 
 /// Converts records.
-pub struct Erasure {
-    selection: Selection,
-    /// Campaigns with a draw.
-    draws: HashSet<String>,
+pub(crate) struct Erasure {
+    pub(crate) survey: Survey,
+    pub(crate) search: Search,
     key: Secret,
 }
 
 impl Erasure {
-    /// Makes a new key. `states` are those of all partitions.
-    pub(crate) fn new(selection: Selection, states: &[&State]) -> Erasure {
+    /// Makes a new key.
+    pub(crate) fn new(survey: Survey) -> Erasure {
         let mut key = [0; 32];
         getrandom::fill(&mut key).expect("the operating system has random bytes");
-        let draws = states.iter().flat_map(|state| state.campaigns()).filter(|c| c.spec().draw_seconds > 0);
-        Erasure { selection, draws: draws.map(|c| c.id().to_string()).collect(), key: Secret::new(key) }
+        Erasure { search: Search::new(&survey.selection.users), survey, key: Secret::new(key) }
     }
 
+    /// Replaces a text by one in the form of an alias. Equal texts of a scope stay equal.
     fn hash(&self, scope: &str, text: &str) -> String {
-        data_encoding::HEXLOWER.encode(&self.key.derive(scope, text)[..alias::RANDOM_DIGITS / 2])
+        let hash = data_encoding::HEXLOWER.encode(&self.key.derive(scope, text)[..alias::RANDOM_DIGITS / 2]);
+        format!("{}{hash}", alias::PREFIX)
     }
 
     /// The new name of a user. `None` if the user stays.
     fn alias(&self, campaign: &str, user: &str) -> Option<String> {
-        let is_selected = self.selection.users.contains(user) || self.selection.campaigns.contains(campaign);
-        if !is_selected || alias::is_alias(user) || UserId::check(user).is_err() {
-            return None;
-        }
-        let alias = format!("{}{}", alias::PREFIX, self.hash(campaign, user));
-        Some(if self.draws.contains(campaign) {
-            format!("{alias}:{}", draw::entry(campaign, user))
-        } else {
-            alias
+        let is_erased = self.survey.selection.contains(campaign, user) && !alias::is_alias(user);
+        (is_erased && UserId::check(user).is_ok()).then(|| self.hash(campaign, user))
+    }
+
+    /// The new name of a user in the log, which must be able to compute a draw again.
+    fn alias_in_log(&self, campaign: &str, user: &str) -> Option<String> {
+        let alias = self.alias(campaign, user)?;
+        Some(match self.survey.entrants.get(campaign).is_some_and(|entrants| entrants.contains(user)) {
+            true => format!("{alias}{}{}", alias::ENTRY_SEPARATOR, draw::entry(campaign, user)),
+            false => alias,
         })
+    }
+
+    /// The selected user who has this win.
+    fn owner(&self, campaign: &str, rank: Rank) -> Option<&str> {
+        self.survey.owners.get(campaign)?.get(&rank).map(|user| &**user)
     }
 
     /// Converts a record of `dibs.claims`, or its dead letter.
     pub(crate) fn command(&self, record: &Record<'_>) -> Option<Replacement> {
-        let Ok(mut command) = Command::decode(record.value?) else { return self.press(record) };
-        let (Command::Claim { user, key }
-        | Command::Confirm { user, key, .. }
-        | Command::Cancel { user, key, .. }) = &mut command
-        else {
-            return None;
+        let Ok(old) = Command::decode(record.value?) else { return self.press(record) };
+        let (campaign, mut new) = (String::from_utf8_lossy(record.key.unwrap_or_default()), old.clone());
+        let names_user = |key: &str, sender: &str| self.search.in_text(key.as_bytes(), sender) == Finding::Id;
+        // Shops make request keys from user ids and order numbers. So a selected user's keys go, whatever they contain.
+        let (key, scope) = match &mut new {
+            Command::Claim { user, key }
+            | Command::Confirm { user, key, .. }
+            | Command::Cancel { user, key, .. } => {
+                let alias = self.alias_in_log(&campaign, user);
+                let scope = (alias.is_some() || names_user(key, user)).then(|| format!("{campaign} {user}"));
+                alias.into_iter().for_each(|alias| *user = alias.into());
+                (key, scope)
+            }
+            Command::Redeem { rank, by, key } => {
+                let owner = self.owner(&campaign, *rank);
+                // Two tills may use the same key. It must still tell them apart when they have the same name.
+                let scope = (owner.is_some() || names_user(key, "")).then(|| format!("{campaign} {by}"));
+                if owner.is_some_and(|owner| alias::names_owner(by, owner)) {
+                    *by = alias::REDEEMER.into();
+                }
+                (key, scope)
+            }
+            Command::Unredeem { rank, key } => {
+                let is_replaced = self.owner(&campaign, *rank).is_some() || names_user(key, "");
+                (key, is_replaced.then(|| campaign.to_string()))
+            }
+            Command::Restock { key, .. }
+            | Command::Change { key, .. }
+            | Command::Pause { key }
+            | Command::Resume { key }
+            | Command::Close { key } => {
+                let scope = names_user(key, "").then(|| campaign.to_string());
+                (key, scope)
+            }
+            _ => return None,
         };
-        *user = self.alias(&String::from_utf8_lossy(record.key.unwrap_or_default()), user)?.into();
-        if !key.is_empty() {
-            // Shops make request keys from user ids and order numbers.
-            *key = self.hash(user, key).into();
+        if let Some(scope) = scope.filter(|_| !key.is_empty()) {
+            // Differs from the scope of aliases, which has no space.
+            *key = self.hash(&format!("key {scope}"), key).into();
         }
-        Some(Replacement { value: command.to_json(), ..Replacement::default() })
+        (new != old).then(|| Replacement { value: new.to_json(), ..Replacement::default() })
     }
 
     /// Converts a record whose key is the campaign.
@@ -107,30 +129,38 @@ impl Erasure {
 
     fn replace_users(&self, text: &[u8], campaign: &str) -> Option<Vec<u8>> {
         json::replace(text, |member, value| {
-            let names_user =
-                USER_MEMBERS.contains(&member) || self.selection.members.iter().any(|m| m == member);
-            names_user.then(|| self.alias(campaign, value))?
+            if USER_MEMBERS.contains(&member) || self.survey.selection.members.iter().any(|m| m == member) {
+                return self.alias(campaign, value);
+            }
+            let owner = (member == "redeemed_by").then(|| json::member(text, "user"))??;
+            let is_erased = alias::names_owner(value, &owner) && self.alias(campaign, &owner).is_some();
+            is_erased.then(|| alias::REDEEMER.to_owned())
         })
     }
+}
 
-    /// Whether a selected user is a word of a longer text, such as an error message or the id of a saga.
-    pub(crate) fn is_mentioned_in(&self, bytes: &[u8]) -> bool {
-        let text = String::from_utf8_lossy(bytes);
-        let in_word = |c: char| c.is_ascii_alphanumeric();
-        let users = self.selection.users.iter().filter(|user| user.len() >= DISTINCT_BYTES);
-        users
-            .flat_map(|user| text.match_indices(user))
-            .any(|(at, user)| !text[..at].ends_with(in_word) && !text[at + user.len()..].starts_with(in_word))
-    }
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::report::Remarks;
 
-    /// Whether these bytes are the id of a selected user, also as a Java long, or JSON with such a text anywhere.
-    pub(crate) fn is_named_in(&self, bytes: &[u8]) -> bool {
-        let users = &self.selection.users;
-        !users.is_empty()
-            && (std::str::from_utf8(bytes).is_ok_and(|text| users.contains(text))
-                || bytes.try_into().is_ok_and(|long| users.contains(&i64::from_be_bytes(long).to_string()))
-                || json::values(bytes).any(|value| {
-                    (value.is_text || USER_MEMBERS.contains(&&*value.member)) && users.contains(&*value.text)
-                }))
+    #[test]
+    fn only_the_log_gets_the_entry_of_a_draw_and_the_report_says_so() {
+        let mut survey = Survey::default();
+        survey.selection.campaigns.insert("d".into());
+        survey.entrants.insert("d".into(), ["listed".to_owned()].into());
+        assert!(Remarks::default().describe(&survey).contains("plain hash of the id for the draw of d."));
+        let erasure = Erasure::new(survey);
+        let convert = |user: &str| {
+            let claim = Command::Claim { user: user.into(), key: "".into() }.to_json();
+            let headers = Default::default();
+            let record = Record { offset: 0, timestamp: 0, key: Some(b"d"), value: Some(&claim), headers };
+            [erasure.command(&record), erasure.press(&record)]
+                .map(|new| json::member(&new.unwrap().value, "user").unwrap().into_owned())
+        };
+        let ([in_log, elsewhere], [late, _]) = (convert("listed"), convert("late"));
+        assert_eq!(alias::draw_entry(&in_log), Some(&*draw::entry("d", "listed")));
+        assert_eq!(alias::without_entry(&in_log), elsewhere);
+        assert_eq!([&elsewhere, &late].map(|name| alias::draw_entry(name)), [None, None]);
     }
 }

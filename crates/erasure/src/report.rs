@@ -1,19 +1,24 @@
 //! What an erasure has found and changed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+
+use crate::survey::Survey;
+
+/// Most names that one sentence lists.
+const LISTED: usize = 10;
 
 /// Result of an erasure.
 #[derive(Serialize, Deserialize)]
 pub struct Erased {
     /// Numbers of records by topic.
     pub report: Report,
-    /// A sentence for people.
+    /// Sentences for people, one in each line.
     pub result: String,
 }
 
-/// The topics that have named a selected user.
+/// The topics and files that have named a selected user.
 pub type Report = BTreeMap<String, RecordCounts>;
 
 /// Numbers of records.
@@ -33,4 +38,51 @@ impl RecordCounts {
             records.left += self.left;
         }
     }
+}
+
+/// What an operator should know beside the numbers.
+#[derive(Default)]
+pub(crate) struct Remarks {
+    /// Users who stay, and whose ids are another spelling of a selected one.
+    pub(crate) similar: BTreeSet<String>,
+    /// Topics in which something only looks like a selected id.
+    pub(crate) lookalikes: BTreeSet<String>,
+}
+
+impl Remarks {
+    pub(crate) fn add(&mut self, other: &Remarks) {
+        self.similar.extend(other.similar.iter().cloned());
+        self.lookalikes.extend(other.lookalikes.iter().cloned());
+    }
+
+    /// Returns sentences that each begin a new line.
+    pub(crate) fn describe(&self, survey: &Survey) -> String {
+        let similar = self.similar.iter().map(|user| format!("\"{user}\"")).collect();
+        let drawn = survey.entrants.keys().cloned().collect();
+        let sentences: [(&BTreeSet<String>, _, _); 4] = [
+            (&similar, "Similar ids stay: ", ". If they are the same person, erase them too."),
+            (
+                &self.lookalikes,
+                "A number or a part of a word looks like an id in ",
+                ". It stays, and does not count as LEFT.",
+            ),
+            (
+                &drawn,
+                "The log and the public list keep a plain hash of the id for the draw of ",
+                ". The draw cannot be checked without it, and whoever guesses the id can recognise it.",
+            ),
+            (
+                &survey.pending_draws,
+                "The alias still takes part in the draw of ",
+                ", because its window has ended. Erase again after the draw, to take the alias off the waitlist.",
+            ),
+        ];
+        let sentences = sentences.into_iter().filter(|(names, ..)| !names.is_empty());
+        sentences.map(|(names, before, after)| ["\n", before, &list(names), after].concat()).collect()
+    }
+}
+
+fn list(names: &BTreeSet<String>) -> String {
+    let first = names.iter().take(LISTED).map(String::as_str).collect::<Vec<_>>().join(", ");
+    if names.len() > LISTED { format!("{first} and {} more", names.len() - LISTED) } else { first }
 }

@@ -1,17 +1,17 @@
 //! What an operator asks to erase.
 
+use std::collections::HashSet;
+
 use anyhow::{Context, bail, ensure};
 use dibs_decide::{Listing, State, Summary};
 use dibs_flow::now;
 use serde::{Deserialize, Serialize};
 
-use crate::records::{Erasure, Selection};
-
 /// No pause begins this long before an opening.
 pub const QUIET_MINUTES: u32 = 10;
 
 /// Whose ids are erased. `dibs erase` sends it to a running server as JSON.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Request {
     /// These users, in all campaigns.
@@ -27,6 +27,23 @@ pub struct Request {
     pub truncate: Vec<String>,
     /// Only reports what would be erased.
     pub dry_run: bool,
+}
+
+/// Whose ids are erased, with the campaigns that are due.
+#[derive(Default)]
+pub(crate) struct Selection {
+    /// These users, in all campaigns.
+    pub(crate) users: HashSet<String>,
+    /// All users of these campaigns.
+    pub(crate) campaigns: HashSet<String>,
+    /// Further members of JSON objects that name a user.
+    pub(crate) members: Vec<String>,
+}
+
+impl Selection {
+    pub(crate) fn contains(&self, campaign: &str, user: &str) -> bool {
+        self.users.contains(user) || self.campaigns.contains(campaign)
+    }
 }
 
 impl Request {
@@ -51,19 +68,17 @@ impl Request {
         Ok(())
     }
 
-    /// Selects the users, and makes the key of their aliases. `states` are those of all partitions.
-    pub fn erasure(&self, states: &[&State]) -> anyhow::Result<Erasure> {
+    /// Selects the users. `states` are those of all partitions.
+    pub(crate) fn select(&self, states: &[State]) -> anyhow::Result<Selection> {
         self.check_campaigns(|id| states.iter().find_map(|state| Some(state.campaign(id)?.summary())))?;
         let is_due = |c: &&Listing| {
             self.after_days.is_some_and(|days| c.summary().closes_at.plus_days(days.into()) <= now())
         };
-        let due =
-            states.iter().flat_map(|state| state.campaigns()).filter(is_due).map(|c| c.id().to_string());
-        let selection = Selection {
+        let due = states.iter().flat_map(State::campaigns).filter(is_due).map(|c| c.id().to_string());
+        Ok(Selection {
             users: self.user.iter().cloned().collect(),
             campaigns: due.chain(self.campaign.iter().cloned()).collect(),
             members: self.member.clone(),
-        };
-        Ok(Erasure::new(selection, states))
+        })
     }
 }

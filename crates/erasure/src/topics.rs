@@ -9,6 +9,7 @@ use dibs_log::{
     batch::{Batch, DEAD_LETTER_SUFFIX, Record, Replacement},
     records::RecordReader,
 };
+use dibs_model::Command;
 use dibs_presses::PRESSES_TOPIC;
 use dibs_saga::{
     MAX_INPUT, MAX_REPLY, SAGAS_TOPIC,
@@ -16,10 +17,15 @@ use dibs_saga::{
 };
 
 use crate::{
-    records::Erasure,
-    report::{RecordCounts, Report},
+    json,
+    records::{Erasure, SUBJECT},
+    report::{RecordCounts, Remarks, Report},
+    search::{Finding, Format},
     verdicts::VerdictCheck,
 };
+
+/// Headers whose values a program makes from numbers.
+const GENERATED_HEADERS: [&str; 3] = ["ce_id", "ce_source", "traceparent"];
 
 pub(crate) struct Converter<'a> {
     erasure: &'a Erasure,
@@ -29,12 +35,13 @@ pub(crate) struct Converter<'a> {
     /// The converted snapshots of the sagas, by partition and key. A snapshot has several records.
     snapshots: Vec<HashMap<String, Vec<u8>>>,
     pub(crate) report: Report,
+    pub(crate) remarks: Remarks,
 }
 
 impl<'a> Converter<'a> {
     pub(crate) fn new(erasure: &'a Erasure, partitions: u32) -> Converter<'a> {
         let (check, snapshots, report) = (VerdictCheck::default(), Vec::new(), Report::new());
-        Converter { erasure, partitions, check, snapshots, report }
+        Converter { erasure, partitions, check, snapshots, report, remarks: Remarks::default() }
     }
 
     /// Prepares the conversion of all topics in a data folder.
@@ -67,8 +74,10 @@ impl<'a> Converter<'a> {
     pub(crate) fn convert_saga_text(&mut self, saga: &str, text: &[u8]) -> Option<Vec<u8>> {
         let new = self.erasure.json(text).filter(|new| fits_saga(text, new));
         let after = new.as_deref().unwrap_or(text);
-        let is_left = self.erasure.is_named_in(after)
-            || [after, saga.as_bytes()].iter().any(|part| self.erasure.is_mentioned_in(part));
+        let (search, owner) = (&self.erasure.search, json::member(after, "user").unwrap_or_default());
+        let found =
+            search.in_part(after, Format::Foreign, &owner).max(search.in_text(saga.as_bytes(), &owner));
+        let is_left = self.note_finding(SNAPSHOTS_TOPIC, found, &owner);
         RecordCounts { erased: new.is_some().into(), left: is_left.into() }
             .add_to(&mut self.report, SNAPSHOTS_TOPIC);
         new
@@ -77,14 +86,14 @@ impl<'a> Converter<'a> {
     /// Returns the contents of a record without the selected users. `None` if it stays.
     pub(crate) fn convert_record(&mut self, topic: &str, record: &Record<'_>) -> Option<Replacement> {
         let new = self.replacement(topic, record);
-        let is_left = self.is_left(topic, record, new.as_ref());
+        let is_left = self.note_leftovers(topic, record, new.as_ref());
         RecordCounts { erased: new.is_some().into(), left: is_left.into() }.add_to(&mut self.report, topic);
         new
     }
 
     /// Whether a record names a selected user.
     pub(crate) fn names_user(&self, topic: &str, record: &Record<'_>) -> bool {
-        self.replacement(topic, record).is_some() || self.is_left(topic, record, None)
+        self.replacement(topic, record).is_some() || self.search(topic, record, None).0 == Finding::Id
     }
 
     /// Returns the batch without the selected users. `None` if it stays.
@@ -94,7 +103,7 @@ impl<'a> Converter<'a> {
         partition: u32,
         batch: &Batch<'_>,
     ) -> io::Result<Option<Vec<u8>>> {
-        if topic.starts_with("__") || [CODES_TOPIC, SETTINGS_TOPIC].contains(&topic) {
+        if is_only_searched(topic) && self.erasure.search.is_empty() {
             return Ok(None);
         }
         if topic == SNAPSHOTS_TOPIC {
@@ -106,7 +115,7 @@ impl<'a> Converter<'a> {
         let converted = batch.convert(&mut |record| {
             let new = self.replacement(topic, record);
             counts.erased += u64::from(new.is_some());
-            counts.left += u64::from(self.is_left(topic, record, new.as_ref()));
+            counts.left += u64::from(self.note_leftovers(topic, record, new.as_ref()));
             new
         });
         if converted.is_ok() { counts } else { RecordCounts { erased: 0, left: 1 } }
@@ -122,23 +131,49 @@ impl<'a> Converter<'a> {
         Ok(converted)
     }
 
-    /// Whether a record still has a selected user after its conversion.
-    fn is_left(&self, topic: &str, record: &Record<'_>, new: Option<&Replacement>) -> bool {
-        let key = new.and_then(|new| new.key.as_deref()).or(record.key);
-        let parts = [key, new.map(|new| &*new.value).or(record.value)].into_iter().flatten();
-        let replaced = new.and_then(|new| new.header.as_ref()).map(|(name, _)| *name);
-        let headers = record
-            .headers
-            .iter()
-            .filter(|header| Some(header.name) != replaced)
-            .filter_map(|header| header.value);
-        let has_free_text = topic == SAGAS_TOPIC || dibs_dead_letters::is_dead_letter_topic(topic);
-        parts.clone().any(|part| self.erasure.is_named_in(part))
-            || (has_free_text && parts.chain(headers).any(|part| self.erasure.is_mentioned_in(part)))
+    /// Returns whether a record still has a selected user after its conversion, and notes what only resembles one.
+    fn note_leftovers(&mut self, topic: &str, record: &Record<'_>, new: Option<&Replacement>) -> bool {
+        let (found, owner) = self.search(topic, record, new);
+        self.note_finding(topic, found, &owner)
+    }
+
+    /// Returns whether the finding is an id. `owner` is the user whose record was searched.
+    fn note_finding(&mut self, topic: &str, found: Finding, owner: &str) -> bool {
+        if found == Finding::Lookalike && !is_only_searched(topic) {
+            self.remarks.lookalikes.insert(topic.to_owned());
+        }
+        if !owner.is_empty() && self.erasure.search.is_similar(owner) {
+            self.remarks.similar.insert(owner.to_owned());
+        }
+        found == Finding::Id
+    }
+
+    /// Searches a record as it is after its conversion. Also returns its user, which may be empty.
+    fn search(&self, topic: &str, record: &Record<'_>, new: Option<&Replacement>) -> (Finding, String) {
+        let search = &self.erasure.search;
+        if search.is_empty() {
+            return (Finding::Nothing, String::new());
+        }
+        let (format, (record, headers)) = (format_of(topic, record), record.replaced(new));
+        let owner = record.value.and_then(|value| json::member(value, "user")).unwrap_or_default();
+        let parts = [record.key, record.value].into_iter().flatten();
+        let in_parts = parts.map(|part| search.in_part(part, format, &owner));
+        let in_headers =
+            headers.iter().filter(|header| !GENERATED_HEADERS.contains(&header.name)).map(|header| {
+                let value = header.value.unwrap_or_default();
+                match header.name {
+                    SUBJECT => search.in_part(value, format, &owner),
+                    // Counts and offsets are in headers all the time.
+                    _ if search.in_text(value, &owner) == Finding::Id => Finding::Id,
+                    _ => Finding::Nothing,
+                }
+            });
+        (in_parts.chain(in_headers).max().unwrap_or(Finding::Nothing), owner.into_owned())
     }
 
     fn replacement(&self, topic: &str, record: &Record<'_>) -> Option<Replacement> {
         match topic {
+            _ if is_only_searched(topic) => None,
             _ if topic.strip_suffix(DEAD_LETTER_SUFFIX).unwrap_or(topic) == CLAIMS_TOPIC => {
                 self.erasure.command(record)
             }
@@ -162,12 +197,29 @@ impl<'a> Converter<'a> {
     }
 }
 
-/// Whether a record is an event of Dibs or a command of a saga, in whichever topic.
+/// Whether a topic has no users. An id can only be in the name of a key, a group or the like.
+fn is_only_searched(topic: &str) -> bool {
+    topic.starts_with("__") || [CODES_TOPIC, SETTINGS_TOPIC].contains(&topic)
+}
+
+fn format_of(topic: &str, record: &Record<'_>) -> Format {
+    let is_own = match topic.strip_suffix(DEAD_LETTER_SUFFIX).unwrap_or(topic) {
+        CLAIMS_TOPIC => record.value.is_some_and(|value| Command::decode(value).is_ok()),
+        PRESSES_TOPIC => true,
+        _ => is_only_searched(topic) || is_event(record),
+    };
+    if is_own { Format::Own } else { Format::Foreign }
+}
+
+/// Whether a record is an event of Dibs, in whichever topic.
+fn is_event(record: &Record<'_>) -> bool {
+    let sources = record.headers.iter().filter(|header| header.name == "ce_source");
+    sources.filter_map(|header| header.value).any(|source| source == b"dibs" || source.starts_with(b"dibs/"))
+}
+
+/// Whether a record is an event of Dibs or a command of a saga.
 fn is_from_dibs(record: &Record<'_>) -> bool {
-    record.headers.iter().any(|header| match (header.name, header.value) {
-        ("ce_source", Some(source)) => source == b"dibs" || source.starts_with(b"dibs/"),
-        (name, _) => name == "dibs-direction",
-    })
+    is_event(record) || record.headers.iter().any(|header| header.name == "dibs-direction")
 }
 
 /// Whether the sagas treat both texts alike. They ignore inputs and replies above a size.

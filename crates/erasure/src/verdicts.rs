@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dibs_decide::State;
+use dibs_decide::{CampaignIndex, Event, State};
 use dibs_flow::{Place, initial_state};
 use dibs_log::{batch::Batch, records::records_of};
 use dibs_model::Offset;
@@ -20,7 +20,7 @@ impl VerdictCheck {
         for (old, new) in records_of(old, &mut unpacked).zip(records_of(new, &mut unpacked_new)) {
             let (mut old_events, mut new_events) = (Vec::new(), Vec::new());
             if place.apply(before, &old, &mut old_events) != place.apply(after, &new, &mut new_events)
-                || old_events != new_events
+                || without_texts(old_events) != without_texts(new_events)
             {
                 return Err(old.offset);
             }
@@ -32,6 +32,16 @@ impl VerdictCheck {
     pub(crate) fn converted(&self, partition: u32) -> Option<&State> {
         self.0.get(&partition).map(|[_, after]| after)
     }
+}
+
+/// Empties the texts that an erasure may replace.
+fn without_texts(mut events: Vec<(CampaignIndex, Event)>) -> Vec<(CampaignIndex, Event)> {
+    for (_, event) in &mut events {
+        if let Event::Redeem { redemption, .. } = event {
+            (redemption.by, redemption.key) = Default::default();
+        }
+    }
+    events
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-use dibs_model::{Offset, Partition, Rank, Timestamp};
+use dibs_model::{Offset, Partition, Rank, Timestamp, alias};
 use serde::{Deserialize, Serialize};
 
 use crate::rows::{Campaign, Coupon};
@@ -58,7 +58,11 @@ impl OutboxRow {
         let payload: Payload<'_> = serde_json::from_str(&self.payload).ok()?;
         let user = new_name(&payload.campaign, payload.rank, Timestamp(payload.claimed_at))
             .filter(|new| *new != payload.user)?;
-        let payload = to_json(&Payload { user: user.into(), ..payload });
+        let redeemed_by = match &payload.redeemed_by {
+            Some(by) if alias::names_owner(by, &payload.user) => Some(alias::REDEEMER.into()),
+            other => other.clone(),
+        };
+        let payload = to_json(&Payload { user: user.into(), redeemed_by, ..payload });
         Some(OutboxRow { aggregateid: user.into(), payload, ..self.clone() })
     }
 

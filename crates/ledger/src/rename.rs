@@ -1,7 +1,7 @@
 //! Gives erased winners their new names, in coupons, checksums and the outbox. Issuers may run meanwhile, if they know the new names.
 
-use dibs_model::{Offset, Partition, Rank, Timestamp};
-use dibs_sql::{Connection, DatabaseUrl, Dialect};
+use dibs_model::{Offset, Partition, Rank, Timestamp, alias};
+use dibs_sql::{Connection, DatabaseUrl};
 
 use crate::{AnyLedger, Coupon, Ledger, LedgerError, LedgerFuture, sums::Sums};
 
@@ -10,6 +10,9 @@ const PAGE: u32 = 2_000;
 
 /// Rows that one statement changes. The database compares each of them with all cases.
 const ROWS_PER_UPDATE: usize = 200;
+
+/// How long the removal of old pages waits for readers. Issuers cannot write meanwhile.
+const READER_WAIT_MS: u32 = 300;
 
 /// The new name of a winner, by campaign, rank and time of the claim. `None` if there is none.
 pub(crate) type NewName<'a> = dyn Fn(&str, Rank, Timestamp) -> Option<&'a str> + Sync + 'a;
@@ -36,20 +39,25 @@ impl Renamer<'_> {
         })
     }
 
-    /// Removes old contents from the free pages and the write-ahead log of an SQLite file. Servers do that in their own time.
-    pub fn finish(&mut self) -> LedgerFuture<'_, ()> {
+    /// Fails if the rows cannot be changed now: without the permission, on a replica, or while another program locks an SQLite file.
+    pub fn check<'f>(url: &'f DatabaseUrl, db: &'f mut Connection) -> LedgerFuture<'f, ()> {
         Box::pin(async move {
-            if self.db.dialect() == Dialect::Sqlite {
-                self.db.run("VACUUM").await?;
-                let result = self.db.query_texts("PRAGMA wal_checkpoint(TRUNCATE)").await?;
-                if result.first().and_then(|row| row.first()?.as_deref()) != Some("0") {
-                    return Err(LedgerError::Transient {
-                        cause: crate::TransientCause::Busy,
-                        detail: "another program reads the file".into(),
-                    });
-                }
+            for (table, column) in [("coupons", "user_id"), ("outbox", "aggregateid"), ("windows", "hash")] {
+                let table = url.own_table(table).quoted(db.dialect());
+                db.run(&format!("UPDATE {table} SET {column} = {column} WHERE 1 = 0")).await?;
             }
             Ok(())
+        })
+    }
+
+    /// Removes old contents from the free pages and the write-ahead log of an SQLite file. Fails while another program reads them.
+    pub fn remove_old_pages(db: &mut Connection) -> LedgerFuture<'_, ()> {
+        Box::pin(async move {
+            db.query_texts(&format!("PRAGMA busy_timeout = {READER_WAIT_MS}")).await?;
+            // Beside a reader, each attempt would add a copy of the database to the write-ahead log.
+            empty_write_ahead_log(db).await?;
+            db.run("VACUUM").await?;
+            empty_write_ahead_log(db).await
         })
     }
 
@@ -90,10 +98,14 @@ impl Renamer<'_> {
             .run(&format!("UPDATE {progress} SET epoch = epoch WHERE log_partition = {partition}"))
             .await?;
         let (mut names, mut next, mut sums) = (Vec::new(), from, Sums::default());
+        let mut self_redeemed = Vec::new();
         for row in self.ledger.coupons_claimed(partition, from, PAGE).await? {
             next = row.offset + 1;
             let Some(user) = other_name(&row, new_name) else { continue };
             names.push((row.offset, self.db.dialect().quote_text(user)));
+            if row.redeemed_by.as_ref().is_some_and(|by| alias::names_owner(by, &row.user)) {
+                self_redeemed.push(row.offset.to_string());
+            }
             sums.change_coupon((row.status, row.hash()), &Coupon { user: user.into(), ..row });
         }
         for names in names.chunks(ROWS_PER_UPDATE) {
@@ -103,6 +115,13 @@ impl Renamer<'_> {
             let (cases, offsets) = (cases.join(" "), offsets.join(", "));
             let update = format!(
                 "UPDATE {coupons} SET user_id = CASE log_offset {cases} END WHERE log_partition = {partition} AND log_offset IN ({offsets})"
+            );
+            self.db.run(&update).await?;
+        }
+        if !self_redeemed.is_empty() {
+            let (by, offsets) = (self.db.dialect().quote_text(alias::REDEEMER), self_redeemed.join(", "));
+            let update = format!(
+                "UPDATE {coupons} SET redeemed_by = {by} WHERE log_partition = {partition} AND log_offset IN ({offsets})"
             );
             self.db.run(&update).await?;
         }
@@ -136,6 +155,15 @@ impl Renamer<'_> {
             }
         }
     }
+}
+
+async fn empty_write_ahead_log(db: &mut Connection) -> Result<(), LedgerError> {
+    let result = db.query_texts("PRAGMA wal_checkpoint(TRUNCATE)").await?;
+    if result.first().and_then(|row| row.first()?.as_deref()) != Some("0") {
+        let detail = "another program reads the file".into();
+        return Err(LedgerError::Transient { cause: crate::TransientCause::Busy, detail });
+    }
+    Ok(())
 }
 
 /// The new name of a winner whose row still has the old one.

@@ -3,13 +3,12 @@
 //! A server with its own log stops its services first. A node of a cluster erases on a thread, and all nodes pause when it has replaced
 //! the log.
 
-use std::{fs, os::unix::net::UnixListener, time::Duration};
+use std::{convert::Infallible, fs, os::unix::net::UnixListener, sync::Arc, time::Duration};
 
 use anyhow::{Context, bail, ensure};
 use dibs_decide::Summary;
 use dibs_erasure::{
-    ClusterErasure, ClusterSettings, Erased, Eraser, Erasure, Progress, QUIET_MINUTES, Request,
-    erase_in_cluster,
+    ClusterErasure, ClusterSettings, Erased, Eraser, Progress, QUIET_MINUTES, Request, erase_in_cluster,
 };
 use dibs_flow::{Flow, now};
 use dibs_http::App;
@@ -30,6 +29,8 @@ use crate::{
 
 /// Time between two searches for campaigns whose retention period has ended.
 const INTERVAL: Duration = Duration::from_secs(5);
+/// Time between two attempts to remove old pages from an SQLite ledger.
+const OLD_PAGES_INTERVAL: Duration = Duration::from_secs(2);
 /// Shortest time between two pauses that nobody has asked for. Less than a day, so that each night has one.
 const REST_SECONDS: u32 = 23 * 3_600;
 /// Shortest time between two attempts to finish an interrupted erasure in a cluster.
@@ -61,7 +62,7 @@ struct Task {
 enum Begin {
     /// Contains the lock that makes backups wait, and the next configuration.
     Pause(fs::File, Box<ServerConfig>),
-    InCluster(Box<ClusterSettings>, Erasure),
+    InCluster(Box<ClusterSettings>),
 }
 
 /// An erasure for which the server stops its services.
@@ -101,7 +102,7 @@ impl Erasures {
     /// `next_config` makes the configuration with which the server continues afterwards.
     pub(crate) async fn next(
         &mut self,
-        flow: &Flow,
+        flow: &Arc<Flow>,
         ledger: &AnyLedger,
         app: &App,
         next_config: impl Fn() -> anyhow::Result<ServerConfig>,
@@ -119,19 +120,25 @@ impl Erasures {
                 (request, asker) = self.asked() => (request, Some(asker)),
                 request = self.due(flow) => (request, None),
                 () = self.interrupted(flow) => (Request::default(), None),
+                never = self.remove_old_pages() => match never {},
             };
             let prepare = async {
                 check(&request, flow, ledger, app).await?;
+                if !request.dry_run {
+                    timeout(2 * INTERVAL, self.eraser.check_writable())
+                        .await
+                        .context("the ledger does not answer")??;
+                }
                 let config = next_config().context("the server could not continue after its pause")?;
                 anyhow::Ok(match &self.cluster {
-                    Some(cluster) => Begin::InCluster(Box::new(cluster.clone()), select(&request, flow)?),
+                    Some(cluster) => Begin::InCluster(Box::new(cluster.clone())),
                     None => Begin::Pause(self.eraser.hold_backups().await?, Box::new(config)),
                 })
             };
             let (prepared, task) = (prepare.await, Task { request, asker, at: now() });
             match (prepared, task) {
                 (Ok(Begin::Pause(_backups, config)), task) => return (Pause { task, _backups }, *config),
-                (Ok(Begin::InCluster(cluster, erasure)), task) => self.spawn(task, *cluster, erasure),
+                (Ok(Begin::InCluster(cluster)), task) => self.spawn(task, *cluster, flow.clone()),
                 (Err(error), Task { asker: Some(asker), .. }) => {
                     asker.answer(Err(error.context("nothing was erased")))
                 }
@@ -145,11 +152,11 @@ impl Erasures {
     }
 
     /// Starts an erasure in the cluster. It needs a runtime of its own, because the pause ends that of the services.
-    fn spawn(&mut self, task: Task, cluster: ClusterSettings, erasure: Erasure) {
+    fn spawn(&mut self, task: Task, cluster: ClusterSettings, flow: Arc<Flow>) {
         let (eraser, (done, running)) = (self.eraser.clone(), oneshot::channel());
         let erase = move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-            let erasing = erase_in_cluster(cluster, &eraser, &erasure, &task.request);
+            let erasing = erase_in_cluster(cluster, &eraser, flow, &task.request);
             let result = runtime.map_err(Into::into).and_then(|runtime| runtime.block_on(erasing));
             // An error means that the node has stopped.
             let _ = done.send((task, result));
@@ -177,6 +184,25 @@ impl Erasures {
                 && cluster.is_interrupted().await.unwrap_or(false)
             {
                 return;
+            }
+        }
+    }
+
+    /// Finishes the part of an erasure that another reader of the ledger has prevented.
+    async fn remove_old_pages(&self) -> Infallible {
+        let mut reported = String::new();
+        loop {
+            sleep(OLD_PAGES_INTERVAL).await;
+            match self.eraser.remove_old_pages().await.map_err(|error| message(&error)) {
+                Err(why) if why != reported => {
+                    tracing::warn!("old pages of the ledger still have erased ids: {why}. Trying again");
+                    reported = why;
+                }
+                Ok(()) if !reported.is_empty() => {
+                    tracing::info!("the old pages of the ledger were removed");
+                    reported.clear();
+                }
+                Ok(()) | Err(_) => {}
             }
         }
     }
@@ -258,12 +284,6 @@ impl Erasures {
 /// Returns the eraser of a server's folder and ledger.
 pub(crate) fn eraser_of(config: &ServerConfig) -> Eraser {
     data::eraser(&config.data, config.ledger.clone(), config.ledger_server.password.clone())
-}
-
-/// Selects the users by the states of a running node.
-fn select(request: &Request, flow: &Flow) -> anyhow::Result<Erasure> {
-    let states: Vec<_> = flow.partitions().iter().map(|partition| partition.state()).collect();
-    request.erasure(&states.iter().map(|state| &**state).collect::<Vec<_>>())
 }
 
 /// Refuses a pause that would disturb an event or have no result.

@@ -5,6 +5,7 @@ use std::{os::unix::fs::MetadataExt, path::PathBuf};
 use anyhow::{Context, anyhow, bail};
 use dibs_cluster::COPIED_TOPICS_FILE;
 use dibs_erasure::{Erased, Eraser, Request};
+use dibs_flow::CLAIMS_TOPIC;
 use dibs_model::UserId;
 use dibs_server::{data, socket};
 use dibs_sql::DatabaseUrl;
@@ -144,9 +145,14 @@ fn print(Erased { report, result }: &Erased) -> Outcome {
     if report.values().all(|records| records.left == 0) {
         return Outcome::Success;
     }
-    println!("LEFT counts records that still contain the id, or cannot be read.");
+    println!("LEFT counts records and files that still contain the id, or cannot be read.");
     println!(
         "In sagas and dead letters, name the JSON member with --member. Other topics need a retention.ms, or --truncate in a cluster."
     );
+    if report.get(CLAIMS_TOPIC).is_some_and(|records| records.left > 0) {
+        println!(
+            "In {CLAIMS_TOPIC}, the id is in a text that people have chosen, such as a title, a note or the name of a till. The log keeps it."
+        );
+    }
     Outcome::Failure
 }

@@ -2,8 +2,9 @@
 
 use std::{
     fs,
+    io::Write,
     path::{Path, PathBuf},
-    process::Output,
+    process::{Output, Stdio},
 };
 
 use serde_json::{Value, json};
@@ -247,4 +248,197 @@ fn a_user_inside_a_text_of_a_saga_is_reported() {
     assert!(erase(server.folder(), &["--user", "20261225"], 1).contains("dibs.sagas"));
     erase(server.folder(), &["--user", GONE], 0);
     wait_until("the sagas run again", || (start().status == 200).then_some(()));
+}
+
+/// Writes lines with a key, a tab and a value to a topic of the server.
+fn produce(kafka: &str, topic: &str, lines: &str) {
+    let args = ["produce", "--topic", topic, "--property", "parse.key=true", "--bootstrap-server", kafka];
+    let mut child = dibs_command(&args).stdin(Stdio::piped()).spawn().unwrap();
+    child.stdin.take().unwrap().write_all(lines.as_bytes()).unwrap();
+    expect(&child.wait_with_output().unwrap(), 0);
+}
+
+/// Sends every command that has a request key. Each key, and each `by`, contains `GONE`.
+fn send_the_id_in_every_request(api: &Api<'_>) {
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 3, "hold_seconds": 600})).expect_status(201);
+    let mut requests = 0;
+    let mut post = |path: &str, body: Value| {
+        requests += 1;
+        let response = api.post_with_key(path, &format!("{GONE}:{requests}"), &body);
+        assert!(response.status < 300, "{path}: {}", response.text());
+        response.json()
+    };
+    let encoded: String = GONE.bytes().map(|byte| format!("%{byte:02X}")).collect();
+    for (user, in_path, by) in [(GONE, &*encoded, format!("app of {GONE}")), (STAYS, STAYS, "till".into())] {
+        post("/v1/campaigns/c/claims", json!({"user": user}));
+        let won = post(&format!("/v1/campaigns/c/claims/{in_path}/confirm"), json!({}));
+        for (action, body) in
+            [("redeem", json!({"by": by})), ("unredeem", json!({})), ("redeem", json!({"by": by}))]
+        {
+            post(&format!("/v1/coupons/{}/{action}", won["code"].as_str().unwrap()), body);
+        }
+    }
+    post("/v1/campaigns/c/claims", json!({"user": "third"}));
+    post("/v1/campaigns/c/claims/third/cancel", json!({}));
+    post("/v1/campaigns/c/restock", json!({"units": 1}));
+    post("/v1/campaigns/c/change", json!({"waitlist": 1}));
+    for action in ["pause", "resume", "close"] {
+        post(&format!("/v1/campaigns/c/{action}"), json!({}));
+    }
+}
+
+#[test]
+fn request_keys_redemptions_and_remains_in_files_lose_the_id() {
+    // The events are in their topic, or still in the outbox.
+    for events in ["dibs.coupons", "off"] {
+        let folder = tempfile::tempdir().unwrap();
+        let data = folder.path();
+        let mut server = Server::start_in(data, &["--events", events]);
+        send_the_id_in_every_request(&Api::new(&server.address));
+        assert!(server.stop().success());
+        fs::write(data.join("dibs.claims-0/00000000000000000000.log.7.torn"), GONE).unwrap();
+        let ledger = rusqlite::Connection::open(data.join("ledger.db")).unwrap();
+        let free_pages =
+            "CREATE TABLE old AS SELECT user_id FROM coupons; PRAGMA secure_delete = OFF; DROP TABLE old";
+        ledger.execute_batch(free_pages).unwrap();
+        assert!(files_with(data, GONE).contains(&data.join("ledger.db-wal")));
+
+        erase(data, &["--user", GONE], 0);
+        assert_eq!(files_with(data, GONE), [] as [PathBuf; 0]);
+        let redeemers =
+            "SELECT group_concat(redeemed_by) FROM (SELECT redeemed_by FROM coupons ORDER BY rank_no)";
+        assert_eq!(ledger.query_row(redeemers, [], |row| row.get::<_, String>(0)).unwrap(), "erased,till");
+        expect(&run_dibs(&["audit", "--data", data.to_str().unwrap()]), 0);
+    }
+}
+
+#[test]
+fn every_text_that_keeps_the_id_is_reported() {
+    let mut server = Server::start(&["--kafka-listen", "127.0.0.1:0"]);
+    let (api, kafka, data) = (Api::new(&server.address), server.kafka_address(), server.folder().to_owned());
+    let text = format!("for {GONE}");
+    for (id, member, value) in
+        [("a", "title", json!(text)), ("b", "note", json!(text)), ("c", "labels", json!([GONE]))]
+    {
+        api.post("/v1/campaigns", &json!({"id": id, "stock": 1, member: value})).expect_status(201);
+    }
+    let won = api.claim("b", STAYS).expect_status(201);
+    api.post(&format!("/v1/coupons/{}/redeem", won["code"].as_str().unwrap()), &json!({"by": GONE}))
+        .expect_status(200);
+    produce(&kafka, "dibs.claims", &format!("a\tno command {text}\n"));
+    produce(&kafka, "intake", &format!("k\t{GONE}\n"));
+    produce(&kafka, "orders", &format!("k\t{}\n", json!({"memo": text})));
+    produce(&kafka, "orders-dlt", &format!("order-{GONE}\t{{}}\n"));
+    wait_until("the dead letter", || {
+        files_with(&data, "no command")
+            .iter()
+            .any(|file| file.starts_with(data.join("dibs.claims-dlt-0")))
+            .then_some(())
+    });
+    assert!(server.stop().success());
+    fs::copy(data.join("ledger.db"), data.join("ledger.db.old")).unwrap();
+
+    let report = erase(&data, &["--user", GONE], 1);
+    let left = |name: &str| -> u32 {
+        let row = report.lines().find(|line| line.split(' ').next() == Some(name));
+        row.map_or(0, |row| row.rsplit(' ').next().unwrap().parse().unwrap())
+    };
+    assert_eq!(left("dibs.claims"), 5, "{report}");
+    for file in files_with(&data, GONE) {
+        let name = file.strip_prefix(&data).unwrap().iter().next().unwrap().to_str().unwrap();
+        let reported = match name.rsplit_once('-') {
+            Some((topic, _)) => topic.to_owned(),
+            // The ledger has what the log has.
+            None if name == "ledger.db" => "dibs.claims".to_owned(),
+            None => format!("./{name}"),
+        };
+        assert!(left(&reported) > 0, "{name}: {report}");
+    }
+}
+
+#[test]
+fn another_spelling_is_pointed_out_and_an_equal_number_is_no_leftover() {
+    let server = Server::start(&[]);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 1001})).expect_status(201);
+    for (user, key) in [("1001", "a"), ("01001", "b"), ("lee", "1001")] {
+        api.post_with_key("/v1/campaigns/c/claims", key, &json!({"user": user})).expect_status(201);
+    }
+    let report = erase(server.folder(), &["--user", "1001"], 0);
+    assert!(
+        report.contains(r#"Similar ids stay: "01001"."#)
+            && report.contains("looks like an id in dibs.claims"),
+        "{report}"
+    );
+}
+
+/// `GONE` has the reservation of `held`, and is first on the waitlist of `full`. `STAYS` waits behind in both.
+fn wait_behind_the_user(api: &Api<'_>) {
+    api.post("/v1/campaigns", &json!({"id": "held", "stock": 1, "waitlist": 5, "hold_seconds": 600}))
+        .expect_status(201);
+    api.post("/v1/campaigns", &json!({"id": "full", "stock": 1, "waitlist": 5})).expect_status(201);
+    for (campaign, user) in
+        [("held", GONE), ("held", STAYS), ("full", "winner"), ("full", GONE), ("full", STAYS)]
+    {
+        assert!(api.claim(campaign, user).status < 300);
+    }
+}
+
+#[test]
+fn the_place_and_the_reservation_of_an_erased_user_go_to_the_next_person() {
+    for is_running in [true, false] {
+        let folder = tempfile::tempdir().unwrap();
+        let mut server = Server::start_in(folder.path(), &[]);
+        wait_behind_the_user(&Api::new(&server.address));
+        assert!(is_running || server.stop().success());
+        assert!(erase(folder.path(), &["--user", GONE], 0).contains("waitlists cancelled: 2."));
+        if !is_running {
+            server = Server::start_in(folder.path(), &[]);
+        }
+        let api = Api::new(&server.address);
+        wait_until("the server is ready", || (api.get("/readyz").status == 200).then_some(()));
+        api.post("/v1/campaigns/full/claims/winner/cancel", &Value::Null).expect_status(200);
+        for campaign in ["held", "full"] {
+            assert_eq!(api.claim(campaign, STAYS).expect_status(200)["rank"], 2);
+        }
+        assert!(server.stop().success());
+        assert_eq!(files_with(folder.path(), GONE), [] as [PathBuf; 0]);
+        expect(&run_dibs(&["audit", "--data", folder.path().to_str().unwrap()]), 0);
+    }
+}
+
+#[test]
+fn the_retention_period_empties_a_waitlist() {
+    let server = Server::start(&[]);
+    let api = Api::new(&server.address);
+    wait_behind_the_user(&api);
+    api.post("/v1/campaigns/full/change", &json!({"closes_at": jiff::Timestamp::now().to_string()}))
+        .expect_status(200);
+    assert!(erase(server.folder(), &["--after-days", "0"], 0).contains("waitlists cancelled: 2."));
+    assert_eq!(api.get("/v1/campaigns/full").expect_status(200)["waitlisted"], 0);
+    api.claim("held", STAYS).expect_status(202);
+}
+
+#[test]
+fn a_reader_of_the_ledger_delays_only_the_removal_of_old_pages() {
+    let server = server_with_a_winner(&[]);
+    let reader = rusqlite::Connection::open(server.folder().join("ledger.db")).unwrap();
+    reader.execute_batch("BEGIN").unwrap();
+    assert_eq!(
+        reader.query_row("SELECT user_id FROM coupons", [], |row| row.get::<_, String>(0)).unwrap(),
+        GONE
+    );
+    assert!(erase(server.folder(), &["--user", GONE], 1).contains("another program reads the file"));
+    Api::new(&server.address).claim("c", STAYS).expect_status(201);
+    drop(reader);
+    wait_until("the old pages are gone", || files_with(server.folder(), GONE).is_empty().then_some(()));
+}
+
+#[test]
+fn a_server_does_not_pause_for_a_ledger_that_cannot_be_changed() {
+    let server = server_with_a_winner(&[]);
+    let ledger = rusqlite::Connection::open(server.folder().join("ledger.db")).unwrap();
+    ledger.execute_batch("ALTER TABLE windows RENAME TO away").unwrap();
+    assert!(erase(server.folder(), &["--user", GONE], 3).contains("cannot be changed"));
+    assert!(!server.log().contains("pausing"));
 }

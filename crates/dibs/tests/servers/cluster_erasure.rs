@@ -378,3 +378,21 @@ fn a_node_keeps_its_old_copy_if_the_history_is_lost() {
     assert!(error.contains("has lost records"), "{error}");
     assert!(!files_with(absent.folder(), STAYS).is_empty());
 }
+
+#[test]
+fn a_node_gives_up_a_reservation_and_erases_the_texts_of_a_redemption() {
+    let cluster = Installation::new("DIBS_TEST_POSTGRES");
+    let node = cluster.start_node("a", &["--events", "off"]);
+    let (won, api) = (two_winners(&node), ready(&node));
+    let redeem = format!("/v1/coupons/{}/redeem", won["code"].as_str().unwrap());
+    api.post_with_key(&redeem, &format!("{GONE}:7"), &json!({"by": GONE})).expect_status(200);
+    api.post("/v1/campaigns", &json!({"id": "held", "stock": 1, "waitlist": 5, "hold_seconds": 600}))
+        .expect_status(201);
+    claim(&node, "held", GONE);
+    claim(&node, "held", STAYS);
+    assert!(erase(&node, &["--user", GONE], 0).contains("waitlists cancelled: 1."));
+    wait_for_files_without(&node, GONE);
+    assert_eq!(claim(&node, "held", STAYS)["rank"], 2);
+    assert_eq!(cluster.sql("SELECT redeemed_by FROM {} WHERE rank_no = 1"), [[Some("erased".to_owned())]]);
+    wait_for_exact_ledger(&node);
+}

@@ -4,16 +4,16 @@
 use std::{borrow::Cow, ops::Range};
 
 /// A text or a number.
-pub(super) struct Value<'a> {
+pub(crate) struct Value<'a> {
     /// The latest member name. Empty after the end of an object or a list.
-    pub(super) member: Cow<'a, str>,
-    pub(super) text: Cow<'a, str>,
-    pub(super) is_text: bool,
+    pub(crate) member: Cow<'a, str>,
+    pub(crate) text: Cow<'a, str>,
+    pub(crate) is_text: bool,
     place: Range<usize>,
 }
 
 /// All texts and numbers, at any depth.
-pub(super) fn values(json: &[u8]) -> impl Iterator<Item = Value<'_>> {
+pub(crate) fn values(json: &[u8]) -> impl Iterator<Item = Value<'_>> {
     let (mut at, mut member) = (0, Cow::Borrowed(""));
     std::iter::from_fn(move || {
         loop {
@@ -59,12 +59,12 @@ fn decode(token: &[u8]) -> Cow<'_, str> {
 }
 
 /// The first value of a member with this name.
-pub(super) fn member<'a>(json: &'a [u8], name: &str) -> Option<Cow<'a, str>> {
+pub(crate) fn member<'a>(json: &'a [u8], name: &str) -> Option<Cow<'a, str>> {
     values(json).find(|value| value.member == name).map(|value| value.text)
 }
 
 /// Replaces values by texts. `new` gets member name and value. `None` if nothing is replaced.
-pub(super) fn replace(json: &[u8], new: impl Fn(&str, &str) -> Option<String>) -> Option<Vec<u8>> {
+pub(crate) fn replace(json: &[u8], new: impl Fn(&str, &str) -> Option<String>) -> Option<Vec<u8>> {
     let (mut out, mut copied) = (Vec::new(), 0);
     for value in values(json) {
         if let Some(text) = new(&value.member, &value.text) {

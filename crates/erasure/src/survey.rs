@@ -1,0 +1,218 @@
+//! What the selected users have in the log: wins, places on waitlists, and entries in draws.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+
+use dibs_decide::{Campaign, State};
+use dibs_flow::{CLAIMS_TOPIC, Place, initial_state, now, places};
+use dibs_log::{
+    Store,
+    records::{Isolation, RecordReader},
+};
+use dibs_model::{Command, CommandKind, Rank, Timestamp, Verdict, alias::is_alias};
+
+use crate::request::{Request, Selection};
+
+/// Last version of the rules in which the entry of a draw is a hash of the user id.
+const LAST_RULES_WITH_HASHED_ENTRIES: u32 = 4;
+
+/// A `cancel` for a user who could never collect the coupon after the erasure.
+pub(crate) struct Cancellation {
+    pub(crate) partition: u32,
+    pub(crate) campaign: String,
+    pub(crate) command: Command<'static>,
+}
+
+impl Cancellation {
+    pub(crate) fn is_of_reservation(&self) -> bool {
+        matches!(self.command, Command::Cancel { rank: Some(_), .. })
+    }
+}
+
+/// The result of reading the whole log for one request.
+#[derive(Default)]
+pub(crate) struct Survey {
+    pub(crate) selection: Selection,
+    /// Selected winners without an alias, by campaign and rank.
+    pub(crate) owners: HashMap<String, HashMap<Rank, Box<str>>>,
+    /// Selected users whose entry the log needs, by campaign.
+    pub(crate) entrants: HashMap<String, HashSet<String>>,
+    /// In the order in which they must be appended.
+    pub(crate) cancellations: Vec<Cancellation>,
+    /// Campaigns in which a selected user must stay until the draw.
+    pub(crate) pending_draws: BTreeSet<String>,
+}
+
+/// Users whom the last state cannot list, by campaign.
+#[derive(Default)]
+struct Seen {
+    /// They have been on the waitlist.
+    waited: HashMap<String, BTreeSet<String>>,
+    /// They were in the list when it was drawn.
+    drawn: HashMap<String, HashSet<String>>,
+}
+
+impl Survey {
+    /// Decides the whole log. Blocks.
+    pub(crate) fn of(store: &Store, request: &Request) -> anyhow::Result<Survey> {
+        let users: HashSet<&str> = request.user.iter().map(String::as_str).collect();
+        let selects_campaigns = request.after_days.is_some() || !request.campaign.is_empty();
+        let may_be_selected = |user: &str| selects_campaigns || users.contains(user) || is_alias(user);
+        let mut seen = Seen::default();
+        let states = places(store).map(|place| seen.replay(store, place, &may_be_selected));
+        let states = states.collect::<anyhow::Result<Vec<State>>>()?;
+        let mut survey = Survey { selection: request.select(&states)?, ..Survey::default() };
+        for (partition, state) in (0..).zip(&states) {
+            for campaign in state.campaigns().iter().map(|listing| listing.load()) {
+                survey.add_owners(campaign);
+                survey.add_entrants(campaign, &mut seen);
+                survey.add_cancellations(campaign, partition, &seen, now().max(state.now()));
+            }
+        }
+        Ok(survey)
+    }
+
+    fn is_erased(&self, campaign: &str, user: &str) -> bool {
+        self.selection.contains(campaign, user) && !is_alias(user)
+    }
+
+    fn add_owners(&mut self, campaign: &Campaign) {
+        let id = campaign.id().as_str();
+        let wins = (1..=campaign.ranks()).filter_map(|rank| campaign.win_by_rank(rank));
+        let owners = wins.filter(|win| self.is_erased(id, win.user)).map(|win| (win.rank, win.user.into()));
+        self.owners.insert(id.to_owned(), owners.collect());
+    }
+
+    fn add_entrants(&mut self, campaign: &Campaign, seen: &mut Seen) {
+        let id = campaign.id().as_str();
+        let mut entrants = match campaign.awaits_draw() {
+            true => campaign.draw_entries().map(str::to_owned).collect(),
+            false => seen.drawn.remove(id).unwrap_or_default(),
+        };
+        entrants.retain(|user| self.is_erased(id, user));
+        if !entrants.is_empty() && campaign.spec().rules <= LAST_RULES_WITH_HASHED_ENTRIES {
+            self.entrants.insert(id.to_owned(), entrants);
+        }
+    }
+
+    fn add_cancellations(&mut self, campaign: &Campaign, partition: u32, seen: &Seen, now: Timestamp) {
+        let id = campaign.id().as_str();
+        let waiting =
+            seen.waited.get(id).into_iter().flatten().filter(|user| campaign.position_of(user).is_some());
+        // An earlier erasure may have left an alias in a draw.
+        let waiting: Vec<_> =
+            waiting.filter(|user| self.selection.contains(id, user) || is_alias(user)).collect();
+        if campaign.awaits_draw() && campaign.spec().draw_end().is_some_and(|end| now >= end) {
+            self.pending_draws.extend((!waiting.is_empty()).then(|| id.to_owned()));
+            return;
+        }
+        let reserved = campaign.deadlines().filter_map(|(rank, _)| campaign.win_by_rank(rank));
+        let reserved = reserved.filter(|win| self.selection.contains(id, win.user));
+        let cancel = |user: &str, rank| {
+            let command = Command::Cancel { user: user.to_owned().into(), rank, key: "".into() };
+            Cancellation { partition, campaign: id.to_owned(), command }
+        };
+        // The waitlist first, so that no free unit goes to another selected user.
+        let cancellations: Vec<_> = waiting
+            .iter()
+            .map(|user| cancel(user, None))
+            .chain(reserved.map(|win| cancel(win.user, Some(win.rank))))
+            .collect();
+        self.cancellations.extend(cancellations);
+    }
+}
+
+impl Seen {
+    /// Decides a partition, and notes the users for whom `is_wanted` holds.
+    fn replay(
+        &mut self,
+        store: &Store,
+        place: Place,
+        is_wanted: &dyn Fn(&str) -> bool,
+    ) -> anyhow::Result<State> {
+        let log = store.partition(CLAIMS_TOPIC, place.number).expect("the topic has this partition");
+        let (mut state, mut events) = (initial_state(), Vec::new());
+        RecordReader::new(log, 0, Isolation::All).pass_all(|entry| {
+            let id = String::from_utf8_lossy(entry.key.unwrap_or_default());
+            let command = entry.value.and_then(|value| Command::decode(value).ok());
+            if command.as_ref().is_some_and(|command| command.kind() == CommandKind::Draw)
+                && let Some(campaign) = state.campaign(&id).filter(|campaign| campaign.awaits_draw())
+            {
+                let entrants = campaign.draw_entries().filter(|user| is_wanted(user));
+                self.drawn.insert(id.to_string(), entrants.map(str::to_owned).collect());
+            }
+            let verdict = place.apply(&mut state, entry, &mut events);
+            events.clear();
+            if let (Verdict::Waitlisted { .. }, Some(Command::Claim { user, .. })) = (verdict, command)
+                && is_wanted(&user)
+            {
+                self.waited.entry(id.into_owned()).or_default().insert(user.into_owned());
+            }
+        })?;
+        Ok(state)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use dibs_log::{MemoryStorage, StoreConfig};
+
+    use super::*;
+
+    /// Surveys the campaign `c` for these users. Each command has its time in ms.
+    fn survey(users: &[&str], commands: &[(i64, String)]) -> Survey {
+        let store = Store::open(Arc::new(MemoryStorage::new(1)), StoreConfig::default()).unwrap();
+        store.create_topic(CLAIMS_TOPIC, 1).unwrap();
+        let log = store.partition(CLAIMS_TOPIC, 0).unwrap();
+        for (time, command) in commands {
+            log.append(Some(b"c"), Some(command.as_bytes())).unwrap();
+            log.commit(*time).unwrap();
+        }
+        let user = users.iter().map(|user| (*user).to_owned()).collect();
+        Survey::of(&store, &Request { user, ..Request::default() }).unwrap()
+    }
+
+    fn command(time: i64, kind: &str, user: &str) -> (i64, String) {
+        (time, format!(r#"{{"type":"{kind}","user":"{user}"}}"#))
+    }
+
+    /// A draw of one coupon, whose window ends at 2,000.
+    fn draw(presses: &[(i64, String)]) -> Vec<(i64, String)> {
+        let create = r#"{"type":"create","rules":4,"title":"t","stock":1,"opens_at":1000,"draw_seconds":1}"#;
+        [&[(1_000, create.to_owned())], presses].concat()
+    }
+
+    #[test]
+    fn only_users_in_the_drawn_list_need_an_entry() {
+        let log = draw(&[
+            command(1_100, "claim", "listed"),
+            command(1_100, "claim", "other"),
+            command(1_200, "claim", "left"),
+            command(1_300, "cancel", "left"),
+            command(2_100, "claim", "late"),
+            (3_000, r#"{"type":"draw","seed":"0123456789abcdef"}"#.to_owned()),
+            command(3_100, "claim", "after"),
+        ]);
+        let entrants = survey(&["listed", "left", "late", "after"], &log).entrants;
+        assert_eq!(entrants["c"], ["listed".to_owned()].into());
+    }
+
+    #[test]
+    fn nobody_leaves_a_draw_whose_window_has_ended() {
+        let found = survey(&["kim"], &draw(&[command(1_100, "claim", "kim")]));
+        assert!(found.cancellations.is_empty() && found.pending_draws.contains("c"));
+        assert!(found.entrants["c"].contains("kim"));
+    }
+
+    #[test]
+    fn places_are_given_up_before_reservations_and_aliases_leave_too() {
+        const ALIAS: &str = "erased:0123456789abcdef01234567";
+        let create = r#"{"type":"create","rules":4,"title":"t","stock":1,"hold_seconds":60,"waitlist":5}"#;
+        let claims = ["ann", ALIAS, "kim", "stays"].map(|user| command(2, "claim", user));
+        let found = survey(&["ann", "kim"], &[&[(1, create.to_owned())], &claims[..]].concat());
+        let cancel = |user: &'static str, rank| Command::Cancel { user: user.into(), rank, key: "".into() };
+        let commands: Vec<_> = found.cancellations.into_iter().map(|found| found.command).collect();
+        assert_eq!(commands, [cancel(ALIAS, None), cancel("kim", None), cancel("ann", Some(1))]);
+    }
+}
