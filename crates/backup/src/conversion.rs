@@ -6,7 +6,7 @@
 use std::{
     fs::{self, File, TryLockError},
     io::{self, BufReader, BufWriter, Read, Write},
-    os::unix::fs::{DirBuilderExt, OpenOptionsExt},
+    os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
@@ -15,8 +15,9 @@ use dibs_log::batch::{Batch, BatchHeader, HEADER_BYTES};
 
 use crate::{
     BackupError,
-    files::{self, CONVERTED, CONVERTING, GENERATION, Kind},
-    source::{list, new_id, partitions},
+    files::{self, CONVERTED, CONVERTING, GENERATION, Kind, list, partitions},
+    history::next_generation,
+    staging,
     target::lock_folder,
 };
 
@@ -37,6 +38,8 @@ impl Conversion {
 
     /// Makes the next round of each copy wait until the returned file is dropped.
     pub fn hold_copies(&self) -> Result<File, BackupError> {
+        // Finishing needs the same lock.
+        staging::finish(&self.0)?;
         let (folder, start) = (File::open(&self.0).map_err(failed(&self.0))?, Instant::now());
         // NFS cannot lock a folder. There a copy fails if it meets a conversion.
         while matches!(folder.try_lock(), Err(TryLockError::WouldBlock)) {
@@ -62,7 +65,7 @@ impl Conversion {
         for folder in partitions(&self.0)? {
             let (topic, number) = files::partition_of(&folder).expect("it is the folder of a partition");
             let (from, to) = (self.0.join(&folder), copies.join(&folder));
-            fs::DirBuilder::new().recursive(true).mode(0o700).create(&to).map_err(failed(&to))?;
+            files::create_folder(&to).map_err(failed(&to))?;
             for (name, _) in
                 list(&from)?.iter().filter(|(name, _)| files::kind_in_partition(name) == Kind::Log)
             {
@@ -78,7 +81,7 @@ impl Conversion {
     /// Deletes copies that are not committed.
     pub fn discard(&self) -> Result<(), BackupError> {
         let copies = self.0.join(CONVERTING);
-        if copies.exists() { fs::remove_dir_all(&copies).map_err(failed(&copies)) } else { Ok(()) }
+        files::remove_folder(&copies).map_err(failed(&copies))
     }
 
     /// Commits the conversion. No server can use the folder until [`Conversion::end`].
@@ -111,8 +114,9 @@ impl Conversion {
     /// Lets a server use the folder again.
     pub fn end(&self) -> Result<(), BackupError> {
         let generation = self.0.join(GENERATION);
-        fs::write(&generation, new_id()).map_err(failed(&generation))?;
-        sync(&generation)?;
+        let next = next_generation(&files::read_text(&generation)?);
+        files::replace(&generation, next.as_bytes(), 0o600).map_err(failed(&generation))?;
+        sync(&self.0)?;
         fs::remove_dir_all(self.0.join(CONVERTED)).map_err(failed(&self.0))?;
         sync(&self.0)
     }
@@ -153,7 +157,7 @@ fn remove_all(folder: &Path, is_obsolete: impl Fn(&str) -> bool) -> Result<(), B
 }
 
 fn sync(folder: &Path) -> Result<(), BackupError> {
-    File::open(folder).and_then(|folder| folder.sync_all()).map_err(failed(folder))
+    files::sync(folder).map_err(failed(folder))
 }
 
 fn failed(path: &Path) -> impl FnOnce(io::Error) -> BackupError {

@@ -1,6 +1,19 @@
-//! What the files of a data folder are, by their names.
+//! The files of a data folder: what they are by their names, and how they are read and replaced.
 
-use std::{fs, io, path::Path};
+use std::{
+    fs::{self, File},
+    io::{self, Write},
+    os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt},
+    path::{Path, PathBuf},
+    time::SystemTime,
+};
+
+use crate::BackupError;
+
+/// Bytes that are read or sent at a time.
+pub(crate) const CHUNK: usize = 4 << 20;
+/// Bytes before a position that identify the content of a file up to there.
+const TAIL: u64 = 4 << 10;
 
 /// How a file is copied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,13 +34,17 @@ pub(crate) const LEDGER: &str = "ledger.db";
 pub(crate) const STATE: &str = "copy.state";
 /// [`STATE`] after a take-over, until the log has recorded it.
 pub(crate) const RESTORED: &str = "copy.restored";
-/// Folder of files that are not complete.
+/// Folder with the files of a round that is not complete.
 pub(crate) const INCOMING: &str = "copy.incoming";
+/// The same folder after the mark, until its files are in their places.
+pub(crate) const READY: &str = "copy.ready";
+/// The mark of the latest successful copy of this folder.
+pub(crate) const LAST_COPY: &str = ".last-copy";
 /// Folder of the files that a [`crate::Conversion`] is writing.
 pub(crate) const CONVERTING: &str = ".converting";
 /// The same folder when all files are complete.
 pub(crate) const CONVERTED: &str = ".converted";
-/// Has another content after each conversion.
+/// The number of conversions, and an id of the last one.
 pub(crate) const GENERATION: &str = ".generation";
 /// The file that is locked while a process uses the folder.
 pub(crate) const LOCK: &str = ".lock";
@@ -35,9 +52,10 @@ pub(crate) const LOCK: &str = ".lock";
 /// Tells how to copy a file of the data folder itself.
 pub(crate) fn kind_in_folder(name: &str) -> Kind {
     // `clean-shutdown` describes the files after a stop, and the copy has others.
-    let is_skipped = [LOCK, STATE, RESTORED, "clean-shutdown"].contains(&name)
+    let is_skipped = name == "clean-shutdown"
+        || name.starts_with("copy.")
         || name.starts_with(LEDGER)
-        || name.starts_with('.')
+        || (name.starts_with('.') && name != GENERATION)
         || name.ends_with(".tmp");
     if is_skipped { Kind::Skipped } else { Kind::Whole }
 }
@@ -59,11 +77,14 @@ pub(crate) fn partition_of(folder: &str) -> Option<(&str, u32)> {
     Some((topic, number.parse().ok()?))
 }
 
-/// Whether a partition refers to records of others. It must not be ahead of them.
-pub(crate) fn refers_to_others(folder: &str) -> bool {
-    ["dibs.claims-", "__consumer_offsets-", "__transaction_state-"]
-        .iter()
-        .any(|name| folder.starts_with(name))
+/// Whether a file names the records whose events the ledger has left to the issuer. It belongs to one state of the ledger.
+pub(crate) fn is_transit_note(name: &str) -> bool {
+    name.ends_with(".transit")
+}
+
+/// Offset in the name of a segment's file.
+pub(crate) fn base_of(name: &str) -> Option<u64> {
+    name.split_once('.').filter(|(base, _)| base.len() == 20)?.0.parse().ok()
 }
 
 /// Removes a file, if it is there.
@@ -81,5 +102,139 @@ pub(crate) fn is_safe(name: &str) -> bool {
     parts <= 2
         && name.split('/').all(is_part)
         && !name.contains('\0')
-        && ![LOCK, STATE, INCOMING].contains(&name)
+        && match name.split_once('/') {
+            Some((folder, _)) => partition_of(folder).is_some(),
+            // Earlier releases copied `copy.known` too.
+            None => kind_in_folder(name) == Kind::Whole || [LEDGER, "copy.known"].contains(&name),
+        }
+}
+
+/// Removes a folder with its files, if it is there.
+pub(crate) fn remove_folder(folder: &Path) -> io::Result<()> {
+    if folder.exists() { fs::remove_dir_all(folder) } else { Ok(()) }
+}
+
+/// Creates a folder and its parents. Only the owner can access them.
+pub(crate) fn create_folder(folder: &Path) -> io::Result<()> {
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)
+}
+
+/// Creates an empty file. Only the owner can access it.
+pub(crate) fn create(path: &Path) -> io::Result<File> {
+    File::options().read(true).write(true).create(true).truncate(true).mode(0o600).open(path)
+}
+
+/// Makes a file or the names in a folder durable.
+pub(crate) fn sync(path: &Path) -> io::Result<()> {
+    File::open(path)?.sync_all()
+}
+
+/// Replaces a small file atomically. Several processes may do so at once.
+pub(crate) fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
+    let mut new = path.as_os_str().to_owned();
+    new.push(format!(".{}.tmp", new_id()));
+    let mut file = File::options().write(true).create_new(true).mode(mode).open(&new)?;
+    let written = file.write_all(bytes).and_then(|()| file.sync_all()).and_then(|()| fs::rename(&new, path));
+    written.inspect_err(|_| drop(fs::remove_file(&new)))
+}
+
+/// Opens a file for reading. `None` if it does not exist.
+pub(crate) fn open(path: &Path) -> Result<Option<File>, BackupError> {
+    match File::open(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        file => file.map(Some).map_err(BackupError::reading(path)),
+    }
+}
+
+/// Reads a small text file. Empty if it does not exist.
+pub(crate) fn read_text(path: &Path) -> Result<String, BackupError> {
+    match fs::read(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(String::new()),
+        bytes => Ok(String::from_utf8_lossy(&bytes.map_err(BackupError::reading(path))?).into_owned()),
+    }
+}
+
+/// Reads up to `length` bytes at a position. Returns fewer only at the end of the file.
+pub(crate) fn read_at(file: &File, at: u64, length: usize) -> io::Result<Vec<u8>> {
+    let (mut bytes, mut done) = (vec![0; length], 0);
+    while done < length {
+        match file.read_at(&mut bytes[done..], at + done as u64) {
+            Ok(0) => break,
+            Ok(read) => done += read,
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
+        }
+    }
+    bytes.truncate(done);
+    Ok(bytes)
+}
+
+/// Checksum of the last bytes before `end`. `None` if the file is shorter.
+pub(crate) fn tail(file: &File, end: u64) -> io::Result<Option<u32>> {
+    if file.metadata()?.len() < end {
+        return Ok(None);
+    }
+    let length = end.min(TAIL);
+    Ok(Some(crc32c::crc32c(&read_at(file, end - length, length as usize)?)))
+}
+
+/// Keeps conversions and commits of copies out of a folder, until the result is dropped.
+///
+/// NFS cannot lock a folder. There the result is `None`.
+pub(crate) fn lock_shared(folder: &Path) -> Option<File> {
+    File::open(folder).ok().filter(|folder| folder.lock_shared().is_ok())
+}
+
+/// A private folder for temporary files. Dropping it deletes the folder.
+pub struct Scratch(PathBuf);
+
+impl Scratch {
+    /// Creates the folder in `TMPDIR`.
+    pub fn new() -> Result<Scratch, BackupError> {
+        let path = std::env::temp_dir().join(format!("dibs-{}", new_id()));
+        fs::DirBuilder::new().mode(0o700).create(&path).map_err(BackupError::writing(&path))?;
+        Ok(Scratch(path))
+    }
+
+    /// Path of the folder.
+    pub fn path(&self) -> &Path {
+        &self.0
+    }
+}
+
+impl Drop for Scratch {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir_all(&self.0);
+    }
+}
+
+/// Names of the folders of partitions.
+pub(crate) fn partitions(folder: &Path) -> Result<Vec<String>, BackupError> {
+    let names = list(folder)?.into_iter().filter(|(_, is_dir)| *is_dir).map(|(name, _)| name);
+    Ok(names.filter(|name| partition_of(name).is_some()).collect())
+}
+
+/// Names of files and folders, and whether they are folders. Empty if the folder was removed.
+pub(crate) fn list(folder: &Path) -> Result<Vec<(String, bool)>, BackupError> {
+    let failed = || format!("cannot read {}", folder.display());
+    let entries = match fs::read_dir(folder) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries.map_err(BackupError::io(failed()))?,
+    };
+    let mut names = Vec::new();
+    for entry in entries {
+        let entry = entry.map_err(BackupError::io(failed()))?;
+        // Dibs never uses names that are not UTF-8.
+        if let (Ok(name), Ok(kind)) = (entry.file_name().into_string(), entry.file_type()) {
+            names.push((name, kind.is_dir()));
+        }
+    }
+    names.sort();
+    Ok(names)
+}
+
+/// A random id.
+pub(crate) fn new_id() -> String {
+    let random = std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), SystemTime::now());
+    format!("{random:016x}")
 }

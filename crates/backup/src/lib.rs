@@ -1,35 +1,73 @@
 //! Copies of a data folder, made while a server writes to it.
 //!
-//! A [`Source`] finds what is new in a data folder and turns it into [`Step`]s. A [`Target`] applies them to another folder.
+//! A [`Source`] turns what is new in a data folder into a round of [`Step`]s. A [`Target`] applies rounds to another folder.
 //! [`Writer`] and [`Reader`] carry them in between, through a file, a pipe or a network.
 //!
-//! **Every prefix of the steps leaves a folder that a server can open.** So a copy that breaks off in the middle is only older.
-//! The order of the steps makes it so:
+//! | module | task |
+//! | --- | --- |
+//! | `cut` | fixes where a round ends, so that the copy is a state that a crash could have left |
+//! | `source`, `known` | sends what the copy lacks, and checks it; what a copy has |
+//! | `history` | proves that two logs are the same up to the end of the shorter one |
+//! | `stream` | steps as bytes |
+//! | `target`, `staging` | decides whether a round fits a folder; applies all of it or nothing |
+//! | `view` | opens a copy without changing it |
+//! | `conversion` | replaces the log files for an erasure |
+//! | `files`, `segment`, `ledger` | the files of a data folder |
 //!
-//! 1. `dibs.claims` and the positions of consumers refer to other topics. They are read up to the time at which the round began,
-//!    and sent after everything else.
-//! 2. Whole files replace older ones at the next [`Mark`]. The ledger was copied before the log, so it is never ahead.
-//!
-//! This crate knows the files of a data folder, but not what the records mean.
+//! This crate knows the files of a data folder, but not what the claims mean.
 
 mod conversion;
+mod cut;
 mod files;
+mod history;
+mod known;
 mod ledger;
+mod segment;
 mod source;
+mod staging;
 mod stream;
 mod target;
+mod view;
 
 pub use conversion::Conversion;
-pub use source::{Known, Source};
+pub use files::Scratch;
+pub use history::{History, Mismatch};
+pub use known::Known;
+pub use source::Source;
 pub use stream::{Reader, Writer};
-pub use target::Target;
+pub use target::{Progress, Target};
+pub use view::View;
 
 use std::{fs, io, path::Path};
 
 use serde::{Deserialize, Serialize};
 
+/// Whether the folder is a copy that nothing has taken over.
+pub fn is_copy(folder: &Path) -> bool {
+    [files::STATE, files::READY].iter().any(|name| folder.join(name).exists())
+}
+
+/// Finishes a round that a crash has interrupted after its commit. Call it before you open the log of a folder.
+///
+/// Refuses a folder whose first copy is not complete, because a server would take it for a new installation.
+pub fn prepare_folder(folder: &Path) -> Result<(), BackupError> {
+    staging::finish(folder)?;
+    if folder.join(files::INCOMING).exists() && !folder.join(dibs_log::TOPICS_FILE).exists() {
+        return Err(BackupError::Order(format!(
+            "the first copy into {} has not finished. Copy or restore again, or delete the folder",
+            folder.display()
+        )));
+    }
+    Ok(())
+}
+
 /// Tells that the folder is written from now on, so later copies do not fit it. If it was a copy, [`restored`] tells so.
 pub fn take_over(folder: &Path) -> io::Result<()> {
+    if folder.join(files::READY).exists() {
+        return Err(io::Error::other("a copy into the folder was interrupted a moment ago. Start again"));
+    }
+    // An erasure would not find the user ids in a round that broke off.
+    files::remove_folder(&folder.join(files::INCOMING))?;
     match fs::rename(folder.join(files::STATE), folder.join(files::RESTORED)) {
         Ok(()) => fs::File::open(folder)?.sync_all(),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -51,42 +89,76 @@ pub fn forget_restore(folder: &Path) -> io::Result<()> {
     files::remove(&folder.join(files::RESTORED))
 }
 
-/// One step of a copy. File names are relative to the data folder and use `/`.
+/// The mark of the latest successful copy of a data folder. `None` if there is no readable note of one.
+pub fn last_good_copy(folder: &Path) -> Option<Mark> {
+    serde_json::from_slice(&fs::read(folder.join(files::LAST_COPY)).ok()?).ok()
+}
+
+/// Leaves the note for [`last_good_copy`]. A folder that is a copy itself stays unchanged.
+pub fn note_good_copy(folder: &Path, mark: &Mark) -> io::Result<()> {
+    if is_copy(folder) {
+        return Ok(());
+    }
+    // The backup may run as root, and the server must read the note.
+    files::replace(&folder.join(files::LAST_COPY), &serde_json::to_vec(mark)?, 0o644)
+}
+
+/// One step of a copy. File names are relative to the data folder and use `/`. No step has an effect before its mark.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step<'a> {
-    /// Writes the next bytes of a file that only grows.
-    Append {
+    /// Begins a round.
+    Begin(Round),
+    /// Begins a file with the first bytes of the file that the copy has.
+    Keep {
         /// Name of the file.
         file: &'a str,
-        /// Position of the first byte. Earlier steps have sent everything before it.
-        at: u64,
-        /// The bytes.
-        bytes: &'a [u8],
+        /// Number of bytes. 0 begins a new file.
+        length: u64,
+        /// Checksum of the last 4 KiB of these bytes.
+        tail: u32,
     },
-    /// Writes bytes of a file that replaces the one with this name at the next mark.
-    Replace {
-        /// Name of the file.
-        file: &'a str,
-        /// Position of the first byte. 0 begins a new file.
-        at: u64,
-        /// The bytes.
-        bytes: &'a [u8],
-    },
-    /// Begins a file that replaces the one with this name at the next mark, with the same content. Steps with
-    /// [`Step::Replace`] change parts of it.
+    /// Begins a file with the content that the copy has. Writes change any part of it.
     Patch {
         /// Name of the file.
         file: &'a str,
         /// Length of the new file.
         length: u64,
+        /// Checksum of the new file. Format 1 has none.
+        crc: Option<u32>,
     },
-    /// Removes a file at the next mark.
+    /// Writes bytes of a file. They end the file, unless it is patched.
+    Write {
+        /// Name of the file.
+        file: &'a str,
+        /// Position of the first byte.
+        at: u64,
+        /// The bytes.
+        bytes: &'a [u8],
+    },
+    /// Removes a file.
     Remove {
         /// Name of the file.
         file: &'a str,
     },
-    /// The copy is complete up to a time.
+    /// Ends the round.
     Mark(Mark),
+}
+
+/// The beginning of a round.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Round {
+    /// Id of the mark that the round continues. Empty for a whole copy.
+    pub after: String,
+    /// The same in a whole copy and in all copies that continue it.
+    pub chain: String,
+    /// Whether the round names every file of the source. Otherwise it fits only a folder that is exactly at `after`.
+    pub names_all_files: bool,
+    /// Whether rounds follow until the source stops.
+    pub follows: bool,
+    /// The time of the round's mark.
+    pub time: i64,
+    /// The log at the end of the round. Format 1 does not tell it.
+    pub history: Option<History>,
 }
 
 /// The end of a round.
@@ -97,6 +169,9 @@ pub struct Mark {
     /// Everything that was durable at this time is in the copy, in ms since the Unix epoch.
     pub time: i64,
 }
+
+const NEXT_STEP_AFTER_DAMAGE: &str = "Keep your earlier copies. After a crash, start the server first: it repairs \
+    an incomplete last write. Otherwise restore the folder";
 
 /// Why a copy cannot be made or used.
 #[derive(Debug, thiserror::Error)]
@@ -123,6 +198,17 @@ pub enum BackupError {
     /// The bytes are not those that were written.
     #[error("the copy is damaged: {0}")]
     Damaged(String),
+    /// The data folder cannot be copied as it is.
+    #[error("{file} is damaged: {what}. {NEXT_STEP_AFTER_DAMAGE}")]
+    DamagedLog {
+        /// Path of the file.
+        file: String,
+        /// What is wrong.
+        what: String,
+    },
+    /// The source does not continue the log of the copy.
+    #[error(transparent)]
+    Mismatch(#[from] Mismatch),
     /// The copy continues another one.
     #[error("{0}")]
     Order(String),
@@ -135,5 +221,17 @@ impl BackupError {
     pub(crate) fn io(what: impl Into<String>) -> impl FnOnce(io::Error) -> BackupError {
         let what = what.into();
         move |source| BackupError::Io { what, source }
+    }
+
+    pub(crate) fn reading(path: &Path) -> impl FnOnce(io::Error) -> BackupError {
+        move |source| BackupError::Io { what: format!("cannot read {}", path.display()), source }
+    }
+
+    pub(crate) fn writing(path: &Path) -> impl FnOnce(io::Error) -> BackupError {
+        move |source| BackupError::Io { what: format!("cannot write {}", path.display()), source }
+    }
+
+    pub(crate) fn damaged_log(path: &Path, what: impl Into<String>) -> BackupError {
+        BackupError::DamagedLog { file: path.display().to_string(), what: what.into() }
     }
 }

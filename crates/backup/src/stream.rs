@@ -1,187 +1,254 @@
 //! The steps of a copy as bytes: for a file, a pipe or a network.
 //!
-//! Each step is a line of JSON, followed by the bytes that it announces:
+//! The first line names the format. Each step is a line with a checksum and JSON, followed by the bytes that it announces:
 //!
 //! ```text
-//! {"dibs-backup":1,"after":""}
-//! {"append":"dibs.claims-0/00000000000000000000.log","at":0,"bytes":4096,"crc32c":1234567890}
+//! {"dibs-backup":2}
+//! 5d1c07aa {"begin":{"after":"","chain":"83a1…",…}}
+//! 0b9e44f1 {"keep":{"file":"dibs.claims-0/00000000000000000000.log","length":0,"tail":0}}
+//! 77c2e019 {"write":{"file":"dibs.claims-0/00000000000000000000.log","at":0,"bytes":4096,"crc32c":1234567890}}
 //! …
-//! {"mark":{"id":"83a1…","time":1767225600000}}
+//! e3f0a2b6 {"mark":{"id":"83a1…","time":1767225600000}}
 //! ```
 //!
-//! `after` is the id of the mark that the copy continues.
+//! The checksum of a line covers all lines since the first one, so it also notices a line that is missing.
+//! [`first_format`] reads the streams of earlier releases.
+
+mod first_format;
 
 use std::io::{BufRead, ErrorKind, Read, Write};
 
+use dibs_log::batch::Batches;
 use serde::{Deserialize, Serialize};
 
-use crate::{BackupError, Mark, Step, files};
+use crate::{
+    BackupError, History, Mark, Round, Step,
+    files::{self, CHUNK, Kind},
+    history::{Tip, is_vital},
+};
 
 /// Version of the format.
-const VERSION: u32 = 1;
-/// Longest line. The longest name of a topic has 249 bytes.
-const LINE_BYTES: u64 = 4 << 10;
-/// Most bytes in one step: the largest batch, or a chunk.
-const STEP_BYTES: u64 = 256 << 20;
+const VERSION: u32 = 2;
+/// The first line.
+const FIRST_LINE: &[u8] = b"{\"dibs-backup\":2}\n";
+/// Longest line. A round begins with about 100 bytes for each of up to 10,000 partitions.
+const LINE_BYTES: u64 = 2 << 20;
+/// Bytes of a line before its JSON.
+const CHECKSUM_BYTES: usize = 9;
 
-/// A line. One of the members `dibs-backup`, `append`, `replace`, `patch`, `remove` and `mark` tells what it is.
-#[derive(Default, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-struct Line {
-    #[serde(rename = "dibs-backup", skip_serializing_if = "Option::is_none")]
-    version: Option<u32>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    after: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    append: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    replace: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    patch: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    length: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    remove: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    mark: Option<Mark>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    at: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    bytes: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    crc32c: Option<u32>,
+/// A step without its bytes.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Line {
+    Begin(Round),
+    Keep { file: String, length: u64, tail: u32 },
+    Patch { file: String, length: u64, crc32c: Option<u32> },
+    Write { file: String, at: u64, bytes: u64, crc32c: u32 },
+    Remove { file: String },
+    Mark(Mark),
 }
 
-/// Writes steps.
+/// Writes steps. Writes nothing before the first one.
 pub struct Writer<W> {
     to: W,
+    /// Checksum of all lines. `None` before the first one.
+    crc: Option<u32>,
 }
 
 impl<W: Write> Writer<W> {
-    /// Writes the version of the format, and which mark the steps continue. Empty for a whole copy.
-    pub fn new(to: W, after: &str) -> Result<Writer<W>, BackupError> {
-        let mut writer = Writer { to };
-        writer.line(&Line { version: Some(VERSION), after: Some(after.into()), ..Line::default() })?;
-        Ok(writer)
+    /// Creates a writer.
+    pub fn new(to: W) -> Writer<W> {
+        Writer { to, crc: None }
     }
 
     /// Writes a step. After a mark, everything has left the writer.
     pub fn write(&mut self, step: Step<'_>) -> Result<(), BackupError> {
-        let data = |at: u64, bytes: &[u8]| Line {
-            at: Some(at),
-            bytes: Some(bytes.len() as u64),
-            crc32c: Some(crc32c::crc32c(bytes)),
-            ..Line::default()
-        };
         let (line, bytes) = match step {
-            Step::Append { file, at, bytes } => {
-                (Line { append: Some(file.into()), ..data(at, bytes) }, bytes)
+            Step::Begin(round) => (Line::Begin(round), &[][..]),
+            Step::Keep { file, length, tail } => (Line::Keep { file: file.into(), length, tail }, &[][..]),
+            Step::Patch { file, length, crc } => {
+                (Line::Patch { file: file.into(), length, crc32c: crc }, &[][..])
             }
-            Step::Replace { file, at, bytes } => {
-                (Line { replace: Some(file.into()), ..data(at, bytes) }, bytes)
+            Step::Write { file, at, bytes } => {
+                let crc32c = crc32c::crc32c(bytes);
+                (Line::Write { file: file.into(), at, bytes: bytes.len() as u64, crc32c }, bytes)
             }
-            Step::Patch { file, length } => {
-                (Line { patch: Some(file.into()), length: Some(length), ..Line::default() }, &[][..])
-            }
-            Step::Remove { file } => (Line { remove: Some(file.into()), ..Line::default() }, &[][..]),
-            Step::Mark(mark) => {
-                self.line(&Line { mark: Some(mark), ..Line::default() })?;
-                return self.to.flush().map_err(BackupError::Output);
-            }
+            Step::Remove { file } => (Line::Remove { file: file.into() }, &[][..]),
+            Step::Mark(mark) => (Line::Mark(mark), &[][..]),
         };
-        self.line(&line)?;
-        self.to.write_all(bytes).map_err(BackupError::Output)
-    }
-
-    fn line(&mut self, line: &Line) -> Result<(), BackupError> {
-        let mut text = serde_json::to_vec(line).expect("texts and numbers are JSON");
-        text.push(b'\n');
-        self.to.write_all(&text).map_err(BackupError::Output)
+        let json = serde_json::to_string(&line).expect("texts and numbers are JSON") + "\n";
+        let first_line = if self.crc.is_none() { FIRST_LINE } else { &[] };
+        let crc = *self.crc.insert(crc32c::crc32c_append(self.crc.unwrap_or(0), json.as_bytes()));
+        for part in [first_line, format!("{crc:08x} {json}").as_bytes(), bytes] {
+            self.to.write_all(part).map_err(BackupError::Output)?;
+        }
+        if matches!(line, Line::Mark(_)) { self.to.flush().map_err(BackupError::Output) } else { Ok(()) }
     }
 }
 
-/// Reads steps, and checks them.
+/// Reads steps, and checks them. Its memory is limited to one step.
 pub struct Reader<R> {
     from: R,
-    line: Line,
+    /// `Some` for a stream of an earlier release.
+    first_format: Option<first_format::Parser>,
+    /// Checksum of all lines.
+    crc: u32,
+    line: Option<Line>,
     bytes: Vec<u8>,
-    /// Id of the mark that the steps continue. Empty for a whole copy.
-    pub after: String,
+    /// Whether the last byte ended a mark.
+    is_at_mark: bool,
+    /// Whether the round announces more rounds.
+    follows: bool,
+    /// Whether a round of this stream is complete.
+    has_mark: bool,
 }
 
 impl<R: BufRead> Reader<R> {
     /// Reads the version of the format.
-    pub fn new(from: R) -> Result<Reader<R>, BackupError> {
-        let mut reader = Reader { from, line: Line::default(), bytes: Vec::new(), after: String::new() };
-        // Another file can have anything in its first line.
-        let _ = reader.read_line();
-        reader.after = reader.line.after.take().unwrap_or_default();
-        match reader.line.version {
-            Some(VERSION) => Ok(reader),
-            Some(other) => Err(BackupError::Damaged(format!(
-                "it has the format {other}, and this program reads {VERSION}. Use a newer version of Dibs"
-            ))),
-            _ => Err(BackupError::Damaged("it was not made by `dibs backup`".into())),
-        }
+    pub fn new(mut from: R) -> Result<Reader<R>, BackupError> {
+        let text = read_line(&mut from).or_else(|error| match error {
+            // Another file can have anything in its first line.
+            BackupError::Damaged(_) => Ok(Vec::new()),
+            error => Err(error),
+        })?;
+        let first: serde_json::Value = serde_json::from_slice(&text).unwrap_or_default();
+        let first_format = match first["dibs-backup"].as_u64() {
+            _ if text == FIRST_LINE => None,
+            Some(1) => Some(first_format::Parser::new(first["after"].as_str().unwrap_or_default())),
+            Some(other) if other > VERSION.into() => {
+                return Err(BackupError::Damaged(format!(
+                    "it has the format {other}, and this program reads {VERSION}. Use a newer version of Dibs"
+                )));
+            }
+            _ => return Err(damaged("it is empty, or was not made by `dibs backup`")),
+        };
+        let (line, bytes) = (None, Vec::new());
+        Ok(Reader {
+            from,
+            first_format,
+            crc: 0,
+            line,
+            bytes,
+            is_at_mark: false,
+            follows: false,
+            has_mark: false,
+        })
     }
 
-    /// Returns the next step. `None` at the end, also if the copy breaks off in the middle of a step: the steps before it are
-    /// good.
+    /// Returns the next step. `None` at the end, also in the middle of a step: ask [`Reader::is_complete`] then.
     pub fn next_step(&mut self) -> Result<Option<Step<'_>>, BackupError> {
-        if !self.read_line()? {
-            return Ok(None);
+        self.line = self.next_line()?;
+        let Some(line) = &self.line else { return Ok(None) };
+        if let Line::Keep { file, .. }
+        | Line::Patch { file, .. }
+        | Line::Write { file, .. }
+        | Line::Remove { file } = line
+            && !files::is_safe(file)
+        {
+            return Err(damaged("it has a file that cannot be in a data folder"));
         }
-        let Reader { line, bytes, from, .. } = self;
-        let damaged = |what: &str| Err(BackupError::Damaged(what.to_owned()));
-        let names = [&line.append, &line.replace, &line.patch, &line.remove];
-        if names.into_iter().flatten().any(|name| !files::is_safe(name)) {
-            return damaged("it has a file that cannot be in a data folder");
-        }
-        if let Some(mark) = &line.mark {
-            return Ok(Some(Step::Mark(mark.clone())));
-        }
-        if let Some(file) = &line.remove {
-            return Ok(Some(Step::Remove { file }));
-        }
-        if let (Some(file), Some(length)) = (&line.patch, line.length) {
-            return Ok(Some(Step::Patch { file, length }));
-        }
-        let (Some(at), Some(length @ ..=STEP_BYTES), Some(crc)) = (line.at, line.bytes, line.crc32c) else {
-            return damaged("a line is not complete");
-        };
-        bytes.clear();
-        // Grows with what arrives, whatever the line announces.
-        let read = from.take(length).read_to_end(bytes).map_err(BackupError::io("cannot read the copy"))?;
-        if (read as u64) < length {
-            return Ok(None);
-        }
-        if crc32c::crc32c(bytes) != crc {
-            return damaged("the bytes of a file have changed");
-        }
-        match (&line.append, &line.replace) {
-            (Some(file), None) => Ok(Some(Step::Append { file, at, bytes })),
-            (None, Some(file)) => Ok(Some(Step::Replace { file, at, bytes })),
-            _ => damaged("a line is not complete"),
-        }
+        Ok(Some(match line {
+            Line::Begin(round) => {
+                self.follows = round.follows;
+                Step::Begin(round.clone())
+            }
+            Line::Keep { file, length, tail } => Step::Keep { file, length: *length, tail: *tail },
+            Line::Patch { file, length, crc32c } => Step::Patch { file, length: *length, crc: *crc32c },
+            Line::Write { file, at, bytes, crc32c } => {
+                let most = if self.first_format.is_some() { first_format::STEP_BYTES } else { CHUNK as u64 };
+                if *bytes > most {
+                    return Err(damaged("a step is too long"));
+                }
+                self.bytes.clear();
+                // Grows with what arrives, whatever the line announces.
+                let read = (&mut self.from).take(*bytes).read_to_end(&mut self.bytes);
+                if (read.map_err(BackupError::io("cannot read the copy"))? as u64) < *bytes {
+                    return Ok(None);
+                }
+                if crc32c::crc32c(&self.bytes) != *crc32c {
+                    return Err(damaged("the bytes of a file have changed"));
+                }
+                Step::Write { file, at: *at, bytes: &self.bytes }
+            }
+            Line::Remove { file } => Step::Remove { file },
+            Line::Mark(mark) => {
+                (self.is_at_mark, self.has_mark) = (true, true);
+                Step::Mark(mark.clone())
+            }
+        }))
     }
 
-    /// Returns false at the end, and if the last line is not complete.
-    fn read_line(&mut self) -> Result<bool, BackupError> {
-        let mut text = Vec::new();
-        let read = (&mut self.from).take(LINE_BYTES).read_until(b'\n', &mut text);
-        match read {
-            Err(error) if error.kind() == ErrorKind::UnexpectedEof => return Ok(false),
-            read => read.map_err(BackupError::io("cannot read the copy"))?,
-        };
-        if text.last() != Some(&b'\n') {
-            return if text.len() as u64 == LINE_BYTES {
-                Err(BackupError::Damaged("a line is too long".into()))
-            } else {
-                Ok(false)
-            };
-        }
-        self.line = serde_json::from_slice(&text)
-            .map_err(|_| BackupError::Damaged("a line cannot be read".into()))?;
-        Ok(true)
+    /// Whether the stream has ended directly after a mark.
+    pub fn is_complete(&self) -> bool {
+        self.is_at_mark
     }
+
+    /// Whether the stream was made with `--follow` and has a complete round. Such a stream ends wherever its source fails.
+    pub fn was_followed(&self) -> bool {
+        self.follows && self.has_mark
+    }
+
+    /// Returns the beginning of the last round, with the log at its end. Reads no more than is necessary for that.
+    pub fn last_round(mut self) -> Option<Round> {
+        let (mut last, mut found) = (None, History::default());
+        while let Ok(Some(step)) = self.next_step() {
+            match step {
+                Step::Begin(round) if round.history.is_some() && !round.follows => return Some(round),
+                Step::Begin(round) => last = Some(round),
+                // Format 1 tells its log only by its batches.
+                Step::Write { file, bytes, .. } if files::kind_in_partition(file) == Kind::Log => {
+                    let partition = file.split('/').next().filter(|partition| is_vital(partition));
+                    if let (Some(name), Some(batch)) =
+                        (partition, Batches::new(bytes).map_while(Result::ok).last())
+                    {
+                        found.tips.insert(name.to_owned(), Tip::of(&batch.header));
+                    }
+                }
+                _ => {}
+            }
+        }
+        last.map(|round| Round { history: round.history.or(Some(found)), ..round })
+    }
+
+    /// `None` at the end, and if the last line is not complete.
+    fn next_line(&mut self) -> Result<Option<Line>, BackupError> {
+        if let Some(line) = self.first_format.as_mut().and_then(first_format::Parser::pending) {
+            return Ok(Some(line));
+        }
+        let mut text = read_line(&mut self.from)?;
+        if text == FIRST_LINE && self.is_at_mark {
+            // `cat` has joined several copies.
+            (self.first_format, self.crc, self.is_at_mark, self.has_mark) = (None, 0, false, false);
+            text = read_line(&mut self.from)?;
+        }
+        self.is_at_mark &= text.is_empty();
+        if text.last() != Some(&b'\n') {
+            return Ok(None);
+        }
+        if let Some(parser) = &mut self.first_format {
+            return parser.parse(&text).map(Some).ok_or_else(|| damaged("a line cannot be read"));
+        }
+        let (checksum, json) = text.split_at_checked(CHECKSUM_BYTES).unwrap_or_default();
+        self.crc = crc32c::crc32c_append(self.crc, json);
+        if checksum != format!("{:08x} ", self.crc).as_bytes() {
+            return Err(damaged("a line has changed or is missing"));
+        }
+        serde_json::from_slice(json).map(Some).map_err(|_| damaged("a line cannot be read"))
+    }
+}
+
+/// Reads a line with its end. It has none if the stream ends first.
+fn read_line(from: &mut impl BufRead) -> Result<Vec<u8>, BackupError> {
+    let mut text = Vec::new();
+    match from.take(LINE_BYTES).read_until(b'\n', &mut text) {
+        Err(error) if error.kind() != ErrorKind::UnexpectedEof => {
+            Err(BackupError::io("cannot read the copy")(error))
+        }
+        _ if text.len() as u64 == LINE_BYTES => Err(damaged("a line is too long")),
+        _ => Ok(text),
+    }
+}
+
+fn damaged(what: &str) -> BackupError {
+    BackupError::Damaged(what.to_owned())
 }

@@ -1,187 +1,255 @@
-//! Applies the steps of a copy to a folder.
+//! Decides whether a round fits a folder, and applies it.
 
 use std::{
     collections::BTreeSet,
-    fs,
-    io::{self, Write},
-    os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt},
     path::{Path, PathBuf},
 };
 
-use dibs_log::{DiskStorage, Lock, Storage as _};
+use dibs_log::{DiskStorage, Lock, Storage as _, TOPICS_FILE};
+use serde::{Deserialize, Serialize};
 
 use crate::{
-    BackupError, Mark, Step,
+    BackupError, History, Known, Mark, Mismatch, Round, Step,
     files::{self, INCOMING, LEDGER, LOCK, STATE},
+    history::{Generation, Logs, open_logs},
+    known::KnownFile,
+    ledger::{self, hash_blocks},
+    segment::Invalid,
+    staging::{self, Staging},
 };
 
-/// A folder that becomes a copy of a data folder. No other process can use it meanwhile.
+/// A folder that becomes a copy of a data folder. No other process can write to it meanwhile.
+///
+/// The folder changes only at a mark, and only if the round continues its log. So it never becomes older.
 pub struct Target {
     folder: PathBuf,
-    /// The last mark. `None` before the first one.
-    last: Option<Mark>,
-    /// Whole files that arrived since the last mark, in this order.
-    incoming: Vec<String>,
-    /// Those that began with the content of the earlier file.
-    patched: BTreeSet<String>,
-    removed: Vec<String>,
-    /// Folders and files that are not durable yet.
-    changed: BTreeSet<String>,
+    /// `None` before the first mark.
+    state: Option<State>,
+    /// The round that has begun.
+    running: Option<Running>,
+    progress: Progress,
     _lock: Lock,
+}
+
+/// Content of [`STATE`].
+#[derive(Serialize, Deserialize)]
+struct State {
+    #[serde(flatten)]
+    mark: Mark,
+    /// The files beside the partitions that copies have written. All others belong to the user, and stay.
+    #[serde(default)]
+    files: BTreeSet<String>,
+}
+
+struct Running {
+    round: Round,
+    /// The log of the folder before the round.
+    history: History,
+    logs: Logs,
+    /// `None` if the folder has everything of the round.
+    staging: Option<Staging>,
+}
+
+/// What the rounds have done since a [`Target`] was opened.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Progress {
+    /// Complete rounds after which the folder had the log of the round.
+    pub reached: u64,
+    /// Complete rounds that were skipped, because the folder has a longer log.
+    pub older: u64,
 }
 
 impl Target {
     /// Opens an empty folder, or one that an earlier copy has filled.
     pub fn open(folder: &Path) -> Result<Target, BackupError> {
         let lock = lock_folder(folder)?;
-        let last = match fs::read(folder.join(STATE)) {
-            Ok(text) => Some(serde_json::from_slice(&text).map_err(|_| {
-                BackupError::Damaged(format!("{} cannot be read", folder.join(STATE).display()))
-            })?),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-            Err(error) => return Err(BackupError::io(format!("cannot read {}", folder.display()))(error)),
+        staging::finish(folder)?;
+        let path = folder.join(STATE);
+        let unreadable = |_| BackupError::Damaged(format!("{} cannot be read", path.display()));
+        let state = match path.exists() {
+            true => Some(serde_json::from_str(&files::read_text(&path)?).map_err(unreadable)?),
+            false => None,
         };
-        let is_used = |name: &str| folder.join(name).exists();
-        if last.is_none() && (is_used("topics") || is_used(LEDGER)) {
+        if state.is_none() && [TOPICS_FILE, LEDGER].iter().any(|name| folder.join(name).exists()) {
             return Err(BackupError::Order(format!(
                 "{} has the data of a server. Choose an empty folder, so that nothing is overwritten",
                 folder.display()
             )));
         }
-        // Files that never got their mark.
-        let _ = fs::remove_dir_all(folder.join(INCOMING));
-        let (incoming, removed, patched) = (Vec::new(), Vec::new(), BTreeSet::new());
-        Ok(Target {
-            folder: folder.into(),
-            last,
-            incoming,
-            patched,
-            removed,
-            changed: BTreeSet::new(),
-            _lock: lock,
-        })
+        Ok(Target { folder: folder.into(), state, running: None, progress: Progress::default(), _lock: lock })
     }
 
     /// The last mark. `None` if the folder is not complete yet.
     pub fn last(&self) -> Option<&Mark> {
-        self.last.as_ref()
+        self.state.as_ref().map(|state| &state.mark)
     }
 
-    /// Begins a copy that continues the mark with this id, or a whole one.
-    pub fn begin(&mut self, after: &str) -> Result<(), BackupError> {
-        let last = self.last.as_ref().map_or("", |mark| &mark.id);
-        let refused = match (after, last) {
-            _ if after == last => return Ok(()),
-            ("", _) => "this is a whole copy, and the folder has one already. Choose an empty folder",
-            (_, "") => "this copy continues an earlier one. Restore that one first",
-            _ => "this copy does not continue the last one. Another one is missing in between",
-        };
-        Err(BackupError::Order(refused.into()))
+    /// What the rounds have done so far.
+    pub fn progress(&self) -> Progress {
+        self.progress
     }
 
-    /// Applies a step. Everything before a mark is durable when this returns.
+    /// Reads what the folder has, for a [`Source`](crate::Source).
+    pub fn known(&self) -> Result<Known, BackupError> {
+        let mut known = Known::default();
+        known.history = History::read(&self.folder, &mut open_logs(&self.folder)?, Invalid::IsEnd)?;
+        let Some(mark) = self.last() else { return Ok(known) };
+        (known.mark, known.generation) = (mark.id.clone(), known.history.generation.clone());
+        for name in self.copied_files()? {
+            let path = self.folder.join(&name);
+            let Some(file) = files::open(&path)? else { continue };
+            let length = file.metadata().map_err(BackupError::reading(&path))?.len();
+            if name != LEDGER {
+                let tail =
+                    files::tail(&file, length).map_err(BackupError::reading(&path))?.unwrap_or_default();
+                known.files.insert(name, KnownFile { length, tail, ..KnownFile::default() });
+            } else if !ledger::has_journal(&path) {
+                known.ledger = hash_blocks(&file).map_err(BackupError::reading(&path))?.0;
+            }
+        }
+        Ok(known)
+    }
+
+    /// Applies a step. The round is durable when this returns for its mark. An error ends the round.
     pub fn apply(&mut self, step: Step<'_>) -> Result<(), BackupError> {
-        match step {
-            Step::Append { file, at, bytes } => {
-                self.write(file, file, at, bytes, true)?;
-                self.changed.insert(file.to_owned());
+        let running = self.running.take();
+        if let Step::Begin(round) = step {
+            self.running = Some(self.begin(round)?);
+            return Ok(());
+        }
+        let mut running = running.ok_or_else(|| BackupError::Damaged("a round has no beginning".into()))?;
+        let (file, fits) = match (step, &mut running.staging) {
+            (Step::Mark(mark), _) => return self.end(running, mark),
+            (Step::Keep { file, length, tail }, Some(staging)) => {
+                (file, staging.keep(file, length, Some(tail)))
             }
-            Step::Replace { file, at, bytes } => {
-                self.write(file, &format!("{INCOMING}/{file}"), at, bytes, !self.patched.contains(file))?;
-                self.expect(file);
+            (Step::Patch { file, length, crc }, Some(staging)) => (file, staging.patch(file, length, crc)),
+            (Step::Write { file, at, bytes }, Some(staging)) => (file, staging.write(file, at, bytes)),
+            (Step::Remove { file }, Some(staging)) => (file, staging.remove(file).map(|()| true)),
+            _ => ("", Ok(true)),
+        };
+        if !fits.map_err(BackupError::writing(&self.folder.join(file)))? {
+            return Err(missing_copy(&format!("the folder lacks the beginning of {file}")));
+        }
+        self.running = Some(running);
+        Ok(())
+    }
+
+    fn begin(&self, round: Round) -> Result<Running, BackupError> {
+        let mut logs = open_logs(&self.folder)?;
+        let history = History::read(&self.folder, &mut logs, Invalid::IsEnd)?;
+        let is_next = self.last().is_some_and(|mark| mark.id == round.after);
+        let is_whole = round.after.is_empty();
+        if let Some(new) = &round.history {
+            if self.has_more(&history, &logs, &round, new)? && !is_next {
+                return Ok(Running { round, history, logs, staging: None });
             }
-            Step::Patch { file, length } => {
-                self.write(file, &format!("{INCOMING}/{file}"), 0, &[], true)?;
-                let (from, to) = (self.folder.join(file), self.folder.join(INCOMING).join(file));
-                fs::copy(&from, &to)
-                    .and_then(|_| fs::OpenOptions::new().write(true).open(&to)?.set_len(length))
-                    .map_err(BackupError::io(format!("cannot copy {}", from.display())))?;
-                self.patched.insert(file.to_owned());
-                self.expect(file);
+            history.check_reached_by(new)?;
+        } else if !history.generation.conversion.is_empty() {
+            // Format 1 does not tell its erasures.
+            return Err(Mismatch::Erasure.into());
+        }
+        if !is_whole && self.state.is_none() {
+            return Err(missing_copy("the folder is empty"));
+        }
+        if !is_whole && round.history.as_ref().is_some_and(|new| new.generation != history.generation) {
+            return Err(missing_copy("the folder lacks an erasure"));
+        }
+        if !is_next && !round.names_all_files {
+            return Err(missing_copy("the folder ends with another copy"));
+        }
+        let staging = Some(Staging::new(&self.folder).map_err(BackupError::writing(&self.folder))?);
+        Ok(Running { round, history, logs, staging })
+    }
+
+    /// Whether the folder has the log of a round, and is newer. Refuses a round whose shorter log is another one.
+    fn has_more(
+        &self,
+        own: &History,
+        logs: &Logs,
+        round: &Round,
+        new: &History,
+    ) -> Result<bool, BackupError> {
+        let Some(mark) = self.last() else { return Ok(false) };
+        for name in new.tips.keys().filter(|name| new.end(name) <= own.end(name)) {
+            if !matches!(own.check_reached_by(new), Err(Mismatch::Installation { .. })) {
+                new.check_tip(name, &own.generation, logs)?;
             }
-            Step::Remove { file } => self.removed.push(file.to_owned()),
-            Step::Mark(mark) => self.finish_round(mark)?,
+        }
+        // With the same log, only the time tells which one has more in its other topics. A new pipe must be followed.
+        let is_current = round.names_all_files && (round.follows || round.time >= mark.time);
+        Ok(new.check_reached_by(own).is_ok() && (new.length() < own.length() || !is_current))
+    }
+
+    fn end(&mut self, running: Running, mark: Mark) -> Result<(), BackupError> {
+        let Running { round, history, logs, staging } = running;
+        let Some(mut staging) = staging else {
+            let is_older = round.history.is_some_and(|new| new.length() < history.length());
+            *(if is_older { &mut self.progress.older } else { &mut self.progress.reached }) += 1;
+            return Ok(());
+        };
+        let failed = || BackupError::io(format!("cannot complete the copy in {}", self.folder.display()));
+        let copied = self.copied_files()?;
+        let gone: Vec<&String> =
+            copied.iter().filter(|name| round.names_all_files && !staging.has(name)).collect();
+        gone.iter().try_for_each(|name| staging.remove(name)).map_err(failed())?;
+        staging.complete().map_err(failed())?;
+        let generation = round.history.map_or_else(Generation::default, |new| new.generation);
+        self.check_tips(&history, &logs, &staging, &generation)?;
+        let files = copied.iter().chain(staging.names()).filter(|name| !name.contains('/'));
+        let state = State { mark, files: files.cloned().collect() };
+        staging.commit(&serde_json::to_vec(&state).expect("texts and numbers are JSON")).map_err(failed())?;
+        self.state = Some(state);
+        self.progress.reached += 1;
+        Ok(())
+    }
+
+    /// Refuses a round after which the folder would lack its last batches. `generation` is that of the round.
+    fn check_tips(
+        &self,
+        history: &History,
+        logs: &Logs,
+        staging: &Staging,
+        generation: &Generation,
+    ) -> Result<(), BackupError> {
+        for (name, tip) in &history.tips {
+            let last = logs[name].iter().rfind(|segment| segment.base <= tip.offset);
+            if !last.is_some_and(|last| staging.preserves(&format!("{name}/{:020}.log", last.base))) {
+                history.check_tip(name, generation, &open_logs(&self.folder.join(INCOMING))?)?;
+            }
         }
         Ok(())
     }
 
-    fn expect(&mut self, file: &str) {
-        if !self.incoming.iter().any(|other| other == file) {
-            self.incoming.push(file.to_owned());
-        }
-    }
-
-    /// Writes bytes of a file to a path in the folder. With `cut`, nothing follows them.
-    fn write(&self, file: &str, to: &str, at: u64, bytes: &[u8], cut: bool) -> Result<(), BackupError> {
-        let path = self.folder.join(to);
-        let failed = || format!("cannot write {}", path.display());
-        let parent = path.parent().expect("the path begins with the folder");
-        fs::DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(parent)
-            .map_err(BackupError::io(failed()))?;
-        let mut options = fs::OpenOptions::new();
-        let open = options.write(true).create(true).truncate(false).mode(0o600).open(&path);
-        let out = open.map_err(BackupError::io(failed()))?;
-        let length = out.metadata().map_err(BackupError::io(failed()))?.len();
-        if length < at {
-            return Err(BackupError::Order(format!(
-                "the copy continues {file} at byte {at}, and the folder has only {length}. An earlier copy is missing"
-            )));
-        }
-        // A copy that broke off may have written more than its last mark says.
-        if cut && length > at {
-            out.set_len(at).map_err(BackupError::io(failed()))?;
-        }
-        out.write_all_at(bytes, at).map_err(BackupError::io(failed()))
-    }
-
-    /// Puts the new files into their places, in the order in which they came: the ledger after the log.
-    fn finish_round(&mut self, mark: Mark) -> Result<(), BackupError> {
-        let io = |source| BackupError::io("cannot complete the copy")(source);
-        for file in std::mem::take(&mut self.changed) {
-            fs::File::open(self.folder.join(&file)).and_then(|file| file.sync_all()).map_err(io)?;
-        }
-        self.patched.clear();
-        for file in std::mem::take(&mut self.incoming) {
-            let (from, to) = (self.folder.join(INCOMING).join(&file), self.folder.join(&file));
-            fs::File::open(&from).and_then(|file| file.sync_all()).map_err(io)?;
-            if file == LEDGER {
-                // They belong to the earlier copy.
-                for rest in ["ledger.db-wal", "ledger.db-shm"] {
-                    let _ = fs::remove_file(self.folder.join(rest));
+    /// Names of the files in the folder that copies have written.
+    fn copied_files(&self) -> Result<Vec<String>, BackupError> {
+        // Earlier releases kept no list. These are the files that a server removes, and those that they added.
+        let is_copied = |name: &str| {
+            self.state.as_ref().is_some_and(|state| state.files.contains(name))
+                || [LEDGER, "presses.state", "copy.known", "clean-shutdown"].contains(&name)
+                || name.ends_with("-offset-checkpoint")
+                || (name.starts_with("events-") && files::is_transit_note(name))
+                || (name.starts_with("decider-") && name.ends_with(".snapshot"))
+        };
+        let names = files::list(&self.folder)?.into_iter().map(|(name, _)| name);
+        let mut copied: Vec<String> = names.filter(|name| is_copied(name)).collect();
+        for partition in files::partitions(&self.folder)? {
+            for (name, _) in files::list(&self.folder.join(&partition))? {
+                let is_of_log = files::base_of(&name).is_some() || name == "partition.metadata";
+                if is_of_log && self.state.is_some() {
+                    copied.push(format!("{partition}/{name}"));
                 }
             }
-            fs::DirBuilder::new()
-                .recursive(true)
-                .mode(0o700)
-                .create(to.parent().unwrap_or(&self.folder))
-                .and_then(|()| fs::rename(&from, &to))
-                .map_err(io)?;
         }
-        let _ = fs::remove_dir_all(self.folder.join(INCOMING));
-        for file in std::mem::take(&mut self.removed) {
-            files::remove(&self.folder.join(&file)).map_err(io)?;
-            if let Some((folder, _)) = file.split_once('/') {
-                // Only if it was the last file.
-                let _ = fs::remove_dir(self.folder.join(folder));
-            }
-        }
-        self.save(&mark).map_err(io)?;
-        self.last = Some(mark);
-        Ok(())
+        Ok(copied)
     }
+}
 
-    fn save(&self, mark: &Mark) -> io::Result<()> {
-        let (path, new) = (self.folder.join(STATE), self.folder.join("copy.state.tmp"));
-        let mut file =
-            fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
-        file.write_all(&serde_json::to_vec(mark)?)?;
-        file.sync_all()?;
-        fs::rename(new, path)?;
-        fs::File::open(&self.folder)?.sync_all()
-    }
+fn missing_copy(why: &str) -> BackupError {
+    BackupError::Order(format!(
+        "this copy continues an earlier one, and {why}. Restore that one first. If it is lost, delete the file of --since \
+         and make a whole copy"
+    ))
 }
 
 /// Locks a data folder as a server does. Creates it if it is missing.

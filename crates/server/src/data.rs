@@ -8,6 +8,7 @@ use std::{
 };
 
 use anyhow::{Context, anyhow, bail};
+use dibs_backup::View;
 use dibs_broker::OwnedTopic;
 use dibs_cluster::COPIED_TOPICS_FILE;
 use dibs_erasure::Eraser;
@@ -84,6 +85,7 @@ fn open_while_converted(folder: &Path, config: StoreConfig) -> anyhow::Result<Ar
             folder.display()
         );
     }
+    dibs_backup::prepare_folder(folder)?;
     let storage = DiskStorage::new(folder)
         .with_context(|| format!("cannot use the data folder {}", folder.display()))?;
     let store = Store::open(Arc::new(storage), config)
@@ -107,14 +109,40 @@ fn report_verification(damage: Option<&Damage>) {
 }
 
 /// Opens the data folder of an existing `dibs serve` installation. Fails if there is none, and creates nothing.
+///
+/// Takes a copy over. Commands that only read use [`open_to_read`].
 pub fn open_existing(folder: &Path) -> anyhow::Result<Arc<Store>> {
-    let missing = |name: &str| anyhow!("{} is not a Dibs data folder: {name} is missing", folder.display());
+    dibs_backup::prepare_folder(folder)?;
     if !folder.join(TOPICS_FILE).is_file() {
-        return Err(missing(TOPICS_FILE));
+        return Err(missing(folder, TOPICS_FILE));
     }
-    let store = open(folder, BTreeMap::new())?;
+    with_claims(folder, open(folder, BTreeMap::new())?)
+}
+
+/// Like [`open_existing`], but leaves a copy unchanged, and returns its view too. Later copies may arrive meanwhile.
+pub fn open_to_read(folder: &Path) -> anyhow::Result<(Arc<Store>, Option<Arc<View>>)> {
+    if !dibs_backup::is_copy(folder) {
+        return Ok((open_existing(folder)?, None));
+    }
+    let (store, view) = view_copy(folder)?;
+    Ok((with_claims(folder, store)?, Some(view)))
+}
+
+/// Opens the log of a copy as a server does after a power cut. All changes stay in memory.
+pub fn view_copy(folder: &Path) -> anyhow::Result<(Arc<Store>, Arc<View>)> {
+    let view = Arc::new(View::open(folder)?);
+    let store = Store::open(view.clone(), StoreConfig::default())
+        .with_context(|| format!("cannot open the copied log in {}", folder.display()))?;
+    Ok((Arc::new(store), view))
+}
+
+fn with_claims(folder: &Path, store: Arc<Store>) -> anyhow::Result<Arc<Store>> {
     let has_claims = store.topic(CLAIMS_TOPIC).is_some();
-    has_claims.then_some(store).ok_or_else(|| missing(CLAIMS_TOPIC))
+    has_claims.then_some(store).ok_or_else(|| missing(folder, CLAIMS_TOPIC))
+}
+
+fn missing(folder: &Path, name: &str) -> anyhow::Error {
+    anyhow!("{} is not a Dibs data folder: {name} is missing", folder.display())
 }
 
 /// Returns what erases in a data folder and in its ledger.

@@ -1,14 +1,20 @@
 //! `dibs audit`: decides all claims again from the log and compares the result with the ledger.
 
-use std::path::{Path, PathBuf};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use anyhow::{Context, bail};
 use dibs_audit::{Audit, audit, check_receipts};
+use dibs_backup::Scratch;
 use dibs_coupon::receipt::ReceiptSigner;
 use dibs_decide::draw;
 use dibs_flow::load_codes;
-use dibs_ledger::Ledger;
-use dibs_server::data;
+use dibs_keys::Secret;
+use dibs_ledger::{AnyLedger, Ledger, ServerOptions};
+use dibs_log::Store;
+use dibs_server::{data, open_ledger};
 use dibs_sql::DatabaseUrl as LedgerUrl;
 use serde_json::Value;
 
@@ -16,8 +22,12 @@ use super::{
     api_client::{ApiClient, encode_segment},
     ledger::LedgerLogin,
     outcome::Outcome,
+    process::raise_open_file_limit,
     secret::InstallationSecret,
 };
+
+/// The SQLite ledger in a data folder.
+const LEDGER_FILE: &str = "ledger.db";
 
 /// `dibs audit`
 #[derive(clap::Args)]
@@ -53,12 +63,7 @@ pub(crate) fn run(command: &AuditCommand) -> anyhow::Result<Outcome> {
         return audit_draw(&command.api, campaign);
     }
     let report = match &command.data {
-        Some(folder) => {
-            let audit = audit_folder(command, folder)?;
-            let mut report = serde_json::to_value(&audit)?;
-            report["exact"] = audit.is_exact().into();
-            report
-        }
+        Some(folder) => report_of(&audit_folder(command, folder)?)?,
         None => command.api.audit()?.into_body()?,
     };
     if command.api.json {
@@ -134,24 +139,33 @@ pub(crate) fn summary(report: &Value) -> String {
     }
 }
 
-/// Audits a data folder that no server uses.
+fn report_of(audit: &Audit) -> anyhow::Result<Value> {
+    let mut report = serde_json::to_value(audit)?;
+    report["exact"] = audit.is_exact().into();
+    Ok(report)
+}
+
+/// Audits a data folder that no server uses. A copy stays unchanged.
 fn audit_folder(command: &AuditCommand, folder: &Path) -> anyhow::Result<Audit> {
-    let store = data::open_existing(folder)?;
+    raise_open_file_limit();
+    let (store, view) = data::open_to_read(folder)?;
     let secret = command.secret.load(&store)?;
-    let codes = load_codes(&store, &secret)?;
-    let url = command.ledger.clone().unwrap_or_else(|| LedgerUrl::Sqlite(folder.join("ledger.db")));
+    let own = folder.join(LEDGER_FILE);
+    let mut url = command.ledger.clone().unwrap_or_else(|| LedgerUrl::Sqlite(own.clone()));
     if let LedgerUrl::Sqlite(path) = &url
         && !path.is_file()
     {
         bail!("the ledger {url} does not exist. `dibs replay` builds one from the log");
     }
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let mut result = runtime.block_on(async {
-        let ledger = command.login.open(&url).await?;
-        let result = audit(&store, &ledger, &codes).await;
-        ledger.close().await;
-        anyhow::Ok(result?)
-    })?;
+    let is_own =
+        matches!(&url, LedgerUrl::Sqlite(path) if path.canonicalize().ok() == own.canonicalize().ok());
+    let mut scratch = None;
+    if let Some(view) = view.filter(|_| is_own) {
+        let copy = scratch.insert(Scratch::new()?).path().join(LEDGER_FILE);
+        view.copy_ledger(&copy)?;
+        url = LedgerUrl::Sqlite(copy);
+    }
+    let mut result = compare(&store, &secret, command.login.open(&url))?;
     if let Some(file) = &command.receipts {
         let text =
             std::fs::read_to_string(file).with_context(|| format!("cannot read {}", file.display()))?;
@@ -160,4 +174,29 @@ fn audit_folder(command: &AuditCommand, folder: &Path) -> anyhow::Result<Audit> 
     }
     store.close()?;
     Ok(result)
+}
+
+/// Audits a folder that is deleted afterwards, and prints the result. Without a ledger, only the log is decided.
+pub(super) fn audit_scratch(store: &Arc<Store>, secret: &Secret, folder: &Path) -> anyhow::Result<Audit> {
+    let audit = compare(store, secret, async {
+        let ledger = open_ledger(&LedgerUrl::Sqlite(folder.join(LEDGER_FILE)), &ServerOptions::default())?;
+        ledger.ready().await.context("cannot open the copied ledger")?;
+        Ok(ledger)
+    })?;
+    print_report(&report_of(&audit)?);
+    Ok(audit)
+}
+
+fn compare(
+    store: &Arc<Store>,
+    secret: &Secret,
+    ledger: impl Future<Output = anyhow::Result<AnyLedger>>,
+) -> anyhow::Result<Audit> {
+    let codes = load_codes(store, secret)?;
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
+        let ledger = ledger.await?;
+        let result = audit(store, &ledger, &codes).await;
+        ledger.close().await;
+        Ok(result?)
+    })
 }

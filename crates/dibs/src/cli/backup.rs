@@ -1,8 +1,13 @@
-//! `dibs backup` and `dibs restore`: copies of a data folder, made while the server runs.
+//! `dibs backup`: copies a data folder while the server runs. [`read`] has the commands that read copies.
+
+mod read;
+
+pub(crate) use read::{RestoreCommand, restore};
 
 use std::{
-    fs,
-    io::{self, BufReader, BufWriter, IsTerminal, Write},
+    fs::{self, File},
+    io::{self, BufWriter, IsTerminal},
+    os::unix::fs::{MetadataExt, OpenOptionsExt},
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -12,18 +17,20 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, bail, ensure};
-use dibs_backup::{BackupError, Known, Mark, Reader, Source, Step, Target, Writer};
-use dibs_log::{DiskStorage, Store, StoreConfig};
+use anyhow::{Context, anyhow, bail, ensure};
+use dibs_backup::{BackupError, Known, Mark, Source, Step, Target, Writer};
 
-use super::process::on_stop_signal;
+use super::{
+    process::{on_stop_signal, raise_open_file_limit},
+    secret::InstallationSecret,
+};
 
 /// Pause between two rounds with `--follow`.
 const PAUSE: Duration = Duration::from_millis(250);
 /// Shortest time between two notes of what a copy has.
 const NOTE_INTERVAL: Duration = Duration::from_secs(5);
-/// What a folder remembers, so that the next copy adds only what is new.
-const KNOWN_FILE: &str = "copy.known";
+/// Size of the buffers for a stream.
+const BUFFER_BYTES: usize = 1 << 20;
 
 /// `dibs backup`
 #[derive(clap::Args)]
@@ -37,226 +44,208 @@ pub(crate) struct BackupCommand {
     ledger: Option<PathBuf>,
 
     /// File or folder to write to, or - for standard output. In a folder, the next copy adds only what is new
-    #[arg(long, value_name = "PATH")]
-    to: PathBuf,
+    #[arg(long, value_name = "PATH", required_unless_present = "verify")]
+    to: Option<PathBuf>,
 
-    /// File that remembers what earlier copies have. With it, this copy has only what is new. The first copy creates it
+    /// File that remembers what earlier copies have. With it, this copy has only what is new: since the last copy, or on
+    /// standard output since the last whole one. The first copy creates the file
     #[arg(long, value_name = "FILE")]
     since: Option<PathBuf>,
 
     /// Continue until Ctrl-C, and add what is new four times a second
     #[arg(long)]
     follow: bool,
-}
 
-/// `dibs restore`
-#[derive(clap::Args)]
-pub(crate) struct RestoreCommand {
-    /// Files of `dibs backup`, the oldest first, or - for standard input
-    #[arg(required = true, value_name = "FILE")]
-    files: Vec<PathBuf>,
+    /// Make no copy. Restore a folder, files or - into a temporary folder, and audit the result
+    #[arg(long, value_name = "PATH", num_args = 1.., conflicts_with_all = ["to", "since", "follow", "ledger"])]
+    verify: Vec<PathBuf>,
 
-    /// Data folder to create, or to continue with a later copy
-    #[arg(long, env = "DIBS_DATA", value_name = "DIR", default_value = "dibs-data")]
-    data: PathBuf,
+    #[command(flatten, next_help_heading = "With --verify")]
+    secret: InstallationSecret,
 }
 
 pub(crate) fn back_up(command: &BackupCommand) -> anyhow::Result<()> {
-    let data = &command.data;
-    ensure!(
-        data.join(dibs_log::TOPICS_FILE).is_file(),
-        "{} is not a Dibs data folder: {} is missing",
-        data.display(),
-        dibs_log::TOPICS_FILE
-    );
+    raise_open_file_limit();
+    let Some(to) = &command.to else { return read::verify(&command.verify, &command.secret) };
+    check_data_folder(&command.data)?;
     if let Some(ledger) = command.ledger.as_ref().filter(|ledger| !ledger.is_file()) {
         bail!("there is no SQLite ledger {}", ledger.display());
     }
-    let stop = on_stop_signal()?;
-    let is_stdout = command.to.as_os_str() == "-";
-    if command.to.is_dir() || command.to.to_string_lossy().ends_with('/') {
-        ensure!(command.since.is_none(), "a folder remembers what it has: omit --since");
-        return copy_into_folder(command, &stop);
+    let backup = Backup { command, stop: on_stop_signal()? };
+    let copied = if to.as_os_str() == "-" {
+        backup.copy_to_stdout()
+    } else if to.is_dir() || to.to_string_lossy().ends_with('/') {
+        backup.copy_to_folder(to)
+    } else {
+        backup.copy_to_file(to)
+    };
+    copied.map_err(|error| {
+        let Some(BackupError::Mismatch(mismatch)) = error.downcast_ref() else { return error };
+        let note = command.since.as_ref().map(|note| format!(", and delete {}", note.display()));
+        anyhow!(
+            "{mismatch}. Nothing was overwritten. If {} is the right folder, keep the earlier copies, copy to a new place{}",
+            command.data.display(),
+            note.unwrap_or_default()
+        )
+    })
+}
+
+fn check_data_folder(folder: &Path) -> anyhow::Result<()> {
+    dibs_backup::prepare_folder(folder)?;
+    let name = dibs_log::TOPICS_FILE;
+    ensure!(folder.join(name).is_file(), "{} is not a Dibs data folder: {name} is missing", folder.display());
+    Ok(())
+}
+
+/// A running `dibs backup`.
+struct Backup<'a> {
+    command: &'a BackupCommand,
+    stop: Arc<AtomicBool>,
+}
+
+impl Backup<'_> {
+    fn copy_to_folder(&self, to: &Path) -> anyhow::Result<()> {
+        ensure!(self.command.since.is_none(), "a folder remembers what it has: omit --since");
+        let mut target = Target::open(to)?;
+        self.run(self.source(target.known()?), &mut |step| target.apply(step), &mut |_| Ok(()))?;
+        eprintln!("To use the copy: dibs serve --data {}", to.display());
+        Ok(())
     }
-    let known = command.since.as_deref().map_or(Ok(Known::default()), read_known)?;
-    let source = source(command, known);
-    if is_stdout {
+
+    /// Nothing tells whether an upload has arrived. So every increment continues the whole copy, and no other increment.
+    fn copy_to_stdout(&self) -> anyhow::Result<()> {
         ensure!(
             !io::stdout().is_terminal(),
             "a copy is not text. Write it to a file or into another program: dibs backup --to - | aws s3 cp - s3://…"
         );
-        return write(command, source, io::stdout().lock(), &stop);
+        let mut base = self.load_note()?;
+        let mut writer = Writer::new(BufWriter::with_capacity(BUFFER_BYTES, io::stdout().lock()));
+        self.run(self.source(base.clone()), &mut |step| writer.write(step), &mut |known| {
+            if base.is_empty() {
+                base = known.clone();
+            }
+            base.note_unconfirmed(known);
+            self.save_note(&base)
+        })
     }
-    // The file gets its name when it is complete. A followed copy is complete at every moment.
-    let partial = PathBuf::from(format!("{}.partial", command.to.display()));
-    let path = if command.follow { &command.to } else { &partial };
-    let file = private_file(path).with_context(|| format!("cannot write {}", path.display()))?;
-    let written = write(command, source, &file, &stop).and_then(|()| Ok(file.sync_all()?));
-    if !command.follow {
-        match written {
-            Ok(()) => fs::rename(&partial, &command.to)?,
-            Err(_) => drop(fs::remove_file(&partial)),
+
+    /// The file gets its name when its first round is durable. Only then does the note name it.
+    fn copy_to_file(&self, to: &Path) -> anyhow::Result<()> {
+        let mut partial = to.as_os_str().to_owned();
+        partial.push(".partial");
+        let partial = PathBuf::from(partial);
+        let file = create_locked(&partial)?;
+        let mut writer = Writer::new(BufWriter::with_capacity(BUFFER_BYTES, &file));
+        let mut has_name = false;
+        let written = self.source_replacing(to).and_then(|source| {
+            self.run(source, &mut |step| writer.write(step), &mut |known| {
+                file.sync_all().with_context(|| format!("cannot write {}", to.display()))?;
+                if !has_name {
+                    fs::rename(&partial, to).with_context(|| format!("cannot write {}", to.display()))?;
+                    has_name = true;
+                    let folder = to.parent().filter(|folder| !folder.as_os_str().is_empty());
+                    File::open(folder.unwrap_or(Path::new(".")))?.sync_all()?;
+                }
+                self.save_note(known)
+            })
+        });
+        if !has_name {
+            drop(fs::remove_file(&partial));
+        }
+        written
+    }
+
+    /// Returns a source that loses nothing of the copy which is in a file already.
+    fn source_replacing(&self, file: &Path) -> anyhow::Result<Source> {
+        let mut known = self.load_note()?;
+        let Some(old) = read::open_file(file)?.and_then(dibs_backup::Reader::last_round) else {
+            return Ok(self.source(known));
+        };
+        if !known.is_empty() && (old.after.is_empty() || known.needs(&old.chain)) {
+            eprintln!("An increment would need {0}. So a whole copy replaces {0}", file.display());
+            known.forget_files();
+        }
+        let mut source = self.source(known);
+        source.replace(old.history.unwrap_or_default());
+        Ok(source)
+    }
+
+    fn source(&self, known: Known) -> Source {
+        let mut source = Source::new(&self.command.data, self.command.ledger.clone(), known);
+        if self.command.follow {
+            source.follow();
+        }
+        if !source.has_ledger() {
+            eprintln!(
+                "There is no ledger.db in the data folder. If the coupons are in another database, back it up too, and before the log"
+            );
+        }
+        source
+    }
+
+    fn load_note(&self) -> Result<Known, BackupError> {
+        self.command.since.as_deref().map_or(Ok(Known::default()), Known::load)
+    }
+
+    fn save_note(&self, known: &Known) -> anyhow::Result<()> {
+        Ok(self.command.since.as_deref().map_or(Ok(()), |note| known.save(note))?)
+    }
+
+    /// Copies once, or again and again until a signal. Calls `confirm` after the first and the last round, and now and then.
+    fn run(
+        &self,
+        mut source: Source,
+        send: &mut dyn FnMut(Step<'_>) -> Result<(), BackupError>,
+        confirm: &mut dyn FnMut(&Known) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let BackupCommand { data, follow, .. } = self.command;
+        let (mut size, mut confirmed, mut has_warned) = (0, None, false);
+        loop {
+            let mark = source.round(&mut |step| {
+                if !follow && self.stop.load(Ordering::Relaxed) {
+                    return Err(BackupError::Output(io::ErrorKind::Interrupted.into()));
+                }
+                if let Step::Write { bytes, .. } = &step {
+                    size += bytes.len();
+                }
+                send(step)
+            })?;
+            let is_last = !follow || self.stop.load(Ordering::Relaxed);
+            if is_last || confirmed.is_none_or(|at: Instant| at.elapsed() > NOTE_INTERVAL) {
+                confirm(source.known())?;
+                confirmed = Some(Instant::now());
+                if let (Err(error), false) = (dibs_backup::note_good_copy(data, &mark), has_warned) {
+                    eprintln!(
+                        "The copy is good, but the server cannot report it: cannot write in {}: {error}",
+                        data.display()
+                    );
+                    has_warned = true;
+                }
+            }
+            if is_last {
+                eprintln!("{:.1} MB, complete up to {}", size as f64 / 1e6, time(&mark));
+                return Ok(());
+            }
+            thread::sleep(PAUSE);
         }
     }
-    written
 }
 
-fn private_file(path: &Path) -> io::Result<fs::File> {
-    use std::os::unix::fs::OpenOptionsExt;
-    fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path)
-}
-
-fn source(command: &BackupCommand, known: Known) -> Source {
-    let source = Source::new(&command.data, command.ledger.clone(), known);
-    if !source.has_ledger() {
-        eprintln!(
-            "There is no ledger.db in the data folder. If the coupons are in another database, back it up too, and before the log"
-        );
+/// Creates an empty private file, unless another backup is writing it.
+fn create_locked(path: &Path) -> anyhow::Result<File> {
+    let failed = || format!("cannot write {}", path.display());
+    let file = File::options().write(true).create(true).truncate(false).mode(0o600).open(path);
+    let file = file.with_context(failed)?;
+    let is_locked = matches!(file.try_lock(), Err(fs::TryLockError::WouldBlock));
+    // The other backup may have given the file its name in between.
+    let inode = file.metadata().with_context(failed)?.ino();
+    if is_locked || !fs::metadata(path).is_ok_and(|found| found.ino() == inode) {
+        bail!("another backup is writing {}. Wait for it, or choose another name", path.display());
     }
-    source
-}
-
-fn write(
-    command: &BackupCommand,
-    mut source: Source,
-    out: impl Write,
-    stop: &AtomicBool,
-) -> anyhow::Result<()> {
-    let mut bytes = 0;
-    let mut writer = Writer::new(BufWriter::with_capacity(1 << 20, out), &source.known().mark)?;
-    let mut send = |step: Step<'_>| {
-        bytes += size(&step);
-        writer.write(step)
-    };
-    let mark = rounds(&mut source, command, command.since.as_deref(), stop, &mut send)?;
-    eprintln!("{:.1} MB, complete up to {}", bytes as f64 / 1e6, time(&mark));
-    Ok(())
-}
-
-fn size(step: &Step<'_>) -> u64 {
-    match step {
-        Step::Append { bytes, .. } | Step::Replace { bytes, .. } => bytes.len() as u64,
-        _ => 0,
-    }
-}
-
-/// Copies once, or again and again until a signal. Notes what the copy has in a file. Returns the last mark.
-fn rounds(
-    source: &mut Source,
-    command: &BackupCommand,
-    notes: Option<&Path>,
-    stop: &AtomicBool,
-    send: &mut dyn FnMut(Step<'_>) -> Result<(), BackupError>,
-) -> anyhow::Result<Mark> {
-    let mut checked = |step: Step<'_>| {
-        if !command.follow && stop.load(Ordering::Relaxed) {
-            return Err(BackupError::Output(io::ErrorKind::Interrupted.into()));
-        }
-        send(step)
-    };
-    let mut noted = Instant::now();
-    loop {
-        let mark = source.round(&mut checked)?;
-        let is_last = !command.follow || stop.load(Ordering::Relaxed);
-        if let Some(notes) = notes.filter(|_| is_last || noted.elapsed() > NOTE_INTERVAL) {
-            save_known(notes, source.known())?;
-            noted = Instant::now();
-        }
-        if is_last {
-            return Ok(mark);
-        }
-        thread::sleep(PAUSE);
-    }
-}
-
-fn copy_into_folder(command: &BackupCommand, stop: &AtomicBool) -> anyhow::Result<()> {
-    let mut target = Target::open(&command.to)?;
-    let remembered = command.to.join(KNOWN_FILE);
-    let mut known = read_known(&remembered)?;
-    if target.last().is_none_or(|mark| mark.id != known.mark) {
-        // The last copy broke off before it could note all that it has.
-        known.forget_ledger();
-    }
-    let mut source = source(command, known);
-    let mut bytes = 0;
-    let mark = rounds(&mut source, command, Some(&remembered), stop, &mut |step| {
-        bytes += size(&step);
-        target.apply(step)
-    })?;
-    eprintln!("{:.1} MB, complete up to {}", bytes as f64 / 1e6, time(&mark));
-    eprintln!("To use the copy: dibs serve --data {}", command.to.display());
-    Ok(())
-}
-
-fn read_known(file: &Path) -> anyhow::Result<Known> {
-    match fs::read(file) {
-        Ok(text) => serde_json::from_slice(&text).with_context(|| {
-            format!("{} was not written by `dibs backup`. Delete it to make a whole copy", file.display())
-        }),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Known::default()),
-        Err(error) => Err(error).with_context(|| format!("cannot read {}", file.display())),
-    }
-}
-
-fn save_known(file: &Path, known: &Known) -> anyhow::Result<()> {
-    let new = PathBuf::from(format!("{}.tmp", file.display()));
-    let saved = private_file(&new).and_then(|mut out| {
-        out.write_all(&serde_json::to_vec(known)?)?;
-        out.sync_all()?;
-        fs::rename(&new, file)
-    });
-    saved.with_context(|| format!("cannot write {}", file.display()))
+    file.set_len(0).with_context(failed)?;
+    Ok(file)
 }
 
 fn time(mark: &Mark) -> String {
     jiff::Timestamp::from_millisecond(mark.time).map(|time| format!("{time:.3}")).unwrap_or_default()
-}
-
-pub(crate) fn restore(command: &RestoreCommand) -> anyhow::Result<()> {
-    let mut target = Target::open(&command.data)?;
-    for file in &command.files {
-        let name = file.display();
-        if file.as_os_str() == "-" {
-            read(io::stdin().lock(), &mut target).context("standard input")?;
-        } else if file.is_dir() {
-            bail!("{name} is a folder, and a server can use it as it is: dibs serve --data {name}");
-        } else {
-            let opened = fs::File::open(file).with_context(|| format!("cannot read {name}"))?;
-            read(opened, &mut target).with_context(|| name.to_string())?;
-        }
-    }
-    let Some(mark) = target.last().cloned() else {
-        bail!("the copy breaks off before its end, and cannot be used. Copy the whole file again");
-    };
-    drop(target);
-    let records = check(&command.data)?;
-    let data = command.data.display();
-    println!("{data} is complete up to {}: {records} records in dibs.claims", time(&mark));
-    println!("Start it with: dibs serve --data {data}");
-    println!("Before that, you can compare coupons and log: dibs audit --data {data}");
-    Ok(())
-}
-
-fn read(from: impl io::Read, target: &mut Target) -> anyhow::Result<()> {
-    let mut reader = Reader::new(BufReader::with_capacity(1 << 20, from))?;
-    target.begin(&reader.after)?;
-    let mut is_complete = false;
-    while let Some(step) = reader.next_step()? {
-        is_complete = matches!(step, Step::Mark(_));
-        target.apply(step)?;
-    }
-    if !is_complete {
-        eprintln!("The copy breaks off in the middle. What comes after its last mark is left out");
-    }
-    Ok(())
-}
-
-/// Opens the log as a server does after a power cut, and counts the records of `dibs.claims`.
-fn check(data: &Path) -> anyhow::Result<u64> {
-    let storage = Arc::new(DiskStorage::new(data)?);
-    let store = Store::open(storage, StoreConfig::default()).context("the copied log cannot be opened")?;
-    let topic = store.topic(dibs_flow::CLAIMS_TOPIC).context("the copy has no claims")?;
-    let records = topic.partitions().iter().map(|log| log.high_watermark()).sum();
-    store.close()?;
-    Ok(records)
 }

@@ -8,7 +8,7 @@ use dibs_ledger::Ledger;
 use dibs_server::data;
 use dibs_sql::DatabaseUrl as LedgerUrl;
 
-use super::{ledger::LedgerLogin, secret::InstallationSecret};
+use super::{ledger::LedgerLogin, process::raise_open_file_limit, secret::InstallationSecret};
 
 /// `dibs replay`
 #[derive(clap::Args)]
@@ -30,7 +30,8 @@ pub(crate) struct ReplayCommand {
 }
 
 pub(crate) fn run(command: ReplayCommand) -> anyhow::Result<()> {
-    let store = data::open_existing(&command.data)?;
+    raise_open_file_limit();
+    let (store, _) = data::open_to_read(&command.data)?;
     let secret = command.secret.load(&store)?;
     let codes = Arc::new(load_codes(&store, &secret)?);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;

@@ -1,7 +1,11 @@
 //! Copies that are made while users claim.
 
 use std::{
-    path::Path,
+    collections::BTreeMap,
+    fs,
+    io::Write,
+    path::{Path, PathBuf},
+    process::{Command, Output, Stdio},
     sync::{
         Mutex,
         atomic::{AtomicBool, Ordering},
@@ -13,7 +17,7 @@ use serde_json::{Value, json};
 
 use crate::{
     contract::Api,
-    server::{Server, dibs_command, run_dibs, wait_until},
+    server::{Server, dibs_command, files_with, run_dibs, wait_until},
 };
 
 /// Runs `during` while several users claim. Returns the users who had won before it began.
@@ -58,7 +62,7 @@ pub(crate) fn check(folder: &Path, users: &[String]) {
 
 pub(crate) fn wait_for_copy(copy: &Path) {
     let mark = || {
-        let state = std::fs::read(copy.join("copy.state")).ok()?;
+        let state = fs::read(copy.join("copy.state")).ok()?;
         serde_json::from_slice::<Value>(&state).ok()?["time"].as_i64()
     };
     let now = jiff::Timestamp::now().as_millisecond();
@@ -102,7 +106,7 @@ fn another_server_continues_with_a_copy_that_follows() {
     let (server, folder) = (Server::start(&[]), tempfile::tempdir().unwrap());
     create_campaign(&server);
     let copy = folder.path().join("copy");
-    std::fs::create_dir(&copy).unwrap();
+    fs::create_dir(&copy).unwrap();
     let (data, to) = (server.folder().to_str().unwrap(), copy.to_str().unwrap());
     let mut follower = dibs_command(&["backup", "--follow", "--data", data, "--to", to]).spawn().unwrap();
     let users = under_load(&server.address, "u", || wait_for_copy(&copy));
@@ -111,4 +115,193 @@ fn another_server_continues_with_a_copy_that_follows() {
     follower.wait().unwrap();
     drop(server);
     check(&copy, &users);
+}
+
+/// A folder in which commands run. It begins with the copies of an earlier release, and with their server's folder `data`.
+struct Place(tempfile::TempDir);
+
+impl Place {
+    fn new() -> Place {
+        // In memory if the system offers that, because each command syncs many files.
+        let place = Place(tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap());
+        let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../backup/tests/data/first-format.tar.gz");
+        assert!(
+            Command::new("tar")
+                .arg("-C")
+                .arg(place.0.path())
+                .arg("-xzf")
+                .arg(samples)
+                .status()
+                .unwrap()
+                .success()
+        );
+        place
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let mut command = dibs_command(&line.split(' ').collect::<Vec<_>>());
+        command
+            .current_dir(self.0.path())
+            .env("TMPDIR", self.0.path())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped());
+        command
+    }
+
+    /// Runs a command with an input, and checks its exit code and a part of its messages.
+    #[track_caller]
+    fn pipe(&self, input: &[u8], line: &str, code: i32, text: &str) -> Vec<u8> {
+        let mut child = self.command(line).stdin(Stdio::piped()).spawn().unwrap();
+        // A command that refuses its input closes the pipe.
+        let _ = child.stdin.take().unwrap().write_all(input);
+        let Output { status, stdout, stderr } = child.wait_with_output().unwrap();
+        let said =
+            String::from_utf8_lossy(&[&stderr[..], &stdout[..stdout.len().min(1_000)]].concat()).into_owned();
+        assert!(status.code() == Some(code) && said.contains(text), "dibs {line}: {status}: {said}");
+        stdout
+    }
+
+    #[track_caller]
+    fn run(&self, line: &str, code: i32, text: &str) -> Vec<u8> {
+        self.pipe(&[], line, code, text)
+    }
+
+    /// Lets a user win in a data folder.
+    fn claim(&self, folder: &str, user: &str) {
+        let mut server = Server::start_in(&self.path(folder), &[]);
+        Api::new(&server.address).claim("c", user).expect_status(201);
+        assert!(server.stop().success());
+    }
+
+    /// Returns the first round of a followed stream.
+    fn follow(&self, folder: &str) -> Vec<u8> {
+        let file = self.path("pipe");
+        let mut command = self.command(&format!("backup --data {folder} --to - --follow"));
+        let mut child = command.stdout(fs::File::create(&file).unwrap()).spawn().unwrap();
+        let round = wait_until("a round is complete", || {
+            let bytes = fs::read(&file).unwrap();
+            let mark = bytes.windows(9).position(|window| window == b" {\"mark\":")?;
+            Some(bytes[..=mark + bytes[mark..].iter().position(|byte| *byte == b'\n')?].to_vec())
+        });
+        child.kill().and(child.wait()).unwrap();
+        round
+    }
+}
+
+/// All files in a folder, with their bytes.
+fn contents(path: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    match path.read_dir() {
+        Ok(entries) => entries.flat_map(|entry| contents(&entry.unwrap().path())).collect(),
+        Err(_) => BTreeMap::from([(path.into(), fs::read(path).unwrap())]),
+    }
+}
+
+#[test]
+fn copies_of_an_earlier_release_are_restored_and_continued() {
+    let place = Place::new();
+    place.run("backup --verify 1.dibs 2.dibs", 0, "coupons          4");
+    let followed = fs::read(place.path("followed.dibs")).unwrap();
+    place.pipe(&followed[..followed.len() - 5], "restore - --data standby", 0, "complete up to");
+    let second = fs::read(place.path("2.dibs")).unwrap();
+    place.pipe(&second[..second.len() - 5], "restore 1.dibs - --data cut", 3, "breaks off");
+    place.run("backup --data cut --to 3.dibs --since note", 3, "different records");
+    place.run("backup --data cut --to 2.dibs", 3, "older than the copy");
+    place.run("backup --data data --to 3.dibs --since note", 0, "complete");
+    place.run("restore 1.dibs 2.dibs 3.dibs --data all", 0, "7 records");
+    place.run("restore 3.dibs --data restored", 0, "7 records");
+    place.run("backup --data data --to folder", 0, "complete");
+    for folder in ["all", "restored", "folder"] {
+        place.run(&format!("audit --data {folder}"), 0, "rows             6");
+    }
+}
+
+#[test]
+fn another_log_replaces_no_copy() {
+    let place = Place::new();
+    place.run("backup --data data --to folder", 0, "");
+    place.run("backup --data data --to file", 0, "");
+    place.run("backup --data data --to - --since since", 0, "");
+    let before = ["folder", "file", "since"].map(|name| contents(&place.path(name)));
+    assert!(Server::start_in(&place.path("empty"), &[]).stop().success());
+    place.run("restore 1.dibs --data older", 0, "");
+    ["a", "b"].iter().for_each(|user| place.claim("restored", user));
+    for (source, why) in
+        [("empty", "another installation"), ("older", "older"), ("restored", "different records")]
+    {
+        for to in ["folder", "file", "- --since since"] {
+            assert_eq!(place.run(&format!("backup --data {source} --to {to}"), 3, why), b"");
+        }
+        place.pipe(&place.follow(source), "restore - --data folder", 3, why);
+    }
+    assert!(before == ["folder", "file", "since"].map(|name| contents(&place.path(name))));
+}
+
+#[test]
+fn increments_survive_a_lost_upload_a_repeated_name_and_an_erasure() {
+    let place = Place::new();
+    let upload = |name: &str| {
+        fs::write(place.path(name), place.run("backup --data data --to - --since piped", 0, "")).unwrap();
+        place.run("backup --data data --to latest --since filed", 0, "");
+    };
+    upload("whole");
+    place.claim("data", "lost");
+    upload("lost");
+    place.claim("data", "last");
+    upload("last");
+    place.run("restore last --data new", 3, "continues an earlier one");
+    place.run("restore last whole --data new", 0, "9 records");
+    place.run("restore lost --data new", 3, "older than the folder");
+    place.run("erase --data data --user lost", 0, "");
+    upload("erased");
+    place.run("restore erased --data new", 0, "");
+    assert_eq!(files_with(&place.path("new"), "\"lost\""), [] as [PathBuf; 0]);
+    place.run("backup --verify latest", 0, "rows             8");
+    assert!(dibs_backup::last_good_copy(&place.path("data")).is_some());
+}
+
+#[test]
+fn a_standby_continues_after_its_pipe_broke_twice() {
+    let place = Place::new();
+    let first = place.follow("data");
+    place.pipe(&[&first[..], b"0123"].concat(), "restore - --data standby", 0, "7 records");
+    place.claim("data", "later");
+    let second = place.follow("data");
+    place.pipe(&second[..second.len() - 1], "restore - --data standby", 3, "breaks off");
+    place.run("audit --data standby", 0, "coupons          6");
+    place.pipe(&second, "restore - --data standby", 0, "8 records");
+}
+
+#[test]
+fn looking_at_a_copy_does_not_change_it() {
+    let place = Place::new();
+    let before = contents(&place.path("folder"));
+    for line in [
+        "audit --data folder",
+        "replay --data folder --into sqlite:new.db",
+        "backup --verify folder",
+        "backup --data folder --to second/",
+    ] {
+        place.run(line, 0, "");
+        assert!(before == contents(&place.path("folder")), "dibs {line}");
+    }
+    let ledger = rusqlite::Connection::open(place.path("folder/ledger.db")).unwrap();
+    ledger.execute_batch("DELETE FROM coupons").unwrap();
+    drop(ledger);
+    place.run("backup --verify folder", 1, "NOT exact");
+}
+
+#[test]
+fn two_copies_run_at_the_same_time() {
+    let place = Place::new();
+    let _server = Server::start_in(&place.path("data"), &[]);
+    let running =
+        ["a", "b", "c/"].map(|to| place.command(&format!("backup --data data --to {to}")).spawn().unwrap());
+    for output in running.map(|child| child.wait_with_output().unwrap()) {
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    }
+    place.run("backup --verify a b", 0, "rows             6");
 }

@@ -1,0 +1,197 @@
+//! Fixes where a round ends, before anything is sent.
+//!
+//! The cut opens every file, and notes how far it is written. Whatever refers to other data is cut before that data:
+//!
+//! 1. snapshots, checkpoints and positions;
+//! 2. the ledger, with the notes about its events in transit;
+//! 3. the positions of consumers, and transactions;
+//! 4. events and all other topics;
+//! 5. the claims, then the codes and the settings.
+//!
+//! So each event in the copy has its claim. Each coupon in the ledger has its event in the topic, the outbox or a note. No clock
+//! takes part, and neither does the speed of the upload.
+
+use std::{
+    collections::BTreeMap,
+    fs::File,
+    os::unix::fs::MetadataExt,
+    path::{Path, PathBuf},
+    time::{SystemTime, UNIX_EPOCH},
+};
+
+use dibs_log::{Offset, TOPICS_FILE};
+
+use crate::{
+    BackupError, History, Mark,
+    files::{self, Kind},
+    history::{CLAIMS, Logs, VITAL_TOPICS},
+    ledger::{LedgerCopy, Pinned},
+    segment::{Invalid, Segment},
+    staging,
+};
+
+/// Tries before a folder that changes all the time is an error.
+const TRIES: u32 = 100;
+/// The files that tell which partitions and segments must exist: the catalog, the log starts, and the ends of compaction.
+const LAYOUT: [&str; 3] = [TOPICS_FILE, "log-start-offset-checkpoint", "gap-offset-checkpoint"];
+
+/// A data folder at one moment.
+pub(crate) struct Cut {
+    /// Every file but the logs and the ledger.
+    pub(crate) files: Vec<Opened>,
+    pub(crate) logs: Logs,
+    pub(crate) ledger: Option<LedgerCopy>,
+    pub(crate) history: History,
+    /// Everything that was durable at this time is in the cut.
+    pub(crate) time: i64,
+    pub(crate) checkpoints: Checkpoints,
+}
+
+/// An open file. It keeps its content, even if the server replaces it.
+pub(crate) struct Opened {
+    pub(crate) name: String,
+    pub(crate) file: File,
+    pub(crate) length: u64,
+    /// Inode, and time of the last change in ns.
+    pub(crate) version: (u64, i64),
+}
+
+/// What the log has promised about its partitions, by the names of their folders.
+pub(crate) struct Checkpoints {
+    /// Everything below was durable.
+    pub(crate) durable: BTreeMap<String, Offset>,
+    /// Everything below is deleted.
+    pub(crate) starts: BTreeMap<String, Offset>,
+    /// Compaction may have removed records below.
+    pub(crate) gaps: BTreeMap<String, Offset>,
+}
+
+impl Cut {
+    /// Cuts a folder, and copies a SQLite ledger.
+    pub(crate) fn take(folder: &Path, ledger: Option<&PathBuf>) -> Result<Cut, BackupError> {
+        for _ in 0..TRIES {
+            staging::finish(folder)?;
+            let _unchanged = files::lock_shared(folder);
+            check_unconverted(folder)?;
+            if let Some(cut) = Cut::try_once(folder, ledger)? {
+                check_unconverted(folder)?;
+                return Ok(cut);
+            }
+        }
+        Err(BackupError::Order(format!("the topics in {} change all the time. Try again", folder.display())))
+    }
+
+    /// `None` if something has changed that the order cannot make up for.
+    fn try_once(folder: &Path, ledger: Option<&PathBuf>) -> Result<Option<Cut>, BackupError> {
+        let time = time_of(folder)?;
+        let read_layout = || LAYOUT.iter().map(|name| files::read_text(&folder.join(name))).collect();
+        let layout: Result<Vec<String>, BackupError> = read_layout();
+        let layout = layout?;
+        let is_whole = |name: &str| files::kind_in_folder(name) == Kind::Whole;
+        let mut opened = open_files(folder, "", |name| is_whole(name) && !files::is_transit_note(name))?;
+        let durable = offsets(&files::read_text(&folder.join("recovery-point-offset-checkpoint"))?);
+        let pinned = ledger.map(|path| Pinned::new(path)).transpose()?;
+        opened.extend(open_files(folder, "", files::is_transit_note)?);
+        // Otherwise the events of a note may have moved to an outbox that the copy lacks.
+        if pinned.as_ref().is_some_and(|pinned| !pinned.is_current()) {
+            return Ok(None);
+        }
+        let mut partitions = files::partitions(folder)?;
+        partitions.sort_by_key(|name| rank(name));
+        let mut logs = Logs::new();
+        for name in partitions {
+            let is_other = |file: &str| matches!(files::kind_in_partition(file), Kind::Index | Kind::Whole);
+            opened.extend(open_files(folder, &format!("{name}/"), is_other)?);
+            let Some(segments) = Segment::open_all(&folder.join(&name))? else { return Ok(None) };
+            logs.insert(name, segments);
+        }
+        if read_layout()? != layout || folder.join(files::READY).exists() {
+            return Ok(None);
+        }
+        check_partitions(folder, &layout[0], &logs)?;
+        let history = History::read(folder, &mut logs, Invalid::IsDamage)?;
+        let ledger = match pinned.map(|pinned| pinned.copy(!crate::is_copy(folder))).transpose()? {
+            Some(None) => return Ok(None),
+            copy => copy.flatten(),
+        };
+        for &(number, end) in ledger.iter().flat_map(|ledger| &ledger.ends) {
+            let name = format!("{CLAIMS}-{number}");
+            if history.end(&name) < end {
+                let what = format!("it ends at offset {}, and the ledger at {end}", history.end(&name));
+                return Err(BackupError::damaged_log(&folder.join(name), what));
+            }
+        }
+        let checkpoints = Checkpoints { durable, starts: offsets(&layout[1]), gaps: offsets(&layout[2]) };
+        Ok(Some(Cut { files: opened, logs, ledger, history, time, checkpoints }))
+    }
+}
+
+/// Place of a partition in the order of the cut.
+fn rank(folder: &str) -> usize {
+    let topic = files::partition_of(folder).map_or("", |(topic, _)| topic);
+    match VITAL_TOPICS.iter().rev().position(|vital| *vital == topic) {
+        Some(position) => 2 + position,
+        None => usize::from(!["__consumer_offsets", "__transaction_state"].contains(&topic)),
+    }
+}
+
+/// Now. A copy of a copy is only as new as that one.
+fn time_of(folder: &Path) -> Result<i64, BackupError> {
+    for name in [files::STATE, files::RESTORED] {
+        if let Ok(mark) = serde_json::from_str::<Mark>(&files::read_text(&folder.join(name))?) {
+            return Ok(mark.time);
+        }
+    }
+    Ok(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as i64)
+}
+
+/// Old and converted files do not fit each other.
+fn check_unconverted(folder: &Path) -> Result<(), BackupError> {
+    if folder.join(files::CONVERTED).exists() {
+        return Err(BackupError::Order("`dibs erase` has not finished. Make a new copy afterwards".into()));
+    }
+    Ok(())
+}
+
+/// Refuses a catalog with a partition that has no folder. In its version 0, empty partitions had none.
+fn check_partitions(folder: &Path, catalog: &str, logs: &Logs) -> Result<(), BackupError> {
+    let topics = catalog.split("\ntopic ").skip(1).filter(|_| !catalog.starts_with('0'));
+    for topic in topics.filter(|topic| !topic.contains("\ndeleting")) {
+        let words: Vec<&str> = topic.split_whitespace().take(3).collect();
+        let [name, _id, count] = words[..] else { continue };
+        let mut names = (0..count.parse().unwrap_or(0_u32)).map(|number| format!("{name}-{number}"));
+        if let Some(missing) = names.find(|name| !logs.contains_key(name)) {
+            return Err(BackupError::damaged_log(&folder.join(missing), "the folder is missing"));
+        }
+    }
+    Ok(())
+}
+
+/// Opens some files of a folder. `prefix` is empty, or a partition with a slash.
+fn open_files(
+    folder: &Path,
+    prefix: &str,
+    is_wanted: impl Fn(&str) -> bool,
+) -> Result<Vec<Opened>, BackupError> {
+    let mut opened = Vec::new();
+    for (name, _) in
+        files::list(&folder.join(prefix))?.iter().filter(|(name, is_dir)| !is_dir && is_wanted(name))
+    {
+        let name = format!("{prefix}{name}");
+        let path = folder.join(&name);
+        let Some(file) = files::open(&path)? else { continue };
+        let metadata = file.metadata().map_err(BackupError::reading(&path))?;
+        let version = (metadata.ino(), metadata.mtime() * 1_000_000_000 + metadata.mtime_nsec());
+        opened.push(Opened { name, file, length: metadata.len(), version });
+    }
+    Ok(opened)
+}
+
+/// Parses one of Kafka's checkpoint files.
+fn offsets(text: &str) -> BTreeMap<String, Offset> {
+    let entry = |line: &str| {
+        let (partition, offset) = line.rsplit_once(' ')?;
+        Some((partition.replace(' ', "-"), offset.parse().ok()?))
+    };
+    text.lines().filter_map(entry).collect()
+}

@@ -1,0 +1,142 @@
+//! `dibs restore` and `dibs backup --verify`: make a data folder from copies.
+
+use std::{
+    fs::File,
+    io::{self, BufReader},
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Context, anyhow, bail, ensure};
+use dibs_backup::{BackupError, Known, Mark, Reader, Scratch, Source, Target};
+use dibs_flow::CLAIMS_TOPIC;
+use dibs_server::data;
+
+use super::{BUFFER_BYTES, check_data_folder, time};
+use crate::cli::{
+    audit::audit_scratch, outcome::Refused, process::raise_open_file_limit, secret::InstallationSecret,
+};
+
+/// `dibs restore`
+#[derive(clap::Args)]
+pub(crate) struct RestoreCommand {
+    /// Files of `dibs backup`, or - for standard input. They may overlap
+    #[arg(required = true, value_name = "FILE")]
+    files: Vec<PathBuf>,
+
+    /// Data folder to create, or to continue with a later copy
+    #[arg(long, env = "DIBS_DATA", value_name = "DIR", default_value = "dibs-data")]
+    data: PathBuf,
+}
+
+pub(crate) fn restore(command: &RestoreCommand) -> anyhow::Result<()> {
+    raise_open_file_limit();
+    if let Some(folder) = command.files.iter().find(|file| file.is_dir()) {
+        bail!("{0} is a folder, and a server can use it as it is: dibs serve --data {0}", folder.display());
+    }
+    let mut target = Target::open(&command.data)?;
+    let mark = apply_files(&command.files, &mut target)?;
+    let (store, _) = data::view_copy(&command.data)?;
+    let logs = store.topic(CLAIMS_TOPIC).map(|topic| topic.partitions().to_vec()).unwrap_or_default();
+    let records: u64 = logs.iter().map(|log| log.high_watermark()).sum();
+    let data = command.data.display();
+    println!("{data} is complete up to {}: {records} records in dibs.claims", time(&mark));
+    println!("Start it with: dibs serve --data {data}");
+    println!("Before that, you can compare coupons and log: dibs audit --data {data}");
+    Ok(())
+}
+
+/// Restores copies into a temporary folder, and audits it.
+pub(super) fn verify(copies: &[PathBuf], secret: &InstallationSecret) -> anyhow::Result<()> {
+    let scratch = Scratch::new()?;
+    let mut target = Target::open(scratch.path())?;
+    let mark = match copies {
+        [folder] if folder.is_dir() => {
+            check_data_folder(folder)?;
+            Source::new(folder, None, Known::default()).round(&mut |step| target.apply(step))?
+        }
+        files if files.iter().any(|file| file.is_dir()) => bail!("--verify takes one folder, or files"),
+        files => apply_files(files, &mut target)?,
+    };
+    let (store, _) = data::view_copy(scratch.path())?;
+    // A folder of `dibs broker` has nothing to audit.
+    if store.topic(CLAIMS_TOPIC).is_some()
+        && !audit_scratch(&store, &secret.load(&store)?, scratch.path())?.is_exact()
+    {
+        let advice =
+            "the ledger of the copy differs from its log. After a restore, `dibs replay` builds a new one";
+        return Err(Refused(advice.into()).into());
+    }
+    println!("The copy can be restored, and is complete up to {}", time(&mark));
+    Ok(())
+}
+
+/// Opens a copy in an ordinary file. `None` if it is something else, for example a pipe, which can be read only once.
+pub(super) fn open_file(path: &Path) -> anyhow::Result<Option<Reader<BufReader<File>>>> {
+    if !path.is_file() {
+        return Ok(None);
+    }
+    let file = File::open(path).with_context(|| format!("cannot read {}", path.display()))?;
+    Ok(Reader::new(BufReader::with_capacity(BUFFER_BYTES, file)).ok())
+}
+
+/// Applies copies. Returns the last mark of the folder.
+fn apply_files(files: &[PathBuf], target: &mut Target) -> anyhow::Result<Mark> {
+    for file in in_order(files)? {
+        let applied = if file.as_os_str() == "-" {
+            apply(io::stdin().lock(), target, true).context("standard input")
+        } else {
+            let opened = File::open(file).with_context(|| format!("cannot read {}", file.display()))?;
+            apply(opened, target, !file.is_file()).with_context(|| file.display().to_string())
+        };
+        applied?;
+    }
+    ensure!(target.progress().reached > 0, OLDER);
+    target.last().cloned().context("the copy has no complete round")
+}
+
+const OLDER: &str = "the copy is older than the folder, which stays as it is. To go back in time, restore into an empty folder";
+
+/// Sorts files: those of earlier releases as given, then the latest whole copy, then the others from old to new.
+fn in_order(files: &[PathBuf]) -> anyhow::Result<Vec<&PathBuf>> {
+    let mut sorted = Vec::new();
+    for file in files {
+        let Some(mut reader) = open_file(file)? else { return Ok(files.iter().collect()) };
+        let (age, is_whole) = match reader.next_step() {
+            Ok(Some(dibs_backup::Step::Begin(round))) => {
+                (round.history.map(|history| (history.length(), round.time)), round.after.is_empty())
+            }
+            _ => return Ok(files.iter().collect()),
+        };
+        sorted.push((age, is_whole, file));
+    }
+    sorted.sort_by_key(|&(age, is_whole, _)| (age, age.is_some() && !is_whole));
+    let first = sorted.partition_point(|(age, ..)| age.is_none());
+    if let Some(whole) = sorted[first..].iter().rposition(|(_, is_whole, _)| *is_whole) {
+        sorted[first..=first + whole].rotate_right(1);
+    }
+    Ok(sorted.into_iter().map(|(.., file)| file).collect())
+}
+
+fn apply(from: impl io::Read, target: &mut Target, is_pipe: bool) -> anyhow::Result<()> {
+    let mut reader = Reader::new(BufReader::with_capacity(BUFFER_BYTES, from))?;
+    let older = target.progress().older;
+    while let Some(step) = reader.next_step()? {
+        target.apply(step).map_err(|error| match error {
+            BackupError::Mismatch(why) => {
+                anyhow!("{why}. The folder keeps its log. Restore into an empty one")
+            }
+            error => error.into(),
+        })?;
+        // A standby must not seem to follow a source that is behind it.
+        ensure!(!(is_pipe && reader.was_followed() && target.progress().older > older), OLDER);
+    }
+    if reader.is_complete() {
+        return Ok(());
+    }
+    if !reader.was_followed() {
+        let kept = target.last().map(|mark| format!(". The folder is complete up to {}", time(mark)));
+        bail!("the copy breaks off before its end. Copy the whole file again{}", kept.unwrap_or_default());
+    }
+    eprintln!("The followed copy ends in the middle of a round. This round is left out");
+    Ok(())
+}
