@@ -9,7 +9,6 @@ use anyhow::{Context, bail};
 use dibs_audit::{Audit, audit, check_receipts};
 use dibs_backup::Scratch;
 use dibs_coupon::receipt::ReceiptSigner;
-use dibs_decide::draw;
 use dibs_flow::load_codes;
 use dibs_keys::Secret;
 use dibs_ledger::{AnyLedger, Ledger, ServerOptions};
@@ -19,11 +18,8 @@ use dibs_sql::DatabaseUrl as LedgerUrl;
 use serde_json::Value;
 
 use super::{
-    api_client::{ApiClient, encode_segment},
-    ledger::LedgerLogin,
-    outcome::Outcome,
-    process::raise_open_file_limit,
-    secret::InstallationSecret,
+    api_client::ApiClient, campaign::draw_audit, ledger::LedgerLogin, outcome::Outcome,
+    process::raise_open_file_limit, secret::InstallationSecret,
 };
 
 /// The SQLite ledger in a data folder.
@@ -60,7 +56,7 @@ pub(crate) struct AuditCommand {
 
 pub(crate) fn run(command: &AuditCommand) -> anyhow::Result<Outcome> {
     if let Some(campaign) = &command.draw {
-        return audit_draw(&command.api, campaign);
+        return draw_audit::run(&command.api, campaign);
     }
     let report = match &command.data {
         Some(folder) => report_of(&audit_folder(command, folder)?)?,
@@ -72,42 +68,6 @@ pub(crate) fn run(command: &AuditCommand) -> anyhow::Result<Outcome> {
         print_report(&report);
     }
     Ok(if report["exact"] == true { Outcome::Success } else { Outcome::Failure })
-}
-
-/// Sorts the entries as docs/draw.md says. The coupons must have their ranks in this order.
-fn audit_draw(api: &ApiClient, id: &str) -> anyhow::Result<Outcome> {
-    let path = format!("/v1/campaigns/{}", encode_segment(id));
-    let shown = api.get(&path)?.into_body()?["draw"].clone();
-    let Some(seed) = shown["seed"].as_str() else {
-        bail!("{id} was not drawn yet. `dibs campaign draw {id}` tells when it can be")
-    };
-    let list = api.get(&format!("{path}/draw/entries"))?.into_body()?;
-    let list = list.as_str().context("the server has sent no list")?;
-    let mut entries: Vec<_> = list.lines().map(|entry| (draw::score(seed, entry), entry)).collect();
-    entries.sort_unstable();
-    let (mut coupons, mut differences, mut after) = (0, 0, 0);
-    loop {
-        let page = api.get(&format!("{path}/coupons?limit=1000&after={after}"))?.into_body()?;
-        for coupon in page["coupons"].as_array().into_iter().flatten() {
-            let (rank, user) = (coupon["rank"].as_u64().unwrap_or(0), coupon["user"].as_str().unwrap_or(""));
-            // Later ranks belong to people who pressed after the draw's end.
-            if let Some((_, entry)) = entries.get((rank as usize).wrapping_sub(1)) {
-                coupons += 1;
-                if *entry != draw::entry(id, user) {
-                    differences += 1;
-                    println!("rank {rank} belongs to another entry than {user}");
-                }
-            }
-        }
-        let Some(next) = page["next"].as_u64() else { break };
-        after = next;
-    }
-    println!("seed             {seed}");
-    println!("public value     {}", shown["seed_url"].as_str().unwrap_or_default());
-    println!("entries          {}", entries.len());
-    println!("coupons          {coupons}");
-    println!("differences      {differences}");
-    Ok(if differences == 0 { Outcome::Success } else { Outcome::Failure })
 }
 
 fn print_report(report: &Value) {
