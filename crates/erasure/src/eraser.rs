@@ -274,7 +274,8 @@ impl Eraser {
         for &(partition, state) in states {
             let new_name = |campaign: &str, rank, claimed_at| {
                 let win = state.campaign(campaign)?.win_by_rank(rank)?;
-                (is_alias(win.user) && win.timestamp == claimed_at).then_some(win.user)
+                (is_alias(win.user) && win.timestamp == claimed_at)
+                    .then_some(dibs_model::alias::without_entry(win.user))
             };
             rows += renamer.rename(partition, &new_name).await?;
         }

@@ -196,7 +196,7 @@ fn win_row(campaign: &Campaign, rank: Rank, partition: u32, code: Option<Box<str
     Coupon {
         campaign: campaign.id().as_str().into(),
         rank,
-        user: win.user.into(),
+        user: dibs_model::alias::without_entry(win.user).into(),
         code,
         status: CouponStatus::Issued,
         partition,

@@ -228,7 +228,7 @@ pub(crate) async fn of_campaign(
             if let Some(win) = campaign.win_by_rank(rank).filter(|win| win.issued) {
                 code_numbers.push(campaign.code_number(rank));
                 let mut coupon = serde_json::json!({
-                    "campaign": id, "rank": rank, "user": win.user, "state": win.status.name(),
+                    "campaign": id, "rank": rank, "user": dibs_model::alias::without_entry(win.user), "state": win.status.name(),
                     "claimed_at": view::time(win.timestamp),
                 });
                 if let Some(entry) = campaign.draw_entry_of(&win) {

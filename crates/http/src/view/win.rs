@@ -35,7 +35,7 @@ impl WinView {
             campaign: campaign.id().clone(),
             codes: campaign.spec().codes.clone(),
             code_number: campaign.code_number(win.rank),
-            user: win.user.into(),
+            user: dibs_model::alias::without_entry(win.user).into(),
             rank: win.rank,
             status: win.status,
             offset: win.offset,
