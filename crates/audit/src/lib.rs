@@ -15,7 +15,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use dibs_decide::State;
 use dibs_ledger::{Campaign, Counts, Coupon, CouponStatus, Ledger, LedgerError, Window, window_start};
 use dibs_log::Store;
-use dibs_model::{Offset, alias::is_alias};
+use dibs_model::Offset;
 use serde::Serialize;
 
 use dibs_coupon::{Codes, receipt};
@@ -113,7 +113,7 @@ pub async fn audit<L: Ledger>(store: &Arc<Store>, ledger: &L, codes: &Codes) -> 
             (replay, events) = step.await.expect("replaying does not panic")?;
             outbox.compare(&events, ledger, &mut audit).await?;
         }
-        outbox.finish(ledger, &mut audit).await?;
+        outbox.finish(&replay.state, ledger, &mut audit).await?;
         audit.records += replay.records;
         audit.not_yet_issued += replay.not_yet_issued;
         audit.campaigns += replay.state.campaigns().len() as u64;
@@ -250,7 +250,7 @@ async fn compare_coupons<L: Ledger>(
     let index: BTreeMap<&str, usize> =
         campaigns.iter().enumerate().map(|(i, c)| (c.id().as_str(), i)).collect();
     let mut sums = Sums { counts: vec![Counts::default(); campaigns.len()], windows: BTreeMap::new() };
-    let mut seen: Vec<Vec<bool>> = campaigns.iter().map(|c| vec![false; c.ranks() as usize]).collect();
+    let mut seen: Vec<Vec<bool>> = campaigns.iter().map(|c| vec![false; c.win_count() as usize]).collect();
     let (mut from, mut newer) = (0, 0);
     loop {
         let page = ledger.coupons_claimed(number, from, PAGE).await?;
@@ -268,7 +268,8 @@ async fn compare_coupons<L: Ledger>(
                 }
                 continue;
             };
-            seen[i][row.rank as usize - 1] = true;
+            let win = campaigns[i].win_by_rank(row.rank).expect("it has a row");
+            seen[i][win.ordinal as usize - 1] = true;
             audit.coupons += 1;
             sums.add(i, &expected);
             match describe::coupon(&expected, row) {
@@ -279,8 +280,8 @@ async fn compare_coupons<L: Ledger>(
         }
     }
     for (i, campaign) in campaigns.iter().enumerate() {
-        let unseen = (1..=campaign.ranks()).filter(|rank| !seen[i][*rank as usize - 1]);
-        for row in unseen.filter_map(|rank| replay.row(campaign, rank)) {
+        let unseen = campaign.wins_after(0).filter(|win| !seen[i][win.ordinal as usize - 1]);
+        for row in unseen.filter_map(|win| replay.row(campaign, win.rank)) {
             audit.coupons += 1;
             sums.add(i, &row);
             audit.differ(describe::missing(&row));
@@ -309,13 +310,8 @@ pub fn check_receipts<'r>(
             Err(error) => audit.differ(format!("receipt {number}: {error}")),
             Ok(signed) => {
                 let state = states.get(signed.partition as usize);
-                let win = state.and_then(|s| s.campaign(&signed.campaign)?.win_by_rank(signed.rank));
-                let is_in_log = win.is_some_and(|w| {
-                    // Only the receipt still knows who an erased winner was.
-                    (w.user == signed.user || is_alias(w.user))
-                        && (w.offset, w.timestamp.0) == (signed.offset, signed.timestamp)
-                });
-                if !is_in_log {
+                let campaign = state.and_then(|state| state.campaign(&signed.campaign));
+                if !campaign.is_some_and(|campaign| signed.is_in(campaign)) {
                     audit.differ(format!(
                         "receipt {number}: it says {} rank {} for {} at offset {}, the log does not",
                         signed.campaign, signed.rank, signed.user, signed.offset

@@ -1,9 +1,10 @@
 //! Compares the outbox with the events of the log. Both are sorted by id, so one pass is enough. Events that are not in the
 //! outbox count as published.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
-use dibs_ledger::{EventKind, Ledger, OutboxRow, event_id};
+use dibs_decide::State;
+use dibs_ledger::{EventKind, Ledger, OutboxRow, Renumbering, event_id};
 use dibs_model::Offset;
 
 use super::{Audit, AuditError, PAGE, describe};
@@ -11,19 +12,21 @@ use super::{Audit, AuditError, PAGE, describe};
 /// The outbox of one partition, read page by page.
 pub(super) struct Outbox {
     partition: u32,
-    /// Rows with this id or a greater one come from records that the ledger had not reached. They are not compared.
-    end: Box<str>,
+    /// Offset that the ledger had reached. Rows of later records are not compared.
+    reached: Offset,
     /// Id of the last row that was read.
     after: Box<str>,
     page: VecDeque<OutboxRow>,
     /// Whether all rows were read. Rows that are written later do not belong to the comparison.
     was_read: bool,
+    /// Rows that no event has matched so far. The event of a recovered win comes after events with higher ids.
+    unmatched: BTreeMap<Box<str>, OutboxRow>,
 }
 
 impl Outbox {
     pub(super) fn new(partition: u32, reached: Offset) -> Outbox {
-        let end = event_id(partition, reached, EventKind::Created, 0);
-        Outbox { partition, end, after: "".into(), page: VecDeque::new(), was_read: false }
+        let (page, unmatched) = (VecDeque::new(), BTreeMap::new());
+        Outbox { partition, reached, after: "".into(), page, was_read: false, unmatched }
     }
 
     /// Compares the next events of the log.
@@ -35,48 +38,57 @@ impl Outbox {
     ) -> Result<(), AuditError> {
         for event in events {
             audit.events += 1;
-            while self.peek(ledger).await?.is_some_and(|row| row.id < event.id) {
-                self.report_extra(audit);
-            }
-            if self.peek(ledger).await?.is_none_or(|row| row.id != event.id) {
+            self.read_while(ledger, |id| *id <= *event.id).await?;
+            let Some(row) = self.unmatched.remove(&event.id) else {
                 audit.published += 1;
                 continue;
-            }
-            if let Some(what) =
-                self.page.pop_front().and_then(|row| describe::event(event, &row.without_trace()))
-            {
+            };
+            if let Some(what) = describe::event(event, &row.without_trace()) {
                 audit.differ(format!("outbox: {}: {what}", describe::name(event)));
             }
         }
         Ok(())
     }
 
-    /// Reports the rows that remain in the outbox after the last event of the log.
-    pub(super) async fn finish<L: Ledger>(mut self, ledger: &L, audit: &mut Audit) -> Result<(), AuditError> {
-        while self.peek(ledger).await?.is_some() {
-            self.report_extra(audit);
+    /// Reports the rows that belong to no event of the log. `state` has the records that the ledger had reached.
+    pub(super) async fn finish<L: Ledger>(
+        mut self,
+        state: &State,
+        ledger: &L,
+        audit: &mut Audit,
+    ) -> Result<(), AuditError> {
+        let end = Renumbering { era: state.era(), issued: None }.offset(self.reached, EventKind::Created);
+        let end = event_id(self.partition, end, EventKind::Created, 0);
+        self.read_while(ledger, |id| *id < *end).await?;
+        let may_be_recovered =
+            state.era() > 0 && ledger.next_offset(self.partition).await? > Some(self.reached);
+        for row in self.unmatched.values() {
+            let name = describe::name(row);
+            if may_be_recovered {
+                audit.not_compared.push(format!("outbox: {name}, which may have been written meanwhile"));
+            } else {
+                audit.differ(format!("outbox: the ledger has {name}, the log has no such event"));
+            }
         }
         Ok(())
     }
 
-    /// Returns the next row of the outbox without removing it.
-    async fn peek<L: Ledger>(&mut self, ledger: &L) -> Result<Option<&OutboxRow>, AuditError> {
-        if self.page.is_empty() && !self.was_read {
-            self.page = ledger.outbox(self.partition, &self.after, PAGE).await?.into();
-            self.was_read = self.page.len() < PAGE as usize;
-            if let Some(last) = self.page.back() {
-                self.after = last.id.clone();
+    /// Adds the next rows to the unmatched ones, as long as their ids are wanted.
+    async fn read_while<L: Ledger>(
+        &mut self,
+        ledger: &L,
+        is_wanted: impl Fn(&str) -> bool,
+    ) -> Result<(), AuditError> {
+        loop {
+            if self.page.is_empty() && !self.was_read {
+                self.page = ledger.outbox(self.partition, &self.after, PAGE).await?.into();
+                self.was_read = self.page.len() < PAGE as usize;
+                if let Some(last) = self.page.back() {
+                    self.after = last.id.clone();
+                }
             }
-        }
-        Ok(self.page.front().filter(|row| row.id < self.end))
-    }
-
-    fn report_extra(&mut self, audit: &mut Audit) {
-        if let Some(row) = self.page.pop_front() {
-            audit.differ(format!(
-                "outbox: the ledger has {}, the log has no such event",
-                describe::name(&row)
-            ));
+            let Some(row) = self.page.pop_front_if(|row| is_wanted(&row.id)) else { return Ok(()) };
+            self.unmatched.insert(row.id.clone(), row);
         }
     }
 }

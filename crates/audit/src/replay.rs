@@ -52,7 +52,7 @@ impl Replay {
             if entry.offset < *reached {
                 place.apply(state, entry, &mut events);
                 for (index, event) in events.drain(..) {
-                    push_outbox_rows(state.at(index), entry.offset, event, place.number, codes, &mut rows);
+                    push_outbox_rows(state, index, entry.offset, event, place.number, codes, &mut rows);
                 }
             } else {
                 let latest = latest.get_or_insert_with(|| clone_state(state));

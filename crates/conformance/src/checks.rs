@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use dibs_ledger::{
-    CampaignState, Change, Counts, Coupon, CouponStatus, EventKind, Lease, Ledger, LedgerBatch, LedgerError,
-    MAX_OFFSET, Poison, Position, WINDOW_OFFSETS, event_id,
+    CampaignState, Change, Counts, Coupon, CouponStatus, EventKind, Identity, Lease, Ledger, LedgerBatch,
+    LedgerError, MAX_OFFSET, Poison, Position, Renumbering, Rewind, WINDOW_OFFSETS, event_id,
 };
 use dibs_model::{Offset, Partition, Rank, Timestamp};
 
@@ -22,7 +22,7 @@ fn batch(lease: Lease, from: Offset, to: Offset, changes: Vec<(Offset, Change)>)
         to,
         changes,
         fills_outbox: true,
-        traces: Default::default(),
+        ..LedgerBatch::default()
     }
 }
 
@@ -480,5 +480,53 @@ pub async fn events_of_a_sampled_record_have_its_trace<D: Database>(database: &D
         assert_eq!(member, trace.map(|trace| format!("\"{trace}\"}}")), "{}", row.id);
     }
     assert_eq!(rows.last().cloned().map(dibs_ledger::OutboxRow::without_trace), Some(event));
+    ledger.close().await;
+}
+
+/// A rewind deletes later rows, writes changed ones again, and stores its identity.
+pub async fn a_rewind_leaves_the_rows_of_an_earlier_offset<D: Database>(database: &D) {
+    let ledger = database.open().await;
+    let (lease, before) = issue_ten_coupons(&ledger).await;
+    let lost = vec![
+        (10, Change::Cancelled { campaign: "summer".into(), rank: 2 }),
+        issued("summer", 11, 0, 11),
+        (12, Change::Campaign(campaign("winter", 0, 12))),
+        issued("winter", 1, 0, 13),
+    ];
+    let identity = |next_offset| Identity {
+        partition: 0,
+        installation: "00ff".into(),
+        next_offset,
+        record_at: Timestamp(1_800_000_000_001),
+        restored_at: Timestamp(0),
+    };
+    ledger.commit(&LedgerBatch { identity: Some(identity(14)), ..batch(lease, 10, 14, lost) }).await.unwrap();
+    assert_eq!(ledger.identities().await.unwrap(), [identity(14)]);
+    let mut coupons = ledger.coupons_claimed(0, 0, 100).await.unwrap();
+    coupons.retain(|coupon| coupon.offset >= 10 || coupon.rank == 2);
+    let back = batch(lease, 14, 10, vec![issued("summer", 2, 0, 1)]);
+    assert!(matches!(ledger.commit(&back).await, Err(LedgerError::Permanent { .. })));
+    let rewind = Some(Rewind { coupons, era: 0 });
+    ledger
+        .commit(&LedgerBatch { rewind, identity: Some(identity(10)), fills_outbox: false, ..back })
+        .await
+        .unwrap();
+    assert_eq!(dump(&ledger, &[0]).await, before);
+    assert_eq!(ledger.identities().await.unwrap(), [identity(10)]);
+    ledger.close().await;
+}
+
+/// The era is in the id of each event. A recovered coupon keeps the id that it had.
+pub async fn events_of_a_restored_log_have_other_ids<D: Database>(database: &D) {
+    let ledger = database.open().await;
+    let mut restored = first_coupons(60, ledger.acquire(0).await.unwrap());
+    restored.changes.push((59, Change::Cancelled { campaign: "summer".into(), rank: 60 }));
+    let renumbering = |offset| Renumbering { era: 0x7000_0000, issued: (offset == 59).then_some((0, 99)) };
+    restored.renumberings = (0..60).map(|offset| (offset, renumbering(offset))).collect();
+    ledger.commit(&restored).await.unwrap();
+    let ids: Vec<_> = ledger.outbox(0, "", 100).await.unwrap().into_iter().map(|row| row.id).collect();
+    assert_eq!(&*ids[0], "00000000-0000000000000063-9-0000003c");
+    assert_eq!(&*ids[1], "00000000-7000000000000000-9-00000001");
+    assert_eq!(&*ids[60], "00000000-700000000000003b-4-0000003c");
     ledger.close().await;
 }

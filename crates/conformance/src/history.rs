@@ -154,7 +154,7 @@ impl History {
             to,
             changes,
             fills_outbox: true,
-            traces: Default::default(),
+            ..LedgerBatch::default()
         }
     }
 

@@ -29,6 +29,8 @@ macro_rules! conformance_tests {
             coupon_changes_reach_rows_counts_and_outbox
             events_can_be_left_out_and_added_later
             events_of_a_sampled_record_have_its_trace
+            a_rewind_leaves_the_rows_of_an_earlier_offset
+            events_of_a_restored_log_have_other_ids
             window_checksums_match_the_coupons
             pages_return_every_row_once
             partitions_are_independent

@@ -12,7 +12,7 @@ use std::{
     },
 };
 
-use dibs_decide::{Campaign, CampaignIndex, State, Touched};
+use dibs_decide::{Campaign, CampaignIndex, State, Summary, Touched};
 use dibs_model::{CampaignId, CodeSource, Rank, Timestamp};
 use hashbrown::HashTable;
 
@@ -65,7 +65,9 @@ struct Next {
     position: Touched,
     id: CampaignId,
     codes: CodeSource,
-    ranks: Rank,
+    era: u32,
+    /// Ranks of the wins after the first `known` ones.
+    ranks: Vec<Rank>,
     /// Number of its codes that the table has already.
     known: u32,
 }
@@ -113,7 +115,7 @@ impl CodeIndex {
         let find_next = || self.next_to_index(&lock_state(), now());
         while let Some(next) = find_next() {
             // Computed without a lock, because it takes half a second for a million coupons.
-            let hashes = codes.hashes(&next.id, &next.codes, next.known, next.ranks);
+            let hashes = codes.hashes(&next.id, &next.codes, next.era, next.known, &next.ranks);
             let mut table = self.table.write().expect("no panic while locked");
             table.add(&hashes, next.position.1);
             table.end = next.position;
@@ -126,9 +128,18 @@ impl CodeIndex {
         let table = self.table.read().expect("no panic while locked");
         let (position, campaign) = state.touched_after(table.end).next()?;
         let known = table.counts.get(&position.1).copied().unwrap_or(0);
-        let (id, codes, ranks) =
-            (campaign.id().clone(), campaign.spec().codes.clone(), campaign.summary().ranks);
-        let is_quiet = position.0.0 < state.now().0.max(now.0) - QUIET_MS;
-        is_quiet.then_some(Next { position, id, codes, ranks, known })
+        if position.0.0 >= state.now().0.max(now.0) - QUIET_MS {
+            return None;
+        }
+        let Summary { wins, ranks, era, .. } = campaign.summary();
+        let ordinals = known + 1..=wins;
+        // An archived campaign is loaded only if a restore has left gaps in its ranks.
+        let ranks = if wins == ranks && known == 0 {
+            ordinals.collect()
+        } else {
+            ordinals.filter_map(|ordinal| Some(campaign.load().nth_win(ordinal)?.rank)).collect()
+        };
+        let (id, codes) = (campaign.id().clone(), campaign.spec().codes.clone());
+        Some(Next { position, id, codes, era, ranks, known })
     }
 }

@@ -88,6 +88,11 @@ impl Codes {
         Codes { secret, keys: Arc::default(), lists: Arc::new(CodeLists::new(log)) }
     }
 
+    /// Names the installation: the fingerprint of its secret.
+    pub fn installation(&self) -> String {
+        self.secret.fingerprint()
+    }
+
     /// Whether the imported codes of a campaign are in memory now.
     pub fn is_in_memory(&self, campaign: &CampaignId) -> bool {
         self.lists.is_in_memory(campaign)
@@ -95,16 +100,16 @@ impl Codes {
 
     /// The code of a win. `None` if it has none yet.
     pub fn code(&self, campaign: &Campaign, rank: Rank) -> Option<String> {
-        self.code_of(campaign.id(), &campaign.spec().codes, campaign.code_number(rank)?)
+        self.code_of(campaign.id(), &campaign.spec().codes, campaign.era(), campaign.code_number(rank)?)
     }
 
     /// The code with a [number](Campaign::code_number), for callers that have released the state. `None` if the
     /// campaign's imported list is shorter.
-    pub fn code_of(&self, id: &CampaignId, source: &CodeSource, number: u32) -> Option<String> {
+    pub fn code_of(&self, id: &CampaignId, source: &CodeSource, era: u32, number: u32) -> Option<String> {
         match source {
             CodeSource::Pattern(pattern) => {
                 let mut code = String::with_capacity(pattern.as_str().len());
-                pattern.fill(self.permutation(id, pattern).forward(u64::from(number)), &mut code);
+                pattern.fill(self.permutation(id, pattern, era).forward(u64::from(number)), &mut code);
                 Some(code)
             }
             CodeSource::Imported => {
@@ -115,7 +120,7 @@ impl Codes {
 
     /// The rank of a code. It can be a rank that no win has yet.
     pub fn rank(&self, campaign: &Campaign, code: &str) -> Option<Rank> {
-        let number = self.number_of(campaign.id(), &campaign.spec().codes, code)?;
+        let number = self.number_of(campaign.id(), &campaign.spec().codes, campaign.era(), code)?;
         match campaign.spec().codes {
             CodeSource::Pattern(_) => Some(number),
             CodeSource::Imported => campaign.code_numbers().rank(number),
@@ -124,29 +129,38 @@ impl Codes {
 
     /// The rank of the win with this code. An archived campaign is loaded only if the code is one of its own.
     pub(crate) fn find_win(&self, campaign: &Listing, code: &str) -> Option<Rank> {
-        let number = self.number_of(campaign.id(), &campaign.spec().codes, code)?;
+        let summary = campaign.summary();
+        let number = self.number_of(campaign.id(), &campaign.spec().codes, summary.era, code)?;
         match campaign.spec().codes {
-            CodeSource::Pattern(_) => (number <= campaign.summary().ranks).then_some(number),
+            CodeSource::Pattern(_) if number > summary.ranks => None,
+            CodeSource::Pattern(_) => campaign.load().win_by_rank(number).map(|win| win.rank),
             CodeSource::Imported => campaign.load().code_numbers().rank(number),
         }
     }
 
     /// The inverse of [`Codes::code_of`].
-    fn number_of(&self, id: &CampaignId, source: &CodeSource, code: &str) -> Option<u32> {
+    fn number_of(&self, id: &CampaignId, source: &CodeSource, era: u32, code: &str) -> Option<u32> {
         match source {
             CodeSource::Pattern(pattern) => {
-                let value = self.permutation(id, pattern).backward(pattern.parse(code)?);
+                let value = self.permutation(id, pattern, era).backward(pattern.parse(code)?);
                 u32::try_from(value).ok().filter(|number| *number > 0)
             }
             CodeSource::Imported => self.lists.number(id, code),
         }
     }
 
-    /// Hashes of a campaign's codes, without the first `known` ones. A campaign with this many ranks has them all.
-    pub(crate) fn hashes(&self, id: &CampaignId, source: &CodeSource, known: u32, ranks: Rank) -> Vec<u32> {
+    /// Hashes of a campaign's codes, without the first `known` ones. `ranks` are those of the wins after these.
+    pub(crate) fn hashes(
+        &self,
+        id: &CampaignId,
+        source: &CodeSource,
+        era: u32,
+        known: u32,
+        ranks: &[Rank],
+    ) -> Vec<u32> {
         match source {
             CodeSource::Pattern(_) => {
-                let codes = (known + 1..=ranks).filter_map(|rank| self.code_of(id, source, rank));
+                let codes = ranks.iter().filter_map(|rank| self.code_of(id, source, era, *rank));
                 codes.map(|code| hash(&code)).collect()
             }
             CodeSource::Imported => self.lists.hashes(id, known),
@@ -172,11 +186,13 @@ impl Codes {
         numbers
     }
 
-    fn permutation(&self, id: &CampaignId, pattern: &Pattern) -> Permutation {
+    fn permutation(&self, id: &CampaignId, pattern: &Pattern, era: u32) -> Permutation {
         if let Some(permutation) = self.keys.read().expect("no panic while locked").get(id) {
             return permutation.clone();
         }
-        let key = self.secret.derive("dibs coupon code 1", id.as_str());
+        // No id contains a space.
+        let subject = if era == 0 { id.to_string() } else { format!("{id} {era}") };
+        let key = self.secret.derive("dibs coupon code 1", &subject);
         let key = key[..16].try_into().expect("16 of 32 bytes");
         let permutation = Permutation::new(key, pattern.bits());
         self.keys.write().expect("no panic while locked").insert(id.clone(), permutation.clone());

@@ -10,7 +10,9 @@
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use data_encoding::BASE64URL_NOPAD as BASE64;
+use dibs_decide::Campaign;
 use dibs_keys::Secret;
+use dibs_model::alias::is_alias;
 use ring::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -33,6 +35,18 @@ pub struct SignedWin {
     pub timestamp: i64,
     /// The winner's rank.
     pub rank: u32,
+}
+
+impl SignedWin {
+    /// Whether the campaign has this win.
+    pub fn is_in(&self, campaign: &Campaign) -> bool {
+        campaign.win_by_rank(self.rank).is_some_and(|win| {
+            // Only the receipt still knows who an erased winner was.
+            (win.user == self.user || is_alias(win.user))
+                && win.timestamp.0 == self.timestamp
+                && (win.offset == self.offset || campaign.lost_offset(self.rank).is_some())
+        })
+    }
 }
 
 /// Why a receipt is not valid.

@@ -11,6 +11,7 @@ mod definition;
 mod draw;
 mod history;
 mod limit;
+mod lost;
 mod reservations;
 mod safeguards;
 mod schedule;
@@ -30,7 +31,7 @@ pub use self::{
     wins::LatestClaim,
 };
 use self::{
-    codes::ImportedCodes, coupons::Coupons, definition::Definition, draw::Draw, history::History,
+    codes::ImportedCodes, coupons::Coupons, definition::Definition, draw::Draw, history::History, lost::Lost,
     reservations::Reservations, schedule::Schedule, stock::Restocks, validity::Ends,
 };
 use crate::{
@@ -50,11 +51,12 @@ pub struct Campaign {
     winners: Winners,
     reservations: Reservations,
     coupons: Coupons,
-    /// Empty while a unit is free and no draw is due and coupons have not ended, and after the campaign is closed.
+    /// Empty after the campaign is closed. Also while a unit is free, unless a draw or a `settle` is due or the coupons have ended.
     waitlist: Queue,
     restocks: Restocks,
     history: History,
     requests: Requests,
+    lost: Lost,
 }
 
 encode_fields!(Campaign {
@@ -70,7 +72,8 @@ encode_fields!(Campaign {
     waitlist,
     restocks,
     history,
-    requests
+    requests,
+    lost
 });
 
 impl Campaign {
@@ -80,6 +83,7 @@ impl Campaign {
         id: CampaignId,
         spec: Box<CampaignSpec>,
         code_numbers: CodeNumbers,
+        era: u32,
         seed: u64,
     ) -> Campaign {
         let mut campaign = Campaign {
@@ -96,6 +100,7 @@ impl Campaign {
             restocks: Restocks::default(),
             history: History::default(),
             requests: Requests::default(),
+            lost: Lost::new(era),
         };
         campaign.open_with_create(context.now);
         campaign.record_change(context, ChangeKind::Create);
@@ -134,6 +139,10 @@ impl Campaign {
             Command::Remind => self.remind(context, emit),
             Command::Draw { seed, signature } => self.draw(context, seed, signature, emit),
             Command::Close { key } => self.set_phase(context, ChangeKind::Close, key, emit),
+            Command::SetAside(ranks) => self.set_aside(context, *ranks, emit),
+            Command::Recover(win) => self.recover(context, win, emit),
+            Command::Settle { units } => self.settle(context, *units, emit),
+            Command::Restore { .. } => unreachable!("the state applies it"),
         }
     }
 

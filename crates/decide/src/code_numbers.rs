@@ -39,17 +39,28 @@ impl CodeNumbers {
             number = last.saturating_add(1);
         }
         self.last = number;
+        self.assign(rank, number);
+    }
+
+    /// Gives a win a code that no other win has, also a removed one. Unused codes before it count as removed.
+    pub(crate) fn give_number(&mut self, rank: Rank, number: u32) {
+        self.passed += u64::from(number.saturating_sub(self.last));
+        self.passed -= 1;
+        self.last = self.last.max(number);
+        self.removed.retain(|(_, last)| *last > number);
+        if let Some((first, _)) = self.removed.front_mut() {
+            *first = (*first).max(number + 1);
+        }
+        self.assign(rank, number);
+    }
+
+    fn assign(&mut self, rank: Rank, number: u32) {
         if number == rank && self.same + 1 == rank {
             self.same = rank;
         } else {
-            self.restore(rank, number);
+            self.numbers.insert(rank, number);
+            self.ranks.insert(number, rank);
         }
-    }
-
-    /// Adds an entry of `numbers`.
-    fn restore(&mut self, rank: Rank, number: u32) {
-        self.numbers.insert(rank, number);
-        self.ranks.insert(number, rank);
     }
 
     /// Removes the codes `from` to `to` that no win has.

@@ -217,9 +217,9 @@ fn has_ended(phase: Phase) -> bool {
 }
 
 fn user_hashes(campaign: &Campaign, seed: u64) -> Box<[u32]> {
-    let winners = (1..=campaign.ranks()).filter_map(|rank| campaign.win_by_rank(rank)).map(|win| win.user);
+    let winners = campaign.wins_after(0).map(|win| win.user);
     let users = winners.chain(campaign.waiting_users());
-    let mut hashes = Vec::with_capacity(campaign.ranks() as usize + campaign.waiting() as usize);
+    let mut hashes = Vec::with_capacity(campaign.win_count() as usize + campaign.waiting() as usize);
     hashes.extend(users.map(|user| hash(seed, user)));
     hashes.sort_unstable();
     hashes.into()

@@ -2,7 +2,7 @@
 
 use alloc::{
     boxed::Box,
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
     vec::Vec,
 };
@@ -19,6 +19,7 @@ use crate::{
     event::Event,
     listing::{Archive, Listing},
     record::{Context, Record},
+    restore::Restore,
 };
 
 /// Most campaigns that one step of archiving looks at.
@@ -56,6 +57,8 @@ pub struct State {
     touched: BTreeSet<Touched>,
     /// Removed codes of campaigns that do not exist yet.
     pub(crate) early_removals: BTreeMap<CampaignId, CodeNumbers>,
+    /// Oldest first.
+    pub(crate) restores: VecDeque<Restore>,
     seed: u64,
 }
 
@@ -76,6 +79,7 @@ impl State {
             undrawn: BTreeSet::new(),
             touched: BTreeSet::new(),
             early_removals: BTreeMap::new(),
+            restores: VecDeque::new(),
             seed,
         }
     }
@@ -93,6 +97,10 @@ impl State {
         let (Some(campaign), Some(command)) = (campaign, command) else { return Verdict::Malformed };
         let context = Context { offset: record.offset, now: self.now, actor: record.actor };
         match (self.names.get(campaign), command) {
+            (_, Command::Restore { since }) => {
+                self.restores.push_back(Restore::after(self.era(), context.offset, context.now, since));
+                Verdict::Done
+            }
             (Some(&index), command) => {
                 let emit = |event| events.push((index, event));
                 let listing = &mut self.campaigns[index as usize];
@@ -141,7 +149,7 @@ impl State {
         events: &mut Vec<(CampaignIndex, Event)>,
     ) -> Verdict {
         let removed_codes = self.early_removals.remove(&id).unwrap_or_default();
-        let campaign = Campaign::create(context, id, spec, removed_codes, self.seed);
+        let campaign = Campaign::create(context, id, spec, removed_codes, self.era(), self.seed);
         events.push((self.add(campaign), Event::Campaign));
         Verdict::Created
     }
@@ -240,6 +248,16 @@ impl State {
     /// Offset after the last applied record, where the next read starts.
     pub fn next_offset(&self) -> Offset {
         self.next
+    }
+
+    /// The restores of the log, oldest first.
+    pub fn restores(&self) -> impl DoubleEndedIterator<Item = &Restore> {
+        self.restores.iter()
+    }
+
+    /// The [era](Restore::era) of the last applied record.
+    pub fn era(&self) -> u32 {
+        self.restores.back().map_or(0, |restore| restore.era)
     }
 
     /// Highest append time so far.

@@ -7,8 +7,14 @@ use crate::campaign::{Campaign, ChangeKind};
 /// Figures of a campaign that always stay in memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Summary {
-    /// Highest rank so far.
+    /// See [`Campaign::ranks`].
     pub ranks: Rank,
+    /// See [`Campaign::win_count`].
+    pub wins: u32,
+    /// See [`Campaign::era`].
+    pub era: u32,
+    /// Whether the campaign waits after a restore, or keeps units for missing wins.
+    pub misses_wins: bool,
     /// Number of issued coupons, including cancelled ones.
     pub coupons: u64,
     /// See [`Campaign::started_at`].
@@ -35,6 +41,9 @@ impl Campaign {
         };
         Summary {
             ranks: self.ranks(),
+            wins: self.win_count(),
+            era: self.era(),
+            misses_wins: self.awaits_settlement() || self.withheld() > 0,
             coupons: self.issued(),
             started_at: self.started_at(),
             touched_at,

@@ -1,7 +1,10 @@
 //! The wins of one campaign, by rank and by user.
 
-use alloc::vec::Vec;
-use core::hash::{BuildHasher, Hasher};
+use alloc::{collections::BTreeMap, vec::Vec};
+use core::{
+    hash::{BuildHasher, Hasher},
+    ops::Bound,
+};
 
 use dibs_model::{Offset, Rank, Timestamp};
 use hashbrown::{HashTable, hash_table::Entry};
@@ -53,6 +56,8 @@ impl Status {
 pub struct Win<'a> {
     /// Position in the order of wins, from 1.
     pub rank: Rank,
+    /// Number of wins up to this one in the log. It equals the rank, unless a restore has set ranks aside.
+    pub ordinal: u32,
     /// Winner's user id.
     pub user: &'a str,
     /// Request key of the winning claim.
@@ -106,8 +111,14 @@ struct LatestWin {
 
 /// Wins by rank and by user. Wins are never removed.
 pub(crate) struct Winners {
-    /// Rank `r` is at index `r - 1`.
+    /// In the order of the log. Up to the first rank that was set aside, rank `r` is at index `r - 1`.
     slots: Vec<Slot>,
+    /// Ranks of the slots after those.
+    later_ranks: Vec<Rank>,
+    /// The same the other way round.
+    later_indexes: BTreeMap<Rank, u32>,
+    /// Highest rank that a win has or that is set aside.
+    last_used: Rank,
     arena: Vec<u8>,
     /// LatestWin win of each user. Never iterated, because the order depends on the seed.
     by_user: HashTable<LatestWin>,
@@ -122,6 +133,9 @@ impl Winners {
     pub(crate) fn new(seed: u64) -> Winners {
         Winners {
             slots: Vec::new(),
+            later_ranks: Vec::new(),
+            later_indexes: BTreeMap::new(),
+            last_used: 0,
             arena: Vec::new(),
             by_user: HashTable::new(),
             hasher: foldhash::quality::FixedState::with_seed(seed),
@@ -139,7 +153,7 @@ impl Winners {
 
     /// Whether a later claim of this winner left the waitlist. `rank` must be the user's latest win.
     pub(crate) fn has_left_waitlist(&self, rank: Rank) -> bool {
-        self.slots[rank as usize - 1].flags & LEFT_WAITLIST != 0
+        self.index(rank).is_some_and(|index| self.slots[index as usize].flags & LEFT_WAITLIST != 0)
     }
 
     pub(crate) fn len(&self) -> u64 {
@@ -155,8 +169,42 @@ impl Winners {
     }
 
     pub(crate) fn get(&self, rank: Rank) -> Option<Win<'_>> {
-        let index = rank.checked_sub(1)?;
+        self.index(rank).map(|index| self.win(index))
+    }
+
+    /// The win with this [ordinal](Win::ordinal).
+    pub(crate) fn nth(&self, ordinal: u32) -> Option<Win<'_>> {
+        let index = ordinal.checked_sub(1)?;
         self.slots.get(index as usize).map(|_| self.win(index))
+    }
+
+    /// Wins with a higher rank, by rank.
+    pub(crate) fn after(&self, rank: Rank) -> impl Iterator<Item = Win<'_>> {
+        let later = self.later_indexes.range((Bound::Excluded(rank), Bound::Unbounded));
+        (rank..self.contiguous()).chain(later.map(|(_, index)| *index)).map(|index| self.win(index))
+    }
+
+    /// Highest rank of a win.
+    pub(crate) fn highest(&self) -> Rank {
+        self.later_indexes.last_key_value().map_or(0, |(rank, _)| *rank).max(self.contiguous())
+    }
+
+    pub(crate) fn last_used(&self) -> Rank {
+        self.last_used
+    }
+
+    /// Sets the next ranks aside.
+    pub(crate) fn skip(&mut self, ranks: u32) {
+        self.last_used += ranks;
+    }
+
+    /// Number of the first wins, whose ranks follow from their indexes.
+    fn contiguous(&self) -> u32 {
+        (self.slots.len() - self.later_ranks.len()) as u32
+    }
+
+    fn index(&self, rank: Rank) -> Option<u32> {
+        if rank <= self.contiguous() { rank.checked_sub(1) } else { self.later_indexes.get(&rank).copied() }
     }
 
     /// Allocates memory for `wins` additional wins.
@@ -187,7 +235,25 @@ impl Winners {
         decided: Offset,
         status: Status,
     ) -> Rank {
+        self.last_used += 1;
+        self.insert(self.last_used, (user, key), claim, decided, status);
+        self.last_used
+    }
+
+    /// Adds a win with a rank that no other has.
+    pub(crate) fn insert(
+        &mut self,
+        rank: Rank,
+        (user, key): (&str, &str),
+        claim: (Offset, Timestamp),
+        decided: Offset,
+        status: Status,
+    ) {
         let index = self.slots.len() as u32;
+        if rank != index + 1 || !self.later_ranks.is_empty() {
+            self.later_ranks.push(rank);
+            self.later_indexes.insert(rank, index);
+        }
         let hash = self.hash(user.as_bytes());
         let text = self.arena.len() as u64;
         self.arena.extend_from_slice(user.as_bytes());
@@ -217,13 +283,13 @@ impl Winners {
             status,
             flags: if status == Status::Won { ISSUED } else { 0 },
         });
-        index + 1
     }
 
     /// Changes the state of a win. If this issues its coupon, `decided` is the offset of the record that
     /// caused it.
     pub(crate) fn set(&mut self, rank: Rank, status: Status, decided: Option<Offset>) {
-        let slot = &mut self.slots[rank as usize - 1];
+        let index = self.index(rank).expect("the win exists");
+        let slot = &mut self.slots[index as usize];
         self.live += u64::from(status.is_live());
         self.live -= u64::from(slot.status.is_live());
         slot.status = status;
@@ -240,7 +306,10 @@ impl Winners {
         let (user, rest) = text.split_at(usize::from(slot.user_len));
         let as_str = |b| core::str::from_utf8(b).expect("the arena holds whole strings");
         Win {
-            rank: index + 1,
+            rank: index
+                .checked_sub(self.contiguous())
+                .map_or(index + 1, |later| self.later_ranks[later as usize]),
+            ordinal: index + 1,
             user: as_str(user),
             key: as_str(&rest[..usize::from(slot.key_len)]),
             offset: slot.offset,
@@ -264,12 +333,12 @@ impl Winners {
 
 impl Encoded for Winners {
     fn put(&self, out: &mut Vec<u8>) {
-        self.len().put(out);
+        (self.len(), self.last_used).put(out);
         for (index, slot) in (0..).zip(&self.slots) {
             let win = self.win(index);
             (win.status as u8, slot.flags).put(out);
             (win.offset, win.timestamp).put(out);
-            win.decided.put(out);
+            (win.decided, win.rank).put(out);
             put_bytes(out, win.user.as_bytes());
             put_bytes(out, win.key.as_bytes());
         }
@@ -277,15 +346,16 @@ impl Encoded for Winners {
 
     fn read(from: &mut Reader<'_>) -> Option<Winners> {
         let mut winners = Winners::new(from.seed);
-        let wins: u64 = from.read()?;
+        let wins: u64;
+        (wins, winners.last_used) = from.read()?;
         // Limits the allocation for a corrupt count: every win has more than 20 bytes.
         winners.reserve((wins as usize).min(from.rest.len() / 20));
         for _ in 0..wins {
             let (status, flags): (Status, u8) = (Status::from_byte(from.read()?)?, from.read()?);
-            let (claim, decided) = from.read()?;
-            let rank = winners.push(from.text()?, from.text()?, claim, decided, status);
+            let (claim, (decided, rank)) = from.read()?;
+            winners.insert(rank, (from.text()?, from.text()?), claim, decided, status);
             winners.issued += u64::from(status != Status::Won && flags & ISSUED != 0);
-            winners.slots[rank as usize - 1].flags = flags;
+            winners.slots.last_mut()?.flags = flags;
         }
         Some(winners)
     }

@@ -26,8 +26,9 @@ use crate::{
     config::FlowConfig,
     decider,
     error::FlowError,
+    identity::Mismatch,
     intake::CommandError,
-    issuer::{IssueError, Issuer, IssuerStorage, Issuing, check_log},
+    issuer::{IssueError, Issuer, IssuerStorage, Issuing},
     issuing::Issuers,
     partition::{Partition, reach_end},
     remote::RemoteLog,
@@ -40,6 +41,8 @@ use crate::{
 
 /// Commands that share a write to the log, if the codes to remove are scattered over the list.
 const REMOVALS_AT_ONCE: usize = 1_000;
+
+const RESTORE_ADVICE: &str = "Restore the data folder from a backup; see docs/failure-model.md";
 
 /// The running pipeline.
 pub struct Flow {
@@ -91,7 +94,7 @@ impl Flow {
                 if let Err(error) = decider::run(&partition) {
                     // The state no longer follows the log.
                     partition.caught_up.store(false, Ordering::Release);
-                    failed.send_replace(Some(error.to_string()));
+                    failed.send_replace(Some(format!("{error}. {RESTORE_ADVICE}")));
                 }
             };
             deciders.push(thread.spawn(decide).map_err(FlowError::Thread)?);
@@ -181,10 +184,10 @@ impl Flow {
 
     /// Reports that the log cannot be read any more. The process must end.
     pub fn fail(&self, why: String) {
-        self.failed.send_replace(Some(why));
+        self.failed.send_replace(Some(format!("{why}. {RESTORE_ADVICE}")));
     }
 
-    /// Waits until the log cannot be read any more, and returns the error. The process must end then, because no
+    /// Waits until the log cannot be read any more or the ledger proves to be another log's, and returns the error. The process must end then, because no
     /// further verdict can be trusted.
     pub async fn failed(&self) -> String {
         let mut failed = self.failed.subscribe();
@@ -349,18 +352,22 @@ impl Flow {
         self.partitions.iter().any(|p| p.is_broken())
     }
 
-    /// Refuses a ledger that has reached offsets which the log does not have. Accepts a ledger that cannot be read
-    /// now, and every ledger in a cluster, where the copy of the log may be behind: the issuer checks it again.
-    pub async fn check_ledger<L: Ledger>(&self, ledger: &L) -> Result<(), IssueError> {
-        if self.cluster.is_some() {
-            return Ok(());
-        }
+    /// Refuses a ledger that was written from another log, unless a restore explains it. Accepts a ledger that cannot be read
+    /// now. In a cluster, where the copy of the log may be behind, it checks only the installation. The issuer checks all again.
+    ///
+    /// Returns whether the ledger has records of the lost end of the log.
+    pub async fn check_ledger<L: Ledger>(&self, ledger: &L) -> Result<bool, Mismatch> {
+        let mut has_lost_end = false;
         for partition in &self.partitions {
-            if let Ok(Some(next)) = ledger.next_offset(partition.number).await {
-                check_log(partition.number, &partition.log, next)?;
+            match partition.compare_ledger(ledger, &self.codes.installation()).await {
+                Ok(Some(other @ Mismatch::Installation { .. })) => return Err(other),
+                Ok(Some(_)) if self.cluster.is_some() => {}
+                Ok(Some(other)) if partition.is_restored_from(&other).await => has_lost_end = true,
+                Ok(Some(other)) => return Err(other),
+                Ok(None) | Err(_) => {}
             }
         }
-        Ok(())
+        Ok(has_lost_end)
     }
 
     /// The partition of a campaign.
@@ -487,7 +494,7 @@ impl Flow {
     }
 
     /// Stamps the log.
-    pub(crate) fn clock(&self) -> &Clock {
+    pub fn clock(&self) -> &Clock {
         &self.clock
     }
 

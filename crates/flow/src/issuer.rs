@@ -5,12 +5,15 @@
 //! nothing more (ARCHITECTURE: invariants 6 and 7).
 
 mod events;
+mod start;
 
 use std::{ops::ControlFlow, sync::Arc, time::Duration};
 
 use dibs_coupon::Codes;
 use dibs_decide::State;
-use dibs_ledger::{Change, Lease, Ledger, LedgerBatch, LedgerError, OutboxRow, Position, Traces};
+use dibs_ledger::{
+    Change, Lease, Ledger, LedgerBatch, LedgerError, OutboxRow, Position, Renumberings, Traces,
+};
 use dibs_log::{
     PartitionLog, Store,
     records::{CHUNK_BYTES, Isolation, RecordError, RecordReader},
@@ -22,19 +25,19 @@ use tokio::{
 };
 
 use crate::{
-    archive::{Archiver, new_archive},
+    archive::Archiver,
     clock::Clock,
     code_import::CodeImport,
     dead_letter::{Cause, DeadLetters},
+    identity::{Mismatch, identity_of},
     issuance::Issuance,
     partition::Partition,
     records::is_barrier,
-    remote::{RemoteLog, end_offset},
-    rows::{event_of, ledger_changes},
-    snapshot::{self, initial_state},
-    spans,
+    remote::RemoteLog,
+    rows::{event_of, ledger_changes, renumbering},
+    snapshot, spans,
     throttle::{IssueLimit, OBSERVATION, Throttle},
-    topics::{CLAIMS_TOPIC, Place},
+    topics::Place,
     transit::{Publish, TransitNote},
 };
 
@@ -76,7 +79,7 @@ pub(crate) enum Issuing {
     Cut,
 }
 
-/// Why an issuer ends. Except after [`IssueError::LogBehind`], a new one can continue.
+/// Why an issuer ends. Except after [`IssueError::Mismatch`], a new one can continue.
 #[derive(Debug, thiserror::Error)]
 pub enum IssueError {
     /// Another issuer has the partition now.
@@ -94,19 +97,9 @@ pub enum IssueError {
     /// The ledger was closed, or does not take the events that were not published.
     #[error(transparent)]
     Ledger(LedgerError),
-    /// The ledger has rows of records that the log does not have. The log would give their offsets and ranks to others.
-    #[error(
-        "the ledger has written partition {partition} up to offset {ledger}, but the log ends at {log}: the log is \
-         older than its ledger. Restore the newer log, or give this one a new ledger (`dibs replay`)"
-    )]
-    LogBehind {
-        /// The partition.
-        partition: u32,
-        /// Offset that the ledger has reached.
-        ledger: Offset,
-        /// The log's high watermark.
-        log: Offset,
-    },
+    /// The ledger was written from another log.
+    #[error(transparent)]
+    Mismatch(Mismatch),
     /// The log cannot be read.
     #[error(transparent)]
     Log(#[from] RecordError),
@@ -131,6 +124,8 @@ pub struct Issuer<L> {
     keeping: Option<Keeping>,
     /// Traces of the records that are decided and not written yet.
     traces: Traces,
+    /// The ids of their events, if the log was restored.
+    renumberings: Renumberings,
 }
 
 /// Where an issuer writes snapshots and dead letters. A replay writes neither.
@@ -159,94 +154,7 @@ struct Keeping {
     outbox_is_empty: bool,
 }
 
-/// Refuses a log that ends before the offset that the ledger has reached.
-pub(crate) fn check_log(partition: u32, log: &PartitionLog, ledger: Offset) -> Result<(), IssueError> {
-    match log.high_watermark() {
-        log if log < ledger => Err(IssueError::LogBehind { partition, ledger, log }),
-        _ => Ok(()),
-    }
-}
-
-/// Waits until the copy of the log has everything below `next`. The last issuer may have been on a node whose copy is
-/// ahead. Returns at once if the cluster does not have it either.
-async fn wait_for_copy(log: &PartitionLog, cluster: &dyn RemoteLog, next: Offset) {
-    let end = end_offset(cluster, CLAIMS_TOPIC, log.partition()).await;
-    if let Some(last) = next.checked_sub(1).filter(|last| *last < end) {
-        log.committed(last).await;
-    }
-}
-
 impl<L: Ledger> Issuer<L> {
-    /// Takes the partition over from any other issuer, and starts where the ledger stands. `state` saves replaying the
-    /// log up to there; one that is ahead of the ledger is not used.
-    ///
-    /// With `storage`, the issuer writes snapshots and dead letters.
-    pub async fn start(
-        place: Place,
-        log: Arc<PartitionLog>,
-        ledger: Arc<L>,
-        codes: Arc<Codes>,
-        throttle: Arc<Throttle>,
-        state: Option<State>,
-        storage: Option<IssuerStorage>,
-    ) -> Result<Self, IssueError> {
-        let number = place.number;
-        let mut backoff = Backoff::new();
-        let lease = loop {
-            match ledger.acquire(number).await {
-                Ok(lease) => break lease,
-                Err(error @ LedgerError::Closed) => return Err(IssueError::Ledger(error)),
-                Err(error) => {
-                    tracing::warn!(partition = number, %error, "the ledger is not available, trying again");
-                    backoff.wait().await;
-                }
-            }
-        };
-        if let Some(cluster) = storage.as_ref().and_then(|storage| storage.cluster.as_ref()) {
-            wait_for_copy(&log, &**cluster, lease.next_offset).await;
-        }
-        check_log(number, &log, lease.next_offset)?;
-        let keeping = match storage {
-            Some(storage) => {
-                let dead = open_dead_letters(&storage, &place, &log, lease.next_offset).await?;
-                let IssuerStorage { store, import, publish, .. } = storage;
-                let note = TransitNote::new(store.clone(), number);
-                let archiver = Archiver::new(new_archive(&store));
-                Some(Keeping {
-                    archiver,
-                    store,
-                    import,
-                    since: 0,
-                    dead,
-                    publish,
-                    note,
-                    outbox_is_empty: false,
-                })
-            }
-            None => None,
-        };
-        let in_transit = keeping.as_ref().map_or(Ok(None), |k| k.note.read()).map_err(IssueError::Note)?;
-        let first = in_transit.as_ref().map_or(Offset::MAX, |records| records.start).min(lease.next_offset);
-        let state = state.filter(|s| s.next_offset() <= first).unwrap_or_else(initial_state);
-        let reader = RecordReader::new(log.clone(), state.next_offset(), Isolation::All);
-        let mut issuer = Issuer {
-            place,
-            log,
-            reader,
-            ledger,
-            codes,
-            throttle,
-            state,
-            lease,
-            keeping,
-            traces: Traces::new(),
-        };
-        if let Some(records) = in_transit {
-            issuer.recover_events(records).await?;
-        }
-        Ok(issuer)
-    }
-
     /// Writes until it is told to finish. Then it writes what is committed, and ends.
     pub(crate) async fn run(
         mut self,
@@ -322,7 +230,7 @@ impl<L: Ledger> Issuer<L> {
         to_publish: &mut Option<Vec<OutboxRow>>,
         partition: Option<&Partition>,
     ) -> Result<Vec<(Offset, Change)>, IssueError> {
-        let Issuer { place, reader, codes, state, lease, keeping, traces, .. } = self;
+        let Issuer { place, reader, codes, state, lease, keeping, traces, renumberings, .. } = self;
         let (mut changes, mut events) = (Vec::new(), Vec::new());
         reader.pass(|entry| {
             let verdict = place.apply(state, entry, &mut events);
@@ -340,15 +248,17 @@ impl<L: Ledger> Issuer<L> {
                     traces.insert(entry.offset, trace.header());
                 }
                 for (index, event) in events.drain(..) {
+                    let renumbering = renumbering(state, index, &event);
+                    // Of the events of a record, only that of a recovered coupon has a renumbering of its own.
+                    if renumbering.issued.is_some()
+                        || renumbering.era > 0 && !renumberings.contains_key(&entry.offset)
+                    {
+                        renumberings.insert(entry.offset, renumbering);
+                    }
                     let put = |change| {
                         if let Some(rows) = to_publish {
-                            rows.extend(event_of(
-                                &change,
-                                state.at(index),
-                                entry.offset,
-                                place.number,
-                                codes,
-                            ));
+                            let row = event_of(&change, state.at(index), entry.offset, place.number, codes);
+                            rows.extend(row.map(|row| renumbering.apply(row)));
                         }
                         changes.push((entry.offset, change));
                     };
@@ -381,7 +291,10 @@ impl<L: Ledger> Issuer<L> {
         // First, because the ledger must not pass a record that is in no dead-letter topic.
         self.flush_dead_letters().await?;
         let traces = std::mem::take(&mut self.traces);
-        let mut batch = LedgerBatch { to, changes, traces, ..empty_batch(self.lease) };
+        let renumberings = std::mem::take(&mut self.renumberings);
+        let identity = Some(identity_of(&self.log, &self.state, &self.codes.installation())?);
+        let mut batch =
+            LedgerBatch { to, changes, traces, renumberings, identity, ..empty_batch(self.lease) };
         if !events.is_empty() {
             self.bypass_outbox(&mut batch)?;
         }
@@ -537,19 +450,9 @@ impl<L: Ledger> Issuer<L> {
 
     /// Decides up to the offset that the ledger has reached, and publishes how many coupons it has.
     fn start_issuance(&mut self, issuance: &Issuance) -> Result<(), IssueError> {
-        let Issuer { place, reader, state, lease, .. } = self;
-        let mut events = Vec::new();
-        while reader.next_offset() < lease.next_offset {
-            reader.fill(CHUNK_BYTES)?;
-            reader.pass(|entry| {
-                place.apply(state, entry, &mut events);
-                events.clear();
-                let is_last = entry.offset + 1 >= lease.next_offset;
-                if is_last { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-            })?;
-        }
-        let coupons = state.campaigns().iter().map(|c| (c.id().clone(), c.summary().coupons));
-        issuance.start(lease.next_offset, coupons);
+        self.skip_written()?;
+        let coupons = self.state.campaigns().iter().map(|c| (c.id().clone(), c.summary().coupons));
+        issuance.start(self.lease.next_offset, coupons);
         Ok(())
     }
 
@@ -580,29 +483,7 @@ fn empty_batch(lease: Lease) -> LedgerBatch {
         epoch,
         from: next_offset,
         to: next_offset,
-        changes: Vec::new(),
         fills_outbox: true,
-        traces: Traces::new(),
-    }
-}
-
-/// Opens the dead-letter topic, and retries while the disk is full.
-async fn open_dead_letters(
-    storage: &IssuerStorage,
-    place: &Place,
-    log: &PartitionLog,
-    from: Offset,
-) -> Result<DeadLetters, IssueError> {
-    let mut backoff = Backoff::new();
-    loop {
-        let IssuerStorage { store, cluster, clock, .. } = storage.clone();
-        match DeadLetters::open(&store, cluster, log.topic(), place.number, place.partitions, from, clock) {
-            Ok(dead) => return Ok(dead),
-            Err(error) if error.transient => {
-                tracing::warn!(partition = place.number, %error, "trying again");
-                backoff.wait().await;
-            }
-            Err(error) => return Err(IssueError::DeadLetter(error.to_string())),
-        }
+        ..LedgerBatch::default()
     }
 }

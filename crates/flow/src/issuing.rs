@@ -12,6 +12,7 @@ use tokio::{sync::watch, task::JoinSet};
 
 use crate::{
     error::FlowError,
+    identity::Mismatch,
     issuer::{Backoff, IssueError, Issuer, IssuerStorage, Issuing},
     partition::Partition,
     snapshot,
@@ -21,6 +22,11 @@ use crate::{
 /// Delay before a node takes back a partition that is assigned to it and that another node has taken over. That node was
 /// slow to learn that it had lost the partition. The consumer group tells it within 6 s.
 const TAKE_BACK_DELAY: Duration = Duration::from_secs(10);
+
+/// How often a single server that was fenced looks whether another log has continued its ledger.
+const FENCED_POLL: Duration = Duration::from_secs(2);
+/// How often an issuer looks whether the take-over has rewound the ledger.
+const TAKE_OVER_POLL: Duration = Duration::from_millis(500);
 
 /// What the issuers of a process share.
 pub(crate) struct Issuers<L> {
@@ -100,7 +106,10 @@ impl<L: Ledger> Issuers<L> {
                 ended = self.run(&partition, &mut issuing) => match ended {
                     Ok(()) => return,
                     Err(error) => {
-                        tracing::error!(partition = number, %error, "issuing was interrupted");
+                        // The take-over or the end of the process reports a mismatch.
+                        if !matches!(error, IssueError::Mismatch(_)) {
+                            tracing::error!(partition = number, %error, "issuing was interrupted");
+                        }
                         partition.issuance.wait_for_ledger();
                         let finish = async { drop(issuing.wait_for(|i| *i != Issuing::On).await) };
                         tokio::select! {
@@ -118,21 +127,32 @@ impl<L: Ledger> Issuers<L> {
     /// Waits until another issuer may continue after an error. Never returns after the few errors that no time can heal.
     async fn recover(&self, partition: &Partition, error: &IssueError, backoff: &mut Backoff) {
         match error {
-            IssueError::LogBehind { .. } => {
-                // New winners would get the ranks and codes of others.
-                self.failed.send_replace(Some(error.to_string()));
-                std::future::pending().await
+            // The take-over gives the log the lost wins, and rewinds the ledger.
+            IssueError::Mismatch(mismatch) if partition.is_restored_from(mismatch).await => {
+                tokio::time::sleep(TAKE_OVER_POLL).await;
             }
+            IssueError::Mismatch(mismatch) => self.fail(mismatch).await,
             IssueError::Replaced(_) => {
                 partition.issuance.set_fenced(true);
-                if partition.cluster.is_none() {
-                    // Another server with a log of its own writes this ledger. Taking it back would mix their coupons.
-                    std::future::pending().await
+                // Taking the ledger back from a server with a log of its own would mix their coupons.
+                while partition.cluster.is_none() {
+                    tokio::time::sleep(FENCED_POLL).await;
+                    if let Ok(Some(mismatch)) =
+                        partition.compare_ledger(&*self.ledger, &self.codes.installation()).await
+                    {
+                        self.fail(&mismatch).await;
+                    }
                 }
                 tokio::time::sleep(TAKE_BACK_DELAY).await;
             }
             _ => backoff.wait().await,
         }
+    }
+
+    /// Ends the process, because new winners would get the ranks and codes of others. Never returns.
+    async fn fail(&self, mismatch: &Mismatch) {
+        self.failed.send_replace(Some(mismatch.to_string()));
+        std::future::pending().await
     }
 
     async fn run(

@@ -21,6 +21,7 @@ mod error;
 mod feed;
 mod flow;
 pub mod gate;
+pub mod identity;
 pub mod intake;
 mod issuance;
 pub mod issuer;

@@ -1,7 +1,6 @@
 //! One partition of `dibs.claims` in this process: its log, its state and the callers that wait.
 
 use std::{
-    ops::ControlFlow,
     sync::{
         Arc, Mutex, MutexGuard, RwLock, RwLockReadGuard,
         atomic::{AtomicBool, AtomicU64, Ordering},
@@ -11,10 +10,8 @@ use std::{
 
 use dibs_coupon::{CodeIndex, CodeLists, Codes};
 use dibs_decide::{Archive, Campaign, Listing, State};
-use dibs_log::{
-    PartitionLog,
-    records::{Isolation, RecordReader},
-};
+use dibs_ledger::Ledger;
+use dibs_log::PartitionLog;
 use dibs_model::{CampaignId, Command, Offset, Rank, Timestamp, Verdict};
 use tokio::{sync::Notify, time::Instant};
 
@@ -23,6 +20,7 @@ use crate::{
     config::FlowConfig,
     counters::Counters,
     gate::{self, Gate},
+    identity::{CompareError, Mismatch, Origin, read_record},
     intake::{Answer, CommandError, Intake, Waiter},
     issuance::Issuance,
     remote::{Appender, RemoteLog, Tickets, end_offset},
@@ -106,7 +104,7 @@ impl Partition {
             place,
             log,
             tickets: appender.tickets(),
-            is_active: AtomicBool::new(cluster.is_none()),
+            is_active: AtomicBool::new(cluster.is_none() && !config.is_restored),
             state: RwLock::new(state),
             archive,
             code_lists,
@@ -165,15 +163,7 @@ impl Partition {
 
     /// The time of a record. `None` if the log does not have it.
     pub fn time_of(&self, offset: Offset) -> Option<Timestamp> {
-        let mut reader = RecordReader::new(self.log.clone(), offset, Isolation::All);
-        let mut time = None;
-        // One byte stands for one batch.
-        reader.fill(1).ok()?;
-        let read = reader.pass(|entry| {
-            time = (entry.offset == offset).then_some(entry.timestamp);
-            ControlFlow::Break(())
-        });
-        read.ok().and(time)
+        read_record(&self.log, offset, |entry| entry.timestamp).ok()?
     }
 
     /// Whether the log has been replayed since the start.
@@ -230,6 +220,21 @@ impl Partition {
         }
     }
 
+    /// Why a ledger was not written from this log. `None` if it was.
+    pub(crate) async fn compare_ledger<L: Ledger>(
+        &self,
+        ledger: &L,
+        installation: &str,
+    ) -> Result<Option<Mismatch>, CompareError> {
+        Origin::read(ledger, self.number).await?.compare(ledger, &self.log, installation).await
+    }
+
+    /// Whether this log was restored from a copy of the log that wrote the ledger. Waits until the log has been replayed.
+    pub(crate) async fn is_restored_from(&self, mismatch: &Mismatch) -> bool {
+        self.ready().await;
+        mismatch.restore(&self.state()).is_some()
+    }
+
     /// Whether a stopping decider may end: no caller can still get an answer.
     pub(crate) fn is_drained(&self) -> bool {
         self.cluster.is_none() || !self.intake().has_callers()
@@ -243,6 +248,11 @@ impl Partition {
     /// The offset after the last durable record.
     pub fn high_watermark(&self) -> Offset {
         self.log.high_watermark()
+    }
+
+    /// The partition among all of them.
+    pub fn place(&self) -> Place {
+        self.place
     }
 
     /// The partition's log.
@@ -365,8 +375,18 @@ impl Partition {
         command: &Command<'_>,
         actor: &str,
     ) -> Result<Answer, CommandError> {
+        self.send(campaign, command, actor)?.await
+    }
+
+    /// Like [`Partition::command`], but appends at once. So several commands in flight keep their order.
+    pub fn send(
+        &self,
+        campaign: &str,
+        command: &Command<'_>,
+        actor: &str,
+    ) -> Result<impl Future<Output = Result<Answer, CommandError>> + use<'_>, CommandError> {
         let waiter = self.intake().command(&campaign.into(), command, actor)?;
-        self.answer(waiter).await
+        Ok(self.answer(waiter))
     }
 
     /// Tells all callers that the outcome of their commands is unknown. For the cluster's client, after it has given up on

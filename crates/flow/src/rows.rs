@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use dibs_coupon::Codes;
-use dibs_decide::{Campaign, ChangeKind, Event, Status};
-use dibs_ledger::{CampaignState, Change, Coupon, CouponStatus, EventKind, OutboxRow};
+use dibs_decide::{Campaign, CampaignIndex, ChangeKind, Event, State, Status, Win};
+use dibs_ledger::{CampaignState, Change, Coupon, CouponStatus, EventKind, OutboxRow, Renumbering};
 use dibs_model::{CodeSource, Offset, Rank};
 
 /// Days after the closing time during which an event still tells of it.
@@ -74,18 +74,43 @@ pub(crate) fn ledger_changes(
     }
 }
 
-/// Adds the outbox rows for an event of a campaign. The campaign's state must be the one after the record.
+/// Adds the outbox rows for an event of a campaign. The state must be the one after the record.
 pub fn push_outbox_rows(
-    campaign: &Campaign,
+    state: &State,
+    index: CampaignIndex,
     offset: Offset,
     event: Event,
     partition: u32,
     codes: &Codes,
     rows: &mut Vec<OutboxRow>,
 ) {
+    let (campaign, renumbering) = (state.at(index), renumbering(state, index, &event));
     ledger_changes(campaign, offset, event, partition, codes, |change| {
-        rows.extend(event_of(&change, campaign, offset, partition, codes));
+        rows.extend(event_of(&change, campaign, offset, partition, codes).map(|row| renumbering.apply(row)));
     });
+}
+
+/// The ids of the outbox rows for an event of a campaign. The state must be the one after the record.
+pub(crate) fn renumbering(state: &State, index: CampaignIndex, event: &Event) -> Renumbering {
+    let issued = match event {
+        Event::Issue { rank } if state.era() > 0 => lost_claim(state, state.at(index), *rank),
+        _ => None,
+    };
+    Renumbering { era: state.era(), issued }
+}
+
+/// What stands for the offset in the id of the event that has issued a coupon.
+pub fn issued_event_offset(state: &State, campaign: &Campaign, win: &Win<'_>) -> Offset {
+    let era = state.restores().rfind(|restore| restore.offset < win.decided).map_or(0, |restore| restore.era);
+    Renumbering { era, issued: lost_claim(state, campaign, win.rank) }.offset(win.decided, EventKind::Issued)
+}
+
+/// Era and offset that the claim of a coupon had, if a `recover` has issued the coupon.
+fn lost_claim(state: &State, campaign: &Campaign, rank: Rank) -> Option<(u32, Offset)> {
+    let lost_offset = campaign.lost_offset(rank)?;
+    let win = campaign.win_by_rank(rank).filter(|win| win.offset == win.decided)?;
+    let earlier = state.restores().rfind(|restore| restore.at < win.timestamp && restore.offset < win.offset);
+    Some((earlier.map_or(0, |restore| restore.era), lost_offset))
 }
 
 /// The event of a change, as the ledger writes it to the outbox. The campaign's state must be the one after the record.
@@ -214,5 +239,5 @@ fn written_code(campaign: &Campaign, rank: Rank, codes: &Codes) -> Option<Box<st
     let imported = campaign.spec().codes == CodeSource::Imported;
     let number =
         campaign.code_number(rank).filter(|n| !imported || u64::from(*n) <= campaign.imported_codes())?;
-    codes.code_of(campaign.id(), &campaign.spec().codes, number).map(Into::into)
+    codes.code_of(campaign.id(), &campaign.spec().codes, campaign.era(), number).map(Into::into)
 }

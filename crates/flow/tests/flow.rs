@@ -3,7 +3,7 @@
 use std::{path::Path, sync::Arc, time::Duration};
 
 use dibs_audit::audit;
-use dibs_flow::{ClaimOutcome, CommandError, Flow, FlowConfig, IssueError, gate::Gate};
+use dibs_flow::{ClaimOutcome, CommandError, Flow, FlowConfig, IssueError, gate::Gate, identity::Mismatch};
 use dibs_keys::Secret;
 use dibs_ledger::{Ledger, SqliteLedger};
 use dibs_log::{Call, MemoryStorage, Store, StoreConfig};
@@ -112,8 +112,10 @@ async fn a_log_that_ends_before_its_ledger_is_refused() {
     wait_until_issued(&flow).await;
     flow.stop().await;
     let older = start(&MemoryStorage::new(2));
-    let refused = |error| matches!(error, IssueError::LogBehind { partition: 0, ledger: 1, log: 0 });
-    assert!(refused(older.check_ledger(&*ledger).await.unwrap_err()));
+    let refused = |error| {
+        matches!(error, IssueError::Mismatch(Mismatch::LogBehind { partition: 0, ledger: 1, log: 0, .. }))
+    };
+    assert!(refused(IssueError::Mismatch(older.check_ledger(&*ledger).await.unwrap_err())));
     assert!(older.issuer(&older.partitions()[0], &ledger).await.err().is_some_and(refused));
     older.stop().await;
 }

@@ -66,7 +66,7 @@ use staff::{
     ledger::{self, LedgerPing},
     live::{self, Proofs},
     ops::{self, Audits},
-    overview, people, refused_events, rehearsal, sagas,
+    overview, people, refused_events, rehearsal, sagas, take_over,
 };
 use tokio::sync::{Mutex, watch};
 use view::draw::Verifications;
@@ -287,6 +287,9 @@ impl App {
                     .unwrap_or(0)
             },
         );
+        let waiting = dibs_takeover::unsettled(&self.flow).iter().filter(|campaign| campaign.waits).count();
+        let (name, help) = ("dibs_restore_waiting_campaigns", "Campaigns that are paused since a restore.");
+        let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} gauge\n{name} {waiting}");
         text
     }
 }
@@ -335,6 +338,8 @@ fn routes() -> Vec<(Access, &'static str, MethodRouter<Arc<App>>)> {
         (Key(OPERATE), "/v1/sagas", post(sagas::act)),
         (Key(ACT_FOR_USER), "/v1/sagas/{saga}", post(shop::sagas::start)),
         (Key(READ_USER), "/v1/sagas/{saga}", get(sagas::show)),
+        (Key(READ_USER), "/v1/take-over", get(take_over::show)),
+        (Key(OPERATE), "/v1/take-over/receipts", post(take_over::receipts)),
         (Key(OPERATE), "/v1/audit", post(ops::audit)),
         (Key(READ_USER), "/v1/campaigns/{id}/live", get(live::show)),
         (Key(OPERATE), "/v1/campaigns/{id}/proof", post(live::prove)),

@@ -18,3 +18,4 @@ pub(crate) mod prometheus;
 pub(crate) mod refused_events;
 pub(crate) mod rehearsal;
 pub(crate) mod sagas;
+pub(crate) mod take_over;

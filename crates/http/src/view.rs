@@ -45,6 +45,12 @@ fn campaign(app: &App, id: &str, audience: Audience) -> Result<Value, Problem> {
         "partition": partition.number,
         "created_offset": c.created(),
     });
+    if audience == Audience::Staff && c.awaits_settlement() && !c.is_closed() {
+        shown["may_be_missing"] = c.uncertain_units().into();
+    }
+    if c.withheld() > 0 {
+        shown["withheld"] = c.withheld().into();
+    }
     if let Some(draw) = draw::shown(c) {
         shown["draw"] = draw;
     }

@@ -98,7 +98,7 @@ fn batch(epoch: u64, from: u64, to: u64) -> LedgerBatch {
         to,
         changes: (from..to).map(issued).collect(),
         fills_outbox: true,
-        traces: Default::default(),
+        ..LedgerBatch::default()
     }
 }
 

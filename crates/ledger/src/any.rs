@@ -13,7 +13,7 @@ use crate::{
     ledger::{Ledger, LedgerFuture},
     outbox::OutboxRow,
     remote::RemoteLedger,
-    rows::{Campaign, Counts, Coupon},
+    rows::{Campaign, Counts, Coupon, Identity},
     sqlite::SqliteLedger,
 };
 
@@ -92,6 +92,10 @@ impl Ledger for AnyLedger {
 
     fn next_offset(&self, partition: Partition) -> LedgerFuture<'_, Option<Offset>> {
         self.ledger().next_offset(partition)
+    }
+
+    fn identities(&self) -> LedgerFuture<'_, Vec<Identity>> {
+        self.ledger().identities()
     }
 
     fn coupons_claimed(

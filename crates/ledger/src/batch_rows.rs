@@ -76,6 +76,9 @@ impl<'a> BatchRows<'a> {
             events: Vec::with_capacity(count),
             sums: Sums::default(),
         };
+        if let Some(rewind) = &batch.rewind {
+            rewind.subtract_from(&mut rows.sums);
+        }
         for index in 0..count {
             let (offset, change) = &batch.changes[index];
             let refuse = |reason| LedgerError::Permanent { offset: *offset, reason };
@@ -86,9 +89,7 @@ impl<'a> BatchRows<'a> {
                     continue;
                 }
                 Change::Event(event) => {
-                    rows.events.extend(
-                        batch.fills_outbox.then(|| event.clone().with_trace(batch.traces.get(offset))),
-                    );
+                    rows.events.extend(batch.fills_outbox.then(|| batch.stored(*offset, event.clone())));
                     continue;
                 }
                 Change::Issued(coupon) => {
@@ -114,9 +115,7 @@ impl<'a> BatchRows<'a> {
             };
             let kind = change.event_kind().expect("every change of a coupon causes an event");
             rows.events.extend(
-                batch
-                    .fills_outbox
-                    .then(|| OutboxRow::new(*offset, kind, coupon).with_trace(batch.traces.get(offset))),
+                batch.fills_outbox.then(|| batch.stored(*offset, OutboxRow::new(*offset, kind, coupon))),
             );
         }
         Ok(rows)

@@ -7,8 +7,9 @@ use dibs_model::{Offset, Partition, Rank, Timestamp};
 use crate::{
     audit::WINDOW_OFFSETS,
     error::{LedgerError, Poison, Position},
-    outbox::{EventKind, OutboxRow},
-    rows::{Campaign, Coupon, CouponStatus},
+    outbox::{EventKind, OutboxRow, Renumbering},
+    rewind::Rewind,
+    rows::{Campaign, Coupon, CouponStatus, Identity},
 };
 
 /// The right to write a partition. It ends when another writer acquires the partition.
@@ -23,7 +24,7 @@ pub struct Lease {
 }
 
 /// The changes of one transaction, caused by the records from `from` up to but not including `to`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LedgerBatch {
     /// Partition of the batch.
     pub partition: Partition,
@@ -31,7 +32,7 @@ pub struct LedgerBatch {
     pub epoch: u64,
     /// Next offset of the ledger before this batch.
     pub from: Offset,
-    /// Next offset of the ledger after this batch. At least `from`.
+    /// Next offset of the ledger after this batch. At least `from`, unless the batch rewinds.
     pub to: Offset,
     /// Changes in the order of the log, each with the offset of its record. One record causes at most one
     /// change of each kind per coupon. Keep a batch to a few thousand changes, because up to two copies are
@@ -41,7 +42,16 @@ pub struct LedgerBatch {
     pub fills_outbox: bool,
     /// Traces that the events in the outbox continue.
     pub traces: Traces,
+    /// Other ids for the events of a log that was restored.
+    pub renumberings: Renumberings,
+    /// Replaces the identity of the partition.
+    pub identity: Option<Identity>,
+    /// Rows to delete first. The changes then write some of them again, whatever their offsets are.
+    pub rewind: Option<Rewind>,
 }
+
+/// The ids of the events of records, by offset.
+pub type Renumberings = BTreeMap<Offset, Renumbering>;
 
 /// The `traceparent` of sampled records, by offset.
 pub type Traces = BTreeMap<Offset, String>;
@@ -134,7 +144,7 @@ pub const MAX_OFFSET: Offset = i64::MAX as u64 - WINDOW_OFFSETS;
 impl LedgerBatch {
     /// Checks that `from <= to <= MAX_OFFSET`.
     pub fn check_range(&self) -> Result<(), Poison> {
-        if self.from <= self.to && self.to <= MAX_OFFSET {
+        if (self.from <= self.to || self.rewind.is_some()) && self.to <= MAX_OFFSET {
             Ok(())
         } else {
             Err(Poison::Malformed("the end of the batch is before its start or beyond the largest offset"))
@@ -155,16 +165,22 @@ impl LedgerBatch {
         self.check_range().map_err(|reason| LedgerError::Permanent { offset: self.from, reason })
     }
 
+    /// An event of the record at this offset, as the outbox gets it.
+    pub(crate) fn stored(&self, offset: Offset, event: OutboxRow) -> OutboxRow {
+        let renumbering = self.renumberings.get(&offset).copied().unwrap_or_default();
+        renumbering.apply(event).with_trace(self.traces.get(&offset))
+    }
+
     /// Checks the change at `index` without looking at the database: its offset, partition and initial
     /// status.
     pub fn check(&self, index: usize) -> Result<(), Poison> {
         let (offset, change) = &self.changes[index];
-        if self.from == self.to && matches!(change, Change::Event(_)) && *offset < self.from {
+        if self.from == self.to && matches!(change, Change::Event(_)) {
             // An event of an earlier batch that its writer could not publish.
             return Ok(());
         }
         let before = if index == 0 { self.from } else { self.changes[index - 1].0 };
-        if *offset < before || *offset >= self.to {
+        if self.rewind.is_none() && (*offset < before || *offset >= self.to) {
             return Err(Poison::Malformed("its offset is out of order or outside the batch"));
         }
         match change {

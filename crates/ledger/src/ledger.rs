@@ -10,7 +10,7 @@ use crate::{
     change::{Lease, LedgerBatch},
     error::LedgerError,
     outbox::OutboxRow,
-    rows::{Campaign, Counts, Coupon},
+    rows::{Campaign, Counts, Coupon, Identity},
 };
 
 /// The answer of a ledger. It is boxed, so that the crates that await it need not compile the call.
@@ -26,7 +26,7 @@ pub trait Ledger: Send + Sync + 'static {
     fn acquire(&self, partition: Partition) -> LedgerFuture<'_, Lease>;
 
     /// Writes a batch in one transaction: the changes, their outbox rows, the window checksums, the counts
-    /// and the next offset. An empty batch (`from` = `to`) only checks the position.
+    /// and the next offset. An empty batch (`from` = `to`) only checks the position, and stores its identity.
     ///
     /// # Errors
     ///
@@ -42,6 +42,9 @@ pub trait Ledger: Send + Sync + 'static {
     /// Returns the next offset of a partition without acquiring it. `None` if the partition was never
     /// acquired.
     fn next_offset(&self, partition: Partition) -> LedgerFuture<'_, Option<Offset>>;
+
+    /// Returns the identity of each partition that has one.
+    fn identities(&self) -> LedgerFuture<'_, Vec<Identity>>;
 
     /// Returns up to `limit` coupons whose claim is at offset `from` or later, by offset. For the next page,
     /// set `from` to the last offset + 1. A claim has at most one coupon.

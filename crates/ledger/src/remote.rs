@@ -25,10 +25,10 @@ use crate::{
     ledger::{Ledger, LedgerFuture},
     outbox::{OutboxRow, id_range},
     priority::lower_thread_priority,
-    rows::{Campaign, Counts, Coupon},
+    rows::{Campaign, Counts, Coupon, Identity},
 };
 use migrate::Migration;
-use tables::{CAMPAIGNS, COUPONS, Columns, OUTBOX, bound, quoted};
+use tables::{CAMPAIGNS, COUPONS, Columns, IDENTITY, OUTBOX, bound, quoted};
 
 /// Time limit of a call. Only a lost connection takes that long.
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
@@ -180,6 +180,11 @@ impl Ledger for RemoteLedger {
         let sql = format!("SELECT next_offset FROM {} WHERE log_partition = ", self.table("progress"));
         let offsets = self.read(Sql::new(sql).param(bound(partition.into())), |mut row| row.number());
         Box::pin(async move { Ok(offsets.await?.first().copied()) })
+    }
+
+    fn identities(&self) -> LedgerFuture<'_, Vec<Identity>> {
+        let sql = format!("SELECT {} FROM {}", IDENTITY.column_list(), self.table(IDENTITY.name));
+        self.read(Sql::new(sql), Columns::identity)
     }
 
     fn coupons_claimed(

@@ -1,4 +1,4 @@
-//! Rows of the tables `campaigns` and `coupons`.
+//! Rows of the tables `campaigns`, `coupons` and `log_identity`.
 
 use std::sync::Arc;
 
@@ -76,6 +76,21 @@ pub enum CouponStatus {
     Redeemed,
     /// The coupon was given up and is no longer valid.
     Cancelled,
+}
+
+/// The log from which a partition was written. Two logs of one installation that differ have other times at the same offset.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Identity {
+    /// The partition.
+    pub partition: Partition,
+    /// Fingerprint of the installation's secret.
+    pub installation: Box<str>,
+    /// Offset after the last written record.
+    pub next_offset: Offset,
+    /// Time of that record. 0 if there is none.
+    pub record_at: Timestamp,
+    /// Time of the latest `restore` record up to there. 0 if there is none.
+    pub restored_at: Timestamp,
 }
 
 /// Number of coupons of a campaign, by status.

@@ -32,7 +32,7 @@ use crate::{
     error::{LedgerError, OpenError},
     ledger::{Ledger, LedgerFuture},
     outbox::OutboxRow,
-    rows::{Campaign, Counts, Coupon},
+    rows::{Campaign, Counts, Coupon, Identity},
 };
 use faults::{open_error, sql_error};
 use worker::Worker;
@@ -211,6 +211,10 @@ impl Ledger for SqliteLedger {
 
     fn next_offset(&self, partition: Partition) -> LedgerFuture<'_, Option<Offset>> {
         self.read(move |db| read::next_offset(db, partition))
+    }
+
+    fn identities(&self) -> LedgerFuture<'_, Vec<Identity>> {
+        self.read(read::identities)
     }
 
     fn coupons_claimed(

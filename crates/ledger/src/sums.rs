@@ -13,7 +13,7 @@ use crate::{
 #[derive(Default)]
 pub(crate) struct Sums {
     /// By first offset of the window: number of added coupons, and the value to add to the hash (wrapping).
-    pub(crate) windows: BTreeMap<Offset, (u64, u64)>,
+    pub(crate) windows: BTreeMap<Offset, (i64, u64)>,
     /// By campaign: the change of each count, in the order of [`CouponStatus`].
     pub(crate) counts: BTreeMap<Arc<str>, [i64; 3]>,
 }
@@ -25,6 +25,11 @@ impl Sums {
         self.add_count(&coupon.campaign, CouponStatus::Issued, 1);
     }
 
+    pub(crate) fn remove_coupon(&mut self, coupon: &Coupon) {
+        self.add_hash(coupon, -1, coupon.hash().wrapping_neg());
+        self.add_count(&coupon.campaign, coupon.status, -1);
+    }
+
     /// Replaces a coupon that had another status and another hash.
     pub(crate) fn change_coupon(&mut self, (status, hash): (CouponStatus, u64), coupon: &Coupon) {
         self.add_hash(coupon, 0, coupon.hash().wrapping_sub(hash));
@@ -32,7 +37,7 @@ impl Sums {
         self.add_count(&coupon.campaign, coupon.status, 1);
     }
 
-    fn add_hash(&mut self, coupon: &Coupon, coupons: u64, hash: u64) {
+    fn add_hash(&mut self, coupon: &Coupon, coupons: i64, hash: u64) {
         let window = self.windows.entry(window_start(coupon.offset)).or_default();
         window.0 += coupons;
         window.1 = window.1.wrapping_add(hash);

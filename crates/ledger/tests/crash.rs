@@ -37,7 +37,7 @@ fn writer() {
                     to,
                     changes,
                     fills_outbox: true,
-                    traces: Default::default(),
+                    ..LedgerBatch::default()
                 })
                 .await
                 .unwrap();

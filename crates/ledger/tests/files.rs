@@ -12,7 +12,7 @@ use rusqlite::Connection;
 
 fn coupons(epoch: u64, from: u64, to: u64) -> LedgerBatch {
     let changes = (from..to).map(|o| (o, Change::Issued(coupon("summer", o as u32 + 1, 0, o)))).collect();
-    LedgerBatch { partition: 0, epoch, from, to, changes, fills_outbox: true, traces: Default::default() }
+    LedgerBatch { partition: 0, epoch, from, to, changes, fills_outbox: true, ..LedgerBatch::default() }
 }
 
 /// Creates a ledger with ten coupons and closes it.
@@ -167,7 +167,7 @@ async fn a_full_disk_is_transient_for_a_single_row_too() {
         to: 1,
         changes,
         fills_outbox: true,
-        traces: Default::default(),
+        ..LedgerBatch::default()
     };
     let answer = ledger.commit(&batch).await;
     assert!(
@@ -201,7 +201,7 @@ async fn a_value_that_the_database_cannot_hold_is_permanent() {
         to: 8,
         changes,
         fills_outbox: true,
-        traces: Default::default(),
+        ..LedgerBatch::default()
     };
     let answer = ledger.commit(&batch).await;
     assert!(

@@ -6,13 +6,18 @@
 
 mod decode;
 mod encode;
+mod lost;
 #[cfg(test)]
 mod tests;
 
 use alloc::{borrow::Cow, boxed::Box};
 
-pub use self::{decode::Malformed, encode::write_json_string};
-use crate::{CampaignSpec, Rank, SpecChange};
+pub use self::{
+    decode::Malformed,
+    encode::write_json_string,
+    lost::{LostRanks, LostWin},
+};
+use crate::{CampaignSpec, Rank, SpecChange, Timestamp};
 
 /// A command to one campaign. Borrows its texts from the record unless the JSON has escapes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -124,6 +129,20 @@ pub enum Command<'a> {
         /// Request key. Has no effect on the result, because a second `close` changes nothing.
         key: Cow<'a, str>,
     },
+    /// Records that the log was restored from a copy, and may lack its end. It concerns the partition, and ignores the record key.
+    Restore {
+        /// Time up to which the copy was complete.
+        since: Timestamp,
+    },
+    /// Keeps new wins from the ranks and codes that the lost end of the log can have used.
+    SetAside(LostRanks),
+    /// Takes back a win of the lost end of the log.
+    Recover(Box<LostWin>),
+    /// Ends the wait after a restore.
+    Settle {
+        /// Units that stay unsold, for wins that nobody has proved yet.
+        units: u64,
+    },
 }
 
 /// Defines [`CommandKind`]. It does not compile until it names every command.
@@ -177,4 +196,8 @@ command_kinds! {
     Remind = "remind",
     Draw = "draw",
     Close = "close",
+    Restore = "restore",
+    SetAside = "set_aside",
+    Recover = "recover",
+    Settle = "settle",
 }

@@ -19,7 +19,7 @@ pub use beacon::{Beacon, Round};
 pub use campaign::{
     CampaignSpec, CodeSource, IntakeFormat, IntakeTopic, Setting, SpecChange, SpecError, Validity,
 };
-pub use command::{Command, CommandKind, Malformed};
+pub use command::{Command, CommandKind, LostRanks, LostWin, Malformed};
 pub use ids::{CampaignId, IdError, KeyName, Offset, Partition, Rank, RequestKey, Timestamp, UserId};
 pub use pattern::{Pattern, PatternError};
 pub use rules::{RULES, Rule};

@@ -140,6 +140,7 @@ pub(crate) struct ServerConfig {
     pub(crate) events: Option<EventsConfig>,
     pub(crate) api: ApiConfig,
     pub(crate) flow: FlowConfig,
+    pub(crate) missing_wins: Option<u64>,
     /// Maximum number of open HTTP connections.
     pub(crate) connections: usize,
     /// The Kafka cluster that has the log. `None` if the log is in the data folder.
@@ -253,6 +254,7 @@ impl ServerConfig {
                 allowed_origins,
             },
             flow,
+            missing_wins: settings.missing_wins,
             connections,
             cluster,
             gate,

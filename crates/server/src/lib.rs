@@ -28,6 +28,7 @@ mod reload;
 mod server;
 mod services;
 pub mod socket;
+mod take_over;
 pub mod text_file;
 
 pub use dibs_http::Metrics;

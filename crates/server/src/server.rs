@@ -162,10 +162,8 @@ impl Lasting {
                 () = self.control.reload.notified() => reloader.reload(app, flow),
                 (pause, config) = self.erasures.next(flow, ledger, app, &next_config) => break Some((Some(pause), config)),
                 () = services.outdated() => break Some((None, next_config().context("cannot continue after an erasure")?)),
-                // The log cannot be read, so no further verdict would be reliable. The process must end at once.
-                error = flow.failed() => {
-                    bail!("{error}. Restore the data folder from a backup; see docs/failure-model.md")
-                }
+                // No further verdict would be reliable. The process must end at once.
+                error = flow.failed() => bail!(error),
             }
         };
         if pause.is_some() {

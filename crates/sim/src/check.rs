@@ -273,7 +273,7 @@ fn check_winners(state: &State) -> Result<(), String> {
     for campaign in state.campaigns().iter().map(|c| c.load()) {
         let id = campaign.id().as_str();
         let (mut live, mut users) = (0, BTreeMap::<&str, u32>::new());
-        for rank in 1..=campaign.ranks() {
+        for rank in (1..=campaign.ranks()).filter(|rank| !campaign.is_set_aside(*rank)) {
             let win = campaign.win_by_rank(rank).ok_or_else(|| format!("{id} has no rank {rank}"))?;
             live += u64::from(win.status.is_live());
             *users.entry(win.user).or_default() += u32::from(counts_towards_limit(campaign, win.status));

@@ -1,7 +1,7 @@
 //! Random campaigns and commands. A new setting or command does not compile until it has values here.
 
 use dibs_model::{
-    CampaignSpec, Command, CommandKind, RULES, Setting, SpecChange, Timestamp,
+    CampaignSpec, Command, CommandKind, LostRanks, LostWin, RULES, Setting, SpecChange, Timestamp,
     campaign::{SettingValues, Value},
     limits::MAX_CLOCK_SKEW_MS,
 };
@@ -81,7 +81,7 @@ fn weight(kind: CommandKind) -> usize {
         CommandKind::Cancel | CommandKind::Draw => 16,
         CommandKind::Redeem | CommandKind::Change => 12,
         CommandKind::Unredeem | CommandKind::Restock | CommandKind::Resume => 8,
-        CommandKind::Pause => 4,
+        CommandKind::Pause | CommandKind::Recover | CommandKind::Settle => 4,
         CommandKind::Expire | CommandKind::RemoveCodes => 3,
         CommandKind::Create
         | CommandKind::Claim
@@ -89,6 +89,8 @@ fn weight(kind: CommandKind) -> usize {
         | CommandKind::Open
         | CommandKind::End
         | CommandKind::Remind
+        | CommandKind::Restore
+        | CommandKind::SetAside
         | CommandKind::Close => 1,
     }
 }
@@ -125,5 +127,24 @@ pub(crate) fn random_command(random: &mut Rng, user: String) -> Option<Command<'
             Command::Draw { seed: format!("{:016x}", random.u32(..3)).into(), signature: "".into() }
         }
         CommandKind::Close => Command::Close { key },
+        CommandKind::Restore => Command::Restore { since: Timestamp(BEGIN) },
+        CommandKind::SetAside => Command::SetAside(LostRanks { to: rank, wait: random.bool() }),
+        CommandKind::Recover => Command::Recover(Box::new(lost_win(random, rank))),
+        CommandKind::Settle => Command::Settle { units: pick(random, &[0, 0, 1]) },
     })
+}
+
+/// A win of a user who sends no claims, so that the limit per user holds.
+fn lost_win(random: &mut Rng, rank: u32) -> LostWin {
+    LostWin {
+        user: format!("lost-{rank}").into(),
+        rank,
+        offset: random.u64(..100),
+        claimed_at: BEGIN,
+        confirmed: random.bool(),
+        may_restock: false,
+        code_number: None,
+        by: random.bool().then(|| "till".into()),
+        redeemed_at: Some(BEGIN),
+    }
 }

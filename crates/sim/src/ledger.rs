@@ -11,8 +11,8 @@ use std::{
 };
 
 use dibs_ledger::{
-    Campaign, Counts, Coupon, Lease, Ledger, LedgerBatch, LedgerError, LedgerFuture, OutboxRow, SqliteLedger,
-    TransientCause, Window,
+    Campaign, Counts, Coupon, Identity, Lease, Ledger, LedgerBatch, LedgerError, LedgerFuture, OutboxRow,
+    SqliteLedger, TransientCause, Window,
 };
 use dibs_model::{Offset, Partition};
 use tokio::{sync::Notify, task::unconstrained};
@@ -218,6 +218,10 @@ impl Ledger for FaultyLedger {
 
     fn next_offset(&self, partition: Partition) -> LedgerFuture<'_, Option<Offset>> {
         Box::pin(async move { finish(self.inner().next_offset(partition)) })
+    }
+
+    fn identities(&self) -> LedgerFuture<'_, Vec<Identity>> {
+        Box::pin(async move { finish(self.inner().identities()) })
     }
 
     fn coupons_claimed(

@@ -1,6 +1,6 @@
 //! Imported codes: how many the log has reported, and which win has which.
 
-use dibs_model::{CodeSource, Rank, Verdict};
+use dibs_model::{CodeSource, Rank, Rule, Verdict};
 
 use super::{Campaign, history::ChangeKind};
 use crate::{code_numbers::CodeNumbers, encoding::encode_fields, event::Event, record::Context};
@@ -43,6 +43,25 @@ impl Campaign {
     pub(super) fn give_code(&mut self, rank: Rank) {
         if self.spec().codes == CodeSource::Imported {
             self.codes.numbers.give(rank);
+        }
+    }
+
+    pub(super) fn give_code_to_reservation(&mut self, rank: Rank) {
+        if !self.spec().has(Rule::CodeComesWithCoupon) {
+            self.give_code(rank);
+        }
+    }
+
+    /// Gives an imported code that no other win has.
+    pub(super) fn give_code_number(&mut self, rank: Rank, number: u32) {
+        self.codes.numbers.give_number(rank, number);
+    }
+
+    /// Removes the next codes of the list, as many as these wins would get.
+    pub(super) fn set_codes_aside(&mut self, wins: u32) {
+        let numbers = &mut self.codes.numbers;
+        if let Some(to) = numbers.unused(0, self.codes.reported as u32).take(wins as usize).last() {
+            numbers.remove(1, to);
         }
     }
 

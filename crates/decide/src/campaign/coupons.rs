@@ -55,13 +55,17 @@ impl Campaign {
                     return Verdict::CouponExpired { rank, at };
                 }
                 let redemption = Redemption { by: by.into(), key: key.into(), at: context.now };
-                self.winners.set(rank, Status::Redeemed, None);
-                self.coupons.redemptions.insert(rank, redemption.clone());
+                self.mark_redeemed(rank, redemption, emit);
                 self.set_actor(rank, context.actor);
-                emit(Event::Redeem { rank, redemption });
                 Verdict::Redeemed { rank, at: context.now }
             }
         }
+    }
+
+    pub(super) fn mark_redeemed(&mut self, rank: Rank, redemption: Redemption, emit: &mut impl FnMut(Event)) {
+        self.winners.set(rank, Status::Redeemed, None);
+        self.coupons.redemptions.insert(rank, redemption.clone());
+        emit(Event::Redeem { rank, redemption });
     }
 
     pub(super) fn unredeem(&mut self, rank: Rank, key: &str, emit: &mut impl FnMut(Event)) -> Verdict {

@@ -114,6 +114,7 @@ impl Campaign {
             Some(_) => return Verdict::Conflict,
             None if self.is_closed() => return Verdict::Closed,
             None if context.now < end => return Verdict::NotOpen,
+            None if self.awaits_settlement() => return Verdict::Paused,
             None => self.draw_order(context, seed, emit),
         }
         if seed_of(signature).is_some_and(|signed| signed == seed) {

@@ -59,6 +59,18 @@ pub enum ChangeKind {
         /// Number of removed codes after the change.
         removed: u64,
     },
+    /// The log was restored, and the campaign began to wait.
+    SetAside,
+    /// Lost wins were taken back.
+    Recover {
+        /// Their number since the last other change.
+        wins: u64,
+    },
+    /// The wait after a restore ended.
+    Settle {
+        /// Units that stay unsold for missing wins.
+        units: u64,
+    },
 }
 
 impl ChangeKind {
@@ -76,6 +88,9 @@ impl ChangeKind {
             ChangeKind::Close => "close",
             ChangeKind::Codes { .. } => "codes",
             ChangeKind::RemoveCodes { .. } => "remove_codes",
+            ChangeKind::SetAside => "set_aside",
+            ChangeKind::Recover { .. } => "recover",
+            ChangeKind::Settle { .. } => "settle",
         }
     }
 }
@@ -106,6 +121,9 @@ impl Encoded for ChangeKind {
             ChangeKind::Change => (8, 0),
             ChangeKind::End => (9, 0),
             ChangeKind::Draw => (10, 0),
+            ChangeKind::SetAside => (11, 0),
+            ChangeKind::Recover { wins } => (12, wins),
+            ChangeKind::Settle { units } => (13, units),
         };
         numbers.put(out);
     }
@@ -124,6 +142,9 @@ impl Encoded for ChangeKind {
             8 => ChangeKind::Change,
             9 => ChangeKind::End,
             10 => ChangeKind::Draw,
+            11 => ChangeKind::SetAside,
+            12 => ChangeKind::Recover { wins: amount },
+            13 => ChangeKind::Settle { units: amount },
             _ => return None,
         })
     }
@@ -152,6 +173,14 @@ impl Campaign {
             self.history.changes.pop_front();
         }
         self.history.changes.push_back(CampaignChange { at: context.now, kind, actor: context.actor.into() });
+    }
+
+    /// Adds a recovered win to the history. A series of them is one change, so that the others stay.
+    pub(super) fn count_recovery(&mut self, context: Context<'_>) {
+        let series = self.history.changes.pop_back_if(|last| matches!(last.kind, ChangeKind::Recover { .. }));
+        let earlier =
+            if let Some(ChangeKind::Recover { wins }) = series.map(|last| last.kind) { wins } else { 0 };
+        self.record_change(context, ChangeKind::Recover { wins: earlier + 1 });
     }
 
     /// Stores who redeemed the coupon or cancelled the win.

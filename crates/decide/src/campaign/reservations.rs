@@ -29,12 +29,12 @@ impl Campaign {
 
     /// Reservation that expires first, and its deadline.
     pub fn first_deadline(&self) -> Option<(Rank, Timestamp)> {
-        self.reservations.deadlines.first_key_value().map(|(r, t)| (*r, *t))
+        self.deadlines().next()
     }
 
-    /// Reservations and their deadlines, earliest first.
+    /// Reservations and their deadlines, earliest first. None ends before a `settle`, because its `confirm` may be lost.
     pub fn deadlines(&self) -> impl Iterator<Item = (Rank, Timestamp)> {
-        self.reservations.deadlines.iter().map(|(r, t)| (*r, *t))
+        self.reservations.deadlines.iter().take_while(|_| !self.awaits_settlement()).map(|(r, t)| (*r, *t))
     }
 
     pub(super) fn confirm(
@@ -56,9 +56,7 @@ impl Campaign {
             return Verdict::NoSuchWin;
         };
         match status {
-            Status::Reserved if self.reservations.deadlines[&rank] < context.now => {
-                self.expire(context, rank, emit)
-            }
+            Status::Reserved if self.is_overdue(rank, context.now) => self.expire(context, rank, emit),
             Status::Reserved
                 if self.spec().has(Rule::CouponsAreUsable)
                     && let Some(at) = self.ended_at(rank, context.now) =>
@@ -112,18 +110,22 @@ impl Campaign {
         rank: Rank,
         emit: &mut impl FnMut(Event),
     ) -> Verdict {
-        match self.reservations.deadlines.get(&rank) {
-            Some(deadline) if *deadline < context.now => {
-                self.release(context, rank, Status::Expired, emit);
-                Verdict::Expired { rank }
-            }
-            _ => Verdict::NotExpired,
+        if !self.is_overdue(rank, context.now) {
+            return Verdict::NotExpired;
         }
+        self.release(context, rank, Status::Expired, emit);
+        Verdict::Expired { rank }
+    }
+
+    fn is_overdue(&self, rank: Rank, now: Timestamp) -> bool {
+        self.confirm_by(rank).is_some_and(|deadline| deadline < now) && !self.awaits_settlement()
     }
 
     /// Starts the time in which a new win must be confirmed.
     pub(super) fn reserve(&mut self, rank: Rank, now: Timestamp) {
-        let deadline = now.plus_seconds(self.spec().hold_seconds);
+        // A recovered win can come after higher ranks, and must keep the order of deadlines.
+        let next = self.reservations.deadlines.range(rank..).next().map_or(Timestamp::NEVER, |(_, at)| *at);
+        let deadline = now.plus_seconds(self.spec().hold_seconds).min(next);
         self.reservations.deadlines.insert(rank, deadline);
     }
 

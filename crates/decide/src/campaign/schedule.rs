@@ -56,7 +56,7 @@ impl Campaign {
         match self.spec().has(Rule::ClosedBeforeOpening) {
             // Rules 1 check the opening time first, and a pause before the closing time.
             false if now < self.spec().opens_at => Phase::Scheduled,
-            false if self.schedule.paused && !self.schedule.closed => Phase::Paused,
+            false if self.is_paused() && !self.schedule.closed => Phase::Paused,
             _ if self.spec().has(Rule::CouponsAreUsable) => self.display_phase_at(now),
             _ => self.scheduled_phase_at(now),
         }
@@ -72,7 +72,7 @@ impl Campaign {
     fn scheduled_phase_at(&self, now: Timestamp) -> Phase {
         if self.schedule.closed || now >= self.spec().closes_at {
             Phase::Closed
-        } else if self.schedule.paused {
+        } else if self.is_paused() {
             Phase::Paused
         } else if now < self.spec().opens_at {
             Phase::Scheduled
@@ -108,9 +108,9 @@ impl Campaign {
         self.schedule.closed
     }
 
-    /// Whether the campaign is paused.
+    /// Whether the campaign is paused, by an operator or by a restore.
     pub fn is_paused(&self) -> bool {
-        self.schedule.paused
+        self.schedule.paused || self.awaits_settlement()
     }
 
     pub(super) fn open(&mut self, context: Context<'_>, emit: &mut impl FnMut(Event)) -> Verdict {
@@ -164,7 +164,7 @@ impl Campaign {
     /// The first time at which `open` or `end` has something to do. [`Timestamp::NEVER`] if there is none.
     pub(super) fn next_opening_or_end(&self) -> Timestamp {
         let opening =
-            if self.schedule.opened || self.schedule.ended || self.schedule.paused || self.schedule.closed {
+            if self.schedule.opened || self.schedule.ended || self.is_paused() || self.schedule.closed {
                 Timestamp::NEVER
             } else {
                 self.spec().opens_at

@@ -26,11 +26,12 @@ impl Campaign {
 
     /// Number of units that can still be won. Under rules 2 it is 0 when the code pattern has no more codes.
     pub fn free(&self) -> u64 {
-        (self.stock - self.winners.live()).min(self.unused_ranks())
+        (self.stock - self.winners.live()).saturating_sub(self.withheld()).min(self.unused_ranks())
     }
 
-    pub(super) fn unused_ranks(&self) -> u64 {
-        u64::from(self.definition.max_rank) - self.winners.len()
+    /// Number of ranks that are left for new wins.
+    pub fn unused_ranks(&self) -> u64 {
+        u64::from(self.definition.max_rank - self.winners.last_used())
     }
 
     /// Whether there are enough safe codes after a restock of `units`. Always true for imported codes. Rules

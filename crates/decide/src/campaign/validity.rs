@@ -14,8 +14,8 @@ use crate::{
 
 #[derive(Default)]
 pub(super) struct Ends {
-    /// Highest rank whose reminder was due.
-    reminded: Rank,
+    /// [Ordinal](Win::ordinal) of the last win whose reminder was due.
+    reminded: u32,
     /// Time of wins that were later than their claims, because they came from the waitlist.
     won_at: BTreeMap<Rank, Timestamp>,
 }
@@ -59,11 +59,11 @@ impl Campaign {
         self.next_reminder() <= now
     }
 
-    /// When the next coupon in the order of ranks needs a reminder.
+    /// When the next coupon in the order of the log needs a reminder.
     pub(super) fn next_reminder(&self) -> Timestamp {
         let next = || {
             self.winners
-                .get(self.ends.reminded + 1)
+                .nth(self.ends.reminded + 1)
                 .map(|win| self.spec().validity.reminder(self.won_at(&win)))
         };
         if self.spec().validity.remind_days == 0 {
@@ -73,17 +73,16 @@ impl Campaign {
         }
     }
 
-    /// Reminds of the next coupons in the order of their ranks. Later wins end later.
+    /// Reminds of the next coupons in the order of the log. Later wins end later.
     pub(super) fn remind(&mut self, context: Context<'_>, emit: &mut impl FnMut(Event)) -> Verdict {
         for _ in 0..REMINDERS {
             if !self.is_due_to_remind(context.now) {
                 break;
             }
             self.ends.reminded += 1;
-            let rank = self.ends.reminded;
-            let is_unused = self.winners.get(rank).is_some_and(|win| win.status == Status::Won);
+            let Win { rank, status, .. } = self.winners.nth(self.ends.reminded).expect("it was due");
             // Too late after a long pause of the server.
-            if is_unused && self.ended_at(rank, context.now).is_none() {
+            if status == Status::Won && self.ended_at(rank, context.now).is_none() {
                 emit(Event::Remind { rank });
             }
         }

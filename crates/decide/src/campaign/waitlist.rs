@@ -42,7 +42,7 @@ impl Campaign {
         if self.spec().has(Rule::CouponsAreUsable) && self.have_coupons_ended(context.now) {
             return;
         }
-        while !self.is_closed() && !self.awaits_draw() && self.free() > 0 {
+        while !self.is_closed() && !self.awaits_draw() && !self.awaits_settlement() && self.free() > 0 {
             let Some(first) = self.waitlist.pop() else { return };
             self.add_win(context, &first.user, &first.key, (first.offset, first.timestamp), emit);
         }

@@ -31,9 +31,24 @@ impl Campaign {
         self.winners.live()
     }
 
-    /// Highest rank so far.
+    /// Highest rank of a win. After a restore, some ranks below it have no win.
     pub fn ranks(&self) -> Rank {
-        self.winners.len() as Rank
+        self.winners.highest()
+    }
+
+    /// Number of wins, including those that gave their unit back.
+    pub fn win_count(&self) -> u32 {
+        self.winners.len() as u32
+    }
+
+    /// Wins with a higher rank, by rank.
+    pub fn wins_after(&self, rank: Rank) -> impl Iterator<Item = Win<'_>> {
+        self.winners.after(rank)
+    }
+
+    /// The win with this [ordinal](Win::ordinal).
+    pub fn nth_win(&self, ordinal: u32) -> Option<Win<'_>> {
+        self.winners.nth(ordinal)
     }
 
     /// Finds a win by rank.
@@ -87,12 +102,11 @@ impl Campaign {
         if claim.1 != context.now {
             self.set_won_at(rank, context.now);
         }
-        if hold == 0 || !self.spec().has(Rule::CodeComesWithCoupon) {
-            self.give_code(rank);
-        }
         if hold == 0 {
+            self.give_code(rank);
             emit(Event::Issue { rank });
         } else {
+            self.give_code_to_reservation(rank);
             self.reserve(rank, context.now);
             emit(Event::Hold { rank });
         }

@@ -6,7 +6,7 @@ mod twin;
 
 use std::collections::BTreeSet;
 
-use dibs_decide::{Campaign, Event, Record, State, Status};
+use dibs_decide::{Campaign, Event, Record, State, Status, Win};
 use dibs_model::{CampaignSpec, CodeSource, Command, Setting, Timestamp, Verdict};
 use proptest::{prelude::*, strategy::ValueTree, test_runner::TestRunner};
 
@@ -44,22 +44,25 @@ fn with_key(mut command: Command<'static>, new: String) -> Command<'static> {
         | Command::Open
         | Command::End
         | Command::Remind
+        | Command::Restore { .. }
+        | Command::SetAside(_)
+        | Command::Recover(_)
+        | Command::Settle { .. }
         | Command::Draw { .. } => {}
     }
     command
 }
 
 /// Checks the invariants that must hold after every command (ARCHITECTURE: invariants 5 and 6).
-fn check_invariants(state: &State, issued: &mut [bool]) {
+fn check_invariants(state: &State, issued: &[bool], recovered: &BTreeSet<u32>) {
     let Some(c) = state.campaign("c") else { return };
     assert!(c.live() <= c.stock(), "oversold");
-    assert_eq!(
-        c.live(),
-        (1..=c.ranks()).filter(|r| c.win_by_rank(*r).unwrap().status.is_live()).count() as u64
-    );
-    for rank in 1..=c.ranks() {
+    assert_eq!(c.live(), c.wins_after(0).filter(|win| win.status.is_live()).count() as u64);
+    for rank in (1..=c.ranks()).filter(|rank| !c.is_set_aside(*rank)) {
         let win = c.win_by_rank(rank).expect("ranks are contiguous from 1");
-        let same = c.wins_of(win.user).filter(|w| c.spec().rules < 3 || w.status.is_live()).count();
+        // A recovered win is a fact, whatever the limit is.
+        let counts = |w: &Win<'_>| (c.spec().rules < 3 || w.status.is_live()) && !recovered.contains(&w.rank);
+        let same = c.wins_of(win.user).filter(counts).count();
         assert!(same <= c.spec().per_user_limit as usize, "{} has {same}", win.user);
         let coupon = matches!(win.status, Status::Won | Status::Redeemed);
         assert!(!coupon || issued[rank as usize], "rank {rank} has a coupon that was never issued");
@@ -105,6 +108,7 @@ fn schedules_reach_draws_reminders_ends_and_every_change() {
                 }
                 Command::Draw { .. } if events.len() > 2 => reached.extend(["a draw with two winners"]),
                 Command::Remind if !events.is_empty() => reached.extend(["a reminder"]),
+                Command::Recover(_) if !events.is_empty() => reached.extend(["a recovered win"]),
                 Command::End if !events.is_empty() => reached.extend(["an end"]),
                 Command::Change { change, .. } if !events.is_empty() => {
                     reached.extend(change.values().keys().map(|setting| setting.name()));
@@ -120,6 +124,7 @@ fn schedules_reach_draws_reminders_ends_and_every_change() {
         "a draw with two winners",
         "a reminder",
         "an end",
+"a recovered win",
         "draw_pending",
         "coupon_expired",
         "expired",
@@ -133,7 +138,7 @@ proptest! {
     #[test]
     fn decide_equals_its_twin(steps in schedule(), cut in 0usize..120) {
         let mut state = State::new(7);
-        let mut twin = Twin::default();
+        let (mut twin, mut recovered) = (Twin::default(), BTreeSet::new());
         let (mut issued, mut coded, mut late) = (vec![false; 200], vec![false; 200], vec![false; 200]);
         for (i, step) in steps.iter().enumerate() {
             let (last_given, codes) = (twin.last_given(), twin.codes);
@@ -161,7 +166,10 @@ proptest! {
             }
             prop_assert_eq!(&coded, &late);
             compare_states(&state, &twin);
-            check_invariants(&state, &mut issued);
+            if let (Command::Recover(lost), Verdict::Done) = (&step.command, verdict) {
+ recovered.insert(lost.rank);
+}
+            check_invariants(&state, &issued, &recovered);
             if i == cut {
                 // Restores the state from a snapshot in the middle of the test.
                 let bytes = state.snapshot();
@@ -210,8 +218,9 @@ proptest! {
                 let campaign = state.campaign("c").unwrap();
                 effective.retain(|c| !matches!(c, Command::Claim { user, .. } if campaign.latest_claim(user).is_none()));
             }
-            // Without a request key, a second `remind` or `end` is no retry.
-            if is_effective && !matches!(command, Command::Remind | Command::End) {
+            // Without a request key, a second command is no retry.
+            let is_unkeyed = matches!(command, Command::Remind | Command::End | Command::SetAside(_) | Command::Recover(_) | Command::Settle { .. });
+            if is_effective && !is_unkeyed {
                 effective.push(command);
             }
             if !effective.is_empty() {

@@ -1,7 +1,7 @@
 //! Random campaigns and commands. A new setting or command does not compile until it has values here.
 
 use dibs_model::{
-    CampaignSpec, Command, CommandKind, RULES, Setting, SpecChange, Timestamp,
+    CampaignSpec, Command, CommandKind, LostRanks, LostWin, RULES, Setting, SpecChange, Timestamp,
     campaign::{SettingValues, Value},
 };
 use proptest::{option, prelude::*, sample::select, strategy::Union};
@@ -113,7 +113,33 @@ fn commands_of(kind: CommandKind) -> (u32, BoxedStrategy<Command<'static>>) {
                 .boxed(),
         ),
         CommandKind::Close => (1, key().prop_map(|key| Command::Close { key }).boxed()),
+        CommandKind::Restore => (1, Just(Command::Restore { since: Timestamp(0) }).boxed()),
+        CommandKind::SetAside => (
+            4,
+            (1u32..10, any::<bool>())
+                .prop_map(|(to, wait)| Command::SetAside(LostRanks { to, wait }))
+                .boxed(),
+        ),
+        CommandKind::Recover => (16, lost_win().prop_map(|win| Command::Recover(Box::new(win))).boxed()),
+        CommandKind::Settle => {
+            (8, select(&[0, 0, 0, 1, 9][..]).prop_map(|units| Command::Settle { units }).boxed())
+        }
     }
+}
+
+fn lost_win() -> impl Strategy<Value = LostWin> {
+    let fields = (0u8..8, 1u32..9, 0i64..9_000, any::<[bool; 3]>(), option::of(1u32..9));
+    fields.prop_map(|(user, rank, claimed_at, [confirmed, may_restock, is_redeemed], code_number)| LostWin {
+        user: format!("u{user}").into(),
+        rank,
+        offset: 1,
+        claimed_at,
+        confirmed,
+        may_restock,
+        code_number,
+        by: is_redeemed.then(|| "till".into()),
+        redeemed_at: Some(claimed_at),
+    })
 }
 
 pub(crate) fn command() -> impl Strategy<Value = Command<'static>> {

@@ -1,5 +1,7 @@
 //! The twin: the rules again, as simply as possible.
 
+mod lost;
+
 use dibs_decide::{Event, Status};
 use dibs_model::{
     CampaignSpec, CodeSource, Command, Setting, SpecChange, Timestamp, Verdict, campaign::Value,
@@ -12,6 +14,8 @@ pub(crate) const DAY_MS: i64 = 86_400_000;
 struct TwinWin {
     user: String,
     key: String,
+    /// Place in the order of the log, from 1. 0 for a rank that is set aside.
+    ordinal: usize,
     status: Status,
     won_at: i64,
     is_reminded: bool,
@@ -57,6 +61,9 @@ pub(crate) struct Twin {
     /// Ranks by the number of their imported code, and the removed numbers.
     pub(crate) given: Vec<(u64, usize)>,
     removed: Vec<u64>,
+    waits: bool,
+    withheld: u64,
+    codes_follow_ranks: u64,
 }
 
 impl Twin {
@@ -66,6 +73,19 @@ impl Twin {
 
     fn live(&self) -> u64 {
         self.wins.iter().filter(|w| w.status.is_live()).count() as u64
+    }
+
+    fn free(&self) -> u64 {
+        (self.stock - self.live()).saturating_sub(self.withheld)
+    }
+
+    /// Indexes of the wins of a user, or of all, in the order of the log.
+    fn in_order(&self, user: Option<&str>) -> Vec<usize> {
+        let is_wanted =
+            |i: &usize| self.wins[*i].ordinal > 0 && user.is_none_or(|user| self.wins[*i].user == user);
+        let mut all: Vec<usize> = (0..self.wins.len()).filter(is_wanted).collect();
+        all.sort_by_key(|i| self.wins[*i].ordinal);
+        all
     }
 
     fn request(&self, command: &str, subject: &str, key: &str) -> Option<ClaimState> {
@@ -91,13 +111,18 @@ impl Twin {
         true
     }
 
-    fn win(&mut self, user: &str, key: &str) -> u32 {
+    fn new_win(&self, user: &str, key: &str) -> TwinWin {
         let hold = self.spec.as_ref().unwrap().hold_seconds;
         let status = if hold > 0 { Status::Reserved } else { Status::Won };
         let deadline = self.now + i64::from(hold) * 1_000;
         let (user, key, won_at) = (user.into(), key.into(), self.now);
-        self.wins.push(TwinWin { user, key, status, won_at, is_reminded: false, deadline, redeemed: None });
-        if status == Status::Won || self.rules() < 3 {
+        let ordinal = self.in_order(None).len() + 1;
+        TwinWin { user, key, ordinal, status, won_at, is_reminded: false, deadline, redeemed: None }
+    }
+
+    fn win(&mut self, user: &str, key: &str) -> u32 {
+        self.wins.push(self.new_win(user, key));
+        if self.wins[self.wins.len() - 1].status == Status::Won || self.rules() < 3 {
             self.give_code(self.wins.len());
         }
         self.wins.len() as u32
@@ -112,7 +137,7 @@ impl Twin {
     }
 
     pub(crate) fn last_given(&self) -> u64 {
-        self.given.last().map_or(0, |(number, _)| *number)
+        self.given.iter().map(|(number, _)| *number).max().unwrap_or(0)
     }
 
     fn is_too_late_to_win(&self) -> bool {
@@ -123,7 +148,12 @@ impl Twin {
         if self.is_too_late_to_win() {
             return;
         }
-        while !self.closed && !self.awaits_draw() && self.live() < self.stock && !self.waitlist.is_empty() {
+        while !self.closed
+            && !self.awaits_draw()
+            && !self.waits
+            && self.free() > 0
+            && !self.waitlist.is_empty()
+        {
             let (user, key, _) = self.waitlist.remove(0);
             let rank = self.win(&user, &key);
             self.set_waiting_claim(&user, ClaimState::Won(rank as usize - 1));
@@ -135,7 +165,7 @@ impl Twin {
         match rank {
             Some(r) => Some(r as usize - 1).filter(|i| *i < self.wins.len() && mine(i)),
             None => {
-                let all: Vec<usize> = (0..self.wins.len()).rev().filter(mine).collect();
+                let all: Vec<usize> = self.in_order(Some(user)).into_iter().rev().collect();
                 all.iter().find(|i| wanted(self.wins[**i].status)).or(all.first()).copied()
             }
         }
@@ -188,6 +218,10 @@ impl Twin {
             Command::Open => self.note_if(self.is_due_to_open(), |t| t.opened = true),
             Command::End => self.note_if(self.is_due_to_end(), |t| t.ended = true),
             Command::Remind => self.remind(),
+            Command::Restore { .. } => Verdict::Done,
+            Command::SetAside(ranks) => self.set_aside(&spec, *ranks),
+            Command::Recover(lost) => self.recover(&spec, lost),
+            Command::Settle { units } => self.settle(*units),
             Command::Draw { seed, .. } => self.draw(&spec, seed),
             Command::Close { .. } if self.is_result_fixed() => Verdict::DrawPending,
             Command::Close { key } => self.set_phase("close", key, |t| {
@@ -258,9 +292,17 @@ impl Twin {
 
     /// Whether `open`, `end`, `remind` or `expire` would do something now.
     pub(crate) fn is_anything_due(&self) -> bool {
-        let is_due =
-            |w: &TwinWin| self.needs_reminder(w) || w.status == Status::Reserved && w.deadline < self.now;
-        self.is_due_to_open() && !self.ended || self.is_due_to_end() || self.wins.iter().any(is_due)
+        let is_win_due = self.next_to_remind().is_some() || self.wins.iter().any(|win| self.is_overdue(win));
+        self.is_due_to_open() && !self.ended || self.is_due_to_end() || is_win_due
+    }
+
+    fn is_overdue(&self, win: &TwinWin) -> bool {
+        win.status == Status::Reserved && win.deadline < self.now && !self.waits
+    }
+
+    fn next_to_remind(&self) -> Option<usize> {
+        let next = self.in_order(None).into_iter().find(|i| !self.wins[*i].is_reminded);
+        next.filter(|i| self.needs_reminder(&self.wins[*i]))
     }
 
     fn note_if(&mut self, is_due: bool, note: fn(&mut Twin)) -> Verdict {
@@ -286,12 +328,10 @@ impl Twin {
     }
 
     fn remind(&mut self) -> Verdict {
-        for i in 0..self.wins.len() {
-            if self.needs_reminder(&self.wins[i]) {
-                self.wins[i].is_reminded = true;
-                if self.wins[i].status == Status::Won && self.now < self.end_of(&self.wins[i]) {
-                    self.events.push(Event::Remind { rank: i as u32 + 1 });
-                }
+        while let Some(i) = self.next_to_remind() {
+            self.wins[i].is_reminded = true;
+            if self.wins[i].status == Status::Won && self.now < self.end_of(&self.wins[i]) {
+                self.events.push(Event::Remind { rank: i as u32 + 1 });
             }
         }
         Verdict::Done
@@ -317,6 +357,7 @@ impl Twin {
             Some(_) => return Verdict::Conflict,
             None if self.closed => return Verdict::Closed,
             None if self.now < if spec.rules < 5 { end } else { seed_at } => return Verdict::NotOpen,
+            None if self.waits => return Verdict::Paused,
             None => {}
         }
         let sha =
@@ -328,7 +369,7 @@ impl Twin {
         let score = |user: &str| sha(format!("{seed}:{}", entry(user)));
         // The sort is stable, and "late" is greater than every score.
         self.waitlist.sort_by_key(|(user, _, at)| if *at < end { score(user) } else { "late".into() });
-        while self.waitlist.len() as u64 > self.stock + spec.waitlist {
+        while self.waitlist.len() as u64 > self.free() + spec.waitlist {
             let (user, ..) = self.waitlist.pop().unwrap();
             self.set_waiting_claim(&user, ClaimState::Left);
         }
@@ -385,12 +426,12 @@ impl Twin {
         let reasons = match spec.rules {
             1 => [
                 (early, Verdict::NotOpen),
-                (self.paused && !self.closed, Verdict::Paused),
+                ((self.paused || self.waits) && !self.closed, Verdict::Paused),
                 (self.closed || late, Verdict::Closed),
             ],
             _ => [
                 (self.closed || late, Verdict::Closed),
-                (self.paused, Verdict::Paused),
+                (self.paused || self.waits, Verdict::Paused),
                 (early, Verdict::NotOpen),
             ],
         };
@@ -398,7 +439,7 @@ impl Twin {
     }
 
     fn claim(&mut self, spec: &CampaignSpec, user: &str, key: &str) -> Verdict {
-        let mine: Vec<usize> = (0..self.wins.len()).filter(|i| self.wins[*i].user == user).collect();
+        let mine: Vec<usize> = self.in_order(Some(user));
         let counts = |i: &usize| match self.wins[*i].status {
             Status::Expired => spec.rules < 3,
             Status::Cancelled => spec.rules < 3 || !spec.claim_again_after_cancel,
@@ -421,7 +462,7 @@ impl Twin {
         if let Some(verdict) = self.refused(spec) {
             return verdict;
         }
-        if self.live() < self.stock && !self.awaits_draw() {
+        if self.free() > 0 && !self.awaits_draw() {
             let rank = self.win(user, key);
             self.claims.push((user.into(), ClaimState::Won(rank as usize - 1)));
             return Verdict::Won { rank };
@@ -454,7 +495,7 @@ impl Twin {
             (2.., None) => match self.referenced_claim("confirm", user, key) {
                 None | Some(ClaimState::Waiting) => None,
                 Some(ClaimState::Won(i)) => Some(i),
-                Some(ClaimState::Left) => self.wins.iter().rposition(|w| w.user == user),
+                Some(ClaimState::Left) => self.in_order(Some(user)).pop(),
             },
             _ => self.find(user, rank, |s| s == Status::Reserved),
         };
@@ -464,7 +505,7 @@ impl Twin {
         }
         let rank = i as u32 + 1;
         match self.wins[i].status {
-            Status::Reserved if self.wins[i].deadline < self.now => self.expire(i),
+            Status::Reserved if self.is_overdue(&self.wins[i]) => self.expire(i),
             Status::Reserved if self.rules() >= 5 && self.now >= self.end_of(&self.wins[i]) => {
                 Verdict::CouponExpired { rank, at: Timestamp(self.end_of(&self.wins[i])) }
             }
@@ -524,9 +565,9 @@ impl Twin {
     }
 
     fn expire(&mut self, i: usize) -> Verdict {
-        match self.wins.get_mut(i) {
-            Some(w) if w.status == Status::Reserved && w.deadline < self.now => {
-                w.status = Status::Expired;
+        match self.wins.get(i) {
+            Some(win) if self.is_overdue(win) => {
+                self.wins[i].status = Status::Expired;
                 self.serve_waitlist();
                 Verdict::Expired { rank: i as u32 + 1 }
             }

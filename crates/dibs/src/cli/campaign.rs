@@ -76,6 +76,9 @@ pub(crate) enum CampaignCommand {
     Resume {
         /// ID of the campaign
         id: String,
+        /// After a restore: how many coupons stay unsold, for wins that the copy lacks. See `dibs take-over show`
+        #[arg(long, value_name = "N")]
+        missing_wins: Option<u64>,
     },
     /// End a campaign. It cannot be opened again
     Close {
@@ -164,7 +167,12 @@ pub(crate) fn run_campaign(command: &CampaignCommand, api: &ApiClient) -> anyhow
             api.post(&format!("/v1/campaigns/{}/draw", encode_segment(id)), None, &body)?
         }
         CampaignCommand::Pause { id } => post_action(id, "pause")?,
-        CampaignCommand::Resume { id } => post_action(id, "resume")?,
+        CampaignCommand::Resume { id, missing_wins: None } => post_action(id, "resume")?,
+        CampaignCommand::Resume { id, missing_wins: Some(units) } => api.post(
+            &format!("/v1/campaigns/{}/resume", encode_segment(id)),
+            None,
+            &json!({ "missing_wins": units }),
+        )?,
         CampaignCommand::Close { id } => post_action(id, "close")?,
         CampaignCommand::Changes { id } => {
             let path = format!("/v1/campaigns/{}/changes", encode_segment(id));

@@ -26,6 +26,7 @@ mod saga;
 mod secret;
 mod serve;
 mod table;
+mod take_over;
 
 use std::process::ExitCode;
 
@@ -110,6 +111,14 @@ enum Command {
     Backup(backup::BackupCommand),
     /// Make a data folder from copies
     Restore(backup::RestoreCommand),
+    /// After a start on a copy: show what may be missing, and take back the wins that receipts prove
+    #[command(subcommand_required = true, arg_required_else_help = true)]
+    TakeOver {
+        #[command(subcommand)]
+        command: take_over::TakeOverCommand,
+        #[command(flatten)]
+        api: ApiClient,
+    },
     /// Erase user ids from the log and the ledger
     Erase(erase::EraseCommand),
     /// Move the log from a data folder to a Kafka cluster, or copy a cluster's log into a folder
@@ -224,6 +233,7 @@ fn dispatch(command: Command, verbose: bool) -> anyhow::Result<Outcome> {
         Command::Replay(command) => replay::run(command)?,
         Command::Backup(command) => backup::back_up(&command)?,
         Command::Restore(command) => backup::restore(&command)?,
+        Command::TakeOver { command, api } => return take_over::run(&command, &api),
         Command::Erase(command) => return erase::run(&command),
         Command::Migrate(command) => migrate::run(&command)?,
         Command::Reconcile(command) => return reconcile::run(&command),

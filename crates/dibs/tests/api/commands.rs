@@ -33,9 +33,10 @@ fn listed_commands(command: &[&str]) -> Vec<String> {
 
 #[test]
 fn every_command_of_the_help_succeeds() {
-    let scenarios: [fn(&Shell); 6] = [
+    let scenarios: [fn(&Shell); 7] = [
         server::use_a_server,
         server::try_it_out,
+        server::take_over,
         data::copy_and_move_data,
         data::reconcile_tables,
         data::relay_an_outbox,

@@ -37,6 +37,7 @@ mod scenario;
 mod secrets;
 mod server;
 mod settings;
+mod take_over;
 mod target;
 mod traces;
 mod users;

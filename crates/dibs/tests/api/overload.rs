@@ -5,6 +5,8 @@ use std::{
     sync::atomic::{AtomicBool, Ordering},
 };
 
+use dibs_coupon::receipt::{ReceiptSigner, SignedWin};
+use dibs_keys::Secret;
 use serde_json::{Value, json};
 
 use crate::{
@@ -14,7 +16,7 @@ use crate::{
 };
 
 /// Returns the path and body of every operation that writes to the log. The campaign must have a win of user `u`.
-fn write_requests(campaign: &str, code: &str) -> Vec<(String, Value)> {
+fn write_requests(server: &Server, campaign: &str, code: &str) -> Vec<(String, Value)> {
     let path = |rest: &str| format!("/v1/campaigns/{campaign}{rest}");
     vec![
         ("/v1/campaigns".into(), json!({"id": format!("{campaign}-2"), "stock": 1})),
@@ -31,7 +33,23 @@ fn write_requests(campaign: &str, code: &str) -> Vec<(String, Value)> {
         (path("/claims/u/cancel"), Value::Null),
         (path("/codes/remove?all=true"), Value::Null),
         (path("/close"), Value::Null),
+        ("/v1/take-over/receipts".into(), json!({"receipts": [unknown_receipt(server, campaign)]})),
     ]
+}
+
+/// A valid receipt for a win that the log does not have.
+fn unknown_receipt(server: &Server, campaign: &str) -> String {
+    let secret =
+        Secret::from_hex(&std::fs::read_to_string(server.folder().join("secret.key")).unwrap()).unwrap();
+    let (campaign, user) = (campaign.into(), "v".into());
+    ReceiptSigner::new(&secret).sign(&SignedWin {
+        campaign,
+        user,
+        partition: 0,
+        offset: 9,
+        timestamp: 1,
+        rank: 999,
+    })
 }
 
 /// Creates a campaign with a win of user `u`. Returns its code.
@@ -59,7 +77,7 @@ pub(crate) fn call_with_unwritable_log(server: &Server, api: &Api<'_>) {
     let revoke =
         || api.call("DELETE", "/v1/api-keys/full", &[("authorization", &format!("Bearer {ADMIN_KEY}"))], b"");
     limit_file_size(server, "0");
-    for (path, body) in write_requests("full", &code) {
+    for (path, body) in write_requests(server, "full", &code) {
         let response = api.post(&path, &body);
         assert_eq!(response.status, 503, "{path}: {}", response.text());
     }
@@ -102,7 +120,7 @@ pub(crate) fn call_while_overloaded(coverage: &Coverage) {
             });
         }
         let guard = StopOnDrop(&stop);
-        for (path, body) in write_requests("busy", &code) {
+        for (path, body) in write_requests(&server, "busy", &code) {
             let mut attempt = 0;
             wait_until(&format!("{path} is answered 429"), || {
                 attempt += 1;

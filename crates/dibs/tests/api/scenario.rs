@@ -11,6 +11,7 @@ use crate::{
     http::Connection,
     overload, pages, plans, presses, retries, roles, sagas,
     server::{ADMIN_KEY, Server, run_dibs, wait_until},
+    take_over,
 };
 
 /// Documented responses that this test cannot cause: the operation, the status and the reason.
@@ -62,6 +63,7 @@ fn every_documented_response_occurs() {
     dead_letters::check_every_call(&coverage);
     call_console_operations(&coverage);
     event_page::check_status(&coverage);
+    take_over::check_standby(&coverage);
     call_with_too_many_streams(&coverage);
     call_with_invalid_paths(&coverage);
     call_with_incomplete_bodies(&coverage);
@@ -138,7 +140,9 @@ fn call_with_invalid_paths(coverage: &Coverage) {
 }
 
 /// Paths of all POST operations with a JSON body.
-const WITH_BODY: [&str; 16] = [
+const WITH_BODY: [&str; 18] = [
+    "/v1/campaigns/summer/resume",
+    "/v1/take-over/receipts",
     "/v1/campaigns/x/draw",
     "/v1/dead-letters/x/replay",
     "/v1/dead-letters/x/drop",

@@ -2,9 +2,7 @@
 
 use std::ops::{ControlFlow, Range};
 
-use dibs_ledger::{
-    Change, EventKind, Ledger, LedgerBatch, LedgerError, OutboxRow, Traces, event_id, outbox::record_of,
-};
+use dibs_ledger::{Change, Ledger, LedgerBatch, LedgerError, OutboxRow, Traces, outbox::record_of};
 use dibs_log::records::CHUNK_BYTES;
 use dibs_model::Offset;
 
@@ -60,12 +58,7 @@ impl<L: Ledger> Issuer<L> {
         let Issuer { place, reader, codes, state, lease, ledger, .. } = self;
         let (number, mut decided, mut events) = (place.number, Vec::new(), Vec::new());
         let mut traces = Traces::new();
-        // Sorts right before the ids of these records. Rows after it mean that the outbox has taken over.
-        let first = event_id(number, records.start, EventKind::Created, 0);
-        let before = &first[..first.len() - 1];
-        let are_missing = records.end <= lease.next_offset
-            && ledger.outbox(number, before, 1).await.map_err(IssueError::Ledger)?.is_empty();
-        while are_missing && reader.next_offset() < records.end {
+        while records.end <= lease.next_offset && reader.next_offset() < records.end {
             reader.fill(CHUNK_BYTES)?;
             reader.pass(|entry| {
                 place.apply(state, entry, &mut decided);
@@ -75,7 +68,7 @@ impl<L: Ledger> Issuer<L> {
                     traces.insert(entry.offset, trace.header());
                 }
                 for (index, event) in decided.drain(..).filter(|_| records.contains(&entry.offset)) {
-                    push_outbox_rows(state.at(index), entry.offset, event, number, codes, &mut events);
+                    push_outbox_rows(state, index, entry.offset, event, number, codes, &mut events);
                 }
                 if entry.offset + 1 < records.end {
                     ControlFlow::Continue(())
@@ -83,6 +76,13 @@ impl<L: Ledger> Issuer<L> {
                     ControlFlow::Break(())
                 }
             })?;
+        }
+        if let Some(first) = events.iter().map(|row| &row.id).min() {
+            // Sorts right before the ids of these events. Rows after it mean that the outbox has taken over.
+            let before = &first[..first.len() - 1];
+            if !ledger.outbox(number, before, 1).await.map_err(IssueError::Ledger)?.is_empty() {
+                events.clear();
+            }
         }
         self.publish(events, &traces).await
     }

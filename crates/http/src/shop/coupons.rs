@@ -219,16 +219,17 @@ pub(crate) async fn of_campaign(
         return Err(Problem::invalid("limit must be 1 to 1000"));
     }
     let after = page.after.unwrap_or(0);
-    let last = after.saturating_add(limit);
+    let mut last = after;
     let (mut coupons, mut code_numbers) = (Vec::new(), Vec::new());
-    let (campaign, codes, ranks) = {
+    let (campaign, codes, era, ranks) = {
         let state = app.flow.partition(&id).state();
         let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
-        for rank in after.saturating_add(1)..=last.min(campaign.ranks()) {
-            if let Some(win) = campaign.win_by_rank(rank).filter(|win| win.issued) {
-                code_numbers.push(campaign.code_number(rank));
+        for win in campaign.wins_after(after).take(limit as usize) {
+            last = win.rank;
+            if win.issued {
+                code_numbers.push(campaign.code_number(win.rank));
                 let mut coupon = serde_json::json!({
-                    "campaign": id, "rank": rank, "user": dibs_model::alias::without_entry(win.user), "state": win.status.name(),
+                    "campaign": id, "rank": win.rank, "user": dibs_model::alias::without_entry(win.user), "state": win.status.name(),
                     "claimed_at": view::time(win.timestamp),
                 });
                 if let Some(entry) = campaign.draw_entry_of(&win) {
@@ -237,11 +238,11 @@ pub(crate) async fn of_campaign(
                 coupons.push(coupon);
             }
         }
-        (campaign.id().clone(), campaign.spec().codes.clone(), campaign.ranks())
+        (campaign.id().clone(), campaign.spec().codes.clone(), campaign.era(), campaign.ranks())
     };
     // The codes are computed after the state was released, because the decider needs it.
     for (coupon, number) in coupons.iter_mut().zip(code_numbers) {
-        let code = number.and_then(|number| app.flow.codes().code_of(&campaign, &codes, number));
+        let code = number.and_then(|number| app.flow.codes().code_of(&campaign, &codes, era, number));
         if let Some(code) = code {
             coupon["code"] = code.to_string().into();
         }

@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 use super::{
     codes,
     definition::{Change, Create, check_change, closed, conflict, too_late, with_reminder},
+    take_over::wins_may_be_missing,
 };
 use crate::{
     App,
@@ -243,8 +244,33 @@ pub(crate) async fn resume(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
     headers: HeaderMap,
+    Body(body): Body,
 ) -> Result<Json<Value>, Problem> {
     let key = request_key(&headers)?.into();
+    // Programs may send any body here.
+    let missing_wins =
+        parse::<Value>(&body).ok().and_then(|mut body| body.get_mut("missing_wins").map(Value::take));
+    let uncertain = {
+        let state = app.flow.partition(&id).state();
+        let waiting =
+            state.campaign(&id).filter(|campaign| campaign.awaits_settlement() && !campaign.is_closed());
+        waiting.map(Campaign::uncertain_units)
+    };
+    match (missing_wins.filter(|units| !units.is_null()), uncertain) {
+        (Some(units), _) => {
+            let units = units
+                .as_u64()
+                .ok_or_else(|| Problem::invalid("missing_wins must be a whole number, 0 or more"))?;
+            if app.flow.partition(&id).state().era() == 0 {
+                return Err(Problem::invalid(
+                    "this log was never restored, so no win is missing: omit missing_wins",
+                ));
+            }
+            drop(change(&app, &caller, &id, Command::Settle { units }).await?);
+        }
+        (None, Some(units)) => return Err(wins_may_be_missing(&id, units)),
+        (None, None) => {}
+    }
     change(&app, &caller, &id, Command::Resume { key }).await
 }
 
@@ -290,7 +316,8 @@ pub(crate) async fn changes(
 fn shown_change(change: &CampaignChange) -> Value {
     let mut shown = json!({ "at": view::time(change.at), "change": change.kind.name() });
     match change.kind {
-        ChangeKind::Restock { units } => shown["units"] = units.into(),
+        ChangeKind::Restock { units } | ChangeKind::Settle { units } => shown["units"] = units.into(),
+        ChangeKind::Recover { wins } => shown["units"] = wins.into(),
         ChangeKind::Codes { imported } => shown["imported"] = imported.into(),
         ChangeKind::RemoveCodes { removed } => shown["removed"] = removed.into(),
         _ => {}

@@ -99,7 +99,7 @@ pub(crate) async fn list(
     });
     let next = (numbers.len() > limit).then(|| numbers.truncate(limit)).and(numbers.last().copied());
     let total = length.saturating_sub(removed);
-    let code = |number: &u32| app.flow.codes().code_of(&id, &CodeSource::Imported, *number);
+    let code = |number: &u32| app.flow.codes().code_of(&id, &CodeSource::Imported, 0, *number);
     let mut body = json!({
         "total": total,
         // Winners can wait for codes that are not imported yet.

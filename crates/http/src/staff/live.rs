@@ -141,17 +141,16 @@ pub(crate) fn read_wins(
     id: &str,
     mut read: impl FnMut(&Campaign, &mut dyn Iterator<Item = Win<'_>>) -> bool,
 ) -> Result<(), Problem> {
-    let mut next = 1;
+    let mut after = 0;
     loop {
         let state = app.flow.partition(id).state();
         let campaign = state.campaign(id).ok_or_else(|| Problem::unknown_campaign(id))?;
-        let end = campaign.ranks().min(next + RANKS - 1);
-        if read(campaign, &mut (next..=end).filter_map(|rank| campaign.win_by_rank(rank)))
-            || end == campaign.ranks()
-        {
+        let step = || campaign.wins_after(after).take(RANKS as usize);
+        let end = step().last().map_or(after, |win| win.rank);
+        if read(campaign, &mut step()) || end >= campaign.ranks() {
             return Ok(());
         }
-        next = end + 1;
+        after = end;
     }
 }
 

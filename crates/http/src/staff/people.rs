@@ -9,6 +9,7 @@ use axum::{
     extract::State,
     response::{IntoResponse, Response},
 };
+use dibs_flow::rows::issued_event_offset;
 use dibs_model::{CampaignId, Rank, Timestamp, UserId};
 use hyper::StatusCode;
 use serde::{Deserialize, Serialize};
@@ -196,7 +197,12 @@ fn claims_of(app: &App, id: &str, user: &str) -> Result<Claims, Problem> {
         for win in campaign.wins_of(user).take(CLAIMS) {
             let mut shown = WinView::new(campaign, win);
             shown.api_key = campaign.actor(win.rank).map(Into::into);
-            wins.push((shown, win.offset, win.decided, win.rank));
+            wins.push((
+                shown,
+                win.offset,
+                win.decided,
+                (issued_event_offset(&state, campaign, &win), win.rank),
+            ));
         }
         Claims {
             campaign: public,
@@ -207,7 +213,7 @@ fn claims_of(app: &App, id: &str, user: &str) -> Result<Claims, Problem> {
             events: Vec::new(),
         }
     };
-    for (win, claimed, decided, rank) in wins {
+    for (win, claimed, decided, (in_id, rank)) in wins {
         let shown = win.to_json(&app.flow, partition, None);
         let mut claim: Value = serde_json::from_slice(&shown).expect("our own JSON");
         // Later than the claim if it was confirmed, or came from the waitlist.
@@ -217,9 +223,7 @@ fn claims_of(app: &App, id: &str, user: &str) -> Result<Claims, Problem> {
             claim["decided_at"] = view::time(at).into();
         }
         found.claims.push(claim);
-        found
-            .events
-            .extend(app.host.as_ref().map(|host| (host.issued_event)(partition.number, decided, rank)));
+        found.events.extend(app.host.as_ref().map(|host| (host.issued_event)(partition.number, in_id, rank)));
     }
     Ok(found)
 }

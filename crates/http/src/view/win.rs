@@ -11,9 +11,11 @@ use super::time::time;
 pub(crate) struct WinView {
     campaign: CampaignId,
     codes: CodeSource,
+    era: u32,
     code_number: Option<u32>,
     pub(crate) user: Box<str>,
     rank: Rank,
+    ordinal: u32,
     pub(crate) status: Status,
     offset: Offset,
     timestamp: Timestamp,
@@ -34,9 +36,11 @@ impl WinView {
         WinView {
             campaign: campaign.id().clone(),
             codes: campaign.spec().codes.clone(),
+            era: campaign.era(),
             code_number: campaign.code_number(win.rank),
             user: dibs_model::alias::without_entry(win.user).into(),
             rank: win.rank,
+            ordinal: win.ordinal,
             status: win.status,
             offset: win.offset,
             timestamp: win.timestamp,
@@ -90,7 +94,7 @@ impl WinView {
         }
         if self.issued
             && let Some(number) = self.code_number
-            && let Some(code) = flow.codes().code_of(&self.campaign, &self.codes, number)
+            && let Some(code) = flow.codes().code_of(&self.campaign, &self.codes, self.era, number)
         {
             out.extend_from_slice(br#","code":"#);
             write_json_string(&code, &mut out);
@@ -137,7 +141,7 @@ impl WinView {
             return;
         }
         let issued = partition.issuance.issued(self.campaign.as_str());
-        let position = u64::from(self.rank).saturating_sub(issued).max(1);
+        let position = u64::from(self.ordinal).saturating_sub(issued).max(1);
         write!(out, r#","issuance":{{"state":"pending","position":{position}"#).expect("writing into memory");
         if let Some(rate) = flow.issue_rate(partition) {
             write!(out, r#","eta_ms":{}"#, position * 1_000 / rate).expect("writing into memory");

@@ -5,13 +5,27 @@ use dibs_sql::{Connection, DatabaseUrl, Dialect, Sql, SqlError, TransientCause, 
 use super::tables::quoted;
 use crate::error::{LedgerError, OpenError};
 
-/// The tables of version 1.
-const TABLES: [&str; 7] =
-    ["campaigns", "campaign_counts", "coupons", "outbox", "windows", "progress", "issue_schedule"];
+/// The tables that the steps create.
+const TABLES: [&str; 8] = [
+    "campaigns",
+    "campaign_counts",
+    "coupons",
+    "outbox",
+    "windows",
+    "progress",
+    "issue_schedule",
+    "log_identity",
+];
 
 /// Migration steps, oldest first. Each step can be repeated after a failure. `@` is before each name of a table.
-const POSTGRES_STEPS: &[&str] = &[include_str!("../../migrations/postgres/0001_tables.sql")];
-const MYSQL_STEPS: &[&str] = &[include_str!("../../migrations/mysql/0001_tables.sql")];
+const POSTGRES_STEPS: &[&str] = &[
+    include_str!("../../migrations/postgres/0001_tables.sql"),
+    include_str!("../../migrations/postgres/0002_log_identity.sql"),
+];
+const MYSQL_STEPS: &[&str] = &[
+    include_str!("../../migrations/mysql/0001_tables.sql"),
+    include_str!("../../migrations/mysql/0002_log_identity.sql"),
+];
 
 /// Key of PostgreSQL's advisory lock for migrations: "dibs" in ASCII.
 const MIGRATION_LOCK: i64 = 0x6469_6273;

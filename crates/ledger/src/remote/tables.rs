@@ -10,7 +10,7 @@ use crate::{
     audit::Window,
     error::{LedgerError, Poison},
     outbox::{self, OutboxRow},
-    rows::{Campaign, CampaignState, Counts, Coupon, CouponStatus},
+    rows::{Campaign, CampaignState, Counts, Coupon, CouponStatus, Identity},
 };
 
 /// A table of Dibs.
@@ -91,6 +91,18 @@ pub(super) const WINDOWS: Layout = Layout {
         ("hash", Type::Int),
     ],
     key: 2,
+};
+
+pub(super) const IDENTITY: Layout = Layout {
+    name: "log_identity",
+    columns: &[
+        ("log_partition", Type::Int),
+        ("installation", Type::Text),
+        ("next_offset", Type::Int),
+        ("record_ms", Type::Int),
+        ("restored_ms", Type::Int),
+    ],
+    key: 1,
 };
 
 impl Layout {
@@ -279,6 +291,17 @@ impl Columns {
             aggregateid: self.text()?.into(),
             kind: self.text()?.into(),
             payload: self.json()?,
+        })
+    }
+
+    /// A row of [`IDENTITY`].
+    pub(super) fn identity(mut self) -> Result<Identity, LedgerError> {
+        Ok(Identity {
+            partition: self.number()?,
+            installation: self.text()?.into(),
+            next_offset: self.number()?,
+            record_at: Timestamp(self.int()?),
+            restored_at: Timestamp(self.int()?),
         })
     }
 

@@ -12,8 +12,8 @@ use super::{
     Core,
     fault::Fault,
     tables::{
-        CAMPAIGNS, COUNTS, COUPONS, Columns, Layout, OUTBOX, WINDOWS, bound, int, put_campaign, put_coupon,
-        put_event, quoted, text,
+        CAMPAIGNS, COUNTS, COUPONS, Columns, IDENTITY, Layout, OUTBOX, WINDOWS, bound, int, put_campaign,
+        put_coupon, put_event, quoted, text,
     },
 };
 use crate::{
@@ -170,6 +170,11 @@ impl Writer<'_> {
     async fn write_changes(&mut self, batch: &LedgerBatch, count: usize) -> Result<(), Fault> {
         let found = self.lock_position(batch.partition).await?;
         batch.check_position(found.unwrap_or(Position { epoch: 0, next_offset: 0 }))?;
+        if let Some(rewind) = &batch.rewind {
+            for statement in rewind.statements(batch.partition, batch.to, |name| self.table(name)) {
+                self.db.run(&statement).await?;
+            }
+        }
         let changed = changed_ranks(batch, count);
         let stored = self.read_coupons(&changed).await?;
         let rows = BatchRows::new(batch, count, &changed, stored)?;
@@ -185,7 +190,16 @@ impl Writer<'_> {
         self.insert(&OUTBOX, &mut values, IfExists::Fail).await?;
         self.write_sums(batch.partition, &rows.sums).await?;
 
-        if batch.from < batch.to {
+        if let Some(identity) = &batch.identity {
+            values.extend([
+                int(identity.partition.into())?,
+                text(&identity.installation),
+                int(identity.next_offset)?,
+            ]);
+            values.extend([identity.record_at, identity.restored_at].map(|time| Value::Int(time.0)));
+            self.insert(&IDENTITY, &mut values, IfExists::Replace).await?;
+        }
+        if batch.from != batch.to {
             let sql = Sql::new(format!("UPDATE {} SET next_offset = ", self.table("progress")));
             let sql = sql.param(bound(batch.to)).text(" WHERE log_partition = ");
             self.db.execute(&sql.param(bound(batch.partition.into()))).await?;
@@ -230,11 +244,11 @@ impl Writer<'_> {
             let sql = Sql::new(sql).param(bound(partition.into())).text(" AND from_offset = ");
             let rows = self.db.query(&sql.param(bound(*from))).await?;
             let (count, sum) = match rows.into_iter().next().map(Columns::new) {
-                Some(mut row) => (row.number::<u64>()?, row.int()?),
+                Some(mut row) => (row.int()?, row.int()?),
                 None => (0, 0),
             };
             let to: Offset = from + WINDOW_OFFSETS;
-            values.extend([int(partition.into())?, int(*from)?, int(to)?, int(count + coupons)?]);
+            values.extend([int(partition.into())?, int(*from)?, int(to)?, Value::Int(count + coupons)]);
             // The database would report an overflow. The sum wraps around.
             values.push(Value::Int(sum.wrapping_add(hash.cast_signed())));
         }

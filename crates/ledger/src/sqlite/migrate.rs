@@ -10,7 +10,10 @@ use super::faults::{name_of, open_error};
 use crate::error::{LedgerError, OpenError};
 
 /// Migration steps, oldest first. Never edit a released step; add a new one.
-const STEPS: &[&str] = &[include_str!("../../migrations/sqlite/0001_tables.sql")];
+const STEPS: &[&str] = &[
+    include_str!("../../migrations/sqlite/0001_tables.sql"),
+    include_str!("../../migrations/sqlite/0002_log_identity.sql"),
+];
 const KNOWN: u32 = STEPS.len() as u32;
 
 /// Runs all missing steps.

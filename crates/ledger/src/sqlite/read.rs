@@ -6,7 +6,7 @@ use rusqlite::{Connection, OptionalExtension, Params, Result, Row, params, types
 use crate::{
     audit::Window,
     outbox::{self, OutboxRow},
-    rows::{Campaign, CampaignState, Counts, Coupon, CouponStatus},
+    rows::{Campaign, CampaignState, Counts, Coupon, CouponStatus, Identity},
 };
 
 /// Columns of a coupon, in the order that [`coupon`] expects.
@@ -17,6 +17,19 @@ pub(super) fn next_offset(db: &Connection, partition: Partition) -> Result<Optio
     db.prepare_cached("SELECT next_offset FROM progress WHERE log_partition = ?1")?
         .query_row([partition], |row| row.get(0))
         .optional()
+}
+
+pub(super) fn identities(db: &Connection) -> Result<Vec<Identity>> {
+    let sql = "SELECT log_partition, installation, next_offset, record_ms, restored_ms FROM log_identity";
+    query_rows(db, sql, [], |row| {
+        Ok(Identity {
+            partition: row.get(0)?,
+            installation: row.get(1)?,
+            next_offset: row.get(2)?,
+            record_at: Timestamp(row.get(3)?),
+            restored_at: Timestamp(row.get(4)?),
+        })
+    })
 }
 
 pub(super) fn coupons_claimed(

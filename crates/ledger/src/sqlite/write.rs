@@ -10,10 +10,10 @@ use rusqlite::{
 use super::{faults::sql_error, read};
 use crate::{
     audit::WINDOW_OFFSETS,
-    change::{Change, Lease, LedgerBatch, Traces},
+    change::{Change, Lease, LedgerBatch},
     error::{LedgerError, Poison, Position},
     outbox::{EventKind, OutboxRow, add_trace, write_event_id, write_payload},
-    rows::{Campaign, Coupon},
+    rows::{Campaign, Coupon, Identity},
     sums::Sums,
 };
 
@@ -60,12 +60,17 @@ fn try_commit(db: &mut Connection, batch: &LedgerBatch, multi_row: bool) -> Resu
     let tx = db.transaction_with_behavior(TransactionBehavior::Immediate).map_err(sql)?;
     check_fence(&tx, batch).map_err(Abort::Error)?;
     let sums = write_changes(&tx, batch, multi_row)?;
-    write_sums(&tx, batch.partition, &sums).and_then(|()| store_next_offset(&tx, batch)).map_err(sql)?;
+    write_sums(&tx, batch.partition, &sums).and_then(|()| store_position(&tx, batch)).map_err(sql)?;
     tx.commit().map_err(sql)
 }
 
 fn write_changes(tx: &Transaction<'_>, batch: &LedgerBatch, multi_row: bool) -> Result<Sums, Abort> {
     let mut sums = Sums::default();
+    if let Some(rewind) = &batch.rewind {
+        let statements = rewind.statements(batch.partition, batch.to, str::to_owned);
+        tx.execute_batch(&statements.join(";")).map_err(|error| Abort::Error(sql_error(error)))?;
+        rewind.subtract_from(&mut sums);
+    }
     let mut rows = RowWriter::prepare(tx, batch).map_err(|error| Abort::Error(sql_error(error)))?;
     let mut left = &batch.changes[..];
     while let Some((offset, change)) = left.first() {
@@ -109,7 +114,11 @@ fn check_fence(tx: &Transaction<'_>, batch: &LedgerBatch) -> Result<(), LedgerEr
     batch.check_position(found)
 }
 
-fn store_next_offset(tx: &Transaction<'_>, batch: &LedgerBatch) -> Result<()> {
+fn store_position(tx: &Transaction<'_>, batch: &LedgerBatch) -> Result<()> {
+    if let Some(Identity { partition, installation, next_offset, record_at, restored_at }) = &batch.identity {
+        tx.prepare_cached("INSERT OR REPLACE INTO log_identity VALUES (?1, ?2, ?3, ?4, ?5)")?
+            .execute(params![partition, installation, next_offset, record_at.0, restored_at.0])?;
+    }
     if batch.from == batch.to {
         // An idle issuer only checks the position. This must not cost a sync.
         return Ok(());
@@ -220,12 +229,7 @@ impl<'t> RowWriter<'t> {
             event: tx.prepare_cached(&insert_events(1))?,
             events: tx.prepare_cached(&insert_events(ROWS_PER_INSERT))?,
             fills_outbox: batch.fills_outbox,
-            encoder: Encoder {
-                partition: batch.partition,
-                traces: &batch.traces,
-                id: String::new(),
-                payload: Vec::new(),
-            },
+            encoder: Encoder { batch, id: String::new(), payload: Vec::new() },
         })
     }
 
@@ -258,7 +262,7 @@ impl<'t> RowWriter<'t> {
         match change {
             Change::Campaign(campaign) => Ok(self.upsert_campaign(campaign)?),
             Change::Event(event) if self.fills_outbox => {
-                Ok(self.insert_row(&event.clone().with_trace(self.encoder.traces.get(&offset)))?)
+                Ok(self.insert_row(&self.encoder.batch.stored(offset, event.clone()))?)
             }
             Change::Event(_) => Ok(()),
             Change::Issued(coupon) => {
@@ -310,7 +314,7 @@ impl<'t> RowWriter<'t> {
         let sql = format!("SELECT {} FROM coupons WHERE campaign_id = ?1 AND rank_no = ?2", read::COUPON);
         let found =
             self.tx.prepare_cached(&sql)?.query_row(params![campaign, rank], read::coupon).optional()?;
-        let Some(mut coupon) = found.filter(|coupon| coupon.partition == self.encoder.partition) else {
+        let Some(mut coupon) = found.filter(|coupon| coupon.partition == self.encoder.batch.partition) else {
             return Err(Fault::Poison(Poison::NoSuchCoupon));
         };
         let old = (coupon.status, coupon.hash());
@@ -362,8 +366,7 @@ fn bind_coupon(insert: &mut Statement<'_>, at: usize, coupon: &Coupon) -> Result
 
 /// Encoder for outbox rows. Reuses its buffers, because SQLite copies bound texts.
 struct Encoder<'t> {
-    partition: Partition,
-    traces: &'t Traces,
+    batch: &'t LedgerBatch,
     id: String,
     payload: Vec<u8>,
 }
@@ -378,9 +381,10 @@ impl Encoder<'_> {
         kind: EventKind,
         coupon: &Coupon,
     ) -> Result<usize> {
-        write_event_id(&mut self.id, self.partition, offset, kind, coupon.rank);
+        let in_id = self.batch.renumberings.get(&offset).map_or(offset, |new| new.offset(offset, kind));
+        write_event_id(&mut self.id, self.batch.partition, in_id, kind, coupon.rank);
         write_payload(&mut self.payload, coupon);
-        if let Some(trace) = self.traces.get(&offset) {
+        if let Some(trace) = self.batch.traces.get(&offset) {
             add_trace(&mut self.payload, trace);
         }
         insert.raw_bind_parameter(at, &self.id)?;

@@ -9,7 +9,7 @@ use crate::{Place, Server, admin::Admin, open, proxy::Proxy, setup::on_every_ser
 
 fn batch(epoch: u64, from: u64, to: u64) -> LedgerBatch {
     let changes = (from..to).map(|o| (o, Change::Issued(coupon("summer", o as u32 + 1, 0, o)))).collect();
-    LedgerBatch { partition: 0, epoch, from, to, changes, fills_outbox: true, traces: Default::default() }
+    LedgerBatch { partition: 0, epoch, from, to, changes, fills_outbox: true, ..LedgerBatch::default() }
 }
 
 /// Checks that every table has exactly the coupons with the offsets `0..to`.

@@ -29,7 +29,7 @@ async fn check_connection_limit(server: Server) {
                     to: offset + 1,
                     changes,
                     fills_outbox: true,
-                    traces: Default::default(),
+                    ..LedgerBatch::default()
                 };
                 ledger.commit(&batch).await.unwrap();
                 ledger.next_offset(partition).await.unwrap();

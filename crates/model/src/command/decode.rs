@@ -8,9 +8,9 @@ use serde::{
     de::{self, DeserializeSeed, IntoDeserializer, MapAccess, Visitor, value::MapAccessDeserializer},
 };
 
-use super::{Command, CommandKind};
+use super::{Command, CommandKind, LostWin};
 use crate::{
-    CampaignSpec, Rank, RequestKey, Setting, SpecChange, UserId,
+    CampaignSpec, Rank, RequestKey, Setting, SpecChange, Timestamp, UserId,
     campaign::{SettingValues, Value},
     limits,
 };
@@ -67,7 +67,7 @@ impl<'a> Command<'a> {
         let mut json = serde_json::Deserializer::from_slice(value);
         let read = json.deserialize_map(CommandVisitor).and_then(|read| json.end().map(|()| read));
         let (raw, settings) = read.map_err(|e| Malformed::Json(boxed_message(e)))?;
-        raw.into_command(settings)
+        raw.into_command(settings, value)
     }
 }
 
@@ -144,7 +144,7 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for OtherMembers<A> {
 }
 
 impl<'a> RawCommand<'a> {
-    fn into_command(self, settings: SettingValues) -> Result<Command<'a>, Malformed> {
+    fn into_command(self, settings: SettingValues, json: &[u8]) -> Result<Command<'a>, Malformed> {
         let Some(kind) = CommandKind::ALL.iter().find(|kind| kind.name() == self.kind) else {
             return Err(invalid_field(alloc::format!("there is no command {:?}", self.kind)));
         };
@@ -174,7 +174,27 @@ impl<'a> RawCommand<'a> {
             }
             CommandKind::Close => Command::Close { key: self.key_or_empty() },
             CommandKind::Create => Command::Create(Box::new(self.spec(settings)?)),
+            CommandKind::Restore => Command::Restore { since: Timestamp(read_again::<Since>(json)?.since) },
+            CommandKind::SetAside => Command::SetAside(read_again(json)?),
+            CommandKind::Recover => Command::Recover(Box::new(self.lost_win(json)?)),
+            CommandKind::Settle => Command::Settle { units: self.units.ok_or_else(|| missing("units"))? },
         })
+    }
+
+    fn lost_win(&self, json: &[u8]) -> Result<LostWin, Malformed> {
+        self.user()?;
+        self.rank()?;
+        if self.by.is_some() {
+            self.by()?;
+        }
+        let win: LostWin = read_again(json)?;
+        match win.code_number {
+            Some(number) if !(1..=limits::STOCK).contains(&number.into()) => Err(missing("code_number")),
+            _ if [Some(win.claimed_at), win.redeemed_at].iter().flatten().any(|at| !TIMES.contains(at)) => {
+                Err(missing("a time"))
+            }
+            _ => Ok(win),
+        }
     }
 
     fn user(&self) -> Result<Cow<'a, str>, Malformed> {
@@ -235,6 +255,20 @@ impl<'a> RawCommand<'a> {
         let spec = CampaignSpec::from_values(self.rules.unwrap_or(1), settings);
         spec.and_then(|spec| spec.check().map(|()| spec)).map_err(|e| Malformed::Field(boxed_message(e)))
     }
+}
+
+/// The fields of `restore`.
+#[derive(Deserialize)]
+struct Since {
+    since: i64,
+}
+
+/// Times that every database can store: the years 1970 to 9999, in ms.
+const TIMES: core::ops::Range<i64> = 0..253_402_300_800_000;
+
+/// Reads fields that [`RawCommand`] must not have: old logs can contain these names with any value, in other commands.
+fn read_again<T: de::DeserializeOwned>(json: &[u8]) -> Result<T, Malformed> {
+    serde_json::from_slice(json).map_err(|e| Malformed::Json(boxed_message(e)))
 }
 
 fn missing(name: &str) -> Malformed {

@@ -26,6 +26,10 @@ impl Command<'_> {
             Command::Open | Command::End | Command::Remind => o,
             Command::Draw { seed, signature } if signature.is_empty() => o.text("seed", seed),
             Command::Draw { seed, signature } => o.text("seed", seed).text("beacon_signature", signature),
+            Command::Restore { since } => o.number("since", since.0),
+            Command::SetAside(ranks) => o.fields_of(ranks),
+            Command::Recover(win) => o.fields_of(win),
+            Command::Settle { units } => o.number("units", units),
         };
         o.end();
     }
@@ -90,6 +94,13 @@ impl<'o> ObjectWriter<'o> {
             Value::Time(time) => self.number(setting.name(), time.0),
             Value::Text(text) => self.text(setting.name(), text),
         }
+    }
+
+    fn fields_of(self, object: &impl serde::Serialize) -> Self {
+        let json = serde_json::to_vec(object).expect("texts and numbers are JSON");
+        self.0.push(b',');
+        self.0.extend_from_slice(&json[1..json.len() - 1]);
+        self
     }
 
     fn optional_number(self, name: &str, value: Option<Rank>) -> Self {

@@ -78,6 +78,20 @@ fn command_json_equals_the_stored_samples() {
         Command::End,
         Command::Remind,
         Command::Draw { seed: "0123456789abcdef".into(), signature: "b446".into() },
+        Command::Restore { since: opens_at },
+        Command::SetAside(LostRanks { to: 101_000, wait: true }),
+        Command::Recover(Box::new(LostWin {
+            user: "u".into(),
+            rank: 7,
+            offset: 9,
+            claimed_at: opens_at.0,
+            confirmed: true,
+            may_restock: false,
+            code_number: Some(5),
+            by: Some("till 7".into()),
+            redeemed_at: Some(opens_at.0 + 1),
+        })),
+        Command::Settle { units: 3 },
     ]
     .map(|c| String::from_utf8(c.to_json()).unwrap());
     assert_eq!(lines.join("\n"), include_str!("../../testdata/commands.jsonl").trim_end());
@@ -98,6 +112,12 @@ fn decode_errors_name_the_problem() {
     assert!(Command::decode(&[0xff; 9]).is_err());
     let huge = alloc::format!(r#"{{"type":"claim","user":"u","x":"{}"}}"#, "y".repeat(5_000));
     assert!(wrong(&huge).contains("at most 4096 bytes"));
+}
+
+#[test]
+fn fields_of_newer_commands_stay_unknown_in_older_ones() {
+    let claim = br#"{"type":"claim","user":"u","offset":"x","since":[],"wait":1,"claimed_at":"today"}"#;
+    assert_eq!(Command::decode(claim), Ok(Command::Claim { user: "u".into(), key: "".into() }));
 }
 
 #[test]

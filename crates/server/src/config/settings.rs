@@ -167,6 +167,11 @@ pub struct ServerSettings {
     #[arg(long, env = "DIBS_HOLD_MS", value_name = "MS")]
     pub hold_ms: Option<u64>,
 
+    /// After a start on a copy, let campaigns continue at once. Each keeps this many coupons unsold, for wins that the copy lacks
+    /// [default: campaigns wait for `dibs campaign resume --missing-wins`]
+    #[arg(long, env = "DIBS_MISSING_WINS", value_name = "N")]
+    pub missing_wins: Option<u64>,
+
     /// Maximum number of open connections. Further clients wait until one is closed [default: 16384]
     #[arg(long, env = "DIBS_CONNECTIONS", value_name = "N")]
     pub connections: Option<usize>,
@@ -257,6 +262,7 @@ impl ServerSettings {
             gate: self.gate.or(fallback.gate),
             in_flight: self.in_flight.or(fallback.in_flight),
             hold_ms: self.hold_ms.or(fallback.hold_ms),
+            missing_wins: self.missing_wins.or(fallback.missing_wins),
             connections: self.connections.or(fallback.connections),
             event_streams: self.event_streams.or(fallback.event_streams),
             idle_ms: self.idle_ms.or(fallback.idle_ms),

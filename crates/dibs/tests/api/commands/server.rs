@@ -106,3 +106,22 @@ fn repair_sagas(shell: &Shell, api: &Api<'_>, at: &str) {
     shell.run(&format!("saga resume payments.commands {at}"));
     assert_eq!(paused(), Value::Null);
 }
+
+pub(super) fn take_over(shell: &Shell) {
+    let mut server = shell.start("serve --listen 127.0.0.1:0 --data first");
+    let url = server.address();
+    shell.run(&format!("campaign create summer --stock 3 --url {url}"));
+    shell.expect(&format!("take-over show --url {url}"), "never restored");
+    shell.run("backup --data first --to second/");
+    let win = shell.json(&format!("claim summer kim --url {url}"));
+    server.stop();
+
+    shell.run("take-over declare --data second");
+    let mut server = shell.start("serve --listen 127.0.0.1:0 --data second");
+    let url = server.address();
+    shell.write("receipts.txt", &format!("\u{feff}{}\r\n\r\n", win["receipt"]));
+    shell.expect(&format!("take-over receipts receipts.txt --url {url}"), "1 wins taken back");
+    shell.expect(&format!("take-over show --url {url}"), "summer    waits     2 ");
+    assert_eq!(shell.json(&format!("campaign resume summer --missing-wins 1 --url {url}"))["remaining"], 1);
+    server.stop();
+}

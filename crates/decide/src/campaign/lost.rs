@@ -1,0 +1,186 @@
+//! Wins that a restored log may lack: `set_aside`, `recover` and `settle` (docs/decisions/0029).
+
+use alloc::collections::BTreeMap;
+
+use dibs_model::{CodeSource, LostRanks, LostWin, Offset, Rank, Timestamp, Verdict};
+
+use super::{Campaign, history::ChangeKind};
+use crate::{
+    encoding::encode_fields,
+    event::{Event, Redemption},
+    record::Context,
+    winners::Status,
+};
+
+#[derive(Default)]
+pub(super) struct Lost {
+    /// See [`Campaign::era`].
+    era: u32,
+    /// Whether the campaign gives out no unit until `settle`.
+    waits: bool,
+    /// Units that are kept for wins that nobody has proved yet.
+    withheld: u64,
+    /// Up to this rank, a lost win has the imported code with the number of its rank.
+    codes_follow_ranks: Rank,
+    /// Offset that the claim of each recovered win had in the lost log.
+    offsets: BTreeMap<Rank, Offset>,
+}
+
+encode_fields!(Lost { era, waits, withheld, codes_follow_ranks, offsets });
+
+impl Lost {
+    pub(super) fn new(era: u32) -> Lost {
+        Lost { era, ..Lost::default() }
+    }
+}
+
+impl Campaign {
+    /// The [era](crate::Restore::era) in which the campaign was created. Its generated codes depend on it, because the lost end of a
+    /// log may have had a campaign with the same id.
+    pub fn era(&self) -> u32 {
+        self.lost.era
+    }
+
+    /// Whether the campaign gives out no unit until somebody says how many wins are missing.
+    pub fn awaits_settlement(&self) -> bool {
+        self.lost.waits
+    }
+
+    /// Most coupons that a lost end of the log can have issued from this stock: free units and reservations.
+    pub fn uncertain_units(&self) -> u64 {
+        self.stock - self.winners.live() + self.reserved()
+    }
+
+    /// Units that are kept for wins that nobody has proved yet.
+    pub fn withheld(&self) -> u64 {
+        self.lost.withheld
+    }
+
+    /// Whether a lost win can have this rank, and none has been recovered for it.
+    pub fn is_set_aside(&self, rank: Rank) -> bool {
+        (1..=self.winners.last_used()).contains(&rank) && self.winners.get(rank).is_none()
+    }
+
+    /// Highest rank that a win has or that is set aside.
+    pub fn last_used_rank(&self) -> Rank {
+        self.winners.last_used()
+    }
+
+    /// Offset that the claim of a recovered win had in the lost log.
+    pub fn lost_offset(&self, rank: Rank) -> Option<Offset> {
+        self.lost.offsets.get(&rank).copied()
+    }
+
+    pub(super) fn set_aside(
+        &mut self,
+        context: Context<'_>,
+        LostRanks { to, wait }: LostRanks,
+        emit: &mut impl FnMut(Event),
+    ) -> Verdict {
+        let ranks = to.min(self.definition.max_rank).saturating_sub(self.winners.last_used());
+        if ranks > 0 && self.spec().codes == CodeSource::Imported {
+            let numbers = self.code_numbers();
+            if self.spec().hold_seconds == 0
+                && numbers.removed() == 0
+                && numbers.last() == self.last_used_rank()
+            {
+                self.lost.codes_follow_ranks = self.imported_codes() as Rank;
+            }
+            self.set_codes_aside(ranks);
+        }
+        self.winners.skip(ranks);
+        if wait && !self.lost.waits {
+            self.lost.waits = true;
+            self.record_change(context, ChangeKind::SetAside);
+            emit(Event::Campaign);
+        }
+        Verdict::Done
+    }
+
+    pub(super) fn settle(
+        &mut self,
+        context: Context<'_>,
+        units: u64,
+        emit: &mut impl FnMut(Event),
+    ) -> Verdict {
+        let units = units.min(self.uncertain_units());
+        if self.lost.waits || units != self.lost.withheld {
+            (self.lost.waits, self.lost.withheld) = (false, units);
+            self.record_change(context, ChangeKind::Settle { units });
+            emit(Event::Campaign);
+            self.serve_waitlist(context, emit);
+        }
+        Verdict::Done
+    }
+
+    /// Adds what the log lacks of a win. It takes nothing back, so it can be repeated.
+    pub(super) fn recover(
+        &mut self,
+        context: Context<'_>,
+        lost: &LostWin,
+        emit: &mut impl FnMut(Event),
+    ) -> Verdict {
+        let rank = lost.rank;
+        let known = self.winners.get(rank).map(|win| (win.user == &*lost.user, win.status));
+        let lacks_coupon = match known {
+            None if self.is_set_aside(rank) => true,
+            Some((true, status)) => matches!(status, Status::Reserved | Status::Expired) && lost.confirmed,
+            _ => return Verdict::Conflict,
+        };
+        let is_taken = |number| self.code_numbers().rank(number).is_some_and(|owner| owner != rank);
+        if lacks_coupon && lost.code_number.is_some_and(is_taken) {
+            return Verdict::Conflict;
+        }
+        if lacks_coupon {
+            let has_unit = known.is_some_and(|(_, status)| status.is_live());
+            if !has_unit && self.winners.live() == self.stock {
+                if !lost.may_restock {
+                    return Verdict::SoldOut;
+                }
+                self.stock += 1;
+                self.record_change(context, ChangeKind::Restock { units: 1 });
+                emit(Event::Campaign);
+            } else {
+                self.count_recovery(context);
+            }
+            self.lost.withheld = self.lost.withheld.saturating_sub(1);
+            match known {
+                None => self.add_lost_win(context, lost, emit),
+                Some(_) => self.issue_lost_coupon(context, lost, emit),
+            }
+        }
+        let is_unused = self.winners.get(rank).is_some_and(|win| win.status == Status::Won);
+        if let Some((by, at)) = lost.redemption().filter(|_| is_unused) {
+            self.mark_redeemed(rank, Redemption { by: by.into(), key: "".into(), at }, emit);
+        }
+        Verdict::Done
+    }
+
+    fn add_lost_win(&mut self, context: Context<'_>, lost: &LostWin, emit: &mut impl FnMut(Event)) {
+        self.leave_waitlist(&lost.user);
+        let claim = (context.offset, Timestamp(lost.claimed_at));
+        self.winners.insert(lost.rank, (&lost.user, ""), claim, context.offset, Status::Reserved);
+        if self.spec().hold_seconds == 0 || lost.confirmed {
+            self.issue_lost_coupon(context, lost, emit);
+        } else {
+            self.give_code_to_reservation(lost.rank);
+            self.reserve(lost.rank, context.now);
+            emit(Event::Hold { rank: lost.rank });
+        }
+        self.lost.offsets.insert(lost.rank, lost.offset);
+    }
+
+    fn issue_lost_coupon(&mut self, context: Context<'_>, lost: &LostWin, emit: &mut impl FnMut(Event)) {
+        let rank = lost.rank;
+        self.end_reservation(rank);
+        self.winners.set(rank, Status::Won, Some(context.offset));
+        if self.code_number(rank).is_none() {
+            let by_rank = Some(rank).filter(|rank| *rank <= self.lost.codes_follow_ranks);
+            match lost.code_number.or(by_rank).filter(|number| self.code_numbers().rank(*number).is_none()) {
+                Some(number) => self.give_code_number(rank, number),
+                None => self.give_code(rank),
+            }
+        }
+        emit(Event::Issue { rank });
+    }
+}

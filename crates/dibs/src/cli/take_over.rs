@@ -1,0 +1,134 @@
+//! `dibs take-over`: what a server may lack after it was started on a copy.
+
+use std::{
+    fs::File,
+    io::Read,
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Context, ensure};
+use clap::Subcommand;
+use dibs_server::{data, text_file};
+use serde_json::{Value, json};
+
+use super::{api_client::ApiClient, outcome::Outcome, table::format_table};
+
+/// Receipts in one request. The longest ones still fit its 64 KiB.
+const RECEIPTS_AT_ONCE: usize = 40;
+/// Largest file with receipts. A million of them fit.
+const MAX_FILE_BYTES: u64 = 1 << 30;
+
+/// `dibs take-over …`
+#[derive(Subcommand)]
+pub(crate) enum TakeOverCommand {
+    /// Show which campaigns wait since a restore, and how many wins each may lack
+    Show,
+    /// Take back the lost wins that receipts prove. It is safe to repeat this
+    Receipts {
+        /// File with one receipt per line, or - for standard input
+        file: PathBuf,
+        /// Increase the stock for wins whose coupon was sold again
+        #[arg(long)]
+        restock: bool,
+    },
+    /// Tell a stopped server that its data folder is an older state, such as a snapshot of the disk. Copies from `dibs backup`
+    /// know this already
+    Declare {
+        /// The data folder
+        #[arg(long, env = "DIBS_DATA", value_name = "DIR", default_value = "dibs-data")]
+        data: PathBuf,
+    },
+}
+
+pub(crate) fn run(command: &TakeOverCommand, api: &ApiClient) -> anyhow::Result<Outcome> {
+    match command {
+        TakeOverCommand::Show => {
+            let body = api.get("/v1/take-over")?.into_body()?;
+            if api.json { println!("{body}") } else { print!("{}", describe(&body)) }
+        }
+        TakeOverCommand::Receipts { file, restock } => return send_receipts(api, file, *restock),
+        TakeOverCommand::Declare { data } => {
+            let store = data::open_existing(data)?;
+            dibs_backup::declare_restored(data)
+                .with_context(|| format!("cannot write to {}", data.display()))?;
+            store.close()?;
+            println!("The next `dibs serve` treats {} as a copy that may lack its last wins", data.display());
+        }
+    }
+    Ok(Outcome::Success)
+}
+
+fn describe(body: &Value) -> String {
+    let (Some(restored), Some(until)) = (body["restored_at"].as_str(), body["complete_until"].as_str())
+    else {
+        return "This log was never restored from a copy\n".into();
+    };
+    let mut text = format!("Restored at {restored}, from a copy that was complete up to {until}\n");
+    text += if body["ledger_compared"] == true {
+        "The log has every win that the ledger knows\n"
+    } else {
+        "The ledger has not been compared yet, and may know more wins. The server's log says why\n"
+    };
+    let campaigns = body["campaigns"].as_array().map_or(&[][..], Vec::as_slice);
+    if campaigns.is_empty() {
+        return text + "No campaign waits\n";
+    }
+    let row = |campaign: &Value| {
+        let state = if campaign["waits"] == true { "waits" } else { "continues" };
+        let id = campaign["id"].as_str().unwrap_or_default();
+        vec![
+            id.into(),
+            state.into(),
+            campaign["may_be_missing"].to_string(),
+            campaign["withheld"].to_string(),
+        ]
+    };
+    text += &format!(
+        "\n{}",
+        format_table(
+            &["CAMPAIGN", "STATE", "WINS MISSING AT MOST", "KEPT UNSOLD"],
+            &campaigns.iter().map(row).collect::<Vec<_>>()
+        )
+    );
+    text + "\nAdd the wins that customers prove:  dibs take-over receipts FILE\n\
+            Continue, and keep N coupons unsold: dibs campaign resume CAMPAIGN --missing-wins N\n"
+}
+
+fn send_receipts(api: &ApiClient, file: &Path, restock: bool) -> anyhow::Result<Outcome> {
+    let text = read_text(file).with_context(|| format!("cannot read {}", file.display()))?;
+    // Spreadsheets and `jq` put quotes around a text.
+    let text = text.replace("\r\n", "\n");
+    let lines =
+        text.split(['\n', '\r']).map(|line| line.trim_matches(|c: char| c.is_whitespace() || c == '"'));
+    let receipts: Vec<(usize, &str)> = (1..).zip(lines).filter(|(_, line)| !line.is_empty()).collect();
+    ensure!(!receipts.is_empty(), "{} has no receipt", file.display());
+    let mut outcomes = Vec::with_capacity(receipts.len());
+    for group in receipts.chunks(RECEIPTS_AT_ONCE) {
+        let texts: Vec<&str> = group.iter().map(|(_, receipt)| *receipt).collect();
+        let mut body = api
+            .post("/v1/take-over/receipts", None, &json!({ "receipts": texts, "restock": restock }))?
+            .into_body()?;
+        outcomes.extend(body["receipts"].as_array_mut().map(std::mem::take).into_iter().flatten());
+    }
+    let count = |name: &str| outcomes.iter().filter(|outcome| outcome["outcome"] == name).count();
+    let (recovered, known) = (count("recovered"), count("known"));
+    let refused = receipts.len() - recovered - known;
+    if api.json {
+        println!("{}", json!({ "receipts": outcomes }));
+    } else {
+        for ((line, _), outcome) in receipts.iter().zip(&outcomes) {
+            outcome["detail"].as_str().inspect(|detail| eprintln!("line {line}: {detail}"));
+        }
+        println!("{recovered} wins taken back, {known} known already, {refused} refused");
+    }
+    Ok(if refused == 0 { Outcome::Success } else { Outcome::Failure })
+}
+
+fn read_text(file: &Path) -> anyhow::Result<String> {
+    let from: Box<dyn Read> =
+        if file.as_os_str() == "-" { Box::new(std::io::stdin()) } else { Box::new(File::open(file)?) };
+    let mut bytes = Vec::new();
+    from.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)?;
+    ensure!(bytes.len() as u64 <= MAX_FILE_BYTES, "it has more than {} MB: split it", MAX_FILE_BYTES >> 20);
+    Ok(text_file::decode(&bytes))
+}

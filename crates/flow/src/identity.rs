@@ -1,0 +1,231 @@
+//! Proves that a ledger was written from this log, before anything is written to it (docs/decisions/0029).
+
+use std::{ops::ControlFlow, sync::Arc};
+
+use dibs_decide::{Restore, State};
+use dibs_ledger::{Identity, Ledger, LedgerError};
+use dibs_log::{
+    PartitionLog,
+    records::{CHUNK_BYTES, Entry, RecordError, RecordReader},
+};
+use dibs_model::{Offset, Timestamp};
+
+/// Rows that are read at a time from a ledger without an identity.
+const PAGE: u32 = 1_000;
+
+/// Records before a win that can have a later time than its own.
+const EARLIER_RECORDS: u64 = 100_000;
+
+/// What to do with a ledger that may have wins which the log lacks.
+const NEXT_STEP: &str = "Leave the ledger as it is: it may have the only record of some wins. If another server has taken over, \
+                         this one must stay stopped. If this data folder is an older state of the same server, run \
+                         `dibs take-over declare` and start again. See docs/backup.md";
+
+/// Why a ledger does not belong to a log.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Mismatch {
+    /// The ledger names another secret.
+    #[error(
+        "the ledger belongs to another installation: it was written with the secret {ledger}, and this one has {log} \
+         (fingerprints). Nothing was written. Check --ledger and --data: is the data disk mounted? A new installation needs tables \
+         of its own"
+    )]
+    Installation {
+        /// The beginning of the fingerprint in the ledger.
+        ledger: String,
+        /// The same for the log.
+        log: String,
+    },
+    /// The ledger has rows of records that the log does not have. The log would give their offsets and ranks to others.
+    #[error(
+        "the ledger has written partition {partition} up to offset {ledger}, but the log ends at {log}: the log is older than its \
+         ledger. {NEXT_STEP}"
+    )]
+    LogBehind {
+        /// The partition.
+        partition: u32,
+        /// Offset that the ledger has reached.
+        ledger: Offset,
+        /// The log's high watermark.
+        log: Offset,
+        /// See [`Identity::restored_at`].
+        restored_at: Timestamp,
+    },
+    /// The log has another record than the one from which the ledger was written.
+    #[error(
+        "the ledger was written from another log: it has another record at offset {offset} of partition {partition}. Check \
+         --ledger and --data. {NEXT_STEP}"
+    )]
+    Diverged {
+        /// The partition.
+        partition: u32,
+        /// Offset of the record.
+        offset: Offset,
+        /// See [`Identity::restored_at`].
+        restored_at: Timestamp,
+    },
+}
+
+impl Mismatch {
+    /// The restore that explains it: the ledger may have the end of the log that was copied.
+    pub fn restore(&self, state: &State) -> Option<Restore> {
+        match self {
+            Mismatch::Installation { .. } => None,
+            Mismatch::LogBehind { restored_at, .. } | Mismatch::Diverged { restored_at, .. } => {
+                state.restores().find(|restore| restore.at > *restored_at).copied()
+            }
+        }
+    }
+}
+
+/// Why a ledger cannot be compared with a log.
+#[derive(Debug, thiserror::Error)]
+pub enum CompareError {
+    /// The ledger cannot be read.
+    #[error(transparent)]
+    Ledger(#[from] LedgerError),
+    /// The log cannot be read.
+    #[error(transparent)]
+    Log(#[from] RecordError),
+}
+
+/// What a ledger says about one partition of its log.
+pub struct Origin {
+    /// Offset that the ledger has reached.
+    pub next_offset: Offset,
+    /// Those of all partitions. A release before version 2 of the tables leaves them out, or as they are.
+    identities: Vec<Identity>,
+    partition: u32,
+}
+
+impl Origin {
+    /// Reads it. Changes nothing.
+    pub async fn read<L: Ledger>(ledger: &L, partition: u32) -> Result<Origin, LedgerError> {
+        let identities = ledger.identities().await?;
+        Ok(Origin { next_offset: ledger.next_offset(partition).await?.unwrap_or(0), identities, partition })
+    }
+
+    fn identity(&self) -> Option<&Identity> {
+        self.identities.iter().find(|identity| identity.partition == self.partition)
+    }
+
+    /// Whether the ledger names an installation.
+    pub fn is_named(&self) -> bool {
+        !self.identities.is_empty()
+    }
+
+    /// Whether the identity describes the ledger's position.
+    pub(crate) fn is_current(&self) -> bool {
+        self.identity().is_some_and(|identity| identity.next_offset == self.next_offset)
+    }
+
+    /// Compares it with the log of an installation. `None` if the ledger was written from this log.
+    pub async fn compare<L: Ledger>(
+        &self,
+        ledger: &L,
+        log: &Arc<PartitionLog>,
+        installation: &str,
+    ) -> Result<Option<Mismatch>, CompareError> {
+        if let Some(other) = self.identities.iter().find(|other| *other.installation != *installation) {
+            let shorten = |fingerprint: &str| fingerprint.chars().take(12).collect();
+            return Ok(Some(Mismatch::Installation {
+                ledger: shorten(&other.installation),
+                log: shorten(installation),
+            }));
+        }
+        let (partition, restored_at) =
+            (self.partition, self.identity().map_or(Timestamp(0), |own| own.restored_at));
+        if self.next_offset > log.high_watermark() {
+            let (ledger, log) = (self.next_offset, log.high_watermark());
+            return Ok(Some(Mismatch::LogBehind { partition, ledger, log, restored_at }));
+        }
+        let mut differs = None;
+        if let Some(own) = self.identity()
+            && last_record_time(log, own.next_offset)? != own.record_at
+        {
+            differs = Some(own.next_offset.saturating_sub(1));
+        } else if !self.is_current() {
+            differs = self.find_foreign_row(ledger, log).await?;
+        }
+        Ok(differs.map(|offset| Mismatch::Diverged { partition, offset, restored_at }))
+    }
+
+    /// Looks up the records of some campaigns and of a late coupon. Returns the offset of one that is not in the log.
+    async fn find_foreign_row<L: Ledger>(
+        &self,
+        ledger: &L,
+        log: &Arc<PartitionLog>,
+    ) -> Result<Option<Offset>, CompareError> {
+        let (mut coupon, mut from, mut span) = (None, self.next_offset, u64::from(PAGE));
+        while coupon.is_none() && from > 0 {
+            (from, span) = (self.next_offset.saturating_sub(span), span * 2);
+            let page = ledger.coupons_claimed(self.partition, from, PAGE).await?;
+            // Another node may have written more meanwhile.
+            coupon = page.into_iter().rfind(|coupon| coupon.offset < self.next_offset);
+        }
+        let campaigns = ledger.campaigns("", PAGE).await?.into_iter().map(|(row, _)| row);
+        let campaigns =
+            campaigns.filter(|row| row.partition == self.partition && row.created_offset < self.next_offset);
+        let rows = campaigns.map(|row| (row.created_offset, row.id));
+        for (offset, campaign) in rows.chain(coupon.iter().map(|row| (row.offset, row.campaign.clone()))) {
+            if read_record(log, offset, |entry| entry.key == Some(campaign.as_bytes()))? != Some(true) {
+                return Ok(Some(offset));
+            }
+        }
+        match coupon {
+            Some(row) if highest_time(log, row.offset)? != row.timestamp => Ok(Some(row.offset)),
+            _ => Ok(None),
+        }
+    }
+}
+
+/// The time that a win at this offset has: the highest so far. In a Kafka cluster, times can go back by some milliseconds.
+fn highest_time(log: &Arc<PartitionLog>, offset: Offset) -> Result<Timestamp, RecordError> {
+    let (mut reader, mut time) =
+        (RecordReader::of_all_records(log.clone(), offset.saturating_sub(EARLIER_RECORDS)), Timestamp(0));
+    while reader.next_offset() <= offset && !reader.is_at_end() {
+        reader.fill(CHUNK_BYTES)?;
+        reader.pass(|entry| {
+            time = time.max(entry.timestamp);
+            if entry.offset < offset { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        })?;
+    }
+    Ok(time)
+}
+
+/// The identity of a ledger that has everything of this state.
+pub fn identity_of(
+    log: &Arc<PartitionLog>,
+    state: &State,
+    installation: &str,
+) -> Result<Identity, RecordError> {
+    Ok(Identity {
+        partition: log.partition(),
+        installation: installation.into(),
+        next_offset: state.next_offset(),
+        record_at: last_record_time(log, state.next_offset())?,
+        restored_at: state.restores().next_back().map_or(Timestamp(0), |restore| restore.at),
+    })
+}
+
+/// The time of the record before an offset. 0 if there is none.
+fn last_record_time(log: &Arc<PartitionLog>, next: Offset) -> Result<Timestamp, RecordError> {
+    let Some(last) = next.checked_sub(1) else { return Ok(Timestamp(0)) };
+    Ok(read_record(log, last, |entry| entry.timestamp)?.unwrap_or(Timestamp(0)))
+}
+
+/// Reads one record. `None` if the log does not have it.
+pub(crate) fn read_record<T>(
+    log: &Arc<PartitionLog>,
+    offset: Offset,
+    read: impl Fn(&Entry<'_>) -> T,
+) -> Result<Option<T>, RecordError> {
+    let (mut reader, mut found) = (RecordReader::of_all_records(log.clone(), offset), None);
+    // One byte stands for one batch.
+    reader.fill(1)?;
+    reader.pass(|entry| {
+        found = (entry.offset == offset).then(|| read(entry));
+        ControlFlow::Break(())
+    })?;
+    Ok(found)
+}

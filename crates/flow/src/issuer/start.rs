@@ -1,0 +1,174 @@
+//! How an issuer takes a partition over.
+
+use std::{ops::ControlFlow, sync::Arc};
+
+use dibs_coupon::Codes;
+use dibs_decide::State;
+use dibs_ledger::{Lease, Ledger, LedgerBatch, LedgerError, Renumberings, Traces};
+use dibs_log::{
+    PartitionLog,
+    records::{CHUNK_BYTES, Isolation, RecordReader},
+};
+use dibs_model::Offset;
+
+use super::{Backoff, IssueError, Issuer, IssuerStorage, Keeping, empty_batch};
+use crate::{
+    archive::{Archiver, new_archive},
+    dead_letter::DeadLetters,
+    identity::{CompareError, Origin, identity_of},
+    remote::{RemoteLog, end_offset},
+    snapshot::initial_state,
+    throttle::Throttle,
+    topics::{CLAIMS_TOPIC, Place},
+    transit::TransitNote,
+};
+
+impl<L: Ledger> Issuer<L> {
+    /// Takes the partition over from any other issuer of this log, and starts where the ledger stands. `state` saves replaying the
+    /// log up to there; one that is ahead of the ledger is not used.
+    ///
+    /// With `storage`, the issuer writes snapshots and dead letters.
+    pub async fn start(
+        place: Place,
+        log: Arc<PartitionLog>,
+        ledger: Arc<L>,
+        codes: Arc<Codes>,
+        throttle: Arc<Throttle>,
+        state: Option<State>,
+        storage: Option<IssuerStorage>,
+    ) -> Result<Self, IssueError> {
+        let cluster = storage.as_ref().and_then(|storage| storage.cluster.as_deref());
+        let (lease, origin) = acquire(&*ledger, &log, cluster, &codes.installation()).await?;
+        let keeping = match storage {
+            Some(storage) => Some(Keeping::open(storage, &place, &log, lease.next_offset).await?),
+            None => None,
+        };
+        let in_transit = keeping.as_ref().map_or(Ok(None), |k| k.note.read()).map_err(IssueError::Note)?;
+        let first = in_transit.as_ref().map_or(Offset::MAX, |records| records.start).min(lease.next_offset);
+        let state = state.filter(|s| s.next_offset() <= first).unwrap_or_else(initial_state);
+        let reader = RecordReader::new(log.clone(), state.next_offset(), Isolation::All);
+        let (traces, renumberings) = (Traces::new(), Renumberings::new());
+        let mut issuer = Issuer {
+            place,
+            log,
+            reader,
+            ledger,
+            codes,
+            throttle,
+            state,
+            lease,
+            keeping,
+            traces,
+            renumberings,
+        };
+        if let Some(records) = in_transit {
+            issuer.recover_events(records).await?;
+        }
+        if !origin.is_current() {
+            issuer.skip_written()?;
+            let identity = Some(identity_of(&issuer.log, &issuer.state, &issuer.codes.installation())?);
+            issuer.commit(&mut LedgerBatch { identity, ..empty_batch(lease) }, None).await?;
+        }
+        Ok(issuer)
+    }
+
+    /// Decides up to the offset that the ledger has reached.
+    pub(super) fn skip_written(&mut self) -> Result<(), IssueError> {
+        let Issuer { place, reader, state, lease, .. } = self;
+        let mut events = Vec::new();
+        while reader.next_offset() < lease.next_offset {
+            reader.fill(CHUNK_BYTES)?;
+            reader.pass(|entry| {
+                place.apply(state, entry, &mut events);
+                events.clear();
+                let is_last = entry.offset + 1 >= lease.next_offset;
+                if is_last { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            })?;
+        }
+        Ok(())
+    }
+}
+
+/// Acquires the partition of a ledger that was written from this log. Retries while the ledger is not available.
+async fn acquire<L: Ledger>(
+    ledger: &L,
+    log: &Arc<PartitionLog>,
+    cluster: Option<&dyn RemoteLog>,
+    installation: &str,
+) -> Result<(Lease, Origin), IssueError> {
+    let partition = log.partition();
+    let check = async || {
+        let origin = Origin::read(ledger, partition).await.map_err(IssueError::Ledger)?;
+        if let Some(cluster) = cluster {
+            wait_for_copy(log, cluster, origin.next_offset).await;
+        }
+        match origin.compare(ledger, log, installation).await {
+            Ok(None) => Ok(origin),
+            Ok(Some(mismatch)) => Err(IssueError::Mismatch(mismatch)),
+            Err(CompareError::Ledger(error)) => Err(IssueError::Ledger(error)),
+            Err(CompareError::Log(error)) => Err(error.into()),
+        }
+    };
+    let attempt = async || {
+        // A foreign ledger must keep its own issuer.
+        check().await?;
+        let lease = ledger.acquire(partition).await.map_err(IssueError::Ledger)?;
+        // That issuer could write until now.
+        Ok((lease, check().await?))
+    };
+    let mut backoff = Backoff::new();
+    loop {
+        match attempt().await {
+            Err(IssueError::Ledger(error)) if !matches!(error, LedgerError::Closed) => {
+                tracing::warn!(partition, %error, "the ledger is not available, trying again");
+                backoff.wait().await;
+            }
+            outcome => return outcome,
+        }
+    }
+}
+
+/// Waits until the copy of the log has everything below `next`. The last issuer may have been on a node whose copy is
+/// ahead. Returns at once if the cluster does not have it either.
+async fn wait_for_copy(log: &PartitionLog, cluster: &dyn RemoteLog, next: Offset) {
+    if next <= log.high_watermark() {
+        return;
+    }
+    let end = end_offset(cluster, CLAIMS_TOPIC, log.partition()).await;
+    if next <= end {
+        log.committed(next - 1).await;
+    }
+}
+
+impl Keeping {
+    /// Opens the dead-letter topic, and retries while the disk is full.
+    async fn open(
+        storage: IssuerStorage,
+        place: &Place,
+        log: &PartitionLog,
+        from: Offset,
+    ) -> Result<Keeping, IssueError> {
+        let IssuerStorage { store, cluster, import, clock, publish } = storage;
+        let (Place { number, partitions }, mut backoff) = (*place, Backoff::new());
+        let dead = loop {
+            match DeadLetters::open(
+                &store,
+                cluster.clone(),
+                log.topic(),
+                number,
+                partitions,
+                from,
+                clock.clone(),
+            ) {
+                Ok(dead) => break dead,
+                Err(error) if error.transient => {
+                    tracing::warn!(partition = number, %error, "trying again");
+                    backoff.wait().await;
+                }
+                Err(error) => return Err(IssueError::DeadLetter(error.to_string())),
+            }
+        };
+        let (note, archiver) = (TransitNote::new(store.clone(), number), Archiver::new(new_archive(&store)));
+        Ok(Keeping { archiver, store, import, since: 0, dead, publish, note, outbox_is_empty: false })
+    }
+}

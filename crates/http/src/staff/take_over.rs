@@ -1,0 +1,93 @@
+//! What a log may lack after a restore, and the receipts that prove lost wins.
+
+use std::sync::Arc;
+
+use axum::{Json, extract::State};
+use dibs_takeover::{CheckedReceipt, ReceiptOutcome, Unsettled, take_back_receipts, unsettled};
+use hyper::StatusCode;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::{
+    App,
+    caller::access::Caller,
+    view,
+    wire::{
+        extract::{Body, parse},
+        problem::Problem,
+    },
+};
+
+/// `GET /v1/take-over`
+pub(crate) async fn show(State(app): State<Arc<App>>) -> Json<Value> {
+    let shown = |Unsettled { id, waits, may_be_missing, withheld }| json!({ "id": id.as_str(), "waits": waits, "may_be_missing": may_be_missing, "withheld": withheld });
+    let mut body = json!({ "campaigns": unsettled(&app.flow).into_iter().map(shown).collect::<Vec<_>>() });
+    let latest = app.flow.partitions().iter().map(|p| Some((p, *p.state().restores().next_back()?)));
+    let latest: Vec<_> = latest.flatten().collect();
+    if let Some((_, restore)) = latest.iter().min_by_key(|(_, restore)| restore.since) {
+        body["restored_at"] = view::time(restore.at).into();
+        body["complete_until"] = view::time(restore.since).into();
+        let is_compared =
+            latest.iter().all(|(partition, restore)| partition.issuance.next_offset() >= restore.offset);
+        body["ledger_compared"] = is_compared.into();
+    }
+    Json(body)
+}
+
+/// The refusal of a `resume` that does not say how many wins are missing.
+pub(super) fn wins_may_be_missing(id: &str, units: u64) -> Problem {
+    Problem::new(StatusCode::CONFLICT, "wins_may_be_missing", "The campaign may lack wins since a restore")
+        .detail(format!(
+            "up to {units} more users may have been told that they won. Say how many coupons stay unsold for them: \
+             `dibs campaign resume {id} --missing-wins N`, or missing_wins in the body"
+        ))
+        .with("may_be_missing", units)
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Receipts {
+    receipts: Vec<String>,
+    #[serde(default)]
+    restock: bool,
+}
+
+/// `POST /v1/take-over/receipts`
+pub(crate) async fn receipts(
+    caller: Caller,
+    State(app): State<Arc<App>>,
+    Body(body): Body,
+) -> Result<Json<Value>, Problem> {
+    let request: Receipts = parse(&body)?;
+    let outcomes = take_back_receipts(&app.flow, &request.receipts, request.restock, &caller.key).await?;
+    Ok(Json(json!({ "receipts": outcomes.into_iter().map(shown_outcome).collect::<Vec<_>>() })))
+}
+
+fn shown_outcome((outcome, win): CheckedReceipt) -> Value {
+    let (name, detail) = match outcome {
+        ReceiptOutcome::Recovered => ("recovered", None),
+        ReceiptOutcome::Known => ("known", None),
+        ReceiptOutcome::Invalid(error) => ("invalid", Some(error.to_string())),
+        ReceiptOutcome::UnknownCampaign => (
+            "unknown_campaign",
+            Some("the campaign is newer than the copy: give the user a coupon of another one".into()),
+        ),
+        ReceiptOutcome::NotLost => (
+            "not_lost",
+            Some(
+                "the win is real, but no restore has kept its rank free: give the user another coupon".into(),
+            ),
+        ),
+        ReceiptOutcome::SoldOut => (
+            "sold_out",
+            Some("all coupons are taken: send it again with restock, and the stock grows by one".into()),
+        ),
+    };
+    let mut shown =
+        win.map_or(json!({}), |win| json!({ "campaign": win.campaign, "user": win.user, "rank": win.rank }));
+    shown["outcome"] = name.into();
+    if let Some(detail) = detail {
+        shown["detail"] = detail.into();
+    }
+    shown
+}

@@ -1,0 +1,53 @@
+//! Takes a ledger back to an earlier offset, after its log was restored from a copy (docs/decisions/0029).
+
+use dibs_model::{Offset, Partition};
+
+use crate::{
+    outbox::{EventKind, Renumbering, event_id, id_range},
+    rows::Coupon,
+    sums::Sums,
+};
+
+/// Offsets in one statement.
+const OFFSETS_PER_DELETE: usize = 1_000;
+
+/// The rows that a batch deletes before it writes its changes. Such a batch may end before its start.
+///
+/// It also deletes the campaigns and the events of records from the end of the batch on.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Rewind {
+    /// Coupons to delete, as the ledger has them. They must include all that were claimed from the end of the batch on.
+    pub coupons: Vec<Coupon>,
+    /// The [era](Renumbering::era) of the last record that stays.
+    pub era: u32,
+}
+
+impl Rewind {
+    /// The statements that delete the rows, for every database. `table` gives the name of a table.
+    pub(crate) fn statements(
+        &self,
+        partition: Partition,
+        to: Offset,
+        table: impl Fn(&str) -> String,
+    ) -> Vec<String> {
+        let of_partition = |name| format!("DELETE FROM {} WHERE log_partition = {partition}", table(name));
+        let first = Renumbering { era: self.era, issued: None }.offset(to, EventKind::Created);
+        let (first, (_, end)) = (event_id(partition, first, EventKind::Created, 0), id_range(partition));
+        let mut statements = vec![
+            format!("{} AND log_offset >= {to}", of_partition("coupons")),
+            format!("{} AND created_offset >= {to}", of_partition("campaigns")),
+            format!("DELETE FROM {} WHERE id >= '{first}' AND id < '{end}'", table("outbox")),
+        ];
+        let earlier = self.coupons.iter().map(|coupon| coupon.offset).filter(|offset| *offset < to);
+        let earlier: Vec<String> = earlier.map(|offset| offset.to_string()).collect();
+        let delete = |offsets: &[String]| {
+            format!("{} AND log_offset IN ({})", of_partition("coupons"), offsets.join(", "))
+        };
+        statements.extend(earlier.chunks(OFFSETS_PER_DELETE).map(delete));
+        statements
+    }
+
+    pub(crate) fn subtract_from(&self, sums: &mut Sums) {
+        self.coupons.iter().for_each(|coupon| sums.remove_coupon(coupon));
+    }
+}

@@ -1,0 +1,52 @@
+//! The fields of the commands that follow a restore (docs/decisions/0029).
+
+use alloc::boxed::Box;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Offset, Rank, Timestamp};
+
+/// The ranks of a campaign that the lost end of a log can have used.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LostRanks {
+    /// The highest of them. New wins get higher ranks.
+    pub to: Rank,
+    /// Whether the campaign waits for `settle`.
+    #[serde(default)]
+    pub wait: bool,
+}
+
+/// A win of the lost end of a log, as a ledger or a receipt proves it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LostWin {
+    /// The winner.
+    pub user: Box<str>,
+    /// Rank of the win.
+    pub rank: Rank,
+    /// Offset of the claim in the log that was lost.
+    pub offset: Offset,
+    /// Time of the claim, in ms since the Unix epoch.
+    pub claimed_at: i64,
+    /// Whether the win is known to have a coupon. Otherwise it is a reservation, if the campaign has them.
+    #[serde(default)]
+    pub confirmed: bool,
+    /// Whether the stock grows if all units are taken. Otherwise the win is refused.
+    #[serde(default)]
+    pub may_restock: bool,
+    /// Place of its imported code in the list, if that is known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub code_number: Option<u32>,
+    /// Who redeemed the coupon.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub by: Option<Box<str>>,
+    /// When it was redeemed, in ms since the Unix epoch. Counts only together with `by`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub redeemed_at: Option<i64>,
+}
+
+impl LostWin {
+    /// Who redeemed the coupon, and when.
+    pub fn redemption(&self) -> Option<(&str, Timestamp)> {
+        Some((self.by.as_deref()?, Timestamp(self.redeemed_at?)))
+    }
+}

@@ -1,0 +1,160 @@
+//! Takes back what a ledger knows of the lost end of the log.
+//!
+//! First the log gets the wins, redemptions and cancellations. Only then one transaction takes the ledger back to the offset of the
+//! restore. The issuer continues there, and writes the recovered coupons again.
+
+mod campaign;
+
+use std::{ops::ControlFlow, sync::Arc};
+
+use dibs_decide::{Restore, State};
+use dibs_flow::{
+    BoxFuture, Flow, Partition,
+    identity::{Origin, identity_of},
+    initial_state,
+};
+use dibs_ledger::{Lease, Ledger, LedgerBatch, LedgerError, Rewind};
+use dibs_log::records::{CHUNK_BYTES, RecordError, RecordReader};
+use dibs_model::{CodeSource, Offset, alias::is_alias};
+
+use crate::{TakeOverError, difference::Difference};
+
+/// Gives the log what only the ledger knows, and makes the ledger follow the log again. Returns the number of coupons that
+/// differed. Does nothing if the ledger was written from this log.
+pub fn take_back_ledger<'a, L: Ledger>(
+    flow: &'a Flow,
+    ledger: &'a L,
+) -> BoxFuture<'a, Result<usize, TakeOverError>> {
+    Box::pin(async move {
+        flow.replayed().await;
+        let mut coupons = 0;
+        for partition in flow.partitions().iter().filter(|partition| partition.state().era() > 0) {
+            let origin = Origin::read(ledger, partition.number).await?;
+            let Some(mismatch) =
+                origin.compare(ledger, partition.log(), &flow.codes().installation()).await?
+            else {
+                continue;
+            };
+            let restore = mismatch.restore(&partition.state()).ok_or(mismatch)?;
+            let reading = partition.clone();
+            let copy = tokio::task::spawn_blocking(move || decide_before(&reading, restore.offset));
+            let copy = copy.await.expect("deciding does not panic")?;
+            coupons += LostEnd { flow, partition, restore, copy: &copy }.take_back(ledger, origin).await?;
+        }
+        Ok(coupons)
+    })
+}
+
+/// The state of a partition before an offset.
+fn decide_before(partition: &Partition, end: Offset) -> Result<State, RecordError> {
+    let (mut state, mut events) = (initial_state(), Vec::new());
+    let mut reader = RecordReader::of_all_records(partition.log().clone(), 0);
+    while reader.next_offset() < end {
+        reader.fill(CHUNK_BYTES)?;
+        reader.pass(|entry| {
+            partition.place().apply(&mut state, entry, &mut events);
+            events.clear();
+            if entry.offset + 1 < end { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        })?;
+    }
+    Ok(state)
+}
+
+/// The records of one partition that a restore has lost.
+struct LostEnd<'a> {
+    flow: &'a Flow,
+    partition: &'a Arc<Partition>,
+    restore: Restore,
+    /// The state before the restore.
+    copy: &'a State,
+}
+
+impl LostEnd<'_> {
+    async fn take_back<L: Ledger>(&self, ledger: &L, origin: Origin) -> Result<usize, TakeOverError> {
+        let (number, mut reached) = (self.partition.number, origin.next_offset);
+        let (difference, lease) = loop {
+            // Checked first, because a foreign ledger must keep its own issuer.
+            let difference = Difference::read(ledger, number, self.copy, self.flow.codes()).await?;
+            self.check(&difference, origin.is_named())?;
+            let lease = ledger.acquire(number).await?;
+            if std::mem::replace(&mut reached, lease.next_offset) == lease.next_offset {
+                break (difference, lease);
+            }
+        };
+        for rows in difference.lost.values() {
+            self.take_back_campaign(rows).await?;
+        }
+        self.rewind(ledger, lease, difference).await
+    }
+
+    /// Refuses rows that are no continuation of the copy.
+    fn check(&self, difference: &Difference, is_named: bool) -> Result<(), TakeOverError> {
+        let (mut proofs, mut erased) = (difference.common, 0);
+        for row in difference.lost.values().flat_map(|rows| &rows.coupons) {
+            let state = self.partition.state();
+            let Some(campaign) = state.campaign(&row.campaign) else { continue };
+            let conflict = |what| {
+                TakeOverError::Conflict(format!(
+                    "the ledger has rank {} of {}, but {what}",
+                    row.rank, row.campaign
+                ))
+            };
+            if let Some(win) = campaign.win_by_rank(row.rank) {
+                if win.timestamp != row.timestamp {
+                    return Err(conflict("the log has given this rank to another claim"));
+                }
+                erased += u64::from(is_alias(&row.user) && !is_alias(win.user));
+            }
+            if campaign.spec().codes != CodeSource::Imported {
+                if self.flow.codes().code(campaign, row.rank).as_deref() != row.code.as_deref() {
+                    return Err(conflict("the campaign of the log has another code for it"));
+                }
+                proofs += 1;
+            }
+        }
+        if !is_named && proofs == 0 {
+            return Err(TakeOverError::Conflict(
+                "no coupon shows that the ledger was written from this installation".into(),
+            ));
+        }
+        if erased > 0 {
+            tracing::warn!(
+                coupons = erased,
+                "user ids were erased after this copy was made: run `dibs erase` again"
+            );
+        }
+        Ok(())
+    }
+
+    /// Makes the ledger what it was at the end of the copy. Returns the number of deleted coupons.
+    async fn rewind<L: Ledger>(
+        &self,
+        ledger: &L,
+        lease: Lease,
+        difference: Difference,
+    ) -> Result<usize, TakeOverError> {
+        let coupons: Vec<_> = difference.lost.into_values().flat_map(|rows| rows.coupons).collect();
+        let count = coupons.len();
+        let mut batch = LedgerBatch {
+            partition: lease.partition,
+            epoch: lease.epoch,
+            from: lease.next_offset,
+            to: self.restore.offset,
+            changes: difference.repairs,
+            identity: Some(identity_of(self.partition.log(), self.copy, &self.flow.codes().installation())?),
+            rewind: Some(Rewind { coupons, era: self.copy.era() }),
+            ..LedgerBatch::default()
+        };
+        loop {
+            match ledger.commit(&batch).await {
+                // The issuer has left out the same row.
+                Err(LedgerError::Permanent { offset, .. })
+                    if batch.changes.iter().any(|(at, _)| *at == offset) =>
+                {
+                    batch.changes.retain(|(at, _)| *at != offset);
+                }
+                outcome => return Ok(outcome.map(|()| count)?),
+            }
+        }
+    }
+}

@@ -1,0 +1,187 @@
+//! The commands that give one campaign what its rows in the ledger say.
+
+use dibs_decide::{Campaign, Status, Win};
+use dibs_ledger::{CampaignState, Coupon, CouponStatus};
+use dibs_model::{CampaignId, CampaignSpec, CodeSource, Command, LostRanks, LostWin, Rank, Verdict};
+
+use super::LostEnd;
+use crate::{
+    TakeOverError,
+    commands::{ACTOR, send_all},
+    difference::LostRows,
+    restore::last_lost_rank,
+};
+
+impl LostEnd<'_> {
+    pub(super) async fn take_back_campaign(&self, rows: &LostRows) -> Result<(), TakeOverError> {
+        let id =
+            CampaignId::new(&rows.campaign.id).map_err(|error| TakeOverError::Conflict(error.to_string()))?;
+        let known_codes =
+            self.partition.state().campaign(id.as_str()).map(|campaign| campaign.spec().codes.clone());
+        if known_codes.is_none() {
+            self.create(&id, &rows.campaign).await?;
+        }
+        if !matches!(known_codes, Some(CodeSource::Pattern(_))) {
+            let codes = rows.coupons.iter().filter_map(|row| row.code.as_deref());
+            self.flow.import_codes(&id, codes)?;
+            self.flow.announce_codes(&id, ACTOR).await?;
+        }
+        let commands = {
+            let state = self.partition.state();
+            let campaign = state.campaign(id.as_str()).expect("it exists now");
+            let mut commands = self.prepare(campaign, rows);
+            commands.extend(self.recover_coupons(
+                campaign,
+                &rows.coupons,
+                campaign.stock().max(rows.campaign.stock),
+            ));
+            commands.extend(self.set_phase(&rows.campaign, known_codes.is_none()));
+            commands.into_iter().map(|command| (id.as_str(), command)).collect::<Vec<_>>()
+        };
+        let verdicts = send_all(self.partition, &commands, ACTOR).await?;
+        for ((_, command), verdict) in commands.iter().zip(verdicts) {
+            if let Command::Recover(win) = command
+                && verdict != Verdict::Done
+            {
+                return Err(TakeOverError::Conflict(format!(
+                    "the log refuses rank {} of {id}: {}",
+                    win.rank,
+                    verdict.name()
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Creates a campaign that was lost as a whole. The ledger does not have its pattern, so its codes count as imported.
+    async fn create(&self, id: &CampaignId, row: &dibs_ledger::Campaign) -> Result<(), TakeOverError> {
+        let (opens_at, closes_at) = (row.opens_at, row.closes_at);
+        let spec = CampaignSpec {
+            opens_at,
+            closes_at,
+            codes: CodeSource::Imported,
+            ..CampaignSpec::new(&row.title, row.stock)
+        };
+        match self.partition.command(id.as_str(), &Command::Create(Box::new(spec)), ACTOR).await?.verdict {
+            Verdict::Created => {
+                tracing::warn!(%id, "the campaign is newer than the copy. It gets its coupons from the ledger, and is closed");
+                Ok(())
+            }
+            other => {
+                Err(TakeOverError::Conflict(format!("the log refuses the campaign {id}: {}", other.name())))
+            }
+        }
+    }
+
+    /// The request key of commands that must count once.
+    fn key(&self) -> String {
+        format!("restore-{}", self.restore.offset)
+    }
+
+    /// Makes the campaign wait, and gives it the stock of the ledger.
+    fn prepare(&self, campaign: &Campaign, rows: &LostRows) -> Vec<Command<'static>> {
+        let mut commands = Vec::new();
+        let copied = self.copy.campaign(&rows.campaign.id);
+        let added = copied.map_or(0, |copied| rows.campaign.stock.saturating_sub(copied.stock()));
+        let has_new_wins =
+            rows.coupons.iter().any(|row| campaign.win_by_rank(row.rank).is_none_or(|win| !win.issued));
+        let has_cancelled = rows.coupons.iter().any(|row| row.status == CouponStatus::Cancelled);
+        let is_open = campaign.spec().opens_at <= self.restore.at;
+        if has_new_wins || has_cancelled || added > 0 && is_open {
+            let to = match rows
+                .coupons
+                .last()
+                .map(|row| row.rank)
+                .filter(|rank| *rank > campaign.last_used_rank())
+            {
+                Some(highest) => last_lost_rank(campaign, highest, self.restore.since, self.restore.at),
+                None => campaign.last_used_rank(),
+            };
+            commands.push(Command::SetAside(LostRanks { to, wait: true }));
+        }
+        commands.extend((added > 0).then(|| Command::Restock { units: added, key: self.key().into() }));
+        let row = &rows.campaign;
+        let was_changed = |copied: &Campaign| {
+            let spec = copied.spec();
+            (&spec.title, spec.opens_at, spec.closes_at) != (&row.title, row.opens_at, row.closes_at)
+                || row.stock < copied.stock()
+        };
+        if copied.is_some_and(was_changed) {
+            tracing::warn!(id = %row.id, "the campaign was changed after the copy was made: repeat `dibs campaign change`");
+        }
+        commands
+    }
+
+    /// Whatever gives a unit back comes before the wins that need one.
+    fn recover_coupons(&self, campaign: &Campaign, rows: &[Coupon], stock: u64) -> Vec<Command<'static>> {
+        let (known, mut new): (Vec<_>, Vec<_>) =
+            rows.iter().partition(|row| campaign.win_by_rank(row.rank).is_some());
+        let is_cancelled = |row: &Coupon| row.status == CouponStatus::Cancelled;
+        new.sort_by_key(|row| !is_cancelled(row));
+        let mut commands: Vec<_> = known.iter().flat_map(|row| self.recover_coupon(campaign, row)).collect();
+        let is_live = |row: &Coupon| campaign.win_by_rank(row.rank).is_some_and(|win| win.status.is_live());
+        let freed = known.iter().filter(|row| is_cancelled(row) && is_live(row)).count() as u64;
+        // A cancelled win needs a unit for a moment.
+        let needed = new.iter().filter(|row| !is_cancelled(row)).count().max(new.len().min(1)) as u64;
+        // Reservations have no rows. If units are lacking, some of them have ended in the lost end.
+        let surplus = (campaign.live() + needed).saturating_sub(stock + freed);
+        let is_ended = |win: &Win<'_>| {
+            win.status == Status::Reserved
+                && win.offset < self.restore.offset
+                && known.binary_search_by_key(&win.rank, |row| row.rank).is_err()
+        };
+        let ended = campaign.wins_after(0).filter(is_ended).take(surplus as usize);
+        commands.extend(ended.map(|win| cancel(win.user, win.rank)));
+        commands.extend(new.iter().flat_map(|row| self.recover_coupon(campaign, row)));
+        commands
+    }
+
+    fn recover_coupon(&self, campaign: &Campaign, row: &Coupon) -> Vec<Command<'static>> {
+        let (rank, win) = (row.rank, campaign.win_by_rank(row.rank));
+        // An erasure may have renamed the winner in only one of both.
+        let user = win.map_or(&*row.user, |win| win.user);
+        let mut commands = Vec::new();
+        let copied =
+            self.copy.campaign(&row.campaign).and_then(|copied| copied.redemption(rank)).map(|used| used.at);
+        let is_used_anew = copied != row.redeemed_at;
+        if is_used_anew && copied.is_some() && campaign.redemption(rank).map(|used| used.at) == copied {
+            commands.push(Command::Unredeem { rank, key: self.key().into() });
+        }
+        if is_used_anew && row.redeemed_at.is_some() || win.is_none_or(|win| !win.issued) {
+            let code = row.code.as_deref().filter(|_| campaign.spec().codes == CodeSource::Imported);
+            commands.push(Command::Recover(Box::new(LostWin {
+                user: user.into(),
+                rank,
+                offset: row.offset,
+                claimed_at: row.timestamp.0,
+                confirmed: true,
+                // Its row is a fact, even if a person has let the unit be sold again.
+                may_restock: true,
+                code_number: code
+                    .and_then(|code| self.flow.codes().numbers(campaign.id(), Some(&[code])).pop()),
+                by: row.redeemed_by.clone(),
+                redeemed_at: row.redeemed_at.map(|at| at.0),
+            })));
+        }
+        if row.status == CouponStatus::Cancelled && win.is_none_or(|win| win.status != Status::Cancelled) {
+            commands.push(cancel(user, rank));
+        }
+        commands
+    }
+
+    /// A campaign that was lost as a whole is closed, because its rules are unknown.
+    fn set_phase(&self, row: &dibs_ledger::Campaign, was_lost: bool) -> Option<Command<'static>> {
+        let key = self.key().into();
+        match row.state {
+            _ if was_lost => Some(Command::Close { key }),
+            // Otherwise its closing time has come, and the waitlist stays.
+            CampaignState::Closed if self.restore.at < row.closes_at => Some(Command::Close { key }),
+            CampaignState::Paused => Some(Command::Pause { key }),
+            CampaignState::Closed | CampaignState::Active => None,
+        }
+    }
+}
+
+fn cancel(user: &str, rank: Rank) -> Command<'static> {
+    Command::Cancel { user: user.to_owned().into(), rank: Some(rank), key: "".into() }
+}

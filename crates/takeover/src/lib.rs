@@ -1,0 +1,61 @@
+//! Continues a log that was restored from a copy, and may lack its end (docs/decisions/0029).
+//!
+//! 1. [`record_restore`] tells the log. Campaigns skip the ranks and codes that the lost end can have used, and wait.
+//! 2. [`take_back_ledger`] and [`take_back_receipts`] add the lost wins that can be proved.
+//! 3. A person, or [`settle_all`], says how many wins are still missing. The campaigns then continue.
+//!
+//! Each step is a series of commands to the log, and can be repeated after a crash.
+
+mod commands;
+mod difference;
+mod ledger;
+mod receipts;
+mod restore;
+
+use dibs_flow::{
+    CommandError, ImportError,
+    identity::{CompareError, Mismatch},
+};
+use dibs_ledger::LedgerError;
+use dibs_log::records::RecordError;
+
+pub use self::{
+    ledger::take_back_ledger,
+    receipts::{CheckedReceipt, ReceiptOutcome, take_back_receipts},
+    restore::{Unsettled, record_restore, settle_all, unsettled},
+};
+
+/// Why a step of a take-over has not finished.
+#[derive(Debug, thiserror::Error)]
+pub enum TakeOverError {
+    /// The ledger is not available. Try again.
+    #[error("the ledger is not available: {0}")]
+    Ledger(#[from] LedgerError),
+    /// The log has not taken a command. Try again.
+    #[error(transparent)]
+    Command(#[from] CommandError),
+    /// The log has not taken the codes of the ledger.
+    #[error("the codes of the ledger cannot be imported: {0}")]
+    Import(#[from] ImportError),
+    /// The log cannot be read.
+    #[error(transparent)]
+    Log(#[from] RecordError),
+    /// No restore explains why the ledger differs from the log.
+    #[error(transparent)]
+    Mismatch(#[from] Mismatch),
+    /// The ledger has something that the log cannot take. A person must decide.
+    #[error(
+        "{0}. The ledger stays as it is. If --ledger is right, keep its tables as the record of these wins, and give the server \
+         new ones. See docs/backup.md"
+    )]
+    Conflict(String),
+}
+
+impl From<CompareError> for TakeOverError {
+    fn from(error: CompareError) -> TakeOverError {
+        match error {
+            CompareError::Ledger(error) => error.into(),
+            CompareError::Log(error) => error.into(),
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! The beginning and the end of a take-over: campaigns wait, and continue.
+
+use dibs_decide::{Campaign, Listing, State};
+use dibs_flow::{CommandError, Flow};
+use dibs_model::{CampaignId, CodeSource, Command, LostRanks, Rank, Timestamp};
+
+use crate::commands::{ACTOR, send_all};
+
+/// Ranks that are set aside for restocks and cancellations in the lost end, however young the copy is.
+const SPARE_RANKS: u64 = 100_000;
+/// One more rank is set aside for each millisecond of the copy's age, up to this many. So a second restore of the same copy also
+/// skips the ranks of the first one.
+const RANKS_FOR_AGE: i64 = 100_000_000;
+
+/// A campaign that may lack wins.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unsettled {
+    /// The campaign.
+    pub id: CampaignId,
+    /// Whether it gives out nothing until somebody says how many wins are missing.
+    pub waits: bool,
+    /// Most wins that can be missing, unless the lost end had a restock.
+    pub may_be_missing: u64,
+    /// Units that are kept for missing wins.
+    pub withheld: u64,
+}
+
+/// Records in the log that it was restored from a copy that was complete up to `since`. Without that time, its last record counts.
+///
+/// Nothing else may send commands meanwhile, not even the deciders ([`FlowConfig::is_restored`](dibs_flow::FlowConfig)).
+pub async fn record_restore(flow: &Flow, since: Option<Timestamp>) -> Result<(), CommandError> {
+    flow.replayed().await;
+    for partition in flow.partitions() {
+        let (commands, imported) = {
+            let state = partition.state();
+            let (since, now) = (since.unwrap_or(state.now()), flow.clock().now().max(state.now()));
+            let affected =
+                || state.campaigns().iter().filter(|c| may_have_lost_wins(c, since, now)).map(Listing::load);
+            let set_aside = |campaign: &Campaign| {
+                let is_won = now < campaign.spec().closes_at || campaign.reserved() > 0;
+                let wait = is_won && campaign.uncertain_units() > 0 || campaign.awaits_draw();
+                let to = last_lost_rank(campaign, campaign.last_used_rank(), since, now);
+                (campaign.id().to_string(), Command::SetAside(LostRanks { to, wait }))
+            };
+            let restore = (String::new(), Command::Restore { since });
+            let imported =
+                affected().filter(|c| c.spec().codes == CodeSource::Imported).map(|c| c.id().clone());
+            (
+                [restore].into_iter().chain(affected().map(set_aside)).collect::<Vec<_>>(),
+                imported.collect::<Vec<_>>(),
+            )
+        };
+        // The copy can have codes that its log has not reported yet.
+        for id in &imported {
+            flow.announce_codes(id, ACTOR).await?;
+        }
+        send_all(partition, &commands, ACTOR).await?;
+    }
+    Ok(())
+}
+
+/// Whether the campaign could give out a unit between these times.
+fn may_have_lost_wins(campaign: &Listing, since: Timestamp, now: Timestamp) -> bool {
+    let summary = campaign.summary();
+    // The waitlist and reservations outlast the closing time.
+    let has_open_claims =
+        || campaign.is_in_memory() && campaign.load().waiting() + campaign.load().reserved() > 0;
+    !summary.is_closed && campaign.spec().opens_at <= now && (since < summary.closes_at || has_open_claims())
+}
+
+/// Highest rank that the lost end of the log can have used, if it has used `known`.
+pub(crate) fn last_lost_rank(campaign: &Campaign, known: Rank, since: Timestamp, now: Timestamp) -> Rank {
+    let for_age = now.0.saturating_sub(since.0).clamp(0, RANKS_FOR_AGE).cast_unsigned();
+    // A short code pattern needs ranks for new wins too.
+    let ranks =
+        (campaign.stock() + SPARE_RANKS + for_age).min((campaign.unused_ranks() / 2).max(campaign.stock()));
+    Rank::try_from(u64::from(known) + ranks).unwrap_or(Rank::MAX)
+}
+
+/// The campaigns that wait after a restore, or keep units for missing wins.
+pub fn unsettled(flow: &Flow) -> Vec<Unsettled> {
+    let now = flow.clock().now();
+    let of_state = |state: &State| -> Vec<Unsettled> {
+        let current = state.current_after("", now).take_while(|_| state.era() > 0);
+        let campaigns =
+            current.filter(|c| c.summary().misses_wins && !c.summary().is_closed).map(Listing::load);
+        let describe = |campaign: &Campaign| Unsettled {
+            id: campaign.id().clone(),
+            waits: campaign.awaits_settlement(),
+            may_be_missing: campaign.uncertain_units(),
+            withheld: campaign.withheld(),
+        };
+        campaigns.map(describe).collect()
+    };
+    let mut all: Vec<_> =
+        flow.partitions().iter().flat_map(|partition| of_state(&partition.state())).collect();
+    all.sort_by(|a, b| a.id.cmp(&b.id));
+    all
+}
+
+/// Lets every campaign that waits continue. Each keeps this many units for missing wins.
+pub async fn settle_all(flow: &Flow, units: u64) -> Result<(), CommandError> {
+    flow.replayed().await;
+    for Unsettled { id, .. } in unsettled(flow).into_iter().filter(|campaign| campaign.waits) {
+        flow.partition(id.as_str()).command(id.as_str(), &Command::Settle { units }, ACTOR).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,281 @@
+//! Random histories in which a server dies, and another one continues from an older copy of its log. `SEED=17` repeats one.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use dibs_audit::{audit, check_receipts};
+use dibs_decide::Status;
+use dibs_flow::{
+    CLAIMS_TOPIC, CODES_TOPIC, ClaimOutcome, Clock, Flow, FlowConfig, SETTINGS_TOPIC, identity::Mismatch,
+    rows::current_row,
+};
+use dibs_keys::Secret;
+use dibs_ledger::{Coupon, Ledger, SqliteLedger};
+use dibs_log::{MemoryStorage, Store, StoreConfig};
+use dibs_model::{CampaignId, CampaignSpec, CodeSource, Command, Rank, Timestamp, Verdict};
+use dibs_takeover::{
+    ReceiptOutcome, record_restore, settle_all, take_back_ledger, take_back_receipts, unsettled,
+};
+use fastrand::Rng;
+
+const CAMPAIGNS: [&str; 3] = ["a", "b", "c"];
+
+fn new_store() -> Arc<Store> {
+    Arc::new(Store::open(Arc::new(MemoryStorage::new(1)), StoreConfig::default()).unwrap())
+}
+
+fn new_ledger() -> Arc<SqliteLedger> {
+    Arc::new(SqliteLedger::open_in_memory().unwrap())
+}
+
+/// The topics of Dibs as they are now.
+fn copy_of(flow: &Flow) -> Arc<Store> {
+    let copy = new_store();
+    for topic in [CLAIMS_TOPIC, CODES_TOPIC, SETTINGS_TOPIC] {
+        copy.create_topic(topic, 1).unwrap();
+        let (from, to) = (flow.store().partition(topic, 0).unwrap(), copy.partition(topic, 0).unwrap());
+        let mut batches = Vec::new();
+        if from.read(0, 1 << 24, &mut batches).unwrap() > 0 {
+            to.append_copy(&batches).unwrap();
+            to.commit(0).unwrap();
+        }
+    }
+    copy
+}
+
+async fn coupons(ledger: &SqliteLedger) -> Vec<Coupon> {
+    ledger.coupons_claimed(0, 0, 10_000).await.unwrap()
+}
+
+/// What all servers of a history have told the world.
+struct World {
+    random: Rng,
+    clock: Clock,
+    /// The winner of each campaign and rank.
+    winners: BTreeMap<(String, Rank), String>,
+    /// User and rank of each code.
+    codes: BTreeMap<String, (String, Rank)>,
+    /// Type and content of each event id.
+    events: BTreeMap<Box<str>, (Box<str>, Box<str>)>,
+    receipts: Vec<String>,
+    imported: u32,
+}
+
+impl World {
+    fn new(seed: u64) -> World {
+        let (random, clock) = (Rng::with_seed(seed), Clock::by_hand(Timestamp(1_800_000_000_000)));
+        let (winners, codes, events) = Default::default();
+        World { random, clock, winners, codes, events, receipts: Vec::new(), imported: 0 }
+    }
+
+    fn pass(&self, ms: i64) {
+        self.clock.set(Timestamp(self.clock.now().0 + ms));
+    }
+
+    async fn start(&self, store: Arc<Store>, is_restored: bool) -> Flow {
+        self.pass(1_000);
+        let config = FlowConfig {
+            clock: self.clock.clone(),
+            is_restored,
+            issue_grace: Duration::ZERO,
+            ..FlowConfig::default()
+        };
+        let flow = Flow::start(store, &Secret::new([1; 32]), &config).unwrap();
+        flow.replayed().await;
+        if is_restored {
+            record_restore(&flow, None).await.unwrap();
+        }
+        flow
+    }
+
+    async fn create(&mut self, flow: &Flow, id: &str) {
+        let mut spec = CampaignSpec::new(id, self.random.u64(2..8));
+        (spec.hold_seconds, spec.waitlist) =
+            (self.random.choice([0, 0, 3_600]).unwrap(), self.random.u64(..3));
+        if self.random.bool() {
+            spec.codes = CodeSource::Imported;
+        }
+        flow.partition(id).command(id, &Command::Create(Box::new(spec)), "").await.unwrap();
+        self.import(flow, id).await;
+    }
+
+    async fn import(&mut self, flow: &Flow, id: &str) {
+        let (id, codes) = (CampaignId::new(id).unwrap(), (0..6).map(|n| format!("P{}", self.imported + n)));
+        flow.import_codes(&id, codes.collect::<Vec<_>>().iter().map(String::as_str)).unwrap();
+        flow.announce_codes(&id, "").await.unwrap();
+        self.imported += 6;
+    }
+
+    /// Sends random commands to these campaigns.
+    async fn run(&mut self, flow: &Flow, campaigns: &[&str]) {
+        for _ in 0..self.random.u32(..40) {
+            self.pass(1);
+            let id = *self.random.choice(campaigns).unwrap();
+            let (partition, user) = (flow.partition(id), format!("u{}", self.random.u32(..25)));
+            let ordinal = self.random.u32(1..8);
+            let win = partition
+                .state()
+                .campaign(id)
+                .and_then(|c| c.nth_win(ordinal))
+                .map(|win| (win.rank, win.user.to_owned()));
+            let ((rank, winner), key) = (win.unwrap_or((1, user.clone())), "".into());
+            let command = match self.random.u32(..16) {
+                0..3 => Command::Confirm { user: winner.into(), rank: Some(rank), key },
+                3..5 => Command::Cancel { user: winner.into(), rank: Some(rank), key },
+                5..7 => Command::Redeem { rank, by: user.into(), key },
+                7 => Command::Unredeem { rank, key },
+                8 => Command::Restock { units: 1, key },
+                _ => {
+                    if let ClaimOutcome::Answered(answer) = partition.claim(id, &user, "", "").await.unwrap()
+                    {
+                        self.receipts.extend(
+                            answer.receipt.map(|(group, index)| group.receipt(index, flow.receipt_signer())),
+                        );
+                    }
+                    continue;
+                }
+            };
+            partition.command(id, &command, "").await.unwrap();
+        }
+        self.check_wins(flow);
+    }
+
+    /// No rank and no code may ever belong to two wins.
+    fn check_wins(&mut self, flow: &Flow) {
+        let state = flow.partitions()[0].state();
+        for campaign in state.campaigns().iter().map(|campaign| campaign.load()) {
+            assert!(campaign.live() <= campaign.stock());
+            for win in campaign.wins_after(0) {
+                let place = (format!("{} of era {}", campaign.id(), campaign.era()), win.rank);
+                assert_eq!(
+                    self.winners.entry(place.clone()).or_insert(win.user.into()),
+                    win.user,
+                    "{place:?}"
+                );
+                if let Some(code) = flow.codes().code(campaign, win.rank) {
+                    let owner = (win.user.to_owned(), win.rank);
+                    assert_eq!(*self.codes.entry(code.clone()).or_insert(owner.clone()), owner, "{code}");
+                }
+            }
+        }
+    }
+
+    /// Writes all coupons. No event id may ever stand for two events.
+    async fn issue(&mut self, flow: &Flow, ledger: &Arc<SqliteLedger>) {
+        flow.issuer(&flow.partitions()[0], ledger).await.unwrap().run_to_end().await.unwrap();
+        for row in ledger.outbox(0, "", 10_000).await.unwrap() {
+            // A recovered coupon is issued again, with another offset.
+            let content = if &*row.kind == "issued" { row.aggregateid } else { row.payload };
+            let event = (row.kind, content);
+            assert_eq!(*self.events.entry(row.id.clone()).or_insert(event.clone()), event, "{}", row.id);
+        }
+        let found = audit(flow.store(), &**ledger, flow.codes()).await.unwrap();
+        assert_eq!((found.named, found.not_yet_issued, found.published), (Vec::new(), 0, 0));
+    }
+}
+
+/// The log must have these rows of the ledger, apart from their offsets.
+fn assert_has_rows(flow: &Flow, rows: &[Coupon]) {
+    let state = flow.partitions()[0].state();
+    for row in rows {
+        let own = current_row(state.campaign(&row.campaign).unwrap(), row.rank, 0, flow.codes()).unwrap();
+        // A coupon that lacked its imported code can get one now.
+        let code = own.code.clone().filter(|_| row.code.is_some());
+        assert_eq!(Coupon { offset: row.offset, code, ..own }, *row);
+    }
+}
+
+fn stocks(flow: &Flow) -> BTreeMap<String, u64> {
+    flow.partitions()[0].state().campaigns().iter().map(|c| (c.id().to_string(), c.load().stock())).collect()
+}
+
+/// Returns the number of coupons that the ledger and the receipts have brought back.
+async fn history(seed: u64) -> (usize, usize) {
+    let mut world = World::new(seed);
+    let (mut flow, mut ledger) = (world.start(new_store(), false).await, new_ledger());
+    for id in &CAMPAIGNS[..2] {
+        world.create(&flow, id).await;
+    }
+    world.run(&flow, &CAMPAIGNS[..2]).await;
+    let (copy, second_copy) = (copy_of(&flow), copy_of(&flow));
+    let (mut by_ledger, mut by_receipt) = (0, 0);
+    let is_shared = world.random.bool();
+    world.create(&flow, CAMPAIGNS[2]).await;
+    // The second server dies too, and the same copy is restored again.
+    for copy in [copy, second_copy].into_iter().take(world.random.usize(1..3)) {
+        world.run(&flow, &CAMPAIGNS).await;
+        world.issue(&flow, &ledger).await;
+        let (rows, stocks_in_ledger) = (coupons(&ledger).await, stocks(&flow));
+        world.run(&flow, &CAMPAIGNS).await;
+        flow.stop().await;
+        let dead = std::mem::replace(&mut flow, world.start(copy, true).await);
+        for campaign in unsettled(&flow) {
+            let id = campaign.id.as_str();
+            assert!(matches!(
+                flow.partition(id).claim(id, "late", "", "").await,
+                Ok(ClaimOutcome::Refused(Verdict::Paused))
+            ));
+        }
+        if is_shared {
+            by_ledger += take_back_ledger(&flow, &*ledger).await.unwrap();
+            assert_eq!(take_back_ledger(&flow, &*ledger).await.unwrap(), 0);
+            assert_has_rows(&flow, &rows);
+            assert_eq!(stocks(&flow), stocks_in_ledger, "the stock has grown");
+            world.issue(&flow, &ledger).await;
+            assert!(matches!(
+                dead.check_ledger(&*ledger).await,
+                Err(Mismatch::Diverged { .. } | Mismatch::LogBehind { .. })
+            ));
+        } else {
+            ledger = new_ledger();
+            world.create(&flow, CAMPAIGNS[2]).await;
+        }
+        by_receipt += take_back_all_receipts(&world, &flow).await;
+        settle_all(&flow, world.random.u64(..2)).await.unwrap();
+        world.import(&flow, CAMPAIGNS[0]).await;
+    }
+    world.run(&flow, &CAMPAIGNS).await;
+    world.issue(&flow, &ledger).await;
+    flow.stop().await;
+    (by_ledger, by_receipt)
+}
+
+async fn take_back_all_receipts(world: &World, flow: &Flow) -> usize {
+    let before = stocks(flow);
+    let outcomes = take_back_receipts(flow, &world.receipts, false, "").await.unwrap();
+    assert_eq!(stocks(flow), before, "a receipt has increased the stock");
+    let mut honoured = Vec::new();
+    for (receipt, (outcome, win)) in world.receipts.iter().zip(&outcomes) {
+        let (state, win) = (flow.partitions()[0].state(), win.as_ref().unwrap());
+        let campaign = state.campaign(&win.campaign).unwrap();
+        match outcome {
+            ReceiptOutcome::Recovered if campaign.spec().hold_seconds > 0 => {
+                assert_eq!(campaign.win_by_rank(win.rank).unwrap().status, Status::Reserved);
+                honoured.push(receipt.as_str());
+            }
+            ReceiptOutcome::Recovered | ReceiptOutcome::Known => honoured.push(receipt),
+            ReceiptOutcome::SoldOut => assert_eq!(campaign.live(), campaign.stock()),
+            // Only the campaign that is newer than the copy can lack the rank.
+            other => assert_eq!((*other, &*win.campaign), (ReceiptOutcome::NotLost, CAMPAIGNS[2])),
+        }
+    }
+    let mut found = dibs_audit::Audit::default();
+    check_receipts(flow.store(), honoured.into_iter(), &flow.receipt_signer().public_key(), &mut found)
+        .unwrap();
+    assert_eq!(found.named, [""; 0]);
+    outcomes.iter().filter(|(outcome, _)| *outcome == ReceiptOutcome::Recovered).count()
+}
+
+#[tokio::test]
+async fn a_take_over_gives_nothing_out_twice_and_keeps_what_is_proved() {
+    let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
+    let (mut by_ledger, mut by_receipt) = (0, 0);
+    for seed in number("SEED").map_or(0..number("SEEDS").unwrap_or(60), |seed| seed..seed + 1) {
+        println!("seed {seed}");
+        let (ledger, receipts) = history(seed).await;
+        (by_ledger, by_receipt) = (by_ledger + ledger, by_receipt + receipts);
+    }
+    assert!(
+        by_ledger.min(by_receipt) > 50 || number("SEED").is_some(),
+        "{by_ledger} and {by_receipt} coupons"
+    );
+}
