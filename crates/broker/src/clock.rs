@@ -2,7 +2,7 @@
 
 use std::{
     sync::LazyLock,
-    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+    time::{Duration, Instant},
 };
 
 /// Zero of the monotonic clock: its first use.
@@ -20,7 +20,7 @@ pub(crate) fn wall_ms() -> i64 {
     if let Some(set) = SET.get() {
         return set;
     }
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| d.as_millis() as i64)
+    dibs_clock::now_ms()
 }
 
 /// Milliseconds of the monotonic clock.

@@ -1,11 +1,8 @@
 //! The node's clock. It stamps the records; the time of the log decides.
 
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicI64, Ordering},
-    },
-    time::{SystemTime, UNIX_EPOCH},
+use std::sync::{
+    Arc,
+    atomic::{AtomicI64, Ordering},
 };
 
 use dibs_model::Timestamp;
@@ -36,8 +33,7 @@ impl Clock {
     }
 }
 
-/// The time of the system's clock.
+/// The time of the system's clock, unless that has jumped far ahead.
 pub fn now() -> Timestamp {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    Timestamp(since.as_millis() as i64)
+    Timestamp(dibs_clock::now_ms())
 }

@@ -7,8 +7,9 @@ use std::{
         atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering},
         mpsc::{Receiver, SyncSender, sync_channel},
     },
-    time::{SystemTime, UNIX_EPOCH},
 };
+
+pub use dibs_clock::now_us;
 
 use crate::{
     late::{LatePress, LatePresses},
@@ -20,11 +21,6 @@ const CHUNK: usize = 1_024;
 /// Full chunks that can wait for the writer. It gets little processor time during a rush, so they have room for a million presses.
 /// These need about 50 MB.
 const WAITING_CHUNKS: usize = 1_024;
-
-/// The current time in microseconds since the epoch.
-pub fn now_us() -> i64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as i64
-}
 
 /// Takes presses without waiting. Each thread has a chunk of its own, because a shared one would cost more than a refusal can
 /// afford.

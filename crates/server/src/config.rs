@@ -37,7 +37,7 @@ pub use redacted::{KafkaSetting, LedgerSetting, Redacted};
 pub(crate) use retention::Retention;
 pub use settings::{CLUSTER_SCHEME, ServerSettings};
 
-use crate::{beacon, text_file};
+use crate::{beacon, clock::ConfirmedTime, text_file};
 
 /// No system has as many open files. A larger setting means "no limit".
 const MAX_CONNECTIONS: usize = 1 << 30;
@@ -140,6 +140,7 @@ pub(crate) struct ServerConfig {
     pub(crate) events: Option<EventsConfig>,
     pub(crate) api: ApiConfig,
     pub(crate) flow: FlowConfig,
+    pub(crate) confirmed_time: Option<ConfirmedTime>,
     pub(crate) missing_wins: Option<u64>,
     /// Maximum number of open HTTP connections.
     pub(crate) connections: usize,
@@ -254,6 +255,7 @@ impl ServerConfig {
                 allowed_origins,
             },
             flow,
+            confirmed_time: ConfirmedTime::parse(settings.confirm_time.as_deref())?,
             missing_wins: settings.missing_wins,
             connections,
             cluster,

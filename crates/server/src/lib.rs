@@ -14,6 +14,7 @@
 //! This crate handles no signals and prints nothing. It installs no logger and no recorder of metrics.
 
 mod beacon;
+mod clock;
 pub mod config;
 pub mod data;
 mod erasures;

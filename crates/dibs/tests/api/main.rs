@@ -9,6 +9,7 @@ mod audit;
 mod backup;
 mod checks;
 mod cli;
+mod clock;
 mod commands;
 mod connections;
 mod console;

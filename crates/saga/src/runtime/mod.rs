@@ -161,8 +161,7 @@ async fn run_node(
     }
 }
 
-/// The time of the system's clock, in ms.
+/// The current time, in ms.
 fn now() -> u64 {
-    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-    now.map_or(0, |now| now.as_millis() as u64)
+    dibs_clock::now_ms().cast_unsigned()
 }

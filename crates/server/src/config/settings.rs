@@ -167,6 +167,11 @@ pub struct ServerSettings {
     #[arg(long, env = "DIBS_HOLD_MS", value_name = "MS")]
     pub hold_ms: Option<u64>,
 
+    /// Today's date, such as 2026-07-01, or always. A server that was stopped for more than 14 days needs it, because its clock may
+    /// be wrong
+    #[arg(long, env = "DIBS_CONFIRM_TIME", value_name = "DATE")]
+    pub confirm_time: Option<String>,
+
     /// After a start on a copy, let campaigns continue at once. Each keeps this many coupons unsold, for wins that the copy lacks
     /// [default: campaigns wait for `dibs campaign resume --missing-wins`]
     #[arg(long, env = "DIBS_MISSING_WINS", value_name = "N")]
@@ -262,6 +267,7 @@ impl ServerSettings {
             gate: self.gate.or(fallback.gate),
             in_flight: self.in_flight.or(fallback.in_flight),
             hold_ms: self.hold_ms.or(fallback.hold_ms),
+            confirm_time: self.confirm_time.or(fallback.confirm_time),
             missing_wins: self.missing_wins.or(fallback.missing_wins),
             connections: self.connections.or(fallback.connections),
             event_streams: self.event_streams.or(fallback.event_streams),

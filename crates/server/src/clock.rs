@@ -1,0 +1,128 @@
+//! Refuses to start with a clock that is far ahead, and reports a wrong one (docs/decisions/0030).
+
+use std::{fs, io, path::Path, sync::Arc, time::Duration};
+
+use anyhow::{anyhow, bail};
+use dibs_flow::Flow;
+use dibs_log::Store;
+use jiff::{Timestamp, civil::Date, tz::TimeZone};
+use metrics::gauge;
+use tokio::sync::watch;
+
+/// File with the time at which a server last used the data folder. Copies leave it out, because they may be of any age.
+const LAST_SEEN: &str = "last-seen";
+const DAY_MS: i64 = 86_400_000;
+/// Longest pause between two runs that needs no confirmation. A clock with the wrong month is beyond it.
+const MAX_PAUSE_DAYS: i64 = 14;
+/// Time between two looks at the clock.
+const INTERVAL: Duration = Duration::from_secs(5);
+/// Time between two notes of the time, and between two reports of a wrong clock, in looks.
+const LOOKS_PER_NOTE: u32 = 120;
+/// The log's time can be this far ahead of a right clock, in ms.
+const TOLERANCE_MS: i64 = 60_000;
+
+/// What a person has said about the clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ConfirmedTime {
+    /// It is right if it shows this day. So a setting that stays in a file confirms no later jump.
+    Day(Date),
+    /// It is always right at a start.
+    Always,
+}
+
+impl ConfirmedTime {
+    pub(crate) fn parse(setting: Option<&str>) -> anyhow::Result<Option<ConfirmedTime>> {
+        match setting.map(str::trim) {
+            None | Some("") => Ok(None),
+            Some("always") => Ok(Some(ConfirmedTime::Always)),
+            Some(text) => text.parse().map(|day| Some(ConfirmedTime::Day(day))).map_err(|_| {
+                anyhow!("--confirm-time is today's date, such as 2026-07-01, or always, and not {text:?}")
+            }),
+        }
+    }
+
+    fn covers(self, now: i64) -> bool {
+        // The person may live in any time zone.
+        let days = [now - DAY_MS, now, now + DAY_MS].map(|time| ConfirmedTime::Day(day_of(time)));
+        self == ConfirmedTime::Always || days.contains(&self)
+    }
+}
+
+fn day_of(ms: i64) -> Date {
+    Timestamp::from_millisecond(ms).unwrap_or_default().to_zoned(TimeZone::UTC).date()
+}
+
+/// Fails if the clock is much later than the last use of the folder, unless somebody has confirmed it. Changes no file.
+pub(crate) fn check_start(folder: &Path, confirmed: Option<ConfirmedTime>) -> anyhow::Result<()> {
+    let now = dibs_clock::now_ms();
+    let last_seen = fs::read_to_string(folder.join(LAST_SEEN))
+        .ok()
+        .and_then(|text| text.trim().parse::<Timestamp>().ok());
+    let Some(last_seen) = last_seen.map(Timestamp::as_millisecond) else { return Ok(()) };
+    if confirmed.is_some_and(|confirmed| confirmed.covers(now)) {
+        return Ok(());
+    }
+    if now - last_seen > MAX_PAUSE_DAYS * DAY_MS {
+        bail!(
+            "the clock says {today}, and this data folder was last used on {then}, {days} days earlier. A clock that is ahead would \
+             end coupons and erase users for good, so nothing was changed. Correct the clock. If it is right, start once with \
+             --confirm-time {today}",
+            today = day_of(now),
+            then = day_of(last_seen),
+            days = (now - last_seen) / DAY_MS,
+        );
+    }
+    dibs_clock::trust_ms(last_seen);
+    Ok(())
+}
+
+/// Notes the time in the data folder.
+pub(crate) fn note_time(store: &Store) {
+    let time = Timestamp::from_millisecond(dibs_clock::latest_ms()).map_err(io::Error::other);
+    if let Err(error) = time.and_then(|time| store.put(LAST_SEEN, format!("{time}\n").as_bytes())) {
+        tracing::warn!(%error, "cannot note the time in the data folder");
+    }
+}
+
+/// Notes the time now and then, and reports a clock that has jumped ahead or is behind the log.
+pub(crate) async fn watch_clock(flow: Arc<Flow>, mut stopped: watch::Receiver<bool>) {
+    let watching = async {
+        flow.replayed().await;
+        let mut was_wrong = false;
+        for look in (0..LOOKS_PER_NOTE).cycle().skip(1) {
+            let log_time =
+                flow.partitions().iter().map(|partition| partition.state().now().0).max().unwrap_or(0);
+            let (ahead, behind) = (dibs_clock::jump_ms(), (log_time - dibs_clock::now_ms()).max(0));
+            gauge!("dibs_clock_jump_seconds").set((ahead / 1_000) as f64);
+            gauge!("dibs_clock_behind_log_seconds").set((behind / 1_000) as f64);
+            let is_wrong = ahead > 0 || behind > TOLERANCE_MS;
+            if is_wrong && (!was_wrong || look == 0) {
+                report(ahead, behind);
+            }
+            was_wrong = is_wrong;
+            if look == 0 {
+                let store = flow.store().clone();
+                tokio::task::spawn_blocking(move || note_time(&store)).await.expect("writing does not panic");
+            }
+            tokio::time::sleep(INTERVAL).await;
+        }
+    };
+    tokio::select! {
+        () = watching => {}
+        _ = stopped.wait_for(|is_stopped| *is_stopped) => {}
+    }
+}
+
+fn report(ahead_ms: i64, behind_ms: i64) {
+    if ahead_ms > 0 {
+        tracing::error!(
+            "the clock has jumped ahead by {} hours. Dibs keeps its own time. Correct the clock. If it is right, restart the server",
+            ahead_ms / 3_600_000
+        );
+    } else {
+        tracing::error!(
+            "the log is {} minutes ahead of the clock, so the time of campaigns stands still. See docs/failure-model.md#the-clock",
+            behind_ms / 60_000
+        );
+    }
+}
