@@ -305,8 +305,8 @@ impl Producer {
     /// Returns when to call this again if no result arrives.
     fn send(&mut self) -> Instant {
         let now = Instant::now();
-        self.fail_held_back_batches();
         self.fail_expired_batches();
+        self.fail_held_back_batches();
         if self.config.idempotent && self.producer_id.is_none() && !self.requests_id {
             self.request_producer_id();
         }

@@ -182,6 +182,7 @@ impl Producer {
             what: format!("records for partition {}-{partition}", self.topic),
             seconds: self.config.delivery_timeout.as_secs(),
         });
+        self.queues[partition].is_held_back = self.config.holds_back;
         self.complete(partition, batch, Err(error));
     }
 
