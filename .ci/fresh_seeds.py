@@ -15,6 +15,8 @@ from counts import CARGO, Counts, find_counts
 SIMULATIONS = {
     "crates/sim/tests/worlds.rs": ["nothing_acknowledged_is_ever_lost", "nodes_never_contradict_each_other"],
     "crates/saga/tests/machine/main.rs": ["every_saga_ends_and_the_databases_agree"],
+    "crates/backup/tests/copies/main.rs": ["every_copy_is_a_prefix_of_the_true_history_or_is_refused"],
+    "crates/takeover/tests/histories.rs": ["a_take_over_gives_nothing_out_twice_and_keeps_what_is_proved"],
     "crates/broker/src/lib.rs": [
         "one_log_explains_everything_that_clients_see",
         "no_partition_has_two_owners",

@@ -84,17 +84,6 @@ pub fn restored(folder: &Path) -> io::Result<Option<Mark>> {
     }
 }
 
-/// Makes [`restored`] tell that the folder is a copy from an unknown time, unless it tells a known one. Its mark has the time 0.
-pub fn declare_restored(folder: &Path) -> io::Result<()> {
-    if restored(folder)?.is_none() {
-        let new = folder.join(format!("{}.tmp", files::RESTORED));
-        fs::write(&new, serde_json::to_vec(&Mark::default())?)?;
-        fs::File::open(&new)?.sync_all()?;
-        fs::rename(new, folder.join(files::RESTORED))?;
-    }
-    fs::File::open(folder)?.sync_all()
-}
-
 /// Tells that the log has recorded its restore.
 pub fn forget_restore(folder: &Path) -> io::Result<()> {
     files::remove(&folder.join(files::RESTORED))

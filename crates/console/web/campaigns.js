@@ -212,11 +212,12 @@ const One = (t, data) => {
 // Says exactly what will happen, and asks once.
 const Dialog = (t, action, c) => {
   const { title, field } = t.dialogs[action];
+  const [min, value] = action === 'settle' ? [0, c.may_be_missing] : [1, Math.max(1, Math.round(c.stock / 10))];
   return html`
     <dialog aria-labelledby="question">
       <form method="dialog">
         <h2 id="question">${title(c)}</h2>
-        ${field && html`<div class="field"><label for="value">${field}</label><input id="value" type="number" min="1" max="1000000000" required value="${Math.max(1, Math.round(c.stock / 10))}"></div>`}
+        ${field && html`<div class="field"><label for="value">${field}</label><input id="value" type="number" min="${min}" max="1000000000" required value="${value}"></div>`}
         <ul class="effects" aria-live="polite"></ul>
         <p class="hint" id="why" role="alert"></p>
         <div class="row"><button class="button" value="yes">${t.actions[action]}</button><button class="button quiet" value="" formnovalidate>${t.cancel}</button></div>
@@ -254,11 +255,13 @@ async function confirm(t, action, campaign, effects, send = () => {}) {
 }
 
 async function ask(button, t, page) {
-  const { value: action, dataset: { id } } = button, { effects, done } = t.dialogs[action];
+  const { value: action, dataset: { id } } = button;
   // The numbers in the question must be those of now. A repeated command has the same key, so it happens once.
   const campaign = await api(path(id)), key = randomKey();
-  const send = (units) => api(`${path(id)}/${action}`, { method: 'POST', key, body: units === undefined ? {} : { units } });
-  if (!(await confirm(t, action, campaign, (units) => effects(campaign, units), send))) return button.focus();
+  const question = action === 'resume' && 'may_be_missing' in campaign ? 'settle' : action, { effects, done } = t.dialogs[question];
+  const body = (units) => (units === undefined ? {} : { [question === 'settle' ? 'missing_wins' : 'units']: units });
+  const send = (units) => api(`${path(id)}/${action}`, { method: 'POST', key, body: body(units) });
+  if (!(await confirm(t, question, campaign, (units) => effects(campaign, units), send))) return button.focus();
   await page.load();
   (document.querySelector(`[data-id="${CSS.escape(id)}"]`) ?? document.querySelector('h1')).focus();
   say(done);

@@ -95,6 +95,14 @@ impl Erasure {
                 let scope = names_user(key, "").then(|| campaign.to_string());
                 (key, scope)
             }
+            Command::Recover(win) => {
+                let alias = self.alias_in_log(&campaign, &win.user)?;
+                if win.by.as_deref().is_some_and(|by| alias::names_owner(by, &win.user)) {
+                    win.by = Some(alias::REDEEMER.into());
+                }
+                win.user = alias.into();
+                return Some(Replacement { value: new.to_json(), ..Replacement::default() });
+            }
             _ => return None,
         };
         if let Some(scope) = scope.filter(|_| !key.is_empty()) {

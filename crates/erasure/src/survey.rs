@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-use dibs_decide::{Campaign, State};
+use dibs_decide::{Campaign, State, Status};
 use dibs_flow::{CLAIMS_TOPIC, Place, initial_state, now, places};
 use dibs_log::{
     Store,
@@ -77,7 +77,7 @@ impl Survey {
 
     fn add_owners(&mut self, campaign: &Campaign) {
         let id = campaign.id().as_str();
-        let wins = (1..=campaign.ranks()).filter_map(|rank| campaign.win_by_rank(rank));
+        let wins = campaign.wins_after(0);
         let owners = wins.filter(|win| self.is_erased(id, win.user)).map(|win| (win.rank, win.user.into()));
         self.owners.insert(id.to_owned(), owners.collect());
     }
@@ -105,7 +105,7 @@ impl Survey {
             self.pending_draws.extend((!waiting.is_empty()).then(|| id.to_owned()));
             return;
         }
-        let reserved = campaign.deadlines().filter_map(|(rank, _)| campaign.win_by_rank(rank));
+        let reserved = campaign.wins_after(0).filter(|win| win.status == Status::Reserved);
         let reserved = reserved.filter(|win| self.selection.contains(id, win.user));
         let cancel = |user: &str, rank| {
             let command = Command::Cancel { user: user.to_owned().into(), rank, key: "".into() };

@@ -23,8 +23,6 @@ pub struct FlowConfig {
     pub gate_wait: Duration,
     /// How long a stop waits for the ledger. The rest is written after the next start.
     pub issue_grace: Duration,
-    /// Whether the log is a copy that has not recorded its restore. Reservations then do not expire before the issuers start.
-    pub is_restored: bool,
     /// Stamps the log.
     pub clock: Clock,
 }
@@ -39,7 +37,6 @@ impl Default for FlowConfig {
             in_flight: 65_536,
             gate_wait: Duration::from_secs(3),
             issue_grace: Duration::from_secs(10),
-            is_restored: false,
             clock: Clock::default(),
         }
     }

@@ -109,6 +109,11 @@ impl Origin {
         self.identities.iter().find(|identity| identity.partition == self.partition)
     }
 
+    /// Time of the last record that the ledger has. `None` if it does not tell.
+    pub fn record_at(&self) -> Option<Timestamp> {
+        self.identity().filter(|_| self.is_current()).map(|identity| identity.record_at)
+    }
+
     /// Whether the ledger names an installation.
     pub fn is_named(&self) -> bool {
         !self.identities.is_empty()

@@ -104,7 +104,7 @@ impl Partition {
             place,
             log,
             tickets: appender.tickets(),
-            is_active: AtomicBool::new(cluster.is_none() && !config.is_restored),
+            is_active: AtomicBool::new(cluster.is_none()),
             state: RwLock::new(state),
             archive,
             code_lists,

@@ -22,7 +22,7 @@ const RESTORE: &[u8] = br#"{"type":"restore","#;
 pub const USER_MEMBERS: [&str; 3] = ["user", "userId", "user_id"];
 
 /// Header with the name of the API key that sent a command.
-pub(crate) const ACTOR_HEADER: &str = "dibs-key";
+pub const ACTOR_HEADER: &str = "dibs-key";
 
 /// Header of the record with which an erasure replaces the log of a cluster.
 pub const BARRIER_HEADER: &str = "dibs-history";

@@ -109,6 +109,8 @@ pub fn issued_event_offset(state: &State, campaign: &Campaign, win: &Win<'_>) ->
 fn lost_claim(state: &State, campaign: &Campaign, rank: Rank) -> Option<(u32, Offset)> {
     let lost_offset = campaign.lost_offset(rank)?;
     let win = campaign.win_by_rank(rank).filter(|win| win.offset == win.decided)?;
+    // An older claim won from the waitlist, by a record whose offset nobody knows.
+    state.restores().find(|restore| restore.offset <= lost_offset && restore.offset < win.offset)?;
     let earlier = state.restores().rfind(|restore| restore.at < win.timestamp && restore.offset < win.offset);
     Some((earlier.map_or(0, |restore| restore.era), lost_offset))
 }

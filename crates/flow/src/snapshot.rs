@@ -4,10 +4,16 @@
 use std::sync::Arc;
 
 use dibs_decide::State;
-use dibs_log::{PartitionLog, Store};
+use dibs_log::{
+    PartitionLog, Store,
+    records::{RecordError, RecordReader},
+};
 use dibs_model::Timestamp;
 
-use crate::{archive::new_archive, topics::places};
+use crate::{
+    archive::new_archive,
+    topics::{CLAIMS_TOPIC, Place, places},
+};
 
 /// Name of a partition's snapshot in the data folder.
 fn file_name(partition: u32) -> String {
@@ -38,6 +44,18 @@ pub(crate) fn load(store: &Arc<Store>, partition: u32, log: &PartitionLog, now: 
         }
     };
     state.filter(|s| s.next_offset() <= log.high_watermark())
+}
+
+/// Decides a partition to its end, from its snapshot if there is one.
+pub fn latest_state(store: &Arc<Store>, place: Place, now: Timestamp) -> Result<State, RecordError> {
+    let log = store.partition(CLAIMS_TOPIC, place.number).expect("the topic has this partition");
+    let (mut state, mut events) =
+        (load(store, place.number, &log, now).unwrap_or_else(initial_state), Vec::new());
+    RecordReader::of_all_records(log, state.next_offset()).pass_all(|entry| {
+        place.apply(&mut state, entry, &mut events);
+        events.clear();
+    })?;
+    Ok(state)
 }
 
 /// Removes the snapshots of all partitions.

@@ -4,7 +4,7 @@ use std::io;
 
 use dibs_flow::BoxFuture;
 use dibs_keys::Secret;
-use dibs_model::{Offset, Rank};
+use dibs_model::{Offset, Rank, Timestamp};
 use dibs_relay::RefusedEvents;
 use serde::Serialize;
 
@@ -16,6 +16,8 @@ pub struct Host {
     pub ping_ledger: Box<dyn Fn() -> BoxFuture<'static, Result<(), String>> + Send + Sync>,
     /// Free bytes on the disk of the log.
     pub free_bytes: Box<dyn Fn() -> io::Result<u64> + Send + Sync>,
+    /// Time of the latest successful backup. `None` if there was none.
+    pub last_backup: Box<dyn Fn() -> Option<Timestamp> + Send + Sync>,
     /// Events that their target refuses. `None` if this server publishes none.
     pub refused_events: Option<RefusedEvents>,
     /// Id of the event that issued a coupon, from its partition, offset and rank.

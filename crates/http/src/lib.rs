@@ -287,10 +287,20 @@ impl App {
                     .unwrap_or(0)
             },
         );
-        let waiting = dibs_takeover::unsettled(&self.flow).iter().filter(|campaign| campaign.waits).count();
-        let (name, help) = ("dibs_restore_waiting_campaigns", "Campaigns that are paused since a restore.");
-        let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} gauge\n{name} {waiting}");
+        self.render_restore_metrics(&mut text);
         text
+    }
+
+    fn render_restore_metrics(&self, text: &mut String) {
+        let mut gauge = |name: &str, help: &str, value: i64| {
+            text.push_str(&format!("# HELP {name} {help}\n# TYPE {name} gauge\n{name} {value}\n"));
+        };
+        let waiting = dibs_takeover::unsettled(&self.flow).iter().filter(|campaign| campaign.waits).count();
+        gauge("dibs_restore_waiting_campaigns", "Campaigns that are paused since a restore.", waiting as i64);
+        if let Some(at) = self.host.as_ref().and_then(|host| (host.last_backup)()) {
+            let age = (dibs_flow::now().0 - at.0).max(0) / 1_000;
+            gauge("dibs_backup_age_seconds", "Age of the latest successful backup.", age);
+        }
     }
 }
 

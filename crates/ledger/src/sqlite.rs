@@ -214,7 +214,8 @@ impl Ledger for SqliteLedger {
     }
 
     fn identities(&self) -> LedgerFuture<'_, Vec<Identity>> {
-        self.read(read::identities)
+        // It is the first call of an issuer, and only the writer creates a missing file.
+        Box::pin(self.writer.run(|db| read::identities(db).map_err(sql_error)))
     }
 
     fn coupons_claimed(

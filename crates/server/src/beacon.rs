@@ -76,7 +76,12 @@ fn due_draws(flow: &Flow) -> Vec<(CampaignId, CampaignSpec, u64)> {
     let mut due = Vec::new();
     for partition in flow.partitions().iter().filter(|p| flow.is_replayed() && flow.is_assigned(p.number)) {
         let state = partition.state();
-        due.extend(state.due_draws(now()).map(|(c, round)| (c.id().clone(), c.spec().clone(), round.number)));
+        due.extend(
+            state
+                .due_draws(now())
+                .filter(|(c, _)| !c.load().awaits_settlement())
+                .map(|(c, round)| (c.id().clone(), c.spec().clone(), round.number)),
+        );
     }
     due
 }

@@ -12,11 +12,12 @@ use dibs_backup::View;
 use dibs_broker::OwnedTopic;
 use dibs_cluster::COPIED_TOPICS_FILE;
 use dibs_erasure::Eraser;
-use dibs_flow::{CLAIMS_TOPIC, CODES_TOPIC, SETTINGS_TOPIC};
+use dibs_flow::{CLAIMS_TOPIC, CODES_TOPIC, SETTINGS_TOPIC, now};
 use dibs_keys::Secret;
 use dibs_log::{
     Damage, DiskStorage, OpenError, STORE_FILES, Store, StoreConfig, TOPICS_FILE, batch::DEAD_LETTER_SUFFIX,
 };
+use dibs_model::Timestamp;
 use dibs_sql::DatabaseUrl;
 
 use crate::ledger::outbox_of;
@@ -90,12 +91,39 @@ fn open_while_converted(folder: &Path, config: StoreConfig) -> anyhow::Result<Ar
         .with_context(|| format!("cannot use the data folder {}", folder.display()))?;
     let store = Store::open(Arc::new(storage), config)
         .with_context(|| format!("cannot open the log in {}", folder.display()))?;
-    dibs_backup::take_over(folder).context("cannot take over the copy")?;
+    let store = Arc::new(store);
+    take_over(folder, &store).context("cannot take over the copy")?;
     for found in store.recovery() {
         tracing::debug!(?found, "recovered");
     }
     store.start_verifier(report_verification).context("cannot start the thread that verifies the log")?;
-    Ok(Arc::new(store))
+    Ok(store)
+}
+
+/// If the folder is a copy, tells its log that it may lack its end. The copy of a cluster's log gets its end from the cluster.
+fn take_over(folder: &Path, store: &Arc<Store>) -> anyhow::Result<()> {
+    dibs_backup::take_over(folder)?;
+    let Some(mark) = dibs_backup::restored(folder)? else { return Ok(()) };
+    if store.topic(CLAIMS_TOPIC).is_some() && !folder.join(COPIED_TOPICS_FILE).exists() {
+        dibs_takeover::record_restore(store, Some(Timestamp(mark.time)), now())?;
+        tracing::warn!(
+            "this data folder is a copy, and may lack the last wins of the original. See `dibs take-over show`"
+        );
+    }
+    Ok(dibs_backup::forget_restore(folder)?)
+}
+
+/// Tells the log of a stopped server that it may lack its end, unless the folder is a copy that knows this.
+pub fn declare_restored(folder: &Path) -> anyhow::Result<()> {
+    let is_copy = dibs_backup::is_copy(folder);
+    if folder.join(COPIED_TOPICS_FILE).exists() {
+        bail!("{} belongs to a node of a cluster, which gets every record from Kafka", folder.display());
+    }
+    let store = open_existing(folder)?;
+    if !is_copy {
+        dibs_takeover::record_restore(&store, None, now())?;
+    }
+    Ok(store.close()?)
 }
 
 /// Logs the result of the background verification. `None` means that the whole log is intact.

@@ -36,6 +36,10 @@ pub(crate) fn host_functions(
             Ok(disk.f_bavail * disk.f_frsize)
         }),
         refused_events,
+        last_backup: Box::new({
+            let folder = config.data.clone();
+            move || dibs_backup::last_good_copy(&folder).map(|mark| dibs_model::Timestamp(mark.time))
+        }),
         issued_event: |partition, offset, rank| event_id(partition, offset, EventKind::Issued, rank),
         rehearse: rehearse(settings, &config.data),
         saga_names: saga_names.to_vec(),

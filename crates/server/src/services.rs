@@ -7,7 +7,7 @@ use dibs_audit::audit;
 use dibs_broker::Broker;
 use dibs_client::ClientConfig;
 use dibs_cluster::KafkaLog;
-use dibs_flow::{Answer, Flow, FlowConfig, IntakeTopics, LocalTopics};
+use dibs_flow::{Answer, Flow, IntakeTopics, LocalTopics};
 use dibs_http::{App, Auditor, Metrics};
 use dibs_keys::Secret;
 use dibs_ledger::{AnyLedger, Ledger};
@@ -22,6 +22,7 @@ use tokio::{sync::watch, task::JoinHandle};
 
 use crate::{
     beacon,
+    clock::{check_start, note_time, watch_clock},
     config::{Redacted, ServerConfig, ServerSettings},
     data,
     erasures::eraser_of,
@@ -30,7 +31,7 @@ use crate::{
     host::host_functions,
     ledger::open_ledger,
     presses::PressThread,
-    take_over::{TakeOver, record_if_restored},
+    take_over::TakeOver,
 };
 
 /// How long the start waits for the ledger to open. The server then starts without it.
@@ -62,11 +63,13 @@ impl Services {
         metrics: Metrics,
         stopped: watch::Receiver<bool>,
     ) -> anyhow::Result<Services> {
+        check_start(&config.data, config.confirmed_time)?;
         eraser_of(&config).finish_interrupted().await?;
         let store = match config.cluster {
             Some(_) => data::open_copy(&config.data)?,
             None => data::open(&config.data, config.kafka.topic_defaults())?,
         };
+        note_time(&store);
         let secret = data::load_secret(&store, config.secret.clone())?;
         let ledger = Arc::new(open_ledger(&config.ledger, &config.ledger_server)?);
         let remote = config.cluster.as_ref().map(|cluster| cluster.client.clone());
@@ -79,6 +82,7 @@ impl Services {
             None => start_flow(&store, &secret, &config)?,
         });
         cluster.iter().for_each(|cluster| cluster.attach(&flow));
+        tokio::spawn(watch_clock(flow.clone(), stopped.clone()));
         let taking_over = start_issuing(&flow, &ledger, &config, stopped.clone()).await?;
         let broker = match cluster {
             Some(_) => None,
@@ -114,7 +118,19 @@ impl Services {
         let app = App::new(flow.clone(), auditor, kafka, config.api, metrics, stopped);
         let app = app.with_host(host).with_sagas(sagas.as_ref().map(|(_, sagas, _)| sagas.clone()));
         let app = Arc::new(app.with_presses(presses).with_shop(config.shop));
-        Ok(Services { flow, ledger, app, broker, cluster, press_thread, relaying, sagas, feeding, drawing, taking_over })
+        Ok(Services {
+            flow,
+            ledger,
+            app,
+            broker,
+            cluster,
+            press_thread,
+            relaying,
+            sagas,
+            feeding,
+            drawing,
+            taking_over,
+        })
     }
 
     /// Waits until an erasure has replaced the log of the cluster. The services must then start again.
@@ -130,7 +146,17 @@ impl Services {
     /// Waits until the services have finished, and closes the log and the ledger.
     pub(crate) async fn close(self) -> anyhow::Result<()> {
         let Services {
-            flow, ledger, broker, cluster, press_thread, relaying, sagas, feeding, drawing, taking_over, ..
+            flow,
+            ledger,
+            broker,
+            cluster,
+            press_thread,
+            relaying,
+            sagas,
+            feeding,
+            drawing,
+            taking_over,
+            ..
         } = self;
         press_thread.stop().await?;
         if let Some(relaying) = relaying {
@@ -146,7 +172,7 @@ impl Services {
         feeding.await.context("reading the intake topics failed")?;
         if let Some(drawing) = drawing {
             drawing.await.context("drawing failed")?;
-}
+        }
         if let Some(taking_over) = taking_over {
             taking_over.await.context("the take-over failed")?;
         }
@@ -161,9 +187,7 @@ impl Services {
 
 /// Starts the pipeline on the log in the data folder.
 fn start_flow(store: &Arc<Store>, secret: &Secret, config: &ServerConfig) -> anyhow::Result<Flow> {
-    let is_restored =
-        dibs_backup::restored(&config.data).context("cannot read what the copy says of itself")?.is_some();
-    let flow = Flow::start(store.clone(), secret, &FlowConfig { is_restored, ..config.flow.clone() })?;
+    let flow = Flow::start(store.clone(), secret, &config.flow)?;
     Ok(flow.with_publisher(publisher(store, config.events.as_ref())))
 }
 
@@ -175,12 +199,10 @@ async fn start_issuing(
     stopped: watch::Receiver<bool>,
 ) -> anyhow::Result<Option<JoinHandle<()>>> {
     let is_single = !flow.is_in_cluster();
-    let was_restored = is_single && record_if_restored(flow, &config.data).await?;
     let has_lost_end = check_ledger(&config.ledger, ledger, flow).await?;
     let take_over =
         TakeOver { flow: flow.clone(), ledger: ledger.clone(), missing_wins: config.missing_wins };
-    let is_due = has_lost_end.is_some_and(|has_lost_end| has_lost_end || was_restored);
-    let task = if is_single { take_over.start(is_due, stopped).await? } else { None };
+    let task = if is_single { take_over.start(has_lost_end, stopped).await? } else { None };
     flow.issue_into(ledger)?;
     Ok(task)
 }
@@ -253,13 +275,13 @@ fn auditor(flow: Arc<Flow>, ledger: Arc<AnyLedger>) -> Auditor {
     })
 }
 
-/// Fails if the ledger can never be written. Returns whether it has the lost end of the log, or `None` if it is not available.
+/// Fails if the ledger can never be written. Returns whether it has the lost end of the log.
 ///
 /// Examples are a file that is no database, tables of a newer version, and coupons that are not in the log. If the
 /// ledger is only unavailable, the server starts without it, because claims are decided from the log.
-async fn check_ledger(url: &LedgerUrl, ledger: &AnyLedger, flow: &Flow) -> anyhow::Result<Option<bool>> {
+async fn check_ledger(url: &LedgerUrl, ledger: &AnyLedger, flow: &Flow) -> anyhow::Result<bool> {
     let reason = match tokio::time::timeout(LEDGER_OPEN_TIMEOUT, ledger.ready()).await {
-        Ok(Ok(())) => return Ok(Some(flow.check_ledger(ledger).await?)),
+        Ok(Ok(())) => return Ok(flow.check_ledger(ledger).await?),
         Ok(Err(error)) if !error.is_transient() => {
             return Err(error).context("cannot open the ledger");
         }
@@ -269,5 +291,5 @@ async fn check_ledger(url: &LedgerUrl, ledger: &AnyLedger, flow: &Flow) -> anyho
     tracing::warn!(
         "the ledger is not available: {reason}. Claims are decided without it, and their coupons are written later"
     );
-    Ok(None)
+    Ok(false)
 }

@@ -15,7 +15,7 @@ use dibs_flow::{
 };
 use dibs_ledger::{Lease, Ledger, LedgerBatch, LedgerError, Rewind};
 use dibs_log::records::{CHUNK_BYTES, RecordError, RecordReader};
-use dibs_model::{CodeSource, Offset, alias::is_alias};
+use dibs_model::{CodeSource, Offset, Timestamp, alias::is_alias};
 
 use crate::{TakeOverError, difference::Difference};
 
@@ -36,10 +36,12 @@ pub fn take_back_ledger<'a, L: Ledger>(
                 continue;
             };
             let restore = mismatch.restore(&partition.state()).ok_or(mismatch)?;
+            let ended_at = origin.record_at().unwrap_or(restore.at);
             let reading = partition.clone();
             let copy = tokio::task::spawn_blocking(move || decide_before(&reading, restore.offset));
             let copy = copy.await.expect("deciding does not panic")?;
-            coupons += LostEnd { flow, partition, restore, copy: &copy }.take_back(ledger, origin).await?;
+            coupons +=
+                LostEnd { flow, partition, restore, copy: &copy, ended_at }.take_back(ledger, origin).await?;
         }
         Ok(coupons)
     })
@@ -67,6 +69,8 @@ struct LostEnd<'a> {
     restore: Restore,
     /// The state before the restore.
     copy: &'a State,
+    /// Time of the last record that the ledger has.
+    ended_at: Timestamp,
 }
 
 impl LostEnd<'_> {

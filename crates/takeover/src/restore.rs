@@ -1,10 +1,13 @@
 //! The beginning and the end of a take-over: campaigns wait, and continue.
 
-use dibs_decide::{Campaign, Listing, State};
-use dibs_flow::{CommandError, Flow};
-use dibs_model::{CampaignId, CodeSource, Command, LostRanks, Rank, Timestamp};
+use std::{fmt::Display, sync::Arc};
 
-use crate::commands::{ACTOR, send_all};
+use dibs_decide::{Campaign, Listing, Phase, State};
+use dibs_flow::{ACTOR_HEADER, CLAIMS_TOPIC, CommandError, Flow, latest_state, places};
+use dibs_log::{Store, batch::Header};
+use dibs_model::{CampaignId, Command, LostRanks, Rank, Timestamp};
+
+use crate::{TakeOverError, commands::ACTOR};
 
 /// Ranks that are set aside for restocks and cancellations in the lost end, however young the copy is.
 const SPARE_RANKS: u64 = 100_000;
@@ -25,36 +28,35 @@ pub struct Unsettled {
     pub withheld: u64,
 }
 
-/// Records in the log that it was restored from a copy that was complete up to `since`. Without that time, its last record counts.
+/// Records in a log that it was restored from a copy that was complete up to `since`. Without that time, its last record counts.
 ///
-/// Nothing else may send commands meanwhile, not even the deciders ([`FlowConfig::is_restored`](dibs_flow::FlowConfig)).
-pub async fn record_restore(flow: &Flow, since: Option<Timestamp>) -> Result<(), CommandError> {
-    flow.replayed().await;
-    for partition in flow.partitions() {
-        let (commands, imported) = {
-            let state = partition.state();
-            let (since, now) = (since.unwrap_or(state.now()), flow.clock().now().max(state.now()));
-            let affected =
-                || state.campaigns().iter().filter(|c| may_have_lost_wins(c, since, now)).map(Listing::load);
-            let set_aside = |campaign: &Campaign| {
-                let is_won = now < campaign.spec().closes_at || campaign.reserved() > 0;
-                let wait = is_won && campaign.uncertain_units() > 0 || campaign.awaits_draw();
-                let to = last_lost_rank(campaign, campaign.last_used_rank(), since, now);
-                (campaign.id().to_string(), Command::SetAside(LostRanks { to, wait }))
-            };
-            let restore = (String::new(), Command::Restore { since });
-            let imported =
-                affected().filter(|c| c.spec().codes == CodeSource::Imported).map(|c| c.id().clone());
-            (
-                [restore].into_iter().chain(affected().map(set_aside)).collect::<Vec<_>>(),
-                imported.collect::<Vec<_>>(),
-            )
+/// Call it before anything else appends, because even an expired reservation gives out a rank. Blocks.
+pub fn record_restore(
+    store: &Arc<Store>,
+    since: Option<Timestamp>,
+    now: Timestamp,
+) -> Result<(), TakeOverError> {
+    for place in places(store) {
+        let log = store.partition(CLAIMS_TOPIC, place.number).expect("the topic has this partition");
+        let state = latest_state(store, place, now)?;
+        let (since, now) = (since.unwrap_or(state.now()), now.max(state.now()));
+        let set_aside = |campaign: &Campaign| {
+            let is_won = campaign.display_phase_at(now) != Phase::Closed || campaign.reserved() > 0;
+            let wait = is_won && campaign.uncertain_units() > 0 || campaign.awaits_draw();
+            let to = last_lost_rank(campaign, campaign.last_used_rank(), since, now);
+            (campaign.id().to_string(), Command::SetAside(LostRanks { to, wait }))
         };
-        // The copy can have codes that its log has not reported yet.
-        for id in &imported {
-            flow.announce_codes(id, ACTOR).await?;
+        let affected = state.campaigns().iter().filter(|c| may_have_lost_wins(c, since, now));
+        let commands = [(String::new(), Command::Restore { since })]
+            .into_iter()
+            .chain(affected.map(Listing::load).map(set_aside));
+        let failed = |error: &dyn Display| CommandError::Unavailable(error.to_string().into());
+        let actor = [Header { name: ACTOR_HEADER, value: Some(ACTOR.as_bytes()) }];
+        for (id, command) in commands {
+            log.append_with(Some(id.as_bytes()), Some(&command.to_json()), &actor)
+                .map_err(|error| failed(&error))?;
         }
-        send_all(partition, &commands, ACTOR).await?;
+        log.commit(now.0).map_err(|error| failed(&error))?;
     }
     Ok(())
 }

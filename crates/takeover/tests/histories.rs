@@ -73,17 +73,13 @@ impl World {
 
     async fn start(&self, store: Arc<Store>, is_restored: bool) -> Flow {
         self.pass(1_000);
-        let config = FlowConfig {
-            clock: self.clock.clone(),
-            is_restored,
-            issue_grace: Duration::ZERO,
-            ..FlowConfig::default()
-        };
+        let config =
+            FlowConfig { clock: self.clock.clone(), issue_grace: Duration::ZERO, ..FlowConfig::default() };
+        if is_restored {
+            record_restore(&store, None, self.clock.now()).unwrap();
+        }
         let flow = Flow::start(store, &Secret::new([1; 32]), &config).unwrap();
         flow.replayed().await;
-        if is_restored {
-            record_restore(&flow, None).await.unwrap();
-        }
         flow
     }
 

@@ -124,7 +124,7 @@ fn schedules_reach_draws_reminders_ends_and_every_change() {
         "a draw with two winners",
         "a reminder",
         "an end",
-"a recovered win",
+        "a recovered win",
         "draw_pending",
         "coupon_expired",
         "expired",

@@ -221,6 +221,7 @@ impl Twin {
             Command::Restore { .. } => Verdict::Done,
             Command::SetAside(ranks) => self.set_aside(&spec, *ranks),
             Command::Recover(lost) => self.recover(&spec, lost),
+            Command::Settle { .. } if self.is_result_fixed() && !self.waits => Verdict::DrawPending,
             Command::Settle { units } => self.settle(*units),
             Command::Draw { seed, .. } => self.draw(&spec, seed),
             Command::Close { .. } if self.is_result_fixed() => Verdict::DrawPending,

@@ -1,8 +1,12 @@
 //! `dibs erase`: replaces user ids by aliases in the log and the ledger (docs/privacy.md).
 
-use std::{os::unix::fs::MetadataExt, path::PathBuf};
+use std::{
+    os::unix::fs::MetadataExt,
+    path::{Path, PathBuf},
+};
 
 use anyhow::{Context, anyhow, bail};
+use dibs_backup::{Known, Scratch, Source, Target, is_copy};
 use dibs_cluster::COPIED_TOPICS_FILE;
 use dibs_erasure::{Erased, Eraser, Request};
 use dibs_flow::CLAIMS_TOPIC;
@@ -85,11 +89,22 @@ pub(crate) fn run(command: &EraseCommand) -> anyhow::Result<Outcome> {
             }
             return socket::ask(server, &request).await;
         }
-        let eraser = command.eraser(&request).context(InvalidConfig)?;
+        // Opening a copy would take it over.
+        let scratch =
+            (request.dry_run && is_copy(&command.data)).then(|| copy_of(&command.data)).transpose()?;
+        let folder = scratch.as_ref().map_or(&*command.data, Scratch::path);
+        let eraser = command.eraser(folder, &request).context(InvalidConfig)?;
         let _backups = eraser.hold_backups().await?;
         eraser.erase(&request).await
     })?;
     Ok(print(&erased))
+}
+
+fn copy_of(folder: &Path) -> anyhow::Result<Scratch> {
+    let scratch = Scratch::new()?;
+    let mut target = Target::open(scratch.path())?;
+    Source::new(folder, None, Known::default()).round(&mut |step| target.apply(step))?;
+    Ok(scratch)
 }
 
 impl EraseCommand {
@@ -112,7 +127,7 @@ impl EraseCommand {
     }
 
     /// Prepares the erasure in a folder without a server.
-    fn eraser(&self, request: &Request) -> anyhow::Result<Eraser> {
+    fn eraser(&self, folder: &Path, request: &Request) -> anyhow::Result<Eraser> {
         if self.data.join(COPIED_TOPICS_FILE).exists() && !self.cluster_copy {
             bail!(
                 "{} is a copy of a Kafka cluster, which would keep the ids. Run this beside a running node, with its --data",
@@ -122,12 +137,12 @@ impl EraseCommand {
         request.check_for_folder()?;
         let url = match &self.ledger {
             Some(url) => url.parse().map_err(|error| anyhow!("--ledger: {error}"))?,
-            None => DatabaseUrl::Sqlite(self.data.join("ledger.db")),
+            None => DatabaseUrl::Sqlite(folder.join("ledger.db")),
         };
         if matches!(&url, DatabaseUrl::Sqlite(file) if !file.is_file()) {
             bail!("the ledger {url} does not exist: set --ledger as for `dibs serve`");
         }
-        Ok(data::eraser(&self.data, url, self.login.password()?))
+        Ok(data::eraser(folder, url, self.login.password()?))
     }
 }
 

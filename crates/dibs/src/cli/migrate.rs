@@ -49,6 +49,9 @@ impl FolderCopy {
         // The ledger is not needed.
         let mut source = Source::new(data, Some(PathBuf::new()), Known::default());
         source.round(&mut |step| target.apply(step))?;
+        // The server keeps its log, so no end is lost.
+        dibs_backup::take_over(&copy.0)?;
+        dibs_backup::forget_restore(&copy.0)?;
         Ok(copy)
     }
 }

@@ -48,11 +48,11 @@ pub(crate) fn run(command: &TakeOverCommand, api: &ApiClient) -> anyhow::Result<
         }
         TakeOverCommand::Receipts { file, restock } => return send_receipts(api, file, *restock),
         TakeOverCommand::Declare { data } => {
-            let store = data::open_existing(data)?;
-            dibs_backup::declare_restored(data)
-                .with_context(|| format!("cannot write to {}", data.display()))?;
-            store.close()?;
-            println!("The next `dibs serve` treats {} as a copy that may lack its last wins", data.display());
+            data::declare_restored(data)?;
+            println!(
+                "The log in {} knows that it may lack its last wins. Start the server, and run `dibs take-over show`",
+                data.display()
+            );
         }
     }
     Ok(Outcome::Success)

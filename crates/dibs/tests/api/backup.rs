@@ -172,7 +172,7 @@ impl Place {
 
     /// Lets a user win in a data folder.
     fn claim(&self, folder: &str, user: &str) {
-        let mut server = Server::start_in(&self.path(folder), &[]);
+        let mut server = Server::start_in(&self.path(folder), &["--missing-wins", "0"]);
         Api::new(&server.address).claim("c", user).expect_status(201);
         assert!(server.stop().success());
     }

@@ -104,6 +104,9 @@ pub(crate) fn check_standby(coverage: &Coverage) {
     api.get_as_admin("/v1/campaigns/c/changes").expect_status(200);
     api.get_as_admin("/v1/actions").expect_status(200);
     assert_eq!(wait_for_exact_ledger(&api)["coupons"], 5);
+    drop(server);
+    assert!(run_dibs(&["erase", "--data", text(&copy), "--user", "park"]).status.success());
+    assert!(run_dibs(&["audit", "--data", text(&copy)]).status.success());
 }
 
 #[test]
@@ -111,8 +114,27 @@ fn a_standby_takes_back_what_a_shared_ledger_knows() {
     let folder = tempfile::tempdir().unwrap();
     let (copy, ledger) = (folder.path().join("copy"), folder.path().join("shared.db"));
     let mut first = start_first(&["--ledger", text(&ledger)], 3);
-    back_up(&first, &copy);
     let api = Api::new(&first.address);
+    let has_backup = || api.get("/metrics").text().contains("\ndibs_backup_age_seconds ");
+    assert!(!has_backup());
+    back_up(&first, &copy);
+    assert!(has_backup());
+    // A dry run leaves it a copy.
+    assert!(
+        run_dibs(&[
+            "erase",
+            "--data",
+            text(&copy),
+            "--user",
+            "early",
+            "--dry-run",
+            "--ledger",
+            text(&ledger)
+        ])
+        .status
+        .success()
+    );
+    assert!(dibs_backup::is_copy(&copy));
     api.post("/v1/campaigns", &json!({ "id": "newer", "stock": 3 })).expect_status(201);
     let lost = ["c", "newer"].map(|campaign| api.claim(campaign, "kim").expect_status(201));
     let redeem = format!("/v1/coupons/{}/redeem", lost[0]["code"].as_str().unwrap());

@@ -174,8 +174,9 @@ impl LostEnd<'_> {
         let key = self.key().into();
         match row.state {
             _ if was_lost => Some(Command::Close { key }),
-            // Otherwise its closing time has come, and the waitlist stays.
-            CampaignState::Closed if self.restore.at < row.closes_at => Some(Command::Close { key }),
+            CampaignState::Closed if self.ended_at < row.closes_at => Some(Command::Close { key }),
+            // Its closing time has come, but only by the clock of the lost end.
+            CampaignState::Closed if self.restore.at < row.closes_at => Some(Command::Pause { key }),
             CampaignState::Paused => Some(Command::Pause { key }),
             CampaignState::Closed | CampaignState::Active => None,
         }
