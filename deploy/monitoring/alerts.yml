@@ -49,6 +49,18 @@ groups:
         expr: max by (job) (dibs_draw_overdue_seconds) > 120
         annotations:
           summary: "Customers wait for a draw whose seed was published over 2 minutes ago. The console lists it under \"To decide\"."
+      - alert: DibsBackupOld
+        expr: min by (job) (dibs_backup_age_seconds) > 26 * 3600
+        annotations:
+          summary: "The last successful backup is older than 26 hours. Run `dibs backup` by hand, and read its message."
+      - alert: DibsWaitsAfterRestore
+        expr: max by (job) (dibs_restore_waiting_campaigns) > 0
+        annotations:
+          summary: "Campaigns are paused since a restore. See `dibs take-over show`."
+      - alert: DibsClockWrong
+        expr: dibs_clock_jump_seconds > 60 or dibs_clock_behind_log_seconds > 60
+        annotations:
+          summary: "The clock of {{ $labels.instance }} has jumped. Its own log says what to do."
       - alert: DibsFenced
         expr: min by (job, partition) (dibs_issuer_fenced) == 1
         for: 1m

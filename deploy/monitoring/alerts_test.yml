@@ -61,6 +61,12 @@ tests:
         values: 0+1000x60
       - series: dibs_draw_overdue_seconds{job="dibs", instance="a", partition="0"}
         values: 0+60x60
+      - series: dibs_backup_age_seconds{job="dibs", instance="a"}
+        values: 93000+15x60
+      - series: dibs_restore_waiting_campaigns{job="dibs", instance="a"}
+        values: 2x60
+      - series: dibs_clock_jump_seconds{job="dibs", instance="a"}
+        values: 31536000x60
       - series: dibs_relay_blocked{job="dibs", instance="a"}
         values: 1x60
       - series: dibs_relay_failing_seconds{job="dibs", instance="a"}
@@ -92,6 +98,12 @@ tests:
           - labels: '{alertname="DibsCodesGuessed"}'
             value: 1
           - labels: '{alertname="DibsDrawOverdue"}'
+            value: 1
+          - labels: '{alertname="DibsBackupOld"}'
+            value: 1
+          - labels: '{alertname="DibsWaitsAfterRestore"}'
+            value: 1
+          - labels: '{alertname="DibsClockWrong", instance="a"}'
             value: 1
           - labels: '{alertname="DibsFenced"}'
             value: 1
