@@ -53,7 +53,6 @@ pub(crate) const LOCK: &str = ".lock";
 pub(crate) fn kind_in_folder(name: &str) -> Kind {
     // `clean-shutdown` describes the files after a stop, and the copy has others.
     let is_skipped = name == "clean-shutdown"
-        || name == "last-seen"
         || name.starts_with("copy.")
         || name.starts_with(LEDGER)
         || (name.starts_with('.') && name != GENERATION)

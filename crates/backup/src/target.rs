@@ -119,7 +119,9 @@ impl Target {
         }
         let mut running = running.ok_or_else(|| BackupError::Damaged("a round has no beginning".into()))?;
         let (file, fits) = match (step, &mut running.staging) {
-            (Step::Mark(mark), _) => return self.end(running, mark),
+            (Step::Mark(mark), _) => {
+                return self.end(running, mark).inspect_err(|_| self.drop_refused_round());
+            }
             (Step::Keep { file, length, tail }, Some(staging)) => {
                 (file, staging.keep(file, length, Some(tail)))
             }
@@ -133,6 +135,14 @@ impl Target {
         }
         self.running = Some(running);
         Ok(())
+    }
+
+    /// A folder without a complete copy keeps the files, because they show that it is no new installation.
+    fn drop_refused_round(&self) {
+        if self.state.is_some() {
+            // The next round removes them too.
+            let _ = files::remove_folder(&self.folder.join(INCOMING));
+        }
     }
 
     fn begin(&self, round: Round) -> Result<Running, BackupError> {

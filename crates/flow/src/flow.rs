@@ -26,7 +26,7 @@ use crate::{
     config::FlowConfig,
     decider,
     error::FlowError,
-    identity::Mismatch,
+    identity::{Mismatch, compare_unnamed},
     intake::CommandError,
     issuer::{IssueError, Issuer, IssuerStorage, Issuing},
     issuing::Issuers,
@@ -357,13 +357,18 @@ impl Flow {
     ///
     /// Returns whether the ledger has records of the lost end of the log.
     pub async fn check_ledger<L: Ledger>(&self, ledger: &L) -> Result<bool, Mismatch> {
+        if let Ok(Some(other @ Mismatch::Partition(_))) =
+            compare_unnamed(ledger, &self.store, &self.codes.installation(), true).await
+        {
+            return Err(other);
+        }
         let mut has_lost_end = false;
         for partition in &self.partitions {
             match partition.compare_ledger(ledger, &self.codes.installation()).await {
                 Ok(Some(other @ Mismatch::Installation { .. })) => return Err(other),
                 Ok(Some(_)) if self.cluster.is_some() => {}
                 Ok(Some(other)) if partition.is_restored_from(&other).await => has_lost_end = true,
-                Ok(Some(other)) => return Err(other),
+                Ok(Some(other)) => return Err(other.explain(&partition.state(), self.clock.now())),
                 Ok(None) | Err(_) => {}
             }
         }

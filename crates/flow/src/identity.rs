@@ -5,10 +5,12 @@ use std::{ops::ControlFlow, sync::Arc};
 use dibs_decide::{Restore, State};
 use dibs_ledger::{Identity, Ledger, LedgerError};
 use dibs_log::{
-    PartitionLog,
+    PartitionLog, Store,
     records::{CHUNK_BYTES, Entry, RecordError, RecordReader},
 };
 use dibs_model::{Offset, Timestamp};
+
+use crate::topics::{CLAIMS_TOPIC, places};
 
 /// Rows that are read at a time from a ledger without an identity.
 const PAGE: u32 = 1_000;
@@ -17,9 +19,12 @@ const PAGE: u32 = 1_000;
 const EARLIER_RECORDS: u64 = 100_000;
 
 /// What to do with a ledger that may have wins which the log lacks.
-const NEXT_STEP: &str = "Leave the ledger as it is: it may have the only record of some wins. If another server has taken over, \
-                         this one must stay stopped. If this data folder is an older state of the same server, run \
+const NEXT_STEP: &str = "Leave the ledger as it is: it may have the only record of some wins. Check --ledger and --data: is the data \
+                         disk mounted? If this folder is an older state of the server that wrote the ledger, run \
                          `dibs take-over declare` and start again. See docs/backup.md";
+
+/// A restore that is this far in the future was made with a wrong clock, in days.
+const WRONG_CLOCK_DAYS: u32 = 1;
 
 /// Why a ledger does not belong to a log.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -53,8 +58,7 @@ pub enum Mismatch {
     },
     /// The log has another record than the one from which the ledger was written.
     #[error(
-        "the ledger was written from another log: it has another record at offset {offset} of partition {partition}. Check \
-         --ledger and --data. {NEXT_STEP}"
+        "the ledger was written from another log: it has another record at offset {offset} of partition {partition}. {NEXT_STEP}"
     )]
     Diverged {
         /// The partition.
@@ -64,16 +68,46 @@ pub enum Mismatch {
         /// See [`Identity::restored_at`].
         restored_at: Timestamp,
     },
+    /// A server has continued the ledger from a copy.
+    #[error(
+        "another server has taken over this ledger from a copy, {0} minutes ago. This one must stay stopped. To use this machine \
+         again, restore a new backup of that server into an empty folder"
+    )]
+    TakenOver(i64),
+    /// A ledger without an identity has campaigns in a partition that the log does not have.
+    #[error(
+        "the ledger belongs to another installation: it has campaigns in partition {0}, which this log does not have. Nothing was \
+         written. Check --ledger and --data: is the data disk mounted?"
+    )]
+    Partition(u32),
 }
 
 impl Mismatch {
     /// The restore that explains it: the ledger may have the end of the log that was copied.
-    pub fn restore(&self, state: &State) -> Option<Restore> {
+    pub fn restore(&self, state: &State, now: Timestamp) -> Option<Restore> {
+        let restored_at = self.restored_at()?;
+        if restored_at > now.plus_days(WRONG_CLOCK_DAYS) {
+            return state.restores().next_back().filter(|own| own.at != restored_at).copied();
+        }
+        state.restores().find(|own| own.at > restored_at).copied()
+    }
+
+    /// Names the cause if it is a restore that the log does not have.
+    pub(crate) fn explain(self, state: &State, now: Timestamp) -> Mismatch {
+        let own = state.restores().next_back().map_or(Timestamp(0), |own| own.at);
+        match self.restored_at().filter(|at| (own.0 + 1..=now.plus_days(WRONG_CLOCK_DAYS).0).contains(&at.0))
+        {
+            Some(at) => Mismatch::TakenOver((now.0 - at.0).max(0) / 60_000),
+            None => self,
+        }
+    }
+
+    fn restored_at(&self) -> Option<Timestamp> {
         match self {
-            Mismatch::Installation { .. } => None,
             Mismatch::LogBehind { restored_at, .. } | Mismatch::Diverged { restored_at, .. } => {
-                state.restores().find(|restore| restore.at > *restored_at).copied()
+                Some(*restored_at)
             }
+            Mismatch::Installation { .. } | Mismatch::TakenOver(_) | Mismatch::Partition(_) => None,
         }
     }
 }
@@ -114,6 +148,11 @@ impl Origin {
         self.identity().filter(|_| self.is_current()).map(|identity| identity.record_at)
     }
 
+    /// See [`Identity::restored_at`].
+    pub fn restored_at(&self) -> Timestamp {
+        self.identity().map_or(Timestamp(0), |own| own.restored_at)
+    }
+
     /// Whether the ledger names an installation.
     pub fn is_named(&self) -> bool {
         !self.identities.is_empty()
@@ -138,8 +177,7 @@ impl Origin {
                 log: shorten(installation),
             }));
         }
-        let (partition, restored_at) =
-            (self.partition, self.identity().map_or(Timestamp(0), |own| own.restored_at));
+        let (partition, restored_at) = (self.partition, self.restored_at());
         if self.next_offset > log.high_watermark() {
             let (ledger, log) = (self.next_offset, log.high_watermark());
             return Ok(Some(Mismatch::LogBehind { partition, ledger, log, restored_at }));
@@ -182,6 +220,37 @@ impl Origin {
             _ => Ok(None),
         }
     }
+}
+
+/// Compares all partitions of a ledger that has no identity yet, because the first one that gets it names the whole ledger.
+///
+/// A log that `may_lag`, as the copy of a cluster does, can be shorter than the ledger.
+pub(crate) async fn compare_unnamed<L: Ledger>(
+    ledger: &L,
+    store: &Store,
+    installation: &str,
+    may_lag: bool,
+) -> Result<Option<Mismatch>, CompareError> {
+    if !ledger.identities().await?.is_empty() {
+        return Ok(None);
+    }
+    let (partitions, mut after) = (places(store).count() as u32, Arc::from(""));
+    loop {
+        let page = ledger.campaigns(&after, PAGE).await?;
+        if let Some((foreign, _)) = page.iter().find(|(row, _)| row.partition >= partitions) {
+            return Ok(Some(Mismatch::Partition(foreign.partition)));
+        }
+        let Some((last, _)) = page.last() else { break };
+        after = last.id.clone();
+    }
+    for log in (0..partitions).filter_map(|number| store.partition(CLAIMS_TOPIC, number)) {
+        match Origin::read(ledger, log.partition()).await?.compare(ledger, &log, installation).await? {
+            Some(Mismatch::LogBehind { .. }) if may_lag => {}
+            Some(mismatch) => return Ok(Some(mismatch)),
+            None => {}
+        }
+    }
+    Ok(None)
 }
 
 /// The time that a win at this offset has: the highest so far. In a Kafka cluster, times can go back by some milliseconds.

@@ -30,6 +30,7 @@ pub struct Issuance {
     by_campaign: Mutex<HashMap<CampaignId, Issued>>,
     moved: Notify,
     fenced: AtomicBool,
+    has_started: AtomicBool,
     /// Since when the ledger should be written, and is not.
     waiting_since: Mutex<Option<Instant>>,
 }
@@ -75,6 +76,11 @@ impl Issuance {
         *self.recent.lock().expect("no panic while locked") = (0.0, 0.0);
     }
 
+    /// Whether an issuer has found that the ledger follows the log.
+    pub fn has_started(&self) -> bool {
+        self.has_started.load(Ordering::Acquire)
+    }
+
     /// Whether another issuer has taken over.
     pub fn is_fenced(&self) -> bool {
         self.fenced.load(Ordering::Acquire)
@@ -96,12 +102,12 @@ impl Issuance {
         *self.waiting_since.lock().expect("no panic while locked") = None;
     }
 
-    /// Waits until everything below `offset` is in the ledger.
+    /// Waits until an issuer has started, and everything below `offset` is in the ledger.
     pub async fn reached(&self, offset: Offset) {
         loop {
             let mut moved = std::pin::pin!(self.moved.notified());
             moved.as_mut().enable();
-            if self.next_offset() >= offset {
+            if self.has_started() && self.next_offset() >= offset {
                 return;
             }
             moved.await;
@@ -143,6 +149,7 @@ impl Issuance {
 
     pub(crate) fn publish(&self, next: Offset) {
         self.next.store(next, Ordering::Release);
+        self.has_started.store(true, Ordering::Release);
         self.ledger_answers();
         self.moved.notify_waiters();
     }

@@ -131,7 +131,7 @@ impl<L: Ledger> Issuers<L> {
             IssueError::Mismatch(mismatch) if partition.is_restored_from(mismatch).await => {
                 tokio::time::sleep(TAKE_OVER_POLL).await;
             }
-            IssueError::Mismatch(mismatch) => self.fail(mismatch).await,
+            IssueError::Mismatch(mismatch) => self.fail(partition, mismatch.clone()).await,
             IssueError::Replaced(_) => {
                 partition.issuance.set_fenced(true);
                 // Taking the ledger back from a server with a log of its own would mix their coupons.
@@ -140,7 +140,7 @@ impl<L: Ledger> Issuers<L> {
                     if let Ok(Some(mismatch)) =
                         partition.compare_ledger(&*self.ledger, &self.codes.installation()).await
                     {
-                        self.fail(&mismatch).await;
+                        self.fail(partition, mismatch).await;
                     }
                 }
                 tokio::time::sleep(TAKE_BACK_DELAY).await;
@@ -150,7 +150,8 @@ impl<L: Ledger> Issuers<L> {
     }
 
     /// Ends the process, because new winners would get the ranks and codes of others. Never returns.
-    async fn fail(&self, mismatch: &Mismatch) {
+    async fn fail(&self, partition: &Partition, mismatch: Mismatch) {
+        let mismatch = mismatch.explain(&partition.state(), partition.clock.now());
         self.failed.send_replace(Some(mismatch.to_string()));
         std::future::pending().await
     }

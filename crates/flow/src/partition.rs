@@ -232,7 +232,7 @@ impl Partition {
     /// Whether this log was restored from a copy of the log that wrote the ledger. Waits until the log has been replayed.
     pub(crate) async fn is_restored_from(&self, mismatch: &Mismatch) -> bool {
         self.ready().await;
-        mismatch.restore(&self.state()).is_some()
+        mismatch.restore(&self.state(), self.clock.now()).is_some()
     }
 
     /// Whether a stopping decider may end: no caller can still get an answer.

@@ -9,7 +9,7 @@ use jiff::{Timestamp, civil::Date, tz::TimeZone};
 use metrics::gauge;
 use tokio::sync::watch;
 
-/// File with the time at which a server last used the data folder. Copies leave it out, because they may be of any age.
+/// File with the time at which a server last used the data folder. Copies have it too.
 const LAST_SEEN: &str = "last-seen";
 const DAY_MS: i64 = 86_400_000;
 /// Longest pause between two runs that needs no confirmation. A clock with the wrong month is beyond it.
@@ -65,8 +65,8 @@ pub(crate) fn check_start(folder: &Path, confirmed: Option<ConfirmedTime>) -> an
     if now - last_seen > MAX_PAUSE_DAYS * DAY_MS {
         bail!(
             "the clock says {today}, and this data folder was last used on {then}, {days} days earlier. A clock that is ahead would \
-             end coupons and erase users for good, so nothing was changed. Correct the clock. If it is right, start once with \
-             --confirm-time {today}",
+             end coupons and erase users for good, so nothing was changed. Correct the clock. If it is right, start the server once \
+             with --confirm-time {today}",
             today = day_of(now),
             then = day_of(last_seen),
             days = (now - last_seen) / DAY_MS,
@@ -74,6 +74,11 @@ pub(crate) fn check_start(folder: &Path, confirmed: Option<ConfirmedTime>) -> an
     }
     dibs_clock::trust_ms(last_seen);
     Ok(())
+}
+
+/// Like the check at a start, for commands that write to the folder of a stopped server.
+pub fn check_clock(folder: &Path) -> anyhow::Result<()> {
+    check_start(folder, None)
 }
 
 /// Notes the time in the data folder.

@@ -20,7 +20,7 @@ use dibs_log::{
 use dibs_model::Timestamp;
 use dibs_sql::DatabaseUrl;
 
-use crate::ledger::outbox_of;
+use crate::{clock::check_clock, ledger::outbox_of};
 
 const SECRET_FILE: &str = "secret.key";
 /// Files that need private permissions of their own, because operators copy them out of the data folder.
@@ -115,6 +115,7 @@ fn take_over(folder: &Path, store: &Arc<Store>) -> anyhow::Result<()> {
 
 /// Tells the log of a stopped server that it may lack its end, unless the folder is a copy that knows this.
 pub fn declare_restored(folder: &Path) -> anyhow::Result<()> {
+    check_clock(folder)?;
     let is_copy = dibs_backup::is_copy(folder);
     if folder.join(COPIED_TOPICS_FILE).exists() {
         bail!("{} belongs to a node of a cluster, which gets every record from Kafka", folder.display());

@@ -32,6 +32,7 @@ pub mod socket;
 mod take_over;
 pub mod text_file;
 
+pub use clock::check_clock;
 pub use dibs_http::Metrics;
 pub use error::{InvalidConfig, message};
 pub use ledger::open_ledger;

@@ -19,6 +19,9 @@ use dibs_model::{CodeSource, Offset, Timestamp, alias::is_alias};
 
 use crate::{TakeOverError, difference::Difference};
 
+/// Coupons of erased users that a message names.
+const NAMED_ERASURES: usize = 100;
+
 /// Gives the log what only the ledger knows, and makes the ledger follow the log again. Returns the number of coupons that
 /// differed. Does nothing if the ledger was written from this log.
 pub fn take_back_ledger<'a, L: Ledger>(
@@ -35,13 +38,16 @@ pub fn take_back_ledger<'a, L: Ledger>(
             else {
                 continue;
             };
-            let restore = mismatch.restore(&partition.state()).ok_or(mismatch)?;
+            let restore = mismatch.restore(&partition.state(), flow.clock().now()).ok_or(mismatch)?;
             let ended_at = origin.record_at().unwrap_or(restore.at);
             let reading = partition.clone();
             let copy = tokio::task::spawn_blocking(move || decide_before(&reading, restore.offset));
             let copy = copy.await.expect("deciding does not panic")?;
-            coupons +=
-                LostEnd { flow, partition, restore, copy: &copy, ended_at }.take_back(ledger, origin).await?;
+            let is_of_other_restore =
+                origin.restored_at() > copy.restores().next_back().map_or(Timestamp(0), |own| own.at);
+            coupons += LostEnd { flow, partition, restore, copy: &copy, ended_at, is_of_other_restore }
+                .take_back(ledger, origin)
+                .await?;
         }
         Ok(coupons)
     })
@@ -71,6 +77,8 @@ struct LostEnd<'a> {
     copy: &'a State,
     /// Time of the last record that the ledger has.
     ended_at: Timestamp,
+    /// Whether the ledger was continued by another restore, which the copy does not have.
+    is_of_other_restore: bool,
 }
 
 impl LostEnd<'_> {
@@ -93,7 +101,7 @@ impl LostEnd<'_> {
 
     /// Refuses rows that are no continuation of the copy.
     fn check(&self, difference: &Difference, is_named: bool) -> Result<(), TakeOverError> {
-        let (mut proofs, mut erased) = (difference.common, 0);
+        let (mut proofs, mut erased) = (difference.common, Vec::new());
         for row in difference.lost.values().flat_map(|rows| &rows.coupons) {
             let state = self.partition.state();
             let Some(campaign) = state.campaign(&row.campaign) else { continue };
@@ -107,7 +115,9 @@ impl LostEnd<'_> {
                 if win.timestamp != row.timestamp {
                     return Err(conflict("the log has given this rank to another claim"));
                 }
-                erased += u64::from(is_alias(&row.user) && !is_alias(win.user));
+                if is_alias(&row.user) && !is_alias(win.user) {
+                    erased.push(format!("{} rank {}", row.campaign, row.rank));
+                }
             }
             if campaign.spec().codes != CodeSource::Imported {
                 if self.flow.codes().code(campaign, row.rank).as_deref() != row.code.as_deref() {
@@ -121,10 +131,12 @@ impl LostEnd<'_> {
                 "no coupon shows that the ledger was written from this installation".into(),
             ));
         }
-        if erased > 0 {
-            tracing::warn!(
-                coupons = erased,
-                "user ids were erased after this copy was made: run `dibs erase` again"
+        if !erased.is_empty() {
+            let first = erased[..erased.len().min(NAMED_ERASURES)].join(", ");
+            tracing::error!(
+                coupons = erased.len(),
+                first,
+                "the copy has ids of winners who were erased later: run `dibs erase` again"
             );
         }
         Ok(())

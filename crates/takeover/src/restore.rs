@@ -5,15 +5,14 @@ use std::{fmt::Display, sync::Arc};
 use dibs_decide::{Campaign, Listing, Phase, State};
 use dibs_flow::{ACTOR_HEADER, CLAIMS_TOPIC, CommandError, Flow, latest_state, places};
 use dibs_log::{Store, batch::Header};
-use dibs_model::{CampaignId, Command, LostRanks, Rank, Timestamp};
+use dibs_model::{CampaignId, CodeSource, Command, LostRanks, Rank, Timestamp};
 
 use crate::{TakeOverError, commands::ACTOR};
 
 /// Ranks that are set aside for restocks and cancellations in the lost end, however young the copy is.
 const SPARE_RANKS: u64 = 100_000;
-/// One more rank is set aside for each millisecond of the copy's age, up to this many. So a second restore of the same copy also
-/// skips the ranks of the first one.
-const RANKS_FOR_AGE: i64 = 100_000_000;
+/// One more rank is set aside for each millisecond of the copy's age, modulo this. So two restores of one copy give other ranks.
+const RANKS_FOR_AGE: u64 = 100_000_000;
 
 /// A campaign that may lack wins.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,6 +25,8 @@ pub struct Unsettled {
     pub may_be_missing: u64,
     /// Units that are kept for missing wins.
     pub withheld: u64,
+    /// Imported codes that its free units lack.
+    pub missing_codes: u64,
 }
 
 /// Records in a log that it was restored from a copy that was complete up to `since`. Without that time, its last record counts.
@@ -46,7 +47,7 @@ pub fn record_restore(
             let to = last_lost_rank(campaign, campaign.last_used_rank(), since, now);
             (campaign.id().to_string(), Command::SetAside(LostRanks { to, wait }))
         };
-        let affected = state.campaigns().iter().filter(|c| may_have_lost_wins(c, since, now));
+        let affected = state.campaigns().iter().filter(|c| may_have_lost_wins(c, since));
         let commands = [(String::new(), Command::Restore { since })]
             .into_iter()
             .chain(affected.map(Listing::load).map(set_aside));
@@ -61,21 +62,22 @@ pub fn record_restore(
     Ok(())
 }
 
-/// Whether the campaign could give out a unit between these times.
-fn may_have_lost_wins(campaign: &Listing, since: Timestamp, now: Timestamp) -> bool {
+/// Whether the campaign could give out a unit after this time. The lost end may have moved its opening.
+fn may_have_lost_wins(campaign: &Listing, since: Timestamp) -> bool {
     let summary = campaign.summary();
     // The waitlist and reservations outlast the closing time.
     let has_open_claims =
         || campaign.is_in_memory() && campaign.load().waiting() + campaign.load().reserved() > 0;
-    !summary.is_closed && campaign.spec().opens_at <= now && (since < summary.closes_at || has_open_claims())
+    !summary.is_closed && (since < summary.closes_at || has_open_claims())
 }
 
 /// Highest rank that the lost end of the log can have used, if it has used `known`.
 pub(crate) fn last_lost_rank(campaign: &Campaign, known: Rank, since: Timestamp, now: Timestamp) -> Rank {
-    let for_age = now.0.saturating_sub(since.0).clamp(0, RANKS_FOR_AGE).cast_unsigned();
     // A short code pattern needs ranks for new wins too.
-    let ranks =
-        (campaign.stock() + SPARE_RANKS + for_age).min((campaign.unused_ranks() / 2).max(campaign.stock()));
+    let room = (campaign.unused_ranks() / 2).max(campaign.stock());
+    let fixed = (campaign.stock() + SPARE_RANKS).min(room);
+    let age = now.0.saturating_sub(since.0).max(0).cast_unsigned();
+    let ranks = fixed + age % (room - fixed).clamp(1, RANKS_FOR_AGE);
     Rank::try_from(u64::from(known) + ranks).unwrap_or(Rank::MAX)
 }
 
@@ -91,6 +93,7 @@ pub fn unsettled(flow: &Flow) -> Vec<Unsettled> {
             waits: campaign.awaits_settlement(),
             may_be_missing: campaign.uncertain_units(),
             withheld: campaign.withheld(),
+            missing_codes: missing_codes(campaign),
         };
         campaigns.map(describe).collect()
     };
@@ -98,6 +101,12 @@ pub fn unsettled(flow: &Flow) -> Vec<Unsettled> {
         flow.partitions().iter().flat_map(|partition| of_state(&partition.state())).collect();
     all.sort_by(|a, b| a.id.cmp(&b.id));
     all
+}
+
+fn missing_codes(campaign: &Campaign) -> u64 {
+    let (numbers, needed) = (campaign.code_numbers(), campaign.free() + campaign.reserved());
+    let unused = campaign.imported_codes().saturating_sub(numbers.given() + numbers.removed());
+    if campaign.spec().codes == CodeSource::Imported { needed.saturating_sub(unused) } else { 0 }
 }
 
 /// Lets every campaign that waits continue. Each keeps this many units for missing wins.

@@ -58,13 +58,24 @@ struct World {
     events: BTreeMap<Box<str>, (Box<str>, Box<str>)>,
     receipts: Vec<String>,
     imported: u32,
+    /// Time between the death of a server and the start of the next one, in ms.
+    age: i64,
 }
 
 impl World {
     fn new(seed: u64) -> World {
         let (random, clock) = (Rng::with_seed(seed), Clock::by_hand(Timestamp(1_800_000_000_000)));
         let (winners, codes, events) = Default::default();
-        World { random, clock, winners, codes, events, receipts: Vec::new(), imported: 0 }
+        World {
+            random,
+            clock,
+            winners,
+            codes,
+            events,
+            receipts: Vec::new(),
+            imported: 0,
+            age: if seed.is_multiple_of(3) { 200_001_000 } else { 1_000 },
+        }
     }
 
     fn pass(&self, ms: i64) {
@@ -72,7 +83,7 @@ impl World {
     }
 
     async fn start(&self, store: Arc<Store>, is_restored: bool) -> Flow {
-        self.pass(1_000);
+        self.pass(if is_restored { self.age } else { 1_000 });
         let config =
             FlowConfig { clock: self.clock.clone(), issue_grace: Duration::ZERO, ..FlowConfig::default() };
         if is_restored {
@@ -86,7 +97,7 @@ impl World {
     async fn create(&mut self, flow: &Flow, id: &str) {
         let mut spec = CampaignSpec::new(id, self.random.u64(2..8));
         (spec.hold_seconds, spec.waitlist) =
-            (self.random.choice([0, 0, 3_600]).unwrap(), self.random.u64(..3));
+            (self.random.choice([0, 0, 2_000_000]).unwrap(), self.random.u64(..3));
         if self.random.bool() {
             spec.codes = CodeSource::Imported;
         }
@@ -217,10 +228,7 @@ async fn history(seed: u64) -> (usize, usize) {
             assert_has_rows(&flow, &rows);
             assert_eq!(stocks(&flow), stocks_in_ledger, "the stock has grown");
             world.issue(&flow, &ledger).await;
-            assert!(matches!(
-                dead.check_ledger(&*ledger).await,
-                Err(Mismatch::Diverged { .. } | Mismatch::LogBehind { .. })
-            ));
+            assert!(matches!(dead.check_ledger(&*ledger).await, Err(Mismatch::TakenOver(_))));
         } else {
             ledger = new_ledger();
             world.create(&flow, CAMPAIGNS[2]).await;

@@ -89,6 +89,7 @@ pub(crate) fn run(command: &EraseCommand) -> anyhow::Result<Outcome> {
             }
             return socket::ask(server, &request).await;
         }
+        dibs_server::check_clock(&command.data)?;
         // Opening a copy would take it over.
         let scratch =
             (request.dry_run && is_copy(&command.data)).then(|| copy_of(&command.data)).transpose()?;

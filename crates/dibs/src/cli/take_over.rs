@@ -65,7 +65,7 @@ fn describe(body: &Value) -> String {
     };
     let mut text = format!("Restored at {restored}, from a copy that was complete up to {until}\n");
     text += if body["ledger_compared"] == true {
-        "The log has every win that the ledger knows\n"
+        "The ledger knows no further wins. It can know lost ones only if both servers used the same database\n"
     } else {
         "The ledger has not been compared yet, and may know more wins. The server's log says why\n"
     };
@@ -90,7 +90,14 @@ fn describe(body: &Value) -> String {
             &campaigns.iter().map(row).collect::<Vec<_>>()
         )
     );
-    text + "\nAdd the wins that customers prove:  dibs take-over receipts FILE\n\
+    for campaign in campaigns.iter().filter(|campaign| campaign["missing_codes"].as_u64() > Some(0)) {
+        let (id, codes) = (campaign["id"].as_str().unwrap_or_default(), &campaign["missing_codes"]);
+        text += &format!(
+            "{id} needs {codes} new codes. Those of earlier files may have been given out: do not import them again\n"
+        );
+    }
+    text + "\nThe numbers do not include restocks that were lost too. Do not repeat one before you know what it has sold\n\
+            Add the wins that customers prove:  dibs take-over receipts FILE\n\
             Continue, and keep N coupons unsold: dibs campaign resume CAMPAIGN --missing-wins N\n"
 }
 

@@ -23,6 +23,12 @@ fn a_start_long_after_the_last_one_needs_the_date_of_today() {
         let message = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.code() == Some(3) && message.contains("365 days earlier"), "{message}");
     }
+    let (data, copy) = (folder.to_str().unwrap(), tempfile::tempdir().unwrap());
+    assert!(run_dibs(&["backup", "--data", data, "--to", copy.path().to_str().unwrap()]).status.success());
+    for data in [data, copy.path().to_str().unwrap()] {
+        let output = run_dibs(&["erase", "--data", data, "--after-days", "1"]);
+        assert!(String::from_utf8_lossy(&output.stderr).contains("365 days earlier"), "{output:?}");
+    }
     Server::start_in(folder, &["--confirm-time", &today]).stop();
     Server::start_in(folder, &[]);
 }

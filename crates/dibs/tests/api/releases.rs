@@ -59,7 +59,7 @@ fn a_server_gives_the_answers_of_earlier_releases() {
         let sagas = data.join("sagas.toml");
         fs::write(&sagas, "[saga.other]\nstep = [{ name = \"wait\", command = \"nobody\" }]\n").unwrap();
         // Events and records of users are older than a week.
-        let args = ["--admin-key", ADMIN_KEY, "--sagas", sagas.to_str().unwrap()];
+        let args = ["--admin-key", ADMIN_KEY, "--sagas", sagas.to_str().unwrap(), "--confirm-time", "always"];
         let kafka = ["--kafka-listen", "127.0.0.1:0", "--kafka-set", "log.retention.ms=-1"];
         let mut server = Server::start_in(&data, &[&args[..], &kafka].concat());
         wait_until("the issuer has read the ledger", || {

@@ -66,7 +66,10 @@ pub(crate) fn check_standby(coverage: &Coverage) {
     assert_eq!(api.claim("c", "late").json()["verdict"], "paused");
     assert!(api.get("/metrics").text().contains("\ndibs_restore_waiting_campaigns 1\n"));
     let shown = api.get_as_admin("/v1/take-over").expect_status(200);
-    assert_eq!(shown["campaigns"], json!([{ "id": "c", "waits": true, "may_be_missing": 3, "withheld": 0 }]));
+    assert_eq!(
+        shown["campaigns"],
+        json!([{ "id": "c", "waits": true, "may_be_missing": 3, "withheld": 0, "missing_codes": 0 }])
+    );
     let resume = |body: Value| api.post("/v1/campaigns/c/resume", &body);
     assert_eq!(resume(Value::Null).expect_problem(409, "wins_may_be_missing")["may_be_missing"], 3);
     resume(json!({ "missing_wins": -1 })).expect_problem(422, "invalid_request");
@@ -154,7 +157,7 @@ fn a_standby_takes_back_what_a_shared_ledger_knows() {
 
     // The first server was not dead. It must neither sell on nor come back.
     assert_eq!(first.wait().code(), Some(3), "{}", first.log());
-    assert!(refusal(first.folder(), &ledger).contains("must stay stopped"));
+    assert!(refusal(first.folder(), &ledger).contains("another server has taken over"));
 }
 
 #[test]
@@ -168,9 +171,9 @@ fn the_ledger_of_another_installation_is_refused_and_keeps_its_issuer() {
     production.stop();
     let before = epoch(&ledger);
     assert!(refusal(staging.folder(), &ledger).contains("belongs to another installation"));
-    // As an earlier release leaves a ledger.
-    let downgrade = "DROP TABLE log_identity; UPDATE schema_version SET version = 1";
-    rusqlite::Connection::open(&ledger).unwrap().execute_batch(downgrade).unwrap();
+    // As the migration leaves the ledger of an earlier release.
+    let unname = "DELETE FROM log_identity";
+    rusqlite::Connection::open(&ledger).unwrap().execute_batch(unname).unwrap();
     assert!(refusal(staging.folder(), &ledger).contains("written from another log"));
     assert_eq!(epoch(&ledger), before);
     Server::start_in(production.folder(), &["--ledger", text(&ledger)]).stop();
@@ -203,4 +206,36 @@ fn a_snapshot_of_the_disk_continues_only_when_it_is_declared() {
     let api = Api::new(&server.address);
     assert_eq!(api.claim("c", "kim").expect_status(200)["code"], lost["code"]);
     assert_eq!(api.claim("c", "lee").json()["verdict"], "paused");
+}
+
+#[test]
+fn an_empty_folder_does_not_adopt_the_ledger_of_an_earlier_release() {
+    let folder = tempfile::tempdir().unwrap();
+    let ledger = folder.path().join("production.db");
+    let mut production = Server::start(&["--ledger", text(&ledger), "--partitions", "2"]);
+    let id = ["a", "b", "c", "d", "e"].into_iter().find(|id| dibs_flow::partition_of(id, 2) == 1).unwrap();
+    Api::new(&production.address).post("/v1/campaigns", &json!({ "id": id, "stock": 1 })).expect_status(201);
+    production.stop();
+    rusqlite::Connection::open(&ledger).unwrap().execute_batch("DELETE FROM log_identity").unwrap();
+    assert!(refusal(&folder.path().join("empty"), &ledger).contains("campaigns in partition 1"));
+    Server::start_in(production.folder(), &["--ledger", text(&ledger)]);
+}
+
+#[test]
+fn a_campaign_that_was_scheduled_waits_too_and_so_does_the_answer_for_a_missing_ledger() {
+    let (first, folder) = (Server::start(&[]), tempfile::tempdir().unwrap());
+    let (copy, ledger) = (folder.path().join("copy"), folder.path().join("not mounted/ledger.db"));
+    let scheduled = json!({ "id": "c", "stock": 3, "opens_at": "2099-01-01T00:00:00Z" });
+    Api::new(&first.address).post("/v1/campaigns", &scheduled).expect_status(201);
+    back_up(&first, &copy);
+    let server = Server::start_in(&copy, &["--ledger", text(&ledger)]);
+    let resume = || Api::new(&server.address).post("/v1/campaigns/c/resume", &json!({ "missing_wins": 0 }));
+    assert!(
+        resume().expect_problem(409, "wins_may_be_missing")["detail"]
+            .as_str()
+            .unwrap()
+            .contains("not been compared")
+    );
+    fs::create_dir(ledger.parent().unwrap()).unwrap();
+    wait_until("the ledger is compared", || (resume().status == 200).then_some(()));
 }

@@ -15,7 +15,7 @@ use super::{Backoff, IssueError, Issuer, IssuerStorage, Keeping, empty_batch};
 use crate::{
     archive::{Archiver, new_archive},
     dead_letter::DeadLetters,
-    identity::{CompareError, Origin, identity_of},
+    identity::{CompareError, Origin, compare_unnamed, identity_of},
     remote::{RemoteLog, end_offset},
     snapshot::initial_state,
     throttle::Throttle,
@@ -37,8 +37,7 @@ impl<L: Ledger> Issuer<L> {
         state: Option<State>,
         storage: Option<IssuerStorage>,
     ) -> Result<Self, IssueError> {
-        let cluster = storage.as_ref().and_then(|storage| storage.cluster.as_deref());
-        let (lease, origin) = acquire(&*ledger, &log, cluster, &codes.installation()).await?;
+        let (lease, origin) = acquire(&*ledger, &log, storage.as_ref(), &codes.installation()).await?;
         let keeping = match storage {
             Some(storage) => Some(Keeping::open(storage, &place, &log, lease.next_offset).await?),
             None => None,
@@ -93,16 +92,22 @@ impl<L: Ledger> Issuer<L> {
 async fn acquire<L: Ledger>(
     ledger: &L,
     log: &Arc<PartitionLog>,
-    cluster: Option<&dyn RemoteLog>,
+    storage: Option<&IssuerStorage>,
     installation: &str,
 ) -> Result<(Lease, Origin), IssueError> {
-    let partition = log.partition();
+    let (partition, cluster) = (log.partition(), storage.and_then(|storage| storage.cluster.as_deref()));
     let check = async || {
         let origin = Origin::read(ledger, partition).await.map_err(IssueError::Ledger)?;
         if let Some(cluster) = cluster {
             wait_for_copy(log, cluster, origin.next_offset).await;
         }
-        match origin.compare(ledger, log, installation).await {
+        let compared = match (origin.compare(ledger, log, installation).await, storage) {
+            (Ok(None), Some(storage)) => {
+                compare_unnamed(ledger, &storage.store, installation, cluster.is_some()).await
+            }
+            (compared, _) => compared,
+        };
+        match compared {
             Ok(None) => Ok(origin),
             Ok(Some(mismatch)) => Err(IssueError::Mismatch(mismatch)),
             Err(CompareError::Ledger(error)) => Err(IssueError::Ledger(error)),

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use super::{
     codes,
     definition::{Change, Create, check_change, closed, conflict, too_late, with_reminder},
-    take_over::wins_may_be_missing,
+    take_over::{check_ledger_is_compared, wins_may_be_missing},
 };
 use crate::{
     App,
@@ -265,6 +265,9 @@ pub(crate) async fn resume(
                 return Err(Problem::invalid(
                     "this log was never restored, so no win is missing: omit missing_wins",
                 ));
+            }
+            if let Some(uncertain) = uncertain {
+                check_ledger_is_compared(&app, &id, uncertain).await?;
             }
             drop(change(&app, &caller, &id, Command::Settle { units }).await?);
         }

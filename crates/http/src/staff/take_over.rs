@@ -1,12 +1,13 @@
 //! What a log may lack after a restore, and the receipts that prove lost wins.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use axum::{Json, extract::State};
 use dibs_takeover::{CheckedReceipt, ReceiptOutcome, Unsettled, take_back_receipts, unsettled};
 use hyper::StatusCode;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use tokio::time::timeout;
 
 use crate::{
     App,
@@ -18,17 +19,19 @@ use crate::{
     },
 };
 
+/// Longest wait for an issuer that is just starting.
+const LEDGER_WAIT: Duration = Duration::from_secs(3);
+
 /// `GET /v1/take-over`
 pub(crate) async fn show(State(app): State<Arc<App>>) -> Json<Value> {
-    let shown = |Unsettled { id, waits, may_be_missing, withheld }| json!({ "id": id.as_str(), "waits": waits, "may_be_missing": may_be_missing, "withheld": withheld });
+    let shown = |Unsettled { id, waits, may_be_missing, withheld, missing_codes }| json!({ "id": id.as_str(), "waits": waits, "may_be_missing": may_be_missing, "withheld": withheld, "missing_codes": missing_codes });
     let mut body = json!({ "campaigns": unsettled(&app.flow).into_iter().map(shown).collect::<Vec<_>>() });
     let latest = app.flow.partitions().iter().map(|p| Some((p, *p.state().restores().next_back()?)));
     let latest: Vec<_> = latest.flatten().collect();
-    if let Some((_, restore)) = latest.iter().min_by_key(|(_, restore)| restore.since) {
+    if let Some((_, restore)) = latest.iter().max_by_key(|(_, restore)| restore.since) {
         body["restored_at"] = view::time(restore.at).into();
         body["complete_until"] = view::time(restore.since).into();
-        let is_compared =
-            latest.iter().all(|(partition, restore)| partition.issuance.next_offset() >= restore.offset);
+        let is_compared = latest.iter().all(|(partition, _)| partition.issuance.has_started());
         body["ledger_compared"] = is_compared.into();
     }
     Json(body)
@@ -42,6 +45,17 @@ pub(super) fn wins_may_be_missing(id: &str, units: u64) -> Problem {
              `dibs campaign resume {id} --missing-wins N`, or missing_wins in the body"
         ))
         .with("may_be_missing", units)
+}
+
+/// Refuses to let a campaign continue while the ledger may know wins that the log lacks.
+pub(super) async fn check_ledger_is_compared(app: &App, id: &str, units: u64) -> Result<(), Problem> {
+    let started = timeout(LEDGER_WAIT, app.flow.partition(id).issuance.reached(0)).await;
+    started.map_err(|_| {
+        wins_may_be_missing(id, units).detail(
+            "the ledger has not been compared yet, and may know more wins. Wait until it answers. To continue without it, restart \
+             the server with --missing-wins N",
+        )
+    })
 }
 
 #[derive(Deserialize)]

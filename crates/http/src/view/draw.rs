@@ -39,6 +39,9 @@ pub(crate) fn shown(campaign: &Campaign) -> Option<Value> {
     if let Some(seed) = campaign.draw_seed() {
         shown["seed"] = seed.into();
         shown["winners"] = campaign.draw_winners().into();
+        if let Some(first) = campaign.nth_win(1).filter(|win| win.rank > 1) {
+            shown["first_rank"] = first.rank.into();
+        }
     }
     if let Some(signature) = campaign.draw_signature() {
         shown["signature"] = signature.into();

@@ -23,7 +23,7 @@ pub struct LostWin {
     pub user: Box<str>,
     /// Rank of the win.
     pub rank: Rank,
-    /// Offset of the claim in the log that was lost.
+    /// Offset of the claim in the log that was lost. 0 if it is unknown.
     pub offset: Offset,
     /// Time of the claim, in ms since the Unix epoch.
     pub claimed_at: i64,

@@ -1,6 +1,6 @@
 //! The commands that give one campaign what its rows in the ledger say.
 
-use dibs_decide::{Campaign, Status, Win};
+use dibs_decide::{Campaign, CampaignChange, ChangeKind, Status, Win};
 use dibs_ledger::{CampaignState, Coupon, CouponStatus};
 use dibs_model::{CampaignId, CampaignSpec, CodeSource, Command, LostRanks, LostWin, Rank, Verdict};
 
@@ -50,7 +50,34 @@ impl LostEnd<'_> {
                 )));
             }
         }
+        self.report_conflicts(rows);
         Ok(())
+    }
+
+    /// Reports what has happened twice, because the campaign continued while the ledger was away.
+    fn report_conflicts(&self, rows: &LostRows) {
+        let (state, id) = (self.partition.state(), &rows.campaign.id);
+        let campaign = state.campaign(id).expect("it exists now");
+        let is_own = |change: &&CampaignChange| {
+            &*change.actor == ACTOR && change.kind == ChangeKind::Restock { units: 1 }
+        };
+        if campaign.stock() > rows.campaign.stock && campaign.changes().any(|change| is_own(&change)) {
+            let (won, stock) = (campaign.live(), rows.campaign.stock);
+            tracing::error!(%id, won, stock, "oversold: coupons of the ledger were sold again. The stock now includes them");
+        }
+        for row in &rows.coupons {
+            let (rank, own) = (row.rank, campaign.redemption(row.rank));
+            if row.redeemed_at.is_some() && own.is_some_and(|own| Some(own.at) != row.redeemed_at) {
+                tracing::error!(%id, rank, first_by = row.redeemed_by.as_deref(), "the coupon was redeemed twice");
+            }
+            let live = || campaign.wins_of(&row.user).filter(|win| win.status.is_live()).count();
+            if campaign.lost_offset(rank).is_some()
+                && live() > campaign.spec().per_user_limit as usize
+                && !campaign.is_closed()
+            {
+                tracing::error!(%id, rank, "the winner has more coupons than the limit per user");
+            }
+        }
     }
 
     /// Creates a campaign that was lost as a whole. The ledger does not have its pattern, so its codes count as imported.
@@ -86,8 +113,7 @@ impl LostEnd<'_> {
         let has_new_wins =
             rows.coupons.iter().any(|row| campaign.win_by_rank(row.rank).is_none_or(|win| !win.issued));
         let has_cancelled = rows.coupons.iter().any(|row| row.status == CouponStatus::Cancelled);
-        let is_open = campaign.spec().opens_at <= self.restore.at;
-        if has_new_wins || has_cancelled || added > 0 && is_open {
+        if has_new_wins || has_cancelled || added > 0 {
             let to = match rows
                 .coupons
                 .last()
@@ -152,7 +178,8 @@ impl LostEnd<'_> {
             commands.push(Command::Recover(Box::new(LostWin {
                 user: user.into(),
                 rank,
-                offset: row.offset,
+                // The offsets of another restore do not tell the ids of its events.
+                offset: if self.is_of_other_restore { 0 } else { row.offset },
                 claimed_at: row.timestamp.0,
                 confirmed: true,
                 // Its row is a fact, even if a person has let the unit be sold again.
@@ -177,8 +204,9 @@ impl LostEnd<'_> {
             CampaignState::Closed if self.ended_at < row.closes_at => Some(Command::Close { key }),
             // Its closing time has come, but only by the clock of the lost end.
             CampaignState::Closed if self.restore.at < row.closes_at => Some(Command::Pause { key }),
-            CampaignState::Paused => Some(Command::Pause { key }),
-            CampaignState::Closed | CampaignState::Active => None,
+            // Another restore has paused it for a reason that this one has too.
+            CampaignState::Paused if !self.is_of_other_restore => Some(Command::Pause { key }),
+            CampaignState::Paused | CampaignState::Closed | CampaignState::Active => None,
         }
     }
 }

@@ -19,6 +19,7 @@ pub(crate) fn run(api: &ApiClient, id: &str) -> anyhow::Result<Outcome> {
         bail!("{id} was not drawn yet. `dibs campaign draw {id}` tells when it can be")
     };
     let winners = draw["winners"].as_u64().context("the server is older than this program")?;
+    let skipped = draw["first_rank"].as_u64().map_or(0, |first| first.saturating_sub(1));
     let verification = verify(&campaign, seed).context("the server has sent no valid draw")?;
     let is_forged = verification == Verification::NotVerified && draw["signature"].is_string();
     let list = api.get(&format!("{path}/draw/entries"))?.into_body()?;
@@ -30,7 +31,7 @@ pub(crate) fn run(api: &ApiClient, id: &str) -> anyhow::Result<Outcome> {
         for coupon in page["coupons"].as_array().into_iter().flatten() {
             let (rank, entry) = (coupon["rank"].as_u64().unwrap_or(0), coupon["draw_entry"].as_str());
             coupons += u64::from(entry.is_some());
-            if !order.accept(rank, entry) {
+            if !order.accept(rank.saturating_sub(skipped), entry) {
                 differences += 1;
                 println!(
                     "rank {rank} belongs to another entry than {}",
