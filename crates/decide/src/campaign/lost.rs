@@ -175,7 +175,8 @@ impl Campaign {
         self.end_reservation(rank);
         self.winners.set(rank, Status::Won, Some(context.offset));
         if self.code_number(rank).is_none() {
-            let by_rank = Some(rank).filter(|rank| *rank <= self.lost.codes_follow_ranks);
+            // A receipt does not name the code. A row without one had none.
+            let by_rank = Some(rank).filter(|rank| *rank <= self.lost.codes_follow_ranks && !lost.confirmed);
             match lost.code_number.or(by_rank).filter(|number| self.code_numbers().rank(*number).is_none()) {
                 Some(number) => self.give_code_number(rank, number),
                 None => self.give_code(rank),

@@ -30,6 +30,7 @@ impl LostEnd<'_> {
             let state = self.partition.state();
             let campaign = state.campaign(id.as_str()).expect("it exists now");
             let mut commands = self.prepare(campaign, rows);
+            commands.extend(self.keep_codes(campaign, &rows.coupons));
             commands.extend(self.recover_coupons(
                 campaign,
                 &rows.coupons,
@@ -136,6 +137,15 @@ impl LostEnd<'_> {
             tracing::warn!(id = %row.id, "the campaign was changed after the copy was made: repeat `dibs campaign change`");
         }
         commands
+    }
+
+    /// Keeps the imported codes of these rows from the wins that have none.
+    fn keep_codes(&self, campaign: &Campaign, rows: &[Coupon]) -> Vec<Command<'static>> {
+        let codes = rows.iter().filter_map(|row| row.code.as_deref());
+        let codes: Vec<_> = codes.filter(|_| campaign.spec().codes == CodeSource::Imported).collect();
+        let numbers = self.flow.codes().numbers(campaign.id(), Some(&codes));
+        let ranges = numbers.chunk_by(|a, b| a + 1 == *b);
+        ranges.map(|range| Command::RemoveCodes { from: range[0], to: range[range.len() - 1] }).collect()
     }
 
     /// Whatever gives a unit back comes before the wins that need one.

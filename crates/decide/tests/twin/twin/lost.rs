@@ -93,7 +93,7 @@ impl Twin {
         if spec.codes != CodeSource::Imported || self.given.iter().any(|(_, owner)| *owner == rank) {
             return;
         }
-        let by_rank = Some(rank as u64).filter(|rank| *rank <= self.codes_follow_ranks);
+        let by_rank = Some(rank as u64).filter(|rank| *rank <= self.codes_follow_ranks && !lost.confirmed);
         match lost.code_number.map(u64::from).or(by_rank) {
             Some(number) if self.given.iter().all(|(given, _)| *given != number) => {
                 self.removed.retain(|removed| *removed != number);
