@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { rmSync } from 'node:fs';
-import { createServer } from 'node:http';
+import { createServer, request } from 'node:http';
 import { createInterface } from 'node:readline';
 import { browser, equal, finish, inspect, open, secretFile, serve, sizes, test } from './kit.js';
 
@@ -439,6 +439,30 @@ await test('the console has at most 60 KB on the wire', async () => {
   const bytes = [...files.values()].reduce((sum, n) => sum + n, 0);
   if (!(bytes > 10_000 && bytes <= 60_000)) throw new Error(`${bytes} bytes`);
   await context.close();
+});
+
+await test('people stay signed in behind a gateway that adds a path prefix', async () => {
+  const guarded = await serve([], KEY);
+  await guarded.api('campaigns', { id: 'summer', stock: 10 });
+  const gateway = createServer((asked, answer) => {
+    if (!asked.url.startsWith('/coupons/')) return answer.writeHead(404).end();
+    const forwarded = request(guarded.url + asked.url.slice('/coupons'.length), { method: asked.method, headers: asked.headers });
+    forwarded.on('response', (found) => found.pipe(answer.writeHead(found.statusCode, found.headers)));
+    return asked.pipe(forwarded.on('error', () => answer.destroy()));
+  }).listen(0, '127.0.0.1');
+  await once(gateway, 'listening');
+  const address = `http://127.0.0.1:${gateway.address().port}/coupons/console`;
+  const page = await open(address, { ignore: /401/ });
+  equal(page.url(), `${address}/`, 'the address after the redirect');
+  await page.getByLabel('API 키').fill(KEY);
+  await page.getByRole('button', { name: '로그인' }).click();
+  await shown(page, '.live');
+  await page.goto(`${address}/campaigns`);
+  await shown(page, '.campaigns');
+  equal((await page.context().cookies()).map(({ path }) => path), ['/coupons/v1'], 'the path of the cookie');
+  await page.finish();
+  gateway.close();
+  await guarded.stop();
 });
 
 await browser.close();

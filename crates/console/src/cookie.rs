@@ -45,7 +45,8 @@ fn set(key: &str, headers: &HeaderMap) -> String {
     let is_secure =
         headers.get(header::ORIGIN).is_some_and(|origin| origin.as_bytes().starts_with(b"https:"));
     let secure = if is_secure { "; Secure" } else { "" };
-    format!("{NAME}={key}; Path=/v1; HttpOnly; SameSite=Strict{secure}")
+    // Without `Path`, the browser takes the folder of `…/v1/session` (RFC 6265, 5.1.4). So the cookie has the prefix of any gateway.
+    format!("{NAME}={key}; HttpOnly; SameSite=Strict{secure}")
 }
 
 #[cfg(test)]
@@ -59,7 +60,10 @@ mod tests {
     #[test]
     fn the_cookie_of_a_sign_in_contains_the_key() {
         let set = sign_in("a key; Domain=x", &HeaderMap::new());
-        assert!(set.ends_with("; Path=/v1; HttpOnly; SameSite=Strict") && !set.contains("Domain"), "{set}");
+        assert!(
+            set.ends_with("; HttpOnly; SameSite=Strict") && !set.contains("Domain") && !set.contains("Path"),
+            "{set}"
+        );
         let cookie = format!("theme=dark; {}", set.split(';').next().unwrap());
         assert_eq!(api_key(&request(&[("cookie", &cookie)])), Some("a key; Domain=x".into()));
         assert_eq!(api_key(&request(&[("cookie", "dibs_key=")])), None);
