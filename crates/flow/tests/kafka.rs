@@ -288,6 +288,32 @@ async fn user_ids_in_an_intake_topic_become_claims_in_the_same_order() {
     flow.stop().await;
 }
 
+#[tokio::test]
+async fn ids_that_look_the_same_in_an_intake_topic_are_one_user() {
+    let flow = start(&MemoryStorage::new(1));
+    let intake = IntakeTopic { topic: "users".into(), format: IntakeFormat::String, since_opening: false };
+    create(&flow, "c", 10, Some(intake)).await;
+    flow.store().create_topic("users", 1).unwrap();
+    let topic = flow.store().partition("users", 0).unwrap();
+    let ids = [" kim", "kim", "\u{1106}\u{1175}\u{11ab}", "민 ", "kim ", "  ", "last"];
+    topic.append_batch(&batch(0, &ids.map(|id| (None, Some(id.as_bytes()))))).unwrap();
+    topic.commit(1).unwrap();
+    let (stop, task) = start_feed(&flow);
+    let winners = || -> Vec<String> {
+        let state = flow.partition("c").state();
+        state.campaign("c").unwrap().wins_after(0).map(|win| win.user.to_owned()).collect()
+    };
+    while winners().last().is_none_or(|user| user != "last") {
+        tokio::task::yield_now().await;
+    }
+    // Each user may win twice.
+    assert_eq!(winners(), ["kim", "kim", "민", "민", "last"]);
+    assert_eq!(read_all(&flow.store().partition("users-dlt", 0).unwrap()).len(), 1);
+    stop.send_replace(true);
+    task.await.unwrap();
+    flow.stop().await;
+}
+
 /// These users have sent one record and will not send it again.
 #[tokio::test]
 async fn records_that_are_read_during_a_pause_win_after_it() {

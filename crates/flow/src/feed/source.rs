@@ -71,15 +71,17 @@ impl Source {
     /// Reads the next chunk. Stops at a record that names no user if the dead-letter topic is not open, and returns its
     /// offset.
     fn read_until_dead_letter(&mut self) -> Result<Option<Offset>, String> {
-        let Source { reader, read, dead, format, since, .. } = self;
+        let Source { flow, partition, reader, read, dead, format, since, .. } = self;
         let mut stopped_at = None;
         reader.read(&mut |record| {
             // Reading may be late, after a pause for example. Producers without a clock write -1.
             if record.timestamp.0 >= 0 && since.is_some_and(|since| record.timestamp < since) {
                 return ControlFlow::Continue(());
             }
-            match (user_of(*format, record.value), dead.as_mut()) {
-                (Ok(user), _) => read.push_back(Press { offset: record.offset, user: user.into() }),
+            let user = user_of(*format, record.value)
+                .and_then(|given| flow.user_id(partition.campaign.as_str(), &given).map(Box::from));
+            match (user, dead.as_mut()) {
+                (Ok(user), _) => read.push_back(Press { offset: record.offset, user }),
                 (Err(why), Some(dead)) => dead.keep(record, Cause::User, &why),
                 (Err(_), None) => {
                     stopped_at = Some(record.offset);

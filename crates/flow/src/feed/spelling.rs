@@ -1,0 +1,99 @@
+//! Makes one user of ids that look the same: with spaces around them, or with decomposed letters.
+//!
+//! This happens before a command is appended. The log has the resulting id, so no verdict depends on a version of Unicode.
+
+use std::borrow::Cow;
+
+use dibs_decide::{Campaign, Listing};
+use dibs_model::UserId;
+use unicode_normalization::{UnicodeNormalization, is_nfc};
+
+use crate::flow::Flow;
+
+/// First version of the rules whose campaigns have canonical user ids.
+const CANONICAL_SINCE: u32 = 5;
+
+/// A user id as a caller has written it, and its canonical form: trimmed, and in Unicode's NFC.
+pub struct Spelling<'u> {
+    given: &'u str,
+    /// `None` if it is the given id.
+    canonical: Option<String>,
+}
+
+impl<'u> Spelling<'u> {
+    /// Finds the canonical form. Allocates only if it differs.
+    pub fn new(given: &'u str) -> Spelling<'u> {
+        let trimmed = given.trim_matches(is_space);
+        let is_canonical = trimmed.len() == given.len() && (given.is_ascii() || is_nfc(given));
+        Spelling { given, canonical: (!is_canonical).then(|| trimmed.nfc().collect()) }
+    }
+
+    /// An id that never stands for another one.
+    pub fn exact(given: &'u str) -> Spelling<'u> {
+        Spelling { given, canonical: None }
+    }
+
+    /// The id of the user in this campaign.
+    pub fn in_campaign(&self, campaign: &Campaign) -> &str {
+        self.canonical.as_deref().filter(|_| !self.stays_in(campaign)).unwrap_or(self.given)
+    }
+
+    /// Like [`Listing::load_for`]. Also returns the id of the user in the campaign.
+    pub fn load<'c>(&self, listing: &'c Listing) -> Option<(&'c Campaign, &str)> {
+        let campaign = listing.load_for(self.given).or_else(|| listing.load_for(self.canonical.as_ref()?))?;
+        Some((campaign, self.in_campaign(campaign)))
+    }
+
+    /// Earlier releases and Kafka clients append ids as they are. Such a user must keep the coupon, and must not win another one.
+    fn stays_in(&self, campaign: &Campaign) -> bool {
+        campaign.spec().rules < CANONICAL_SINCE || campaign.latest_claim(self.given).is_some()
+    }
+}
+
+/// White space, the zero-width space and the byte order mark.
+fn is_space(character: char) -> bool {
+    character.is_whitespace() || matches!(character, '\u{200b}' | '\u{feff}')
+}
+
+impl Flow {
+    /// Validates a user id, and returns the id of this user in a campaign. The result is borrowed if it is the given id.
+    ///
+    /// A canonical id needs no lock.
+    pub fn user_id<'u>(&self, campaign: &str, given: &'u str) -> Result<Cow<'u, str>, String> {
+        UserId::check(given).map_err(|error| error.to_string())?;
+        let spelling = Spelling::new(given);
+        // A node that does not know a campaign yet takes it for a new one.
+        let stays =
+            || self.partition(campaign).state().campaign(campaign).is_some_and(|c| spelling.stays_in(c));
+        match spelling.canonical.as_deref().filter(|_| !stays()) {
+            None => Ok(given.into()),
+            Some("") => Err("user id has only spaces".into()),
+            // A few letters are longer in NFC.
+            Some(canonical) => match UserId::check(canonical) {
+                Ok(()) => Ok(canonical.to_owned().into()),
+                Err(error) => Err(error.to_string()),
+            },
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_canonical_form_is_trimmed_and_composed() {
+        for (given, canonical) in [
+            (" kim ", "kim"),
+            ("\u{feff}kim\u{a0}\u{3000}\u{200b}", "kim"),
+            ("\u{1106}\u{1175}\u{11ab}\u{110c}\u{1175} ", "민지"),
+            ("rene\u{301}", "ren\u{e9}"),
+            ("  ", ""),
+        ] {
+            assert_eq!(Spelling::new(given).canonical.as_deref(), Some(canonical), "{given:?}");
+        }
+        for canonical in ["kim", "Kim", "kim minji", "민지", "ㅋㅋ", "007", "ｋｉｍ"] {
+            assert_eq!(Spelling::new(canonical).canonical, None, "{canonical:?}");
+        }
+    }
+}
