@@ -72,7 +72,7 @@ impl Shop {
         state: &str,
         answer: &Value,
     ) -> Response<Full<Bytes>> {
-        respond(self.render(event, language, state, answer), "no-store", &HeaderMap::new())
+        respond(self.render(event, language, state, answer), "private, no-store", &HeaderMap::new())
     }
 
     fn render(&self, event: &Event<'_>, language: Option<Language>, state: &str, answer: &Value) -> String {

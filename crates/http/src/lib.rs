@@ -32,8 +32,9 @@ use caller::{
     session, wall_pass,
 };
 pub use caller::{
-    jwt::{JwtConfig, KeyFile, Verifier},
+    jwt::{JwtConfig, KeySource, KeyUrl, Verifier},
     origin::WebOrigin,
+    port::Port,
     user::UserSource,
 };
 pub use customers::presses::Presses;
@@ -104,6 +105,8 @@ impl Default for Timeouts {
 pub struct ApiConfig {
     /// Where the user of a request is named.
     pub users: UserSource,
+    /// Whether claiming, confirming and cancelling need an API key.
+    pub is_backend_only: bool,
     /// An API key with the role admin that is not in the log.
     pub admin_key: Option<String>,
     /// How long a client may take.
@@ -126,6 +129,7 @@ pub struct App {
     /// `None` if presses are not recorded.
     presses: Option<Presses>,
     users: UserSource,
+    is_backend_only: bool,
     admin_key: RwLock<Option<TokenHash>>,
     allowed_origins: Vec<WebOrigin>,
     timeouts: Timeouts,
@@ -168,6 +172,7 @@ impl App {
             sagas: None,
             presses: None,
             users: config.users,
+            is_backend_only: config.is_backend_only,
             admin_key: RwLock::default(),
             allowed_origins: config.allowed_origins,
             timeouts: config.timeouts,
@@ -378,7 +383,8 @@ fn routes() -> Vec<(Access, &'static str, MethodRouter<Arc<App>>)> {
 /// The files of the console. Everybody may read them, because the data come from the routes above.
 async fn console(uri: Uri, headers: HeaderMap) -> Response {
     let Some(file) = uri.path().strip_prefix("/console/") else {
-        return Redirect::permanent("/console/").into_response();
+        // Relative, because a gateway may add a prefix.
+        return Redirect::permanent("console/").into_response();
     };
     match dibs_console::respond(file, &headers) {
         Some(response) => response.map(Body::new),
@@ -386,16 +392,22 @@ async fn console(uri: Uri, headers: HeaderMap) -> Response {
     }
 }
 
-pub(crate) fn router(app: &Arc<App>) -> Router {
+pub(crate) fn router(app: &Arc<App>, port: Port) -> Router {
     let mut router = Router::new();
-    for (access, path, handler) in routes() {
+    for (access, path, handler) in routes().into_iter().filter(|(_, path, _)| port.serves(path)) {
+        let access = port.restrict(access);
         let authorize = middleware::from_fn_with_state((app.clone(), access, path), access::authorize);
         router = router.route(path, handler.route_layer(authorize));
     }
+    let console_paths: &[&str] = match port {
+        Port::Main => &["/console", "/console/", "/console/{*file}"],
+        // The event page has the same icon.
+        Port::Public => &["/console/icon.svg"],
+    };
+    for path in console_paths {
+        router = router.route(path, get(console));
+    }
     router
-        .route("/console", get(console))
-        .route("/console/", get(console))
-        .route("/console/{*file}", get(console))
         .fallback(event_page::file)
         .method_not_allowed_fallback(|| async {
             Problem::new(StatusCode::METHOD_NOT_ALLOWED, "method_not_allowed", "This route has other methods")

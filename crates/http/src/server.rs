@@ -39,10 +39,10 @@ use tower::ServiceExt;
 
 use crate::{
     App, BODY_BYTES,
-    caller::origin::let_read,
+    caller::{origin::let_read, port::Port},
     customers::claims::{self, ClaimRequest, Reply},
     router,
-    wire::{extract::Peer, problem::Problem},
+    wire::{extract::Peer, problem::Problem, response::PERSONAL},
 };
 use room::{Admission, Entry, Room};
 use short_path::{ShortPath, claim_path};
@@ -56,12 +56,13 @@ type Body = Either<Full<Bytes>, axum::body::Body>;
 /// time; more wait.
 pub fn serve(
     listener: TcpListener,
+    port: Port,
     app: Arc<App>,
     connections: usize,
     mut stop: watch::Receiver<bool>,
 ) -> BoxFuture<'static, ()> {
     Box::pin(async move {
-        let routes = router(&app);
+        let routes = router(&app, port);
         let room = Room::new(connections);
         let mut open = JoinSet::new();
         loop {
@@ -76,6 +77,7 @@ pub fn serve(
                     let shared = Connection {
                         app: app.clone(),
                         routes: routes.clone(),
+                        port,
                         peer: Peer(peer.ip()),
                         busy: AtomicU32::new(0),
                         begun: AtomicU32::new(0),
@@ -102,6 +104,7 @@ pub fn serve(
 struct Connection {
     app: Arc<App>,
     routes: Router,
+    port: Port,
     peer: Peer,
     /// Requests being answered, and open event streams.
     busy: AtomicU32,
@@ -215,7 +218,7 @@ async fn plain_claims(
         let reply = match app.check_origin(request) {
             Ok(page) => {
                 page.inspect(|origin| let_read(headers, origin));
-                plain_claim(app, request).await.unwrap_or_else(Reply::Problem)
+                plain_claim(app, connection.port, request).await.unwrap_or_else(Reply::Problem)
             }
             Err(problem) => Reply::Problem(problem),
         };
@@ -237,10 +240,10 @@ async fn plain_claims(
     }
 }
 
-async fn plain_claim(app: &App, request: &Request<Bytes>) -> Result<Reply, Problem> {
+async fn plain_claim(app: &App, port: Port, request: &Request<Bytes>) -> Result<Reply, Problem> {
     let id = claim_path(request.uri().path()).expect("a plain claim has this path");
-    let caller = app.admit(claims::ACCESS, request.headers()).await?;
-    let claim = ClaimRequest::read(id, &caller, request.headers(), request.body())?;
+    let caller = app.admit(port.restrict(claims::ACCESS), request.headers()).await?;
+    let claim = ClaimRequest::read(app, id, &caller, request.headers(), request.body())?;
     Ok(claims::claim(app, claim).await)
 }
 
@@ -253,16 +256,17 @@ async fn answer(
     let app = &connection.app;
     let page = match app.check_page(&request) {
         Ok(page) => page,
-        Err(response) => return Ok(response.map(Either::Left)),
+        Err(response) => return Ok(forbid_caching(response.map(Either::Left))),
     };
     let mut response = if request.method() == Method::POST && claim_path(request.uri().path()).is_some() {
         let arrived = Instant::now();
-        let response = claim(app, request).await.unwrap_or_else(Reply::Problem).response();
+        let response = claim(app, connection.port, request).await.unwrap_or_else(Reply::Problem).response();
         app.answer_times.record(arrived, Instant::now());
         response.map(Either::Left)
     } else {
         let mut request = request.map(axum::body::Body::new);
         request.extensions_mut().insert(connection.peer);
+        request.extensions_mut().insert(connection.port);
         let mut response = connection.routes.clone().oneshot(request).await?;
         app.mark_for_caches(response.headers_mut());
         let is_stream = response.body().size_hint().exact().is_none();
@@ -273,7 +277,16 @@ async fn answer(
     if let Some(origin) = page {
         let_read(response.headers_mut(), origin);
     }
-    Ok(response)
+    Ok(forbid_caching(response))
+}
+
+/// Marks a response as personal, unless its handler has said how to cache it.
+fn forbid_caching(mut response: Response<Body>) -> Response<Body> {
+    response
+        .headers_mut()
+        .entry(header::CACHE_CONTROL)
+        .or_insert(const { HeaderValue::from_static(PERSONAL) });
+    response
 }
 
 /// Marks its connection as busy until it is dropped.
@@ -311,10 +324,10 @@ impl hyper::body::Body for Stream {
 }
 
 /// Answers a claim that hyper has read.
-async fn claim(app: &App, request: Request<Incoming>) -> Result<Reply, Problem> {
+async fn claim(app: &App, port: Port, request: Request<Incoming>) -> Result<Reply, Problem> {
     let (parts, body) = request.into_parts();
     let id = claim_path(parts.uri.path()).expect("the caller checked the path");
-    let caller = app.admit(claims::ACCESS, &parts.headers).await?;
+    let caller = app.admit(port.restrict(claims::ACCESS), &parts.headers).await?;
     let mut body = pin!(Limited::new(body, BODY_BYTES).collect());
     // Most bodies are there already, and need no timer.
     let body = match poll_fn(|cx| Poll::Ready(body.as_mut().poll(cx))).await {
@@ -324,7 +337,7 @@ async fn claim(app: &App, request: Request<Incoming>) -> Result<Reply, Problem> 
     match body {
         Ok(Ok(body)) => {
             let body = body.to_bytes();
-            Ok(claims::claim(app, ClaimRequest::read(id, &caller, &parts.headers, &body)?).await)
+            Ok(claims::claim(app, ClaimRequest::read(app, id, &caller, &parts.headers, &body)?).await)
         }
         Ok(Err(error)) if error.is::<LengthLimitError>() => {
             Err(Problem::body_too_large().detail(format!("a claim is at most {BODY_BYTES} bytes")))

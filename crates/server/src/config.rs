@@ -9,11 +9,11 @@ mod file;
 mod redacted;
 mod retention;
 mod settings;
+mod users;
 
 use std::{
     net::SocketAddr,
     path::{Path, PathBuf},
-    sync::Arc,
     time::Duration,
 };
 
@@ -22,7 +22,7 @@ use dibs_broker::BrokerConfig;
 use dibs_client::Properties;
 use dibs_cluster::{KafkaLogConfig, SharedGate};
 use dibs_flow::{CLAIMS_TOPIC, FlowConfig};
-use dibs_http::{ApiConfig, JwtConfig, KeyFile, Shop, Timeouts, UserSource, Verifier, WebOrigin};
+use dibs_http::{ApiConfig, Port, Shop, Timeouts, WebOrigin};
 use dibs_keys::Secret;
 use dibs_ledger::ServerOptions;
 use dibs_presses::TopicLimits;
@@ -127,7 +127,8 @@ impl Config {
 /// Validated configuration of a server. Each start of the services consumes one.
 pub(crate) struct ServerConfig {
     pub(crate) data: PathBuf,
-    pub(crate) listen: SocketAddr,
+    /// Addresses of the HTTP API. The main one is first.
+    pub(crate) listen: Vec<(Port, SocketAddr)>,
     /// Settings of the built-in broker. It has no listeners if the server does not accept Kafka clients.
     pub(crate) kafka: BrokerConfig,
     /// The names and values from which `kafka` was built.
@@ -166,9 +167,8 @@ impl ServerConfig {
     /// Fills in the defaults and validates all settings.
     pub(crate) fn new(settings: ServerSettings) -> anyhow::Result<ServerConfig> {
         let settings = settings.with_defaults();
-        let listen = listen_address(&settings)?;
-        let users =
-            if settings.demo_users { demo_users(&settings, listen)? } else { user_source(&settings)? };
+        let listen = listen_addresses(&settings)?;
+        let users = users::source(&settings, &listen)?;
         let kafka_settings = kafka_settings(
             settings.kafka_config.as_deref(),
             &settings.kafka_set,
@@ -249,6 +249,7 @@ impl ServerConfig {
             events,
             api: ApiConfig {
                 users,
+                is_backend_only: settings.backend_only,
                 admin_key: settings.admin_key.map(|key| key.reveal().to_owned()),
                 timeouts,
                 event_streams: settings.event_streams.expect("has a default").min(MAX_CONNECTIONS),
@@ -302,56 +303,24 @@ pub fn secret(secret: Option<&str>, file: Option<&Path>) -> anyhow::Result<Optio
     })
 }
 
-/// Lets a cookie identify the user. Everybody can change it, so only this machine may send requests.
-fn demo_users(settings: &ServerSettings, listen: SocketAddr) -> anyhow::Result<UserSource> {
-    if !listen.ip().is_loopback() {
-        bail!(
-            "--demo-users is for trials: anyone who can reach {listen} could take all coupons. Listen on 127.0.0.1, or identify \
-             your users with --user-header or --jwt-key"
-        );
+/// Returns the addresses of the HTTP API. The public one has no routes for staff, so it needs no admin key.
+fn listen_addresses(settings: &ServerSettings) -> anyhow::Result<Vec<(Port, SocketAddr)>> {
+    let mut addresses = vec![(Port::Main, main_address(settings)?)];
+    if let Some(public) = &settings.public_listen {
+        addresses.push((Port::Public, parse_address("--public-listen", public)?));
     }
-    if settings.user_header.is_some() || settings.jwt_key.is_some() || settings.jwt_hmac_secret_file.is_some()
-    {
-        bail!(
-            "--demo-users excludes --user-header, --jwt-key and --jwt-hmac-secret-file: only one of them can identify the user"
-        );
-    }
-    Ok(UserSource::Demo)
+    Ok(addresses)
 }
 
-/// Returns the part of a request that identifies its user: the body, a header or a JWT.
-fn user_source(settings: &ServerSettings) -> anyhow::Result<UserSource> {
-    let key = match (&settings.jwt_key, &settings.jwt_hmac_secret_file) {
-        (Some(_), Some(_)) => bail!("--jwt-key and --jwt-hmac-secret-file exclude each other"),
-        (Some(path), None) => Some(KeyFile::Public(path.clone())),
-        (None, Some(path)) => Some(KeyFile::HmacSecret(path.clone())),
-        (None, None) => None,
-    };
-    match (&settings.user_header, key) {
-        (Some(_), Some(_)) => bail!(
-            "--user-header and JWTs (--jwt-key, --jwt-hmac-secret-file) exclude each other: only one of them can \
-             identify the user"
-        ),
-        (None, Some(key)) => {
-            let (issuer, audience) = (settings.jwt_issuer.clone(), settings.jwt_audience.clone());
-            Ok(UserSource::Jwt(Arc::new(Verifier::open(JwtConfig { key, issuer, audience })?)))
-        }
-        (_, None) if settings.jwt_issuer.is_some() || settings.jwt_audience.is_some() => {
-            bail!("--jwt-issuer and --jwt-audience need --jwt-key or --jwt-hmac-secret-file")
-        }
-        (Some(name), None) => Ok(UserSource::Header(
-            name.parse().with_context(|| format!("--user-header {name:?} is not a valid header name"))?,
-        )),
-        (None, None) => Ok(UserSource::Body),
-    }
+fn parse_address(flag: &str, text: &str) -> anyhow::Result<SocketAddr> {
+    text.parse().with_context(|| {
+        format!("{flag} {text:?} is not an IP address and a port, such as 127.0.0.1:8080 or [::1]:8080")
+    })
 }
 
-/// Returns the address of the HTTP API. Every address except loopback requires an admin key.
-fn listen_address(settings: &ServerSettings) -> anyhow::Result<SocketAddr> {
-    let listen = settings.listen.as_deref().expect("has a default");
-    let listen: SocketAddr = listen.parse().with_context(|| {
-        format!("--listen {listen:?} is not an IP address and a port, such as 127.0.0.1:8080 or [::1]:8080")
-    })?;
+/// Returns the main address of the HTTP API. Every address except loopback requires an admin key.
+fn main_address(settings: &ServerSettings) -> anyhow::Result<SocketAddr> {
+    let listen = parse_address("--listen", settings.listen.as_deref().expect("has a default"))?;
     match settings.admin_key.as_ref().map(Redacted::reveal) {
         Some(key) if key.len() < 16 || !key.bytes().all(|b| b.is_ascii_graphic()) => bail!(
             "--admin-key must have at least 16 characters. Clients send it in a header, so only ASCII letters, digits \
@@ -466,6 +435,29 @@ mod tests {
     }
 
     #[test]
+    fn a_public_address_needs_users_that_cannot_name_themselves() {
+        let public = ServerSettings { public_listen: Some("0.0.0.0:8081".into()), ..Default::default() };
+        assert!(error_of(public.clone()).contains("--user-header"));
+        assert!(
+            error_of(ServerSettings { demo_users: true, ..public.clone() }).contains("Listen on 127.0.0.1")
+        );
+        assert!(ServerConfig::new(ServerSettings { backend_only: true, ..public.clone() }).is_ok());
+        assert!(ServerConfig::new(ServerSettings { user_header: Some("x-user".into()), ..public }).is_ok());
+    }
+
+    #[test]
+    fn settings_of_jwts_are_refused_where_they_have_no_effect() {
+        let none = ServerSettings::default;
+        assert!(
+            error_of(ServerSettings { jwt_user_claim: Some("id".into()), ..none() })
+                .contains("need --jwt-key")
+        );
+        assert!(error_of(ServerSettings { jwt_hmac_secret_base64: true, ..none() }).contains("secret-file"));
+        let issuers = Some("https://a.example,https://b.example".into());
+        assert!(error_of(ServerSettings { jwt_issuer: issuers, ..none() }).contains("one issuer"));
+    }
+
+    #[test]
     fn errors_contain_an_example_of_a_valid_value() {
         let rate = ServerSettings { issue_rate: Some("fast".into()), ..Default::default() };
         assert!(error_of(rate).contains("such as 500/s"));
@@ -491,7 +483,7 @@ mod tests {
         let flags = ServerSettings { listen: Some("127.0.0.1:2".into()), ..Default::default() };
         let source = ConfigSource { settings: flags, config: Some(file.clone()) };
         let config = source.load().unwrap().validated;
-        assert_eq!(config.listen.port(), 2);
+        assert_eq!(config.listen[0].1.port(), 2);
         assert_eq!(config.flow.issue_rate, Some(7));
         assert_eq!(config.connections, 16_384);
         std::fs::write(&file, "lisen = \"127.0.0.1:1\"\n").unwrap();

@@ -13,7 +13,14 @@ use crate::config::{Config, ConfigSource, ServerConfig, ServerSettings};
 /// Settings that a reload applies. All others need a restart.
 const RELOADABLE: [&str; 3] = ["admin_key", "issue_rate", "hold_ms"];
 /// Settings that a reload applies if the server verified JWTs before the reload and still does.
-const RELOADABLE_WITH_JWT: [&str; 4] = ["jwt_key", "jwt_hmac_secret_file", "jwt_issuer", "jwt_audience"];
+const RELOADABLE_WITH_JWT: [&str; 6] = [
+    "jwt_key",
+    "jwt_hmac_secret_file",
+    "jwt_hmac_secret_base64",
+    "jwt_issuer",
+    "jwt_audience",
+    "jwt_user_claim",
+];
 
 /// Reads the configuration again and applies it to the running server.
 pub(crate) struct ConfigReloader {
@@ -21,7 +28,7 @@ pub(crate) struct ConfigReloader {
     /// The settings at the start, with the changes that reloads have applied. Any other difference needs a restart.
     pub(crate) in_effect: ServerSettings,
     initial_kafka: BTreeMap<String, String>,
-    jwt_verifier: Option<Arc<Verifier>>,
+    pub(crate) jwt_verifier: Option<Arc<Verifier>>,
 }
 
 impl ConfigReloader {
@@ -58,6 +65,8 @@ impl ConfigReloader {
             verifier.replace(new);
             (own.jwt_key, own.jwt_hmac_secret_file) = (settings.jwt_key, settings.jwt_hmac_secret_file);
             (own.jwt_issuer, own.jwt_audience) = (settings.jwt_issuer, settings.jwt_audience);
+            own.jwt_hmac_secret_base64 = settings.jwt_hmac_secret_base64;
+            own.jwt_user_claim = settings.jwt_user_claim;
             reloadable.extend(RELOADABLE_WITH_JWT.map(str::to_owned));
         }
         let applied: Vec<&str> = changed.intersection(&reloadable).map(String::as_str).collect();

@@ -1,4 +1,4 @@
-//! A server from its start to its stop. The services start again after each erasure, and the port stays open.
+//! A server from its start to its stop. The services start again after each erasure, and the ports stay open.
 
 use std::{
     net::SocketAddr,
@@ -8,11 +8,13 @@ use std::{
 
 use anyhow::{Context, bail};
 use dibs_broker::Broker;
-use dibs_http::Metrics;
+use dibs_http::{Metrics, Port, UserSource};
+use futures_util::future::join_all;
 use tokio::{
     net::{TcpListener, TcpSocket},
     runtime::Runtime,
     sync::{Notify, watch},
+    task::JoinHandle,
 };
 
 use crate::{
@@ -28,7 +30,8 @@ use crate::{
 pub struct Server {
     running: Running,
     lasting: Lasting,
-    address: SocketAddr,
+    /// The main one is first.
+    addresses: Vec<SocketAddr>,
     folder: PathBuf,
     runtime: Runtime,
 }
@@ -56,20 +59,26 @@ impl Server {
     /// Opens the data folder, starts the services, and opens the sockets. The API shows `metrics`.
     pub fn start(config: Config, metrics: Metrics) -> anyhow::Result<Server> {
         let Config { source, settings, validated: config } = config;
-        let (address, folder) = (config.listen, config.data.clone());
+        let (addresses, folder) = (config.listen.clone(), config.data.clone());
+        warn_of_unproven_users(&config);
         let (control, erasures) = (Control::default(), Erasures::new(&config));
-        let mut lasting = Lasting { source, settings, metrics, control, erasures, listener: None };
+        let mut lasting = Lasting { source, settings, metrics, control, erasures, listeners: Vec::new() };
         let runtime = Runtime::new()?;
-        let (running, address) = runtime.block_on(async {
+        let (running, addresses) = runtime.block_on(async {
             let running = lasting.start(config).await?;
-            anyhow::Ok((running, lasting.listen(address, &folder)?))
+            anyhow::Ok((running, lasting.listen(&addresses, &folder)?))
         })?;
-        Ok(Server { running, lasting, address, folder, runtime })
+        Ok(Server { running, lasting, addresses, folder, runtime })
     }
 
     /// Address of the HTTP API.
     pub fn address(&self) -> SocketAddr {
-        self.address
+        self.addresses[0]
+    }
+
+    /// Address that serves only what customers need.
+    pub fn public_address(&self) -> Option<SocketAddr> {
+        self.addresses.get(1).copied()
     }
 
     /// Addresses for Kafka clients.
@@ -84,7 +93,8 @@ impl Server {
 
     /// Answers requests until [`Control::stop`] or a fatal error. Blocks the thread.
     pub fn run(self) -> anyhow::Result<()> {
-        let Server { mut runtime, mut lasting, mut running, address, folder } = self;
+        let address = self.address();
+        let Server { mut runtime, mut lasting, mut running, folder, .. } = self;
         tracing::info!("the console is at http://{address}/console/");
         tracing::info!(%address, data = %folder.display(), "listening");
         while let Some((pause, config)) = runtime.block_on(lasting.serve(running))? {
@@ -121,8 +131,8 @@ struct Lasting {
     metrics: Metrics,
     control: Control,
     erasures: Erasures,
-    /// Stays open during a pause, so that new connections wait.
-    listener: Option<std::net::TcpListener>,
+    /// They stay open during a pause, so that new connections wait.
+    listeners: Vec<(Port, std::net::TcpListener)>,
 }
 
 impl Lasting {
@@ -131,13 +141,16 @@ impl Lasting {
         let connections = config.connections;
         let reloader = ConfigReloader::new(self.source.clone(), self.settings.clone(), &config);
         let services = Services::start(&self.settings, config, self.metrics.clone(), stopped).await?;
+        if let Some(verifier) = reloader.jwt_verifier.clone() {
+            tokio::spawn(verifier.renew_keys(stop.subscribe()));
+        }
         Ok(Running { services, reloader, stop, connections })
     }
 
     /// Starts the services after a pause.
     async fn start_again(&self, config: ServerConfig) -> anyhow::Result<Running> {
         // A node copies the whole log again after an erasure.
-        let answering = tokio::spawn(dibs_http::serve_pause(self.clone_listener()?));
+        let answering = self.answer_in_pause()?;
         let running = self.start(config).await?;
         answering.abort();
         // Callers that have waited through the pause would get 503 during the replay.
@@ -149,12 +162,11 @@ impl Lasting {
     async fn serve(&mut self, running: Running) -> anyhow::Result<Option<Restart>> {
         let Running { services, mut reloader, stop, connections } = running;
         let Services { flow, ledger, app, .. } = &services;
-        let http_server = tokio::spawn(dibs_http::serve(
-            self.clone_listener()?,
-            app.clone(),
-            connections,
-            stop.subscribe(),
-        ));
+        // Each port has its own limit of connections, so that customers cannot lock out the staff.
+        let serve = |(port, listener)| {
+            tokio::spawn(dibs_http::serve(listener, port, app.clone(), connections, stop.subscribe()))
+        };
+        let http_servers: Vec<_> = self.clone_listeners()?.into_iter().map(serve).collect();
         let pause = loop {
             let next_config = || ServerConfig::new(reloader.in_effect.clone());
             tokio::select! {
@@ -170,38 +182,63 @@ impl Lasting {
             tracing::info!("pausing for an erasure");
         } else {
             tracing::info!("stopping: waiting for open requests");
-            self.listener = None;
+            self.listeners.clear();
         }
         self.settings = reloader.in_effect;
         stop.send_replace(true);
-        http_server.await.context("the HTTP server failed")?;
+        for http_server in http_servers {
+            http_server.await.context("the HTTP server failed")?;
+        }
         services.close().await?;
         Ok(pause)
     }
 
-    /// Opens the sockets, and returns the address of the HTTP API.
-    fn listen(&mut self, address: SocketAddr, folder: &Path) -> anyhow::Result<SocketAddr> {
+    /// Opens the sockets, and returns the addresses of the HTTP API.
+    fn listen(&mut self, addresses: &[(Port, SocketAddr)], folder: &Path) -> anyhow::Result<Vec<SocketAddr>> {
         data::warn_of_shared_files(folder, &self.source.private_files(&self.settings));
-        let listener = listen(address)
-            .with_context(|| format!("cannot listen on {address}: is another server running there?"))?;
-        let address = self.listener.insert(listener.into_std()?).local_addr()?;
+        let mut bound = Vec::new();
+        for &(port, address) in addresses {
+            let listener = listen(address)
+                .with_context(|| format!("cannot listen on {address}: is another server running there?"))?;
+            bound.push(listener.local_addr()?);
+            self.listeners.push((port, listener.into_std()?));
+        }
         self.erasures.listen();
-        Ok(address)
+        Ok(bound)
     }
 
-    fn clone_listener(&self) -> std::io::Result<TcpListener> {
-        TcpListener::from_std(self.listener.as_ref().expect("the server listens").try_clone()?)
+    fn clone_listeners(&self) -> std::io::Result<Vec<(Port, TcpListener)>> {
+        let listeners = self.listeners.iter();
+        listeners.map(|(port, listener)| Ok((*port, TcpListener::from_std(listener.try_clone()?)?))).collect()
+    }
+
+    /// Answers on all ports that the server pauses, until the task is aborted.
+    fn answer_in_pause(&self) -> std::io::Result<JoinHandle<Vec<()>>> {
+        let listeners = self.clone_listeners()?.into_iter();
+        Ok(tokio::spawn(join_all(listeners.map(|(_, listener)| dibs_http::serve_pause(listener)))))
     }
 
     /// Erases while the services are stopped. Returns whether the server continues.
     async fn erase(&mut self, pause: Pause) -> anyhow::Result<bool> {
-        let answering = tokio::spawn(dibs_http::serve_pause(self.clone_listener()?));
+        let answering = self.answer_in_pause()?;
         let continues = tokio::select! {
             () = self.erasures.run(pause) => true,
             () = self.control.stop.notified() => false,
         };
         answering.abort();
         Ok(continues)
+    }
+}
+
+fn warn_of_unproven_users(config: &ServerConfig) {
+    let (_, address) = config.listen[0];
+    if matches!(config.api.users, UserSource::Body)
+        && !config.api.is_backend_only
+        && !address.ip().is_loopback()
+    {
+        tracing::warn!(
+            "anyone who can reach {address} can claim for any user, without an API key. Set --backend-only, --user-header or --jwt-key"
+        );
     }
 }
 

@@ -52,5 +52,8 @@ pub(crate) fn run(command: &ServeCommand) -> anyhow::Result<()> {
     for address in server.kafka_addresses() {
         println!("dibs is listening on kafka://{address}");
     }
+    if let Some(address) = server.public_address() {
+        println!("dibs is listening for customers on http://{address}");
+    }
     server.run()
 }

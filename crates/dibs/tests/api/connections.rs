@@ -221,7 +221,7 @@ fn a_claim_gets_the_same_response_with_and_without_hyper() {
                 connection.send(body);
                 let response = connection.read_response().unwrap();
                 assert!(response.header("date").is_some_and(|date| date.ends_with(" GMT")));
-                let headers = ["content-type", "access-control-allow-origin"]
+                let headers = ["content-type", "access-control-allow-origin", "cache-control"]
                     .map(|name| response.header(name).map(str::to_owned));
                 (response.status, headers, response.json())
             });

@@ -258,7 +258,7 @@ fn read_refused_events_without_their_table(coverage: &Coverage) {
 fn the_console_is_served_with_a_strict_policy() {
     let server = Server::start(&[]);
     let get = |path: &str| crate::http::Connection::open(&server.address).request("GET", path, &[], b"");
-    assert_eq!((get("/console").status, get("/console").header("location")), (308, Some("/console/")));
+    assert_eq!((get("/console").status, get("/console").header("location")), (308, Some("console/")));
     for page in ["", "live", "person", "campaigns", "attention"] {
         let page = get(&format!("/console/{page}"));
         assert!(page.status == 200 && page.text().contains("console.js"));

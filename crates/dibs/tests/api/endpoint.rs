@@ -46,11 +46,16 @@ pub(crate) struct Endpoint {
 impl Endpoint {
     /// Gives these answers to the first requests, and accepts all later ones.
     pub(crate) fn start(tls: Tls, answers: &[Answer]) -> Endpoint {
+        Endpoint::start_with(tls, |_| answers.to_vec())
+    }
+
+    /// Like [`Endpoint::start`], for answers that contain the endpoint's URL.
+    pub(crate) fn start_with(tls: Tls, answers: impl FnOnce(&str) -> Vec<Answer>) -> Endpoint {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let start = if tls == Tls::Off { "http://127.0.0.1" } else { "https://localhost" };
         let url = format!("{start}:{}", listener.local_addr().unwrap().port());
         let endpoint = Endpoint { url, requests: Arc::default() };
-        let (requests, answers) = (endpoint.requests.clone(), Arc::<[Answer]>::from(answers));
+        let (requests, answers) = (endpoint.requests.clone(), Arc::<[Answer]>::from(answers(&endpoint.url)));
         thread::spawn(move || {
             for stream in listener.incoming() {
                 let (stream, requests, answers) = (stream.unwrap(), requests.clone(), answers.clone());

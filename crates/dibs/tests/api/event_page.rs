@@ -37,7 +37,7 @@ fn a_press_without_scripts_gets_its_answer_as_a_page() {
     api.post("/v1/campaigns", &json!({"id": "c", "stock": 1})).expect_status(201);
     let won = press(&server, "/e/c?lang=en", &[("x-user", "ann")]);
     assert!(won.text().contains("You got a coupon"), "{}", won.text());
-    assert_eq!(won.header("cache-control"), Some("no-store"));
+    assert_eq!(won.header("cache-control"), Some("private, no-store"));
     let code = api.claim("c", "ann").expect_status(200)["code"].as_str().unwrap().to_owned();
     // A second press is the same press.
     for _ in 0..2 {
@@ -72,7 +72,11 @@ fn in_a_demo_each_browser_is_a_user_of_its_own() {
     let cookie_of =
         |page: &Response| page.header("set-cookie").map(|set| set.split(';').next().unwrap().to_owned());
     let [ann, bob] = [(); 2].map(|()| open(&[]));
-    assert_eq!(ann.header("cache-control"), Some("no-store"), "a cache would give everybody the same user");
+    assert_eq!(
+        ann.header("cache-control"),
+        Some("private, no-store"),
+        "a cache would give everybody the same user"
+    );
     let [ann, bob] = [ann, bob].map(|page| cookie_of(&page).unwrap());
     assert_ne!(ann, bob);
     assert_eq!(cookie_of(&open(&[("cookie", &ann)])), None, "a browser stays the same user");

@@ -67,17 +67,21 @@ pub(crate) fn check_validity(api: &Api<'_>) {
     }
 }
 
-/// Labels and notes. Customers do not see the notes.
+/// Labels and notes. Customers see neither.
 pub(crate) fn find_by_label(api: &Api<'_>) {
     let note = "ask Sales first";
     let campaign = json!({"id": "labelled", "stock": 1, "labels": [" app ", "app", "여름"], "note": note});
     let made = api.post("/v1/campaigns", &campaign).expect_status(201);
     assert_eq!((&made["labels"], &made["note"]), (&json!(["app", "여름"]), &json!(note)));
-    let found =
-        |query: &str| api.get(&format!("/v1/campaigns?{query}")).expect_status(200)["campaigns"].clone();
+    let found = |query: &str| {
+        api.get_as_admin(&format!("/v1/campaigns?{query}")).expect_status(200)["campaigns"].clone()
+    };
     let shown = found("label=app");
     assert_eq!((shown.as_array().unwrap().len(), &shown[0]["id"]), (1, &json!("labelled")));
-    assert_eq!(shown[0].get("note"), None, "customers see the note");
+    api.get("/v1/campaigns?label=app").expect_problem(401, "admin_key_required");
+    let listed = api.get("/v1/campaigns?after=labelle&limit=1").expect_status(200)["campaigns"][0].clone();
+    assert_eq!((&listed["id"], listed.get("note")), (&json!("labelled"), None));
+    assert_eq!(api.post("/v1/campaigns/labelled/resume", &Value::Null).expect_status(200)["note"], note);
     assert_eq!(found("label=ap"), json!([]));
     assert_eq!(api.get("/v1/campaigns/labelled").expect_status(200).get("note"), None);
     assert_eq!(api.get_as_admin("/v1/campaigns/labelled").expect_status(200)["note"], note);

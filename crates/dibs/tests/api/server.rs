@@ -104,6 +104,13 @@ impl Server {
         line.trim().rsplit("kafka://").next().unwrap().to_owned()
     }
 
+    /// Returns host and port of `--public-listen`. Can be called once, after [`Server::kafka_address`] if there is one.
+    pub(crate) fn public_address(&mut self) -> String {
+        let mut line = String::new();
+        self.stdout.read_line(&mut line).unwrap();
+        line.trim().rsplit("http://").next().unwrap().to_owned()
+    }
+
     /// Returns the server's stderr so far.
     pub(crate) fn log(&self) -> String {
         std::fs::read_to_string(self.log.path()).unwrap()

@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// Claims a coupon of campaign `c` with this JWT.
-fn claim(api: &Api<'_>, token: &str) -> Response {
+pub(crate) fn claim(api: &Api<'_>, token: &str) -> Response {
     let authorization = format!("Bearer {token}");
     api.call("POST", "/v1/campaigns/c/claims", &[("authorization", &authorization)], b"")
 }
@@ -30,7 +30,7 @@ fn start_with_key_file(file: &str) -> Server {
     start_with_args(&[flag, &fixture(file)])
 }
 
-fn start_with_args(args: &[&str]) -> Server {
+pub(crate) fn start_with_args(args: &[&str]) -> Server {
     let server = Server::start(&[args, &["--admin-key", ADMIN_KEY]].concat());
     Api::new(&server.address).post("/v1/campaigns", &json!({"id": "c", "stock": 1_000})).expect_status(201);
     server
@@ -41,16 +41,16 @@ fn now() -> i64 {
 }
 
 /// Returns the claims of a JWT that is valid for an hour.
-fn valid_claims(user: &str) -> Value {
+pub(crate) fn valid_claims(user: &str) -> Value {
     json!({"sub": user, "exp": now() + 3_600, "iat": now(), "iss": "login"})
 }
 
-fn read(file: &str) -> Vec<u8> {
+pub(crate) fn read(file: &str) -> Vec<u8> {
     std::fs::read(fixture(file)).unwrap()
 }
 
 /// Key for signing JWTs.
-enum SigningKey {
+pub(crate) enum SigningKey {
     Secret(Vec<u8>),
     Rsa(signature::RsaKeyPair),
     Ed25519(signature::Ed25519KeyPair),
@@ -96,11 +96,11 @@ fn der(file: &str) -> Vec<u8> {
     data_encoding::BASE64.decode(base64.as_bytes()).unwrap()
 }
 
-fn rsa() -> SigningKey {
+pub(crate) fn rsa() -> SigningKey {
     SigningKey::Rsa(signature::RsaKeyPair::from_pkcs8(&der("rsa.pem")).unwrap())
 }
 
-fn ed25519() -> SigningKey {
+pub(crate) fn ed25519() -> SigningKey {
     SigningKey::Ed25519(signature::Ed25519KeyPair::from_pkcs8_maybe_unchecked(&der("ed25519.pem")).unwrap())
 }
 
@@ -110,22 +110,22 @@ fn p256() -> SigningKey {
     SigningKey::P256(key.unwrap())
 }
 
-fn hs256() -> SigningKey {
+pub(crate) fn hs256() -> SigningKey {
     secret(read("hs256.txt").trim_ascii())
 }
 
-fn secret(bytes: &[u8]) -> SigningKey {
+pub(crate) fn secret(bytes: &[u8]) -> SigningKey {
     SigningKey::Secret(bytes.to_vec())
 }
 
-fn signed(header: &Value, claims: &Value, key: &SigningKey) -> String {
+pub(crate) fn signed(header: &Value, claims: &Value, key: &SigningKey) -> String {
     let part = |json: &Value| data_encoding::BASE64URL_NOPAD.encode(json.to_string().as_bytes());
     let message = format!("{}.{}", part(header), part(claims));
     let signature = key.sign(header["alg"].as_str().unwrap(), message.as_bytes());
     format!("{message}.{}", data_encoding::BASE64URL_NOPAD.encode(&signature))
 }
 
-fn token(algorithm: &str, claims: &Value, key: &SigningKey) -> String {
+pub(crate) fn token(algorithm: &str, claims: &Value, key: &SigningKey) -> String {
     signed(&json!({"typ": "JWT", "alg": algorithm}), claims, key)
 }
 
@@ -141,7 +141,7 @@ fn check_invalid_claims(api: &Api<'_>, algorithm: &str, key: &SigningKey) {
         ("not valid yet", json!({"sub": "u", "exp": now() + 7_200, "nbf": now() + 3_600})),
         ("no exp", json!({"sub": "u"})),
         ("no sub", json!({"exp": now() + 3_600, "user": "u"})),
-        ("sub is no text", json!({"sub": 17, "exp": now() + 3_600})),
+        ("sub is a fraction", json!({"sub": 1.5, "exp": now() + 3_600})),
         ("sub is null", json!({"sub": null, "exp": now() + 3_600})),
         ("exp is no number", json!({"sub": "u", "exp": "tomorrow"})),
     ] {
@@ -355,7 +355,7 @@ fn by_default_the_body_identifies_the_user() {
     let win =
         api.call("POST", "/v1/campaigns/c/claims", &as_v, br#"{"user":"u","note":1}"#).expect_status(201);
     assert_eq!(win["user"], "u");
-    for body in ["", "{}", "null", "[]", r#""u""#, r#"{"user":null}"#, r#"{"user":1}"#, r#"{"User":"u"}"#] {
+    for body in ["", "{}", "null", "[]", r#""u""#, r#"{"user":null}"#, r#"{"user":1.5}"#, r#"{"User":"u"}"#] {
         let refused = api.call("POST", "/v1/campaigns/c/claims", &[], body.as_bytes());
         assert_eq!(refused.status, 422, "{body}: {}", refused.text());
     }

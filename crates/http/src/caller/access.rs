@@ -7,12 +7,13 @@ use axum::{
     middleware::Next,
     response::{IntoResponse, Response},
 };
+use dibs_flow::Spelling;
 use dibs_keys::{Role, TokenHash};
 use hyper::{HeaderMap, http::request::Parts};
 
 use super::{
     own_page::is_from_own_page,
-    user::{UserSource, bearer},
+    user::{UserSource, bearer, user_in_header},
     wall_pass::has_wall_pass,
 };
 use crate::{
@@ -32,6 +33,8 @@ pub(crate) enum Access {
     Anyone,
     /// The user that the request is about, and API keys with one of these roles for any user.
     User(&'static [Role]),
+    /// Like `User`, but only for a user that a header or a JWT names. API keys are ignored.
+    Customer(&'static [Role]),
     /// API keys with one of these roles. Everybody while no key is configured.
     Key(&'static [Role]),
 }
@@ -64,6 +67,19 @@ impl Caller {
     /// The user that the request is about. A user from a header or a JWT overrides the one that the path names.
     pub(crate) fn user(&self, named: String) -> String {
         self.user.clone().unwrap_or(named)
+    }
+
+    /// The id that [`Caller::user`] has in a campaign.
+    pub(crate) fn user_in(&self, app: &App, campaign: &str, named: &str) -> Result<String, Problem> {
+        match &self.user {
+            Some(user) => app.proven_user(campaign, user).map(str::to_owned),
+            None => app.named_user(campaign, named).map(Cow::into_owned),
+        }
+    }
+
+    /// How [`Caller::user`] is looked up in several campaigns.
+    pub(crate) fn spelling<'u>(&self, user: &'u str) -> Spelling<'u> {
+        if self.user.is_some() { Spelling::exact(user) } else { Spelling::new(user) }
     }
 
     /// Role of the API key. `None` without a key.
@@ -107,6 +123,7 @@ impl App {
             }
         }
         if self.flow.is_in_cluster()
+            && !matches!(access, Access::Customer(_))
             && token(headers).is_some_and(|token| token.starts_with("dibs_"))
             && self.key_holder(headers).is_none()
         {
@@ -127,9 +144,35 @@ impl App {
                 }
                 None => {
                     let role = if self.has_keys() { None } else { Some(Role::Admin) };
-                    Ok(Caller { key: Box::default(), role, user: self.users.user(headers)? })
+                    Ok(Caller {
+                        key: Box::default(),
+                        role,
+                        user: self.user_without_key(permitted, headers).await?,
+                    })
                 }
             },
+            Access::Customer(permitted) => match self.user_without_key(permitted, headers).await? {
+                None => Err(Problem::unauthorized("here, only a header or a JWT can name the user")),
+                user => Ok(Caller { user, ..Caller::default() }),
+            },
+        }
+    }
+
+    /// The user that a header or a JWT names in a request without an API key. With `--backend-only`, such a user may only read.
+    async fn user_without_key(
+        &self,
+        permitted: &[Role],
+        headers: &HeaderMap,
+    ) -> Result<Option<String>, Problem> {
+        let refusal = || {
+            Problem::unauthorized("only the shop's backend may do this (--backend-only): send its API key")
+        };
+        if self.is_backend_only && permitted == ACT_FOR_USER {
+            return Err(refusal());
+        }
+        match self.users.user(headers).await? {
+            None if self.is_backend_only => Err(refusal()),
+            user => Ok(user),
         }
     }
 
@@ -141,7 +184,7 @@ impl App {
     /// The user that a gateway's header names in a request with an API key.
     fn user_beside_key(&self, headers: &HeaderMap) -> Result<Option<String>, Problem> {
         match &self.users {
-            UserSource::Header(name) if headers.contains_key(name) => self.users.user(headers),
+            UserSource::Header(name) if headers.contains_key(name) => user_in_header(name, headers).map(Some),
             _ => Ok(None),
         }
     }
@@ -253,7 +296,7 @@ mod tests {
     use tower::ServiceExt;
 
     use super::*;
-    use crate::{ApiConfig, Metrics, Timeouts, UserSource, router, routes};
+    use crate::{ApiConfig, Metrics, Port, Timeouts, UserSource, router, routes};
 
     /// The deciders do not run, so the replay never ends.
     #[tokio::test(start_paused = true)]
@@ -262,6 +305,7 @@ mod tests {
         let flow = Flow::open(Arc::new(store), &Secret::new([1; 32]), &FlowConfig::default()).unwrap();
         let config = ApiConfig {
             users: UserSource::Body,
+            is_backend_only: false,
             admin_key: None,
             timeouts: Timeouts::default(),
             event_streams: 1,
@@ -271,7 +315,7 @@ mod tests {
         let kafka = ClientConfig::in_process(|| unreachable!());
         let auditor = Box::new(|| unreachable!());
         let app = Arc::new(App::new(Arc::new(flow), auditor, kafka, config, Metrics::default(), stopped));
-        let router = router(&app);
+        let router = router(&app, Port::Main);
         for (access, path, _) in routes() {
             let methods: &[&str] = if path == "/v1/api-keys/{name}" { &["DELETE"] } else { &["GET", "POST"] };
             for method in methods {

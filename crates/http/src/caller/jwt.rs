@@ -3,8 +3,11 @@
 mod jwks;
 mod key;
 mod key_file;
+mod key_url;
 mod pem;
 mod provider;
+mod refusal;
+mod renewal;
 mod token;
 
 use std::{
@@ -18,9 +21,18 @@ use std::{
 
 use anyhow::Context;
 use dibs_model::UserId;
+use futures_util::future::BoxFuture;
 use jsonwebtoken::Validation;
+use metrics::counter;
+use tokio::sync::{oneshot, watch};
 
-use self::{key::Key, token::Token};
+pub use self::key_url::KeyUrl;
+use self::{
+    key::Key,
+    refusal::{Reason, Refusal},
+    renewal::Renewal,
+    token::Token,
+};
 use crate::wire::problem::Problem;
 
 /// Delay between two looks at the key file. A key that was added or withdrawn takes effect within this time.
@@ -30,80 +42,105 @@ const LOOK_EVERY: Duration = Duration::from_secs(5);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JwtConfig {
     /// Where the keys are.
-    pub key: KeyFile,
+    pub key: KeySource,
     /// `iss` that a token must have, or several with commas between them; `None` accepts every token.
     pub issuer: Option<String>,
     /// `aud` that a token must have, or contain, or several with commas between them; `None` refuses tokens with an `aud`, unless
     /// [`Verifier::accept_any_audience`] was called.
     pub audience: Option<String>,
+    /// The claim that names the user, or a path with dots to it; `None` is `sub`.
+    pub user_claim: Option<String>,
 }
 
-/// A file with keys, and their kind. The kind is never guessed: a public file that is taken for a secret would let
+/// Where the keys are, and their kind. The kind is never guessed: a public file that is taken for a secret would let
 /// everybody sign tokens.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum KeyFile {
-    /// A JWKS, or one public key or certificate in PEM (RSA, Ed25519, P-256, P-384).
+pub enum KeySource {
+    /// A file with a JWKS, or with one public key or certificate in PEM (RSA, Ed25519, P-256, P-384).
     Public(PathBuf),
-    /// The secret of HS256, HS384 and HS512, at least 32 bytes.
+    /// A file with the secret of HS256, HS384 and HS512, at least 32 bytes.
     HmacSecret(PathBuf),
+    /// A file with such a secret in base64.
+    Base64Secret(PathBuf),
+    /// The public keys of an identity provider.
+    Url(KeyUrl),
 }
 
-impl KeyFile {
-    fn path(&self) -> &Path {
+impl KeySource {
+    fn file(&self) -> Option<&Path> {
         match self {
-            KeyFile::Public(path) | KeyFile::HmacSecret(path) => path,
+            KeySource::Public(path) | KeySource::HmacSecret(path) | KeySource::Base64Secret(path) => {
+                Some(path)
+            }
+            KeySource::Url(_) => None,
         }
-    }
-
-    fn read(&self) -> Result<Vec<u8>, String> {
-        key_file::read(self.path()).map_err(|e| format!("cannot read {}: {e}", self.path().display()))
     }
 
     fn parse(&self, bytes: &[u8]) -> anyhow::Result<Vec<Key>> {
+        let no_secret = |path: &Path| format!("{} cannot be used as --jwt-hmac-secret-file", path.display());
         match self {
-            KeyFile::Public(path) => key_file::public(bytes)
+            KeySource::Public(path) => key_file::public(bytes)
                 .with_context(|| format!("{} cannot be used as --jwt-key", path.display())),
-            KeyFile::HmacSecret(path) => key_file::secret(bytes)
-                .with_context(|| format!("{} cannot be used as --jwt-hmac-secret-file", path.display())),
+            KeySource::HmacSecret(path) => key_file::secret(bytes).with_context(|| no_secret(path)),
+            KeySource::Base64Secret(path) => key_file::base64_secret(bytes).with_context(|| no_secret(path)),
+            KeySource::Url(_) => key_url::parse(bytes),
         }
     }
 }
 
-/// Verifies JWTs, and follows changes of the key file.
+fn read_file(path: &Path) -> Result<Vec<u8>, String> {
+    key_file::read(path).map_err(|e| format!("cannot read {}: {e}", path.display()))
+}
+
+/// Verifies JWTs, and follows changes of the keys.
 pub struct Verifier {
     trusted: RwLock<Arc<Trusted>>,
     source: Mutex<Source>,
+    renewal: Renewal,
     accepts_any_audience: AtomicBool,
     warned: Once,
 }
 
 /// What a token must fulfil.
 struct Trusted {
+    /// Empty until the first keys of a URL have arrived.
     keys: Vec<(Key, Validation)>,
     has_audience: bool,
+    user_claim: Option<String>,
 }
 
 struct Source {
     config: JwtConfig,
-    /// What the file was at the last look, whether its keys could be used or not.
+    /// What the file was at the last look, whether its keys could be used or not. For a URL, its latest usable answer.
     last: Result<Vec<u8>, String>,
     next_look: Instant,
 }
 
 impl Verifier {
-    /// Reads the key file.
+    /// Reads the key file, or the copy of a URL's keys. Only [`Verifier::renew_keys`] connects to a URL.
     ///
     /// # Errors
     ///
-    /// If the file cannot be read, or has no key of the expected kind. The error names the reason and never quotes
-    /// the file.
+    /// If the URL is invalid, or the file cannot be read, or has no key of the expected kind. The error names the reason and
+    /// never quotes the file.
     pub fn open(config: JwtConfig) -> anyhow::Result<Verifier> {
-        let bytes = config.key.read().map_err(anyhow::Error::msg)?;
-        let trusted = RwLock::new(trusted(&config, &bytes)?);
-        let source = Source { config, last: Ok(bytes), next_look: Instant::now() + LOOK_EVERY };
+        let (keys, bytes) = match &config.key {
+            KeySource::Url(url) => {
+                url.check()?;
+                let copy = url.read_copy().and_then(|copy| Some((config.key.parse(&copy).ok()?, copy)));
+                copy.map_or((Vec::new(), None), |(keys, copy)| (keys, Some(copy)))
+            }
+            KeySource::Public(path) | KeySource::HmacSecret(path) | KeySource::Base64Secret(path) => {
+                let bytes = read_file(path).map_err(anyhow::Error::msg)?;
+                (config.key.parse(&bytes)?, Some(bytes))
+            }
+        };
+        let trusted = RwLock::new(Trusted::of(&config, keys));
+        let last = bytes.ok_or_else(|| "no keys were fetched yet".to_owned());
         Ok(Verifier {
             trusted,
-            source: Mutex::new(source),
+            source: Mutex::new(Source { config, last, next_look: Instant::now() + LOOK_EVERY }),
+            renewal: Renewal::new(),
             accepts_any_audience: AtomicBool::new(false),
             warned: Once::new(),
         })
@@ -116,11 +153,11 @@ impl Verifier {
     }
 
     /// Judges a token for an audience while none is configured.
-    fn judge_audience(&self, audience: &str) -> Result<(), &'static str> {
+    fn judge_audience(&self, audience: &str) -> Result<(), Refusal> {
         if !self.accepts_any_audience.load(Ordering::Relaxed) {
-            return Err(
+            return Err(Reason::Audience.because(
                 "the JWT is for an audience (aud), and the server has none: start it with --jwt-audience",
-            );
+            ));
         }
         self.warned.call_once(|| {
             tracing::warn!(
@@ -131,10 +168,20 @@ impl Verifier {
         Ok(())
     }
 
-    /// Takes over the configuration and the keys of another verifier.
+    /// Takes over the configuration and the keys of another verifier. After a change to another URL, the former ones stay in use
+    /// until it answers.
     pub fn replace(&self, new: &Verifier) {
-        std::mem::swap(&mut *self.source(), &mut *new.source());
-        self.trust(new.trusted());
+        let mut source = self.source();
+        std::mem::swap(&mut *source, &mut *new.source());
+        if new.has_keys() {
+            self.trust(new.trusted());
+        }
+        self.renewal.demand();
+    }
+
+    /// Whether any token can be verified.
+    pub(crate) fn has_keys(&self) -> bool {
+        !self.trusted().keys.is_empty()
     }
 
     fn source(&self) -> MutexGuard<'_, Source> {
@@ -151,15 +198,14 @@ impl Verifier {
 
     /// Reads the key file again. Returns whether its keys were replaced. If the file cannot be used, the former keys
     /// stay in use, and the error is returned once for the same contents.
-    fn reload(&self, source: &mut Source) -> anyhow::Result<bool> {
-        source.next_look = Instant::now() + LOOK_EVERY;
-        let found = source.config.key.read();
+    fn reload(&self, source: &mut Source, file: &Path) -> anyhow::Result<bool> {
+        let found = read_file(file);
         if found == source.last {
             return Ok(false);
         }
         source.last = found;
         let bytes = source.last.as_ref().map_err(|why| anyhow::Error::msg(why.clone()))?;
-        self.trust(trusted(&source.config, bytes)?);
+        self.trust(Trusted::of(&source.config, source.config.key.parse(bytes)?));
         Ok(true)
     }
 
@@ -169,11 +215,11 @@ impl Verifier {
         if Instant::now() < source.next_look {
             return;
         }
-        match self.reload(&mut source) {
+        source.next_look = Instant::now() + LOOK_EVERY;
+        let Some(file) = source.config.key.file().map(Path::to_owned) else { return };
+        match self.reload(&mut source, &file) {
             Ok(false) => {}
-            Ok(true) => {
-                tracing::info!(file = %source.config.key.path().display(), "the JWT keys were reloaded");
-            }
+            Ok(true) => tracing::info!(file = %file.display(), "the JWT keys were reloaded"),
             Err(error) => {
                 tracing::error!(
                     error = format!("{error:#}"),
@@ -183,45 +229,134 @@ impl Verifier {
         }
     }
 
-    /// The user of a valid token.
-    pub(crate) fn subject(&self, token: &str) -> Result<String, Problem> {
+    /// Keeps the keys of a URL current, until `stop` is true. The folder of their copy must exist.
+    pub fn renew_keys(self: Arc<Self>, mut stop: watch::Receiver<bool>) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            loop {
+                tokio::select! {
+                    _ = stop.wait_for(|is_stopped| *is_stopped) => return,
+                    () = self.renew_when_due() => {}
+                }
+            }
+        })
+    }
+
+    async fn renew_when_due(&self) {
+        self.renewal.due().await;
+        let config = self.source().config.clone();
+        let mut is_success = true;
+        if let KeySource::Url(url) = &config.key {
+            if let Err(error) = self.fetch(&config, url).await {
+                is_success = false;
+                let effect =
+                    if self.has_keys() { "The former keys stay in use" } else { "No user can claim" };
+                tracing::warn!("cannot fetch the JWT keys of {}: {error:#}. {effect}", url.shown());
+            }
+            counter!("dibs_jwt_key_fetches_total", "result" => if is_success { "done" } else { "failed" })
+                .increment(1);
+        }
+        // After a reload in the meantime, the fetch stays due.
+        let source = self.source();
+        if source.config == config {
+            self.renewal.finish(is_success);
+        }
+    }
+
+    /// Fetches the keys, uses them, and saves their copy.
+    async fn fetch(&self, config: &JwtConfig, url: &KeyUrl) -> anyhow::Result<()> {
+        let (from, (send, fetched)) = (url.clone(), oneshot::channel());
+        // Not in tokio's pool, for which a stopping server would wait.
+        let thread = std::thread::Builder::new().name("dibs-jwt-keys".into());
+        thread.spawn(move || drop(send.send(from.fetch())))?;
+        let published = fetched.await??;
+        {
+            let mut source = self.source();
+            if source.config != *config || source.last.as_ref() == Ok(&published) {
+                return Ok(());
+            }
+            self.trust(Trusted::of(config, config.key.parse(&published)?));
+            source.last = Ok(published.clone());
+        }
+        let to = url.clone();
+        match tokio::task::spawn_blocking(move || to.write_copy(&published)).await? {
+            Ok(()) => tracing::info!("new JWT keys were fetched from {}", url.shown()),
+            Err(error) => tracing::warn!(
+                "cannot save the JWT keys in {}: {error}. The next start needs the identity provider",
+                url.copy.display()
+            ),
+        }
+        Ok(())
+    }
+
+    /// The user of a valid token. Waits only for a token whose key is unknown.
+    pub(crate) async fn user(&self, token: Option<&str>) -> Result<String, Problem> {
+        let missing = Reason::Missing.because("send a JWT as Authorization: Bearer TOKEN");
+        let token = token.ok_or_else(|| missing.report())?;
         self.follow_file();
-        let user = self.trusted().subject(token, |audience| self.judge_audience(audience));
-        let user = user.map_err(Problem::unauthorized)?;
-        UserId::check(&user).map_err(Problem::invalid)?;
+        let user = match self.verify(token) {
+            // The box keeps the future of every other claim small.
+            Err(refusal)
+                if refusal.reason == Reason::UnknownKey && self.source().config.key.file().is_none() =>
+            {
+                Box::pin(self.verify_with_new_keys(token)).await
+            }
+            verified => verified,
+        };
+        let user = user.map_err(Refusal::report)?;
+        UserId::check(&user).inspect_err(|_| Reason::User.count()).map_err(Problem::invalid)?;
         Ok(user)
+    }
+
+    fn verify(&self, token: &str) -> Result<String, Refusal> {
+        self.trusted().subject(token, |audience| self.judge_audience(audience))
+    }
+
+    async fn verify_with_new_keys(&self, token: &str) -> Result<String, Refusal> {
+        let is_recent = self.renewal.ask().await;
+        match self.verify(token) {
+            Err(refusal) if refusal.reason == Reason::UnknownKey && !is_recent => {
+                Err(Reason::KeysUnavailable.because(
+                    "the JWT's key is unknown, and the identity provider's keys cannot be fetched; ask again",
+                ))
+            }
+            verified => verified,
+        }
     }
 }
 
 impl Trusted {
-    /// `issuer` and `audience` are as in [`JwtConfig`].
+    /// `issuer` and `audience` are as in [`JwtConfig`]. The user is `sub`.
     fn new(keys: Vec<Key>, issuer: Option<&str>, audience: Option<&str>) -> Trusted {
         provider::install();
         let with_validation = |key| {
             let validation = token::validation(&key, issuer, audience);
             (key, validation)
         };
-        Trusted { keys: keys.into_iter().map(with_validation).collect(), has_audience: audience.is_some() }
+        let keys = keys.into_iter().map(with_validation).collect();
+        Trusted { keys, has_audience: audience.is_some(), user_claim: None }
     }
 
-    /// Returns `sub`, or why the token is not valid. `judge_audience` is asked about the token's audience if none is
+    fn of(config: &JwtConfig, keys: Vec<Key>) -> Arc<Trusted> {
+        let trusted = Trusted::new(keys, config.issuer.as_deref(), config.audience.as_deref());
+        Arc::new(Trusted { user_claim: config.user_claim.clone().filter(|name| name != "sub"), ..trusted })
+    }
+
+    /// Returns the user, or why the token is not valid. `judge_audience` is asked about the token's audience if none is
     /// configured.
     fn subject(
         &self,
         token: &str,
-        judge_audience: impl FnOnce(&str) -> Result<(), &'static str>,
-    ) -> Result<String, &'static str> {
+        judge_audience: impl FnOnce(&str) -> Result<(), Refusal>,
+    ) -> Result<String, Refusal> {
         let claims = Token::verify(token, &self.keys)?;
         if !self.has_audience {
             claims.audience().map_or(Ok(()), judge_audience)?;
         }
-        claims.into_subject()
+        match &self.user_claim {
+            None => claims.into_subject(),
+            Some(name) => token::user_in_claim(token, name),
+        }
     }
-}
-
-fn trusted(config: &JwtConfig, bytes: &[u8]) -> anyhow::Result<Arc<Trusted>> {
-    let keys = config.key.parse(bytes)?;
-    Ok(Arc::new(Trusted::new(keys, config.issuer.as_deref(), config.audience.as_deref())))
 }
 
 #[cfg(test)]

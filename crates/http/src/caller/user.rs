@@ -1,13 +1,13 @@
 //! Where the user of a request is named: in the body, in a header that a trusted gateway sets, in a JWT, or for a demo in a cookie.
 
-use std::sync::Arc;
+use std::{borrow::Cow, sync::Arc};
 
 use dibs_console::cookie;
 use dibs_model::UserId;
 use hyper::{HeaderMap, header};
 
 use super::jwt::Verifier;
-use crate::wire::problem::Problem;
+use crate::{App, wire::problem::Problem};
 
 /// Where the user of a request is named.
 pub enum UserSource {
@@ -15,7 +15,7 @@ pub enum UserSource {
     Body,
     /// A header of this name.
     Header(header::HeaderName),
-    /// `sub` of a JWT in `Authorization: Bearer`.
+    /// A claim of a JWT in `Authorization: Bearer`.
     Jwt(Arc<Verifier>),
     /// A cookie that the event page gives to each browser, so that it works without a shop. Requests without it name the user in
     /// the body. For trials only, because everybody can change a cookie.
@@ -24,37 +24,52 @@ pub enum UserSource {
 
 impl UserSource {
     /// The user that the headers name; `None` if the body or the path does.
-    pub(crate) fn user(&self, headers: &HeaderMap) -> Result<Option<String>, Problem> {
+    pub(crate) async fn user(&self, headers: &HeaderMap) -> Result<Option<String>, Problem> {
         match self {
             UserSource::Body => Ok(None),
-            UserSource::Header(name) => {
-                let mut values = headers.get_all(name).iter();
-                let value = values.next().ok_or_else(|| {
-                    Problem::unauthorized(format!(
-                        "the header {name} is missing; the gateway before Dibs must set it"
-                    ))
-                })?;
-                // The client sent one of them, and it is not known which.
-                if values.next().is_some() {
-                    return Err(Problem::invalid(format!(
-                        "the header {name} is there twice; the gateway before Dibs must replace it"
-                    )));
-                }
-                let text = std::str::from_utf8(value.as_bytes());
-                let text = text.map_err(|_| Problem::invalid(format!("the header {name} is not UTF-8")))?;
-                UserId::check(text).map_err(Problem::invalid)?;
-                Ok(Some(text.to_owned()))
-            }
-            UserSource::Jwt(verifier) => {
-                let token = bearer(headers)
-                    .ok_or_else(|| Problem::unauthorized("send a JWT as Authorization: Bearer TOKEN"))?;
-                verifier.subject(token).map(Some)
-            }
+            UserSource::Header(name) => user_in_header(name, headers).map(Some),
+            UserSource::Jwt(verifier) => verifier.user(bearer(headers)).await.map(Some),
             UserSource::Demo => {
                 let user = cookie::demo_user(headers);
                 user.map_or(Ok(()), UserId::check).map_err(Problem::invalid)?;
                 Ok(user.map(str::to_owned))
             }
+        }
+    }
+}
+
+/// The user that a gateway names in this header.
+pub(super) fn user_in_header(name: &header::HeaderName, headers: &HeaderMap) -> Result<String, Problem> {
+    let mut values = headers.get_all(name).iter();
+    let value = values.next().ok_or_else(|| {
+        Problem::unauthorized(format!("the header {name} is missing; the gateway before Dibs must set it"))
+    })?;
+    // The client sent one of them, and it is not known which.
+    if values.next().is_some() {
+        return Err(Problem::invalid(format!(
+            "the header {name} is there twice; the gateway before Dibs must replace it"
+        )));
+    }
+    let text = std::str::from_utf8(value.as_bytes());
+    let text = text.map_err(|_| Problem::invalid(format!("the header {name} is not UTF-8")))?;
+    UserId::check(text).map_err(Problem::invalid)?;
+    Ok(text.to_owned())
+}
+
+impl App {
+    /// Validates a user id that a body, a path or a query names. Returns the id of this user in a campaign.
+    pub(crate) fn named_user<'u>(&self, campaign: &str, given: &'u str) -> Result<Cow<'u, str>, Problem> {
+        self.flow.user_id(campaign, given).map_err(Problem::invalid)
+    }
+
+    /// Refuses the id of a header or a JWT if the campaign would take it for another one. The login may have two accounts `kim` and
+    /// `kim `, and one must not get the coupon of the other.
+    pub(crate) fn proven_user<'u>(&self, campaign: &str, given: &'u str) -> Result<&'u str, Problem> {
+        match self.named_user(campaign, given)? {
+            Cow::Borrowed(user) => Ok(user),
+            Cow::Owned(_) => Err(Problem::invalid(
+                "the user id has spaces around it, or decomposed letters. The login must send it trimmed and in Unicode's NFC",
+            )),
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::{
     borrow::Cow,
+    fmt,
     sync::{Arc, LazyLock},
 };
 
@@ -13,11 +14,11 @@ use axum::{
 use bytes::Bytes;
 use dibs_decide::LatestClaim;
 use dibs_flow::{ClaimOutcome, CommandError, Partition};
-use dibs_model::{CampaignId, Command, Rank, Rule, Timestamp, UserId, Verdict};
+use dibs_model::{CampaignId, Command, Rank, Rule, Timestamp, Verdict};
 use dibs_presses::now_us;
 use dibs_trace::Trace;
 use hyper::{StatusCode, header};
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer, de::Visitor};
 
 use crate::{
     App,
@@ -58,13 +59,43 @@ impl Reply {
 #[derive(Deserialize)]
 struct Claim<'a> {
     #[serde(borrow, default)]
-    user: Option<Text<'a>>,
+    user: Option<Id<'a>>,
 }
 
-/// serde borrows a `Cow` only if it is a field itself, and not inside an `Option`.
-#[derive(Deserialize)]
-#[serde(transparent)]
-struct Text<'a>(#[serde(borrow)] Cow<'a, str>);
+/// A user id as a text, or as a whole number. A number with a fraction or an exponent may have lost digits, and is refused.
+struct Id<'a>(Cow<'a, str>);
+
+impl<'de: 'a, 'a> Deserialize<'de> for Id<'a> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Id<'a>, D::Error> {
+        deserializer.deserialize_any(IdVisitor).map(Id)
+    }
+}
+
+struct IdVisitor;
+
+impl<'de> Visitor<'de> for IdVisitor {
+    type Value = Cow<'de, str>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a user id: a text, or a whole number of 64 bits")
+    }
+
+    fn visit_borrowed_str<E>(self, text: &'de str) -> Result<Self::Value, E> {
+        Ok(text.into())
+    }
+
+    fn visit_str<E>(self, text: &str) -> Result<Self::Value, E> {
+        Ok(text.to_owned().into())
+    }
+
+    fn visit_i64<E>(self, number: i64) -> Result<Self::Value, E> {
+        Ok(number.to_string().into())
+    }
+
+    fn visit_u64<E>(self, number: u64) -> Result<Self::Value, E> {
+        Ok(number.to_string().into())
+    }
+}
 
 /// Who may claim.
 pub(crate) const ACCESS: Access = Access::User(ACT_FOR_USER);
@@ -82,6 +113,7 @@ pub(crate) struct ClaimRequest<'a> {
 
 impl<'a> ClaimRequest<'a> {
     pub(crate) fn read(
+        app: &App,
         id: &'a str,
         caller: &'a Caller,
         headers: &'a HeaderMap,
@@ -89,12 +121,14 @@ impl<'a> ClaimRequest<'a> {
     ) -> Result<ClaimRequest<'a>, Problem> {
         CampaignId::check(id).map_err(Problem::invalid)?;
         let user = match caller.proven_user() {
-            Some(user) => user.into(),
+            Some(user) => app.proven_user(id, user)?.into(),
             None => {
                 let body: Claim<'_> = parse(body)?;
-                let Text(user) = body.user.ok_or_else(|| Problem::invalid("the body must name the user"))?;
-                UserId::check(&user).map_err(Problem::invalid)?;
-                user
+                let Id(user) = body.user.ok_or_else(|| Problem::invalid("the body must name the user"))?;
+                match app.named_user(id, &user)? {
+                    Cow::Owned(canonical) => canonical.into(),
+                    Cow::Borrowed(_) => user,
+                }
             }
         };
         let key = request_key(headers)?;
@@ -110,7 +144,7 @@ pub(crate) async fn routed(
     headers: HeaderMap,
     Body(body): Body,
 ) -> Result<Response, Problem> {
-    let request = ClaimRequest::read(&id, &caller, &headers, &body)?;
+    let request = ClaimRequest::read(&app, &id, &caller, &headers, &body)?;
     Ok(claim(&app, request).await.response().map(axum::body::Body::new))
 }
 
@@ -203,8 +237,7 @@ pub(crate) async fn show(
     State(app): State<Arc<App>>,
     Path((id, user)): Path<(String, String)>,
 ) -> Result<Response, Problem> {
-    let user = caller.user(user);
-    UserId::check(&user).map_err(Problem::invalid)?;
+    let user = caller.user_in(&app, &id, &user)?;
     let partition = app.flow.partition(&id);
     let (win, position) = {
         let state = partition.state();
@@ -267,8 +300,7 @@ pub(crate) async fn confirm(
     headers: HeaderMap,
     Body(body): Body,
 ) -> Result<Response, Problem> {
-    let user = caller.user(user);
-    UserId::check(&user).map_err(Problem::invalid)?;
+    let user = caller.user_in(&app, &id, &user)?;
     let (rank, key) = (requested_rank(&body)?, request_key(&headers)?);
     let partition = app.flow.partition(&id);
     let service_confirms = {
@@ -299,8 +331,7 @@ pub(crate) async fn cancel(
     headers: HeaderMap,
     Body(body): Body,
 ) -> Result<Response, Problem> {
-    let user = caller.user(user);
-    UserId::check(&user).map_err(Problem::invalid)?;
+    let user = caller.user_in(&app, &id, &user)?;
     let (requested, key) = (requested_rank(&body)?, request_key(&headers)?);
     let partition = app.flow.partition(&id);
     let rank = {

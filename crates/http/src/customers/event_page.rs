@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use axum::{
+    Extension,
     body::Body,
     extract::State,
     http::{HeaderMap, Uri},
@@ -23,22 +24,23 @@ use serde_json::{Value, json};
 use super::claims::{self, ClaimRequest, claim};
 use crate::{
     App,
-    caller::user::UserSource,
+    caller::{port::Port, user::UserSource},
     view::{self, draw, last_win_at},
     wire::{
         extract::{Path, Query},
         problem::Problem,
+        response::PERSONAL,
     },
 };
 
-impl UserSource {
-    fn kind(&self) -> Users {
-        match self {
-            UserSource::Body => Users::Body,
-            // A form can send the cookie of a demo, too.
-            UserSource::Header(_) | UserSource::Demo => Users::Header,
-            UserSource::Jwt(_) => Users::Jwt,
-        }
+/// How the server knows who presses on a page.
+fn page_users(app: &App) -> Users {
+    match app.users {
+        _ if app.is_backend_only => Users::Body,
+        UserSource::Body => Users::Body,
+        // A form can send the cookie of a demo, too.
+        UserSource::Header(_) | UserSource::Demo => Users::Header,
+        UserSource::Jwt(_) => Users::Jwt,
     }
 }
 
@@ -52,7 +54,7 @@ pub(crate) async fn status(State(app): State<Arc<App>>, Path(id): Path<String>) 
             "state": phase,
             "opens_at": view::time(campaign.spec().opens_at),
             "waitlist": campaign.has_waitlist_room(),
-            "users": app.users.kind().name(),
+            "users": page_users(&app).name(),
         });
         if let Some(draw) = draw::state(campaign.spec(), campaign.summary()) {
             shown["draw"] = draw.into();
@@ -101,7 +103,7 @@ pub(crate) async fn show(
 ) -> Response {
     match title(&app, &id) {
         Some(title) => {
-            let event = Event { id: &id, title: &title, users: app.users.kind() };
+            let event = Event { id: &id, title: &title, users: page_users(&app) };
             let mut page = app.shop.page(&event, lang, &headers).map(Body::new);
             if matches!(app.users, UserSource::Demo) && cookie::demo_user(&headers).is_none() {
                 give_demo_user(page.headers_mut());
@@ -118,25 +120,26 @@ fn give_demo_user(headers: &mut HeaderMap) {
     SecureRandom::fill(&SystemRandom::new(), &mut random).expect("the system has random numbers");
     let cookie = cookie::set_demo_user(&format!("demo-{}", HEXLOWER.encode(&random)));
     headers.insert(header::SET_COOKIE, cookie.try_into().expect("the cookie has only ASCII"));
-    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static(PERSONAL));
 }
 
 /// `POST /e/{id}`: a press in a browser without scripts. The answer is a page.
 pub(crate) async fn press(
+    Extension(port): Extension<Port>,
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
     Query(Options { lang }): Query<Options>,
     headers: HeaderMap,
 ) -> Response {
     let Some(title) = title(&app, &id) else { return unknown(&app, &id, lang) };
-    let event = Event { id: &id, title: &title, users: app.users.kind() };
+    let event = Event { id: &id, title: &title, users: page_users(&app) };
     if event.users == Users::Body {
         return app.shop.answer(&event, lang, "not_configured", &Value::Null).map(Body::new);
     }
     // Checked here and not by the table of routes, so that people do not get a refusal in JSON.
     let reply = async {
-        let caller = app.admit(claims::ACCESS, &headers).await?;
-        Ok(claim(&app, ClaimRequest::read(&id, &caller, &headers, b"{}")?).await)
+        let caller = app.admit(port.restrict(claims::ACCESS), &headers).await?;
+        Ok(claim(&app, ClaimRequest::read(&app, &id, &caller, &headers, b"{}")?).await)
     };
     let (status, body) = reply.await.unwrap_or_else(claims::Reply::Problem).into_parts(&mut HeaderMap::new());
     let mut answer: Value = serde_json::from_slice(&body).unwrap_or_default();

@@ -10,7 +10,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use crate::wire::problem::Problem;
+use crate::wire::{problem::Problem, response::PERSONAL};
 
 /// For this long, new connections wait in the kernel's queue. So callers notice a short pause only as a delay.
 pub const SHORT_PAUSE: Duration = Duration::from_secs(3);
@@ -47,7 +47,10 @@ async fn answer(mut stream: TcpStream) -> std::io::Result<u64> {
             problem.body(),
         )
     };
-    let head = format!("HTTP/1.1 {head}\r\nconnection: close\r\ncontent-length: {}\r\n\r\n", body.len());
+    let head = format!(
+        "HTTP/1.1 {head}\r\ncache-control: {PERSONAL}\r\nconnection: close\r\ncontent-length: {}\r\n\r\n",
+        body.len()
+    );
     stream.write_all(&[head.as_bytes(), &body].concat()).await?;
     stream.shutdown().await?;
     // Closing with unread bytes would reset the connection, and the client could lose the answer.

@@ -22,6 +22,8 @@ use tokio::{
     net::TcpStream,
 };
 
+use crate::wire::response::PERSONAL;
+
 /// Largest plain claim, in bytes. Browsers send about 1 KB with a token.
 const MAX_BYTES: usize = 4 * 1024;
 /// Most headers of a plain claim.
@@ -111,8 +113,8 @@ impl ShortPath {
         let Buffers { response: out, response_headers: headers, .. } =
             &mut **self.buffers.as_mut().expect("a claim was read");
         out.clear();
-        for part in ["HTTP/1.1 ", status.as_str(), " ", status.canonical_reason().unwrap_or_default(), "\r\n"]
-        {
+        let reason = status.canonical_reason().unwrap_or_default();
+        for part in ["HTTP/1.1 ", status.as_str(), " ", reason, "\r\ncache-control: ", PERSONAL, "\r\n"] {
             out.extend_from_slice(part.as_bytes());
         }
         for (name, value) in &*headers {

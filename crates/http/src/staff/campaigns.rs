@@ -81,6 +81,12 @@ pub(crate) async fn list(
     if !(1..=1_000).contains(&page.limit) {
         return Err(Problem::invalid("limit must be 1 to 1000"));
     }
+    let is_staff = app.is_staff(&headers).await;
+    if page.label.is_some() && !is_staff {
+        return Err(
+            Problem::key_required().detail("only staff see labels: send an API key that may read users")
+        );
+    }
     let after = page.after.as_deref().unwrap_or_default();
     let has_label = |campaign: &&dibs_decide::Listing| {
         page.label.as_deref().is_none_or(|label| campaign.spec().has_label(label))
@@ -100,7 +106,6 @@ pub(crate) async fn list(
     ids.sort();
     let has_more = ids.len() > page.limit;
     ids.truncate(page.limit);
-    let is_staff = app.is_staff(&headers).await;
     let campaigns: Result<Vec<Value>, Problem> = ids
         .iter()
         .map(|id| if is_staff { with_note(&app, id.as_str()) } else { shown(&app, id.as_str()) })
@@ -205,7 +210,7 @@ pub(crate) async fn restock(
                 Some(units) => {
                     Err(Problem::key_reused(format!("the restock with this key added {units} units")))
                 }
-                None => shown(&app, &id).map(Json),
+                None => with_note(&app, &id).map(Json),
             }
         }
         other => Err(Problem::verdict(other)),
@@ -290,7 +295,7 @@ pub(crate) async fn close(
 
 async fn change(app: &App, caller: &Caller, id: &str, command: Command<'_>) -> Result<Json<Value>, Problem> {
     match app.send(id, &command, &caller.key).await? {
-        Verdict::Done => shown(app, id).map(Json),
+        Verdict::Done => with_note(app, id).map(Json),
         other => Err(Problem::verdict(other)),
     }
 }

@@ -8,7 +8,7 @@ use hyper::{StatusCode, header};
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
-use crate::{App, wire::problem::Problem};
+use crate::{App, caller::user::UserSource, wire::problem::Problem};
 
 /// The OpenAPI 3.1 document. Tests compare it with the routes and their responses.
 pub(crate) const OPENAPI: &str = include_str!("../openapi.json");
@@ -20,7 +20,7 @@ pub(crate) async fn health() -> &'static str {
 
 /// `GET /readyz`: whether claims can be answered.
 pub(crate) async fn ready(State(app): State<Arc<App>>) -> Result<&'static str, Problem> {
-    if app.flow.is_ready() {
+    if app.flow.is_ready() && !lacks_jwt_keys(&app) {
         return Ok("ready\n");
     }
     let problem = Problem::not_ready();
@@ -40,8 +40,15 @@ pub(crate) fn failure(app: &App) -> Option<String> {
         None if !app.flow.is_answering() => {
             Some("the Kafka cluster accepts no claims: the log of this server names the cause".to_owned())
         }
+        None if lacks_jwt_keys(app) => Some(
+            "the keys of users' JWTs were not fetched yet: the log of this server names the cause".to_owned(),
+        ),
         None => None,
     }
+}
+
+fn lacks_jwt_keys(app: &App) -> bool {
+    matches!(&app.users, UserSource::Jwt(verifier) if !verifier.has_keys())
 }
 
 /// `GET /metrics`

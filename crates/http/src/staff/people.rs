@@ -9,7 +9,7 @@ use axum::{
     extract::State,
     response::{IntoResponse, Response},
 };
-use dibs_flow::rows::issued_event_offset;
+use dibs_flow::{Spelling, rows::issued_event_offset};
 use dibs_model::{CampaignId, Rank, Timestamp, UserId};
 use hyper::StatusCode;
 use serde::{Deserialize, Serialize};
@@ -111,6 +111,9 @@ async fn find_person(app: Arc<App>, search: Search) -> Result<Person, Problem> {
     let mut person =
         Person { found_by: found.by, user: found.user, campaigns, claims: None, orders, similar: None };
     let Some(id) = chosen else { return Ok(person) };
+    if let Some(campaign) = app.flow.partition(&id).state().campaign(&id) {
+        person.user = Spelling::new(&person.user).in_campaign(campaign).to_owned();
+    }
     let claims = claims_of(&app, &id, &person.user)?;
     for event in &claims.events {
         for order in sagas::started_by(&app, event).await? {
@@ -160,13 +163,15 @@ fn user_of(app: &App, id: &CampaignId, rank: Rank) -> String {
 /// The campaigns in which the user has a place, latest first. Then those that opened last, because a press that came too late
 /// leaves no place.
 fn campaigns_of(app: &App, user: &str) -> Vec<Place> {
+    let user = Spelling::new(user);
     let mut found = Vec::new();
     for partition in app.flow.partitions() {
         let state = partition.state();
         for campaign in state.campaigns() {
-            let own = campaign.load_for(user);
-            let claimed = own.and_then(|own| own.wins_of(user).next()).map(|win| win.timestamp);
-            let has_place = claimed.is_some() || own.is_some_and(|own| own.position_of(user).is_some());
+            let own = user.load(campaign);
+            let claimed = own.and_then(|(own, user)| own.wins_of(user).next()).map(|win| win.timestamp);
+            let has_place =
+                claimed.is_some() || own.is_some_and(|(own, user)| own.position_of(user).is_some());
             let Some(at) =
                 claimed.or_else(|| campaign.summary().started_at.filter(|at| *at <= dibs_flow::now()))
             else {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::{Json, extract::State};
-use dibs_model::{Timestamp, UserId};
+use dibs_model::Timestamp;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -27,7 +27,7 @@ pub(crate) async fn of_user(
     Path(id): Path<String>,
     Query(OfUser { user }): Query<OfUser>,
 ) -> Result<Json<Value>, Problem> {
-    UserId::check(&user).map_err(Problem::invalid)?;
+    let user = app.named_user(&id, &user)?;
     let created = {
         let partition = app.flow.partition(&id);
         let offset = partition.state().campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?.created();

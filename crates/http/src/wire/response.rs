@@ -10,6 +10,9 @@ use hyper::{
 /// Media type of an answer that is no problem.
 pub(crate) const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
+/// `Cache-Control` of every answer that does not name its own. Without one, caches would give the coupon of a user to others.
+pub(crate) const PERSONAL: &str = "private, no-store";
+
 /// A response whose body is in one piece.
 pub(crate) type Plain = Response<Full<Bytes>>;
 

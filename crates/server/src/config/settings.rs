@@ -32,6 +32,11 @@ pub struct ServerSettings {
     #[arg(long, env = "DIBS_LISTEN", value_name = "ADDR:PORT")]
     pub listen: Option<String>,
 
+    /// Second address that serves only what customers need: event pages, the status of a campaign, and their own claims [default:
+    /// none]
+    #[arg(long, env = "DIBS_PUBLIC_LISTEN", value_name = "ADDR:PORT")]
+    pub public_listen: Option<String>,
+
     /// Address for Kafka clients, such as 127.0.0.1:9092. Port 0 selects a free port [default: no Kafka clients]
     #[arg(long, env = "DIBS_KAFKA_LISTEN", value_name = "HOST:PORT")]
     pub kafka_listen: Option<String>,
@@ -119,15 +124,30 @@ pub struct ServerSettings {
     #[serde(default)]
     pub demo_users: bool,
 
-    /// File with the public keys that verify users' JWTs: a JWKS, or a PEM public key or certificate
-    #[arg(long, env = "DIBS_JWT_KEY", value_name = "FILE")]
+    /// Let only the shop's backend claim, confirm and cancel, with an API key of the role service
+    #[arg(long, env = "DIBS_BACKEND_ONLY")]
+    #[serde(default)]
+    pub backend_only: bool,
+
+    /// File or URL with the public keys that verify users' JWTs: a JWKS, or a PEM public key or certificate
+    #[arg(long, env = "DIBS_JWT_KEY", value_name = "FILE|URL")]
     pub jwt_key: Option<PathBuf>,
 
     /// File with the secret (HS256, HS384, HS512) that verifies users' JWTs, at least 32 bytes. Replaces --jwt-key
     #[arg(long, env = "DIBS_JWT_HMAC_SECRET_FILE", value_name = "FILE")]
     pub jwt_hmac_secret_file: Option<PathBuf>,
 
-    /// Required issuer (iss) of users' JWTs, or several with commas between them [default: any]
+    /// The file of --jwt-hmac-secret-file has the secret in base64, as for Decoders.BASE64 of Java's jjwt
+    #[arg(long, env = "DIBS_JWT_HMAC_SECRET_BASE64")]
+    #[serde(default)]
+    pub jwt_hmac_secret_base64: bool,
+
+    /// Claim of users' JWTs that contains the user's ID, such as memberId or member.id [default: sub]
+    #[arg(long, env = "DIBS_JWT_USER_CLAIM", value_name = "NAME")]
+    pub jwt_user_claim: Option<String>,
+
+    /// Required issuer (iss) of users' JWTs, or several with commas between them. Without a key or a secret, the keys come from the
+    /// OpenID discovery document of this URL [default: any]
     #[arg(long, env = "DIBS_JWT_ISSUER", value_name = "TEXT")]
     pub jwt_issuer: Option<String>,
 
@@ -233,6 +253,7 @@ impl ServerSettings {
             log: self.log.or(fallback.log),
             log_config: self.log_config.or(fallback.log_config),
             listen: self.listen.or(fallback.listen),
+            public_listen: self.public_listen.or(fallback.public_listen),
             kafka_listen: self.kafka_listen.or(fallback.kafka_listen),
             kafka_config: self.kafka_config.or(fallback.kafka_config),
             kafka_set: if self.kafka_set.is_empty() { fallback.kafka_set } else { self.kafka_set },
@@ -252,8 +273,11 @@ impl ServerSettings {
             admin_key: self.admin_key.or(fallback.admin_key),
             user_header: self.user_header.or(fallback.user_header),
             demo_users: self.demo_users || fallback.demo_users,
+            backend_only: self.backend_only || fallback.backend_only,
             jwt_key: self.jwt_key.or(fallback.jwt_key),
             jwt_hmac_secret_file: self.jwt_hmac_secret_file.or(fallback.jwt_hmac_secret_file),
+            jwt_hmac_secret_base64: self.jwt_hmac_secret_base64 || fallback.jwt_hmac_secret_base64,
+            jwt_user_claim: self.jwt_user_claim.or(fallback.jwt_user_claim),
             jwt_issuer: self.jwt_issuer.or(fallback.jwt_issuer),
             jwt_audience: self.jwt_audience.or(fallback.jwt_audience),
             allow_origin: if self.allow_origin.is_empty() {

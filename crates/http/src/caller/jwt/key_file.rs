@@ -2,13 +2,13 @@
 
 use std::{fs::File, io::Read, path::Path};
 
-use anyhow::bail;
-use data_encoding::BASE64;
+use anyhow::{anyhow, bail, ensure};
+use data_encoding::{BASE64, BASE64_NOPAD};
 
 use super::{jwks, key::Key, pem};
 
 /// Largest key file, in bytes. The sets of large providers have some 10 KB.
-const MAX_BYTES: u64 = 1024 * 1024;
+pub(super) const MAX_BYTES: u64 = 1024 * 1024;
 
 /// Reads a file of at most [`MAX_BYTES`].
 pub(super) fn read(path: &Path) -> std::io::Result<Vec<u8>> {
@@ -39,12 +39,7 @@ pub(super) fn public(file: &[u8]) -> anyhow::Result<Vec<Key>> {
 
 /// Takes an HMAC secret: the bytes of the file, or its text without white space at both ends.
 pub(super) fn secret(file: &[u8]) -> anyhow::Result<Vec<Key>> {
-    match Form::of(without_byte_order_mark(file)) {
-        Form::Json => bail!("it is JSON, not a secret. A JWKS is given by --jwt-key"),
-        Form::Pem => bail!("it is PEM, not a secret. A public key or certificate is given by --jwt-key"),
-        Form::Known(what) => bail!("it is {what}, not a secret"),
-        Form::Unknown => {}
-    }
+    refuse_other_forms(file)?;
     let key = |file| Key::of_secret(std::str::from_utf8(file).map_or(file, |text| text.trim().as_bytes()));
     let mut keys = vec![key(file)?];
     // An editor adds a byte order mark unnoticed. The issuer has the secret without it, unless it reads the same file.
@@ -52,6 +47,36 @@ pub(super) fn secret(file: &[u8]) -> anyhow::Result<Vec<Key>> {
         keys.extend(key(without_byte_order_mark(file)).ok());
     }
     Ok(keys)
+}
+
+/// Decodes an HMAC secret in base64 or base64url, with or without padding and line breaks.
+///
+/// Java's jjwt takes any text of this alphabet, and ignores the bits that fill no byte. Many secrets are such texts.
+pub(super) fn base64_secret(file: &[u8]) -> anyhow::Result<Vec<Key>> {
+    refuse_other_forms(file)?;
+    let mut text = without_byte_order_mark(file).to_vec();
+    text.retain(|byte| !byte.is_ascii_whitespace());
+    while text.pop_if(|last| *last == b'=').is_some() {}
+    if text.len() % 4 == 1 {
+        text.pop();
+    }
+    let mut lenient = BASE64_NOPAD.specification();
+    lenient.check_trailing_bits = false;
+    (lenient.translate.from, lenient.translate.to) = ("-_".into(), "+/".into());
+    let decoded = lenient.encoding().expect("the alphabet is valid").decode(&text);
+    let secret = decoded
+        .map_err(|_| anyhow!("it is not base64. If the text is the secret, omit --jwt-hmac-secret-base64"))?;
+    ensure!(!contains(&secret, b"-----BEGIN"), "it is PEM in base64, not a secret");
+    Ok(vec![Key::of_secret(&secret)?])
+}
+
+fn refuse_other_forms(secret: &[u8]) -> anyhow::Result<()> {
+    match Form::of(without_byte_order_mark(secret)) {
+        Form::Json => bail!("it is JSON, not a secret. A JWKS is given by --jwt-key"),
+        Form::Pem => bail!("it is PEM, not a secret. A public key or certificate is given by --jwt-key"),
+        Form::Known(what) => bail!("it is {what}, not a secret"),
+        Form::Unknown => Ok(()),
+    }
 }
 
 /// What a file looks like.

@@ -53,7 +53,7 @@ fn valid() -> Value {
 impl Trusted {
     /// Returns the user of a token, whatever its audience.
     fn user(&self, token: &str) -> Result<String, &'static str> {
-        self.subject(token, |_| Ok(()))
+        self.subject(token, |_| Ok(())).map_err(|refusal| refusal.detail)
     }
 }
 
@@ -332,11 +332,57 @@ fn a_refusal_names_the_claim() {
         ("iss", json!(null), "the JWT is from another issuer (iss)"),
         ("aud", json!(["other"]), "the JWT is for another audience (aud)"),
         ("aud", json!(5), "the JWT is for another audience (aud)"),
-        ("sub", json!(["kim"]), "the JWT has no sub, or it is not text"),
+        ("sub", json!(["kim"]), "the JWT has no sub, or it is neither text nor a whole number"),
     ] {
         let mut claims = json!({"iss": "login", "aud": "shop"});
         claims[name] = value;
         assert_eq!(judge(&strict, &claims), Err(reason), "{claims}");
+    }
+}
+
+#[test]
+fn a_whole_number_is_the_user_with_its_digits() {
+    for number in [json!(4711), json!(i64::MAX), json!(i64::MIN)] {
+        assert_eq!(judge(&secret(), &json!({"sub": number})), Ok(number.to_string()));
+    }
+    for other in [json!(4711.0), json!(1e30), json!(true)] {
+        assert!(!accepts(&secret(), &json!({"sub": other})), "{other}");
+    }
+}
+
+#[test]
+fn a_configured_claim_replaces_sub() {
+    let claims = json!({"memberId": 7, "member": {"id": "lee"}, "https://shop.example/id": "park"});
+    for (name, user) in [
+        ("memberId", Some("7")),
+        ("member.id", Some("lee")),
+        ("https://shop.example/id", Some("park")),
+        ("member", None),
+        ("userId", None),
+    ] {
+        let trusted = Trusted { user_claim: Some(name.into()), ..secret() };
+        assert_eq!(judge(&trusted, &claims).ok().as_deref(), user, "{name}");
+    }
+}
+
+#[test]
+fn a_secret_in_base64_is_decoded_as_leniently_as_in_java() {
+    let verifies = |file: &str, secret: &[u8]| {
+        let key = hmac::Key::new(hmac::HMAC_SHA256, secret);
+        let signed = token(&json!({"alg": "HS256"}), &valid(), |m| hmac::sign(&key, m).as_ref().to_vec());
+        trusted(key_file::base64_secret(file.as_bytes()).unwrap()).user(&signed).is_ok()
+    };
+    let ones = "/".repeat(42);
+    for file in [format!("{ones}8=\n"), format!("{ones}\r\n8"), format!("{ones}/"), "_".repeat(43)] {
+        assert!(verifies(&file, &[255; 32]) && !verifies(&file, file.trim().as_bytes()), "{file}");
+    }
+    assert!(verifies(&"/".repeat(45), &[255; 33]));
+    let pem = data_encoding::BASE64.encode(include_bytes!("../../../../dibs/tests/data/rsa.pub.pem"));
+    for (file, reason) in [("!".repeat(44), "not base64"), (ones, "at least 32 bytes"), (pem, "PEM")] {
+        assert!(
+            key_file::base64_secret(file.as_bytes()).err().unwrap().to_string().contains(reason),
+            "{file}"
+        );
     }
 }
 

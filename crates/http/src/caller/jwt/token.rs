@@ -15,13 +15,17 @@ use serde::{
 };
 use serde_json::{Value, json};
 
-use super::key::{self, Key};
+use super::{
+    key::{self, Key},
+    refusal::{Reason, Refusal},
+};
 
 /// Tolerated difference between the clocks of the issuer and of this server, in seconds.
 const LEEWAY: u64 = 60;
 
-const MALFORMED: &str = "the JWT is malformed: expected HEADER.CLAIMS.SIGNATURE in base64url";
-const NO_KEY: &str = "no configured key fits the JWT's alg and kid";
+const MALFORMED: Refusal =
+    Reason::Malformed.because("the JWT is malformed: expected HEADER.CLAIMS.SIGNATURE in base64url");
+const NO_KEY: Refusal = Reason::UnknownKey.because("no configured key fits the JWT's alg and kid");
 
 /// Returns what a token of this key must fulfil. A configured issuer or audience must be in the token.
 pub(super) fn validation(key: &Key, issuer: Option<&str>, audience: Option<&str>) -> Validation {
@@ -64,7 +68,7 @@ struct KeyChoice {
 
 impl<'t> Token<'t> {
     /// Returns the claims of a token if one of the keys has signed it, and if it fulfils that key's validation.
-    pub(super) fn verify(text: &'t str, keys: &[(Key, Validation)]) -> Result<Claims, &'static str> {
+    pub(super) fn verify(text: &'t str, keys: &[(Key, Validation)]) -> Result<Claims, Refusal> {
         let token = Token::read_header(text)?;
         let mut refusal = NO_KEY;
         // A token without a kid may belong to any key: while keys are exchanged there are two.
@@ -77,21 +81,22 @@ impl<'t> Token<'t> {
         Err(refusal)
     }
 
-    fn read_header(text: &'t str) -> Result<Token<'t>, &'static str> {
+    fn read_header(text: &'t str) -> Result<Token<'t>, Refusal> {
         let mut parts = text.split('.');
         let (Some(header), 2) = (parts.next(), parts.count()) else { return Err(MALFORMED) };
         let header = BASE64URL_NOPAD.decode(header.as_bytes()).map_err(|_| MALFORMED)?;
-        let Object::<KeyChoice>(header) =
-            serde_json::from_slice(&header).map_err(|_| "the JWT's header is malformed")?;
+        let Object::<KeyChoice>(header) = serde_json::from_slice(&header)
+            .map_err(|_| Reason::Malformed.because("the JWT's header is malformed"))?;
         // RFC 7515, 4.1.11: the names of extensions that the reader must understand. There is none that Dibs does.
         if header.crit.is_some() {
-            return Err("the JWT needs an extension (crit) that this server does not understand");
+            return Err(Reason::Malformed
+                .because("the JWT needs an extension (crit) that this server does not understand"));
         }
-        let name = header.alg.as_str().ok_or("the JWT's header has no alg")?;
+        let name = header.alg.as_str().ok_or(Reason::Malformed.because("the JWT's header has no alg"))?;
         let key_id = match header.kid {
             Value::String(id) => Some(id),
             Value::Null => None,
-            _ => return Err("the JWT's kid is not text"),
+            _ => return Err(Reason::Malformed.because("the JWT's kid is not text")),
         };
         Ok(Token { text, algorithm: key::algorithm(name).ok_or(NO_KEY)?, key_id })
     }
@@ -137,22 +142,22 @@ impl<'t> Token<'t> {
 }
 
 /// Says why a token is refused. The library's own texts can quote the token.
-fn reason(error: &Error) -> &'static str {
+fn reason(error: &Error) -> Refusal {
     let claim = match error.kind() {
-        ErrorKind::InvalidSignature => return "the JWT's signature is not valid",
-        ErrorKind::ExpiredSignature => return "the JWT has expired",
-        ErrorKind::ImmatureSignature => return "the JWT is not valid yet",
-        ErrorKind::Json(_) => return "the JWT's claims are malformed",
+        ErrorKind::InvalidSignature => return Reason::Signature.because("the JWT's signature is not valid"),
+        ErrorKind::ExpiredSignature => return Reason::Expired.because("the JWT has expired"),
+        ErrorKind::ImmatureSignature => return Reason::NotYetValid.because("the JWT is not valid yet"),
+        ErrorKind::Json(_) => return Reason::Malformed.because("the JWT's claims are malformed"),
         ErrorKind::InvalidIssuer => "iss",
         ErrorKind::InvalidAudience => "aud",
         ErrorKind::MissingRequiredClaim(claim) | ErrorKind::InvalidClaimFormat(claim) => claim,
         _ => return MALFORMED,
     };
     match claim {
-        "exp" => "the JWT has no exp, or it is not a number",
-        "nbf" => "the JWT's nbf is not a number",
-        "iss" => "the JWT is from another issuer (iss)",
-        _ => "the JWT is for another audience (aud)",
+        "exp" => Reason::Malformed.because("the JWT has no exp, or it is not a number"),
+        "nbf" => Reason::Malformed.because("the JWT's nbf is not a number"),
+        "iss" => Reason::Issuer.because("the JWT is from another issuer (iss)"),
+        _ => Reason::Audience.because("the JWT is for another audience (aud)"),
     }
 }
 
@@ -175,11 +180,30 @@ impl Claims {
         }
     }
 
-    pub(super) fn into_subject(self) -> Result<String, &'static str> {
-        match self.sub {
-            Value::String(user) => Ok(user),
-            _ => Err("the JWT has no sub, or it is not text"),
-        }
+    pub(super) fn into_subject(self) -> Result<String, Refusal> {
+        user_of(self.sub)
+            .ok_or(Reason::User.because("the JWT has no sub, or it is neither text nor a whole number"))
+    }
+}
+
+/// Returns the user in a claim of a token that [`Token::verify`] has accepted. Dots in `name` lead into objects, unless a claim has
+/// this whole name, such as a URL.
+pub(super) fn user_in_claim(verified: &str, name: &str) -> Result<String, Refusal> {
+    let claims: Value = insecure_decode_claims(verified).map_err(|error| reason(&error))?;
+    let claim =
+        claims.get(name).or_else(|| name.split('.').try_fold(&claims, |object, member| object.get(member)));
+    claim.cloned().and_then(user_of).ok_or(
+        Reason::User
+            .because("the JWT lacks the claim of --jwt-user-claim, or it is neither text nor a whole number"),
+    )
+}
+
+/// A number with a fraction or an exponent may have lost digits, and could be another user.
+fn user_of(claim: Value) -> Option<String> {
+    match claim {
+        Value::String(user) => Some(user),
+        Value::Number(number) if !number.is_f64() => Some(number.to_string()),
+        _ => None,
     }
 }
 

@@ -1,0 +1,158 @@
+//! Keys that an identity provider publishes: fetches them, and keeps a copy for a start while the provider is down.
+
+use std::{
+    fs::{self, File},
+    io::{self, Write},
+    os::unix::fs::OpenOptionsExt,
+    path::PathBuf,
+    time::Duration,
+};
+
+use anyhow::{Context, bail, ensure};
+use dibs_outbound::{Client, Options, without_secrets};
+use jsonwebtoken::AlgorithmFamily;
+use serde::Deserialize;
+
+use super::{key::Key, key_file};
+
+/// Time limit of one request to the provider.
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// OpenID Connect Discovery 1.0, section 4.
+const DISCOVERY_PATH: &str = "/.well-known/openid-configuration";
+
+/// Where an identity provider publishes its keys.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KeyUrl {
+    /// URL of the keys, or of the issuer.
+    pub url: String,
+    /// Whether `url` is an issuer, whose discovery document names the URL of the keys.
+    pub is_issuer: bool,
+    /// File for the latest keys.
+    pub copy: PathBuf,
+}
+
+/// What Dibs needs of a discovery document.
+#[derive(Deserialize)]
+struct Discovery {
+    issuer: String,
+    jwks_uri: String,
+}
+
+impl KeyUrl {
+    /// The URL for messages.
+    pub(super) fn shown(&self) -> String {
+        without_secrets(&self.url)
+    }
+
+    /// Validates the URL. Does not connect.
+    pub(super) fn check(&self) -> anyhow::Result<()> {
+        let flag = if self.is_issuer { "--jwt-issuer" } else { "--jwt-key" };
+        client(&self.url).map(drop).with_context(|| format!("{flag} is not valid"))
+    }
+
+    /// Downloads the keys. Blocks for the network.
+    pub(super) fn fetch(&self) -> anyhow::Result<Vec<u8>> {
+        if !self.is_issuer {
+            return download(&self.url);
+        }
+        let document = download(&format!("{}{DISCOVERY_PATH}", self.url.trim_end_matches('/')))?;
+        download(&self.keys_url(&document)?)
+    }
+
+    /// Reads the URL of the keys from the issuer's discovery document.
+    fn keys_url(&self, document: &[u8]) -> anyhow::Result<String> {
+        let Ok(Discovery { issuer, jwks_uri }) = serde_json::from_slice(document) else {
+            bail!("its discovery document has no issuer and jwks_uri. Give the URL of the keys as --jwt-key");
+        };
+        // Section 4.3. Tokens have the issuer of the document, so they would be refused anyway.
+        ensure!(
+            issuer == self.url,
+            "its discovery document names the issuer {issuer:?}. Set --jwt-issuer to exactly that"
+        );
+        ensure!(
+            jwks_uri.starts_with("https://") || !self.url.starts_with("https://"),
+            "its discovery document names keys without HTTPS"
+        );
+        Ok(jwks_uri)
+    }
+
+    /// Reads the copy. `None` if there is none of this URL.
+    pub(super) fn read_copy(&self) -> Option<Vec<u8>> {
+        fs::read(&self.copy).ok()?.strip_prefix(self.first_line().as_bytes()).map(<[u8]>::to_vec)
+    }
+
+    /// Replaces the copy. After a failure there is none, because the former one may have keys that were withdrawn.
+    pub(super) fn write_copy(&self, keys: &[u8]) -> io::Result<()> {
+        let temporary = self.copy.with_extension("tmp");
+        let write = || {
+            let mut file =
+                File::options().write(true).create(true).truncate(true).mode(0o600).open(&temporary)?;
+            file.write_all(&[self.first_line().as_bytes(), keys].concat())?;
+            file.sync_all()?;
+            fs::rename(&temporary, &self.copy)?;
+            self.copy.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())
+        };
+        write().inspect_err(|_| drop(fs::remove_file(&self.copy)))
+    }
+
+    fn first_line(&self) -> String {
+        format!("{} {}\n", if self.is_issuer { "issuer" } else { "keys" }, self.url)
+    }
+}
+
+/// Reads published keys. Leaves out HMAC secrets, because everybody who can read the URL could sign with them.
+pub(super) fn parse(published: &[u8]) -> anyhow::Result<Vec<Key>> {
+    ensure!(
+        serde_json::from_slice::<Discovery>(published).is_err(),
+        "it is a discovery document. Give its issuer as --jwt-issuer, and omit --jwt-key"
+    );
+    let mut keys = key_file::public(published)?;
+    keys.retain(|key| key.material.family() != AlgorithmFamily::Hmac);
+    ensure!(!keys.is_empty(), "it has only HMAC secrets, which must not be published");
+    Ok(keys)
+}
+
+fn client(url: &str) -> anyhow::Result<Client> {
+    Ok(Client::new(url, Options { timeout: Some(TIMEOUT), ..Options::default() })?)
+}
+
+fn download(url: &str) -> anyhow::Result<Vec<u8>> {
+    let client = client(url)?;
+    let response = client.get("", &[("accept", "application/json, application/jwk-set+json, */*")])?;
+    ensure!(response.status() == 200, "{} answers with status {}", client.shown_url(), response.status());
+    Ok(response.read(key_file::MAX_BYTES)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_discovery_document_must_name_its_issuer_and_keep_https() {
+        let source = KeyUrl { url: "https://login.example/".into(), is_issuer: true, copy: PathBuf::new() };
+        let read = |issuer: &str, keys: &str| {
+            let document = json!({"issuer": issuer, "jwks_uri": keys}).to_string();
+            source.keys_url(document.as_bytes()).map_err(|error| error.to_string())
+        };
+        assert_eq!(
+            read("https://login.example/", "https://cdn.example/k"),
+            Ok("https://cdn.example/k".into())
+        );
+        assert!(read("https://login.example", "https://cdn.example/k").unwrap_err().contains("exactly that"));
+        assert!(
+            read("https://login.example/", "http://cdn.example/k").unwrap_err().contains("without HTTPS")
+        );
+    }
+
+    #[test]
+    fn published_secrets_and_discovery_documents_are_no_keys() {
+        let error =
+            |published: serde_json::Value| parse(published.to_string().as_bytes()).err().unwrap().to_string();
+        assert!(
+            error(json!({"keys": [{"kty": "oct", "k": "A".repeat(43)}]})).contains("must not be published")
+        );
+        assert!(error(json!({"issuer": "a", "jwks_uri": "b"})).contains("--jwt-issuer"));
+    }
+}

@@ -1,0 +1,64 @@
+//! Why a token is refused: a label for the metrics, and a sentence for the caller.
+
+use metrics::counter;
+
+use crate::wire::problem::Problem;
+
+/// A refused token. The sentence never quotes it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Refusal {
+    pub(super) reason: Reason,
+    pub(super) detail: &'static str,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reason {
+    Missing,
+    Malformed,
+    UnknownKey,
+    /// The key is unknown, and the provider cannot be asked. The token may be valid.
+    KeysUnavailable,
+    Signature,
+    Expired,
+    NotYetValid,
+    Issuer,
+    Audience,
+    User,
+}
+
+impl Reason {
+    pub(super) const fn because(self, detail: &'static str) -> Refusal {
+        Refusal { reason: self, detail }
+    }
+
+    fn label(self) -> &'static str {
+        match self {
+            Reason::Missing => "missing",
+            Reason::Malformed => "malformed",
+            Reason::UnknownKey => "unknown_key",
+            Reason::KeysUnavailable => "keys_unavailable",
+            Reason::Signature => "signature",
+            Reason::Expired => "expired",
+            Reason::NotYetValid => "not_yet_valid",
+            Reason::Issuer => "issuer",
+            Reason::Audience => "audience",
+            Reason::User => "user",
+        }
+    }
+
+    /// Counts a refusal for this reason.
+    pub(super) fn count(self) {
+        counter!("dibs_jwt_refusals_total", "reason" => self.label()).increment(1);
+    }
+}
+
+impl Refusal {
+    /// Counts the refusal, and returns its answer.
+    pub(super) fn report(self) -> Problem {
+        self.reason.count();
+        match self.reason {
+            Reason::KeysUnavailable => Problem::not_ready().detail(self.detail),
+            _ => Problem::unauthorized(self.detail),
+        }
+    }
+}

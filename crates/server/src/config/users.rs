@@ -1,0 +1,93 @@
+//! Settings that say who the user of a request is.
+
+use std::{net::SocketAddr, sync::Arc};
+
+use anyhow::{Context, bail, ensure};
+use dibs_http::{JwtConfig, KeySource, KeyUrl, Port, UserSource, Verifier};
+
+use super::settings::ServerSettings;
+
+/// File in the data folder with the latest keys of the identity provider.
+const KEY_COPY_FILE: &str = "jwt.keys";
+
+/// Returns the part of a request that identifies its user: the body, a header, a JWT or a cookie.
+pub(super) fn source(settings: &ServerSettings, listen: &[(Port, SocketAddr)]) -> anyhow::Result<UserSource> {
+    let key = key_source(settings)?;
+    if settings.demo_users {
+        return demo_users(listen, settings.user_header.is_some() || key.is_some());
+    }
+    let (issuer, audience) = (settings.jwt_issuer.clone(), settings.jwt_audience.clone());
+    let user_claim = settings.jwt_user_claim.clone();
+    let is_public = listen.iter().any(|(port, _)| *port == Port::Public);
+    match (&settings.user_header, key) {
+        (Some(_), Some(_)) => bail!(
+            "--user-header and JWTs (--jwt-key, --jwt-hmac-secret-file, --jwt-issuer) exclude each other: only one of them \
+             can identify the user"
+        ),
+        (None, Some(key)) => {
+            Ok(UserSource::Jwt(Arc::new(Verifier::open(JwtConfig { key, issuer, audience, user_claim })?)))
+        }
+        (_, None) if issuer.is_some() || audience.is_some() || user_claim.is_some() => bail!(
+            "--jwt-issuer, --jwt-audience and --jwt-user-claim need --jwt-key or --jwt-hmac-secret-file, or an issuer that is \
+             the URL of an OpenID provider"
+        ),
+        (Some(name), None) => Ok(UserSource::Header(
+            name.parse().with_context(|| format!("--user-header {name:?} is not a valid header name"))?,
+        )),
+        (None, None) if is_public && !settings.backend_only => bail!(
+            "--public-listen must know who its users are: set --user-header, --jwt-key, --jwt-issuer or \
+             --jwt-hmac-secret-file. If only your backend claims, set --backend-only"
+        ),
+        (None, None) => Ok(UserSource::Body),
+    }
+}
+
+/// Lets a cookie identify the user. Everybody can change it, so only this machine may send requests.
+fn demo_users(listen: &[(Port, SocketAddr)], has_real_users: bool) -> anyhow::Result<UserSource> {
+    if let Some((_, open)) = listen.iter().find(|(_, address)| !address.ip().is_loopback()) {
+        bail!(
+            "--demo-users is for trials: anyone who can reach {open} could take all coupons. Listen on 127.0.0.1, or identify \
+             your users with --user-header or --jwt-key"
+        );
+    }
+    ensure!(
+        !has_real_users,
+        "--demo-users excludes --user-header, --jwt-key, --jwt-issuer and --jwt-hmac-secret-file: only one of them can identify \
+         the user"
+    );
+    Ok(UserSource::Demo)
+}
+
+/// Returns where the keys of JWTs are. `None` if users have no JWTs.
+fn key_source(settings: &ServerSettings) -> anyhow::Result<Option<KeySource>> {
+    let is_base64 = settings.jwt_hmac_secret_base64;
+    ensure!(
+        !is_base64 || settings.jwt_hmac_secret_file.is_some(),
+        "--jwt-hmac-secret-base64 needs --jwt-hmac-secret-file"
+    );
+    let published = |url: &str, is_issuer| {
+        let copy = settings.data.as_ref().expect("has a default").join(KEY_COPY_FILE);
+        KeySource::Url(KeyUrl { url: url.to_owned(), is_issuer, copy })
+    };
+    Ok(match (&settings.jwt_key, &settings.jwt_hmac_secret_file) {
+        (Some(_), Some(_)) => bail!("--jwt-key and --jwt-hmac-secret-file exclude each other"),
+        (Some(key), None) => Some(match key.to_str().filter(|text| is_url(text)) {
+            Some(url) => published(url, false),
+            None => KeySource::Public(key.clone()),
+        }),
+        (None, Some(path)) if is_base64 => Some(KeySource::Base64Secret(path.clone())),
+        (None, Some(path)) => Some(KeySource::HmacSecret(path.clone())),
+        (None, None) => match settings.jwt_issuer.as_deref().filter(|text| is_url(text)) {
+            Some(issuers) if issuers.contains(',') => {
+                bail!(
+                    "the keys can be discovered for one issuer only. For several, give their URL as --jwt-key"
+                )
+            }
+            issuer => issuer.map(|url| published(url, true)),
+        },
+    })
+}
+
+fn is_url(text: &str) -> bool {
+    text.starts_with("https://") || text.starts_with("http://")
+}
