@@ -42,7 +42,7 @@ pub use code_import::{ImportError, RemoveCodesError, RemovedCodes, load_codes};
 pub use config::FlowConfig;
 pub use decider::Decider;
 pub use error::FlowError;
-pub use feed::{FoundTopic, IntakePartition, IntakeReader, IntakeTopics, LocalTopics, feed};
+pub use feed::{FoundTopic, IntakePartition, IntakeReader, IntakeTopics, LocalTopics, Spelling, feed};
 pub use flow::Flow;
 pub use futures_util::future::BoxFuture;
 pub use intake::{Answer, CommandError};

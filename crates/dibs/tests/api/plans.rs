@@ -81,6 +81,7 @@ pub(crate) fn find_by_label(api: &Api<'_>) {
     api.get("/v1/campaigns?label=app").expect_problem(401, "admin_key_required");
     let listed = api.get("/v1/campaigns?after=labelle&limit=1").expect_status(200)["campaigns"][0].clone();
     assert_eq!((&listed["id"], listed.get("note")), (&json!("labelled"), None));
+    assert_eq!(listed.get("labels"), None, "customers see the labels");
     assert_eq!(api.post("/v1/campaigns/labelled/resume", &Value::Null).expect_status(200)["note"], note);
     assert_eq!(found("label=ap"), json!([]));
     assert_eq!(api.get("/v1/campaigns/labelled").expect_status(200).get("note"), None);

@@ -4,6 +4,7 @@ use std::{sync::Arc, time::Instant};
 
 use axum::{Extension, Json, extract::State, http::HeaderMap, response::Response};
 use dibs_decide::{Campaign, Status, Win};
+use dibs_flow::Spelling;
 use dibs_model::{CampaignId, Command, Rank, Timestamp, UserId, Verdict};
 use hyper::StatusCode;
 use metrics::counter;
@@ -55,7 +56,9 @@ pub(crate) fn look_up(app: &App, code: &str, within: &In) -> Result<(CampaignId,
     // Scanners add a line end.
     let code = code.trim();
     let is_meant = |campaign: &Campaign, rank: Rank| {
-        let is_of_user = |win: &Win<'_>| within.user.as_deref().is_none_or(|user| user == win.user);
+        let owner = within.user.as_deref().map(Spelling::new);
+        let is_of_user =
+            |win: &Win<'_>| owner.as_ref().is_none_or(|user| user.in_campaign(campaign) == win.user);
         campaign.win_by_rank(rank).is_some_and(|win| win.issued && is_of_user(&win))
     };
     let mut found = Vec::new();
@@ -184,12 +187,13 @@ pub(crate) async fn of_user(
 ) -> Result<Json<Value>, Problem> {
     let user = caller.user(user);
     UserId::check(&user).map_err(Problem::invalid)?;
+    let user = caller.spelling(&user);
     let mut coupons = Vec::new();
     for partition in app.flow.partitions() {
         let mut wins = Vec::new();
-        for campaign in partition.state().campaigns().iter().filter_map(|c| c.load_for(&user)) {
+        for (campaign, user) in partition.state().campaigns().iter().filter_map(|c| user.load(c)) {
             let from = wins.len();
-            let held = campaign.wins_of(&user).filter(|w| w.issued || w.status == Status::Reserved);
+            let held = campaign.wins_of(user).filter(|w| w.issued || w.status == Status::Reserved);
             wins.extend(held.map(|win| WinView::new(campaign, win)));
             // Oldest first.
             wins[from..].reverse();

@@ -317,12 +317,12 @@ settings! {
     labels: Box<str> {
         Labels {
             name: "labels",
-            help: "Label to find the campaign by. Customers can see it. Repeat the option for more labels",
+            help: "Label to find the campaign by. Customers do not see it. Repeat the option for more labels",
             kind: Kind::Labels,
             default: EMPTY,
             changes: Changes::Always,
             since: 1,
-            audience: Audience::Public,
+            audience: Audience::Staff,
         }
     }
 }
