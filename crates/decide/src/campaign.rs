@@ -128,6 +128,11 @@ impl Campaign {
             Command::Expire { rank } => self.expire(context, *rank, emit),
             Command::Redeem { rank, by, key } => self.redeem(context, *rank, by, key, emit),
             Command::Unredeem { rank, key } => self.unredeem(*rank, key, emit),
+            Command::RedeemFor { rank, by, order } => self.redeem_for(context, *rank, by, order, emit),
+            Command::UnredeemFor { rank, by, order, .. } if self.is_used_by_other(*rank, by, order) => {
+                Verdict::NotRedeemed
+            }
+            Command::UnredeemFor { rank, key, .. } => self.unredeem(*rank, key, emit),
             Command::Restock { units, key } => self.restock(context, *units, key, emit),
             Command::Codes { imported } => self.report_codes(context, *imported, emit),
             Command::RemoveCodes { from, to } => self.remove_codes(context, *from, *to),

@@ -3,6 +3,8 @@
 //! An alias is a keyed hash of campaign and user. Its key exists only in the memory of one [`Erasure`]. The rules only compare ids, so
 //! the converted log gives the same verdicts. `verdicts` proves this for every record.
 
+use std::borrow::Cow;
+
 use dibs_decide::draw;
 use dibs_flow::USER_MEMBERS;
 use dibs_keys::Secret;
@@ -87,6 +89,15 @@ impl Erasure {
                 let is_replaced = self.owner(&campaign, *rank).is_some() || names_user(key, "");
                 (key, is_replaced.then(|| campaign.to_string()))
             }
+            Command::RedeemFor { rank, by, order } => {
+                self.erase_order(&campaign, *rank, by, order);
+                return (new != old).then(|| Replacement { value: new.to_json(), ..Replacement::default() });
+            }
+            Command::UnredeemFor { rank, by, order, key } => {
+                self.erase_order(&campaign, *rank, by, order);
+                let is_replaced = self.owner(&campaign, *rank).is_some() || names_user(key, "");
+                (key, is_replaced.then(|| campaign.to_string()))
+            }
             Command::Restock { key, .. }
             | Command::Change { key, .. }
             | Command::Pause { key }
@@ -110,6 +121,19 @@ impl Erasure {
             *key = self.hash(&format!("key {scope}"), key).into();
         }
         (new != old).then(|| Replacement { value: new.to_json(), ..Replacement::default() })
+    }
+
+    /// Replaces a redeemer and an order that name a selected user. Other orders stay, because the shop may still undo them.
+    fn erase_order(&self, campaign: &str, rank: Rank, by: &mut Cow<'_, str>, order: &mut Cow<'_, str>) {
+        let owner = self.owner(campaign, rank);
+        if owner.is_some_and(|owner| alias::names_owner(by, owner)) {
+            *by = alias::REDEEMER.into();
+        }
+        if owner.is_some_and(|owner| alias::names_owner(order, owner))
+            || self.search.in_text(order.as_bytes(), "") == Finding::Id
+        {
+            *order = self.hash(&format!("order {campaign}"), order).into();
+        }
     }
 
     /// Converts a record whose key is the campaign.

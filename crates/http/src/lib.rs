@@ -28,7 +28,7 @@ use axum::{
     routing::{MethodRouter, delete, get, post},
 };
 use caller::{
-    access::{self, ACT_FOR_USER, ADMINISTER, Access, OPERATE, READ, READ_USER, REDEEM},
+    access::{self, ACT_FOR_USER, ADMINISTER, Access, CANCEL, OPERATE, READ, READ_USER, REDEEM},
     session, wall_pass,
 };
 pub use caller::{
@@ -57,7 +57,7 @@ pub use server::{
     pause::{SHORT_PAUSE, serve_pause},
     serve,
 };
-use shop::{coupons, guesses::Guesses};
+use shop::{checkout, coupons, guesses::Guesses};
 pub use staff::prometheus::Metrics;
 use staff::{
     actions::{self, Actions},
@@ -339,8 +339,9 @@ fn routes() -> Vec<(Access, &'static str, MethodRouter<Arc<App>>)> {
         (User(ACT_FOR_USER), "/v1/campaigns/{id}/claims/{user}/confirm", post(claims::confirm)),
         (User(ACT_FOR_USER), "/v1/campaigns/{id}/claims/{user}/cancel", post(claims::cancel)),
         (Key(READ), "/v1/coupons/{code}", get(coupons::show)),
-        (Key(REDEEM), "/v1/coupons/{code}/redeem", post(coupons::redeem)),
-        (Key(REDEEM), "/v1/coupons/{code}/unredeem", post(coupons::unredeem)),
+        (Key(REDEEM), "/v1/coupons/{code}/redeem", post(checkout::redeem)),
+        (Key(REDEEM), "/v1/coupons/{code}/unredeem", post(checkout::unredeem)),
+        (Key(CANCEL), "/v1/coupons/{code}/cancel", post(checkout::cancel)),
         (User(READ_USER), "/v1/users/{user}/coupons", get(coupons::of_user)),
         (Key(ADMINISTER), "/v1/api-keys", post(api_keys::create)),
         (Key(ADMINISTER), "/v1/api-keys", get(api_keys::list)),

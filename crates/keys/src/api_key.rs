@@ -19,6 +19,8 @@ pub enum Role {
     Till,
     /// Claim, confirm and cancel for any user.
     Service,
+    /// Both of them, for a shop's backend.
+    Backend,
     /// Manage campaigns.
     Operator,
     /// Everything, API keys included.
@@ -27,7 +29,8 @@ pub enum Role {
 
 impl Role {
     /// All roles.
-    pub const ALL: [Role; 5] = [Role::Viewer, Role::Till, Role::Service, Role::Operator, Role::Admin];
+    pub const ALL: [Role; 6] =
+        [Role::Viewer, Role::Till, Role::Service, Role::Backend, Role::Operator, Role::Admin];
 
     /// The stable name.
     pub fn name(self) -> &'static str {
@@ -35,6 +38,7 @@ impl Role {
             Role::Viewer => "viewer",
             Role::Till => "till",
             Role::Service => "service",
+            Role::Backend => "backend",
             Role::Operator => "operator",
             Role::Admin => "admin",
         }

@@ -72,6 +72,26 @@ pub enum Command<'a> {
         /// Request key. Under rules 2, a retry does not undo a later redemption.
         key: Cow<'a, str>,
     },
+    /// Marks a coupon as used by an order. The same order again is a retry, and may redeem it again after an undo.
+    RedeemFor {
+        /// Rank of the win.
+        rank: Rank,
+        /// Who redeems the coupon. 1 to 128 bytes.
+        by: Cow<'a, str>,
+        /// The shop's name of the order. 1 to 64 bytes.
+        order: Cow<'a, str>,
+    },
+    /// Undoes a redemption only if it is the one that is meant.
+    UnredeemFor {
+        /// Rank of the win.
+        rank: Rank,
+        /// Who has redeemed the coupon. Empty for anybody.
+        by: Cow<'a, str>,
+        /// Its order. Empty for any.
+        order: Cow<'a, str>,
+        /// Request key, as in `unredeem`.
+        key: Cow<'a, str>,
+    },
     /// Increases the stock.
     Restock {
         /// Number of additional coupons, at least 1.
@@ -185,6 +205,8 @@ command_kinds! {
     Expire = "expire",
     Redeem = "redeem",
     Unredeem = "unredeem",
+    RedeemFor = "redeem_for",
+    UnredeemFor = "unredeem_for",
     Restock = "restock",
     Codes = "codes",
     RemoveCodes = "remove_codes",

@@ -48,6 +48,8 @@ pub const RESTOCK_KEYS: usize = 1_024;
 pub const REQUEST_KEYS: usize = 65_536;
 /// Longest `by` of a redemption, in bytes of UTF-8.
 pub const REDEEMER_BYTES: usize = 128;
+/// Longest name of the order that redeems a coupon, in bytes of UTF-8.
+pub const ORDER_BYTES: usize = 64;
 /// Longest name of an API key in a record of the log, in bytes of UTF-8.
 pub const ACTOR_BYTES: usize = 64;
 /// Latest changes that a campaign remembers.

@@ -81,7 +81,11 @@ fn weight(kind: CommandKind) -> usize {
         CommandKind::Cancel | CommandKind::Draw => 16,
         CommandKind::Redeem | CommandKind::Change => 12,
         CommandKind::Unredeem | CommandKind::Restock | CommandKind::Resume => 8,
-        CommandKind::Pause | CommandKind::Recover | CommandKind::Settle => 4,
+        CommandKind::RedeemFor
+        | CommandKind::UnredeemFor
+        | CommandKind::Pause
+        | CommandKind::Recover
+        | CommandKind::Settle => 4,
         CommandKind::Expire | CommandKind::RemoveCodes => 3,
         CommandKind::Create
         | CommandKind::Claim
@@ -110,6 +114,12 @@ pub(crate) fn random_command(random: &mut Rng, user: String) -> Option<Command<'
         CommandKind::Expire => Command::Expire { rank },
         CommandKind::Redeem => Command::Redeem { rank, by: user, key },
         CommandKind::Unredeem => Command::Unredeem { rank, key },
+        CommandKind::RedeemFor => {
+            Command::RedeemFor { rank, by: user, order: pick(random, &["A", "B"]).into() }
+        }
+        CommandKind::UnredeemFor => {
+            Command::UnredeemFor { rank, by: "".into(), order: pick(random, &["A", "B"]).into(), key }
+        }
         // The large value exceeds the number of codes of some patterns.
         CommandKind::Restock => {
             Command::Restock { units: pick(random, &[1, 1, 1, 2, 2, 3, 3, 2_000_000]), key }

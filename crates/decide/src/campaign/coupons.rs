@@ -1,6 +1,6 @@
-//! The use of coupons: `redeem` and `unredeem`.
+//! The use of coupons: `redeem` and `unredeem`, also for an order.
 
-use alloc::collections::BTreeMap;
+use alloc::{boxed::Box, collections::BTreeMap};
 
 use dibs_model::{Rank, Rule, Verdict};
 
@@ -16,15 +16,49 @@ use crate::{
 #[derive(Default)]
 pub(super) struct Coupons {
     redemptions: BTreeMap<Rank, Redemption>,
+    /// The orders of those redemptions that name one.
+    orders: BTreeMap<Rank, Box<str>>,
 }
 
-encode_fields!(Coupons { redemptions });
+encode_fields!(Coupons { redemptions, orders });
 encode_fields!(Redemption { by, key, at });
 
 impl Campaign {
     /// Redemption of the coupon with this rank.
     pub fn redemption(&self, rank: Rank) -> Option<&Redemption> {
         self.coupons.redemptions.get(&rank)
+    }
+
+    /// The order that has redeemed the coupon with this rank.
+    pub fn order(&self, rank: Rank) -> Option<&str> {
+        self.coupons.orders.get(&rank).map(|order| &**order)
+    }
+
+    /// Whether the coupon is redeemed by somebody else or for another order. An empty text matches all.
+    pub(super) fn is_used_by_other(&self, rank: Rank, by: &str, order: &str) -> bool {
+        self.redemption(rank).is_some_and(|used| {
+            !by.is_empty() && *used.by != *by || !order.is_empty() && self.order(rank) != Some(order)
+        })
+    }
+
+    pub(super) fn redeem_for(
+        &mut self,
+        context: Context<'_>,
+        rank: Rank,
+        by: &str,
+        order: &str,
+        emit: &mut impl FnMut(Event),
+    ) -> Verdict {
+        match self.redeem(context, rank, by, "", emit) {
+            Verdict::AlreadyRedeemed { rank, at } if self.order(rank) == Some(order) => {
+                Verdict::Redeemed { rank, at }
+            }
+            verdict @ Verdict::Redeemed { .. } => {
+                self.coupons.orders.insert(rank, order.into());
+                verdict
+            }
+            refusal => refusal,
+        }
     }
 
     pub(super) fn redeem(
@@ -76,6 +110,7 @@ impl Campaign {
             Some(Status::Redeemed) => {
                 self.winners.set(rank, Status::Won, None);
                 let used = self.coupons.redemptions.remove(&rank).expect("a redeemed win has a redemption");
+                self.coupons.orders.remove(&rank);
                 self.forget_actor(rank);
                 if self.spec().has(Rule::RetriesHaveNoEffect) {
                     self.requests.coupons.insert(Action::Redeem(&used.by), rank, &used.key, rank);

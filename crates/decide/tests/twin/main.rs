@@ -32,6 +32,7 @@ fn with_key(mut command: Command<'static>, new: String) -> Command<'static> {
         | Command::Cancel { key, .. }
         | Command::Redeem { key, .. }
         | Command::Unredeem { key, .. }
+        | Command::UnredeemFor { key, .. }
         | Command::Restock { key, .. }
         | Command::Change { key, .. }
         | Command::Pause { key }
@@ -44,6 +45,7 @@ fn with_key(mut command: Command<'static>, new: String) -> Command<'static> {
         | Command::Open
         | Command::End
         | Command::Remind
+        | Command::RedeemFor { .. }
         | Command::Restore { .. }
         | Command::SetAside(_)
         | Command::Recover(_)
@@ -219,7 +221,7 @@ proptest! {
                 effective.retain(|c| !matches!(c, Command::Claim { user, .. } if campaign.latest_claim(user).is_none()));
             }
             // Without a request key, a second command is no retry.
-            let is_unkeyed = matches!(command, Command::Remind | Command::End | Command::SetAside(_) | Command::Recover(_) | Command::Settle { .. });
+            let is_unkeyed = matches!(command, Command::RedeemFor { .. } | Command::Remind | Command::End | Command::SetAside(_) | Command::Recover(_) | Command::Settle { .. });
             if is_effective && !is_unkeyed {
                 effective.push(command);
             }

@@ -87,6 +87,25 @@ fn commands_of(kind: CommandKind) -> (u32, BoxedStrategy<Command<'static>>) {
         CommandKind::Unredeem => {
             (8, (rank(), key()).prop_map(|(rank, key)| Command::Unredeem { rank, key }).boxed())
         }
+        CommandKind::RedeemFor => {
+            let fields = (rank(), user(), select(&["A", "B"][..]));
+            (
+                8,
+                fields
+                    .prop_map(|(rank, by, order)| Command::RedeemFor { rank, by, order: order.into() })
+                    .boxed(),
+            )
+        }
+        CommandKind::UnredeemFor => {
+            let text = |all: &'static [&'static str]| select(all).prop_map(Into::into);
+            let fields = (rank(), text(&["", "", "u1"]), text(&["", "A", "B"]), key());
+            (
+                8,
+                fields
+                    .prop_map(|(rank, by, order, key)| Command::UnredeemFor { rank, by, order, key })
+                    .boxed(),
+            )
+        }
         CommandKind::Restock => {
             let units = prop_oneof![1u64..4, 20u64..40];
             (8, (units, key()).prop_map(|(units, key)| Command::Restock { units, key }).boxed())

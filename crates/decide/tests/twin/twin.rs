@@ -1,6 +1,7 @@
 //! The twin: the rules again, as simply as possible.
 
 mod lost;
+mod orders;
 
 use dibs_decide::{Event, Status};
 use dibs_model::{
@@ -64,6 +65,8 @@ pub(crate) struct Twin {
     waits: bool,
     withheld: u64,
     codes_follow_ranks: u64,
+    /// Rank and order of each redemption that names one.
+    orders: Vec<(u32, String)>,
 }
 
 impl Twin {
@@ -204,6 +207,8 @@ impl Twin {
             Command::Expire { rank } => self.expire(*rank as usize - 1),
             Command::Redeem { rank, by, key } => self.redeem(*rank as usize - 1, by, key),
             Command::Unredeem { rank, key } => self.unredeem(*rank, key),
+            Command::RedeemFor { rank, by, order } => self.redeem_for(*rank, by, order),
+            Command::UnredeemFor { rank, by, order, key } => self.unredeem_for(*rank, by, order, key),
             Command::Restock { units, key } => self.restock(&spec, *units, key),
             Command::Codes { .. } if spec.codes != CodeSource::Imported => Verdict::Conflict,
             Command::Codes { imported } => {
@@ -611,6 +616,7 @@ impl Twin {
             Some(w) if w.status == Status::Redeemed => {
                 let (by, used, _) = w.redeemed.take().unwrap();
                 w.status = Status::Won;
+                self.orders.retain(|(other, _)| *other != rank);
                 self.remember("redeem", &format!("{rank} {by}"), &used, ClaimState::Left);
                 self.remember("unredeem", &rank.to_string(), key, ClaimState::Left);
                 Verdict::Unredeemed { rank }

@@ -335,9 +335,20 @@ pub(crate) enum CouponCommand {
         /// Any text that identifies this use. A retry with the same key succeeds again
         #[arg(long)]
         key: Option<String>,
+        /// The order that uses the coupon. A retry with the same order succeeds again
+        #[arg(long, conflicts_with = "key")]
+        order: Option<String>,
     },
     /// Mark a used coupon as unused, for example after a refund
     Unredeem {
+        /// Code of the coupon
+        code: String,
+        /// Only if this order has used it
+        #[arg(long)]
+        order: Option<String>,
+    },
+    /// Make an unused coupon invalid for good. Its unit goes to the waitlist, or can be won again
+    Cancel {
         /// Code of the coupon
         code: String,
     },
@@ -346,15 +357,25 @@ pub(crate) enum CouponCommand {
 pub(crate) fn run_coupon(command: &CouponCommand, api: &ApiClient) -> anyhow::Result<()> {
     let response = match command {
         CouponCommand::Show { code } => api.get(&format!("/v1/coupons/{}", encode_segment(code)))?,
-        CouponCommand::Redeem { code, by, key } => {
+        CouponCommand::Redeem { code, by, key, order } => {
             let path = format!("/v1/coupons/{}/redeem", encode_segment(code));
-            api.post(&path, key.as_deref(), &json!({ "by": by }))?
+            api.post(&path, key.as_deref(), &with_order(json!({ "by": by }), order.as_deref()))?
         }
-        CouponCommand::Unredeem { code } => {
-            api.post(&format!("/v1/coupons/{}/unredeem", encode_segment(code)), None, &json!({}))?
+        CouponCommand::Unredeem { code, order } => api.post(
+            &format!("/v1/coupons/{}/unredeem", encode_segment(code)),
+            None,
+            &with_order(json!({}), order.as_deref()),
+        )?,
+        CouponCommand::Cancel { code } => {
+            api.post(&format!("/v1/coupons/{}/cancel", encode_segment(code)), None, &json!({}))?
         }
     };
     print_body(api, &response.into_body()?, |body| format_fields(body, ""))
+}
+
+fn with_order(mut body: Value, order: Option<&str>) -> Value {
+    order.into_iter().for_each(|order| body["order"] = order.into());
+    body
 }
 
 /// Prints a response as JSON with `--json`, and otherwise with `format`.

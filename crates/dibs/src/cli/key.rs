@@ -16,7 +16,7 @@ pub(crate) enum KeyCommand {
     Create {
         /// Name of the key: letters, digits, dots, hyphens and underscores. The log records it with each change
         name: String,
-        /// Permissions: viewer reads; till redeems coupons; service acts for any user; operator manages campaigns;
+        /// Permissions: viewer reads; till redeems coupons; service acts for any user; backend does both; operator manages campaigns;
         /// admin does everything
         #[arg(long, value_parser = PossibleValuesParser::new(Role::ALL.map(Role::name)))]
         role: String,

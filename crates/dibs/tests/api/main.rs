@@ -7,6 +7,7 @@
 
 mod audit;
 mod backup;
+mod checkout;
 mod checks;
 mod cli;
 mod clock;

@@ -30,6 +30,7 @@ fn write_requests(server: &Server, campaign: &str, code: &str) -> Vec<(String, V
         (path("/claims/u/confirm"), Value::Null),
         (format!("/v1/coupons/{code}/redeem"), json!({"by": "till"})),
         (format!("/v1/coupons/{code}/unredeem"), Value::Null),
+        (format!("/v1/coupons/{code}/cancel"), Value::Null),
         (path("/claims/u/cancel"), Value::Null),
         (path("/codes/remove?all=true"), Value::Null),
         (path("/close"), Value::Null),

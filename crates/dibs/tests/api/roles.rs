@@ -10,7 +10,7 @@ use crate::{
     server::{ADMIN_KEY, Server, dibs_command, fixture, run_dibs, wait_until},
 };
 
-const ROLES: [&str; 5] = ["viewer", "till", "service", "operator", "admin"];
+const ROLES: [&str; 6] = ["viewer", "till", "service", "backend", "operator", "admin"];
 
 /// Sends a request with an API key, or without one.
 #[track_caller]

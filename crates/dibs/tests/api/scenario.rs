@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use crate::{
+    checkout,
     console::call_console_operations,
     contract::{Api, Coverage, OPENAPI},
     dead_letters, draws, event_page,
@@ -47,6 +48,7 @@ fn every_documented_response_occurs() {
     claim_several_coupons_per_user(&api);
     redeem_coupons(&api);
     redeem_ambiguous_codes(&api);
+    checkout::roll_orders_back(&api);
     list_coupons(&server, &api);
     call_operator_endpoints(&api);
     watch_a_campaign(&api);
@@ -140,7 +142,8 @@ fn call_with_invalid_paths(coverage: &Coverage) {
 }
 
 /// Paths of all POST operations with a JSON body.
-const WITH_BODY: [&str; 18] = [
+const WITH_BODY: [&str; 19] = [
+    "/v1/coupons/x/unredeem",
     "/v1/campaigns/summer/resume",
     "/v1/take-over/receipts",
     "/v1/campaigns/x/draw",

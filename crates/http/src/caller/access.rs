@@ -40,13 +40,16 @@ pub(crate) enum Access {
 }
 
 /// Roles that read data of any user.
-pub(crate) const READ_USER: &[Role] = &[Role::Viewer, Role::Service, Role::Operator, Role::Admin];
+pub(crate) const READ_USER: &[Role] =
+    &[Role::Viewer, Role::Service, Role::Backend, Role::Operator, Role::Admin];
 /// Roles that claim, confirm and cancel for any user.
-pub(crate) const ACT_FOR_USER: &[Role] = &[Role::Service, Role::Admin];
+pub(crate) const ACT_FOR_USER: &[Role] = &[Role::Service, Role::Backend, Role::Admin];
 /// Roles that look up coupons.
 pub(crate) const READ: &[Role] = &Role::ALL;
 /// Roles that redeem coupons.
-pub(crate) const REDEEM: &[Role] = &[Role::Till, Role::Admin];
+pub(crate) const REDEEM: &[Role] = &[Role::Till, Role::Backend, Role::Admin];
+/// Roles that may cancel a coupon by its code.
+pub(crate) const CANCEL: &[Role] = &[Role::Service, Role::Backend, Role::Operator, Role::Admin];
 /// Roles that manage campaigns.
 pub(crate) const OPERATE: &[Role] = &[Role::Operator, Role::Admin];
 /// Roles that manage API keys.

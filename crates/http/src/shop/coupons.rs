@@ -1,11 +1,11 @@
-//! Coupons: look up by code, redeem, take a redemption back.
+//! Coupons: look up by code, and list.
 
-use std::{sync::Arc, time::Instant};
+use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
-use axum::{Extension, Json, extract::State, http::HeaderMap, response::Response};
+use axum::{Extension, Json, extract::State, response::Response};
 use dibs_decide::{Campaign, Status, Win};
 use dibs_flow::Spelling;
-use dibs_model::{CampaignId, Command, Rank, Timestamp, UserId, Verdict};
+use dibs_model::{CampaignId, Rank, UserId, Verdict};
 use hyper::StatusCode;
 use metrics::counter;
 use serde::Deserialize;
@@ -17,7 +17,7 @@ use crate::{
     caller::access::Caller,
     view::{self, WinView},
     wire::{
-        extract::{Body, Path, Peer, Query, parse, request_key},
+        extract::{Path, Peer, Query},
         problem::Problem,
         response::json_response,
     },
@@ -28,6 +28,21 @@ pub(crate) struct In {
     campaign: Option<String>,
     /// The customer who typed the code. Only coupons of this user are found, so that nobody can guess those of others.
     user: Option<String>,
+    #[serde(flatten)]
+    others: BTreeMap<String, String>,
+}
+
+/// Refuses a field that is unknown and looks like a check. Ignoring it would accept the coupon of anybody.
+pub(super) fn refuse_misspelt<'a>(
+    unknown: impl IntoIterator<Item = &'a String>,
+    known: &str,
+) -> Result<(), Problem> {
+    const CHECKS: [&str; 9] =
+        ["user", "usr", "uesr", "owner", "member", "customer", "account", "order", "campaign"];
+    match unknown.into_iter().find(|name| CHECKS.iter().any(|check| name.to_lowercase().contains(check))) {
+        Some(name) => Err(Problem::invalid(format!("{name} would be ignored: {known}"))),
+        None => Ok(()),
+    }
 }
 
 /// The win that a code belongs to. Limits only lookups of codes that do not exist.
@@ -38,6 +53,7 @@ pub(crate) fn find(
     code: &str,
     within: &In,
 ) -> Result<(CampaignId, Rank), Problem> {
+    refuse_misspelt(within.others.keys(), "the query has user and campaign")?;
     let found = look_up(app, code, within);
     if found.as_ref().is_err_and(|p| p.is(StatusCode::NOT_FOUND)) {
         counter!("dibs_unknown_codes_total", "api_key" => caller.key.to_string()).increment(1);
@@ -87,13 +103,14 @@ pub(crate) fn look_up(app: &App, code: &str, within: &In) -> Result<(CampaignId,
     }
 }
 
-fn shown(app: &App, id: &CampaignId, rank: Rank, verdict: Option<Verdict>) -> Response {
+pub(super) fn shown(app: &App, id: &CampaignId, rank: Rank, verdict: Option<Verdict>) -> Response {
     let partition = app.flow.partition(id.as_str());
     let win = {
         let state = partition.state();
         let campaign = state.campaign(id.as_str()).expect("a found campaign exists");
         let mut win = WinView::new(campaign, campaign.win_by_rank(rank).expect("a found win exists"));
         win.api_key = campaign.actor(rank).map(Into::into);
+        win.order = campaign.order(rank).map(Into::into);
         win
     };
     json_response(StatusCode::OK, win.to_json(&app.flow, partition, verdict))
@@ -109,74 +126,6 @@ pub(crate) async fn show(
 ) -> Result<Response, Problem> {
     let (id, rank) = find(&app, &caller, peer, &code, &within)?;
     Ok(shown(&app, &id, rank, None))
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Redeem {
-    by: String,
-}
-
-/// `POST /v1/coupons/{code}/redeem`
-pub(crate) async fn redeem(
-    caller: Caller,
-    Extension(peer): Extension<Peer>,
-    State(app): State<Arc<App>>,
-    Path(code): Path<String>,
-    Query(within): Query<In>,
-    headers: HeaderMap,
-    Body(body): Body,
-) -> Result<Response, Problem> {
-    let request: Redeem = parse(&body)?;
-    let long = request.by.len() > dibs_model::limits::REDEEMER_BYTES;
-    if request.by.is_empty() || long || request.by.chars().any(char::is_control) {
-        return Err(Problem::invalid("by must be 1 to 128 bytes without control characters"));
-    }
-    let key = request_key(&headers)?;
-    let (id, rank) = find(&app, &caller, peer, &code, &within)?;
-    let command = Command::Redeem { rank, by: request.by.as_str().into(), key: key.into() };
-    let partition = app.flow.partition(id.as_str());
-    match partition.command(id.as_str(), &command, &caller.key).await?.verdict {
-        verdict @ Verdict::Redeemed { .. } => Ok(shown(&app, &id, rank, Some(verdict))),
-        verdict @ Verdict::AlreadyRedeemed { at, .. } => {
-            let state = partition.state();
-            let current = state.campaign(id.as_str()).and_then(|c| c.redemption(rank));
-            Err(already_redeemed(verdict, at, current.map(|r| (r.at, &*r.by))))
-        }
-        verdict @ Verdict::CouponExpired { at, .. } => {
-            Err(Problem::verdict(verdict).with("valid_until", view::time(at)))
-        }
-        other => Err(Problem::verdict(other)),
-    }
-}
-
-/// The refusal of a coupon that was redeemed `at` this time. `current` is the redemption now: it may have been taken back
-/// since, and even be another one.
-fn already_redeemed(verdict: Verdict, at: Timestamp, current: Option<(Timestamp, &str)>) -> Problem {
-    let problem = Problem::verdict(verdict).with("redeemed_at", view::time(at));
-    match current {
-        Some((now, by)) if now == at => problem.with("redeemed_by", by),
-        _ => problem,
-    }
-}
-
-/// `POST /v1/coupons/{code}/unredeem`
-pub(crate) async fn unredeem(
-    caller: Caller,
-    Extension(peer): Extension<Peer>,
-    State(app): State<Arc<App>>,
-    Path(code): Path<String>,
-    Query(within): Query<In>,
-    headers: HeaderMap,
-) -> Result<Response, Problem> {
-    let key = request_key(&headers)?;
-    let (id, rank) = find(&app, &caller, peer, &code, &within)?;
-    let partition = app.flow.partition(id.as_str());
-    let command = Command::Unredeem { rank, key: key.into() };
-    match partition.command(id.as_str(), &command, &caller.key).await?.verdict {
-        verdict @ Verdict::Unredeemed { .. } => Ok(shown(&app, &id, rank, Some(verdict))),
-        other => Err(Problem::verdict(other)),
-    }
 }
 
 /// `GET /v1/users/{user}/coupons`: the user's coupons and reservations in all campaigns.
@@ -256,22 +205,4 @@ pub(crate) async fn of_campaign(
         body["next"] = last.into();
     }
     Ok(Json(body))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_redemption_that_was_taken_back_meanwhile_has_no_redeemer() {
-        let (rank, at) = (1, Timestamp(1_000));
-        let shown = |current| {
-            let problem = already_redeemed(Verdict::AlreadyRedeemed { rank, at }, at, current);
-            let body: Value = serde_json::from_slice(&problem.body()).unwrap();
-            (body["redeemed_at"].is_string(), body["redeemed_by"].as_str().map(str::to_owned))
-        };
-        assert_eq!(shown(Some((at, "till 1"))), (true, Some("till 1".into())));
-        assert_eq!(shown(None), (true, None));
-        assert_eq!(shown(Some((Timestamp(2_000), "till 2"))), (true, None));
-    }
 }

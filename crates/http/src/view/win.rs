@@ -29,6 +29,8 @@ pub(crate) struct WinView {
     pub(crate) waitlist_position: Option<u64>,
     /// Name of the API key that redeemed or cancelled the coupon. Shown to staff only.
     pub(crate) api_key: Option<Box<str>>,
+    /// The order that has redeemed the coupon. Shown to staff only.
+    pub(crate) order: Option<Box<str>>,
 }
 
 impl WinView {
@@ -52,6 +54,7 @@ impl WinView {
             draw_entry: campaign.draw_entry_of(&win),
             waitlist_position: None,
             api_key: None,
+            order: None,
         }
     }
 
@@ -119,6 +122,10 @@ impl WinView {
             out.extend_from_slice(br#","redeemed_by":"#);
             write_json_string(&used.by, &mut out);
             write!(out, r#","redeemed_at":"{}""#, time(used.at)).expect(INFALLIBLE);
+        }
+        if let Some(order) = &self.order {
+            out.extend_from_slice(br#","order":"#);
+            write_json_string(order, &mut out);
         }
         if let Some(key) = &self.api_key {
             out.extend_from_slice(br#","api_key":"#);

@@ -159,6 +159,19 @@ impl<'a> RawCommand<'a> {
             CommandKind::Expire => Command::Expire { rank: self.rank()? },
             CommandKind::Redeem => Command::Redeem { rank: self.rank()?, by: self.by()?, key: self.key()? },
             CommandKind::Unredeem => Command::Unredeem { rank: self.rank()?, key: self.key_or_empty() },
+            CommandKind::RedeemFor => {
+                let order = order(json)?.ok_or_else(|| missing("order"))?;
+                Command::RedeemFor { rank: self.rank()?, by: self.by()?, order }
+            }
+            CommandKind::UnredeemFor => {
+                let by = if self.by.is_some() { self.by()? } else { Cow::default() };
+                Command::UnredeemFor {
+                    rank: self.rank()?,
+                    by,
+                    order: order(json)?.unwrap_or_default(),
+                    key: self.key()?,
+                }
+            }
             CommandKind::Restock => Command::Restock { units: self.units()?, key: self.key()? },
             CommandKind::Codes => Command::Codes { imported: self.imported()? },
             CommandKind::RemoveCodes => self.remove_codes()?,
@@ -255,6 +268,18 @@ impl<'a> RawCommand<'a> {
         let spec = CampaignSpec::from_values(self.rules.unwrap_or(1), settings);
         spec.and_then(|spec| spec.check().map(|()| spec)).map_err(|e| Malformed::Field(boxed_message(e)))
     }
+}
+
+/// The field `order`, if there is one.
+fn order<'a>(json: &[u8]) -> Result<Option<Cow<'a, str>>, Malformed> {
+    #[derive(Deserialize)]
+    struct Order {
+        order: Option<String>,
+    }
+    let Some(order) = read_again::<Order>(json)?.order else { return Ok(None) };
+    crate::ids::check_text("order", &order, limits::ORDER_BYTES)
+        .map_err(|e| Malformed::Field(boxed_message(e)))?;
+    Ok(Some(order.into()))
 }
 
 /// The fields of `restore`.

@@ -18,6 +18,12 @@ impl Command<'_> {
             Command::Expire { rank } => o.number("rank", rank),
             Command::Redeem { rank, by, key } => o.number("rank", rank).text("by", by).key(key),
             Command::Unredeem { rank, key } => o.number("rank", rank).key(key),
+            Command::RedeemFor { rank, by, order } => {
+                o.number("rank", rank).text("by", by).text("order", order)
+            }
+            Command::UnredeemFor { rank, by, order, key } => {
+                o.number("rank", rank).optional_text("by", by).optional_text("order", order).key(key)
+            }
             Command::Restock { units, key } => o.number("units", units).key(key),
             Command::Codes { imported } => o.number("imported", imported),
             Command::RemoveCodes { from, to } => o.number("from", from).number("to", to),
@@ -112,7 +118,11 @@ impl<'o> ObjectWriter<'o> {
 
     /// Writes the request key unless it is empty.
     fn key(self, key: &str) -> Self {
-        if key.is_empty() { self } else { self.text("key", key) }
+        self.optional_text("key", key)
+    }
+
+    fn optional_text(self, name: &str, value: &str) -> Self {
+        if value.is_empty() { self } else { self.text(name, value) }
     }
 
     fn end(self) {

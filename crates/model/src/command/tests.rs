@@ -92,6 +92,8 @@ fn command_json_equals_the_stored_samples() {
             redeemed_at: Some(opens_at.0 + 1),
         })),
         Command::Settle { units: 3 },
+        Command::RedeemFor { rank: 3, by: "web".into(), order: "A-1".into() },
+        Command::UnredeemFor { rank: 3, by: "".into(), order: "A-1".into(), key: "".into() },
     ]
     .map(|c| String::from_utf8(c.to_json()).unwrap());
     assert_eq!(lines.join("\n"), include_str!("../../testdata/commands.jsonl").trim_end());
