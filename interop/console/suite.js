@@ -276,11 +276,11 @@ await test('a campaign is changed: only what was edited, after one question, wit
   await shown(page, '#stock[aria-invalid=true] + #why-not');
   await page.reload();
   await shown(page, '.edit');
-  equal(await page.locator('.edit input').evaluateAll((inputs) => inputs.map(({ name }) => name)), ['title', 'closes_at', 'waitlist', 'valid_until', 'valid_days', 'labels', 'note']);
+  equal(await page.locator('.edit input').evaluateAll((inputs) => inputs.map(({ name }) => name)), ['title', 'closes_at', 'waitlist', 'valid_until', 'valid_days', 'data', 'labels', 'note']);
   await server.api(`${path}/close`, {});
   await page.reload();
   await shown(page, '.edit');
-  equal(await page.locator('.edit input').evaluateAll((inputs) => inputs.map(({ name }) => name)), ['title', 'valid_until', 'valid_days', 'labels', 'note']);
+  equal(await page.locator('.edit input').evaluateAll((inputs) => inputs.map(({ name }) => name)), ['title', 'valid_until', 'valid_days', 'data', 'labels', 'note']);
   await page.getByText('추가 설정').click();
   await page.getByLabel('라벨').fill(' 가을, 신규 고객 ,');
   await save();

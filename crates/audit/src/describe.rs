@@ -26,8 +26,8 @@ fn time(t: Timestamp) -> String {
 
 /// Describes how two rows of a coupon differ. Returns `None` if they are equal.
 ///
-/// The flag says whether a later record can explain the difference. Only the status can change, and a missing code can be
-/// added.
+/// The flag says whether a later record can explain the difference. Only the status and the end can change, and a missing
+/// code can be added.
 pub(super) fn coupon(log: &Coupon, ledger: &Coupon) -> Option<(String, bool)> {
     // Nearly all rows are equal. Building texts for them would be slow.
     if log == ledger {
@@ -42,9 +42,11 @@ pub(super) fn coupon(log: &Coupon, ledger: &Coupon) -> Option<(String, bool)> {
         ("partition ", both(|c| c.partition.to_string())),
         ("offset ", both(|c| c.offset.to_string())),
         ("claimed at ", both(|c| time(c.timestamp))),
+        ("valid until ", both(|c| time(c.valid_until.unwrap_or(Timestamp::NEVER)))),
         ("", both(status)),
     ]);
-    Some((fields.unwrap_or_default(), may_be_later))
+    // The row of the campaign has the data.
+    fields.map(|fields| (fields, may_be_later))
 }
 
 fn status(coupon: &Coupon) -> String {
@@ -81,6 +83,9 @@ pub(super) fn campaign(log: &Campaign, ledger: &Campaign) -> Option<String> {
         ("opens at ", both(|c| time(c.opens_at))),
         ("closes at ", both(|c| time(c.closes_at))),
         ("created at offset ", both(|c| c.created_offset.to_string())),
+        ("valid until ", both(|c| time(c.valid_until))),
+        ("valid days ", both(|c| c.valid_days.to_string())),
+        ("data ", both(|c| c.data.as_deref().unwrap_or("none").to_owned())),
     ])
 }
 

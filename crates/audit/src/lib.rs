@@ -1,7 +1,7 @@
 //! The audit compares the log with the ledger.
 //!
 //! It decides all records again, from the first one, and compares the result with all tables of the ledger: campaigns
-//! and their counts, coupons, outbox, windows and progress. It changes nothing.
+//! and their counts, coupons, outbox, windows and progress, and the shop's coupon table. It changes nothing.
 //!
 //! [`draw`] checks the seed and the order of a draw.
 
@@ -13,9 +13,11 @@ mod replay;
 use std::{collections::BTreeMap, sync::Arc};
 
 use dibs_decide::State;
-use dibs_ledger::{Campaign, Counts, Coupon, CouponStatus, Ledger, LedgerError, Window, window_start};
+use dibs_ledger::{
+    Campaign, Counts, Coupon, CouponStatus, Ledger, LedgerError, Waiting, Window, window_start,
+};
 use dibs_log::Store;
-use dibs_model::Offset;
+use dibs_model::{Offset, Rank};
 use serde::Serialize;
 
 use dibs_coupon::{Codes, receipt};
@@ -117,10 +119,35 @@ pub async fn audit<L: Ledger>(store: &Arc<Store>, ledger: &L, codes: &Codes) -> 
         audit.records += replay.records;
         audit.not_yet_issued += replay.not_yet_issued;
         audit.campaigns += replay.state.campaigns().len() as u64;
-        let sums = compare_coupons(&replay, ledger, &mut audit).await?;
+        let sums = compare_coupons(&replay, &tables.waiting, ledger, &mut audit).await?;
+        tables.waiting.report(&mut audit);
         tables.compare(&replay, &sums, &mut audit);
     }
     Ok(audit)
+}
+
+/// Why coupons wait, by campaign and rank.
+struct WaitingCoupons(BTreeMap<(Arc<str>, Rank), Arc<str>>);
+
+impl WaitingCoupons {
+    fn has(&self, campaign: &Arc<str>, rank: Rank) -> bool {
+        self.0.contains_key(&(campaign.clone(), rank))
+    }
+
+    fn report(&self, audit: &mut Audit) {
+        let (outdated, refused): (Vec<_>, Vec<_>) =
+            self.0.iter().partition(|((_, rank), _)| *rank == Waiting::ALL);
+        for ((campaign, rank), reason) in refused {
+            audit.differ(format!("{campaign} rank {rank}: the database refuses its row: {reason}"));
+        }
+        if let Some(((campaign, _), reason)) = outdated.first() {
+            audit.not_compared.push(format!(
+                "the ends of coupons and the coupon table, for {} campaigns such as {campaign}: {reason}. The server writes \
+                 their rows again",
+                outdated.len()
+            ));
+        }
+    }
 }
 
 /// The small tables of the ledger for one partition. They are read completely, not in pages.
@@ -129,6 +156,7 @@ struct SmallTables {
     reached: Offset,
     campaigns: Vec<(Campaign, Counts)>,
     windows: Vec<Window>,
+    waiting: WaitingCoupons,
     /// Whether the ledger did not change while the tables were read.
     consistent: bool,
 }
@@ -138,6 +166,8 @@ impl SmallTables {
         let mut tries = 1..=MAX_RETRIES;
         loop {
             let reached = ledger.next_offset(number).await?.unwrap_or(0);
+            let waiting = ledger.waiting(number).await?.into_iter();
+            let waiting = WaitingCoupons(waiting.map(|one| ((one.campaign, one.rank), one.reason)).collect());
             let (mut campaigns, mut after) = (Vec::new(), Arc::from(""));
             loop {
                 let page = ledger.campaigns(&after, PAGE).await?;
@@ -155,7 +185,7 @@ impl SmallTables {
             }
             let consistent = ledger.next_offset(number).await?.unwrap_or(0) == reached;
             if consistent || tries.next().is_none() {
-                return Ok(SmallTables { reached, campaigns, windows, consistent });
+                return Ok(SmallTables { reached, campaigns, windows, waiting, consistent });
             }
         }
     }
@@ -177,10 +207,11 @@ impl SmallTables {
             match rows.remove(id) {
                 None => audit.differ(format!("{id}: the log has this campaign, the ledger does not")),
                 Some((row, counts)) => {
-                    let found = [
-                        describe::campaign(&campaign_row(campaign, number), &row),
-                        describe::counts(expected_counts, &counts),
-                    ];
+                    let mut own = campaign_row(campaign, number);
+                    if self.waiting.has(&row.id, Waiting::ALL) {
+                        (own.valid_until, own.valid_days) = (row.valid_until, row.valid_days);
+                    }
+                    let found = [describe::campaign(&own, &row), describe::counts(expected_counts, &counts)];
                     found.into_iter().flatten().for_each(|what| audit.differ(format!("{id}: {what}")));
                 }
             }
@@ -242,6 +273,7 @@ impl Sums {
 /// Reads the rows in the order of their claims. This also finds rows whose campaign does not exist.
 async fn compare_coupons<L: Ledger>(
     replay: &Replay,
+    waiting: &WaitingCoupons,
     ledger: &L,
     audit: &mut Audit,
 ) -> Result<Sums, AuditError> {
@@ -251,18 +283,19 @@ async fn compare_coupons<L: Ledger>(
         campaigns.iter().enumerate().map(|(i, c)| (c.id().as_str(), i)).collect();
     let mut sums = Sums { counts: vec![Counts::default(); campaigns.len()], windows: BTreeMap::new() };
     let mut seen: Vec<Vec<bool>> = campaigns.iter().map(|c| vec![false; c.win_count() as usize]).collect();
-    let (mut from, mut newer) = (0, 0);
+    let (mut from, mut newer, mut skipped) = (0, 0, 0);
     loop {
         let page = ledger.coupons_claimed(number, from, PAGE).await?;
         let Some(last) = page.last() else { break };
         from = last.offset + 1;
         // If the ledger has advanced, rows of this page may be newer than the replayed state.
         let advanced = ledger.next_offset(number).await?.unwrap_or(0) > replay.reached;
+        let mut in_table = Vec::new();
         for row in &page {
             audit.rows += 1;
             let expected =
                 index.get(&*row.campaign).and_then(|&i| Some((i, replay.row(campaigns[i], row.rank)?)));
-            let Some((i, expected)) = expected else {
+            let Some((i, mut expected)) = expected else {
                 if !advanced {
                     audit.differ(describe::extra(row));
                 }
@@ -271,27 +304,48 @@ async fn compare_coupons<L: Ledger>(
             let win = campaigns[i].win_by_rank(row.rank).expect("it has a row");
             seen[i][win.ordinal as usize - 1] = true;
             audit.coupons += 1;
+            if waiting.has(&row.campaign, row.rank) {
+                sums.add(i, row);
+                continue;
+            }
             sums.add(i, &expected);
+            if waiting.has(&row.campaign, Waiting::ALL) {
+                expected.valid_until = row.valid_until;
+            } else {
+                in_table.push(expected.clone());
+            }
             match describe::coupon(&expected, row) {
                 Some((_, true)) if advanced => newer += 1,
                 Some((what, _)) => audit.differ(format!("{} rank {}: {what}", row.campaign, row.rank)),
                 None => {}
             }
         }
+        let table = ledger.compare_table(in_table).await?;
+        skipped += table.skipped;
+        if !table.differences.is_empty() && ledger.next_offset(number).await?.unwrap_or(0) > replay.reached {
+            newer += table.differences.len();
+        } else {
+            table.differences.into_iter().for_each(|what| audit.differ(what));
+        }
     }
     for (i, campaign) in campaigns.iter().enumerate() {
         let unseen = campaign.wins_after(0).filter(|win| !seen[i][win.ordinal as usize - 1]);
         for row in unseen.filter_map(|win| replay.row(campaign, win.rank)) {
             audit.coupons += 1;
-            sums.add(i, &row);
-            audit.differ(describe::missing(&row));
+            if !waiting.has(&row.campaign, row.rank) {
+                sums.add(i, &row);
+                audit.differ(describe::missing(&row));
+            }
         }
     }
-    if newer > 0 {
-        audit
-            .not_compared
-            .push(format!("partition {number}: {newer} coupons that were redeemed or changed meanwhile"));
-    }
+    let parts = [
+        (newer as u64, "that were redeemed or changed meanwhile"),
+        (skipped, "with the coupon table, because their campaign has no data or their winner was erased"),
+    ];
+    let parts = parts.into_iter().filter(|(count, _)| *count > 0);
+    audit
+        .not_compared
+        .extend(parts.map(|(count, which)| format!("partition {number}: {count} coupons {which}")));
     Ok(sums)
 }
 

@@ -36,6 +36,9 @@ pub fn campaign(id: &str, partition: Partition, created_offset: Offset) -> Campa
         closes_at: Timestamp::NEVER,
         partition,
         created_offset,
+        valid_until: Timestamp(1_795_000_000_000),
+        valid_days: 7,
+        data: None,
     }
 }
 
@@ -53,6 +56,7 @@ pub fn coupon(campaign: &str, rank: Rank, partition: Partition, offset: Offset) 
         redeemed_by: None,
         redeemed_at: None,
         valid_until: None,
+        data: None,
     }
 }
 

@@ -90,6 +90,7 @@ const parts = {
   valid_until: ['datetime-local', 'always', { step: 1 }],
   valid_days: ['number', 'always', { min: 0, max: 3650 }],
   draw_seconds: ['number', 'opening', { min: 0, max: 604_800 }],
+  data: ['text', 'always', { spellcheck: 'false' }],
   labels: ['text', 'always'],
   note: ['text', 'always'],
 };
@@ -126,7 +127,7 @@ const New = (t) => html`
 
 const More = (t, fields, isOpen) => html`<details ${flag('open', isOpen)}><summary>${t.moreFields}</summary>${fields}</details>`;
 
-const valueOf = (c, name) => (name === 'draw_seconds' ? c.draw?.seconds : c[name]);
+const valueOf = (c, name) => (name === 'draw_seconds' ? c.draw?.seconds : name === 'data' ? JSON.stringify(c.data) : c[name]);
 // The value of a part as its input has it. A campaign that is always open has no opening time.
 const inputValue = (c, name) => (!isTime(name) ? [valueOf(c, name) ?? ''].flat().join(', ') : Date.parse(c[name]) > 0 ? inputTime(c[name]) : '');
 const labels = (text) => text.split(',').map((label) => label.trim()).filter(Boolean);
@@ -268,7 +269,7 @@ async function ask(button, t, page) {
 }
 
 const time = (text) => (text ? new Date(text).toISOString() : null);
-const typed = (name, value) => (isTime(name) ? time(value) : parts[name][0] === 'number' ? Number(value) : name === 'labels' ? labels(value) : value);
+const typed = (name, value) => (isTime(name) ? time(value) : parts[name][0] === 'number' ? Number(value) : name === 'labels' ? labels(value) : name === 'data' ? JSON.parse(value || '{}') : value);
 
 async function create(form, t) {
   const given = Object.fromEntries(new FormData(form)), isImported = given.codes === 'imported';
@@ -291,7 +292,7 @@ function effectsOf(t, campaign, change) {
   const shown = (name, value) => (isTime(name) ? Date.parse(value) > 0 && `${day(value)} ${clockTime(value, 0)}` : typeof value === 'number' ? count(value) : value?.toString()) || t.never;
   const isPast = (name) => change[name] && Date.parse(change[name]) <= serverNow();
   return [
-    ...Object.entries(change).map(([name, value]) => t.becomes(t.fields[name], shown(name, value), shown(name, valueOf(campaign, name)))),
+    ...Object.entries(change).map(([name, value]) => t.becomes(t.fields[name], shown(name, name === 'data' ? JSON.stringify(value) : value), shown(name, valueOf(campaign, name)))),
     change.opens_at && (isPast('opens_at') ? t.past : t.openPages),
     isPast('closes_at') && t.ends,
     Object.keys(change).some(isTime) && zone(t),

@@ -21,7 +21,7 @@ pub struct FlowConfig {
     pub in_flight: usize,
     /// How long a claim may wait at the gate before it is refused as overload.
     pub gate_wait: Duration,
-    /// How long a stop waits for the ledger. The rest is written after the next start.
+    /// How long a stop waits for the last transaction of the ledger. A backlog is written after the next start.
     pub issue_grace: Duration,
     /// Stamps the log.
     pub clock: Clock,
@@ -36,7 +36,7 @@ impl Default for FlowConfig {
             issue_delay: Duration::from_secs(5),
             in_flight: 65_536,
             gate_wait: Duration::from_secs(3),
-            issue_grace: Duration::from_secs(10),
+            issue_grace: Duration::from_secs(3),
             clock: Clock::default(),
         }
     }

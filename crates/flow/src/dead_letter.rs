@@ -23,7 +23,7 @@ pub(crate) enum Cause {
     Malformed,
     /// Its campaign does not exist.
     UnknownCampaign,
-    /// The ledger refuses its row for good.
+    /// The ledger refuses its event, or the row of its campaign.
     Ledger,
     /// It does not name a user.
     User,

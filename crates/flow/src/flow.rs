@@ -42,6 +42,11 @@ use crate::{
 /// Commands that share a write to the log, if the codes to remove are scattered over the list.
 const REMOVALS_AT_ONCE: usize = 1_000;
 
+/// Most unwritten records for which a stop waits. The limits of load lower it to one transaction.
+const BACKLOG_RECORDS: usize = 5_000;
+/// How long a stop waits in spite of a backlog. Customers are refused meanwhile.
+const BACKLOG_GRACE: Duration = Duration::from_millis(250);
+
 const RESTORE_ADVICE: &str = "Restore the data folder from a backup; see docs/failure-model.md";
 
 /// The running pipeline.
@@ -256,11 +261,18 @@ impl Flow {
         if *self.issuing.borrow() == Issuing::On {
             self.issuing.send_replace(Issuing::Finish);
         }
-        if tokio::time::timeout(self.issue_grace, self.issuing.closed()).await.is_err() {
+        // The issuer of another node can be ahead of this node's copy of the log.
+        let behind = |p: &Arc<Partition>| p.log.high_watermark().saturating_sub(p.issuance.next_offset());
+        let records: u64 = self.partitions.iter().filter(|p| self.is_assigned(p.number)).map(behind).sum();
+        let has_backlog = records > self.throttle.batch_size(BACKLOG_RECORDS) as u64;
+        let grace = if has_backlog { self.issue_grace.min(BACKLOG_GRACE) } else { self.issue_grace };
+        if tokio::time::timeout(grace, self.issuing.closed()).await.is_err() {
             for partition in &self.partitions {
-                // The issuer of another node can be ahead of this node's copy of the log.
-                let behind = partition.log.high_watermark().saturating_sub(partition.issuance.next_offset());
-                tracing::warn!(partition = partition.number, records = behind, "issued at the next start");
+                tracing::warn!(
+                    partition = partition.number,
+                    records = behind(partition),
+                    "issued at the next start"
+                );
             }
             self.issuing.send_replace(Issuing::Cut);
             self.issuing.closed().await;

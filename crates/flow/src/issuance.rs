@@ -1,16 +1,16 @@
 //! Progress of issuing.
 
 use std::{
-    collections::HashMap,
+    collections::{BTreeMap, HashMap},
     sync::{
-        Mutex,
+        Arc, Mutex, MutexGuard,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
 };
 
-use dibs_ledger::Change;
-use dibs_model::{CampaignId, Offset, Timestamp};
+use dibs_ledger::{Change, Waiting};
+use dibs_model::{CampaignId, Offset, Rank, Timestamp};
 use tokio::{sync::Notify, time::Instant};
 
 use crate::now;
@@ -20,14 +20,18 @@ const STALL: Duration = Duration::from_secs(10);
 /// The measured rate is an average over about this time.
 const RATE_SECONDS: f64 = 5.0;
 
+/// Why the database has refused each coupon, by campaign and rank.
+type Refusals = BTreeMap<Arc<str>, BTreeMap<Rank, Arc<str>>>;
+
 /// How far a partition's issuer is.
 #[derive(Default)]
 pub struct Issuance {
-    /// Everything below this offset is in the ledger.
+    /// Everything below this offset is in the ledger, apart from `refused`.
     next: AtomicU64,
     /// Coupons that were written recently, and the seconds that it took. Older ones count less.
     recent: Mutex<(f64, f64)>,
     by_campaign: Mutex<HashMap<CampaignId, Issued>>,
+    refused: Mutex<Refusals>,
     moved: Notify,
     fenced: AtomicBool,
     has_started: AtomicBool,
@@ -52,7 +56,59 @@ impl Issuance {
     /// Coupons of a campaign in the ledger. Do not call it with the state locked: it may wait for the issuer, which
     /// runs at a low priority, and the decider would wait too.
     pub fn issued(&self, campaign: &str) -> u64 {
-        self.issued_of(campaign).coupons
+        let refused = self.refusals().get(campaign).map_or(0, BTreeMap::len);
+        self.issued_of(campaign).coupons.saturating_sub(refused as u64)
+    }
+
+    /// Whether a coupon waits, because the database has refused its row. The state must not be locked.
+    pub fn is_refused(&self, campaign: &str, rank: Rank) -> bool {
+        self.refusals().get(campaign).is_some_and(|ranks| ranks.contains_key(&rank))
+    }
+
+    /// Number of coupons that wait, because the database has refused their rows.
+    pub fn refused_count(&self) -> u64 {
+        self.refusals().values().map(|ranks| ranks.len() as u64).sum()
+    }
+
+    /// The first of these coupons, by campaign and rank.
+    pub fn refused(&self, limit: usize) -> Vec<Waiting> {
+        let refusals = self.refusals();
+        let all = refusals.iter().flat_map(|(campaign, ranks)| {
+            ranks.iter().map(|(rank, reason)| Waiting {
+                campaign: campaign.clone(),
+                rank: *rank,
+                reason: reason.clone(),
+            })
+        });
+        all.take(limit).collect()
+    }
+
+    fn refusals(&self) -> MutexGuard<'_, Refusals> {
+        self.refused.lock().expect("no panic while locked")
+    }
+
+    /// Sets the coupons that wait in the ledger.
+    pub(crate) fn set_waiting(&self, waiting: Vec<Waiting>) {
+        let mut refusals = Refusals::new();
+        for Waiting { campaign, rank, reason } in waiting.into_iter().filter(|one| one.rank != Waiting::ALL) {
+            refusals.entry(campaign).or_default().insert(rank, reason);
+        }
+        *self.refusals() = refusals;
+    }
+
+    /// Follows the waits that one transaction has begun or ended. Call it before the new offset is published.
+    pub(crate) fn note_waiting(&self, changes: &[(Offset, Change)]) {
+        for (_, change) in changes {
+            match change {
+                Change::Waits(Waiting { campaign, rank, reason }) if *rank != Waiting::ALL => {
+                    self.refusals().entry(campaign.clone()).or_default().insert(*rank, reason.clone());
+                }
+                Change::WaitEnded { campaign, rank } => {
+                    self.refusals().get_mut(campaign).and_then(|ranks| ranks.remove(rank));
+                }
+                _ => {}
+            }
+        }
     }
 
     /// When this process wrote the latest coupon of a campaign. `None` if another process did. As with [`Issuance::issued`], the
@@ -125,17 +181,15 @@ impl Issuance {
         self.publish(next);
     }
 
-    /// Adds what one transaction has written.
-    pub(crate) fn add(&self, next: Offset, changes: &[(Offset, Change)], coupons: u64, took: Duration) {
+    /// Adds what one transaction has written. `campaigns` has an entry for each new coupon, also a refused one.
+    pub(crate) fn add(&self, next: Offset, campaigns: &[Arc<str>], coupons: u64, took: Duration) {
         {
             let written_at = Some(now());
             let mut issued = self.by_campaign.lock().expect("no panic while locked");
-            for (_, change) in changes {
-                if let Change::Issued(coupon) = change {
-                    let id = CampaignId::new(&coupon.campaign).expect("decided campaigns have valid ids");
-                    let of_campaign = issued.entry(id).or_default();
-                    *of_campaign = Issued { coupons: of_campaign.coupons + 1, latest_at: written_at };
-                }
+            for campaign in campaigns {
+                let id = CampaignId::new(campaign).expect("decided campaigns have valid ids");
+                let of_campaign = issued.entry(id).or_default();
+                *of_campaign = Issued { coupons: of_campaign.coupons + 1, latest_at: written_at };
             }
         }
         {

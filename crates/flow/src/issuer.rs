@@ -6,24 +6,31 @@
 
 mod events;
 mod start;
+mod waiting;
 
-use std::{ops::ControlFlow, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::ControlFlow,
+    sync::Arc,
+    time::Duration,
+};
 
 use dibs_coupon::Codes;
-use dibs_decide::State;
+use dibs_decide::{Event, State};
 use dibs_ledger::{
-    Change, Lease, Ledger, LedgerBatch, LedgerError, OutboxRow, Position, Renumberings, Traces,
+    Change, Lease, Ledger, LedgerBatch, LedgerError, OutboxRow, Position, Renumberings, Traces, Waiting,
 };
 use dibs_log::{
     PartitionLog, Store,
-    records::{CHUNK_BYTES, Isolation, RecordError, RecordReader},
+    records::{CHUNK_BYTES, Entry, Isolation, RecordError, RecordReader},
 };
-use dibs_model::Offset;
+use dibs_model::{Command, Offset, Setting};
 use tokio::{
     sync::watch,
     time::{Instant, error::Elapsed},
 };
 
+use self::waiting::Backlog;
 use crate::{
     archive::Archiver,
     clock::Clock,
@@ -34,7 +41,7 @@ use crate::{
     partition::Partition,
     records::is_barrier,
     remote::RemoteLog,
-    rows::{event_of, ledger_changes, renumbering},
+    rows::{event_of, is_repeat, ledger_changes, renumbering},
     snapshot, spans,
     throttle::{IssueLimit, OBSERVATION, Throttle},
     topics::Place,
@@ -126,6 +133,9 @@ pub struct Issuer<L> {
     traces: Traces,
     /// The ids of their events, if the log was restored.
     renumberings: Renumberings,
+    /// Their [repeats](LedgerBatch::repeats).
+    repeats: BTreeSet<Offset>,
+    backlog: Backlog,
 }
 
 /// Where an issuer writes snapshots and dead letters. A replay writes neither.
@@ -161,12 +171,20 @@ impl<L: Ledger> Issuer<L> {
         partition: &Partition,
         issuing: &mut watch::Receiver<Issuing>,
     ) -> Result<(), IssueError> {
+        partition
+            .issuance
+            .set_waiting(self.ledger.waiting(self.place.number).await.map_err(IssueError::Ledger)?);
         self.start_issuance(&partition.issuance)?;
         partition.issuance.set_fenced(false);
         let mut paced = Instant::now();
         loop {
             self.archive_if_due(&partition.clock);
+            if self.reader.is_at_end() && self.backlog.is_due() && *issuing.borrow() == Issuing::On {
+                self.write_waiting(Some(partition)).await?;
+                continue;
+            }
             if self.reader.is_at_end() {
+                let retry = self.backlog.next_retry();
                 let more = async {
                     // Wakes up now and then, so that the reported limit is up to date.
                     while self.wait_for_records(OBSERVATION).await.is_err() {
@@ -180,6 +198,7 @@ impl<L: Ledger> Issuer<L> {
                 let finish = async { drop(issuing.wait_for(|i| *i != Issuing::On).await) };
                 tokio::select! {
                     more = more => more?,
+                    () = tokio::time::sleep_until(retry.unwrap_or(paced)), if retry.is_some() => continue,
                     () = finish => {
                         while !self.reader.is_at_end() {
                             self.step(Some(partition)).await?;
@@ -199,6 +218,9 @@ impl<L: Ledger> Issuer<L> {
     pub async fn run_to_end(mut self) -> Result<u64, IssueError> {
         while !self.reader.is_at_end() {
             self.step(None).await?;
+        }
+        while self.backlog.is_due() {
+            self.write_waiting(None).await?;
         }
         Ok(self.state.campaigns().iter().map(|c| c.summary().coupons).sum())
     }
@@ -230,7 +252,19 @@ impl<L: Ledger> Issuer<L> {
         to_publish: &mut Option<Vec<OutboxRow>>,
         partition: Option<&Partition>,
     ) -> Result<Vec<(Offset, Change)>, IssueError> {
-        let Issuer { place, reader, codes, state, lease, keeping, traces, renumberings, .. } = self;
+        let Issuer {
+            place,
+            reader,
+            codes,
+            state,
+            lease,
+            keeping,
+            traces,
+            renumberings,
+            repeats,
+            backlog,
+            ..
+        } = self;
         let (mut changes, mut events) = (Vec::new(), Vec::new());
         reader.pass(|entry| {
             let verdict = place.apply(state, entry, &mut events);
@@ -255,14 +289,24 @@ impl<L: Ledger> Issuer<L> {
                     {
                         renumberings.insert(entry.offset, renumbering);
                     }
+                    let campaign = state.at(index);
+                    if event == Event::Campaign && campaign.win_count() > 0 && changes_coupons(entry) {
+                        let all = Waiting::all(campaign.id().as_str().into(), "the campaign was changed");
+                        changes.push((entry.offset, Change::Waits(all)));
+                    }
                     let put = |change| {
+                        let row = || event_of(&change, campaign, entry.offset, place.number, codes);
                         if let Some(rows) = to_publish {
-                            let row = event_of(&change, state.at(index), entry.offset, place.number, codes);
-                            rows.extend(row.map(|row| renumbering.apply(row)));
+                            rows.extend(row().map(|row| renumbering.apply(row)));
+                        }
+                        if let Change::Issued(new) = &change {
+                            repeats.extend(is_repeat(campaign, new.rank).then_some(new.offset));
+                        } else if let Some((rank, kind)) = change.rank().zip(change.event_kind()) {
+                            backlog.events.extend(row().map(|row| ((entry.offset, rank, kind), row)));
                         }
                         changes.push((entry.offset, change));
                     };
-                    ledger_changes(state.at(index), entry.offset, event, place.number, codes, put);
+                    ledger_changes(campaign, entry.offset, event, place.number, codes, put);
                 }
             }
             events.clear();
@@ -284,7 +328,12 @@ impl<L: Ledger> Issuer<L> {
         if to <= self.lease.next_offset {
             return Ok(());
         }
-        let coupons = changes.iter().filter(|c| matches!(c.1, Change::Issued(_))).count() as u64;
+        let campaign_of = |(_, change): &(Offset, Change)| match change {
+            Change::Issued(coupon) => Some(coupon.campaign.clone()),
+            _ => None,
+        };
+        let issued: Vec<Arc<str>> = changes.iter().filter_map(campaign_of).collect();
+        let coupons = issued.len() as u64;
         let start = Instant::now();
         partition.inspect(|p| p.issuance.wait_for_ledger());
         self.wait_for_turn(coupons, partition).await?;
@@ -293,13 +342,24 @@ impl<L: Ledger> Issuer<L> {
         let traces = std::mem::take(&mut self.traces);
         let renumberings = std::mem::take(&mut self.renumberings);
         let identity = Some(identity_of(&self.log, &self.state, &self.codes.installation())?);
+        let repeats = std::mem::take(&mut self.repeats);
         let mut batch =
-            LedgerBatch { to, changes, traces, renumberings, identity, ..empty_batch(self.lease) };
-        if !events.is_empty() {
+            LedgerBatch { to, changes, traces, renumberings, identity, repeats, ..empty_batch(self.lease) };
+        let is_refused = |campaign: &Arc<str>, rank| self.backlog.is_refused(campaign, rank);
+        if batch
+            .changes
+            .iter()
+            .filter_map(|(_, change)| change.coupon())
+            .any(|(id, rank)| is_refused(id, rank))
+        {
+            self.backlog.defer(&mut batch.changes, None, |_, id, rank| is_refused(id, rank));
+            self.keeping.iter_mut().for_each(|keeping| keeping.outbox_is_empty = false);
+        } else if !events.is_empty() {
             self.bypass_outbox(&mut batch)?;
         }
         self.commit(&mut batch, partition).await?;
         self.lease.next_offset = to;
+        self.backlog.apply(&batch);
         if !batch.fills_outbox {
             self.publish(events, &batch.traces).await?;
         }
@@ -309,7 +369,8 @@ impl<L: Ledger> Issuer<L> {
         if let Some(p) = partition {
             p.counters.issued.increment(coupons);
             spans::send_rows(p, &batch);
-            p.issuance.add(to, &batch.changes, coupons, start.elapsed());
+            p.issuance.note_waiting(&batch.changes);
+            p.issuance.add(to, &issued, coupons, start.elapsed());
         }
         Ok(())
     }
@@ -380,13 +441,17 @@ impl<L: Ledger> Issuer<L> {
         partition.inspect(|p| p.counters.ledger_retries.increment(1));
     }
 
-    /// Commits a batch, and retries until it is committed. Changes that the ledger refuses for good are left out.
+    /// Commits a batch, and retries until it is committed. Coupons that the ledger refuses wait. Other refused changes
+    /// are left out.
     async fn commit(
         &mut self,
         batch: &mut LedgerBatch,
         partition: Option<&Partition>,
     ) -> Result<(), IssueError> {
-        let mut backoff = Backoff::new();
+        let (mut backoff, mut refusals) = (Backoff::new(), BTreeMap::new());
+        let is_of = |offset, (at, change): &(Offset, Change)| {
+            *at == offset && !matches!(change, Change::Waits(_) | Change::WaitEnded { .. })
+        };
         loop {
             let start = Instant::now();
             let result = self.ledger.commit(batch).await;
@@ -403,16 +468,18 @@ impl<L: Ledger> Issuer<L> {
                     return Err(self.displaced(expected, found));
                 }
                 Err(error @ LedgerError::Closed) => return Err(IssueError::Ledger(error)),
-                Err(error @ LedgerError::Permanent { offset, .. })
-                    if batch.changes.iter().any(|(at, _)| *at == offset) =>
+                // One row that the database refuses must not hold up all others.
+                Err(ref error @ LedgerError::Permanent { offset, ref reason })
+                    if batch.changes.iter().any(|change| is_of(offset, change)) =>
                 {
-                    // One row that the database refuses must not hold up all others.
-                    tracing::error!(partition = self.place.number, %error, "left out; `dibs audit` names it");
-                    self.keep_refused(offset, &error).await?;
-                    partition.inspect(|p| p.counters.dead_letters.increment(1));
                     // A recovery from the log would also publish the event of the refused row.
                     self.use_outbox(batch)?;
-                    batch.changes.retain(|(at, _)| *at != offset);
+                    if !self.defer_refused(batch, offset, reason, &mut refusals) {
+                        tracing::error!(partition = self.place.number, %error, "left out; `dibs audit` names it");
+                        self.keep_refused(offset, error).await?;
+                        partition.inspect(|p| p.counters.dead_letters.increment(1));
+                        batch.changes.retain(|change| !is_of(offset, change));
+                    }
                 }
                 Err(error) => {
                     self.report_retry(&error, partition);
@@ -473,6 +540,12 @@ impl<L: Ledger> Issuer<L> {
             snapshot::save(&keeping.store, self.place.number, &self.state);
         }
     }
+}
+
+/// Whether a record changes what the coupons of its campaign carry.
+fn changes_coupons(entry: &Entry<'_>) -> bool {
+    let Some(Ok(Command::Change { change, .. })) = entry.value.map(Command::decode) else { return false };
+    [Setting::ValidUntil, Setting::ValidDays, Setting::Data].into_iter().any(|setting| change.has(setting))
 }
 
 /// A batch without changes that keeps the ledger's position.

@@ -28,6 +28,9 @@ const FENCED_POLL: Duration = Duration::from_secs(2);
 /// How often an issuer looks whether the take-over has rewound the ledger.
 const TAKE_OVER_POLL: Duration = Duration::from_millis(500);
 
+/// Shortest time between two reads of the coupons that wait for the issuer of another node.
+const WAITING_POLL: Duration = Duration::from_secs(1);
+
 /// What the issuers of a process share.
 pub(crate) struct Issuers<L> {
     pub(crate) ledger: Arc<L>,
@@ -97,6 +100,7 @@ impl<L: Ledger> Issuers<L> {
                 biased;
                 _ = assigned.wait_for(|numbers| numbers.contains(&number)) => {}
                 () = finish => return,
+                () = self.follow_waiting(&partition) => {}
             }
             partition.is_active.store(true, Ordering::Release);
             let removed = async { assigned.wait_for(|numbers| !numbers.contains(&number)).await.is_ok() };
@@ -121,6 +125,21 @@ impl<L: Ledger> Issuers<L> {
                 }
             }
             partition.is_active.store(false, Ordering::Release);
+        }
+    }
+
+    /// Reads which coupons the database has refused to the issuer of another node. Never returns.
+    async fn follow_waiting(&self, partition: &Partition) {
+        loop {
+            let seen = partition.issuance.next_offset();
+            let waiting = self.ledger.waiting(partition.number).await;
+            let count = waiting.as_ref().map(Vec::len).ok();
+            waiting.into_iter().for_each(|waiting| partition.issuance.set_waiting(waiting));
+            // A long list is read less often.
+            tokio::time::sleep(WAITING_POLL + Duration::from_millis(count.unwrap_or(0) as u64)).await;
+            if count == Some(0) {
+                partition.issuance.reached(seen + 1).await;
+            }
         }
     }
 

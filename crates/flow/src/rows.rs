@@ -137,7 +137,7 @@ pub(crate) fn event_of(
 /// Returns the coupon row for the current state of a win, or `None` if the win has no coupon.
 pub fn current_row(campaign: &Campaign, rank: Rank, partition: u32, codes: &Codes) -> Option<Coupon> {
     let win = campaign.win_by_rank(rank).filter(|win| win.issued)?;
-    let mut row = Coupon { valid_until: None, ..coupon(campaign, rank, partition, codes) };
+    let mut row = coupon(campaign, rank, partition, codes);
     row.status = match win.status {
         Status::Redeemed => CouponStatus::Redeemed,
         Status::Cancelled | Status::Expired => CouponStatus::Cancelled,
@@ -210,7 +210,22 @@ pub fn campaign_row(campaign: &Campaign, partition: u32) -> dibs_ledger::Campaig
         closes_at: campaign.spec().closes_at,
         partition,
         created_offset: campaign.created(),
+        valid_until: campaign.spec().validity.until,
+        valid_days: campaign.spec().validity.days,
+        data: data_of(campaign),
     }
+}
+
+fn data_of(campaign: &Campaign) -> Option<Arc<str>> {
+    Some(&*campaign.spec().data).filter(|data| !data.is_empty()).map(Arc::from)
+}
+
+/// Whether the winner of a coupon has an earlier one of the same campaign, even a cancelled one.
+pub(crate) fn is_repeat(campaign: &Campaign, rank: Rank) -> bool {
+    let spec = campaign.spec();
+    let is_possible = spec.per_user_limit > 1 || spec.claim_again_after_cancel;
+    let Some(win) = campaign.win_by_rank(rank).filter(|_| is_possible) else { return false };
+    campaign.wins_of(win.user).any(|other| other.issued && (other.decided, other.rank) < (win.decided, rank))
 }
 
 /// The row of a coupon, as it is when it is issued.
@@ -232,6 +247,7 @@ fn win_row(campaign: &Campaign, rank: Rank, partition: u32, code: Option<Box<str
         redeemed_by: None,
         redeemed_at: None,
         valid_until: campaign.valid_until(&win),
+        data: data_of(campaign),
     }
 }
 

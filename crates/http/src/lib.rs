@@ -277,6 +277,9 @@ impl App {
         gauge("dibs_issuing_stalled", "1 when no coupons reach the ledger.", &|p| {
             p.issuance.is_stalled().into()
         });
+        gauge("dibs_coupons_refused", "Coupons that wait because the database refuses their rows.", &|p| {
+            p.issuance.refused_count()
+        });
         gauge("dibs_issuer_fenced", "1 when another issuer has taken over.", &|p| {
             p.issuance.is_fenced().into()
         });

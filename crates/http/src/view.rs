@@ -76,6 +76,9 @@ fn setting_value(setting: Setting, value: campaign::Value) -> Value {
         campaign::Value::Number(number) => number.into(),
         campaign::Value::Time(at) => time(at).into(),
         campaign::Value::Text(text) if setting.info().kind == Kind::Labels => text.split(',').collect(),
+        campaign::Value::Text(text) if setting.info().kind == Kind::Object => {
+            serde_json::from_str(&text).unwrap_or_default()
+        }
         campaign::Value::Text(text) => text.into(),
     }
 }

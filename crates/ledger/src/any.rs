@@ -9,12 +9,14 @@ use futures_util::future::BoxFuture;
 use crate::{
     audit::Window,
     change::{Lease, LedgerBatch},
+    coupon_table::{CouponTable, TableComparison},
     error::OpenError,
     ledger::{Ledger, LedgerFuture},
     outbox::OutboxRow,
     remote::RemoteLedger,
     rows::{Campaign, Counts, Coupon, Identity},
     sqlite::SqliteLedger,
+    waiting::Waiting,
 };
 
 /// How to connect to a database server. An SQLite ledger ignores it.
@@ -48,11 +50,24 @@ impl AnyLedger {
     ///
     /// Names an invalid parameter of the URL, without the password.
     pub fn open_later(url: &DatabaseUrl, options: &ServerOptions) -> Result<AnyLedger, String> {
+        AnyLedger::open_later_with(url, options, None)
+    }
+
+    /// Like [`AnyLedger::open_later`], for a ledger that also writes the shop's coupon table.
+    ///
+    /// # Errors
+    ///
+    /// Names an invalid parameter of the URL, without the password.
+    pub fn open_later_with(
+        url: &DatabaseUrl,
+        options: &ServerOptions,
+        table: Option<CouponTable>,
+    ) -> Result<AnyLedger, String> {
         Ok(AnyLedger(match url {
-            DatabaseUrl::Sqlite(path) => Inner::Sqlite(SqliteLedger::open_later(path)),
+            DatabaseUrl::Sqlite(path) => Inner::Sqlite(SqliteLedger::start(path, None, None, table)),
             DatabaseUrl::Postgres(_) | DatabaseUrl::Mysql(_) => {
                 let server = ConnectOptions::new(url, options.password.as_deref())?;
-                Inner::Remote(RemoteLedger::new(url, server, options.connections))
+                Inner::Remote(RemoteLedger::new(url, server, options.connections, table))
             }
         }))
     }
@@ -122,6 +137,14 @@ impl Ledger for AnyLedger {
         limit: u32,
     ) -> LedgerFuture<'a, Vec<OutboxRow>> {
         self.ledger().outbox(partition, after, limit)
+    }
+
+    fn waiting(&self, partition: Partition) -> LedgerFuture<'_, Vec<Waiting>> {
+        self.ledger().waiting(partition)
+    }
+
+    fn compare_table(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, TableComparison> {
+        self.ledger().compare_table(coupons)
     }
 
     fn close(&self) -> BoxFuture<'_, ()> {

@@ -8,10 +8,11 @@ use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
 };
 
-use dibs_model::Rank;
+use dibs_model::{Offset, Rank};
 
 use crate::{
     change::{Change, LedgerBatch},
+    coupon_table::Updates,
     error::{LedgerError, Poison},
     outbox::OutboxRow,
     rows::{Campaign, Coupon},
@@ -28,6 +29,10 @@ pub(crate) struct BatchRows<'a> {
     /// In the order of the log.
     pub(crate) events: Vec<OutboxRow>,
     pub(crate) sums: Sums,
+    /// The reason of each coupon that waits from now on, or `None` if its wait has ended.
+    pub(crate) waiting: BTreeMap<(&'a str, Rank), Option<&'a str>>,
+    /// For the shop's table. `None` if it is not written.
+    pub(crate) updates: Option<Updates>,
 }
 
 /// Where a coupon is in [`BatchRows`].
@@ -50,7 +55,7 @@ pub(crate) fn changed_ranks(batch: &LedgerBatch, count: usize) -> BTreeMap<&str,
 
 impl<'a> BatchRows<'a> {
     /// Applies the first `count` changes of a batch. `changed` are their [`changed_ranks`], and `stored` the rows of these
-    /// that exist.
+    /// that exist. `has_table` tells whether the shop's table is written.
     ///
     /// # Errors
     ///
@@ -60,6 +65,7 @@ impl<'a> BatchRows<'a> {
         count: usize,
         changed: &BTreeMap<&'a str, BTreeSet<Rank>>,
         mut stored: Vec<Coupon>,
+        has_table: bool,
     ) -> Result<BatchRows<'a>, LedgerError> {
         // Coupons of other partitions belong to other writers.
         stored.retain(|coupon| coupon.partition == batch.partition);
@@ -72,52 +78,77 @@ impl<'a> BatchRows<'a> {
         let mut rows = BatchRows {
             campaigns: BTreeMap::new(),
             new_coupons: Vec::with_capacity(count),
-            changed_coupons: stored,
+            changed_coupons: stored.clone(),
             events: Vec::with_capacity(count),
             sums: Sums::default(),
+            waiting: BTreeMap::new(),
+            updates: has_table.then(Updates::default),
         };
         if let Some(rewind) = &batch.rewind {
             rewind.subtract_from(&mut rows.sums);
         }
-        for index in 0..count {
-            let (offset, change) = &batch.changes[index];
+        for (index, (offset, change)) in batch.changes[..count].iter().enumerate() {
             let refuse = |reason| LedgerError::Permanent { offset: *offset, reason };
             batch.check(index).map_err(refuse)?;
-            let coupon = match change {
-                Change::Campaign(campaign) => {
-                    rows.campaigns.insert(&campaign.id, campaign);
-                    continue;
-                }
+            match change {
+                Change::Campaign(campaign) => drop(rows.campaigns.insert(&campaign.id, campaign)),
                 Change::Event(event) => {
                     rows.events.extend(batch.fills_outbox.then(|| batch.stored(*offset, event.clone())));
-                    continue;
                 }
-                Change::Issued(coupon) => {
-                    if changed.get(&*coupon.campaign).is_some_and(|ranks| ranks.contains(&coupon.rank)) {
-                        places.insert((&coupon.campaign, coupon.rank), Place::New(rows.new_coupons.len()));
-                    }
-                    rows.new_coupons.push(Cow::Borrowed(coupon));
-                    rows.sums.add_coupon(coupon);
-                    coupon
-                }
-                _ => {
-                    let modified = change.modified_coupon().map(|(campaign, rank)| (&**campaign, rank));
-                    let coupon = match modified.and_then(|key| places.get(&key)) {
-                        None => return Err(refuse(Poison::NoSuchCoupon)),
-                        Some(Place::New(at)) => rows.new_coupons[*at].to_mut(),
-                        Some(Place::Stored(at)) => &mut rows.changed_coupons[*at],
-                    };
-                    let old = (coupon.status, coupon.hash());
-                    coupon.apply(change).map_err(refuse)?;
-                    rows.sums.change_coupon(old, coupon);
-                    &*coupon
-                }
-            };
-            let kind = change.event_kind().expect("every change of a coupon causes an event");
-            rows.events.extend(
-                batch.fills_outbox.then(|| batch.stored(*offset, OutboxRow::new(*offset, kind, coupon))),
-            );
+                Change::Waits(one) => drop(rows.waiting.insert((&one.campaign, one.rank), Some(&one.reason))),
+                Change::WaitEnded { campaign, rank } => drop(rows.waiting.insert((campaign, *rank), None)),
+                _ => rows.add_coupon(batch, *offset, change, changed, &mut places).map_err(refuse)?,
+            }
         }
+        // Most coupons that are written again are right already.
+        let mut stored = stored.iter();
+        rows.changed_coupons.retain(|coupon| stored.next() != Some(coupon));
         Ok(rows)
+    }
+
+    /// Applies a change of a coupon.
+    fn add_coupon(
+        &mut self,
+        batch: &LedgerBatch,
+        offset: Offset,
+        change: &'a Change,
+        changed: &BTreeMap<&'a str, BTreeSet<Rank>>,
+        places: &mut HashMap<(&'a str, Rank), Place>,
+    ) -> Result<(), Poison> {
+        let (campaign, rank) = change.coupon().expect("it is a change of a coupon");
+        let new = match (change, places.get(&(&**campaign, rank))) {
+            (Change::Issued(coupon), _) => Some(coupon),
+            (Change::Rewritten { coupon, event }, None) => {
+                self.events.extend(event.clone());
+                Some(&**coupon)
+            }
+            _ => None,
+        };
+        let (coupon, was) = if let Some(coupon) = new {
+            if changed.get(&**campaign).is_some_and(|ranks| ranks.contains(&rank)) {
+                places.insert((campaign, rank), Place::New(self.new_coupons.len()));
+            }
+            self.new_coupons.push(Cow::Borrowed(coupon));
+            self.sums.add_coupon(coupon);
+            (coupon, None)
+        } else {
+            let coupon = match places.get(&(&**campaign, rank)).ok_or(Poison::NoSuchCoupon)? {
+                Place::New(at) => self.new_coupons[*at].to_mut(),
+                Place::Stored(at) => &mut self.changed_coupons[*at],
+            };
+            if let Some(campaign) = self.campaigns.get(&**campaign) {
+                coupon.data.clone_from(&campaign.data);
+            }
+            let (old, was) = ((coupon.status, coupon.hash()), (coupon.status, coupon.redeemed_at));
+            coupon.apply(change)?;
+            self.sums.change_coupon(old, coupon);
+            (&*coupon, Some(was))
+        };
+        if let Some(updates) = &mut self.updates {
+            updates.add(batch, change, coupon, was);
+        }
+        let kind = change.event_kind().filter(|_| batch.fills_outbox);
+        self.events.extend(kind.map(|kind| batch.stored(offset, OutboxRow::new(offset, kind, coupon))));
+        Ok(())
     }
 }

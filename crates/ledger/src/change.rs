@@ -1,6 +1,9 @@
 //! Changes of coupons and campaigns, and the batches in which they are written.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use dibs_model::{Offset, Partition, Rank, Timestamp};
 
@@ -10,6 +13,7 @@ use crate::{
     outbox::{EventKind, OutboxRow, Renumbering},
     rewind::Rewind,
     rows::{Campaign, Coupon, CouponStatus, Identity},
+    waiting::Waiting,
 };
 
 /// The right to write a partition. It ends when another writer acquires the partition.
@@ -46,8 +50,11 @@ pub struct LedgerBatch {
     pub renumberings: Renumberings,
     /// Replaces the identity of the partition.
     pub identity: Option<Identity>,
-    /// Rows to delete first. The changes then write some of them again, whatever their offsets are.
+    /// Rows to delete first. The changes then write some of them again, whatever their offsets are. The shop's table stays
+    /// as it is.
     pub rewind: Option<Rewind>,
+    /// Offsets of the claims whose winners have an earlier coupon of the same campaign.
+    pub repeats: BTreeSet<Offset>,
 }
 
 /// The ids of the events of records, by offset.
@@ -99,18 +106,35 @@ pub enum Change {
     },
     /// Only an event, without a changed coupon: for example a reservation.
     Event(OutboxRow),
+    /// Writes the present state of a coupon, whether it has a row or not. It can be repeated.
+    Rewritten {
+        /// The coupon as the log has it at the ledger's position.
+        coupon: Box<Coupon>,
+        /// Goes into the outbox if the coupon had no row.
+        event: Option<OutboxRow>,
+    },
+    /// Inserts or replaces a row of `waiting_coupons`.
+    Waits(Waiting),
+    /// Deletes a row of `waiting_coupons`.
+    WaitEnded {
+        /// Campaign id.
+        campaign: Arc<str>,
+        /// See [`Waiting::rank`].
+        rank: Rank,
+    },
 }
 
 impl Change {
     /// Rank of the changed coupon. `None` if the change is not one of a coupon.
     pub fn rank(&self) -> Option<Rank> {
+        self.coupon().map(|(_, rank)| rank)
+    }
+
+    /// Campaign and rank of the changed coupon. `None` if the change is not one of a coupon.
+    pub fn coupon(&self) -> Option<(&Arc<str>, Rank)> {
         match self {
-            Change::Campaign(_) | Change::Event(_) => None,
-            Change::Issued(coupon) => Some(coupon.rank),
-            Change::Redeemed { rank, .. }
-            | Change::Unredeemed { rank, .. }
-            | Change::Cancelled { rank, .. }
-            | Change::CodeAssigned { rank, .. } => Some(*rank),
+            Change::Issued(coupon) => Some((&coupon.campaign, coupon.rank)),
+            _ => self.modified_coupon(),
         }
     }
 
@@ -118,6 +142,7 @@ impl Change {
     pub fn event_kind(&self) -> Option<EventKind> {
         Some(match self {
             Change::Campaign(_) | Change::Event(_) => return None,
+            Change::Rewritten { .. } | Change::Waits(_) | Change::WaitEnded { .. } => return None,
             Change::Issued(_) => EventKind::Issued,
             Change::Redeemed { .. } => EventKind::Redeemed,
             Change::Unredeemed { .. } => EventKind::Unredeemed,
@@ -130,6 +155,8 @@ impl Change {
     pub(crate) fn modified_coupon(&self) -> Option<(&Arc<str>, Rank)> {
         match self {
             Change::Campaign(_) | Change::Issued(_) | Change::Event(_) => None,
+            Change::Waits(_) | Change::WaitEnded { .. } => None,
+            Change::Rewritten { coupon, .. } => Some((&coupon.campaign, coupon.rank)),
             Change::Redeemed { campaign, rank, .. }
             | Change::Unredeemed { campaign, rank }
             | Change::Cancelled { campaign, rank }
@@ -175,8 +202,9 @@ impl LedgerBatch {
     /// status.
     pub fn check(&self, index: usize) -> Result<(), Poison> {
         let (offset, change) = &self.changes[index];
-        if self.from == self.to && matches!(change, Change::Event(_)) {
-            // An event of an earlier batch that its writer could not publish.
+        let is_new = change.event_kind().is_some();
+        if self.from == self.to && !is_new {
+            // It belongs to an earlier batch: an event that its writer could not publish, or a row that has waited.
             return Ok(());
         }
         let before = if index == 0 { self.from } else { self.changes[index - 1].0 };
@@ -227,12 +255,25 @@ impl Coupon {
             (Change::Cancelled { .. }, CouponStatus::Issued) => self.status = CouponStatus::Cancelled,
             (Change::CodeAssigned { .. }, _) if self.code.is_some() => return Err(Poison::HasCode),
             (Change::CodeAssigned { code, .. }, _) => self.code = Some(code.clone()),
-            (Change::Campaign(_) | Change::Issued(_) | Change::Event(_), _) => {
+            (Change::Rewritten { coupon, .. }, _) if coupon.offset != self.offset => {
+                return Err(Poison::Duplicate("another claim has its rank".into()));
+            }
+            // An erasure renames winners, and corrects the checksums itself.
+            (Change::Rewritten { coupon, .. }, _) => {
+                *self = Coupon { user: self.user.clone(), ..(**coupon).clone() }
+            }
+            (
+                Change::Campaign(_)
+                | Change::Issued(_)
+                | Change::Event(_)
+                | Change::Waits(_)
+                | Change::WaitEnded { .. },
+                _,
+            ) => {
                 return Err(Poison::Malformed("the change does not apply to an existing coupon"));
             }
             _ => return Err(Poison::Status(self.status)),
         }
-        self.valid_until = None;
         Ok(())
     }
 }
@@ -255,6 +296,7 @@ mod tests {
             redeemed_by: None,
             redeemed_at: None,
             valid_until: None,
+            data: None,
         }
     }
 

@@ -30,8 +30,8 @@ pub enum LedgerError {
         /// Message of the database.
         detail: Box<str>,
     },
-    /// One record of the batch can never be written. Nothing was changed. Move the record to the dead-letter
-    /// topic and send the batch without it.
+    /// The database refuses one record of the batch. Nothing was changed. Send the batch without it, and let its
+    /// coupons [wait](crate::Waiting).
     #[error("the record at offset {offset} cannot be written: {reason}")]
     Permanent {
         /// Offset of the record.
@@ -124,6 +124,14 @@ pub enum OpenError {
         /// Newest supported version.
         known: u32,
     },
+    /// The shop's table does not fit its settings.
+    #[error("the coupon table {table} cannot be written: {problem}")]
+    CouponTable {
+        /// Name of the table.
+        table: Box<str>,
+        /// What is wrong, and what to do.
+        problem: Box<str>,
+    },
     /// The tables cannot be read or created.
     #[error("{ledger} cannot be prepared: {error}")]
     Prepare {
@@ -138,7 +146,9 @@ impl OpenError {
     /// Whether a retry can succeed, for example because the file is locked or the disk is full.
     pub fn is_transient(&self) -> bool {
         match self {
-            OpenError::NotADatabase { .. } | OpenError::TooNew { .. } => false,
+            OpenError::NotADatabase { .. } | OpenError::TooNew { .. } | OpenError::CouponTable { .. } => {
+                false
+            }
             OpenError::NotWritable { .. } => true,
             // The server stays in this state until somebody changes the configuration.
             OpenError::Prepare {
@@ -155,7 +165,9 @@ impl From<OpenError> for LedgerError {
     fn from(error: OpenError) -> LedgerError {
         let detail = error.to_string().into();
         match error {
-            OpenError::NotADatabase { .. } | OpenError::TooNew { .. } => LedgerError::Broken(detail),
+            OpenError::NotADatabase { .. } | OpenError::TooNew { .. } | OpenError::CouponTable { .. } => {
+                LedgerError::Broken(detail)
+            }
             OpenError::NotWritable { .. } => LedgerError::Transient { cause: TransientCause::Io, detail },
             OpenError::Prepare { error, .. } => error,
         }

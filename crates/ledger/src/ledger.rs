@@ -8,9 +8,11 @@ use futures_util::future::BoxFuture;
 use crate::{
     audit::Window,
     change::{Lease, LedgerBatch},
+    coupon_table::TableComparison,
     error::LedgerError,
     outbox::OutboxRow,
     rows::{Campaign, Counts, Coupon, Identity},
+    waiting::Waiting,
 };
 
 /// The answer of a ledger. It is boxed, so that the crates that await it need not compile the call.
@@ -31,7 +33,7 @@ pub trait Ledger: Send + Sync + 'static {
     /// # Errors
     ///
     /// [`LedgerError::Fenced`] if the ledger has another epoch or next offset than the batch.
-    /// [`LedgerError::Permanent`] with the offset of the record if a change can never be written. After
+    /// [`LedgerError::Permanent`] with the offset of the record if the database refuses a change. After
     /// [`LedgerError::Transient`] the outcome is unknown: send the same batch again.
     fn commit<'a>(&'a self, batch: &'a LedgerBatch) -> LedgerFuture<'a, ()>;
 
@@ -74,6 +76,12 @@ pub trait Ledger: Send + Sync + 'static {
         after: &'a str,
         limit: u32,
     ) -> LedgerFuture<'a, Vec<OutboxRow>>;
+
+    /// Returns all coupons of a partition that wait.
+    fn waiting(&self, partition: Partition) -> LedgerFuture<'_, Vec<Waiting>>;
+
+    /// Compares coupons with their rows in the shop's table. Finds nothing if there is no such table.
+    fn compare_table(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, TableComparison>;
 
     /// Finishes the calls that are waiting and closes the database. Later calls fail with
     /// [`LedgerError::Closed`].

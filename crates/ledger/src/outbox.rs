@@ -1,7 +1,7 @@
 //! The outbox, in the format of Debezium's outbox event router. Every change that matters to others adds a row in the
 //! same transaction. A relay publishes the rows to a topic. docs/events.md describes the events.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, collections::BTreeMap};
 
 use dibs_model::{Offset, Partition, Rank, Timestamp, alias};
 use serde::{Deserialize, Serialize};
@@ -31,7 +31,7 @@ pub const CAMPAIGN: &str = "campaign";
 impl OutboxRow {
     /// Creates the row for an event of a coupon. `coupon` must already contain the change.
     pub fn new(offset: Offset, kind: EventKind, coupon: &Coupon) -> OutboxRow {
-        OutboxRow::of_win(offset, kind, coupon, coupon.status.name(), None)
+        OutboxRow::with_payload(offset, kind, coupon, &Payload::of_change(kind, coupon))
     }
 
     /// Creates the row for an event of a win that may have no coupon yet. `confirm_by` is the deadline of a reservation.
@@ -44,12 +44,16 @@ impl OutboxRow {
     ) -> OutboxRow {
         let payload =
             Payload { status: status.into(), confirm_by: confirm_by.map(|at| at.0), ..Payload::of(win) };
+        OutboxRow::with_payload(offset, kind, win, &payload)
+    }
+
+    fn with_payload(offset: Offset, kind: EventKind, win: &Coupon, payload: &Payload<'_>) -> OutboxRow {
         OutboxRow {
             id: event_id(win.partition, offset, kind, win.rank),
             aggregatetype: COUPON.into(),
             aggregateid: win.user.clone(),
             kind: kind.name().into(),
-            payload: to_json(&payload),
+            payload: to_json(payload),
         }
     }
 
@@ -77,7 +81,7 @@ impl OutboxRow {
     /// The event as the log describes it. Only an issuer with a collector adds a trace.
     #[must_use]
     pub fn without_trace(self) -> OutboxRow {
-        let is_last = |(_, trace): &(&str, &str)| !trace.contains(',');
+        let is_last = |(_, trace): &(&str, &str)| !trace.contains(',') && !trace.ends_with("}}");
         match self.payload.rsplit_once(TRACE_MEMBER).filter(is_last) {
             Some((rest, _)) => OutboxRow { payload: format!("{rest}}}").into(), ..self },
             None => self,
@@ -95,6 +99,7 @@ impl OutboxRow {
             closes_at: Some(campaign.closes_at).filter(|at| *at != Timestamp::NEVER).map(|at| at.0),
             partition: campaign.partition,
             offset,
+            data: members(campaign.data.as_deref()),
             traceparent: None,
         };
         OutboxRow {
@@ -270,6 +275,8 @@ struct Payload<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     valid_until: Option<i64>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    data: Option<Members>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     traceparent: Option<Cow<'a, str>>,
 }
 
@@ -286,10 +293,29 @@ struct CampaignPayload<'a> {
     partition: Partition,
     offset: Offset,
     #[serde(skip_serializing_if = "Option::is_none")]
+    data: Option<Members>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     traceparent: Option<Cow<'a, str>>,
 }
 
+/// The `data` of a campaign. Its members are sorted, so their order does not depend on the database.
+type Members = BTreeMap<String, serde_json::Value>;
+
+fn members(data: Option<&str>) -> Option<Members> {
+    serde_json::from_str(data?).ok()
+}
+
 impl Payload<'_> {
+    /// The events of later changes have no end, because the row may have an old one at that time.
+    fn of_change(kind: EventKind, coupon: &Coupon) -> Payload<'_> {
+        use EventKind::{Cancelled, CodeAssigned, Redeemed, Unredeemed};
+        let mut payload = Payload::of(coupon);
+        if matches!(kind, Redeemed | Unredeemed | Cancelled | CodeAssigned) {
+            payload.valid_until = None;
+        }
+        payload
+    }
+
     fn of(coupon: &Coupon) -> Payload<'_> {
         Payload {
             campaign: Cow::Borrowed(&coupon.campaign),
@@ -304,6 +330,7 @@ impl Payload<'_> {
             redeemed_by: coupon.redeemed_by.as_deref().map(Cow::Borrowed),
             redeemed_at: coupon.redeemed_at.map(|at| at.0),
             valid_until: coupon.valid_until.map(|at| at.0),
+            data: members(coupon.data.as_deref()),
             traceparent: None,
         }
     }
@@ -319,9 +346,9 @@ fn to_json(payload: &impl Serialize) -> Box<str> {
 }
 
 /// Writes the current state of the coupon as JSON.
-pub(crate) fn write_payload(into: &mut Vec<u8>, coupon: &Coupon) {
+pub(crate) fn write_payload(into: &mut Vec<u8>, kind: EventKind, coupon: &Coupon) {
     into.clear();
-    serde_json::to_writer(into, &Payload::of(coupon)).expect(ALWAYS_JSON);
+    serde_json::to_writer(into, &Payload::of_change(kind, coupon)).expect(ALWAYS_JSON);
 }
 
 /// Begins the last member of a payload that has a trace.

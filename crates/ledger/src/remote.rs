@@ -3,6 +3,7 @@
 //! All statements of a process use one pool of connections. The connections live on a thread of their own, so a call
 //! completes even if its caller is gone.
 
+mod coupon_table;
 mod fault;
 mod migrate;
 mod tables;
@@ -21,14 +22,16 @@ use tokio::{
 use crate::{
     audit::Window,
     change::{Lease, LedgerBatch},
+    coupon_table::{CouponTable, TableComparison, TableLayout},
     error::{LedgerError, OpenError},
     ledger::{Ledger, LedgerFuture},
     outbox::{OutboxRow, id_range},
     priority::lower_thread_priority,
     rows::{Campaign, Counts, Coupon, Identity},
+    waiting::Waiting,
 };
 use migrate::Migration;
-use tables::{CAMPAIGNS, COUPONS, Columns, IDENTITY, OUTBOX, bound, quoted};
+use tables::{CAMPAIGNS, Columns, IDENTITY, OUTBOX, WAITING, bound, quoted, select_coupons};
 
 /// Time limit of a call. Only a lost connection takes that long.
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
@@ -45,14 +48,21 @@ struct Core {
     pool: Arc<Pool>,
     /// Leaves one connection to readers, if there are several.
     writers: Semaphore,
-    migrated: OnceCell<()>,
+    settings: Option<CouponTable>,
+    /// The shop's table, if there is one. Set when the tables are migrated and checked.
+    prepared: OnceCell<Option<TableLayout>>,
     /// False after `close`. Each call holds a read lock until it is complete.
     is_open: RwLock<bool>,
 }
 
 impl RemoteLedger {
     /// Returns at once. The first call connects and creates the tables.
-    pub(crate) fn new(url: &DatabaseUrl, options: ConnectOptions, connections: usize) -> RemoteLedger {
+    pub(crate) fn new(
+        url: &DatabaseUrl,
+        options: ConnectOptions,
+        connections: usize,
+        settings: Option<CouponTable>,
+    ) -> RemoteLedger {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .thread_name("dibs-ledger")
@@ -64,7 +74,8 @@ impl RemoteLedger {
             url: url.clone(),
             pool: Pool::new(options, connections),
             writers: Semaphore::new(connections.saturating_sub(1).max(1)),
-            migrated: OnceCell::new(),
+            settings,
+            prepared: OnceCell::new(),
             is_open: RwLock::new(true),
         };
         RemoteLedger { core: Arc::new(core), runtime: Some(runtime) }
@@ -139,10 +150,19 @@ impl Core {
         let migrate = async || {
             let mut session = self.pool.get().await.map_err(|error| self.open_error(error.into()))?;
             Migration { db: &mut session, url: &self.url }.run().await?;
+            let table = match &self.settings {
+                Some(settings) => Some(coupon_table::check(&mut session, &self.url, settings).await?),
+                None => None,
+            };
             session.release();
-            Ok(())
+            Ok(table)
         };
-        self.migrated.get_or_try_init(migrate).await.map(drop)
+        self.prepared.get_or_try_init(migrate).await.map(drop)
+    }
+
+    /// The shop's table. Call it with a [session](Core::session).
+    fn coupon_table(&self) -> Option<&TableLayout> {
+        self.prepared.get()?.as_ref()
     }
 
     /// Returns a connection to a database with current tables.
@@ -193,8 +213,7 @@ impl Ledger for RemoteLedger {
         from: Offset,
         limit: u32,
     ) -> LedgerFuture<'_, Vec<Coupon>> {
-        let (columns, table) = (COUPONS.column_list(), self.table("coupons"));
-        let sql = Sql::new(format!("SELECT {columns} FROM {table} WHERE log_partition = "))
+        let sql = Sql::new(select_coupons(&self.core.url) + " WHERE log_partition = ")
             .param(bound(partition.into()))
             .text(" AND log_offset >= ")
             .param(bound(from))
@@ -241,6 +260,26 @@ impl Ledger for RemoteLedger {
             .param(high)
             .text(&format!(" ORDER BY id LIMIT {limit}"));
         self.read(sql, Columns::event)
+    }
+
+    fn waiting(&self, partition: Partition) -> LedgerFuture<'_, Vec<Waiting>> {
+        let table = self.table(WAITING.name);
+        let sql =
+            Sql::new(format!("SELECT campaign_id, rank_no, reason FROM {table} WHERE log_partition = "));
+        self.read(sql.param(bound(partition.into())), Columns::waiting)
+    }
+
+    fn compare_table(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, TableComparison> {
+        let core = self.core.clone();
+        self.run(Box::pin(async move {
+            let mut session = core.session().await?;
+            let comparison = match core.coupon_table() {
+                Some(layout) => coupon_table::compare(&mut session, layout, coupons).await?,
+                None => TableComparison::default(),
+            };
+            session.release();
+            Ok(comparison)
+        }))
     }
 
     fn close(&self) -> BoxFuture<'_, ()> {

@@ -25,6 +25,12 @@ pub struct Campaign {
     pub partition: Partition,
     /// Offset of the `create`.
     pub created_offset: Offset,
+    /// First time at which no coupon can be redeemed any more. [`Timestamp::NEVER`] if there is none.
+    pub valid_until: Timestamp,
+    /// Days after the win in which a coupon can be redeemed. 0 if they do not matter.
+    pub valid_days: u32,
+    /// The shop's JSON object.
+    pub data: Option<Arc<str>>,
 }
 
 /// State of a campaign according to the log. Whether it is open also depends on the current time.
@@ -62,9 +68,10 @@ pub struct Coupon {
     pub redeemed_by: Option<Box<str>>,
     /// Time of the redemption, from the log. Set only in status `Redeemed`.
     pub redeemed_at: Option<Timestamp>,
-    /// First time at which the coupon can no longer be redeemed. Only for the event of a new coupon: the tables do not have
-    /// it, because an operator can extend it for a million coupons at once.
+    /// First time at which the coupon can no longer be redeemed. `None` if it always can.
     pub valid_until: Option<Timestamp>,
+    /// The `data` of the campaign. Only the row of the campaign stores it.
+    pub data: Option<Arc<str>>,
 }
 
 /// Status of a coupon.

@@ -9,6 +9,7 @@
 //! Other programs can read the file at any time. If another program writes to it, batches wait up to
 //! [`BUSY_MS`] and then fail with [`TransientCause::Busy`](crate::TransientCause::Busy).
 
+mod coupon_table;
 mod faults;
 mod migrate;
 mod read;
@@ -17,7 +18,7 @@ mod write;
 
 use std::{
     path::Path,
-    sync::{Mutex, PoisonError},
+    sync::{Arc, Mutex, OnceLock, PoisonError},
     time::Duration,
 };
 
@@ -29,10 +30,12 @@ use tokio::time::Instant;
 use crate::{
     audit::Window,
     change::{Lease, LedgerBatch},
+    coupon_table::{CouponTable, TableComparison, TableLayout},
     error::{LedgerError, OpenError},
     ledger::{Ledger, LedgerFuture},
     outbox::OutboxRow,
     rows::{Campaign, Counts, Coupon, Identity},
+    waiting::Waiting,
 };
 use faults::{open_error, sql_error};
 use worker::Worker;
@@ -57,6 +60,8 @@ pub struct SqliteLedger {
     reader: Worker,
     /// When the next coupon may be written at the reserved rate. Not stored, because one process writes the file.
     next_coupon: Mutex<Option<Instant>>,
+    /// The shop's table, if there is one. The writer sets it when it opens the file.
+    table: Arc<OnceLock<TableLayout>>,
 }
 
 impl SqliteLedger {
@@ -68,22 +73,39 @@ impl SqliteLedger {
     pub fn open(path: impl AsRef<Path>) -> Result<Self, OpenError> {
         let path = path.as_ref();
         let (writer, reader) = (open_writer(path)?, open_reader(path)?);
-        Ok(SqliteLedger::start(path, Some(writer), Some(reader)))
+        Ok(SqliteLedger::start(path, Some(writer), Some(reader), None))
     }
 
     /// Returns at once. The first call that needs the file opens it. If that fails with
     /// [`LedgerError::Transient`], the next call tries again. So a process can start while its ledger is
     /// locked, unreadable or on a full disk.
     pub fn open_later(path: impl AsRef<Path>) -> Self {
-        SqliteLedger::start(path.as_ref(), None, None)
+        SqliteLedger::start(path.as_ref(), None, None, None)
     }
 
-    fn start(path: &Path, writer: Option<Connection>, reader: Option<Connection>) -> Self {
+    /// Starts the threads. With a coupon table, `writer` must be `None`.
+    pub(crate) fn start(
+        path: &Path,
+        writer: Option<Connection>,
+        reader: Option<Connection>,
+        settings: Option<CouponTable>,
+    ) -> Self {
         let (write, read) = (path.to_owned(), path.to_owned());
+        let table = Arc::new(OnceLock::new());
+        let checked = table.clone();
+        let open = move || {
+            let db = open_writer(&write)?;
+            if let Some(settings) = &settings {
+                let layout = coupon_table::check(&write, &db, settings)?;
+                checked.get_or_init(|| layout);
+            }
+            Ok(db)
+        };
         SqliteLedger {
-            writer: Worker::start("ledger-write", writer, Box::new(move || open_writer(&write))),
+            writer: Worker::start("ledger-write", writer, Box::new(open)),
             reader: Worker::start("ledger-read", reader, Box::new(move || open_reader(&read))),
             next_coupon: Mutex::default(),
+            table,
         }
     }
 
@@ -134,7 +156,12 @@ impl SqliteLedger {
             Ok(db)
         };
         let writer = Worker::start("ledger", Some(open()?), Box::new(open));
-        Ok(SqliteLedger { reader: writer.clone(), writer, next_coupon: Mutex::default() })
+        Ok(SqliteLedger {
+            reader: writer.clone(),
+            writer,
+            next_coupon: Mutex::default(),
+            table: Arc::default(),
+        })
     }
 }
 
@@ -190,13 +217,14 @@ fn prepare_file(db: &Connection) -> rusqlite::Result<()> {
 
 impl Ledger for SqliteLedger {
     fn acquire(&self, partition: Partition) -> LedgerFuture<'_, Lease> {
-        Box::pin(self.writer.run(move |db| write::acquire(db, partition)))
+        let table = self.table.clone();
+        Box::pin(self.writer.run(move |db| write::acquire(db, partition, table.get())))
     }
 
     fn commit<'a>(&'a self, batch: &'a LedgerBatch) -> LedgerFuture<'a, ()> {
         // The caller keeps its batch for a retry. The copy costs about 2% of the commit.
-        let batch = batch.clone();
-        Box::pin(self.writer.run(move |db| write::commit(db, &batch)))
+        let (batch, table) = (batch.clone(), self.table.clone());
+        Box::pin(self.writer.run(move |db| write::commit(db, &batch, table.get())))
     }
 
     fn reserve(&self, coupons: u64, per_second: u64) -> LedgerFuture<'_, Duration> {
@@ -244,6 +272,22 @@ impl Ledger for SqliteLedger {
     ) -> LedgerFuture<'a, Vec<OutboxRow>> {
         let after: Box<str> = after.into();
         self.read(move |db| read::outbox(db, partition, &after, limit))
+    }
+
+    fn waiting(&self, partition: Partition) -> LedgerFuture<'_, Vec<Waiting>> {
+        self.read(move |db| read::waiting(db, partition))
+    }
+
+    fn compare_table(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, TableComparison> {
+        Box::pin(async move {
+            self.ready().await?;
+            let table = self.table.clone();
+            let compare = move |db: &Connection| match table.get() {
+                Some(layout) => coupon_table::compare(db, layout, coupons),
+                None => Ok(TableComparison::default()),
+            };
+            self.read(compare).await
+        })
     }
 
     fn close(&self) -> BoxFuture<'_, ()> {

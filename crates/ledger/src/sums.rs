@@ -22,7 +22,7 @@ impl Sums {
     /// Adds a new coupon.
     pub(crate) fn add_coupon(&mut self, coupon: &Coupon) {
         self.add_hash(coupon, 1, coupon.hash());
-        self.add_count(&coupon.campaign, CouponStatus::Issued, 1);
+        self.add_count(&coupon.campaign, coupon.status, 1);
     }
 
     pub(crate) fn remove_coupon(&mut self, coupon: &Coupon) {

@@ -192,6 +192,9 @@ async fn a_value_that_the_database_cannot_hold_is_permanent() {
         closes_at: Timestamp::NEVER,
         partition: 0,
         created_offset: 7,
+        valid_until: Timestamp::NEVER,
+        valid_days: 0,
+        data: None,
     };
     let changes = vec![(7, Change::Campaign(campaign))];
     let batch = LedgerBatch {

@@ -4,6 +4,7 @@
 
 mod change;
 mod check;
+mod data;
 mod error;
 mod fields;
 mod info;

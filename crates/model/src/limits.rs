@@ -35,6 +35,8 @@ pub const BEACON_BYTES: usize = 208;
 pub const VALID_DAYS: u32 = 3_650;
 /// Longest note of a campaign, in bytes of UTF-8.
 pub const NOTE_BYTES: usize = 500;
+/// Longest `data` of a campaign, in bytes of JSON.
+pub const DATA_BYTES: usize = 512;
 /// Most labels of a campaign.
 pub const LABELS: usize = 10;
 /// Longest label of a campaign, in bytes of UTF-8.

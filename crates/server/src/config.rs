@@ -4,6 +4,7 @@
 //! default. [`ServerSettings`] contains the values as given, and [`Config`] the validated ones.
 
 mod cluster;
+mod coupon_table;
 mod events;
 mod file;
 mod redacted;
@@ -24,12 +25,13 @@ use dibs_cluster::{KafkaLogConfig, SharedGate};
 use dibs_flow::{CLAIMS_TOPIC, FlowConfig};
 use dibs_http::{ApiConfig, Port, Shop, Timeouts, WebOrigin};
 use dibs_keys::Secret;
-use dibs_ledger::ServerOptions;
+use dibs_ledger::{CouponTable, ServerOptions};
 use dibs_presses::TopicLimits;
 use dibs_saga::{Definition, parse_definitions};
 use dibs_sql::DatabaseUrl as LedgerUrl;
 
 pub use cluster::client_config;
+pub use coupon_table::read_coupon_table;
 pub(crate) use events::EventsConfig;
 pub use events::{is_webhook, webhook};
 use redacted::is_secret_name;
@@ -137,6 +139,7 @@ pub(crate) struct ServerConfig {
     pub(crate) kafka_users: Vec<Redacted>,
     pub(crate) ledger: LedgerUrl,
     pub(crate) ledger_server: ServerOptions,
+    pub(crate) coupon_table: Option<CouponTable>,
     /// Where events are published. `None` if they stay in the outbox.
     pub(crate) events: Option<EventsConfig>,
     pub(crate) api: ApiConfig,
@@ -237,6 +240,7 @@ impl ServerConfig {
         Ok(ServerConfig {
             shop: settings.event_page.as_deref().map(read_shop).transpose()?.unwrap_or_default(),
             beacon: settings.beacon.as_deref().map(beacon::client).transpose()?,
+            coupon_table: settings.coupon_table.as_deref().map(read_coupon_table).transpose()?,
             presses: press_limits(&settings)?,
             retention: Retention::new(&settings)?,
             data: settings.data.expect("has a default"),

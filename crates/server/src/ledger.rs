@@ -1,13 +1,17 @@
 //! The ledger of a server.
 
 use anyhow::anyhow;
-use dibs_ledger::{AnyLedger, ServerOptions};
+use dibs_ledger::{AnyLedger, CouponTable, ServerOptions};
 use dibs_relay::{Columns, Outbox};
 use dibs_sql::DatabaseUrl as LedgerUrl;
 
 /// Prepares a ledger. The first call opens the database.
-pub fn open_ledger(url: &LedgerUrl, options: &ServerOptions) -> anyhow::Result<AnyLedger> {
-    AnyLedger::open_later(url, options).map_err(|error| anyhow!("the ledger {url}: {error}"))
+pub fn open_ledger(
+    url: &LedgerUrl,
+    options: &ServerOptions,
+    table: Option<CouponTable>,
+) -> anyhow::Result<AnyLedger> {
+    AnyLedger::open_later_with(url, options, table).map_err(|error| anyhow!("the ledger {url}: {error}"))
 }
 
 /// The outbox of a ledger.

@@ -71,7 +71,8 @@ impl Services {
         };
         note_time(&store);
         let secret = data::load_secret(&store, config.secret.clone())?;
-        let ledger = Arc::new(open_ledger(&config.ledger, &config.ledger_server)?);
+        let ledger =
+            Arc::new(open_ledger(&config.ledger, &config.ledger_server, config.coupon_table.take())?);
         let remote = config.cluster.as_ref().map(|cluster| cluster.client.clone());
         let cluster = match config.cluster.take() {
             Some(cluster) => Some(KafkaLog::connect(store.clone(), cluster).await?),

@@ -44,6 +44,7 @@ fn random_value(random: &mut Rng, setting: Setting) -> Value {
         Setting::DrawBeacon => Value::text(""),
         Setting::Note => Value::text(pick(random, &["", "for \"VIPs\""])),
         Setting::Labels => Value::text(pick(random, &["", "app,web"])),
+        Setting::Data => Value::text(pick(random, &["", r#"{"a":1}"#, r#"{"a":1,"b":"여름"}"#])),
     }
 }
 

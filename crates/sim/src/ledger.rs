@@ -12,7 +12,7 @@ use std::{
 
 use dibs_ledger::{
     Campaign, Counts, Coupon, Identity, Lease, Ledger, LedgerBatch, LedgerError, LedgerFuture, OutboxRow,
-    SqliteLedger, TransientCause, Window,
+    SqliteLedger, TableComparison, TransientCause, Waiting, Window,
 };
 use dibs_model::{Offset, Partition};
 use tokio::{sync::Notify, task::unconstrained};
@@ -34,7 +34,7 @@ pub enum Fault {
 
 enum Transaction {
     Acquire(Partition),
-    Commit(LedgerBatch),
+    Commit(Box<LedgerBatch>),
 }
 
 /// An SQLite ledger in memory that injects faults.
@@ -103,7 +103,7 @@ impl FaultyLedger {
 
     fn commit_now(&self, batch: &LedgerBatch) -> Result<(), LedgerError> {
         finish(self.inner().commit(batch))?;
-        lock(&self.transactions).push(Transaction::Commit(batch.clone()));
+        lock(&self.transactions).push(Transaction::Commit(Box::new(batch.clone())));
         Ok(())
     }
 
@@ -248,6 +248,14 @@ impl Ledger for FaultyLedger {
         limit: u32,
     ) -> LedgerFuture<'a, Vec<OutboxRow>> {
         Box::pin(async move { finish(self.inner().outbox(partition, after, limit)) })
+    }
+
+    fn waiting(&self, partition: Partition) -> LedgerFuture<'_, Vec<Waiting>> {
+        Box::pin(async move { finish(self.inner().waiting(partition)) })
+    }
+
+    fn compare_table(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, TableComparison> {
+        Box::pin(async move { finish(self.inner().compare_table(coupons)) })
     }
 
     fn close(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {

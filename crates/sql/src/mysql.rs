@@ -304,7 +304,7 @@ fn grant(account: &str, opts: &Opts) -> String {
     let quote = |text: &str| Dialect::Mysql.quote_text(text);
     let database = Dialect::Mysql.quote(opts.db_name().unwrap_or_default());
     format!(
-        "GRANT SELECT, INSERT, UPDATE, DELETE, CREATE ON {database}.* TO {}@{};",
+        "GRANT SELECT, INSERT, UPDATE, DELETE, CREATE, ALTER ON {database}.* TO {}@{};",
         quote(user),
         quote(host)
     )

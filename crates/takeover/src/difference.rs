@@ -1,11 +1,14 @@
 //! What a ledger has beyond a restored log.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use dibs_coupon::Codes;
 use dibs_decide::{Campaign, State};
 use dibs_flow::rows::{campaign_row, current_row};
-use dibs_ledger::{Change, Coupon, CouponStatus, Ledger, LedgerError};
+use dibs_ledger::{Change, Coupon, CouponStatus, Ledger, LedgerError, Waiting};
 use dibs_model::Offset;
 
 /// Rows that are read at a time.
@@ -38,6 +41,10 @@ impl Difference {
         codes: &Codes,
     ) -> Result<Difference, LedgerError> {
         let campaigns = read_campaigns(ledger, partition).await?;
+        let waiting = ledger.waiting(partition).await?.into_iter();
+        // Such a row is older than the copy, so it tells nothing about the lost end. The issuer writes it again.
+        let refused: BTreeSet<_> = waiting.map(|one| (one.campaign, one.rank)).collect();
+        let is_refused = |row: &Coupon| refused.contains(&(row.campaign.clone(), row.rank));
         let mut difference = Difference::default();
         let mut coupons: BTreeMap<Arc<str>, Vec<Coupon>> = BTreeMap::new();
         // By campaign and ordinal, whether the ledger has the row as it must be.
@@ -48,8 +55,12 @@ impl Difference {
             let Some(last) = page.last() else { break };
             from = last.offset + 1;
             for row in page {
-                let is_same =
-                    |c: &&Campaign| current_row(c, row.rank, partition, codes).as_ref() == Some(&row);
+                // The end and the data follow from the campaign, which is compared below.
+                let is_row = |own: Coupon| {
+                    is_refused(&row) && own.timestamp == row.timestamp
+                        || Coupon { valid_until: row.valid_until, data: row.data.clone(), ..own } == row
+                };
+                let is_same = |c: &&Campaign| current_row(c, row.rank, partition, codes).is_some_and(is_row);
                 match copy.campaign(&row.campaign).filter(is_same) {
                     Some(campaign) => {
                         let ordinal = campaign.win_by_rank(row.rank).expect("it has a row").ordinal;
@@ -65,6 +76,10 @@ impl Difference {
         }
         for campaign in copy.campaigns().iter().map(|campaign| campaign.load()) {
             let (id, row) = (campaign.id().as_str(), campaign_row(campaign, partition));
+            if campaigns.get(id).is_some_and(|stored| !has_same_terms(stored, &row)) {
+                let all = Waiting::all(row.id.clone(), "the log was restored");
+                difference.repairs.push((campaign.created(), Change::Waits(all)));
+            }
             if campaigns.get(id) != Some(&row) {
                 difference.repairs.push((campaign.created(), Change::Campaign(row)));
             }
@@ -73,6 +88,7 @@ impl Difference {
                 campaign.wins_after(0).filter(|win| right.is_none_or(|wins| !wins[win.ordinal as usize - 1]));
             wrong
                 .filter_map(|win| current_row(campaign, win.rank, partition, codes))
+                .filter(|row| !is_refused(row))
                 .for_each(|row| difference.repair(row));
         }
         for (id, campaign) in campaigns {
@@ -103,6 +119,11 @@ impl Difference {
         let new = Coupon { status: CouponStatus::Issued, redeemed_by: None, redeemed_at: None, ..row };
         self.repairs.extend([Change::Issued(new)].into_iter().chain(later).map(|change| (offset, change)));
     }
+}
+
+/// Whether the coupons of two campaigns have the same ends and data.
+pub(crate) fn has_same_terms(a: &dibs_ledger::Campaign, b: &dibs_ledger::Campaign) -> bool {
+    (a.valid_until, a.valid_days, &a.data) == (b.valid_until, b.valid_days, &b.data)
 }
 
 async fn read_campaigns<L: Ledger>(

@@ -187,7 +187,7 @@ fn assert_has_rows(flow: &Flow, rows: &[Coupon]) {
         let own = current_row(state.campaign(&row.campaign).unwrap(), row.rank, 0, flow.codes()).unwrap();
         // A coupon that lacked its imported code can get one now.
         let code = own.code.clone().filter(|_| row.code.is_some());
-        assert_eq!(Coupon { offset: row.offset, code, ..own }, *row);
+        assert_eq!(Coupon { offset: row.offset, code, valid_until: row.valid_until, ..own }, *row);
     }
 }
 

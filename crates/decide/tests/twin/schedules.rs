@@ -40,6 +40,7 @@ fn value(setting: Setting) -> BoxedStrategy<Value> {
             .boxed(),
         Setting::Note => text(&["", "for \"VIPs\""]),
         Setting::Labels => text(&["", "app", "app,여름"]),
+        Setting::Data => text(&["", r#"{"a":1}"#, r#"{"a":2}"#, r#"{"a":1,"b":"여름"}"#]),
     }
 }
 

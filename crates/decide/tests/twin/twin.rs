@@ -252,7 +252,9 @@ impl Twin {
             return Verdict::DrawPending;
         }
         let days = |spec: &CampaignSpec| if spec.validity.days == 0 { u32::MAX } else { spec.validity.days };
-        let is_shorter = changed.validity.until < spec.validity.until || days(&changed) < days(&spec);
+        let loses_data = spec.data.split(['{', ',', '}']).any(|member| !changed.data.contains(member));
+        let is_shorter =
+            changed.validity.until < spec.validity.until || days(&changed) < days(&spec) || loses_data;
         let is_late = self.now >= spec.opens_at.0 && (is_shorter || limits.contains(&Limit::BeforeOpening));
         let moves_intake = spec.intake.is_some() && changed.opens_at != spec.opens_at;
         if is_late || moves_intake || changed.check().is_err() {
@@ -655,6 +657,7 @@ fn set(spec: &mut CampaignSpec, setting: Setting, value: &Value) -> Limit {
         Setting::ValidDays => (spec.validity.days = number as u32, Limit::None),
         Setting::RemindDays => (spec.validity.remind_days = number as u32, Limit::None),
         Setting::Title => (spec.title = text.into(), Limit::None),
+        Setting::Data => (spec.data = text.into(), Limit::None),
         Setting::Note => (spec.note = text.into(), Limit::None),
         Setting::Labels => (spec.labels = text.into(), Limit::None),
         Setting::CodePattern

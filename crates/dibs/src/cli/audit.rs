@@ -39,6 +39,10 @@ pub(crate) struct AuditCommand {
     #[command(flatten)]
     login: LedgerLogin,
 
+    /// With --data: file with the settings of your coupon table, as for `dibs serve`. The table is compared too
+    #[arg(long, env = "DIBS_COUPON_TABLE", value_name = "FILE")]
+    coupon_table: Option<PathBuf>,
+
     /// With --data: file with receipts to check against the log, one per line
     #[arg(long, value_name = "FILE", requires = "data")]
     receipts: Option<PathBuf>,
@@ -125,7 +129,7 @@ fn audit_folder(command: &AuditCommand, folder: &Path) -> anyhow::Result<Audit> 
         view.copy_ledger(&copy)?;
         url = LedgerUrl::Sqlite(copy);
     }
-    let mut result = compare(&store, &secret, command.login.open(&url))?;
+    let mut result = compare(&store, &secret, command.login.open(&url, command.coupon_table.as_deref()))?;
     if let Some(file) = &command.receipts {
         let text =
             std::fs::read_to_string(file).with_context(|| format!("cannot read {}", file.display()))?;
@@ -139,7 +143,8 @@ fn audit_folder(command: &AuditCommand, folder: &Path) -> anyhow::Result<Audit> 
 /// Audits a folder that is deleted afterwards, and prints the result. Without a ledger, only the log is decided.
 pub(super) fn audit_scratch(store: &Arc<Store>, secret: &Secret, folder: &Path) -> anyhow::Result<Audit> {
     let audit = compare(store, secret, async {
-        let ledger = open_ledger(&LedgerUrl::Sqlite(folder.join(LEDGER_FILE)), &ServerOptions::default())?;
+        let ledger =
+            open_ledger(&LedgerUrl::Sqlite(folder.join(LEDGER_FILE)), &ServerOptions::default(), None)?;
         ledger.ready().await.context("cannot open the copied ledger")?;
         Ok(ledger)
     })?;

@@ -1,10 +1,13 @@
 //! The ledger of commands that work without a server.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use dibs_ledger::{AnyLedger, ServerOptions};
-use dibs_server::{config::ledger_password, open_ledger};
+use dibs_server::{
+    config::{ledger_password, read_coupon_table},
+    open_ledger,
+};
 use dibs_sql::DatabaseUrl as LedgerUrl;
 
 /// Password for a database server. Commands get it in the same way as the server.
@@ -24,10 +27,11 @@ impl LedgerLogin {
         ledger_password(self.ledger_password.as_deref(), self.ledger_password_file.as_deref())
     }
 
-    /// Opens a ledger now, and creates its tables if they are missing.
-    pub(super) async fn open(&self, url: &LedgerUrl) -> anyhow::Result<AnyLedger> {
+    /// Opens a ledger now, and creates its tables if they are missing. `table` is the file of `--coupon-table`.
+    pub(super) async fn open(&self, url: &LedgerUrl, table: Option<&Path>) -> anyhow::Result<AnyLedger> {
         let password = self.password()?;
-        let ledger = open_ledger(url, &ServerOptions { password, ..ServerOptions::default() })?;
+        let table = table.map(read_coupon_table).transpose()?;
+        let ledger = open_ledger(url, &ServerOptions { password, ..ServerOptions::default() }, table)?;
         ledger.ready().await.context("cannot open the ledger")?;
         Ok(ledger)
     }

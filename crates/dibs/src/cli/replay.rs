@@ -4,7 +4,7 @@ use std::{path::PathBuf, sync::Arc};
 
 use anyhow::bail;
 use dibs_flow::{CLAIMS_TOPIC, Issuer, Throttle, load_codes, places};
-use dibs_ledger::Ledger;
+use dibs_ledger::{Ledger, Waiting};
 use dibs_server::data;
 use dibs_sql::DatabaseUrl as LedgerUrl;
 
@@ -22,6 +22,10 @@ pub(crate) struct ReplayCommand {
     #[arg(long, value_name = "URL")]
     into: LedgerUrl,
 
+    /// File with the settings of your coupon table, as for `dibs serve`. The table gets the rows that it lacks
+    #[arg(long, env = "DIBS_COUPON_TABLE", value_name = "FILE")]
+    coupon_table: Option<PathBuf>,
+
     #[command(flatten)]
     login: LedgerLogin,
 
@@ -36,8 +40,8 @@ pub(crate) fn run(command: ReplayCommand) -> anyhow::Result<()> {
     let codes = Arc::new(load_codes(&store, &secret)?);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
-        let ledger = Arc::new(command.login.open(&command.into).await?);
-        let (mut coupons, mut partitions) = (0, 0);
+        let ledger = Arc::new(command.login.open(&command.into, command.coupon_table.as_deref()).await?);
+        let (mut coupons, mut partitions, mut refused) = (0, 0, Vec::new());
         for place in places(&store) {
             let number = place.number;
             if ledger.next_offset(number).await?.is_some_and(|next| next > 0) {
@@ -52,9 +56,18 @@ pub(crate) fn run(command: ReplayCommand) -> anyhow::Result<()> {
                 Issuer::start(place, log, ledger.clone(), codes.clone(), throttle, None, None).await?;
             coupons += issuer.run_to_end().await?;
             partitions += 1;
+            refused.extend(ledger.waiting(number).await?);
         }
+        coupons -= refused.len() as u64;
         println!("{coupons} coupons of {partitions} partitions written into {}", command.into);
         ledger.close().await;
+        if let Some(Waiting { campaign, rank, reason }) = refused.first() {
+            bail!(
+                "the database refuses {} coupons, such as {campaign} rank {rank}: {reason}. A server with this ledger writes \
+                 them when the cause is gone",
+                refused.len()
+            );
+        }
         anyhow::Ok(())
     })?;
     store.close()?;

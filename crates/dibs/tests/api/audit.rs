@@ -38,19 +38,19 @@ const MANIPULATIONS: &[(&str, u64, &[&str])] = &[
     ("UPDATE coupons SET status = 'issued' WHERE rank_no = 2", 1, &["c rank 2"]),
     ("UPDATE coupons SET claimed_at = claimed_at + 1 WHERE rank_no = 3", 1, &["c rank 3"]),
     (
-        "INSERT INTO coupons SELECT campaign_id, 6, 'thief', 'X', status, log_partition, 99, claimed_at, NULL, NULL \
+        "INSERT INTO coupons SELECT campaign_id, 6, 'thief', 'X', status, log_partition, 99, claimed_at, NULL, NULL, NULL \
          FROM coupons WHERE rank_no = 3",
         1,
         &["c rank 6", "thief", "no such win"],
     ),
     (
         "INSERT INTO campaigns SELECT 'forged', title, stock, state, opens_at, closes_at, log_partition, \
-         created_offset FROM campaigns WHERE campaign_id = 'c'",
+         created_offset, NULL, 0, NULL FROM campaigns WHERE campaign_id = 'c'",
         1,
         &["forged", "the log does not"],
     ),
     (
-        "INSERT INTO coupons SELECT 'ghost', 1, 'thief', 'X', status, log_partition, 99, claimed_at, NULL, NULL \
+        "INSERT INTO coupons SELECT 'ghost', 1, 'thief', 'X', status, log_partition, 99, claimed_at, NULL, NULL, NULL \
          FROM coupons WHERE rank_no = 3",
         1,
         &["ghost rank 1", "thief", "no such win"],

@@ -15,6 +15,7 @@ mod commands;
 mod connections;
 mod console;
 mod contract;
+mod coupon_table;
 mod dead_letters;
 mod draws;
 mod endpoint;

@@ -17,6 +17,7 @@ fn sample(setting: Setting, round: u64) -> (Option<String>, Value) {
     let shown = match setting.info().kind {
         Kind::Flag => return (None, json!(true)),
         Kind::Labels => return (Some(format!("여름 {round}")), json!([format!("여름 {round}")])),
+        Kind::Object => json!({ "policy_id": round }),
         Kind::U32(min, _) => json!(u64::from(min) + round),
         Kind::U64(min, _) => json!(min + round),
         Kind::Time => json!(format!("208{round}-01-01T00:00:00.000Z")),
@@ -173,7 +174,7 @@ fn the_form_of_the_console_has_the_settings_with_their_ranges() {
         let input = match info.kind {
             Kind::U32(..) | Kind::U64(..) => "number",
             Kind::Time | Kind::End => "datetime-local",
-            Kind::Text(_) | Kind::OneOf(_) | Kind::Labels => "text",
+            Kind::Text(_) | Kind::OneOf(_) | Kind::Labels | Kind::Object => "text",
             Kind::Flag => "checkbox",
         };
         let until = match info.changes {

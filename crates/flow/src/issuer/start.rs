@@ -1,6 +1,6 @@
 //! How an issuer takes a partition over.
 
-use std::{ops::ControlFlow, sync::Arc};
+use std::{collections::BTreeSet, ops::ControlFlow, sync::Arc};
 
 use dibs_coupon::Codes;
 use dibs_decide::State;
@@ -11,7 +11,7 @@ use dibs_log::{
 };
 use dibs_model::Offset;
 
-use super::{Backoff, IssueError, Issuer, IssuerStorage, Keeping, empty_batch};
+use super::{Backoff, IssueError, Issuer, IssuerStorage, Keeping, empty_batch, waiting::Backlog};
 use crate::{
     archive::{Archiver, new_archive},
     dead_letter::DeadLetters,
@@ -47,6 +47,7 @@ impl<L: Ledger> Issuer<L> {
         let state = state.filter(|s| s.next_offset() <= first).unwrap_or_else(initial_state);
         let reader = RecordReader::new(log.clone(), state.next_offset(), Isolation::All);
         let (traces, renumberings) = (Traces::new(), Renumberings::new());
+        let backlog = Backlog::new(&ledger.waiting(place.number).await.map_err(IssueError::Ledger)?);
         let mut issuer = Issuer {
             place,
             log,
@@ -59,6 +60,8 @@ impl<L: Ledger> Issuer<L> {
             keeping,
             traces,
             renumberings,
+            repeats: BTreeSet::new(),
+            backlog,
         };
         if let Some(records) = in_transit {
             issuer.recover_events(records).await?;

@@ -21,7 +21,7 @@ use crate::{view, wire::problem::Problem};
 const REMIND_DAYS: u64 = 3;
 
 /// Members that cannot be `null` in a new campaign. For the others, `null` means the default.
-const NOT_NULL: [Setting; 10] = [
+const NOT_NULL: [Setting; 11] = [
     Setting::Stock,
     Setting::ImportedCodes,
     Setting::HoldSeconds,
@@ -30,6 +30,7 @@ const NOT_NULL: [Setting; 10] = [
     Setting::ServiceConfirms,
     Setting::DrawSeconds,
     Setting::ValidDays,
+    Setting::Data,
     Setting::Note,
     Setting::Labels,
 ];
@@ -143,6 +144,7 @@ pub(crate) fn too_late(setting: Setting, is_fixed_by_intake: bool) -> Problem {
     let why = match (setting, setting.info().changes) {
         _ if is_fixed_by_intake => "cannot change, because the campaign has an intake topic",
         (Setting::Stock, _) => "cannot change after the opening. Add coupons with a restock",
+        (Setting::Data, _) => "can only get more members after the opening, because coupons carry it",
         (_, Changes::OnlyLonger) => "can only make coupons valid for longer after the opening",
         _ => "cannot change after the opening, because people have pressed under these conditions",
     };
@@ -220,6 +222,7 @@ fn read_member<'de, A: MapAccess<'de>>(map: &mut A, kind: Kind) -> Result<Option
     Ok(match kind {
         Kind::Time | Kind::End => map.next_value::<Option<_>>()?.map(Member::Time),
         Kind::Labels => map.next_value::<Option<_>>()?.map(Member::Labels),
+        Kind::Object => map.next_value::<Option<_>>()?.map(|members| Member::Plain(object(&members))),
         Kind::Flag | Kind::U32(..) | Kind::U64(..) | Kind::Text(_) | Kind::OneOf(_) => {
             map.next_value_seed(kind)?.map(Member::Plain)
         }
@@ -239,6 +242,12 @@ fn values(members: Members, for_null: fn(Kind) -> Option<Value>) -> Result<Setti
         values.extend(value.map(|value| (setting, value)));
     }
     Ok(values)
+}
+
+/// An object as the log has it. Its members are sorted, so that a retry describes the same campaign.
+fn object(members: &BTreeMap<String, serde_json::Value>) -> Value {
+    let json = serde_json::to_string(members).expect("it was read from JSON");
+    Value::text(if members.is_empty() { "" } else { &json })
 }
 
 /// Labels as the log has them.

@@ -6,6 +6,7 @@ use std::{
 };
 
 use axum::{Json, extract::State};
+use dibs_flow::Issuance;
 use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
@@ -17,6 +18,9 @@ use crate::App;
 const VALID: Duration = Duration::from_secs(2);
 /// Longest wait for the database.
 const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Most refused coupons that an answer lists.
+const LISTED: usize = 100;
 
 /// How long the ledger takes for a small question, or why it does not answer.
 #[derive(Clone, Serialize)]
@@ -78,6 +82,14 @@ pub(crate) async fn show(State(app): State<Arc<App>>) -> Json<Value> {
     let reason = app.ledger.reason(&app).await;
     let mut shown =
         json!({ "records_behind": records, "stalled": is_stalled, "fenced": is_fenced, "reason": reason });
+    let issuances = || app.flow.partitions().iter().map(|partition| &partition.issuance);
+    let count: u64 = issuances().map(Issuance::refused_count).sum();
+    if count > 0 {
+        let first = issuances().flat_map(|issuance| issuance.refused(LISTED)).take(LISTED);
+        let first =
+            first.map(|one| json!({ "campaign": *one.campaign, "rank": one.rank, "reason": *one.reason }));
+        shown["refused"] = json!({ "count": count, "coupons": first.collect::<Vec<_>>() });
+    }
     if let Some(failure) = failure(&app) {
         shown["node_failure"] = failure.into();
     }

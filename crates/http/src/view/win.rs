@@ -24,6 +24,8 @@ pub(crate) struct WinView {
     confirm_by: Option<Timestamp>,
     redemption: Option<Redemption>,
     valid_until: Option<Timestamp>,
+    /// The `data` of the campaign as JSON, or empty.
+    data: Box<str>,
     draw_entry: Option<String>,
     /// The user's place on the waitlist for another win.
     pub(crate) waitlist_position: Option<u64>,
@@ -51,6 +53,7 @@ impl WinView {
             confirm_by: campaign.confirm_by(win.rank),
             redemption: campaign.redemption(win.rank).cloned(),
             valid_until: campaign.valid_until(&win),
+            data: campaign.spec().data.clone(),
             draw_entry: campaign.draw_entry_of(&win),
             waitlist_position: None,
             api_key: None,
@@ -114,6 +117,9 @@ impl WinView {
         if let Some(end) = self.valid_until {
             write!(out, r#","valid_until":"{}""#, time(end)).expect(INFALLIBLE);
         }
+        if !self.data.is_empty() {
+            write!(out, r#","data":{}"#, self.data).expect(INFALLIBLE);
+        }
         if let Some(entry) = &self.draw_entry {
             out.extend_from_slice(br#","draw_entry":"#);
             write_json_string(entry, &mut out);
@@ -144,7 +150,11 @@ impl WinView {
     fn write_issuance(&self, flow: &Flow, partition: &Partition, out: &mut Vec<u8>) {
         use std::io::Write;
         if self.decided < partition.issuance.next_offset() {
-            out.extend_from_slice(br#","issuance":{"state":"issued"}"#);
+            out.extend_from_slice(if partition.issuance.is_refused(self.campaign.as_str(), self.rank) {
+                br#","issuance":{"state":"pending","position":1,"refused":true}"#
+            } else {
+                br#","issuance":{"state":"issued"}"#
+            });
             return;
         }
         let issued = partition.issuance.issued(self.campaign.as_str());

@@ -6,7 +6,7 @@ use super::tables::quoted;
 use crate::error::{LedgerError, OpenError};
 
 /// The tables that the steps create.
-const TABLES: [&str; 8] = [
+const TABLES: [&str; 9] = [
     "campaigns",
     "campaign_counts",
     "coupons",
@@ -15,17 +15,23 @@ const TABLES: [&str; 8] = [
     "progress",
     "issue_schedule",
     "log_identity",
+    "waiting_coupons",
 ];
 
 /// Migration steps, oldest first. Each step can be repeated after a failure. `@` is before each name of a table.
 const POSTGRES_STEPS: &[&str] = &[
     include_str!("../../migrations/postgres/0001_tables.sql"),
     include_str!("../../migrations/postgres/0002_log_identity.sql"),
+    include_str!("../../migrations/postgres/0003_ends_and_waiting.sql"),
 ];
 const MYSQL_STEPS: &[&str] = &[
     include_str!("../../migrations/mysql/0001_tables.sql"),
     include_str!("../../migrations/mysql/0002_log_identity.sql"),
+    include_str!("../../migrations/mysql/0003_ends_and_waiting.sql"),
 ];
+
+/// The end of MySQL's message if a repeated step adds a column again.
+const DUPLICATE_COLUMN: &str = "(error 1060)";
 
 /// Key of PostgreSQL's advisory lock for migrations: "dibs" in ASCII.
 const MIGRATION_LOCK: i64 = 0x6469_6273;
@@ -104,7 +110,10 @@ impl Migration<'_> {
         let found = found.unwrap_or(0);
         for (step, text) in (1..).zip(self.steps()).skip(found as usize) {
             for statement in text.split(";\n").map(str::trim).filter(|statement| !statement.is_empty()) {
-                self.db.run(&with_names(statement, self.url)).await?;
+                match self.db.run(&with_names(statement, self.url)).await {
+                    Err(SqlError::Broken(detail)) if detail.ends_with(DUPLICATE_COLUMN) => {}
+                    done => done?,
+                }
             }
             self.db.run(&format!("DELETE FROM {version} WHERE version < {step}")).await?;
             self.db.run(&format!("INSERT INTO {version} (version) VALUES ({step})")).await?;

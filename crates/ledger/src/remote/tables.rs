@@ -11,6 +11,7 @@ use crate::{
     error::{LedgerError, Poison},
     outbox::{self, OutboxRow},
     rows::{Campaign, CampaignState, Counts, Coupon, CouponStatus, Identity},
+    waiting::Waiting,
 };
 
 /// A table of Dibs.
@@ -37,6 +38,9 @@ pub(super) const CAMPAIGNS: Layout = Layout {
         ("closes_at", Type::Time),
         ("log_partition", Type::Int),
         ("created_offset", Type::Int),
+        ("valid_until", Type::Time),
+        ("valid_days", Type::Int),
+        ("data", Type::Text),
     ],
     key: 1,
 };
@@ -65,6 +69,27 @@ pub(super) const COUPONS: Layout = Layout {
         ("claimed_at", Type::Time),
         ("redeemed_by", Type::Text),
         ("redeemed_at", Type::Time),
+        ("valid_until", Type::Time),
+    ],
+    key: 2,
+};
+
+/// The beginning of a query for [`Columns::coupon`].
+pub(super) fn select_coupons(url: &DatabaseUrl) -> String {
+    let (columns, coupons, campaigns) =
+        (COUPONS.column_list(), quoted(url, "coupons"), quoted(url, "campaigns"));
+    format!(
+        "SELECT {columns}, (SELECT data FROM {campaigns} WHERE campaign_id = c.campaign_id) FROM {coupons} c"
+    )
+}
+
+pub(super) const WAITING: Layout = Layout {
+    name: "waiting_coupons",
+    columns: &[
+        ("campaign_id", Type::Text),
+        ("rank_no", Type::Int),
+        ("log_partition", Type::Int),
+        ("reason", Type::Text),
     ],
     key: 2,
 };
@@ -159,6 +184,9 @@ pub(super) fn put_campaign<'a>(campaign: &'a Campaign, values: &mut Vec<Value<'a
         time(campaign.closes_at)?,
         int(campaign.partition.into())?,
         int(campaign.created_offset)?,
+        time(campaign.valid_until)?,
+        int(campaign.valid_days.into())?,
+        optional(campaign.data.as_deref()),
     ]);
     Ok(())
 }
@@ -176,6 +204,7 @@ pub(super) fn put_coupon<'a>(coupon: &'a Coupon, values: &mut Vec<Value<'a>>) ->
         time(coupon.timestamp)?,
         optional(coupon.redeemed_by.as_deref()),
         coupon.redeemed_at.map_or(Ok(Value::Null), time)?,
+        coupon.valid_until.map_or(Ok(Value::Null), time)?,
     ]);
     Ok(())
 }
@@ -247,7 +276,7 @@ impl Columns {
         Ok(self.optional_time()?.unwrap_or(Timestamp::NEVER))
     }
 
-    /// A row of [`COUPONS`].
+    /// A row of [`select_coupons`].
     pub(super) fn coupon(mut self) -> Result<Coupon, LedgerError> {
         Ok(Coupon {
             campaign: self.text()?.into(),
@@ -260,7 +289,8 @@ impl Columns {
             timestamp: self.time()?,
             redeemed_by: self.optional_text()?.map(Into::into),
             redeemed_at: self.optional_time()?,
-            valid_until: None,
+            valid_until: self.optional_time()?,
+            data: self.optional_text()?.map(Into::into),
         })
     }
 
@@ -275,6 +305,9 @@ impl Columns {
             closes_at: self.time()?,
             partition: self.number()?,
             created_offset: self.number()?,
+            valid_until: self.time()?,
+            valid_days: self.number()?,
+            data: self.optional_text()?.map(Into::into),
         };
         Ok((campaign, self.counts()?))
     }
@@ -292,6 +325,11 @@ impl Columns {
             kind: self.text()?.into(),
             payload: self.json()?,
         })
+    }
+
+    /// A row of [`WAITING`] without the partition.
+    pub(super) fn waiting(mut self) -> Result<Waiting, LedgerError> {
+        Ok(Waiting { campaign: self.text()?.into(), rank: self.number()?, reason: self.text()?.into() })
     }
 
     /// A row of [`IDENTITY`].

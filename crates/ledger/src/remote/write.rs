@@ -9,20 +9,22 @@ use dibs_model::{Offset, Partition, Rank};
 use dibs_sql::{Connection, DatabaseUrl, Dialect, IfExists, Insert, Sql, SqlError, TransientCause, Value};
 
 use super::{
-    Core,
+    Core, coupon_table,
     fault::Fault,
     tables::{
-        CAMPAIGNS, COUNTS, COUPONS, Columns, IDENTITY, Layout, OUTBOX, WINDOWS, bound, int, put_campaign,
-        put_coupon, put_event, quoted, text,
+        CAMPAIGNS, COUNTS, COUPONS, Columns, IDENTITY, Layout, OUTBOX, WAITING, WINDOWS, bound, int,
+        put_campaign, put_coupon, put_event, quoted, select_coupons, text,
     },
 };
 use crate::{
     audit::WINDOW_OFFSETS,
     batch_rows::{BatchRows, changed_ranks},
     change::{Lease, LedgerBatch},
+    coupon_table::TableLayout,
     error::{LedgerError, Position},
     rows::Coupon,
     sums::Sums,
+    waiting::adopt_coupon_table,
 };
 
 /// A longer wait for the rate limit can only be the result of a changed clock.
@@ -55,6 +57,10 @@ impl Core {
                 Lease { partition, epoch: epoch + 1, next_offset }
             }
         };
+        let fingerprint = self.coupon_table().map_or(0, |table| table.fingerprint);
+        for statement in adopt_coupon_table(partition, fingerprint, |name| quoted(&self.url, name)) {
+            session.run(&statement).await?;
+        }
         session.run("COMMIT").await?;
         session.release();
         Ok(lease)
@@ -102,7 +108,8 @@ impl Core {
         let mut session = self.session().await?;
         session.begin().await?;
         let mut writer = Writer { db: &mut session, url: &self.url };
-        let written = writer.write_changes(batch, count).await;
+        let table = self.coupon_table().filter(|_| batch.rewind.is_none());
+        let written = writer.write_changes(batch, count, table).await;
         match &written {
             Ok(()) if commit => session.run("COMMIT").await?,
             // After these errors the connection is usable.
@@ -167,7 +174,12 @@ impl Writer<'_> {
         Ok(Some(Position { epoch: row.number()?, next_offset: row.number()? }))
     }
 
-    async fn write_changes(&mut self, batch: &LedgerBatch, count: usize) -> Result<(), Fault> {
+    async fn write_changes(
+        &mut self,
+        batch: &LedgerBatch,
+        count: usize,
+        table: Option<&TableLayout>,
+    ) -> Result<(), Fault> {
         let found = self.lock_position(batch.partition).await?;
         batch.check_position(found.unwrap_or(Position { epoch: 0, next_offset: 0 }))?;
         if let Some(rewind) = &batch.rewind {
@@ -177,7 +189,7 @@ impl Writer<'_> {
         }
         let changed = changed_ranks(batch, count);
         let stored = self.read_coupons(&changed).await?;
-        let rows = BatchRows::new(batch, count, &changed, stored)?;
+        let rows = BatchRows::new(batch, count, &changed, stored, table.is_some())?;
 
         let mut values = Vec::new();
         rows.campaigns.values().try_for_each(|campaign| put_campaign(campaign, &mut values))?;
@@ -189,6 +201,10 @@ impl Writer<'_> {
         rows.events.iter().for_each(|event| put_event(event, &mut values));
         self.insert(&OUTBOX, &mut values, IfExists::Fail).await?;
         self.write_sums(batch.partition, &rows.sums).await?;
+        self.write_waiting(batch.partition, &rows.waiting).await?;
+        if let Some((table, updates)) = table.zip(rows.updates) {
+            coupon_table::write(self.db, table, updates).await?;
+        }
 
         if let Some(identity) = &batch.identity {
             values.extend([
@@ -226,14 +242,36 @@ impl Writer<'_> {
         let mut coupons = Vec::new();
         for (campaign, ranks) in ranks {
             let ranks: Vec<String> = ranks.iter().map(ToString::to_string).collect();
-            let (columns, table) = (COUPONS.column_list(), self.table("coupons"));
-            let sql = Sql::new(format!("SELECT {columns} FROM {table} WHERE campaign_id = "));
+            let sql = Sql::new(select_coupons(self.url) + " WHERE campaign_id = ");
             let sql = sql.param(text(campaign)).text(&format!(" AND rank_no IN ({})", ranks.join(", ")));
             for row in self.db.query(&sql).await? {
                 coupons.push(Columns::new(row).coupon()?);
             }
         }
         Ok(coupons)
+    }
+
+    async fn write_waiting(
+        &mut self,
+        partition: Partition,
+        waiting: &BTreeMap<(&str, Rank), Option<&str>>,
+    ) -> Result<(), Fault> {
+        let mut values = Vec::new();
+        let mut ended: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+        for (&(campaign, rank), reason) in waiting {
+            match reason {
+                Some(reason) => {
+                    values.extend([text(campaign), int(rank.into())?, int(partition.into())?, text(reason)])
+                }
+                None => ended.entry(campaign).or_default().push(rank.to_string()),
+            }
+        }
+        for (campaign, ranks) in ended {
+            let sql = Sql::new(format!("DELETE FROM {} WHERE campaign_id = ", self.table(WAITING.name)));
+            let sql = sql.param(text(campaign)).text(&format!(" AND rank_no IN ({})", ranks.join(", ")));
+            self.db.execute(&sql).await?;
+        }
+        self.insert(&WAITING, &mut values, IfExists::Replace).await
     }
 
     /// Adds to windows and counts. Only this transaction changes them, because it has locked the partition.

@@ -13,6 +13,7 @@ use crate::error::{LedgerError, OpenError};
 const STEPS: &[&str] = &[
     include_str!("../../migrations/sqlite/0001_tables.sql"),
     include_str!("../../migrations/sqlite/0002_log_identity.sql"),
+    include_str!("../../migrations/sqlite/0003_ends_and_waiting.sql"),
 ];
 const KNOWN: u32 = STEPS.len() as u32;
 

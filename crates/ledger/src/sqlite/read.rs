@@ -7,11 +7,13 @@ use crate::{
     audit::Window,
     outbox::{self, OutboxRow},
     rows::{Campaign, CampaignState, Counts, Coupon, CouponStatus, Identity},
+    waiting::Waiting,
 };
 
 /// Columns of a coupon, in the order that [`coupon`] expects.
 pub(super) const COUPON: &str = "campaign_id, rank_no, user_id, code, status, log_partition, log_offset, \
-                                 claimed_at, redeemed_by, redeemed_at";
+                                 claimed_at, redeemed_by, redeemed_at, valid_until, \
+                                 (SELECT data FROM campaigns WHERE campaign_id = coupons.campaign_id)";
 
 pub(super) fn next_offset(db: &Connection, partition: Partition) -> Result<Option<Offset>> {
     db.prepare_cached("SELECT next_offset FROM progress WHERE log_partition = ?1")?
@@ -47,7 +49,7 @@ pub(super) fn coupons_claimed(
 
 pub(super) fn campaigns(db: &Connection, after: &str, limit: u32) -> Result<Vec<(Campaign, Counts)>> {
     let sql = "SELECT campaign_id, title, stock, state, opens_at, closes_at, log_partition, created_offset, \
-               coalesce(issued, 0), coalesce(redeemed, 0), coalesce(cancelled, 0) \
+               coalesce(issued, 0), coalesce(redeemed, 0), coalesce(cancelled, 0), valid_until, valid_days, data \
                FROM campaigns LEFT JOIN campaign_counts USING (campaign_id) \
                WHERE campaign_id > ?1 ORDER BY campaign_id LIMIT ?2";
     query_rows(db, sql, params![after, limit], |row| {
@@ -60,6 +62,9 @@ pub(super) fn campaigns(db: &Connection, after: &str, limit: u32) -> Result<Vec<
             closes_at: row.get::<_, Option<i64>>(5)?.map_or(Timestamp::NEVER, Timestamp),
             partition: row.get(6)?,
             created_offset: row.get(7)?,
+            valid_until: row.get::<_, Option<i64>>(11)?.map_or(Timestamp::NEVER, Timestamp),
+            valid_days: row.get(12)?,
+            data: row.get(13)?,
         };
         Ok((campaign, Counts { issued: row.get(8)?, redeemed: row.get(9)?, cancelled: row.get(10)? }))
     })
@@ -105,6 +110,13 @@ pub(super) fn outbox(
     })
 }
 
+pub(super) fn waiting(db: &Connection, partition: Partition) -> Result<Vec<Waiting>> {
+    let sql = "SELECT campaign_id, rank_no, reason FROM waiting_coupons WHERE log_partition = ?1";
+    query_rows(db, sql, [partition], |row| {
+        Ok(Waiting { campaign: row.get(0)?, rank: row.get(1)?, reason: row.get(2)? })
+    })
+}
+
 pub(super) fn coupon(row: &Row<'_>) -> Result<Coupon> {
     Ok(Coupon {
         campaign: row.get(0)?,
@@ -117,7 +129,8 @@ pub(super) fn coupon(row: &Row<'_>) -> Result<Coupon> {
         timestamp: Timestamp(row.get(7)?),
         redeemed_by: row.get(8)?,
         redeemed_at: row.get::<_, Option<i64>>(9)?.map(Timestamp),
-        valid_until: None,
+        valid_until: row.get::<_, Option<i64>>(10)?.map(Timestamp),
+        data: row.get(11)?,
     })
 }
 

@@ -7,17 +7,23 @@ use rusqlite::{
     types::{ToSqlOutput, ValueRef},
 };
 
-use super::{faults::sql_error, read};
+use super::{coupon_table::query_texts, faults::sql_error, read};
 use crate::{
     audit::WINDOW_OFFSETS,
     change::{Change, Lease, LedgerBatch},
+    coupon_table::{TableLayout, Updates},
     error::{LedgerError, Poison, Position},
     outbox::{EventKind, OutboxRow, add_trace, write_event_id, write_payload},
-    rows::{Campaign, Coupon, Identity},
+    rows::{Campaign, Coupon, CouponStatus, Identity},
     sums::Sums,
+    waiting::adopt_coupon_table,
 };
 
-pub(super) fn acquire(db: &mut Connection, partition: Partition) -> Result<Lease, LedgerError> {
+pub(super) fn acquire(
+    db: &mut Connection,
+    partition: Partition,
+    table: Option<&TableLayout>,
+) -> Result<Lease, LedgerError> {
     let acquire = |db: &mut Connection| {
         let tx = db.transaction_with_behavior(TransactionBehavior::Immediate)?;
         let lease = tx
@@ -28,16 +34,23 @@ pub(super) fn acquire(db: &mut Connection, partition: Partition) -> Result<Lease
             .query_row([partition], |row| {
                 Ok(Lease { partition, epoch: row.get(0)?, next_offset: row.get(1)? })
             })?;
+        let fingerprint = table.map_or(0, |table| table.fingerprint);
+        tx.execute_batch(&adopt_coupon_table(partition, fingerprint, str::to_owned).join(";"))?;
         tx.commit()?;
         Ok(lease)
     };
     acquire(db).map_err(sql_error)
 }
 
-pub(super) fn commit(db: &mut Connection, batch: &LedgerBatch) -> Result<(), LedgerError> {
-    let outcome = match try_commit(db, batch, true) {
+pub(super) fn commit(
+    db: &mut Connection,
+    batch: &LedgerBatch,
+    table: Option<&TableLayout>,
+) -> Result<(), LedgerError> {
+    let table = table.filter(|_| batch.rewind.is_none());
+    let outcome = match try_commit(db, batch, table, true) {
         // A multi-row insert failed. Insert the rows one by one to find the record that caused it.
-        Err(Abort::MultiRowInsert) => try_commit(db, batch, false),
+        Err(Abort::MultiRowInsert) => try_commit(db, batch, table, false),
         outcome => outcome,
     };
     outcome.map_err(|abort| match abort {
@@ -53,25 +66,35 @@ enum Abort {
     MultiRowInsert,
 }
 
-fn try_commit(db: &mut Connection, batch: &LedgerBatch, multi_row: bool) -> Result<(), Abort> {
+fn try_commit(
+    db: &mut Connection,
+    batch: &LedgerBatch,
+    table: Option<&TableLayout>,
+    multi_row: bool,
+) -> Result<(), Abort> {
     let sql = |error| Abort::Error(sql_error(error));
     // Takes the write lock first, so that the checks below stay valid until the commit. An early return rolls
     // back.
     let tx = db.transaction_with_behavior(TransactionBehavior::Immediate).map_err(sql)?;
     check_fence(&tx, batch).map_err(Abort::Error)?;
-    let sums = write_changes(&tx, batch, multi_row)?;
+    let sums = write_changes(&tx, batch, table, multi_row)?;
     write_sums(&tx, batch.partition, &sums).and_then(|()| store_position(&tx, batch)).map_err(sql)?;
     tx.commit().map_err(sql)
 }
 
-fn write_changes(tx: &Transaction<'_>, batch: &LedgerBatch, multi_row: bool) -> Result<Sums, Abort> {
+fn write_changes(
+    tx: &Transaction<'_>,
+    batch: &LedgerBatch,
+    table: Option<&TableLayout>,
+    multi_row: bool,
+) -> Result<Sums, Abort> {
     let mut sums = Sums::default();
     if let Some(rewind) = &batch.rewind {
         let statements = rewind.statements(batch.partition, batch.to, str::to_owned);
         tx.execute_batch(&statements.join(";")).map_err(|error| Abort::Error(sql_error(error)))?;
         rewind.subtract_from(&mut sums);
     }
-    let mut rows = RowWriter::prepare(tx, batch).map_err(|error| Abort::Error(sql_error(error)))?;
+    let mut rows = RowWriter::prepare(tx, batch, table).map_err(|error| Abort::Error(sql_error(error)))?;
     let mut left = &batch.changes[..];
     while let Some((offset, change)) = left.first() {
         let index = batch.changes.len() - left.len();
@@ -88,10 +111,12 @@ fn write_changes(tx: &Transaction<'_>, batch: &LedgerBatch, multi_row: bool) -> 
                 .check(index)
                 .map_err(Fault::Poison)
                 .and_then(|()| rows.write(*offset, change, &mut sums))
+                .and_then(|()| if multi_row { Ok(()) } else { rows.write_table() })
                 .map_err(|fault| Abort::Error(fault.at_offset(*offset)))?;
             left = &left[1..];
         }
     }
+    rows.write_table().map_err(Fault::in_multi_row_insert)?;
     Ok(sums)
 }
 
@@ -200,17 +225,20 @@ struct RowWriter<'t> {
     events: CachedStatement<'t>,
     fills_outbox: bool,
     encoder: Encoder<'t>,
+    table: Option<&'t TableLayout>,
+    /// What the shop's table still lacks.
+    updates: Updates,
 }
 
 /// Number of coupons in a multi-row insert. It needs a quarter fewer instructions than single inserts,
 /// because SQLite keeps its position at the end of the table and of the index (docs/decisions/0002).
 const ROWS_PER_INSERT: usize = 50;
-const COUPON_VALUES: &str = "(?, ?, ?, ?, 'issued', ?, ?, ?)";
+const COUPON_VALUES: &str = "(?, ?, ?, ?, 'issued', ?, ?, ?, ?)";
 const EVENT_VALUES: &str = "(?, 'coupon', ?, ?, ?)";
 
 fn insert_coupons(rows: usize) -> String {
-    "INSERT INTO coupons (campaign_id, rank_no, user_id, code, status, log_partition, log_offset, claimed_at) \
-     VALUES "
+    "INSERT INTO coupons (campaign_id, rank_no, user_id, code, status, log_partition, log_offset, claimed_at, \
+     valid_until) VALUES "
         .to_owned()
         + &vec![COUPON_VALUES; rows].join(", ")
 }
@@ -221,7 +249,11 @@ fn insert_events(rows: usize) -> String {
 }
 
 impl<'t> RowWriter<'t> {
-    fn prepare(tx: &'t Transaction<'t>, batch: &'t LedgerBatch) -> Result<Self> {
+    fn prepare(
+        tx: &'t Transaction<'t>,
+        batch: &'t LedgerBatch,
+        table: Option<&'t TableLayout>,
+    ) -> Result<Self> {
         Ok(RowWriter {
             tx,
             coupon: tx.prepare_cached(&insert_coupons(1))?,
@@ -230,7 +262,33 @@ impl<'t> RowWriter<'t> {
             events: tx.prepare_cached(&insert_events(ROWS_PER_INSERT))?,
             fills_outbox: batch.fills_outbox,
             encoder: Encoder { batch, id: String::new(), payload: Vec::new() },
+            table,
+            updates: Updates::default(),
         })
+    }
+
+    /// Notes a change for the shop's table. `before` is the coupon without it.
+    fn note(&mut self, change: &Change, coupon: &Coupon, before: Option<&Coupon>) {
+        if self.table.is_some() {
+            self.updates.add(
+                self.encoder.batch,
+                change,
+                coupon,
+                before.map(|old| (old.status, old.redeemed_at)),
+            );
+        }
+    }
+
+    /// Writes the noted changes to the shop's table.
+    fn write_table(&mut self) -> Result<(), Fault> {
+        let Some(table) = self.table else { return Ok(()) };
+        for lookup in table.lookups(std::mem::take(&mut self.updates)).map_err(Fault::Poison)? {
+            let found = query_texts(self.tx, &lookup.query())?;
+            for statement in lookup.statements(found).map_err(Fault::Poison)? {
+                self.tx.execute_batch(&statement)?;
+            }
+        }
+        Ok(())
     }
 
     /// Inserts new coupons and their events with two statements.
@@ -242,8 +300,9 @@ impl<'t> RowWriter<'t> {
         let new =
             || run.iter().filter_map(|(o, c)| if let Change::Issued(c) = c { Some((*o, c)) } else { None });
         let mut next = 1;
-        for (_, coupon) in new() {
+        for ((_, coupon), (_, change)) in new().zip(run) {
             next = bind_coupon(&mut self.coupons, next, coupon)?;
+            self.note(change, coupon, None);
             sums.add_coupon(coupon);
         }
         self.coupons.raw_execute()?;
@@ -268,20 +327,32 @@ impl<'t> RowWriter<'t> {
             Change::Issued(coupon) => {
                 self.insert_coupon(coupon)?;
                 sums.add_coupon(coupon);
+                self.note(change, coupon, None);
                 Ok(self.insert_event(offset, EventKind::Issued, coupon)?)
+            }
+            Change::Waits(waiting) => {
+                let row =
+                    params![waiting.campaign, waiting.rank, self.encoder.batch.partition, waiting.reason];
+                let sql = "INSERT OR REPLACE INTO waiting_coupons VALUES (?1, ?2, ?3, ?4)";
+                Ok(self.tx.prepare_cached(sql)?.execute(row).map(drop)?)
+            }
+            Change::WaitEnded { campaign, rank } => {
+                let sql = "DELETE FROM waiting_coupons WHERE campaign_id = ?1 AND rank_no = ?2";
+                Ok(self.tx.prepare_cached(sql)?.execute(params![campaign, rank]).map(drop)?)
             }
             _ => self.change_coupon(offset, change, sums),
         }
     }
 
     fn upsert_campaign(&self, campaign: &Campaign) -> Result<()> {
-        let closes_at = Some(campaign.closes_at.0).filter(|at| *at != Timestamp::NEVER.0);
+        let end = |at: Timestamp| (at != Timestamp::NEVER).then_some(at.0);
         self.tx
             .prepare_cached(
                 "INSERT INTO campaigns (campaign_id, title, stock, state, opens_at, closes_at, log_partition, \
-                 created_offset) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8) ON CONFLICT (campaign_id) DO UPDATE \
+                 created_offset, valid_until, valid_days, data) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11) \
+                 ON CONFLICT (campaign_id) DO UPDATE \
                  SET title = ?2, stock = ?3, state = ?4, opens_at = ?5, closes_at = ?6, log_partition = ?7, \
-                 created_offset = ?8",
+                 created_offset = ?8, valid_until = ?9, valid_days = ?10, data = ?11",
             )?
             .execute(params![
                 campaign.id,
@@ -289,9 +360,12 @@ impl<'t> RowWriter<'t> {
                 campaign.stock,
                 campaign.state.name(),
                 campaign.opens_at.0,
-                closes_at,
+                end(campaign.closes_at),
                 campaign.partition,
                 campaign.created_offset,
+                end(campaign.valid_until),
+                campaign.valid_days,
+                campaign.data,
             ])
             .map(drop)
     }
@@ -299,7 +373,8 @@ impl<'t> RowWriter<'t> {
     fn insert_coupon(&mut self, coupon: &Coupon) -> Result<(), Fault> {
         bind_coupon(&mut self.coupon, 1, coupon)?;
         match self.coupon.raw_execute() {
-            Err(e) if e.sqlite_error_code() == Some(ErrorCode::ConstraintViolation) => {
+            // A trigger of the shop can violate other constraints.
+            Err(e) if e.to_string().starts_with("UNIQUE constraint failed: coupons.") => {
                 Err(Fault::Poison(Poison::Duplicate(e.to_string().into())))
             }
             other => Ok(other.map(drop)?),
@@ -308,20 +383,35 @@ impl<'t> RowWriter<'t> {
 
     /// Reads a coupon, applies the change and writes it back.
     fn change_coupon(&mut self, offset: Offset, change: &Change, sums: &mut Sums) -> Result<(), Fault> {
-        let (Some((campaign, rank)), Some(kind)) = (change.modified_coupon(), change.event_kind()) else {
-            unreachable!("campaigns and new coupons are written elsewhere");
-        };
+        let (campaign, rank) = change.modified_coupon().expect("other changes are written elsewhere");
         let sql = format!("SELECT {} FROM coupons WHERE campaign_id = ?1 AND rank_no = ?2", read::COUPON);
         let found =
             self.tx.prepare_cached(&sql)?.query_row(params![campaign, rank], read::coupon).optional()?;
-        let Some(mut coupon) = found.filter(|coupon| coupon.partition == self.encoder.batch.partition) else {
-            return Err(Fault::Poison(Poison::NoSuchCoupon));
+        let before = match (found.filter(|coupon| coupon.partition == self.encoder.batch.partition), change) {
+            (Some(coupon), _) => coupon,
+            (None, Change::Rewritten { coupon, event }) => {
+                let new = Coupon {
+                    status: CouponStatus::Issued,
+                    redeemed_by: None,
+                    redeemed_at: None,
+                    ..(**coupon).clone()
+                };
+                self.insert_coupon(&new)?;
+                sums.add_coupon(&new);
+                event.iter().try_for_each(|event| self.insert_row(event))?;
+                new
+            }
+            (None, _) => return Err(Fault::Poison(Poison::NoSuchCoupon)),
         };
-        let old = (coupon.status, coupon.hash());
+        let mut coupon = before.clone();
         coupon.apply(change).map_err(Fault::Poison)?;
+        self.note(change, &coupon, Some(&before));
+        if coupon == before {
+            return Ok(());
+        }
         self.tx
             .prepare_cached(
-                "UPDATE coupons SET code = ?3, status = ?4, redeemed_by = ?5, redeemed_at = ?6 \
+                "UPDATE coupons SET code = ?3, status = ?4, redeemed_by = ?5, redeemed_at = ?6, valid_until = ?7 \
                  WHERE campaign_id = ?1 AND rank_no = ?2",
             )?
             .execute(params![
@@ -331,9 +421,10 @@ impl<'t> RowWriter<'t> {
                 coupon.status.name(),
                 coupon.redeemed_by,
                 coupon.redeemed_at.map(|at| at.0),
+                coupon.valid_until.map(|at| at.0),
             ])?;
-        sums.change_coupon(old, &coupon);
-        Ok(self.insert_event(offset, kind, &coupon)?)
+        sums.change_coupon((before.status, before.hash()), &coupon);
+        Ok(change.event_kind().map_or(Ok(()), |kind| self.insert_event(offset, kind, &coupon))?)
     }
 
     fn insert_row(&self, event: &OutboxRow) -> Result<()> {
@@ -361,7 +452,8 @@ fn bind_coupon(insert: &mut Statement<'_>, at: usize, coupon: &Coupon) -> Result
     insert.raw_bind_parameter(at + 4, coupon.partition)?;
     insert.raw_bind_parameter(at + 5, coupon.offset)?;
     insert.raw_bind_parameter(at + 6, coupon.timestamp.0)?;
-    Ok(at + 7)
+    insert.raw_bind_parameter(at + 7, coupon.valid_until.map(|end| end.0))?;
+    Ok(at + 8)
 }
 
 /// Encoder for outbox rows. Reuses its buffers, because SQLite copies bound texts.
@@ -383,7 +475,7 @@ impl Encoder<'_> {
     ) -> Result<usize> {
         let in_id = self.batch.renumberings.get(&offset).map_or(offset, |new| new.offset(offset, kind));
         write_event_id(&mut self.id, self.batch.partition, in_id, kind, coupon.rank);
-        write_payload(&mut self.payload, coupon);
+        write_payload(&mut self.payload, kind, coupon);
         if let Some(trace) = self.batch.traces.get(&offset) {
             add_trace(&mut self.payload, trace);
         }

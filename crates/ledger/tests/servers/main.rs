@@ -3,6 +3,7 @@
 //! Each test has its own schema or prefix, so the tests can run at the same time.
 
 mod admin;
+mod coupon_table;
 mod faults;
 mod load;
 mod proxy;

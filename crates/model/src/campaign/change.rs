@@ -1,6 +1,7 @@
 //! A change of a definition, and until when it is allowed.
 
 use super::{
+    data,
     error::SpecError,
     info::{Changes, Value},
     settings::{CampaignSpec, Setting, SettingValues},
@@ -54,6 +55,7 @@ fn is_shorter(new: &Value, old: &Value) -> bool {
     match (new, old) {
         (Value::Time(new), Value::Time(old)) => new < old,
         (Value::Number(new), Value::Number(old)) => *new != 0 && (*old == 0 || new < old),
+        (Value::Text(new), Value::Text(old)) => !data::includes(new, old),
         _ => new != old,
     }
 }

@@ -3,10 +3,11 @@
 use alloc::{format, string::ToString, vec::Vec};
 
 use super::{
+    data,
     error::SpecError,
     fields::{CodeSource, IntakeTopic},
     info::{Kind, SettingInfo, Value},
-    settings::CampaignSpec,
+    settings::{CampaignSpec, Setting},
 };
 use crate::{Beacon, RULES, Timestamp, ids, limits};
 
@@ -37,7 +38,23 @@ impl CampaignSpec {
         if let CodeSource::Pattern(pattern) = &self.codes {
             pattern.check_stock(self.stock)?;
         }
+        if !self.data.is_empty() && self.longest_command() > limits::COMMAND_BYTES {
+            let problem = "data and the other texts of the campaign are too long together";
+            return Err(SpecError::Text { field: "data", problem: problem.into() });
+        }
         Ok(())
+    }
+
+    /// Upper bound for the bytes of a `create` or `change` with these settings. Without `data`, every one fits.
+    fn longest_command(&self) -> usize {
+        let bytes = |value: &Value| match value {
+            Value::Text(text) => text.len() + text.matches(['"', '\\']).count(),
+            Value::Flag(_) | Value::Number(_) | Value::Time(_) => 20,
+        };
+        let member = |(setting, value): (&Setting, &Value)| {
+            r#","":"""#.len() + setting.name_in_log().len() + bytes(value)
+        };
+        64 + 2 * limits::REQUEST_KEY_BYTES + self.values().iter().map(member).sum::<usize>()
     }
 }
 
@@ -48,6 +65,13 @@ fn check_value(info: &SettingInfo, value: &Value) -> Result<(), SpecError> {
             kind.range().map_or(Ok(()), |(min, max)| check_range(field, *number, min, max))
         }
         (Kind::Labels, Value::Text(labels)) => check_labels(labels),
+        (Kind::Object, Value::Text(text)) if text.len() > limits::DATA_BYTES || !data::is_flat(text) => {
+            let max = limits::DATA_BYTES;
+            let problem = format!(
+                "{field} must be a JSON object of up to {max} bytes. Its values must be texts, whole numbers, true or false"
+            );
+            Err(SpecError::Text { field, problem: problem.into() })
+        }
         (Kind::Text(max), Value::Text(text)) if info.default.value().is_none() => {
             ids::check_text(field, text, max)
                 .map_err(|e| SpecError::Text { field, problem: e.to_string().into() })

@@ -44,6 +44,8 @@ pub enum Kind {
     OneOf(&'static [&'static str]),
     /// Texts that the log separates by commas.
     Labels,
+    /// A flat JSON object. The log has it as a text, which is empty if there is no object.
+    Object,
 }
 
 impl Kind {
@@ -67,7 +69,7 @@ impl<'de> DeserializeSeed<'de> for Kind {
             Kind::U32(..) => Option::<u32>::deserialize(from)?.map(|number| Value::Number(number.into())),
             Kind::U64(..) => Option::deserialize(from)?.map(Value::Number),
             Kind::Time | Kind::End => Option::deserialize(from)?.map(|ms| Value::Time(Timestamp(ms))),
-            Kind::Text(_) | Kind::OneOf(_) | Kind::Labels => {
+            Kind::Text(_) | Kind::OneOf(_) | Kind::Labels | Kind::Object => {
                 Option::<String>::deserialize(from)?.map(Value::text)
             }
         })
@@ -126,7 +128,8 @@ pub enum Changes {
     UntilOpening,
     /// Until an operator closes the campaign.
     UntilClosed,
-    /// Always, but after the opening time coupons can only get longer. As a number, 0 is the longest.
+    /// Always, but after the opening time coupons can only get longer. As a number, 0 is the longest. An object can only get
+    /// more members.
     OnlyLonger,
     /// Always.
     Always,

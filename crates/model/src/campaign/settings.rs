@@ -300,6 +300,19 @@ settings! {
         }
     }
 
+    /// A JSON object of the shop, which coupons and events carry. Empty if there is none.
+    data: Box<str> {
+        Data {
+            name: "data",
+            help: "JSON object that coupons, events and your coupon table carry, such as {\"policy_id\":17}. Winners see it",
+            kind: Kind::Object,
+            default: EMPTY,
+            changes: Changes::OnlyLonger,
+            since: 1,
+            audience: Audience::Staff,
+        }
+    }
+
     /// Note for colleagues.
     note: Box<str> {
         Note {
@@ -328,9 +341,14 @@ settings! {
 }
 
 impl Setting {
-    /// Name in the log and in the API.
+    /// Name in the API.
     pub fn name(self) -> &'static str {
         self.info().name
+    }
+
+    /// Name in the log. Other producers may have written a member `data` of any type, which must stay ignored.
+    pub(crate) fn name_in_log(self) -> &'static str {
+        if self == Setting::Data { "campaign_data" } else { self.name() }
     }
 
     /// Finds a setting by its name.

@@ -127,7 +127,8 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for OtherMembers<A> {
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, A::Error> {
         while let Some(Name(name)) = self.map.next_key()? {
             // The log has `intake_since_opening` instead.
-            let Some(setting) = Setting::parse(&name).filter(|s| *s != Setting::IntakeFromStart) else {
+            let named = Setting::ALL.iter().copied().find(|setting| setting.name_in_log() == name);
+            let Some(setting) = named.filter(|s| *s != Setting::IntakeFromStart) else {
                 return seed.deserialize(name.into_deserializer()).map(Some);
             };
             if self.settings.iter().any(|(earlier, _)| *earlier == setting) {

@@ -154,12 +154,19 @@ fn the_longest_create_fits_into_a_command() {
         Kind::Text(bytes) => 2 * bytes,
         Kind::OneOf(names) => names.iter().map(|name| name.len()).max().unwrap(),
         Kind::Labels => 2 * limits::LABELS * (limits::LABEL_BYTES + 1),
+        // `check` refuses data that does not fit.
+        Kind::Object => 0,
     };
     // A beacon has only digits and colons, which need no escapes.
     let saved = limits::BEACON_BYTES;
     let member = |setting: &Setting| r#","":"""#.len() + setting.name().len() + longest(setting.info().kind);
     let frame = r#"{"type":"create","rules":99}"#.len();
     assert!(frame + Setting::ALL.iter().map(member).sum::<usize>() - saved <= limits::COMMAND_BYTES);
+}
+
+#[test]
+fn a_member_data_of_another_producer_is_ignored() {
+    assert_eq!(Command::decode(br#"{"type":"pause","data":{"a":1}}"#), Ok(Command::Pause { key: "".into() }));
 }
 
 #[test]

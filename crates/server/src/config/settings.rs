@@ -78,6 +78,10 @@ pub struct ServerSettings {
     #[arg(long, env = "DIBS_LEDGER_LATENCY_MS", value_name = "MS")]
     pub ledger_latency_ms: Option<u64>,
 
+    /// File that names your own coupon table in the ledger's database and what goes into its columns, in TOML [default: none]
+    #[arg(long, env = "DIBS_COUPON_TABLE", value_name = "FILE")]
+    pub coupon_table: Option<PathBuf>,
+
     /// Where events such as "issued" and "sold_out" go: a topic, or a webhook as https://... With "off" they stay in the
     /// ledger's outbox table, for a relay of your own [default: dibs.coupons]
     #[arg(long, env = "DIBS_EVENTS", value_name = "TOPIC|URL|off")]
@@ -263,6 +267,7 @@ impl ServerSettings {
             ledger_password_file: self.ledger_password_file.or(fallback.ledger_password_file),
             ledger_connections: self.ledger_connections.or(fallback.ledger_connections),
             ledger_latency_ms: self.ledger_latency_ms.or(fallback.ledger_latency_ms),
+            coupon_table: self.coupon_table.or(fallback.coupon_table),
             events: self.events.or(fallback.events),
             event_key: self.event_key.or(fallback.event_key),
             webhook_secret_file: self.webhook_secret_file.or(fallback.webhook_secret_file),

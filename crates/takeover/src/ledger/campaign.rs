@@ -1,14 +1,17 @@
 //! The commands that give one campaign what its rows in the ledger say.
 
 use dibs_decide::{Campaign, CampaignChange, ChangeKind, Status, Win};
+use dibs_flow::rows::campaign_row;
 use dibs_ledger::{CampaignState, Coupon, CouponStatus};
-use dibs_model::{CampaignId, CampaignSpec, CodeSource, Command, LostRanks, LostWin, Rank, Verdict};
+use dibs_model::{
+    CampaignId, CampaignSpec, CodeSource, Command, LostRanks, LostWin, Rank, Validity, Verdict,
+};
 
 use super::LostEnd;
 use crate::{
     TakeOverError,
     commands::{ACTOR, send_all},
-    difference::LostRows,
+    difference::{LostRows, has_same_terms},
     restore::last_lost_rank,
 };
 
@@ -88,6 +91,8 @@ impl LostEnd<'_> {
             opens_at,
             closes_at,
             codes: CodeSource::Imported,
+            validity: Validity { until: row.valid_until, days: row.valid_days, remind_days: 0 },
+            data: row.data.as_deref().unwrap_or_default().into(),
             ..CampaignSpec::new(&row.title, row.stock)
         };
         match self.partition.command(id.as_str(), &Command::Create(Box::new(spec)), ACTOR).await?.verdict {
@@ -132,6 +137,7 @@ impl LostEnd<'_> {
             let spec = copied.spec();
             (&spec.title, spec.opens_at, spec.closes_at) != (&row.title, row.opens_at, row.closes_at)
                 || row.stock < copied.stock()
+                || !has_same_terms(row, &campaign_row(copied, row.partition))
         };
         if copied.is_some_and(was_changed) {
             tracing::warn!(id = %row.id, "the campaign was changed after the copy was made: repeat `dibs campaign change`");

@@ -20,6 +20,7 @@ fn expected_schema(kind: Kind, can_be_null: bool) -> Json {
         Kind::OneOf(names) => {
             ("string", json!({ "enum": names.iter().map(Some).chain([None]).collect::<Vec<_>>() }))
         }
+        Kind::Object => ("object", json!({})),
         Kind::Labels => ("array", json!({ "maxItems": limits::LABELS })),
     };
     schema["type"] = if can_be_null { json!([name, "null"]) } else { json!(name) };

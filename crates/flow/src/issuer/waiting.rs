@@ -1,0 +1,271 @@
+//! Coupons that wait: the database has refused their rows, or their campaign has changed (docs/decisions/0031).
+//!
+//! The ledger lists them in the transaction that passes their records. When the issuer has nothing new to write, it writes
+//! their present state.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Bound,
+    sync::Arc,
+    time::Duration,
+};
+
+use dibs_decide::Campaign;
+use dibs_ledger::{Change, CouponStatus, EventKind, Ledger, LedgerBatch, OutboxRow, Poison, Waiting};
+use dibs_model::{Offset, Rank};
+use tokio::time::Instant;
+
+use super::{BATCH_CHANGES, IssueError, Issuer, empty_batch};
+use crate::{
+    partition::Partition,
+    rows::{campaign_row, current_row, is_repeat, issued_event_offset},
+};
+
+/// Refusals of one campaign after which its other coupons in a batch wait untried. Each refusal costs several transactions.
+const REFUSALS: usize = 8;
+/// Delay before refused coupons are tried again.
+const RETRY: Duration = Duration::from_secs(2);
+
+/// The work that the ledger's table `waiting_coupons` stands for.
+pub(super) struct Backlog {
+    refused: BTreeSet<(Arc<str>, Rank)>,
+    /// The refused coupon after which the next retry begins.
+    cursor: Option<(Arc<str>, Rank)>,
+    /// Coupons in the next retry. Doubles while the database accepts all.
+    retry_size: usize,
+    retry_at: Instant,
+    /// Campaigns whose coupons all wait, with the last rank that was written again.
+    outdated: BTreeMap<Arc<str>, Rank>,
+    /// The events of the decided changes of existing coupons. They are published even if the row waits.
+    pub(super) events: BTreeMap<(Offset, Rank, EventKind), OutboxRow>,
+}
+
+impl Backlog {
+    pub(super) fn new(waiting: &[Waiting]) -> Backlog {
+        let mut backlog = Backlog {
+            refused: BTreeSet::new(),
+            cursor: None,
+            retry_size: REFUSALS,
+            retry_at: Instant::now(),
+            outdated: BTreeMap::new(),
+            events: BTreeMap::new(),
+        };
+        waiting.iter().for_each(|one| backlog.add(one));
+        backlog
+    }
+
+    fn add(&mut self, waiting: &Waiting) {
+        if waiting.rank == Waiting::ALL {
+            self.outdated.insert(waiting.campaign.clone(), 0);
+        } else {
+            self.refused.insert((waiting.campaign.clone(), waiting.rank));
+        }
+    }
+
+    /// Follows a committed batch.
+    pub(super) fn apply(&mut self, batch: &LedgerBatch) {
+        self.events.clear();
+        for (_, change) in &batch.changes {
+            match change {
+                Change::Waits(waiting) => self.add(waiting),
+                Change::WaitEnded { campaign, rank: Waiting::ALL } => drop(self.outdated.remove(campaign)),
+                Change::WaitEnded { campaign, rank } => drop(self.refused.remove(&(campaign.clone(), *rank))),
+                _ => {}
+            }
+        }
+    }
+
+    pub(super) fn is_refused(&self, campaign: &Arc<str>, rank: Rank) -> bool {
+        !self.refused.is_empty() && self.refused.contains(&(campaign.clone(), rank))
+    }
+
+    pub(super) fn is_due(&self) -> bool {
+        !self.outdated.is_empty() || self.is_retry_due()
+    }
+
+    fn is_retry_due(&self) -> bool {
+        self.next_retry().is_some_and(|at| at <= Instant::now())
+    }
+
+    pub(super) fn next_retry(&self) -> Option<Instant> {
+        (!self.refused.is_empty()).then_some(self.retry_at)
+    }
+
+    /// The refused coupons whose turn it is.
+    fn take_turn(&mut self, limit: usize) -> Vec<(Arc<str>, Rank)> {
+        let cursor =
+            self.cursor.take().filter(|cursor| self.refused.last().is_some_and(|last| cursor < last));
+        let after = cursor.map_or(Bound::Unbounded, Bound::Excluded);
+        let turn = self.refused.range((after, Bound::Unbounded)).take(limit.min(self.retry_size));
+        let turn: Vec<_> = turn.cloned().collect();
+        self.cursor = turn.last().cloned();
+        turn
+    }
+
+    /// Takes the changes of some coupons out of a batch, and keeps their events. `is_deferred` gets the offset of a change,
+    /// the campaign and the rank. With a `reason`, the coupons begin to wait.
+    pub(super) fn defer(
+        &self,
+        changes: &mut Vec<(Offset, Change)>,
+        reason: Option<&Arc<str>>,
+        is_deferred: impl Fn(Offset, &Arc<str>, Rank) -> bool,
+    ) {
+        let mut deferred = BTreeSet::new();
+        for (offset, change) in std::mem::take(changes) {
+            let coupon = match &change {
+                Change::WaitEnded { campaign, rank } if deferred.contains(&(campaign.clone(), *rank)) => {
+                    continue;
+                }
+                change => change.coupon().map(|(campaign, rank)| (campaign.clone(), rank)),
+            };
+            // The later changes of a coupon need the earlier ones.
+            let coupon =
+                coupon.filter(|coupon| is_deferred(offset, &coupon.0, coupon.1) || deferred.contains(coupon));
+            let Some((campaign, rank)) = coupon else {
+                changes.push((offset, change));
+                continue;
+            };
+            let event = change.event_kind().and_then(|kind| self.events.get(&(offset, rank, kind)));
+            changes.extend(event.map(|event| (offset, Change::Event(event.clone()))));
+            if deferred.insert((campaign.clone(), rank))
+                && let Some(reason) = reason
+            {
+                changes.push((offset, Change::Waits(Waiting { campaign, rank, reason: reason.clone() })));
+            }
+        }
+    }
+}
+
+impl<L: Ledger> Issuer<L> {
+    /// Lets the coupons of a refused record wait. Returns false if it has none. `refusals` counts those of the batch.
+    pub(super) fn defer_refused(
+        &self,
+        batch: &mut LedgerBatch,
+        offset: Offset,
+        poison: &Poison,
+        refusals: &mut BTreeMap<Arc<str>, usize>,
+    ) -> bool {
+        let of_record = batch.changes.iter().filter(|(at, _)| *at == offset);
+        let coupons: Vec<_> = of_record.filter_map(|(_, change)| change.coupon()).collect();
+        let Some((campaign, rank)) = coupons.first().map(|(id, rank)| (Arc::clone(id), *rank)) else {
+            return false;
+        };
+        let winner = |(id, rank): &(&Arc<str>, Rank)| Some(self.state.campaign(id)?.win_by_rank(*rank)?.user);
+        let reason = coupons
+            .iter()
+            .filter_map(winner)
+            .fold(poison.to_string(), |text, user| without_word(&text, user));
+        let reason: Arc<str> = reason.chars().take(Waiting::REASON_CHARS).collect::<String>().into();
+        if !self.backlog.is_refused(&campaign, rank) {
+            tracing::error!(%campaign, rank, %reason, "the database refuses a coupon. It waits, and is tried again");
+        }
+        let count = refusals.entry(campaign.clone()).or_default();
+        *count += 1;
+        let is_hopeless = *count >= REFUSALS;
+        self.backlog.defer(&mut batch.changes, Some(&reason), |at, id, _| {
+            at == offset || is_hopeless && *id == campaign
+        });
+        true
+    }
+
+    /// Writes one batch of waiting coupons. Every decided record must be in the ledger.
+    pub(super) async fn write_waiting(&mut self, partition: Option<&Partition>) -> Result<(), IssueError> {
+        let limit = self.throttle.batch_size(BATCH_CHANGES);
+        let mut batch = empty_batch(self.lease);
+        let (is_retry, mut reached) = (self.backlog.is_retry_due(), None);
+        if is_retry {
+            for (id, rank) in self.backlog.take_turn(limit) {
+                // A take-over can remove a coupon.
+                let offset =
+                    self.state.campaign(&id).and_then(|campaign| self.rewrite(campaign, rank, &mut batch));
+                batch.changes.push((offset.unwrap_or(0), Change::WaitEnded { campaign: id, rank }));
+            }
+        } else if let Some((id, after)) = self.backlog.outdated.first_key_value() {
+            reached = self.rewrite_next(id, *after, limit, &mut batch).map(|rank| (id.clone(), rank));
+        }
+        let coupons = batch.changes.iter().filter(|(_, change)| change.coupon().is_some()).count();
+        partition.inspect(|p| p.issuance.wait_for_ledger());
+        self.wait_for_turn(coupons as u64, partition).await?;
+        if let Some(keeping) = &mut self.keeping {
+            keeping.outbox_is_empty = false;
+        }
+        self.commit(&mut batch, partition).await?;
+        self.backlog.outdated.extend(reached);
+        self.backlog.apply(&batch);
+        if is_retry && batch.changes.iter().any(|(_, change)| matches!(change, Change::Waits(_))) {
+            (self.backlog.retry_size, self.backlog.retry_at) = (REFUSALS, Instant::now() + RETRY);
+        } else if is_retry {
+            self.backlog.retry_size = (2 * self.backlog.retry_size).min(BATCH_CHANGES);
+        }
+        if let Some(p) = partition {
+            p.issuance.note_waiting(&batch.changes);
+            p.issuance.ledger_answers();
+        }
+        Ok(())
+    }
+
+    /// Adds the next coupons of an outdated campaign to a batch. Returns the last rank, or `None` at the end.
+    fn rewrite_next(
+        &self,
+        id: &Arc<str>,
+        after: Rank,
+        limit: usize,
+        batch: &mut LedgerBatch,
+    ) -> Option<Rank> {
+        let (campaign, mut ranks) = (self.state.campaign(id), Vec::new());
+        if let Some(campaign) = campaign {
+            if after == 0 {
+                batch
+                    .changes
+                    .push((campaign.created(), Change::Campaign(campaign_row(campaign, self.place.number))));
+            }
+            ranks.extend(campaign.wins_after(after).take(limit).map(|win| win.rank));
+            for rank in ranks.iter().filter(|rank| !self.backlog.is_refused(id, **rank)) {
+                self.rewrite(campaign, *rank, batch);
+            }
+        }
+        if ranks.len() == limit {
+            return ranks.last().copied();
+        }
+        let offset = campaign.map_or(0, Campaign::created);
+        batch.changes.push((offset, Change::WaitEnded { campaign: id.clone(), rank: Waiting::ALL }));
+        None
+    }
+
+    /// Adds the present state of a coupon to a batch, and returns the offset of its claim. `None` if there is no such coupon.
+    fn rewrite(&self, campaign: &Campaign, rank: Rank, batch: &mut LedgerBatch) -> Option<Offset> {
+        let coupon = current_row(campaign, rank, self.place.number, &self.codes)?;
+        let (win, offset) = (campaign.win_by_rank(rank)?, coupon.offset);
+        // After `redeemed` or `cancelled`, this event would say that the coupon is valid.
+        let event = (coupon.status == CouponStatus::Issued).then(|| {
+            OutboxRow::new(issued_event_offset(&self.state, campaign, &win), EventKind::Issued, &coupon)
+        });
+        batch.repeats.extend(is_repeat(campaign, rank).then_some(offset));
+        batch.changes.push((offset, Change::Rewritten { coupon: Box::new(coupon), event }));
+        Some(offset)
+    }
+}
+
+/// Replaces a user id wherever it is a whole word. Databases quote the values that they refuse.
+fn without_word(text: &str, user: &str) -> String {
+    let (mut rest, mut out) = (0, String::new());
+    for (start, _) in text.match_indices(user) {
+        let end = start + user.len();
+        if !text[..start].ends_with(char::is_alphanumeric) && !text[end..].starts_with(char::is_alphanumeric)
+        {
+            out.extend([&text[rest..start], "USER"]);
+            rest = end;
+        }
+    }
+    out + &text[rest..]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reason_does_not_name_the_user() {
+        assert_eq!(without_word("Key (member_id)=(42) of 1420", "42"), "Key (member_id)=(USER) of 1420");
+    }
+}

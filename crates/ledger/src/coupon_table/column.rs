@@ -1,0 +1,194 @@
+//! One column of the shop's table: its values, and how statements write and read them.
+
+use std::collections::BTreeMap;
+
+use dibs_model::Timestamp;
+use dibs_sql::Dialect;
+use jiff::{civil::DateTime, tz::TimeZone};
+use serde_json::Value as Json;
+
+use super::settings::{Source, scalar_text};
+use crate::rows::{Coupon, CouponStatus};
+
+/// A value in one form for all databases, so that equal values are equal texts. `None` is NULL.
+pub(super) type Cell = Option<String>;
+
+/// The members of a campaign's `data`.
+pub(super) type Members = BTreeMap<String, Json>;
+
+/// Stands for "never" in a column that cannot be NULL.
+const LAST_DAY: DateTime = DateTime::constant(9999, 12, 31, 0, 0, 0, 0);
+
+/// What a column can store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    Int,
+    Decimal,
+    Bool,
+    Text,
+    Uuid,
+    /// A time that the database converts between zones.
+    Instant,
+    /// A time without a zone.
+    LocalTime,
+}
+
+impl Kind {
+    /// Classifies a type as the database names it. `None` if Dibs cannot write it.
+    pub(super) fn of(dialect: Dialect, name: &str) -> Option<Kind> {
+        let base = name.split(['(', ' ']).next().filter(|_| !name.ends_with(']'))?;
+        Some(match base {
+            "bigint" | "int" | "integer" | "mediumint" | "smallint" | "tinyint" => Kind::Int,
+            "numeric" | "decimal" => Kind::Decimal,
+            "boolean" => Kind::Bool,
+            "bit" if dialect.is_mysql() => Kind::Bool,
+            "uuid" => Kind::Uuid,
+            "timestamp" if dialect.is_mysql() || name.ends_with("with time zone") => Kind::Instant,
+            "timestamp" | "datetime" => Kind::LocalTime,
+            "char" | "character" | "varchar" | "citext" | "enum" | "json" | "jsonb" => Kind::Text,
+            "text" | "tinytext" | "mediumtext" | "longtext" => Kind::Text,
+            _ if dialect == Dialect::Sqlite => Kind::Text,
+            _ => return None,
+        })
+    }
+}
+
+/// A column that Dibs fills.
+#[derive(Debug)]
+pub(super) struct Column {
+    pub(super) name: String,
+    pub(super) source: Source,
+    pub(super) kind: Kind,
+    pub(super) is_nullable: bool,
+    /// Whether it stores milliseconds. Otherwise Dibs cuts them off, because databases round.
+    pub(super) has_milliseconds: bool,
+    pub(super) zone: TimeZone,
+    pub(super) dialect: Dialect,
+}
+
+impl Column {
+    /// The value for a coupon. The error says why the column cannot have it, without the value.
+    pub(super) fn cell(&self, coupon: &Coupon, data: &Members) -> Result<Cell, String> {
+        let text = match &self.source {
+            Source::ClaimedAt => return self.time(coupon.timestamp).map(Some),
+            Source::RedeemedAt => return coupon.redeemed_at.map(|at| self.time(at)).transpose(),
+            Source::ValidUntil if self.is_nullable && coupon.valid_until.is_none() => return Ok(None),
+            Source::ValidUntil => return self.time(coupon.valid_until.unwrap_or(Timestamp::NEVER)).map(Some),
+            Source::User => Some(coupon.user.to_string()),
+            Source::Campaign => Some(coupon.campaign.to_string()),
+            Source::Rank => Some(coupon.rank.to_string()),
+            Source::Code => coupon.code.as_deref().map(str::to_owned),
+            Source::RedeemedBy => coupon.redeemed_by.as_deref().map(str::to_owned),
+            Source::Data => serde_json::to_string(data).ok(),
+            Source::Member(name) => data.get(name).and_then(scalar_text),
+            Source::Constant(value) => Some(value.clone()),
+            Source::Status { issued, redeemed, cancelled } => Some(match coupon.status {
+                CouponStatus::Issued => issued.clone(),
+                CouponStatus::Redeemed => redeemed.as_ref().unwrap_or(issued).clone(),
+                CouponStatus::Cancelled => cancelled.clone(),
+            }),
+        };
+        text.map(|text| self.convert(text)).transpose()
+    }
+
+    /// Converts a text to a value of this column. Two user ids never become one value: `007` is no number.
+    pub(super) fn convert(&self, text: String) -> Result<String, String> {
+        let is_user = self.source == Source::User;
+        let is_uuid =
+            || text.len() == 36 && text.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f' | b'-'));
+        let needed = match (self.kind, &*text) {
+            (Kind::Int | Kind::Bool, "true") if !is_user => return Ok("1".into()),
+            (Kind::Int | Kind::Bool, "false") if !is_user => return Ok("0".into()),
+            (Kind::Bool, "0" | "1") | (Kind::Text, _) => return Ok(text),
+            (Kind::Int | Kind::Decimal, _) if is_integer(&text) => return Ok(text),
+            (Kind::Decimal, _) if !is_user && text.contains('.') => return Ok(without_zeros(&text).into()),
+            (Kind::Uuid, _) if is_uuid() => return Ok(text),
+            (Kind::Int | Kind::Decimal, _) => "a number without leading zeros",
+            (Kind::Bool, _) => "true or false",
+            (Kind::Uuid, _) => "a UUID in lower case",
+            (Kind::Instant | Kind::LocalTime, _) => "a time",
+        };
+        Err(format!("the column {} needs {needed}", self.name))
+    }
+
+    fn time(&self, time: Timestamp) -> Result<String, String> {
+        if self.kind == Kind::Int {
+            return Ok(time.0.to_string());
+        }
+        if time == Timestamp::NEVER {
+            return Ok(self.format_time(LAST_DAY));
+        }
+        let time = jiff::Timestamp::from_millisecond(time.0);
+        let time = time.map_err(|_| format!("the time for the column {} is out of range", self.name))?;
+        Ok(self.format_time(self.zone.to_datetime(time)))
+    }
+
+    fn format_time(&self, time: DateTime) -> String {
+        time.strftime(if self.has_milliseconds { "%F %T%.3f" } else { "%F %T" }).to_string()
+    }
+
+    pub(super) fn quoted(&self) -> String {
+        self.dialect.quote(&self.name)
+    }
+
+    /// A value in a statement.
+    pub(super) fn literal(&self, cell: Option<&str>) -> String {
+        let Some(text) = cell else { return "NULL".into() };
+        match (self.dialect, self.kind) {
+            (Dialect::Postgres, Kind::Instant) => format!("'{text}+00'"),
+            (Dialect::Postgres, _) => self.dialect.quote_text(text),
+            // MySQL compares a text with a number as floats, which have only 53 bits.
+            (_, Kind::Int | Kind::Decimal | Kind::Bool) if is_integer(text) => text.into(),
+            _ => self.dialect.quote_text(text),
+        }
+    }
+
+    /// The condition that this column has exactly this value.
+    pub(super) fn equals(&self, cell: Option<&str>) -> String {
+        let (name, value) = (self.quoted(), self.literal(cell));
+        if self.dialect.is_mysql() && self.kind == Kind::Text {
+            // The first comparison uses the index. The second one tells `kim` from `Kim`.
+            return format!(
+                "{name} = {value} AND CONVERT({name} USING utf8mb4) COLLATE utf8mb4_bin = {value}"
+            );
+        }
+        format!("{name} = {value}")
+    }
+
+    /// The expression that selects the value as a text.
+    pub(super) fn selected(&self) -> String {
+        const FORMAT: &str = "'YYYY-MM-DD HH24:MI:SS.MS'";
+        let name = self.quoted();
+        match (self.dialect, self.kind) {
+            (Dialect::Postgres, Kind::Instant) => format!("to_char({name} AT TIME ZONE 'UTC', {FORMAT})"),
+            (Dialect::Postgres, Kind::LocalTime) => format!("to_char({name}, {FORMAT})"),
+            (Dialect::Postgres, Kind::Bool) => format!("{name}::int::text"),
+            (Dialect::Postgres | Dialect::Sqlite, _) => format!("CAST({name} AS TEXT)"),
+            (_, Kind::Bool | Kind::Int) => format!("CAST({name} + 0 AS CHAR)"),
+            _ => format!("CAST({name} AS CHAR)"),
+        }
+    }
+
+    /// Converts what [`Column::selected`] has returned.
+    pub(super) fn read(&self, text: String) -> String {
+        let converted = match self.kind {
+            Kind::Instant | Kind::LocalTime => text.parse().ok().map(|time| self.format_time(time)),
+            Kind::Decimal if text.contains('.') => Some(without_zeros(&text).into()),
+            // Databases reorder JSON.
+            _ if self.source == Source::Data => {
+                serde_json::from_str::<Members>(&text).and_then(|data| serde_json::to_string(&data)).ok()
+            }
+            _ => None,
+        };
+        converted.unwrap_or(text)
+    }
+}
+
+fn is_integer(text: &str) -> bool {
+    text.parse::<i64>().is_ok_and(|number| number.to_string() == text)
+}
+
+/// A number with a decimal point, without the zeros at its end.
+fn without_zeros(number: &str) -> &str {
+    number.trim_end_matches('0').trim_end_matches('.')
+}

@@ -1,0 +1,218 @@
+//! Checks the settings against what the database tells about the table.
+
+use dibs_sql::{Dialect, SqlError, TextRow, TransientCause};
+use jiff::tz::TimeZone;
+
+use super::{
+    column::{Column, Kind},
+    settings::{CouponTable, Source},
+};
+use crate::error::{LedgerError, OpenError};
+
+/// A coupon table whose settings fit the database.
+#[derive(Debug)]
+pub(crate) struct TableLayout {
+    /// Name for people.
+    pub(super) name: String,
+    /// Name in statements.
+    pub(super) quoted: String,
+    /// The columns of the key come first.
+    pub(super) columns: Vec<Column>,
+    /// Number of columns in the key.
+    pub(super) key: usize,
+    /// Changes with the settings. Never 0.
+    pub(crate) fingerprint: i64,
+}
+
+/// A row of the [`catalog_query`].
+struct Found {
+    name: String,
+    kind: String,
+    is_nullable: bool,
+    has_default: bool,
+    starts_index: bool,
+    /// Why Dibs cannot write the table.
+    problem: Option<String>,
+}
+
+/// Selects what [`TableLayout::new`] needs to know about each column.
+pub(crate) fn catalog_query(settings: &CouponTable, dialect: Dialect) -> String {
+    let (table, name) = (&settings.table, dialect.quote_text(&settings.table.name));
+    match dialect {
+        Dialect::Postgres => format!(
+            "SELECT attname::text, CASE typtype WHEN 'e' THEN 'enum' ELSE format_type(atttypid, atttypmod) END, \
+             NOT attnotnull, atthasdef OR attidentity <> '', \
+             EXISTS (SELECT 1 FROM pg_index WHERE indrelid = attrelid AND indkey[0] = attnum), \
+             (SELECT format('a privilege is missing. A database administrator can run: GRANT USAGE ON SEQUENCE %s TO %I;', \
+             serial, current_user) FROM pg_get_serial_sequence(attrelid::regclass::text, attname) AS serial \
+             WHERE attidentity = '' AND NOT has_sequence_privilege(serial, 'USAGE, UPDATE')) \
+             FROM pg_attribute JOIN pg_type ON pg_type.oid = atttypid \
+             WHERE attnum > 0 AND NOT attisdropped AND attrelid = to_regclass({}) ORDER BY attnum",
+            dialect.quote_text(&table.quoted(dialect))
+        ),
+        Dialect::Mysql | Dialect::MariaDb => {
+            let schema = table.schema.as_deref().map_or("DATABASE()".into(), |name| dialect.quote_text(name));
+            let of_table = format!("table_schema = {schema} AND table_name = {name}");
+            format!(
+                "SELECT column_name, column_type, is_nullable = 'YES', column_default IS NOT NULL OR extra <> '', \
+                 column_name IN (SELECT column_name FROM information_schema.statistics WHERE {of_table} AND seq_in_index = 1), \
+                 (SELECT CONCAT('its engine ', engine, ' has no transactions') FROM information_schema.tables \
+                 JOIN information_schema.engines USING (engine) WHERE {of_table} AND transactions = 'NO') \
+                 FROM information_schema.columns WHERE {of_table} ORDER BY ordinal_position"
+            )
+        }
+        Dialect::Sqlite => format!(
+            "SELECT name, lower(type), NOT `notnull`, dflt_value IS NOT NULL OR pk > 0, pk = 1 OR name IN \
+             (SELECT i.name FROM pragma_index_list({name}) AS l, pragma_index_info(l.name) AS i WHERE i.seqno = 0), NULL \
+             FROM pragma_table_info({name})"
+        ),
+    }
+}
+
+impl Found {
+    fn new(row: TextRow) -> Found {
+        let is_true = |index: usize| row[index].as_deref() == Some("1");
+        Found {
+            name: row[0].clone().unwrap_or_default(),
+            kind: row[1].clone().unwrap_or_default(),
+            is_nullable: is_true(2),
+            has_default: is_true(3),
+            starts_index: is_true(4),
+            problem: row[5].clone(),
+        }
+    }
+
+    /// Checks that this column can store its source.
+    fn column(&self, source: &Source, zone: Option<&TimeZone>, dialect: Dialect) -> Result<Column, String> {
+        let Found { name, kind: type_name, .. } = self;
+        let wrong_type =
+            || format!("the column {name} has the type {type_name}, which does not fit what goes into it");
+        let kind = match (Kind::of(dialect, type_name).ok_or_else(wrong_type)?, source) {
+            (Kind::Text, _) if source.is_time() && dialect == Dialect::Sqlite => Kind::LocalTime,
+            (kind @ (Kind::Instant | Kind::LocalTime), _) if source.is_time() => kind,
+            // Milliseconds need 64 bits.
+            (Kind::Int, _)
+                if source.is_time() && (type_name.starts_with("bigint") || dialect == Dialect::Sqlite) =>
+            {
+                Kind::Int
+            }
+            _ if source.is_time() => return Err(wrong_type()),
+            (Kind::Text, _) => Kind::Text,
+            (Kind::Instant | Kind::LocalTime, _) | (_, Source::Data) => return Err(wrong_type()),
+            (Kind::Bool | Kind::Uuid, Source::Rank)
+            | (Kind::Bool, Source::User | Source::Campaign | Source::Code) => {
+                return Err(wrong_type());
+            }
+            (kind, _) => kind,
+        };
+        if matches!(source, Source::RedeemedAt | Source::RedeemedBy) && !self.is_nullable {
+            return Err(format!("the column {name} is NOT NULL, but a new coupon has no value for it"));
+        }
+        let zone = match (kind, zone) {
+            (Kind::LocalTime, Some(zone)) => zone.clone(),
+            (Kind::LocalTime, None) => {
+                return Err(format!(
+                    "the column {name} stores times without a zone. Name the zone of your application, such as \
+                     time_zone = \"Asia/Seoul\" or \"UTC\""
+                ));
+            }
+            _ => TimeZone::UTC,
+        };
+        let digits = type_name.split(['(', ')']).nth(1).and_then(|digits| digits.parse::<u8>().ok());
+        let has_milliseconds = digits.map_or(!dialect.is_mysql(), |digits| digits >= 3);
+        let (source, is_nullable) = (source.clone(), self.is_nullable);
+        let column =
+            Column { name: name.clone(), source, kind, is_nullable, has_milliseconds, zone, dialect };
+        for value in column.source.constants() {
+            column.convert(value.clone()).map_err(|problem| format!("{problem}, not {value:?}"))?;
+            if type_name.starts_with("enum(") && !type_name.contains(&dialect.quote_text(value)) {
+                return Err(format!("the column {name} has the type {type_name}, which lacks {value:?}"));
+            }
+        }
+        Ok(column)
+    }
+}
+
+impl TableLayout {
+    /// Checks the settings against the rows of the [`catalog_query`].
+    pub(crate) fn new(
+        settings: &CouponTable,
+        dialect: Dialect,
+        catalog: Vec<TextRow>,
+    ) -> Result<TableLayout, OpenError> {
+        let name = settings.table.name.clone();
+        let invalid =
+            |problem: String| OpenError::CouponTable { table: name.as_str().into(), problem: problem.into() };
+        let found: Vec<Found> = catalog.into_iter().map(Found::new).collect();
+        if found.is_empty() {
+            return Err(invalid(
+                "the ledger's database has no such table, or the user of Dibs may not see it".into(),
+            ));
+        }
+        if let Some(problem) = found.iter().find_map(|column| column.problem.clone()) {
+            return Err(invalid(problem));
+        }
+        let mut columns = Vec::new();
+        for (wanted, source) in &settings.columns {
+            let similar = || found.iter().find(|column| column.name.eq_ignore_ascii_case(wanted));
+            let Some(column) = found.iter().find(|column| column.name == *wanted).or_else(similar) else {
+                let names: Vec<&str> = found.iter().map(|column| &*column.name).collect();
+                return Err(invalid(format!("it has no column {wanted}, only {}", names.join(", "))));
+            };
+            columns.push(column.column(source, settings.zone.as_ref(), dialect).map_err(invalid)?);
+        }
+        let is_among = |found: &Found, columns: &[Column]| columns.iter().any(|own| own.name == found.name);
+        if let Some(Found { name, .. }) = found
+            .iter()
+            .find(|column| !column.is_nullable && !column.has_default && !is_among(column, &columns))
+        {
+            return Err(invalid(format!(
+                "the column {name} is NOT NULL and has no default. Add it to [columns]"
+            )));
+        }
+        if !found.iter().any(|column| column.starts_index && is_among(column, &columns[..settings.key])) {
+            tracing::warn!(
+                table = name,
+                "no index begins with a column of the key, so each batch of coupons reads the whole table"
+            );
+        }
+        let quoted = settings.table.quoted(dialect);
+        Ok(TableLayout { name, quoted, columns, key: settings.key, fingerprint: settings.fingerprint })
+    }
+
+    /// Statements that change nothing, and fail if a privilege is missing or a column refuses a configured value.
+    pub(crate) fn probes(&self) -> Vec<String> {
+        let (table, names) = (&self.quoted, self.column_list());
+        let mut probes =
+            vec![format!("INSERT INTO {table} ({names}) SELECT {names} FROM {table} WHERE 1 = 0")];
+        for column in &self.columns[self.key..] {
+            let name = column.quoted();
+            let constants =
+                column.source.constants().into_iter().filter_map(|value| column.convert(value.clone()).ok());
+            let values = constants.map(|value| column.literal(Some(&value))).chain([name.clone()]);
+            probes.extend(values.map(|value| format!("UPDATE {table} SET {name} = {value} WHERE 1 = 0")));
+        }
+        probes
+    }
+
+    /// Explains why one of the probes has failed.
+    pub(crate) fn probe_error(&self, ledger: Box<str>, error: SqlError) -> OpenError {
+        let problem = match error {
+            SqlError::Transient { cause: TransientCause::Denied, detail } => {
+                // The driver's advice is about the tables of Dibs.
+                let (denied, _) = detail.split_once(". A database administrator").unwrap_or((&detail, ""));
+                format!("{denied}. The user of Dibs needs: GRANT SELECT, INSERT, UPDATE ON {}", self.quoted)
+                    .into()
+            }
+            SqlError::Transient { .. } => {
+                return OpenError::Prepare { ledger, error: LedgerError::from(error) };
+            }
+            SqlError::Duplicate(detail) | SqlError::Refused(detail) | SqlError::Broken(detail) => detail,
+        };
+        OpenError::CouponTable { table: self.name.as_str().into(), problem }
+    }
+
+    pub(super) fn column_list(&self) -> String {
+        self.columns.iter().map(Column::quoted).collect::<Vec<_>>().join(", ")
+    }
+}

@@ -1,0 +1,292 @@
+//! Compares coupons with the rows of the shop's table, and builds the statements that write the differences.
+//!
+//! The rows are read first, because the table may have no unique index for an upsert. No statement deletes a row.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap},
+    sync::Arc,
+};
+
+use dibs_model::{Rank, Timestamp, alias::is_alias};
+use dibs_sql::{Dialect, TextRow};
+
+use super::{
+    column::{Cell, Column, Kind, Members},
+    layout::TableLayout,
+    settings::Source,
+};
+use crate::{
+    change::{Change, LedgerBatch},
+    error::Poison,
+    rows::{Coupon, CouponStatus},
+};
+
+/// Coupons in one statement. SQLite limits the depth of an expression to 1,000.
+const ROWS_PER_STATEMENT: usize = 250;
+
+/// Status and time of redemption.
+type Usage = (CouponStatus, Option<Timestamp>);
+
+/// What a batch does to one coupon.
+struct Update {
+    /// The coupon after the batch.
+    coupon: Coupon,
+    /// Its usage before the batch.
+    was: Usage,
+    is_rewrite: bool,
+    is_repeat: bool,
+}
+
+impl Update {
+    /// Whether this update writes a column of a row that exists.
+    ///
+    /// A new coupon writes nothing there. So a rebuilt ledger does not make a used coupon valid again.
+    fn writes(&self, column: &Column) -> bool {
+        let Coupon { status, redeemed_at, code, .. } = &self.coupon;
+        let is_used_anew =
+            (*status, *redeemed_at) != self.was || self.is_rewrite && *status != CouponStatus::Issued;
+        match column.source {
+            Source::Status { redeemed: None, .. } => *status == CouponStatus::Cancelled,
+            Source::Status { .. } | Source::RedeemedAt | Source::RedeemedBy => is_used_anew,
+            Source::Code => code.is_some(),
+            Source::ValidUntil | Source::Data | Source::Member(_) => self.is_rewrite,
+            Source::User | Source::Campaign | Source::Rank | Source::ClaimedAt | Source::Constant(_) => false,
+        }
+    }
+}
+
+/// The coupons that a batch has changed.
+#[derive(Default)]
+pub(crate) struct Updates(BTreeMap<(Arc<str>, Rank), Update>);
+
+impl Updates {
+    /// Adds a change. `coupon` already contains it, and `was` is the usage before. A new coupon has none.
+    pub(crate) fn add(&mut self, batch: &LedgerBatch, change: &Change, coupon: &Coupon, was: Option<Usage>) {
+        let key = (coupon.campaign.clone(), coupon.rank);
+        let earlier = self.0.get(&key);
+        let update = Update {
+            coupon: coupon.clone(),
+            was: earlier.map(|update| update.was).or(was).unwrap_or((CouponStatus::Issued, None)),
+            is_rewrite: matches!(change, Change::Rewritten { .. }) || earlier.is_some_and(|u| u.is_rewrite),
+            is_repeat: batch.repeats.contains(&coupon.offset),
+        };
+        self.0.insert(key, update);
+    }
+}
+
+/// The result of comparing coupons with the shop's table.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TableComparison {
+    /// Coupons that were not compared, because their campaign has no `data` or their winner was erased.
+    pub skipped: u64,
+    /// A description of each coupon whose row is missing or differs.
+    pub differences: Vec<String>,
+}
+
+/// Some coupons whose rows one query finds.
+pub(crate) struct Lookup<'a> {
+    layout: &'a TableLayout,
+    /// Each with the values of all columns.
+    rows: Vec<(Update, Vec<Cell>)>,
+}
+
+impl TableLayout {
+    /// Prepares to write updates.
+    pub(crate) fn lookups(&self, updates: Updates) -> Result<Vec<Lookup<'_>>, Poison> {
+        let has_user_key = self.has_in_key(&Source::User);
+        let is_per_user = !self.has_in_key(&Source::Rank) && !self.has_in_key(&Source::Code);
+        let (mut rows, mut keys) = (Vec::new(), BTreeSet::new());
+        for update in updates.0.into_values() {
+            if !self.takes(&update.coupon) || has_user_key && is_alias(&update.coupon.user) {
+                continue;
+            }
+            let cells = self.cells(&update.coupon).map_err(|problem| self.refusal(&problem))?;
+            if is_per_user && update.is_repeat || !keys.insert(cells[..self.key].to_vec()) {
+                return Err(self.refusal("another coupon has the same key. Add rank or code to the key"));
+            }
+            rows.push((update, cells));
+        }
+        Ok(self.split(rows))
+    }
+
+    /// Prepares to compare coupons. Adds those that can have no row to `comparison`.
+    pub(crate) fn lookups_to_compare(
+        &self,
+        coupons: Vec<Coupon>,
+        comparison: &mut TableComparison,
+    ) -> Vec<Lookup<'_>> {
+        let mut rows = Vec::new();
+        for coupon in coupons {
+            if !self.takes(&coupon) || is_alias(&coupon.user) {
+                comparison.skipped += 1;
+                continue;
+            }
+            match self.cells(&coupon) {
+                Ok(cells) => {
+                    let was = (coupon.status, coupon.redeemed_at);
+                    rows.push((Update { coupon, was, is_rewrite: false, is_repeat: false }, cells));
+                }
+                Err(problem) => comparison.differences.push(self.difference(&coupon, &problem)),
+            }
+        }
+        self.split(rows)
+    }
+
+    fn split(&self, rows: Vec<(Update, Vec<Cell>)>) -> Vec<Lookup<'_>> {
+        let mut rows = rows.into_iter().peekable();
+        let next = || {
+            rows.peek()?;
+            Some(Lookup { layout: self, rows: rows.by_ref().take(ROWS_PER_STATEMENT).collect() })
+        };
+        std::iter::from_fn(next).collect()
+    }
+
+    fn has_in_key(&self, source: &Source) -> bool {
+        self.columns[..self.key].iter().any(|column| column.source == *source)
+    }
+
+    /// Whether a coupon belongs into the table. If a column needs `data`, campaigns without it have other purposes.
+    fn takes(&self, coupon: &Coupon) -> bool {
+        let needs_data = |column: &Column| matches!(column.source, Source::Data | Source::Member(_));
+        coupon.data.is_some() || !self.columns.iter().any(needs_data)
+    }
+
+    fn cells(&self, coupon: &Coupon) -> Result<Vec<Cell>, String> {
+        let data: Members =
+            coupon.data.as_deref().and_then(|data| serde_json::from_str(data).ok()).unwrap_or_default();
+        let cell = |(index, column): (usize, &Column)| match (column.cell(coupon, &data)?, &column.source) {
+            (None, _) if column.is_nullable && index >= self.key => Ok(None),
+            (None, Source::Member(name)) => Err(format!("the data of the campaign has no {name}")),
+            (None, _) => Err(format!("the coupon has no value for the column {} yet", column.name)),
+            (cell, _) => Ok(cell),
+        };
+        self.columns.iter().enumerate().map(cell).collect()
+    }
+
+    fn refusal(&self, problem: &str) -> Poison {
+        Poison::Refused(format!("{}: {problem}", self.name).into())
+    }
+
+    fn difference(&self, coupon: &Coupon, what: &str) -> String {
+        format!("{} rank {}: {}: {what}", coupon.campaign, coupon.rank, self.name)
+    }
+}
+
+impl Lookup<'_> {
+    /// Selects the rows of these coupons, and perhaps some others.
+    pub(crate) fn query(&self) -> String {
+        let selected: Vec<String> = self.layout.columns.iter().map(Column::selected).collect();
+        let rows: Vec<&[Cell]> = self.rows.iter().map(|(_, cells)| &cells[..]).collect();
+        format!("SELECT {} FROM {} WHERE {}", selected.join(", "), self.layout.quoted, self.any_key_of(&rows))
+    }
+
+    /// The statements that write the coupons. `found` is the result of the query.
+    pub(crate) fn statements(&self, found: Vec<TextRow>) -> Result<Vec<String>, Poison> {
+        let (layout, found) = (self.layout, self.by_key(found));
+        let mut new = Vec::new();
+        // By the index of a column, the rows in which it changes.
+        let mut changed: BTreeMap<usize, Vec<&[Cell]>> = BTreeMap::new();
+        for (update, cells) in &self.rows {
+            let is_erased = is_alias(&update.coupon.user);
+            let stored = match found.get(&cells[..layout.key]).map(Vec::as_slice) {
+                None if is_erased => continue,
+                None => {
+                    let values = layout
+                        .columns
+                        .iter()
+                        .zip(cells)
+                        .map(|(column, cell)| column.literal(cell.as_deref()));
+                    new.push(format!("({})", values.collect::<Vec<_>>().join(", ")));
+                    continue;
+                }
+                Some([stored]) => stored,
+                Some(_) => return Err(layout.refusal("several rows have the key of this coupon")),
+            };
+            for (index, column) in layout.columns.iter().enumerate().filter(|(i, _)| stored[*i] != cells[*i])
+            {
+                if column.source == Source::ClaimedAt || column.source == Source::User && !is_erased {
+                    let problem = format!("a row has the key of this coupon, but another {}", column.name);
+                    return Err(layout.refusal(&problem));
+                }
+                if update.writes(column) {
+                    changed.entry(index).or_default().push(cells);
+                }
+            }
+        }
+        let insert =
+            format!("INSERT INTO {} ({}) VALUES {}", layout.quoted, layout.column_list(), new.join(", "));
+        Ok((!new.is_empty()).then_some(insert).into_iter().chain(self.updates(&changed)).collect())
+    }
+
+    /// Describes how the rows differ from the coupons. `found` is the result of the query.
+    pub(crate) fn differences(&self, found: Vec<TextRow>) -> Vec<String> {
+        let (layout, found) = (self.layout, self.by_key(found));
+        let describe = |(Update { coupon, .. }, cells): &(Update, Vec<Cell>)| {
+            let stored = match found.get(&cells[..layout.key]).map(Vec::as_slice) {
+                None => return Some(layout.difference(coupon, &format!("no row for {}", coupon.user))),
+                Some([stored]) => stored,
+                Some(rows) => return Some(layout.difference(coupon, &format!("{} rows", rows.len()))),
+            };
+            let is_compared = |column: &Column| match column.source {
+                Source::Constant(_) => false,
+                Source::Status { redeemed: None, .. } => coupon.status == CouponStatus::Cancelled,
+                _ => true,
+            };
+            let columns = layout.columns.iter().zip(cells.iter().zip(stored));
+            let wrong = columns.filter(|(column, (cell, stored))| cell != stored && is_compared(column));
+            let wrong = wrong.map(|(column, (cell, stored))| {
+                let [cell, stored] = [cell, stored].map(|cell| cell.as_deref().unwrap_or("NULL"));
+                format!("{} is {stored}, the log says {cell}", column.name)
+            });
+            let wrong: Vec<String> = wrong.collect();
+            (!wrong.is_empty()).then(|| layout.difference(coupon, &wrong.join("; ")))
+        };
+        self.rows.iter().filter_map(describe).collect()
+    }
+
+    fn by_key(&self, found: Vec<TextRow>) -> HashMap<Vec<Cell>, Vec<Vec<Cell>>> {
+        let mut rows: HashMap<_, Vec<_>> = HashMap::new();
+        for row in found {
+            let read = |(text, column): (Cell, &Column)| text.map(|text| column.read(text));
+            let cells: Vec<Cell> = row.into_iter().zip(&self.layout.columns).map(read).collect();
+            rows.entry(cells[..self.layout.key].to_vec()).or_default().push(cells);
+        }
+        rows
+    }
+
+    /// One statement for all changed columns, so that the shop's constraints and triggers never see half a change.
+    fn updates(&self, changed: &BTreeMap<usize, Vec<&[Cell]>>) -> Option<String> {
+        let assign = |(index, rows): (&usize, &Vec<&[Cell]>)| {
+            let (column, name) = (&self.layout.columns[*index], self.layout.columns[*index].quoted());
+            let case = |row: &&[Cell]| {
+                format!("WHEN {} THEN {}", self.key_of(row), column.literal(row[*index].as_deref()))
+            };
+            let cases: Vec<String> = rows.iter().map(case).collect();
+            // Without the addition, MySQL would treat a BIT as a text here.
+            let is_bit = column.kind == Kind::Bool && column.dialect != Dialect::Postgres;
+            format!("{name} = CASE {} ELSE {name}{} END", cases.join(" "), if is_bit { " + 0" } else { "" })
+        };
+        let assignments: Vec<String> = changed.iter().map(assign).collect();
+        let rows: BTreeSet<&[Cell]> = changed.values().flatten().copied().collect();
+        let keys: Vec<String> = rows.iter().map(|row| format!("({})", self.key_of(row))).collect();
+        let table = &self.layout.quoted;
+        (!keys.is_empty())
+            .then(|| format!("UPDATE {table} SET {} WHERE {}", assignments.join(", "), keys.join(" OR ")))
+    }
+
+    /// The condition for exactly one key.
+    fn key_of(&self, row: &[Cell]) -> String {
+        let key = self.layout.columns[..self.layout.key].iter().zip(row);
+        key.map(|(column, cell)| column.equals(cell.as_deref())).collect::<Vec<_>>().join(" AND ")
+    }
+
+    /// A condition that includes these keys, and that any index on a column of the key can serve.
+    fn any_key_of(&self, rows: &[&[Cell]]) -> String {
+        let is_in = |(index, column): (usize, &Column)| {
+            let values: BTreeSet<String> =
+                rows.iter().map(|row| column.literal(row[index].as_deref())).collect();
+            format!("{} IN ({})", column.quoted(), Vec::from_iter(values).join(", "))
+        };
+        self.layout.columns[..self.layout.key].iter().enumerate().map(is_in).collect::<Vec<_>>().join(" AND ")
+    }
+}
