@@ -49,6 +49,11 @@ groups:
         expr: max by (job) (dibs_draw_overdue_seconds) > 120
         annotations:
           summary: "Customers wait for a draw whose seed was published over 2 minutes ago. The console lists it under \"To decide\"."
+      - alert: DibsCouponsRefused
+        expr: max by (job) (dibs_coupons_refused) > 0
+        for: 1m
+        annotations:
+          summary: "The database refuses coupons. They wait until the cause is gone. `GET /v1/ledger` names it."
       - alert: DibsBackupOld
         expr: min by (job) (dibs_backup_age_seconds) > 26 * 3600
         annotations:

@@ -61,6 +61,8 @@ tests:
         values: 0+1000x60
       - series: dibs_draw_overdue_seconds{job="dibs", instance="a", partition="0"}
         values: 0+60x60
+      - series: dibs_coupons_refused{job="dibs", instance="a", partition="0"}
+        values: 1x60
       - series: dibs_backup_age_seconds{job="dibs", instance="a"}
         values: 93000+15x60
       - series: dibs_restore_waiting_campaigns{job="dibs", instance="a"}
@@ -98,6 +100,8 @@ tests:
           - labels: '{alertname="DibsCodesGuessed"}'
             value: 1
           - labels: '{alertname="DibsDrawOverdue"}'
+            value: 1
+          - labels: '{alertname="DibsCouponsRefused"}'
             value: 1
           - labels: '{alertname="DibsBackupOld"}'
             value: 1
