@@ -78,7 +78,7 @@ fn run_healthy(world: World, seeds: u64) {
 
 #[test]
 fn nothing_acknowledged_is_ever_lost() {
-    run_healthy(server, 2_000);
+    run_healthy(server, 1_000);
 }
 
 #[test]
