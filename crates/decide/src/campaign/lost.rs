@@ -148,6 +148,8 @@ impl Campaign {
                 None => self.add_lost_win(context, lost, emit),
                 Some(_) => self.issue_lost_coupon(context, lost, emit),
             }
+            // A reservation had its own unit, so the one that was kept for it is free now.
+            self.serve_waitlist(context, emit);
         }
         let is_unused = self.winners.get(rank).is_some_and(|win| win.status == Status::Won);
         if let Some((by, at)) = lost.redemption().filter(|_| is_unused) {

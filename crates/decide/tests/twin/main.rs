@@ -7,7 +7,7 @@ mod twin;
 use std::collections::BTreeSet;
 
 use dibs_decide::{Campaign, Event, Record, State, Status, Win};
-use dibs_model::{CampaignSpec, CodeSource, Command, Setting, Timestamp, Verdict};
+use dibs_model::{CampaignSpec, CodeSource, Command, LostWin, Setting, Timestamp, Verdict};
 use proptest::{prelude::*, strategy::ValueTree, test_runner::TestRunner};
 
 use crate::{
@@ -135,6 +135,38 @@ fn schedules_reach_draws_reminders_ends_and_every_change() {
     assert_eq!(missing, [""; 0]);
 }
 
+#[test]
+fn the_unit_that_was_kept_for_a_reservation_goes_to_the_waitlist() {
+    let mut state = State::new(7);
+    let base = spec().new_tree(&mut TestRunner::deterministic()).unwrap().current();
+    let (opens_at, closes_at) = (Timestamp(0), Timestamp::NEVER);
+    let timing = CampaignSpec { opens_at, closes_at, draw_seconds: 0, hold_seconds: 60, ..base };
+    let claim = |user: &'static str| Command::Claim { user: user.into(), key: "".into() };
+    let lost = LostWin {
+        user: "first".into(),
+        rank: 1,
+        offset: 1,
+        claimed_at: 0,
+        confirmed: true,
+        may_restock: false,
+        code_number: None,
+        by: None,
+        redeemed_at: None,
+    };
+    let commands = [
+        Command::Create(Box::new(CampaignSpec { stock: 2, waitlist: 1, ..timing })),
+        claim("first"),
+        Command::Settle { units: 1 },
+        claim("second"),
+    ];
+    for (offset, command) in (0..).zip(commands) {
+        apply(&mut state, &Step { offset, time: 0, command });
+    }
+    assert_eq!(totals(state.campaign("c").unwrap()), (1, 1, 2));
+    apply(&mut state, &Step { offset: 4, time: 0, command: Command::Recover(Box::new(lost)) });
+    assert_eq!(totals(state.campaign("c").unwrap()), (0, 2, 2));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 2_000, ..ProptestConfig::default() })]
     #[test]
@@ -169,8 +201,8 @@ proptest! {
             prop_assert_eq!(&coded, &late);
             compare_states(&state, &twin);
             if let (Command::Recover(lost), Verdict::Done) = (&step.command, verdict) {
- recovered.insert(lost.rank);
-}
+                recovered.insert(lost.rank);
+            }
             check_invariants(&state, &issued, &recovered);
             if i == cut {
                 // Restores the state from a snapshot in the middle of the test.
@@ -221,7 +253,15 @@ proptest! {
                 effective.retain(|c| !matches!(c, Command::Claim { user, .. } if campaign.latest_claim(user).is_none()));
             }
             // Without a request key, a second command is no retry.
-            let is_unkeyed = matches!(command, Command::RedeemFor { .. } | Command::Remind | Command::End | Command::SetAside(_) | Command::Recover(_) | Command::Settle { .. });
+            let is_unkeyed = matches!(
+                command,
+                Command::RedeemFor { .. }
+                    | Command::Remind
+                    | Command::End
+                    | Command::SetAside(_)
+                    | Command::Recover(_)
+                    | Command::Settle { .. }
+            );
             if is_effective && !is_unkeyed {
                 effective.push(command);
             }

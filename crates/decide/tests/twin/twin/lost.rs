@@ -68,6 +68,7 @@ impl Twin {
             } else if spec.rules < 3 {
                 self.give_code(i + 1);
             }
+            self.serve_waitlist();
         }
         if let Some((by, at)) = lost.redemption().filter(|_| self.wins[i].status == Status::Won) {
             (self.wins[i].status, self.wins[i].redeemed) =
