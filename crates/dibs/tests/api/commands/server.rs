@@ -71,8 +71,9 @@ fn use_a_coupon(shell: &Shell, api: &Api<'_>, at: &str) {
     shell.run(&format!("coupon unredeem {code} {at}"));
     shell.expect(&format!("coupon redeem {code} --by web --order A-1 {at}"), "A-1");
     shell.expect(&format!("coupon unredeem {code} --order A-1 {at}"), "unredeemed");
-    shell.expect(&format!("coupon cancel {code} {at}"), "cancelled");
     assert_eq!(state(), "won");
+    shell.expect(&format!("coupon cancel {code} {at}"), "cancelled");
+    assert_eq!(state(), "cancelled");
     let keys = api.get("/v1/keys").expect_status(200);
     let key = keys["keys"][0]["public_key"].as_str().unwrap();
     shell.expect(&format!("receipt verify {receipt} --public-key {key}"), "jiwoo");
