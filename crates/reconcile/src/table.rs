@@ -42,7 +42,7 @@ impl Table {
     pub(crate) fn new(mut url: Url<'_>) -> Result<Table, String> {
         let (name, key) = (url.require("table", FORM)?, url.require("key", FORM)?);
         let zone = url.zone()?;
-        let url: DatabaseUrl = format!("{}?{}", url.address, url.query()).parse()?;
+        let url: DatabaseUrl = url.rest().parse()?;
         url.check()?;
         if let DatabaseUrl::Sqlite(_) = url {
             return Err(format!("{url} is no database: {FORM}, or sqlite:FILE?…"));

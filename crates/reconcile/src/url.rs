@@ -10,7 +10,12 @@ pub(crate) struct Url<'a> {
 
 impl<'a> Url<'a> {
     pub(crate) fn new(text: &'a str) -> Url<'a> {
-        let (address, query) = text.split_once('?').unwrap_or((text, ""));
+        // A password can contain '?' too.
+        let is_name = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || "_-.".contains(c));
+        let mut splits = text.match_indices('?').map(|(at, _)| (&text[..at], &text[at + 1..]));
+        let (address, query) = splits
+            .find(|(_, query)| query.split(['=', '&']).next().is_some_and(is_name))
+            .unwrap_or((text, ""));
         let pair = |parameter: &'a str| parameter.split_once('=').unwrap_or((parameter, ""));
         let parameters = query.split('&').filter(|parameter| !parameter.is_empty()).map(pair).collect();
         Url { address, parameters }
@@ -32,11 +37,12 @@ impl<'a> Url<'a> {
         self.take("zone").map(|name| name.parse()).transpose()
     }
 
-    /// The parameters that nobody has taken, as text.
-    pub(crate) fn query(&self) -> String {
+    /// The address with the parameters that nobody has taken.
+    pub(crate) fn rest(&self) -> String {
         let parameters: Vec<String> =
             self.parameters.iter().map(|(name, value)| format!("{name}={value}")).collect();
-        parameters.join("&")
+        let mark = if parameters.is_empty() { "" } else { "?" };
+        [self.address, mark, &parameters.join("&")].concat()
     }
 
     /// Refuses unknown parameters.

@@ -26,12 +26,13 @@ enum Server {
 }
 
 impl ConnectOptions {
-    /// Reads the parameters of a URL. `password` replaces the one in the URL.
+    /// Reads the parameters of a URL. `password` replaces the one in the URL, unless it is empty.
     ///
     /// # Errors
     ///
     /// Names the invalid parameter, without the password.
     pub fn new(url: &DatabaseUrl, password: Option<&str>) -> Result<ConnectOptions, String> {
+        let password = password.filter(|password| !password.is_empty());
         Ok(ConnectOptions(match url {
             DatabaseUrl::Postgres(address) => {
                 Server::Postgres(Box::new(PostgresOptions::new(address, password)?))

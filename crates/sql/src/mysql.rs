@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use mysql_async::{
-    Column, Conn, DriverError, Error, IoError, Opts, OptsBuilder, Params, Row, SslOpts, Value as MyValue,
-    prelude::Queryable,
+    ClientIdentity, Column, Conn, DriverError, Error, IoError, Opts, OptsBuilder, Params, Row, SslOpts,
+    Value as MyValue, prelude::Queryable,
 };
 
 use crate::{
     dialect::Dialect,
     error::{SqlError, TransientCause},
     insert::Insert,
-    tls::{TlsMode, certificate_problem, other_names},
+    tls::{Tls, TlsMode, certificate_problem, other_names},
     url::Address,
     value::Value,
 };
@@ -41,22 +41,26 @@ impl MysqlOptions {
     ///
     /// The message names the invalid parameter. It never contains the password.
     pub(crate) fn new(address: &Address, password: Option<&str>) -> Result<MysqlOptions, String> {
-        let url = address.url().replacen("mariadb://", "mysql://", 1);
-        let opts = Opts::from_url(&url).map_err(|e| e.to_string())?;
+        let opts = Opts::from_url(address.url()).map_err(|e| e.to_string())?;
         if opts.db_name().is_none() {
             return Err("the name of the database is missing: mysql://USER@HOST/DATABASE".to_owned());
         }
         let password = password.or(opts.pass()).map(str::to_owned);
         // A socket would bypass the address and its TLS settings.
         let mut builder = OptsBuilder::from_opts(opts).pass(password).prefer_socket(false);
-        let mode = address.tls();
+        let Tls { mode, root_certificates, certificate, key } = address.tls().clone();
         if mode != TlsMode::Disable {
             let mut tls = SslOpts::default()
-                .with_disable_built_in_roots(address.root_certificates().is_some())
+                .with_disable_built_in_roots(root_certificates.is_some())
                 .with_danger_accept_invalid_certs(matches!(mode, TlsMode::Prefer | TlsMode::Require))
                 .with_danger_skip_domain_validation(mode != TlsMode::VerifyFull);
-            if let Some(file) = address.root_certificates() {
-                tls = tls.with_root_certs(vec![file.to_owned().into()]);
+            if let Some(file) = root_certificates {
+                tls = tls.with_root_certs(vec![file.into()]);
+            }
+            if let Some((certificate, key)) = certificate.zip(key) {
+                // The driver would read them at each connection, and name no file in its error.
+                address.tls().identity()?;
+                tls = tls.with_client_identity(Some(ClientIdentity::new(certificate.into(), key.into())));
             }
             builder = builder.ssl_opts(tls);
         }

@@ -47,17 +47,13 @@ impl PostgresOptions {
         }
         // Notices a server that has vanished without closing the connection.
         config.tcp_user_timeout(Duration::from_secs(30));
-        config.ssl_mode(match address.tls() {
+        config.ssl_mode(match address.tls().mode {
             tls::TlsMode::Disable => SslMode::Disable,
             tls::TlsMode::Prefer => SslMode::Prefer,
             _ => SslMode::Require,
         });
         let schema = address.schema().to_owned();
-        Ok(PostgresOptions {
-            config,
-            tls: PostgresTls::new(tls::client_config(address.tls(), address.root_certificates())?),
-            schema,
-        })
+        Ok(PostgresOptions { config, tls: PostgresTls::new(address.tls().client_config()?), schema })
     }
 
     /// Statements that give the user all necessary privileges.

@@ -1,6 +1,9 @@
 //! TLS settings in the terms of PostgreSQL's `sslmode`.
 
-use std::{path::Path, sync::Arc};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use dibs_certificate::Certificate;
 use rustls::{
@@ -10,16 +13,31 @@ use rustls::{
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
     },
     crypto::{CryptoProvider, ring, verify_tls13_signature_with_raw_key},
-    pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime, pem::PemObject},
+    pki_types::{
+        CertificateDer, PrivateKeyDer, ServerName, SubjectPublicKeyInfoDer, UnixTime, pem::PemObject,
+    },
+    sign::{CertifiedKey, SingleCertAndKey},
 };
 use webpki::RawPublicKeyEntity;
 
-/// How a connection is protected (libpq, `sslmode`).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// How a connection is protected.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Tls {
+    pub(crate) mode: TlsMode,
+    /// PEM file with the certificates of trusted authorities.
+    pub(crate) root_certificates: Option<PathBuf>,
+    /// Files with the client's certificate and its key. Both are set or neither.
+    pub(crate) certificate: Option<PathBuf>,
+    pub(crate) key: Option<PathBuf>,
+}
+
+/// What is demanded of the server (libpq, `sslmode`).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum TlsMode {
     /// Never TLS.
     Disable,
     /// TLS if the server supports it, without verification.
+    #[default]
     Prefer,
     /// TLS without verification.
     Require,
@@ -30,12 +48,12 @@ pub(crate) enum TlsMode {
 }
 
 impl TlsMode {
-    /// Parses the values of PostgreSQL's `sslmode` and of MySQL's `ssl-mode`.
+    /// Parses the values of PostgreSQL's `sslmode`, MySQL's `ssl-mode` and MariaDB's `sslMode`.
     pub(crate) fn parse(text: &str) -> Option<TlsMode> {
         Some(match text.to_ascii_lowercase().replace('_', "-").as_str() {
             "disable" | "disabled" => TlsMode::Disable,
             "prefer" | "preferred" | "allow" => TlsMode::Prefer,
-            "require" | "required" => TlsMode::Require,
+            "require" | "required" | "trust" => TlsMode::Require,
             "verify-ca" => TlsMode::VerifyCa,
             "verify-full" | "verify-identity" => TlsMode::VerifyFull,
             _ => return None,
@@ -43,34 +61,62 @@ impl TlsMode {
     }
 }
 
-/// Builds the configuration for a mode. Reads the PEM file with the trusted certificates.
-pub(crate) fn client_config(mode: TlsMode, root_certificates: Option<&Path>) -> Result<ClientConfig, String> {
-    let provider = Arc::new(ring::default_provider());
-    let authorities = match mode {
-        TlsMode::VerifyCa | TlsMode::VerifyFull => {
-            let file = root_certificates.ok_or(
-                "verifying the server needs the certificate of its authority: add sslrootcert=FILE to the address",
-            )?;
-            let mut roots = RootCertStore::empty();
-            let unreadable =
-                |e: &dyn std::fmt::Display| format!("sslrootcert: cannot read {}: {e}", file.display());
-            let pem = std::fs::read(file).map_err(|e| unreadable(&e))?;
-            // A byte order mark would hide the first certificate.
-            let pem = pem.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&pem);
-            for certificate in CertificateDer::pem_slice_iter(pem) {
-                // Bundles of a system may contain certificates that rustls does not accept. Skip those.
-                let _ = roots.add(certificate.map_err(|e| unreadable(&e))?);
-            }
-            let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider.clone());
-            Some(verifier.build().map_err(|e| unreadable(&e))?)
-        }
-        _ => None,
-    };
-    let check_name = mode == TlsMode::VerifyFull;
-    let verifier = Verifier { authorities, check_name, provider: provider.clone() };
-    let config = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-    let config = config.map_err(|e| e.to_string())?;
-    Ok(config.dangerous().with_custom_certificate_verifier(Arc::new(verifier)).with_no_client_auth())
+impl Tls {
+    /// Builds the configuration. Reads the files.
+    pub(crate) fn client_config(&self) -> Result<ClientConfig, String> {
+        let provider = Arc::new(ring::default_provider());
+        let authorities = match self.mode {
+            TlsMode::VerifyCa | TlsMode::VerifyFull => Some(self.authorities(&provider)?),
+            _ => None,
+        };
+        let check_name = self.mode == TlsMode::VerifyFull;
+        let verifier = Verifier { authorities, check_name, provider: provider.clone() };
+        let config = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+        let config = config.map_err(|e| e.to_string())?;
+        let config = config.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
+        Ok(match self.identity()? {
+            Some(identity) => config.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity))),
+            None => config.with_no_client_auth(),
+        })
+    }
+
+    fn authorities(&self, provider: &Arc<CryptoProvider>) -> Result<Arc<WebPkiServerVerifier>, String> {
+        let file = self.root_certificates.as_deref().ok_or(
+            "verifying the server needs the certificate of its authority: add sslrootcert=FILE to the address",
+        )?;
+        let mut roots = RootCertStore::empty();
+        // Bundles of a system may contain certificates that rustls does not accept. Skip those.
+        roots.add_parsable_certificates(certificates("sslrootcert", file)?);
+        let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider.clone());
+        verifier.build().map_err(|e| unreadable("sslrootcert", file, &e))
+    }
+
+    /// Reads the client's certificate and its key, which the JDBC driver of PostgreSQL keeps as DER.
+    pub(crate) fn identity(&self) -> Result<Option<CertifiedKey>, String> {
+        let (Some(certificate), Some(file)) = (&self.certificate, &self.key) else { return Ok(None) };
+        let bytes = read("sslkey", file)?;
+        let key = PrivateKeyDer::from_pem_slice(&bytes).ok().or_else(|| bytes.try_into().ok());
+        let key = key.and_then(|key| ring::default_provider().key_provider.load_private_key(key).ok());
+        let advice = "it has no key without a passphrase. `openssl pkey -in FILE -out plain.key` removes one";
+        let key = key.ok_or_else(|| unreadable("sslkey", file, &advice))?;
+        Ok(Some(CertifiedKey::new(certificates("sslcert", certificate)?, key)))
+    }
+}
+
+fn unreadable(parameter: &str, file: &Path, why: &dyn std::fmt::Display) -> String {
+    format!("{parameter}: cannot read {}: {why}", file.display())
+}
+
+fn read(parameter: &str, file: &Path) -> Result<Vec<u8>, String> {
+    let bytes = std::fs::read(file).map_err(|e| unreadable(parameter, file, &e))?;
+    // A byte order mark would hide the first certificate.
+    Ok(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes).to_vec())
+}
+
+fn certificates(parameter: &str, file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&read(parameter, file)?).collect();
+    let all = Some(all.map_err(|e| unreadable(parameter, file, &e))?).filter(|all| !all.is_empty());
+    all.ok_or_else(|| unreadable(parameter, file, &"it has no certificate in the format PEM"))
 }
 
 /// Verifies as much as the mode demands.
@@ -192,7 +238,7 @@ pub(crate) fn certificate_problem(error: &std::io::Error) -> Option<String> {
     Some(format!(
         "the certificate of the server cannot be verified: {reason}. This creates a good one: echo \
          subjectAltName={name} > names.txt && openssl x509 -req -in server.csr -CA root.crt -CAkey root.key \
-         -CAcreateserial -days 365 -extfile names.txt -out server.crt. Or use sslmode=require, which encrypts without \
+         -CAcreateserial -days 365 -extfile names.txt -out server.crt. Or use sslmode=require without sslrootcert, which encrypts without \
          verification"
     ))
 }
@@ -206,6 +252,7 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         let pem = include_str!("../../dibs/tests/data/p256.crt.pem");
         std::fs::write(&file, format!("\u{feff}{}", pem.replace('\n', "\r\n"))).unwrap();
-        client_config(TlsMode::VerifyFull, Some(file.path())).unwrap();
+        let root_certificates = Some(file.path().to_owned());
+        Tls { mode: TlsMode::VerifyFull, root_certificates, ..Tls::default() }.client_config().unwrap();
     }
 }

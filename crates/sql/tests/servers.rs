@@ -1,4 +1,4 @@
-//! TLS with real servers. `interop/ledger` starts them and sets the variables.
+//! Addresses and TLS with real servers. `interop/ledger` starts them and sets the variables.
 //!
 //! MariaDB has the certificate `old.crt`, and MySQL `server.crt` (see `interop/certificates`).
 
@@ -15,6 +15,11 @@ async fn connect(url: &str, parameters: &str) -> Result<Connection, SqlError> {
 
 fn certificate(name: &str) -> String {
     format!("{}/{name}", variable("DIBS_TEST_CERTIFICATES"))
+}
+
+/// Parameters with which the client shows this certificate.
+fn identity(name: &str) -> String {
+    format!("sslcert={}&sslkey={}", certificate(name), certificate("server.key"))
 }
 
 /// Why a connection is refused. A retry must not help.
@@ -39,6 +44,7 @@ async fn use_certificate(admin: &str, name: &str, version: &str) {
         format!("ssl_cert_file = '{file}'"),
         format!("ssl_key_file = '{}'", certificate("server.key")),
         format!("ssl_max_protocol_version = '{version}'"),
+        format!("ssl_ca_file = '{}'", certificate("root.crt")),
         "ssl = on".to_owned(),
     ] {
         db.run(&format!("ALTER SYSTEM SET {setting}")).await.unwrap();
@@ -63,6 +69,8 @@ async fn postgres_certificates_are_checked_only_on_request() {
     let with_password = url.replace("dibs@", "scram:secret@");
     let mut db = connect(&admin, "sslmode=disable").await.unwrap();
     db.run("DROP ROLE IF EXISTS scram; CREATE ROLE scram LOGIN PASSWORD 'secret'").await.unwrap();
+    // A variable that is empty does not replace the password.
+    Connection::open(&with_password.parse().unwrap(), Some("")).await.unwrap();
 
     for (name, version) in [("sha512.crt", "TLSv1.3"), ("old.crt", "TLSv1.2"), ("old.crt", "TLSv1.3")] {
         use_certificate(&admin, name, version).await;
@@ -75,6 +83,14 @@ async fn postgres_certificates_are_checked_only_on_request() {
     for mode in ["verify-ca", "verify-full"] {
         let why = refusal(&by_name, &format!("sslmode={mode}&sslrootcert=FILE")).await;
         assert!(why.contains("version 1") && why.contains("openssl x509"), "{why}");
+    }
+    for parameters in ["sslrootcert=FILE", "sslmode=require&sslrootcert=FILE"] {
+        assert!(refusal(&url, parameters).await.contains("version 1"), "{parameters}");
+    }
+    for name in ["server.crt", "old.crt"] {
+        let mut db = connect(&url, &identity(name)).await.unwrap();
+        let seen = "SELECT client_dn FROM pg_stat_ssl WHERE pid = pg_backend_pid()";
+        assert_eq!(text(&mut db, seen).await, "/CN=localhost", "{name}");
     }
 
     use_certificate(&admin, "server.crt", "TLSv1.3").await;
@@ -98,11 +114,38 @@ async fn mysql_certificates_are_checked_only_on_request() {
     assert!(why.contains("not valid for 127.0.0.1"), "{why}");
 }
 
+#[tokio::test]
+async fn mysql_gets_the_certificate_of_the_client() {
+    let url = variable("DIBS_TEST_MYSQL");
+    let mut admin = connect(&url.replace("dibs@", "root@"), "sslmode=require").await.unwrap();
+    admin.run("CREATE USER IF NOT EXISTS certified IDENTIFIED BY 'a@b/c?' REQUIRE X509").await.unwrap();
+    admin.run("GRANT SELECT ON dibs.* TO certified").await.unwrap();
+    let jdbc = format!("jdbc:{}", url.replace("dibs@", ""));
+    let login = "user=certified&password=a@b/c?&useSSL=true&requireSSL=true&serverTimezone=Asia/Seoul";
+    assert!(connect(&jdbc, login).await.is_err());
+    connect(&jdbc, &format!("{login}&{}", identity("server.crt"))).await.unwrap();
+}
+
+#[tokio::test]
+async fn postgres_is_reached_by_every_form_of_an_address() {
+    let url = variable("DIBS_TEST_POSTGRES");
+    let port = url.rsplit([':', '/']).nth(1).unwrap();
+    for address in [
+        format!("host=127.0.0.1 port={port} user=dibs dbname=dibs target_session_attrs=primary"),
+        format!("jdbc:postgresql://127.0.0.1:{port}/dibs?user=dibs&targetServerType=primary"),
+    ] {
+        let mut db = Connection::open(&address.parse().unwrap(), None).await.unwrap();
+        assert_eq!(text(&mut db, "SELECT current_user || ' ' || current_database()").await, "dibs dibs");
+    }
+}
+
 /// The driver for MySQL refuses certificates of version 1 in every mode.
 #[tokio::test]
 async fn an_old_certificate_of_mariadb_is_named_or_not_used() {
     let url = variable("DIBS_TEST_MARIADB");
     connect(&url, "sslmode=prefer").await.unwrap();
-    let why = refusal(&url, "sslmode=require").await;
-    assert!(why.contains("version 1") && why.contains("openssl x509"), "{why}");
+    for parameters in ["sslmode=require", "ssl-ca=FILE", "require_ssl=true"] {
+        let why = refusal(&url, parameters).await;
+        assert!(why.contains("version 1") && why.contains("openssl x509"), "{parameters}: {why}");
+    }
 }

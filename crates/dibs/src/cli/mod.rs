@@ -195,13 +195,14 @@ enum Command {
 pub(crate) fn parse_args() -> Dibs {
     // Arguments that are not UTF-8 can only be paths, so they need no rewriting.
     let args: Option<Vec<String>> = std::env::args_os().map(|arg| arg.into_string().ok()).collect();
-    match args {
+    let parsed = match args {
         Some(args) => {
             let args = kafka::rewrite_action_flags(args);
-            Dibs::try_parse_from(&args).unwrap_or_else(|error| outcome::name_variable(error, &args).exit())
+            Dibs::try_parse_from(&args).map_err(|error| outcome::name_variable(error, &args))
         }
-        None => Dibs::parse(),
-    }
+        None => Dibs::try_parse(),
+    };
+    parsed.unwrap_or_else(|error| outcome::hide_password(error).exit())
 }
 
 /// Runs the command, prints its error if it fails, and returns the exit code.

@@ -48,3 +48,15 @@ pub(crate) fn name_variable(mut error: clap::Error, args: &[String]) -> clap::Er
     }
     error
 }
+
+/// Removes the password from a refused URL, which clap would quote.
+pub(crate) fn hide_password(mut error: clap::Error) -> clap::Error {
+    if let Some(ContextValue::String(argument)) = error.get(ContextKind::InvalidArg)
+        && let Some(ContextValue::String(value)) = error.get(ContextKind::InvalidValue)
+        && argument.ends_with("<URL>")
+    {
+        let shown = dibs_sql::without_password(value);
+        error.insert(ContextKind::InvalidValue, ContextValue::String(shown));
+    }
+    error
+}

@@ -24,6 +24,26 @@ fn output(args: &[&str], env: &[(&str, &str)]) -> String {
 }
 
 #[test]
+fn no_command_prints_the_password_of_a_refused_database() {
+    for url in [
+        format!("jdbc:postgresql://127.0.0.1:1/shop?password={MARKER}&sslmode=maybe"),
+        format!("mysql://dibs:42?{MARKER}@127.0.0.1:1/shop?sslmode=maybe"),
+        format!("host=127.0.0.1 port=1 password={MARKER} sslmode=maybe "),
+    ] {
+        let side = format!("{url}{}table=t&key=id", if url.contains('?') { '&' } else { '?' });
+        for args in [
+            &["serve", "--print-config", "--ledger", &url][..],
+            &["replay", "--into", &url],
+            &["relay", "--from", &url],
+            &["reconcile", "--left", &side, "--right", &side],
+        ] {
+            let text = output(args, &[]);
+            assert!(text.contains("sslmode") && !text.contains(MARKER), "{args:?}: {text}");
+        }
+    }
+}
+
+#[test]
 fn server_errors_contain_no_secret() {
     let folder = tempfile::tempdir().unwrap();
     let file = |name: &str, text: &str| {
