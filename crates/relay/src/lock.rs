@@ -2,7 +2,9 @@
 
 use std::{fs::File, os::unix::fs::OpenOptionsExt};
 
+use data_encoding::HEXLOWER;
 use dibs_sql::{Connection, DatabaseUrl, Dialect, Sql, Table, Value};
+use md5::{Digest, Md5};
 
 use crate::{Outbox, RelayError};
 
@@ -37,10 +39,12 @@ pub(crate) async fn lock(db: &mut Connection, outbox: &Outbox) -> Result<Option<
         dialect @ (Dialect::Mysql | Dialect::MariaDb) => {
             let limit = if dialect == Dialect::Mysql { "max_execution_time" } else { "max_statement_time" };
             db.run(&format!("SET SESSION wait_timeout = 5, {limit} = 0")).await?;
-            // The name is valid for the whole server, and has at most 64 characters.
-            let sql = Sql::new("SELECT GET_LOCK(MD5(CONCAT(").append(table.mysql_schema());
             let name = format!("dibs.relay.{}", dialect.quote(&table.name));
-            db.query(&sql.text(", ").param(name).text(")), 0)")).await?
+            let sql = Sql::new("SELECT CONCAT(").append(table.mysql_schema()).text(", ").param(name);
+            let name = db.query(&sql.text(")")).await?.concat().pop().and_then(Value::into_text);
+            // The name is valid for the whole server, and has at most 64 characters. MySQL 9.6 has no MD5().
+            let name = HEXLOWER.encode(&Md5::digest(name.unwrap_or_default()));
+            db.query(&Sql::new("SELECT GET_LOCK(").param(name).text(", 0)")).await?
         }
         Dialect::Sqlite => return lock_file(outbox),
     };
