@@ -48,12 +48,30 @@ impl Hashing {
     }
 }
 
+/// What hashes texts. Both sides must use the later one of their two.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum TextHash {
+    /// The faster one.
+    #[default]
+    Md5,
+    Sha256,
+}
+
+impl TextHash {
+    /// The best one of a MySQL server with this `VERSION()`. From 9.6 on, `MD5()` needs a component.
+    pub(crate) fn of_mysql(version: &str) -> TextHash {
+        let numbers: Vec<u32> = version.split('.').map_while(|number| number.parse().ok()).collect();
+        if numbers >= vec![9, 6] { TextHash::Sha256 } else { TextHash::Md5 }
+    }
+}
+
 /// The SQL for a table.
 #[derive(Clone, Debug)]
 pub(crate) struct HashDialect {
     pub(crate) sql: Dialect,
     /// The zone of columns that have none.
     pub(crate) zone: Option<Zone>,
+    pub(crate) text_hash: TextHash,
 }
 
 impl HashDialect {
@@ -258,11 +276,18 @@ impl HashDialect {
         }
     }
 
-    /// The first 60 bits of the MD5 of a text. Both databases can compute it without an extension.
+    /// The first 60 bits of the hash of a text. Both databases can compute it without an extension.
     fn hash(&self, text: &str) -> String {
+        let hex = match (self.text_hash, self.sql) {
+            (TextHash::Md5, _) => format!("md5({text})"),
+            (TextHash::Sha256, Dialect::Postgres) => {
+                format!("encode(sha256(convert_to({text}, 'UTF8')), 'hex')")
+            }
+            (TextHash::Sha256, _) => format!("SHA2({text}, 256)"),
+        };
         match self.sql {
-            Dialect::Postgres => format!("('x' || substr(md5({text}), 1, 15))::bit(60)::bigint"),
-            _ => format!("CAST(CONV(SUBSTRING(MD5({text}), 1, 15), 16, 10) AS SIGNED)"),
+            Dialect::Postgres => format!("('x' || substr({hex}, 1, 15))::bit(60)::bigint"),
+            _ => format!("CAST(CONV(SUBSTRING({hex}, 1, 15), 16, 10) AS SIGNED)"),
         }
     }
 
@@ -382,7 +407,7 @@ mod tests {
     fn literals(text: Option<&str>, kind: Kind) -> [Option<String>; 2] {
         [Dialect::Postgres, Dialect::Mysql].map(|sql| {
             let zone = Some("+09:00".parse().unwrap());
-            HashDialect { sql, zone }.literal(text, kind)
+            HashDialect { sql, zone, text_hash: TextHash::Md5 }.literal(text, kind)
         })
     }
 

@@ -3,9 +3,10 @@
 use jiff::{Timestamp, civil::DateTime};
 use md5::{Digest, Md5};
 use serde_json::Value;
+use sha2::Sha256;
 
 use crate::{
-    dialect::{Hashing, INFINITY, NULL_HASH, PRIME_1, PRIME_2},
+    dialect::{Hashing, INFINITY, NULL_HASH, PRIME_1, PRIME_2, TextHash},
     kind::{Clock, Kind, Precision, uuid},
     zone::{Zone, clock_ms},
 };
@@ -119,53 +120,61 @@ fn milliseconds(text: &str, is_number: bool, kind: Kind, zone: Option<&Zone>) ->
     }))
 }
 
-/// The group of a key.
-pub(crate) fn group(key: Option<&str>, hashing: Hashing, groups: u64) -> u64 {
-    match (hashing, key) {
-        (Hashing::Texts, _) => text_hash(key.unwrap_or("\u{1}")) % groups,
-        (Hashing::NumericKey | Hashing::Numbers, None) => 0,
-        (Hashing::NumericKey | Hashing::Numbers, Some(key)) => match key.parse::<i128>() {
-            Ok(number) => (number.unsigned_abs() % u128::from(groups)) as u64,
-            Err(_) => text_hash(key) % groups,
-        },
-    }
-}
-
-/// Hash of a row. Without columns, it is the hash of the key.
-pub(crate) fn row_hash(key: Option<&str>, columns: &[Option<String>], hashing: Hashing) -> u64 {
-    let is_number = if columns.is_empty() { hashing != Hashing::Texts } else { hashing == Hashing::Numbers };
-    if is_number {
-        let (prime_1, prime_2) = (PRIME_1.unsigned_abs(), PRIME_2.unsigned_abs());
-        let mix = |hash, column: &Option<String>| {
-            (hash % prime_1 + 1) * (number_hash(column.as_deref()) % prime_2 + 1)
-        };
-        return columns.iter().fold(number_hash(key), mix);
-    }
-    let mut row = key.unwrap_or("\u{1}").to_owned();
-    for column in columns {
-        row.push('\u{2}');
-        row.push_str(column.as_deref().unwrap_or("\u{1}"));
-    }
-    text_hash(&row)
-}
-
-fn number_hash(number: Option<&str>) -> u64 {
-    let Some(text) = number else { return NULL_HASH };
-    // MySQL's `bigint unsigned` is larger than `i64`.
-    match text.parse::<i128>() {
-        Ok(number) => {
-            let [first, second] = [PRIME_1, PRIME_2].map(|prime| (number % i128::from(prime)) as i64 + prime);
-            (first * second).unsigned_abs()
+impl TextHash {
+    /// The group of a key.
+    pub(crate) fn group(self, key: Option<&str>, hashing: Hashing, groups: u64) -> u64 {
+        match (hashing, key) {
+            (Hashing::Texts, _) => self.of(key.unwrap_or("\u{1}")) % groups,
+            (Hashing::NumericKey | Hashing::Numbers, None) => 0,
+            (Hashing::NumericKey | Hashing::Numbers, Some(key)) => match key.parse::<i128>() {
+                Ok(number) => (number.unsigned_abs() % u128::from(groups)) as u64,
+                Err(_) => self.of(key) % groups,
+            },
         }
-        // No database has this value in a column of numbers, so any hash shows the difference.
-        Err(_) => text_hash(text),
     }
-}
 
-/// The first 60 bits of the MD5.
-fn text_hash(text: &str) -> u64 {
-    let md5 = Md5::digest(text);
-    md5.iter().take(8).fold(0, |hash, byte| hash << 8 | u64::from(*byte)) >> 4
+    /// Hash of a row. Without columns, it is the hash of the key.
+    pub(crate) fn row_hash(self, key: Option<&str>, columns: &[Option<String>], hashing: Hashing) -> u64 {
+        let is_number =
+            if columns.is_empty() { hashing != Hashing::Texts } else { hashing == Hashing::Numbers };
+        if is_number {
+            let (prime_1, prime_2) = (PRIME_1.unsigned_abs(), PRIME_2.unsigned_abs());
+            let mix = |hash, column: &Option<String>| {
+                (hash % prime_1 + 1) * (self.number_hash(column.as_deref()) % prime_2 + 1)
+            };
+            return columns.iter().fold(self.number_hash(key), mix);
+        }
+        let mut row = key.unwrap_or("\u{1}").to_owned();
+        for column in columns {
+            row.push('\u{2}');
+            row.push_str(column.as_deref().unwrap_or("\u{1}"));
+        }
+        self.of(&row)
+    }
+
+    fn number_hash(self, number: Option<&str>) -> u64 {
+        let Some(text) = number else { return NULL_HASH };
+        // MySQL's `bigint unsigned` is larger than `i64`.
+        match text.parse::<i128>() {
+            Ok(number) => {
+                let [first, second] =
+                    [PRIME_1, PRIME_2].map(|prime| (number % i128::from(prime)) as i64 + prime);
+                (first * second).unsigned_abs()
+            }
+            // No database has this value in a column of numbers, so any hash shows the difference.
+            Err(_) => self.of(text),
+        }
+    }
+
+    /// The first 60 bits of the hash of a text.
+    fn of(self, text: &str) -> u64 {
+        let first_bits =
+            |hash: &[u8]| hash.iter().take(8).fold(0, |bits, byte| bits << 8 | u64::from(*byte)) >> 4;
+        match self {
+            TextHash::Md5 => first_bits(&Md5::digest(text)),
+            TextHash::Sha256 => first_bits(&Sha256::digest(text)),
+        }
+    }
 }
 
 #[cfg(test)]
@@ -179,12 +188,19 @@ mod tests {
     /// The values are those of PostgreSQL: `('x' || substr(md5('kim'), 1, 15))::bit(60)::bigint`.
     #[test]
     fn hashes_equal_those_of_a_database() {
-        assert_eq!(text_hash("kim"), 1_130_943_309_731_015_280);
-        assert_eq!(row_hash(Some("kim"), &[], Hashing::Texts), text_hash("kim"));
-        assert_eq!(row_hash(Some("5"), &[], Hashing::NumericKey), 998_244_369_978_932_296);
-        assert_eq!(row_hash(Some("-5"), &[], Hashing::Numbers), 998_244_349_996_488_696);
-        assert_eq!(row_hash(None, &[], Hashing::Numbers), 3);
-        assert_eq!(group(Some("-4094"), Hashing::Numbers, 4_093), 1);
+        assert_eq!(TextHash::Md5.of("kim"), 1_130_943_309_731_015_280);
+        assert_eq!(TextHash::Md5.row_hash(Some("kim"), &[], Hashing::Texts), TextHash::Md5.of("kim"));
+        assert_eq!(TextHash::Md5.row_hash(Some("5"), &[], Hashing::NumericKey), 998_244_369_978_932_296);
+        assert_eq!(TextHash::Md5.row_hash(Some("-5"), &[], Hashing::Numbers), 998_244_349_996_488_696);
+        assert_eq!(TextHash::Md5.row_hash(None, &[], Hashing::Numbers), 3);
+        assert_eq!(TextHash::Md5.group(Some("-4094"), Hashing::Numbers, 4_093), 1);
+    }
+
+    #[test]
+    fn mysql_without_md5_is_compared_by_sha256() {
+        let chosen = ["8.0.33", "9.5.0", "9.6.0-commercial", "9.10.1", "26.1.0"].map(TextHash::of_mysql);
+        assert_eq!(chosen.map(|hash| hash == TextHash::Sha256), [false, false, true, true, true]);
+        assert_eq!(TextHash::Sha256.of("kim"), 174_206_093_245_064_566);
     }
 
     #[test]

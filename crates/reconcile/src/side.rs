@@ -5,7 +5,7 @@ use std::{fmt, str::FromStr};
 use crate::{
     ReconcileError,
     coupons::Coupons,
-    dialect::Hashing,
+    dialect::{Hashing, TextHash},
     file::File,
     kind::{Kind, MissingZone, Pair},
     rows::{Selection, Sum, Values},
@@ -93,6 +93,13 @@ impl Source {
         match self {
             Source::Table(table) => table.prepare(columns, kinds, hashing),
             Source::Stream(stream) => stream.prepare(columns, kinds, hashing),
+        }
+    }
+
+    fn text_hash(&mut self) -> &mut TextHash {
+        match self {
+            Source::Table(table) => &mut table.dialect.text_hash,
+            Source::Stream(stream) => &mut stream.text_hash,
         }
     }
 
@@ -200,6 +207,8 @@ pub(crate) fn prepare(
     }
     let hashing = Hashing::new(pairs.iter().map(|pair| pair.left.is_number() && pair.right.is_number()));
     let kinds = |kind: fn(&Pair) -> Kind| pairs.iter().map(kind).collect::<Vec<_>>();
+    let text_hash = (*left.text_hash()).max(*right.text_hash());
+    (*left.text_hash(), *right.text_hash()) = (text_hash, text_hash);
     left.assume_zone_of(right);
     right.assume_zone_of(left);
     left.prepare(&left_columns, &kinds(|pair| pair.left), hashing);

@@ -10,9 +10,9 @@ use serde_json::Value;
 use crate::{
     ReconcileError,
     coupons::{CouponSource, Coupons},
-    dialect::{GROUPS, Hashing, NULL_KEY, ROWS, SUMS},
+    dialect::{GROUPS, Hashing, NULL_KEY, ROWS, SUMS, TextHash},
     file::File,
-    hash::{group, row_hash, text},
+    hash::text,
     kind::Kind,
     rows::{Selection, Sum, Values},
     topic::{Topic, TopicSource},
@@ -72,6 +72,7 @@ pub(crate) struct Stream {
     /// Kinds of the key and of the columns.
     kinds: Vec<Kind>,
     hashing: Hashing,
+    pub(crate) text_hash: TextHash,
     /// Number of groups.
     groups: u64,
 }
@@ -79,7 +80,7 @@ pub(crate) struct Stream {
 impl Stream {
     pub(crate) fn new(name: String, reader: Reader, zone: Option<Zone>) -> Stream {
         let (columns, kinds, hashing) = (Vec::new(), vec![Kind::Other], Hashing::Texts);
-        Stream { name, reader, zone, columns, kinds, hashing, groups: GROUPS }
+        Stream { name, reader, zone, columns, kinds, hashing, text_hash: TextHash::default(), groups: GROUPS }
     }
 
     /// Names of the compared columns.
@@ -137,18 +138,19 @@ impl Stream {
 
     pub(crate) async fn groups(&mut self) -> Result<Vec<(u64, Sum)>, ReconcileError> {
         let (hashing, groups, replaces) = (self.hashing, self.groups, self.replaces_rows());
+        let text_hash = self.text_hash;
         // Hashes of keys and rows of a topic.
         let mut latest: HashMap<u64, u64> = HashMap::new();
         let mut sums: HashMap<u64, (u64, u128)> = HashMap::new();
         let read = self.read(|key, values| {
             let key = key.as_deref();
-            let sum = sums.entry(group(key, hashing, groups)).or_default();
-            let hash = values.map(|values| row_hash(key, &values, hashing));
+            let sum = sums.entry(text_hash.group(key, hashing, groups)).or_default();
+            let hash = values.map(|values| text_hash.row_hash(key, &values, hashing));
             if let Some(hash) = hash {
                 *sum = (sum.0 + 1, sum.1 + u128::from(hash));
             }
             if replaces {
-                let key_hash = row_hash(key, &[], Hashing::Texts);
+                let key_hash = text_hash.row_hash(key, &[], Hashing::Texts);
                 let old = match hash {
                     Some(hash) => latest.insert(key_hash, hash),
                     None => latest.remove(&key_hash),
@@ -169,9 +171,10 @@ impl Stream {
         is_selected: impl Fn(&str, u64) -> bool + Sync,
     ) -> Result<Vec<(String, Values)>, ReconcileError> {
         let (hashing, groups, replaces) = (self.hashing, self.groups, self.replaces_rows());
+        let text_hash = self.text_hash;
         let mut rows: HashMap<String, Vec<Values>> = HashMap::new();
         let read = self.read(|key, values| {
-            let group = group(key.as_deref(), hashing, groups);
+            let group = text_hash.group(key.as_deref(), hashing, groups);
             let key = key.unwrap_or_else(|| NULL_KEY.to_owned());
             if is_selected(&key, group) {
                 let same = rows.entry(key).or_default();
@@ -190,13 +193,14 @@ impl Stream {
 
     pub(crate) async fn rows(&mut self, of: Selection<'_>) -> Result<Vec<(String, String)>, ReconcileError> {
         let hashing = self.hashing;
+        let text_hash = self.text_hash;
         let rows = match of {
             Selection::Groups(groups) => self.select(|_, group| groups.binary_search(&group).is_ok()).await?,
             Selection::Keys(keys) => self.values(keys).await?,
         };
         let hash = |(key, values): (String, Values)| {
             let text = Some(key.as_str()).filter(|key| *key != NULL_KEY);
-            let hash = row_hash(text, &values, hashing) % ROWS;
+            let hash = text_hash.row_hash(text, &values, hashing) % ROWS;
             (key, hash.to_string())
         };
         Ok(rows.into_iter().map(hash).collect())

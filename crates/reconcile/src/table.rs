@@ -6,7 +6,7 @@ use dibs_sql::{Column as TableColumn, ColumnRules, Connection, DatabaseUrl, SqlE
 
 use crate::{
     ReconcileError,
-    dialect::{Column, GROUPS, HashDialect, Hashing, NULL_KEY, ROWS},
+    dialect::{Column, GROUPS, HashDialect, Hashing, NULL_KEY, ROWS, TextHash},
     kind::{Clock, Kind},
     rows::{Selection, Sum, Values},
     url::Url,
@@ -71,8 +71,13 @@ impl Table {
         };
         let server_zone = connection.query_texts(server_zone).await.map_err(failed)?.concat().pop().flatten();
         let server_zone = server_zone.and_then(|name| name.parse().ok());
+        let mut text_hash = TextHash::Md5;
+        if connection.dialect() == dibs_sql::Dialect::Mysql {
+            let version = connection.query_texts("SELECT VERSION()").await.map_err(failed)?.concat().pop();
+            text_hash = TextHash::of_mysql(&version.flatten().unwrap_or_default());
+        }
         Ok(TableSource {
-            dialect: HashDialect { sql: connection.dialect(), zone: self.zone.clone() },
+            dialect: HashDialect { sql: connection.dialect(), zone: self.zone.clone(), text_hash },
             table: self.clone(),
             connection,
             server_zone,
@@ -315,7 +320,7 @@ impl TableSource {
             _ => dibs_sql::Dialect::Mysql,
         };
         TableSource {
-            dialect: HashDialect { sql, zone: None },
+            dialect: HashDialect { sql, zone: None, text_hash: TextHash::Md5 },
             table,
             connection: Connection::open(&unused, None).await.unwrap(),
             server_zone: None,
