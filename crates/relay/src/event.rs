@@ -1,6 +1,7 @@
 //! One event of an outbox.
 
 use dibs_trace::{ERROR_TYPE, HEADER, Kind, Trace};
+use serde_json::{Map, Value};
 
 /// A row of an outbox table.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -21,9 +22,21 @@ pub struct Event {
     pub trace: Option<Trace>,
     /// Content. `None` is a tombstone in Kafka.
     pub payload: Option<Vec<u8>>,
+    /// Text of the row's own headers.
+    pub(crate) headers: Option<String>,
     /// Size of the payload in bytes, as the database tells.
     pub(crate) size: usize,
     pub(crate) row: RowId,
+}
+
+impl Event {
+    /// Names and values of the row's own headers. The error is the reason to refuse the event.
+    pub(crate) fn own_headers(&self) -> Result<Map<String, Value>, String> {
+        let headers: Result<Option<_>, _> = self.headers.as_deref().map_or(Ok(None), serde_json::from_str);
+        headers.map(Option::unwrap_or_default).map_err(|_| {
+            "the headers are not a JSON object. --columns headers=- sends events without them".to_owned()
+        })
+    }
 }
 
 /// Finds the trace of a row: in its column, or as the member `traceparent` of its payload.
@@ -38,7 +51,7 @@ pub(crate) fn find_trace(column: Option<&str>, payload: Option<&[u8]>) -> Option
     }
     // The search is much faster than parsing every payload.
     let payload = std::str::from_utf8(payload?).ok().filter(|payload| payload.contains(HEADER))?;
-    Trace::parse(serde_json::from_str::<serde_json::Value>(payload).ok()?.get(HEADER)?.as_str()?.as_bytes())
+    Trace::parse(serde_json::from_str::<Value>(payload).ok()?.get(HEADER)?.as_str()?.as_bytes())
 }
 
 /// The delivery of an event in its trace.

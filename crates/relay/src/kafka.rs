@@ -44,11 +44,8 @@ impl RecordKey {
     pub fn of<'a>(&self, aggregate: &'a str, payload: Option<&[u8]>) -> Cow<'a, str> {
         let RecordKey::Field(name) = self else { return aggregate.into() };
         let payload = payload.and_then(|payload| serde_json::from_slice::<Value>(payload).ok());
-        match payload.as_ref().and_then(|payload| payload.get(name)) {
-            None | Some(Value::Null) => aggregate.into(),
-            Some(Value::String(text)) => text.clone().into(),
-            Some(other) => other.to_string().into(),
-        }
+        let field = payload.as_ref().and_then(|payload| text_of(payload.get(name)?));
+        field.map_or(aggregate.into(), |text| text.into_owned().into())
     }
 }
 
@@ -273,15 +270,23 @@ impl KafkaTarget {
         while !topic.producer.has_room() {
             topic.producer.drive().await?;
         }
+        let own = event.own_headers().map_err(ClientError::Config)?;
+        let own: Vec<_> = own.iter().map(|(name, value)| (name, text_of(value))).collect();
         let Event { id, kind, aggregate, time, trace, .. } = event;
         let envelope =
             Envelope { id, kind, source, subject: aggregate, time: time.as_deref(), trace: *trace };
         envelope.send(|headers| {
+            let mut headers = Cow::from(headers);
+            for (name, value) in &own {
+                let headers = headers.to_mut();
+                headers.retain(|header| header.name != *name);
+                headers.push(Header { name, value: value.as_deref().map(str::as_bytes) });
+            }
             topic.producer.push(&ProducerRecord {
                 partition: Some(partition),
                 key: Some(key.as_bytes()),
                 value: event.payload.as_deref(),
-                headers,
+                headers: &headers,
                 timestamp: jiff::Timestamp::now().as_millisecond(),
                 at: Instant::now(),
             })
@@ -306,6 +311,14 @@ impl TopicProducer {
             pushed.events.clear();
         }
         Ok(results)
+    }
+}
+
+fn text_of(value: &Value) -> Option<Cow<'_, str>> {
+    match value {
+        Value::Null => None,
+        Value::String(text) => Some(text.into()),
+        other => Some(other.to_string().into()),
     }
 }
 

@@ -478,7 +478,7 @@ impl Source {
     /// Reads a row with the columns of [`Layout::select`].
     fn event(&self, row: Vec<Value<'static>>) -> Event {
         let mut columns = row.into_iter();
-        let [id, aggregate_type, aggregate, kind, topic, time, trace] =
+        let [id, aggregate_type, aggregate, kind, topic, time, trace, headers] =
             [(); PARTS.len()].map(|()| columns.next().unwrap_or(Value::Null));
         let [payload, size, place] = [(); 3].map(|()| columns.next().unwrap_or(Value::Null));
         let row =
@@ -501,6 +501,7 @@ impl Source {
                 .time(time)
                 .or_else(|| self.knowledge.times.as_ref()?(&row.id).map(|time| time.to_string())),
             trace: find_trace(trace.into_text().as_deref(), payload.as_deref()),
+            headers: headers.into_text().filter(|text| !text.trim().is_empty()),
             size: if let Value::Int(size) = size { size as usize } else { 0 },
             payload,
             row,

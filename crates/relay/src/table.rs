@@ -30,23 +30,37 @@ pub struct Outbox {
     pub written: Option<watch::Receiver<()>>,
 }
 
-/// Columns of an outbox table that the relay does not find by itself. Parsed from `id=event_id,payload=body`.
+/// Columns of an outbox table that the relay does not find by itself. Parsed from `id=event_id,payload=body`. `-` is no column.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Columns(HashMap<&'static str, String>);
 
 /// Parts of an event, in the order of the relay's queries. The first four and the payload are those of Debezium's outbox event
 /// router.
-pub(crate) const PARTS: [&str; 7] =
-    ["id", "aggregatetype", "aggregateid", "type", "topic", "time", "traceparent"];
+pub(crate) const PARTS: [&str; 8] =
+    ["id", "aggregatetype", "aggregateid", "type", "topic", "time", "traceparent", "headers"];
 pub(crate) const PAYLOAD: &str = "payload";
 /// The column that sorts the events.
 pub(crate) const ORDER: &str = "order";
 
 /// Other names in public examples. Capitals and underscores do not matter.
-const OTHER_NAMES: [(&str, &[&str]); 8] = [
+const OTHER_NAMES: [(&str, &[&str]); 9] = [
     ("id", &["eventid", "outboxid", "messageid"]),
     ("aggregatetype", &["entitytype"]),
-    ("aggregateid", &["entityid", "aggregatekey", "partitionkey", "messagekey", "eventkey", "shardkey"]),
+    (
+        "aggregateid",
+        &[
+            "entityid",
+            "aggregatekey",
+            "partitionkey",
+            "messagekey",
+            "eventkey",
+            "shardkey",
+            "key",
+            "recordkey",
+            "kafkakey",
+        ],
+    ),
+    ("headers", &["eventheaders", "messageheaders", "kafkaheaders"]),
     ("type", &["eventtype", "messagetype", "eventname"]),
     (PAYLOAD, &["eventpayload", "eventdata", "data", "body", "message", "content"]),
     ("traceparent", &["tracingspancontext"]),
@@ -112,6 +126,7 @@ pub(crate) fn find_columns(
     let mut found = HashMap::new();
     for part in PARTS.into_iter().chain([PAYLOAD, ORDER]) {
         let column = match outbox.columns.0.get(part) {
+            Some(name) if name == "-" => None,
             Some(name) => {
                 let column = all.iter().find(|column| column.name.eq_ignore_ascii_case(name));
                 let missing = || RelayError::Table(format!("the table {table} has no column {name}"));
@@ -221,6 +236,11 @@ mod tests {
             ("time", "created_at"),
         ];
         assert_eq!(found, expected.map(|(part, name)| (part, name.to_owned())).into());
+    }
+
+    #[test]
+    fn a_column_can_be_left_out() {
+        assert!(!find_in("headers=-", &["id", "payload", "headers"]).unwrap().contains_key("headers"));
     }
 
     #[test]

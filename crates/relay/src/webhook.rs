@@ -298,7 +298,10 @@ fn body(event: &Event) -> Result<String, String> {
     serde_json::from_str::<serde_json::Value>(payload).map_err(|error| not_json(&error))?;
     let text = |text: &str| serde_json::Value::from(text).to_string();
     let time = text(event.time.as_deref().unwrap_or_default());
-    Ok(format!(r#"{{"data":{},"timestamp":{time},"type":{}}}"#, payload.trim(), text(&event.kind)))
+    let headers = Some(event.own_headers()?).filter(|headers| !headers.is_empty());
+    let headers =
+        headers.map(|all| format!(r#""headers":{},"#, serde_json::Value::Object(all))).unwrap_or_default();
+    Ok(format!(r#"{{"data":{},{headers}"timestamp":{time},"type":{}}}"#, payload.trim(), text(&event.kind)))
 }
 
 /// A text as the value of a header. Characters that are not allowed there are percent-encoded.
@@ -333,6 +336,14 @@ mod tests {
         let (new, old) = ("whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw", "whsec_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA");
         let sign = |text: &str| WebhookSecret::parse(text).unwrap().sign("id", 1, "{}");
         assert_eq!(sign(&format!("\u{feff}{new}\r\n{old}\r\n")), format!("{} {}", sign(new), sign(old)));
+    }
+
+    #[test]
+    fn the_headers_of_a_row_are_in_the_body() {
+        let body = |headers: &str| body(&Event { headers: Some(headers.into()), ..Event::default() });
+        assert!(body(r#"{"tenant": "acme"}"#).unwrap().contains(r#""headers":{"tenant":"acme"},"#));
+        assert!(!body("null").unwrap().contains("headers"));
+        assert!(body("tenant=acme").unwrap_err().contains("--columns headers=-"));
     }
 
     #[test]

@@ -79,7 +79,8 @@ struct OutboxArgs {
     table: String,
 
     /// Columns that are not named as in Debezium: id=COLUMN,aggregatetype=...,aggregateid=...,type=...,payload=... and, if
-    /// there are such columns, topic=..., time=... and order=... (orders the events if their ids do not)
+    /// there are such columns, topic=..., time=..., headers=... and order=... (orders the events if their ids do not). The
+    /// column - is none
     #[arg(
         long,
         value_name = "ROLE=COLUMN,...",

@@ -30,6 +30,7 @@ mod logs;
 mod old_campaigns;
 mod operate;
 mod outbound;
+mod outbox;
 mod overload;
 mod pages;
 mod plans;
