@@ -36,6 +36,10 @@ impl Checkpoint {
     /// Reads the file. A missing file has no entries.
     pub(crate) fn open(storage: Arc<dyn Storage>, name: &'static str) -> io::Result<Result<Self, Damage>> {
         let bytes = read_file(&*storage, name)?.unwrap_or_default();
+        if name == LOG_STARTS && !bytes.is_empty() {
+            // A killed process can have renamed the file without a sync, and the start removes segments because of it.
+            storage.sync_dir("")?;
+        }
         let parsed = parse(&bytes).map_err(|line| Damage {
             file: name.to_owned(),
             position: 0,

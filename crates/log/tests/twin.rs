@@ -287,6 +287,20 @@ impl World {
     }
 }
 
+#[test]
+fn a_log_start_that_a_killed_process_has_left_stays_after_a_power_cut() {
+    use Action::{Append, AppendBatch, Commit, CutPower, DeleteBefore, Kill, LoseIndex, NoSpace};
+    let mut world = World::new(47_962_472_574_762_903);
+    let records =
+        [Append(0), Commit(0), LoseIndex(0), Append(0), Commit(0), Append(0), Commit(0), LoseIndex(0)];
+    let pending = [Append(0), AppendBatch(3), Append(0), Append(0), LoseIndex(0)];
+    let faults = [CutPower(5), Append(0), DeleteBefore(86), NoSpace(1), CutPower(7), Commit(0), Kill];
+    records.iter().chain(&pending).chain(&faults).for_each(|action| world.act(action));
+    assert_eq!(world.start, 1);
+    world.crash();
+    world.crash();
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 4_000, failure_persistence: None, ..ProptestConfig::default() })]
 
