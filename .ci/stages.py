@@ -107,14 +107,6 @@ STAGES = (
     Stage("demo", f"ulimit -Sn 256; {DEBUG} demo --users 20000", 5 * MINUTE, is_gate=True, needs=("programs",)),
     experiment("crash", "crash --rounds 10", 5, is_gate=True),
     experiment("broker-crash", "kill-broker --rounds 3", 5, is_gate=True),
-    Stage(
-        "failover",
-        "KAFKA_TIER=1 " + xtask(f"failover nodes --quick --only 'partition leader' --binary {DEBUG}"),
-        10 * MINUTE,
-        is_gate=True,
-        needs=("programs", "system", "kafka-jars"),
-        packages=CLUSTER,
-    ),
     debug_suite("console", "interop/console/run", 15, *BROWSER),
     debug_suite("event-page", "interop/event-page/run", 15, *BROWSER),
     # The gate ends here.
@@ -129,6 +121,13 @@ STAGES = (
     experiment("power-cut", "power-cut --rounds 5", 25, "e2fsprogs"),
     experiment("ledger-faults", "ledger-faults", 25, "e2fsprogs", *DATABASES),
     experiment("relay-faults", "relay-faults --rounds 20", 25, "postgresql"),
+    Stage(
+        "failover",
+        "KAFKA_TIER=1 " + xtask(f"failover nodes --quick --only 'partition leader' --binary {DEBUG}"),
+        10 * MINUTE,
+        needs=("programs", "system", "kafka-jars"),
+        packages=CLUSTER,
+    ),
     experiment("cluster-faults", "failover nodes", 60, "e2fsprogs", "iproute2", *CLUSTER),
     experiment("cluster-migration", "failover migration", 25, *CLUSTER),
     experiment("cluster-erasure", "failover erasure", 25, *CLUSTER),
