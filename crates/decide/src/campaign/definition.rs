@@ -98,7 +98,9 @@ impl Campaign {
         let is_late = context.now >= self.spec().opens_at && change.fixed_setting(self.spec()).is_some();
         // The records of an intake topic are read from the opening time on.
         let moves_intake = spec.intake.is_some() && spec.opens_at != self.spec().opens_at;
-        if is_late || moves_intake {
+        // A recovered win can be there before the opening.
+        let oversells = change.has(Setting::Stock) && spec.stock < self.winners.live();
+        if is_late || moves_intake || oversells {
             return Verdict::Conflict;
         }
         self.requests.operators.insert(Action::Change, "", key, NO_RANK);

@@ -1,6 +1,6 @@
 //! The draw. Until it happens, claims wait on the waitlist, and it then decides their order.
 
-use alloc::{boxed::Box, collections::BTreeMap, string::String};
+use alloc::{boxed::Box, collections::BTreeMap, string::String, vec::Vec};
 
 use dibs_model::{Rule, Timestamp, Verdict};
 
@@ -125,6 +125,9 @@ impl Campaign {
 
     fn draw_order(&mut self, context: Context<'_>, seed: &str, emit: &mut impl FnMut(Event)) {
         let keep = self.free() + self.spec().waitlist;
+        // Only a recovered win can be older than the draw.
+        let has_won = |user: &&str| self.winners.wins_of(user).next().is_some();
+        let earlier_winners: Vec<Box<str>> = self.waiting_users().filter(has_won).map(Into::into).collect();
         let mut waitlist = core::mem::take(&mut self.waitlist);
         // Entries come first, by their scores. The sort is stable, so later claims keep their order.
         let place = |claim: &WaitingClaim| match self.draw_entry(&claim.user) {
@@ -133,6 +136,9 @@ impl Campaign {
         };
         waitlist.sort_and_truncate(place, keep as usize);
         self.waitlist = waitlist;
+        for user in earlier_winners.iter().filter(|user| self.waitlist.position(user).is_none()) {
+            self.winners.mark_left_waitlist(user);
+        }
         self.draw.seed = seed.into();
         self.record_change(context, ChangeKind::Draw);
         emit(Event::Campaign);

@@ -6,7 +6,7 @@ mod twin;
 
 use std::collections::BTreeSet;
 
-use dibs_decide::{Campaign, Event, Record, State, Status, Win};
+use dibs_decide::{Campaign, Event, LatestClaim, Record, State, Status, Win};
 use dibs_model::{CampaignSpec, CodeSource, Command, LostWin, Setting, Timestamp, Verdict};
 use proptest::{prelude::*, strategy::ValueTree, test_runner::TestRunner};
 
@@ -250,7 +250,8 @@ proptest! {
             if is_effective && matches!(command, Command::Draw { .. }) {
                 // A claim that loses the draw is refused. Like every refused claim, it can be tried again.
                 let campaign = state.campaign("c").unwrap();
-                effective.retain(|c| !matches!(c, Command::Claim { user, .. } if campaign.latest_claim(user).is_none()));
+                let has_lost = |user: &str| matches!(campaign.latest_claim(user), None | Some(LatestClaim::Left));
+                effective.retain(|c| !matches!(c, Command::Claim { user, .. } if has_lost(user)));
             }
             // Without a request key, a second command is no retry.
             let is_unkeyed = matches!(

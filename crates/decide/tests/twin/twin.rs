@@ -257,7 +257,8 @@ impl Twin {
             changed.validity.until < spec.validity.until || days(&changed) < days(&spec) || loses_data;
         let is_late = self.now >= spec.opens_at.0 && (is_shorter || limits.contains(&Limit::BeforeOpening));
         let moves_intake = spec.intake.is_some() && changed.opens_at != spec.opens_at;
-        if is_late || moves_intake || changed.check().is_err() {
+        let oversells = change.has(Setting::Stock) && changed.stock < self.live();
+        if is_late || moves_intake || oversells || changed.check().is_err() {
             return Verdict::Conflict;
         }
         self.changes.push(key.into());
