@@ -65,7 +65,7 @@ pub fn coupon(campaign: &str, rank: Rank, partition: Partition, offset: Offset) 
 fn terms(record: u32) -> Terms {
     let round = record.is_multiple_of(5).then_some(1 + record % 7);
     let keys = |name: &str, every: u32| {
-        record.is_multiple_of(every).then(|| (name.into(), "강남 \"\\".into())).into_iter().collect()
+        record.is_multiple_of(every).then_some((name, "강남 \"\\")).into_iter().collect()
     };
     Terms {
         round,

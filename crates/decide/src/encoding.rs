@@ -8,7 +8,7 @@ use alloc::{
     vec::Vec,
 };
 
-use dibs_model::{CampaignId, Timestamp};
+use dibs_model::{CampaignId, Keys, Timestamp};
 
 /// A part of the state that a snapshot contains.
 pub(crate) trait Encoded: Sized {
@@ -174,6 +174,19 @@ impl<T: Encoded> Encoded for VecDeque<T> {
         let mut list = VecDeque::new();
         from.read_each(|item| list.push_back(item))?;
         Some(list)
+    }
+}
+
+impl Encoded for Keys {
+    fn put(&self, out: &mut Vec<u8>) {
+        (self.len() as u64).put(out);
+        for text in self.iter().flat_map(<[&str; 2]>::from) {
+            put_bytes(out, text.as_bytes());
+        }
+    }
+
+    fn read(from: &mut Reader<'_>) -> Option<Keys> {
+        (0..from.read::<u64>()?).map(|_| Some((from.text()?, from.text()?))).collect()
     }
 }
 

@@ -124,9 +124,14 @@ fn history_names_the_api_key_of_every_change() {
         log.restart();
         assert_eq!(log.campaign().imported_codes(), 5);
         let changes: Vec<CampaignChange> = log.campaign().changes().cloned().collect();
-        let change = |kind| CampaignChange { at: Timestamp(7), kind, actor: "shop".into(), per: [].into() };
-        let created =
-            CampaignChange { at: Timestamp(0), kind: ChangeKind::Create, actor: "".into(), per: [].into() };
+        let change =
+            |kind| CampaignChange { at: Timestamp(7), kind, actor: "shop".into(), per: Default::default() };
+        let created = CampaignChange {
+            at: Timestamp(0),
+            kind: ChangeKind::Create,
+            actor: "".into(),
+            per: Default::default(),
+        };
         let expected = [
             created,
             change(ChangeKind::Restock { units: 2 }),

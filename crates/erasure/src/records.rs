@@ -129,16 +129,15 @@ impl Erasure {
     /// Replaces the facts that identify a selected user. Others who have used the same device get the same text, so verdicts stay.
     fn erase_facts(&self, campaign: &str, facts: &mut Keys) {
         let Some(erased) = self.survey.facts.get(campaign) else { return };
-        for (name, value) in
-            facts.iter_mut().filter(|(name, value)| erased.contains(&((*name).clone(), (*value).clone())))
-        {
-            let is_valid = (1..=KEY_BYTES).contains(&value.len());
-            *value = if is_valid {
-                self.hash(&format!("fact {campaign} {name}"), value).into()
-            } else {
-                "".into()
+        let erase = |(name, value): (&str, &str)| {
+            let value = match value.len() {
+                _ if !erased.contains(&(name.into(), value.into())) => value.to_owned(),
+                1..=KEY_BYTES => self.hash(&format!("fact {campaign} {name}"), value),
+                _ => String::new(),
             };
-        }
+            (name.to_owned(), value)
+        };
+        *facts = facts.iter().map(erase).collect();
     }
 
     /// Replaces a redeemer and an order that name a selected user. Other orders stay, because the shop may still undo them.

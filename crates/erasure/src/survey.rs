@@ -158,15 +158,12 @@ impl Seen {
                 && is_wanted(user)
             {
                 let axes = state.campaign(&id).map_or(&[][..], |campaign| campaign.spec().allotment.axes());
-                let personal = wish
-                    .facts
-                    .clone()
-                    .into_iter()
-                    .filter(|(name, _)| axes.iter().all(|axis| axis.name() != &**name));
+                let personal =
+                    wish.facts.iter().filter(|(name, _)| axes.iter().all(|axis| axis.name() != *name));
                 self.facts
                     .entry(id.to_string())
                     .or_default()
-                    .extend(personal.map(|fact| (user.to_string(), fact)));
+                    .extend(personal.map(|(name, value)| (user.to_string(), (name.into(), value.into()))));
             }
             let verdict = place.apply(&mut state, entry, &mut events);
             events.clear();

@@ -29,7 +29,7 @@ pub fn judge(
     claim: Claim<'_>,
     now: Timestamp,
     decided: Timestamp,
-    in_flight: u64,
+    in_flight: impl FnOnce() -> u64,
 ) -> Gate {
     // The log stamps the claim within `MAX_CLOCK_SKEW_MS` of this clock, and never earlier than the last decided
     // record. If the claim could win at either end of that range, only the log may decide.
@@ -48,7 +48,7 @@ pub fn judge(
     if !campaign.spec().has(Rule::CouponsAreUsable) && campaign.have_coupons_ended(latest) {
         return Gate::Refuse(Verdict::Closed);
     }
-    if in_flight < campaign.room().saturating_add(SLACK) { Gate::Admit } else { Gate::Wait }
+    if in_flight() < campaign.room().saturating_add(SLACK) { Gate::Admit } else { Gate::Wait }
 }
 
 #[cfg(test)]
@@ -85,7 +85,7 @@ mod tests {
 
     fn ask(state: &State, user: &str, now: i64, in_flight: u64) -> Gate {
         let campaign = state.campaign("c").unwrap();
-        judge(campaign, Claim::new(user, ""), Timestamp(now), state.now(), in_flight)
+        judge(campaign, Claim::new(user, ""), Timestamp(now), state.now(), || in_flight)
     }
 
     #[test]

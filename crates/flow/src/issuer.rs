@@ -187,7 +187,7 @@ impl<L: Ledger> Issuer<L> {
                         self.archive_if_due(&partition.clock);
                     }
                     tokio::time::sleep_until(paced).await;
-                    self.wait_for_calm().await;
+                    self.wait_for_calm(partition).await;
                     Ok::<_, IssueError>(())
                 };
                 let finish = async { drop(issuing.wait_for(|i| *i != Issuing::On).await) };
@@ -371,7 +371,7 @@ impl<L: Ledger> Issuer<L> {
     }
 
     /// Waits until a rush is over, or for as long as the throttle allows.
-    async fn wait_for_calm(&self) {
+    async fn wait_for_calm(&self, partition: &Partition) {
         let deadline = Instant::now() + self.throttle.delay();
         let mut end = self.log.high_watermark();
         while Instant::now() < deadline {
@@ -381,7 +381,8 @@ impl<L: Ledger> Issuer<L> {
             }
             tokio::time::sleep(PACE).await;
             let before = std::mem::replace(&mut end, self.log.high_watermark());
-            if end - before < RUSH_RECORDS {
+            // While a sync is slow, the claims of a rush are in flight and not in the log.
+            if end - before + partition.in_flight() < RUSH_RECORDS {
                 return;
             }
         }

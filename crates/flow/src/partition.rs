@@ -277,21 +277,10 @@ impl Partition {
             return Gate::Wait;
         }
         let state = self.state();
-        match state.campaign(campaign) {
-            None => Gate::Refuse(Verdict::UnknownCampaign),
-            Some(c) => {
-                // Refusals are the hot path of a rush: they lock the state only, not the intake.
-                match gate::judge(c, claim, self.clock.now(), state.now(), 0) {
-                    Gate::Admit => {
-                        // The other nodes have about as many.
-                        let in_flight =
-                            self.intake().in_flight(campaign) * self.nodes.load(Ordering::Relaxed);
-                        gate::judge(c, claim, self.clock.now(), state.now(), in_flight)
-                    }
-                    other => other,
-                }
-            }
-        }
+        let Some(found) = state.campaign(campaign) else { return Gate::Refuse(Verdict::UnknownCampaign) };
+        // Refusals are the hot path of a rush, and do not lock the intake. The other nodes have about as many claims in flight.
+        let in_flight = || self.intake().in_flight(campaign) * self.nodes.load(Ordering::Relaxed);
+        gate::judge(found, claim, self.clock.now(), state.now(), in_flight)
     }
 
     /// What a claim must name in a campaign. A claim to an unknown campaign counts as refused, and must not be submitted: the campaign

@@ -60,29 +60,23 @@ impl Flow {
         if let Some(failed) = allotment.conditions().iter().find(|condition| !is_met(condition)) {
             return Err(unfit(failed.fact(), fact(failed.fact())));
         }
-        let choice = asked.choice.as_ref().map_or(Some(Keys::new()), keys_of);
-        let mut choice = choice
+        let choice = asked.choice.as_ref().map_or(Some(Keys::new()), |choice| keys_of(choice, allotment));
+        let choice = choice
             .ok_or_else(|| invalid("choice", "choice must be an object with a text for each choice"))?;
-        for axis in allotment.choices() {
-            let is_unknown = |value: &&mut Box<str>| !value.is_ascii() && axis.index_of(value).is_none();
-            if let Some(value) = choice.get_mut(axis.name()).filter(is_unknown) {
-                *value = Spelling::new(value).canonical().into();
-            }
-        }
         // 0 is out of range, so the message names the right one.
         let quantity =
             asked.quantity.as_ref().map_or(Some(1), |number| number.as_u64()?.try_into().ok()).unwrap_or(0);
-        let mut wish = Wish { choice, quantity, facts: Keys::new() };
-        for axis in allotment.axes().iter().filter(|axis| axis.is_fact()) {
-            let value = fact(axis.name())
-                .and_then(|given| listed_value(axis, given).or_else(|| listed_value(axis, &composed(given))));
-            wish.facts
-                .insert(axis.name().into(), value.ok_or_else(|| unfit(axis.name(), fact(axis.name())))?);
-        }
-        for name in allotment.persons() {
-            let hash = fact(name).and_then(|given| self.hash_of(campaign, name, given));
-            wish.facts.insert(name.clone(), hash.ok_or_else(|| unfit(name, fact(name)))?);
-        }
+        let listed = allotment.axes().iter().filter(|axis| axis.is_fact()).map(|axis| {
+            let value = |given| listed_value(axis, given).or_else(|| listed_value(axis, &composed(given)));
+            (axis.name(), fact(axis.name()).and_then(value))
+        });
+        let persons = allotment.persons().iter().map(|name| &**name);
+        let hashed =
+            persons.map(|name| (name, fact(name).and_then(|given| self.hash_of(campaign, name, given))));
+        let facts = listed
+            .chain(hashed)
+            .map(|(name, value)| Ok((name, value.ok_or_else(|| unfit(name, fact(name)))?)));
+        let wish = Wish { choice, quantity, facts: facts.collect::<Result<_, Unfit>>()? };
         allotment.demand(&wish)?;
         Ok((wish != *Wish::PLAIN).then(|| Box::new(wish)))
     }
@@ -116,12 +110,16 @@ fn composed(fact: &Value) -> Value {
     }
 }
 
-fn keys_of(choice: &Value) -> Option<Keys> {
-    choice
-        .as_object()?
-        .iter()
-        .map(|(name, value)| Some((name.as_str().into(), text_of(value)?.into())))
-        .collect()
+fn keys_of(choice: &Value, allotment: &Allotment) -> Option<Keys> {
+    let is_listed = |name: &str, text: &str| {
+        allotment.choices().any(|axis| axis.name() == name && axis.index_of(text).is_some())
+    };
+    let pairs = choice.as_object()?.iter().map(|(name, value)| {
+        let text = text_of(value)?;
+        let stays = text.is_ascii() || is_listed(name, &text);
+        Some((name, if stays { text } else { Spelling::new(&text).canonical().to_owned().into() }))
+    });
+    pairs.collect()
 }
 
 /// The value, or the first item of a list, that the definition lists.

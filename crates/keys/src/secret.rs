@@ -15,23 +15,27 @@ pub struct WrongSecret;
 
 /// 32 secret bytes.
 #[derive(Clone)]
-pub struct Secret([u8; 32]);
+pub struct Secret {
+    bytes: [u8; 32],
+    /// Has hashed the secret already, which is half the work of a derivation.
+    mac: Hmac<Sha256>,
+}
 
 impl Secret {
     /// Takes 32 bytes.
     pub fn new(bytes: [u8; 32]) -> Secret {
-        Secret(bytes)
+        Secret { bytes, mac: Hmac::new_from_slice(&bytes).expect("HMAC takes keys of any length") }
     }
 
     /// Reads 64 hexadecimal digits.
     pub fn from_hex(text: &str) -> Option<Secret> {
         let bytes = data_encoding::HEXLOWER_PERMISSIVE.decode(text.trim().as_bytes()).ok()?;
-        bytes.try_into().ok().map(Secret)
+        bytes.try_into().ok().map(Secret::new)
     }
 
     /// Writes 64 hexadecimal digits.
     pub fn to_hex(&self) -> String {
-        data_encoding::HEXLOWER.encode(&self.0)
+        data_encoding::HEXLOWER.encode(&self.bytes)
     }
 
     /// Identifies the secret without revealing it: 32 hexadecimal digits. The log stores it.
@@ -41,7 +45,7 @@ impl Secret {
 
     /// A key for one purpose and one subject (HMAC-SHA-256, as in HKDF's expand step, RFC 5869).
     pub fn derive(&self, purpose: &str, subject: &str) -> [u8; 32] {
-        let mut mac = Hmac::<Sha256>::new_from_slice(&self.0).expect("HMAC takes keys of any length");
+        let mut mac = self.mac.clone();
         mac.update(purpose.as_bytes());
         mac.update(&[0]);
         mac.update(subject.as_bytes());

@@ -185,15 +185,14 @@ impl Allotment {
 
     /// The cell of a choice and its listed facts.
     pub fn cell(&self, choice: &Keys, facts: &Keys) -> Result<u32, WishError> {
-        if let Some(unknown) = choice.keys().find(|name| self.choices().all(|axis| axis.name() != &***name)) {
+        if let Some(unknown) = choice.names().find(|name| self.choices().all(|axis| axis.name() != *name)) {
             let known = axis::some_of(self.choices().map(Axis::name));
             let problem = format!("the campaign has no choice {unknown:?}. Its choices: {known}");
             return Err(WishError { field: "choice", problem });
         }
         let part = |axis: &Axis| {
             let (field, given) = if axis.is_fact() { ("facts", facts) } else { ("choice", choice) };
-            axis.part(given.get(axis.name()).map(|value| &**value))
-                .map_err(|problem| WishError { field, problem })
+            axis.part(given.get(axis.name())).map_err(|problem| WishError { field, problem })
         };
         self.axes.iter().map(part).sum()
     }
@@ -202,7 +201,7 @@ impl Allotment {
     pub fn keys_of(&self, cell: u32) -> (Keys, Keys) {
         let keys = |are_facts: bool| {
             let axes = self.axes.iter().filter(|axis| axis.is_fact() == are_facts);
-            axes.map(|axis| (axis.name().into(), axis.value_in(cell).into())).collect()
+            axes.map(|axis| (axis.name(), axis.value_in(cell))).collect()
         };
         (keys(false), keys(true))
     }
@@ -221,7 +220,7 @@ impl Allotment {
         let given = self.axes.iter().filter_map(|axis| Some(axis.part(Some(per.get(axis.name())?))));
         let cell = given.sum::<Result<u32, String>>()?;
         let is_named = |limit: &Limit| {
-            !limit.is_personal() && limit.axes().all(|axis| per.contains_key(self.axes[axis].name()))
+            !limit.is_personal() && limit.axes().all(|axis| per.get(self.axes[axis].name()).is_some())
         };
         let raised = || (0..).zip(&self.limits).filter(|(_, limit)| !per.is_empty() && is_named(limit));
         let is_used = |name: &str| {
@@ -230,7 +229,7 @@ impl Allotment {
                 _ => limit.axes().any(|axis| self.axes[axis].name() == name),
             })
         };
-        match per.keys().find(|name| !is_used(name)) {
+        match per.names().find(|name| !is_used(name)) {
             Some(name) => Err(format!(
                 "no limit counts by {name:?} with only these keys. Name the choices of a limit without a person"
             )),

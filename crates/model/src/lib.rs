@@ -11,6 +11,7 @@ mod beacon;
 pub mod campaign;
 pub mod command;
 pub mod ids;
+mod keys;
 pub mod limits;
 pub mod pattern;
 mod rules;
@@ -25,8 +26,9 @@ pub use campaign::{
 };
 pub use command::{Command, CommandKind, LostRanks, LostWin, Malformed};
 pub use ids::{CampaignId, IdError, KeyName, Offset, Partition, Rank, RequestKey, Timestamp, UserId};
+pub use keys::Keys;
 pub use pattern::{Pattern, PatternError};
 pub use rules::{RULES, Rule};
 pub use spec_error::SpecError;
 pub use verdict::{Counter, Shortage, Verdict};
-pub use wish::{Keys, Terms, Wish};
+pub use wish::{Terms, Wish};

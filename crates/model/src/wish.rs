@@ -1,11 +1,10 @@
 //! What a claim asks for, and what a win has got.
 
-use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
+use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-/// Values by the names of their keys, such as `{"store":"gangnam"}`.
-pub type Keys = BTreeMap<Box<str>, Box<str>>;
+use crate::Keys;
 
 /// What a claim asks for. Its JSON is a format of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -33,7 +33,7 @@ fn json(random: &mut Rng, all: &[&str]) -> Value {
 
 /// A wish that mostly fits the definition.
 pub(crate) fn random_wish(random: &mut Rng, spec: &CampaignSpec) -> Option<Box<Wish>> {
-    let mut keys = |name: &str, all: &[&str]| (name.into(), pick(random, all).into());
+    let mut keys = |name: &str, all: &[&str]| (name.to_owned(), pick(random, all).to_owned());
     let choice = spec.allotment.choices().map(|axis| keys(axis.name(), &["a", "b"])).collect();
     let facts =
         spec.allotment.persons().iter().map(|name| keys(name, &["d1", "d2", "d3", "d4", "d5"])).collect();
@@ -166,7 +166,7 @@ pub(crate) fn random_command(random: &mut Rng, user: String) -> Option<Command<'
         }
         // The large value exceeds the number of codes of some patterns.
         CommandKind::Restock => {
-            let per = Keys::from_iter((random.u32(..4) == 0).then(|| ("store".into(), "b".into())));
+            let per = Keys::from_iter((random.u32(..4) == 0).then_some(("store", "b")));
             Command::Restock { units: pick(random, &[1, 1, 1, 2, 2, 3, 3, 2_000_000]), key, per }
         }
         // A node that is behind reports fewer codes. Imports report the true number.

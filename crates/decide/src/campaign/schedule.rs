@@ -1,6 +1,6 @@
 //! When claims can win: the opening, pauses and the end.
 
-use dibs_model::{Rule, Timestamp, Verdict};
+use dibs_model::{Rule, Timestamp, UnusedCoupons, Verdict};
 
 use super::{Campaign, history::ChangeKind};
 use crate::{
@@ -70,9 +70,19 @@ impl Campaign {
     pub fn display_phase_at(&self, now: Timestamp) -> Phase {
         match self.scheduled_phase_at(now) {
             _ if self.is_worthless(now) => Phase::Closed,
+            Phase::Scheduled if self.spec().round_at(now) > 0 && self.is_exhausted() => Phase::SoldOut,
             Phase::Open if self.available(self.spec().round_at(now)) == 0 => Phase::SoldOut,
             phase => phase,
         }
+    }
+
+    /// Whether the whole stock is won, and later rounds get no unit without a cancellation or a restock.
+    pub fn is_exhausted(&self) -> bool {
+        let spec = self.spec();
+        self.free() == 0
+            && self.reserved() == 0
+            && spec.waitlist == 0
+            && spec.unused_coupons == UnusedCoupons::Keep
     }
 
     /// Whether a coupon that is won now could never be used.

@@ -54,7 +54,7 @@ fn create() -> impl Strategy<Value = Value> {
 }
 
 fn keys<const N: usize>(pairs: [(&str, &str); N]) -> Keys {
-    pairs.into_iter().map(|(name, value)| (name.into(), value.into())).collect()
+    pairs.into_iter().collect()
 }
 
 fn wish() -> impl Strategy<Value = Wish> {
@@ -163,7 +163,8 @@ fn schedules_reach_every_answer_and_every_way_back() {
 
 /// Gives a claim or a recovered win what the campaign asks for.
 fn with_wish(mut command: Command<'static>, spec: &CampaignSpec, mut wish: Wish) -> Command<'static> {
-    wish.choice.retain(|name, _| spec.allotment.choices().any(|axis| axis.name() == &**name));
+    let is_known = |name: &str| spec.allotment.choices().any(|axis| axis.name() == name);
+    wish.choice = wish.choice.iter().filter(|(name, _)| is_known(name)).collect();
     wish.quantity = wish.quantity.min(2);
     match &mut command {
         Command::Claim { wish: own, .. } => *own = Some(wish.into()),

@@ -11,9 +11,8 @@ use axum::{
 };
 use data_encoding::HEXLOWER;
 use dibs_console::{Event, Language, Users, cookie};
-use dibs_decide::Campaign;
 use dibs_flow::now;
-use dibs_model::{Timestamp, UnusedCoupons};
+use dibs_model::Timestamp;
 use hyper::{
     Method, StatusCode,
     header::{self, HeaderValue},
@@ -51,12 +50,9 @@ pub(crate) async fn status(State(app): State<Arc<App>>, Path(id): Path<String>) 
         let state = app.flow.partition(&id).state();
         let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
         let (spec, now) = (campaign.spec(), now().max(state.now()));
-        let (mut phase, mut round) = (campaign.display_phase_at(now).name(), spec.round_to_claim(now));
         // No page must count down to a round that has nothing to give.
-        let is_exhausted = round > 0 && is_exhausted(campaign);
-        if is_exhausted && phase == "scheduled" {
-            (phase, round) = ("sold_out", round - 1);
-        }
+        let (phase, is_exhausted) = (campaign.display_phase_at(now).name(), campaign.is_exhausted());
+        let round = if phase == "sold_out" { spec.round_at(now) } else { spec.round_to_claim(now) };
         let mut shown = json!({
             "state": phase,
             "opens_at": view::time(spec.round_start(round)),
@@ -90,15 +86,6 @@ pub(crate) async fn status(State(app): State<Arc<App>>, Path(id): Path<String>) 
     // Pages set their clocks by this.
     shown["now"] = view::time(now()).into();
     Ok(cacheable_json(&shown))
-}
-
-/// Whether the whole stock is won, and no unit can return without a cancellation.
-fn is_exhausted(campaign: &Campaign) -> bool {
-    let spec = campaign.spec();
-    campaign.free() == 0
-        && campaign.reserved() == 0
-        && spec.waitlist == 0
-        && spec.unused_coupons == UnusedCoupons::Keep
 }
 
 /// The files of the page and of the button. Their names can have a version, so they are no routes.

@@ -118,8 +118,7 @@ pub(crate) async fn restock(
     }
     let key = request_key(&headers)?;
     let wrong_keys = |detail: &str| Problem::invalid(format!("per: {detail}")).with("field", "per");
-    let per: Option<Keys> =
-        request.per.iter().map(|(name, value)| Some((name.clone(), text_of(value)?.into()))).collect();
+    let per: Option<Keys> = request.per.iter().map(|(name, value)| Some((name, text_of(value)?))).collect();
     let per = per.ok_or_else(|| wrong_keys("each value must be a text or a whole number"))?;
     let codes_needed = {
         let state = app.flow.partition(&id).state();

@@ -85,10 +85,8 @@ impl Column {
             Source::Round => terms.and_then(|terms| terms.round).map(|round| round.to_string()),
             Source::RoundRank => terms.and_then(|terms| terms.round_rank).map(|rank| rank.to_string()),
             Source::Quantity => Some(terms.map_or(1, |terms| terms.quantity).to_string()),
-            Source::Choice(name) => {
-                terms.and_then(|terms| terms.choice.get(&**name)).map(ToString::to_string)
-            }
-            Source::Fact(name) => terms.and_then(|terms| terms.facts.get(&**name)).map(ToString::to_string),
+            Source::Choice(name) => terms.and_then(|terms| terms.choice.get(name)).map(ToString::to_string),
+            Source::Fact(name) => terms.and_then(|terms| terms.facts.get(name)).map(ToString::to_string),
             Source::Constant(value) => Some(value.clone()),
             Source::Status { issued, redeemed, cancelled } => Some(match coupon.status {
                 CouponStatus::Issued => issued.clone(),

@@ -175,7 +175,7 @@ impl TableLayout {
     /// Whether an earlier coupon of the user can have the same key.
     fn repeats_key(&self, update: &Update) -> bool {
         let Some(repeat) = update.repeat else { return false };
-        let mut choices = update.coupon.terms.iter().flat_map(|terms| terms.choice.keys());
+        let mut choices = update.coupon.terms.iter().flat_map(|terms| terms.choice.names());
         let has_choice = choices.all(|name| self.has_in_key(&Source::Choice(name.to_string())));
         match (self.has_in_key(&Source::Round), has_choice) {
             (true, true) => repeat.both,

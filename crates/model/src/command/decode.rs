@@ -12,6 +12,7 @@ use super::{Command, CommandKind, LostWin};
 use crate::{
     CampaignSpec, Keys, Rank, RequestKey, Rule, Setting, SpecChange, Timestamp, UserId, Wish,
     campaign::{SettingValues, Value},
+    keys::Text,
     limits,
 };
 
@@ -91,7 +92,11 @@ fn decode_canonical_claim(value: &[u8]) -> Option<Command<'_>> {
         None => ("", rest),
     };
     let fits = (1..=limits::USER_ID_BYTES).contains(&user.len()) && key.len() <= limits::REQUEST_KEY_BYTES;
-    (rest == b"}" && fits).then(|| Command::claim(user, key))
+    let wish = match rest.strip_suffix(b"}").filter(|_| fits && value.len() <= limits::COMMAND_BYTES)? {
+        b"" => None,
+        rest => Some(serde_json::from_slice(rest.strip_prefix(br#","claim_wish":"#)?).ok()?),
+    };
+    Some(Command::Claim { user: user.into(), key: key.into(), wish })
 }
 
 /// Splits at the closing quote. Returns `None` if the text before it has escapes or is not printable ASCII.
@@ -127,15 +132,11 @@ struct OtherMembers<A> {
     settings: Vec<(Setting, Option<Value>)>,
 }
 
-/// The name of a member, borrowed unless it has escapes.
-#[derive(Deserialize)]
-struct Name<'a>(#[serde(borrow)] Cow<'a, str>);
-
 impl<'de, A: MapAccess<'de>> MapAccess<'de> for OtherMembers<A> {
     type Error = A::Error;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, A::Error> {
-        while let Some(Name(name)) = self.map.next_key()? {
+        while let Some(Text(name)) = self.map.next_key()? {
             // The log has `intake_since_opening` instead.
             let named = Setting::ALL.iter().copied().find(|setting| setting.name_in_log() == name);
             let Some(setting) = named.filter(|s| *s != Setting::IntakeFromStart) else {

@@ -216,8 +216,11 @@ impl Twin {
 
     fn claim(&mut self, user: &str, key: &str, wish: &Wish, verdict: Verdict) -> &'static str {
         self.claims += 1;
-        let given =
-            wish.choice.iter().chain(&wish.facts).map(|(name, value)| (name.to_string(), value.to_string()));
+        let given = wish
+            .choice
+            .iter()
+            .chain(wish.facts.iter())
+            .map(|(name, value)| (name.to_string(), value.to_string()));
         let keys = given.chain(time_keys(self.round)).chain([("user".into(), user.into())]).collect();
         let asked = Asked { keys, key: key.into(), quantity: wish.quantity.into(), number: self.claims };
         let is_between = self.now < 1_000 || self.now >= self.round_end(self.round);
@@ -385,7 +388,7 @@ impl Twin {
         if self.is_over() {
             return "closed";
         }
-        if round < next || !per.keys().all(|name| is_used(name)) {
+        if round < next || !per.names().all(is_used) {
             return "invalid_wish";
         }
         self.restocks.push((keys, units));
@@ -416,8 +419,8 @@ impl Twin {
                     && terms
                         .choice
                         .iter()
-                        .chain(&terms.facts)
-                        .all(|(name, value)| own.asked.keys[&**name] == **value)
+                        .chain(terms.facts.iter())
+                        .all(|(name, value)| own.asked.keys[name] == value)
             );
             assert!(campaign.confirm_by(win.rank).is_none_or(|deadline| deadline.0 == own.deadline));
         }
