@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Lints the scripts, pages and workflows of the repository in the current folder. Needs `.ci/install linters`.
 
-Every file is linted, also before it is added to Git, unless .ci/unlinted.txt lists it.
+Every file is linted, also before it is added to Git, unless .ci/unlinted.txt lists it or a folder `vendor` has it.
 """
 
 import argparse
@@ -72,7 +72,8 @@ def check_page_types(pages: list[Path], unlinted: set[Path]) -> str:
         output = run(["tsc", "--pretty", "false", "--project"], [project])
     # tsc also reports on imported files that are not linted. Further lines of a message are indented.
     messages = re.split(r"\n(?! )", output)[:-1]
-    relevant = [message for message in messages if Path(message.partition("(")[0]) not in unlinted]
+    files_of = {message: Path(message.partition("(")[0]) for message in messages}
+    relevant = [message for message, file in files_of.items() if file not in unlinted and "vendor" not in file.parts]
     return "\n".join(relevant) if messages else output
 
 
@@ -88,7 +89,7 @@ def is_python_test(file: Path) -> bool:
 
 
 def lint(files: list[Path], unlinted: set[Path], fix: bool) -> Iterator[Finding]:
-    languages = {file: detect_language(file) for file in files if file not in unlinted}
+    languages = {file: detect_language(file) for file in files if file not in unlinted and "vendor" not in file.parts}
 
     def written_in(*wanted: str) -> list[Path]:
         return [file for file, language in languages.items() if language in wanted]

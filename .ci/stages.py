@@ -14,8 +14,11 @@ MINUTE = 60
 DEBUG = '"$CARGO_TARGET_DIR/debug/dibs"'
 RELEASE = '"$CARGO_TARGET_DIR/release/dibs"'
 DATABASES = ("postgresql", "mariadb")
+# Parts of the names of tests for which the gate has no time.
+SLOW_DATABASE_TESTS = ("mariadb::", "load::", "faults::mysql::")
+SLOW_CONSOLE_TESTS = "[(]desk[)]|example|2,000 stores"
 CLUSTER = ("java", "maven", "postgresql", "redis")
-BROWSER = ("chromium", "korean-fonts", "npm")
+BROWSER = ("chromium-headless-shell", "korean-fonts", "npm", "decoders", "libreoffice")
 CLIENTS = ("java", "maven", "npm", "go", "c++", "venv", "kcat", "postgresql")
 
 
@@ -27,6 +30,11 @@ def experiment(name: str, arguments: str, minutes: int, *packages: str, is_gate:
     """A fault experiment of xtask with the debug build."""
     needs = ("programs", "system", *(("kafka-jars",) if "java" in packages else ()))
     return Stage(name, xtask(f"{arguments} --binary {DEBUG}"), minutes * MINUTE, is_gate, needs, packages)
+
+
+def databases(name: str, filters: str, is_gate: bool) -> Stage:
+    command = f"interop/ledger --locked --no-fail-fast -- {filters}"
+    return Stage(name, command, 25 * MINUTE, is_gate, ("system", "mysql"), (*DATABASES, "pgbouncer"))
 
 
 def debug_suite(name: str, command: str, minutes: int, *packages: str, is_background: bool = False) -> Stage:
@@ -83,34 +91,29 @@ STAGES = (
     Stage("build", "cargo test --workspace --locked --no-run", 30 * MINUTE),
     # The part of `build` that experiments and suites need. After `build`, it has nothing to do.
     Stage("programs", "cargo build --workspace --locked --bins", 20 * MINUTE),
-    Stage("tests", "cargo test --workspace --locked --no-fail-fast", 20 * MINUTE, True, ("build",), is_alone=True),
-    # These two mostly wait, and the databases leave a processor free.
-    debug_suite("docs", "interop/docs/run", 15, "jq", "curl", is_background=True),
-    debug_suite("kafka-client", "interop/run java", 15, "java", "maven", is_background=True),
-    Stage(
-        "databases",
-        "interop/ledger --locked --no-fail-fast",
-        25 * MINUTE,
-        is_gate=True,
-        needs=("system", "mysql"),
-        packages=(*DATABASES, "pgbouncer"),
-    ),
-    # Clippy uses the time in which the next stages wait. It locks the target folder, so none of them may call cargo.
+    # Clippy uses the time in which the next stages wait. It would lock their target folder, so it has its own.
     Stage(
         "clippy",
-        "nice -n 19 cargo clippy --workspace --all-targets --test servers --locked -- -D warnings",
+        'nice -n 19 cargo clippy --target-dir "$CARGO_TARGET_DIR/clippy" --workspace --all-targets --test servers'
+        " --locked -- -D warnings",
         40 * MINUTE,
         is_gate=True,
         is_background=True,
     ),
+    Stage("tests", "cargo test --workspace --locked --no-fail-fast", 20 * MINUTE, True, ("build",)),
+    # These two mostly wait, and the databases leave a processor free.
+    debug_suite("docs", "interop/docs/run", 15, "jq", "curl", is_background=True),
+    debug_suite("kafka-client", "interop/run java", 15, "java", "maven", is_background=True),
+    databases("databases", " ".join(f"--skip {name}" for name in SLOW_DATABASE_TESTS), is_gate=True),
     # A shell of macOS allows so few open files.
     Stage("demo", f"ulimit -Sn 256; {DEBUG} demo --users 20000", 5 * MINUTE, is_gate=True, needs=("programs",)),
     experiment("crash", "crash --rounds 10", 5, is_gate=True),
     experiment("broker-crash", "kill-broker --rounds 3", 5, is_gate=True),
-    debug_suite("console", "interop/console/run", 15, *BROWSER),
-    debug_suite("event-page", "interop/event-page/run", 15, *BROWSER),
+    debug_suite("event-page", "interop/event-page/run", 15, *BROWSER, is_background=True),
+    debug_suite("console", f"EXCEPT='{SLOW_CONSOLE_TESTS}' interop/console/run", 15, *BROWSER),
     # The gate ends here.
     Stage("first-build", ".ci/first-build", 25 * MINUTE, is_alone=True),
+    databases("databases-long", " ".join(SLOW_DATABASE_TESTS), is_gate=False),
     Stage("advisories", ".ci/advisories", 15 * MINUTE, needs=("cargo-deny",)),
     Stage("macos", ".ci/install macos && .ci/macos", 30 * MINUTE, needs=("system",), packages=("venv",)),
     Stage("fresh-seeds", ".ci/fresh_seeds.py", 30 * MINUTE, needs=("build",)),
@@ -134,6 +137,7 @@ STAGES = (
     Stage("client-failover", xtask("failover client"), 25 * MINUTE, False, ("programs", "kafka-jars"), ("venv",)),
     Stage("truncation", xtask("failover truncation"), 15 * MINUTE, needs=("programs", "kafka-jars")),
     Stage("release", "cargo build --locked --release --bin dibs", 30 * MINUTE),
+    release_suite("console-long", "interop/console/run", 20, *BROWSER),
     release_suite("deploy", "deploy/check", 25),
     release_suite("packages", "deploy/package-check", 25, "npm", "iproute2"),
     release_suite("examples", "examples/check", 40, "java", "maven", "npm", "go", "venv", "curl", "mariadb", "nginx"),

@@ -44,7 +44,8 @@ def test_interop_passes_only_if_a_client_ends_well(run, client, limit, status, t
 
 @pytest.mark.parametrize(("node", "limit", "status"), [("true", 60, 0), ("exit 1", 60, 1), ("sleep 600", 1, 124)])
 def test_a_browser_suite_passes_only_if_it_ends_well(run, node, limit, status):
-    programs = {"node": node, "npm": "true", "chromium": "true", "fc-list": "echo font"}
+    programs = dict.fromkeys(("npm", "chromium-headless-shell", "zbarimg", "soffice"), "true")
+    programs |= {"node": node, "fc-list": "echo font"}
     assert run(["interop/event-page/run"], programs, DIBS="/bin/true", INTEROP_LIMIT=str(limit))[0] == status
 
 

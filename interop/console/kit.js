@@ -1,6 +1,6 @@
 // Servers, browsers and checks of the suite.
 import { spawn, execFile } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -8,18 +8,19 @@ import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 import { chromium } from 'playwright-core';
 
-const { DIBS, SHOTS, ONLY = '' } = process.env;
+const { DIBS, SHOTS, WEB, ONLY = '', EXCEPT = '^$' } = process.env;
 const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 const run = promisify(execFile);
 
 const servers = new Set();
 const counts = { passed: 0, failed: 0, skipped: 0 };
 export async function test(name, body) {
-  if (!name.includes(ONLY)) return;
+  if (!name.includes(ONLY) || new RegExp(EXCEPT).test(name)) return;
+  const start = Date.now();
   try {
     const skipped = await body();
     counts[skipped ? 'skipped' : 'passed']++;
-    console.log(skipped ? `SKIPPED ${name}: ${skipped}` : `ok ${name}`);
+    console.log(skipped ? `SKIPPED ${name}: ${skipped}` : `ok ${name} (${Math.round((Date.now() - start) / 1_000)} s)`);
   } catch (error) {
     counts.failed++;
     console.log(`FAILED ${name}\n${error.stack ?? error}`);
@@ -43,20 +44,31 @@ export async function serve(args = [], key) {
   const all = ['serve', '--data', folder, '--listen', '127.0.0.1:0', ...args, ...(key ? ['--admin-key', key] : [])];
   const process = spawn(DIBS, all, { stdio: ['ignore', 'pipe', 'ignore'] });
   servers.add(process);
-  const [line] = await new Promise((resolve) => { createInterface(process.stdout).once('line', (...lines) => resolve(lines)); });
+  const [line] = await new Promise((resolve) => {
+    createInterface(process.stdout).once('line', (...lines) => resolve(lines));
+  });
   const url = line.split(' ').at(-1);
   const headers = key ? { authorization: `Bearer ${key}` } : {};
   return {
-    url, folder, pid: process.pid,
+    url,
+    folder,
+    pid: process.pid,
     async api(path, body, method = body === undefined ? 'GET' : 'POST') {
-      const response = await fetch(`${url}/v1/${path}`, { method, headers, body: typeof body === 'string' ? body : JSON.stringify(body) });
+      const response = await fetch(`${url}/v1/${path}`, {
+        method,
+        headers,
+        body: typeof body === 'string' || Buffer.isBuffer(body) ? body : JSON.stringify(body),
+      });
       const answer = await response.json();
       if (!response.ok && response.status >= 500) throw new Error(`${path}: ${JSON.stringify(answer)}`);
       return answer;
     },
-    dibs: async (...command) => (await run(DIBS, [...command, '--url', url, ...(key ? ['--admin-key', key] : [])], { maxBuffer: 1e8 })).stdout,
+    dibs: async (...command) =>
+      (await run(DIBS, [...command, '--url', url, ...(key ? ['--admin-key', key] : [])], { maxBuffer: 1e8 })).stdout,
     async stop() {
-      const ended = new Promise((resolve) => { process.once('exit', resolve); });
+      const ended = new Promise((resolve) => {
+        process.once('exit', resolve);
+      });
       process.kill();
       await ended;
       rmSync(folder, { recursive: true });
@@ -64,14 +76,45 @@ export async function serve(args = [], key) {
   };
 }
 
-export const browser = await chromium.launch({ executablePath: '/usr/bin/chromium', args: ['--no-sandbox'] });
+export const browser = await chromium.launch({
+  executablePath: '/usr/bin/chromium-headless-shell',
+  args: ['--no-sandbox'],
+});
 
-export const sizes = { desk: { width: 1440, height: 900 }, phone: { width: 360, height: 740 }, wall: { width: 1920, height: 1080 } };
+export const sizes = {
+  desk: { width: 1440, height: 900 },
+  phone: { width: 360, height: 740 },
+  wall: { width: 1920, height: 1080 },
+};
+
+// Answers with the files of a folder instead of those in the binary, under the policy of the server.
+async function serveFromFolder(route) {
+  const [root, name] = route.request().url().split('?')[0].split('/console/');
+  const path = join(WEB, name.startsWith('vendor-') ? '../vendor' : '', name.includes('.') ? name : 'index.html');
+  const { 'content-security-policy': policy } = (await route.fetch({ url: `${root}/console/icon.svg` })).headers();
+  return route.fulfill(existsSync(path) ? { path, headers: { 'content-security-policy': policy } } : { status: 404 });
+}
+
+function serveEventFile(route) {
+  const name = route.request().url().split('/').pop();
+  if (name === 'dibs.css') return route.fallback();
+  return route.fulfill({ path: join(WEB, '../event', name.replace(/\.\w{16}\./, '.')) });
+}
 
 // Opens a tab of a person who has never been here. Every error in its console fails the test that closes it.
 export async function open(url, { size = 'desk', lang = 'ko', theme = 'light', context, ignore = /^$/ } = {}) {
-  context ??= await browser.newContext({ viewport: sizes[size], locale: lang, colorScheme: theme, timezoneId: 'Asia/Seoul', reducedMotion: 'reduce' });
-  const page = await context.newPage(), errors = [];
+  context ??= await browser.newContext({
+    viewport: sizes[size],
+    locale: lang,
+    colorScheme: theme,
+    timezoneId: 'Asia/Seoul',
+    reducedMotion: 'reduce',
+  });
+  if (WEB) await context.route(/\/console\/[\w./-]*(\?.*)?$/, serveFromFolder);
+  if (WEB) await context.route(/\/dibs(-button|-scenes|-page)?(\.\w{16})?\.(js|css)$/, serveEventFile);
+  const page = await context.newPage(),
+    errors = [];
+  page.setDefaultTimeout(60_000);
   page.on('pageerror', (error) => errors.push(String(error)));
   page.on('console', (message) => {
     const text = `${message.text()} ${message.location().url}`;
@@ -92,11 +135,18 @@ export async function inspect(page, name) {
     mkdirSync(SHOTS, { recursive: true });
     await page.screenshot({ path: join(SHOTS, `${name}.png`) });
   }
-  const overflow = await page.evaluate(() => document.documentElement.scrollWidth - document.documentElement.clientWidth);
+  const overflow = await page.evaluate(
+    () => document.documentElement.scrollWidth - document.documentElement.clientWidth,
+  );
   equal(overflow, 0, `${name} is wider than the screen, in pixels`);
   await page.evaluate(axe);
   // Without preloading: for elements with a shadow, it needs inline styles, which the pages forbid.
-  const found = await page.evaluate(async () => (await globalThis.axe.run({ preload: false })).violations.map(({ id, nodes }) => [id, nodes.map(({ html }) => html)]));
+  const found = await page.evaluate(async () =>
+    (await globalThis.axe.run({ preload: false })).violations.map(({ id, nodes }) => [
+      id,
+      nodes.map(({ html }) => html),
+    ]),
+  );
   equal(found, [], `${name}: problems that axe finds`);
 }
 

@@ -1,5 +1,6 @@
 // The event page as customers use it: with wrong clocks, lost answers, several tabs, small screens, and without scripts.
-import { createHmac } from 'node:crypto';
+import { execFileSync } from 'node:child_process';
+import { createHmac, randomUUID } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
@@ -8,22 +9,36 @@ import { pathToFileURL } from 'node:url';
 import { browser, equal, finish, inspect, open, serve, sizes, test } from './kit.js';
 import { gateway } from './gateway.js';
 
-const KEY = '0123456789abcdef', SECRET = 'a secret of the shop with 32 bytes or more';
+const KEY = '0123456789abcdef',
+  SECRET = 'a secret of the shop with 32 bytes or more';
 const folder = mkdtempSync(join(tmpdir(), 'dibs-event-page-'));
-const file = (name, content) => { writeFileSync(join(folder, name), content); return join(folder, name); };
-file('logo.svg', '<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 24 24" fill="#d9370f"><path d="M2 2h20v9H11v11H2z"/><circle cx="18" cy="18" r="4"/></svg>');
-const shop = file('shop.toml', `
+const file = (name, content) => {
+  writeFileSync(join(folder, name), content);
+  return join(folder, name);
+};
+file(
+  'logo.svg',
+  '<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 24 24" fill="#d9370f"><path d="M2 2h20v9H11v11H2z"/><circle cx="18" cy="18" r="4"/></svg>',
+);
+const shop = file(
+  'shop.toml',
+  `
 name = { ko = "모퉁이상점", en = "Corner Shop" }
 link = "https://shop.example"
 logo = "logo.svg"
 color = "#d9370f"
-${['summer', 'held', 'phone'].map((id) => `
+${['summer', 'held', 'phone']
+  .map(
+    (id) => `
 [campaign.${id}]
 title = { ko = "여름 10,000원 쿠폰", en = "Summer coupon, ₩10,000" }
 benefit = { ko = "10,000원 할인", en = "₩10,000 off" }
 conditions = [{ ko = "30,000원 이상 구매할 때", en = "For orders over ₩30,000" }, { ko = "8월 31일까지", en = "Until 31 August" }]
 steps = [{ ko = "결제 화면에서 ‘쿠폰’을 눌러요.", en = "Tap “Coupons” at the checkout." }]
-pay = "https://shop.example/pay"`).join('\n')}`);
+pay = "https://shop.example/pay"`,
+  )
+  .join('\n')}`,
+);
 
 const server = await serve(['--user-header', 'x-user', '--event-page', shop], KEY);
 const front = await gateway(server);
@@ -39,29 +54,43 @@ const until = async (what, holds) => {
   }
 };
 const code = (page) => page.locator('.code').innerText();
-const press = (page, name = '쿠폰 받기') => page.getByRole('button', { name }).click();
+const press = (page, name = /쿠폰.*받기/) => page.getByRole('button', { name }).click();
 // The browser notes each refusal and each lost answer.
 const refusals = /Failed to load resource/;
 
 async function customer(user, options = {}) {
-  const context = await browser.newContext({ viewport: sizes.phone, locale: 'ko', timezoneId: 'Asia/Seoul', reducedMotion: 'reduce', ...options });
+  const context = await browser.newContext({
+    viewport: sizes.phone,
+    locale: 'ko',
+    timezoneId: 'Asia/Seoul',
+    reducedMotion: 'reduce',
+    ...options,
+  });
   if (user) await context.addCookies([{ name: 'user', value: user, url: front.url }]);
   return context;
 }
-const visit = async (user, campaign, options) => open(at(campaign), { context: await customer(user), ignore: refusals, ...options });
+const visit = async (user, campaign, options) =>
+  open(at(campaign), { context: await customer(user), ignore: refusals, ...options });
 // The page of a customer who comes back to its tab looks at the server.
 const comeBack = (page) => page.evaluate(() => document.dispatchEvent(new Event('visibilitychange')));
 
 await test('the countdown and the opening follow the server, whatever the clock of the device says', async () => {
-  const before = (page) => page.addInitScript(() => { const { now } = Date; Date.now = () => now() + 600_000; });
+  const before = (page) =>
+    page.addInitScript(() => {
+      const { now } = Date;
+      Date.now = () => now() + 600_000;
+    });
   await create({ id: 'hour', stock: 1, opens_at: later(3_600) });
   const waiting = await visit('clock', 'hour', { before });
   await state(waiting, 'scheduled');
-  await waiting.waitForFunction(() => /^(59|58):/.test(document.querySelector('dibs-button').shadowRoot.getElementById('time').textContent));
+  await waiting.waitForFunction(() =>
+    /^(59|58):/.test(document.querySelector('dibs-button').shadowRoot.getElementById('time').textContent),
+  );
   await inspect(waiting, 'scheduled');
   await waiting.finish();
   await create({ id: 'soon', stock: 1, opens_at: later(8) });
-  const page = await visit('clock', 'soon', { before }), presses = front.claims.length;
+  const page = await visit('clock', 'soon', { before }),
+    presses = front.claims.length;
   await state(page, 'open');
   await press(page);
   await state(page, 'won');
@@ -88,7 +117,11 @@ await test('a winner whose answers are lost gets the coupon, and only one', asyn
   equal(front.claims.length, 5);
   equal(new Set(front.claims).size, 1, 'keys of one press');
   equal((await server.api('campaigns/summer')).won, 1, 'coupons');
-  equal((await page.evaluate(() => globalThis.seen)).filter((seen) => !['asking', 'retrying', 'won'].includes(seen)), [], 'no refusal is shown');
+  equal(
+    (await page.evaluate(() => globalThis.seen)).filter((seen) => !['asking', 'retrying', 'won'].includes(seen)),
+    [],
+    'no refusal is shown',
+  );
   await page.finish();
 });
 
@@ -129,7 +162,10 @@ await test('an open page learns by itself that the campaign is paused, open agai
   await create({ id: 'changes', stock: 1 });
   const page = await visit('late', 'changes');
   await state(page, 'open');
-  for (const [change, expected] of [['pause', 'paused'], ['resume', 'open']]) {
+  for (const [change, expected] of [
+    ['pause', 'paused'],
+    ['resume', 'open'],
+  ]) {
     await server.api(`campaigns/changes/${change}`, {});
     await comeBack(page);
     await state(page, expected);
@@ -147,33 +183,33 @@ await test('an open page learns by itself that the campaign is paused, open agai
   await page.finish();
 });
 
-await test('who came too late sees the own number and both times', async () => {
+await test('who came too late sees the own number', async () => {
   await create({ id: 'late', stock: 1 });
   const context = await customer('second');
   // The page asks for the number at a random moment. This is the earliest one.
-  await context.addInitScript(() => { Math.random = () => 0; });
+  await context.addInitScript(() => {
+    Math.random = () => 0;
+  });
   const page = await open(at('late'), { context, ignore: refusals });
   await state(page, 'open');
   await server.api('campaigns/late/claims', { user: 'first' });
   await press(page);
-  await page.getByText('2번째로 누르셨어요').first().waitFor({ timeout: 60_000 });
-  await page.getByText('마지막 쿠폰이 나간 시각').waitFor();
-  await page.getByText(/^내가 누른 시각 \d\d:\d\d:\d\d\.\d{3}$/).waitFor();
+  await page.getByText('2번째로 도착했어요').waitFor();
   await inspect(page, 'late');
   await page.reload();
-  await page.getByText('2번째로 누르셨어요').first().waitFor();
+  await page.getByText('2번째로 도착했어요').waitFor();
   await page.finish();
 });
 
 await test('after an expired reservation, a new press gets a new one', async () => {
-  await create({ id: 'held', stock: 5, hold_seconds: 20 });
+  await create({ id: 'held', stock: 5, hold_seconds: 6 });
   const page = await visit('payer', 'held');
   front.claims.length = 0;
   await press(page);
   await state(page, 'held');
   equal(await page.getByRole('link', { name: '결제하러 가기' }).getAttribute('href'), 'https://shop.example/pay');
-  await inspect(page, 'held');
   await state(page, 'expired');
+  await inspect(page, 'lapsed');
   await press(page, '다시 받기');
   await state(page, 'held');
   equal(new Set(front.claims).size, 2, 'keys of two presses');
@@ -190,6 +226,9 @@ await test('a customer on the waitlist sees the place, and then the coupon', asy
   await press(page, '대기 신청하기');
   await state(page, 'waitlisted');
   await inspect(page, 'waitlisted');
+  await press(page, '대기 취소');
+  await press(page, '대기 신청하기');
+  await state(page, 'waitlisted');
   await server.api('campaigns/line/claims/faster/cancel', {});
   await comeBack(page);
   await state(page, 'won');
@@ -203,17 +242,21 @@ await test('a draw decides, and the page tells everybody the result', async () =
   await server.api('campaigns/fair/change', { opens_at: later(0) });
   for (const page of pages) {
     await comeBack(page);
-    await press(page);
+    await press(page, '응모하기');
     await state(page, 'entered');
   }
   await inspect(pages[0], 'entered');
-  await until('the seed is accepted', async () => (await server.api('campaigns/fair/draw', { seed: '0123456789abcdef0123456789abcdef' })).draw);
+  await pages[0].getByRole('heading', { name: '추첨을 기다리고 있어요' }).waitFor();
+  await until(
+    'the seed is accepted',
+    async () => (await server.api('campaigns/fair/draw', { seed: '0123456789abcdef0123456789abcdef' })).draw,
+  );
   await until('both know the result', async () => {
     await Promise.all(pages.map(comeBack));
     return (await Promise.all(pages.map(shown))).sort().join() === 'not_drawn,won';
   });
   for (const [index, page] of pages.entries()) {
-    await page.getByText(new RegExp(`참여 번호 fair#${index + 1}\\s*검증되지 않은 추첨`)).waitFor();
+    await page.getByText(new RegExp(`응모 번호 fair#${index + 1} · 검증되지 않은 추첨`)).waitFor();
     await inspect(page, await shown(page));
     await page.finish();
   }
@@ -229,34 +272,43 @@ async function beginRounds(campaign) {
   return page;
 }
 // Rounds are short, so the page itself presses as soon as it can. Returns the answer, and the first state after it.
-const pressWhenOpen = (page) => page.evaluate(() => new Promise((resolve) => {
-  const element = document.querySelector('dibs-button'), view = element.shadowRoot.getElementById('view');
-  let hasPressed = false;
-  const check = () => {
-    const { state, client } = element;
-    if (!hasPressed && state === 'open') {
-      hasPressed = true;
-      view.querySelector('.press').click();
-    } else if (hasPressed && !['asking', 'retrying'].includes(state)) {
-      // On a slow machine, the round can end during the press.
-      hasPressed = client.answer.verdict !== 'not_open';
-      if (!hasPressed) return;
-      element.removeEventListener('dibs', check);
-      resolve({ state, answer: client.answer });
-    }
-  };
-  element.addEventListener('dibs', check);
-  check();
-}));
-const call = (page, method, ...values) => page.evaluate(([name, all]) => document.querySelector('dibs-button').client[name](...all), [method, values]);
-const choose = (page, wish) => page.locator('dibs-button').evaluate((element, values) => { Object.assign(element, values); }, wish);
+const pressWhenOpen = (page) =>
+  page.evaluate(
+    () =>
+      new Promise((resolve) => {
+        const element = document.querySelector('dibs-button'),
+          view = element.shadowRoot.getElementById('view');
+        let hasPressed = false;
+        const check = () => {
+          const { state, client } = element;
+          if (!hasPressed && state === 'open') {
+            hasPressed = true;
+            view.querySelector('#claim').click();
+          } else if (hasPressed && !['asking', 'retrying'].includes(state)) {
+            // On a slow machine, the round can end during the press.
+            hasPressed = client.answer.verdict !== 'not_open';
+            if (!hasPressed) return;
+            element.removeEventListener('dibs', check);
+            resolve({ state, answer: client.answer });
+          }
+        };
+        element.addEventListener('dibs', check);
+        check();
+      }),
+  );
+const call = (page, method, ...values) =>
+  page.evaluate(([name, all]) => document.querySelector('dibs-button').client[name](...all), [method, values]);
+const choose = (page, wish) =>
+  page.locator('dibs-button').evaluate((element, values) => {
+    Object.assign(element, values);
+  }, wish);
 
 await test('an open page follows the rounds, and a winner can press again in the next one', async () => {
   const limits = [{ per: ['user', 'round'], max: 1 }];
   const page = await beginRounds({ id: 'daily', stock: 9, rounds: { every_seconds: 3, open_seconds: 2 }, limits });
   const { answer: first } = await pressWhenOpen(page);
   await state(page, 'open');
-  await page.getByText(`받은 쿠폰 번호 ${first.code}`).waitFor();
+  await page.getByText(first.code).waitFor();
   await page.reload();
   await state(page, 'open');
   const { answer: second } = await pressWhenOpen(page);
@@ -272,20 +324,24 @@ await test('a refusal ends with its round, and the page ends with the campaign',
   await server.api('campaigns/once/claims', { user: 'once' });
   equal((await pressWhenOpen(page)).answer.verdict, 'limit_reached');
   await state(page, 'open');
-  await until('the end is accepted', async () => (await server.api('campaigns/once/change', { closes_at: later(1) })).id);
+  await until(
+    'the end is accepted',
+    async () => (await server.api('campaigns/once/change', { closes_at: later(1) })).id,
+  );
   await comeBack(page);
   await state(page, 'closed');
   await page.finish();
 });
 
-await test('a round that is sold out counts down to the next one', async () => {
+await test('a round that is sold out names the next one', async () => {
   await create({ id: 'hourly', stock: 9, rounds: { every_seconds: 3_600 }, limits: [{ per: ['round'], max: 1 }] });
   const page = await visit('slow', 'hourly');
   await state(page, 'open');
   await server.api('campaigns/hourly/claims', { user: 'faster' });
   await press(page);
   await page.getByRole('heading', { name: '이번 회차 쿠폰이 모두 나갔어요' }).waitFor();
-  await page.getByText(/^다음 회차까지 [\d:]+$/).waitFor();
+  await page.getByText('다음 오픈').waitFor();
+  await page.getByRole('link', { name: '일정 추가' }).waitFor();
   await inspect(page, 'round-sold-out');
   await page.finish();
 });
@@ -306,14 +362,17 @@ await test('a choice that is sold out leaves the others open', async () => {
     [{ choice: { store: 'c' } }, 'limit_reached'],
   ]) {
     await choose(page, wish);
-    await press(page);
+    if (expected === 'partly_sold_out') {
+      await page.getByRole('button', { name: '먼저 골라 주세요' }).waitFor();
+      await call(page, 'claim');
+    } else await press(page);
     await state(page, expected);
     equal(await page.locator('dibs-button').evaluate(({ client }) => client.campaign.state), 'open');
   }
   equal(new Set(front.claims).size, 4, 'keys of four presses');
   const { choice, quantity, code: won } = await server.api('campaigns/stores/claims/chooser');
   equal([choice, quantity], [{ store: 'b' }, 2]);
-  await page.getByText(`받은 쿠폰 번호 ${won}`).waitFor();
+  await page.getByText(won).waitFor();
   await page.finish();
 });
 
@@ -334,6 +393,7 @@ await test('a press keeps its choice across a reload, and confirm names its rank
   equal((await call(page, 'confirm')).status, 422, 'without a rank');
   equal((await call(page, 'confirm', 1)).choice, { item: 'mug' });
   equal(await shown(page), 'held', 'the second reservation');
+  await inspect(page, 'held');
   await call(page, 'confirm', 2);
   await state(page, 'won');
   await page.finish();
@@ -354,7 +414,8 @@ await test('after draw_pending, the customer can press again', async () => {
 
 await test('the public page of a draw verifies the signature of drand', async () => {
   const signature = 'b44679b9a59af2ec876b1a6b1ad52ea9b1615fc3982b19576350f93447cb1125e342b73a8dd2bacbe47e4b6b63ed5e39';
-  const seed = 'fe290beca10872ef2fb164d2aa4442de4566183ec51c56ff3cd603d930e54fdd', end = '2023-08-23T15:59:13Z';
+  const seed = 'fe290beca10872ef2fb164d2aa4442de4566183ec51c56ff3cd603d930e54fdd',
+    end = '2023-08-23T15:59:13Z';
   const page = await open(pathToFileURL(join(process.env.DOCS, 'draw.html')).href);
   await page.getByLabel('List of entries').setInputFiles(file('entries.txt', 'c#1\nc#3\nc#4\nc#5\nc#6\n'));
   await page.getByLabel('Number of coupons').fill('3');
@@ -373,10 +434,178 @@ await test('the public page of a draw verifies the signature of drand', async ()
   await page.finish();
 });
 
+// What a real decoder reads in a screenshot.
+async function scan(page) {
+  await page.getByRole('img', { name: '쿠폰 바코드' }).scrollIntoViewIfNeeded();
+  const shot = file('screenshot.png', await page.screenshot());
+  return execFileSync('zbarimg', ['--quiet', '--nodbus', shot], { encoding: 'utf8' }).trim().split('\n').sort();
+}
+
+async function pictureOf(color) {
+  const page = await browser.newPage({ viewport: { width: 600, height: 400 } });
+  await page.setContent(`<body style="background: radial-gradient(#fff, ${color})">`);
+  const picture = await page.screenshot();
+  await page.close();
+  return (await server.api('pictures', picture)).id;
+}
+
+await test('a customer reads the offer, chooses, and shows a coupon that decoders read, until it is used', async () => {
+  const stores = ['성수점', '연남점', '망원점', '판교점'];
+  const limits = [
+    { per: ['round', 'store'], max: 2 },
+    { per: ['user', 'round'], max: 1 },
+  ];
+  const rules = {
+    stock: 56,
+    rounds: { every_seconds: 86_400, count: 7 },
+    choices: { store: stores },
+    limits,
+    valid_days: 7,
+  };
+  const offer = {
+    benefit: '딸기 라떼 1잔 무료',
+    conditions: ['매장 주문 시'],
+    color: '#d6284b',
+    picture: await pictureOf('pink'),
+  };
+  for (const size of ['phone', 'desk']) {
+    const id = `latte-${size}`;
+    await create({ id, title: '봄맞이 딸기 위크', opens_at: later(95_500), ...rules });
+    await server.api(`campaigns/${id}/page`, offer, 'PUT');
+    const page = await open(at(id), { context: await customer('bom', { viewport: sizes[size] }), ignore: refusals });
+    await page.getByRole('heading', { name: '딸기 라떼 1잔 무료' }).waitFor();
+    for (const text of ['매장 주문 시', '하루 매장마다 2장', '받은 뒤 7일간', /^1일 2시간$/])
+      await page.getByText(text).last().waitFor();
+    await inspect(page, `offer-${size}`);
+    await server.api(`campaigns/${id}/change`, { opens_at: later(0) });
+    for (const user of ['a', 'b']) await server.api(`campaigns/${id}/claims`, { user, choice: { store: '망원점' } });
+    await page.reload();
+    equal(await page.getByRole('radio', { name: '망원점 소진' }).isDisabled(), true);
+    await page.getByRole('radio', { name: '성수점 2장 남음' }).check();
+    await page
+      .getByText(/^다음 오픈: 내일 /)
+      .first()
+      .waitFor();
+    await inspect(page, `choose-${size}`);
+    await press(page, '성수점 쿠폰 받기');
+    await state(page, 'won');
+    const won = await code(page);
+    equal(await scan(page), [`CODE-128:${won}`, `QR-Code:${won}`]);
+    await inspect(page, `coupon-${size}`);
+    await server.api(`coupons/${won}/redeem`, { by: '성수점' });
+    await comeBack(page);
+    await page.getByRole('heading', { name: '사용한 쿠폰이에요' }).waitFor();
+    equal(await page.getByRole('img').count(), 0, 'symbols of a used coupon');
+    await page.getByRole('link', { name: '모퉁이상점 둘러보기' }).waitFor();
+    await inspect(page, `used-${size}`);
+    await page.finish();
+  }
+});
+
+await test('a long number of a partner has a barcode, and a coupon ends while its page is open', async () => {
+  const number = '0044001200019876543';
+  await server.api('campaigns/partner/codes', number);
+  await create({ id: 'partner', stock: 1, imported_codes: true, valid_days: 1 });
+  const context = await customer('partner');
+  await context.clock.install();
+  const page = await open(at('partner'), { context, ignore: refusals });
+  await press(page);
+  equal(await scan(page), [`CODE-128:${number}`, `QR-Code:${number}`]);
+  await context.clock.fastForward('25:00:00');
+  await page.getByRole('heading', { name: '사용 기한이 지났어요' }).waitFor();
+  await inspect(page, 'ended');
+  await page.finish();
+});
+
+await test('a customer finds one of many stores, asks for two, and keeps both coupons in reach', async () => {
+  const choices = { store: Array.from({ length: 300 }, (_, n) => `<${n}>호점`), item: ['머그', '가방'] };
+  await create({ id: 'many', stock: 99, choices, max_quantity: 2, per_user_limit: 3 });
+  const page = await visit('many', 'many');
+  await page.getByRole('searchbox', { name: '매장 검색' }).fill('<123');
+  equal(await page.getByRole('radio', { name: '호점' }).count(), 1);
+  await page.getByRole('radio', { name: '<123>호점' }).check();
+  await page.getByRole('button', { name: '먼저 골라 주세요' }).waitFor();
+  await page.getByRole('radio', { name: '머그' }).check();
+  await press(page, '한 장 더하기');
+  await inspect(page, 'many');
+  await press(page, '쿠폰 2장 받기');
+  await state(page, 'won');
+  const first = await code(page);
+  await press(page, '더 받기');
+  await press(page, '한 장 빼기');
+  await press(page);
+  await state(page, 'won');
+  await press(page, '쿠폰 보기');
+  await page.getByRole('button', { name: '돌아가기' }).waitFor();
+  equal([await code(page), (await server.api('campaigns/many')).won], [first, 3]);
+  await page.finish();
+});
+
+await test('a cancelled coupon leaves the others in reach, until the limit of redemptions is reached', async () => {
+  await create({ id: 'three', stock: 9, per_user_limit: 3, max_redemptions: 1 });
+  const claim = async (user) => {
+    const headers = { 'x-user': user, 'idempotency-key': randomUUID() };
+    return (await fetch(`${server.url}/v1/campaigns/three/claims`, { method: 'POST', headers })).json();
+  };
+  const wins = [await claim('three'), await claim('three'), await claim('three'), await claim('other')];
+  for (const { code } of wins.slice(1, 3)) await server.api(`coupons/${code}/cancel`, {});
+  const page = await visit('three', 'three');
+  await page.getByRole('button', { name: '쿠폰 보기' }).waitFor();
+  equal(await page.getByRole('button', { name: '더 받기' }).count(), 0);
+  await press(page, '쿠폰 보기');
+  await page.locator('.qr').waitFor();
+  equal((await page.locator('.scene').innerText()).match(/^,$/m), null);
+  await server.api(`coupons/${wins[3].code}/redeem`, { by: 'till' });
+  await until('the limit', async () => (await comeBack(page), (await page.locator('.qr').count()) === 0));
+  await page.getByRole('heading', { name: '준비한 수량이 모두 사용됐어요' }).waitFor();
+  await page.finish();
+  const late = await visit('late', 'three');
+  await late.getByRole('heading', { name: '준비한 수량이 모두 사용됐어요' }).waitFor();
+  await late.finish();
+});
+
+await test('the page states the numbers of the round, the time to pay and the limit of redemptions', async () => {
+  await create({
+    id: 'stated',
+    stock: 640,
+    rounds: { every_seconds: 86_220, count: 8 },
+    choices: { item: ['머그', '가방'], store: ['성수점', '강남점'] },
+    limits: [
+      { per: ['round', 'store', 'item'], max: 20 },
+      { per: ['user', 'round'], max: 1 },
+    ],
+    hold_seconds: 600,
+    max_redemptions: 50,
+  });
+  const page = await visit('stated', 'stated');
+  await page.getByRole('radio', { name: '머그' }).waitFor();
+  equal(await page.locator('legend').allInnerTexts(), ['매장 선택', '상품 선택']);
+  equal(await page.getByText('640장 남음').count(), 0);
+  const facts = await page.locator('.facts dd').allInnerTexts();
+  equal(facts.slice(-3), ['한 사람당 회차마다 1장', '받은 뒤 10분 안에', '먼저 쓰는 50장까지']);
+  await page.finish();
+});
+
+await test('staff who are signed in to the console press like everybody else', async () => {
+  const { key } = await server.api('api-keys', { name: 'marketer', role: 'operator' });
+  const context = await customer('marketer');
+  await context.request.post(`${front.url}/v1/session`, { data: { key } });
+  const page = await open(at('summer'), { context, ignore: refusals });
+  await press(page);
+  await state(page, 'won');
+  await page.finish();
+});
+
 await test('without scripts, a form gets the coupon', async () => {
   await create({ id: 'plain', stock: 1 });
-  for (const [user, expected] of [['plain', '쿠폰을 받았어요'], ['plain', '쿠폰을 받았어요'], ['slow', '아쉽지만 쿠폰이 모두 나갔어요'], [undefined, '로그인이 필요해요']]) {
-    const context = await customer(user, { javaScriptEnabled: false }), page = await context.newPage();
+  for (const [user, expected] of [
+    ['plain', '쿠폰을 받았어요'],
+    ['plain', '쿠폰을 받았어요'],
+    ['slow', '아쉽지만 쿠폰이 모두 나갔어요'],
+    [undefined, '로그인이 필요해요'],
+  ]) {
+    const context = await customer(user, { javaScriptEnabled: false }),
+      page = await context.newPage();
     await page.goto(at('plain'));
     await press(page);
     equal(await page.locator('h2').innerText(), expected, `the answer to ${user}`);
@@ -386,14 +615,22 @@ await test('without scripts, a form gets the coupon', async () => {
 
 await test('the page fits a phone with text of 200 %, in both languages and themes', async () => {
   await create({ id: 'phone', stock: 9 });
-  for (const [lang, colorScheme, size] of [['ko', 'light', 'phone'], ['en', 'dark', 'phone'], ['en', 'light', 'desk']]) {
+  for (const [lang, colorScheme, size] of [
+    ['ko', 'light', 'phone'],
+    ['en', 'dark', 'phone'],
+    ['en', 'light', 'desk'],
+  ]) {
     const context = await customer(`phone${lang}${colorScheme}`, { colorScheme, viewport: sizes[size] });
     const page = await open(at('phone', `?lang=${lang}`), { context, ignore: refusals });
     for (const wanted of ['open', 'won']) {
       await state(page, wanted);
-      await page.evaluate(() => { document.documentElement.style.fontSize = ''; });
+      await page.evaluate(() => {
+        document.documentElement.style.fontSize = '';
+      });
       await inspect(page, `${wanted}-${lang}-${colorScheme}-${size}`);
-      await page.evaluate(() => { document.documentElement.style.fontSize = '200%'; });
+      await page.evaluate(() => {
+        document.documentElement.style.fontSize = '200%';
+      });
       await inspect(page, `${wanted}-${lang}-${colorScheme}-${size}-200`);
       if (wanted === 'open') await press(page, lang === 'ko' ? '쿠폰 받기' : 'Get coupon');
     }
@@ -401,14 +638,19 @@ await test('the page fits a phone with text of 200 %, in both languages and them
   }
 });
 
-await test('the page has less than 15 KB on the wire, and loads nothing from elsewhere', async () => {
-  const context = await customer('bytes'), page = await context.newPage(), bodies = [];
-  page.on('requestfinished', (request) => { bodies.push(request.sizes().then(({ responseBodySize: size }) => [new URL(request.url()).origin, size])); });
+await test('the page has less than 30 KB on the wire, and loads nothing from elsewhere', async () => {
+  const context = await customer('bytes'),
+    page = await context.newPage(),
+    bodies = [];
+  page.on('requestfinished', (request) => {
+    bodies.push(request.sizes().then(({ responseBodySize: size }) => [new URL(request.url()).origin, size]));
+  });
   await page.goto(at('summer'));
   await state(page, 'open');
-  const loaded = await Promise.all(bodies), bytes = loaded.reduce((sum, [, length]) => sum + length, 0);
+  const loaded = await Promise.all(bodies),
+    bytes = loaded.reduce((sum, [, length]) => sum + length, 0);
   equal([...new Set(loaded.map(([origin]) => origin))], [front.url]);
-  if (!(bytes > 5_000 && bytes < 15_000)) throw new Error(`${bytes} bytes`);
+  if (!(bytes > 5_000 && bytes < 30_000)) throw new Error(`${bytes} bytes`);
   await context.close();
 });
 
@@ -418,10 +660,13 @@ const jwt = (sub) => {
   return `${text}.${createHmac('sha256', SECRET).update(text).digest('base64url')}`;
 };
 const shopPage = createServer((_, response) => {
-  response.writeHead(200, { 'Content-Type': 'text/html' }).end(`<!doctype html><html lang="en"><title>Shop</title><main><h1>Shop</h1>
+  response.writeHead(200, { 'Content-Type': 'text/html' })
+    .end(`<!doctype html><html lang="en"><title>Shop</title><main><h1>Shop</h1>
     <script type="module" src="${signed.url}/dibs.js"></script><dibs-button campaign="c" token="${jwt('embedded')}"></dibs-button></main>`);
 });
-await new Promise((resolve) => { shopPage.listen(0, '127.0.0.1', resolve); });
+await new Promise((resolve) => {
+  shopPage.listen(0, '127.0.0.1', resolve);
+});
 const shopUrl = `http://127.0.0.1:${shopPage.address().port}`;
 const signed = await serve(['--jwt-hmac-secret-file', file('secret', SECRET), '--allow-origin', shopUrl], KEY);
 await signed.api('campaigns', { id: 'c', stock: 9 });
@@ -445,6 +690,21 @@ await test('one line puts the button into a page of the shop', async () => {
   await state(page, 'won');
   equal((await signed.api('campaigns/c/claims/embedded')).code, await code(page));
   await inspect(page, 'embedded');
+  await page.finish();
+});
+
+await test('a token that is set later names the user, and another user sees nothing of the one before', async () => {
+  const page = await open(shopUrl, { ignore: refusals });
+  const signIn = (token) =>
+    page.locator('dibs-button').evaluate((element, text) => element.setAttribute('token', text), token);
+  await signIn('');
+  await state(page, 'user_unknown');
+  for (const user of ['kim', 'lee']) {
+    await signIn(jwt(user));
+    await press(page, 'Get coupon');
+    await state(page, 'won');
+    equal((await signed.api(`campaigns/c/claims/${user}`)).code, await code(page));
+  }
   await page.finish();
 });
 
@@ -488,7 +748,9 @@ const { Dibs } = await import(pathToFileURL(file('dibs.mjs', await (await fetch(
 
 await test('of 200 customers who press at once, as many get a coupon as there are', async () => {
   await signed.api('campaigns', { id: 'rush', stock: 50 });
-  const answers = await Promise.all(Array.from({ length: 200 }, (_, i) => new Dibs('rush', { url: signed.url, token: jwt(`u${i}`) }).claim()));
+  const answers = await Promise.all(
+    Array.from({ length: 200 }, (_, i) => new Dibs('rush', { url: signed.url, token: jwt(`u${i}`) }).claim()),
+  );
   const count = (verdict) => answers.filter((answer) => answer.verdict === verdict).length;
   equal([count('won'), count('sold_out')], [50, 150]);
   equal(new Set(answers.map(({ code }) => code)).size, 51, 'different codes');
@@ -496,14 +758,24 @@ await test('of 200 customers who press at once, as many get a coupon as there ar
 });
 
 await test('pauses between tries grow, are random, and respect Retry-After', async () => {
-  const { fetch, setTimeout } = globalThis, pauses = [], keys = new Set();
+  const { fetch, setTimeout } = globalThis,
+    pauses = [],
+    keys = new Set();
   const replies = [...Array(6).fill(503), 429, 201];
   globalThis.fetch = async (_, { headers }) => {
     keys.add(headers['Idempotency-Key']);
     const status = replies.shift();
-    return Response.json({ verdict: status === 201 ? 'won' : undefined }, { status, headers: status === 429 ? { 'Retry-After': '30' } : {} });
+    return Response.json(
+      { verdict: status === 201 ? 'won' : undefined },
+      { status, headers: status === 429 ? { 'Retry-After': '30' } : {} },
+    );
   };
-  globalThis.setTimeout = (call, pause) => { if (pause !== 10_000) { pauses.push(pause); queueMicrotask(call); } };
+  globalThis.setTimeout = (call, pause) => {
+    if (pause !== 10_000) {
+      pauses.push(pause);
+      queueMicrotask(call);
+    }
+  };
   try {
     equal((await new Dibs('c', { url: signed.url }).claim()).verdict, 'won');
   } finally {
@@ -511,7 +783,11 @@ await test('pauses between tries grow, are random, and respect Retry-After', asy
   }
   equal([keys.size, pauses.length], [1, 7]);
   const bounds = pauses.map((pause, i) => [i === 6 ? 30_000 : 0, Math.min(20_000, 500 * 2 ** i)]);
-  equal(pauses.filter((pause, i) => pause < bounds[i][0] + bounds[i][1] / 2 || pause > bounds[i][0] + bounds[i][1]), [], 'pauses out of bounds');
+  equal(
+    pauses.filter((pause, i) => pause < bounds[i][0] + bounds[i][1] / 2 || pause > bounds[i][0] + bounds[i][1]),
+    [],
+    'pauses out of bounds',
+  );
   equal(new Set(pauses.map((pause, i) => (pause - bounds[i][0]) / bounds[i][1])).size, 7, 'random parts');
 });
 

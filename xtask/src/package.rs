@@ -151,7 +151,11 @@ fn npm(out: &Path) -> anyhow::Result<PathBuf> {
         ("dibs.d.ts", include_str!("../../deploy/package/npm/dibs.d.ts")),
         ("dibs-button.js", include_str!("../../crates/console/event/dibs-button.js")),
         ("dibs-button.d.ts", include_str!("../../deploy/package/npm/dibs-button.d.ts")),
-        ("dibs-words.js", include_str!("../../crates/console/event/dibs-words.js")),
+        ("dibs-scenes.js", include_str!("../../crates/console/event/dibs-scenes.js")),
+        (
+            "dibs-words.js",
+            concat!("export default ", include_str!("../../crates/console/event/dibs-words.json")),
+        ),
     ] {
         tree.add(&format!("package/{name}"), text.replace("{version}", VERSION))?;
     }

@@ -1,71 +1,15 @@
-// <dibs-button campaign="summer">: the button, and what becomes of it. One circle is the button, and it becomes the answer.
+// <dibs-button campaign="summer">: the button, and what becomes of it.
 //
-// Attributes: `campaign`; `token`, the user's JWT, which can also be `#token=…` in the address of the page; `lang`; `pay` and
-// `shop`, links; `url`, the address of Dibs, if this script comes from elsewhere; `choice`, such as `store=a&item=b`; `quantity`.
-// What has `slot="coupon"` is shown with a coupon.
+// Attributes: `campaign`; `token`, the user's JWT, which can also be `#token=…` in the address of the page; `lang`;
+// `pay` and `shop`, links; `url`, the address of Dibs, if this script comes from elsewhere; `choice`, such as
+// `store=a&item=b`; `quantity`. What has `slot="coupon"` is shown with a coupon. With `offer`, which the event page
+// sets, the element shows the offer and lets the customer choose.
 import { Dibs } from './dibs.js';
+import { countdown, draw, fitSymbols, inOrder } from './dibs-scenes.js';
 import words from './dibs-words.js';
 
-const entities = { '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&quot;' };
-const escape = (value) => String(value).replace(/[&<>"]/g, (c) => entities[c]);
-const fill = (text, values) => text.replace(/\{(\w+)\}/g, (_, name) => (typeof values[name] === 'number' ? values[name].toLocaleString('en-US') : values[name]));
-
-const entry = (t, { answer, campaign, state }) => (answer?.draw_entry && (!campaign?.round || /won|held|entered|drawn|listed/.test(state))
-  ? `<p class="soft">${t.entry} ${escape(answer.draw_entry)}${/other|not/.test(campaign?.draw_verification) ? `<br>${t.unverified}` : ''}</p>` : '');
-const circle = (label, value, kind = '') => `<div class="circle ${kind}"><span>${label}</span><b id="time">${value}</b></div>`;
-const button = (text) => `<button class="circle press" data-do="claim"><b>${text}</b></button>`;
-const link = (address, text) => (/^https?:/.test(address) ? `<a class="main" href="${escape(address)}">${text}</a>` : '');
-const again = (t, { canClaim }) => (canClaim ? button(t.again) : '');
-const nextRound = (t, { nextRoundAt, state }) => (nextRoundAt && /won|sold_out|limit|drawn|wait|expired|cancel/.test(state)
-  ? `<p class="soft">${t.round} <b id="next"></b></p>` : '');
-
-// A coupon stays in view in later rounds, and after other presses.
-function earlierWin(t, client, element) {
-  const { win, state } = client;
-  if (!win?.quantity || state === 'won' || state === 'held' || Date.parse(win.valid_until) <= client.now()) return '';
-  if (win.state === 'held') return link(element.getAttribute('pay'), t.pay);
-  return win.state === 'won' && win.code ? `<p class="soft">${t.earlier} <b>${escape(win.code)}</b></p>` : '';
-}
-
-// What is in the middle, and below it. `t` has the words.
-const parts = {
-  scheduled: (t) => circle(t.opens, '') + `<p class="soft">${t.clock}</p>`,
-  open: (t) => button(t.press),
-  waitlist: (t) => button(t.join),
-  expired: again,
-  partly_sold_out: again,
-  draw_pending: again,
-  loading: () => circle('', '', 'busy'),
-  asking: (t) => circle('', t.checking, 'busy word'),
-  retrying: (t) => circle(t.next, '', 'busy'),
-  offline: (t) => circle(t.next, '', 'dashed'),
-  won: (t, { answer }) => `
-    <div class="coupon"><slot name="coupon"></slot><p><span>${t.code}</span><b class="code">${escape(answer.code ?? '')}</b></p></div>
-    ${answer.valid_until ? `<p class="soft">${fill(t.until, { time: new Date(answer.valid_until).toLocaleString(t.locale, { dateStyle: 'long', timeStyle: 'short' }) })}</p>` : ''}
-    <button class="main" data-do="copy">${t.copy}</button><slot name="steps"></slot>`,
-  held: (t, { canClaim }, element) => circle(t.left, '', 'held') + link(element.getAttribute('pay'), t.pay) + (canClaim ? button(t.press) : ''),
-  paused: (t) => circle('', t.still, 'word'),
-  // The log notes the last coupon a moment after it arrived. So the time of a press is shown only if it is clearly later.
-  sold_out: (t, { campaign, answer }) => {
-    const last = campaign.last_win_at ?? answer?.last_win_at;
-    return (last ? circle(t.last, timeOfDay(last), 'word') : '') + (answer?.pressed_at > last ? `<p class="soft">${t.mine} ${timeOfDay(answer.pressed_at)}</p>` : '');
-  },
-  entered: (t, { answer }) => circle(t.result, timeOfDay(answer.draw.seed_at).slice(0, 8), 'word'),
-  waitlisted: (t, { answer }) => circle(t.place, fill(t.nth, { position: answer.waitlist_position ?? answer.position })),
-  user_unknown: (t, _, element) => link(element.getAttribute('shop'), t.login),
-};
-
-const timeOfDay = (time) => {
-  const at = new Date(time);
-  return `${at.toTimeString().slice(0, 8)}.${String(at.getMilliseconds()).padStart(3, '0')}`;
-};
-
-// Minutes and seconds, or hours, or days.
-function countdown(ms) {
-  const seconds = Math.max(0, Math.ceil(ms / 1_000)), two = (n) => String(Math.floor(n)).padStart(2, '0');
-  const time = `${two((seconds / 60) % 60)}:${two(seconds % 60)}`;
-  return seconds < 3_600 ? time : `${two(seconds / 3_600)}:${time}`;
-}
+// The choices and what is left of them are read again after this time.
+const CHOICES_MS = 10_000;
 
 // A token in the address is in no log of a server. It is removed at once, so that nobody shares it with the link.
 function tokenOfPage() {
@@ -84,37 +28,70 @@ function tokenOfPage() {
 
 // Frameworks also load this module on their server, which has no elements.
 class DibsButton extends (globalThis.HTMLElement ?? Object) {
-  static observedAttributes = ['choice', 'quantity'];
-  #shown; #timer;
+  static observedAttributes = ['choice', 'quantity', 'token'];
+  /** @type {any} */
+  client;
+  #root;
+  #words;
+  #offer;
+  #shown;
+  #timer;
+  #options;
+  // The coupons of the user, and the rank of the one that the user has opened.
+  #wins = [];
+  #aside;
+  #symbols = new Map();
+  // What each kind of data was last read for.
+  #loaded = {};
 
-  get choice() { return this.getAttribute('choice') ? Object.fromEntries(new URLSearchParams(this.getAttribute('choice'))) : undefined; }
-  set choice(value) { this.setAttribute('choice', new URLSearchParams(value ?? '')); }
-  get quantity() { return this.getAttribute('quantity') ? Number(this.getAttribute('quantity')) : undefined; }
-  set quantity(value) { this.setAttribute('quantity', value ?? ''); }
+  get choice() {
+    const text = this.getAttribute('choice');
+    return text ? Object.fromEntries(new URLSearchParams(text)) : undefined;
+  }
+  set choice(value) {
+    this.setAttribute('choice', String(new URLSearchParams(value ?? '')));
+  }
+  get quantity() {
+    return this.getAttribute('quantity') ? Number(this.getAttribute('quantity')) : undefined;
+  }
+  set quantity(value) {
+    this.setAttribute('quantity', String(value ?? ''));
+  }
+  get token() {
+    return this.getAttribute('token') || undefined;
+  }
+  set token(value) {
+    this.setAttribute('token', value ?? '');
+  }
 
-  attributeChangedCallback() { this.client?.choose(this); }
+  // The state of the client, and whether answers are lost.
+  get state() {
+    const { state, lost } = this.client;
+    if (state !== 'asking' || !lost) return state;
+    return navigator.onLine ? 'retrying' : 'offline';
+  }
+
+  attributeChangedCallback(name) {
+    if (!this.client) return;
+    if (name === 'token') this.client.token = this.token;
+    else this.client.choose(this);
+  }
 
   connectedCallback() {
     // A property that was set before this script has loaded hides the setter.
-    for (const name of DibsButton.observedAttributes) {
-      if (!Object.keys(this).includes(name)) continue;
+    for (const name of DibsButton.observedAttributes.filter((name) => Object.keys(this).includes(name))) {
       const value = this[name];
       delete this[name];
       this[name] = value;
     }
-    const t = this.words = words[(this.closest('[lang]')?.lang || navigator.language).startsWith('ko') ? 'ko' : 'en'];
-    const url = this.hasAttribute('url') ? new URL(this.getAttribute('url'), document.baseURI) : import.meta.url;
-    const style = new URL('dibs-button.css', url);
-    if (!this.shadowRoot) {
-      this.attachShadow({ mode: 'open' }).innerHTML =
-        `<link rel="stylesheet" href="${style}"><div id="view"></div><p id="say" class="hidden" role="status"></p>`;
-      this.shadowRoot.addEventListener('click', (event) => {
-        const action = event.target.closest('[data-do]');
-        if (action?.dataset.do === 'claim') this.client.claim();
-        if (action?.dataset.do === 'copy') this.#copy(action, t);
-      });
-    }
-    this.client = new Dibs(this.getAttribute('campaign'), { token: this.getAttribute('token') ?? tokenOfPage(), url });
+    const language = this.closest('[lang]')?.getAttribute('lang') || navigator.language;
+    this.#words = words[language.startsWith('ko') ? 'ko' : 'en'];
+    this.#offer = JSON.parse(this.getAttribute('offer') ?? 'null');
+    const url = new URL(this.getAttribute('url') ?? import.meta.url, document.baseURI);
+    // The event page has this for browsers without scripts.
+    this.querySelector(':scope > .scene')?.remove();
+    this.#root ??= this.#attach(new URL('dibs-button.css', url));
+    this.client = new Dibs(String(this.getAttribute('campaign')), { token: this.token ?? tokenOfPage(), url });
     this.client.choose(this);
     this.client.addEventListener('change', () => this.#draw());
     this.#timer = setInterval(() => this.#tick(), 200);
@@ -127,57 +104,199 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     this.client.stop();
   }
 
-  // The state of the client, and whether answers are lost.
-  get state() {
-    const { state, lost } = this.client;
-    if (state !== 'asking' || !lost) return state;
-    return navigator.onLine ? 'retrying' : 'offline';
+  #attach(style) {
+    const root = this.attachShadow({ mode: 'open' });
+    root.innerHTML = `<link rel="stylesheet" href="${style}"><div id="view"></div><p id="say" role="status"></p>`;
+    root.addEventListener('click', (/** @type {any} */ event) => this.#act(event.target.closest('[data-do]')));
+    root.addEventListener('input', (event) => this.#input(event.target));
+    new ResizeObserver(() => fitSymbols(root)).observe(/** @type {any} */ (root.getElementById('view')));
+    return root;
+  }
+
+  #act(button) {
+    const { client } = this;
+    const show = (rank) => {
+      this.#aside = rank;
+      this.#loaded.wins = undefined;
+      this.#draw();
+    };
+    const actions = {
+      claim: () => client.claim(),
+      leave: () => client.leave(),
+      startOver: () => client.startOver(),
+      copy: () => this.#copy(button),
+      less: () => this.#setQuantity((this.quantity ?? 1) - 1),
+      plus: () => this.#setQuantity((this.quantity ?? 1) + 1),
+      show: () => show(Number(button.value)),
+      back: () => show(undefined),
+    };
+    actions[button?.dataset.do]?.();
+  }
+
+  #input(field) {
+    if (field.type === 'radio') this.choice = { ...this.choice, [field.name]: field.value };
+    if (field.type === 'number' && field.value) this.#setQuantity(Math.floor(field.value));
+    if (field.type !== 'search') return;
+    const part = field.value.trim().toLowerCase();
+    for (const label of field.nextSibling.children)
+      label.hidden = !label.children[1].textContent.toLowerCase().includes(part);
+  }
+
+  #setQuantity(quantity) {
+    this.quantity = Math.max(1, Math.min(quantity, this.#offer.rules.max_quantity));
+  }
+
+  // Whether a person can have several coupons.
+  get #allowsSeveral() {
+    const { per_user_limit: most, limits = [] } = this.#offer?.rules ?? {};
+    return most !== 1 && !limits.some(({ per, max }) => String(per) === 'user' && max === 1);
+  }
+
+  // Whether another press in this round is worth a try. The server decides.
+  get #mayHaveMore() {
+    const { campaign, win } = this.client,
+      rules = this.#offer?.rules;
+    if (!rules || !win || campaign?.state !== 'open' || campaign.draw || !this.#allowsSeveral) return false;
+    const counts = ({ state }) => state !== 'cancelled' || !rules.claim_again_after_cancel;
+    const wins = [win, ...this.#wins.filter(({ rank }) => rank !== win.rank)].filter(counts);
+    const isFull = ({ per, max, counts_wins: countsWins }) => {
+      const counted = wins.filter(({ round }) => !per.includes('round') || round === win.round);
+      const used = counted.reduce((sum, { quantity = 1 }) => sum + (countsWins ? 1 : quantity), 0);
+      return per.includes('user') && per.every((key) => key === 'user' || key === 'round') && max > 0 && used >= max;
+    };
+    return ![...rules.limits, { per: ['user'], max: rules.per_user_limit }].some(isFull);
+  }
+
+  get #view() {
+    const { client } = this,
+      { win, campaign } = client;
+    const wins = win ? [win, ...this.#wins.filter(({ rank }) => rank !== win.rank)] : [];
+    const aside =
+      win && (this.#wins.find(({ rank }) => rank === this.#aside) ?? wins.find(({ rank }) => rank === this.#aside));
+    const [state, answer] = aside ? [client.stateOf(aside), aside] : [this.state, client.answer];
+    const isOther = (other) =>
+      /won|held/.test(client.stateOf(other)) && !(other.rank === answer?.rank && /won|held/.test(state));
+    return {
+      t: this.#words,
+      id: this.getAttribute('campaign'),
+      offer: this.#offer,
+      state,
+      answer,
+      campaign,
+      now: campaign ? client.now() : Date.now(),
+      canClaim: !aside && client.canClaim,
+      mayHaveMore: !aside && this.#mayHaveMore,
+      nextRoundAt: client.nextRoundAt,
+      links: { pay: this.getAttribute('pay'), shop: this.getAttribute('shop') },
+      pick: { options: this.#options, choice: this.choice ?? {}, quantity: this.quantity ?? 1 },
+      symbols: this.#symbols.get(answer?.code),
+      others: wins.filter(isOther),
+      isAside: Boolean(aside),
+    };
+  }
+
+  // Reads something once for each `reason`, and draws it. After a lost answer, it tries again a little later.
+  async #load(name, reason, read) {
+    if (!reason || this.#loaded[name] === reason) return;
+    this.#loaded[name] = reason;
+    if (!(await read())) await new Promise((resolve) => setTimeout(() => resolve((this.#loaded[name] = '')), 5_000));
+    if (this.isConnected) this.#draw();
+  }
+
+  #loadFor({ state, answer, campaign, offer }) {
+    const { client } = this,
+      { win } = client;
+    this.#load('symbols', state === 'won' && answer.code, async () => {
+      const symbols = await client.symbols(answer.code);
+      return symbols && this.#symbols.set(answer.code, symbols);
+    });
+    if (!win) this.#wins = [];
+    this.#load('wins', win && offer && this.#allowsSeveral && `${win.user} ${win.rank}`, async () => {
+      const wins = await client.wins();
+      if (wins && client.win?.user === win.user) this.#wins = wins;
+      return wins;
+    });
+    if (!offer || !campaign?.needs_choice || state === 'asking') return;
+    const age = Math.floor(Date.parse(campaign.now) / CHOICES_MS);
+    const given = this.#options?.order.length > 1 && this.getAttribute('choice');
+    this.#load('choices', `${age} ${given} ${state}`, () => this.#readChoices());
+  }
+
+  // What is left of the last choice depends on the others.
+  async #readChoices() {
+    const all = await this.client.choices();
+    if (!all?.order) return false;
+    all.order = inOrder(all.order, all.choices);
+    const earlier = all.order.slice(0, -1).map((name) => [name, this.choice?.[name]]);
+    if (earlier.length && earlier.every(([, value]) => value)) {
+      Object.assign(all.remaining, (await this.client.choices(Object.fromEntries(earlier)))?.remaining);
+    }
+    this.#options = all;
+    return true;
   }
 
   #draw() {
-    const { client, state, words: t } = this, { answer } = client;
-    const name = { sold_out: answer?.number && 'late', expired: answer?.code && 'ended' }[state] || state;
-    let [title, text] = t[name].map((line) => fill(line, answer ?? {}));
-    if (client.campaign?.round && (state === 'sold_out' || state === 'waitlist')) [title] = t.round_sold_out;
-    const view = `<h2 tabindex="-1">${escape(title)}</h2><p>${escape(text)}</p>${parts[state]?.(t, client, this) ?? ''}${entry(t, client)}`
-      + nextRound(t, client) + earlierWin(t, client, this);
-    // Drawing again would take the focus away.
-    if (view !== this.#shown) {
-      const root = this.shadowRoot, hadFocus = root.activeElement;
-      root.getElementById('view').innerHTML = this.#shown = view;
-      root.getElementById('say').textContent = `${title}. ${text}`;
-      if (hadFocus) root.querySelector('h2').focus({ preventScroll: true });
-      this.dataset.state = state;
-      this.dispatchEvent(new CustomEvent('dibs', { bubbles: true, detail: { state, answer } }));
+    const view = this.#view,
+      { markup, speech } = draw(view),
+      root = this.#root;
+    const isSameState = this.dataset.state === view.state;
+    // A new field would break the syllable that is being typed.
+    if (markup !== this.#shown && !(isSameState && root.activeElement?.type === 'search')) {
+      this.#replace(markup);
+      if (root.getElementById('say').textContent !== speech) root.getElementById('say').textContent = speech;
+      this.dataset.state = view.state;
+      this.dispatchEvent(
+        new CustomEvent('dibs', { bubbles: true, detail: { state: view.state, answer: view.answer } }),
+      );
     }
-    this.#tick();
+    this.#loadFor(view);
+    this.#showTime();
+  }
+
+  // Keeps the focus, the searches and the positions of the lists.
+  #replace(markup) {
+    const root = this.#root,
+      focused = root.activeElement;
+    const kept = [...root.querySelectorAll('[type=search], .choices')].map(({ id, value, scrollTop }) => ({
+      id,
+      value,
+      scrollTop,
+    }));
+    root.getElementById('view').innerHTML = this.#shown = markup;
+    for (const { id, value, scrollTop } of kept) {
+      const part = root.getElementById(id);
+      if (part && value) this.#input(Object.assign(part, { value }));
+      if (part) part.scrollTop = scrollTop;
+    }
+    if (focused) (root.getElementById(focused.id) ?? root.querySelector('h2')).focus({ preventScroll: true });
+    fitSymbols(root);
+  }
+
+  // Some scenes follow from the time alone, such as the last minutes before the opening and the end of a coupon.
+  #tick() {
+    const second = Math.floor(performance.now() / 1_000);
+    if (this.#loaded.second !== second && /scheduled|won|entered/.test(this.state)) this.#draw();
+    this.#loaded.second = second;
+    this.#showTime();
   }
 
   // Running numbers change in place, and are not announced.
-  #tick() {
-    const { client, state } = this;
-    const end = {
-      scheduled: () => Date.parse(client.campaign.opens_at) - client.now(),
-      held: () => Date.parse(client.answer.confirm_by) - client.now(),
-      retrying: () => client.retryAt - performance.now(),
-      offline: () => client.retryAt - performance.now(),
-    }[state];
-    const time = this.shadowRoot.getElementById('time');
-    if (end && time) time.textContent = countdown(end());
-    const next = this.shadowRoot.getElementById('next');
-    if (next && client.nextRoundAt) next.textContent = countdown(Date.parse(client.nextRoundAt) - client.now());
+  #showTime() {
+    const time = this.#root.getElementById('time');
+    if (time) time.innerHTML = countdown(this.#words, time.dataset.until - this.client.now());
   }
 
-  async #copy(action, t) {
-    const code = this.shadowRoot.querySelector('.code');
+  async #copy(button) {
+    const code = this.#root.querySelector('.code');
     try {
       await navigator.clipboard.writeText(code.textContent);
-      this.shadowRoot.getElementById('say').textContent = action.textContent = t.copied;
+      this.#root.getElementById('say').textContent = button.textContent = this.#words.copied;
     } catch {
       // Some browsers inside apps do not allow it. Then the selected code can be copied by hand.
-      getSelection().selectAllChildren(code);
+      getSelection()?.selectAllChildren(code);
     }
   }
 }
 
-globalThis.customElements?.define('dibs-button', DibsButton);
+// A page can load this module twice, from a bundle and from Dibs.
+if (!globalThis.customElements?.get('dibs-button')) globalThis.customElements?.define('dibs-button', DibsButton);

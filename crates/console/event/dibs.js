@@ -9,6 +9,8 @@ const TIMEOUT = 10_000;
 const LONGEST_PAUSE = 20_000;
 // After this time, a press without an answer is not sent again by itself.
 const PRESS_VALID = 10 * 60_000;
+// Every answer of Dibs that is no problem has one of these fields.
+const MARKS = ['now', 'verdict', 'choices', 'coupons', 'qr'];
 
 // Time since the page was opened. Nobody can set this clock.
 const running = () => performance.now();
@@ -18,13 +20,36 @@ const isFinal = ({ status, body }) => body !== undefined && status < 500 && stat
 const isPending = (press) => press?.key && Date.now() - press.at < PRESS_VALID;
 const isWaiting = (answer) => answer?.waitlist_position || answer?.verdict === 'waitlisted';
 // Whether another choice, quantity or user may still win.
-const isPartlySoldOut = ({ verdict, limit }) => verdict === 'sold_out' && (limit?.remaining > 0 || limit?.per.some((key) => key !== 'round'));
+const isPartlySoldOut = ({ verdict, limit }) =>
+  verdict === 'sold_out' && (limit?.remaining > 0 || limit?.per.some((key) => key !== 'round'));
+
+// What stays the same when a JWT is renewed.
+function userOf(token) {
+  try {
+    const claims = JSON.parse(atob(token.split('.')[1].replace(/-/g, '+').replace(/_/g, '/')));
+    return JSON.stringify(claims.sub ?? { ...claims, exp: 0, iat: 0, nbf: 0, jti: 0 });
+  } catch {
+    return token;
+  }
+}
 
 export class Dibs extends EventTarget {
-  #id; #url; #token; #memory; #claiming; #timer; #isStarted; #isUnsure; #wish; #hasChosenAgain; #answerRound;
+  #id;
+  #url;
+  #token;
+  #memory;
+  #claiming;
+  #timer;
+  #isStarted;
+  #isUnsure;
+  #wish;
+  #hasChosenAgain;
+  #answerRound;
+  // Number of changes of the user. An answer for an earlier one is dropped.
+  #turn = 0;
   #longestInterval = Infinity;
-  // The server's time minus the running time. Answers take a while and may come from a cache, so the largest difference is the
-  // best one.
+  // The server's time minus the running time. Answers take a while and may come from a cache, so the largest difference
+  // is the best one.
   #clock = -Infinity;
 
   // What everybody sees: `state`, `opens_at` and more. `undefined` before the first answer.
@@ -37,7 +62,9 @@ export class Dibs extends EventTarget {
   lost = 0;
   retryAt;
 
-  // `token` is the user's JWT, or a function that returns one. `url` is the address of Dibs. Only scripts that Dibs sends know it.
+  // `token` is the user's JWT, or a function that returns one. `url` is the address of Dibs. Only scripts that Dibs
+  // sends know it.
+  /** @param {string} campaign @param {{ token?: any, url?: string | URL }} [options] */
   constructor(campaign, { token, url = import.meta.url } = {}) {
     super();
     this.#url = new URL(`v1/campaigns/${encodeURIComponent(campaign)}/`, url);
@@ -46,8 +73,23 @@ export class Dibs extends EventTarget {
     this.#memory = new Memory(`dibs:${this.#url}`);
   }
 
+  // Another user must neither see the coupon of the one before, nor continue that press.
+  set token(token) {
+    if (token === this.#token) return;
+    if (this.#token && userOf(token) !== userOf(this.#token)) {
+      this.#turn++;
+      this.#claiming = this.answer = this.win = undefined;
+      this.#memory.write(null);
+    }
+    this.#token = token;
+    if (this.#isStarted) this.start();
+    this.#changed();
+  }
+
   // The server's time in milliseconds.
-  now() { return this.#clock + running(); }
+  now() {
+    return this.#clock + running();
+  }
 
   // One word for what a page should show.
   get state() {
@@ -59,14 +101,19 @@ export class Dibs extends EventTarget {
     if (answer?.draw) return 'entered';
     if (isWaiting(answer) && !this.#isRoundOver) return 'waitlisted';
     if (answer?.state === 'held') return 'held';
-    if (answer?.state && !this.#isOutdated) return answer.state === 'redeemed' ? 'won' : answer.state;
+    if (answer?.state && !this.#isOutdated) return this.stateOf(answer);
     if (this.#refusal) return this.#refusal;
     if (!campaign || this.#isUnsure) return 'loading';
     if (campaign.draw === 'drawn' && campaign.state === 'sold_out') {
       const known = this.#memory.read();
-      if (known?.hasPressed && known.round === this.#round) return 'not_drawn';
+      if (answer?.draw_entry || (known?.hasPressed && known.round === this.#round)) return 'not_drawn';
     }
     return this.#isOpen && campaign.needs_choice && !this.#wish?.includes('"choice"') ? 'choice_needed' : this.#phase;
+  }
+
+  // The state of a win. A coupon can end while the page is open.
+  stateOf(win) {
+    return win.state === 'won' && (win.has_ended || Date.parse(win.valid_until) <= this.now()) ? 'ended' : win.state;
   }
 
   get #phase() {
@@ -75,7 +122,9 @@ export class Dibs extends EventTarget {
     return state === 'sold_out' && waitlist ? 'waitlist' : state;
   }
 
-  get #isOpen() { return ['open', 'waitlist'].includes(this.#phase); }
+  get #isOpen() {
+    return ['open', 'waitlist'].includes(this.#phase);
+  }
 
   // Number of the latest round that has begun.
   get #round() {
@@ -83,14 +132,19 @@ export class Dibs extends EventTarget {
     return round && round.number - (this.now() < Date.parse(round.opens_at) ? 1 : 0);
   }
 
-  get #isRoundOver() { return (this.answer?.round ?? this.#answerRound) < this.#round; }
+  get #isRoundOver() {
+    return (this.answer?.round ?? this.#answerRound) < this.#round;
+  }
 
   // Whether the answer is for an earlier round or choice.
-  get #isOutdated() { return this.#phase !== 'closed' && (this.#isRoundOver || this.#hasChosenAgain); }
+  get #isOutdated() {
+    return this.#phase !== 'closed' && (this.#isRoundOver || this.#hasChosenAgain);
+  }
 
   // The state after a refusal of this user or choice.
   get #refusal() {
-    const { answer } = this, name = answer?.type?.split(':').pop();
+    const { answer } = this,
+      name = answer?.type?.split(':').pop();
     if (!name || this.#isOutdated || this.#phase === 'closed') return undefined;
     if (name === 'limit_reached' || name === 'not_eligible') return name;
     if (this.campaign && !this.#isOpen) return undefined;
@@ -114,6 +168,12 @@ export class Dibs extends EventTarget {
     if (state === 'expired' && !campaign?.round) return campaign?.state === 'open' || campaign?.waitlist === true;
     if (state === 'held') return this.#isOpen && Boolean(this.#isOutdated);
     return this.#isOpen && ['open', 'waitlist', 'expired', 'partly_sold_out', 'draw_pending'].includes(state);
+  }
+
+  // Leaves the latest answer behind, so that the user can press for another coupon.
+  startOver() {
+    this.#hasChosenAgain = true;
+    this.#changed();
   }
 
   // Keeps the state current until `stop()`. Continues a press whose answer was lost, also after a reload.
@@ -147,7 +207,9 @@ export class Dibs extends EventTarget {
   }
 
   // The values of the choices, and those that are sold out.
-  async choices(given = {}) { return (await this.#ask(`choices?${new URLSearchParams(given)}`)).body; }
+  async choices(given = {}) {
+    return (await this.#ask(`choices?${new URLSearchParams(given)}`)).body;
+  }
 
   // All coupons of this user in the campaign.
   async wins() {
@@ -155,8 +217,25 @@ export class Dibs extends EventTarget {
     return body?.coupons?.filter((win) => win.campaign === this.#id);
   }
 
-  confirm(rank) { return this.#changeWin('confirm', rank); }
-  cancel(rank) { return this.#changeWin('cancel', rank); }
+  // A text as a QR code and a barcode.
+  async symbols(text) {
+    return (await this.#ask('../../symbols', { method: 'POST', body: JSON.stringify({ text }) })).body;
+  }
+
+  // Gives up the place on the waitlist. The turn may have come meanwhile, so the server is asked first.
+  async leave() {
+    await this.#askForUser();
+    if (isWaiting(this.answer) && (await this.#ask('claims/me/cancel', { method: 'POST' })).body)
+      await this.#askForUser();
+    this.#changed();
+  }
+
+  confirm(rank) {
+    return this.#changeWin('confirm', rank);
+  }
+  cancel(rank) {
+    return this.#changeWin('cancel', rank);
+  }
 
   // Without a rank, the server would take the latest win. It refuses 0.
   async #changeWin(action, rank = 0) {
@@ -180,11 +259,13 @@ export class Dibs extends EventTarget {
     if (this.campaign) this.#plan();
   }
 
-  // Presses the button. Asks until the server has decided, and returns its answer. Another call in the meantime is the same
-  // press.
+  // Presses the button. Asks until the server has decided, and returns its answer. Another call in the meantime is the
+  // same press.
   claim(wish) {
     if (wish) this.choose(wish);
-    this.#claiming ??= this.#press().finally(() => {
+    const turn = this.#turn;
+    this.#claiming ??= this.#press(turn).finally(() => {
+      if (turn !== this.#turn) return;
       this.#claiming = this.retryAt = undefined;
       this.lost = 0;
       this.#changed();
@@ -194,14 +275,16 @@ export class Dibs extends EventTarget {
     return this.#claiming;
   }
 
-  async #press() {
-    // The same key is the same press, so a lost answer never costs a second coupon. An answered press is over, and the next one
-    // gets a new key. With the old key, a user would get an expired reservation again and again.
+  async #press(turn) {
+    // The same key is the same press, so a lost answer never costs a second coupon. An answered press is over, and the
+    // next one gets a new key. With the old key, a user would get an expired reservation again and again.
     const kept = this.#memory.read();
     const isSame = isPending(kept) || (kept?.key && kept.body === this.#wish && !(kept.round < this.#round));
-    const { key, body, round } = isSame ? kept : { key: crypto.getRandomValues(new Uint32Array(4)).join('-'), body: this.#wish, round: this.#round };
+    const { key, body, round } = isSame
+      ? kept
+      : { key: crypto.getRandomValues(new Uint32Array(4)).join('-'), body: this.#wish, round: this.#round };
     this.#memory.write({ key, body, round, at: Date.now() });
-    for (;;) {
+    while (turn === this.#turn) {
       const reply = await this.#ask('claims', { method: 'POST', body, headers: { 'Idempotency-Key': key } });
       // The clocks of two servers can differ a little.
       const isEarly = reply.status === 425 && Date.parse(reply.body?.opens_at) - this.now() < 2_000;
@@ -242,28 +325,40 @@ export class Dibs extends EventTarget {
 
   // Ends a round without a request, because all pages do this at the same moment.
   #followRound() {
-    const { round, state } = this.campaign ?? {}, end = Date.parse(round?.closes_at), opens_at = round?.next_opens_at;
+    const { round, state } = this.campaign ?? {},
+      end = Date.parse(round?.closes_at),
+      opens_at = round?.next_opens_at;
     if (!(this.now() >= end) || state === 'closed') return;
-    const next = { state: state === 'paused' ? state : 'scheduled', opens_at, round: { number: round.number + 1, opens_at } };
+    const next = {
+      state: state === 'paused' ? state : 'scheduled',
+      opens_at,
+      remaining: undefined,
+      round: { number: round.number + 1, opens_at },
+    };
     this.campaign = { ...this.campaign, ...(opens_at ? next : { state: 'closed' }) };
     // The end of the next round is unknown until the next look.
     this.#longestInterval = Math.max(500, (end - Date.parse(round.opens_at)) / 3);
   }
 
-  // Who came too late learns the own number in the line. The server knows it only after a moment, and not all may ask at once.
+  // Who came too late learns the own number in the line. The server knows it only after a moment, and not all may ask
+  // at once.
   #askForNumber() {
-    setTimeout(async () => {
-      if (!this.#isStarted || this.state !== 'sold_out') return;
-      await this.#askForUser();
-      this.#changed();
-    }, random(3_000, 30_000));
+    setTimeout(
+      async () => {
+        if (!this.#isStarted || this.state !== 'sold_out') return;
+        await this.#askForUser();
+        this.#changed();
+      },
+      random(3_000, 30_000),
+    );
   }
 
-  // A million open pages must not ask for a million users. So each browser asks once, and again only while something can change.
+  // A million open pages must not ask for a million users. So each browser asks once, and again only while something
+  // can change.
   #mayHaveNews() {
     if (this.campaign.users === 'body') return false;
     if (isWaiting(this.answer) || (this.win?.quantity && this.win.state === 'held')) return true;
-    if (this.answer) return ['held', 'entered', 'user_unknown'].includes(this.state);
+    if (this.answer) return ['won', 'redeemed', 'held', 'entered', 'user_unknown'].includes(this.state);
     const known = this.#memory.read();
     return !known || known.hasPressed || !['scheduled', 'open'].includes(this.campaign.state);
   }
@@ -279,18 +374,26 @@ export class Dibs extends EventTarget {
   }
 
   // Sends a request. There is a `body` only if Dibs has answered: proxies and hotel networks have answers of their own.
+  /** @param {string} path @param {RequestInit} [request] @returns {Promise<any>} */
   async #ask(path, { headers, ...options } = {}) {
-    const abort = new AbortController(), timer = setTimeout(() => abort.abort(), TIMEOUT);
+    const turn = this.#turn;
+    const abort = new AbortController(),
+      timer = setTimeout(() => abort.abort(), TIMEOUT);
     let retryAfter = 0;
     try {
-      const token = !/^(status|choices)/.test(path) && (typeof this.#token === 'function' ? await this.#token() : this.#token);
+      const token =
+        !/^(status|choices|.*symbols)/.test(path) &&
+        (typeof this.#token === 'function' ? await this.#token() : this.#token);
       const response = await fetch(new URL(path, this.#url), {
-        ...options, signal: abort.signal, cache: 'no-store', headers: { ...headers, ...(token && { Authorization: `Bearer ${token}` }) },
+        ...options,
+        signal: abort.signal,
+        cache: 'no-store',
+        headers: { ...headers, ...(token && { Authorization: `Bearer ${token}` }) },
       });
       retryAfter = Math.min(60, Number(response.headers.get('Retry-After')) || 0) * 1_000;
       const body = await response.json();
-      const isFromDibs = body.now || body.verdict || body.choices || body.coupons || body.type?.startsWith('urn:dibs:problem:');
-      return { status: response.status, body: isFromDibs ? body : undefined, retryAfter };
+      const isFromDibs = MARKS.some((name) => body[name]) || body.type?.startsWith('urn:dibs:problem:');
+      return { status: response.status, body: isFromDibs && turn === this.#turn ? body : undefined, retryAfter };
     } catch {
       return { retryAfter };
     } finally {
@@ -303,7 +406,9 @@ export class Dibs extends EventTarget {
     this.dispatchEvent(new Event('change'));
   }
 
-  #wake = () => { if (!document.hidden) this.#look(); };
+  #wake = () => {
+    if (!document.hidden) this.#look();
+  };
 
   async #look() {
     clearTimeout(this.#timer);
@@ -318,10 +423,15 @@ export class Dibs extends EventTarget {
     const opensIn = this.state === 'scheduled' ? Date.parse(this.campaign.opens_at) - this.now() : 0;
     const pause = random(0.5, 1.5) * Math.min(this.#interval(opensIn), this.#longestInterval);
     const round = this.#phase !== 'closed' && this.campaign?.round;
-    const changesIn = round ? Math.max(1, Date.parse(this.#round < round.number ? round.opens_at : round.closes_at) - this.now()) : opensIn;
+    const changesIn = round
+      ? Math.max(1, Date.parse(this.#round < round.number ? round.opens_at : round.closes_at) - this.now())
+      : opensIn;
     if (changesIn > 0 && changesIn <= pause) {
       // The button opens without a request, because at this moment everybody presses.
-      this.#timer = setTimeout(() => { this.#changed(); this.#plan(); }, changesIn);
+      this.#timer = setTimeout(() => {
+        this.#changed();
+        this.#plan();
+      }, changesIn);
     } else if (pause < Infinity) {
       this.#timer = setTimeout(() => this.#look(), pause);
     }
@@ -334,22 +444,43 @@ export class Dibs extends EventTarget {
     if (state === 'held') return Math.max(1_000, Math.min(15_000, Date.parse(this.answer.confirm_by) - this.now()));
     // The result comes soon after the public value, and not all may ask at once.
     if (state === 'entered') return Math.max(10_000, Date.parse(this.answer.draw.seed_at) - this.now() + 10_000);
-    const seconds = { loading: 3, paused: 5, open: 15, waitlisted: 20, waitlist: 30, expired: 30, sold_out: campaign?.last_win_at ? 60 : 3 };
+    const seconds = {
+      loading: 3,
+      paused: 5,
+      won: 60,
+      open: 15,
+      waitlisted: 20,
+      waitlist: 30,
+      expired: 30,
+      sold_out: campaign?.last_win_at ? 60 : 3,
+    };
     const mayChange = this.#refusal || (this.#phase !== 'closed' && campaign?.round && state !== 'user_unknown');
     return (seconds[state] ?? (mayChange ? (this.canClaim ? 30 : 300) : Infinity)) * 1_000;
   }
 }
 
-// What this browser remembers of the user's press. Some browsers inside apps have no storage. Then the page itself remembers it.
+// What this browser remembers of the user's press. Some browsers inside apps have no storage. Then the page itself
+// remembers it.
 class Memory {
-  #name; #value;
-  constructor(name) { this.#name = name; }
+  #name;
+  #value;
+  constructor(name) {
+    this.#name = name;
+  }
   read() {
-    try { return JSON.parse(localStorage.getItem(this.#name)) ?? this.#value; } catch { return this.#value; }
+    try {
+      return JSON.parse(localStorage.getItem(this.#name) ?? 'null') ?? this.#value;
+    } catch {
+      return this.#value;
+    }
   }
   write(value) {
     this.#value = value;
-    try { localStorage.setItem(this.#name, JSON.stringify(value)); } catch { /* no storage */ }
+    try {
+      localStorage.setItem(this.#name, JSON.stringify(value));
+    } catch {
+      /* no storage */
+    }
   }
 }
 

@@ -1,17 +1,16 @@
 //! The page with the button. It is the same for everybody, so that a CDN can carry it. Its script replaces the content of
 //! `<dibs-button>`. Browsers without scripts send the form in it, and get the answer as a page.
 
-use std::fmt::Write;
-
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::{HeaderMap, Response, header};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::{
-    files::{HTML, send, tag},
+    files::{Content, HTML, send, tag},
     language::Language,
-    shop::{POLICY, Shop, Text},
+    offer::{Offer, Text},
+    shop::{COLOR_FILE, PICTURE_FILE, POLICY, Shop},
 };
 
 /// How the server knows who presses.
@@ -44,23 +43,27 @@ pub struct Event<'a> {
     pub title: &'a str,
     /// How the server knows who presses.
     pub users: Users,
+    /// Its texts and pictures.
+    pub offer: Offer,
+    /// Its dates and limits, which the script puts into words.
+    pub rules: Value,
 }
 
 impl Shop {
-    /// Answers a request for the page. Without a language, it has the shop's.
+    /// Answers a request for the page. Without a language, it has that of the offer.
     pub fn page(
         &self,
         event: &Event<'_>,
         language: Option<Language>,
         request: &HeaderMap,
     ) -> Response<Full<Bytes>> {
-        let content = match event.users {
+        let state = match event.users {
             Users::Header => "form",
             Users::Jwt => "loading",
             Users::Body => "not_configured",
         };
-        let page = self.render(event, language, content, &Value::Null);
-        respond(page, "public, max-age=60", request)
+        let page = Page::new(self, event, language);
+        respond(page.render(&page.link_preview(request), state, &Value::Null), "public, max-age=60", request)
     }
 
     /// The page with the answer to a press, for browsers without scripts. `state` selects the words, and `answer` has the values
@@ -72,33 +75,93 @@ impl Shop {
         state: &str,
         answer: &Value,
     ) -> Response<Full<Bytes>> {
-        respond(self.render(event, language, state, answer), "private, no-store", &HeaderMap::new())
+        respond(
+            Page::new(self, event, language).render("", state, answer),
+            "private, no-store",
+            &HeaderMap::new(),
+        )
+    }
+}
+
+/// The page of an event in one language.
+struct Page<'a> {
+    shop: &'a Shop,
+    event: &'a Event<'a>,
+    offer: &'a Offer,
+    language: Language,
+}
+
+impl<'a> Page<'a> {
+    fn new(shop: &'a Shop, event: &'a Event<'a>, language: Option<Language>) -> Page<'a> {
+        Page {
+            shop,
+            event,
+            offer: &event.offer,
+            language: language.or(event.offer.language).unwrap_or_default(),
+        }
     }
 
-    fn render(&self, event: &Event<'_>, language: Option<Language>, state: &str, answer: &Value) -> String {
-        let language = language.unwrap_or(self.settings.language);
-        let words = language.words();
-        let text = |text: &Text| escape(text.get(language));
-        let texts = self.settings.campaign.get(event.id);
-        let title = texts.and_then(|texts| texts.title.as_ref()).map_or_else(|| escape(event.title), text);
-        let shop = self.settings.name.as_ref().map(text).unwrap_or_default();
-        let link = self.settings.link.as_deref().map(escape).unwrap_or_default();
-        let pay = texts.and_then(|texts| texts.pay.as_deref()).map(escape).unwrap_or_default();
-        let logo = if self.settings.logo.is_some() {
-            format!(r#"<img src="../{}" alt="">"#, self.name("dibs-logo"))
-        } else {
-            String::new()
+    fn text(&self, text: &'a Option<Text>) -> Option<&'a str> {
+        text.as_ref().map(|text| text.get(self.language))
+    }
+
+    fn texts(&self, texts: &'a [Text]) -> Vec<&'a str> {
+        texts.iter().map(|text| text.get(self.language)).collect()
+    }
+
+    fn word(&self, name: &str) -> &'static str {
+        self.language.words()[name].as_str().unwrap_or_default()
+    }
+
+    fn title(&self) -> &'a str {
+        self.text(&self.offer.title).unwrap_or(self.event.title)
+    }
+
+    fn picture(&self) -> Option<String> {
+        self.offer.picture.as_ref().map(|id| format!("../{PICTURE_FILE}{id}"))
+    }
+
+    /// The tags of Open Graph, from which a messenger makes the card of a link. They need whole addresses.
+    fn link_preview(&self, request: &HeaderMap) -> String {
+        let offer = self.offer;
+        let header = |name: &str| request.get(name).and_then(|value| value.to_str().ok());
+        let scheme = if header("x-forwarded-proto") == Some("https") { "https" } else { "http" };
+        let of_request = || Some(format!("{scheme}://{}", header("host")?));
+        let root =
+            offer.url.as_ref().and_then(|url| Some(url.rsplit_once("/e/")?.0.to_owned())).or_else(of_request);
+        let title = [self.text(&offer.benefit).or(Some(self.title())), self.text(&offer.shop)];
+        let of_conditions = || [vec![self.title()], self.texts(&offer.conditions)].concat().join(" · ");
+        let tags = [
+            ("type", Some("website".to_owned())),
+            ("title", Some(title.into_iter().flatten().collect::<Vec<_>>().join(" | "))),
+            ("description", Some(self.text(&offer.description).map_or_else(of_conditions, str::to_owned))),
+            ("url", offer.url.clone()),
+            (
+                "image",
+                root.zip(offer.picture.as_ref()).map(|(root, id)| format!("{root}/{PICTURE_FILE}{id}")),
+            ),
+        ];
+        let tag = |(name, content): (&str, Option<String>)| {
+            Some(format!("<meta property=\"og:{name}\" content=\"{}\">\n", escape(&content?)))
         };
-        let brand = if link.is_empty() || shop.is_empty() {
-            format!("<span>{logo}{shop}</span>")
-        } else {
-            format!(r#"<a href="{link}">{logo}{shop}</a>"#)
-        };
+        tags.into_iter().filter_map(tag).collect()
+    }
+
+    fn render(&self, link_preview: &str, state: &str, answer: &Value) -> String {
+        let offer = self.offer;
+        let [link, pay] = [&offer.link, &offer.pay].map(|link| escape(link.as_deref().unwrap_or_default()));
         let (code, other, other_name) =
-            (language.code(), language.other().code(), words["other"].as_str().unwrap_or_default());
-        let id = escape(event.id);
-        let content = self.content(event, language, state, answer);
-        let [client, button, words, button_style, page_style, _] = Shop::FILES.map(|file| self.name(file));
+            (self.language.code(), self.language.other().code(), self.word("other"));
+        let (id, title, brand) = (escape(self.event.id), escape(self.title()), self.brand(&link));
+        let (for_script, content) =
+            (escape(&self.for_script().to_string()), self.offer() + &self.answer(state, answer));
+        let [client, button, scenes, words, button_style, page_style, _] =
+            Shop::FILES.map(|file| self.shop.name(file));
+        let color = offer.color.as_deref().and_then(|color| color.strip_prefix('#'));
+        let color = color.map(|digits| {
+            format!("<link rel=\"stylesheet\" href=\"../{COLOR_FILE}{}.css\">\n", escape(digits))
+        });
+        let color = color.unwrap_or_default();
         format!(
             r#"<!doctype html>
 <html lang="{code}">
@@ -106,19 +169,20 @@ impl Shop {
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <title>{title}</title>
-<link rel="icon" href="../console/icon.svg">
+{link_preview}<link rel="icon" href="../console/icon.svg">
 <link rel="stylesheet" href="../{page_style}">
 <link rel="stylesheet" href="../{button_style}">
-<link rel="modulepreload" href="../{client}">
+{color}<link rel="modulepreload" href="../{client}">
+<link rel="modulepreload" href="../{scenes}">
 <link rel="modulepreload" href="../{words}">
 <script type="module" src="../{button}"></script>
 </head>
-<body>
+<body class="page">
 <header>{brand}<a href="?lang={other}" lang="{other}">{other_name}</a></header>
 <main>
-<h1>{title}</h1>
-<dibs-button campaign="{id}" pay="{pay}" shop="{link}">
-{content}</dibs-button>
+<dibs-button campaign="{id}" pay="{pay}" shop="{link}" offer="{for_script}">
+<div class="scene">{content}</div>
+</dibs-button>
 </main>
 </body>
 </html>
@@ -126,61 +190,83 @@ impl Shop {
         )
     }
 
-    /// What `<dibs-button>` contains: the form or the answer, and the shop's texts about the coupon.
-    fn content(&self, event: &Event<'_>, language: Language, state: &str, answer: &Value) -> String {
-        let words = language.words();
-        let word = |name: &str| words[name].as_str().unwrap_or_default();
-        let line = |index: usize| fill(words[state][index].as_str().unwrap_or_default(), answer);
-        let mut html = format!("<h2>{}</h2>\n<p>{}</p>\n", line(0), line(1));
-        if event.users == Users::Jwt {
-            let _ = writeln!(html, "<noscript><p>{}</p></noscript>", word("noscript"));
+    fn brand(&self, link: &str) -> String {
+        let logo =
+            self.offer.logo.as_ref().map(|id| format!("{PICTURE_FILE}{id}")).or_else(|| self.shop.logo());
+        let logo = logo.map(|name| format!(r#"<img src="../{}" alt="">"#, escape(&name))).unwrap_or_default();
+        match self.text(&self.offer.shop).map(escape) {
+            Some(shop) if !link.is_empty() => format!(r#"<a href="{link}">{logo}{shop}</a>"#),
+            shop => format!("<span>{logo}{}</span>", shop.unwrap_or_default()),
         }
-        let texts = self.settings.campaign.get(event.id);
-        if let Some(code) = answer["code"].as_str() {
-            let (label, code) = (word("code"), escape(code));
-            let _ = writeln!(
-                html,
-                r#"<div class="coupon"><p><span>{label}</span><b class="code">{code}</b></p></div>"#
+    }
+
+    /// The attribute `offer` of the button.
+    fn for_script(&self) -> Value {
+        let offer = self.offer;
+        let names = offer.names.iter().map(|(name, text)| (name.as_str(), text.get(self.language)));
+        json!({
+            "title": self.title(), "benefit": self.text(&offer.benefit), "shop": self.text(&offer.shop), "picture": self.picture(),
+            "conditions": self.texts(&offer.conditions), "steps": self.texts(&offer.steps), "names": Value::from_iter(names),
+            "rules": self.event.rules,
+        })
+    }
+
+    /// The offer as the script draws it, so that nothing moves when it takes over.
+    fn offer(&self) -> String {
+        let (title, benefit) = (escape(self.title()), self.text(&self.offer.benefit).map(escape));
+        let heading = benefit.map_or_else(
+            || format!("<h1>{title}</h1>"),
+            |benefit| format!("<p>{title}</p><h1>{benefit}</h1>"),
+        );
+        let conditions: String = self
+            .texts(&self.offer.conditions)
+            .into_iter()
+            .map(|text| format!("<p>{}</p>", escape(text)))
+            .collect();
+        match self.picture() {
+            Some(file) => format!(
+                r#"<img class="picture" src="{}" alt=""><div class="offer">{heading}{conditions}</div>"#,
+                escape(&file)
+            ),
+            None => format!(r#"<div class="offer poster">{heading}{conditions}</div>"#),
+        }
+    }
+
+    /// The form, or the answer to it.
+    fn answer(&self, state: &str, answer: &Value) -> String {
+        let line =
+            |index: usize| fill(self.language.words()[state][index].as_str().unwrap_or_default(), answer);
+        let mut html = format!(r#"<div class="answer"><h2>{}</h2><p>{}</p></div>"#, line(0), line(1));
+        if self.event.users == Users::Jwt {
+            html += &format!("<noscript><p>{}</p></noscript>", self.word("noscript"));
+        }
+        if let Some(code) = answer["code"].as_str().filter(|_| state == "won") {
+            html += &format!(
+                r#"<p class="panel"><span>{}</span><b class="code">{}</b></p>"#,
+                self.word("code"),
+                escape(code)
             );
+            let steps: String = self
+                .texts(&self.offer.steps)
+                .into_iter()
+                .map(|step| format!("<li>{}</li>", escape(step)))
+                .collect();
+            if !steps.is_empty() {
+                html += &format!(r#"<div class="steps"><b>{}</b><ol>{steps}</ol></div>"#, self.word("steps"));
+            }
         }
-        if let Some(pay) = texts.and_then(|texts| texts.pay.as_deref()).filter(|_| state == "held") {
-            let _ = writeln!(html, r#"<a class="main" href="{}">{}</a>"#, escape(pay), word("pay"));
+        if let Some(pay) = self.offer.pay.as_deref().filter(|_| state == "held") {
+            html += &format!(r#"<a class="button main" href="{}">{}</a>"#, escape(pay), self.word("pay"));
         }
         let label = match state {
-            "form" | "early" | "paused" | "busy" => "press",
-            "expired" | "draw_pending" => "again",
-            _ => "",
+            _ if self.event.users != Users::Header => return html,
+            "form" | "early" | "paused" | "busy" => self.word("press"),
+            "expired" | "draw_pending" => self.word("again"),
+            _ => return html,
         };
-        if !label.is_empty() && event.users == Users::Header {
-            let label = word(label);
-            let _ = writeln!(
-                html,
-                r#"<form method="post"><button class="circle press"><b>{label}</b></button></form>"#
-            );
-        }
-        let Some(texts) = texts else { return html };
-        let text = |text: &Text| escape(text.get(language));
-        if let Some(benefit) = &texts.benefit {
-            let conditions: String = texts
-                .conditions
-                .iter()
-                .map(|condition| format!("<span>{}</span>", text(condition)))
-                .collect();
-            let _ = writeln!(
-                html,
-                r#"<div slot="coupon" class="benefit"><b>{}</b>{conditions}</div>"#,
-                text(benefit)
-            );
-        }
-        if !texts.steps.is_empty() {
-            let steps: String = texts.steps.iter().map(|step| format!("<li>{}</li>", text(step))).collect();
-            let _ = writeln!(
-                html,
-                r#"<div slot="steps" class="steps"><b>{}</b><ol>{steps}</ol></div>"#,
-                word("steps")
-            );
-        }
-        html
+        html + &format!(
+            r#"<form method="post" class="dock"><button class="button main">{label}</button></form>"#
+        )
     }
 }
 
@@ -191,7 +277,7 @@ fn respond(page: String, cache: &str, request: &HeaderMap) -> Response<Full<Byte
         // With "no-referrer", browsers would not say that the form comes from this page.
         (header::REFERRER_POLICY, "same-origin"),
     ];
-    send(request, &tag([page.as_bytes()].into_iter()), HTML, headers, &page.into())
+    send(request, &tag([page.as_bytes()].into_iter()), HTML, headers, &Content::uncompressed(page.into()))
 }
 
 /// Replaces `{name}` in a text with the value of this name.
@@ -216,7 +302,6 @@ mod tests {
     };
 
     use http_body_util::BodyExt;
-    use serde_json::json;
 
     use super::*;
 
@@ -229,11 +314,15 @@ mod tests {
         }
     }
 
+    fn event(shop: &Shop, users: Users) -> Event<'static> {
+        Event { id: "c", title: "c", users, offer: shop.offer("c", None), rules: Value::Null }
+    }
+
     #[test]
     fn texts_of_the_shop_and_of_the_campaign_stay_texts() {
         let settings = "name = '<b>Shop'\n[campaign.c]\nbenefit = '<i>10%'\nsteps = ['\"<u>']";
         let shop = Shop::parse(settings, Path::new("")).unwrap();
-        let event = Event { id: "c", title: "<script>alert(1)</script>", users: Users::Header };
+        let event = Event { title: "<script>alert(1)</script>", ..event(&shop, Users::Header) };
         let page = text(shop.answer(&event, None, "won", &json!({"rank": 7, "code": "<a>"})));
         for tag in ["<b>Shop", "<i>", "<u>", "<script>", "<a>"] {
             assert!(!page.contains(tag), "{tag} in {page}");
@@ -244,19 +333,19 @@ mod tests {
     #[test]
     fn only_a_server_that_knows_its_users_offers_a_form() {
         for (users, has_form) in [(Users::Header, true), (Users::Jwt, false), (Users::Body, false)] {
-            let event = Event { id: "c", title: "c", users };
+            let event = event(&Shop::default(), users);
             let page = text(Shop::default().page(&event, Some(Language::En), &HeaderMap::new()));
             assert_eq!(page.contains("<form"), has_form, "{users:?}");
         }
     }
 
     #[test]
-    fn the_page_has_less_than_35_kb() {
+    fn the_page_needs_less_than_30_kb_on_the_wire() {
         let shop = Shop::default();
-        let event = Event { id: "summer", title: "Summer", users: Users::Header };
-        let files = Shop::FILES.iter().filter_map(|name| shop.file(name, &HeaderMap::new())).map(text);
-        let bytes = text(shop.page(&event, None, &HeaderMap::new())).len()
-            + files.map(|file| file.len()).sum::<usize>();
-        assert!(bytes < 35_000, "{bytes} bytes");
+        let request = HeaderMap::from_iter([(header::ACCEPT_ENCODING, "gzip".parse().unwrap())]);
+        let files = Shop::FILES.iter().filter_map(|name| shop.file(name, &request));
+        let all = files.chain([shop.page(&event(&shop, Users::Header), None, &request)]);
+        let bytes: u64 = all.map(|response| hyper::body::Body::size_hint(response.body()).lower()).sum();
+        assert!(bytes < 30_000, "{bytes} bytes");
     }
 }

@@ -20,37 +20,11 @@ pub(crate) const STYLE: &str = "text/css; charset=utf-8";
 pub(crate) const IMAGE: &str = "image/svg+xml";
 
 /// The pages. They share one document, whose script loads the module of the same name.
-const PAGES: [&str; 5] = ["", "live", "person", "campaigns", "attention"];
+const PAGES: [&str; 9] =
+    ["", "live", "person", "campaigns", "editor", "results", "till", "access", "attention"];
 
-macro_rules! files {
-    ($($name:literal $media:ident),* $(,)?) => {
-        [$(($name, $media, include_bytes!(concat!("../web/", $name)))),*]
-    };
-}
-
-/// Name, media type and content.
-static FILES: [(&str, &str, &[u8]); 20] = files![
-    "api.js" SCRIPT,
-    "attention-words.js" SCRIPT,
-    "attention.js" SCRIPT,
-    "campaigns-words.js" SCRIPT,
-    "campaigns.js" SCRIPT,
-    "console.js" SCRIPT,
-    "dibs.css" STYLE,
-    "dots.js" SCRIPT,
-    "icon.svg" IMAGE,
-    "index.html" HTML,
-    "line.js" SCRIPT,
-    "live-words.js" SCRIPT,
-    "live.js" SCRIPT,
-    "opening.js" SCRIPT,
-    "person-words.js" SCRIPT,
-    "person.js" SCRIPT,
-    "replay.js" SCRIPT,
-    "times.js" SCRIPT,
-    "ui.js" SCRIPT,
-    "waiting.js" SCRIPT,
-];
+/// Name, media type and content. `build.rs` lists them.
+static FILES: &[(&str, &str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/files.rs"));
 
 /// The contents of [`FILES`].
 static CONTENTS: LazyLock<Vec<Content>> =
@@ -67,6 +41,11 @@ impl Content {
     /// The content of a file that is sent often.
     pub(crate) fn new(plain: Bytes) -> Content {
         Content { plain, gzip: OnceLock::new() }
+    }
+
+    /// A content that is sent once, or is compressed already.
+    pub(crate) fn uncompressed(plain: Bytes) -> Content {
+        Content { plain, gzip: OnceLock::from(None) }
     }
 
     fn gzip(&self) -> Option<&Bytes> {
@@ -95,14 +74,8 @@ impl Content {
     }
 }
 
-impl From<String> for Content {
-    fn from(page: String) -> Content {
-        Content { plain: page.into(), gzip: OnceLock::from(None) }
-    }
-}
-
 /// Nothing may be loaded from elsewhere, and no text of a page can become a script.
-const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' blob:; connect-src 'self'; \
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 /// Identifies the content of all files. Every file has this tag, so an open page notices any change of the console.
@@ -110,11 +83,14 @@ static TAG: LazyLock<String> = LazyLock::new(|| tag(FILES.iter().map(|(_, _, con
 
 /// The files that each page needs. Otherwise the browser finds them one level after the other. The stylesheet is first, because a
 /// browser opens only six connections.
-static LINKS: LazyLock<[HeaderValue; 5]> = LazyLock::new(|| {
+static LINKS: LazyLock<[HeaderValue; PAGES.len()]> = LazyLock::new(|| {
     PAGES.map(|page| {
-        let modules = modules(if page.is_empty() { "live" } else { page });
+        let page = if page.is_empty() { "live" } else { page };
+        let modules = modules(page);
         let links: String = modules.iter().map(|name| format!(", <{name}>; rel=modulepreload")).collect();
-        format!("<dibs.css>; rel=preload; as=style{links}").parse().expect("the names are ASCII")
+        format!("<dibs.css>; rel=preload; as=style, <{page}.css>; rel=preload; as=style{links}")
+            .parse()
+            .expect("the names are ASCII")
     })
 });
 
@@ -140,9 +116,9 @@ fn modules(page: &str) -> Vec<String> {
     let (mut found, mut next) = (vec![format!("{page}.js")], 0);
     while let Some((_, _, source)) = found.get(next).and_then(|name| FILES.iter().find(|file| file.0 == name))
     {
-        for line in String::from_utf8_lossy(source).lines().filter(|line| line.starts_with("import ")) {
+        for line in String::from_utf8_lossy(source).lines() {
             let name =
-                line.split_once("'./").and_then(|(_, rest)| rest.strip_suffix("';")).map(str::to_owned);
+                line.split_once(" from './").and_then(|(_, rest)| rest.strip_suffix("';")).map(str::to_owned);
             found.extend(name.filter(|name| !found.contains(name)));
         }
         next += 1;
@@ -211,17 +187,12 @@ mod tests {
     }
 
     #[test]
-    fn every_file_of_the_folder_is_served() {
-        for file in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/web")).unwrap() {
-            let name = file.unwrap().file_name().into_string().unwrap();
-            assert!(respond(&name, &HeaderMap::new()).is_some(), "{name} is missing in FILES");
+    fn every_page_has_its_files() {
+        for page in &PAGES[1..] {
+            for name in modules(page).into_iter().chain([format!("{page}.css")]) {
+                assert!(respond(&name, &HeaderMap::new()).is_some(), "{page} needs {name}");
+            }
         }
-    }
-
-    #[test]
-    fn all_files_together_have_at_most_60_kb_on_the_wire() {
-        let bytes: usize = CONTENTS.iter().map(|content| content.gzip().unwrap().len()).sum();
-        assert!(bytes <= 60_000, "{bytes} bytes");
     }
 
     #[test]

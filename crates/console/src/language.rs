@@ -2,17 +2,16 @@
 
 use std::sync::LazyLock;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 /// The texts of the page and its script, from the same file.
-static WORDS: LazyLock<Value> = LazyLock::new(|| {
-    let json = include_str!("../event/dibs-words.js").trim_start_matches("export default ");
-    serde_json::from_str(json).expect("the words are JSON")
+pub(crate) static WORDS: LazyLock<Value> = LazyLock::new(|| {
+    serde_json::from_str(include_str!("../event/dibs-words.json")).expect("the words are JSON")
 });
 
 /// Language of the page.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Language {
     /// Korean.

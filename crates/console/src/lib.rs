@@ -1,15 +1,18 @@
 //! Pages for people: the console and the event page.
 //!
-//! [`respond`] serves the files of the console, and [`cookie`] keeps a browser signed in. [`Shop`] serves the event page as a shop
-//! has configured it. All data come from the API, so this crate knows no campaigns.
+//! [`respond`] serves the files of the console, and [`cookie`] keeps a browser signed in. [`Shop`] serves the event page with the
+//! [`Offer`] of its campaign. All data come from the API, so this crate knows no campaigns.
 
+mod color;
 pub mod cookie;
 mod event_page;
 mod files;
 mod language;
+mod offer;
 mod shop;
 
 pub use event_page::{Event, Users};
 pub use files::respond;
 pub use language::Language;
-pub use shop::Shop;
+pub use offer::{Offer, media_of_picture};
+pub use shop::{PICTURE_FILE, Shop};

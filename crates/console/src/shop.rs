@@ -1,71 +1,57 @@
-//! How a shop presents its event page: name, logo, colour and texts, from a file in TOML.
+//! The files of the event page, and what a shop sets for all campaigns in a file: name, logo, colour and texts.
 
 use std::{collections::BTreeMap, fs, path::Path};
 
 use bytes::Bytes;
 use http_body_util::Full;
-use hyper::{HeaderMap, Response, header};
+use hyper::{
+    HeaderMap, Response,
+    header::{self, HeaderName},
+};
 use serde::Deserialize;
 
 use crate::{
+    color::Color,
     files::{Content, IMAGE, SCRIPT, STYLE, hash, send, tag},
-    language::Language,
+    language::{Language, WORDS},
+    offer::{Offer, Text, check_link, media_of_picture},
 };
 
 /// Nothing may be loaded from elsewhere, and no text can become a script or a style.
 pub(crate) const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
                                  form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
-/// Largest logo in bytes. Without it, the page has less than 35 KB.
+/// Largest logo in bytes.
 const LOGO_BYTES: usize = 20_000;
+
+/// The name of an uploaded picture is this and its id.
+pub const PICTURE_FILE: &str = "dibs-picture-";
+/// The name of the stylesheet of a colour is this, its digits and `.css`.
+pub(crate) const COLOR_FILE: &str = "dibs-color-";
+const IMMUTABLE: &str = "public, max-age=31536000, immutable";
 
 /// The settings of a shop. The default has none of them.
 #[derive(Deserialize, Default)]
 #[serde(deny_unknown_fields, default)]
-pub(crate) struct Settings {
-    pub(crate) name: Option<Text>,
-    /// Where customers sign in.
-    pub(crate) link: Option<String>,
+struct Settings {
+    name: Option<Text>,
+    link: Option<String>,
     /// An image, relative to the file with the settings.
-    pub(crate) logo: Option<String>,
-    /// Brand colour as `#rrggbb`.
+    logo: Option<String>,
     color: Option<String>,
-    /// Language of addresses without `?lang=`.
-    pub(crate) language: Language,
-    /// Texts by campaign.
-    pub(crate) campaign: BTreeMap<String, Texts>,
+    language: Option<Language>,
+    campaign: BTreeMap<String, Texts>,
 }
 
-/// What the page says about the coupon of a campaign.
-#[derive(Deserialize, Default)]
+/// The part of an [`Offer`] that the file has for each campaign.
+#[derive(Clone, Deserialize, Default)]
 #[serde(deny_unknown_fields, default)]
-pub(crate) struct Texts {
-    /// Replaces the title of the campaign.
-    pub(crate) title: Option<Text>,
-    pub(crate) benefit: Option<Text>,
-    pub(crate) conditions: Vec<Text>,
-    /// How to use the coupon.
-    pub(crate) steps: Vec<Text>,
-    /// Where customers pay for a reservation.
-    pub(crate) pay: Option<String>,
-}
-
-/// A text for both languages, or one for each.
-#[derive(Deserialize)]
-#[serde(untagged, expecting = "expected a text, or { ko = \"…\", en = \"…\" }")]
-pub(crate) enum Text {
-    Both(String),
-    Each { ko: String, en: String },
-}
-
-impl Text {
-    pub(crate) fn get(&self, language: Language) -> &str {
-        match (self, language) {
-            (Text::Both(text), _)
-            | (Text::Each { ko: text, .. }, Language::Ko)
-            | (Text::Each { en: text, .. }, Language::En) => text,
-        }
-    }
+struct Texts {
+    title: Option<Text>,
+    benefit: Option<Text>,
+    conditions: Vec<Text>,
+    steps: Vec<Text>,
+    pay: Option<String>,
 }
 
 struct File {
@@ -79,7 +65,7 @@ struct File {
 
 /// The event page of a shop.
 pub struct Shop {
-    pub(crate) settings: Settings,
+    settings: Settings,
     files: Vec<File>,
     /// Changes with any file.
     version: String,
@@ -87,7 +73,7 @@ pub struct Shop {
 
 impl Default for Shop {
     fn default() -> Shop {
-        Shop::new(Settings::default(), None, "")
+        Shop::new(Settings::default(), None)
     }
 }
 
@@ -99,24 +85,38 @@ impl Shop {
     pub fn parse(text: &str, folder: &Path) -> Result<Shop, String> {
         let settings: Settings = toml::from_str(text).map_err(|error| error.to_string())?;
         let pays = settings.campaign.values().filter_map(|texts| texts.pay.as_ref());
-        for link in settings.link.iter().chain(pays) {
-            if !link.starts_with("https://") && !link.starts_with("http://") {
-                return Err(format!("the link {link:?} must begin with https://"));
-            }
-        }
-        let colors = settings.color.as_deref().map(colors).transpose()?.unwrap_or_default();
+        settings.link.iter().chain(pays).try_for_each(|link| check_link(link))?;
+        settings.color.as_deref().map(Color::parse).transpose()?;
         let logo = settings.logo.as_ref().map(|name| read_logo(&folder.join(name))).transpose()?;
-        Ok(Shop::new(settings, logo, &colors))
+        Ok(Shop::new(settings, logo))
     }
 
-    fn new(settings: Settings, logo: Option<(&'static str, Vec<u8>)>, colors: &str) -> Shop {
-        let page_style = [colors, include_str!("../event/dibs-page.css")].concat().into();
+    /// The offer of a campaign: the JSON that the log has for it, and for the rest the file.
+    pub fn offer(&self, campaign: &str, stored: Option<&[u8]>) -> Offer {
+        let Settings { name, link, color, language, .. } = &self.settings;
+        let Texts { title, benefit, conditions, steps, pay } =
+            self.settings.campaign.get(campaign).cloned().unwrap_or_default();
+        let (shop, link, color, language) = (name.clone(), link.clone(), color.clone(), *language);
+        let of_file =
+            Offer { title, benefit, conditions, steps, pay, shop, link, color, language, ..Offer::default() };
+        stored.and_then(|json| serde_json::from_slice::<Offer>(json).ok()).unwrap_or_default().or(of_file)
+    }
+
+    /// The name of the logo that the file has.
+    pub(crate) fn logo(&self) -> Option<String> {
+        self.settings.logo.is_some().then(|| self.name("dibs-logo"))
+    }
+
+    fn new(settings: Settings, logo: Option<(&'static str, Vec<u8>)>) -> Shop {
+        let color = settings.color.as_deref().and_then(|color| Color::parse(color).ok());
+        let page_style = color.map(Color::style).unwrap_or_default() + include_str!("../event/dibs-page.css");
         let mut files = vec![
             ("dibs.js", SCRIPT, compact(include_str!("../event/dibs.js"))),
             ("dibs-button.js", SCRIPT, compact(include_str!("../event/dibs-button.js"))),
-            ("dibs-words.js", SCRIPT, compact(include_str!("../event/dibs-words.js"))),
-            ("dibs-button.css", STYLE, Bytes::from_static(include_bytes!("../event/dibs-button.css"))),
-            ("dibs-page.css", STYLE, page_style),
+            ("dibs-scenes.js", SCRIPT, compact(include_str!("../event/dibs-scenes.js"))),
+            ("dibs-words.js", SCRIPT, format!("export default {}", *WORDS).into()),
+            ("dibs-button.css", STYLE, compact(include_str!("../event/dibs-button.css"))),
+            ("dibs-page.css", STYLE, compact(&page_style)),
         ];
         files.extend(logo.map(|(media, content)| ("dibs-logo", media, content.into())));
         let version = hash(files.iter().map(|(_, _, content)| &**content));
@@ -143,37 +143,64 @@ impl Shop {
     }
 
     /// Names of the files that [`Shop::file`] can send.
-    pub const FILES: [&str; 6] =
-        ["dibs.js", "dibs-button.js", "dibs-words.js", "dibs-button.css", "dibs-page.css", "dibs-logo"];
+    pub const FILES: [&str; 7] = [
+        "dibs.js",
+        "dibs-button.js",
+        "dibs-scenes.js",
+        "dibs-words.js",
+        "dibs-button.css",
+        "dibs-page.css",
+        "dibs-logo",
+    ];
 
     /// Answers a request for a file of the page, with or without a version in its name. `None` if there is no such file.
     pub fn file(&self, name: &str, request: &HeaderMap) -> Option<Response<Full<Bytes>>> {
+        if let Some(digits) = name.strip_prefix(COLOR_FILE).and_then(|rest| rest.strip_suffix(".css")) {
+            let style = Color::parse(&format!("#{digits}")).ok()?.style();
+            let tag = tag([style.as_bytes()].into_iter());
+            return Some(send(
+                request,
+                &tag,
+                STYLE,
+                headers("public, max-age=86400"),
+                &Content::uncompressed(style.into()),
+            ));
+        }
         let is_version = |part: &&str| part.len() == 16 && part.bytes().all(|byte| byte.is_ascii_hexdigit());
         let version = name.split('.').find(is_version);
         let plain =
             version.map_or_else(|| name.to_owned(), |version| name.replace(&format!(".{version}"), ""));
         let file = self.files.iter().find(|file| file.name == plain)?;
         let cache = match version {
-            Some(version) if version == self.version => "public, max-age=31536000, immutable",
+            Some(version) if version == self.version => IMMUTABLE,
             // After an update, a page from before can ask for its files for a minute, and gets the new ones.
             _ => "public, max-age=60",
         };
         let content = if version.is_some() { &file.versioned } else { &file.content };
-        let headers = [
-            (header::CACHE_CONTROL, cache),
-            // A logo can contain a script. It must not run if somebody opens the logo itself.
-            (header::CONTENT_SECURITY_POLICY, POLICY),
-            (header::REFERRER_POLICY, "same-origin"),
-        ];
-        Some(send(request, &file.tag, file.media, headers, content))
+        Some(send(request, &file.tag, file.media, headers(cache), content))
+    }
+
+    /// Sends an uploaded picture.
+    pub fn picture(id: &str, content: Bytes, request: &HeaderMap) -> Response<Full<Bytes>> {
+        let media = media_of_picture(&content).unwrap_or("application/octet-stream");
+        send(request, &format!("\"{id}\""), media, headers(IMMUTABLE), &Content::uncompressed(content))
     }
 }
 
-/// A script without indentation and without lines of comments. The lines keep their numbers.
-fn compact(script: &str) -> Bytes {
-    let lines =
-        script.lines().map(str::trim_start).map(|line| if line.starts_with("//") { "" } else { line });
+/// A script or stylesheet without indentation and without lines of comments. The lines keep their numbers.
+fn compact(source: &str) -> Bytes {
+    let is_comment = |line: &str| line.starts_with("//") || line.starts_with("/*") && line.ends_with("*/");
+    let lines = source.lines().map(str::trim_start).map(|line| if is_comment(line) { "" } else { line });
     lines.collect::<Vec<_>>().join("\n").into()
+}
+
+fn headers(cache: &str) -> [(HeaderName, &str); 3] {
+    [
+        (header::CACHE_CONTROL, cache),
+        // A logo can contain a script. It must not run if somebody opens the logo itself.
+        (header::CONTENT_SECURITY_POLICY, POLICY),
+        (header::REFERRER_POLICY, "same-origin"),
+    ]
 }
 
 /// `dibs.js` becomes `dibs.0123456789abcdef.js`.
@@ -200,36 +227,9 @@ fn read_logo(path: &Path) -> Result<(&'static str, Vec<u8>), String> {
     Ok((media, content))
 }
 
-/// The stylesheet's variables for a brand colour. Text on it is white or black, whichever can be read.
-fn colors(brand: &str) -> Result<String, String> {
-    let digits = brand
-        .strip_prefix('#')
-        .filter(|digits| digits.len() == 6 && digits.bytes().all(|byte| byte.is_ascii_hexdigit()));
-    let value = digits.and_then(|digits| u32::from_str_radix(digits, 16).ok());
-    let value = value.ok_or_else(|| format!("the color {brand:?} must be written as #d9370f"))?;
-    // Relative luminance of WCAG 2.
-    let [_, red, green, blue] = value.to_be_bytes().map(|part| {
-        let part = f64::from(part) / 255.0;
-        if part <= 0.040_45 { part / 12.92 } else { ((part + 0.055) / 1.055).powf(2.4) }
-    });
-    let luminance = 0.2126 * red + 0.7152 * green + 0.0722 * blue;
-    let has_contrast_to_white = 1.05 / (luminance + 0.05) >= 4.5;
-    let text = if has_contrast_to_white { "#fff" } else { "#000" };
-    Ok(format!(":root {{ --dibs-color: {brand}; --dibs-on-color: {text}; }}\n"))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn text_on_the_brand_colour_can_be_read() {
-        assert!(colors("#d9370f").unwrap().contains("--dibs-on-color: #fff"));
-        assert!(colors("#fee500").unwrap().contains("--dibs-on-color: #000"));
-        for wrong in ["red", "#fff", "#d9370f;}", "#+9370f"] {
-            assert!(colors(wrong).unwrap_err().contains("#d9370f"), "{wrong}");
-        }
-    }
 
     #[test]
     fn errors_name_the_setting() {
@@ -255,7 +255,7 @@ mod tests {
         };
         let name = shop.name("dibs-button.js");
         assert!(cache(&shop, &name) && !cache(&shop, "dibs-button.js"));
-        let other = Shop::parse("color = '#d9370f'", Path::new("/nowhere")).unwrap();
+        let other = Shop::new(Settings::default(), Some((IMAGE, b"<svg/>".to_vec())));
         assert!(
             other.name("dibs-button.js") != name && !cache(&other, &name),
             "an old page gets the new file"
@@ -270,6 +270,7 @@ mod tests {
         let shop = Shop::default();
         for file in fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/event")).unwrap() {
             let name = file.unwrap().file_name().into_string().unwrap();
+            let name = name.replace(".json", ".js").replace(".d.ts", ".js");
             assert!(Shop::FILES.contains(&&*name) && shop.file(&name, &HeaderMap::new()).is_some(), "{name}");
         }
     }

@@ -3,36 +3,46 @@
 // What the address says after the `#`. Servers and their logs never see it.
 export const params = () => new URLSearchParams(location.hash.slice(1));
 
+// A refusal of the server. The status is 0 if there was no answer.
 export class Problem extends Error {
+  /** @param {number} status @param {any} [body] */
   constructor(status, { type = '', title = '', detail = '', ...more } = {}) {
     super(detail || title);
-    Object.assign(this, { status, name: type.split(':').pop(), title, detail, more });
+    this.status = status;
+    this.name = type.split(':').pop();
+    this.more = more;
   }
 }
 
+export const apiUrl = (path) => new URL(`../v1/${path}`, import.meta.url);
+export const campaignPath = (id) => `campaigns/${encodeURIComponent(id)}`;
+
+/**
+ * A text or a file is sent as it is, and another body as JSON. `key` makes a command safe to repeat.
+ * @param {string} path @param {{ method?: string, body?: any, key?: string }} [options]
+ */
 export async function api(path, { method = 'GET', body, key } = {}) {
-  const headers = {};
   const pass = params().get('pass');
-  if (pass) headers.authorization = `Wall ${pass}`;
-  if (key) headers['idempotency-key'] = key;
-  const sent = body === undefined || typeof body === 'string' ? body : JSON.stringify(body);
-  let response;
-  try {
-    response = await fetch(new URL(`../v1/${path}`, import.meta.url), { method, headers, body: sent });
-  } catch {
-    throw new Problem(0);
-  }
-  const answer = await response.json().catch(() => ({}));
+  const headers = { ...(pass && { authorization: `Wall ${pass}` }), ...(key && { 'idempotency-key': key }) };
+  const isJson = body !== undefined && typeof body !== 'string' && !(body instanceof Blob);
+  const request = fetch(apiUrl(path), { method, headers, body: isJson ? JSON.stringify(body) : body });
+  const response = await request.catch(() => undefined);
+  const answer = await response?.json().catch(() => undefined);
+  // A hotel's network answers 200 with a page of its own.
+  if (!response || (response.ok && !answer)) throw new Problem(0);
   if (!response.ok) throw new Problem(response.status, answer);
   return answer;
 }
 
 // The answer, or nothing if the server does not have it or this role may not read it.
 export const optional = (path) =>
-  api(path).catch((problem) => { if ([401, 403, 404].includes(problem.status)) return undefined; throw problem; });
+  api(path).catch((problem) => {
+    if ([401, 403, 404].includes(problem.status)) return undefined;
+    throw problem;
+  });
 
-// Makes a command safe to repeat.
-export const randomKey = () => Array.from(crypto.getRandomValues(new Uint8Array(12)), (byte) => byte.toString(16).padStart(2, '0')).join('');
+export const randomKey = () =>
+  Array.from(crypto.getRandomValues(new Uint8Array(12)), (byte) => byte.toString(16).padStart(2, '0')).join('');
 
 // The difference between the server's clock and this one, from the answer that came back fastest.
 const clock = { offset: 0, error: Infinity };
@@ -45,7 +55,9 @@ export const clockOffset = () => (clock.error < 1000 ? clock.offset : undefined)
 
 // Repeats a task while the page is visible. The task returns the pause until the next time, in ms.
 export function repeat(task) {
-  let timer, running = false, stopped = false;
+  let timer,
+    running = false,
+    stopped = false;
   const next = async () => {
     clearTimeout(timer);
     if (running || stopped || document.hidden) return;
@@ -56,5 +68,9 @@ export function repeat(task) {
   };
   document.addEventListener('visibilitychange', next);
   next();
-  return () => { stopped = true; clearTimeout(timer); document.removeEventListener('visibilitychange', next); };
+  return () => {
+    stopped = true;
+    clearTimeout(timer);
+    document.removeEventListener('visibilitychange', next);
+  };
 }

@@ -5,8 +5,11 @@ import { perDot } from './dots.js';
 const CUT_STEPS = 100;
 
 // Whether nothing will be added to the record. A server that records no presses has said so.
-export const isComplete = (opening) => opening !== undefined
-  && (opening.recorded_until === null || Date.parse(opening.recorded_until) >= Date.parse(opening.opens_at) + opening.crowd.counts.length * opening.crowd.step_ms);
+export const isComplete = (opening) =>
+  opening !== undefined &&
+  (opening.recorded_until === null ||
+    Date.parse(opening.recorded_until) >=
+      Date.parse(opening.opens_at) + opening.crowd.counts.length * opening.crowd.step_ms);
 
 // The first presses, one by one. Nothing if they were not recorded.
 export function filmOf({ last_coupon: last, presses, each, opens_at: opened, recorded_from: from }) {
@@ -20,15 +23,18 @@ export function filmOf({ last_coupon: last, presses, each, opens_at: opened, rec
 // The whole crowd, with a dot for many people. `won` is the number of winners.
 // Nothing if the coupons lasted longer than the crowd was counted.
 export function crowdOf({ last_coupon: last, crowd }, won) {
-  const end = last && last.after_us / 1000, total = crowd.counts.reduce((sum, n) => sum + n, 0);
+  const end = last && last.after_us / 1000;
+  const total = crowd.counts.reduce((sum, n) => sum + n, 0);
   if (!last || !total || end > crowd.counts.length * crowd.step_ms) return undefined;
-  const unit = perDot(total), presses = [];
+  const unit = perDot(total);
+  const presses = [];
   let seen = 0;
   crowd.counts.forEach((n, i) => {
     seen += n;
     // A dot is the person in the middle of its group. The step of the last coupon has people from both sides of it.
     for (let middle; (middle = (presses.length + 0.5) * unit) < seen;) {
-      const at = (i + 0.5) * crowd.step_ms, isWinner = middle < won;
+      const at = (i + 0.5) * crowd.step_ms;
+      const isWinner = middle < won;
       presses.push({ at: isWinner ? Math.min(at, end) : at, won: isWinner });
     }
   });

@@ -1,161 +1,314 @@
-// One person's press from the first millisecond to the till, and the answer to send them.
-import { html, flag, me, mount, say, copy, Icon, Select } from './ui.js';
-import { api, optional } from './api.js';
-import { Line } from './line.js';
-import { clockTime, day } from './times.js';
-import { words, answers } from './person-words.js';
+// One person in all events: what became of a press, the answer to send, and what support can do.
+import { copy, find, say } from './actions.js';
+import { api, campaignPath, optional, Problem } from './api.js';
+import { askToCancel, isErased, reasonWords, userWords } from './coupon-cancel.js';
+import { flag, html, Icon, Select } from './html.js';
+import { answerOf } from './person-answers.js';
+import { askToErase, Erasure, followErasure } from './person-erase.js';
+import { History } from './person-history.js';
+import { hasTrace, judge, restoredAt } from './person-judge.js';
+import { words } from './person-words.js';
+import { benefitOf, choicesOf, couponVerdict, offerOf, shopOrderOf } from './till-offer.js';
+import { can, canOperate, me, mount } from './ui.js';
+
+const LANGUAGES = { ko: '한국어', en: 'English' };
+
+const query = (fields) => new URLSearchParams(Object.entries(fields).filter(([, value]) => value));
+const couponIn = (campaign, code) => optional(`coupons/${encodeURIComponent(code)}?${query({ campaign })}`);
+
+// Adds its event and page to each coupon, and puts the newest first.
+async function withOffers(coupons) {
+  const ids = [...new Set(coupons.map(({ campaign }) => campaign))];
+  const offers = await Promise.all(ids.map(offerOf));
+  return coupons
+    .map((coupon) => ({ ...coupon, offer: offers[ids.indexOf(coupon.campaign)] }))
+    .sort((a, b) => Date.parse(b.claim.timestamp) - Date.parse(a.claim.timestamp));
+}
+
+// The beginning of a user id, as the server shows it to a till.
+const mask = (user) => `${[...user].slice(0, 2).join('')}•••`;
+
+// Several events can have the same code of a partner. `people` refuses such a code, also with `campaign`.
+async function notFound(text, problem, chosen) {
+  if (!(problem instanceof Problem) || ![404, 409, 422, 429].includes(problem.status)) throw problem;
+  const coupons = (await Promise.all((problem.more.campaigns ?? []).map((id) => couponIn(id, text))))
+    .filter(Boolean)
+    .map((coupon) => (me.reads_users ? coupon : { ...coupon, user: mask(coupon.user) }));
+  const user = coupons.find(({ campaign }) => campaign === chosen)?.user;
+  if (user) return { user, found_by: 'code', campaign: { id: chosen }, campaigns: [], claims: [], orders: [] };
+  return { problem, coupons: await withOffers(coupons) };
+}
+
+async function recordsOf({ campaign, user }) {
+  if (!me.reads_users) return {};
+  const [record, opening, all, takeOver] = await Promise.all([
+    optional(`${campaignPath(campaign.id)}/presses?${query({ user })}`),
+    optional(`${campaignPath(campaign.id)}/opening`),
+    optional(`users/${encodeURIComponent(user)}/coupons`),
+    optional('take-over'),
+  ]);
+  const restore = takeOver?.restored_at && takeOver;
+  const history = restore && (await optional(`${campaignPath(campaign.id)}/changes`));
+  return { record, opening, restore, changes: history?.changes, coupons: await withOffers(all?.coupons ?? []) };
+}
+
+// The draws that the person's wins took part in, by round.
+async function drawsOf({ campaign, claims, asked }) {
+  const entered = [...claims, asked].filter((claim) => claim?.draw_entry);
+  const rounds = [...new Set(entered.map(({ round }) => round ?? 0))];
+  const drawOf = async (round) => (round ? await api(`${campaignPath(campaign.id)}?round=${round}`) : campaign).draw;
+  return Object.fromEntries(await Promise.all(rounds.map(async (round) => [round, await drawOf(round)])));
+}
+
+// The coupon that the code or the address names. `claims` has only the latest ones of its user.
+async function askedCoupon({ text, found_by: foundBy, campaign: { id }, claims, coupons = [] }, rank) {
+  const ofCode = foundBy === 'code' ? await couponIn(id, text) : undefined;
+  const isAsked = (coupon) => coupon.campaign === id && coupon.rank === (ofCode?.rank ?? rank);
+  return [...claims, ...coupons].find(isAsked) ?? ofCode;
+}
+
+// The page, once it is drawn.
+let shownPage;
 
 async function load(asked) {
-  const find = asked.get('find')?.trim();
-  if (!find) return {};
+  const text = asked.get('find')?.trim();
+  if (!text) return {};
+  // Nobody may act on the previous customer while the answer is on its way.
+  if (shownPage?.data) {
+    shownPage.data = { text, isSearching: true };
+    shownPage.draw(true);
+  }
   const chosen = asked.get('campaign');
-  const query = new URLSearchParams({ find, ...(chosen && { campaign: chosen }) });
-  let person;
-  try {
-    person = await api(`people?${query}`);
-  } catch (problem) {
-    if (problem.status !== 404 && problem.status !== 422) throw problem;
-    return { find, unknown: problem };
-  }
-  const data = { find, ...person };
-  if (person.campaign && me.reads_users) {
-    const path = `campaigns/${encodeURIComponent(person.campaign.id)}`;
-    [data.record, data.opening] = await Promise.all([
-      optional(`${path}/presses?${new URLSearchParams({ user: person.user })}`),
-      optional(`${path}/opening`),
-    ]);
-  }
+  const found = api(`people?${query({ find: text, campaign: chosen })}`);
+  const data = { text, ...(await found.catch((problem) => notFound(text, problem, chosen))) };
+  if (!data.campaign) return data;
+  // The campaign of the offer also has the conditions, which only staff see.
+  Object.assign(data, ...(await Promise.all([recordsOf(data), offerOf(data.campaign.id)])));
+  if (!chosen && !hasTrace(data)) return { ...data, isNowhere: true };
+  data.asked = await askedCoupon(data, Number(asked.get('rank')));
+  data.draws = await drawsOf(data);
   return { ...data, ...judge(data) };
 }
 
-// What became of this person, and the facts that the texts need. Nothing is concluded from a missing record.
-function judge({ claims = [], waitlist_position: position, record, opening, started_at: start, last_win_at: lastWin }) {
-  const [claim] = claims;
-  if (claim) {
-    return { verdict: claim.state, facts: { rank: claim.rank, code: claim.code, usedAt: claim.redeemed_at, usedBy: claim.redeemed_by, confirmBy: claim.confirm_by } };
-  }
-  if (position) return { verdict: 'waiting', facts: { position } };
-  const presses = record?.presses ?? [];
-  const press = presses.find(({ verdict }) => verdict === 'sold_out') ?? presses.at(-1);
-  if (press) {
-    const last = opening?.last_coupon?.at ?? lastWin;
-    const late = last && Date.parse(press.at) - Date.parse(last);
-    const facts = { number: press.number, pressedAt: press.at, late };
-    // The log decides the order. Of presses in the same moment, one that arrived a little earlier can come second.
-    const verdict = press.verdict === 'sold_out' && late > 0 ? 'late' : press.verdict;
-    return { verdict: ['waitlisted', 'cancelled'].includes(verdict) ? 'left' : verdict, facts };
-  }
-  const from = record?.complete_since;
-  return from && start && Date.parse(from) <= Date.parse(start) ? { verdict: 'never', facts: { since: start } } : { verdict: 'none', facts: { from } };
+const titleOf = ({ id, title }) => title || id;
+const isSame = (coupon, other) => coupon.campaign === other?.campaign && coupon.rank === other?.rank;
+
+// The other coupons that the customer can use. Whoever sends only a code may not own them.
+const usableOf = ({ found_by: foundBy, coupons = [], coupon: shown, campaign }) =>
+  coupons
+    .filter((coupon) => foundBy !== 'code' && !isSame(coupon, shown))
+    .filter((coupon) => coupon.code && couponVerdict(coupon, coupon.offer.campaign) === 'won')
+    .map(({ code, offer }) => (offer.campaign.id === campaign.id ? code : `${code} (${titleOf(offer.campaign)})`));
+
+function Answer(t, data) {
+  const Tab = ([lang, name]) => html`
+    <button data-do="language" value="${lang}" lang="${lang}" aria-pressed="${String(lang === 'ko')}">${name}</button>`;
+  const answer = { ...data, usable: usableOf(data), mayBeLost: !data.coupon && restoredAt(data) };
+  const Text = (lang) =>
+    html`<p lang="${lang}" ${flag('hidden', lang !== 'ko')}>${answerOf(lang, titleOf(data.campaign), answer)}</p>`;
+  const Receipt = html`
+    <button class="button quiet" data-do="receipt">${Icon('copy')}<span>${t.copyReceipt}</span></button>`;
+  return html`
+    <section class="answer">
+      <h2>${t.answer}</h2>
+      <div class="tabs" role="group" aria-label="${t.languages}">${Object.entries(LANGUAGES).map(Tab)}</div>
+      <div class="texts">${Object.keys(LANGUAGES).map(Text)}</div>
+      <div class="row">
+        <button class="button" data-do="answer">${Icon('copy')}<span>${t.copyAnswer}</span></button>
+        ${me.reads_users && data.coupon?.receipt && Receipt}
+      </div>
+    </section>`;
 }
 
-// Everything that happened, in order of time.
-function stepsOf(t, { claims = [], record, orders = [], opening, last_win_at: lastWin }) {
-  const steps = [], add = (at, what, detail = '', icon = 'check') => at && steps.push({ at, what, detail, icon });
-  const s = t.steps;
-  for (const press of record?.presses ?? []) {
-    add(press.at, s.pressed, `${press.number ? `${s.nth(press.number)}. ` : ''}${s.answered[press.verdict] ?? press.verdict}`, press.verdict === 'sold_out' ? 'late' : 'open');
-    if (press.count > 1) add(press.last_at, s.again(press.count - 1), s.sameAnswer);
-  }
-  for (const claim of claims) {
-    add(claim.claim.timestamp, s.won, s.place(claim.rank), 'open');
-    if (claim.code) add(claim.decided_at ?? claim.claim.timestamp, s.issued, `${s.coupon(claim.code)}. ${claim.issuance?.state === 'issued' ? s.saved : s.notSaved}`);
-    if (claim.state === 'held' || claim.state === 'expired') add(claim.confirm_by, claim.state === 'held' ? s.confirmBy : s.expired, '', 'clock');
-    if (claim.redeemed_at) add(claim.redeemed_at, s.redeemed, [claim.redeemed_by, claim.api_key && s.key(claim.api_key)].filter(Boolean).join(', '));
-  }
-  for (const { id, history } of orders) {
-    for (const entry of history) {
-      const what = `${entry.step} ${entry.direction === 'compensate' ? `${s.undo} ` : ''}${s.saga[entry.event]}`;
-      add(entry.at, what, [id, entry.reason ?? entry.operator].filter(Boolean).join(': '), ['refused', 'failed', 'timed_out', 'gave_up'].includes(entry.event) ? 'alert' : 'check');
-    }
-  }
-  if (!claims.length) add(opening?.last_coupon?.at ?? lastWin, s.last, '', 'sold_out');
-  return steps.sort((a, b) => Date.parse(a.at) - Date.parse(b.at));
+const termsOf = (t, page, coupon) =>
+  [
+    coupon.round && t.steps.round(coupon.round),
+    ...choicesOf(page, coupon).map(([, value]) => value),
+    coupon.quantity > 1 && t.units(coupon.quantity),
+    coupon.code,
+  ]
+    .filter(Boolean)
+    .join(' · ');
+
+function Coupon(t, data) {
+  const { coupon, verdict, page } = data;
+  const mayCancel = ['won', 'useless'].includes(verdict) && coupon.code && (canOperate() || can('backend', 'service'));
+  return html`
+    <div class="coupon">
+      <p><b>${benefitOf(data)}</b><span>${termsOf(t, page, coupon)}</span></p>
+      ${shopOrderOf(coupon) && html`<p>${t.steps.order(coupon.order)}</p>`}
+      ${coupon.cancel_reason && html`<p>${t.reason(reasonWords(coupon.cancel_reason))}</p>`}
+      ${mayCancel && html`<button class="button quiet" data-do="cancel">${t.cancel}</button>`}
+    </div>`;
 }
 
-const Steps = (t, steps) => html`
-  <h2>${t.history}</h2>
-  <ol class="steps">${steps.map(({ at, what, detail, icon }, i) => html`
-    <li><time datetime="${at}">${i > 0 && day(at) === day(steps[i - 1].at) ? '' : html`<span>${day(at)}</span> `}${clockTime(at)}</time>${Icon(icon)}<p><b>${what}</b>${detail && html`<span>${detail}</span>`}</p></li>`)}
-  </ol>`;
+const Row = ({ to, name, detail = '', state = '', isShown = false }) => html`
+  <li>
+    <a href="#${query(to)}" ${flag('aria-current="true"', isShown)}>
+      <p><b>${name}</b> <span>${detail}</span></p>${state && html`<span class="tag">${state}</span>`}${Icon('next')}
+    </a>
+  </li>`;
 
-const Answer = (t, { verdict, facts, claims = [] }) => html`
-  <section class="answer">
-    <h2>${t.answer}</h2>
-    <div class="tabs" role="group" aria-label="${t.languages}">
-      ${['ko', 'en'].map((code) => html`<button data-do="language" value="${code}" lang="${code}" aria-pressed="${code === 'ko'}">${code === 'ko' ? '한국어' : 'English'}</button>`)}
-    </div>
-    <div class="texts">${['ko', 'en'].map((code) => html`<p lang="${code}" ${flag('hidden', code === 'en')}>${(answers[verdict] ?? answers.none)[code](facts)}</p>`)}</div>
-    <div class="row">
-      <button class="button" data-do="answer">${Icon('copy')}<span>${t.copyAnswer}</span></button>
-      ${claims[0]?.receipt && html`<button class="button quiet" data-do="receipt">${Icon('copy')}<span>${t.copyReceipt}</span></button>`}
-    </div>
+const Rows = (title, rows) =>
+  rows.length > 0 &&
+  html`<section aria-label="${title}"><h2>${title}</h2><ul class="rows">${rows.map(Row)}</ul></section>`;
+
+const couponRows = (t, { coupons = [], coupon: shown, problem, text }) =>
+  coupons.map(({ offer, ...coupon }) => ({
+    to: { find: me.reads_users ? coupon.user : text, campaign: coupon.campaign, rank: coupon.rank },
+    name: benefitOf(offer),
+    detail: [
+      problem && userWords(coupon.user),
+      offer.page.benefit && titleOf(offer.campaign),
+      termsOf(t, offer.page, coupon),
+    ]
+      .filter(Boolean)
+      .join(' · '),
+    state: t.states[couponVerdict(coupon, offer.campaign)],
+    isShown: isSame(coupon, shown),
+  }));
+
+const eventRows = ({ user, campaign, campaigns }) =>
+  campaigns
+    .filter((place) => place.has_place || place.has_pressed)
+    .map((place) => ({
+      to: { find: user, campaign: place.id },
+      name: titleOf(place),
+      isShown: place.id === campaign.id,
+    }));
+
+const Erase = (t) => html`
+  <section class="erase">
+    <div><h2>${t.privacy}</h2><p class="soft">${t.privacyLead}</p></div>
+    <button class="button quiet" data-do="erase">${t.erase}</button>
   </section>`;
 
-// The part of the line around this person. A winner sees all winners, and who came later the people around the last coupon.
-function Place(t, { facts: { rank, number }, campaign: { won }, opening }) {
-  const mine = rank ?? number;
-  if (!mine || (!rank && number <= won)) return '';
-  const columns = 31, rows = 2, room = columns * rows;
-  const people = Math.max(mine, won, opening?.crowd?.counts.reduce((sum, n) => sum + n, 0) ?? 0);
-  const wanted = rank ? (won * 1.25) / room : (mine - won) / (room / 2);
-  const step = [1, 2, 5].flatMap((n) => [n, n * 10, n * 100, n * 1000, n * 10_000, n * 100_000, n * 1_000_000]).sort((a, b) => a - b).find((n) => n >= wanted);
-  const from = rank ? 0 : Math.max(0, won - 20 * step);
-  return Line({ me: mine, from, step, columns, rows, won, people, label: t.me(mine), note: t.lane(step) });
-}
+const Similar = (t, { similar = [] }) =>
+  Rows(
+    t.similar,
+    similar.map((other) => ({ to: { find: other }, name: other })),
+  );
+const Restore = (t, restore) => html`<p class="hint">${Icon('alert')}${t.restore(restore)}</p>`;
 
-const textOf = (value, facts) => (typeof value === 'function' ? value(facts) : value);
-
-const Result = (t, data) => {
-  const [verdict, why] = t.verdicts[data.verdict] ?? t.verdicts.none, steps = stepsOf(t, data);
+function Result(t, data) {
+  const { user, campaign, coupon, restore } = data;
+  const isRestored = restoredAt(data) || Date.parse(data.started_at) < Date.parse(restore?.restored_at);
+  const facts = { ...data.facts, event: titleOf(campaign) };
+  const [title, why] = t.verdicts[data.verdict].map((text) => (typeof text === 'function' ? text(facts) : text));
+  const isSilent = ['never', 'not_accepted', 'none'].includes(data.verdict);
   return html`
     <div class="verdict">
-      <p class="soft">${data.user} · ${data.campaign.title}</p>
-      <h1 tabindex="-1">${textOf(verdict, data.facts)}</h1>
-      <p>${why(data.facts)}</p>
+      <p class="soft">${userWords(user)} · ${facts.event}</p>
+      <h1 tabindex="-1">${title}</h1>
+      <p>${why}</p>
+      ${isRestored && Restore(t, restore)}
+      ${isSilent && html`<p class="hint">${t.silentHint}</p>`}
+      ${coupon && Coupon(t, data)}
     </div>
     <div class="split">
       ${Answer(t, data)}
-      <section>${Place(t, data)}${steps.length > 0 && Steps(t, steps)}</section>
+      <section>${History(t, data)}</section>
     </div>
-    ${data.similar?.length > 0 && html`<section><h2>${t.similar}</h2>
-      <ul class="rows">${data.similar.map((user) => html`<li><a href="#${new URLSearchParams({ find: user })}"><b>${user}</b></a></li>`)}</ul></section>`}`;
-};
-
-function view(t, data) {
-  const nothing = data.unknown ? [t.unknown(data.find), data.unknown.status === 422 ? data.unknown.message : t.unknownWhy] : [t.start, t.startWhy];
-  return html`
-    <main id="main" class="page">
-      <form class="search" role="search">
-        <label for="query">${me.reads_users ? t.label : t.labelCode}</label>
-        <div>${Icon('search')}<input id="query" name="query" type="search" value="${data.find ?? ''}" autocomplete="off" spellcheck="false" enterkeyhint="search" required><button class="button">${t.find}</button></div>
-        ${data.campaigns?.length > 1 && html`<p class="within">${Select('campaign', t.campaign, data.campaigns.map(({ id, title }) => [id, title]), data.campaign.id)}</p>`}
-      </form>
-      ${data.campaign ? Result(t, data) : html`<div class="verdict"><h1 tabindex="-1">${nothing[0]}</h1><p>${nothing[1]}</p></div>`}
-    </main>`;
+    ${Rows(t.coupons, couponRows(t, data))}
+    ${Rows(data.presses_searched ? t.events : t.knownEvents, eventRows(data))}
+    ${Similar(t, data)}
+    ${canOperate() && !isErased(user) && Erase(t)}`;
 }
 
-const go = (to) => { location.hash = new URLSearchParams(to); };
+function Nowhere(t, data) {
+  const [title, why] = t.nowhere(data.text);
+  const hints = [!data.presses_searched && t.notSearched, ...t.nowhereHints].filter(Boolean);
+  return html`
+    <div class="verdict">
+      <h1 tabindex="-1">${title}</h1>
+      <p>${why}</p>
+      ${data.restore && Restore(t, data.restore)}
+      ${hints.map((hint) => html`<p class="hint">${hint}</p>`)}
+    </div>
+    ${Similar(t, data)}
+    ${canOperate() && Erase(t)}`;
+}
+
+function Nothing(t, data) {
+  const { text, problem } = data;
+  const named = { ambiguous_code: t.ambiguous, unknown_campaign: t.noSuchEvent, invalid_request: t.invalid };
+  const [title, why] = !text ? t.start : !problem ? t.noEvents : (named[problem.name] ?? t.unknown(text));
+  return html`
+    <div class="verdict"><h1 tabindex="-1">${title}</h1><p>${why}</p></div>
+    ${Rows(t.sameCode, couponRows(t, data))}`;
+}
+
+// The list of the server ends with the latest events, in which the person has done nothing.
+function Events(t, { campaign, campaigns = [], isNowhere }) {
+  const all = campaigns.some(({ id }) => id === campaign.id) ? campaigns : [campaign, ...campaigns];
+  const options = all.map((place) => [place.id, titleOf(place)]);
+  if (isNowhere) options.unshift(['', t.choose]);
+  const chosen = isNowhere ? '' : campaign.id;
+  return options.length > 1 && html`<p class="within">${Select('campaign', t.campaign, options, chosen)}</p>`;
+}
+
+function Outcome(t, data) {
+  if (data.isSearching) return html`<div class="verdict"><h1 tabindex="-1">${t.searching}</h1></div>`;
+  if (data.erasure) return Erasure(data);
+  if (data.isNowhere) return Nowhere(t, data);
+  return data.campaign ? Result(t, data) : Nothing(t, data);
+}
+
+const view = (t, data) => html`
+  <main id="main" class="page">
+    <form class="search" role="search">
+      <label for="query">${me.reads_users ? t.label : t.labelCode}</label>
+      <div>
+        ${Icon('search')}
+        <input id="query" name="query" type="search" value="${isErased(data.text ?? '') ? '' : data.text}"
+          autocomplete="off" autocapitalize="off" spellcheck="false" enterkeyhint="search" required>
+        <button class="button">${t.find}</button>
+      </div>
+      ${data.campaign && Events(t, data)}
+    </form>
+    ${Outcome(t, data)}
+  </main>`;
+
+function go(page, to) {
+  const hash = `#${query(to)}`;
+  // The same question again asks the server again.
+  if (hash === location.hash) page.load(true);
+  else location.hash = hash;
+}
 
 mount({
-  words, load, view,
+  words,
+  load,
+  view,
   run(app, t, data, page) {
-    app.querySelector('form').addEventListener('submit', (event) => {
+    shownPage = page;
+    if (!data.text && !data.erasure) find('#query').focus();
+    if (!data.isSearching) say(find('h1').textContent);
+    return data.erasure?.state === 'running' && followErasure(data, page);
+  },
+  on: {
+    submit(event, t, page) {
       event.preventDefault();
-      const find = event.target.query.value.trim();
-      // The same question again asks the server again.
-      if (find === data.find) page.load(true); else go({ find });
-    });
-    app.querySelector('#campaign')?.addEventListener('change', (event) => go({ find: data.find, campaign: event.target.value }));
-    if (!data.find) app.querySelector('input').focus();
-    say(app.querySelector('h1').textContent);
+      go(page, { find: find('#query').value.trim() });
+    },
+    change: ({ target }, t, page) =>
+      target.id === 'campaign' && go(page, { find: page.data.user, campaign: target.value }),
   },
   actions: {
     language(button) {
       for (const other of button.parentElement.children) other.setAttribute('aria-pressed', other === button);
-      for (const text of document.querySelectorAll('.texts p')) text.hidden = text.lang !== button.value;
+      for (const text of find('.texts').children) text.hidden = text.lang !== button.value;
     },
-    answer: (button) => copy(button, document.querySelector('.texts p:not([hidden])').textContent),
-    receipt: (button, t, { data }) => copy(button, data.claims[0].receipt),
+    answer: (button) => copy(button, find('.texts p:not([hidden])').textContent),
+    receipt: (button, t, { data }) => copy(button, data.coupon.receipt),
+    async cancel(button, t, page) {
+      const { user, text, coupon } = page.data;
+      const { campaign, code, rank } = coupon;
+      const benefit = benefitOf(page.data);
+      if (await askToCancel({ id: campaign, user, code, benefit }, () => page.load()))
+        go(page, { find: text, campaign, rank });
+      else if (document.activeElement === document.body) find('h1').focus();
+    },
+    erase: askToErase,
   },
 });

@@ -1,7 +1,7 @@
 // Plays the opening in slow motion: play, pause, drag, arrow keys.
 // `show(now)` is called whenever the position changes, and `done` when the film has ended.
 
-import { html, Icon } from './ui.js';
+import { html, Icon } from './html.js';
 
 const calm = matchMedia('(prefers-reduced-motion: reduce)');
 
@@ -9,11 +9,16 @@ const calm = matchMedia('(prefers-reduced-motion: reduce)');
 const FILM_MS = 12_000;
 
 // How many times slower than life. The last coupon gets the most time.
-export const slowness = (now, end, until) => (FILM_MS / until) * (1 + 3.8 * Math.exp(-(((now - end) / (until * 0.03)) ** 2)));
+export const slowness = (now, end, until) =>
+  (FILM_MS / until) * (1 + 3.8 * Math.exp(-(((now - end) / (until * 0.03)) ** 2)));
 
 export function replay({ draw, slider, button, labels, until, end, show, done }) {
-  let now = until, frame = 0, before = 0;
-  const offer = (icon, label) => { button.innerHTML = html`${Icon(icon)}<span>${label}</span>`; };
+  let now = until;
+  let frame = 0;
+  let before = 0;
+  const offer = (icon, label) => {
+    button.innerHTML = html`${Icon(icon)}<span>${label}</span>`;
+  };
 
   function seek(time) {
     now = Math.min(until, Math.max(0, time));
@@ -24,7 +29,10 @@ export function replay({ draw, slider, button, labels, until, end, show, done })
   function tick(time) {
     seek(now + Math.min(50, time - before) / slowness(now, end, until));
     before = time;
-    if (now < until) { frame = requestAnimationFrame(tick); return; }
+    if (now < until) {
+      frame = requestAnimationFrame(tick);
+      return;
+    }
     pause();
     done?.();
   }
@@ -48,9 +56,18 @@ export function replay({ draw, slider, button, labels, until, end, show, done })
   };
 
   button.addEventListener('click', toggle);
-  slider.addEventListener('input', () => { pause(); seek(slider.valueAsNumber); });
+  slider.addEventListener('input', () => {
+    pause();
+    seek(slider.valueAsNumber);
+  });
   addEventListener('keydown', key);
   seek(calm.matches ? until : 0);
   if (!calm.matches) play();
-  return { redraw: () => seek(now), stop() { pause(); removeEventListener('keydown', key); } };
+  return {
+    redraw: () => seek(now),
+    stop() {
+      pause();
+      removeEventListener('keydown', key);
+    },
+  };
 }

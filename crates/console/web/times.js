@@ -10,9 +10,20 @@ export function clockTime(text, digits = 3) {
   return `${two(at.getHours())}:${two(at.getMinutes())}:${two(at.getSeconds())}${rest}`;
 }
 export const day = (text, lang = locale()) =>
-  new Date(text).toLocaleDateString(lang, { month: 'long', day: 'numeric', ...(new Date(text).getFullYear() !== new Date().getFullYear() && { year: 'numeric' }) });
+  new Date(text).toLocaleDateString(lang, {
+    month: 'long',
+    day: 'numeric',
+    ...(new Date(text).getFullYear() !== new Date().getFullYear() && { year: 'numeric' }),
+  });
 export const dayAndTime = (text) =>
-  new Date(text).toLocaleString(locale(), { month: 'short', day: 'numeric', weekday: 'short', hour: '2-digit', minute: '2-digit', hour12: false });
+  new Date(text).toLocaleString(locale(), {
+    month: 'short',
+    day: 'numeric',
+    weekday: 'short',
+    hour: '2-digit',
+    minute: '2-digit',
+    hour12: false,
+  });
 
 // As the input of a form needs it: `2026-08-03T10:00:00`.
 export function inputTime(text) {
@@ -22,13 +33,20 @@ export function inputTime(text) {
 
 // `00:42`, `03:07:00` or `12` and its unit: nobody counts seconds for days.
 export function countdown(ms) {
-  const s = Math.max(0, Math.ceil(ms / 1000)), hours = Math.floor(s / 3600);
+  const s = Math.max(0, Math.ceil(ms / 1000)),
+    hours = Math.floor(s / 3600);
   if (hours >= 48) return [Math.floor(hours / 24).toLocaleString('en-US'), units[root.lang].d];
   return [`${hours ? `${two(hours)}:` : ''}${two(Math.floor(s / 60) % 60)}:${two(s % 60)}`, ''];
 }
-export const countdownText = (ms) => countdown(ms).join(root.lang === 'ko' ? '' : ' ').trim();
+export const countdownText = (ms) =>
+  countdown(ms)
+    .join(root.lang === 'ko' ? '' : ' ')
+    .trim();
 
-const units = { ko: { ms: 'ms', s: '초', m: '분', h: '시간', d: '일' }, en: { ms: 'ms', s: 's', m: 'min', h: 'h', d: 'days' } };
+const units = {
+  ko: { ms: 'ms', s: '초', m: '분', h: '시간', d: '일' },
+  en: { ms: 'ms', s: 's', m: 'min', h: 'h', d: 'days' },
+};
 // A length of time as a number and its unit, as exact as it is interesting.
 export function span(ms, lang = root.lang) {
   const t = units[lang];
@@ -41,7 +59,9 @@ export function span(ms, lang = root.lang) {
 export const spanText = (ms, lang = root.lang) => span(ms, lang).join(lang === 'ko' ? '' : ' ');
 // The same in whole numbers, for what lasts.
 export function age(ms) {
-  const t = units[root.lang], [value, unit] = ms < 3_600_000 ? [ms / 60_000, t.m] : ms < 172_800_000 ? [ms / 3_600_000, t.h] : [ms / 86_400_000, t.d];
+  const t = units[root.lang],
+    [value, unit] =
+      ms < 3_600_000 ? [ms / 60_000, t.m] : ms < 172_800_000 ? [ms / 3_600_000, t.h] : [ms / 86_400_000, t.d];
   return `${Math.max(1, Math.floor(value))}${root.lang === 'ko' ? '' : ' '}${unit}`;
 }
 export const seconds = (ms) => `${(ms / 1000).toFixed(1)}${root.lang === 'ko' ? '초' : ' s'}`;

@@ -1,23 +1,27 @@
 // What waits for a person's decision, from all sources. The attention page shows it, and every menu its number.
 import { api, optional } from './api.js';
+import { latestRestore, pausedEvents } from './attention-restore.js';
 
 const KEPT_MS = 30_000;
 
-// Draws without their number, refused events, sagas that gave up, records that could not be processed, a ledger that is behind, and a
-// server that answers no claims.
+// Draws without their number, refused events, sagas that gave up, records that could not be processed, a ledger that is
+// behind, a server that answers no claims, and events that a restore has paused.
 export async function decisions() {
-  const [events, sagas, letters, ledger, draws] = await Promise.all([
+  const [events, sagas, letters, ledger, draws, restore] = await Promise.all([
     optional('refused-events'),
     optional('sagas?state=needs_attention&limit=1000'),
     // Kafka may not answer. The other sources still count.
     api('dead-letters').catch((problem) => ({ groups: [], problem })),
     optional('ledger'),
     optional('overview?draw=due'),
+    latestRestore(),
   ]);
   return {
     events: events?.causes ?? [],
     // Sagas that stopped at the same step with the same error are one decision.
-    sagas: Object.values(Object.groupBy(sagas?.sagas ?? [], ({ saga, step, error }) => JSON.stringify([saga, step, error]))),
+    sagas: Object.values(
+      Object.groupBy(sagas?.sagas ?? [], ({ saga, step, error }) => JSON.stringify([saga, step, error])),
+    ),
     letters: letters.groups,
     lettersProblem: letters.problem?.message,
     ledger: ledger?.stalled || ledger?.fenced ? ledger : undefined,
@@ -25,17 +29,21 @@ export async function decisions() {
     server: ledger?.node_failure,
     // People who pressed in time wait for the random number.
     draws: draws?.campaigns ?? [],
+    restore,
+    paused: await pausedEvents(restore),
   };
 }
 
-export const numberOf = ({ events, sagas, letters, draws, ledger, server }) =>
-  events.length + sagas.length + letters.length + draws.length + (ledger ? 1 : 0) + (server ? 1 : 0);
+export const numberOf = ({ events, sagas, letters, draws, paused, ledger, server }) =>
+  [events, sagas, letters, draws, paused, ledger, server].flat().filter(Boolean).length;
 
 // The number for the menu. All pages of a tab share it for a while.
 export async function waiting() {
   const kept = JSON.parse(sessionStorage.getItem('dibs.waiting') ?? 'null');
   if (kept && Date.now() - kept.at < KEPT_MS) return kept.number;
-  const number = await decisions().then(numberOf).catch(() => 0);
+  const number = await decisions()
+    .then(numberOf)
+    .catch(() => 0);
   remember(number);
   return number;
 }

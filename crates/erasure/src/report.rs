@@ -18,6 +18,14 @@ pub struct Erased {
     pub result: String,
 }
 
+impl Erased {
+    /// The sum of all topics and files.
+    pub fn total(&self) -> RecordCounts {
+        let sum = |of: fn(&RecordCounts) -> u64| self.report.values().map(of).sum();
+        RecordCounts { erased: sum(|records| records.erased), left: sum(|records| records.left) }
+    }
+}
+
 /// The topics and files that have named a selected user.
 pub type Report = BTreeMap<String, RecordCounts>;
 

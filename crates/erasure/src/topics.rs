@@ -3,7 +3,7 @@
 use std::{collections::HashMap, io};
 
 use dibs_decide::State;
-use dibs_flow::{CLAIMS_TOPIC, CODES_TOPIC, Place, SETTINGS_TOPIC, places};
+use dibs_flow::{CLAIMS_TOPIC, CODES_TOPIC, Place, SETTINGS_TOPIC, Settings, places};
 use dibs_log::{
     Store,
     batch::{Batch, DEAD_LETTER_SUFFIX, Record, Replacement},
@@ -151,7 +151,8 @@ impl<'a> Converter<'a> {
     /// Searches a record as it is after its conversion. Also returns its user, which may be empty.
     fn search(&self, topic: &str, record: &Record<'_>, new: Option<&Replacement>) -> (Finding, String) {
         let search = &self.erasure.search;
-        if search.is_empty() {
+        if search.is_empty() || topic == SETTINGS_TOPIC && !Settings::has_text(record.key.unwrap_or_default())
+        {
             return (Finding::Nothing, String::new());
         }
         let (format, (record, headers)) = (format_of(topic, record), record.replaced(new));

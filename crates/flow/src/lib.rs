@@ -53,7 +53,7 @@ pub use issuer::{IssueError, Issuer};
 pub use partition::{ClaimOutcome, Form, Partition};
 pub use records::{ACTOR_HEADER, BARRIER_HEADER, USER_MEMBERS};
 pub use remote::RemoteLog;
-pub use settings::{KeyError, Settings};
+pub use settings::{Cancellation, KeyError, Settings};
 pub use snapshot::{initial_state, latest_state, remove_snapshots};
 pub use spelling::Spelling;
 pub use throttle::{IssueLimit, Throttle};

@@ -1,6 +1,8 @@
 //! What all nodes that share a log must agree on: the secret, the defaults and the API keys. Each setting is a record of the
 //! topic `dibs.settings`; its key names the setting, and its latest value counts.
 
+mod attachments;
+
 use std::sync::{Arc, Mutex, RwLock, RwLockReadGuard};
 
 use dibs_keys::{ApiKey, KeyRing, Role, Secret, Token, TokenHash, WrongSecret};
@@ -12,6 +14,8 @@ use dibs_log::{
 use dibs_model::{KeyName, Offset, Timestamp};
 use serde::{Deserialize, Serialize};
 
+use self::attachments::Attachments;
+pub use self::attachments::Cancellation;
 use crate::{
     batch_writer::BatchWriter,
     clock::Clock,
@@ -74,6 +78,7 @@ struct Current {
     installation: Option<Installation>,
     partitions: Option<usize>,
     keys: KeyRing,
+    attachments: Attachments,
 }
 
 impl Settings {
@@ -191,8 +196,12 @@ impl Settings {
     /// Appends a setting durably, and applies it. Without a value the setting is removed.
     fn write<T: Serialize>(&self, key: &str, value: Option<&T>) -> Result<(), String> {
         let value = value.map(|v| serde_json::to_vec(v).expect("a setting is JSON"));
+        self.write_bytes(key, value.as_deref())
+    }
+
+    fn write_bytes(&self, key: &str, value: Option<&[u8]>) -> Result<(), String> {
         let mut record = BatchBuilder::new();
-        record.push(Some(key.as_bytes()), value.as_deref());
+        record.push(Some(key.as_bytes()), value);
         self.writer.write(&self.writer.encode(record)).map_err(|e| e.to_string())?;
         self.catch_up().map_err(|e| e.to_string())
     }
@@ -228,6 +237,8 @@ impl Current {
                 // An unreadable key must not keep the rights of the one that it replaces.
                 _ => self.keys.remove(&name),
             }
+        } else {
+            self.attachments.apply(key, record);
         }
     }
 }

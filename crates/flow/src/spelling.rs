@@ -34,7 +34,7 @@ impl<'u> Spelling<'u> {
     }
 
     /// The canonical form.
-    pub(crate) fn canonical(&self) -> &str {
+    pub fn canonical(&self) -> &str {
         self.canonical.as_deref().unwrap_or(self.given)
     }
 

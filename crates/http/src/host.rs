@@ -1,12 +1,17 @@
 //! What the API asks about the server's database and machine. These are functions, so that the API does not depend on them.
 
-use std::io;
+mod erasures;
+
+use std::{io, sync::Arc};
 
 use dibs_flow::BoxFuture;
 use dibs_keys::Secret;
 use dibs_model::{Offset, Rank, Timestamp};
 use dibs_relay::RefusedEvents;
 use serde::Serialize;
+
+pub(crate) use self::erasures::Erasure;
+pub use self::erasures::{ErasureQueue, ErasureState};
 
 /// Functions of the server that the API needs.
 pub struct Host {
@@ -28,6 +33,10 @@ pub struct Host {
     pub rehearse: Rehearse,
     /// Names of the saga definitions.
     pub saga_names: Vec<String>,
+    /// Takes the users to erase.
+    pub erasures: Arc<ErasureQueue>,
+    /// Whether the server fetches the seeds of draws.
+    pub draws_by_itself: bool,
 }
 
 /// Takes the `data` of a campaign as JSON.

@@ -25,7 +25,7 @@ use axum::{
     http::{HeaderMap, Uri},
     middleware,
     response::{IntoResponse, Redirect, Response},
-    routing::{MethodRouter, delete, get, post},
+    routing::{MethodRouter, delete, get, post, put},
 };
 use caller::{
     access::{self, ACT_FOR_USER, ADMINISTER, Access, CANCEL, OPERATE, READ, READ_USER, REDEEM},
@@ -41,17 +41,20 @@ pub use customers::presses::Presses;
 use customers::{
     answer_times::AnswerTimes,
     claims, event_page,
+    pictures::Pictures,
     streams::{self, Streams},
+    symbols,
 };
 use dibs_audit::{Audit, AuditError};
 use dibs_client::ClientConfig;
+use dibs_console::Offer;
 pub use dibs_console::Shop;
-use dibs_flow::Flow;
+use dibs_flow::{Flow, Settings};
 use dibs_keys::TokenHash;
 use dibs_model::{Command, Verdict};
 use dibs_saga::runtime::Sagas;
 use futures_util::future::BoxFuture;
-pub use host::{Host, Misfit, RehearsalResult, Rehearse};
+pub use host::{ErasureQueue, ErasureState, Host, Misfit, RehearsalResult, Rehearse};
 use hyper::StatusCode;
 pub use server::{
     pause::{SHORT_PAUSE, serve_pause},
@@ -63,11 +66,11 @@ use staff::{
     actions::{self, Actions},
     api_keys, campaigns, checks, codes,
     dead_letters::{self, DeadLetters},
-    draw,
+    draw, erasures,
     ledger::{self, LedgerPing},
     live::{self, Proofs},
     ops::{self, Audits},
-    overview, people, plans, refused_events, rehearsal, sagas, take_over,
+    overview, pages, people, plans, refused_events, rehearsal, results, sagas, take_over, winners,
 };
 use tokio::sync::{Mutex, watch};
 use view::draw::Verifications;
@@ -149,6 +152,8 @@ pub struct App {
     audits: Audits,
     actions: Actions,
     shop: Shop,
+    pictures: Pictures,
+    reading_codes: Arc<Mutex<()>>,
     /// Only one rehearsal runs at a time.
     rehearsing: Mutex<()>,
 }
@@ -191,6 +196,8 @@ impl App {
             audits: Audits::default(),
             actions: Actions::new(),
             shop: Shop::default(),
+            pictures: Pictures::default(),
+            reading_codes: Arc::default(),
             rehearsing: Mutex::default(),
         };
         app.set_admin_key(config.admin_key.as_deref());
@@ -248,6 +255,21 @@ impl App {
             Some(verdict) => Ok(verdict),
             None => Ok(partition.command(id, command, actor).await?.verdict),
         }
+    }
+
+    /// What the page of a campaign says and shows.
+    pub(crate) fn offer(&self, id: &str) -> Offer {
+        self.shop.offer(id, self.flow.settings().page(id).as_deref())
+    }
+
+    /// Reads or writes settings on a thread that may wait for the disk.
+    pub(crate) async fn with_settings<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Settings) -> Result<T, String> + Send + 'static,
+    ) -> Result<T, Problem> {
+        let flow = self.flow.clone();
+        let done = tokio::task::spawn_blocking(move || work(flow.settings()));
+        done.await.expect("settings do not panic").map_err(Problem::unavailable)
     }
 
     /// Whether only staff may know of this campaign.
@@ -319,10 +341,18 @@ impl App {
     }
 }
 
-/// Every route, with who may call it. Claims come here only if their path is percent-encoded.
-fn routes() -> Vec<(Access, &'static str, MethodRouter<Arc<App>>)> {
-    use Access::{Always, Anyone, Key, User};
+/// A path with a method, and who may call it.
+type Route = (Access, &'static str, MethodRouter<Arc<App>>);
+
+/// Every route. Claims come here only if their path is percent-encoded.
+fn routes() -> impl Iterator<Item = Route> {
+    campaign_routes().into_iter().chain(other_routes())
+}
+
+fn campaign_routes() -> Vec<Route> {
+    use Access::{Anyone, Key, User};
     let (import, definition) = (DefaultBodyLimit::max(IMPORT_BYTES), DefaultBodyLimit::max(DEFINITION_BYTES));
+    let picture = DefaultBodyLimit::max(pages::PICTURE_BYTES);
     vec![
         (Key(OPERATE), "/v1/campaigns", post(plans::create).layer(definition)),
         (Anyone, "/v1/campaigns", get(campaigns::list)),
@@ -351,6 +381,25 @@ fn routes() -> Vec<(Access, &'static str, MethodRouter<Arc<App>>)> {
         (User(READ_USER), "/v1/campaigns/{id}/claims/{user}", get(claims::show)),
         (User(ACT_FOR_USER), "/v1/campaigns/{id}/claims/{user}/confirm", post(claims::confirm)),
         (User(ACT_FOR_USER), "/v1/campaigns/{id}/claims/{user}/cancel", post(claims::cancel)),
+        (Key(READ_USER), "/v1/campaigns/{id}/live", get(live::show)),
+        (Key(OPERATE), "/v1/campaigns/{id}/proof", post(live::prove)),
+        (Key(OPERATE), "/v1/campaigns/{id}/rehearsal", post(rehearsal::rehearse)),
+        (Key(READ_USER), "/v1/campaigns/{id}/wall-pass", get(wall_pass::show)),
+        (Key(READ_USER), "/v1/campaigns/{id}/checks", get(checks::show)),
+        (Key(READ), "/v1/campaigns/{id}/page", get(pages::show)),
+        (Key(OPERATE), "/v1/campaigns/{id}/page", put(pages::replace)),
+        (Key(OPERATE), "/v1/pictures", post(pages::add_picture).layer(picture)),
+        (Key(OPERATE), "/v1/code-files", post(codes::preview).layer(import)),
+        (Key(READ_USER), "/v1/campaigns/{id}/results", get(results::show)),
+        (Key(READ_USER), "/v1/campaigns/{id}/winners", get(winners::list)),
+        (Key(READ_USER), "/v1/campaigns/{id}/winners.xlsx", get(winners::export)),
+        (Anyone, "/v1/symbols", post(symbols::make)),
+    ]
+}
+
+fn other_routes() -> Vec<Route> {
+    use Access::{Always, Anyone, Key, User};
+    vec![
         (Key(READ), "/v1/coupons/{code}", get(coupons::show)),
         (Key(REDEEM), "/v1/coupons/{code}/redeem", post(checkout::redeem)),
         (Key(REDEEM), "/v1/coupons/{code}/unredeem", post(checkout::unredeem)),
@@ -370,11 +419,6 @@ fn routes() -> Vec<(Access, &'static str, MethodRouter<Arc<App>>)> {
         (Key(READ_USER), "/v1/take-over", get(take_over::show)),
         (Key(OPERATE), "/v1/take-over/receipts", post(take_over::receipts)),
         (Key(OPERATE), "/v1/audit", post(ops::audit)),
-        (Key(READ_USER), "/v1/campaigns/{id}/live", get(live::show)),
-        (Key(OPERATE), "/v1/campaigns/{id}/proof", post(live::prove)),
-        (Key(OPERATE), "/v1/campaigns/{id}/rehearsal", post(rehearsal::rehearse)),
-        (Key(READ_USER), "/v1/campaigns/{id}/wall-pass", get(wall_pass::show)),
-        (Key(READ_USER), "/v1/campaigns/{id}/checks", get(checks::show)),
         (Key(READ_USER), "/v1/overview", get(overview::show)),
         (Key(READ), "/v1/people", get(people::find)),
         (Key(OPERATE), "/v1/refused-events", get(refused_events::list)),
@@ -391,6 +435,8 @@ fn routes() -> Vec<(Access, &'static str, MethodRouter<Arc<App>>)> {
         (Always, "/healthz", get(ops::health)),
         (Always, "/readyz", get(ops::ready)),
         (Always, "/metrics", get(ops::metrics)),
+        (Key(OPERATE), "/v1/erasures", post(erasures::start)),
+        (Key(OPERATE), "/v1/erasures/{id}", get(erasures::show)),
     ]
 }
 
@@ -408,7 +454,7 @@ async fn console(uri: Uri, headers: HeaderMap) -> Response {
 
 pub(crate) fn router(app: &Arc<App>, port: Port) -> Router {
     let mut router = Router::new();
-    for (access, path, handler) in routes().into_iter().filter(|(_, path, _)| port.serves(path)) {
+    for (access, path, handler) in routes().filter(|(_, path, _)| port.serves(path)) {
         let access = port.restrict(access);
         let authorize = middleware::from_fn_with_state((app.clone(), access, path), access::authorize);
         router = router.route(path, handler.route_layer(authorize));

@@ -12,8 +12,8 @@ use dibs_model::{
     campaign::{self, Audience, Kind},
 };
 use serde_json::{Value, json};
-pub(crate) use time::{parse_time, time};
-pub(crate) use win::WinView;
+pub(crate) use time::{parse_time, time, zone};
+pub(crate) use win::{WinView, cancellation};
 
 use crate::{App, wire::problem::Problem};
 

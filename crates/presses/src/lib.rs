@@ -19,7 +19,7 @@ mod writer;
 
 pub use late::LatePress;
 pub use opening::{FirstPress, LastCoupon, Opening, STEP_MS};
-pub use reader::{PressReader, UserPresses};
+pub use reader::{Crowd, PressReader, UserPresses};
 pub use record::{PRESSES_TOPIC, PressRecord};
 pub use recorder::{PressCounts, Recorder, now_us};
 pub use topic::TopicLimits;

@@ -1,12 +1,14 @@
 //! Answers questions from the topic.
 
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, HashMap, HashSet},
+    hash::BuildHasher,
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
 
 use dibs_client::{ClientConfig, ClientError, ClientFuture, Cluster};
+use foldhash::quality::RandomState;
 use tokio::{
     sync::{Mutex as AsyncMutex, OnceCell},
     time::Instant,
@@ -53,6 +55,15 @@ pub struct UserPresses {
     pub presses: Vec<PressRecord<'static>>,
     /// Since when all presses are recorded, in µs since the epoch. `None` if none are.
     pub complete_since_us: Option<i64>,
+}
+
+/// The people who have pressed in a campaign.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Crowd {
+    /// Their number by round. Round 0 is the whole campaign.
+    pub people: BTreeMap<u32, u64>,
+    /// Since when all presses are recorded, in µs since the epoch.
+    pub complete_since_us: i64,
 }
 
 impl PressReader {
@@ -128,6 +139,65 @@ impl PressReader {
         followed.opening.recorded_until_us = recorded_until_us;
         (followed.read_at, followed.is_final) = (Some(Instant::now()), followed.opening.is_final());
         Ok(())
+    }
+
+    /// Returns the campaigns in which a user has pressed, with the time of the latest press in µs. `user` has the spellings of the id.
+    ///
+    /// # Errors
+    /// If the topic cannot be read.
+    pub fn campaigns_of<'a>(&'a self, user: [&'a str; 2]) -> ClientFuture<'a, HashMap<String, i64>> {
+        Box::pin(async move {
+            let mut campaigns = HashMap::new();
+            self.read_all(None, None, |found| match found {
+                Found::Press(id, press) if user.contains(&&*press.user) => {
+                    _ = campaigns.insert(id.to_owned(), press.at_us)
+                }
+                _ => {}
+            })
+            .await?;
+            Ok(campaigns)
+        })
+    }
+
+    /// Counts the different people who have pressed since a time. `round_at` gives the round of a time. All times are in µs.
+    ///
+    /// # Errors
+    /// If the topic cannot be read.
+    pub fn crowd<'a>(
+        &'a self,
+        campaign: &'a str,
+        since_us: i64,
+        round_at: Box<dyn Fn(i64) -> u32 + Send + Sync + 'a>,
+    ) -> ClientFuture<'a, Crowd> {
+        Box::pin(async move {
+            let (hasher, mut seen) = (RandomState::default(), HashSet::with_hasher(RandomState::default()));
+            let mut crowd = Crowd { people: BTreeMap::new(), complete_since_us: since_us };
+            self.read_all(Some(campaign), Some(since_us / 1_000), |found| match found {
+                Found::Press(_, press) => {
+                    for round in [0, round_at(press.at_us)] {
+                        let is_new = seen.insert(hasher.hash_one((&press.user, round)));
+                        *crowd.people.entry(round).or_default() += u64::from(is_new);
+                    }
+                }
+                Found::Gap(gap) => {
+                    crowd.complete_since_us = crowd.complete_since_us.max(gap.missing_until_us)
+                }
+            })
+            .await?;
+            Ok(crowd)
+        })
+    }
+
+    async fn read_all(
+        &self,
+        campaign: Option<&str>,
+        since_ms: Option<i64>,
+        each: impl FnMut(Found<'_>),
+    ) -> Result<(), ClientError> {
+        let _turn = self.look_up.lock().await;
+        let cluster = self.cluster().await?;
+        let Some(topic) = cluster.find_topic(PRESSES_TOPIC).await? else { return Ok(()) };
+        topic::read(cluster, topic, campaign, since_ms, &mut Position::default(), each).await
     }
 
     /// Returns the presses of a user since a time, in µs since the epoch.

@@ -12,8 +12,15 @@ use crate::tally::{Tally, lock};
 use crate::wire::encode_segment;
 
 /// What a browser loads with the page.
-const FILES: [&str; 6] =
-    ["dibs-page.css", "dibs-button.css", "dibs-button.js", "dibs.js", "dibs-words.js", "console/icon.svg"];
+const FILES: [&str; 7] = [
+    "dibs-page.css",
+    "dibs-button.css",
+    "dibs-button.js",
+    "dibs.js",
+    "dibs-scenes.js",
+    "dibs-words.js",
+    "console/icon.svg",
+];
 /// Average time from a refused press to the next look at the status.
 const AFTER_PRESS: Duration = Duration::from_secs(3);
 /// Interval at which a page without an answer to its press is looked at again. It sends nothing meanwhile.

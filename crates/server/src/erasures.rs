@@ -3,15 +3,16 @@
 //! A server with its own log stops its services first. A node of a cluster erases on a thread, and all nodes pause when it has replaced
 //! the log.
 
-use std::{convert::Infallible, fs, os::unix::net::UnixListener, sync::Arc, time::Duration};
+use std::{convert::Infallible, fmt, fs, os::unix::net::UnixListener, sync::Arc, time::Duration};
 
 use anyhow::{Context, bail, ensure};
 use dibs_decide::Summary;
 use dibs_erasure::{
-    ClusterErasure, ClusterSettings, Erased, Eraser, Progress, QUIET_MINUTES, Request, erase_in_cluster,
+    ClusterErasure, ClusterSettings, Erased, Eraser, Progress, QUIET_MINUTES, RecordCounts, Request,
+    erase_in_cluster,
 };
 use dibs_flow::{Flow, now};
-use dibs_http::App;
+use dibs_http::{App, ErasureQueue, ErasureState};
 use dibs_ledger::{AnyLedger, Ledger};
 use dibs_model::Timestamp;
 use metrics::{counter, gauge};
@@ -24,7 +25,7 @@ use crate::{
     config::{Retention, ServerConfig},
     data,
     error::message,
-    socket::{self, Asker},
+    socket,
 };
 
 /// Time between two searches for campaigns whose retention period has ended.
@@ -40,6 +41,8 @@ const RETRY_SECONDS: u32 = 600;
 pub(crate) struct Erasures {
     eraser: Eraser,
     listener: Option<UnixListener>,
+    /// Requests of the API.
+    pub(crate) queue: Arc<ErasureQueue>,
     retention: Option<Retention>,
     progress: Progress,
     rests_until: Timestamp,
@@ -56,6 +59,41 @@ struct Task {
     /// `None` if nobody has asked for it.
     asker: Option<Asker>,
     at: Timestamp,
+}
+
+/// Who waits for the result of an erasure.
+enum Asker {
+    Command(socket::Asker),
+    Api(Arc<ErasureQueue>),
+}
+
+impl Asker {
+    fn answer(self, result: anyhow::Result<Erased>) {
+        match (self, result) {
+            (Asker::Command(command), result) => command.answer(result),
+            (Asker::Api(queue), Ok(erased)) => {
+                let RecordCounts { erased: records, left } = erased.total();
+                queue.finish(ErasureState::Done { erased: records, left, detail: erased.result });
+            }
+            (Asker::Api(queue), Err(error)) => {
+                let reason = error.downcast_ref().map_or("error", |busy: &Busy| busy.reason);
+                queue.finish(ErasureState::Failed { reason, detail: message(&error) });
+            }
+        }
+    }
+}
+
+/// Why the server cannot pause now.
+#[derive(Debug)]
+struct Busy {
+    reason: &'static str,
+    text: String,
+}
+
+impl fmt::Display for Busy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
 }
 
 /// How an erasure begins.
@@ -76,6 +114,7 @@ impl Erasures {
         Erasures {
             eraser: eraser_of(config),
             listener: None,
+            queue: Arc::default(),
             retention: config.retention,
             progress: Progress::load(&config.data),
             rests_until: Timestamp(0),
@@ -117,11 +156,14 @@ impl Erasures {
             }
             flow.replayed().await;
             let (request, asker) = tokio::select! {
-                (request, asker) = self.asked() => (request, Some(asker)),
-                request = self.due(flow) => (request, None),
-                () = self.interrupted(flow) => (Request::default(), None),
-                never = self.remove_old_pages() => match never {},
-            };
+                           (request, asker) = self.asked() => (request, Some(Asker::Command(asker))),
+                           user = self.queue.next_user() => {
+            (Request { user: vec![user], ..Request::default() }, Some(Asker::Api(self.queue.clone())))
+            }
+                           request = self.due(flow) => (request, None),
+                           () = self.interrupted(flow) => (Request::default(), None),
+                           never = self.remove_old_pages() => match never {},
+                       };
             let prepare = async {
                 check(&request, flow, ledger, app).await?;
                 if !request.dry_run {
@@ -207,7 +249,7 @@ impl Erasures {
         }
     }
 
-    async fn asked(&self) -> (Request, Asker) {
+    async fn asked(&self) -> (Request, socket::Asker) {
         let Some(listener) = &self.listener else { return std::future::pending().await };
         loop {
             match socket::accept(listener).await {
@@ -257,8 +299,7 @@ impl Erasures {
             .increment(1);
         match &result {
             Ok(erased) => {
-                let records: u64 = erased.report.values().map(|records| records.erased).sum();
-                let left: u64 = erased.report.values().map(|records| records.left).sum();
+                let RecordCounts { erased: records, left } = erased.total();
                 tracing::info!(records, left, ms = now().0 - at.0, "user ids were erased");
             }
             Err(error) => tracing::error!("{}", message(error)),
@@ -299,9 +340,15 @@ async fn check(request: &Request, flow: &Flow, ledger: &AnyLedger, app: &App) ->
     flow.catch_up(None).await?;
     request.check_campaigns(|id| Some(flow.partition(id).state().campaign(id)?.summary()))?;
     if let Some(id) = flow.next_opening(QUIET_MINUTES * 60) {
-        bail!("{id} opens within {QUIET_MINUTES} minutes. The server can pause after that");
+        let text = format!("{id} opens within {QUIET_MINUTES} minutes. The server can pause after that");
+        bail!(Busy { reason: "opening_soon", text });
     }
-    ensure!(!app.is_in_rush(), "many people are claiming. The server can pause when the rush is over");
+    if app.is_in_rush() {
+        bail!(Busy {
+            reason: "rush",
+            text: "many people are claiming. The server can pause when the rush is over".into()
+        });
+    }
     let position = timeout(INTERVAL, ledger.next_offset(0)).await.context("the ledger does not answer")?;
     position.map(drop).context("the ledger is not available")
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use dibs_http::Host;
+use dibs_http::{ErasureQueue, Host};
 use dibs_keys::Secret;
 use dibs_ledger::{AnyLedger, EventKind, Ledger, event_id};
 use dibs_relay::RefusedEvents;
@@ -20,6 +20,7 @@ pub(crate) fn host_functions(
     secret: &Secret,
     ledger: &Arc<AnyLedger>,
     saga_names: &[String],
+    erasures: Arc<ErasureQueue>,
 ) -> Host {
     let (ledger, folder) = (ledger.clone(), config.data.clone());
     let password = config.ledger_server.password.clone();
@@ -47,5 +48,7 @@ pub(crate) fn host_functions(
         issued_event: |partition, offset, rank| event_id(partition, offset, EventKind::Issued, rank),
         rehearse: rehearse(settings, &config.data),
         saga_names: saga_names.to_vec(),
+        erasures,
+        draws_by_itself: config.beacon.is_some(),
     }
 }

@@ -140,7 +140,8 @@ impl Lasting {
         let (stop, stopped) = watch::channel(false);
         let connections = config.connections;
         let reloader = ConfigReloader::new(self.source.clone(), self.settings.clone(), &config);
-        let services = Services::start(&self.settings, config, self.metrics.clone(), stopped).await?;
+        let (metrics, erasures) = (self.metrics.clone(), self.erasures.queue.clone());
+        let services = Services::start(&self.settings, config, metrics, erasures, stopped).await?;
         if let Some(verifier) = reloader.jwt_verifier.clone() {
             tokio::spawn(verifier.renew_keys(stop.subscribe()));
         }

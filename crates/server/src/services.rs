@@ -8,7 +8,7 @@ use dibs_broker::Broker;
 use dibs_client::ClientConfig;
 use dibs_cluster::KafkaLog;
 use dibs_flow::{Answer, Flow, IntakeTopics, LocalTopics};
-use dibs_http::{App, Auditor, Metrics};
+use dibs_http::{App, Auditor, ErasureQueue, Metrics};
 use dibs_keys::Secret;
 use dibs_ledger::{AnyLedger, Ledger};
 use dibs_log::Store;
@@ -61,6 +61,7 @@ impl Services {
         settings: &ServerSettings,
         mut config: ServerConfig,
         metrics: Metrics,
+        erasures: Arc<ErasureQueue>,
         stopped: watch::Receiver<bool>,
     ) -> anyhow::Result<Services> {
         check_start(&config.data, config.confirmed_time)?;
@@ -109,12 +110,12 @@ impl Services {
         if let Some(gate) = config.gate.take() {
             tokio::spawn(gate.run(secret.fingerprint(), flow.clone(), stopped.clone()));
         }
-        let drawing =
-            config.beacon.take().map(|at| tokio::spawn(beacon::run(at, flow.clone(), stopped.clone())));
         let definitions = std::mem::take(&mut config.sagas);
         let sagas = start_sagas(definitions, kafka.clone(), &flow, stopped.clone());
         let names = sagas.as_ref().map_or(&[][..], |(names, ..)| names);
-        let host = host_functions(settings, &config, &secret, &ledger, names);
+        let host = host_functions(settings, &config, &secret, &ledger, names, erasures);
+        let drawing =
+            config.beacon.take().map(|at| tokio::spawn(beacon::run(at, flow.clone(), stopped.clone())));
         let (press_thread, presses) = PressThread::start(&flow, config.presses, kafka.clone())?;
         let auditor = auditor(flow.clone(), ledger.clone());
         let app = App::new(flow.clone(), auditor, kafka, config.api, metrics, stopped);

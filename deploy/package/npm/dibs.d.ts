@@ -3,7 +3,7 @@
 /** What a page should show. */
 export type State =
   | 'loading' | 'scheduled' | 'open' | 'asking' | 'won' | 'held' | 'expired' | 'cancelled' | 'waitlist' | 'waitlisted'
-  | 'entered' | 'not_drawn'
+  | 'redeemed' | 'ended' | 'entered' | 'not_drawn'
   | 'partly_sold_out' | 'limit_reached' | 'not_eligible' | 'choice_needed' | 'invalid' | 'draw_pending'
   | 'sold_out' | 'paused' | 'closed' | 'user_unknown' | 'unknown_campaign' | 'not_configured';
 
@@ -26,6 +26,12 @@ export interface Campaign {
   round?: { number: number; opens_at: string; closes_at?: string; next_opens_at?: string };
   /** Whether a claim needs a choice. */
   needs_choice?: boolean;
+  /** Units that can still be won in the open round, or else in the next one. */
+  remaining?: number;
+  /** Units that can still be redeemed, if the campaign has `max_redemptions`. */
+  redeemable?: number;
+  /** End of the entries of the draw. */
+  draw_until?: string;
 }
 
 /** A value for each choice, such as `{ store: 'gangnam' }`. */
@@ -42,6 +48,10 @@ export interface Wish {
 export interface Choices {
   choices: Record<string, string[]>;
   sold_out: Record<string, string[]>;
+  /** Units that each value can still get, in the order of `choices`. */
+  remaining: Record<string, number[]>;
+  /** The names of all choices. */
+  order: string[];
   max_quantity: number;
   round?: number;
 }
@@ -62,6 +72,9 @@ export interface Win extends Wish {
   confirm_by?: string;
   /** First time at which the coupon can no longer be redeemed. */
   valid_until?: string;
+  /** The coupon is unused, and `valid_until` has passed. */
+  has_ended?: boolean;
+  redeemed_at?: string;
   /** The user also waits for another coupon. */
   waitlist_position?: number;
   receipt?: string;
@@ -100,6 +113,12 @@ export interface Problem {
 
 export type Answer = Win | Waiting | Problem;
 
+/** The dark modules of a QR code or a barcode, as a path of SVG. `width` has the margins. */
+export interface CodeSymbol {
+  width: number;
+  path: string;
+}
+
 export interface Options {
   /** The address of Dibs, such as `https://dibs.example.com`. One with a path ends with `/`. */
   url: string | URL;
@@ -120,7 +139,11 @@ export class Dibs extends EventTarget {
   lost: number;
   /** Time of the next try, as `performance.now()`. */
   retryAt?: number;
+  /** Replaces the token. Another user sees nothing of the one before. */
+  set token(token: Options['token']);
   get state(): State;
+  /** The state of a win at the server's time. */
+  stateOf(win: Win): State;
   /** Whether the user can press now. */
   get canClaim(): boolean;
   /** Start of the next round. Missing if there is none, or if the limit in `answer` never has room again. */
@@ -140,6 +163,12 @@ export class Dibs extends EventTarget {
   choices(given?: Choice): Promise<Choices | Problem | undefined>;
   /** Reads all coupons of this user in the campaign. Also `undefined` if the user is unknown. */
   wins(): Promise<Win[] | undefined>;
+  /** Draws a coupon code as a QR code and a barcode. */
+  symbols(text: string): Promise<{ qr: CodeSymbol; barcode?: CodeSymbol } | Problem | undefined>;
+  /** Gives up the place on the waitlist. */
+  leave(): Promise<void>;
+  /** Leaves the latest answer behind, so that the user can press for another coupon. */
+  startOver(): void;
   /** Confirms the reservation with this rank. */
   confirm(rank: number): Promise<Win | Problem | undefined>;
   /** Cancels the coupon with this rank. */

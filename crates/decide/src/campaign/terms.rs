@@ -74,6 +74,11 @@ impl Campaign {
         self.share(win).map_or(0, |share| share.round)
     }
 
+    /// Index of the value that a win has in an axis. `None` if its terms do not fit the definition.
+    pub fn value_of(&self, win: &Win<'_>, axis: usize) -> Option<u32> {
+        Some(self.spec().allotment.axes()[axis].index_in(self.share(win)?.cell))
+    }
+
     /// Whether two wins have the same choice, or none.
     pub fn has_same_choice(&self, a: &Win<'_>, b: &Win<'_>) -> bool {
         let choice = |win| self.share(win).map(|share| self.spec().allotment.choice_in(share.cell));

@@ -15,7 +15,6 @@ use serde_json::{Value, json};
 use self::settings::{ChangedSettings, NewSettings};
 use super::{
     api_client::{ApiClient, encode_segment},
-    code_file::CodeFileOptions,
     confirm::Confirm,
     fields::{format_fields, format_value, parse_pair, print_body, with_pairs},
     local_time::local_time,
@@ -113,7 +112,7 @@ pub(crate) enum CampaignCommand {
         /// File with one code per line or a table, as text, CSV or xlsx, or - for standard input
         file: PathBuf,
         #[command(flatten)]
-        options: CodeFileOptions,
+        options: codes::CodeFileArgs,
     },
     /// Show how many imported codes are used, and list those that no winner has
     Codes {
@@ -131,7 +130,7 @@ pub(crate) enum CampaignCommand {
         #[arg(long, conflicts_with = "file")]
         all: bool,
         #[command(flatten)]
-        options: CodeFileOptions,
+        options: codes::CodeFileArgs,
         #[command(flatten)]
         confirm: Confirm,
     },

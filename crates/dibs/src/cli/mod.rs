@@ -5,7 +5,6 @@ mod audit;
 mod backup;
 mod broker;
 mod campaign;
-mod code_file;
 mod confirm;
 mod coupon;
 mod demo;

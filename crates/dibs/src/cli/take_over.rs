@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Context, ensure};
 use clap::Subcommand;
-use dibs_server::{data, text_file};
+use dibs_server::data;
 use serde_json::{Value, json};
 
 use super::{api_client::ApiClient, local_time::local_time, outcome::Outcome, table::format_table};
@@ -138,5 +138,5 @@ fn read_text(file: &Path) -> anyhow::Result<String> {
     let mut bytes = Vec::new();
     from.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)?;
     ensure!(bytes.len() as u64 <= MAX_FILE_BYTES, "it has more than {} MB: split it", MAX_FILE_BYTES >> 20);
-    Ok(text_file::decode(&bytes))
+    Ok(dibs_sheets::decode_text(&bytes))
 }

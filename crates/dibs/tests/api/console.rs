@@ -145,6 +145,7 @@ fn find_people(api: &Api<'_>, code: &str) {
     (expected["user"], expected["campaigns"]) = (json!("ji•••"), json!([]));
     expected["claims"][0]["user"] = json!("ji•••");
     expected["claims"][0].as_object_mut().unwrap().remove("receipt");
+    expected.as_object_mut().unwrap().remove("presses_searched");
     assert_eq!(seen.json(), expected);
     at_the_till("jiwoo88").expect_problem(404, "unknown_coupon");
     let refused = (0..40).map(|n| at_the_till(&format!("WRONG-{n}"))).find(|response| response.status == 429);

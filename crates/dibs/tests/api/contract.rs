@@ -246,9 +246,13 @@ fn openapi_examples_match_their_schemas() {
 #[test]
 fn every_route_is_in_openapi() {
     let mut routes = BTreeSet::new();
-    let table = include_str!("../../../http/src/lib.rs").split("fn routes()").nth(1).unwrap();
-    for row in
-        table.split("\n}").next().unwrap().lines().filter(|l| l.contains(", \"/") && !l.contains("\"/e/"))
+    let table = include_str!("../../../http/src/lib.rs").split("fn campaign_routes()").nth(1).unwrap();
+    for row in table
+        .split("async fn console")
+        .next()
+        .unwrap()
+        .lines()
+        .filter(|l| l.contains(", \"/") && !l.contains("\"/e/"))
     {
         let path = row.split('"').nth(1).unwrap();
         let of = |m: &str| row.contains(&format!(" {m}(")).then(|| (path.to_owned(), m.to_owned()));

@@ -36,7 +36,10 @@ fn the_public_port_has_only_the_routes_of_customers() {
     served.sort();
     let own =
         ["choices", "claims", "claims/{user}", "claims/{user}/cancel", "claims/{user}/confirm", "status"];
-    assert_eq!(served, [&["/healthz", "/readyz", "/v1/users/{user}/coupons"][..], &own].concat());
+    assert_eq!(
+        served,
+        [&["/healthz", "/readyz", "/v1/symbols", "/v1/users/{user}/coupons"][..], &own].concat()
+    );
     for (path, status) in [
         ("/e/c", 200),
         ("/dibs.js", 200),

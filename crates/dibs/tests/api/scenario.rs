@@ -10,20 +10,22 @@ use crate::{
     contract::{Api, Coverage, OPENAPI},
     dead_letters, drafts, draws, event_page,
     http::Connection,
-    limits, overload, pages, plans, presses, retries, roles, sagas,
+    limits, offers, overload, pages, plans, presses, results, retries, roles, sagas,
     server::{ADMIN_KEY, Server, run_dibs, wait_until},
     take_over,
 };
 
 /// Documented responses that this test cannot cause: the operation, the status and the reason.
-const EXCLUDED_RESPONSES: [(&str, u16, &str); 1] =
-    [("ready", 503, "the replay of a short log ends too soon")];
+const EXCLUDED_RESPONSES: [(&str, u16, &str); 2] = [
+    ("ready", 503, "the replay of a short log ends too soon"),
+    ("startErasure", 409, "a single server stops its API at once; dibs-http tests the queue"),
+];
 /// Documented responses of operations that return 503 only while the log is replayed or Kafka is away. `dibs-http` tests
 /// them.
 const NOT_READY: [&str; 2] = ["#/components/responses/NotReady", "#/components/responses/KafkaFailed"];
 /// Problem types that this test cannot cause. `unconfirmed` is impossible in practice, because an unconfirmed win has
 /// no code to redeem.
-const EXCLUDED_PROBLEMS: [&str; 3] = ["not_ready", "unconfirmed", "kafka_failed"];
+const EXCLUDED_PROBLEMS: [&str; 4] = ["erasure_running", "not_ready", "unconfirmed", "kafka_failed"];
 
 #[test]
 fn every_documented_response_occurs() {
@@ -43,6 +45,10 @@ fn every_documented_response_occurs() {
     draws::check_fixed_result(&coverage);
     draws::check_ended_coupons(&coverage);
     import_codes(&api);
+    offers::check_pages(&api);
+    offers::check_files_of_codes(&api);
+    results::check_report(&api);
+    results::check_erasure(&coverage);
     remove_codes(&api);
     claim_again(&api);
     claim_coupons(&api);
@@ -145,7 +151,10 @@ fn call_with_invalid_paths(coverage: &Coverage) {
 }
 
 /// Paths of all POST operations with a JSON body.
-const WITH_BODY: [&str; 20] = [
+const WITH_BODY: [&str; 23] = [
+    "/v1/symbols",
+    "/v1/erasures",
+    "/v1/coupons/x/cancel",
     "/v1/campaigns/x/apply",
     "/v1/coupons/x/unredeem",
     "/v1/campaigns/summer/resume",
@@ -172,11 +181,13 @@ const WITH_BODY: [&str; 20] = [
 fn call_with_incomplete_bodies(coverage: &Coverage) {
     let server = Server::start(&["--body-ms", "1", "--import-ms", "1"]);
     let api = Api::with_coverage(&server.address, coverage);
-    for path in WITH_BODY.into_iter().chain(["/v1/campaigns/x/codes", "/v1/campaigns/x/codes/remove"]) {
+    let files = ["/v1/campaigns/x/codes", "/v1/campaigns/x/codes/remove", "/v1/code-files", "/v1/pictures"];
+    let posts = WITH_BODY.into_iter().chain(files).map(|path| ("POST", path));
+    for (method, path) in posts.chain([("PUT", "/v1/campaigns/x/page")]) {
         let mut connection = Connection::open(&api.address);
-        connection.send(format!("POST {path} HTTP/1.1\r\nhost: dibs\r\ncontent-length: 10\r\n\r\n{{"));
+        connection.send(format!("{method} {path} HTTP/1.1\r\nhost: dibs\r\ncontent-length: 10\r\n\r\n{{"));
         let response = connection.read_response().expect("a response");
-        api.check_documented("POST", path, &response);
+        api.check_documented(method, path, &response);
         response.expect_problem(408, "timeout");
     }
 }
@@ -296,7 +307,7 @@ fn remove_codes(api: &Api<'_>) {
     };
     let codes = |after: &str| api.get_as_admin(&format!("/v1/campaigns/wrong/codes?limit=2{after}"));
     codes("").expect_problem(404, "unknown_campaign");
-    post("", "header\nW-1\nW-2\nW-3").expect_status(200);
+    post("?skip_lines=0&as_is=true", "header\nW-1\nW-2\nW-3").expect_status(200);
     assert_eq!(post("/remove", "HEADER").expect_status(200), json!({"removed": 1, "used": 0}));
     api.post(
         "/v1/campaigns",

@@ -2,7 +2,7 @@
 
 use dibs_model::{
     Rule, Setting,
-    campaign::{Audience, Changes, Kind},
+    campaign::{Audience, Kind},
 };
 use serde_json::{Value, json};
 
@@ -165,43 +165,18 @@ fn mistakes_in_a_plan_get_a_warning_or_a_refusal_with_the_next_step() {
 }
 
 #[test]
-fn the_form_of_the_console_has_the_settings_with_their_ranges() {
-    let form = include_str!("../../../console/web/campaigns.js");
-    let words = include_str!("../../../console/web/campaigns-words.js");
-    let with_own_inputs = [Setting::CodePattern, Setting::ImportedCodes, Setting::Draft];
-    let only_for_programs = [
-        Setting::IntakeTopic,
-        Setting::IntakeFormat,
-        Setting::IntakeFromStart,
-        Setting::ClaimAgainAfterCancel,
-        Setting::ServiceConfirms,
-        Setting::RemindDays,
-        Setting::DrawBeacon,
-    ];
-    for setting in Setting::ALL
+fn the_editor_of_the_console_knows_every_setting_for_marketers() {
+    let folder = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../console/web")).unwrap();
+    let files = folder
+        .map(|file| file.unwrap())
+        .filter(|file| file.file_name().to_string_lossy().starts_with("editor"));
+    let editor: String = files.map(|file| std::fs::read_to_string(file.path()).unwrap()).collect();
+    let only_for_programs = [Setting::IntakeTopic, Setting::IntakeFormat, Setting::IntakeFromStart];
+    for name in Setting::ALL
         .iter()
-        .filter(|s| !with_own_inputs.contains(s) && !only_for_programs.contains(s) && !is_of_allotment(s))
+        .filter(|setting| !only_for_programs.contains(setting))
+        .map(|setting| setting.name())
     {
-        let info = setting.info();
-        let input = match info.kind {
-            Kind::U32(..) | Kind::U64(..) => "number",
-            Kind::Time | Kind::End => "datetime-local",
-            Kind::Text(_) | Kind::OneOf(_) | Kind::Labels | Kind::Object | Kind::Json => "text",
-            Kind::Flag => "checkbox",
-        };
-        let until = match info.changes {
-            Changes::Never => "never",
-            Changes::UntilOpening => "opening",
-            Changes::UntilClosed => "close",
-            Changes::OnlyLonger | Changes::Always => "always",
-        };
-        let range = info.kind.range().map(|(min, max)| format!(", {{ min: {min}, max: {max} }}"));
-        let part = format!("  {}: ['{input}', '{until}'{}", info.name, range.unwrap_or_default());
-        // JavaScript groups digits with underscores.
-        let is_part = |line: &str| line.replace('_', "").starts_with(&part.replace('_', ""));
-        assert!(form.lines().any(is_part), "`parts` in campaigns.js needs the line\n{part}],");
-        let labels = words.lines().filter(|line| line.trim_start().starts_with("fields:"));
-        let languages = labels.filter(|line| line.contains(&format!(" {}: ", info.name))).count();
-        assert_eq!(languages, 2, "{} needs a label in both languages in campaigns-words.js", info.name);
+        assert!(editor.contains(name), "the editor needs a question for {name}");
     }
 }

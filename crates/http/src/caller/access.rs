@@ -8,6 +8,7 @@ use axum::{
     middleware::Next,
     response::{IntoResponse, Response},
 };
+use dibs_console::Users;
 use dibs_flow::Spelling;
 use dibs_keys::{Role, TokenHash};
 use hyper::{HeaderMap, http::request::Parts};
@@ -147,20 +148,22 @@ impl App {
                 let caller = self.key_holder(headers).ok_or_else(Problem::key_required)?;
                 caller.must_be(permitted)
             }
-            Access::User(permitted) => match self.key_holder(headers) {
-                Some(caller) => {
-                    let user = self.user_beside_key(headers)?;
-                    Ok(Caller { user, ..caller.must_be(permitted)? })
+            Access::User(permitted) => {
+                match self.key_holder(headers).filter(|_| !self.is_staff_as_customer(headers)) {
+                    Some(caller) => {
+                        let user = self.user_beside_key(headers)?;
+                        Ok(Caller { user, ..caller.must_be(permitted)? })
+                    }
+                    None => {
+                        let role = if self.has_keys() { None } else { Some(Role::Admin) };
+                        Ok(Caller {
+                            key: Box::default(),
+                            role,
+                            user: self.user_without_key(permitted, headers).await?,
+                        })
+                    }
                 }
-                None => {
-                    let role = if self.has_keys() { None } else { Some(Role::Admin) };
-                    Ok(Caller {
-                        key: Box::default(),
-                        role,
-                        user: self.user_without_key(permitted, headers).await?,
-                    })
-                }
-            },
+            }
             Access::Customer(permitted) => match self.user_without_key(permitted, headers).await? {
                 None => Err(Problem::unauthorized("here, only a header or a JWT can name the user")),
                 user => Ok(Caller { user, ..Caller::default() }),
@@ -184,6 +187,11 @@ impl App {
             None if self.is_backend_only => Err(refusal()),
             user => Ok(user),
         }
+    }
+
+    /// Whether only the console's cookie has a key, on a server whose pages name their users. Staff press like everybody else.
+    fn is_staff_as_customer(&self, headers: &HeaderMap) -> bool {
+        bearer(headers).is_none() && self.page_users() != Users::Body
     }
 
     /// Whether the sender of a request that everybody may send could also read the data of customers.

@@ -3,7 +3,7 @@
 use super::access::Access;
 
 /// Routes that customers need. A new route is not public until it is listed here.
-const PUBLIC_ROUTES: [&str; 10] = [
+const PUBLIC_ROUTES: [&str; 11] = [
     "/e/{id}",
     "/v1/campaigns/{id}/status",
     "/v1/campaigns/{id}/choices",
@@ -12,6 +12,7 @@ const PUBLIC_ROUTES: [&str; 10] = [
     "/v1/campaigns/{id}/claims/{user}/confirm",
     "/v1/campaigns/{id}/claims/{user}/cancel",
     "/v1/users/{user}/coupons",
+    "/v1/symbols",
     "/healthz",
     "/readyz",
 ];

@@ -65,6 +65,8 @@ fn shown(app: &App, caller: Option<&Caller>) -> Value {
     if let Some(caller) = caller {
         shown["role"] = caller.role().map(Role::name).into();
         shown["reads_users"] = caller.reads_users().into();
+        shown["users"] = app.page_users().name().into();
+        shown["draws_by_itself"] = app.host.as_ref().is_some_and(|host| host.draws_by_itself).into();
         if !caller.key.is_empty() {
             shown["api_key"] = (&*caller.key).into();
         }

@@ -1,4 +1,4 @@
-//! What customers can choose, and what is sold out.
+//! What customers can choose, and what is left.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -29,16 +29,20 @@ pub(crate) async fn show(
     let is_given = |axis: usize| !axes[axis].is_fact() && given.contains_key(axes[axis].name());
     let parts = allotment.choices().filter_map(|axis| Some(axis.part(Some(given.get(axis.name())?))));
     let cell = parts.sum::<Result<u32, String>>().map_err(Problem::invalid)?;
-    let mut shown = json!({ "choices": {}, "sold_out": {}, "max_quantity": allotment.max_quantity() });
+    let in_round = campaign.available(round);
+    let mut shown =
+        json!({ "choices": {}, "sold_out": {}, "remaining": {}, "max_quantity": allotment.max_quantity() });
     for (index, axis) in axes.iter().enumerate().filter(|(index, axis)| !axis.is_fact() && !is_given(*index))
     {
-        let is_gone = |part: u32| {
-            campaign.available_in(round, cell + part, |other| other == index || is_given(other)) == 0
-        };
-        shown["choices"][axis.name()] = axis.parts().map(|(value, _)| value).collect();
+        let is_known = |other| other == index || is_given(other);
+        let left = |part: u32| campaign.available_in(round, cell + part, is_known).min(in_round);
+        let left: Vec<(&str, u64)> = axis.parts().map(|(value, part)| (value, left(part))).collect();
+        shown["choices"][axis.name()] = left.iter().map(|(value, _)| *value).collect();
         shown["sold_out"][axis.name()] =
-            axis.parts().filter(|(_, part)| is_gone(*part)).map(|(value, _)| value).collect();
+            left.iter().filter(|(_, units)| *units == 0).map(|(value, _)| *value).collect();
+        shown["remaining"][axis.name()] = left.iter().map(|(_, units)| *units).collect();
     }
+    shown["order"] = allotment.choices().map(|axis| axis.name()).collect();
     if round > 0 {
         shown["round"] = round.into();
     }

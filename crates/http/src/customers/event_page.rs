@@ -7,10 +7,11 @@ use axum::{
     body::Body,
     extract::State,
     http::{HeaderMap, Uri},
-    response::{IntoResponse, Response},
+    response::Response,
 };
 use data_encoding::HEXLOWER;
-use dibs_console::{Event, Language, Users, cookie};
+use dibs_console::{Event, Language, PICTURE_FILE, Shop, Users, cookie};
+use dibs_decide::Campaign;
 use dibs_flow::now;
 use dibs_model::Timestamp;
 use hyper::{
@@ -21,7 +22,10 @@ use ring::rand::{SecureRandom, SystemRandom};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::claims::{self, ClaimRequest, claim};
+use super::{
+    claims::{self, ClaimRequest, claim},
+    pictures,
+};
 use crate::{
     App,
     caller::{port::Port, user::UserSource},
@@ -32,17 +36,6 @@ use crate::{
         response::{PERSONAL, cacheable_json},
     },
 };
-
-/// How the server knows who presses on a page.
-fn page_users(app: &App) -> Users {
-    match app.users {
-        _ if app.is_backend_only => Users::Body,
-        UserSource::Body => Users::Body,
-        // A form can send the cookie of a demo, too.
-        UserSource::Header(_) | UserSource::Demo => Users::Header,
-        UserSource::Jwt(_) => Users::Jwt,
-    }
-}
 
 /// `GET /v1/campaigns/{id}/status`: the same for everybody, so that caches can answer for the server.
 pub(crate) async fn status(State(app): State<Arc<App>>, Path(id): Path<String>) -> Result<Response, Problem> {
@@ -57,8 +50,17 @@ pub(crate) async fn status(State(app): State<Arc<App>>, Path(id): Path<String>) 
             "state": phase,
             "opens_at": view::time(spec.round_start(round)),
             "waitlist": campaign.has_waitlist_room(),
-            "users": page_users(&app).name(),
+            "users": app.page_users().name(),
         });
+        if phase != "closed" {
+            shown["remaining"] = campaign.available(round).into();
+        }
+        if spec.max_redemptions > 0 {
+            shown["redeemable"] = spec.max_redemptions.saturating_sub(campaign.redeemed()).into();
+        }
+        if let Some(end) = spec.draw_end(round).filter(|end| now < *end) {
+            shown["draw_until"] = view::time(end).into();
+        }
         if round > 0 {
             shown["round"] = view::round(spec, round);
             if is_exhausted && let Some(round) = shown["round"].as_object_mut() {
@@ -94,12 +96,14 @@ pub(crate) async fn file(
     method: Method,
     uri: Uri,
     headers: HeaderMap,
-) -> Response {
+) -> Result<Response, Problem> {
     let name = uri.path().strip_prefix('/').filter(|_| matches!(method, Method::GET | Method::HEAD));
-    match name.and_then(|name| app.shop.file(name, &headers)) {
-        Some(response) => response.map(Body::new),
-        None => Problem::no_such_route().into_response(),
-    }
+    let name = name.ok_or_else(Problem::no_such_route)?;
+    let response = match name.strip_prefix(PICTURE_FILE) {
+        Some(id) => Shop::picture(id, pictures::read(&app, id).await?, &headers),
+        None => app.shop.file(name, &headers).ok_or_else(Problem::no_such_route)?,
+    };
+    Ok(response.map(Body::new))
 }
 
 #[derive(Deserialize)]
@@ -114,17 +118,13 @@ pub(crate) async fn show(
     Query(Options { lang }): Query<Options>,
     headers: HeaderMap,
 ) -> Response {
-    match title(&app, &id) {
-        Some(title) => {
-            let event = Event { id: &id, title: &title, users: page_users(&app) };
-            let mut page = app.shop.page(&event, lang, &headers).map(Body::new);
-            if matches!(app.users, UserSource::Demo) && cookie::demo_user(&headers).is_none() {
-                give_demo_user(page.headers_mut());
-            }
-            page
+    with_event(&app, &id, lang, |event| {
+        let mut page = app.shop.page(event, lang, &headers).map(Body::new);
+        if matches!(app.users, UserSource::Demo) && cookie::demo_user(&headers).is_none() {
+            give_demo_user(page.headers_mut());
         }
-        None => unknown(&app, &id, lang),
-    }
+        page
+    })
 }
 
 /// Makes the browser a user of its own.
@@ -144,10 +144,11 @@ pub(crate) async fn press(
     Query(Options { lang }): Query<Options>,
     headers: HeaderMap,
 ) -> Response {
-    let Some(title) = title(&app, &id) else { return unknown(&app, &id, lang) };
-    let event = Event { id: &id, title: &title, users: page_users(&app) };
-    if event.users == Users::Body {
-        return app.shop.answer(&event, lang, "not_configured", &Value::Null).map(Body::new);
+    let show = |state: &str, answer: &Value| {
+        with_event(&app, &id, lang, |event| app.shop.answer(event, lang, state, answer).map(Body::new))
+    };
+    if app.page_users() == Users::Body {
+        return show("not_configured", &Value::Null);
     }
     // Checked here and not by the table of routes, so that people do not get a refusal in JSON.
     let reply = async {
@@ -159,7 +160,7 @@ pub(crate) async fn press(
     if let Some(opens_at) = answer["opens_at"].as_str().and_then(|text| view::parse_time(text).ok()) {
         answer["minutes"] = minutes_until(opens_at).into();
     }
-    app.shop.answer(&event, lang, state(status, &answer), &answer).map(Body::new)
+    show(state(status, &answer), &answer)
 }
 
 fn minutes_until(time: Timestamp) -> i64 {
@@ -170,7 +171,7 @@ fn minutes_until(time: Timestamp) -> i64 {
 fn state(status: StatusCode, answer: &Value) -> &str {
     match (answer["state"].as_str(), answer["verdict"].as_str()) {
         _ if answer["draw"].is_object() => "entered",
-        (Some("redeemed"), _) => "won",
+        _ if answer["has_ended"] == true => "ended",
         (Some("expired"), _) if answer["code"].is_string() => "ended",
         (Some(state), _) => state,
         (_, Some("sold_out")) if is_partly_sold_out(&answer["limit"]) => "partly_sold_out",
@@ -191,14 +192,47 @@ fn is_partly_sold_out(limit: &Value) -> bool {
         || limit["per"].as_array().into_iter().flatten().any(|key| key != "round")
 }
 
-fn title(app: &App, id: &str) -> Option<Box<str>> {
-    let state = app.flow.partition(id).state();
-    state.campaign(id).filter(|campaign| !campaign.spec().draft).map(|campaign| campaign.spec().title.clone())
+/// Calls `show` with what the page of a campaign shows, or answers that there is none.
+fn with_event(
+    app: &App,
+    id: &str,
+    lang: Option<Language>,
+    show: impl FnOnce(&Event<'_>) -> Response,
+) -> Response {
+    let found = {
+        let state = app.flow.partition(id).state();
+        let campaign = state.campaign(id).filter(|campaign| !campaign.spec().draft);
+        campaign.map(|campaign| (campaign.spec().title.clone(), rules(campaign)))
+    };
+    match found {
+        Some((title, rules)) => {
+            show(&Event { id, title: &title, users: app.page_users(), offer: app.offer(id), rules })
+        }
+        None => unknown(app, id, lang),
+    }
+}
+
+/// The dates and limits that customers read before they press. A limit whose maximum differs by value is left out.
+fn rules(campaign: &Campaign) -> Value {
+    let spec = campaign.spec();
+    let time = |at: Timestamp| (at != Timestamp::NEVER && at.0 > 0).then(|| view::time(at));
+    let limits = spec.allotment.limits().iter().filter_map(|limit| {
+        Some(json!({ "per": limit.per(), "max": limit.common_max()?, "counts_wins": limit.amount(2) == 1 }))
+    });
+    json!({
+        "opens_at": time(spec.opens_at), "closes_at": time(spec.ends_at()), "stock": campaign.stock(),
+        "has_rounds": spec.allotment.rounds().is_some(), "limits": Value::from_iter(limits), "per_user_limit": spec.per_user_limit,
+        "max_quantity": spec.allotment.max_quantity(), "draw_seconds": spec.draw_seconds, "hold_seconds": spec.hold_seconds,
+        "valid_until": time(spec.validity.until), "valid_days": spec.validity.days, "valid_for_round": spec.valid_for_round,
+        "claim_again_after_cancel": spec.claim_again_after_cancel, "max_redemptions": spec.max_redemptions,
+        "hold_until": time(spec.hold_until),
+    })
 }
 
 fn unknown(app: &App, id: &str, lang: Option<Language>) -> Response {
-    // Without a user, the page has no form.
-    let event = Event { id, title: "Dibs", users: Users::Body };
+    // Without a user, the page has no form. The offer of a draft is a secret.
+    let event =
+        Event { id, title: "Dibs", users: Users::Body, offer: app.shop.offer("", None), rules: Value::Null };
     let mut response = app.shop.answer(&event, lang, "unknown_campaign", &Value::Null).map(Body::new);
     *response.status_mut() = StatusCode::NOT_FOUND;
     response

@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use axum::{Extension, extract::State, http::HeaderMap, response::Response};
+use dibs_decide::Status;
 use dibs_model::{
     Command, Timestamp, Verdict,
     limits::{ORDER_BYTES, REDEEMER_BYTES},
@@ -20,6 +21,9 @@ use crate::{
         problem::Problem,
     },
 };
+
+/// A free text would collect personal data that no erasure finds.
+const CANCEL_REASONS: [&str; 4] = ["customer_request", "abuse", "mistake", "other"];
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -131,6 +135,16 @@ pub(crate) async fn unredeem(
     }
 }
 
+/// The reason for a cancellation. Programs may send any body here.
+fn reason_in(body: &[u8]) -> Result<Option<&'static str>, Problem> {
+    let body: Value = parse(body).unwrap_or_default();
+    let known = CANCEL_REASONS.into_iter().find(|reason| body["cancel_reason"] == *reason);
+    if known.is_none() && !body["cancel_reason"].is_null() {
+        return Err(Problem::invalid(format!("cancel_reason must be one of: {}", CANCEL_REASONS.join(", "))));
+    }
+    Ok(known)
+}
+
 /// `POST /v1/coupons/{code}/cancel`
 pub(crate) async fn cancel(
     caller: Caller,
@@ -138,14 +152,20 @@ pub(crate) async fn cancel(
     State(app): State<Arc<App>>,
     Path(code): Path<String>,
     Query(within): Query<In>,
+    Body(body): Body,
 ) -> Result<Response, Problem> {
+    let reason = reason_in(&body)?;
     let (id, rank) = find(&app, &caller, peer, &code, &within)?;
     let partition = app.flow.partition(id.as_str());
-    let user = {
+    let (user, status) = {
         let state = partition.state();
         let win = state.campaign(id.as_str()).and_then(|campaign| campaign.win_by_rank(rank));
-        win.expect("a found win exists").user.to_owned()
+        win.map(|win| (win.user.to_owned(), win.status)).expect("a found win exists")
     };
+    if let Some(reason) = reason.filter(|_| status == Status::Won) {
+        let campaign = id.clone();
+        app.with_settings(move |settings| settings.set_cancellation(campaign.as_str(), rank, reason)).await?;
+    }
     let command = Command::Cancel { user: user.into(), rank: Some(rank), key: "".into() };
     match partition.command(id.as_str(), &command, &caller.key).await?.verdict {
         Verdict::Cancelled => Ok(shown(&app, &id, rank, Some(Verdict::Cancelled))),

@@ -108,10 +108,7 @@ pub(super) fn shown(app: &App, id: &CampaignId, rank: Rank, verdict: Option<Verd
     let win = {
         let state = partition.state();
         let campaign = state.campaign(id.as_str()).expect("a found campaign exists");
-        let mut win = WinView::new(campaign, campaign.win_by_rank(rank).expect("a found win exists"));
-        win.api_key = campaign.actor(rank).map(Into::into);
-        win.order = campaign.order(rank).map(Into::into);
-        win
+        WinView::for_staff(&app.flow, campaign, campaign.win_by_rank(rank).expect("a found win exists"))
     };
     json_response(StatusCode::OK, win.to_json(&app.flow, partition, verdict))
 }

@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use axum::{Json, extract::State};
+use dibs_console::Users;
 use dibs_decide::Phase;
 use dibs_flow::now;
 use dibs_model::{CodeSource, Timestamp};
@@ -49,6 +50,10 @@ enum Finding {
     Claimers {
         proven_by: &'static str,
     },
+    /// Only for a campaign whose page has texts. Without a known user, the page has no button.
+    Page {
+        has_button: bool,
+    },
     /// `is_ready` is the answer of `/readyz`.
     Log {
         is_ready: bool,
@@ -93,6 +98,7 @@ impl Finding {
                 matches!(phase, Phase::Scheduled | Phase::Open | Phase::SoldOut)
             }
             Finding::Codes { imported, stock } => imported >= stock,
+            Finding::Page { has_button } => has_button,
             Finding::Clock { log_ahead_ms } => log_ahead_ms <= CLOCK_MS,
             Finding::Disk(Ok(free_bytes)) => free_bytes >= FREE_BYTES,
             Finding::Database(Ping::LatencyUs(latency)) => latency <= LEDGER_US,
@@ -114,6 +120,7 @@ impl Finding {
                 ("opening", json!({ "state": phase.name(), "opens_at": view::time(*opens_at) }))
             }
             Finding::Codes { imported, stock } => ("codes", json!({ "imported": imported, "stock": stock })),
+            Finding::Page { has_button } => ("page", json!({ "has_button": has_button })),
             Finding::Clock { log_ahead_ms } => ("clock", json!({ "log_ahead_ms": log_ahead_ms })),
             Finding::Disk(Ok(bytes)) => ("disk", json!({ "free_bytes": bytes })),
             Finding::Disk(Err(error)) => ("disk", json!({ "error": error })),
@@ -152,6 +159,9 @@ pub(crate) async fn show(
     let mut findings = vec![opening];
     if let Some((id, stock)) = codes_needed {
         findings.push(Finding::Codes { imported: codes::count(&app, &id), stock });
+    }
+    if app.flow.settings().page(&id).is_some() {
+        findings.push(Finding::Page { has_button: app.page_users() != Users::Body });
     }
     findings.extend([
         Finding::Clock { log_ahead_ms: (log_time.0 - now().0).max(0) },

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use axum::{Json, extract::State};
 use bytes::Bytes;
 use dibs_decide::CodeNumbers;
-use dibs_flow::{ImportError, RemoveCodesError};
+use dibs_flow::RemoveCodesError;
 use dibs_model::{CampaignId, CodeSource};
+use dibs_sheets::{CodeFile, CodeFileOptions};
 use hyper::StatusCode;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -41,35 +42,83 @@ fn with_numbers<T>(app: &App, id: &CampaignId, read: impl FnOnce(&CodeNumbers) -
     read(state.code_numbers(id.as_str()).unwrap_or(&CodeNumbers::default()))
 }
 
-/// A text with a code on each line.
-fn text_of(body: Bytes) -> Result<String, Problem> {
-    let text = String::from_utf8(body.into()).map_err(|_| Problem::invalid("the codes are not UTF-8"))?;
-    if text.trim().is_empty() {
-        return Err(Problem::invalid("the body has no codes: send one on each line"));
-    }
-    Ok(text)
+/// What the caller says about a file, and whether a removal means all codes.
+#[derive(Deserialize)]
+pub(crate) struct FileQuery {
+    column: Option<String>,
+    sheet: Option<String>,
+    skip_lines: Option<usize>,
+    #[serde(default)]
+    as_is: bool,
+    #[serde(default)]
+    all: bool,
 }
 
-/// `POST /v1/campaigns/{id}/codes`: one code per line.
+/// Finds the codes in a body. One file is read at a time, because the largest one needs 1 GB.
+async fn read(app: &App, query: FileQuery, body: Bytes) -> Result<CodeFile, Problem> {
+    let FileQuery { column, sheet, skip_lines, as_is, .. } = query;
+    let turn = app.reading_codes.clone().lock_owned().await;
+    let read = tokio::task::spawn_blocking(move || {
+        let _turn = turn;
+        CodeFile::read(&body, &CodeFileOptions { column, skip_lines, sheet, as_is })
+    });
+    read.await.expect("reading does not panic").map_err(|unclear| {
+        // The options are parameters of the query here.
+        let detail = [
+            ("--as-is", "?as_is=true"),
+            ("--skip-lines ", "?skip_lines="),
+            ("--skip-lines", "?skip_lines"),
+            ("--column", "?column"),
+            ("--sheet", "?sheet"),
+        ]
+        .into_iter()
+        .fold(unclear.to_string(), |text, (flag, parameter)| text.replace(flag, parameter));
+        let mut problem = Problem::invalid(detail).with("reason", unclear.reason);
+        if let Some((line, cell)) = unclear.place {
+            problem = problem.with("line", line).with("cell", cell);
+        }
+        if unclear.choices.is_empty() { problem } else { problem.with("choices", unclear.choices) }
+    })
+}
+
+/// `POST /v1/code-files`: tells what an import would understand, and imports nothing.
+pub(crate) async fn preview(
+    State(app): State<Arc<App>>,
+    Query(query): Query<FileQuery>,
+    ImportBody(body): ImportBody,
+) -> Result<Json<Value>, Problem> {
+    let file = read(&app, query, body).await?;
+    let shown = |(line, code): &(usize, String)| json!({ "line": line, "code": code });
+    Ok(Json(json!({
+        "count": file.codes.len(), "first": Value::from_iter(file.codes.iter().take(3).map(shown)), "last": file.codes.last().map(shown),
+        "columns": file.columns, "column": file.column + 1,
+        "left_out": file.left_out, "left_out_count": file.left_out_counts.values().sum::<usize>(),
+    })))
+}
+
+/// `POST /v1/campaigns/{id}/codes`
 pub(crate) async fn import(
     caller: Caller,
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
+    Query(query): Query<FileQuery>,
     ImportBody(body): ImportBody,
 ) -> Result<Json<Value>, Problem> {
     let id = CampaignId::new(&id).map_err(Problem::invalid)?;
-    let text = text_of(body)?;
+    let file = read(&app, query, body).await?;
+    // A code twice has always counted once, without a word.
+    let left_out: Vec<Value> =
+        file.left_out.iter().map(|row| json!(row)).filter(|row| row["reason"] != "repeated").collect();
     let before = app.flow.codes().imported(&id);
     let (flow, campaign) = (app.flow.clone(), id.clone());
-    let import = tokio::task::spawn_blocking(move || flow.import_codes(&campaign, text.lines()));
-    match import.await.expect("importing does not panic") {
-        Ok(length) => {
-            app.flow.announce_codes(&id, &caller.key).await?;
-            Ok(Json(json!({ "imported": length - before, "total": count(&app, &id) })))
-        }
-        Err(error @ ImportError::Code { .. }) => Err(Problem::invalid(error)),
-        Err(error) => Err(Problem::unavailable(error)),
+    let import = tokio::task::spawn_blocking(move || flow.import_codes(&campaign, file.codes()));
+    let length = import.await.expect("importing does not panic").map_err(Problem::unavailable)?;
+    app.flow.announce_codes(&id, &caller.key).await?;
+    let mut answer = json!({ "imported": length - before, "total": count(&app, &id) });
+    if !left_out.is_empty() {
+        answer["left_out"] = left_out.into();
     }
+    Ok(Json(answer))
 }
 
 #[derive(Deserialize)]
@@ -114,23 +163,19 @@ pub(crate) async fn list(
     Ok(Json(body))
 }
 
-#[derive(Deserialize)]
-pub(crate) struct Removal {
-    #[serde(default)]
-    all: bool,
-}
-
-/// `POST /v1/campaigns/{id}/codes/remove`: one code per line, or all with `?all=true`. Codes of winners stay.
+/// `POST /v1/campaigns/{id}/codes/remove`: the codes of a file, or all with `?all=true`. Codes of winners stay.
 pub(crate) async fn remove(
     caller: Caller,
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
-    Query(Removal { all }): Query<Removal>,
+    Query(query): Query<FileQuery>,
     ImportBody(body): ImportBody,
 ) -> Result<Json<Value>, Problem> {
     let id = CampaignId::new(&id).map_err(Problem::invalid)?;
-    let text = if all { None } else { Some(text_of(body)?) };
-    let codes: Option<Vec<&str>> = text.as_ref().map(|text| text.lines().collect());
+    // What looks like a header may be the very code that was imported by mistake.
+    let query = FileQuery { as_is: true, skip_lines: query.skip_lines.or(Some(0)), ..query };
+    let file = if query.all { None } else { Some(read(&app, query, body).await?) };
+    let codes: Option<Vec<&str>> = file.as_ref().map(|file| file.codes().collect());
     match app.flow.remove_codes(&id, codes.as_deref(), &caller.key).await {
         Ok(counts) => Ok(Json(json!({ "removed": counts.removed, "used": counts.given }))),
         Err(RemoveCodesError::Command(error)) => Err(error.into()),

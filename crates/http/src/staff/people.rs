@@ -2,13 +2,14 @@
 
 mod till;
 
-use std::{cmp::Reverse, sync::Arc};
+use std::{cmp::Reverse, collections::HashMap, sync::Arc};
 
 use axum::{
     Extension, Json,
     extract::State,
     response::{IntoResponse, Response},
 };
+use dibs_decide::Campaign;
 use dibs_flow::{Spelling, rows::issued_event_offset};
 use dibs_model::{CampaignId, Rank, Timestamp, UserId};
 use hyper::StatusCode;
@@ -20,6 +21,7 @@ use super::{live::read_wins, sagas};
 use crate::{
     App,
     caller::access::Caller,
+    customers::presses::within,
     shop::coupons::{self, In},
     view::{self, WinView, last_win_at, shown},
     wire::{
@@ -56,6 +58,8 @@ struct Person {
     found_by: &'static str,
     user: String,
     campaigns: Vec<Place>,
+    /// If not, the user may have pressed in a campaign that is not listed.
+    presses_searched: bool,
     #[serde(flatten)]
     claims: Option<Claims>,
     orders: Vec<Value>,
@@ -69,6 +73,8 @@ struct Place {
     id: String,
     title: Box<str>,
     has_place: bool,
+    /// Whether a press is recorded.
+    has_pressed: bool,
 }
 
 /// A campaign, and the claims of a customer in it.
@@ -81,6 +87,9 @@ struct Claims {
     last_win_at: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     waitlist_position: Option<u64>,
+    /// The entry in the current draw, before and after it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    draw_entry: Option<String>,
     claims: Vec<Value>,
     /// Ids of the events that issued the coupons.
     #[serde(skip)]
@@ -105,11 +114,19 @@ pub(crate) async fn find(
 
 async fn find_person(app: Arc<App>, search: Search) -> Result<Person, Problem> {
     let found = resolve(&app, search.find.trim()).await?;
-    let campaigns = campaigns_of(&app, &found.user);
+    let pressed = pressed_in(&app, &found.user).await;
+    let campaigns = campaigns_of(&app, &found.user, pressed.as_ref().unwrap_or(&HashMap::new()));
     let chosen = search.campaign.or(found.campaign).or_else(|| Some(campaigns.first()?.id.clone()));
     let orders = found.order.into_iter().collect();
-    let mut person =
-        Person { found_by: found.by, user: found.user, campaigns, claims: None, orders, similar: None };
+    let mut person = Person {
+        found_by: found.by,
+        user: found.user,
+        presses_searched: pressed.is_some(),
+        campaigns,
+        claims: None,
+        orders,
+        similar: None,
+    };
     let Some(id) = chosen else { return Ok(person) };
     if let Some(campaign) = app.flow.partition(&id).state().campaign(&id) {
         person.user = Spelling::new(&person.user).in_campaign(campaign).to_owned();
@@ -160,36 +177,37 @@ fn user_of(app: &App, id: &CampaignId, rank: Rank) -> String {
     win.expect("a found coupon exists").user.to_owned()
 }
 
-/// The campaigns in which the user has a place, latest first. Then those that opened last, because a press that came too late
-/// leaves no place.
-fn campaigns_of(app: &App, user: &str) -> Vec<Place> {
+/// When the user has pressed last in each campaign, in µs. A press that came too late leaves nothing in the log.
+async fn pressed_in(app: &App, user: &str) -> Option<HashMap<String, i64>> {
+    within(app.presses.as_ref()?.reader.campaigns_of([user, Spelling::new(user).canonical()])).await.ok()
+}
+
+/// The campaigns in which the user has a place or has pressed, latest first. Then those that opened last.
+fn campaigns_of(app: &App, user: &str, pressed: &HashMap<String, i64>) -> Vec<Place> {
     let user = Spelling::new(user);
     let mut found = Vec::new();
     for partition in app.flow.partitions() {
         let state = partition.state();
-        for campaign in state.campaigns() {
+        for campaign in state.campaigns().iter().filter(|campaign| !campaign.spec().draft) {
             let own = user.load(campaign);
             let claimed = own.and_then(|(own, user)| own.wins_of(user).next()).map(|win| win.timestamp);
-            let has_place =
-                claimed.is_some() || own.is_some_and(|(own, user)| own.position_of(user).is_some());
-            let Some(at) =
-                claimed.or_else(|| campaign.summary().started_at.filter(|at| *at <= dibs_flow::now()))
-            else {
-                continue;
+            let takes_part = |(own, user): (&Campaign, &str)| {
+                own.position_of(user).is_some() || own.draw_entry(user).is_some()
             };
-            found.push((Reverse((has_place, at)), campaign.id().clone(), campaign.spec().title.clone()));
+            let has_place = claimed.is_some() || own.is_some_and(takes_part);
+            let pressed = pressed.get(campaign.id().as_str()).map(|us| Timestamp(us / 1_000));
+            let started = || campaign.summary().started_at.filter(|at| *at <= dibs_flow::now());
+            let Some(at) = claimed.max(pressed).or_else(started) else { continue };
+            let (id, title, has_pressed) =
+                (campaign.id().to_string(), campaign.spec().title.clone(), pressed.is_some());
+            found
+                .push((Reverse((has_place || has_pressed, at)), Place { id, title, has_place, has_pressed }));
         }
         // Only the first ones are needed, and there can be thousands.
-        found.sort();
+        found.sort_by_key(|(order, _)| *order);
         found.truncate(CAMPAIGNS);
     }
-    let campaign =
-        |(Reverse((has_place, _)), id, title): (Reverse<(bool, Timestamp)>, CampaignId, Box<str>)| Place {
-            id: id.to_string(),
-            title,
-            has_place,
-        };
-    found.into_iter().map(campaign).collect()
+    found.into_iter().map(|(_, place)| place).collect()
 }
 
 fn claims_of(app: &App, id: &str, user: &str) -> Result<Claims, Problem> {
@@ -200,8 +218,7 @@ fn claims_of(app: &App, id: &str, user: &str) -> Result<Claims, Problem> {
         let state = partition.state();
         let campaign = state.campaign(id).ok_or_else(|| Problem::unknown_campaign(id))?;
         for win in campaign.wins_of(user).take(CLAIMS) {
-            let mut shown = WinView::new(campaign, win);
-            shown.api_key = campaign.actor(win.rank).map(Into::into);
+            let shown = WinView::for_staff(&app.flow, campaign, win);
             wins.push((
                 shown,
                 win.offset,
@@ -214,6 +231,7 @@ fn claims_of(app: &App, id: &str, user: &str) -> Result<Claims, Problem> {
             started_at: campaign.started_at().map(view::time),
             last_win_at: last_win_at(campaign).map(view::time),
             waitlist_position: campaign.position_of(user),
+            draw_entry: campaign.draw_entry(user),
             claims: Vec::new(),
             events: Vec::new(),
         }

@@ -54,8 +54,13 @@ fn spec_of(app: &App, id: &str) -> Option<CampaignSpec> {
     app.flow.partition(id).state().campaign(id).map(|campaign| campaign.spec().clone())
 }
 
+/// A draft can get its codes later. So no codes are imported for a campaign that is then refused.
 fn check_codes(app: &App, id: &CampaignId, spec: &CampaignSpec) -> Result<(), Problem> {
-    if spec.codes == CodeSource::Imported { codes::check_stock(app, id, spec.stock) } else { Ok(()) }
+    if spec.codes == CodeSource::Imported && !spec.draft {
+        codes::check_stock(app, id, spec.stock)
+    } else {
+        Ok(())
+    }
 }
 
 /// After the opening, a wrong value could no longer be corrected.
@@ -126,13 +131,13 @@ impl CheckedChange {
     fn new(app: &App, id: &str, change: SpecChange, before: CampaignSpec) -> Result<CheckedChange, Problem> {
         let id = CampaignId::new(id).map_err(Problem::invalid)?;
         let after = check_change(&change, &before)?;
-        if change.has(Setting::Stock) {
+        let is_published = before.draft && !after.draft;
+        if change.has(Setting::Stock) || is_published {
             check_codes(app, &id, &after).map_err(|problem| problem.with("field", "stock"))?;
         }
         if change.has(Setting::Data) {
             check_data(app, &after)?;
         }
-        let is_published = before.draft && !after.draft;
         let change = if is_published { with_publication(change, &after, now())? } else { change };
         Ok(CheckedChange { id, change, before })
     }

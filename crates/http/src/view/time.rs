@@ -13,3 +13,9 @@ pub(crate) fn parse_time(text: &str) -> Result<Timestamp, String> {
         .map(|t| Timestamp(t.as_millisecond()))
         .map_err(|_| format!("{text:?} is not a time; write it with its zone, as 2026-07-01T21:00:00+09:00 for Korea or 2026-07-01T12:00:00Z for UTC"))
 }
+
+/// Finds a time zone by its name.
+pub(crate) fn zone(name: &str) -> Result<jiff::tz::TimeZone, String> {
+    let zone = if name == "UTC" { Ok(jiff::tz::TimeZone::UTC) } else { jiff::tz::TimeZone::get(name) };
+    zone.map_err(|_| format!("the server does not know the zone {name:?}. Use a name such as Asia/Seoul"))
+}

@@ -1,7 +1,7 @@
 //! A win as the API shows it.
 
 use dibs_decide::{Campaign, Redemption, Status, Win};
-use dibs_flow::{Flow, Partition};
+use dibs_flow::{Cancellation, Flow, Partition, now};
 use dibs_model::{
     CampaignId, CodeSource, Offset, Rank, Terms, Timestamp, Verdict, command::write_json_string,
 };
@@ -33,9 +33,17 @@ pub(crate) struct WinView {
     /// The user's place on the waitlist for another win.
     pub(crate) waitlist_position: Option<u64>,
     /// Name of the API key that redeemed or cancelled the coupon. Shown to staff only.
-    pub(crate) api_key: Option<Box<str>>,
+    api_key: Option<Box<str>>,
     /// The order that has redeemed the coupon. Shown to staff only.
-    pub(crate) order: Option<Box<str>>,
+    order: Option<Box<str>>,
+    /// Shown to staff only.
+    cancellation: Option<Cancellation>,
+}
+
+/// Why staff have cancelled a win, if they have said it.
+pub(crate) fn cancellation(flow: &Flow, campaign: &Campaign, win: &Win<'_>) -> Option<Cancellation> {
+    (win.status == Status::Cancelled)
+        .then(|| flow.settings().cancellation(campaign.id().as_str(), win.rank))?
 }
 
 impl WinView {
@@ -62,6 +70,17 @@ impl WinView {
             waitlist_position: None,
             api_key: None,
             order: None,
+            cancellation: None,
+        }
+    }
+
+    /// Also has who used or cancelled the coupon, and why.
+    pub(crate) fn for_staff(flow: &Flow, campaign: &Campaign, win: Win<'_>) -> WinView {
+        WinView {
+            api_key: campaign.actor(win.rank).map(Into::into),
+            order: campaign.order(win.rank).map(Into::into),
+            cancellation: cancellation(flow, campaign, &win),
+            ..WinView::new(campaign, win)
         }
     }
 
@@ -126,6 +145,9 @@ impl WinView {
         }
         if let Some(end) = self.valid_until {
             write!(out, r#","valid_until":"{}""#, time(end)).expect(INFALLIBLE);
+            if self.status == Status::Won && end <= now() {
+                out.extend_from_slice(br#","has_ended":true"#);
+            }
         }
         if !self.data.is_empty() {
             write!(out, r#","data":{}"#, self.data).expect(INFALLIBLE);
@@ -139,14 +161,7 @@ impl WinView {
             write_json_string(&used.by, &mut out);
             write!(out, r#","redeemed_at":"{}""#, time(used.at)).expect(INFALLIBLE);
         }
-        if let Some(order) = &self.order {
-            out.extend_from_slice(br#","order":"#);
-            write_json_string(order, &mut out);
-        }
-        if let Some(key) = &self.api_key {
-            out.extend_from_slice(br#","api_key":"#);
-            write_json_string(key, &mut out);
-        }
+        self.write_for_staff(&mut out);
         if let Some(position) = self.waitlist_position {
             write!(out, r#","waitlist_position":{position}"#).expect(INFALLIBLE);
         }
@@ -154,6 +169,20 @@ impl WinView {
         out.extend_from_slice(receipt.as_bytes());
         out.extend_from_slice(br#""}"#);
         out
+    }
+
+    fn write_for_staff(&self, out: &mut Vec<u8>) {
+        let cancelled_at = self.cancellation.as_ref().map(|cancellation| time(Timestamp(cancellation.at)));
+        let fields = [
+            (r#","order":"#, self.order.as_deref()),
+            (r#","api_key":"#, self.api_key.as_deref()),
+            (r#","cancel_reason":"#, self.cancellation.as_ref().map(|cancellation| &*cancellation.reason)),
+            (r#","cancelled_at":"#, cancelled_at.as_deref()),
+        ];
+        for (name, text) in fields.into_iter().filter_map(|(name, text)| Some((name, text?))) {
+            out.extend_from_slice(name.as_bytes());
+            write_json_string(text, out);
+        }
     }
 
     /// Writes whether the coupon is in the ledger, or how soon it will be.

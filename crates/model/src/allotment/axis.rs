@@ -73,6 +73,11 @@ impl Axis {
         found.ok().map(|place| self.sorted[place])
     }
 
+    /// Index of its value in a cell.
+    pub fn index_in(&self, cell: u32) -> u32 {
+        self.digit().index_in(cell)
+    }
+
     pub(super) fn len(&self) -> u32 {
         self.values.len() as u32
     }
@@ -82,7 +87,7 @@ impl Axis {
     }
 
     pub(super) fn value_in(&self, cell: u32) -> &str {
-        &self.values[self.digit().index_in(cell) as usize]
+        &self.values[self.index_in(cell) as usize]
     }
 }
 

@@ -95,6 +95,11 @@ impl Limit {
         self.axes.iter().map(|(_, digit)| digit.index_in(cell) * digit.stride).sum()
     }
 
+    /// The maximum of all its counters, unless it differs by value.
+    pub fn common_max(&self) -> Option<u32> {
+        if let Max::Number(max) = self.max { Some(max) } else { None }
+    }
+
     /// The maximum of a counter, without restocks.
     pub fn max(&self, slot: u32, cell: u32) -> u32 {
         let mut max = &self.max;

@@ -1,14 +1,11 @@
 //! The times of rounds as people write them. The log has a list in ms, because `decide` knows no time zones.
 
 use dibs_model::Timestamp;
-use jiff::{
-    civil::{Date, Time},
-    tz::TimeZone,
-};
+use jiff::civil::{Date, Time};
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::view::parse_time;
+use crate::view::{self, parse_time};
 
 /// Longest `days` (10 years).
 const DAYS: usize = 3_660;
@@ -54,10 +51,7 @@ pub(super) fn for_log(mut rounds: Value) -> Result<(Value, Option<Timestamp>), S
 impl Daily {
     /// The start of each round, and of one more. A time that the clocks skip comes so much later. Of a time that occurs twice, the first counts.
     fn times(&self) -> Result<Vec<i64>, String> {
-        let zone = if self.zone == "UTC" { Ok(TimeZone::UTC) } else { TimeZone::get(&self.zone) };
-        let zone = zone.map_err(|_| {
-            format!("the server does not know the zone {:?}. Use a name such as Asia/Seoul", self.zone)
-        })?;
+        let zone = view::zone(&self.zone)?;
         let from: Date = self.from.parse().map_err(|_| "from must be a date, such as 2027-05-01")?;
         if !(1..=DAYS).contains(&self.days) || !(1..=TIMES).contains(&self.daily.len()) {
             return Err(format!("days must be 1 to {DAYS}, and daily must have 1 to {TIMES} times"));

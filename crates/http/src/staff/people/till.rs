@@ -48,6 +48,14 @@ struct TillClaim {
     #[serde(skip_serializing_if = "Option::is_none")]
     valid_until: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    has_ended: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    round: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    choice: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    quantity: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     redeemed_by: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     redeemed_at: Option<String>,
@@ -117,6 +125,7 @@ mod tests {
             started_at: None,
             last_win_at: None,
             waitlist_position: None,
+            draw_entry: None,
             claims: vec![claim],
             events: Vec::new(),
         };

@@ -1,0 +1,452 @@
+// What the button shows in each state. The preview of the console draws the same scenes.
+//
+// Before the press, the offer comes first, and after it the answer. The main button is always last, and has the brand
+// colour only if it leads to a coupon. Every function takes a view: see `#view` in dibs-button.js.
+
+const DAY = 86_400_000;
+// More values than this get a field to search them.
+const FEW_CHOICES = 6;
+
+const entities = { '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&quot;' };
+const escape = (value) => String(value ?? '').replace(/[&<>"]/g, (character) => entities[character]);
+const shown = (value) => (typeof value === 'number' ? value.toLocaleString('en-US') : (value ?? ''));
+const fill = (text, values) => text.replace(/\{(\w+)\}/g, (_, name) => shown(values[name])).trim();
+const join = (parts, separator = '') => parts.flat(Infinity).filter(Boolean).join(separator);
+const tag = (name, content, attributes = '') =>
+  join([content]) && `<${name} ${attributes}>${join([content])}</${name}>`;
+const text = (name, content, attributes) => tag(name, escape(content), attributes);
+const two = (number) => String(Math.floor(number)).padStart(2, '0');
+const own = (names, key) => (Object.hasOwn(names ?? {}, key) ? names[key] : undefined);
+const nameOf = ({ t, offer }, key) => own(offer?.names, key) ?? own(t.names, key) ?? key;
+
+function hour({ t }, time) {
+  const at = new Date(time),
+    hours = at.getHours(),
+    minutes = at.getMinutes();
+  if (!t.halves) return `${two(hours)}:${two(minutes)}`;
+  return `${t.halves[Math.sign(hours - 12) + 1]} ${hours > 12 ? hours - 12 : hours}시${minutes ? ` ${minutes}분` : ''}`;
+}
+
+function day({ t, now }, time) {
+  const at = new Date(time),
+    isOn = (other) => at.toDateString() === new Date(other).toDateString();
+  if (isOn(now) || isOn(now + DAY)) return isOn(now) ? t.today : t.tomorrow;
+  const year = at.getFullYear() === new Date(now).getFullYear() ? undefined : 'numeric';
+  return at.toLocaleDateString(t.locale, { year, month: 'short', day: 'numeric', weekday: 'short' }).replace(' (', '(');
+}
+
+const when = (view, time) => `${day(view, time)} ${hour(view, time)}`;
+// An end at midnight is the whole day before it.
+const last = (view, end) =>
+  /^00:00/.test(new Date(end).toTimeString()) ? day(view, Date.parse(end) - 1) : when(view, end);
+
+// At most two units, so that it fits a week as well as a minute.
+export function countdown(t, ms) {
+  const seconds = Math.max(0, Math.ceil(ms / 1_000));
+  const parts = [seconds / 86_400, (seconds / 3_600) % 24, (seconds / 60) % 60].map(Math.floor);
+  const first = parts.findIndex(Boolean);
+  if (first !== 0 && first !== 1) return `${two(parts[2])}:${two(seconds % 60)}`;
+  return [first, first + 1].map((unit) => `${parts[unit]}<small>${t.spans[unit]}</small>`).join(' ');
+}
+
+function duration(t, seconds) {
+  const unit = [86_400, 3_600, 60, 1].findIndex((size) => seconds % size === 0);
+  return seconds / [86_400, 3_600, 60, 1][unit] + t.spans[unit];
+}
+
+const big = (label, value) => tag('p', [text('span', label), value], 'class="big"');
+const timer = (label, end) => big(label, `<b id="time" data-until="${new Date(end).getTime()}"></b>`);
+const button = (label, action, kind = 'main') =>
+  text('button', label, `id="${action}" class="button ${kind}" data-do="${action}"`);
+const waiting = (label, kind = '') =>
+  text('button', label, `id="claim" class="button waiting ${kind}" aria-disabled="true"`);
+const link = (address, label, kind = '') =>
+  /^https?:/.test(address) && text('a', label, `class="button ${kind}" href="${escape(address)}"`);
+const note = (content) => text('p', content, 'class="note"');
+const answer = ([title, line]) => tag('div', [text('h2', title, 'tabindex="-1"'), text('p', line)], 'class="answer"');
+const picture = ({ offer }, kind = '') =>
+  offer?.picture && `<img class="${kind}" src="${escape(offer.picture)}" alt="">`;
+const conditions = ({ offer }) => (offer?.conditions ?? []).map((line) => text('p', line));
+const toShop = ({ t, offer, links }, kind) => link(links.shop, offer?.shop ? fill(t.browse, offer) : t.login, kind);
+
+function hero(view) {
+  const { title, benefit, picture: file } = view.offer ?? {},
+    heading = benefit ?? title;
+  const lines = [
+    benefit && text('p', title),
+    text('h1', heading, heading?.length > 14 ? 'class="long"' : ''),
+    conditions(view),
+  ];
+  return [picture(view, 'picture'), tag('div', lines, `class="offer ${file ? '' : 'poster'}"`)];
+}
+
+function smallOffer(view) {
+  const { title, benefit } = view.offer ?? {};
+  return tag(
+    'div',
+    [picture(view), tag('div', [text('h1', benefit ?? title), benefit && text('small', title)])],
+    'class="small-offer"',
+  );
+}
+
+const isDaily = ({ campaign }) =>
+  Date.parse(campaign?.round?.next_opens_at) - Date.parse(campaign?.round?.opens_at) === DAY;
+
+// The names of the choices, as the page asks for them: a store comes before an item.
+export const inOrder = (names, choices) =>
+  [...names].sort(
+    (one, other) => choices[other].length - choices[one].length || Number(other === 'store') - Number(one === 'store'),
+  );
+
+// The limits of a person, or those of everybody. A limit with a key that the page does not know is left out.
+function limitWords(view, isPersonal) {
+  const { t, offer, pick } = view,
+    persons = ['user', 'device', 'card', 'address', 'household'];
+  const isShared = (key) => ['round', 'day', 'week'].includes(key) || pick.options?.order.includes(key);
+  const isWanted = ({ per }) => (isPersonal ? per.some((key) => persons.includes(key)) : per.every(isShared));
+  const limits = [
+    ...offer.rules.limits,
+    ...(offer.rules.per_user_limit ? [{ per: ['user'], max: offer.rules.per_user_limit }] : []),
+  ];
+  return limits.filter(isWanted).map(({ per, max, counts_wins: countsWins }) => {
+    const keys = per.map(
+      (key) =>
+        own(t.per, key === 'round' && isDaily(view) ? 'day' : key) ?? fill(t.per.other, { name: nameOf(view, key) }),
+    );
+    const amount = fill(countsWins ? t.times : t.units, { n: max });
+    return join(t.halves ? [keys, amount] : [amount, keys], ' ');
+  });
+}
+
+function terms(view) {
+  const { t, offer } = view,
+    rules = offer?.rules;
+  if (!rules) return '';
+  const [from, to] = [rules.opens_at && when(view, rules.opens_at), rules.closes_at && last(view, rules.closes_at)];
+  const use = [
+    rules.valid_days && fill(t.days, { n: rules.valid_days }),
+    rules.valid_until && fill(t.upTo, { time: last(view, rules.valid_until) }),
+    rules.valid_for_round && t.inRound,
+    rules.max_redemptions && fill(t.firstUsed, { n: rules.max_redemptions }),
+  ];
+  const whole = rules.has_rounds ? t.inAll : rules.draw_seconds ? t.drawn : t.firstCome;
+  const rows = {
+    period: from && to ? `${from} ~ ${to}` : to ? fill(t.upTo, { time: to }) : from && fill(t.from, { time: from }),
+    stock: join([limitWords(view, false)], ', ') || fill(whole, { n: rules.stock }),
+    limit: join([limitWords(view, true)], ', '),
+    pay: rules.hold_until
+      ? fill(t.upTo, { time: when(view, rules.hold_until) })
+      : rules.hold_seconds && fill(t.payWithin, { time: duration(t, rules.hold_seconds) }),
+    use: join(use, ', '),
+  };
+  const row = ([name, value]) => value && tag('div', [text('dt', t.terms[name]), text('dd', value)]);
+  return tag('dl', Object.entries(rows).map(row), 'class="facts"');
+}
+
+function choices(view, name) {
+  const {
+      t,
+      pick: { options, choice },
+    } = view,
+    values = options.choices[name],
+    label = { name: nameOf(view, name) };
+  const option = (value, index) => {
+    const left = options.remaining[name][index],
+      state = `${choice[name] === value ? 'checked' : ''} ${left ? '' : 'disabled'}`;
+    const input = `<input type="radio" id="${escape(name)}-${index}" name="${escape(name)}" value="${escape(value)}" ${state}>`;
+    // Without a limit of its own, each value would show the whole stock.
+    const amount = left ? left < (view.campaign?.remaining ?? Infinity) && fill(t.left, { n: left }) : t.gone;
+    return tag('label', [input, text('b', nameOf(view, value)), amount && text('small', amount)], 'class="choice"');
+  };
+  const hint = escape(fill(t.search, label));
+  const search =
+    values.length > FEW_CHOICES &&
+    `<input type="search" id="find-${escape(name)}" aria-label="${hint}" placeholder="${hint}">`;
+  const list = tag('div', values.map(option), `class="choices" id="list-${escape(name)}"`);
+  return tag('fieldset', [text('legend', fill(t.legend, label)), search, list]);
+}
+
+function quantity({ t, offer, pick }) {
+  const most = offer?.rules?.max_quantity;
+  const step = (id, sign, isOff) =>
+    `<button id="${id}" data-do="${id}" aria-label="${t[id]}" aria-disabled="${isOff}">${sign}</button>`;
+  const field = `<input id="quantity" type="number" min="1" max="${most}" value="${pick.quantity}" aria-label="${t.quantity}">`;
+  const parts = [
+    text('b', t.quantity),
+    step('less', '−', pick.quantity <= 1),
+    field,
+    step('plus', '+', pick.quantity >= most),
+  ];
+  return most > 1 && tag('div', parts, 'class="quantity"');
+}
+
+const picked = (view, choice) =>
+  Object.values(choice ?? {})
+    .map((value) => nameOf(view, value))
+    .join(' ');
+
+function press(view, label) {
+  const {
+    t,
+    pick: { options, choice, quantity: n },
+  } = view;
+  const isGone = (name) => options.remaining[name][options.choices[name].indexOf(choice[name])] === 0;
+  if (options?.order.some((name) => !choice[name] || isGone(name))) return waiting(t.chooseFirst);
+  const values = { choice: picked(view, choice), n };
+  const words =
+    n > 1 ? fill(t.pressMany, values).replace(/ ×$/, '') : values.choice ? fill(t.pressFor, values) : t.press;
+  return button(label ?? words, 'claim');
+}
+
+// Until the answer, every state has the same parts, so that the choices and the button stay where they are.
+function before(view, words, status, action) {
+  const next = view.state !== 'scheduled' && view.nextRoundAt && `${view.t.nextRound}: ${when(view, view.nextRoundAt)}`;
+  const title = tag('div', [text('h2', words[0], 'tabindex="-1"'), next && text('small', next)]);
+  const top = tag('div', [title, status], 'class="status"');
+  const pickers = view.pick.options?.order.map((name) => choices(view, name));
+  return {
+    words,
+    body: [hero(view), top, pickers, terms(view)],
+    dock: [quantity(view), note(words[1]), action],
+  };
+}
+
+const after = (view, words, body, dock) => ({
+  words,
+  body: [smallOffer(view), answer(words), body, nextRound(view)],
+  dock,
+});
+const leftNow = ({ t, campaign }) => campaign?.remaining > 0 && text('span', fill(t.left, { n: campaign.remaining }));
+
+function calendar(view, time, kind) {
+  const stamp = (at) => new Date(at).toISOString().replace(/[-:]|\.\d+/g, '');
+  const title = (view.offer?.title ?? view.id).replace(/[\\;,]/g, '\\$&');
+  const event = [
+    `UID:${view.id}-${stamp(time)}`,
+    `DTSTAMP:${stamp(time)}`,
+    `DTSTART:${stamp(time)}`,
+    `SUMMARY:${title}`,
+  ];
+  const lines = [
+    'BEGIN:VCALENDAR',
+    'VERSION:2.0',
+    'PRODID:Dibs',
+    'BEGIN:VEVENT',
+    ...event,
+    'END:VEVENT',
+    'END:VCALENDAR',
+    '',
+  ];
+  const address = `data:text/calendar;charset=utf-8,${encodeURIComponent(lines.join('\r\n'))}`;
+  return text('a', view.t.calendar, `class="button ${kind}" download="event.ics" href="${address}"`);
+}
+
+function nextRound(view) {
+  const { t, nextRoundAt: at, state } = view;
+  if (!at || /user_unknown|not_eligible|held|entered/.test(state)) return '';
+  const words = tag('span', [text('small', t.nextRound), text('b', when(view, at))]);
+  return tag('p', [words, calendar(view, at, 'quiet')], 'class="line"');
+}
+
+function ticket(view, win, kind, stub) {
+  const { t, offer } = view,
+    units = win.quantity > 1 && fill(t.halves ? t.units : '× {n}', { n: win.quantity });
+  const detail = join([picked(view, win.choice), units], ' ') || (offer?.benefit && offer.title);
+  const top = [picture(view), text('p', detail), text('h1', offer?.benefit ?? offer?.title), conditions(view)];
+  return `<div class="ticket ${kind}"><div>${join(top)}<slot name="coupon"></slot></div>${tag('div', stub)}</div>`;
+}
+
+// Decoders need bars of whole pixels. The element sets the size when it knows its own.
+function symbol(label, kind, { width, path }) {
+  const box = `viewBox="0 0 ${width} ${kind === 'qr' ? width : 1}" preserveAspectRatio="none"`;
+  const attributes = `class="${kind}" role="img" aria-label="${label}" ${box} shape-rendering="crispEdges"`;
+  return tag('svg', `<path d="${escape(path)}"/>`, attributes);
+}
+
+function entry({ t, answer: own, campaign }) {
+  const isUnverified = /other|not/.test(campaign?.draw_verification);
+  return own?.draw_entry && note(join([`${t.entry} ${own.draw_entry}`, isUnverified && t.unverified], ' · '));
+}
+
+const coupon = (view, words, card, dock) => ({
+  words,
+  body: [answer(words), card, entry(view), nextRound(view)],
+  dock,
+});
+
+// A coupon that cannot be used loses its colour and its symbols. A stamp takes their place.
+function spent(view, name, line) {
+  const { t, answer: win } = view;
+  const stub = [text('p', t.stamps[name], `class="stamp ${name}"`), text('span', win.code, 'class="code"')];
+  const again = view.canClaim ? button(t.again, 'claim') : view.mayHaveMore && button(t.more, 'startOver');
+  return coupon(view, [t[name][0], line ?? t[name][1]], ticket(view, win, 'spent', stub), [
+    toShop(view, again && 'text'),
+    again,
+  ]);
+}
+
+// The end of the line, with a dot for each person: the last winners, the others, and this customer.
+function dots(number, stock) {
+  const [columns, most] = [12, 48];
+  if (!(number > stock && number - stock < most - columns)) return '';
+  const first = Math.max(1, Math.min(stock - columns + 1, number - most + 1));
+  const dot = (_, index) => {
+    const kind = first + index <= stock ? 'full' : first + index === number ? 'me' : 'ring';
+    return `<circle class="${kind}" cx="${(index % columns) * 20 + 10}" cy="${Math.floor(index / columns) * 20 + 10}" r="7"/>`;
+  };
+  const length = number - first + 1;
+  return tag(
+    'svg',
+    Array.from({ length }, dot),
+    `viewBox="0 0 240 ${Math.ceil(length / columns) * 20}" aria-hidden="true"`,
+  );
+}
+
+function soldOut(view) {
+  const { t, campaign, answer: own } = view;
+  // The log notes the last coupon a moment after it arrived. So only a press that is clearly later has a distance.
+  const late = (Date.parse(own?.pressed_at) - Date.parse(campaign.last_win_at ?? own?.last_win_at)) / 1_000;
+  const near = late >= 0.1 && late < 60 && [fill(t.late[0], { seconds: late.toFixed(1) }), t.late[1]];
+  const arrived = own?.number && [
+    text('b', fill(t.arrived, { n: own.number })),
+    dots(own.number, view.offer?.rules?.stock),
+  ];
+  const place = tag('div', arrived, 'class="panel"');
+  return after(view, near || (view.nextRoundAt ? t.round_sold_out : t.sold_out), place, toShop(view));
+}
+
+const scenes = {
+  scheduled(view) {
+    const {
+      t,
+      campaign: { opens_at: at },
+      now,
+    } = view;
+    if (Date.parse(at) - now < 600_000)
+      return before(view, t.scheduled, timer('', at), waiting(fill(t.opensAt, { time: hour(view, at) })));
+    const words = [fill(t.opensIn, { time: when(view, at) }), t.scheduled[1]];
+    const status = tag('div', [text('h2', words[0], 'tabindex="-1"'), timer('', at)], 'class="status far"');
+    return { words, body: [hero(view), status, terms(view)], dock: [note(words[1]), calendar(view, at, '')] };
+  },
+  open(view) {
+    const { t, campaign } = view;
+    if (campaign.redeemable === 0) return after(view, [t.used_up[0]], '', toShop(view));
+    if (campaign.draw === 'due') return after(view, t.draw_closed, '', toShop(view));
+    if (campaign.draw !== 'open') return before(view, t.open, leftNow(view), press(view));
+    return before(
+      view,
+      t.draw_open,
+      campaign.draw_until && timer(t.enterIn, campaign.draw_until),
+      press(view, t.enter),
+    );
+  },
+  choice_needed: (view) => (view.offer ? scenes.open(view) : after(view, view.t.choice_needed)),
+  loading: (view) => before(view, view.t.loading, '', waiting(view.t.loading[0], 'busy')),
+  asking: (view) => before(view, view.t.asking, '', waiting(view.t.asking[0], 'busy')),
+  retrying: (view) => before(view, view.t.retrying, '', waiting(view.t.asking[0], 'busy')),
+  offline: (view) => before(view, view.t.offline, '', waiting(view.t.offline[0])),
+  paused: (view) => before(view, view.t.paused, '', waiting(view.t.paused[0])),
+  waitlist: (view) => before(view, view.t.waitlist, '', press(view, view.t.join)),
+  won(view) {
+    const { t, answer: win, symbols, offer } = view;
+    if (view.campaign?.redeemable < (win.quantity ?? 1)) return spent(view, 'used_up');
+    const line = win.valid_until ? fill(t.until, { time: last(view, win.valid_until) }) : fill(t.won[1], win);
+    const marks = ['qr', 'barcode'].map((kind) => symbols?.[kind] && symbol(t[kind], kind, symbols[kind]));
+    const steps = offer?.steps?.length && [
+      text('b', t.steps),
+      tag(
+        'ol',
+        offer.steps.map((step) => text('li', step)),
+      ),
+    ];
+    const card = [
+      ticket(view, win, 'valid', [marks, text('b', win.code, 'class="code"')]),
+      tag('div', steps, 'class="steps"'),
+    ];
+    const dock = [view.mayHaveMore ? button(t.more, 'startOver', 'text') : note(t.showAtTill), button(t.copy, 'copy')];
+    return coupon(view, [t.won[0], line], [card, '<slot name="steps"></slot>'], dock);
+  },
+  held(view) {
+    const { t, answer: win, links } = view;
+    const dock = [view.canClaim && button(t.press, 'claim', 'text'), link(links.pay, t.pay, 'main') || toShop(view)];
+    return coupon(view, t.held, ticket(view, win, 'held', timer(t.payIn, win.confirm_by)), dock);
+  },
+  redeemed: (view) => spent(view, 'redeemed', fill(view.t.usedAt, { time: when(view, view.answer.redeemed_at) })),
+  ended: (view) =>
+    spent(
+      view,
+      'ended',
+      view.answer.valid_until && fill(view.t.endedAt, { time: last(view, view.answer.valid_until) }),
+    ),
+  expired: (view) => (view.answer.code ? scenes.ended(view) : spent(view, 'expired')),
+  cancelled: (view) => spent(view, 'cancelled'),
+  entered(view) {
+    const { t, answer: own } = view;
+    if (Date.parse(own.draw.seed_at) <= view.now) return after(view, t.draw_awaited, entry(view), toShop(view));
+    return coupon(
+      view,
+      t.entered,
+      ticket(view, own, 'held', timer(t.resultIn, own.draw.seed_at)),
+      calendar(view, own.draw.seed_at, ''),
+    );
+  },
+  not_drawn: (view) => after(view, view.t.not_drawn, entry(view), toShop(view)),
+  waitlisted(view) {
+    const { t, answer: own } = view;
+    const place = big(t.place, text('b', fill(t.nth, { n: own.waitlist_position ?? own.position })));
+    return after(view, t.waitlisted, [place, entry(view)], [button(t.leave, 'leave', 'text'), toShop(view)]);
+  },
+  sold_out: soldOut,
+  draw_pending: (view) => after(view, view.t.draw_pending, '', view.canClaim && button(view.t.again, 'claim')),
+  user_unknown: (view) => ({
+    words: view.t.user_unknown,
+    body: [hero(view), answer(view.t.user_unknown), terms(view)],
+    dock: link(view.links.shop, view.t.login),
+  }),
+};
+
+// A refusal of this choice or quantity. On its own page, the customer can change them.
+function refusal(view) {
+  const { t, state, pick, offer } = view;
+  const canChange = /partly|invalid|limit/.test(state) && (pick.options || offer?.rules?.max_quantity > 1);
+  const action = canChange ? button(t.chooseOther, 'startOver') : view.canClaim && button(t.again, 'claim');
+  const isOnlyChoice = state === 'partly_sold_out' && offer?.rules?.max_quantity === 1;
+  return after(view, isOnlyChoice ? t.choice_sold_out : t[state], state === 'limit_reached' && terms(view), [
+    toShop(view, action && 'text'),
+    action,
+  ]);
+}
+
+// The coupons that the scene does not show stay within reach.
+function others(view) {
+  const row = (win) => {
+    const words = tag('span', [
+      text('small', join([view.t.mine, picked(view, win.choice)], ' · ')),
+      text('b', win.code),
+    ]);
+    return tag(
+      'p',
+      [words, text('button', view.t.show, `class="button quiet" data-do="show" value="${win.rank}"`)],
+      'class="line"',
+    );
+  };
+  return view.others.map(row);
+}
+
+// Returns the markup of a view, and what a screen reader says about it.
+export function draw(view) {
+  const { words, body, dock } = (scenes[view.state] ?? refusal)(view);
+  const back = view.isAside && button(view.t.back, 'back', 'text');
+  const markup = tag('div', [body, others(view), tag('div', [back, dock], 'class="dock"')], 'class="scene"');
+  return { markup, speech: join(words, ' ') };
+}
+
+// Gives each module of a symbol the same number of the screen's pixels.
+export function fitSymbols(root) {
+  for (const svg of root.querySelectorAll('.qr, .barcode')) {
+    const modules = svg.viewBox.baseVal.width,
+      room = svg.matches('.qr') ? 176 : svg.parentElement.clientWidth - 8;
+    const pixels = Math.floor((room * devicePixelRatio) / modules);
+    svg.style.width = `${(pixels * modules) / devicePixelRatio}px`;
+  }
+}

@@ -1,0 +1,164 @@
+//! What the page of a campaign says and shows. Its JSON is a format: the log has it.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{color::Color, language::Language};
+
+/// Most characters of a text.
+const TEXT_CHARS: usize = 200;
+/// Most conditions, and most steps.
+const LINES: usize = 10;
+/// Most bytes of a link.
+const LINK_BYTES: usize = 2_000;
+
+/// Texts, links and pictures of a campaign. All are optional.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Offer {
+    /// Replaces the title of the campaign.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) title: Option<Text>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) benefit: Option<Text>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) conditions: Vec<Text>,
+    /// How to use the coupon.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) steps: Vec<Text>,
+    /// What a messenger shows below the title.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) description: Option<Text>,
+    /// What customers read instead of the name of a choice, or of one of its values.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) names: BTreeMap<String, Text>,
+    /// Name of the shop.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) shop: Option<Text>,
+    /// Where customers sign in.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) link: Option<String>,
+    /// Where customers pay for a reservation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) pay: Option<String>,
+    /// The address of this page for customers. A gateway can hide it from the server.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) url: Option<String>,
+    /// Brand colour as `#rrggbb`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) color: Option<String>,
+    /// Language of addresses without `?lang=`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) language: Option<Language>,
+    /// Id of a picture.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) picture: Option<String>,
+    /// Id of a picture.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) logo: Option<String>,
+}
+
+/// A text for both languages, or one for each.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(untagged, deny_unknown_fields, expecting = "expected a text, or { ko = \"…\", en = \"…\" }")]
+pub(crate) enum Text {
+    Both(String),
+    Each { ko: String, en: String },
+}
+
+impl Text {
+    pub(crate) fn get(&self, language: Language) -> &str {
+        match (self, language) {
+            (Text::Both(text), _)
+            | (Text::Each { ko: text, .. }, Language::Ko)
+            | (Text::Each { en: text, .. }, Language::En) => text,
+        }
+    }
+
+    fn is_valid(&self) -> bool {
+        let is_valid =
+            |text: &str| (1..=TEXT_CHARS).contains(&text.chars().count()) && !text.contains(char::is_control);
+        is_valid(self.get(Language::Ko)) && is_valid(self.get(Language::En))
+    }
+}
+
+impl Offer {
+    /// Checks what staff have sent. `has_picture` tells whether a picture exists.
+    ///
+    /// # Errors
+    /// The name of the wrong field, and how to write it.
+    pub fn check(&self, has_picture: impl Fn(&str) -> bool) -> Result<(), (&'static str, String)> {
+        let texts = [
+            ("title", self.title.as_slice()),
+            ("benefit", self.benefit.as_slice()),
+            ("conditions", &self.conditions),
+            ("steps", &self.steps),
+            ("description", self.description.as_slice()),
+            ("shop", self.shop.as_slice()),
+        ];
+        let names = self.names.values().map(|text| ("names", std::slice::from_ref(text)));
+        for (field, texts) in texts.into_iter().chain(names) {
+            if texts.len() > LINES {
+                return Err((field, format!("{field} can have {LINES} texts")));
+            }
+            if !texts.iter().all(Text::is_valid) {
+                return Err((
+                    field,
+                    format!("{field}: a text has 1 to {TEXT_CHARS} characters, in one line"),
+                ));
+            }
+        }
+        for (field, link) in [("link", &self.link), ("pay", &self.pay), ("url", &self.url)] {
+            link.as_deref().map_or(Ok(()), check_link).map_err(|why| (field, why))?;
+        }
+        self.color.as_deref().map(Color::parse).transpose().map_err(|why| ("color", why))?;
+        match [("picture", &self.picture), ("logo", &self.logo)]
+            .into_iter()
+            .find(|(_, id)| id.as_ref().is_some_and(|id| !has_picture(id)))
+        {
+            Some((field, _)) => Err((field, format!("{field} must be an id from POST /v1/pictures"))),
+            None => Ok(()),
+        }
+    }
+
+    /// What people read for the name of a choice, or for one of its values.
+    pub fn name_of<'a>(&'a self, key: &'a str, language: Language) -> &'a str {
+        self.names.get(key).map_or(key, |text| text.get(language))
+    }
+
+    /// Takes from `other` what this lacks.
+    pub(crate) fn or(self, other: Offer) -> Offer {
+        let lines = |own: Vec<Text>, other| if own.is_empty() { other } else { own };
+        Offer {
+            title: self.title.or(other.title),
+            benefit: self.benefit.or(other.benefit),
+            conditions: lines(self.conditions, other.conditions),
+            steps: lines(self.steps, other.steps),
+            shop: self.shop.or(other.shop),
+            link: self.link.or(other.link),
+            pay: self.pay.or(other.pay),
+            color: self.color.or(other.color),
+            language: self.language.or(other.language),
+            ..self
+        }
+    }
+}
+
+pub(crate) fn check_link(link: &str) -> Result<(), String> {
+    let rest = link.strip_prefix("https://").or_else(|| link.strip_prefix("http://"));
+    if rest.is_none_or(|rest| rest.is_empty() || rest.contains(char::is_control)) || link.len() > LINK_BYTES {
+        return Err(format!("the link {link:?} must begin with https://, and can have {LINK_BYTES} bytes"));
+    }
+    Ok(())
+}
+
+/// The media type of a picture, by its first bytes. SVG is none of them, because it can have a script.
+pub fn media_of_picture(content: &[u8]) -> Option<&'static str> {
+    match content {
+        [0x89, b'P', b'N', b'G', b'\r', b'\n', 0x1a, b'\n', ..] => Some("image/png"),
+        [0xff, 0xd8, 0xff, ..] => Some("image/jpeg"),
+        [b'R', b'I', b'F', b'F', _, _, _, _, b'W', b'E', b'B', b'P', ..] => Some("image/webp"),
+        _ => None,
+    }
+}

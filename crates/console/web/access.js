@@ -1,0 +1,163 @@
+// Who can use the console and the API: give a colleague a key, and take it away.
+import { ask, copy, find, say } from './actions.js';
+import { words } from './access-words.js';
+import { api } from './api.js';
+import { latestRestore, RestoreWarning } from './attention-restore.js';
+import { dayWords, endWords } from './dates.js';
+import { flag, html, Icon } from './html.js';
+import { me, mount } from './ui.js';
+
+// Those of people come first.
+const ROLES = ['operator', 'till', 'viewer', 'admin', 'backend', 'service'];
+
+async function load() {
+  const [{ api_keys: keys }, restore] = await Promise.all([api('api-keys'), latestRestore()]);
+  return { keys, restore };
+}
+
+// The key of the server's settings was not made here, so it has no date and cannot be revoked here.
+function Key(t, { name, role, created_at: createdAt, created_by: createdBy, expires_at: end }) {
+  const hasEnded = Date.parse(end) <= Date.now();
+  const Revoke = html`
+    <button class="button quiet" data-do="revoke" value="${name}" aria-label="${name} ${t.revoke}">
+      ${t.revoke}
+    </button>`;
+  return html`
+    <li>
+      <p><b>${name}</b> ${name === me.api_key && html`<span class="tag">${t.own}</span>`}</p>
+      <p>${t.roles[role].name}<small>${createdAt ? t.created(dayWords(createdAt), createdBy) : t.configured}</small></p>
+      <p>${hasEnded ? html`<b>${t.ended}</b>` : end ? t.until(endWords(end)) : t.endless}</p>
+      ${createdAt && Revoke}
+    </li>`;
+}
+
+const NewKey = (t, { name, role, key, isFirst }) => html`
+  <section class="new-key" data-unsaved>
+    <h2 tabindex="-1">${t.made(name)}</h2>
+    <p>${t.once} ${isFirst ? t.keepFirst : t.handOver}</p>
+    <dl>
+      <dt>${t.key}</dt>
+      <dd><code>${key}</code></dd>
+      <dt>${t.address}</dt>
+      <dd>${new URL(role === 'till' ? 'till' : './', import.meta.url)}</dd>
+    </dl>
+    <div class="row">
+      <button class="button" data-do="copy">${Icon('copy')}<span>${t.copy}</span></button>
+      <button class="button quiet" data-do="hide">${t.hide}</button>
+    </div>
+  </section>`;
+
+const Give = (label) => html`<button class="button" data-do="give">${Icon('plus')}${label}</button>`;
+
+const view = (t, { keys, made, restore }) => html`
+  <main id="main" class="page">
+    <div class="title">
+      <div><h1 tabindex="-1">${t.title}</h1><p class="under">${keys.length ? t.lead : t.noKeys}</p></div>
+      ${!made && Give(keys.length ? t.give : t.giveFirst)}
+    </div>
+    ${RestoreWarning(restore, t.restored)}
+    ${made && NewKey(t, made)}
+    ${keys.length > 0 && html`<ul class="keys" aria-label="${t.keys}">${keys.map((key) => Key(t, key))}</ul>`}
+  </main>`;
+
+const Effects = (effects) => html`<ul class="effects">${effects.map((effect) => html`<li>${effect}</li>`)}</ul>`;
+
+const Name = (t) => html`
+  <div class="field">
+    <label for="name">${t.name}</label>
+    <input id="name" name="name" autocomplete="off" autocapitalize="off" spellcheck="false"
+      aria-describedby="name-hint">
+    <p id="name-hint" class="hint">${t.nameHint}</p>
+  </div>`;
+
+const Role = (t, role) => html`
+  <label class="check">
+    <input type="radio" name="role" value="${role}" ${flag('checked', role === ROLES[0])}>
+    <span><b>${t.roles[role].name}</b> <small>${t.roles[role].may}</small></span>
+  </label>`;
+
+const RoleAndEnd = (t) => html`
+  <fieldset class="roles"><legend>${t.role}</legend>${ROLES.map((role) => Role(t, role))}</fieldset>
+  <div class="field">
+    <label for="end">${t.end}</label>
+    <input id="end" name="end" type="date" max="9998-12-31" aria-describedby="end-hint">
+    <p id="end-hint" class="hint">${t.endHint}</p>
+  </div>`;
+
+// A key works through the whole of its last day.
+function endOf(day) {
+  const end = new Date(`${day}T00:00`);
+  end.setDate(end.getDate() + 1);
+  return end.toISOString();
+}
+
+function whyNotMade(t, { status, name, message }, isFirst) {
+  if (status === 0 || status >= 500) return isFirst ? t.refusals.firstLost : t.refusals.lost;
+  if (name === 'invalid_request') return message.startsWith('expires_at') ? t.refusals.end : t.refusals.name;
+  return t.refusals[name];
+}
+
+async function give(button, t, page) {
+  const { keys } = page.data;
+  const isFirst = keys.length === 0;
+  let made;
+  await ask({
+    title: isFirst ? t.giveFirst : t.give,
+    body: [Name(t), isFirst ? Effects(t.firstEffects) : RoleAndEnd(t)],
+    yes: t.make,
+    async send(fields) {
+      const { name, role = 'admin', end } = Object.fromEntries(fields);
+      const body = { name: String(name).trim(), role, ...(end && { expires_at: endOf(end) }) };
+      made = { ...(await api('api-keys', { method: 'POST', body })), isFirst };
+    },
+    explain: (problem) => whyNotMade(t, problem, isFirst),
+  });
+  // After a lost answer, the list tells whether the key exists.
+  if (!made) return refresh(page, 'give');
+  // From now on the server refuses this browser without a key. The key must be shown even if the sign-in fails.
+  if (isFirst) await page.signIn(made.key).catch(() => undefined);
+  page.data = { ...page.data, keys: [...keys, made], made };
+  page.draw(true);
+  return find('.new-key h2').focus();
+}
+
+// Keeps a new key on the screen, because it cannot be shown again.
+async function refresh(page, focused) {
+  page.data = { ...page.data, ...(await load()) };
+  page.draw();
+  (find(`[data-do=${focused}]`) ?? find('h1')).focus();
+}
+
+async function revoke({ value: name }, t, page) {
+  const isOwn = name === me.api_key;
+  const warning = page.data.keys.length === 1 ? t.lastWarning : isOwn && t.ownWarning;
+  const isRevoked = await ask({
+    title: t.revokeTitle(name),
+    body: [warning && html`<p class="quote"><b>${warning}</b></p>`, Effects(t.revokeEffects)],
+    yes: t.revoke,
+    // A key that is gone already needs no complaint.
+    send: () =>
+      api(`api-keys/${name}`, { method: 'DELETE' }).catch((problem) => {
+        if (problem.name !== 'unknown_key') throw problem;
+      }),
+    explain: (problem) => t.refusals[problem.name],
+  });
+  if (!isRevoked) return;
+  say(t.revoked(name));
+  if (page.data.made?.name === name) page.data.made = undefined;
+  // The session has ended with its key.
+  if (isOwn) location.reload();
+  else await refresh(page, 'give');
+}
+
+mount({
+  words,
+  load,
+  view,
+  actions: {
+    give,
+    revoke,
+    copy: (button, t, { data }) => copy(button, data.made.key),
+    hide: (button, t, page) => page.load(true),
+  },
+});

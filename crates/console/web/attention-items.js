@@ -1,0 +1,149 @@
+// What waits for a decision, as items of one form.
+import { api } from './api.js';
+import { linkTo } from './campaign-texts.js';
+import { count } from './html.js';
+import { millis } from './times.js';
+
+// How long a retried event may take until its answer is shown.
+const ANSWER_MS = 15_000;
+const post = (path, body) => api(path, { method: 'POST', body });
+const pause = (ms) =>
+  new Promise((resolve) => {
+    setTimeout(resolve, ms);
+  });
+
+// An item says what happened and why, how to try one, how to do the rest, and what else is possible.
+export const itemsOf = (t, { events, sagas, letters, draws, ledger, server, paused }) => [
+  ...(server
+    ? [
+        {
+          id: 'server',
+          urgent: true,
+          title: t.server.title,
+          cause: t.server.cause(server),
+          facts: [[t.server.name, location.host]],
+        },
+      ]
+    : []),
+  ...(ledger ? [ledgerItem(t, ledger)] : []),
+  ...paused.map(({ id, title, since, may_be_missing: missing }) => ({
+    id: `paused-${id}`,
+    urgent: true,
+    since,
+    title: t.paused.title(title),
+    cause: t.paused.cause,
+    facts: [[t.paused.missing, count(missing)]],
+    link: linkTo('campaigns', id),
+    words: t.paused,
+  })),
+  ...draws.map(({ id, title, draw }) => ({
+    id: `draw-${id}`,
+    urgent: true,
+    since: draw.until,
+    title: t.draw.title(title),
+    cause: t.draw.cause,
+    facts: [],
+    link: linkTo('campaigns', id),
+    words: t.draw,
+  })),
+  ...sagas.map((group) => sagaItem(t, group)),
+  ...events.map((cause) => eventItem(t, cause)),
+  ...letters.map((group) => letterItem(t, group)),
+];
+
+function ledgerItem(t, { fenced, reason, records_behind: behind }) {
+  const words = t.ledger;
+  return {
+    id: 'ledger',
+    urgent: true,
+    title: fenced ? words.fenced : words.title,
+    cause: reason.error ? words.noAnswer(reason.error) : words.slow(millis(reason.latency_us)),
+    facts: [[words.behind, count(behind)]],
+  };
+}
+
+function eventItem(t, { reason, count: total, since, event }) {
+  const words = t.events;
+  return {
+    id: `event-${event}`,
+    urgent: true,
+    since,
+    total,
+    title: words.title(total),
+    cause: words.cause(reason),
+    facts: [[words.example, event]],
+    words,
+    async tryOne() {
+      await post('refused-events', { id: event });
+      for (const end = Date.now() + ANSWER_MS; Date.now() < end; await pause(500)) {
+        const now = await api(`refused-events/${encodeURIComponent(event)}`);
+        if (now.state === 'gone') return undefined;
+        if (now.state === 'refused') return t.failed(now.reason);
+      }
+      return t.slow;
+    },
+    rest: async () => words.all((await post('refused-events', { reason })).retried),
+    ask: words.ask(event),
+    other: () => api(`refused-events/${encodeURIComponent(event)}`, { method: 'DELETE' }),
+  };
+}
+
+function sagaItem(t, sagas) {
+  const words = t.sagas;
+  const [{ id, saga, step, error, changed_at: since }] = sagas;
+  const one = (action) => post('sagas', { action, id });
+  return {
+    id: `saga-${id}`,
+    urgent: true,
+    since,
+    total: sagas.length,
+    title: words.title(sagas.length, step ?? saga),
+    cause: error ? words.cause(error) : words.noError,
+    facts: [
+      [words.example, id],
+      [words.name, saga],
+    ],
+    words,
+    tryOne: async () => {
+      await one('retry');
+    },
+    async rest() {
+      const alike = { state: 'needs_attention', saga, ...(step && { step }), ...(error && { error }) };
+      const retried = await post('sagas', { action: 'retry', ...alike, limit: 1000 });
+      return words.all(retried.sagas.length);
+    },
+    ask: words.ask(id),
+    other: () => one('done'),
+  };
+}
+
+function letterItem(t, { topic, cause, count: total, first, message }) {
+  const words = t.letters;
+  const path = `dead-letters/${encodeURIComponent(topic)}`;
+  // Each call works for some seconds, and says where the next one continues.
+  const all = async (action, name) => {
+    let done = 0;
+    let after;
+    do {
+      const part = await post(`${path}/${action}`, { cause, execute: true, ...(after && { after }) });
+      done += part[name];
+      after = part.next;
+    } while (after);
+    return done;
+  };
+  return {
+    id: `letter-${topic}-${cause}`,
+    since: first,
+    total,
+    title: words.title(total, topic),
+    cause: words.cause(cause, message),
+    facts: [[words.topic, topic]],
+    words,
+    tryOne: async () => {
+      await post(`${path}/replay`, { cause, limit: 1, execute: true });
+    },
+    rest: async () => words.all(await all('replay', 'replayed')),
+    ask: words.ask(total),
+    other: () => all('drop', 'dropped'),
+  };
+}

@@ -1,0 +1,182 @@
+// Texts of the dialogs that act on a campaign.
+import { timeWords } from './dates.js';
+import { count } from './html.js';
+
+const ko = {
+  no: '돌아가기',
+  publish: {
+    title: '이벤트를 게시하시겠습니까?',
+    yes: '게시',
+    done: '게시했습니다',
+    effects: (c, { hasOpened }) => [
+      '링크가 열리고, 고객이 이벤트 페이지를 볼 수 있습니다.',
+      hasOpened
+        ? '지금 바로 오픈합니다. 참여 조건은 더 이상 바꿀 수 없습니다.'
+        : `${timeWords(c.opens_at)}에 열립니다.`,
+    ],
+  },
+  pause: {
+    title: '이벤트를 일시정지하시겠습니까?',
+    yes: '일시정지',
+    done: '일시정지했습니다',
+    effects: (c) => [
+      '새 신청을 받지 않습니다. 고객에게는 일시정지 중이라고 안내합니다.',
+      c.won > c.held && `이미 받은 쿠폰 ${count(c.won - c.held)}장에는 영향이 없습니다.`,
+      `남은 ${count(c.remaining)}장은 다시 열 때까지 발급하지 않습니다.`,
+      c.rounds && '일시정지 중에도 회차 시간은 흐릅니다.',
+    ],
+  },
+  resume: {
+    title: '이벤트를 다시 여시겠습니까?',
+    yes: '다시 열기',
+    done: '다시 열었습니다',
+    effects: (c, { hasOpened }) => [
+      !hasOpened && `예정대로 ${timeWords(c.opens_at)}에 열립니다.`,
+      hasOpened && (c.rounds ? '회차 일정에 따라 다시 신청을 받습니다.' : '지금부터 다시 신청을 받습니다.'),
+      `남은 수량은 모두 ${count(c.remaining)}장입니다.`,
+    ],
+  },
+  settle: {
+    title: '복원한 이벤트를 다시 여시겠습니까?',
+    yes: '다시 열기',
+    done: '다시 열었습니다',
+    units: '남겨 둘 수량',
+    effects: (c, { units }) => [
+      `백업에 없는 당첨이 최대 ${count(c.may_be_missing)}건 있을 수 있습니다.`,
+      `그 고객을 위해 ${count(Math.min(units, c.may_be_missing))}장은 발급하지 않고 남겨 둡니다.`,
+    ],
+  },
+  restock: {
+    title: '수량을 추가하시겠습니까?',
+    yes: '수량 추가',
+    done: '수량을 추가했습니다',
+    units: '추가할 수량',
+    raises: '아래에서 고른 한도도 함께 늘립니다',
+    counter: '늘릴 한도',
+    round: '회차',
+    nthRound: (n) => `${n}회차`,
+    effects: (c, { units, hasLimits, counter, hasOpened }) => [
+      `총수량이 ${count(c.stock)}장에서 ${count(c.stock + units)}장으로 늘어납니다.`,
+      counter && `${counter} 한도가 ${count(units)}장 늘어납니다. 1인 한도는 그대로입니다.`,
+      hasLimits && !counter && '한도는 그대로입니다. 한도가 찬 곳에서는 추가한 수량을 받을 수 없습니다.',
+      c.waitlisted && `대기 중인 고객 ${count(c.waitlisted)}명 가운데 조건이 맞는 고객이 순서대로 먼저 받습니다.`,
+      hasOpened && '추가한 수량은 다시 줄일 수 없습니다.',
+    ],
+  },
+  close: {
+    title: '이벤트를 종료하시겠습니까?',
+    yes: '종료',
+    done: '종료했습니다',
+    effects: (c) => [
+      `${c.rounds ? '남은 회차까지 모두' : '이벤트가'} 끝나고, 더는 신청을 받지 않습니다. 다시 열 수 없습니다.`,
+      c.won > c.held && `이미 받은 쿠폰 ${count(c.won - c.held)}장에는 영향이 없습니다.`,
+      c.waitlisted && `대기 중인 고객 ${count(c.waitlisted)}명은 쿠폰을 받지 못합니다.`,
+    ],
+  },
+  codesMissing: (imported, stock) =>
+    `쿠폰 번호가 ${stock ? `${count(stock - imported)}개 ` : ''}부족합니다. 등록된 번호는 ${count(imported)}개입니다. ` +
+    '이벤트 화면에서 번호를 먼저 등록해 주세요.',
+  refusals: {
+    closes_at: '종료 시각이 이미 지났습니다. 내용 수정에서 일정을 바꾼 뒤 게시해 주세요.',
+    rounds: '모든 회차가 이미 지났습니다. 내용 수정에서 일정을 바꾼 뒤 게시해 주세요.',
+    valid_until: '쿠폰 사용 기한이 이미 지났습니다. 내용 수정에서 기한을 바꾼 뒤 게시해 주세요.',
+    opens_at: '오픈 시각이 이미 지났습니다. 내용 수정에서 일정을 바꾼 뒤 게시해 주세요.',
+    per: '이 한도는 늘릴 수 없습니다. 이미 끝난 회차가 아닌지 확인해 주세요.',
+    closed: '이미 종료된 이벤트입니다.',
+    stock_limit: '이 이벤트에는 그만큼 추가할 수 없습니다. 수량을 줄이거나 새 이벤트를 만들어 주세요.',
+    wins_may_be_missing: '복원한 당첨 내역을 아직 데이터베이스와 비교하지 못했습니다. 잠시 뒤에 다시 시도해 주세요.',
+    idempotency_key_reused: '앞서 누른 요청이 이미 처리되었습니다. 창을 닫고 새로고침해 수량을 확인해 주세요.',
+    lost: '서버의 응답을 받지 못해 처리되었는지 알 수 없습니다. 한 번 더 눌러 주세요. 두 번 처리되지 않습니다.',
+  },
+};
+
+const en = {
+  no: 'Go back',
+  publish: {
+    title: 'Publish this event?',
+    yes: 'Publish',
+    done: 'Published',
+    effects: (c, { hasOpened }) => [
+      'Its link starts to work, and customers can see its page.',
+      hasOpened
+        ? 'It opens at once, and its conditions can no longer change.'
+        : `It opens on ${timeWords(c.opens_at)}.`,
+    ],
+  },
+  pause: {
+    title: 'Pause this event?',
+    yes: 'Pause',
+    done: 'Paused',
+    effects: (c) => [
+      'New claims are refused. Customers are told about the pause.',
+      c.won > c.held && `Coupons that customers have (${count(c.won - c.held)}) are not affected.`,
+      `The rest (${count(c.remaining)}) is kept until you resume.`,
+      c.rounds && 'Rounds begin and end during the pause too.',
+    ],
+  },
+  resume: {
+    title: 'Resume this event?',
+    yes: 'Resume',
+    done: 'Resumed',
+    effects: (c, { hasOpened }) => [
+      !hasOpened && `It opens as planned, on ${timeWords(c.opens_at)}.`,
+      hasOpened &&
+        (c.rounds ? 'Customers can claim again while a round is open.' : 'Customers can claim again at once.'),
+      `Coupons left in all: ${count(c.remaining)}.`,
+    ],
+  },
+  settle: {
+    title: 'Resume this event after the restore?',
+    yes: 'Resume',
+    done: 'Resumed',
+    units: 'Coupons to keep unsold',
+    effects: (c, { units }) => [
+      `Up to ${count(c.may_be_missing)} wins may be missing in the copy.`,
+      `Coupons that stay unsold for these customers: ${count(Math.min(units, c.may_be_missing))}.`,
+    ],
+  },
+  restock: {
+    title: 'Add coupons?',
+    yes: 'Restock',
+    done: 'Restocked',
+    units: 'Coupons to add',
+    raises: 'Also raise the limit chosen below',
+    counter: 'Limit to raise',
+    round: 'Round',
+    nthRound: (n) => `round ${n}`,
+    effects: (c, { units, hasLimits, counter, hasOpened }) => [
+      `The stock grows from ${count(c.stock)} to ${count(c.stock + units)}.`,
+      counter && `The limit of ${counter} grows by ${count(units)}. Limits per person stay.`,
+      hasLimits && !counter && 'No limit grows. Where a limit is full, nobody can get the new coupons.',
+      c.waitlisted && `People on the waitlist (${count(c.waitlisted)}) come first, if their claims fit.`,
+      hasOpened && 'The stock cannot be reduced later.',
+    ],
+  },
+  close: {
+    title: 'End this event?',
+    yes: 'End event',
+    done: 'The event has ended',
+    effects: (c) => [
+      `Nobody can claim any more${c.rounds ? ', also in later rounds' : ''}. It cannot be opened again.`,
+      c.won > c.held && `Coupons that customers have (${count(c.won - c.held)}) are not affected.`,
+      c.waitlisted && `People on the waitlist (${count(c.waitlisted)}) get nothing.`,
+    ],
+  },
+  codesMissing: (imported, stock) =>
+    `There are too few coupon codes: ${count(imported)}${stock ? ` of ${count(stock)}` : ''}. ` +
+    'Add codes to the event first.',
+  refusals: {
+    closes_at: 'The end has passed. Edit the dates, then publish.',
+    rounds: 'All rounds have passed. Edit the dates, then publish.',
+    valid_until: 'The coupons would have expired already. Edit their last day, then publish.',
+    opens_at: 'The opening time has passed. Edit the dates, then publish.',
+    per: 'This limit cannot grow. Check that the round has not ended.',
+    closed: 'This event has ended already.',
+    stock_limit: 'This event cannot have so many coupons. Add fewer, or create a new event.',
+    wins_may_be_missing: 'The restored wins have not been compared with the database yet. Try again in a moment.',
+    idempotency_key_reused: 'Your earlier request has worked. Go back, reload, and check the stock.',
+    lost: 'The server has not answered, so this may not be done. Press again: it counts only once.',
+  },
+};
+
+export const words = { ko, en };

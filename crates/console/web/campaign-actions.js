@@ -1,0 +1,132 @@
+// The dialogs that publish, pause, resume, restock and close a campaign.
+import { ask, find, say } from './actions.js';
+import { api, campaignPath, optional, randomKey, serverNow } from './api.js';
+import { words } from './campaign-actions-words.js';
+import { lacksPayPage, nameOf, noPayPage } from './campaign-texts.js';
+import { html, Select } from './html.js';
+import { description, hasGeneratedDescription } from './rules.js';
+
+const MAX_UNITS = 1_000_000_000;
+
+const NumberField = (name, label, value, min, max = MAX_UNITS) => html`
+  <div class="field">
+    <label for="${name}">${label}</label>
+    <input id="${name}" name="${name}" type="number" min="${min}" max="${max}" value="${value}" required>
+  </div>`;
+
+// The values that a `max` lists at one level of its nested objects.
+function listedIn(max, depth) {
+  if (typeof max !== 'object') return [];
+  if (depth > 0) return Object.values(max).flatMap((inner) => listedIn(inner, depth - 1));
+  return Object.keys(max).filter((value) => value !== '*');
+}
+
+// The values of a choice, or of a fact that names a group. A key without values identifies a person.
+function valuesOf({ choices, require, limits }, key) {
+  const listed = [choices?.[key], require?.[key]].find(Array.isArray);
+  const inLimits = () => limits.flatMap(({ per, max }) => (per.includes(key) ? listedIn(max, per.indexOf(key)) : []));
+  return key === 'user' ? [] : [...new Set(listed ?? inLimits())].map(String);
+}
+
+// The keys of the limits that a restock can raise. A round stands for its periods too.
+function keysToRestock(campaign) {
+  const keyOf = (key) => (Object.hasOwn(campaign.rounds?.periods ?? {}, key) ? 'round' : key);
+  const isShared = (key) => key === 'round' || valuesOf(campaign, key).length > 0;
+  const limits = (campaign.limits ?? []).map(({ per }) => per.map(keyOf));
+  return [...new Set(limits.filter((keys) => keys.every(isShared)).flat())];
+}
+
+function Counter(t, campaign, page, key) {
+  if (key === 'round') {
+    const { round, rounds } = campaign;
+    return NumberField('per-round', t.round, round?.number ?? 1, round?.number ?? 1, rounds.count ?? rounds.at?.length);
+  }
+  const options = valuesOf(campaign, key).map((value) => [value, nameOf(page, value)]);
+  const name = nameOf(page, key);
+  return html`<div class="field"><span class="label">${name}</span>${Select(`per-${key}`, name, options)}</div>`;
+}
+
+// A description that was made from the rules names the stock.
+async function updateDescription(before) {
+  const path = campaignPath(before.id);
+  const [campaign, page] = await Promise.all([api(path), api(`${path}/page`)]);
+  if (!hasGeneratedDescription(before, page)) return;
+  await api(`${path}/page`, { method: 'PUT', body: { ...page, description: description(campaign, page) } });
+}
+
+function restock(t, campaign, page) {
+  const keys = keysToRestock(campaign);
+  const perOf = (fields) => (fields.has('raises') ? keys.map((key) => [key, fields.get(`per-${key}`)]) : []);
+  const counterName = (fields) =>
+    perOf(fields)
+      .map(([key, value]) => (key === 'round' ? t.nthRound(value) : nameOf(page, value)))
+      .join(' · ');
+  const Counters = () => html`
+    <label class="check"><input type="checkbox" name="raises" checked>${t.raises}</label>
+    <fieldset class="form" aria-label="${t.counter}">${keys.map((key) => Counter(t, campaign, page, key))}</fieldset>`;
+  return {
+    fields: html`
+      ${NumberField('units', t.units, Math.max(1, Math.round(campaign.stock / 10)), 1)}
+      ${keys.length > 0 && Counters()}`,
+    body: (fields) => ({ units: Number(fields.get('units')), per: Object.fromEntries(perOf(fields)) }),
+    facts: (fields) => ({ hasLimits: keys.length > 0, counter: counterName(fields) }),
+  };
+}
+
+const settle = (t, campaign) => ({
+  fields: NumberField('units', t.units, campaign.may_be_missing, 0),
+  body: (fields) => ({ missing_wins: Number(fields.get('units')) }),
+});
+
+// The questions that need more than a yes.
+const forms = { restock, settle };
+
+function explain(t, campaign, { status, name, more }) {
+  if (name === 'codes_missing') return t.codesMissing(more.imported, campaign.draft && campaign.stock);
+  return t.refusals[status === 0 ? 'lost' : name === 'invalid_request' ? more.field : name];
+}
+
+/**
+ * Says what an action will do, asks once, and returns whether it was done.
+ * @param {'publish' | 'pause' | 'resume' | 'restock' | 'close'} action @param {string} id
+ */
+export async function askTo(action, id) {
+  const all = words[document.documentElement.lang];
+  const path = campaignPath(id);
+  // The numbers in the question must be those of now.
+  const [campaign, page] = await Promise.all([
+    api(path),
+    ['restock', 'publish'].includes(action) && optional(`${path}/page`),
+  ]);
+  const question = action === 'resume' && 'may_be_missing' in campaign ? 'settle' : action;
+  const t = all[question];
+  const form = forms[question]?.(t, campaign, page);
+  const hasOpened = !(Date.parse(campaign.opens_at) > serverNow());
+  // A repeated command has the same key, so it happens once.
+  const key = randomKey();
+  const isDone = await ask({
+    title: t.title,
+    yes: t.yes,
+    no: all.no,
+    body: html`
+      <p class="quote"><b>${campaign.title}</b></p>
+      ${form?.fields}
+      <ul class="effects" aria-live="polite"></ul>`,
+    onInput(element) {
+      // A disabled field has no value, so this comes first.
+      element.querySelector('fieldset')?.toggleAttribute('disabled', !element.raises.checked);
+      const fields = new FormData(element);
+      const facts = { hasOpened, units: Number(fields.get('units')), ...form?.facts?.(fields) };
+      const effects = t.effects(campaign, facts).filter(Boolean);
+      if (action === 'publish' && lacksPayPage(campaign, page)) effects.push(noPayPage());
+      find('dialog .effects').innerHTML = html`${effects.map((effect) => html`<li>${effect}</li>`)}`;
+    },
+    async send(fields) {
+      await api(`${path}/${action}`, { method: 'POST', key, body: form?.body(fields) ?? {} });
+      if (action === 'restock') await updateDescription(campaign);
+    },
+    explain: (problem) => explain(all, campaign, problem),
+  });
+  if (isDone) say(t.done);
+  return isDone;
+}

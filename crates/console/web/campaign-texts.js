@@ -1,0 +1,26 @@
+// Texts and links of a campaign, for all screens that show one.
+
+// A text is a string, or has one for each language.
+export const textOf = (text, lang = document.documentElement.lang) =>
+  typeof text === 'object' ? text[lang] : (text ?? '');
+
+// What people read for the name of a choice, or for one of its values.
+export const nameOf = (page, key) => (Object.hasOwn(page?.names ?? {}, key) ? textOf(page.names[key]) : String(key));
+
+const states = {
+  ko: { draft: '임시 저장', scheduled: '예정', open: '진행 중', paused: '일시정지', sold_out: '소진', closed: '종료' },
+  en: { draft: 'Draft', scheduled: 'Scheduled', open: 'Open', paused: 'Paused', sold_out: 'Sold out', closed: 'Ended' },
+};
+export const stateWords = (state) => states[document.documentElement.lang][state];
+
+// Winners must pay, but the customer's page has no link for it.
+export const lacksPayPage = (campaign, page) => campaign.hold_seconds > 0 && !page?.pay;
+
+const payWarnings = {
+  ko: '결제 페이지 주소가 없어 고객 페이지에 결제 버튼이 나오지 않습니다. 쇼핑몰에서 따로 안내하지 않는다면 주소를 입력해 주세요.',
+  en: 'Without the address of the payment page, customers get no button to pay. Enter it, unless your shop leads them there.',
+};
+export const noPayPage = () => payWarnings[document.documentElement.lang];
+
+// The address of a screen of the console for one campaign.
+export const linkTo = (screen, id, key = 'campaign') => `${screen}#${new URLSearchParams({ [key]: id })}`;

@@ -1,0 +1,216 @@
+// Fills the form: for a new event, from a stored one, or from a copy. What no question shows is carried along.
+import { randomKey, serverNow } from './api.js';
+import {
+  definitionOf,
+  limitKeys,
+  listText,
+  PAGE_LISTS,
+  PAGE_TEXTS,
+  PAGE_VALUES,
+  PERIOD_DAYS,
+  sumOfShares,
+  valuesText,
+} from './editor-definition.js';
+import { addDays, dailyPattern, daysBetween, localDate, localTime, opensAtOnce, periodOfDays } from './rules-rounds.js';
+import { textOf } from './campaign-texts.js';
+import { hasGeneratedDescription, isSame, unitOf } from './rules.js';
+
+const SHOP_FIELDS = ['shop', 'link', 'color', 'logo', 'language'];
+const ENDS = ['closes_at', 'hold_until', 'valid_until'];
+
+const text = (number) => (number ? String(number) : '');
+const span = (seconds, unit = 60) =>
+  seconds ? { amount: text(seconds / unitOf(seconds)), unit: text(unitOf(seconds)) } : { amount: '', unit: text(unit) };
+const isObject = (value) => typeof value === 'object' && !Array.isArray(value);
+const isFlat = (max) => !isObject(max) || !Object.values(max).some(isObject);
+const hasKeys = ({ per }, keys) => isSame(per.toSorted(), keys.toSorted());
+const today = () => localDate(serverNow());
+const suffix = () => randomKey().slice(0, 4);
+
+export const newValue = () => ({ name: '', max: '' });
+export const newChoice = (name = '') => ({ id: randomKey(), name, values: [newValue(), newValue()] });
+export const newLimit = () => ({ keys: [], facts: '', max: '1', own: '', countsWins: false });
+export const newCondition = () => ({ fact: '', test: 'oneOf', values: '', min: '', max: '' });
+
+function scheduleAnswers(campaign) {
+  const { rounds } = campaign;
+  const atOnce = opensAtOnce(campaign);
+  const first = atOnce ? `${addDays(today(), 1)}T10:00` : localTime(campaign.opens_at);
+  // Without an end, the last round of a list stays open. Daily rounds of the form always end.
+  const pattern = rounds?.at && (rounds.open_seconds || campaign.closes_at) && dailyPattern(rounds.at);
+  const isOwn = ([key, period]) =>
+    !campaign.limits?.some(({ per }) => per.includes(key)) ||
+    !(key in PERIOD_DAYS && isSame(period, periodOfDays(campaign, PERIOD_DAYS[key])));
+  const answers = {
+    repeat: pattern ? 'daily' : rounds?.at ? 'listed' : rounds ? 'every' : 'once',
+    atOnce,
+    start: first.slice(0, 10),
+    end: addDays(first.slice(0, 10), 6),
+    times: [first.slice(11)],
+    ...pattern,
+    listed: rounds?.at?.map(localTime) ?? [first],
+    every: span(rounds?.every_seconds ?? 3600),
+    count: rounds?.every_seconds ? text(rounds.count) : '4',
+    openFor: span(rounds?.open_seconds, 3600),
+    periods: Object.fromEntries(Object.entries(rounds?.periods ?? {}).filter(isOwn)),
+  };
+  for (const end of ENDS) answers[end] = campaign[end] ? localTime(campaign[end]) : '';
+  return answers;
+}
+
+// The choice whose values a `max` names. As on the server, it is the first key that has them all.
+function ownerOf({ per, max }, choices) {
+  const names = Object.keys(max).filter((name) => name !== '*');
+  const has = (key, name) => (key === 'round' ? /^\d+$/.test(name) : choices[key].includes(name));
+  return per.find((key) => names.every((name) => has(key, name)));
+}
+
+// `keepsKeys` makes a new name a text of the page, and no change of the rules.
+function stockAnswers(campaign, nameOf, keepsKeys) {
+  const { rounds, limits = [] } = campaign;
+  const lists = Object.entries(campaign.choices ?? {}).map(([key, values]) => [key, values.map(String)]);
+  const choices = Object.fromEntries(lists);
+  const keys = [...(rounds ? ['round'] : []), ...Object.keys(choices)];
+  const isShare = (limit) =>
+    hasKeys(limit, keys) && isFlat(limit.max) && (!isObject(limit.max) || ownerOf(limit, choices) !== 'round');
+  const share = limits.find(isShare);
+  const own = new Map(isObject(share?.max) ? Object.entries(share.max) : []);
+  const owner = own.size ? ownerOf(share, choices) : undefined;
+  const named = (key) => ({ name: nameOf(key) || key, key: keepsKeys || nameOf(key) ? key : undefined });
+  const choiceOf = (key) => ({
+    id: randomKey(),
+    ...named(key),
+    values: choices[key].map((value) => ({ ...named(value), max: key === owner ? String(own.get(value) ?? '') : '' })),
+  });
+  const order = new Set([owner, ...(share?.per ?? []), ...keys].filter((key) => Object.hasOwn(choices, key)));
+  const each = String((own.size ? own.get('*') : share?.max) ?? '');
+  return { rest: limits.filter((limit) => limit !== share), choices: [...order].map(choiceOf), share: each };
+}
+
+function limitRow({ per, max, counts }, answers) {
+  const ids = new Map([...limitKeys(answers)].map(([id, key]) => [key, id]));
+  const own = isObject(max) && isFlat(max) ? Object.entries(max).filter(([name]) => name !== '*') : [];
+  return {
+    keys: per.filter((key) => ids.has(key)).map((key) => ids.get(key)),
+    facts: per.filter((key) => !ids.has(key)).join(', '),
+    max: isFlat(max) ? String((isObject(max) ? max['*'] : max) ?? '') : '',
+    own: listText(own.map(([name, most]) => ({ name, max: String(most) }))),
+    nested: isFlat(max) ? undefined : max,
+    countsWins: counts === 'wins',
+  };
+}
+
+function limitAnswers(campaign, limits, answers) {
+  const periods = campaign.rounds ? ['round', ...Object.keys(PERIOD_DAYS)] : [];
+  const periodOf = (limit) => periods.find((key) => hasKeys(limit, ['user', key]) && !(key in answers.periods));
+  const own = limits.find((limit) => periodOf(limit) && !isObject(limit.max) && limit.counts !== 'wins');
+  return {
+    limit: text(own?.max ?? campaign.per_user_limit),
+    limitPer: own ? periodOf(own) : 'event',
+    limitInAll: own ? text(campaign.per_user_limit) : '',
+    limits: limits.filter((limit) => limit !== own).map((limit) => limitRow(limit, answers)),
+  };
+}
+
+function conditionRow([fact, test]) {
+  const row = { ...newCondition(), fact };
+  if (!isObject(test)) return { ...row, values: valuesText(test), stored: test };
+  if ('not' in test) return { ...row, test: 'not', values: valuesText(test.not), stored: test.not };
+  return { ...row, test: 'range', min: String(test.min ?? ''), max: String(test.max ?? '') };
+}
+
+function audienceAnswers(campaign) {
+  const require = campaign.require ?? {};
+  const { grade, ...others } = require;
+  const isListed = Array.isArray(grade) && !grade.some((value) => String(value).includes(','));
+  return {
+    audience: isListed ? 'grade' : 'all',
+    grade: isListed ? valuesText(grade) : '',
+    require: Object.entries(isListed ? others : require).map(conditionRow),
+  };
+}
+
+function validityAnswers({ valid_days: days, valid_until: until, valid_for_round: isForRound, remind_days: remind }) {
+  const usual = until ? undefined : { 0: 'none', 7: '7', 30: '30' }[days ?? 0];
+  return {
+    validity: isForRound ? 'round' : (usual ?? 'other'),
+    valid_days: text(days),
+    remind_days: days || until ? String(remind ?? 0) : '',
+  };
+}
+
+function pageAnswers(campaign, page, lang) {
+  const answers = { page, lang, urlPrefix: '' };
+  for (const [field, name] of Object.entries(PAGE_TEXTS)) answers[name] = textOf(page[field], lang);
+  for (const field of PAGE_VALUES) answers[field] = page[field] ?? '';
+  for (const field of PAGE_LISTS) answers[field] = (page[field] ?? []).map((line) => textOf(line, lang)).join('\n');
+  // A description that was made from the rules follows them.
+  return hasGeneratedDescription(campaign, page) ? { ...answers, description: '' } : answers;
+}
+
+function kindOf({ draw, hold_seconds: hold, rounds, choices }) {
+  return draw ? 'draw' : hold ? 'pay' : rounds ? 'daily' : choices ? 'choice' : 'once';
+}
+
+/** @returns {any} */
+export function answersOf(campaign, page, keepsKeys = false) {
+  const lang = page.language ?? document.documentElement.lang;
+  const { rest, ...stock } = stockAnswers(campaign, (key) => textOf(page.names?.[key], lang), keepsKeys);
+  const frame = { ...scheduleAnswers(campaign), ...stock };
+  const answers = {
+    ...frame,
+    ...limitAnswers(campaign, rest, frame),
+    ...audienceAnswers(campaign),
+    ...validityAnswers(campaign),
+    ...pageAnswers(campaign, page, lang),
+    kind: kindOf(campaign),
+    id: campaign.id,
+    title: campaign.title,
+    stock: campaign.stock === sumOfShares(frame) ? '' : text(campaign.stock),
+    max_quantity: text(campaign.max_quantity ?? 1),
+    entry: span(campaign.draw?.seconds),
+    draw_beacon: campaign.draw_beacon,
+    hold: span(campaign.hold_seconds),
+    hold_for_round: Boolean(campaign.hold_for_round),
+    service_confirms: Boolean(campaign.service_confirms),
+    waitlist: text(campaign.waitlist),
+    claim_again_after_cancel: Boolean(campaign.claim_again_after_cancel),
+    unused_coupons: campaign.unused_coupons ?? 'keep',
+    max_redemptions: text(campaign.max_redemptions),
+    codes: campaign.imported_codes ? 'file' : 'auto',
+    code_pattern: campaign.code_pattern ?? '',
+    data: campaign.data ? JSON.stringify(campaign.data) : '',
+    note: campaign.note ?? '',
+    labels: campaign.labels?.join(', ') ?? '',
+  };
+  // The end of the last daily round moves with the last day.
+  const endsByItself = definitionOf({ ...answers, closes_at: '' }).closes_at === campaign.closes_at;
+  return endsByItself ? { ...answers, closes_at: '' } : answers;
+}
+
+// The public address of an event, without its id.
+const urlPrefixOf = ({ url }) => url?.match(/^(.*\/e\/)[^/]+$/)?.[1] ?? new URL('../e/', location.href).href;
+
+// `latest` is the page of the latest event, which has the look of the shop.
+export function newAnswers(kind, latest, storeName) {
+  const shop = Object.fromEntries(SHOP_FIELDS.map((field) => [field, latest[field]]));
+  const ofKind = {
+    daily: { repeat: 'daily', share: '100', stock: '', limitPer: 'round', validity: '7' },
+    choice: { choices: [newChoice(storeName)], share: '20', stock: '' },
+    draw: { entry: span(1800), stock: '30' },
+    pay: { hold: span(600) },
+  };
+  const plain = answersOf({ id: '', title: '', stock: 100, per_user_limit: 1 }, shop);
+  const fresh = { kind, suffix: suffix(), urlPrefix: urlPrefixOf(latest), atOnce: false, validity: '30' };
+  return { ...plain, ...fresh, ...ofKind[kind] };
+}
+
+// Moves all dates by whole weeks, until the first one is in the future.
+export function copiedAnswers(campaign, page) {
+  const answers = answersOf(campaign, { ...page, description: undefined, url: undefined });
+  const dates = [!answers.atOnce && answers.start, ...ENDS.map((end) => answers[end])].filter(Boolean).sort();
+  const weeks = dates.length ? Math.max(1, Math.floor(daysBetween(dates[0].slice(0, 10), today()) / 7) + 1) : 0;
+  const moved = (local) => local && addDays(local.slice(0, 10), weeks * 7) + local.slice(10);
+  for (const name of ['start', 'end', ...ENDS]) answers[name] = moved(answers[name]);
+  return { ...answers, listed: answers.listed.map(moved), id: '', suffix: suffix(), urlPrefix: urlPrefixOf(page) };
+}

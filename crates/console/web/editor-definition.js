@@ -1,0 +1,274 @@
+// Turns the answers of the form into the definition and the page that the API takes. The server checks the rules.
+import { addDays, daysBetween, periodOfDays, roundCount } from './rules-rounds.js';
+import { textOf } from './campaign-texts.js';
+import { description, isSame, sum } from './rules.js';
+
+// The server's longest daily event. More would stall the browser while a year is half typed.
+const MOST_DAYS = 3660;
+const AT_ONCE = new Date(0).toISOString();
+const CHOICE_KEYS = new Map(Object.entries({ 매장: 'store', Store: 'store', 상품: 'item', Item: 'item' }));
+export const PERIOD_DAYS = { day: 1, week: 7 };
+export const PERSON_FACTS = ['device', 'card', 'address'];
+export const PAGE_TEXTS = { benefit: 'benefit', title: 'pageTitle', shop: 'shop', description: 'description' };
+export const PAGE_LISTS = ['conditions', 'steps'];
+export const PAGE_VALUES = ['link', 'pay', 'url', 'color', 'language', 'picture', 'logo'];
+
+const split = (text, separator) =>
+  text
+    .split(separator)
+    .map((part) => part.trim())
+    .filter(Boolean);
+const instant = (local) => (Number.isNaN(Date.parse(local)) ? null : new Date(local).toISOString());
+const seconds = ({ amount, unit }) => Math.round(amount * unit);
+const isEmpty = (value) => value == null || (typeof value === 'object' && !Object.keys(value).length);
+const withoutEmpty = (object) => Object.fromEntries(Object.entries(object).filter(([, value]) => !isEmpty(value)));
+
+const QUANTITY = /^(\d[\d,]*)\s*(?:장|개|매|명|ea|pcs|coupons?)?$/i;
+const HEADER = /^(?:(?:매장|지점|상품)\s*(?:명|이름)?|이름|(?:store|item)(?: name)?|name)(?:,\D*)?$/i;
+const TOTAL = /^(?:(?:총?\s*합|총|소)?\s*계|총\s*합|총\s*수량|(?:sub|grand )?total|sum)$/i;
+
+// Lines of `name`, `name, 20`, or two cells from a spreadsheet. A quantity that is no number stays as it is.
+export const parseList = (text) =>
+  text.split('\n').flatMap((line) => {
+    const [name, max = ''] = line.includes('\t') ? line.split('\t') : line.split(/,\s*(\d[\d,]*\s*[장개매명]?)\s*$/);
+    const digits = QUANTITY.exec(max.trim())?.[1].replaceAll(',', '');
+    return name.trim() ? [{ name: name.trim(), max: digits ?? max.trim() }] : [];
+  });
+export const hasQuantity = ({ max }) => /^\d+$/.test(max);
+
+// A pasted table. `skipped` has the names of its header and its totals.
+export function parseTable(text) {
+  const all = parseList(text);
+  const isHeader = ({ name, max }) => !/^\d/.test(max) && (HEADER.test(name) || /수량|개수|quantity|qty/i.test(max));
+  const isSkipped = (row, i) => (i === 0 && isHeader(row)) || TOTAL.test(row.name);
+  return { rows: all.filter((row, i) => !isSkipped(row, i)), skipped: all.filter(isSkipped).map(({ name }) => name) };
+}
+
+export const listText = (rows) =>
+  rows.map(({ name, max }) => (name.includes(',') ? `${name}\t${max}` : max ? `${name}, ${max}` : name)).join('\n');
+
+export const choiceKey = ({ key, name }) => key ?? CHOICE_KEYS.get(name.trim()) ?? name.trim();
+const valueKey = ({ key, name }) => key ?? name.trim();
+const namedValues = ({ values }) => values.filter(valueKey);
+export const isDrawn = ({ entry }) => Number(entry.amount) > 0;
+export const hasRounds = ({ repeat }) => repeat !== 'once';
+
+// The keys that a further limit can have, by an id that survives the renaming of a choice.
+export function limitKeys(answers) {
+  const periods = hasRounds(answers) ? ['round', ...Object.keys({ ...PERIOD_DAYS, ...answers.periods })] : [];
+  const choices = answers.choices.map((choice) => [choice.id, choiceKey(choice)]);
+  const plain = (keys) => keys.filter((key) => !choices.some(([, own]) => own === key)).map((key) => [key, key]);
+  return new Map([...plain(['user', ...periods]), ...choices, ...plain(PERSON_FACTS)]);
+}
+
+export function dayCount({ start, end }) {
+  const days = daysBetween(start, end) + 1;
+  return days >= 1 && days <= MOST_DAYS ? days : 0;
+}
+
+function scheduleOf(answers) {
+  const { repeat, start, times } = answers;
+  const open = seconds(answers.openFor) || undefined;
+  const closing = instant(answers.closes_at);
+  const first = instant(`${start}T${times[0]}`);
+  if (repeat === 'once') return { opens_at: answers.atOnce ? AT_ONCE : first, closes_at: closing, rounds: {} };
+  if (repeat === 'every') {
+    const every = { every_seconds: seconds(answers.every), count: Number(answers.count) || undefined };
+    return { opens_at: first, closes_at: closing, rounds: { ...every, open_seconds: open } };
+  }
+  const days = Array.from({ length: dayCount(answers) }, (_, day) => addDays(start, day));
+  const local = repeat === 'daily' ? days.flatMap((day) => times.map((time) => `${day}T${time}`)) : answers.listed;
+  const at = local.map(instant).filter(Boolean).sort();
+  // The last daily round is as long as the others.
+  const needsEnd = repeat === 'daily' && !open && at.length;
+  const end = needsEnd ? instant(`${addDays(answers.end, 1)}T${times.toSorted()[0]}`) : null;
+  return { opens_at: at[0] ?? null, closes_at: closing ?? end, rounds: { at, open_seconds: open } };
+}
+
+// The limit that divides the stock among rounds and choices.
+function shareOf(answers) {
+  const keys = answers.choices.map(choiceKey);
+  const round = hasRounds(answers) ? ['round'] : [];
+  const values = keys.length ? namedValues(answers.choices[0]) : [];
+  const own = values.filter(({ max }) => max !== '').map((value) => [valueKey(value), Number(value.max)]);
+  if (!own.length) {
+    const per = [...round, ...keys];
+    return per.length && answers.share !== '' ? [{ per, max: Number(answers.share) }] : [];
+  }
+  const others = own.length < values.length && answers.share !== '' ? [['*', Number(answers.share)]] : [];
+  // The choice comes first, because a value such as "1" could name a round too.
+  return [{ per: [...keys, ...round], max: Object.fromEntries([...own, ...others]) }];
+}
+
+// The stock that the shares add up to. 0 if they do not tell it.
+export function sumOfShares(answers) {
+  const [first, ...others] = answers.choices.map(namedValues);
+  const each = first ? sum(first.map(({ max }) => Number(max || answers.share))) : Number(answers.share);
+  const rounds = hasRounds(answers) ? (roundCount(scheduleOf(answers).rounds) ?? 0) : 1;
+  return others.reduce((product, values) => product * values.length, each * rounds);
+}
+
+function limitOf(row, keys) {
+  const per = [...row.keys.filter((id) => keys.has(id)).map((id) => keys.get(id)), ...split(row.facts, ',')];
+  const own = parseList(row.own).map(({ name, max }) => [name, Number(max)]);
+  const others = row.max === '' ? [] : [['*', Number(row.max)]];
+  const max = row.nested ?? (own.length ? Object.fromEntries([...own, ...others]) : Number(row.max));
+  return { per, max, ...(row.countsWins && { counts: 'wins' }) };
+}
+
+export const personPeriod = (answers) => (hasRounds(answers) ? answers.limitPer : 'event');
+
+function limitsOf(answers) {
+  const period = personPeriod(answers);
+  const keys = limitKeys(answers);
+  const own = period !== 'event' && answers.limit !== '' ? [{ per: ['user', period], max: Number(answers.limit) }] : [];
+  return {
+    limits: [...shareOf(answers), ...own, ...answers.limits.map((row) => limitOf(row, keys))],
+    per_user_limit: Number(period === 'event' ? answers.limit : answers.limitInAll),
+  };
+}
+
+function periodsOf(answers, schedule, limits) {
+  const isUsed = (key) => limits.some(({ per }) => per.includes(key));
+  const isChoice = (key) => answers.choices.some((choice) => choiceKey(choice) === key);
+  const used = Object.entries(PERIOD_DAYS).filter(([key]) => isUsed(key) && !isChoice(key) && schedule.opens_at);
+  const made = Object.fromEntries(used.map(([key, days]) => [key, periodOfDays(schedule, days)]));
+  return withoutEmpty({ ...made, ...answers.periods });
+}
+
+export const valuesText = (values) => [values].flat().join(', ');
+
+function testOf({ test, values, min, max, stored }) {
+  const bound = (text) => (text === '' ? null : Number(text));
+  if (test === 'range') return withoutEmpty({ min: bound(min), max: bound(max) });
+  const list = split(values, ',').map((text) => (['true', 'false'].includes(text) ? text === 'true' : text));
+  // A stored value can have a comma.
+  const isKept = stored !== undefined && valuesText(stored) === values;
+  const allowed = isKept ? stored : list.length === 1 ? list[0] : list;
+  return test === 'not' ? { not: allowed } : allowed;
+}
+
+const requireOf = (answers) => [
+  ...(answers.audience === 'grade' ? [['grade', split(answers.grade, ',')]] : []),
+  ...answers.require.map((row) => [row.fact.trim(), testOf(row)]),
+];
+
+function validityOf(answers) {
+  const { validity } = answers;
+  const days = Number(validity === 'other' ? answers.valid_days : validity) || 0;
+  const until = validity === 'other' ? instant(answers.valid_until) : null;
+  return {
+    valid_days: days,
+    valid_until: until,
+    valid_for_round: validity === 'round',
+    remind_days: (days || until) && answers.remind_days !== '' ? Number(answers.remind_days) : undefined,
+    unused_coupons: answers.unused_coupons,
+    max_redemptions: Number(answers.max_redemptions),
+  };
+}
+
+function dataOf(text) {
+  try {
+    return JSON.parse(text.trim() || '{}');
+  } catch {
+    return undefined;
+  }
+}
+
+export function idOf({ id, title, kind, start, suffix }) {
+  const name = title
+    .toLowerCase()
+    .match(/[a-z][a-z0-9]+/g)
+    ?.join('-');
+  return id.trim() || [name?.slice(0, 30) ?? kind, start.replaceAll('-', ''), suffix].filter(Boolean).join('-');
+}
+
+export const isDivided = (answers) => hasRounds(answers) || answers.choices.length > 0;
+
+// Every setting has a value here, also if it is empty. So the difference of two definitions is a change.
+export function definitionOf(answers) {
+  const schedule = scheduleOf(answers);
+  const { limits, per_user_limit } = limitsOf(answers);
+  const periods = hasRounds(answers) ? periodsOf(answers, schedule, limits) : {};
+  return {
+    id: idOf(answers),
+    title: answers.title.trim() || answers.benefit.trim(),
+    stock: answers.stock === '' && isDivided(answers) ? sumOfShares(answers) : Number(answers.stock),
+    ...schedule,
+    rounds: { ...schedule.rounds, ...withoutEmpty({ periods }) },
+    choices: Object.fromEntries(answers.choices.map((one) => [choiceKey(one), namedValues(one).map(valueKey)])),
+    limits,
+    per_user_limit,
+    max_quantity: Number(answers.max_quantity),
+    require: Object.fromEntries(requireOf(answers)),
+    draw_seconds: seconds(answers.entry),
+    draw_beacon: answers.draw_beacon,
+    hold_seconds: seconds(answers.hold),
+    hold_until: instant(answers.hold_until),
+    hold_for_round: hasRounds(answers) && answers.hold_for_round,
+    service_confirms: answers.service_confirms,
+    waitlist: Number(answers.waitlist),
+    claim_again_after_cancel: answers.claim_again_after_cancel,
+    ...validityOf(answers),
+    imported_codes: answers.codes === 'file',
+    code_pattern: (answers.codes === 'auto' && answers.code_pattern.trim()) || undefined,
+    data: dataOf(answers.data),
+    note: answers.note.trim(),
+    labels: split(answers.labels, ','),
+  };
+}
+
+// A definition as a new campaign needs it.
+export const stated = (definition) =>
+  withoutEmpty({ ...definition, opens_at: definition.opens_at === AT_ONCE ? null : definition.opens_at });
+
+export const difference = (before, after) =>
+  Object.fromEntries(Object.entries(after).filter(([name, value]) => !isSame(value, before[name])));
+
+// Answers that no definition can express, so that the server could not refuse them.
+export function gapOf(answers) {
+  const { repeat, times } = answers;
+  const hasDate = repeat !== 'listed' && !(repeat === 'once' && answers.atOnce);
+  const hasTwice = (keys) => new Set(keys).size < keys.length;
+  const isBlank = ({ fact, test, values, min, max }) => !fact.trim() || !(test === 'range' ? min + max : values).trim();
+  const isUnclear = (row) => !limitOf(row, limitKeys(answers)).per.length || !parseList(row.own).every(hasQuantity);
+  const gaps = {
+    title: !answers.title.trim() && !answers.benefit.trim(),
+    start: hasDate && !answers.start,
+    end: repeat === 'daily' && !dayCount(answers),
+    'times.0': hasDate && (repeat === 'daily' ? times : times.slice(0, 1)).includes(''),
+    'listed.0': repeat === 'listed' && answers.listed.includes(''),
+    choices: hasTwice(answers.choices.map(choiceKey)),
+    limits: answers.limits.some(isUnclear),
+    require: hasTwice(requireOf(answers).map(([fact]) => fact)) || answers.require.some(isBlank),
+    grade: answers.audience === 'grade' && !answers.grade.trim(),
+    data: dataOf(answers.data) == null,
+  };
+  return Object.keys(gaps).find((question) => gaps[question]);
+}
+
+// `answers.page` is the page that the form was filled from. A text in two languages keeps the other one.
+export function offerOf(answers) {
+  const { page, lang } = answers;
+  const edited = (old, text) => (text && typeof old === 'object' ? { ...old, [lang]: text } : text || undefined);
+  const names = { ...page.names };
+  const rename = (key, name) => {
+    if (name.trim() !== (textOf(names[key], lang) || key)) names[key] = edited(names[key], name.trim());
+  };
+  for (const choice of answers.choices) {
+    rename(choiceKey(choice), choice.name);
+    for (const value of namedValues(choice)) rename(valueKey(value), value.name);
+  }
+  /** @type {any} */
+  const offer = { names: withoutEmpty(names) };
+  for (const [field, name] of Object.entries(PAGE_TEXTS)) offer[field] = edited(page[field], answers[name].trim());
+  for (const field of PAGE_VALUES) offer[field] = answers[field].trim() || undefined;
+  for (const field of PAGE_LISTS) {
+    const [old, lines] = [page[field] ?? [], split(answers[field], '\n')];
+    const kept = (line) => old.find((text) => textOf(text, lang) === line);
+    offer[field] = lines.map((line, i) => kept(line) ?? edited(old.length === lines.length ? old[i] : '', line));
+  }
+  if (answers.urlPrefix) offer.url ??= answers.urlPrefix + idOf(answers);
+  if (!gapOf(answers)) offer.description ??= description(stated(definitionOf(answers)), offer);
+  return offer;
+}

@@ -1,0 +1,233 @@
+// The editor's five groups of questions. A question is in the first view only if the kind of event needs it.
+import { serverNow } from './api.js';
+import { noPayPage } from './campaign-texts.js';
+import { zoneWords } from './dates.js';
+import { Codes } from './editor-codes.js';
+import {
+  Add,
+  Amount,
+  Check,
+  Compound,
+  Lines,
+  Menu,
+  More,
+  Options,
+  Pair,
+  Span,
+  Text,
+  Upload,
+  When,
+} from './editor-controls.js';
+import {
+  choiceKey,
+  definitionOf,
+  hasRounds,
+  idOf,
+  isDivided,
+  isDrawn,
+  personPeriod,
+  stated,
+  sumOfShares,
+} from './editor-definition.js';
+import { Choices, Conditions, Limits, personPeriods, roundWord, Times } from './editor-rows.js';
+import { count, html, Icon } from './html.js';
+import { me } from './ui.js';
+
+// What the colour picker shows while the page has no colour of its own.
+const NO_COLOR = '#007a4b';
+
+const Warning = (text) => html`<p class="warning">${Icon('alert')}${text}</p>`;
+
+const Group = ({ t }, name, ...content) => html`
+  <section class="group" id="group-${name}" aria-labelledby="group-${name}-title">
+    <h2 id="group-${name}-title">${t.groups[name]}</h2>
+    <div class="fields">${content}</div>
+  </section>`;
+
+function Picture(form, name) {
+  const { t, answers } = form;
+  const id = answers[name];
+  const label = t.questions[name][0];
+  const content = html`
+    <div class="row">
+      ${id && html`<img class="thumb ${name}" src="../dibs-picture-${id}" alt="${label}">`}
+      ${Upload(form, `${name}-file`, 'image/*', id ? t.replace[name] : t.upload[name])}
+      ${
+        id &&
+        html`<button type="button" class="plain" data-do="removePicture" data-path="${name}"
+          aria-label="${t.removeOf(label)}">${t.remove}</button>`
+      }
+    </div>`;
+  return Compound(form, name, content);
+}
+
+function Benefit(form) {
+  const { answers } = form;
+  return Group(
+    form,
+    'benefit',
+    Text(form, 'benefit'),
+    Pair(Text(form, 'title', { placeholder: answers.benefit }), Lines(form, 'conditions')),
+    Picture(form, 'picture'),
+    Text({ ...form, answers: { color: answers.color || NO_COLOR } }, 'color', { type: 'color' }),
+    More(form, 'benefit', [
+      Lines(form, 'steps'),
+      Pair(Text(form, 'shop'), Text(form, 'link', { type: 'url' })),
+      Picture(form, 'logo'),
+      Text(form, 'url', { type: 'url', placeholder: answers.urlPrefix && answers.urlPrefix + idOf(answers) }),
+      Text(form, 'description'),
+      Pair(Text(form, 'pageTitle', { placeholder: answers.title }), Menu(form, 'language')),
+    ]),
+  );
+}
+
+function Opening(form) {
+  const { t, answers } = form;
+  const Hour = () => When(form, 'times.0', 'time', { label: t.opensAt(zoneWords()) });
+  const First = () => Pair(When(form, 'start', 'date', { label: t.openingDay }), Hour());
+  const parts = {
+    once: () => [!answers.atOnce && First(), !isDrawn(answers) && Check(form, 'atOnce')],
+    daily: () => [Pair(When(form, 'start', 'date'), When(form, 'end', 'date')), Times(form, 'times', 'time')],
+    every: () => [First(), Pair(Span(form, 'every'), Amount(form, 'count', t.units.rounds))],
+    listed: () => [Times(form, 'listed', 'datetime-local')],
+  };
+  return parts[answers.repeat]();
+}
+
+function Validity(form) {
+  const { t, answers, passed } = form;
+  const isForRound = answers.validity === 'round';
+  const offersRound = isForRound || (hasRounds(answers) && !passed.opening);
+  const others = isForRound && passed.opening ? [] : ['7', '30', 'none', 'other'];
+  return [
+    Options(form, 'validity', offersRound ? ['round', ...others] : others),
+    answers.validity === 'other' &&
+      Pair(Amount(form, 'valid_days', t.units.days), When(form, 'valid_until', 'datetime-local')),
+  ];
+}
+
+function Schedule(form) {
+  const { t, answers } = form;
+  const opening = Date.parse(stated(definitionOf(answers)).opens_at);
+  const isPast = !form.passed.opening && opening < serverNow();
+  const lacksPayPage = Number(answers.hold.amount) > 0 && !answers.pay.trim();
+  const Draw = [Span(form, 'entry'), isDrawn(answers) && !me.draws_by_itself && Warning(t.manualDraw)];
+  const Payment = [Span(form, 'hold'), Text(form, 'pay', { type: 'url' }), lacksPayPage && Warning(noPayPage())];
+  return Group(
+    form,
+    'schedule',
+    Options(form, 'repeat'),
+    Opening(form),
+    isPast && Warning(t.isPast),
+    answers.kind === 'draw' && Draw,
+    answers.kind === 'pay' && Payment,
+    Validity(form),
+    More(form, 'schedule', [
+      Pair(hasRounds(answers) && Span(form, 'openFor'), When(form, 'closes_at', 'datetime-local')),
+      answers.kind !== 'draw' && Draw,
+      answers.kind !== 'pay' && Payment,
+      When(form, 'hold_until', 'datetime-local'),
+      hasRounds(answers) && Check(form, 'hold_for_round'),
+      Check(form, 'service_confirms'),
+      Menu(form, 'unused_coupons'),
+      Amount(form, 'remind_days', t.units.days),
+    ]),
+  );
+}
+
+function Stock(form) {
+  const { t, answers } = form;
+  const { coupons, people } = t.units;
+  if (!isDivided(answers)) {
+    const isDraw = answers.kind === 'draw';
+    return Amount(form, 'stock', isDraw ? people : coupons, { label: isDraw ? t.winners : t.stock, hint: '' });
+  }
+  const names = answers.choices.map(({ name }) => name).filter(Boolean);
+  const label = t.share(names.join('·'), hasRounds(answers) && roundWord(answers));
+  const placeholder = sumOfShares(answers) ? count(sumOfShares(answers)) : '';
+  return Pair(Amount(form, 'share', coupons, { label }), Amount(form, 'stock', coupons, { placeholder }));
+}
+
+function Quantities(form) {
+  const { t, answers } = form;
+  const [first] = answers.choices;
+  const chosen = first ? (['store', 'item'].find((key) => key === choiceKey(first)) ?? 'other') : 'none';
+  const isDraw = answers.kind === 'draw';
+  const Choose = [Options(form, 'choose', undefined, chosen), first && Choices(form)];
+  const Person = Pair(
+    hasRounds(answers) && Menu(form, 'limitPer', personPeriods(form)),
+    Amount(form, 'limit', t.units.coupons),
+    Amount(form, 'max_quantity', t.units.coupons),
+  );
+  return Group(
+    form,
+    'limits',
+    !isDraw && Choose,
+    Stock(form),
+    !isDraw && Person,
+    More(form, 'limits', [
+      isDraw && [Choose, Person],
+      first && Add(form, 'choices', t.add.choices),
+      personPeriod(answers) !== 'event' && Amount(form, 'limitInAll', t.units.coupons),
+      Pair(Amount(form, 'waitlist', t.units.people), Amount(form, 'max_redemptions', t.units.coupons)),
+      Check(form, 'claim_again_after_cancel'),
+      Limits(form),
+    ]),
+  );
+}
+
+const Audience = (form) =>
+  Group(
+    form,
+    'audience',
+    Options(form, 'audience'),
+    form.answers.audience === 'grade' && Text(form, 'grade'),
+    (form.answers.require.length > 0 || !form.passed.opening) && More(form, 'audience', Conditions(form)),
+  );
+
+const Coupons = (form) =>
+  Group(
+    form,
+    'codes',
+    Options(form, 'codes'),
+    form.answers.codes === 'file' && Codes(form),
+    More(form, 'codes', [
+      form.answers.codes === 'auto' && Text(form, 'code_pattern', { placeholder: '####-####-####' }),
+      Text(form, 'id', { placeholder: idOf(form.answers) }),
+      Pair(Text(form, 'labels'), Text(form, 'note')),
+      Text(form, 'data', { placeholder: '{"policy_id":17}' }),
+    ]),
+  );
+
+export function Form(t, work) {
+  const form = { t, work, answers: work.answers, passed: work.passed };
+  const { opening, closing } = form.passed;
+  return html`
+    <div class="warnings">
+      ${opening && html`<p class="warning">${Icon('lock')}${closing ? t.hasEnded : t.hasOpened}</p>`}
+      ${me.users === 'body' && Warning(t.noButton)}
+    </div>
+    ${[Benefit, Schedule, Quantities, Audience, Coupons].map((Part) => Part(form))}`;
+}
+
+// The question that sets a field of the API.
+export function questionOf(field, answers) {
+  const { repeat } = answers;
+  const opening = repeat === 'listed' ? 'listed.0' : repeat === 'once' && answers.atOnce ? 'atOnce' : 'start';
+  const isOther = answers.validity === 'other';
+  const questions = {
+    opens_at: opening,
+    rounds: answers.openFor.amount ? 'openFor.amount' : opening,
+    draw_seconds: 'entry.amount',
+    hold_seconds: 'hold.amount',
+    per_user_limit: 'limit',
+    limits: answers.limits.length ? 'limits' : isDivided(answers) ? 'share' : 'limit',
+    require: answers.require.length ? 'require' : 'grade',
+    names: 'choices',
+    valid_for_round: 'validity',
+    valid_days: isOther ? 'valid_days' : 'validity',
+    valid_until: isOther ? 'valid_until' : 'validity',
+    imported_codes: 'codes',
+  };
+  return questions[field] ?? field;
+}

@@ -1,0 +1,137 @@
+// Saving and publishing: one question, and a refusal at the answer that it is about.
+import { ask, find, say } from './actions.js';
+import { Problem, serverNow } from './api.js';
+import { lacksPayPage, noPayPage } from './campaign-texts.js';
+import { problemText } from './common-words.js';
+import { timeWords } from './dates.js';
+import { missingCodes } from './editor-codes.js';
+import { definitionOf, gapOf, offerOf, stated } from './editor-definition.js';
+import { questionOf } from './editor-form.js';
+import { refusal } from './editor-save.js';
+import { exitOf, reflect, showProblem } from './editor-view.js';
+import { count, html } from './html.js';
+import { details, sentence } from './rules.js';
+import { me } from './ui.js';
+
+// The server names a wrong type or a wrong id only in its text.
+function fieldOf({ name, more, message }) {
+  if (name === 'codes_missing') return 'file';
+  return (
+    more.field ??
+    message
+      .match(/^(?:the body: )?(?:campaign (id)|(\w+):)/)
+      ?.slice(1)
+      .find(Boolean) ??
+    ''
+  );
+}
+
+export function explain(t, work, problem) {
+  if (!(problem instanceof Problem)) throw problem;
+  const field = fieldOf(problem);
+  const text = ({ refusals, invalid, afterLastRound }) => {
+    if (problem.name === 'after_last_round') return afterLastRound(timeWords(problem.more.end));
+    const isLonger = problem.name === 'too_late' && /^(valid_|max_redemptions|data)/.test(field);
+    const ofField = problem.name.startsWith('invalid') && (invalid[field] ?? (field && invalid.other));
+    return refusals[isLonger ? 'only_longer' : problem.name] || ofField || problemText(problem);
+  };
+  showProblem(t, work, questionOf(field, work.answers), text);
+}
+
+function checkAnswers(work) {
+  const halfTyped = [...find('#form').elements].find((control) => control.validity.badInput);
+  if (halfTyped) throw refusal(halfTyped.id, 'half_typed');
+  const gap = gapOf(work.answers);
+  if (gap) throw refusal(gap);
+}
+
+// Returns whether the step has succeeded. The form rests meanwhile, so that what is saved is what is shown.
+async function attempt(t, work, step) {
+  Object.assign(work, { isBusy: true, problem: undefined });
+  reflect(t, work);
+  try {
+    await work.uploads;
+    await step();
+    return true;
+  } catch (problem) {
+    work.isBusy = false;
+    explain(t, work, problem);
+    return false;
+  } finally {
+    work.isBusy = false;
+    reflect(t, work);
+  }
+}
+
+export async function saveDraft(t, work) {
+  const save = async () => {
+    checkAnswers(work);
+    await work.check();
+    await work.save();
+    work.isJustSaved = true;
+    say(t.savedDraft);
+  };
+  if (!work.isBusy) await attempt(t, work, save);
+}
+
+function publicationEffects(t, work, campaign) {
+  const opening = Date.parse(campaign.opens_at);
+  return [
+    opening > serverNow() ? t.effects.opens(timeWords(opening)) : t.effects.opensNow,
+    t.effects.issues(count(campaign.stock)),
+    campaign.imported_codes && t.effects.codes(count(work.codeCount)),
+    t.effects.fixed,
+    me.users === 'body' && t.noButton,
+    campaign.draw_seconds && !me.draws_by_itself && t.manualDraw,
+  ];
+}
+
+function changeEffects(t, work) {
+  const changed = Object.entries(work.changes).filter(([, value]) => value !== undefined);
+  const questions = changed.map(([field]) => questionOf(field, work.answers).split('.')[0]);
+  const labels = questions.map((name) => t.changed[name] ?? [t.questions[name]].flat()[0]);
+  const all = [
+    ...new Set(labels),
+    Object.keys(work.pageChanges).some((field) => field !== 'description') && t.pageTexts,
+  ];
+  return [
+    all.some(Boolean) && t.effects.changes(all.filter(Boolean).join(', ')),
+    work.newFile && t.effects.addsCodes(count(work.newFile.found.count)),
+    t.effects.atOnce,
+  ];
+}
+
+function confirm(t, work) {
+  const [campaign, offer] = [stated(definitionOf(work.answers)), offerOf(work.answers)];
+  const effects = work.isPublished ? changeEffects(t, work) : publicationEffects(t, work, campaign);
+  if (lacksPayPage(campaign, offer)) effects.push(noPayPage());
+  return ask({
+    title: work.isPublished ? t.askSave : t.askPublish,
+    yes: work.isPublished ? t.save : t.publish,
+    no: t.keepEditing,
+    body: html`
+      <p class="quote">
+        <b>${work.answers.benefit || campaign.title}</b>${sentence(campaign, offer)}
+        <small class="soft">${details(campaign, offer).join(' · ')}</small>
+      </p>
+      <ul class="effects">${effects.filter(Boolean).map((effect) => html`<li>${effect}</li>`)}</ul>`,
+  });
+}
+
+// Publishes a draft, or saves the changes of a published event.
+export async function finish(t, work) {
+  const { isPublished } = work;
+  const check = async () => {
+    if (!work.campaign && !work.answers.benefit.trim()) throw refusal('benefit');
+    checkAnswers(work);
+    await work.check();
+    if (!isPublished && missingCodes(work)) throw refusal('file', 'codes_missing');
+  };
+  if (work.isBusy || !(await attempt(t, work, check))) return;
+  const isUnchanged = isPublished && !work.isUnsaved;
+  if (!isUnchanged) {
+    if (!(await confirm(t, work))) return;
+    if (!(await attempt(t, work, () => (isPublished ? work.save() : work.publish())))) return;
+  }
+  location.href = isPublished ? exitOf(work) : `${exitOf(work)}&published`;
+}

@@ -1,0 +1,133 @@
+// The questions with any number of rows: times, choices, further limits and conditions.
+import { zoneWords } from './dates.js';
+import { Add, Amount, Check, Compound, isFixed, Lines, Menu, Pair, Remove, Text, When } from './editor-controls.js';
+import { choiceKey, limitKeys } from './editor-definition.js';
+import { count, flag, html, Icon } from './html.js';
+
+// A longer list of values is edited as a text.
+const MOST_ROWS = 12;
+
+export function Times(form, name, type) {
+  const { t, answers } = form;
+  const Row = (_, i) => {
+    const label = name === 'times' && i === 0 ? t.opensAt(zoneWords()) : t.nthOpening(i + 1);
+    return html`<div class="time-row">
+      ${When(form, `${name}.${i}`, type, { label })}${answers[name].length > 1 && Remove(form, `${name}.${i}`, label)}
+    </div>`;
+  };
+  return html`<div class="field">${answers[name].map(Row)}${Add(form, name, t.add[name])}</div>`;
+}
+
+function ValueRow(form, index, i) {
+  const { t, answers } = form;
+  const { name, values } = answers.choices[index];
+  const path = `choices.${index}.values.${i}`;
+  const label = `${name} ${i + 1}`;
+  // The name of a value is a text of the page, so it can always change.
+  return html`
+    <div class="choice-row">
+      <input id="${path}.name" name="${path}.name" value="${values[i].name}" aria-label="${t.nameOf(label)}"
+        placeholder="${t.nameOf(name)}">
+      ${
+        index === 0 &&
+        html`<span class="unit">
+          <input id="${path}.max" name="${path}.max" type="number" value="${values[i].max}"
+            placeholder="${answers.share}" aria-label="${t.amountOf(label)}" ${flag('disabled', isFixed(form, path))}>
+          <span>${t.units.coupons}</span>
+        </span>`
+      }
+      ${values.length > 1 && Remove(form, path, label)}
+    </div>`;
+}
+
+function Choice(form, index) {
+  const { t, answers } = form;
+  const choice = answers.choices[index];
+  const { name, values } = choice;
+  const path = `choices.${index}`;
+  const skipped = form.work.skippedRows.get(choice) ?? [];
+  const isLong = values.length > MOST_ROWS;
+  const hasOwnName = index > 0 || !['store', 'item'].includes(choiceKey(choice));
+  const Name = html`<div class="time-row">
+    ${Text({ ...form, passed: {} }, `${path}.name`)}${index > 0 && Remove(form, path, name)}
+  </div>`;
+  return html`
+    <div class="field">
+      ${hasOwnName && Name}
+      ${
+        isLong
+          ? html`<p class="quote">${t.longList(values[0].name, values.at(-1).name, count(values.length))}</p>`
+          : values.map((_, i) => ValueRow(form, index, i))
+      }
+      ${skipped.length > 0 && html`<p class="hint">${t.skippedRows(skipped)}</p>`}
+      <div class="row buttons">
+        ${!isLong && Add(form, `${path}.values`, t.addOf(name))}
+        ${
+          !isFixed(form, path) &&
+          html`<button type="button" class="plain add" id="${path}-paste" data-do="paste" data-row="${index}">
+            ${Icon('copy')}${isLong ? t.editList(name) : t.pasteList(name)}
+          </button>`
+        }
+      </div>
+    </div>`;
+}
+
+export function Choices(form) {
+  const rows = form.answers.choices.map((_, index) => Choice(form, index));
+  return Compound(form, 'choices', html`<div class="fields">${rows}</div>`);
+}
+
+// What people call a round of this event.
+export const roundWord = ({ repeat, times }) => (repeat === 'daily' && times.length === 1 ? 'day' : 'round');
+
+/** The periods that a limit per person can have. @returns {[string, string][]} */
+export function personPeriods({ t, answers }) {
+  const hasDays = roundWord(answers) !== 'day' || answers.limitPer === 'day';
+  const periods = ['round', ...(hasDays ? ['day'] : []), 'week', 'event'];
+  return periods.map((key) => [key, t.keys[key === 'round' && !hasDays ? 'day' : key]]);
+}
+
+function Limit(form, row, i) {
+  const { t, answers } = form;
+  const path = `limits.${i}`;
+  const Key = ([id, key]) => html`
+    <label class="check">
+      <input type="checkbox" id="${path}.keys-${id}" name="${path}.keys" value="${id}"
+        ${flag('checked', row.keys.includes(id))} ${flag('disabled', isFixed(form, path))}>
+      ${answers.choices.find((choice) => choice.id === id)?.name ?? t.keys[key] ?? key}
+    </label>`;
+  return html`
+    <div class="card" role="group" aria-label="${t.nthLimit(i + 1)}">
+      <div class="card-title"><b>${t.nthLimit(i + 1)}</b>${Remove(form, path, t.nthLimit(i + 1))}</div>
+      ${Compound(form, `${path}.keys`, html`<div class="row keys">${[...limitKeys(answers)].map(Key)}</div>`)}
+      ${Text(form, `${path}.facts`)}
+      ${
+        row.nested
+          ? html`<p class="hint">${t.nested}</p>`
+          : Pair(Amount(form, `${path}.max`, t.units.coupons), Lines(form, `${path}.own`))
+      }
+      ${Check(form, `${path}.countsWins`)}
+    </div>`;
+}
+
+export function Limits(form) {
+  const rows = form.answers.limits.map((row, i) => Limit(form, row, i));
+  if (!rows.length && isFixed(form, 'limits')) return '';
+  return Compound(form, 'limits', html`${rows}${Add(form, 'limits', form.t.add.limits)}`);
+}
+
+function Condition(form, row, i) {
+  const [path, title] = [`require.${i}`, form.t.nthCondition(i + 1)];
+  const Range = () => Pair(Amount(form, `${path}.min`, ''), Amount(form, `${path}.max`, ''));
+  return html`
+    <div class="card" role="group" aria-label="${title}">
+      <div class="card-title"><b>${title}</b>${Remove(form, path, title)}</div>
+      ${Pair(Text(form, `${path}.fact`), Menu(form, `${path}.test`))}
+      ${row.test === 'range' ? Range() : Text(form, `${path}.values`)}
+    </div>`;
+}
+
+export function Conditions(form) {
+  const rows = form.answers.require.map((row, i) => Condition(form, row, i));
+  return Compound(form, 'require', html`${rows}${Add(form, 'require', form.t.add.require)}`);
+}

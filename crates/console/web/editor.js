@@ -1,0 +1,235 @@
+// Making an event: choose a kind, answer a few questions, keep a draft, publish. Also changes and copies one.
+import { ask, find, say } from './actions.js';
+import { api, campaignPath, optional, Problem } from './api.js';
+import { answersOf, copiedAnswers, newAnswers, newChoice, newCondition, newLimit, newValue } from './editor-answers.js';
+import { readFile } from './editor-codes.js';
+import { read, write } from './editor-controls.js';
+import { hasQuantity, hasRounds, isDivided, isDrawn, listText, parseTable, sumOfShares } from './editor-definition.js';
+import { questionOf } from './editor-form.js';
+import { uploadPicture } from './editor-picture.js';
+import { explain, finish, saveDraft } from './editor-publish.js';
+import { passedMoments, refusal, Work } from './editor-save.js';
+import { Kinds, KINDS, loadEvents, Past } from './editor-start.js';
+import { Editor, jump, reflect } from './editor-view.js';
+import { words } from './editor-words.js';
+import { html } from './html.js';
+import { addDays, daysBetween } from './rules-rounds.js';
+import { canOperate, mount } from './ui.js';
+
+const NEW_ROWS = {
+  times: () => '',
+  listed: () => '',
+  choices: () => newChoice(),
+  values: newValue,
+  limits: newLimit,
+  require: newCondition,
+};
+
+// It outlives a change of the address and a new sign-in.
+/** @type {Work | undefined} */
+let current;
+
+function startWork(answers, campaign) {
+  const work = new Work(answers, campaign);
+  // What an earlier event has set there must not go unseen.
+  if (answers.limits.length) work.openSections.add('more-limits');
+  if (answers.require.length) work.openSections.add('more-audience');
+  return work;
+}
+
+async function loadStored(id, isCopy) {
+  const path = campaignPath(id);
+  const [campaign, page] = await Promise.all([api(path), api(`${path}/page`)]);
+  if (isCopy) return startWork(copiedAnswers(campaign, page));
+  const work = startWork(answersOf(campaign, page, passedMoments(campaign).opening), campaign);
+  if (campaign.imported_codes) work.storedCodes = await optional(`${path}/codes?limit=1`);
+  return work;
+}
+
+async function loadNew(kind, t) {
+  const pages = (await loadEvents({ limit: 5 })).events.map(({ page }) => page);
+  const latest = pages.find(({ shop, url }) => shop && url) ?? pages.find(({ shop, url }) => shop || url) ?? {};
+  return startWork(newAnswers(kind, latest, t.options.choose.store));
+}
+
+async function load(asked) {
+  const t = words[document.documentElement.lang];
+  if (!canOperate()) throw new Problem(403, { type: 'wrong_role' });
+  if (current?.isUnsaved) {
+    const question = { title: t.askLeave, body: html`<p>${t.leaveEffect}</p>`, yes: t.leave, no: t.keepEditing };
+    if (current.address === location.hash || !(await ask(question))) {
+      history.replaceState(null, '', current.address);
+      return current;
+    }
+  }
+  current = undefined;
+  const id = asked.get('campaign') ?? asked.get('copy');
+  if (id) return (current = await loadStored(id, !asked.has('campaign')));
+  if (Object.hasOwn(KINDS, asked.get('kind'))) return (current = await loadNew(asked.get('kind'), t));
+  if (!asked.has('past')) return loadEvents({ state: 'draft', limit: 5 });
+  return { text: asked.get('past'), ...(await loadEvents({ find: asked.get('past'), limit: 20 })) };
+}
+
+// Applies a change of the answers, and keeps the others in step with it.
+function change(t, work, apply) {
+  const { answers } = work;
+  const before = { start: answers.start, isDivided: isDivided(answers), total: sumOfShares(answers) };
+  apply(answers);
+  if (isDivided(answers) && !before.isDivided) Object.assign(answers, { share: answers.stock, stock: '' });
+  if (!isDivided(answers) && before.isDivided) answers.stock ||= answers.share || String(before.total);
+  if (isDrawn(answers) && !work.passed.opening) answers.atOnce = false;
+  if (!hasRounds(answers) && answers.validity === 'round') answers.validity = '7';
+  if (answers.start !== before.start && daysBetween(answers.start, answers.end) < 0 && answers.start.length === 10) {
+    answers.end = addDays(answers.start, 6);
+  }
+  Object.assign(work, { problem: undefined, isJustSaved: false });
+  reflect(t, work);
+}
+
+// Another word for the first choice keeps its values.
+function choose({ choices }, value, t) {
+  if (value === 'none') return choices.splice(0);
+  choices[0] = {
+    ...(choices[0] ?? newChoice()),
+    key: undefined,
+    name: value === 'other' ? '' : t.options.choose[value],
+  };
+}
+
+function answer(answers, { name, type, value, checked }, t) {
+  const chosen = type === 'radio' ? value.replace(/^is-/, '') : value;
+  if (name === 'choose') return choose(answers, chosen, t);
+  if (!name.endsWith('.keys')) return write(answers, name, type === 'checkbox' ? checked : chosen);
+  const others = read(answers, name).filter((key) => key !== value);
+  return write(answers, name, checked ? [...others, value] : others);
+}
+
+// Saving waits for the task. `page.words` is read late, because the language may change meanwhile.
+function upload(page, task) {
+  const work = page.data;
+  const done = task(work).then(
+    () => change(page.words, work, () => {}),
+    (problem) => explain(page.words, work, problem),
+  );
+  work.uploads = Promise.all([work.uploads, done]);
+}
+
+function reread(page, query) {
+  upload(page, async ({ file }) => {
+    file.query = query;
+    await readFile(file);
+    say(
+      file.found ? page.words.file.read(file.found.count) : (page.words.file.reasons[file.problem?.more.reason] ?? ''),
+    );
+  });
+}
+
+function takeFile(control, page) {
+  const [file] = control.files;
+  const [name] = control.name.split('-');
+  // The same file can be chosen again after it was corrected.
+  control.value = '';
+  if (!file) return;
+  upload(page, async (work) => {
+    if (name !== 'file') {
+      work.answers[name] = await uploadPicture(name, file);
+      return;
+    }
+    // A copy of the bytes makes sure that the import gets what the preview has shown.
+    const bytes = await file.arrayBuffer().catch(() => Promise.reject(refusal('file')));
+    work.file = { name: file.name, bytes: new Blob([bytes]), query: {} };
+    reflect(page.words, work);
+    await readFile(work.file);
+  });
+}
+
+function input({ target }, t, page) {
+  const work = page.data;
+  const { name, value } = target;
+  if (target.closest('.preview')) {
+    work.preview[name] = name === 'dark' ? target.checked : value;
+    reflect(t, work);
+  } else if (target.type === 'file') takeFile(target, page);
+  else if (name === 'sheet') reread(page, { sheet: value });
+  else if (name === 'column')
+    reread(page, { ...(work.file.query.sheet && { sheet: work.file.query.sheet }), column: value });
+  else if (target.closest('#form')) change(t, work, (answers) => answer(answers, target, t));
+}
+
+function submit(event) {
+  if (!event.target.matches('#form, #search')) return;
+  event.preventDefault();
+  if (event.target.matches('#search')) location.hash = `past=${encodeURIComponent(event.target.elements.text.value)}`;
+}
+
+function paste({ dataset }, t, { data: work }) {
+  const choice = work.answers.choices[dataset.row];
+  const isFirst = dataset.row === '0';
+  const send = (fields) => {
+    const keys = new Map(choice.values.map(({ name, key }) => [name, key]));
+    const { rows, skipped } = parseTable(fields.get('list'));
+    const unclear = isFirst && rows.find((row) => row.max && !hasQuantity(row));
+    if (unclear) throw refusal('list', 'invalid', { row: unclear });
+    const values = rows.map(({ name, max }) => ({ name, key: keys.get(name), max: isFirst ? max : '' }));
+    work.skippedRows.set(choice, skipped);
+    if (skipped.length) say(t.skippedRows(skipped));
+    change(t, work, () => (choice.values = values.length ? values : [newValue()]));
+  };
+  const body = html`
+    <div class="field">
+      <label for="list">${t.listLabel}</label>
+      <textarea id="list" name="list" rows="10" aria-describedby="list-hint"
+        >${listText(choice.values.filter(({ name }) => name))}</textarea>
+      <p class="hint" id="list-hint">${isFirst && t.listHint}</p>
+    </div>`;
+  return ask({
+    title: t.pasteList(choice.name),
+    body,
+    yes: t.apply,
+    send,
+    explain: ({ more }) => t.noQuantity(more.row),
+  });
+}
+
+const actions = {
+  save: (_, t, page) => saveDraft(t, page.data),
+  finish: (_, t, page) => finish(t, page.data),
+  paste,
+  jump: ({ dataset }, _, page) => jump(questionOf(dataset.field, page.data.answers)),
+  add({ dataset: { path } }, t, { data: work }) {
+    const rows = read(work.answers, path);
+    change(t, work, () => rows.push(NEW_ROWS[path.split('.').at(-1)]()));
+    find(`#form [name^="${path}.${rows.length - 1}"]`)?.focus();
+  },
+  remove({ dataset: { path } }, t, { data: work }) {
+    const [, list, index] = path.match(/^(.*)\.(\d+)$/);
+    change(t, work, (answers) => read(answers, list).splice(Number(index), 1));
+    document.getElementById(`${list}-add`)?.focus();
+  },
+  removePicture({ dataset: { path } }, t, { data: work }) {
+    change(t, work, (answers) => write(answers, path, ''));
+    jump(`${path}-file`);
+  },
+  removeFile(_, t, { data: work }) {
+    change(t, work, () => (work.file = undefined));
+    jump('file-input');
+  },
+  reread({ dataset }, _, page) {
+    reread(page, { ...page.data.file.query, [dataset.name]: dataset.value });
+    find('#file').focus();
+  },
+};
+
+function run(_, t, work) {
+  if (!(work instanceof Work)) return;
+  reflect(t, work);
+  const remember = ({ target }) => work.openSections[target.open ? 'add' : 'delete'](target.id);
+  find('#form').addEventListener('toggle', remember, true);
+  // The address names the event, and must not become that of a question.
+  find('#readback').addEventListener('click', (event) => event.preventDefault());
+}
+
+const view = (t, data) => (data instanceof Work ? Editor : 'text' in data ? Past : Kinds)(t, data);
+
+addEventListener('beforeunload', (event) => current?.isUnsaved && event.preventDefault());
+mount({ words, load, view, run, actions, on: { input, submit }, hasOwnBar: true });

@@ -1,0 +1,165 @@
+// The numbers and sentences of each scene of the Live screen.
+import { clockOffset } from './api.js';
+import { timeWords } from './dates.js';
+import { perDot } from './dots.js';
+import { count, Figure, html } from './html.js';
+import { currentRound, isRace, nextOpening } from './live-state.js';
+import { isComplete } from './opening.js';
+import { millis, seconds, span, spanText } from './times.js';
+
+const between = (from, to) => Math.max(0, Date.parse(to) - Date.parse(from));
+const unlessZero = (number) => (number ? count(number) : undefined);
+const checkIf = (isGood) => (isGood ? 'check' : 'alert');
+
+function stateText(t, { state, round, draw }) {
+  if (state === 'sold_out') return t.roundGone(round.number);
+  return (state === 'open' && t.draws[draw?.state]) || t.states[state];
+}
+
+// The large number of each scene, what stands beside it, and a sentence for people who cannot see the chart.
+export const moments = {
+  countdown(t, { live: { campaign } }) {
+    const { at, round } = nextOpening(campaign) ?? {};
+    return {
+      label: round ? t.roundOpensIn(round) : t.opensIn,
+      lead: [t.opensAt(timeWords(at)), campaign.state === 'sold_out' && stateText(t, campaign)],
+      chart: campaign.won ? t.openChart(campaign.won, campaign.stock) : t.readyChart(campaign.stock),
+    };
+  },
+  opening(t, { live: { campaign } }) {
+    const { stock, won } = campaign;
+    const round = currentRound(campaign);
+    const dots = [round && t.allRounds, perDot(stock) > 1 && t.perCoupon(perDot(stock))];
+    return {
+      label: round ? t.leftInRound(round.number) : t.left,
+      value: count((round ?? campaign).remaining),
+      lead: [stateText(t, campaign), dots.filter(Boolean).join(' ')],
+      chart: t.openChart(won, stock),
+    };
+  },
+  film(t, { film, live: { campaign } }) {
+    const [value, unit] = span(film.end);
+    return { label: t.gone(campaign.won), value, unit, chart: t.goneChart(campaign.won, spanText(film.end)) };
+  },
+  crowd: (t, { crowd, live: { campaign } }) => ({
+    label: (crowd.isCut ? t.pressedFirst : t.pressed)(crowd.total),
+    value: count(campaign.won),
+    unit: t.won,
+    lead: [crowd.unit > 1 && t.perDot(crowd.unit), t.fullDots],
+    chart: t.crowdChart(crowd.total, campaign.won, spanText(crowd.until)),
+  }),
+  done(t, { opening, live: { campaign, started_at: start, last_win_at: lastWin } }) {
+    const { won, stock } = campaign;
+    if (!isRace(campaign) || !start || !lastWin) {
+      return { label: t.goneAlone, value: count(won), unit: t.coupons, chart: t.openChart(won, stock) };
+    }
+    const after = between(start, lastWin);
+    const [value, unit] = span(after);
+    return {
+      label: t.gone(won),
+      value,
+      unit,
+      lead: ['', isComplete(opening) && t.unrecorded],
+      chart: t.goneChart(won, spanText(after)),
+    };
+  },
+  behind: (t, { live: { campaign, ledger } }) => ({
+    label: t.behind,
+    value: count(ledger.waiting),
+    unit: t.coupons,
+    lead: t.behindLead,
+    chart: t.behindChart(campaign.issued, ledger.waiting),
+  }),
+};
+
+const Issued = (t, { won, stock }, icon = '') =>
+  Figure({ id: 'issued', label: t.issued, value: count(won), unit: t.of(stock), icon });
+
+// In a cluster, each node counts the presses that it has answered.
+function Presses(t, campaign, presses) {
+  if (!presses) return '';
+  const labelOf = (name) => {
+    const label = t.answered[name === 'waitlisted' && campaign.draw ? 'entered' : name];
+    return presses.all_nodes ? label : t.onThisNode(label);
+  };
+  // With rounds, a person counts again in each of them.
+  const unit = campaign.round ? t.inAllRounds : t.people;
+  return [
+    ['waitlisted', 'sold_out', 'paused', 'not_open'].map((id) =>
+      Figure({ id, label: labelOf(id), value: unlessZero(presses.people[id]), unit }),
+    ),
+    Figure({ id: 'repeated', label: labelOf('repeated'), value: unlessZero(presses.repeated), unit: t.times }),
+  ];
+}
+
+function Proof(t, { live: { campaign, proof, ledger, last_win_at: lastWin }, crowd }) {
+  const over = proof?.over ?? Math.max(0, campaign.won - campaign.stock);
+  const isSaved = !ledger.waiting && ledger.latest_issued_at;
+  const savedAfter =
+    isSaved && !campaign.draw ? t.savedAfter(spanText(between(lastWin, ledger.latest_issued_at))) : t.coupons;
+  const served = crowd && (crowd.isCut ? t.inFirstSeconds : t.served(seconds(crowd.until)));
+  const audit = proof && (proof.exact ? t.same : t.different(proof.differences));
+  return [
+    Issued(t, campaign, checkIf(campaign.won <= campaign.stock)),
+    Figure({ id: 'twice', label: t.twice, value: proof?.twice, icon: checkIf(!proof?.twice) }),
+    Figure({ id: 'over', label: t.over, value: over, icon: checkIf(!over) }),
+    Figure({ id: 'presses', label: served, value: crowd && count(crowd.total), unit: t.people, icon: 'check' }),
+    Figure({
+      id: 'saved',
+      label: t.saved,
+      value: count(campaign.issued),
+      unit: savedAfter,
+      icon: ledger.waiting ? 'clock' : 'check',
+    }),
+    Figure({ id: 'audit', label: t.audit, value: audit, icon: checkIf(proof?.exact) }),
+  ];
+}
+
+export const figures = {
+  countdown(t, { checks, live: { campaign, watching } }) {
+    const bad = checks?.filter(({ ok }) => !ok).length;
+    const database = checks?.find(({ name }) => name === 'database')?.value.latency_us;
+    const offset = clockOffset();
+    const inNextRound = campaign.state === 'scheduled' ? campaign.round?.remaining : undefined;
+    return [
+      campaign.won > 0 && Issued(t, campaign),
+      inNextRound !== undefined &&
+        Figure({ label: t.inRound(campaign.round.number), value: count(inNextRound), unit: t.coupons }),
+      Figure({ label: t.watching, value: unlessZero(watching), unit: t.people }),
+      Figure({
+        label: t.checks,
+        value: checks && (bad ? t.someBad(bad) : t.allGood(checks.length)),
+        icon: checkIf(!bad),
+      }),
+      Figure({
+        label: t.clock,
+        value: offset === undefined ? undefined : count(Math.abs(Math.round(offset))),
+        unit: 'ms',
+      }),
+      Figure({ label: t.database, value: database && millis(database), unit: 'ms' }),
+    ];
+  },
+  opening: (t, { live: { campaign, presses, answers } }) => [
+    Issued(t, campaign),
+    Presses(t, campaign, presses),
+    Figure({ id: 'held', label: t.held, value: unlessZero(campaign.held), unit: t.coupons }),
+    Figure({ id: 'p50', label: t.median, value: answers && millis(answers.p50_us), unit: 'ms' }),
+    Figure({ id: 'p99', label: t.slowest, value: answers && millis(answers.p99_us), unit: 'ms' }),
+  ],
+  film: Proof,
+  crowd: Proof,
+  done: Proof,
+  behind(t, { live: { ledger } }) {
+    const { error, latency_us: latency, limited_by: limit = 'nothing' } = ledger.reason;
+    const reason = error ? t.noAnswer(error) : `${t.reasons[limit]}. ${t.latencyOf(millis(latency))}`;
+    return [
+      Figure({
+        label: t.estimate,
+        value: ledger.eta_ms && !error ? t.about(spanText(ledger.eta_ms)) : undefined,
+        icon: 'clock',
+      }),
+      Figure({ label: t.rate, value: error ? undefined : unlessZero(ledger.rate), unit: t.perSecond }),
+      html`<div class="figure wide"><dt>${t.reason}</dt><dd class="text">${reason}</dd></div>`,
+    ];
+  },
+};

@@ -1,0 +1,109 @@
+// What moves in each scene of the Live screen.
+import { find } from './actions.js';
+import { serverNow } from './api.js';
+import { axis, drawStock, pressChart } from './dots.js';
+import { nextOpening, sceneOf } from './live-state.js';
+import { replay, slowness } from './replay.js';
+import { clockTime, countdown, spanText } from './times.js';
+import { isWall } from './ui.js';
+
+// A wall shows the film and the crowd in turns.
+const TURN_MS = 20_000;
+
+export function put(id, text) {
+  const place = find(`#${id}`);
+  if (place && place.textContent !== text) place.textContent = text;
+}
+
+// The stylesheet makes a long number smaller, so that it keeps to one line.
+export function putHero(text) {
+  put('hero', text);
+  find('#hero').style.setProperty('--length', Math.max(1, text.length));
+}
+
+export function turnTo(page, view) {
+  page.data.view = view;
+  page.data.scene = sceneOf(page.data);
+  page.draw();
+}
+
+function stock(canvas, t, data) {
+  const redraw = () => {
+    const { campaign, ledger } = data.live;
+    const saved = campaign.won - (data.scene === 'behind' ? ledger.waiting : 0);
+    drawStock(canvas, { stock: campaign.stock, issued: campaign.won, saved });
+  };
+  return { redraw, update: redraw };
+}
+
+function waiting(canvas, t, data) {
+  const opensAt = Date.parse(nextOpening(data.live.campaign)?.at);
+  const tick = () => {
+    const [value, unit] = countdown(opensAt - serverNow());
+    putHero(value);
+    put('unit', unit);
+  };
+  const timer = setInterval(tick, 200);
+  tick();
+  return { ...stock(canvas, t, data), stop: () => clearInterval(timer) };
+}
+
+function film(canvas, t, data, page) {
+  const { presses, end, until, miss } = data.film;
+  const { opens_at: opensAt, each } = data.opening;
+  const missLabel = presses[miss] && t.miss(presses[miss].number, presses[miss].at - end);
+  const chart = () =>
+    pressChart(canvas, {
+      presses,
+      end,
+      until,
+      miss,
+      missLabel,
+      lastLabel: t.last(spanText(end)),
+      ticks: axis(end, t.second),
+    });
+  const slider = find('#slider');
+  const show = (now) => {
+    const nth = t.nth(presses.findLast((press) => press.at <= now)?.number ?? 0);
+    const slow = slowness(now, end, until);
+    put('clock', clockTime(Date.parse(opensAt) + now));
+    put('number', each > 1 ? `${nth}. ${t.perDot(each)}` : nth);
+    put('speed', slow >= 1 ? t.slow(Math.round(slow)) : t.fast(Math.round(1 / slow)));
+    slider.setAttribute('aria-valuetext', `${spanText(now)}, ${nth}`);
+  };
+  let draw = chart();
+  let timer;
+  const done = () => {
+    if (isWall && data.crowd) timer = setTimeout(() => turnTo(page, 'crowd'), TURN_MS / 4);
+  };
+  const player = replay({
+    draw: (now, falling) => draw(now, falling),
+    slider,
+    button: find('#play'),
+    labels: t,
+    until,
+    end,
+    show,
+    done,
+  });
+  return {
+    redraw() {
+      draw = chart();
+      player.redraw();
+    },
+    stop() {
+      clearTimeout(timer);
+      player.stop();
+    },
+  };
+}
+
+function crowd(canvas, t, data, page) {
+  const { end, until } = data.crowd;
+  const chart = { ...data.crowd, lastLabel: t.last(spanText(end)), ticks: axis(until, t.second) };
+  const timer = isWall ? setTimeout(() => turnTo(page, 'film'), TURN_MS) : undefined;
+  return { redraw: () => pressChart(canvas, chart)(until, 0), stop: () => clearTimeout(timer) };
+}
+
+// Each returns `redraw` for a new size, and can return `update` for new numbers, and `stop`.
+export const scenes = { countdown: waiting, opening: stock, behind: stock, done: stock, film, crowd };

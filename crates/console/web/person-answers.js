@@ -1,0 +1,208 @@
+// The answers that support sends to customers. Both languages are there, whatever the language of the console.
+import { count } from './html.js';
+import { clockTime, day, spanText } from './times.js';
+
+const minute = (time) => clockTime(time, 0).slice(0, 5);
+export const koTime = (time) => `${day(time, 'ko-KR')} ${minute(time)}`;
+export const enTime = (time) => `${minute(time)} on ${day(time, 'en-GB')}`;
+// A coupon that ends at midnight works until 23:59 of the day before.
+export const lastMoment = ({ valid_until: end }) => Date.parse(end) - (minute(end) === '00:00' ? 1 : 0);
+
+export const koNth = (n) => (n === 1 ? '첫 번째' : `${count(n)}번째`);
+export const koRound = ({ round }) => (round ? `${round}회차 ` : '');
+export const enRound = ({ round }) => (round ? ` in round ${round}` : '');
+const koHow = (p) =>
+  p.isDrawn ? '추첨으로 ' : p.isPromoted ? '추첨 뒤 대기 순서에 따라 ' : p.rank ? `${koNth(p.rank)}로 ` : '';
+const enHow = (p) =>
+  p.isDrawn
+    ? ' in the draw'
+    : p.isPromoted
+      ? ' from the waitlist after the draw'
+      : p.rank
+        ? ` as number ${count(p.rank)}`
+        : '';
+// Both include the space between them and the verb.
+export const koPlace = (p) => `${koRound(p)}${koHow(p)}`;
+export const enPlace = (p) => `${enHow(p)}${enRound(p)}`;
+
+const koCoupon = ({ code }) => (code ? `쿠폰(${code})` : '쿠폰');
+const enCoupon = ({ code }) => (code ? `The coupon ${code}` : 'The coupon');
+const koPressed = ({ pressedAt: at, number }) =>
+  `고객님은 ${day(at, 'ko-KR')} ${clockTime(at)}에 ${number ? `${koNth(number)}로 ` : ''}버튼을 누르셨어요.`;
+const enPressed = ({ pressedAt: at, number }) =>
+  `You pressed on ${day(at, 'en-GB')} at ${clockTime(at)}${number ? `, as number ${count(number)} in the line` : ''}.`;
+const koWon = (p) => `고객님은 ${koPlace(p)}당첨되셨어요.`;
+const enWon = (p) => `You won${enPlace(p)}.`;
+
+const KO_SORRY = '아쉽게 놓치셔서 저희도 안타깝습니다.';
+const EN_SORRY = 'We are sorry that you missed it.';
+const KO_ACCOUNT = '혹시 다른 아이디로 참여하셨다면 그 아이디를 알려 주세요. 다시 확인해 드리겠습니다.';
+const EN_ACCOUNT = 'If you took part with another account, please tell us which one and we will look again.';
+
+// Each answer is a list of sentences.
+const answers = {
+  ko: {
+    redeemed: (p) => [
+      koWon(p),
+      `쿠폰(${p.code})은 ${koTime(p.redeemed_at)}에 ${p.redeemed_by}에서 사용되었어요.`,
+      '직접 사용하지 않으셨다면 바로 알려 주세요.',
+    ],
+    won: (p) => [
+      koWon(p),
+      p.code && `쿠폰 번호는 ${p.code}입니다.`,
+      p.valid_until ? `${koTime(lastMoment(p))}까지 사용하실 수 있습니다.` : '지금 바로 사용하실 수 있습니다.',
+    ],
+    ended: (p) => [
+      koWon(p),
+      `다만 ${koCoupon(p)}의 사용 기한${p.valid_until ? `(${koTime(lastMoment(p))})` : ''}이 지나 지금은 사용하실 수 없습니다.`,
+    ],
+    useless: (p) => [koWon(p), '다만 선착순으로 사용할 수 있는 수량이 소진되어 지금은 사용하실 수 없습니다.'],
+    held: (p) => [koWon(p), `${koTime(p.confirm_by)}까지 결제해 주시면 쿠폰을 받으실 수 있습니다.`],
+    expired: (p) => [koWon(p), '다만 제한 시간 안에 결제가 확인되지 않아 당첨이 취소되었습니다.'],
+    cancelled: (p) => [
+      koWon(p),
+      `이후에 ${koCoupon(p)}이 취소되어 이 쿠폰은 사용하실 수 없습니다.`,
+      !p.cancel_reason && '직접 취소하지 않으셨다면 알려 주세요. 확인해 드리겠습니다.',
+    ],
+    entered: (p) => [
+      `${koRound(p)}응모가 접수되었어요.`,
+      `추첨은 ${koTime(p.drawAt)} 이후에 진행되고, 결과는 이벤트 페이지에서 보실 수 있습니다.`,
+    ],
+    lost: (p) => [
+      `${koRound(p)}추첨에 응모해 주셨지만 아쉽게도 당첨되지 않으셨어요.`,
+      p.position && `현재 대기 ${count(p.position)}번이고, 쿠폰이 남으면 순서대로 드립니다.`,
+    ],
+    undrawn: () => ['응모는 접수되었지만, 추첨 전에 이벤트가 종료되었어요. 죄송합니다.'],
+    after_draw: (p) => [koPressed(p), `${koRound(p)}응모가 마감된 뒤였고, 남은 쿠폰도 없었습니다.`, KO_SORRY],
+    waiting: (p) => [`고객님은 현재 대기 ${count(p.position)}번이에요. 쿠폰이 남으면 순서대로 드리겠습니다.`],
+    left: (p) => [koPressed(p), '신청은 접수되었지만 쿠폰은 발급되지 않았고, 지금은 대기 중이 아닙니다.'],
+    late: (p) => [
+      koPressed(p),
+      `준비한 쿠폰은 그보다 ${spanText(p.late, 'ko')} 앞서 모두 나갔습니다.`,
+      '순서는 서버에 도착한 시각으로만 정해져요.',
+      KO_SORRY,
+    ],
+    sold_out: (p) => [
+      koPressed(p),
+      '쿠폰은 서버에 기록된 순서대로 나갔고, 고객님 차례에는 남은 쿠폰이 없었습니다.',
+      KO_SORRY,
+    ],
+    none_left: (p) => [
+      koPressed(p),
+      `그때는 ${koRound(p)}${p.hasChoices ? '고르신 항목' : '쿠폰'}이 ${p.hasQuantity ? '신청하신 수량만큼 ' : ''}남아 있지 않았습니다.`,
+      KO_SORRY,
+    ],
+    withheld: (p) => [koPressed(p), '그때는 발급할 수 있는 쿠폰이 없었습니다.'],
+    restored: () => ['지금 남아 있는 기록으로는 당첨 여부를 확인할 수 없습니다.'],
+    limit_reached: (p) => [koPressed(p), '한 분이 받을 수 있는 한도를 넘어 쿠폰이 발급되지 않았습니다.'],
+    not_open: (p) => [koPressed(p), '이벤트가 열리기 전이었고, 열린 뒤에 누르신 기록은 찾지 못했습니다.'],
+    between: (p) => [koPressed(p), '그때는 열려 있는 회차가 없었습니다.'],
+    paused: (p) => [koPressed(p), '그때는 이벤트가 잠시 중단되어 있었습니다. 불편을 드려 죄송합니다.'],
+    closed: (p) => [koPressed(p), '그때는 이벤트가 이미 종료된 뒤였습니다.'],
+    other: (p) => [koPressed(p), '다만 이 이벤트에서 받으신 쿠폰은 확인되지 않습니다.'],
+    never: () => [
+      '이 이벤트에 접수된 요청을 모두 확인했지만, 고객님의 아이디로 버튼을 누른 기록은 없었어요.',
+      KO_ACCOUNT,
+    ],
+    not_accepted: () => [
+      '고객님의 아이디로 접수된 기록은 없었어요. 참여 조건에 맞지 않으면 접수되지 않습니다.',
+      KO_ACCOUNT,
+    ],
+    none: () => ['고객님의 아이디로 당첨된 기록은 없었어요.', KO_ACCOUNT],
+  },
+  en: {
+    redeemed: (p) => [
+      enWon(p),
+      `Your coupon ${p.code} was used at ${enTime(p.redeemed_at)} (${p.redeemed_by}).`,
+      'If this was not you, please tell us right away.',
+    ],
+    won: (p) => [
+      enWon(p),
+      p.code && `Your code is ${p.code}.`,
+      p.valid_until ? `You can use it until ${enTime(lastMoment(p))}.` : 'You can use it now.',
+    ],
+    ended: (p) => [
+      enWon(p),
+      `${enCoupon(p)} expired${p.valid_until ? ` at ${enTime(lastMoment(p))}` : ''}, and can no longer be used.`,
+    ],
+    useless: (p) => [enWon(p), 'Only a limited number of coupons could be used, and that number has been reached.'],
+    held: (p) => [enWon(p), `A coupon is reserved for you. Please pay by ${enTime(p.confirm_by)}.`],
+    expired: (p) => [enWon(p), 'No payment was confirmed in time, so the reservation has ended.'],
+    cancelled: (p) => [
+      enWon(p),
+      `${enCoupon(p)} was cancelled later, and can no longer be used.`,
+      !p.cancel_reason && 'If this was not you, please tell us and we will look into it.',
+    ],
+    entered: (p) => [
+      `You have entered the draw${enRound(p)}.`,
+      `It takes place after ${enTime(p.drawAt)}, and the page of the event will show your result.`,
+    ],
+    lost: (p) => [
+      `You took part in the draw${enRound(p)}, but unfortunately did not win.`,
+      p.position && `You are number ${count(p.position)} on the waitlist.`,
+    ],
+    undrawn: () => ['You had entered, but the event was closed before the draw. We are sorry.'],
+    after_draw: (p) => [enPressed(p), `Entries${enRound(p)} had closed by then, and no coupon was left.`, EN_SORRY],
+    waiting: (p) => [
+      `You are number ${count(p.position)} on the waitlist. You get a coupon if one is free at your turn.`,
+    ],
+    left: (p) => [enPressed(p), 'You had a place in line, but got no coupon, and you are no longer waiting.'],
+    late: (p) => [
+      enPressed(p),
+      `The last coupon had gone ${spanText(p.late, 'en')} earlier.`,
+      'Only the time of arrival at our server decides.',
+      EN_SORRY,
+    ],
+    sold_out: (p) => [
+      enPressed(p),
+      'Coupons went in the order in which our server recorded the presses, and none was left at your turn.',
+      EN_SORRY,
+    ],
+    none_left: (p) => [
+      enPressed(p),
+      `Not enough was left of what you ${p.hasChoices ? 'chose' : 'asked for'}${enRound(p)}.`,
+      EN_SORRY,
+    ],
+    withheld: (p) => [enPressed(p), 'No coupon could be issued at that time.'],
+    restored: () => ['The records that we have do not show whether you won.'],
+    limit_reached: (p) => [enPressed(p), 'That would have passed the limit for one person, so no coupon was issued.'],
+    not_open: (p) => [enPressed(p), 'The event had not opened yet, and we found no press after the opening.'],
+    between: (p) => [enPressed(p), 'No round was open at that time.'],
+    paused: (p) => [enPressed(p), 'The event was paused at that time. We are sorry for the trouble.'],
+    closed: (p) => [enPressed(p), 'The event had ended by then.'],
+    other: (p) => [enPressed(p), 'We found no coupon of yours in this event.'],
+    never: () => ['We checked every request that this event accepted, and found none from your account.', EN_ACCOUNT],
+    not_accepted: () => [
+      'We have no request from your account. The event accepts only those that meet its conditions.',
+      EN_ACCOUNT,
+    ],
+    none: () => ['We did not find your account among the winners.', EN_ACCOUNT],
+  },
+};
+
+// The sentences around an answer.
+const frames = {
+  ko: {
+    greeting: (event) => `안녕하세요, 고객님. ‘${event}’ 기록을 확인했습니다.`,
+    restored:
+      '시스템을 복구하면서 일부 당첨 기록이 빠졌을 수 있습니다. 당첨 안내를 받으셨다면 그 화면이나 쿠폰 번호를 보내 주세요.',
+    usable: (list) => `지금 사용하실 수 있는 다른 쿠폰은 ${list}입니다.`,
+  },
+  en: {
+    greeting: (event) => `Hello. We have checked the records of “${event}”.`,
+    restored:
+      'We restored our system, and some wins may be missing. If you were told that you won, please send us that screen.',
+    usable: (list) => `Other coupons that you can use now: ${list}.`,
+  },
+};
+
+// `usable` names the customer's other coupons. `mayBeLost` says that a restore may have lost a win.
+export const answerOf = (lang, event, { verdict, facts, usable, mayBeLost }) =>
+  [
+    frames[lang].greeting(event),
+    ...answers[lang][verdict](facts),
+    mayBeLost && frames[lang].restored,
+    usable.length > 0 && frames[lang].usable(usable.join(', ')),
+  ]
+    .filter(Boolean)
+    .join(' ');

@@ -1,0 +1,135 @@
+// What happened to a person in one event: the place in the line, and each step with its time.
+import { reasonWords } from './coupon-cancel.js';
+import { html, Icon } from './html.js';
+import { Line } from './line.js';
+import { hasOneLine, isInDraw, placeOf, restoredAt, roundAt } from './person-judge.js';
+import { shopOrderOf, stateOf } from './till-offer.js';
+import { clockTime, day } from './times.js';
+
+const COLUMNS = 31;
+const ROWS = 2;
+// The server signs what it takes back after a restore with this name.
+const RESTORE_KEY = 'take-over';
+const SAGA_TROUBLE = ['refused', 'failed', 'timed_out', 'gave_up'];
+
+const step = (at, what, details, icon = 'check') => ({ at, what, detail: details.filter(Boolean).join(' · '), icon });
+// A step whose time the API does not have. It is listed right after the given time.
+const untimed = (after, what, details, icon) => ({ ...step(after, what, details, icon), isUntimed: true });
+
+function pressSteps(s, data, press) {
+  const { at, verdict, number, count, last_at: lastAt } = press;
+  const round = verdict !== 'not_open' && roundAt(data, at).number;
+  const isEntry = verdict === 'waitlisted' && isInDraw(data, press);
+  const isShort = verdict === 'sold_out' && data.campaign.max_quantity > 1;
+  const answer = s.answered[isEntry ? 'entered' : isShort ? 'too_few' : verdict];
+  const isInLine = number && hasOneLine(data.campaign) && !restoredAt(data);
+  const details = [round && s.round(round), isInLine && s.nth(number), answer];
+  return [
+    step(at, s.pressed, details, verdict === 'sold_out' ? 'late' : 'open'),
+    count > 1 && step(lastAt, s.again(count - 1), [s.sameAnswer]),
+  ];
+}
+
+// When a claim won, if that is known. Its own time is that of the press. `decided_at` is the time of the win, until a
+// payment replaces it. Only the entries of `claims` have it, and not those that were recovered after a restore.
+function winTime({ campaign, claims, restore }, claim) {
+  const { timestamp } = claim.claim;
+  const isRecovered = restore?.complete_until < timestamp && timestamp < restore.restored_at;
+  const isPaid = campaign.hold_seconds > 0 && claim.code;
+  if (claims.includes(claim) && !isPaid && !isRecovered) return claim.decided_at ?? timestamp;
+  return campaign.waitlist || campaign.draw || claim.draw_entry ? undefined : timestamp;
+}
+
+function winSteps(s, data, claim) {
+  const { round, code, decided_at: decidedAt } = claim;
+  const { timestamp } = claim.claim;
+  const { rank, isDrawn, isPromoted } = placeOf(data, claim);
+  const wonAt = winTime(data, claim);
+  const hasWaited = isPromoted || (!claim.draw_entry && wonAt && wonAt === decidedAt);
+  const what = isDrawn ? s.drawn : hasWaited ? s.promoted : s.won;
+  const place = [round && s.round(round), rank && s.place(rank)];
+  const issuedAt = decidedAt ?? (data.campaign.hold_seconds ? undefined : wonAt);
+  const issued = [code, claim.issuance?.state === 'issued' ? s.saved : s.notSaved];
+  return [
+    wonAt !== timestamp && step(timestamp, claim.draw_entry ? s.entered : s.accepted, []),
+    (wonAt ? step : untimed)(wonAt ?? timestamp, what, place, 'open'),
+    code && (issuedAt ? step : untimed)(issuedAt ?? timestamp, s.issued, issued),
+  ];
+}
+
+function claimSteps(s, data, claim) {
+  const { code, api_key: key } = claim;
+  const order = shopOrderOf(claim);
+  const { hold_seconds: hold, hold_until: holdUntil, hold_for_round: isForRound } = data.campaign;
+  const state = stateOf(claim);
+  const lastKnown = claim.decided_at ?? claim.claim.timestamp;
+  const actor = key === RESTORE_KEY ? s.byRestore : key && s.key(key);
+  return [
+    ...winSteps(s, data, claim),
+    state === 'held' && step(claim.confirm_by, s.held, [], 'clock'),
+    state === 'expired' && untimed(lastKnown, s.expired, [hold && !holdUntil && !isForRound && s.hold(hold)], 'clock'),
+    state === 'ended' && step(claim.valid_until, s.ended, [code], 'clock'),
+    step(claim.redeemed_at, s.redeemed, [claim.redeemed_by, order && s.order(order), actor]),
+    claim.cancelled_at
+      ? step(claim.cancelled_at, s.cancelled, [code, reasonWords(claim.cancel_reason), actor], 'minus')
+      : state === 'cancelled' && untimed(lastKnown, s.cancelled, [code, actor], 'minus'),
+  ];
+}
+
+const orderSteps = (s, { id, history }) =>
+  history.map(({ at, step: name, direction, event, reason, operator }) => {
+    const what = [name, direction === 'compensate' && s.undo, s.saga[event]].filter(Boolean).join(' ');
+    return step(at, what, [id, reason ?? operator], SAGA_TROUBLE.includes(event) ? 'alert' : 'check');
+  });
+
+function stepsOf(s, data) {
+  const { campaign, claims, asked, record, orders, opening, last_win_at: lastWin } = data;
+  const wasLate = ['late', 'sold_out'].includes(data.verdict) && hasOneLine(campaign) && !restoredAt(data);
+  return [
+    ...(record?.presses ?? []).flatMap((press) => pressSteps(s, data, press)),
+    ...(asked ? [asked] : claims).flatMap((claim) => claimSteps(s, data, claim)),
+    ...orders.flatMap((order) => orderSteps(s, order)),
+    wasLate && step(opening?.last_coupon?.at ?? lastWin, s.last, [], 'sold_out'),
+  ]
+    .filter((one) => one?.at)
+    .sort((a, b) => Date.parse(a.at) - Date.parse(b.at));
+}
+
+function Step(s, { at, what, detail, icon, isUntimed }, before) {
+  const isNewDay = !before || day(at) !== day(before.at);
+  const Time = html`<time datetime="${at}">${isNewDay && html`<span>${day(at)}</span> `}${clockTime(at)}</time>`;
+  return html`
+    <li>
+      ${isUntimed ? html`<span class="untimed">${s.untimed}</span>` : Time}
+      ${Icon(icon)}
+      <p><b>${what}</b>${detail && html`<span>${detail}</span>`}</p>
+    </li>`;
+}
+
+// The smallest of 1, 2, 5, 10, 20 … that is not less than a number.
+function roundUp(number) {
+  const power = 10 ** Math.max(0, Math.floor(Math.log10(number)));
+  return power * ([1, 2, 5].find((factor) => factor * power >= number) ?? 10);
+}
+
+// The part of the line around this person. A winner sees all winners, and others the people around the last coupon.
+function Place(t, { facts: { rank, number }, campaign, opening }) {
+  const { won } = campaign;
+  const me = rank ?? number;
+  // After cancellations, ranks and numbers no longer tell on which side of the last coupon somebody was.
+  if (!me || !hasOneLine(campaign) || (rank ? rank > won : number <= won)) return '';
+  const room = COLUMNS * ROWS;
+  const people = Math.max(me, won, opening?.crowd?.counts.reduce((sum, n) => sum + n, 0) ?? 0);
+  const each = roundUp(rank ? (won * 1.25) / room : (me - won) / (room / 2));
+  const from = rank ? 0 : Math.max(0, won - 20 * each);
+  return Line({ me, from, step: each, columns: COLUMNS, rows: ROWS, won, people, label: t.me(me), note: t.lane(each) });
+}
+
+export function History(t, data) {
+  const steps = stepsOf(t.steps, data);
+  const Steps = html`
+    <h2>${t.history}</h2>
+    <ol class="steps">${steps.map((one, index) => Step(t.steps, one, steps[index - 1]))}</ol>
+    ${data.coupon?.code && html`<p class="hint">${t.noUndone}</p>`}`;
+  return [!restoredAt(data) && Place(t, data), steps.length > 0 && Steps];
+}

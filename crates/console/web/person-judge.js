@@ -1,0 +1,140 @@
+// What became of a person in one event, and the facts that the texts need. Nothing is concluded from a missing record.
+import { couponVerdict } from './till-offer.js';
+
+// Answers to a press that was in time for a round.
+const IN_TIME = ['sold_out', 'limit_reached', 'waitlisted', 'cancelled'];
+
+// Whether all people stood in one line for the same coupons.
+export const hasOneLine = ({ rounds, choices, limits, draw, max_quantity: most = 1 }) =>
+  !(rounds || choices || limits || draw || most > 1);
+
+// The latest round that had begun at a time, and its start in ms. An event without rounds has only round 0.
+export function roundAt({ campaign: { rounds, opens_at: opensAt }, started_at: startedAt }, time) {
+  const [first, at] = [Date.parse(opensAt ?? startedAt), Date.parse(time)];
+  if (!rounds) return { number: 0, start: first };
+  if (rounds.at) {
+    const begun = rounds.at.map(Date.parse).filter((start) => start <= at);
+    return { number: begun.length, start: begun.at(-1) };
+  }
+  const length = rounds.every_seconds * 1000;
+  const number = Math.max(0, Math.min(rounds.count ?? Infinity, Math.floor((at - first) / length) + 1));
+  return { number, start: first + (number - 1) * length };
+}
+
+// Whether a press came in time for the draw of its round.
+export const isInDraw = (data, { at }) =>
+  Date.parse(at) < roundAt(data, at).start + (data.campaign.draw?.seconds ?? NaN) * 1000;
+
+// When a restore first interrupted the event, if one has. The event may lack wins from before this time.
+export const restoredAt = ({ changes = [] }) => changes.find(({ change }) => change === 'set_aside')?.at;
+const isAfterRestore = (data, time) => Date.parse(time) >= Date.parse(restoredAt(data));
+
+// How a win came about. The winners of a draw have its first ranks, and its losers can follow from the waitlist.
+export function placeOf(data, { rank, round, round_rank: roundRank, draw_entry: entry, claim }) {
+  const { first_rank: first = 1, winners } = data.draws?.[round ?? 0] ?? {};
+  return {
+    // A restore skips ranks, so later ones are no places in the line.
+    rank: isAfterRestore(data, claim.timestamp) ? undefined : (roundRank ?? rank),
+    isDrawn: Boolean(entry) && rank < first + winners,
+    isPromoted: Boolean(entry) && rank >= first + winners,
+  };
+}
+
+const ofCoupon = (data, coupon) => ({
+  verdict: couponVerdict(coupon, data.campaign),
+  coupon,
+  facts: { ...coupon, ...placeOf(data, coupon) },
+});
+
+// An entry stays after its draw, and it has a place on the waitlist before it.
+function ofEntry({ campaign: { draw }, claims, draw_entry: entry, waitlist_position: position }) {
+  const round = draw?.campaign_round;
+  if (!entry || claims.some((claim) => claim.draw_entry && claim.round === round)) return undefined;
+  const verdict = !draw ? 'undrawn' : draw.state === 'drawn' ? 'lost' : 'entered';
+  return { verdict, facts: { round, entry, position, drawAt: draw?.seed_at } };
+}
+
+// The press that tells most: of the last round in which the person was in time, the first one that found no coupon.
+function tellingPress(data) {
+  const presses = data.record?.presses ?? [];
+  const last = presses.findLast(({ verdict }) => IN_TIME.includes(verdict));
+  if (!last) return presses.at(-1);
+  const { number } = roundAt(data, last.at);
+  return presses.find(({ verdict, at }) => verdict === 'sold_out' && roundAt(data, at).number === number) ?? last;
+}
+
+function ofSoldOut(data, press, facts) {
+  const { campaign, opening, last_win_at: lastWin } = data;
+  if (campaign.draw && !isInDraw(data, press)) return { verdict: 'after_draw', facts };
+  if (campaign.withheld && isAfterRestore(data, press.at))
+    return { verdict: 'withheld', facts: { ...facts, withheld: campaign.withheld } };
+  if (!hasOneLine(campaign)) {
+    const wish = { hasChoices: Boolean(campaign.choices), hasQuantity: campaign.max_quantity > 1 };
+    return { verdict: 'none_left', facts: { ...facts, ...wish } };
+  }
+  // The last win of a restored log need not be the last one that happened.
+  if (restoredAt(data)) return { verdict: 'sold_out', facts };
+  // The log decides the order. Of presses in the same moment, one that arrived a little earlier can come second.
+  const late = Date.parse(press.at) - Date.parse(opening?.last_coupon?.at ?? lastWin);
+  return { verdict: late > 0 ? 'late' : 'sold_out', facts: { ...facts, number: press.number, late } };
+}
+
+function ofPress(data, press) {
+  const { draw, rounds } = data.campaign;
+  const facts = { round: roundAt(data, press.at).number, pressedAt: press.at };
+  switch (press.verdict) {
+    case 'sold_out':
+      return ofSoldOut(data, press, facts);
+    case 'waitlisted':
+    case 'cancelled':
+      // A round begins only after the draw of the one before.
+      return { verdict: isInDraw(data, press) && facts.round < draw.campaign_round ? 'lost' : 'left', facts };
+    case 'not_open':
+      return { verdict: rounds ? 'between' : 'not_open', facts };
+    default:
+      return {
+        verdict: ['limit_reached', 'paused', 'closed'].includes(press.verdict) ? press.verdict : 'other',
+        facts,
+      };
+  }
+}
+
+// The server records no press that it refuses for a condition, or for a fact that a limit needs.
+const hasConditions = ({ require, limits = [], choices = {}, rounds }) =>
+  Boolean(require) ||
+  limits
+    .flatMap(({ per }) => per)
+    .some((key) => !['user', 'round'].includes(key) && !(key in { ...choices, ...rounds?.periods }));
+
+function ofSilence({ campaign, campaigns, presses_searched: isSearched, record, started_at: since }) {
+  const { has_pressed: hasPressed, has_place: hasPlace } = campaigns.find(({ id }) => id === campaign.id) ?? {};
+  const from = record?.complete_since;
+  const isComplete = Date.parse(from) <= Date.parse(since);
+  if (!isSearched || !isComplete || hasPressed || hasPlace)
+    return { verdict: 'none', facts: { from: !isComplete && from } };
+  return { verdict: hasConditions(campaign) ? 'not_accepted' : 'never', facts: { since } };
+}
+
+// Whether any event knows the person. If not, the server has only picked the latest event.
+export const hasTrace = ({ found_by: foundBy, campaigns, claims, coupons = [], record }) =>
+  foundBy !== 'user' ||
+  campaigns.some((place) => place.has_place || place.has_pressed) ||
+  [claims, coupons, record?.presses ?? []].some((list) => list.length > 0);
+
+// The coupon that was asked for comes first, and otherwise what happened last.
+export function judge(data) {
+  const {
+    asked,
+    claims: [latest],
+    waitlist_position: position,
+  } = data;
+  if (asked) return ofCoupon(data, asked);
+  const entry = ofEntry(data);
+  if (entry) return entry;
+  if (position) return { verdict: 'waiting', facts: { position } };
+  const press = tellingPress(data);
+  const isInLaterRound = press && IN_TIME.includes(press.verdict) && roundAt(data, press.at).number > latest?.round;
+  if (latest && !isInLaterRound) return ofCoupon(data, latest);
+  if (press) return ofPress(data, press);
+  return restoredAt(data) ? { verdict: 'restored', facts: {} } : ofSilence(data);
+}

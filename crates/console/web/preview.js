@@ -1,0 +1,132 @@
+// The customer's page beside the editor, drawn by the scenes of the real page.
+import { api } from './api.js';
+import { textOf } from './campaign-texts.js';
+import { html } from './html.js';
+import { dailyPattern } from './rules-rounds.js';
+
+// The server sends these from the folder above the console.
+const fileOf = (name) => new URL(`../${name}`, import.meta.url).href;
+const [{ draw, countdown, fitSymbols, inOrder }, { default: words }] = await Promise.all(
+  ['dibs-scenes.js', 'dibs-words.js'].map((name) => import(fileOf(name))),
+);
+
+const CODE = '7K2M-Q9XD-4HPA';
+const DAY = 86_400_000;
+let symbols;
+
+export function previewStates({ draw_seconds: drawSeconds, hold_seconds: holdSeconds, hold_until: holdUntil }) {
+  const [entered, lost] = drawSeconds ? [['entered'], 'not_drawn'] : [[], 'sold_out'];
+  return ['scheduled', 'open', ...entered, ...(holdSeconds || holdUntil ? ['held'] : []), 'won', 'redeemed', lost];
+}
+
+// The attribute `offer`, as the server makes it from a stored campaign.
+function offerOf(campaign, offer, language) {
+  const text = (value) => textOf(value, language) || undefined;
+  const limits = campaign.limits ?? [];
+  const namesUser = limits.some(({ per }) => per.includes('user'));
+  return {
+    title: text(offer.title) ?? campaign.title ?? '',
+    benefit: text(offer.benefit),
+    shop: text(offer.shop),
+    picture: offer.picture && fileOf(`dibs-picture-${offer.picture}`),
+    conditions: offer.conditions?.map(text),
+    steps: offer.steps?.map(text),
+    names: Object.fromEntries(Object.entries(offer.names ?? {}).map(([key, name]) => [key, text(name)])),
+    rules: {
+      ...campaign,
+      has_rounds: Boolean(campaign.rounds),
+      per_user_limit: campaign.per_user_limit ?? (namesUser ? 0 : (campaign.max_quantity ?? 1)),
+      limits: limits
+        .filter(({ max }) => typeof max === 'number')
+        .map((limit) => ({ ...limit, counts_wins: limit.counts === 'wins' })),
+    },
+  };
+}
+
+// The choices, before anybody has pressed.
+function optionsOf({ choices = {}, limits = [] }) {
+  const names = Object.keys(choices).filter((name) => Array.isArray(choices[name]));
+  const order = inOrder(names.sort(), choices);
+  const leftOf = (name) => {
+    const { max = Infinity } =
+      limits.find(({ per }) => per.includes(name) && per.every((key) => key === name || key === 'round')) ?? {};
+    return choices[name].map((value) =>
+      [max, max[value], max['*'], Infinity].find((units) => typeof units === 'number'),
+    );
+  };
+  return order.length
+    ? { order, choices, remaining: Object.fromEntries(order.map((name) => [name, leftOf(name)])) }
+    : undefined;
+}
+
+function viewOf({ id, campaign, offer, state }) {
+  const language = offer.language ?? document.documentElement.lang;
+  const opensAt = Math.max(Date.parse(campaign.opens_at) || 0, Date.now());
+  const now = state === 'scheduled' ? Math.min(Date.now(), opensAt - 3_600_000) : opensAt;
+  const after = (ms) => new Date(opensAt + ms).toISOString();
+  const options = optionsOf(campaign);
+  const choice = Object.fromEntries(options?.order.map((name) => [name, options.choices[name][0]]) ?? []);
+  const { at, every_seconds: seconds } = campaign.rounds ?? {};
+  const isDaily = at ? dailyPattern(at)?.times.length === 1 : seconds === DAY / 1_000;
+  const drawEnd = campaign.draw_seconds && after(campaign.draw_seconds * 1_000);
+  const answer = {
+    rank: 1,
+    code: CODE,
+    choice,
+    redeemed_at: after(0),
+    draw: { seed_at: drawEnd },
+    confirm_by: campaign.hold_until ?? after((campaign.hold_seconds ?? 0) * 1_000),
+    valid_until: campaign.valid_days ? after(campaign.valid_days * DAY) : campaign.valid_until,
+  };
+  return {
+    t: words[language],
+    id,
+    state: state === 'sold_out' && campaign.waitlist ? 'waitlist' : state,
+    now,
+    answer,
+    symbols,
+    others: [],
+    nextRoundAt: isDaily && after(DAY),
+    offer: offerOf(campaign, offer, language),
+    campaign: {
+      opens_at: after(0),
+      round: isDaily && { opens_at: after(0), next_opens_at: after(DAY) },
+      draw: drawEnd && 'open',
+      draw_until: drawEnd,
+      remaining: campaign.rounds ? undefined : campaign.stock,
+    },
+    links: { pay: offer.pay, shop: offer.link },
+    pick: { options, choice, quantity: 1 },
+  };
+}
+
+function attach(place) {
+  place.attachShadow({ mode: 'open' }).innerHTML = html`
+    <link rel="stylesheet" href="${fileOf('dibs-page.css')}">
+    <link rel="stylesheet" href="${fileOf('dibs-button.css')}">
+    <link rel="stylesheet" id="color">
+    <div class="page" inert></div>`;
+  new ResizeObserver(() => {
+    place.shadowRoot
+      .querySelector('.page')
+      .style.setProperty('--dibs-height', `calc(${place.clientHeight}px - 3.25rem)`);
+  }).observe(place);
+  return place.shadowRoot;
+}
+
+// `campaign` is a definition, and `offer` its page.
+export async function showPreview(place, event) {
+  const root = place.shadowRoot ?? attach(place);
+  symbols ??= await api('symbols', { method: 'POST', body: { text: CODE } }).catch(() => undefined);
+  const view = viewOf(event),
+    { color = '#007a4b', logo } = event.offer;
+  const style = fileOf(`dibs-color-${color.slice(1)}.css`);
+  if (root.getElementById('color').href !== style) root.getElementById('color').href = style;
+  const page = root.querySelector('.page');
+  const Logo = logo && html`<img src="${fileOf(`dibs-picture-${logo}`)}" alt="">`;
+  page.classList.toggle('dark', Boolean(event.dark));
+  page.innerHTML = html`<header><span>${Logo}${view.offer.shop}</span></header>` + draw(view).markup;
+  const time = root.getElementById('time');
+  if (time) time.innerHTML = countdown(view.t, time.dataset.until - view.now);
+  fitSymbols(root);
+}

@@ -1,0 +1,238 @@
+// Texts of the report.
+import { count } from './html.js';
+
+const joined = (...parts) => parts.filter(Boolean).join(' · ');
+
+const koMost = (what) => (name, ties, n) =>
+  ties > 1
+    ? `${what} ${name} 등 ${count(ties)}개가 각각 ${count(n)}장으로 가장 많습니다.`
+    : `${what} ${name} 쿠폰이 ${count(n)}장으로 가장 많습니다.`;
+const koRange = (unit) => (from, to, total) => `${count(total)}${unit} 중 ${count(from)}–${count(to)}`;
+
+const ko = {
+  title: '결과',
+  back: '이벤트 정보',
+  download: '엑셀로 내려받기',
+  downloadList: '이 목록 내려받기',
+  copy: '이 이벤트 복사',
+  pressed: '누른 고객',
+  won: '당첨',
+  used: '사용',
+  rate: '사용률',
+  peopleUnit: '명',
+  couponUnit: '장',
+  people: (n) => `${count(n)}명`,
+  coupons: (n) => `${count(n)}장`,
+  pressedNote: '중복을 뺀 인원',
+  wonNote: ({ stock, remaining }, { cancelled, held }) =>
+    joined(
+      `준비한 ${count(stock)}장 중 ${count(remaining)}장 남음`,
+      cancelled && `취소 ${count(cancelled)}장 포함`,
+      held && `결제 대기 ${count(held)}장 별도`,
+    ),
+  usedNote: ({ unused, expired }) => joined(`사용 전 ${count(unused)}장`, expired && `기한 만료 ${count(expired)}장`),
+  rateNote: '당첨된 쿠폰 중 사용한 비율',
+  noWinners: '당첨자 없이 종료되었습니다',
+  noWinnersYet: '아직 당첨자가 없습니다',
+  noWinnersWhy: {
+    draft: '임시 저장한 이벤트입니다. 게시하고 오픈하면 결과가 여기에 나옵니다.',
+    scheduled: '오픈하면 결과가 여기에 나옵니다.',
+    open: '당첨자가 나온 뒤에 새로고침해 주세요.',
+  },
+
+  matrix: (hasRounds, axis) =>
+    axis ? `${hasRounds ? '회차·' : ''}${axis}별 결과` : hasRounds ? '회차별 결과' : '쿠폰 현황',
+  tableOf: (name) => `${name} 결과표`,
+  by: '나누는 기준',
+  findValue: (axis) => `${axis} 찾기`,
+  noValue: '이 이름의 항목이 없습니다.',
+  all: '전체',
+  event: '이벤트',
+  round: '회차',
+  couponsTitle: '쿠폰',
+  nthRound: (n) => `${n}회차`,
+  dots: { full: '사용', small: '받고 쓰지 않음', ring: '남은 수량' },
+  dotUnit: (n) => `점 하나는 약 ${count(n)}장`,
+  tally: ({ won, used }) => `당첨 ${count(won)}장, 사용 ${count(used)}장`,
+  pair: ({ won, used }) => `${count(won)} / ${count(used)}장`,
+  wonAndUsed: '당첨 / 사용',
+  allWonAndUsed: '전체 당첨 / 사용',
+  pressedSum: '누른 고객 (회차별 합)',
+  untilSoldOut: '소진까지',
+  filledRounds: '다 나간 회차',
+  cancelledLeft: '취소분 남음',
+  soldOut: '소진됨',
+  notSoldOut: '소진 안 됨',
+  lasted: (value, unit) => `${value}${unit}`,
+  roundsFilled: (n, all) =>
+    n
+      ? `지금까지 열린 ${count(all)}개 회차 중 ${count(n)}개에서 준비한 수량만큼 당첨되었습니다.`
+      : '준비한 수량이 모두 나간 회차는 없습니다.',
+  mostWon: koMost('당첨은'),
+  mostUsed: koMost('사용은'),
+  usedOfWon: (used, won) => `당첨된 ${won}장 중 ${used}장을 사용했습니다.`,
+
+  trends: { won: '당첨 추이', used: '사용 추이' },
+  kind: '볼 수치',
+  scale: '묶는 기준',
+  scales: { hour: '시간대별', day: '날짜별' },
+  noneUsed: '사용한 쿠폰이 없습니다.',
+  peak({ name, amount }, ties, { kind, scale }) {
+    const when = scale === 'hour' ? `${name}대` : name;
+    const others = ties > 1 ? ` 등 ${ties}${scale === 'hour' ? '개 시간대' : '일'}에 각각` : '에';
+    return `${when}${others} ${count(amount)}장으로 가장 많이 ${kind === 'used' ? '사용했습니다' : '당첨되었습니다'}.`;
+  },
+
+  winners: '당첨자',
+  winnerList: '당첨자 목록',
+  asOf: (time, zone) => `${time} 기준입니다(${zone}).`,
+  find: '당첨자 검색',
+  findHint: '회원 ID 또는 쿠폰 번호',
+  found: (n) => `${count(n)}건을 찾았습니다`,
+  allRounds: '모든 회차',
+  user: '회원 ID',
+  code: '쿠폰 번호',
+  quantity: '수량',
+  rank: '순서',
+  nthRank: (n) => `${n}번`,
+  wonAt: '당첨 시각',
+  state: '상태',
+  changedAt: '처리 내역',
+  action: '작업',
+  cancel: '쿠폰 취소',
+  states: {
+    used: '사용 완료',
+    unused: '사용 전',
+    expired: '기한 만료',
+    cancelled: '취소됨',
+    held: '결제 대기',
+    lapsed: '미결제',
+  },
+  noMatch: '조건에 맞는 당첨자가 없습니다',
+  noMatchWhy: '회원 ID의 일부나 쿠폰 번호 전체로 찾아 주세요. 이름과 전화번호로는 찾을 수 없습니다.',
+  pagers: {
+    winners: { earlier: '이전 당첨자', later: '다음 당첨자', range: koRange('건') },
+    columns: { earlier: '이전 주', later: '다음 주', range: koRange('주') },
+    rows: {
+      earlier: '이전 항목',
+      later: '다음 항목',
+      range: (...range) => `당첨이 많은 순, ${koRange('개')(...range)}`,
+    },
+    days: { earlier: '이전 날짜', later: '다음 날짜', range: koRange('일') },
+  },
+};
+
+const enMost = (what) => (name, ties, n) =>
+  ties > 1
+    ? `${name} and ${count(ties - 1)} more have the most ${what}: ${count(n)} each.`
+    : `${name} has the most ${what}: ${count(n)}.`;
+const enRange = (name) => (from, to, total) => `${name}${count(from)}–${count(to)} of ${count(total)}`;
+
+const en = {
+  title: 'Results',
+  back: 'About this event',
+  download: 'Download for Excel',
+  downloadList: 'Download this list',
+  copy: 'Copy this event',
+  pressed: 'Pressed',
+  won: 'Won',
+  used: 'Used',
+  rate: 'Use rate',
+  peopleUnit: '',
+  couponUnit: '',
+  people: count,
+  coupons: count,
+  pressedNote: 'people, each counted once',
+  wonNote: ({ stock, remaining }, { cancelled, held }) =>
+    joined(
+      `${count(remaining)} of ${count(stock)} left`,
+      cancelled && `includes ${count(cancelled)} cancelled`,
+      held && `${count(held)} more await payment`,
+    ),
+  usedNote: ({ unused, expired }) => joined(`${count(unused)} not used yet`, expired && `${count(expired)} expired`),
+  rateNote: 'of the coupons that were won',
+  noWinners: 'The event ended without winners',
+  noWinnersYet: 'No winners yet',
+  noWinnersWhy: {
+    draft: 'This is a draft. Results appear here after you publish it and it opens.',
+    scheduled: 'Results appear here after the opening.',
+    open: 'Reload this page when somebody has won.',
+  },
+
+  matrix: (hasRounds, axis) =>
+    axis ? `By ${hasRounds ? 'round and ' : ''}${axis}` : hasRounds ? 'By round' : 'Coupons',
+  tableOf: (name) => `Table: ${name}`,
+  by: 'Split by',
+  findValue: (axis) => `Find: ${axis}`,
+  noValue: 'Nothing has this name.',
+  all: 'All',
+  event: 'Event',
+  round: 'Round',
+  couponsTitle: 'Coupons',
+  nthRound: (n) => `Round ${n}`,
+  dots: { full: 'used', small: 'taken, not used', ring: 'left' },
+  dotUnit: (n) => `One dot is about ${count(n)} coupons`,
+  tally: ({ won, used }) => `${count(won)} won, ${count(used)} used`,
+  pair: ({ won, used }) => `${count(won)} / ${count(used)}`,
+  wonAndUsed: 'Won / used',
+  allWonAndUsed: 'All won / used',
+  pressedSum: 'Pressed (sum of rounds)',
+  untilSoldOut: 'Sold out in',
+  filledRounds: 'Rounds filled',
+  cancelledLeft: 'cancelled ones left',
+  soldOut: 'sold out',
+  notSoldOut: 'not sold out',
+  lasted: (value, unit) => `${value} ${unit}`,
+  roundsFilled: (n, all) =>
+    n ? `Rounds so far with as many wins as coupons: ${count(n)} of ${count(all)}.` : 'No round has sold out fully.',
+  mostWon: enMost('wins'),
+  mostUsed: enMost('used coupons'),
+  usedOfWon: (used, won) => `Customers have used ${used} of the ${won} that they won.`,
+
+  trends: { won: 'Wins over time', used: 'Use over time' },
+  kind: 'Figure',
+  scale: 'Group by',
+  scales: { hour: 'By hour', day: 'By date' },
+  noneUsed: 'No coupon has been used.',
+  peak({ name, amount }, ties, { kind, scale }) {
+    const when = scale === 'hour' ? `in the hour from ${name}` : `on ${name}`;
+    const others = ties > 1 ? `, and as many in ${ties - 1} more` : '';
+    return `Most coupons (${count(amount)}) were ${kind} ${when}${others}.`;
+  },
+
+  winners: 'Winners',
+  winnerList: 'List of winners',
+  asOf: (time, zone) => `As of ${time} (${zone}).`,
+  find: 'Find a winner',
+  findHint: 'User ID or coupon code',
+  found: (n) => `${count(n)} found`,
+  allRounds: 'All rounds',
+  user: 'User',
+  code: 'Coupon code',
+  quantity: 'Quantity',
+  rank: 'Rank',
+  nthRank: (n) => `#${n}`,
+  wonAt: 'Won at',
+  state: 'State',
+  changedAt: 'Details',
+  action: 'Action',
+  cancel: 'Cancel coupon',
+  states: {
+    used: 'Used',
+    unused: 'Unused',
+    expired: 'Expired',
+    cancelled: 'Cancelled',
+    held: 'Awaiting payment',
+    lapsed: 'Not paid',
+  },
+  noMatch: 'No winner matches',
+  noMatchWhy: 'Search for a part of a user ID, or a whole coupon code. Dibs knows no names or phone numbers.',
+  pagers: {
+    winners: { earlier: 'Previous winners', later: 'Next winners', range: enRange('') },
+    columns: { earlier: 'Earlier weeks', later: 'Later weeks', range: enRange('Weeks ') },
+    rows: { earlier: 'Previous rows', later: 'Next rows', range: enRange('Most wins first, ') },
+    days: { earlier: 'Earlier dates', later: 'Later dates', range: enRange('Days ') },
+  },
+};
+
+export const words = { ko, en };

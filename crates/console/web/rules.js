@@ -1,0 +1,198 @@
+// The rules of an event as one sentence. `campaign` is an answer of the API, or a definition with listed rounds.
+import { textOf } from './campaign-texts.js';
+import { dayWords, endWords, hourWords, timeWords } from './dates.js';
+import { count } from './html.js';
+import {
+  addDays,
+  dailyPattern,
+  daysBetween,
+  lastRoundEnd,
+  localTime,
+  opensAtOnce,
+  periodOfDays,
+  roundCount,
+} from './rules-rounds.js';
+import { words } from './rules-words.js';
+
+const root = document.documentElement;
+const phrases = () => words[root.lang];
+const DESCRIPTION_CHARS = 200;
+const LISTED = 4;
+
+export const isSame = (a, b) => JSON.stringify(a) === JSON.stringify(b);
+export const sum = (numbers) => numbers.reduce((total, n) => total + n, 0);
+// The longest unit that divides a length of time, in seconds.
+export const unitOf = (seconds) => [86_400, 3600, 60].find((unit) => seconds % unit === 0) ?? 1;
+
+const spanWords = (seconds) => phrases().span(seconds / unitOf(seconds), unitOf(seconds));
+const nameOf = (key, page) => textOf(page?.names?.[key]) || (phrases().keys[key] ?? key);
+const drawSeconds = (campaign) => campaign.draw?.seconds ?? campaign.draw_seconds;
+const isPeriod = (key, { rounds }) => key === 'round' || Object.hasOwn(rounds?.periods ?? {}, key);
+const numbersOf = (max) => (typeof max === 'object' ? Object.values(max).flatMap(numbersOf) : [max]);
+const hasOneRoundADay = ({ rounds }) =>
+  rounds.every_seconds === 86_400 || (rounds.at && dailyPattern(rounds.at)?.times.length === 1);
+
+function openingParts(campaign, t) {
+  const { rounds, opens_at: opening } = campaign;
+  const pattern = rounds?.at && dailyPattern(rounds.at);
+  const isAtOnce = !rounds?.at && opensAtOnce(campaign);
+  let [text, after] = isAtOnce ? [t.atOnce, t.afterRounds] : [timeWords(rounds?.at?.[0] ?? opening), t.afterTime];
+  if (pattern?.times.length > LISTED) [text, after] = [t.timesADay(pattern?.times.length), t.afterRounds];
+  else if (pattern) text = t.daily(rounds.at.slice(0, pattern.times.length).map(hourWords).join('·'));
+  else if (rounds?.at?.length > 1) [text, after] = [t.listed(text, rounds.at.length), t.afterRounds];
+  else if (rounds?.every_seconds) [text, after] = [t.every(text, spanWords(rounds.every_seconds)), t.afterRounds];
+  const seconds = drawSeconds(campaign);
+  const rest = seconds ? t.draw({ text: spanWords(seconds), field: 'draw_seconds' }) : [after];
+  return [{ text, field: 'opens_at' }, ...rest];
+}
+
+function periodWords(key, campaign, t) {
+  if (!campaign.rounds) return '';
+  if (!key) return t.wholeEvent;
+  if (key === 'round') return hasOneRoundADay(campaign) ? t.perDay : t.perRound;
+  const period = campaign.rounds.periods[key];
+  if (isSame(period, periodOfDays(campaign, 1))) return t.perDay;
+  if (isSame(period, periodOfDays(campaign, 7))) return t.perWeek;
+  return Array.isArray(period) ? t.perPeriod(key) : t.perRounds(period);
+}
+
+function limitWords({ per, max, counts }, campaign, page, t) {
+  const numbers = numbersOf(max).sort((a, b) => a - b);
+  const range = [...new Set([numbers[0], numbers.at(-1)])].map(count).join('~');
+  const amount = counts === 'wins' ? t.wins(range) : t.units(range);
+  const keys = per.filter((key) => key !== 'user' && !isPeriod(key, campaign)).map((key) => nameOf(key, page));
+  const period = per.find((key) => isPeriod(key, campaign));
+  // "Every day" has been said already.
+  const isSaid = period === 'round' && !per.includes('user') && campaign.rounds?.at && hasOneRoundADay(campaign);
+  const won = keys.length || per.includes('user') ? amount : (drawSeconds(campaign) ? t.drawn : t.firstCome)(amount);
+  return t.limit(isSaid ? '' : periodWords(period, campaign, t), keys.join('·'), won);
+}
+
+// Whether a limit with one number for all its counters adds up to the stock.
+function addsUp({ per, max }, { stock, rounds, choices }) {
+  const sizes = per.map((key) => (key === 'round' ? roundCount(rounds) : choices?.[key]?.length));
+  return sizes.reduce((product, size) => product * size, max) === stock;
+}
+
+function supplyClauses(campaign, page, t) {
+  const { stock, rounds, choices = {}, limits = [] } = campaign;
+  const isShare = ({ per }) => per.every((key) => isPeriod(key, campaign) || Object.hasOwn(choices, key));
+  const clause = (field) => (limit) => [{ text: limitWords(limit, campaign, page, t), field }];
+  const shares = limits.filter(isShare);
+  const all = (drawSeconds(campaign) ? t.drawn : t.firstCome)(t.units(count(stock)));
+  const total = shares.length ? t.total(stock) : t.limit(rounds && t.wholeEvent, '', all);
+  return [
+    ...shares.map(clause('share')),
+    ...(shares.some((limit) => addsUp(limit, campaign)) ? [] : [[{ text: total, field: 'stock' }]]),
+    ...limits.filter((limit) => !isShare(limit) && !limit.per.includes('user')).map(clause('limits')),
+  ];
+}
+
+function personClauses(campaign, page, t) {
+  const { limits = [], per_user_limit: max } = campaign;
+  const own = [...limits.filter(({ per }) => per.includes('user')), ...(max ? [{ per: ['user'], max }] : [])];
+  const part = (limit) => ({ text: limitWords(limit, campaign, page, t), field: 'per_user_limit' });
+  return own.map((limit, i) => (i ? [part(limit)] : [t.person, part(limit)]));
+}
+
+function conditionWords([key, test], page, t) {
+  const fact = nameOf(key, page);
+  const listed = (values) => {
+    const all = [values].flat();
+    return all.slice(0, LISTED).join('·') + (all.length > LISTED ? t.others(all.length - LISTED) : '');
+  };
+  if (typeof test !== 'object' || Array.isArray(test)) {
+    return key === 'grade' ? t.grades(listed(test)) : t.oneOf(fact, listed(test));
+  }
+  if ('not' in test) return t.noneOf(fact, listed(test.not));
+  const bounds = ['min' in test && t.atLeast(fact, count(test.min)), 'max' in test && t.atMost(fact, count(test.max))];
+  return bounds.filter(Boolean).join(', ') || fact;
+}
+
+function paymentWords({ hold_seconds: seconds, hold_until: until, hold_for_round: isForRound }, t) {
+  if (!seconds) return '';
+  return until ? t.payBy(endWords(until)) : (isForRound ? t.payInRound : t.payWithin)(spanWords(seconds));
+}
+
+function clauses(campaign, page, isPublic = false) {
+  const t = phrases();
+  const conditions = Object.entries(campaign.require ?? {}).map((entry) => conditionWords(entry, page, t));
+  const rest = {
+    // The API shows the conditions only to staff.
+    require: conditions.length && (isPublic ? t.eligible : t.only(conditions.join(', '))),
+    hold_seconds: paymentWords(campaign, t),
+    max_redemptions: campaign.max_redemptions && t.redemptions(campaign.max_redemptions),
+  };
+  const [first, ...supply] = supplyClauses(campaign, page, t);
+  return [
+    [...openingParts(campaign, t), ...first],
+    ...supply,
+    ...personClauses(campaign, page, t),
+    ...Object.entries(rest).flatMap(([field, text]) => (text ? [[{ text, field }]] : [])),
+  ];
+}
+
+const plain = (parts) => parts.map((part) => part.text ?? part).join('');
+
+// The sentence in pieces. A piece with a `field` tells the value of that setting.
+export const sentenceParts = (campaign, page) =>
+  clauses(campaign, page).flatMap((clause, i) => (i ? [', ', ...clause] : clause));
+
+export const sentence = (campaign, page) => plain(sentenceParts(campaign, page));
+
+// The event ends at its closing time or with its last round, whichever comes first.
+function endingWords(campaign, pattern, t) {
+  const { rounds, closes_at: closing } = campaign;
+  if (!closing) return '';
+  const end = Math.min(Date.parse(closing), lastRoundEnd(campaign));
+  const afterLastDay = pattern && `${addDays(pattern.end, 1)}T${pattern.times[0]}`;
+  if (localTime(end) === afterLastDay) return '';
+  const isExtended = pattern && localTime(end) > afterLastDay;
+  return isExtended ? t.lastStaysOpen(dayWords(rounds.at.at(-1)), timeWords(end)) : t.closes(timeWords(end));
+}
+
+// What the sentence leaves out, as short phrases.
+export function details(campaign, page) {
+  const t = phrases();
+  const { rounds, choices = {}, valid_until: until, valid_days: days } = campaign;
+  const pattern = rounds?.at && dailyPattern(rounds.at);
+  return [
+    pattern && t.days(dayWords(rounds.at[0]), daysBetween(pattern.start, pattern.end) + 1),
+    rounds?.count && t.rounds(rounds.count),
+    rounds?.open_seconds && t.openFor(spanWords(rounds.open_seconds)),
+    endingWords(campaign, pattern, t),
+    ...Object.entries(choices).map(([key, values]) => t.choice(key, nameOf(key, page), values.length)),
+    t.total(campaign.stock),
+    campaign.max_quantity > 1 && t.atOneTime(campaign.max_quantity),
+    campaign.waitlist && t.waitlist(campaign.waitlist),
+    days && t.validDays(days),
+    until && t.validUntil(endWords(until)),
+    campaign.valid_for_round && t.validForRound,
+    ['return', 'forfeit'].includes(campaign.unused_coupons) && t.returns,
+  ].filter(Boolean);
+}
+
+// The sentence for customers, in both languages. A long one loses whole clauses, so that the rest stays true.
+export function description(campaign, page) {
+  const shown = root.lang;
+  const inLanguage = (lang) => {
+    // Dates take their language from the document.
+    root.lang = lang;
+    const texts = clauses(campaign, page, true).map(plain);
+    while (texts.length > 1 && texts.join(', ').length > DESCRIPTION_CHARS) texts.pop();
+    return [...texts.join(', ')].slice(0, DESCRIPTION_CHARS).join('');
+  };
+  try {
+    return { ko: inLanguage('ko'), en: inLanguage('en') };
+  } finally {
+    root.lang = shown;
+  }
+}
+
+// Whether the description of the page was made from these rules. A date names its year only in another year.
+export function hasGeneratedDescription(campaign, page) {
+  const withoutYears = (text) => textOf(text, 'ko').replace(/\d{4}년 /g, '');
+  // Publishing turns "at once" into a time.
+  const versions = [campaign, { ...campaign, opens_at: undefined }];
+  return versions.some((version) => withoutYears(page.description) === withoutYears(description(version, page)));
+}

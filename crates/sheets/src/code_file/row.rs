@@ -1,0 +1,67 @@
+//! A row of a file, whatever its format.
+
+/// What tables call a row of sums, in lower case.
+const TOTALS: [&str; 9] =
+    ["total", "totals", "subtotal", "grandtotal", "sum", "합계", "총계", "소계", "총합계"];
+
+/// A row that has at least one cell with a text.
+pub(super) struct Row {
+    /// Number of its line, from 1.
+    pub(super) line: usize,
+    pub(super) cells: Vec<String>,
+    /// Columns whose cell may differ from what the partner means, each with the reason and the next step.
+    pub(super) doubts: Vec<(usize, String)>,
+    /// Whether it ends a text without a line break.
+    pub(super) is_unfinished: bool,
+}
+
+impl Row {
+    /// Cleans the cells. `None` if all of them are empty.
+    pub(super) fn new(line: usize, cells: impl IntoIterator<Item = impl AsRef<str>>) -> Option<Row> {
+        let cells: Vec<String> = cells.into_iter().map(|cell| clean(cell.as_ref())).collect();
+        let shortened = cells.iter().enumerate().filter(|(_, cell)| is_shortened(cell));
+        let doubts = shortened.map(|(column, cell)| (column, shortened_number(cell))).collect();
+        cells.iter().any(|cell| !cell.is_empty()).then_some(Row { line, cells, doubts, is_unfinished: false })
+    }
+
+    /// The text of a cell. A row can end before the column.
+    pub(super) fn cell(&self, column: usize) -> &str {
+        self.cells.get(column).map_or("", String::as_str)
+    }
+
+    /// Whether it has the sum of other rows, and no code in the column.
+    pub(super) fn is_total(&self, column: usize) -> bool {
+        let is_word = |cell: &String| TOTALS.contains(&&*cell.to_lowercase().replace([' ', ':'], ""));
+        let cell = self.cell(column);
+        let is_code = super::is_code(cell) && has_digit(cell) && cell.parse::<u32>().is_err();
+        !is_code && self.cells.iter().find(|cell| !cell.is_empty()).is_some_and(is_word)
+    }
+
+    pub(super) fn doubt(&self, column: usize) -> Option<&str> {
+        self.doubts.iter().find(|(doubted, _)| *doubted == column).map(|(_, why)| why.as_str())
+    }
+}
+
+pub(super) fn has_digit(text: &str) -> bool {
+    text.bytes().any(|byte| byte.is_ascii_digit())
+}
+
+/// Spaces of all kinds, and the form `="0012"` that keeps zeros in a spreadsheet.
+fn clean(cell: &str) -> String {
+    let around = |char: char| char.is_whitespace() || ['\u{feff}', '\u{200b}', '\0'].contains(&char);
+    let cell = cell.trim_matches(around);
+    let formula = cell.strip_prefix("=\"").and_then(|cell| cell.strip_suffix('"'));
+    formula.unwrap_or(cell).trim_matches(around).to_owned()
+}
+
+/// Whether the cell is a number such as `1.23457E+15`.
+fn is_shortened(cell: &str) -> bool {
+    cell.contains("E+") && cell.starts_with(|char: char| char.is_ascii_digit())
+}
+
+fn shortened_number(cell: &str) -> String {
+    format!(
+        "a spreadsheet has shortened the code to {cell}. Give the column the type text before you import the partner's file into \
+         the spreadsheet, or use the partner's file itself"
+    )
+}

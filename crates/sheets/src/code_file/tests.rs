@@ -1,0 +1,189 @@
+use super::*;
+
+fn joined(file: &CodeFile) -> String {
+    file.codes().collect::<Vec<_>>().join(" ")
+}
+
+fn read(text: impl AsRef<[u8]>) -> Result<String, String> {
+    let file = CodeFile::read(text.as_ref(), &CodeFileOptions::default()).map_err(|why| why.to_string())?;
+    Ok(format!("{} | {file}", joined(&file)))
+}
+
+#[test]
+fn a_list_may_have_a_header_and_any_encoding() {
+    let expected = "GIFT-0001 GIFT-0002 | 2 codes, from GIFT-0001 to GIFT-0002. Left out: line 1 (header)";
+    let text = "coupon_code\r\nGIFT-0001\r\n\r\nGIFT-0002\r\n";
+    let utf16 = |bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect::<Vec<u8>>();
+    for file in [
+        text.as_bytes().to_vec(),
+        format!("\u{feff}{text}").into(),
+        text.replace("\r\n", "\r").into(),
+        text.replace("\r\n", "\n").into(),
+        "\"coupon_code\"\n\"GIFT-0001\"\n \"GIFT-0002\" ".into(),
+        [&[0xff, 0xfe], &utf16(u16::to_le_bytes)[..]].concat(),
+        [&[0xfe, 0xff], &utf16(u16::to_be_bytes)[..]].concat(),
+        utf16(u16::to_le_bytes),
+        // "쿠폰번호" in CP949.
+        [&[0xc4, 0xed, 0xc6, 0xf9, 0xb9, 0xf8, 0xc8, 0xa3][..], b"\nGIFT-0001\nGIFT-0002\n"].concat(),
+    ] {
+        assert_eq!(read(&file).as_deref(), Ok(expected), "{}", String::from_utf8_lossy(&file));
+    }
+}
+
+#[test]
+fn a_table_has_one_column_with_codes() {
+    let table = "여름 이벤트 쿠폰,,\n번호,쿠폰코드,유효기간\n1,A1-x,2026-12-31\n2,B2-y,2026-12-31\n3,C3-z,2026-12-31\n";
+    let expected = "A1-x B2-y C3-z | 3 codes, from A1-x to C3-z, in the column 쿠폰코드. Left out: lines 1 to 2 (header)";
+    assert_eq!(read(table).as_deref(), Ok(expected));
+    assert_eq!(read(table.replace(',', ";")).as_deref(), Ok(expected));
+    assert_eq!(read(table.replace(',', "\t")).as_deref(), Ok(expected));
+    let error = read("A1,B1\nA2,B2\nA3,B3\n").unwrap_err();
+    assert!(error.contains("--column"), "{error}");
+    let options = CodeFileOptions { column: Some("2".into()), ..CodeFileOptions::default() };
+    assert_eq!(joined(&CodeFile::read(b"A1,B1\nA2,B2\nA3,B3\n", &options).unwrap()), "B1 B2 B3");
+}
+
+#[test]
+fn nothing_is_read_from_a_file_that_is_not_clear() {
+    for (text, reason) in [
+        ("", "no codes"),
+        ("\n\r\n", "no codes"),
+        ("P-3\nP 4\n", "line 2"),
+        ("SUMMER\nA-1\nA-2\n", "--skip-lines 0 or --skip-lines 1"),
+        ("주문번호,PIN\nO-17,1.23457E+15\nO-41,1.23457E+15\n", "--column"),
+        ("code,name\n\nA-1,\"kim\nA-2,lee\n", "line 3: a quotation mark is never closed"),
+        ("A-1\r\r\rA 2\r", "line 4"),
+        ("\u{89}PNG\r\n\u{1a}\n\0\0\0\rIHDR\0\0\u{1},\0\0\u{1},", "neither a text nor"),
+        ("code\n1.23457E+15\n1.23458E+15\n", "a spreadsheet has shortened"),
+    ] {
+        let error = read(text).unwrap_err();
+        assert!(error.contains(reason), "{text:?}: {error}");
+    }
+}
+
+#[test]
+fn a_column_is_found_by_its_korean_name_in_cp949() {
+    let (bytes, ..) =
+        encoding_rs::EUC_KR.encode("주문번호,똠얌 쿠폰\r\nORD-7731,GIFT-A81K\r\nORD-1902,GIFT-B22X\r\n");
+    let options = CodeFileOptions { column: Some("똠얌 쿠폰".into()), ..CodeFileOptions::default() };
+    assert_eq!(joined(&CodeFile::read(&bytes, &options).unwrap()), "GIFT-A81K GIFT-B22X");
+}
+
+#[test]
+fn a_quoted_cell_keeps_its_separators_also_after_a_space() {
+    let table = "name, code\n\"Kim,\nJ.\", A-1\n \"Lee, \"\"B\"\"\", \"A-2\"\nPark,=\"0012\"\n";
+    assert!(read(table).unwrap().starts_with("A-1 A-2 0012 |"));
+}
+
+/// `testdata/codes.py` has made the workbook.
+#[test]
+fn a_workbook_gives_what_its_cells_show_or_a_reason() {
+    let bytes = include_bytes!("../../testdata/codes.xlsx");
+    let sheet = |name: &str| {
+        let options = CodeFileOptions { sheet: Some(name.into()), ..CodeFileOptions::default() };
+        CodeFile::read(bytes, &options).map_or_else(|why| why.to_string(), |file| joined(&file))
+    };
+    assert_eq!(sheet("쿠폰"), "GIFT-A81K 000123 GIFT-C93M");
+    assert_eq!(sheet("numbers"), "881234567890 770987654321");
+    assert!(sheet("long").starts_with("line 2: a spreadsheet has shortened the code to 1.23457E+15"));
+    assert!(sheet("padded").starts_with("line 2: the cell has 123, but shows it in the format 000000"));
+    assert!(sheet("dates").starts_with("line 3: \"(a date)\" is not a code"));
+    assert!(sheet("formulas").starts_with("line 3: \"(a formula without a result)\""));
+    assert!(sheet("prefix").contains("shows it in the format \"GS-\"@"));
+    assert!(sheet("scientific").contains("the cell has 12300000"));
+    assert!(sheet("far").contains("more than 256 columns"));
+    assert!(sheet("other").contains("Its sheets are: 쿠폰, numbers"));
+    assert_eq!(
+        read(bytes).unwrap_err(),
+        "it is not clear which sheet has the codes: 쿠폰, numbers. Choose it with --sheet"
+    );
+    assert!(read(&bytes[..bytes.len() / 2]).unwrap_err().contains("damaged"));
+    assert!(read(b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1").unwrap_err().contains("password"));
+}
+
+#[test]
+fn a_number_selects_a_column_although_a_cell_has_it_too() {
+    let table = "No,쿠폰,No,쿠폰\n1,A-1,4,B-1\n2,A-2,5,B-2\n3,A-3,6,B-3\n".as_bytes();
+    let column = |name: &str| {
+        CodeFile::read(table, &CodeFileOptions { column: Some(name.into()), ..CodeFileOptions::default() })
+    };
+    assert_eq!(joined(&column("2").unwrap()), "A-1 A-2 A-3");
+    assert!(column("쿠폰").unwrap_err().to_string().starts_with("the columns 2 and 4 have the name"));
+}
+
+#[test]
+fn codes_that_look_like_a_mistake_need_a_confirmation() {
+    for (text, reason) in [
+        ("PIN\nA-1\nPIN\nA-2\n", "line 3: \"PIN\" looks like a header"),
+        ("EVENT-2026\ncode\nA-1\n", "line 2"),
+        ("A-1\nNULL\n", "line 2"),
+        ("A-1\n-\n", "line 2"),
+        ("8801234567890120\n8801234567891230\n8801234567894560\n8801234567897890\n", "rounded"),
+        ("이름,휴대폰\n김,010-1234-5678\n이,010-2345-6789\n", "phone numbers"),
+        ("code,until\nA-100,12/31\nA-200,12/31\nA-3", "line 4: the file ends in the middle"),
+    ] {
+        let error = read(text).unwrap_err();
+        assert!(error.contains(reason) && error.ends_with("--as-is"), "{text:?}: {error}");
+        CodeFile::read(text.as_bytes(), &CodeFileOptions { as_is: true, ..CodeFileOptions::default() })
+            .unwrap();
+    }
+    assert!(read("code,note\nA-1,x y\nA-2,x y\nA-3\n").is_ok());
+    assert!(read("쿠폰번호,,\n4123,A523,Z123\n4914,A914,Z914\n").unwrap_err().contains("--column"));
+    assert!(read(b"\xff\xfeA\x001\x002").unwrap_err().contains("middle of a character"));
+}
+
+#[test]
+fn codes_need_no_digits_and_can_be_repeated() {
+    assert_eq!(
+        read("APPLE\nPEAR\nAPPLE").as_deref(),
+        Ok("APPLE PEAR | 2 codes, from APPLE to PEAR. Left out: repeated codes: 1")
+    );
+    assert_eq!(read("P-1").as_deref(), Ok("P-1 | one code: P-1"));
+}
+
+#[test]
+fn totals_and_titles_become_no_codes() {
+    let rows = "004400120001,5000\n004400120002,5000\n004400120003,5000\n";
+    for (text, left_out) in [
+        (format!("code,amount\n{rows}Total,15000\n"), "line 1 (header), rows of totals: 1"),
+        (format!("쿠폰,금액\n{rows}합 계,15000\n"), "line 1 (header), rows of totals: 1"),
+        (format!("쿠폰,금액\n{rows}합계,총 3건\n"), "line 1 (header), rows of totals: 1"),
+        (
+            format!("금액,쿠폰\n{}합계,총 3건\n", rows.replace(",5000", "").replace("0044", "5000,0044")),
+            "totals: 1",
+        ),
+        (format!("Partner,Value\ncode,amount\n{rows}"), "lines 1 to 2 (header)"),
+        (format!("PIN\n{}", rows.replace(",5000", "")), "line 1 (header)"),
+        (
+            format!("No,PIN\n1,{}합계,3\n", rows.replace(",5000\n0", "\n2,0").replace(",5000", "")),
+            "line 1 (header), rows of totals: 1",
+        ),
+    ] {
+        let found = read(&text).unwrap();
+        assert!(found.starts_with("004400120001 004400120002 004400120003 |"), "{found}");
+        assert!(found.ends_with(left_out), "{found}");
+    }
+    let unclear =
+        CodeFile::read(format!("code,amount\n{rows}Summe,15000\n").as_bytes(), &CodeFileOptions::default());
+    assert_eq!(unclear.map_err(|why| (why.reason, why.place)), Err(("word", Some((5, "Summe".into())))));
+}
+
+#[test]
+fn codes_may_have_the_words_of_a_header() {
+    assert!(
+        read("GIFT-ABCD\nGIFT-EFGH\nGIFT-JKLM\n").unwrap().starts_with("GIFT-ABCD GIFT-EFGH GIFT-JKLM |")
+    );
+    assert!(read("pin\nGIFT-ABCD\nGIFT-EFGH\n").unwrap().starts_with("GIFT-ABCD GIFT-EFGH |"));
+    assert!(read("GIFT-ABCD").unwrap().starts_with("GIFT-ABCD |"));
+    assert_eq!(read("Coupon_No\n").unwrap_err(), "the file has no codes");
+    assert!(read("A1B2\nQWER\nC3D4\n").unwrap().starts_with("A1B2 QWER C3D4 |"));
+}
+
+#[test]
+fn a_row_without_a_code_is_left_out_once_that_is_confirmed() {
+    let table = "No,code\n1,A-1\n2,A-2\n3,\n4,A-4\n5,A-5\n6,A-6\n7,A-7\n";
+    assert!(read(table).unwrap_err().starts_with("line 4: the row has no code"));
+    let options = CodeFileOptions { as_is: true, ..CodeFileOptions::default() };
+    let found = CodeFile::read(table.as_bytes(), &options).unwrap().to_string();
+    assert!(found.starts_with("6 codes") && found.contains("rows without a code: 1"), "{found}");
+}

@@ -1,0 +1,40 @@
+//! Why the codes of a file are not clear.
+
+use std::fmt;
+
+/// Why nothing is read. Its text names the line and the next step. The other fields let a program say it in other words.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Unclear {
+    /// Stable name of the cause.
+    pub reason: &'static str,
+    /// The line, from 1, and its cell.
+    pub place: Option<(usize, String)>,
+    /// The columns or sheets to choose from.
+    pub choices: Vec<String>,
+    detail: String,
+}
+
+impl Unclear {
+    pub(super) fn new(reason: &'static str, detail: impl ToString) -> Unclear {
+        Unclear { reason, place: None, choices: Vec::new(), detail: detail.to_string() }
+    }
+
+    pub(super) fn at(reason: &'static str, line: usize, cell: &str, detail: impl fmt::Display) -> Unclear {
+        Unclear { place: Some((line, cell.into())), ..Unclear::new(reason, format!("line {line}: {detail}")) }
+    }
+
+    pub(super) fn among(self, choices: &[impl ToString]) -> Unclear {
+        Unclear { choices: choices.iter().map(ToString::to_string).collect(), ..self }
+    }
+
+    /// Adds that the user may know better.
+    pub(super) fn unless_confirmed(self) -> Unclear {
+        Unclear { detail: format!("{}, or confirm the codes with --as-is", self.detail), ..self }
+    }
+}
+
+impl fmt::Display for Unclear {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.detail)
+    }
+}

@@ -1,0 +1,237 @@
+//! Writes a list as an Excel workbook (ECMA-376), row by row.
+//!
+//! CSV cannot do this job: Excel rounds long numbers in it, drops leading zeros, and runs what begins with `=`. Here each cell has a type.
+
+use std::{
+    fmt::Write as _,
+    io::{self, Write},
+};
+
+use jiff::civil::{DateTime, date};
+use zip::{
+    CompressionMethod, ZipWriter,
+    write::{SimpleFileOptions, StreamWriter},
+};
+
+/// Rows of a sheet below its header. Excel has 1,048,576 rows.
+const SHEET_ROWS: usize = 1_000_000;
+/// Bytes of XML that are compressed at once.
+const BUFFER_BYTES: usize = 64 * 1024;
+
+const XML: &str = r#"<?xml version="1.0" encoding="UTF-8" standalone="yes"?>"#;
+const MAIN: &str = "http://schemas.openxmlformats.org/spreadsheetml/2006/main";
+const PACKAGE: &str = "http://schemas.openxmlformats.org/package/2006";
+const RELATIONS: &str = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
+const TYPES: &str = "application/vnd.openxmlformats-officedocument.spreadsheetml";
+
+/// The cell formats: 0 is the default, 1 is text, 2 is a time, and 3 is bold. A text stays one also after somebody edits it.
+const STYLES: &str = concat!(
+    r#"<numFmts count="1"><numFmt numFmtId="164" formatCode="yyyy\-mm\-dd\ hh:mm:ss"/></numFmts>"#,
+    r#"<fonts count="2"><font><sz val="11"/><name val="Calibri"/></font>"#,
+    r#"<font><b/><sz val="11"/><name val="Calibri"/></font></fonts>"#,
+    r#"<fills count="2"><fill><patternFill patternType="none"/></fill>"#,
+    r#"<fill><patternFill patternType="gray125"/></fill></fills>"#,
+    r#"<borders count="1"><border><left/><right/><top/><bottom/><diagonal/></border></borders>"#,
+    r#"<cellStyleXfs count="1"><xf numFmtId="0" fontId="0" fillId="0" borderId="0"/></cellStyleXfs>"#,
+    r#"<cellXfs count="4"><xf numFmtId="0" fontId="0" fillId="0" borderId="0" xfId="0"/>"#,
+    r#"<xf numFmtId="49" fontId="0" fillId="0" borderId="0" xfId="0" applyNumberFormat="1"/>"#,
+    r#"<xf numFmtId="164" fontId="0" fillId="0" borderId="0" xfId="0" applyNumberFormat="1"/>"#,
+    r#"<xf numFmtId="49" fontId="1" fillId="0" borderId="0" xfId="0" applyFont="1"/></cellXfs>"#,
+);
+
+/// The content of a cell.
+#[derive(Clone, Copy, Debug)]
+pub enum Cell<'a> {
+    /// Nothing.
+    Empty,
+    /// A text, whatever it looks like.
+    Text(&'a str),
+    /// A count.
+    Number(u32),
+    /// A local time.
+    Time(DateTime),
+}
+
+/// A workbook that is being written. It is valid only after [`Workbook::finish`].
+pub struct Workbook<W: Write> {
+    zip: ZipWriter<StreamWriter<W>>,
+    /// Title of each column, and its width in characters.
+    columns: Vec<(String, u8)>,
+    sheets: usize,
+    /// Rows of the current sheet below its header.
+    rows: usize,
+    sheet_rows: usize,
+    xml: String,
+}
+
+impl<W: Write> Workbook<W> {
+    /// Begins the first sheet.
+    pub fn new(out: W, columns: Vec<(String, u8)>) -> io::Result<Workbook<W>> {
+        let zip = ZipWriter::new_stream(out);
+        let mut book =
+            Workbook { zip, columns, sheets: 0, rows: 0, sheet_rows: SHEET_ROWS, xml: String::new() };
+        book.begin_sheet().map(|()| book)
+    }
+
+    /// Appends a row. Each million rows get a sheet of their own.
+    pub fn push<'a>(&mut self, cells: impl IntoIterator<Item = Cell<'a>>) -> io::Result<()> {
+        if self.rows == self.sheet_rows {
+            self.end_sheet()?;
+            self.begin_sheet()?;
+        }
+        self.rows += 1;
+        self.xml.push_str("<row>");
+        for cell in cells {
+            match cell {
+                Cell::Empty => self.xml.push_str("<c/>"),
+                Cell::Text(text) => push_text(&mut self.xml, 1, text),
+                Cell::Number(number) => _ = write!(self.xml, "<c><v>{number}</v></c>"),
+                Cell::Time(time) => _ = write!(self.xml, r#"<c s="2"><v>{:.8}</v></c>"#, days_of(time)),
+            }
+        }
+        self.xml.push_str("</row>");
+        if self.xml.len() >= BUFFER_BYTES { self.flush() } else { Ok(()) }
+    }
+
+    /// Writes the parts that list the sheets, and the end of the file.
+    pub fn finish(mut self) -> io::Result<W> {
+        self.end_sheet()?;
+        let each = |item: &dyn Fn(usize) -> String| (1..=self.sheets).map(item).collect::<String>();
+        let relation = |id: &str, kind: &str, target: &str| {
+            format!(r#"<Relationship Id="{id}" Type="{RELATIONS}/{kind}" Target="{target}"/>"#)
+        };
+        let relations =
+            |all: String| format!(r#"<Relationships xmlns="{PACKAGE}/relationships">{all}</Relationships>"#);
+        let kind = |part: &str, kind: &str| {
+            format!(r#"<Override PartName="/xl/{part}.xml" ContentType="{TYPES}.{kind}+xml"/>"#)
+        };
+        let kinds = kind("workbook", "sheet.main")
+            + &kind("styles", "styles")
+            + &each(&|n| kind(&format!("worksheets/sheet{n}"), "worksheet"));
+        let rels = r#"<Default Extension="rels" ContentType="application/vnd.openxmlformats-package.relationships+xml"/>"#;
+        let sheets = each(&|n| format!(r#"<sheet name="Sheet{n}" sheetId="{n}" r:id="s{n}"/>"#));
+        let targets = each(&|n| relation(&format!("s{n}"), "worksheet", &format!("worksheets/sheet{n}.xml")));
+        let parts = [
+            (
+                "[Content_Types].xml",
+                format!(r#"<Types xmlns="{PACKAGE}/content-types">{rels}{kinds}</Types>"#),
+            ),
+            ("_rels/.rels", relations(relation("book", "officeDocument", "xl/workbook.xml"))),
+            (
+                "xl/workbook.xml",
+                format!(
+                    r#"<workbook xmlns="{MAIN}" xmlns:r="{RELATIONS}"><sheets>{sheets}</sheets></workbook>"#
+                ),
+            ),
+            ("xl/_rels/workbook.xml.rels", relations(targets + &relation("styles", "styles", "styles.xml"))),
+            ("xl/styles.xml", format!(r#"<styleSheet xmlns="{MAIN}">{STYLES}</styleSheet>"#)),
+        ];
+        for (name, content) in parts {
+            self.begin_part(name)?;
+            self.xml.push_str(&content);
+            self.flush()?;
+        }
+        Ok(self.zip.finish()?.into_inner())
+    }
+
+    fn begin_part(&mut self, name: &str) -> io::Result<()> {
+        let options = SimpleFileOptions::default().compression_method(CompressionMethod::Deflated);
+        self.xml.push_str(XML);
+        Ok(self.zip.start_file(name, options.compression_level(Some(2)))?)
+    }
+
+    fn begin_sheet(&mut self) -> io::Result<()> {
+        self.sheets += 1;
+        self.rows = 0;
+        self.begin_part(&format!("xl/worksheets/sheet{}.xml", self.sheets))?;
+        let fixed_header = r#"<pane ySplit="1" topLeftCell="A2" activePane="bottomLeft" state="frozen"/>"#;
+        _ = write!(
+            self.xml,
+            r#"<worksheet xmlns="{MAIN}"><sheetViews><sheetView workbookViewId="0">{fixed_header}"#
+        );
+        self.xml.push_str("</sheetView></sheetViews><cols>");
+        for (number, (_, width)) in (1..).zip(&self.columns) {
+            _ = write!(self.xml, r#"<col min="{number}" max="{number}" width="{width}" customWidth="1"/>"#);
+        }
+        self.xml.push_str("</cols><sheetData><row>");
+        self.columns.iter().for_each(|(title, _)| push_text(&mut self.xml, 3, title));
+        self.xml.push_str("</row>");
+        Ok(())
+    }
+
+    fn end_sheet(&mut self) -> io::Result<()> {
+        self.xml.push_str("</sheetData></worksheet>");
+        self.flush()
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.zip.write_all(self.xml.as_bytes())?;
+        self.xml.clear();
+        Ok(())
+    }
+}
+
+/// Excel counts days from the end of 1899. It would round a fraction of a second up, to a time that other screens do not show.
+fn days_of(time: DateTime) -> f64 {
+    time.duration_since(date(1899, 12, 30).at(0, 0, 0, 0)).as_secs() as f64 / 86_400.0
+}
+
+/// `_x0001_` stands for a character that XML does not allow (ECMA-376 part 1, 22.9.2.19). So a text that looks like this needs an escape.
+fn push_text(xml: &mut String, style: u8, text: &str) {
+    _ = write!(xml, r#"<c s="{style}" t="inlineStr"><is><t xml:space="preserve">"#);
+    for (at, char) in text.char_indices() {
+        let is_escape = || matches!(text.as_bytes()[at..], [b'_', b'x', _, _, _, _, b'_', ..]);
+        match char {
+            '&' => xml.push_str("&amp;"),
+            '<' => xml.push_str("&lt;"),
+            '>' => xml.push_str("&gt;"),
+            '_' if !is_escape() => xml.push('_'),
+            '_' | '\0'..' ' | '\u{fffe}' | '\u{ffff}' => _ = write!(xml, "_x{:04X}_", u32::from(char)),
+            _ => xml.push(char),
+        }
+    }
+    xml.push_str("</t></is></c>");
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Cursor;
+
+    use calamine::{Data, Reader, Xlsx};
+
+    use super::*;
+
+    fn sheets_of(book: Workbook<Vec<u8>>) -> Vec<Vec<Vec<Data>>> {
+        let mut read = Xlsx::new(Cursor::new(book.finish().unwrap())).unwrap();
+        read.worksheets().iter().map(|(_, range)| range.rows().map(<[Data]>::to_vec).collect()).collect()
+    }
+
+    #[test]
+    fn every_text_stays_the_same_text() {
+        let texts = ["김지우", "00123456789012345678", "=1+1", " <a>&amp; ", "_x0041_", "a_b", "a\u{1}b"];
+        let mut book = Workbook::new(Vec::new(), vec![("회원".into(), 20), ("n".into(), 5)]).unwrap();
+        for text in texts {
+            book.push([
+                Cell::Text(text),
+                Cell::Empty,
+                Cell::Number(7),
+                Cell::Time(date(2027, 3, 8).at(12, 0, 0, 9)),
+            ])
+            .unwrap();
+        }
+        let rows = sheets_of(book).remove(0);
+        let first: Vec<Data> = rows.iter().skip(1).map(|row| row[0].clone()).collect();
+        assert_eq!(first, texts.map(|text| Data::String(text.into())));
+        assert!(
+            matches!(&rows[1][1..], [Data::Empty, Data::Float(7.0), Data::DateTime(time)] if time.as_f64() == 46_454.5)
+        );
+    }
+
+    #[test]
+    fn a_full_sheet_continues_on_the_next_one() {
+        let mut book = Workbook::new(Vec::new(), vec![("n".into(), 5)]).unwrap();
+        book.sheet_rows = 2;
+        (0..5).for_each(|number| book.push([Cell::Number(number)]).unwrap());
+        assert_eq!(sheets_of(book).iter().map(Vec::len).collect::<Vec<_>>(), [3, 3, 2]);
+    }
+}

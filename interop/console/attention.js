@@ -1,0 +1,83 @@
+// What waits for a decision.
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { equal, inspect, open, secretFile, serve, test } from './kit.js';
+import { amend, create, heading, inMs, inspectBoth, lacks, press, see, until } from './staff-kit.js';
+
+let status = 401;
+const receiver = createServer((request, response) =>
+  request.resume().on('end', () => response.writeHead(status).end()),
+);
+await once(receiver.listen(0, '127.0.0.1'), 'listening');
+const hooks = `http://127.0.0.1:${receiver.address().port}/hooks`;
+const server = await serve(['--events', hooks, '--webhook-secret-file', secretFile()]);
+
+await test('refused messages are tried one by one, then all, and nothing is left to decide', async () => {
+  for (const id of ['a', 'b']) await create(server, { id, stock: 5 });
+  await until(async () => (await server.api('refused-events')).causes[0]?.count === 2);
+  const page = await open(`${server.url}/console/attention`);
+  await see(page, '외부 연동 2건이 거절되었습니다');
+  await inspectBoth(page, 'attention');
+  status = 200;
+  await press(page, '1건만 보내 보기');
+  await press(page, '나머지 1건 보내기');
+  await until(async () => (await server.api('refused-events')).causes.length === 0);
+  await page.reload();
+  await heading(page, '결정할 일이 없습니다');
+  await inspect(page, 'attention-calm');
+  await page.finish();
+});
+
+await test('a draw that is due leads to its event, and is among the latest actions afterwards', async () => {
+  status = 200;
+  await create(server, { id: 'due', title: '추첨 쿠폰', stock: 2, draw_seconds: 1, opens_at: '2023-08-23T15:59:12Z' });
+  const page = await open(`${server.url}/console/attention`, { size: 'phone' });
+  await see(page, '‘추첨 쿠폰’ 추첨을 기다리고 있습니다');
+  equal(await page.getByRole('link', { name: '추첨' }).getAttribute('href'), 'campaigns#campaign=due');
+  await page.locator('.badge').waitFor();
+  const boxes = await Promise.all((await page.locator('.bar nav a').all()).map((link) => link.boundingBox()));
+  const isCrowded = (box, left) => box.y === left?.y && box.x - left.x - left.width < 12;
+  equal(
+    boxes.filter((box, index) => isCrowded(box, boxes[index - 1]) || box.x + box.width > 360),
+    [],
+    'menu labels that run together or are cut off',
+  );
+  await inspect(page, 'attention-draw');
+  await server.api('campaigns/due/draw', { seed: '0123456789abcdef' });
+  await page.reload();
+  await see(page, '추첨: due');
+  const actions = await page.locator('.log b').allInnerTexts();
+  equal(
+    actions.filter((text) => /^$|^:|undefined/.test(text)),
+    [],
+    'actions without a name',
+  );
+  await page.finish();
+});
+
+await test('after a restore, paused events wait for a decision, and the list of keys has a warning', async () => {
+  await create(server, { id: 'lost', title: '여름 쿠폰', stock: 5 });
+  const page = await open('about:blank', { size: 'phone' });
+  await amend(page, '**/take-over', {
+    restored_at: inMs(-60_000),
+    complete_until: inMs(-3600_000),
+    campaigns: [
+      { id: 'lost', waits: true, may_be_missing: 5, withheld: 0 },
+      { id: 'settled', waits: false, may_be_missing: 2, withheld: 2 },
+    ],
+  });
+  await amend(page, '**/actions', { actions: [{ at: inMs(0), action: 'set_aside', api_key: 'take-over' }] });
+  await page.goto(`${server.url}/console/attention`);
+  equal(await page.locator('h1').innerText(), '결정할 일이 1건 있습니다');
+  await see(page, '‘여름 쿠폰’ 이벤트가 복원 후 멈춰 있습니다');
+  equal(await page.getByRole('link', { name: '이벤트 보기' }).getAttribute('href'), 'campaigns#campaign=lost');
+  for (const text of ['take-over', '영향을 받지 않습니다']) await lacks(page, text);
+  await inspectBoth(page, 'attention-restored');
+  await page.getByRole('link', { name: '접근 권한' }).click();
+  await see(page, '다시 회수해 주세요');
+  await inspect(page, 'access-restored');
+  await page.finish();
+});
+
+await server.stop();
+receiver.close();

@@ -1,0 +1,314 @@
+// The list of events, and what people do with one: publish, share, rehearse, add codes, restock, draw.
+import { execFile } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { equal, inspect, open, serve, test } from './kit.js';
+
+const KEY = '0123456789abcdef';
+const LATER = '2099-08-03T01:00:00Z';
+
+const folder = mkdtempSync(join(tmpdir(), 'dibs-campaigns-'));
+const server = await serve(['--user-header', 'X-User-Id']);
+const at = (address) => `${server.url}/console/${address}`;
+const seen = (page, text) => page.getByText(text).first().waitFor();
+const press = (page, name) => page.getByRole('button', { name, exact: true }).click();
+const decode = async (file) => (await promisify(execFile)('zbarimg', ['--quiet', '--raw', file])).stdout.trim();
+
+// Presses a button, and the one with the same name in its dialog.
+async function act(page, name, inDialog) {
+  await press(page, name);
+  const dialog = page.getByRole('dialog');
+  await dialog.waitFor();
+  await inDialog?.(dialog);
+  await press(dialog, name);
+  await dialog.waitFor({ state: 'detached' });
+}
+
+async function addPicture(page) {
+  const body = await page.screenshot();
+  return (await (await fetch(`${server.url}/v1/pictures`, { method: 'POST', body })).json()).id;
+}
+
+for (const size of ['desk', 'phone']) {
+  await test(`a draft is published, and its link is copied and scanned (${size})`, async () => {
+    const id = `latte-${size}`;
+    const link = size === 'desk' ? `https://event.example/e/${id}` : `${server.url}/e/${id}`;
+    await server.api('campaigns', { id, title: `딸기 <b>위크</b> ${size}`, stock: 500, opens_at: LATER, draft: true });
+    const page = await open(at('campaigns'), { size, theme: size === 'desk' ? 'light' : 'dark' });
+    await page.context().grantPermissions(['clipboard-read', 'clipboard-write']);
+    await inspect(page, `campaigns-${size}`);
+    const offer = { benefit: '딸기 라떼 1잔 무료', shop: '모퉁이커피', conditions: ['매장 전용'] };
+    const ofDesk = size === 'desk' && { url: link, picture: await addPicture(page) };
+    await server.api(`campaigns/${id}/page`, { ...offer, ...ofDesk }, 'PUT');
+    await page.getByRole('link', { name: `딸기 <b>위크</b> ${size}`, exact: true }).click();
+    await seen(page, '아직 열리는 링크가 없습니다');
+    await act(page, '게시', (dialog) => seen(dialog, '2099년 8월 3일(월) 오전 10시에 열립니다.'));
+    await page.getByRole('heading', { name: '게시했습니다' }).waitFor();
+    await inspect(page, `campaign-published-${size}`);
+
+    await press(page, '링크 복사');
+    await page.getByRole('button', { name: '복사했습니다' }).waitFor();
+    equal(await page.evaluate(() => navigator.clipboard.readText()), link);
+    await page.screenshot({ path: join(folder, 'screen.png'), fullPage: true });
+    equal(await decode(join(folder, 'screen.png')), link, 'the QR code on the screen');
+    const [file] = await Promise.all([page.waitForEvent('download'), press(page, '이미지 내려받기')]);
+    await file.saveAs(join(folder, file.suggestedFilename()));
+    equal(await decode(join(folder, `${id}-qr.png`)), link, 'the QR code in the download');
+
+    const source = await (await fetch(`${server.url}/e/${id}`)).text();
+    for (const tag of ['title', 'description']) {
+      const [, content] = new RegExp(`og:${tag}" content="([^"]*)`).exec(source);
+      await page.getByText(content.replaceAll('&lt;', '<').replaceAll('&gt;', '>'), { exact: true }).waitFor();
+    }
+    await page.getByRole('link', { name: '오픈 전 점검과 리허설' }).click();
+    await seen(page, '버튼 있음');
+    await inspect(page, `campaign-${size}`);
+    await page.finish();
+  });
+
+  await test(`an opening is rehearsed (${size})`, async () => {
+    await server.api('campaigns', { id: `trial-${size}`, stock: 100, opens_at: LATER });
+    const page = await open(at(`campaigns#campaign=trial-${size}`), { size });
+    // A smaller crowd keeps the test short.
+    await page.route('**/rehearsal', (route) => route.continue({ postData: { users: 2000 } }));
+    await press(page, '리허설 시작');
+    await seen(page, '리허설을 통과했습니다');
+    await seen(page, '2,000명 모두');
+    await inspect(page, `campaign-rehearsed-${size}`);
+    equal((await server.api(`campaigns/trial-${size}`)).won, 0);
+    await page.finish();
+  });
+
+  await test(`partner codes are shown before they are imported, and publishing needs them (${size})`, async () => {
+    const id = `partner-${size}`;
+    await server.api('campaigns', { id, title: '제휴 쿠폰', stock: 3, imported_codes: true, draft: true });
+    const codes = async () => (await server.api(`campaigns/${id}/codes`)).codes;
+    const page = await open(at(`campaigns#campaign=${id}`), { size, ignore: /422|404.*coupons/ });
+    const dialog = page.getByRole('dialog');
+    await press(page, '게시');
+    await press(dialog, '게시');
+    await seen(dialog, '쿠폰 번호가 3개 부족합니다');
+    await press(dialog, '돌아가기');
+
+    await page.getByLabel('붙여 넣기').fill('A-1001\n1.23457E+15');
+    await press(page, '번호 확인');
+    await seen(page, '2행 ‘1.23457E+15’: 엑셀이 바꾼 값으로 보입니다');
+    await page.getByLabel('붙여 넣기').fill('PIN\nA-1001\nA-1002\nA-1002\nTotal');
+    await press(page, '번호 확인');
+    for (const text of ['번호 2개를 등록하시겠습니까', '1행 ‘PIN’: 제목', '4행 ‘A-1002’: 중복', '5행 ‘Total’: 합계']) {
+      await seen(dialog, text);
+    }
+    await inspect(page, `campaign-codes-${size}`);
+    equal(await codes(), [], 'before the answer');
+    await press(dialog, '번호 등록');
+    await seen(page, '번호 2개를 등록했습니다.');
+
+    const buffer = Buffer.from('가,나\nX-7001,A-1002\nX-7002,A-1003\n');
+    await page.getByLabel('번호 파일').setInputFiles({ name: '번호.csv', mimeType: 'text/csv', buffer });
+    await press(page, '번호 확인');
+    await press(page, '2열 나');
+    await press(dialog, '번호 등록');
+    await seen(page, '번호 1개를 등록했습니다. 1개는 이미 등록한 번호입니다.');
+    equal(await codes(), ['A-1001', 'A-1002', 'A-1003']);
+    await act(page, '게시');
+    await seen(page, '지금 진행 중입니다.');
+    await page.finish();
+  });
+}
+
+await test('a draft is published, paused, resumed, restocked and ended, each after one question', async () => {
+  await server.api('campaigns', { id: 'dawn', title: 'Dawn', stock: 20, draft: true, labels: ['autumn'] });
+  const page = await open(at('campaigns'), { lang: 'en', theme: 'dark' });
+  const now = () => server.api('campaigns/dawn');
+  await page.getByRole('button', { name: /Publish.*Dawn/ }).click();
+  await page.getByRole('dialog').waitFor();
+  await page.keyboard.press('Escape');
+  equal((await now()).state, 'draft', 'the answer was no');
+  await page.getByRole('link', { name: 'Dawn', exact: true }).click();
+  await act(page, 'Publish');
+  equal((await now()).state, 'open');
+  await page.getByRole('link', { name: 'Checks and rehearsal' }).click();
+  await act(page, 'Pause', () => inspect(page, 'campaign-pause'));
+  equal((await now()).state, 'paused');
+  await act(page, 'Resume');
+  equal((await now()).state, 'open');
+  const description = { ko: '즉시 열어 선착순 20장, 한 사람은 1장', en: 'The first 20 coupons' };
+  await server.api('campaigns/dawn/page', { description }, 'PUT');
+  await act(page, 'Restock', (dialog) => dialog.getByLabel('Coupons to add').fill('5'));
+  equal((await now()).stock, 25);
+  equal((await server.api('campaigns/dawn/page')).description.ko.match(/선착순 \d+장/)[0], '선착순 25장');
+  await act(page, 'End event');
+  equal((await now()).state, 'closed');
+  await page.getByRole('button', { name: 'End event' }).waitFor({ state: 'detached' });
+  await inspect(page, 'campaign-ended');
+  await page.getByRole('link', { name: 'autumn' }).click();
+  await page.getByRole('link', { name: /Results.*Dawn/ }).waitFor();
+  await page.finish();
+});
+
+await test('a draft whose end has passed is not published, and the dialog says why', async () => {
+  const times = { opens_at: '2020-01-01T00:00:00Z', closes_at: '2020-01-02T00:00:00Z' };
+  await server.api('campaigns', { id: 'stale', stock: 3, hold_seconds: 600, draft: true, ...times });
+  const page = await open(at('campaigns#campaign=stale'), { ignore: /422/ });
+  await seen(page, '없음, 결제 버튼이 나오지 않음');
+  await press(page, '게시');
+  await seen(page.getByRole('dialog'), '결제 페이지 주소가 없어');
+  await press(page.getByRole('dialog'), '게시');
+  await seen(page, '종료 시각이 이미 지났습니다');
+  await page.finish();
+});
+
+await test('a restock raises the limit of one store in one round, or none', async () => {
+  await server.api('campaigns', {
+    id: 'stores',
+    title: '매장별 쿠폰',
+    stock: 28,
+    rounds: { every_seconds: 86_400, count: 7 },
+    choices: { store: ['seongsu', 'pangyo'] },
+    limits: [
+      { per: ['round', 'store'], max: 2 },
+      { per: ['user', 'round'], max: 1 },
+    ],
+  });
+  await server.api(
+    'campaigns/stores/page',
+    { names: { store: '매장', pangyo: '판교점' }, description: '직접 쓴 설명' },
+    'PUT',
+  );
+  const limits = async () => (await server.api('campaigns/stores/results')).cells.map(({ capacity }) => capacity);
+  const page = await open(at('campaigns#campaign=stores'), { size: 'phone' });
+  await act(page, '수량 추가', async (dialog) => {
+    await dialog.getByLabel('추가할 수량').fill('5');
+    await dialog.getByRole('combobox', { name: '매장' }).selectOption('판교점');
+    await seen(dialog, '1회차 · 판교점 한도가 5장 늘어납니다');
+    await inspect(page, 'campaign-restock');
+  });
+  equal(await limits(), [2, 7]);
+  await seen(page, '수량 추가 · 1회차 · 판교점 · 5');
+  await act(page, '수량 추가', async (dialog) => {
+    await dialog.getByRole('checkbox').uncheck();
+    await seen(dialog, '한도가 찬 곳에서는 추가한 수량을 받을 수 없습니다');
+  });
+  equal([await limits(), (await server.api('campaigns/stores')).stock], [[2, 7], 36]);
+  equal((await server.api('campaigns/stores/page')).description, '직접 쓴 설명');
+  await page.finish();
+});
+
+await test('an event whose round is sold out shows its next round, and can be paused', async () => {
+  const rounds = { at: ['2020-01-01T00:00:00Z', LATER] };
+  await server.api('campaigns', { id: 'daily', stock: 2, rounds, limits: [{ per: ['round'], max: 1 }] });
+  await fetch(`${server.url}/v1/campaigns/daily/claims`, {
+    method: 'POST',
+    headers: { 'x-user-id': 'kim' },
+    body: '{}',
+  });
+  const next = '2099년 8월 3일(월) 오전 10시';
+  const page = await open(at('campaigns#find=daily'));
+  for (const text of ['1회차 소진', `2회차 ${next}`, '일시정지']) await seen(page.getByRole('table'), text);
+  await page.getByRole('link', { name: 'daily', exact: true }).click();
+  await seen(page.getByRole('region', { name: '오픈 전 점검' }), next);
+  await act(page, '일시정지');
+  equal((await server.api('campaigns/daily')).state, 'paused');
+  await page.finish();
+});
+
+await test('after a restore, resuming asks how many coupons stay unsold', async () => {
+  await server.api('campaigns', { id: 'restored', stock: 20 });
+  const json = { ...(await server.api('campaigns/restored/pause', {})), may_be_missing: 7 };
+  const page = await open(at('campaigns#campaign=restored'));
+  let sent;
+  // The tests of the API restore a real backup.
+  await page.route('**/v1/campaigns/restored', (route) => route.fulfill({ json }));
+  await page.route('**/resume', (route) => {
+    sent = route.request().postDataJSON();
+    return route.fulfill({ json });
+  });
+  await act(page, '다시 열기', (dialog) => dialog.getByLabel('남겨 둘 수량').fill('4'));
+  equal(sent, { missing_wins: 4 });
+  const changes = [{ at: LATER, change: 'set_aside', api_key: 'take-over' }];
+  await page.route('**/changes', (route) => route.fulfill({ json: { changes } }));
+  await page.reload();
+  await seen(page, '백업 복원');
+  await page.finish();
+});
+
+await test('a draw is decided with the public random number', async () => {
+  const signature = 'b44679b9a59af2ec876b1a6b1ad52ea9b1615fc3982b19576350f93447cb1125e342b73a8dd2bacbe47e4b6b63ed5e39';
+  const draw = { draw_seconds: 1, opens_at: '2023-08-23T15:59:12Z' };
+  await server.api('campaigns', { id: 'due', title: '추첨 쿠폰', stock: 2, ...draw });
+  const page = await open(at('campaigns'), { size: 'phone', ignore: /422/ });
+  await page.getByRole('link', { name: /^추첨 ?: 추첨 쿠폰/ }).click();
+  await seen(page, 'drand는 몇 초마다 새 난수를 공개하는');
+  await page.getByLabel('추첨 값').fill('1234');
+  await press(page, '추첨하기');
+  await seen(page, '이 추첨의 값이 아닙니다');
+  await inspect(page, 'campaign-draw');
+  await page.getByLabel('추첨 값').fill(JSON.stringify({ round: 1000, signature }));
+  await press(page, '추첨하기');
+  await seen(page, '추첨을 마쳤습니다. drand의 서명을 검증했습니다');
+  const { seed } = (await server.api('campaigns/due')).draw;
+  equal(seed, 'fe290beca10872ef2fb164d2aa4442de4566183ec51c56ff3cd603d930e54fdd');
+  await page.finish();
+});
+
+await test('many events are found by name and state', async () => {
+  const create = (_, n) => server.api('campaigns', { id: `many-${n}`, stock: 1, opens_at: LATER, draft: n === 110 });
+  await Promise.all(Array.from({ length: 120 }, create));
+  const page = await open(at('campaigns'));
+  const hasRows = (n) => page.waitForFunction((n) => document.querySelectorAll('tbody tr').length === n, n);
+  await hasRows(50);
+  await press(page, '더 보기');
+  await hasRows(100);
+  await page.getByRole('searchbox').fill('many-11');
+  await page.keyboard.press('Enter');
+  await hasRows(11);
+  await press(page, '임시 저장 1');
+  await hasRows(1);
+  await page.finish();
+});
+
+await test('old events are counted, and found by name', async () => {
+  await server.api('campaigns', { id: 'may', title: 'May sale', stock: 1 });
+  const page = await open(at('campaigns'), { lang: 'en', size: 'phone' });
+  // The answer of a month later. The tests of the API have campaigns that are really old.
+  const json = { matching: 0, older: 1, states: {}, campaigns: [] };
+  await page.route(/overview\?.*find=$/, (route) => route.fulfill({ json }));
+  await page.reload();
+  await seen(page, 'ended 30 days ago or earlier: 1.');
+  await inspect(page, 'campaigns-old');
+  await page.getByRole('searchbox').fill('may');
+  await page.keyboard.press('Enter');
+  await page.getByRole('link', { name: 'May sale', exact: true }).waitFor();
+  await page.finish();
+});
+
+await server.stop();
+rmSync(folder, { recursive: true });
+
+await test('a page without a button is never called ready, and a viewer changes nothing', async () => {
+  const guarded = await serve([], KEY);
+  await guarded.api('campaigns', { id: 'summer', title: '여름 쿠폰', stock: 10, opens_at: LATER });
+  const { key } = await guarded.api('api-keys', { name: 'viewer', role: 'viewer' });
+  const page = await open(`${guarded.url}/console/campaigns`);
+  const changes = () =>
+    page
+      .getByRole('main')
+      .getByText(/^(새 이벤트|내용 수정|수량 추가|종료|리허설 시작)/)
+      .count();
+  await page.getByLabel('API 키').fill(key);
+  await press(page, '로그인');
+  const event = page.getByRole('link', { name: '여름 쿠폰', exact: true });
+  await event.waitFor();
+  equal(await changes(), 0, 'in the list');
+  await event.click();
+  await seen(page, '개발팀에 쇼핑몰 로그인 연동을 요청해 주세요');
+  equal([await page.getByText('오픈할 준비가 되었습니다').count(), await changes()], [0, 0]);
+  await guarded.api('campaigns/summer/page', { benefit: '10% 할인' }, 'PUT');
+  await page.reload();
+  await seen(page, '버튼 없음, 로그인 연동 필요');
+  await inspect(page, 'campaign-no-button');
+  await page.finish();
+  await guarded.stop();
+});
