@@ -96,7 +96,10 @@ await test('a rush ends on the Live screen with the numbers of the audit', async
 });
 
 await test('after a rush, the opening plays in slow motion, and the whole crowd can be seen', async () => {
-  const { presses, last_coupon: last } = await server.api('campaigns/rush/opening');
+  const opening = () => server.api('campaigns/rush/opening');
+  // Presses are recorded a moment after their answers.
+  await until(async () => (await opening()).presses.length >= 390);
+  const { presses, last_coupon: last } = await opening();
   equal(
     [presses.filter(({ verdict }) => verdict === 'won').length, presses.length],
     [300, 390],
@@ -189,5 +192,5 @@ await test('dibs demo shows its rush on the Live page', async () => {
     demo.kill();
     await ended;
   }
-  rmSync(folder, { recursive: true });
+  rmSync(folder, { recursive: true, force: true });
 });
