@@ -192,5 +192,5 @@ await test('dibs demo shows its rush on the Live page', async () => {
     demo.kill();
     await ended;
   }
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(folder, { recursive: true });
 });

@@ -137,8 +137,8 @@ pub(crate) fn run(command: &DemoCommand) -> anyhow::Result<Outcome> {
     // Does not wait for requests that are still open after an interruption.
     runtime.shutdown_background();
     let (server, outcome) = result?;
-    server.stop()?;
     folder.is_kept = command.rush.keep;
+    server.stop()?;
     Ok(outcome)
 }
 
