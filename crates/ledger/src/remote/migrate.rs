@@ -83,8 +83,11 @@ impl Migration<'_> {
 
     /// Version of the tables. `None` if no migration has started.
     async fn version(&mut self) -> Result<Option<u32>, LedgerError> {
-        if !self.has_table("schema_version").await? {
-            return Ok(None);
+        match self.db.columns(&self.url.own_table("schema_version")).await?.as_slice() {
+            [] => return Ok(None),
+            [column] if column.name == "version" && column.base_kind() == "bigint" => {}
+            // Flyway has used this name too.
+            _ => return Err(foreign_table("schema_version")),
         }
         let sql = Sql::new(format!("SELECT version FROM {}", quoted(self.url, "schema_version")));
         let rows = self.db.query(&sql).await?;
@@ -100,11 +103,7 @@ impl Migration<'_> {
         if found.is_none() {
             for table in TABLES {
                 if self.has_table(table).await? {
-                    let what = format!(
-                        "it already has a table {table} that Dibs did not create. Choose another place for the tables \
-                         of Dibs: ?schema=NAME in PostgreSQL, ?prefix=NAME_ in MySQL"
-                    );
-                    return Err(LedgerError::Broken(what.into()));
+                    return Err(foreign_table(table));
                 }
             }
             self.db.run(&format!("CREATE TABLE {version} (version BIGINT NOT NULL PRIMARY KEY)")).await?;
@@ -180,6 +179,14 @@ fn with_names(step: &str, url: &DatabaseUrl) -> String {
         sql += rest;
     }
     sql
+}
+
+fn foreign_table(table: &str) -> LedgerError {
+    let what = format!(
+        "it already has a table {table} that Dibs did not create. Choose another place for the tables of Dibs: ?schema=NAME in \
+         PostgreSQL, ?prefix=NAME_ in MySQL"
+    );
+    LedgerError::Broken(what.into())
 }
 
 #[cfg(test)]

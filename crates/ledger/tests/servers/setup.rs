@@ -37,10 +37,12 @@ async fn check_foreign_table(server: Server) {
     if server == Server::Postgres {
         admin.run(&format!("CREATE SCHEMA {} AUTHORIZATION dibs", place.name)).await;
     }
-    admin.run(&format!("CREATE TABLE {} (id INT)", place.table("coupons"))).await;
-    let error = place.open().await.ready().await.unwrap_err();
-    assert!(error.to_string().contains("Dibs did not create") && !error.is_transient(), "{error}");
-    admin.run(&format!("DROP TABLE {}", place.table("coupons"))).await;
+    for (table, columns) in [("coupons", "id INT"), ("schema_version", "version BIGINT, script TEXT")] {
+        admin.run(&format!("CREATE TABLE {} ({columns})", place.table(table))).await;
+        let error = place.open().await.ready().await.unwrap_err();
+        assert!(error.to_string().contains("Dibs did not create") && !error.is_transient(), "{error}");
+        admin.run(&format!("DROP TABLE {}", place.table(table))).await;
+    }
     place.open().await.ready().await.unwrap();
 }
 
