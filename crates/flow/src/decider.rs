@@ -163,7 +163,7 @@ impl Decider {
         if self.reader.next_offset() >= self.partition.required.load(Ordering::Acquire) {
             self.partition.caught_up.store(true, Ordering::Release);
         }
-        self.partition.moved.notify_waiters();
+        self.partition.announce_progress();
         Ok(())
     }
 
@@ -327,6 +327,6 @@ impl Decider {
                 self.partition.broken.store(broken, Ordering::Release);
             }
         }
-        self.partition.moved.notify_waiters();
+        self.partition.announce_progress();
     }
 }

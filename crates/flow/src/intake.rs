@@ -10,6 +10,7 @@ use dibs_coupon::receipt::Group;
 use dibs_decide::Claim;
 use dibs_log::{AppendError, batch::Header};
 use dibs_model::{Command, Offset, Timestamp, Verdict};
+use dibs_trace::Trace;
 use hashbrown::HashTable;
 use tokio::{sync::oneshot, time::Instant};
 
@@ -48,6 +49,14 @@ pub enum CommandError {
 pub(crate) type Reply = oneshot::Sender<Result<Answer, CommandError>>;
 /// Receives the answer.
 pub(crate) type Waiter = oneshot::Receiver<Result<Answer, CommandError>>;
+
+/// Who has sent a command. The headers of its record say it.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Sender<'a> {
+    /// Name of the API key, or empty.
+    pub(crate) actor: &'a str,
+    pub(crate) trace: Option<Trace>,
+}
 
 /// A command that is appended and not decided.
 pub(crate) struct Pending {
@@ -137,7 +146,7 @@ impl Intake {
         scratch: &mut Vec<u8>,
         campaign: &Arc<str>,
         Claim { user, key, wish }: Claim<'_>,
-        actor: &str,
+        sender: Sender<'_>,
     ) -> Result<Waiter, CommandError> {
         let (reply, waiter) = oneshot::channel();
         scratch.clear();
@@ -158,7 +167,7 @@ impl Intake {
         let identity = scratch.as_slice().into();
         scratch.clear();
         Command::encode_claim(user, key, wish, scratch);
-        self.append(scratch, actor, Pending::new(campaign, identity, hash, reply))?;
+        self.append(scratch, sender, Pending::new(campaign, identity, hash, reply))?;
         let number = self.left + self.queue.len() as u64 - 1;
         let (queue, left) = (&self.queue, self.left);
         self.claims.insert_unique(hash, number, |n| queue[(n - left) as usize].hash);
@@ -178,7 +187,7 @@ impl Intake {
     ) -> Result<Waiter, CommandError> {
         let (reply, waiter) = oneshot::channel();
         let pending = Pending::new(campaign, Box::default(), 0, reply);
-        self.append(&command.to_json(), actor, pending)?;
+        self.append(&command.to_json(), Sender { actor, trace: dibs_trace::current() }, pending)?;
         Ok(waiter)
     }
 
@@ -187,11 +196,16 @@ impl Intake {
         self.appender.append(campaign.as_bytes(), &command.to_json(), &[])
     }
 
-    fn append(&mut self, value: &[u8], actor: &str, mut pending: Pending) -> Result<(), CommandError> {
+    fn append(
+        &mut self,
+        value: &[u8],
+        Sender { actor, trace }: Sender<'_>,
+        mut pending: Pending,
+    ) -> Result<(), CommandError> {
         if self.queue.len() >= self.limit {
             return Err(CommandError::Overloaded);
         }
-        let trace = dibs_trace::current().map(|trace| trace.header());
+        let trace = trace.map(|trace| trace.header());
         let headers = [
             Header { name: ACTOR_HEADER, value: Some(actor.as_bytes()) },
             Header { name: dibs_trace::HEADER, value: trace.as_ref().map(String::as_bytes) },

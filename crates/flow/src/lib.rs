@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! intake topic ─ feed ─┐
-//!              claim ──┴─ gate ─ intake ─ LOG ─ decider ─ verdict
+//!       claim ─ line ──┴─ gate ─ intake ─ LOG ─ decider ─ verdict
 //!                                          └─── issuer ── LEDGER
 //! ```
 //!
@@ -26,7 +26,9 @@ pub mod intake;
 mod issuance;
 pub mod issuer;
 mod issuing;
+mod line;
 mod partition;
+mod queue;
 mod records;
 mod remote;
 pub mod rows;
@@ -50,6 +52,7 @@ pub use futures_util::future::BoxFuture;
 pub use intake::{Answer, CommandError};
 pub use issuance::Issuance;
 pub use issuer::{IssueError, Issuer};
+pub use line::{Arrival, Line};
 pub use partition::{ClaimOutcome, Form, Partition};
 pub use records::{ACTOR_HEADER, BARRIER_HEADER, USER_MEMBERS};
 pub use remote::RemoteLog;

@@ -23,17 +23,11 @@ use crate::{
     identity::{CompareError, Mismatch, Origin, read_record},
     intake::{Answer, CommandError, Intake, Waiter},
     issuance::Issuance,
+    line::Arrival,
+    queue::{Passed, Queued, Queues, Submitted},
     remote::{Appender, RemoteLog, Tickets, end_offset},
     topics::{CLAIMS_TOPIC, Place},
 };
-
-/// What became of a claim before its verdict.
-pub(crate) enum Submitted {
-    /// It is in the log. Contains the receiver of the answer.
-    Appended(Waiter),
-    /// The gate has refused it.
-    Refused(Verdict),
-}
 
 /// How long a caller waits for the verdict if the log is a Kafka cluster. A new leader is elected in less time.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(12);
@@ -42,6 +36,8 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(12);
 const MAX_SILENCE: Duration = Duration::from_secs(5);
 /// How long a reader waits for the records that the cluster has.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
+/// Delay before a claim whose time at the gate is over looks again whether it is at the front of its queue.
+const OVERDUE: Duration = Duration::from_millis(50);
 
 /// A partition that this process decides.
 pub struct Partition {
@@ -60,6 +56,8 @@ pub struct Partition {
     pub(crate) archive: Arc<dyn Archive>,
     /// The imported codes of all partitions. Those of old campaigns leave memory with them.
     pub(crate) code_lists: Arc<CodeLists>,
+    /// Locked before the state and the intake.
+    queues: Queues,
     intake: Mutex<Intake>,
     /// Notified after each group of records that was decided.
     pub(crate) moved: Notify,
@@ -119,6 +117,7 @@ impl Partition {
             archive,
             code_lists,
             intake: Mutex::new(Intake::new(appender, config.in_flight)),
+            queues: Queues::default(),
             moved: Notify::new(),
             caught_up: AtomicBool::new(false),
             required: AtomicU64::new(if cluster.is_none() { 0 } else { Offset::MAX }),
@@ -273,13 +272,17 @@ impl Partition {
     /// The gate's answer to a claim at this moment. Appends nothing. While the log is replayed every claim waits,
     /// because the state is out of date.
     pub fn peek(&self, campaign: &str, claim: Claim<'_>) -> Gate {
+        // The other nodes have about as many claims in flight.
+        self.judge(campaign, claim, || self.intake().in_flight(campaign) * self.nodes.load(Ordering::Relaxed))
+    }
+
+    /// Like [`Partition::peek`], with this number of claims in flight.
+    fn judge(&self, campaign: &str, claim: Claim<'_>, in_flight: impl FnOnce() -> u64) -> Gate {
         if !self.is_ready() {
             return Gate::Wait;
         }
         let state = self.state();
         let Some(found) = state.campaign(campaign) else { return Gate::Refuse(Verdict::UnknownCampaign) };
-        // Refusals are the hot path of a rush, and do not lock the intake. The other nodes have about as many claims in flight.
-        let in_flight = || self.intake().in_flight(campaign) * self.nodes.load(Ordering::Relaxed);
         gate::judge(found, claim, self.clock.now(), state.now(), in_flight)
     }
 
@@ -312,14 +315,25 @@ impl Partition {
         refusal != Verdict::NotOpen || self.state().campaign(campaign).is_some_and(has_begun)
     }
 
-    /// Claims for a user. `actor` is the name of the API key that sent the claim, or empty; the log records it.
+    /// Claims for a user who arrives now. `actor` is the name of the API key that sent the claim, or empty; the log records it.
     pub async fn claim(
-        &self,
+        self: &Arc<Partition>,
         campaign: &str,
         claim: Claim<'_>,
         actor: &str,
     ) -> Result<ClaimOutcome, CommandError> {
-        match self.submit(campaign, claim, actor).await? {
+        self.claim_in_turn(Arrival::unordered(), campaign, claim, actor).await
+    }
+
+    /// Like [`Partition::claim`], after all claims that arrived earlier.
+    pub async fn claim_in_turn(
+        self: &Arc<Partition>,
+        arrival: Arrival,
+        campaign: &str,
+        claim: Claim<'_>,
+        actor: &str,
+    ) -> Result<ClaimOutcome, CommandError> {
+        match self.submit(arrival, campaign, claim, actor).await? {
             Submitted::Refused(verdict) => Ok(ClaimOutcome::Refused(verdict)),
             Submitted::Appended(waiter) => self.answer(waiter).await.map(ClaimOutcome::Answered),
         }
@@ -338,52 +352,79 @@ impl Partition {
 
     /// Appends a claim without waiting for its verdict. Claims of one task are appended in the order of the calls.
     pub(crate) async fn submit(
-        &self,
+        self: &Arc<Partition>,
+        arrival: Arrival,
         campaign: &str,
         claim: Claim<'_>,
         actor: &str,
     ) -> Result<Submitted, CommandError> {
-        let mut refusal = self.admit(campaign, claim).await?;
-        if self.cluster.is_some() && refusal.is_some_and(|refusal| self.may_be_outdated(campaign, refusal)) {
+        let mut submitted = self.pass_gate(arrival, campaign, claim, actor).await?;
+        if let (Some(_), Submitted::Refused(refusal)) = (&self.cluster, &submitted)
+            && self.may_be_outdated(campaign, *refusal)
+        {
             // Another node may have created the campaign, or decided an earlier try of this claim, a moment ago.
             self.catch_up().await?;
-            refusal = self.admit(campaign, claim).await?;
+            submitted = self.pass_gate(Arrival::unordered(), campaign, claim, actor).await?;
         }
-        if let Some(verdict) = refusal {
+        if let Submitted::Refused(verdict) = submitted {
             self.counters.refused(verdict);
-            return Ok(Submitted::Refused(verdict));
         }
-        let mut intake = self.intake();
-        SCRATCH.with_borrow_mut(|s| intake.claim(s, &campaign.into(), claim, actor)).map(Submitted::Appended)
+        Ok(submitted)
     }
 
-    /// Waits until the gate admits the claim (`None`) or refuses it.
-    async fn admit(&self, campaign: &str, claim: Claim<'_>) -> Result<Option<Verdict>, CommandError> {
-        match self.peek(campaign, claim) {
-            Gate::Refuse(verdict) => return Ok(Some(verdict)),
-            Gate::Admit => return Ok(None),
-            Gate::Wait => self.counters.waits.increment(1),
+    /// Appends a claim after those that arrived earlier, or refuses it.
+    async fn pass_gate(
+        self: &Arc<Partition>,
+        arrival: Arrival,
+        campaign: &str,
+        claim: Claim<'_>,
+        actor: &str,
+    ) -> Passed {
+        // A refusal takes nothing from earlier claims, so it needs no turn.
+        if let Gate::Refuse(verdict) = self.judge(campaign, claim, || 0) {
+            return Ok(Submitted::Refused(verdict));
         }
-        let deadline = Instant::now() + Duration::from_millis(self.gate_wait_ms.load(Ordering::Relaxed));
-        loop {
-            let mut moved = std::pin::pin!(self.moved.notified());
-            // Registered before the gate is asked again, so that no notification is missed.
-            moved.as_mut().enable();
-            match self.peek(campaign, claim) {
-                Gate::Refuse(verdict) => return Ok(Some(verdict)),
-                Gate::Admit => return Ok(None),
-                Gate::Wait if tokio::time::timeout_at(deadline, moved).await.is_err() => {
-                    return Err(CommandError::Overloaded);
-                }
-                Gate::Wait => {}
+        let mut deadline = Instant::now() + Duration::from_millis(self.gate_wait_ms.load(Ordering::Relaxed));
+        let (queued, mut passed) = Queued::new(campaign, claim, actor, deadline);
+        let partition = self.clone();
+        arrival.in_turn(move || {
+            if partition.queues.join(queued, |queued| partition.try_pass(queued)) {
+                partition.counters.waits.increment(1);
             }
+        });
+        loop {
+            if let Ok(passed) = tokio::time::timeout_at(deadline, &mut passed).await {
+                return passed.unwrap_or(Err(CommandError::Unknown));
+            }
+            // The decider cannot do this, because it may wait for the disk.
+            self.queues.end_overdue_waits(campaign);
+            deadline = Instant::now() + OVERDUE;
         }
+    }
+
+    /// Appends or refuses a claim. `None` if it must wait.
+    fn try_pass(&self, queued: &Queued) -> Option<Passed> {
+        match self.peek(&queued.campaign, queued.claim()) {
+            Gate::Wait => None,
+            Gate::Refuse(verdict) => Some(Ok(Submitted::Refused(verdict))),
+            Gate::Admit => Some(SCRATCH.with_borrow_mut(|scratch| {
+                self.intake()
+                    .claim(scratch, &queued.campaign, queued.claim(), queued.sender())
+                    .map(Submitted::Appended)
+            })),
+        }
+    }
+
+    /// Lets waiting claims pass, and wakes all that wait for decided records. Call it whenever the gate may answer differently.
+    pub(crate) fn announce_progress(&self) {
+        self.queues.advance(|queued| self.try_pass(queued));
+        self.moved.notify_waiters();
     }
 
     pub(crate) fn share_limit(&self, nodes: u64) {
         if self.nodes.swap(nodes.max(1), Ordering::Relaxed) > nodes {
             // More claims may be in flight now.
-            self.moved.notify_waiters();
+            self.announce_progress();
         }
     }
 
@@ -417,7 +458,7 @@ impl Partition {
     /// a record.
     pub fn abandon(&self) {
         self.intake().abandon();
-        self.moved.notify_waiters();
+        self.announce_progress();
     }
 
     /// Tells the decider to answer the commands in flight, then to end.

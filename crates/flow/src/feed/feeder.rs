@@ -15,8 +15,10 @@ use super::{
 use crate::{
     flow::Flow,
     gate::Gate,
-    intake::Waiter,
-    partition::{Partition, Submitted},
+    intake::{Sender, Waiter},
+    line::Arrival,
+    partition::Partition,
+    queue::Submitted,
 };
 
 /// Claims of one partition of a topic that are in flight, at most.
@@ -129,7 +131,10 @@ impl Feeder {
             None => {
                 self.settle(0).await?;
                 self.abandoned = partition.intake().abandoned();
-                partition.submit(self.campaign.as_str(), claim, "").await.map_err(|_| Retry)?
+                partition
+                    .submit(Arrival::unordered(), self.campaign.as_str(), claim, "")
+                    .await
+                    .map_err(|_| Retry)?
             }
         };
         match submitted {
@@ -157,7 +162,10 @@ impl Feeder {
                     return None;
                 }
                 let campaign = self.campaign.as_str().into();
-                intake.claim(&mut self.scratch, &campaign, claim, "").ok().map(Submitted::Appended)
+                intake
+                    .claim(&mut self.scratch, &campaign, claim, Sender::default())
+                    .ok()
+                    .map(Submitted::Appended)
             }
             // In a cluster, a refusal needs the end of the log.
             Gate::Refuse(verdict) if verdict != Verdict::Paused && partition.cluster.is_none() => {
