@@ -7,11 +7,11 @@ mod key;
 mod name;
 mod oid;
 
-use std::fmt;
+use std::{fmt, ops::RangeInclusive};
 
 use der::{
-    AnyRef, Decode, DecodeValue, Encode, FixedTag, Sequence, Tag,
-    asn1::{BitStringRef, SequenceRef},
+    AnyRef, Decode, DecodeValue, Encode, FixedTag, Sequence, SliceReader, Tag, Tagged,
+    asn1::{BitStringRef, GeneralizedTime, SequenceRef, UtcTime},
 };
 use spki::AlgorithmIdentifierRef;
 pub use spki::ObjectIdentifier;
@@ -114,6 +114,26 @@ impl Certificate {
         PublicKey::parse(&public_key)?;
         Ok(Certificate { subject, public_key, signature_algorithm: signed.algorithm.oid })
     }
+}
+
+/// Reads from when until when a certificate in DER is valid, in seconds since 1970.
+///
+/// # Errors
+///
+/// If it is no certificate, or has an unusual date.
+pub fn validity(der: &[u8]) -> Result<RangeInclusive<u64>, Malformed> {
+    let signed = Signed::from_der(der).part("certificate")?;
+    let content: Content<'_> = signed.content.decode_as().part("certificate's content")?;
+    let mut times = SliceReader::new(content.validity.as_bytes()).part("validity")?;
+    let mut next = || {
+        let time = AnyRef::decode(&mut times).part("validity")?;
+        let since_1970 = match time.tag() {
+            Tag::UtcTime => time.decode_as().map(|time: UtcTime| time.to_unix_duration()),
+            _ => time.decode_as().map(|time: GeneralizedTime| time.to_unix_duration()),
+        };
+        since_1970.map(|time| time.as_secs()).part("validity")
+    };
+    Ok(next()?..=next()?)
 }
 
 #[cfg(test)]

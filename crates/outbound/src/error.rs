@@ -86,13 +86,18 @@ fn tls_error(error: &Error) -> Option<&rustls::Error> {
     }
 }
 
-fn explain_tls(error: &rustls::Error) -> String {
+/// Says why a handshake has failed, and what to do next.
+pub fn explain_tls(error: &rustls::Error) -> String {
     use rustls::{AlertDescription::CertificateRequired, CertificateError::UnknownIssuer, Error::*};
     match error {
         InvalidCertificate(UnknownIssuer) => {
             "its certificate comes from an unknown authority. Add the authority to the system's, or name its PEM file in \
              SSL_CERT_FILE"
                 .to_owned()
+        }
+        // `openssl req -x509` makes such certificates. rustls has no variant for it.
+        InvalidCertificate(cause) if format!("{cause:?}").contains("CaUsedAsEndEntity") => {
+            "its certificate is that of an authority. Make it with `-addext basicConstraints=critical,CA:FALSE`".to_owned()
         }
         InvalidCertificate(_) => format!("{error}. Check the URL and the server's certificate"),
         InvalidMessage(_) => "the server does not speak TLS on this port. Check the port, or use http://".to_owned(),

@@ -14,5 +14,5 @@ mod proxy;
 mod tls;
 
 pub use client::{Client, Headers, Options, Response};
-pub use error::{CallError, without_secrets};
-pub use tls::{Identity, system_certificates};
+pub use error::{CallError, explain_tls, without_secrets};
+pub use tls::{Identity, system_certificates, tls_client};

@@ -6,15 +6,19 @@ use std::{
 };
 
 use rustls::{
+    ClientConfig, RootCertStore,
     crypto::ring,
-    pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
+    pki_types::{
+        CertificateDer, PrivateKeyDer,
+        pem::{self, PemObject},
+    },
     sign::CertifiedKey,
 };
 use ureq::tls::{Certificate, ClientCert, PrivateKey, RootCerts, TlsConfig};
 
 use crate::CallError;
 
-/// The PEM files with which a client proves who it is.
+/// The PEM files with which a client or a server proves who it is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
     /// The certificate, followed by those of intermediate authorities.
@@ -44,6 +48,19 @@ pub fn system_certificates() -> Result<Vec<CertificateDer<'static>>, CallError> 
     }
 }
 
+/// The settings of a TLS client that trusts the same authorities as [`crate::Client`].
+///
+/// # Errors
+/// As [`system_certificates`].
+pub fn tls_client() -> Result<ClientConfig, CallError> {
+    let mut trusted = RootCertStore::empty();
+    trusted.add_parsable_certificates(system_certificates()?);
+    trusted.add_parsable_certificates(webpki_root_certs::TLS_SERVER_ROOT_CERTS.iter().cloned());
+    let builder = ClientConfig::builder_with_provider(ring::default_provider().into());
+    let builder = builder.with_safe_default_protocol_versions().expect("ring has the default versions");
+    Ok(builder.with_root_certificates(trusted).with_no_client_auth())
+}
+
 /// Adds the certificates of `SSL_CERT_FILE`. An empty file has none.
 fn with_file(
     mut certificates: Vec<CertificateDer<'static>>,
@@ -58,10 +75,13 @@ fn with_file(
     Ok(certificates)
 }
 
-/// Reads a file without the byte order mark that Windows' editors write.
+/// Reads a file without the byte order marks that Windows' editors write. `cat` may have joined it from files without a last newline.
 fn read_pem(file: &Path) -> Result<Vec<u8>, CallError> {
     let bytes = fs::read(file).map_err(|error| unreadable(file, error))?;
-    Ok(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes).to_vec())
+    Ok(String::from_utf8_lossy(&bytes)
+        .replace('\u{feff}', "")
+        .replace("----------BEGIN", "-----\n-----BEGIN")
+        .into())
 }
 
 /// Trusts `system`, the file `authorities`, and Mozilla's public authorities, which an image without certificates needs.
@@ -76,26 +96,52 @@ pub(crate) fn config(
     Ok(TlsConfig::builder().root_certs(trusted).client_cert(identity.map(read_identity).transpose()?).build())
 }
 
+impl Identity {
+    /// Reads both files.
+    ///
+    /// # Errors
+    /// [`CallError::Config`] if a file cannot be read, or the key is not that of the certificate.
+    pub fn read(&self) -> Result<CertifiedKey, CallError> {
+        let chain = read_certificates(&self.certificate)?;
+        let key = PrivateKeyDer::from_pem_slice(&read_pem(&self.key)?).map_err(|_| no_key(&self.key))?;
+        CertifiedKey::from_der(chain, key, &ring::default_provider()).map_err(|error| {
+            let (key, certificate) = (self.key.display(), self.certificate.display());
+            let cause = match error {
+                rustls::Error::InconsistentKeys(_) => {
+                    "it belongs to another one. In a chain, your own certificate must be first".to_owned()
+                }
+                rustls::Error::InvalidCertificate(_) => {
+                    "the certificate is damaged, or has version 1. Make one with a subjectAltName".to_owned()
+                }
+                _ => "use RSA with 2,048 to 4,096 bits, P-256, P-384 or Ed25519".to_owned(),
+            };
+            CallError::Config(format!("{key} is not a usable key for the certificate {certificate}: {cause}"))
+        })
+    }
+}
+
 fn read_identity(identity: &Identity) -> Result<ClientCert, CallError> {
-    let chain = read_certificates(&identity.certificate)?;
-    let pem = read_pem(&identity.key)?;
-    let (Ok(key), Ok(der)) = (PrivateKey::from_pem(&pem), PrivateKeyDer::from_pem_slice(&pem)) else {
-        return Err(unreadable(&identity.key, "it has no unencrypted private key in the form of PEM"));
-    };
-    // ureq would panic at the first connection.
-    CertifiedKey::from_der(chain.clone(), der, &ring::default_provider()).map_err(|error| {
-        let (key, certificate) = (identity.key.display(), identity.certificate.display());
-        CallError::Config(format!("{key} is not a usable key for the certificate {certificate}: {error}"))
-    })?;
-    Ok(ClientCert::new_with_certs(&chain.iter().map(for_ureq).collect::<Vec<_>>(), key))
+    // With a key that does not fit, ureq would panic at the first connection.
+    let chain: Vec<_> = identity.read()?.cert.iter().map(for_ureq).collect();
+    let key = PrivateKey::from_pem(&read_pem(&identity.key)?).map_err(|_| no_key(&identity.key))?;
+    Ok(ClientCert::new_with_certs(&chain, key))
+}
+
+fn no_key(file: &Path) -> CallError {
+    unreadable(
+        file,
+        "it has no unencrypted private key in the form of PEM. `openssl pkey` or `openssl pkcs12 -nodes` converts one",
+    )
 }
 
 fn read_certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, CallError> {
     let pem = read_pem(file)?;
     match CertificateDer::pem_slice_iter(&pem).collect::<Result<Vec<_>, _>>() {
-        Ok(certificates) if certificates.is_empty() => {
-            Err(unreadable(file, "it has no certificate in the form of PEM"))
-        }
+        Ok(certificates) if certificates.is_empty() => Err(unreadable(
+            file,
+            "it has no certificate in the form of PEM. `openssl x509` or `openssl pkcs12 -nokeys` converts one",
+        )),
+        Err(pem::Error::MissingSectionEnd { .. }) => Err(unreadable(file, "it is cut off. Copy it again")),
         read => read.map_err(|error| unreadable(file, error)),
     }
 }
@@ -130,6 +176,16 @@ mod tests {
         assert_eq!(with_file(Vec::new(), saved.path()).unwrap().len(), 1);
         let error = with_file(Vec::new(), &file("outbound/Cargo.toml")).unwrap_err().to_string();
         assert!(error.contains("it has no certificate") && error.contains("SSL_CERT_FILE"), "{error}");
+    }
+
+    #[test]
+    fn a_chain_may_be_joined_from_files_without_a_last_newline() {
+        let saved = tempfile::NamedTempFile::new().unwrap();
+        let part = format!("\u{feff}{}", include_str!("../../cluster/testdata/ca.pem").trim_end());
+        fs::write(&saved, part.repeat(2)).unwrap();
+        assert_eq!(read_certificates(saved.path()).unwrap().len(), 2);
+        fs::write(&saved, &part[..200]).unwrap();
+        assert!(read_certificates(saved.path()).unwrap_err().to_string().contains("cut off"));
     }
 
     #[test]
