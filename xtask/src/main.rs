@@ -67,6 +67,8 @@ enum Command {
 enum Bench {
     /// Measure claims over HTTP, next to servers with a constant response
     Http(bench::http::Args),
+    /// Measure waiting times and order for a crowd: directly, with TLS and behind nginx, next to the bound
+    Crowd(bench::crowd::Args),
     /// Measure issuing coupons in SQLite, PostgreSQL and MariaDB, next to plain inserts
     Ledger(bench::ledger::Args),
     /// Measure claims with one to three nodes, next to the embedded log and to Kafka itself
@@ -124,6 +126,7 @@ fn main() -> anyhow::Result<()> {
         Command::Screenshots(args) => screenshots::run(&args),
         Command::Package(args) => package::run(&args),
         Command::Bench(Bench::Http(args)) => bench::http::run(&args),
+        Command::Bench(Bench::Crowd(args)) => bench::crowd::run(&args),
         Command::Bench(Bench::Ledger(args)) => bench::ledger::run(&args),
         Command::Bench(Bench::Cluster(args)) => bench::cluster::run(&args),
         Command::Bench(Bench::Extras(args)) => bench::extras::run(&args),

@@ -109,7 +109,7 @@ impl Server {
             let output = std::fs::read_to_string(log).unwrap_or_default();
             bail!("the server does not start: {}", output.lines().last().unwrap_or("it prints nothing"));
         };
-        let address = address.trim_start_matches("http://");
+        let address = address.rsplit("://").next().unwrap_or_default();
         server.address = address.parse().context("the server prints an invalid address")?;
         server.log = Some(log.to_owned());
         Ok(server)

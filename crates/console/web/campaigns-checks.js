@@ -5,7 +5,7 @@ import { lacksPayPage } from './campaign-texts.js';
 import { problemText } from './common-words.js';
 import { count, Figure, html, Icon } from './html.js';
 import { nextOpening } from './live-state.js';
-import { millis, spanText } from './times.js';
+import { millis, seconds } from './times.js';
 import { me } from './ui.js';
 
 const REHEARSAL_USERS = 100_000;
@@ -56,11 +56,12 @@ function Outcome(t, { users, stock, result, error, problem }) {
   }
   return html`
     <h2 tabindex="-1">${Icon(result.exact ? 'check' : 'alert')}${result.exact ? t.passed : t.failed}</h2>
-    <p>${result.exact ? t.rehearsed(count(users), spanText(result.elapsed_ms)) : t.failedWhy}</p>
+    <p>${result.exact ? t.rehearsed(count(users), seconds(result.elapsed_ms)) : t.failedWhy}</p>
     <dl class="figures">
       ${Figure({ label: t.won, value: count(result.won), unit: `/ ${count(stock)}` })}
       ${Figure({ label: t.twice, value: count(result.twice) })}
       ${Figure({ label: t.over, value: count(result.over) })}
+      ${Figure({ label: t.overtaken, value: count(result.passed) })}
       ${Figure({ label: t.slow, value: millis(result.p99_us), unit: 'ms' })}
     </dl>`;
 }
@@ -82,5 +83,6 @@ export async function rehearse(button, t, page) {
   data.rehearsal = await api(`${campaignPath(data.campaign.id)}/rehearsal`, request).catch((problem) => ({ problem }));
   if (page.data !== data) return;
   page.draw();
+  say('');
   find('.rehearse h2').focus();
 }

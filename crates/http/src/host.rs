@@ -59,6 +59,10 @@ pub struct RehearsalResult {
     pub elapsed_ms: u64,
     /// 99th percentile of the answer times.
     pub p99_us: u64,
+    /// People who were among the first to press, and lost to somebody later.
+    pub passed: u64,
+    /// Number of connections. People beyond it have used those of earlier ones.
+    pub connections: u64,
     /// Whether every answer was right.
     pub exact: bool,
 }

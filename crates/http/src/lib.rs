@@ -1,5 +1,5 @@
 //! The HTTP API. The table of routes is here; `caller::access` decides who may call them. Claims are the hot path: `server` reads
-//! plain ones without hyper, and answers all of them beneath the router.
+//! plain requests without hyper, and answers claims beneath the router.
 //!
 //! The handlers are in `staff`, `shop` and `customers`, by who calls them. Each module uses only those after it in this order:
 //! `server`, `staff`, `shop`, `customers`, `caller`, `view`, `wire`, `host`.
@@ -14,7 +14,7 @@ mod view;
 mod wire;
 
 use std::{
-    sync::{Arc, RwLock},
+    sync::{Arc, OnceLock, RwLock},
     time::{Duration, Instant},
 };
 
@@ -49,7 +49,7 @@ use dibs_audit::{Audit, AuditError};
 use dibs_client::ClientConfig;
 use dibs_console::Offer;
 pub use dibs_console::Shop;
-use dibs_flow::{Flow, Settings};
+use dibs_flow::{Flow, Line, Settings};
 use dibs_keys::TokenHash;
 use dibs_model::{Command, Verdict};
 use dibs_saga::runtime::Sagas;
@@ -57,8 +57,11 @@ use futures_util::future::BoxFuture;
 pub use host::{ErasureQueue, ErasureState, Host, Misfit, RehearsalResult, Rehearse};
 use hyper::StatusCode;
 pub use server::{
+    Endpoint,
     pause::{SHORT_PAUSE, serve_pause},
+    room::Capacity,
     serve,
+    tls::Tls,
 };
 use shop::{checkout, coupons, guesses::Guesses};
 pub use staff::prometheus::Metrics;
@@ -87,8 +90,7 @@ pub const IMPORT_BYTES: usize = 64 * 1024 * 1024;
 
 /// Limits on how long a client may take. A slow client occupies a connection and memory.
 pub struct Timeouts {
-    /// Interval at which a connection is checked. It is closed if its first request has not arrived since the last check, and
-    /// later if there was none for six intervals. So the first line and headers must arrive within twice this time.
+    /// Time for the first request of a connection to arrive. Later, the connection is closed after six times as long without a request.
     pub idle: Duration,
     /// Time for a body to arrive, after the headers.
     pub body: Duration,
@@ -128,6 +130,8 @@ pub type Auditor = Box<dyn Fn() -> BoxFuture<'static, Result<Audit, AuditError>>
 /// State that all handlers share.
 pub struct App {
     flow: Arc<Flow>,
+    /// The order of arrival, over all ports.
+    line: Arc<Line>,
     auditor: Auditor,
     /// `None` if the server runs no sagas.
     sagas: Option<Sagas>,
@@ -153,6 +157,8 @@ pub struct App {
     actions: Actions,
     shop: Shop,
     pictures: Pictures,
+    /// Set when a port with HTTPS is served.
+    tls: OnceLock<Tls>,
     reading_codes: Arc<Mutex<()>>,
     /// Only one rehearsal runs at a time.
     rehearsing: Mutex<()>,
@@ -175,6 +181,7 @@ impl App {
         }
         let app = App {
             flow,
+            line: Arc::default(),
             auditor,
             sagas: None,
             presses: None,
@@ -197,6 +204,7 @@ impl App {
             actions: Actions::new(),
             shop: Shop::default(),
             pictures: Pictures::default(),
+            tls: OnceLock::new(),
             reading_codes: Arc::default(),
             rehearsing: Mutex::default(),
         };
@@ -324,16 +332,20 @@ impl App {
                     .unwrap_or(0)
             },
         );
-        self.render_restore_metrics(&mut text);
+        self.render_server_metrics(&mut text);
         text
     }
 
-    fn render_restore_metrics(&self, text: &mut String) {
+    fn render_server_metrics(&self, text: &mut String) {
         let mut gauge = |name: &str, help: &str, value: i64| {
             text.push_str(&format!("# HELP {name} {help}\n# TYPE {name} gauge\n{name} {value}\n"));
         };
         let waiting = dibs_takeover::unsettled(&self.flow).iter().filter(|campaign| campaign.waits).count();
         gauge("dibs_restore_waiting_campaigns", "Campaigns that are paused since a restore.", waiting as i64);
+        if let Some(tls) = self.tls.get() {
+            let left = (tls.validity().end().0 - dibs_flow::now().0) / 1_000;
+            gauge("dibs_certificate_valid_seconds", "Time until the certificate of HTTPS expires.", left);
+        }
         if let Some(at) = self.host.as_ref().and_then(|host| (host.last_backup)()) {
             let age = (dibs_flow::now().0 - at.0).max(0) / 1_000;
             gauge("dibs_backup_age_seconds", "Age of the latest successful backup.", age);

@@ -15,14 +15,21 @@ pub enum Mode {
     Closed,
     /// Claims are sent at a fixed rate, however fast the server responds. Measures the latency at that rate.
     Open,
+    /// Each user has the event page open, on a connection of their own, and presses once. Measures waiting times, and whether
+    /// the first to press win.
+    Crowd,
 }
 
 /// Arguments of `dibs rush`. Has no `Debug`, because it contains the admin key.
 #[derive(Clone, Args)]
 pub struct RushArgs {
-    /// Address of the server. HTTPS is not supported
+    /// Address of the server. For HTTPS with an authority of your own, name its file in SSL_CERT_FILE
     #[arg(long, env = "DIBS_URL", value_name = "URL", default_value = "http://127.0.0.1:8080")]
     pub url: String,
+
+    /// Address for the pages and presses, if customers have one of their own, such as that of --public-listen [default: --url]
+    #[arg(long, value_name = "URL")]
+    pub public_url: Option<String>,
 
     /// Campaign to claim from. Other clients must not claim from it during the test, because the check would
     /// report their ranks as lost
@@ -63,9 +70,9 @@ pub struct RushArgs {
     #[command(flatten)]
     pub wishes: WishArgs,
 
-    /// Number of open connections
-    #[arg(long, value_name = "N", default_value_t = 64)]
-    pub connections: u64,
+    /// Number of open connections [default: 64, for a crowd one per user as far as open files allow]
+    #[arg(long, value_name = "N")]
+    pub connections: Option<u64>,
 
     /// When claims are sent. In open mode, latency is measured from the time at which a claim is due. Pauses
     /// of the server therefore count
@@ -79,6 +86,10 @@ pub struct RushArgs {
     /// Open mode: seconds in which the rate rises from 0 to --rate
     #[arg(long, value_name = "SECONDS", default_value_t = 0.0)]
     pub ramp: f64,
+
+    /// Crowd: time in which everybody presses. 0s sends as fast as possible [default: 1s]
+    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+    pub within: Option<Duration>,
 
     /// Share of the users, 0 to 1, who also claim once before the campaign opens
     #[arg(long, value_name = "FRACTION", default_value_t = 0.0)]
@@ -103,7 +114,8 @@ pub struct RushArgs {
     pub keys: bool,
 
     /// Also send what the browsers of the event page send: each user loads the page with its files before the opening, polls the
-    /// status of the campaign, and asks for the own result. Without it, the load is that behind a CDN
+    /// status of the campaign, and asks for the own result. Without it, the load is that behind a CDN. For a crowd, it
+    /// adds the files
     #[arg(long)]
     pub pages: bool,
 
@@ -148,9 +160,13 @@ pub struct DemoArgs {
     #[arg(long, value_name = "N", default_value_t = 2)]
     pub press: u64,
 
-    /// Number of open connections
-    #[arg(long, value_name = "N", default_value_t = 256)]
-    pub connections: u64,
+    /// Number of open connections [default: 256, for a crowd one per user as far as open files allow]
+    #[arg(long, value_name = "N")]
+    pub connections: Option<u64>,
+
+    /// Send a crowd instead: each user has a connection and an open page, and presses once within one second
+    #[arg(long, conflicts_with = "press")]
+    pub crowd: bool,
 
     /// Keep the data folder after the demo
     #[arg(long)]

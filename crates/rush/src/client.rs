@@ -1,12 +1,14 @@
 //! An HTTP/1.1 connection. A request costs one write and one read, so that the load leaves the processors to the server.
 
-use std::{io::ErrorKind, time::Duration};
+use std::time::Duration;
 
 use bytes::BytesMut;
+use futures_util::FutureExt;
 use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
+    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
     net::TcpStream,
 };
+use tokio_rustls::TlsConnector;
 
 use crate::{
     reply::{Malformed, Reply},
@@ -27,6 +29,8 @@ const MAX_RESPONSE: usize = 4 << 20;
 pub(crate) enum WireError {
     #[error("cannot connect: {0}")]
     Connect(#[source] std::io::Error),
+    #[error("{0}")]
+    Handshake(String),
     #[error("no connection within {} s", CONNECT_TIMEOUT.as_secs())]
     ConnectTimeout,
     #[error("the connection broke: {0}")]
@@ -41,27 +45,41 @@ pub(crate) enum WireError {
     ResponseTimeout,
 }
 
+trait Duplex: AsyncRead + AsyncWrite + Unpin + Send + Sync {}
+
+impl<T: AsyncRead + AsyncWrite + Unpin + Send + Sync> Duplex for T {}
+
 /// A keep-alive connection.
 struct HttpConnection {
-    stream: TcpStream,
+    stream: Box<dyn Duplex>,
     received: BytesMut,
 }
 
 impl HttpConnection {
-    async fn open(address: &str) -> Result<HttpConnection, WireError> {
-        let connect = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address));
-        let stream = connect.await.map_err(|_| WireError::ConnectTimeout)?.map_err(WireError::Connect)?;
+    async fn open(target: &Target) -> Result<HttpConnection, WireError> {
+        let stream = TcpStream::connect(&target.address).await.map_err(WireError::Connect)?;
         stream.set_nodelay(true).map_err(WireError::Connect)?;
+        let explain = |error: std::io::Error| match error.get_ref().and_then(|cause| cause.downcast_ref()) {
+            Some(cause) => WireError::Handshake(dibs_outbound::explain_tls(cause)),
+            None => WireError::Connect(error),
+        };
+        let stream: Box<dyn Duplex> = match target.tls.clone() {
+            Some((config, name)) => {
+                Box::new(TlsConnector::from(config).connect(name, stream).await.map_err(explain)?)
+            }
+            None => Box::new(stream),
+        };
         Ok(HttpConnection { stream, received: BytesMut::new() })
     }
 
     /// Whether the server has ended the connection while it was idle. Needs no system call while nothing has arrived.
-    fn is_closed(&self) -> bool {
-        !self.stream.try_read(&mut [0]).is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
+    fn is_closed(&mut self) -> bool {
+        self.stream.read(&mut [0]).now_or_never().is_some()
     }
 
     async fn send(&mut self, request: &[u8]) -> Result<Reply, WireError> {
         self.stream.write_all(request).await?;
+        self.stream.flush().await?;
         while self.received.len() <= MAX_RESPONSE {
             self.received.reserve(READ_BYTES);
             let is_closed = self.stream.read_buf(&mut self.received).await? == 0;
@@ -92,8 +110,12 @@ impl HttpClient {
 
     /// Connects if there is no open connection.
     pub(crate) async fn connect(&mut self) -> Result<(), WireError> {
-        if self.connection.as_ref().is_none_or(HttpConnection::is_closed) {
-            self.connection = Some(HttpConnection::open(&self.target.address).await?);
+        if self.connection.as_mut().is_none_or(HttpConnection::is_closed) {
+            // Frees its file for the new one.
+            self.connection = None;
+            let opened =
+                tokio::time::timeout(CONNECT_TIMEOUT, Box::pin(HttpConnection::open(&self.target))).await;
+            self.connection = Some(opened.map_err(|_| WireError::ConnectTimeout)??);
         }
         Ok(())
     }

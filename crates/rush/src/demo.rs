@@ -16,6 +16,9 @@ use crate::wishes::WishArgs;
 const EARLY: f64 = 0.05;
 /// Share of the claims that lose their connection.
 const DROP: f64 = 0.01;
+/// Default number of connections without a crowd.
+const CONNECTIONS: u64 = 256;
+
 /// A running server. Has no `Debug`, because it contains the admin key.
 #[derive(Clone)]
 pub struct ServerHandle {
@@ -42,8 +45,9 @@ pub fn demo<'a>(
 ) -> BoxFuture<'a, Result<Report, RushError>> {
     Box::pin(async move {
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        let plan = RushPlan::try_from(RushArgs {
+        let mut rush = RushArgs {
             url: server.url.clone(),
+            public_url: None,
             // The data folder may contain earlier demo campaigns.
             campaign: format!("demo-{}", now.as_secs()),
             create_stock: Some(args.stock),
@@ -54,10 +58,11 @@ pub fn demo<'a>(
             opens_in,
             users: args.users,
             press: args.press,
-            connections: args.connections,
+            connections: args.connections.or((!args.crowd).then_some(CONNECTIONS)),
             mode: Mode::Closed,
             rate: None,
             ramp: 0.0,
+            within: None,
             early: EARLY,
             drop: DROP,
             user_prefix: "user-".to_owned(),
@@ -70,8 +75,11 @@ pub fn demo<'a>(
             json: false,
             no_check: false,
             seed: None,
-        })?;
-        let mut report = run(plan, progress).await?;
+        };
+        if args.crowd {
+            rush = RushArgs { mode: Mode::Crowd, press: 1, early: 0.0, drop: 0.0, ..rush };
+        }
+        let mut report = run(RushPlan::try_from(rush)?, progress).await?;
         report.server_memory = memory_of(server.pid);
         Ok(report)
     })

@@ -345,7 +345,12 @@ impl<'a> Case<'a> {
         }
         let not_served = answer::SOLD_OUT | answer::WAITLISTED;
         let refused = self.evidence.answers.iter().filter(|&&received| received & not_served != 0).count();
-        if refused > 0 {
+        if refused > 0
+            && self.evidence.after.draw.is_some()
+            && self.evidence.after.won == self.evidence.before.won
+        {
+            found.notes.push(format!("{refused} users have entered the draw. Its result was not checked"));
+        } else if refused > 0 {
             found.add(ProblemKind::UnderIssued, left, || {
                 format!("{left} coupons are left, and {refused} users were told that there are none")
             });

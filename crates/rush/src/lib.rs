@@ -7,17 +7,18 @@
 //!
 //! 1. [`RushArgs`]: the arguments as typed.
 //! 2. [`RushPlan`]: the validated arguments.
-//! 3. `order`, `pace`, `identity`, `terms`, `wishes`, `wire`, `state`, `load`, `pages` and `tally`: the load.
+//! 3. `order`, `pace`, `identity`, `terms`, `wishes`, `wire`, `state`, `worker`, `pages`, `crowd`, `load` and `tally`: the load.
 //! 4. `gather`: reads what the server shows afterwards.
 //! 5. `judge` and `recount`: find every difference.
 //! 6. [`Report`] and [`table`]: the result.
 //!
-//! This crate only uses the public HTTP interface (`docs/api.md`). Apart from the limits in `dibs-model` it
+//! This crate only uses the public HTTP interface (`docs/api.md`). Apart from the limits in `dibs-model` and the authorities of TLS, it
 //! shares no code with the server, so that both cannot have the same bug.
 
 mod api;
 mod args;
 mod client;
+mod crowd;
 mod demo;
 mod gather;
 mod identity;
@@ -41,6 +42,7 @@ mod target;
 mod terms;
 mod wire;
 mod wishes;
+mod worker;
 
 pub use api::ApiError;
 pub use args::{DemoArgs, Mode, RushArgs};
@@ -48,7 +50,7 @@ pub use demo::{ServerHandle, demo, memory_of};
 pub use identity::IdentityArgs;
 pub use plan::{PlanError, RushPlan};
 pub use progress::{Bar, Lines, Phase, Progress, Silent, Snapshot, progress_for};
-pub use report::{Latency, Memory, PageReport, Report};
+pub use report::{CrowdReport, Latency, Memory, PageReport, Report};
 pub use run::{RushError, run};
 pub use table::{Mark, Row, bytes, count, millis, print, table};
 pub use target::TargetError;

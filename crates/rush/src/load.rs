@@ -1,42 +1,14 @@
 //! Generates the load. A few threads run one task for each connection.
 
-use std::cmp::Reverse;
-use std::collections::BinaryHeap;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
 
 use tokio::task::JoinSet;
 
-use crate::api::{excerpt, retry_delay};
-use crate::client::HttpClient;
-use crate::identity::Identity;
-use crate::order::Press;
-use crate::outcome::Outcome;
+use crate::crowd;
 use crate::pages::Pages;
-use crate::plan::Pace;
-use crate::refusal::Refusal;
-use crate::reply::Reply;
-use crate::state::{Rush, STOP_CHECK_INTERVAL, answer};
-use crate::tally::{Tally, Win, lock};
-use crate::wire::{ClaimRequests, WinJson, outcome_of};
-
-/// A worker with this many waiting retries takes no new press.
-const MAX_WAITING_RETRIES: usize = 64;
-/// Resolution of the timer. In open mode, claims may be sent this much early, so that the timer does not
-/// delay them.
-const TIMER_RESOLUTION: Duration = Duration::from_millis(1);
-/// Longest time in µs between sending a claim and closing its connection on purpose.
-const DROP_WITHIN_US: u64 = 2_000;
-
-/// A press to send or to retry. The order is that of `due`.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Job {
-    due: Instant,
-    press: Press,
-    attempt: u32,
-    /// When the first attempt was sent.
-    first_sent: Instant,
-}
+use crate::state::Rush;
+use crate::tally::Tally;
+use crate::worker::Worker;
 
 /// One tally for each thread. Other threads lock it only for snapshots.
 pub(crate) type Tallies = Vec<Arc<Mutex<Tally>>>;
@@ -44,7 +16,8 @@ pub(crate) type Tallies = Vec<Arc<Mutex<Tally>>>;
 /// Starts the load threads on half of the cores, because the server may run on the same machine.
 pub(crate) fn start(rush: &Arc<Rush>) -> (Tallies, JoinSet<()>) {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let threads = (cores / 2).clamp(1, 8).min(rush.plan.connections);
+    // Only one thread knows who has pressed first.
+    let threads = if rush.plan.is_crowd() { 1 } else { (cores / 2).clamp(1, 8).min(rush.plan.connections) };
     let mut running = JoinSet::new();
     let tallies: Tallies = (0..threads).map(|_| Arc::new(Mutex::new(Tally::new()))).collect();
     for (thread, tally) in tallies.iter().enumerate() {
@@ -60,6 +33,9 @@ pub(crate) fn start(rush: &Arc<Rush>) -> (Tallies, JoinSet<()>) {
 }
 
 async fn run_workers(rush: Arc<Rush>, tally: Arc<Mutex<Tally>>, workers: impl Iterator<Item = usize>) {
+    if rush.plan.is_crowd() {
+        return crowd::run(rush, tally).await;
+    }
     let mut tasks = JoinSet::new();
     for number in workers {
         tasks.spawn(Worker::new(rush.clone(), tally.clone(), number as u64).run());
@@ -69,228 +45,5 @@ async fn run_workers(rush: Arc<Rush>, tally: Arc<Mutex<Tally>>, workers: impl It
     }
     while let Some(ended) = tasks.join_next().await {
         ended.expect("a worker does not panic");
-    }
-}
-
-/// Sends presses over one connection.
-struct Worker {
-    rush: Arc<Rush>,
-    tally: Arc<Mutex<Tally>>,
-    client: HttpClient,
-    requests: ClaimRequests,
-    rng: fastrand::Rng,
-    retries: BinaryHeap<Reverse<Job>>,
-    /// The next new press, taken but not yet due.
-    upcoming: Option<Job>,
-}
-
-impl Worker {
-    fn new(rush: Arc<Rush>, tally: Arc<Mutex<Tally>>, number: u64) -> Worker {
-        let plan = &rush.plan;
-        let mut requests =
-            ClaimRequests::new(&plan.target, &plan.campaign, &plan.user_prefix, rush.key_count);
-        if rush.wishes.is_some() {
-            requests.seed_keys(plan.seed);
-        }
-        Worker {
-            client: HttpClient::new(&plan.target),
-            requests,
-            rng: fastrand::Rng::with_seed(
-                plan.seed ^ number.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15),
-            ),
-            retries: BinaryHeap::new(),
-            upcoming: None,
-            rush,
-            tally,
-        }
-    }
-
-    async fn run(mut self) {
-        // Connects before the opening. If this fails, the first press connects again.
-        let _ = self.client.connect().await;
-        while let Some(job) = self.next_job() {
-            self.wait_until(job.due).await;
-            if job.attempt == 0 && (self.rush.is_stopped() || self.rush.duration_is_over(Instant::now())) {
-                continue;
-            }
-            self.send(job).await;
-        }
-        self.rush.end_pressing();
-    }
-
-    /// Returns the next job: the earliest retry or a new press.
-    fn next_job(&mut self) -> Option<Job> {
-        if self.rush.is_stopped() {
-            return self.give_up_retries();
-        }
-        if self.upcoming.is_none() {
-            self.upcoming =
-                self.rush.next_press().map(|(press, due)| Job { due, press, attempt: 0, first_sent: due });
-        }
-        let now = Instant::now();
-        let next_retry = self.retries.peek().map(|job| job.0.due.max(now));
-        let takes_new_press = match (self.upcoming, next_retry) {
-            (None, _) => false,
-            (Some(_), None) => true,
-            (Some(new), Some(retry)) => new.due.max(now) < retry && self.retries.len() < MAX_WAITING_RETRIES,
-        };
-        if takes_new_press { self.upcoming.take() } else { self.retries.pop().map(|job| job.0) }
-    }
-
-    fn give_up_retries(&mut self) -> Option<Job> {
-        while let Some(Reverse(job)) = self.retries.pop() {
-            self.give_up(&job);
-        }
-        None
-    }
-
-    async fn wait_until(&self, due: Instant) {
-        let ahead = if self.rush.plan.pace == Pace::Closed { Duration::ZERO } else { TIMER_RESOLUTION };
-        while !self.rush.is_stopped() {
-            let left = due.saturating_duration_since(Instant::now()).saturating_sub(ahead);
-            if left.is_zero() {
-                return;
-            }
-            tokio::time::sleep(left.min(STOP_CHECK_INTERVAL)).await;
-        }
-    }
-
-    /// Returns the header lines that identify the user, and the fields of the body beside `user`.
-    fn describe(&self, Press { user, nth, .. }: Press) -> (String, String) {
-        let plan = &self.rush.plan;
-        let Some(wishes) = &self.rush.wishes else { return (plan.identify(user), String::new()) };
-        let facts = wishes.facts(user);
-        if facts.is_empty() || matches!(plan.identity, Some(Identity::Jwt(_))) {
-            return (plan.identify_with(user, &facts), wishes.fields(user, nth, None));
-        }
-        // Only a backend may send facts in the body.
-        (plan.identify(user) + &plan.target.authorization(), wishes.fields(user, nth, Some(&facts)))
-    }
-
-    /// Sends a claim and processes the response.
-    async fn send(&mut self, mut job: Job) {
-        let (identity, fields) = self.describe(job.press);
-        let request = self.requests.build(job.press.user, job.press.nth, &identity, &fields);
-        let sent = Instant::now();
-        if job.attempt == 0 {
-            job.first_sent = sent;
-            lock(&self.tally).pressed += 1;
-            if !job.press.early && self.rng.f64() < self.rush.plan.drop {
-                let time_to_close = Duration::from_micros(self.rng.u64(0..DROP_WITHIN_US));
-                self.client.send_and_close(request, time_to_close).await;
-                lock(&self.tally).drops += 1;
-                return self.retry(job, Outcome::Lost, Some(Duration::ZERO));
-            }
-        }
-        // In open mode, time spent waiting for the connection counts as latency.
-        let began = match self.rush.plan.pace {
-            Pace::Open { .. } if job.attempt == 0 => sent.min(job.due),
-            _ => sent,
-        };
-        let reply = self.client.send(request).await;
-        let now = Instant::now();
-        let (outcome, status, retry_after) = match &reply {
-            Ok(reply) => {
-                self.rush.record_response(now);
-                (self.record_reply(&job, reply, sent), Some(reply.status), reply.retry_after)
-            }
-            Err(why) => {
-                lock(&self.tally).last_error = Some(why.to_string());
-                (Outcome::Lost, None, None)
-            }
-        };
-        lock(&self.tally).record(outcome, status, now - began, now, !job.press.early);
-        if outcome.is_retried() {
-            self.retry(job, outcome, retry_after);
-        }
-    }
-
-    /// Records what the response tells the user.
-    fn record_reply(&self, job: &Job, reply: &Reply, sent: Instant) -> Outcome {
-        let user = job.press.user;
-        let outcome = outcome_of(reply);
-        let wishes = self.rush.wishes.as_ref();
-        let is_short = matches!(outcome, Outcome::SoldOut | Outcome::LimitReached | Outcome::Waitlisted);
-        if let Some(wishes) = wishes.filter(|_| is_short && self.rush.plan.check) {
-            let refusal = Refusal::read(&wishes.terms, job.press, outcome, &reply.body, sent.elapsed());
-            lock(&self.tally).refusals.push(refusal);
-        }
-        match outcome {
-            Outcome::Won | Outcome::AlreadyWon => match self.parse_win(job, reply) {
-                Ok(win) => {
-                    self.rush.record_answer(user, answer::WON);
-                    let mut tally = lock(&self.tally);
-                    if outcome == Outcome::Won {
-                        tally.won_ranks.push(win.rank);
-                    }
-                    tally.wins.push(win);
-                }
-                Err(why) => {
-                    lock(&self.tally)
-                        .add_unexpected(|| format!("{why}: {} {}", reply.status, excerpt(&reply.body)));
-                    return Outcome::Unexpected;
-                }
-            },
-            Outcome::SoldOut => self.rush.record_answer(user, answer::SOLD_OUT),
-            Outcome::Waitlisted => self.rush.record_answer(user, answer::WAITLISTED),
-            Outcome::LimitReached if wishes.is_some() => self.rush.record_answer(user, answer::BARRED),
-            Outcome::NotEligible if wishes.is_some_and(|wishes| wishes.are_eligible() != Some(true)) => {
-                self.rush.record_answer(user, answer::BARRED);
-            }
-            Outcome::Unexpected | Outcome::UnknownCampaign | Outcome::LimitReached | Outcome::NotEligible => {
-                lock(&self.tally).add_unexpected(|| {
-                    format!("not a response to a claim: {} {}", reply.status, excerpt(&reply.body))
-                });
-            }
-            _ => {}
-        }
-        outcome
-    }
-
-    fn parse_win(&self, job: &Job, reply: &Reply) -> Result<Win, String> {
-        let json: WinJson<'_> =
-            serde_json::from_slice(&reply.body).map_err(|e| format!("invalid win ({e})"))?;
-        let number = json.user.strip_prefix(self.rush.plan.user_prefix.as_str()).map(str::parse);
-        if number != Some(Ok(job.press.user)) {
-            let user = self.rush.plan.user(job.press.user);
-            return Err(format!("the win of another user was shown to {user}"));
-        }
-        let share = self.rush.wishes.as_ref().map(|_| serde_json::from_slice(&reply.body)).transpose();
-        Ok(Win {
-            share: share.map_err(|e| format!("invalid win ({e})"))?,
-            user: job.press.user,
-            nth: job.press.nth,
-            rank: json.rank,
-            offset: json.claim.offset,
-            code: json.code.map(|code| code.into()),
-        })
-    }
-
-    fn retry(&mut self, mut job: Job, outcome: Outcome, retry_after: Option<Duration>) {
-        if job.press.early {
-            // An early press is expected to fail. It is not retried, because the user presses again after the
-            // opening.
-            if outcome != Outcome::NotOpen {
-                self.rush.record_answer(job.press.user, answer::UNKNOWN);
-            }
-            return;
-        }
-        let now = Instant::now();
-        job.due = now + retry_delay(job.attempt, retry_after, self.rng.f64());
-        job.attempt += 1;
-        if job.due > job.first_sent + self.rush.plan.patience {
-            return self.give_up(&job);
-        }
-        lock(&self.tally).retries += 1;
-        self.retries.push(Reverse(job));
-    }
-
-    fn give_up(&self, job: &Job) {
-        self.rush.record_answer(job.press.user, answer::UNKNOWN);
-        lock(&self.tally).given_up += 1;
-        // Without any response since the first attempt, the server is gone. Stop the load.
-        if !self.rush.has_response_since(job.first_sent) {
-            self.rush.stop();
-        }
     }
 }

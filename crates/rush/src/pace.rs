@@ -33,6 +33,7 @@ impl Schedule {
 fn after_opening(pace: Pace, index: usize) -> Duration {
     match pace {
         Pace::Closed => Duration::ZERO,
+        Pace::Crowd { within, people } => within.mul_f64(index as f64 / f64::from(people)),
         Pace::Open { rate, ramp } => {
             let n = index as f64;
             // During the ramp, rate·t²/(2·ramp) presses are due by time t. Afterwards the rate is constant.

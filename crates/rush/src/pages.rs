@@ -7,12 +7,13 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use crate::client::HttpClient;
+use crate::plan::RushPlan;
 use crate::state::{Rush, STOP_CHECK_INTERVAL, answer};
 use crate::tally::{Tally, lock};
 use crate::wire::encode_segment;
 
 /// What a browser loads with the page.
-const FILES: [&str; 7] = [
+pub(crate) const FILES: [&str; 7] = [
     "dibs-page.css",
     "dibs-button.css",
     "dibs-button.js",
@@ -25,6 +26,43 @@ const FILES: [&str; 7] = [
 const AFTER_PRESS: Duration = Duration::from_secs(3);
 /// Interval at which a page without an answer to its press is looked at again. It sends nothing meanwhile.
 const PRESSING: Duration = Duration::from_secs(1);
+
+/// What the page of one user asks for.
+pub(crate) struct Paths {
+    pub(crate) page: String,
+    pub(crate) status: String,
+    /// The user's own result.
+    pub(crate) own: String,
+}
+
+impl Paths {
+    pub(crate) fn new(plan: &RushPlan, user: u32) -> Paths {
+        let campaign = encode_segment(plan.campaign.as_str());
+        Paths {
+            page: format!("/e/{campaign}"),
+            status: format!("/v1/campaigns/{campaign}/status"),
+            own: format!("/v1/campaigns/{campaign}/claims/{}", encode_segment(&plan.user(user))),
+        }
+    }
+}
+
+/// Sends a request of a page with these header lines, and counts it. Returns the time of its response, if there is one.
+pub(crate) async fn get(
+    client: &mut HttpClient,
+    tally: &Mutex<Tally>,
+    path: &str,
+    headers: &str,
+) -> Option<Instant> {
+    let request = client.target().head("GET", path) + headers + "\r\n";
+    let sent = Instant::now();
+    let status = client.send(request.as_bytes()).await.ok().map(|reply| reply.status);
+    let pages = &mut lock(tally).pages;
+    pages.record(sent.elapsed());
+    // A user without a coupon gets 404.
+    let is_expected = status == Some(200) || (status == Some(404) && path.contains("/claims/"));
+    pages.failed += u64::from(!is_expected);
+    status.map(|_| Instant::now())
+}
 
 /// The open pages of some users. They share a connection.
 pub(crate) struct Pages {
@@ -57,7 +95,7 @@ impl Pages {
         let due = users
             .map(|user| Reverse((schedule.start + until_opening.mul_f64(rng.f64()), user as u32, Step::Load)))
             .collect();
-        Pages { client: HttpClient::new(&rush.plan.target), rush, tally, rng, due }
+        Pages { client: HttpClient::new(&rush.plan.customers), rush, tally, rng, due }
     }
 
     /// Runs until every user has a coupon, or has given up.
@@ -78,13 +116,11 @@ impl Pages {
 
     /// Does a step. Returns the next one, and the pause before it.
     async fn act(&mut self, user: u32, step: Step) -> Option<(Duration, Step)> {
-        let campaign = encode_segment(self.rush.plan.campaign.as_str());
-        let status = format!("/v1/campaigns/{campaign}/status");
-        let own = format!("/v1/campaigns/{campaign}/claims/{}", encode_segment(&self.rush.plan.user(user)));
+        let Paths { page, status, own } = Paths::new(&self.rush.plan, user);
         let is_open = Instant::now() >= self.rush.schedule.opening;
         match step {
             Step::Load => {
-                self.get(user, &format!("/e/{campaign}")).await;
+                self.get(user, &page).await;
                 for file in FILES {
                     self.get(user, &format!("/{file}")).await;
                 }
@@ -122,16 +158,7 @@ impl Pages {
     }
 
     async fn get(&mut self, user: u32, path: &str) {
-        let plan = &self.rush.plan;
-        let request = plan.target.head("GET", path) + &plan.identify(user) + "\r\n";
-        let sent = Instant::now();
-        let reply = self.client.send(request.as_bytes()).await;
-        let mut tally = lock(&self.tally);
-        tally.pages.record(sent.elapsed());
-        // A user without a coupon gets 404.
-        let is_answer = reply
-            .is_ok_and(|reply| reply.status == 200 || (reply.status == 404 && path.contains("/claims/")));
-        tally.pages.failed += u64::from(!is_answer);
+        get(&mut self.client, &self.tally, path, &self.rush.plan.identify(user)).await;
     }
 }
 

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use dibs_model::{CampaignId, IdError, UserId, limits};
+use rustix::process::{Resource, getrlimit};
 use serde_json::{Value, json};
 
 use crate::args::{Mode, RushArgs};
@@ -61,6 +62,12 @@ pub enum PlanError {
     /// A rate or ramp in closed mode.
     #[error("--rate and --ramp belong to --mode open")]
     RateInClosedMode,
+    /// `--within` without a crowd.
+    #[error("--within belongs to --mode crowd")]
+    WithinWithoutCrowd,
+    /// An argument that a crowd does not have.
+    #[error("--{0} cannot be used with --mode crowd, where everybody presses once after the opening")]
+    NotForCrowd(&'static str),
 }
 
 /// When claims are sent.
@@ -70,6 +77,8 @@ pub(crate) enum Pace {
     Closed,
     /// `rate` claims per second, reached after `ramp` seconds.
     Open { rate: f64, ramp: f64 },
+    /// So many people press at even intervals `within` this time.
+    Crowd { within: Duration, people: u32 },
 }
 
 /// Settings of the campaign to create before the load.
@@ -114,6 +123,8 @@ fn read_definition(file: &Path, round_seconds: u32) -> Result<Value, String> {
 #[derive(Clone, Debug)]
 pub struct RushPlan {
     pub(crate) target: Target,
+    /// Where pages and presses go.
+    pub(crate) customers: Target,
     pub(crate) campaign: CampaignId,
     pub(crate) create: Option<Create>,
     pub(crate) users: u32,
@@ -137,6 +148,10 @@ pub struct RushPlan {
 }
 
 impl RushPlan {
+    pub(crate) fn is_crowd(&self) -> bool {
+        matches!(self.pace, Pace::Crowd { .. })
+    }
+
     /// Returns the name of the user with this number.
     pub(crate) fn user(&self, number: u32) -> String {
         format!("{}{number}", self.user_prefix)
@@ -158,6 +173,10 @@ impl TryFrom<RushArgs> for RushPlan {
 
     fn try_from(args: RushArgs) -> Result<Self, PlanError> {
         let target = Target::parse(&args.url, args.admin_key.as_deref())?;
+        let customers = match &args.public_url {
+            Some(url) => Target::parse(url, None)?,
+            None => target.clone(),
+        };
         let campaign = CampaignId::new(&args.campaign).map_err(PlanError::Campaign)?;
         let users = checked_count("users", args.users, MAX_USERS)?;
         let press = checked_count("press", args.press, MAX_PRESSES_PER_USER)?;
@@ -176,16 +195,18 @@ impl TryFrom<RushArgs> for RushPlan {
             (None, None) => None,
         };
         let create = definition.map(|definition| Create { definition, opens_in: args.opens_in });
+        let (pace, connections) = (pace(&args)?, connections(&args)?);
         Ok(RushPlan {
             target,
+            customers,
             campaign,
             create,
             users: users as u32,
             press: press as u16,
             rounds: rounds as u16,
             wishes: args.wishes,
-            connections: checked_count("connections", args.connections, MAX_CONNECTIONS)? as usize,
-            pace: pace(args.mode, args.rate, args.ramp)?,
+            connections,
+            pace,
             early: checked_number("early", args.early, 0.0, 1.0)?,
             drop: checked_number("drop", args.drop, 0.0, 1.0)?,
             user_prefix: args.user_prefix,
@@ -200,10 +221,39 @@ impl TryFrom<RushArgs> for RushPlan {
     }
 }
 
-fn pace(mode: Mode, rate: Option<f64>, ramp: f64) -> Result<Pace, PlanError> {
-    match (mode, rate) {
+fn connections(args: &RushArgs) -> Result<usize, PlanError> {
+    if args.mode != Mode::Crowd {
+        return Ok(checked_count("connections", args.connections.unwrap_or(64), MAX_CONNECTIONS)? as usize);
+    }
+    let most = checked_count("connections", args.connections.unwrap_or(u64::MAX), u64::MAX)?;
+    // The rest is for reading the campaign, and for the check.
+    let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    let possible = (files - files / 32).saturating_sub(160).clamp(1, MAX_CONNECTIONS);
+    Ok(most.min(possible).min(args.users) as usize)
+}
+
+fn crowd_pace(args: &RushArgs) -> Result<Pace, PlanError> {
+    let given = [
+        ("press", args.press > 1),
+        ("rounds", args.rounds > 1),
+        ("early", args.early != 0.0),
+        ("drop", args.drop != 0.0),
+    ];
+    if let Some((name, _)) = given.into_iter().find(|(_, is_given)| *is_given) {
+        return Err(PlanError::NotForCrowd(name));
+    }
+    let within = args.within.unwrap_or(Duration::from_secs(1));
+    checked_number("within", within.as_secs_f64(), 0.0, 86_400.0)?;
+    Ok(Pace::Crowd { within, people: args.users as u32 })
+}
+
+fn pace(args: &RushArgs) -> Result<Pace, PlanError> {
+    let ramp = args.ramp;
+    match (args.mode, args.rate) {
+        (Mode::Crowd, None) if ramp == 0.0 => crowd_pace(args),
+        (Mode::Closed | Mode::Open, _) if args.within.is_some() => Err(PlanError::WithinWithoutCrowd),
         (Mode::Closed, None) if ramp == 0.0 => Ok(Pace::Closed),
-        (Mode::Closed, _) => Err(PlanError::RateInClosedMode),
+        (Mode::Closed | Mode::Crowd, _) => Err(PlanError::RateInClosedMode),
         (Mode::Open, None) => Err(PlanError::RateMissing),
         (Mode::Open, Some(rate)) => Ok(Pace::Open {
             rate: checked_number("rate", rate, 0.001, 10_000_000.0)?,
@@ -271,7 +321,12 @@ mod tests {
         );
         assert!(refusal(&["--campaign=a b"]).starts_with("--campaign: campaign id has the character ' '"));
         assert!(refusal(&["--user-prefix", &"x".repeat(128)]).starts_with("--user-prefix: user id is"));
-        assert!(refusal(&["--url", "https://a"]).starts_with("--url https://a: only http"));
+        assert!(refusal(&["--url", "ftp://a"]).starts_with("--url ftp://a: it must begin with http"));
+        assert_eq!(refusal(&["--within", "1s"]), "--within belongs to --mode crowd");
+        assert!(
+            refusal(&["--mode", "crowd", "--press", "2"])
+                .starts_with("--press cannot be used with --mode crowd")
+        );
         assert!(refusal(&["--url", "nonsense"]).starts_with("--url nonsense: "));
     }
 }

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use crate::judge::{Findings, ProblemKind};
 use crate::outcome::Outcome;
-use crate::tally::{PageTally, Tally};
+use crate::tally::{PageTally, Pressed, Tally};
 
 /// Latency quantiles in microseconds. In open mode, they count from the time at which a claim was due.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -65,6 +65,40 @@ pub struct PageReport {
     pub latency: Latency,
 }
 
+/// How well the server kept the order of a crowd.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct CrowdReport {
+    /// Time from the first press to the last one. It is longer than `--within` if this machine cannot send so fast.
+    pub pressed_within_ms: u64,
+    /// Number of coupons that the crowd has won.
+    pub winners: u64,
+    /// Of as many people who pressed first, those who lost to somebody later. Absent for a campaign with limits or a draw.
+    pub passed: Option<u64>,
+    /// How much earlier the first loser has pressed than the last winner. 0 if nobody was passed.
+    pub passed_by_us: Option<u64>,
+}
+
+impl CrowdReport {
+    fn of(presses: &[Pressed], is_ordered: bool) -> CrowdReport {
+        let mut line = presses.to_vec();
+        line.sort_by_key(|press| press.at);
+        let winners = line.iter().filter(|press| press.has_won).count();
+        let between = |early: Option<&Pressed>, late: Option<&Pressed>| {
+            early
+                .zip(late)
+                .map_or(Duration::ZERO, |(early, late)| late.at.saturating_duration_since(early.at))
+        };
+        let lead =
+            between(line.iter().find(|press| !press.has_won), line.iter().rfind(|press| press.has_won));
+        CrowdReport {
+            pressed_within_ms: between(line.first(), line.last()).as_millis() as u64,
+            winners: winners as u64,
+            passed: is_ordered.then(|| line[..winners].iter().filter(|press| !press.has_won).count() as u64),
+            passed_by_us: is_ordered.then_some(lead.as_micros() as u64),
+        }
+    }
+}
+
 /// Result of a load test. In JSON, fields ending in `_ms` are milliseconds and fields ending in `_us`
 /// microseconds.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -105,9 +139,12 @@ pub struct Report {
     pub latency: Latency,
     /// Latency of requests by outcome.
     pub latency_by_outcome: BTreeMap<&'static str, Latency>,
-    /// Requests of open event pages, with `--pages`.
+    /// Requests of open event pages, with `--pages` or a crowd.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pages: Option<PageReport>,
+    /// The order of a crowd, with `--mode crowd`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub crowd: Option<CrowdReport>,
 
     /// Stock of the campaign.
     pub stock: u64,
@@ -176,6 +213,30 @@ impl Report {
         self.pages = Some(PageReport { opened, polls, own_results, failed, latency: Latency::of(latencies) });
     }
 
+    /// Fills in the order of a crowd. `is_ordered`: the first to press must win.
+    pub(crate) fn fill_crowd(&mut self, presses: &[Pressed], is_ordered: bool) {
+        let crowd = self.crowd.insert(CrowdReport::of(presses, is_ordered));
+        if crowd.passed > Some(0) {
+            self.notes.push(
+                "some presses reached the server later than they began. The usual causes are a busy gateway, the server's limit of \
+                 connections, and retries (docs/crowd.md)"
+                    .to_owned(),
+            );
+        }
+        if let Some(PageReport { opened, failed: 1.., .. }) =
+            self.pages.as_ref().filter(|_| self.pressed == 0)
+        {
+            self.notes.push(format!("nobody pressed: the server stopped answering after {opened} pages. It is gone, or has no free connection"));
+        }
+        if self.users > self.connections {
+            self.notes.push(format!(
+                "only {} people had a connection and a page of their own. The others waited for those connections. Raise \
+                 `ulimit -n` or --connections, or send from several machines",
+                self.connections
+            ));
+        }
+    }
+
     /// Fills in the results of the check.
     pub(crate) fn fill_findings(&mut self, found: Findings) {
         self.checked = true;
@@ -187,5 +248,26 @@ impl Report {
         self.problem_count = found.total();
         self.problems = found.problems;
         self.notes.extend(found.notes);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Instant;
+
+    use super::*;
+
+    #[test]
+    fn people_are_passed_if_they_pressed_among_the_first_and_lost() {
+        let start = Instant::now();
+        let press = |(ms, has_won)| Pressed { at: start + Duration::from_millis(ms), has_won };
+        let report = |presses: [(u64, bool); 5]| CrowdReport::of(&presses.map(press), true);
+        let fair = report([(9, false), (1, true), (0, true), (2, true), (5, false)]);
+        assert_eq!(
+            fair,
+            CrowdReport { pressed_within_ms: 9, winners: 3, passed: Some(0), passed_by_us: Some(0) }
+        );
+        let unfair = report([(9, true), (1, false), (0, true), (2, false), (5, true)]);
+        assert_eq!(unfair, CrowdReport { passed: Some(2), passed_by_us: Some(8_000), ..fair });
     }
 }

@@ -101,8 +101,12 @@ pub fn run(plan: RushPlan, progress: &dyn Progress) -> BoxFuture<'_, Result<Repo
         if rush.round_count() < plan.rounds {
             report.notes.push(format!("the campaign had only {} rounds left", rush.round_count()));
         }
-        if plan.pages {
+        if plan.pages || plan.is_crowd() {
             report.fill_pages(&tally.pages);
+        }
+        if plan.is_crowd() {
+            // With limits or a draw, a later press can rightly win.
+            report.fill_crowd(&tally.line, rush.wishes.is_none() && monitor.before.draw.is_none());
         }
         if plan.check {
             check(&plan, &rush, &monitor, tally, taken, &mut report).await;
@@ -114,14 +118,23 @@ pub fn run(plan: RushPlan, progress: &dyn Progress) -> BoxFuture<'_, Result<Repo
 
 /// Connects to the server, creates the campaign if requested, and reads it.
 async fn prepare(plan: &RushPlan) -> Result<CampaignJson, RushError> {
+    for target in [&plan.target, &plan.customers] {
+        if let Err(error) = Api::new(target, plan.patience).connect().await {
+            return Err(RushError::NoServer { url: target.to_string(), why: error.to_string() });
+        }
+    }
+    let explain = |error| match error {
+        ApiError::Refused { body, .. } if body.contains("no_such_route") => RushError::Unfit(format!(
+            "{} has no campaigns. If it is the address for customers, give it as --public-url, and that of --listen as --url",
+            plan.target
+        )),
+        error => error.into(),
+    };
     let mut api = Api::new(&plan.target, plan.patience);
-    if let Err(error) = api.connect().await {
-        return Err(RushError::NoServer { url: plan.target.to_string(), why: error.to_string() });
-    }
     if let Some(create) = &plan.create {
-        api.create(&plan.campaign, &create.body(&plan.campaign)).await?;
+        api.create(&plan.campaign, &create.body(&plan.campaign)).await.map_err(explain)?;
     }
-    Ok(api.campaign(&plan.campaign).await?)
+    api.campaign(&plan.campaign).await.map_err(explain)
 }
 
 /// Returns `None` for a plain campaign.
@@ -225,7 +238,7 @@ impl<'a> Monitor<'a> {
                 },
                 _ = ticks.tick() => {}
             }
-            let is_open = Instant::now() >= self.rush.schedule.opening;
+            let is_open = self.rush.has_opened();
             // After the last coupon is in the ledger, the campaign does not change any more.
             if is_open && self.ledger_after.is_none() {
                 self.read_campaign(false).await;
@@ -284,7 +297,7 @@ impl<'a> Monitor<'a> {
         else {
             return false;
         };
-        let after = self.rush.schedule.opening.elapsed();
+        let after = self.rush.opening().elapsed();
         if campaign.remaining == 0 && self.sold_out_after.is_none() {
             self.sold_out_after = Some(after);
         }
@@ -329,7 +342,7 @@ impl<'a> Monitor<'a> {
 /// Creates the report with the results of the load. [`check`] adds the rest.
 fn load_report(rush: &Rush, monitor: &Monitor<'_>, tally: &Tally) -> Report {
     let ms = |time: Option<Duration>| time.map(|time| time.as_millis() as u64);
-    let opening = rush.schedule.opening;
+    let opening = rush.opening();
     let mut report = Report {
         campaign: rush.plan.campaign.to_string(),
         seed: rush.plan.seed,
@@ -393,7 +406,7 @@ async fn check(
         }
     }
     found.add(ProblemKind::Unexpected, tally.unexpected_count, || tally.unexpected.join("; "));
-    let has_no_verdicts = tally.pressed > 0 && tally.verdicts.is_empty();
+    let has_no_verdicts = (tally.pressed > 0 || plan.is_crowd()) && tally.verdicts.is_empty();
     found.add(ProblemKind::Unverified, u64::from(has_no_verdicts), || {
         format!("not one verdict for {} presses", tally.pressed)
     });

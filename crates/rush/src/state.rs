@@ -1,5 +1,6 @@
 //! What the workers and the open pages of a load share.
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
@@ -27,6 +28,8 @@ pub(crate) mod answer {
 pub(crate) struct Rush {
     pub(crate) plan: RushPlan,
     pub(crate) schedule: Schedule,
+    /// When a crowd begins to press. Unknown while its pages load.
+    crowd_begins: OnceLock<Instant>,
     /// The presses of the first round.
     presses: Vec<Press>,
     /// `None` in a plain campaign.
@@ -58,6 +61,7 @@ impl Rush {
     ) -> Rush {
         Rush {
             wishes,
+            crowd_begins: OnceLock::new(),
             returns: returns.into_iter().map(|opening| (opening, AtomicU64::new(0))).collect(),
             answers: (0..plan.users).map(|_| AtomicU8::new(0)).collect(),
             pressing: AtomicUsize::new(plan.connections),
@@ -69,6 +73,25 @@ impl Rush {
             last_response: AtomicU64::new(0),
             stopped: AtomicBool::new(false),
         }
+    }
+
+    /// When the presses after the opening begin.
+    pub(crate) fn opening(&self) -> Instant {
+        self.crowd_begins.get().copied().unwrap_or(self.schedule.opening)
+    }
+
+    /// Whether they have begun.
+    pub(crate) fn has_opened(&self) -> bool {
+        Instant::now() >= self.opening() && (!self.plan.is_crowd() || self.crowd_begins.get().is_some())
+    }
+
+    pub(crate) fn begin_crowd(&self, at: Instant) {
+        self.crowd_begins.get_or_init(|| at);
+    }
+
+    /// The press of a crowd with this number, and when it is due.
+    pub(crate) fn crowd_press(&self, index: usize) -> Option<(Press, Instant)> {
+        Some((*self.presses.get(index)?, Schedule { opening: self.opening(), ..self.schedule }.due(index)))
     }
 
     /// Stops the load. Claims in flight still finish.
@@ -92,7 +115,7 @@ impl Rush {
 
     /// Returns whether `--duration` is over.
     pub(crate) fn duration_is_over(&self, now: Instant) -> bool {
-        self.plan.duration.is_some_and(|d| now >= self.schedule.opening + d)
+        self.plan.duration.is_some_and(|d| now >= self.opening() + d)
     }
 
     /// Takes the next press. Returns it with the time at which it is due.

@@ -107,6 +107,16 @@ fn rows(report: &Report) -> Vec<Row> {
     if report.remaining > 0 {
         rows.push(Row::new("left", count(report.remaining)));
     }
+    if let Some(crowd) = &report.crowd {
+        rows.push(Row::new("everybody pressed within", format!("{} ms", count(crowd.pressed_within_ms))));
+        if let (Some(passed), Some(lead), 1..) = (crowd.passed, crowd.passed_by_us, crowd.winners) {
+            rows.push(Row::new(
+                format!("of the first {}, lost to a later press", count(crowd.winners)),
+                count(passed),
+            ));
+            rows.extend((passed > 0).then(|| Row::new("that press was later by at most", millis(lead))));
+        }
+    }
     if let Some(pages) = &report.pages {
         let counts = [
             ("pages: opened", pages.opened),

@@ -28,6 +28,25 @@ pub(crate) struct Win {
     pub(crate) share: Option<Box<Share>>,
 }
 
+/// A press of a crowd that has competed for a coupon.
+#[derive(Clone, Copy)]
+pub(crate) struct Pressed {
+    pub(crate) at: Instant,
+    pub(crate) has_won: bool,
+}
+
+impl Pressed {
+    /// `None` for other outcomes, such as the coupon of an earlier run.
+    pub(crate) fn of(at: Instant, outcome: Outcome, is_retry: bool) -> Option<Pressed> {
+        match outcome {
+            Outcome::Won => Some(Pressed { at, has_won: true }),
+            Outcome::AlreadyWon if is_retry => Some(Pressed { at, has_won: true }),
+            Outcome::SoldOut | Outcome::Waitlisted => Some(Pressed { at, has_won: false }),
+            _ => None,
+        }
+    }
+}
+
 /// Requests of open event pages.
 pub(crate) struct PageTally {
     /// Number of pages that were loaded with their files.
@@ -88,6 +107,8 @@ pub(crate) struct Tally {
     pub(crate) last_verdict: Option<Instant>,
     /// Requests of open event pages.
     pub(crate) pages: PageTally,
+    /// The presses of a crowd, in the order of their answers.
+    pub(crate) line: Vec<Pressed>,
 }
 
 impl Tally {
@@ -107,6 +128,7 @@ impl Tally {
             unexpected_count: 0,
             last_error: None,
             last_verdict: None,
+            line: Vec::new(),
             pages: PageTally { opened: 0, polls: 0, own_results: 0, failed: 0, latencies: histogram() },
         }
     }
@@ -172,6 +194,7 @@ impl Tally {
         self.unexpected_count += other.unexpected_count;
         self.last_error = other.last_error.or(self.last_error.take());
         self.last_verdict = self.last_verdict.max(other.last_verdict);
+        self.line.extend(other.line);
         self.pages.merge(&other.pages);
     }
 }

@@ -1,10 +1,23 @@
 //! The address of the server, and requests to it.
 
+use std::sync::Arc;
+
 use hyper::Uri;
 use hyper::header::HeaderValue;
+use rustls::{ClientConfig, pki_types::ServerName};
 
 /// Header line of a request with a body.
 pub(crate) const JSON: &str = "content-type: application/json\r\n";
+
+/// Header lines that Chrome on Android sends with each request of a page.
+const BROWSER: &str = "connection: keep-alive\r\n\
+    user-agent: Mozilla/5.0 (Linux; Android 10; K) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/140.0.0.0 Mobile Safari/537.36 \
+    dibs-rush\r\n\
+    sec-ch-ua: \"Chromium\";v=\"140\", \"Not=A?Brand\";v=\"24\", \"Google Chrome\";v=\"140\"\r\n\
+    sec-ch-ua-mobile: ?1\r\nsec-ch-ua-platform: \"Android\"\r\n\
+    sec-fetch-site: same-origin\r\nsec-fetch-mode: cors\r\nsec-fetch-dest: empty\r\n\
+    accept: */*\r\naccept-language: ko-KR,ko;q=0.9,en-US;q=0.8,en;q=0.7\r\n\
+    cache-control: no-cache\r\npragma: no-cache\r\n";
 
 /// Why the address or the admin key is invalid.
 #[derive(Debug, thiserror::Error)]
@@ -20,6 +33,9 @@ pub enum TargetError {
     /// The admin key contains characters that HTTP headers do not allow.
     #[error("--admin-key has a character that cannot be sent in a header")]
     AdminKey,
+    /// The authorities of HTTPS cannot be read.
+    #[error(transparent)]
+    Authorities(#[from] dibs_outbound::CallError),
 }
 
 /// Parsed address of the server.
@@ -27,6 +43,8 @@ pub enum TargetError {
 pub(crate) struct Target {
     /// Address to connect to: `host:port`.
     pub(crate) address: String,
+    /// `None` for plain HTTP.
+    pub(crate) tls: Option<(Arc<ClientConfig>, ServerName<'static>)>,
     /// `Host` header.
     host: String,
     /// Prefix of all paths. Empty for a server at the root.
@@ -37,7 +55,7 @@ pub(crate) struct Target {
 
 impl std::fmt::Display for Target {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "http://{}{}", self.address, self.base)
+        write!(f, "{}://{}{}", self.scheme(), self.address, self.base)
     }
 }
 
@@ -46,15 +64,24 @@ impl Target {
         let invalid = |why| TargetError::Url { url: without_user(url), why };
         let uri: Uri =
             url.parse().map_err(|_| invalid("this is not a URL, such as http://127.0.0.1:8080"))?;
-        if uri.scheme_str() != Some("http") {
-            return Err(invalid("only http:// is supported, without TLS"));
-        }
+        let is_secure = match uri.scheme_str() {
+            Some("http") => false,
+            Some("https") => true,
+            _ => return Err(invalid("it must begin with http:// or https://")),
+        };
         let authority = uri.authority().ok_or_else(|| invalid("the host is missing"))?;
         if authority.as_str().contains('@') {
             return Err(invalid("user names are not supported; set the admin key with --admin-key"));
         }
         let host = authority.to_string();
-        let port = authority.port_u16().unwrap_or(80);
+        let port = authority.port_u16().unwrap_or(if is_secure { 443 } else { 80 });
+        let tls = if is_secure {
+            let name = ServerName::try_from(authority.host().trim_matches(['[', ']']).to_owned());
+            let name = name.map_err(|_| invalid("no certificate can have this host name"))?;
+            Some((Arc::new(dibs_outbound::tls_client()?), name))
+        } else {
+            None
+        };
         let admin = match admin_key {
             None => None,
             Some(key) => {
@@ -65,7 +92,17 @@ impl Target {
             }
         };
         let base = uri.path().trim_end_matches('/').to_owned();
-        Ok(Target { address: format!("{}:{port}", authority.host()), host, base, admin })
+        Ok(Target { address: format!("{}:{port}", authority.host()), tls, host, base, admin })
+    }
+
+    fn scheme(&self) -> &'static str {
+        if self.tls.is_some() { "https" } else { "http" }
+    }
+
+    /// The header lines of a browser that shows a page of this server.
+    pub(crate) fn browser_headers(&self) -> String {
+        let origin = format!("{}://{}", self.scheme(), self.host);
+        format!("{BROWSER}origin: {origin}\r\nreferer: {origin}{}/\r\n", self.base)
     }
 
     /// The first lines of a request. `path` must be percent-encoded.

@@ -54,6 +54,12 @@ impl ClaimRequests {
         }
     }
 
+    /// Adds header lines to all requests.
+    pub(crate) fn add_headers(&mut self, lines: &str) {
+        self.request.insert_str(self.common, lines);
+        self.common += lines.len();
+    }
+
     /// Makes the keys depend on the seed, as the wishes do. The server refuses a known key with another wish.
     pub(crate) fn seed_keys(&mut self, seed: u64) {
         self.key_prefix = format!("press-{seed}-");

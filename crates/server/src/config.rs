@@ -7,6 +7,7 @@ mod cluster;
 mod coupon_table;
 mod events;
 mod file;
+mod ports;
 mod redacted;
 mod retention;
 mod settings;
@@ -23,7 +24,7 @@ use dibs_broker::BrokerConfig;
 use dibs_client::Properties;
 use dibs_cluster::{KafkaLogConfig, SharedGate};
 use dibs_flow::{CLAIMS_TOPIC, FlowConfig};
-use dibs_http::{ApiConfig, Port, Shop, Timeouts, WebOrigin};
+use dibs_http::{ApiConfig, Endpoint, Port, Shop, Timeouts, WebOrigin};
 use dibs_keys::Secret;
 use dibs_ledger::{CouponTable, ServerOptions};
 use dibs_presses::TopicLimits;
@@ -40,9 +41,6 @@ pub(crate) use retention::Retention;
 pub use settings::{CLUSTER_SCHEME, ServerSettings};
 
 use crate::{beacon, clock::ConfirmedTime, text_file};
-
-/// No system has as many open files. A larger setting means "no limit".
-const MAX_CONNECTIONS: usize = 1 << 30;
 
 /// The sources of a server's configuration: flags, variables and a file.
 #[derive(Clone, clap::Args)]
@@ -84,6 +82,8 @@ impl ConfigSource {
                 file.admin_key.is_some()
                     || file.secret.is_some()
                     || file.gate.is_some()
+                    || file.ledger_password.is_some()
+                    || file.ledger.as_ref().is_some_and(LedgerSetting::has_password)
                     || file.kafka_set.iter().any(|setting| setting.is_secret())
                     || !file.kafka_add_scram.is_empty()
             })
@@ -101,6 +101,7 @@ impl ConfigSource {
             settings.ledger_password_file.as_deref(),
             settings.jwt_hmac_secret_file.as_deref(),
             settings.secret_file.as_deref(),
+            settings.tls_key.as_deref(),
             settings.webhook_secret_file.as_deref(),
             settings.log_config.as_deref().filter(|path| has_secret_properties(path)),
             self.config.as_deref().filter(|path| has_secret_settings(path)),
@@ -130,7 +131,7 @@ impl Config {
 pub(crate) struct ServerConfig {
     pub(crate) data: PathBuf,
     /// Addresses of the HTTP API. The main one is first.
-    pub(crate) listen: Vec<(Port, SocketAddr)>,
+    pub(crate) listen: Vec<(SocketAddr, Endpoint)>,
     /// Settings of the built-in broker. It has no listeners if the server does not accept Kafka clients.
     pub(crate) kafka: BrokerConfig,
     /// The names and values from which `kafka` was built.
@@ -146,8 +147,6 @@ pub(crate) struct ServerConfig {
     pub(crate) flow: FlowConfig,
     pub(crate) confirmed_time: Option<ConfirmedTime>,
     pub(crate) missing_wins: Option<u64>,
-    /// Maximum number of open HTTP connections.
-    pub(crate) connections: usize,
     /// The Kafka cluster that has the log. `None` if the log is in the data folder.
     pub(crate) cluster: Option<KafkaLogConfig>,
     /// Shares the limit of claims in flight with the other nodes.
@@ -187,10 +186,11 @@ impl ServerConfig {
             bail!("--partitions must be 1 to 1000");
         }
         let in_flight = settings.in_flight.expect("has a default");
-        let connections = settings.connections.expect("has a default").min(MAX_CONNECTIONS);
-        if in_flight == 0 || connections == 0 {
+        if in_flight == 0 || settings.connections == Some(0) {
             bail!("--in-flight and --connections must be at least 1");
         }
+        let listen = ports::endpoints(&settings, &listen, !kafka.listeners.is_empty())?;
+        let event_streams = ports::event_streams(&settings, listen[0].1.capacity);
         let milliseconds = |value: Option<u64>| Duration::from_millis(value.expect("has a default"));
         let timeouts = Timeouts {
             idle: milliseconds(settings.idle_ms),
@@ -256,13 +256,12 @@ impl ServerConfig {
                 is_backend_only: settings.backend_only,
                 admin_key: settings.admin_key.map(|key| key.reveal().to_owned()),
                 timeouts,
-                event_streams: settings.event_streams.expect("has a default").min(MAX_CONNECTIONS),
+                event_streams,
                 allowed_origins,
             },
             flow,
             confirmed_time: ConfirmedTime::parse(settings.confirm_time.as_deref())?,
             missing_wins: settings.missing_wins,
-            connections,
             cluster,
             gate,
             secret,
@@ -487,9 +486,9 @@ mod tests {
         let flags = ServerSettings { listen: Some("127.0.0.1:2".into()), ..Default::default() };
         let source = ConfigSource { settings: flags, config: Some(file.clone()) };
         let config = source.load().unwrap().validated;
-        assert_eq!(config.listen[0].1.port(), 2);
+        assert_eq!(config.listen[0].0.port(), 2);
         assert_eq!(config.flow.issue_rate, Some(7));
-        assert_eq!(config.connections, 16_384);
+        assert!(!config.listen[0].1.capacity.is_fixed);
         std::fs::write(&file, "lisen = \"127.0.0.1:1\"\n").unwrap();
         let error = format!("{:#}", source.read().unwrap_err());
         assert!(error.contains("lisen"), "{error}");

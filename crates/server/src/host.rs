@@ -46,7 +46,7 @@ pub(crate) fn host_functions(
             move || dibs_backup::last_good_copy(&folder).map(|mark| dibs_model::Timestamp(mark.time))
         }),
         issued_event: |partition, offset, rank| event_id(partition, offset, EventKind::Issued, rank),
-        rehearse: rehearse(settings, &config.data),
+        rehearse: rehearse(settings, config),
         saga_names: saga_names.to_vec(),
         erasures,
         draws_by_itself: config.beacon.is_some(),

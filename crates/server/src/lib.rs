@@ -36,5 +36,6 @@ pub use clock::check_clock;
 pub use dibs_http::Metrics;
 pub use error::{InvalidConfig, message};
 pub use ledger::open_ledger;
+pub use rehearsal::own_program;
 pub use server::{Control, Server};
 pub use services::add_scram_users;

@@ -1,8 +1,8 @@
-//! Rehearses an opening with `dibs demo`: a second server with the same limits and on the same disk gets the claims of many users.
+//! Rehearses an opening with `dibs demo --crowd`: a second server with the same limits and on the same disk gets a crowd.
 //! It has its own log and its own ledger, and deletes them in the end.
 
 use std::{
-    path::Path,
+    path::{Path, PathBuf},
     process::{Command, Stdio},
 };
 
@@ -10,15 +10,19 @@ use anyhow::{Context, ensure};
 use dibs_http::{RehearsalResult, Rehearse};
 use serde_json::Value;
 
-use crate::config::ServerSettings;
+use crate::config::{ServerConfig, ServerSettings};
 
 /// Returns the function that rehearses an opening on this machine.
-pub(crate) fn rehearse(settings: &ServerSettings, data: &Path) -> Rehearse {
-    let (limits, data) = (limits(settings), data.to_owned());
+pub(crate) fn rehearse(settings: &ServerSettings, config: &ServerConfig) -> Rehearse {
+    let (limits, data) = (limits(settings), config.data.clone());
+    let room = config.listen.iter().map(|(_, endpoint)| endpoint.capacity.open).max().unwrap_or_default();
+    // The load also reads the campaign, and checks the result.
+    let connections = (room - (room / 8).min(64)).max(1);
     Box::new(move |stock, users| {
         let (limits, data) = (limits.clone(), data.clone());
         Box::pin(async move {
-            let demo = tokio::task::spawn_blocking(move || run_demo(&limits, &data, stock, users));
+            let demo =
+                tokio::task::spawn_blocking(move || run_demo(&limits, &data, connections, stock, users));
             demo.await.expect("a demo does not panic").map_err(|error| format!("{error:#}"))
         })
     })
@@ -39,10 +43,21 @@ fn limits(settings: &ServerSettings) -> Vec<String> {
     arguments.flatten().collect()
 }
 
-fn run_demo(limits: &[String], data: &Path, stock: u64, users: u64) -> anyhow::Result<RehearsalResult> {
-    let program = std::env::current_exe().context("cannot find the program file of dibs")?;
-    let demo = Command::new(program)
-        .args(["demo", "--json", "--stock", &stock.to_string(), "--users", &users.to_string(), "--"])
+/// The file of the running program. An upgrade may have replaced it, but Linux still knows the one that runs.
+pub fn own_program() -> PathBuf {
+    std::env::current_exe().ok().filter(|file| file.exists()).unwrap_or_else(|| "/proc/self/exe".into())
+}
+
+fn run_demo(
+    limits: &[String],
+    data: &Path,
+    connections: usize,
+    stock: u64,
+    users: u64,
+) -> anyhow::Result<RehearsalResult> {
+    let demo = Command::new(own_program())
+        .args(["demo", "--crowd", "--json", "--connections", &connections.to_string()])
+        .args(["--stock", &stock.to_string(), "--users", &users.to_string(), "--"])
         .args(limits)
         // The disk of the log is the one to rehearse.
         .env("TMPDIR", data)
@@ -59,6 +74,8 @@ fn run_demo(limits: &[String], data: &Path, stock: u64, users: u64) -> anyhow::R
         twice: number("issued_twice"),
         elapsed_ms: number("elapsed_ms"),
         p99_us: report["latency"]["p99_us"].as_u64().unwrap_or(0),
+        passed: report["crowd"]["passed"].as_u64().unwrap_or(0),
+        connections: number("connections"),
         exact: result["exact"] == true,
     })
 }

@@ -8,8 +8,9 @@ use std::{
 
 use anyhow::{Context, bail};
 use dibs_broker::Broker;
-use dibs_http::{Metrics, Port, UserSource};
+use dibs_http::{Endpoint, Metrics, Tls, UserSource};
 use futures_util::future::join_all;
+use rustix::process::{Resource, getrlimit};
 use tokio::{
     net::{TcpListener, TcpSocket},
     runtime::Runtime,
@@ -61,12 +62,13 @@ impl Server {
         let Config { source, settings, validated: config } = config;
         let (addresses, folder) = (config.listen.clone(), config.data.clone());
         warn_of_unproven_users(&config);
+        warn_of_few_files(&settings);
         let (control, erasures) = (Control::default(), Erasures::new(&config));
         let mut lasting = Lasting { source, settings, metrics, control, erasures, listeners: Vec::new() };
         let runtime = Runtime::new()?;
         let (running, addresses) = runtime.block_on(async {
             let running = lasting.start(config).await?;
-            anyhow::Ok((running, lasting.listen(&addresses, &folder)?))
+            anyhow::Ok((running, lasting.listen(addresses, &folder)?))
         })?;
         Ok(Server { running, lasting, addresses, folder, runtime })
     }
@@ -81,6 +83,21 @@ impl Server {
         self.addresses.get(1).copied()
     }
 
+    /// [`Server::address`] as a URL.
+    pub fn url(&self) -> String {
+        self.url_of(0)
+    }
+
+    /// [`Server::public_address`] as a URL.
+    pub fn public_url(&self) -> Option<String> {
+        self.public_address().map(|_| self.url_of(1))
+    }
+
+    fn url_of(&self, index: usize) -> String {
+        let scheme = if self.lasting.listeners[index].0.tls.is_some() { "https" } else { "http" };
+        format!("{scheme}://{}", self.addresses[index])
+    }
+
     /// Addresses for Kafka clients.
     pub fn kafka_addresses(&self) -> Vec<SocketAddr> {
         self.running.services.broker.iter().flat_map(Broker::addresses).copied().collect()
@@ -93,9 +110,18 @@ impl Server {
 
     /// Answers requests until [`Control::stop`] or a fatal error. Blocks the thread.
     pub fn run(self) -> anyhow::Result<()> {
-        let address = self.address();
+        let (address, url) = (self.address(), self.url());
         let Server { mut runtime, mut lasting, mut running, folder, .. } = self;
-        tracing::info!("the console is at http://{address}/console/");
+        tracing::info!("the console is at {url}/console/");
+        for (Endpoint { capacity, .. }, listener) in &lasting.listeners {
+            tracing::info!("port {} takes {} connections", listener.local_addr()?.port(), capacity.open);
+        }
+        lasting
+            .listeners
+            .iter()
+            .find_map(|(endpoint, _)| endpoint.tls.as_ref())
+            .into_iter()
+            .for_each(Tls::report);
         tracing::info!(%address, data = %folder.display(), "listening");
         while let Some((pause, config)) = runtime.block_on(lasting.serve(running))? {
             // Ends all tasks and threads that could still use the old log.
@@ -120,8 +146,6 @@ struct Running {
     services: Services,
     reloader: ConfigReloader,
     stop: watch::Sender<bool>,
-    /// Maximum number of open HTTP connections.
-    connections: usize,
 }
 
 /// The parts of a server that last through the pause for an erasure.
@@ -132,20 +156,19 @@ struct Lasting {
     control: Control,
     erasures: Erasures,
     /// They stay open during a pause, so that new connections wait.
-    listeners: Vec<(Port, std::net::TcpListener)>,
+    listeners: Vec<(Endpoint, std::net::TcpListener)>,
 }
 
 impl Lasting {
     async fn start(&self, config: ServerConfig) -> anyhow::Result<Running> {
         let (stop, stopped) = watch::channel(false);
-        let connections = config.connections;
         let reloader = ConfigReloader::new(self.source.clone(), self.settings.clone(), &config);
         let (metrics, erasures) = (self.metrics.clone(), self.erasures.queue.clone());
         let services = Services::start(&self.settings, config, metrics, erasures, stopped).await?;
         if let Some(verifier) = reloader.jwt_verifier.clone() {
             tokio::spawn(verifier.renew_keys(stop.subscribe()));
         }
-        Ok(Running { services, reloader, stop, connections })
+        Ok(Running { services, reloader, stop })
     }
 
     /// Starts the services after a pause.
@@ -161,18 +184,25 @@ impl Lasting {
 
     /// Runs the services until the stop, a fatal error or an erasure.
     async fn serve(&mut self, running: Running) -> anyhow::Result<Option<Restart>> {
-        let Running { services, mut reloader, stop, connections } = running;
+        let Running { services, mut reloader, stop } = running;
         let Services { flow, ledger, app, .. } = &services;
-        // Each port has its own limit of connections, so that customers cannot lock out the staff.
-        let serve = |(port, listener)| {
-            tokio::spawn(dibs_http::serve(listener, port, app.clone(), connections, stop.subscribe()))
-        };
-        let http_servers: Vec<_> = self.clone_listeners()?.into_iter().map(serve).collect();
+        let mut http_servers = Vec::new();
+        for (endpoint, listener) in &self.listeners {
+            http_servers.push(dibs_http::serve(
+                listener.try_clone()?,
+                endpoint.clone(),
+                app.clone(),
+                stop.subscribe(),
+            )?);
+        }
         let pause = loop {
             let next_config = || ServerConfig::new(reloader.in_effect.clone());
             tokio::select! {
                 () = self.control.stop.notified() => break None,
-                () = self.control.reload.notified() => reloader.reload(app, flow),
+                () = self.control.reload.notified() => {
+                    self.listeners.iter().filter_map(|(endpoint, _)| endpoint.tls.as_ref()).for_each(Tls::reload);
+                    reloader.reload(app, flow);
+                }
                 (pause, config) = self.erasures.next(flow, ledger, app, &next_config) => break Some((Some(pause), config)),
                 () = services.outdated() => break Some((None, next_config().context("cannot continue after an erasure")?)),
                 // No further verdict would be reliable. The process must end at once.
@@ -195,28 +225,33 @@ impl Lasting {
     }
 
     /// Opens the sockets, and returns the addresses of the HTTP API.
-    fn listen(&mut self, addresses: &[(Port, SocketAddr)], folder: &Path) -> anyhow::Result<Vec<SocketAddr>> {
+    fn listen(
+        &mut self,
+        addresses: Vec<(SocketAddr, Endpoint)>,
+        folder: &Path,
+    ) -> anyhow::Result<Vec<SocketAddr>> {
         data::warn_of_shared_files(folder, &self.source.private_files(&self.settings));
         let mut bound = Vec::new();
-        for &(port, address) in addresses {
+        for (address, endpoint) in addresses {
             let listener = listen(address)
                 .with_context(|| format!("cannot listen on {address}: is another server running there?"))?;
             bound.push(listener.local_addr()?);
-            self.listeners.push((port, listener.into_std()?));
+            self.listeners.push((endpoint, listener.into_std()?));
         }
         self.erasures.listen();
         Ok(bound)
     }
 
-    fn clone_listeners(&self) -> std::io::Result<Vec<(Port, TcpListener)>> {
-        let listeners = self.listeners.iter();
-        listeners.map(|(port, listener)| Ok((*port, TcpListener::from_std(listener.try_clone()?)?))).collect()
-    }
-
     /// Answers on all ports that the server pauses, until the task is aborted.
     fn answer_in_pause(&self) -> std::io::Result<JoinHandle<Vec<()>>> {
-        let listeners = self.clone_listeners()?.into_iter();
-        Ok(tokio::spawn(join_all(listeners.map(|(_, listener)| dibs_http::serve_pause(listener)))))
+        let mut answering = Vec::new();
+        for (endpoint, listener) in &self.listeners {
+            answering.push(dibs_http::serve_pause(
+                TcpListener::from_std(listener.try_clone()?)?,
+                endpoint.tls.clone(),
+            ));
+        }
+        Ok(tokio::spawn(join_all(answering)))
     }
 
     /// Erases while the services are stopped. Returns whether the server continues.
@@ -232,13 +267,24 @@ impl Lasting {
 }
 
 fn warn_of_unproven_users(config: &ServerConfig) {
-    let (_, address) = config.listen[0];
+    let (address, _) = config.listen[0];
     if matches!(config.api.users, UserSource::Body)
         && !config.api.is_backend_only
         && !address.ip().is_loopback()
     {
         tracing::warn!(
             "anyone who can reach {address} can claim for any user, without an API key. Set --backend-only, --user-header or --jwt-key"
+        );
+    }
+}
+
+fn warn_of_few_files(settings: &ServerSettings) {
+    if let (Some(connections), Some(files)) = (settings.connections, getrlimit(Resource::Nofile).current)
+        && connections as u64 >= files
+    {
+        tracing::warn!(
+            "--connections is {connections}, but the process can open only {files} files. A crowd would leave none for the log. \
+             Raise `ulimit -Hn`, or remove the setting"
         );
     }
 }

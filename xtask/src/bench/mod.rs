@@ -1,8 +1,10 @@
 //! Benchmarks. Each one measures Dibs and other servers in the same run, because results differ between
 //! machines.
 
+mod bound;
 pub(crate) mod broker;
 pub(crate) mod cluster;
+pub(crate) mod crowd;
 pub(crate) mod extras;
 pub(crate) mod growth;
 pub(crate) mod http;

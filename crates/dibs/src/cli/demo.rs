@@ -50,8 +50,7 @@ struct ServerProcess {
 
 impl ServerProcess {
     async fn start(data: &Path, arguments: &[String]) -> anyhow::Result<ServerProcess> {
-        let program = std::env::current_exe().context("cannot find the program file of dibs")?;
-        let mut command = Command::new(program);
+        let mut command = Command::new(dibs_server::own_program());
         // They are for other servers, whose database the demo must not touch.
         for (name, _) in std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"DIBS_"))
         {
@@ -149,11 +148,15 @@ async fn run_demo(command: &DemoCommand, folder: &Path) -> anyhow::Result<(Serve
     if !command.json {
         eprintln!(
             "Watch it live: {0}/console/live\n\n\
-             dibs serve is running on {0} with its data in {1}\n{2} users press {3} times for {4} coupons\n",
+             dibs serve is running on {0} with its data in {1}\n{2} users press {3} for {4} coupons\n",
             server.url,
             folder.display(),
             dibs_rush::count(command.rush.users),
-            command.rush.press,
+            if command.rush.crowd {
+                "within one second".to_owned()
+            } else {
+                format!("{} times", command.rush.press)
+            },
             dibs_rush::count(command.rush.stock)
         );
     }

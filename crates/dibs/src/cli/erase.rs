@@ -171,7 +171,7 @@ fn print(Erased { report, result }: &Erased) -> Outcome {
     }
     println!("LEFT counts records and files that still contain the id, or cannot be read.");
     println!(
-        "In sagas and dead letters, name the JSON member with --member. Other topics need a retention.ms, or --truncate in a cluster."
+        "In sagas and dead letters, name the JSON field with --member. Other topics need a retention.ms, or --truncate in a cluster."
     );
     if report.get(CLAIMS_TOPIC).is_some_and(|records| records.left > 0) {
         println!(

@@ -48,12 +48,12 @@ pub(crate) fn run(command: &ServeCommand) -> anyhow::Result<()> {
     };
     std::thread::Builder::new().name("dibs-signals".into()).spawn(move || runtime.block_on(forward))?;
     // Scripts read the port from this line. It must be the first one.
-    println!("dibs is listening on http://{}", server.address());
+    println!("dibs is listening on {}", server.url());
     for address in server.kafka_addresses() {
         println!("dibs is listening on kafka://{address}");
     }
-    if let Some(address) = server.public_address() {
-        println!("dibs is listening for customers on http://{address}");
+    if let Some(url) = server.public_url() {
+        println!("dibs is listening for customers on {url}");
     }
     server.run()
 }

@@ -113,7 +113,7 @@ fn print_config_prints_a_valid_file_without_secrets() {
         "issue_rate = \"9/s\"",
         "in_flight = 5",
         "hold_ms = 17",
-        "connections = 16384",
+        "idle_ms = 15000",
         "partitions = 1",
     ] {
         assert!(printed.lines().any(|l| l == line), "{line}: {printed}");

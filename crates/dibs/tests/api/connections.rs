@@ -2,13 +2,12 @@
 
 use std::io::Write;
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::{Value, json};
 
 use crate::{
     contract::expect_undocumented_problem,
     http::Connection,
-    server::{Server, wait_until},
+    server::{Server, allow_all_files, wait_until},
     target::{CLAIM, MEMORY_TOLERANCE, Target},
 };
 
@@ -123,16 +122,12 @@ fn busy_connections_are_not_closed_as_idle() {
 /// Opens 10,000 connections with incomplete requests, or as many as the limit of open files allows.
 #[test]
 fn ten_thousand_incomplete_requests_use_bounded_memory() {
-    let mut limit = getrlimit(Resource::Nofile);
-    limit.current = limit.maximum;
-    setrlimit(Resource::Nofile, Rlimit { ..limit }).unwrap();
-    // Leaves 500 files for other tests in this process and for the server's own files.
-    let available = limit.maximum.map_or(u64::MAX, |m| m.saturating_sub(500));
-    let count = available.min(10_000) as usize;
+    let limit = allow_all_files();
+    // Leaves files for other tests in this process and for the server's own files.
+    let count = limit.saturating_sub(5_000).clamp(100, 10_000) as usize;
     if count < 10_000 {
         // `eprintln!` would be hidden, because the test runner captures the output of successful tests.
-        let limit = limit.maximum;
-        let warning = format!("\nONLY {count} CONNECTIONS: {limit:?} files may be open, 10,500 are needed\n");
+        let warning = format!("\nONLY {count} CONNECTIONS: {limit} files may be open, 15,000 are needed\n");
         std::io::stderr().write_all(warning.as_bytes()).unwrap();
     }
     let target = Target::new(&["--idle-ms", "600000", "--body-ms", "600000"]);
@@ -202,7 +197,57 @@ fn connections_above_the_limit_wait_but_probes_are_answered() {
     assert_eq!(third.read_response().unwrap().status, 200);
 }
 
-/// The first other request moves a connection from the short path to hyper.
+/// A connection on the short path, and one that `HEAD` has moved to hyper.
+fn on_both_paths(server: &Server) -> [Connection; 2] {
+    let [short, mut long] = [(); 2].map(|()| Connection::open(&server.address));
+    long.send("HEAD /healthz HTTP/1.1\r\nhost: x\r\n\r\n");
+    assert_eq!(long.read_head().unwrap().status, 200);
+    [short, long]
+}
+
+#[test]
+fn the_requests_of_a_page_get_the_same_responses_with_and_without_hyper() {
+    let target = Target::new(&["--allow-origin", "https://shop.example"]);
+    let mut connections = on_both_paths(&target.server);
+    let tag = connections[0].request("GET", "/dibs.js", &[], b"").header("etag").unwrap().to_owned();
+    let preflight = "origin: https://shop.example\r\naccess-control-request-method: POST\r\n";
+    for (line, headers, status) in [
+        ("GET /dibs.js", "accept-encoding: gzip\r\n", 200),
+        ("GET /dibs.js", &format!("if-none-match: {tag}\r\n"), 304),
+        ("GET /v1/openapi.json", "", 200),
+        ("GET /v1/campaigns/c/claims/nobody", "origin: https://shop.example\r\n", 404),
+        ("OPTIONS /v1/campaigns/c/claims", preflight, 204),
+        ("PUT /v1/campaigns/c/claims", "", 405),
+    ] {
+        let [ours, theirs] = connections.each_mut().map(|connection| {
+            connection.send(format!("{line} HTTP/1.1\r\nhost: x\r\n{headers}\r\n"));
+            let has_body = ![204, 304].contains(&status);
+            let mut response =
+                if has_body { connection.read_response() } else { connection.read_head() }.unwrap();
+            response.headers.retain(|(name, _)| name != "date");
+            response.headers.sort();
+            (response.status, response.headers, response.bytes)
+        });
+        assert_eq!((ours.0, &ours.1), (status, &theirs.1), "{line}");
+        assert!(ours == theirs, "{line}");
+    }
+}
+
+#[test]
+fn a_connection_of_nginx_with_its_defaults_ends_after_the_response() {
+    let target = Target::new(&[]);
+    for (user, head) in [("old", "HTTP/1.0\r\n"), ("new", "HTTP/1.1\r\nConnection: close\r\n")] {
+        let mut connection = target.connect();
+        connection.send(format!("POST {CLAIM} {head}Content-Length: 14\r\n\r\n{{\"user\":\"{user}\"}}"));
+        let response = connection.read_response().unwrap();
+        assert_eq!(
+            (&response.expect_status(201)["user"], response.header("connection")),
+            (&json!(user), Some("close"))
+        );
+        assert!(connection.closes_without_response());
+    }
+}
+
 #[test]
 fn a_claim_gets_the_same_response_with_and_without_hyper() {
     let server = Server::start(&["--allow-origin", "https://shop.example"]);
@@ -211,8 +256,7 @@ fn a_claim_gets_the_same_response_with_and_without_hyper() {
     api.claim("c", "first").expect_status(201);
     for origin in ["https://shop.example", "https://other.example"] {
         for body in [r#"{"user":"late"}"#, r#"{"user":"\uae40"}"#, r#"{"user":1}"#, ""] {
-            let [mut short, mut long] = [(); 2].map(|()| Connection::open(&server.address));
-            assert_eq!(long.request("GET", "/healthz", &[], b"").status, 200);
+            let [mut short, mut long] = on_both_paths(&server);
             let [ours, theirs] = [&mut short, &mut long].map(|connection| {
                 connection.send(format!(
                     "POST {CLAIM} HTTP/1.1\r\nhost: x\r\norigin: {origin}\r\ncontent-length: {}\r\n\r\n",

@@ -260,6 +260,8 @@ fn a_shared_folder_or_file_causes_a_warning() {
         let command = format!("chown 0 {0} && chmod 600 {0}", config.display());
         assert!(warnings().iter().any(|line| line.contains(&command)));
     }
+    fs::write(&config, "ledger_password = \"p\"").unwrap();
+    assert!(warnings().iter().any(|line| line.contains("dibs.toml")));
     share(&data);
     fs::write(&config, "in_flight = 7").unwrap();
     let found = warnings();

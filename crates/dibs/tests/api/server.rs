@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process, setrlimit};
 
 use crate::http::TIMEOUT;
 
@@ -28,6 +28,13 @@ pub(crate) fn run_dibs(args: &[&str]) -> Output {
 /// Returns the path of a file in `tests/data`. Absolute paths stay unchanged.
 pub(crate) fn fixture(name: &str) -> String {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data").join(name).to_str().unwrap().to_owned()
+}
+
+/// Lets this process open as many files as the system allows, and returns their number.
+pub(crate) fn allow_all_files() -> u64 {
+    let limit = getrlimit(Resource::Nofile);
+    setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }).unwrap();
+    limit.maximum.unwrap_or(u64::MAX)
 }
 
 /// The files in a folder that contain a text.
@@ -77,6 +84,7 @@ impl Server {
         Server::start_with_env(folder, args, &[])
     }
 
+    /// The variable `FILES` limits the open files, and `PROGRAM` names another program file.
     pub(crate) fn start_with_env(folder: &Path, args: &[&str], env: &[(&str, &str)]) -> Server {
         let mut all_args = vec!["serve", "--listen", "127.0.0.1:0", "--data", folder.to_str().unwrap()];
         all_args.extend(args);
@@ -84,14 +92,15 @@ impl Server {
         // Without this trap, writing to a file at its size limit would kill the server. With it, the write fails like on
         // a full disk.
         let mut command = Command::new("sh");
-        command.args(["-c", r#"trap "" XFSZ; exec "$0" "$@""#, env!("CARGO_BIN_EXE_dibs")]).args(all_args);
+        let script = r#"trap "" XFSZ; [ -z "$FILES" ] || ulimit -n "$FILES"; exec "${PROGRAM:-$0}" "$@""#;
+        command.args(["-c", script, env!("CARGO_BIN_EXE_dibs")]).args(all_args);
         command.env_clear().envs(env.iter().copied());
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log.reopen().unwrap());
         let mut process = command.spawn().expect("the binary runs");
         let mut stdout = BufReader::new(process.stdout.take().unwrap());
         let mut line = String::new();
         stdout.read_line(&mut line).unwrap();
-        let address = line.trim().rsplit("http://").next().unwrap().to_owned();
+        let address = line.trim().rsplit("://").next().unwrap().to_owned();
         let stderr = std::fs::read_to_string(log.path()).unwrap();
         assert!(address.starts_with("127.0.0.1:"), "the server printed {line:?}: {stderr}");
         Server { process, stdout, address, folder: folder.to_owned(), log, _temporary: None }
@@ -108,7 +117,7 @@ impl Server {
     pub(crate) fn public_address(&mut self) -> String {
         let mut line = String::new();
         self.stdout.read_line(&mut line).unwrap();
-        line.trim().rsplit("http://").next().unwrap().to_owned()
+        line.trim().rsplit("://").next().unwrap().to_owned()
     }
 
     /// Returns the server's stderr so far.

@@ -1,5 +1,6 @@
 //! Users' JWTs: verifies a token and returns the user that it names.
 
+mod accepted;
 mod jwks;
 mod key;
 mod key_file;
@@ -30,10 +31,11 @@ use tokio::sync::{oneshot, watch};
 
 pub use self::key_url::KeyUrl;
 use self::{
+    accepted::{Accepted, Fingerprint},
     key::Key,
     refusal::{Reason, Refusal},
     renewal::Renewal,
-    token::Token,
+    token::{Claims, Token},
 };
 use crate::wire::problem::Problem;
 
@@ -109,6 +111,8 @@ struct Trusted {
     keys: Vec<(Key, Validation)>,
     has_audience: bool,
     user_claim: Option<String>,
+    /// New keys or settings begin with none.
+    accepted: Accepted,
 }
 
 struct Source {
@@ -335,7 +339,7 @@ impl Trusted {
             (key, validation)
         };
         let keys = keys.into_iter().map(with_validation).collect();
-        Trusted { keys, has_audience: audience.is_some(), user_claim: None }
+        Trusted { keys, has_audience: audience.is_some(), user_claim: None, accepted: Accepted::new() }
     }
 
     fn of(config: &JwtConfig, keys: Vec<Key>) -> Arc<Trusted> {
@@ -350,7 +354,13 @@ impl Trusted {
         token: &str,
         judge_audience: impl FnOnce(&str) -> Result<(), Refusal>,
     ) -> Result<String, Refusal> {
-        let claims = Token::verify(token, &self.keys)?;
+        let fingerprint = Fingerprint::of(token);
+        let claims = if self.accepted.contains(fingerprint, jsonwebtoken::get_current_timestamp()) {
+            Claims::of_verified(token)?
+        } else {
+            Token::verify(token, &self.keys)
+                .inspect(|claims| self.accepted.insert(fingerprint, claims.expires()))?
+        };
         if !self.has_audience {
             claims.audience().map_or(Ok(()), judge_audience)?;
         }

@@ -13,7 +13,7 @@ use axum::{
 };
 use bytes::Bytes;
 use dibs_decide::{Claim, LatestClaim};
-use dibs_flow::{Asked, ClaimOutcome, CommandError, Form, Partition};
+use dibs_flow::{Arrival, Asked, ClaimOutcome, CommandError, Form, Partition};
 use dibs_model::{CampaignId, Command, Rank, Rule, Timestamp, Verdict, Wish};
 use dibs_presses::now_us;
 use dibs_trace::Trace;
@@ -156,15 +156,20 @@ pub(crate) async fn routed(
     Body(body): Body,
 ) -> Result<Response, Problem> {
     let request = ClaimRequest::read(&app, &id, &caller, &headers, &body)?;
-    Ok(claim(&app, request).await?.response().map(axum::body::Body::new))
+    Ok(claim(&app, app.line.arrive(), request).await?.response().map(axum::body::Body::new))
 }
 
-/// Claims, and answers with the verdict.
-pub(crate) async fn claim(app: &App, request: ClaimRequest<'_>) -> Result<Reply, Problem> {
+/// Claims in the order of arrival, and answers with the verdict.
+pub(crate) async fn claim(
+    app: &App,
+    mut arrival: Arrival,
+    request: ClaimRequest<'_>,
+) -> Result<Reply, Problem> {
     let ClaimRequest { campaign: id, user, key, actor, trace, wish } = request;
     let partition = app.flow.partition(id);
-    let arrived = app.presses.as_ref().map(|_| now_us());
-    let (wish, has_rounds) = match partition.claim_form(id).await? {
+    let form = arrival.through(partition.claim_form(id)).await?;
+    let arrived = app.presses.as_ref().map(|_| now_us() - arrival.at.elapsed().as_micros() as i64);
+    let (wish, has_rounds) = match form {
         Form::Unknown if !actor.is_empty() && app.is_draft(id) => {
             return Err(Problem::unknown_campaign(id)
                 .detail(format!("{id} is a draft. Nobody can claim until you publish it")));
@@ -174,12 +179,12 @@ pub(crate) async fn claim(app: &App, request: ClaimRequest<'_>) -> Result<Reply,
         Form::Of(allotment) => (wish.read(app, id, &allotment)?, allotment.rounds().is_some()),
     };
     let claim = Claim { user: &user, key, wish: wish.as_deref() };
-    let claimed =
-        dibs_trace::serve(trace, "claim", partition.claim(id, claim, actor), |outcome| match outcome {
-            Ok(ClaimOutcome::Refused(verdict)) => vec![("dibs.verdict", verdict.name().into())],
-            Ok(ClaimOutcome::Answered(answer)) => vec![("dibs.verdict", answer.verdict.name().into())],
-            Err(error) => vec![(dibs_trace::ERROR_TYPE, error.to_string().into())],
-        });
+    let claimed = partition.claim_in_turn(arrival, id, claim, actor);
+    let claimed = dibs_trace::serve(trace, "claim", claimed, |outcome| match outcome {
+        Ok(ClaimOutcome::Refused(verdict)) => vec![("dibs.verdict", verdict.name().into())],
+        Ok(ClaimOutcome::Answered(answer)) => vec![("dibs.verdict", answer.verdict.name().into())],
+        Err(error) => vec![(dibs_trace::ERROR_TYPE, error.to_string().into())],
+    });
     let outcome = claimed.await?;
     if let (Some(presses), Some(arrived)) = (&app.presses, arrived) {
         let round = || Some(partition.state().campaign(id)?.spec().round_at(Timestamp(arrived / 1_000)));

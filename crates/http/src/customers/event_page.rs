@@ -152,8 +152,9 @@ pub(crate) async fn press(
     }
     // Checked here and not by the table of routes, so that people do not get a refusal in JSON.
     let reply = async {
-        let caller = app.admit(port.restrict(claims::ACCESS), &headers).await?;
-        claim(&app, ClaimRequest::read(&app, &id, &caller, &headers, b"{}")?).await
+        let mut arrival = app.line.arrive();
+        let caller = arrival.through(app.admit(port.restrict(claims::ACCESS), &headers)).await?;
+        claim(&app, arrival, ClaimRequest::read(&app, &id, &caller, &headers, b"{}")?).await
     };
     let (status, body) = reply.await.unwrap_or_else(claims::Reply::Problem).into_parts(&mut HeaderMap::new());
     let mut answer: Value = serde_json::from_slice(&body).unwrap_or_default();

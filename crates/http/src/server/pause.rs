@@ -10,6 +10,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
+use super::tls::{self, Tls};
 use crate::wire::{problem::Problem, response::PERSONAL};
 
 /// For this long, new connections wait in the kernel's queue. So callers notice a short pause only as a delay.
@@ -19,23 +20,25 @@ const CONNECTIONS: usize = 256;
 const HEALTH: &[u8] = b"GET /healthz";
 
 /// Answers 503 to everything but `/healthz`, so that no supervisor kills the process. Runs until it is dropped.
-pub fn serve_pause(listener: TcpListener) -> BoxFuture<'static, ()> {
+pub fn serve_pause(listener: TcpListener, tls: Option<Tls>) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         sleep(SHORT_PAUSE).await;
         let room = Arc::new(Semaphore::new(CONNECTIONS));
         while let (Ok(permit), Ok((stream, _))) =
             (room.clone().acquire_owned().await, listener.accept().await)
         {
+            let tls = tls.clone();
             tokio::spawn(async move {
                 // An error concerns the client only.
-                let _ = timeout(SHORT_PAUSE, answer(stream)).await;
+                let _ = timeout(SHORT_PAUSE, answer(stream, tls.as_ref())).await;
                 drop(permit);
             });
         }
     })
 }
 
-async fn answer(mut stream: TcpStream) -> std::io::Result<u64> {
+async fn answer(stream: TcpStream, tls: Option<&Tls>) -> std::io::Result<u64> {
+    let mut stream = tls::open(stream, tls).await?;
     let mut start = [0; HEALTH.len()];
     stream.read_exact(&mut start).await?;
     let (head, body) = if start == HEALTH {

@@ -1,37 +1,313 @@
-//! Limits open connections. Beyond the limit, connections wait until another one ends. Requests for health, readiness and
-//! metrics are answered without waiting.
+//! Limits open connections, and closes idle ones.
+//!
+//! At the limit, the connection that has been idle longest gives way. If none can, new connections wait in the order of their
+//! arrival. Requests for health, readiness and metrics do not wait.
 
 use std::{
+    cmp::Reverse,
+    collections::HashMap,
     future::{pending, poll_fn},
     pin::Pin,
-    sync::Arc,
+    sync::{
+        Arc, Mutex, MutexGuard,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
     task::Poll,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
+use futures_util::task::AtomicWaker;
 use tokio::{
     net::TcpStream,
-    sync::{AcquireError, OwnedSemaphorePermit, Semaphore},
+    sync::{AcquireError, Notify, OwnedSemaphorePermit, Semaphore},
+    time::sleep,
 };
 
-/// Largest number of waiting connections. Each costs a socket and about a kilobyte.
-const WAITING: usize = 4_096;
 /// Time for a connection to turn out to be a probe when no more may wait.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
-/// Delay before an incomplete request line is checked again.
-const PART: Duration = Duration::from_millis(10);
-
+/// Delay before an incomplete request line is checked again, or the search for an idle connection is repeated.
+const RETRY: Duration = Duration::from_millis(10);
 /// First bytes of the requests that do not wait.
 const PROBES: [&[u8]; 3] = [b"GET /healthz ", b"GET /readyz ", b"GET /metrics "];
+/// Multiple of the idle timeout after which a connection is closed that has had requests: 90 s by default. It must be longer than
+/// balancers keep their connections (AWS 60 s, nginx 75 s). Otherwise they send requests to closed ones.
+const USED_CONNECTION: u32 = 6;
+/// Fraction of the idle timeout for which a new connection never gives way: 1 s by default. Its first request is on the way.
+const NEW_CONNECTION: u32 = 15;
+/// Idle connections that are closed when the process has run out of files.
+const SPARE_FILES: usize = 64;
+/// Shortest time between two warnings about the limit.
+const WARN_EVERY: Duration = Duration::from_secs(60);
+/// The value of [`Status::idle_since`] during a request.
+const BUSY: u64 = u64::MAX;
 
-/// The limit, and the queue for it.
-pub(crate) struct Room {
+/// The limit of connections of one port.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Capacity {
+    /// Most connections that are served.
+    pub open: usize,
+    /// Most connections that are accepted and wait.
+    pub waiting: usize,
+    /// Whether the operator has set the limit. Then every connection is treated like a new one after each request, so that a pool in
+    /// use stays open. Connections beyond the waiting ones are closed, so that probes get through.
+    pub is_fixed: bool,
+}
+
+/// The connections of one port.
+pub(super) struct Room {
+    capacity: Capacity,
+    idle_timeout: Duration,
+    /// Times are microseconds since this moment.
+    epoch: Instant,
     open: Arc<Semaphore>,
     waiting: Arc<Semaphore>,
+    seats: Mutex<Seats>,
+    /// Notified when a connection waits and none can give way.
+    crowded: Notify,
+}
+
+#[derive(Default)]
+struct Seats {
+    /// All connections that were not told to end, also the waiting ones.
+    staying: HashMap<u64, Arc<Status>>,
+    next_number: u64,
+    /// Result of the latest search, with the longest idle connection last: since when, and its number. Requests do not update
+    /// it, because they would all need this lock.
+    idle: Vec<Reverse<(u64, u64)>>,
+    searched: Option<Instant>,
+    warned: Option<Instant>,
+}
+
+/// What the room knows of a connection.
+struct Status {
+    idle_since: AtomicU64,
+    has_requests: AtomicBool,
+    must_end: AtomicBool,
+    task: AtomicWaker,
+}
+
+impl Status {
+    fn end(&self) {
+        self.must_end.store(true, Ordering::Release);
+        self.task.wake();
+    }
+}
+
+impl Room {
+    pub(super) fn new(capacity: Capacity, idle_timeout: Duration) -> Room {
+        Room {
+            capacity,
+            idle_timeout,
+            epoch: Instant::now(),
+            open: Arc::new(Semaphore::new(capacity.open)),
+            waiting: Arc::new(Semaphore::new(capacity.waiting)),
+            seats: Mutex::default(),
+            crowded: Notify::new(),
+        }
+    }
+
+    fn seats(&self) -> MutexGuard<'_, Seats> {
+        self.seats.lock().expect("no panic while locked")
+    }
+
+    /// Counts a new connection. Waits only if too many connections wait already, so that further ones stay in the kernel's queue.
+    pub(super) async fn admit(self: &Arc<Room>) -> (Seat, Admission) {
+        let status = Arc::new(Status {
+            idle_since: AtomicU64::new(BUSY),
+            has_requests: AtomicBool::new(false),
+            must_end: AtomicBool::new(false),
+            task: AtomicWaker::new(),
+        });
+        let number = {
+            let mut seats = self.seats();
+            let number = seats.next_number;
+            seats.next_number += 1;
+            seats.staying.insert(number, status.clone());
+            number
+        };
+        let seat = Seat { room: self.clone(), number, status };
+        if !self.make_way() {
+            self.crowded.notify_one();
+        }
+        if let Ok(permit) = self.open.clone().try_acquire_owned() {
+            return (seat, Admission::Open(permit));
+        }
+        let waiting = match self.capacity.is_fixed {
+            true => self.waiting.clone().try_acquire_owned().ok(),
+            false => self.waiting.clone().acquire_owned().await.ok(),
+        };
+        let Some(waiting) = waiting else { return (seat, Admission::Full) };
+        let mut turn: Turn = Box::pin(self.open.clone().acquire_owned());
+        // The first poll enters the queue.
+        match poll_fn(|context| Poll::Ready(turn.as_mut().poll(context))).await {
+            Poll::Ready(permit) => (seat, permit.map_or(Admission::Full, Admission::Open)),
+            Poll::Pending => (seat, Admission::Queued(turn, waiting)),
+        }
+    }
+
+    /// Ends idle connections until all others are within the limit. Returns whether they are.
+    fn make_way(&self) -> bool {
+        let mut seats = self.seats();
+        while seats.staying.len() > self.capacity.open {
+            if seats.warned.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
+                seats.warned = Some(Instant::now());
+                let (limit, cause) = (
+                    self.capacity.open,
+                    if self.capacity.is_fixed { "--connections" } else { "`ulimit -Hn` or the memory" },
+                );
+                tracing::warn!(
+                    limit,
+                    "the limit of connections is reached, so idle ones are closed. Raise {cause}"
+                );
+            }
+            if !self.end_longest_idle(&mut seats) {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Ends some idle connections although the limit is not reached.
+    pub(super) fn free_files(&self) {
+        let mut seats = self.seats();
+        for _ in 0..SPARE_FILES {
+            self.end_longest_idle(&mut seats);
+        }
+    }
+
+    /// Returns false if no connection can give way.
+    fn end_longest_idle(&self, seats: &mut Seats) -> bool {
+        loop {
+            if seats.idle.is_empty() && seats.searched.is_none_or(|at| at.elapsed() >= RETRY) {
+                self.search_idle(seats);
+            }
+            let Some(Reverse((since, number))) = seats.idle.pop() else { return false };
+            let is_still_idle = |status: &&Arc<Status>| status.idle_since.load(Ordering::Relaxed) == since;
+            if let Some(status) = seats.staying.get(&number).filter(is_still_idle) {
+                status.end();
+                seats.staying.remove(&number);
+                metrics::counter!("dibs_connections_displaced_total").increment(1);
+                return true;
+            }
+        }
+    }
+
+    fn search_idle(&self, seats: &mut Seats) {
+        let now = Instant::now();
+        let can_give_way = |(number, status): (&u64, &Arc<Status>)| {
+            let since = status.idle_since.load(Ordering::Relaxed);
+            let is_like_new = self.capacity.is_fixed || !status.has_requests.load(Ordering::Relaxed);
+            let least = if is_like_new { self.idle_timeout / NEW_CONNECTION } else { Duration::ZERO };
+            (self.idle_time(since, now)? >= least).then_some(Reverse((since, *number)))
+        };
+        seats.idle = seats.staying.iter().filter_map(can_give_way).collect();
+        seats.idle.sort_unstable();
+        seats.searched = Some(Instant::now());
+    }
+
+    /// `None` for a busy connection.
+    fn idle_time(&self, since: u64, now: Instant) -> Option<Duration> {
+        (since != BUSY).then(|| (now - self.epoch).saturating_sub(Duration::from_micros(since)))
+    }
+
+    /// Ends connections that have been idle for too long, or that others wait for. Never returns.
+    pub(super) async fn close_idle_connections(&self) {
+        let time_out = async {
+            loop {
+                sleep(self.idle_timeout / 2).await;
+                self.end_timed_out();
+            }
+        };
+        let give_way = async {
+            loop {
+                self.crowded.notified().await;
+                while !self.make_way() {
+                    sleep(RETRY).await;
+                }
+            }
+        };
+        tokio::join!(time_out, give_way);
+    }
+
+    fn end_timed_out(&self) {
+        let now = Instant::now();
+        self.seats().staying.retain(|_, status| {
+            let factor = if status.has_requests.load(Ordering::Relaxed) { USED_CONNECTION } else { 1 };
+            let idle = self.idle_time(status.idle_since.load(Ordering::Relaxed), now);
+            let is_over = idle.is_some_and(|idle| idle >= self.idle_timeout.saturating_mul(factor));
+            if is_over {
+                status.end();
+            }
+            !is_over
+        });
+    }
+
+    /// Ends the waiting connections at once, and the others after their requests.
+    pub(super) fn close(&self) {
+        self.open.close();
+        self.seats().staying.drain().for_each(|(_, status)| status.end());
+    }
+}
+
+/// A connection in its room.
+pub(super) struct Seat {
+    room: Arc<Room>,
+    number: u64,
+    status: Arc<Status>,
+}
+
+impl Seat {
+    /// Notes that a request is being answered.
+    pub(super) fn set_busy(&self) {
+        self.status.has_requests.store(true, Ordering::Relaxed);
+        self.status.idle_since.store(BUSY, Ordering::Relaxed);
+    }
+
+    /// Notes that the connection waits for its client.
+    pub(super) fn set_idle(&self, now: Instant) {
+        self.status.idle_since.store((now - self.room.epoch).as_micros() as u64, Ordering::Relaxed);
+    }
+
+    fn is_busy(&self) -> bool {
+        self.status.idle_since.load(Ordering::Relaxed) == BUSY
+    }
+
+    /// Whether the connection must take no further request.
+    pub(super) fn must_end(&self) -> bool {
+        self.status.must_end.load(Ordering::Acquire)
+    }
+
+    /// Waits until [`Seat::must_end`].
+    pub(super) async fn ended(&self) {
+        poll_fn(|context| {
+            self.status.task.register(context.waker());
+            if self.must_end() { Poll::Ready(()) } else { Poll::Pending }
+        })
+        .await;
+    }
+
+    /// Whether it must end without waiting for its client. A stopping server lets clients read their responses.
+    pub(super) fn is_cut_off(&self) -> bool {
+        self.must_end() && !self.is_busy() && !self.room.open.is_closed()
+    }
+
+    /// Waits until [`Seat::is_cut_off`], while the connection is idle.
+    pub(super) async fn cut_off(&self) {
+        self.ended().await;
+        if !self.is_cut_off() {
+            pending().await
+        }
+    }
+}
+
+impl Drop for Seat {
+    fn drop(&mut self) {
+        self.room.seats().staying.remove(&self.number);
+    }
 }
 
 /// State of a connection right after its acceptance.
-pub(crate) enum Admission {
+pub(super) enum Admission {
     /// It is within the limit.
     Open(OwnedSemaphorePermit),
     /// It waits for its turn. The permit counts it among the waiting connections.
@@ -44,42 +320,26 @@ pub(crate) enum Admission {
 type Turn = Pin<Box<dyn Future<Output = Result<OwnedSemaphorePermit, AcquireError>> + Send>>;
 
 /// What to do with a connection.
-pub(crate) enum Entry {
+pub(super) enum Entry {
     /// Serve it until it ends, then drop the permit.
     Open(OwnedSemaphorePermit),
     /// Serve its first request, which is a probe, then close it.
     Probe,
-    /// Close it: too many wait, or the client has gone.
+    /// Close it: too many wait, the client has gone, or the server stops.
     Closed,
 }
 
-impl Room {
-    /// Allows this many connections.
-    pub(crate) fn new(connections: usize) -> Room {
-        Room { open: Arc::new(Semaphore::new(connections)), waiting: Arc::new(Semaphore::new(WAITING)) }
-    }
-
-    /// Puts a connection into the queue, in the order of the calls. Does not wait.
-    pub(crate) async fn admission(&self) -> Admission {
-        let Ok(waiting) = self.waiting.clone().try_acquire_owned() else { return Admission::Full };
-        let mut turn: Turn = Box::pin(self.open.clone().acquire_owned());
-        // The first poll enters the queue.
-        match poll_fn(|context| Poll::Ready(turn.as_mut().poll(context))).await {
-            Poll::Ready(permit) => Admission::Open(permit.expect(NEVER_CLOSED)),
-            Poll::Pending => Admission::Queued(turn, waiting),
-        }
-    }
-}
-
-const NEVER_CLOSED: &str = "the semaphore is never closed";
-
 impl Admission {
+    pub(super) fn is_open(&self) -> bool {
+        matches!(self, Admission::Open(_))
+    }
+
     /// Waits for the connection's turn.
-    pub(crate) async fn enter(self, stream: &TcpStream) -> Entry {
+    pub(super) async fn enter(self, stream: &TcpStream) -> Entry {
         match self {
             Admission::Open(permit) => Entry::Open(permit),
             Admission::Queued(turn, _waiting) => tokio::select! {
-                permit = turn => Entry::Open(permit.expect(NEVER_CLOSED)),
+                permit = turn => permit.map_or(Entry::Closed, Entry::Open),
                 entry = probe(stream) => entry,
             },
             Admission::Full => {
@@ -97,7 +357,7 @@ async fn probe(stream: &TcpStream) -> Entry {
         match stream.peek(&mut head).await {
             Ok(0) | Err(_) => return Entry::Closed,
             Ok(n) if PROBES.iter().any(|p| head[..n].starts_with(p)) => return Entry::Probe,
-            Ok(n) if PROBES.iter().any(|p| p.starts_with(&head[..n])) => tokio::time::sleep(PART).await,
+            Ok(n) if PROBES.iter().any(|p| p.starts_with(&head[..n])) => sleep(RETRY).await,
             Ok(_) => pending().await,
         }
     }

@@ -1,43 +1,49 @@
-//! Reads plain claims from a connection and writes their answers, without hyper (docs/decisions/0023).
+//! Reads plain requests from a connection and writes their responses, without hyper (docs/decisions/0023).
 //!
-//! A plain claim is HTTP/1.1, has one `Content-Length`, and asks nothing special of the connection. This module refuses nothing.
-//! At the first other request, hyper gets the connection with all unanswered bytes, and keeps it.
+//! A plain request is small, arrives at once, has at most one `Content-Length`, and asks nothing special of the connection. This
+//! module refuses nothing. At the first other request, hyper gets the connection with all unanswered bytes, and keeps it.
 
 use std::{
     cell::RefCell,
-    future::poll_fn,
     io::{self, Cursor, Write},
     mem::MaybeUninit,
+    pin::pin,
+    sync::Arc,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use bytes::{Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
+use dibs_flow::Arrival;
+use futures_util::FutureExt;
 use httparse::Status;
 use hyper::{
     HeaderMap, Method, Request, StatusCode, Uri,
     header::{self, HeaderName, HeaderValue},
 };
-use tokio::{
-    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
-    net::TcpStream,
-};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
+use super::{bell::Bell, tls::Stream};
 use crate::wire::response::PERSONAL;
 
-/// Largest plain claim, in bytes. Browsers send about 1 KB with a token.
-const MAX_BYTES: usize = 4 * 1024;
-/// Most headers of a plain claim.
-const MAX_HEADERS: usize = 40;
-/// How long the body may follow its head. Many clients write the two one after the other.
-const BODY_WAIT: Duration = Duration::from_millis(10);
+/// Largest plain request, in bytes. Browsers send about 1 KB with a token, and the shop's cookies.
+const MAX_BYTES: usize = 8 * 1024;
+/// Size of the blocks that requests are read into. Requests that wait for their verdicts share one.
+const INPUT_BYTES: usize = 2 * MAX_BYTES;
+/// Most headers of a plain request.
+const MAX_HEADERS: usize = 64;
+/// How long a part of a request may follow the previous one. Many clients write head and body one after the other.
+const PART_WAIT: Duration = Duration::from_millis(10);
+/// Most reads for a plain request.
+const MAX_PARTS: usize = 8;
+/// Largest body that is copied behind its head, to send both with one write.
+const COPIED_BYTES: usize = 16 * 1024;
 /// Most unused buffers that a thread keeps.
 const SPARE_BUFFERS: usize = 256;
 
-/// What a connection needs from reading a claim until its answer is sent.
+/// What a connection needs from reading a request until its answer is sent.
 #[derive(Default)]
 struct Buffers {
-    input: BytesMut,
-    /// Its parts refer to `input`.
+    /// Its parts refer to the bytes that were read.
     request: Request<Bytes>,
     response_headers: HeaderMap,
     response: Vec<u8>,
@@ -47,6 +53,8 @@ thread_local! {
     /// A waiting connection has no buffers. So all refusals of a thread use the same ones, which stay in the processor's cache.
     #[expect(clippy::vec_box, reason = "they move with each request")]
     static SPARE: RefCell<Vec<Box<Buffers>>> = const { RefCell::new(Vec::new()) };
+    /// Each read takes its bytes from here. They return when the request is answered.
+    static INPUT: RefCell<BytesMut> = RefCell::default();
 }
 
 fn take_spare() -> Box<Buffers> {
@@ -64,125 +72,204 @@ fn give_back(mut buffers: Box<Buffers>) {
     });
 }
 
-/// A connection that has had only plain claims.
-pub(crate) struct ShortPath {
-    stream: TcpStream,
+/// A connection that has had only plain requests.
+pub(super) struct ShortPath {
+    stream: Stream,
+    bell: Arc<Bell>,
     /// Bytes that belong to no answered request.
     unread: Bytes,
+    /// The first request in these bytes.
+    extent: Extent,
     buffers: Option<Box<Buffers>>,
 }
 
+/// Where a request is in its bytes.
+#[derive(Clone, Copy, Default)]
+struct Extent {
+    body: usize,
+    end: usize,
+    /// Whether the client sends no further request.
+    is_last: bool,
+}
+
+/// Why some bytes are no plain request.
+enum NotPlain {
+    Incomplete,
+    Unusual,
+}
+
 impl ShortPath {
-    pub(crate) fn new(stream: TcpStream) -> ShortPath {
-        ShortPath { stream, unread: Bytes::new(), buffers: None }
+    pub(super) fn new(stream: Stream, bell: Arc<Bell>) -> ShortPath {
+        ShortPath { stream, bell, unread: Bytes::new(), extent: Extent::default(), buffers: None }
     }
 
-    /// The latest claim, and the headers of its response.
-    pub(crate) fn claim(&mut self) -> (&Request<Bytes>, &mut HeaderMap) {
-        let buffers = self.buffers.as_mut().expect("a claim was read");
-        buffers.response_headers.clear();
-        (&buffers.request, &mut buffers.response_headers)
+    /// Waits for the first bytes of a request, and returns their place. `None` if the client has gone. Can be cancelled.
+    pub(super) async fn wait(&mut self) -> Option<Arrival> {
+        self.buffers.take().into_iter().for_each(give_back);
+        if self.unread.is_empty() { self.receive().await } else { Some(self.bell.arrive_now()) }
     }
 
-    /// Waits for the next request. Returns whether it is a plain claim. Can be cancelled without a loss of bytes.
-    pub(crate) async fn next_claim(&mut self) -> io::Result<bool> {
-        if self.unread.is_empty() {
-            self.unread = Bytes::new();
-            self.buffers.take().into_iter().for_each(give_back);
-            poll_fn(|cx| self.stream.poll_read_ready(cx)).await?;
-        }
-        let Buffers { input, request, .. } = &mut **self.buffers.get_or_insert_with(take_spare);
-        if self.unread.is_empty() {
-            self.unread = read(&mut self.stream, input).await?;
-        }
-        let Some((head, end)) = read_head(&self.unread, request) else { return Ok(false) };
-        if self.unread.len() < end
-            && let Ok(more) = tokio::time::timeout(BODY_WAIT, read(&mut self.stream, input)).await
-        {
-            self.unread = [&self.unread[..], &more?].concat().into();
-        }
-        if self.unread.len() < end {
-            return Ok(false);
-        }
-        *request.body_mut() = self.unread.split_to(end).split_off(head);
-        Ok(true)
+    /// Appends the next bytes to the unread ones.
+    async fn receive(&mut self) -> Option<Arrival> {
+        let (received, arrival) = self
+            .bell
+            .read(|context| {
+                INPUT.with_borrow_mut(|input| {
+                    if input.capacity() < MAX_BYTES {
+                        input.reserve(INPUT_BYTES);
+                    }
+                    let read = pin!(self.stream.read_buf(input)).poll(context);
+                    read.map_ok(|_| input.split().freeze())
+                })
+            })
+            .await;
+        let bytes = received.ok().filter(|bytes| !bytes.is_empty())?;
+        self.unread = if self.unread.is_empty() { bytes } else { [&self.unread[..], &bytes].concat().into() };
+        Some(arrival)
     }
 
-    /// Sends a response with one write.
-    pub(crate) async fn send(&mut self, status: StatusCode, body: &[u8]) -> io::Result<()> {
-        let Buffers { response: out, response_headers: headers, .. } =
-            &mut **self.buffers.as_mut().expect("a claim was read");
-        out.clear();
-        let reason = status.canonical_reason().unwrap_or_default();
-        for part in ["HTTP/1.1 ", status.as_str(), " ", reason, "\r\ncache-control: ", PERSONAL, "\r\n"] {
-            out.extend_from_slice(part.as_bytes());
-        }
-        for (name, value) in &*headers {
-            for part in [name.as_ref(), &b": "[..], value.as_bytes(), b"\r\n"] {
-                out.extend_from_slice(part);
+    /// Reads the request whose first bytes have arrived. Returns the place of its last bytes. `None` if it is not plain.
+    pub(super) async fn read_request(&mut self, mut arrival: Arrival) -> Option<Arrival> {
+        for _ in 0..MAX_PARTS {
+            let request = &mut self.buffers.get_or_insert_with(take_spare).request;
+            match read_request(&self.unread, request) {
+                Ok(extent) => {
+                    self.extent = extent;
+                    return Some(arrival);
+                }
+                Err(NotPlain::Unusual) => break,
+                Err(NotPlain::Incomplete) => {
+                    drop(arrival);
+                    arrival = tokio::time::timeout(PART_WAIT, self.receive()).await.ok()??;
+                }
             }
         }
-        write!(out, "content-length: {}\r\ndate: ", body.len())?;
+        None
+    }
+
+    /// The latest request, and the headers of its response.
+    pub(super) fn request(&mut self) -> (&mut Request<Bytes>, &mut HeaderMap) {
+        let buffers = self.buffers.as_mut().expect("a request was read");
+        buffers.response_headers.clear();
+        (&mut buffers.request, &mut buffers.response_headers)
+    }
+
+    /// Whether the client ends the connection after the latest request.
+    pub(super) fn is_last(&self) -> bool {
+        self.extent.is_last
+    }
+
+    /// Sends the response to the latest request. It is personal, unless its headers say how to cache it.
+    pub(super) async fn send(&mut self, status: StatusCode, body: &[u8], is_last: bool) -> io::Result<()> {
+        self.unread.advance(self.extent.end);
+        if self.unread.is_empty() {
+            // Lets the next read reuse the buffer.
+            self.unread = Bytes::new();
+        }
+        let Buffers { response: out, response_headers: headers, .. } =
+            &mut **self.buffers.as_mut().expect("a request was read");
+        out.clear();
+        let mut put = |parts: &[&[u8]]| parts.iter().for_each(|part| out.extend_from_slice(part));
+        let reason = status.canonical_reason().unwrap_or_default();
+        put(&[b"HTTP/1.1 ", status.as_str().as_bytes(), b" ", reason.as_bytes(), b"\r\n"]);
+        for (name, value) in headers.iter().filter(|(name, _)| *name != header::CONTENT_LENGTH) {
+            put(&[name.as_ref(), b": ", value.as_bytes(), b"\r\n"]);
+        }
+        if !headers.contains_key(header::CACHE_CONTROL) {
+            put(&[b"cache-control: ", PERSONAL.as_bytes(), b"\r\n"]);
+        }
+        if is_last {
+            put(&[b"connection: close\r\n"]);
+        }
+        let has_body = !matches!(status, StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED);
+        if has_body {
+            write!(out, "content-length: {}\r\n", body.len())?;
+        }
         put_date(out);
-        out.extend_from_slice(b"\r\n\r\n");
-        out.extend_from_slice(body);
-        self.stream.write_all(out).await
+        let body = if has_body { body } else { &[] };
+        let (copied, rest) = body.split_at(body.len().min(COPIED_BYTES));
+        out.extend_from_slice(copied);
+        self.stream.write_all(out).await?;
+        self.stream.write_all(rest).await?;
+        self.stream.flush().await
+    }
+
+    /// Ends the connection. With TLS, it tells the client if that needs no wait.
+    pub(super) fn close(mut self) {
+        self.buffers.take().into_iter().for_each(give_back);
+        let _ = self.stream.shutdown().now_or_never();
     }
 
     /// The connection as it was before the first unanswered byte was read.
-    pub(crate) fn into_stream(self) -> impl AsyncRead + AsyncWrite + Unpin {
-        let (reader, writer) = self.stream.into_split();
+    pub(super) fn into_stream(self) -> impl AsyncRead + AsyncWrite + Unpin {
+        let (reader, writer) = tokio::io::split(self.stream);
         // A copy, so that the buffer is freed.
-        tokio::io::join(Cursor::new(self.unread.to_vec()).chain(reader), writer)
+        tokio::io::join(AsyncReadExt::chain(Cursor::new(self.unread.to_vec()), reader), writer)
     }
 }
 
-async fn read(stream: &mut TcpStream, input: &mut BytesMut) -> io::Result<Bytes> {
-    input.reserve(MAX_BYTES);
-    stream.read_buf(input).await?;
-    Ok(input.split().freeze())
-}
-
-/// The campaign id in `/v1/campaigns/{id}/claims`. `None` if the path is percent-encoded: the router handles that,
+/// The campaign id in `POST /v1/campaigns/{id}/claims`. `None` if the path is percent-encoded: the router handles that,
 /// and valid ids never need it.
-pub(crate) fn claim_path(path: &str) -> Option<&str> {
-    let id = path.strip_prefix("/v1/campaigns/")?.strip_suffix("/claims")?;
-    (!id.contains(['/', '%'])).then_some(id)
+pub(super) fn claim_path<B>(request: &Request<B>) -> Option<&str> {
+    let id = request.uri().path().strip_prefix("/v1/campaigns/")?.strip_suffix("/claims")?;
+    (request.method() == Method::POST && !id.contains(['/', '%'])).then_some(id)
 }
 
-/// Reads the head of a plain claim into `request`. Returns where its body begins and ends. `None` for all other bytes.
-fn read_head(bytes: &Bytes, request: &mut Request<Bytes>) -> Option<(usize, usize)> {
+/// Reads the plain request at the start of `bytes` into `request`.
+fn read_request(bytes: &Bytes, request: &mut Request<Bytes>) -> Result<Extent, NotPlain> {
     let mut headers = [const { MaybeUninit::uninit() }; MAX_HEADERS];
     let mut head = httparse::Request::new(&mut []);
-    let Ok(Status::Complete(size)) = head.parse_with_uninit_headers(bytes, &mut headers) else { return None };
-    let (Some("POST"), Some(path), Some(1)) = (head.method, head.path, head.version) else { return None };
-    *request.method_mut() = Method::POST;
+    let extent = match head.parse_with_uninit_headers(bytes, &mut headers) {
+        Ok(Status::Complete(size)) => read_head(bytes, &head, size, request).ok_or(NotPlain::Unusual)?,
+        Ok(Status::Partial) if bytes.len() < MAX_BYTES => return Err(NotPlain::Incomplete),
+        _ => return Err(NotPlain::Unusual),
+    };
+    if bytes.len() < extent.end {
+        return Err(NotPlain::Incomplete);
+    }
+    *request.body_mut() = bytes.slice(extent.body..extent.end);
+    Ok(extent)
+}
+
+/// Copies a head of `size` bytes into `request`. `None` if it is not plain.
+fn read_head(
+    bytes: &Bytes,
+    head: &httparse::Request<'_, '_>,
+    size: usize,
+    request: &mut Request<Bytes>,
+) -> Option<Extent> {
+    const METHODS: [Method; 5] = [Method::POST, Method::GET, Method::OPTIONS, Method::PUT, Method::DELETE];
+    *request.method_mut() = METHODS.into_iter().find(|method| head.method == Some(method.as_str()))?;
+    let path = head.path.filter(|path| path.starts_with('/'))?;
     *request.uri_mut() = Uri::from_maybe_shared(bytes.slice_ref(path.as_bytes())).ok()?;
-    claim_path(request.uri().path())?;
     request.headers_mut().clear();
-    let mut length = None;
-    for httparse::Header { name, value } in head.headers {
-        match HeaderName::from_bytes(name.as_bytes()).ok()? {
+    // nginx sends HTTP/1.0 unless it is told otherwise.
+    let (mut length, mut is_last) = (None, head.version == Some(0));
+    for httparse::Header { name, value } in &*head.headers {
+        let name = HeaderName::from_bytes(name.as_bytes()).ok()?;
+        match name {
             header::CONTENT_LENGTH if length.is_none() && value.iter().all(u8::is_ascii_digit) => {
                 length = Some(std::str::from_utf8(value).ok()?.parse::<u16>().ok()?);
             }
-            header::CONNECTION if value.eq_ignore_ascii_case(b"keep-alive") => {}
+            header::CONNECTION if value.eq_ignore_ascii_case(b"keep-alive") && !is_last => continue,
+            header::CONNECTION if value.eq_ignore_ascii_case(b"close") => {
+                is_last = true;
+                continue;
+            }
             header::CONTENT_LENGTH
             | header::CONNECTION
             | header::TRANSFER_ENCODING
             | header::EXPECT
             | header::UPGRADE => return None,
-            name => {
-                let value = HeaderValue::from_maybe_shared(bytes.slice_ref(value)).ok()?;
-                request.headers_mut().append(name, value);
-            }
+            _ => {}
         }
+        request.headers_mut().append(name, HeaderValue::from_maybe_shared(bytes.slice_ref(value)).ok()?);
     }
-    let end = size + usize::from(length?);
-    (end <= MAX_BYTES).then_some((size, end))
+    let end = size + usize::from(length.unwrap_or(0));
+    (end <= MAX_BYTES).then_some(Extent { body: size, end, is_last })
 }
 
-/// Appends the value of `Date`. Each thread formats it once a second.
+/// Appends `Date` as the last header. Each thread formats it once a second.
 fn put_date(out: &mut Vec<u8>) {
     thread_local! {
         static LATEST: RefCell<(u64, String)> = const { RefCell::new((u64::MAX, String::new())) };
@@ -190,7 +277,8 @@ fn put_date(out: &mut Vec<u8>) {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     LATEST.with_borrow_mut(|(second, text)| {
         if *second != now.as_secs() {
-            (*second, *text) = (now.as_secs(), httpdate::fmt_http_date(UNIX_EPOCH + now));
+            (*second, *text) =
+                (now.as_secs(), format!("date: {}\r\n\r\n", httpdate::fmt_http_date(UNIX_EPOCH + now)));
         }
         out.extend_from_slice(text.as_bytes());
     });
@@ -209,6 +297,8 @@ mod tests {
     const CLAIM: &str =
         "POST /v1/campaigns/c/claims HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\nx-user: kim\r\n\r\n{}";
 
+    const STATUS: &str = "GET /v1/campaigns/c/status HTTP/1.1\r\nHost: x\r\n\r\n";
+
     /// The requests that hyper finds in these bytes.
     async fn read_with_hyper(bytes: &[u8]) -> Vec<Request<Bytes>> {
         let requests = Mutex::new(Vec::new());
@@ -225,7 +315,7 @@ mod tests {
 
     /// If the two disagreed on the end of a request, a second one could hide in it.
     #[tokio::test]
-    async fn hyper_reads_every_plain_claim_in_the_same_way() {
+    async fn hyper_reads_every_plain_request_in_the_same_way() {
         let pieces = [
             "",
             " ",
@@ -251,22 +341,21 @@ mod tests {
         ];
         let (mut rng, mut plain) = (fastrand::Rng::with_seed(1), 0);
         for _ in 0..50_000 {
-            let mut bytes = CLAIM.as_bytes().to_vec();
+            let mut bytes =
+                rng.choice([CLAIM, STATUS, &CLAIM.replace("1.1", "1.0")]).unwrap().as_bytes().to_vec();
             for _ in 0..rng.usize(1..4) {
                 let at = rng.usize(..bytes.len());
                 bytes.splice(at..at + rng.usize(..2), rng.choice(pieces).unwrap().bytes());
             }
             let (bytes, mut ours) = (Bytes::from(bytes), Request::default());
-            let found = read_head(&bytes, &mut ours).filter(|(_, end)| *end <= bytes.len());
-            let Some((head, end)) = found else { continue };
+            let Ok(Extent { end, is_last, .. }) = read_request(&bytes, &mut ours) else { continue };
             plain += 1;
             let mut theirs = read_with_hyper(&[&bytes[..end], CLAIM.as_bytes()].concat()).await;
-            assert_eq!(theirs.len(), 2, "{bytes:?}");
+            assert_eq!(theirs.len(), if is_last { 1 } else { 2 }, "{bytes:?}");
             let first = &mut theirs[0];
-            first.headers_mut().remove(header::CONTENT_LENGTH);
             first.headers_mut().remove(header::CONNECTION);
             assert_eq!((first.uri(), first.headers()), (ours.uri(), ours.headers()), "{bytes:?}");
-            assert_eq!(first.body(), &bytes[head..end], "{bytes:?}");
+            assert_eq!((first.method(), first.body()), (ours.method(), ours.body()), "{bytes:?}");
         }
         assert!(plain > 1_000, "{plain}");
     }

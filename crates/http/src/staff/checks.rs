@@ -43,6 +43,11 @@ enum Finding {
     Clock {
         log_ahead_ms: i64,
     },
+    /// Only with HTTPS. `lasts`: it is valid now and at the next opening.
+    Certificate {
+        valid_until: Timestamp,
+        lasts: bool,
+    },
     /// Free bytes, or why they are unknown.
     Disk(Result<u64, String>),
     Database(Ping),
@@ -99,6 +104,7 @@ impl Finding {
             }
             Finding::Codes { imported, stock } => imported >= stock,
             Finding::Page { has_button } => has_button,
+            Finding::Certificate { lasts, .. } => lasts,
             Finding::Clock { log_ahead_ms } => log_ahead_ms <= CLOCK_MS,
             Finding::Disk(Ok(free_bytes)) => free_bytes >= FREE_BYTES,
             Finding::Database(Ping::LatencyUs(latency)) => latency <= LEDGER_US,
@@ -122,6 +128,9 @@ impl Finding {
             Finding::Codes { imported, stock } => ("codes", json!({ "imported": imported, "stock": stock })),
             Finding::Page { has_button } => ("page", json!({ "has_button": has_button })),
             Finding::Clock { log_ahead_ms } => ("clock", json!({ "log_ahead_ms": log_ahead_ms })),
+            Finding::Certificate { valid_until, .. } => {
+                ("certificate", json!({ "valid_until": view::time(*valid_until) }))
+            }
             Finding::Disk(Ok(bytes)) => ("disk", json!({ "free_bytes": bytes })),
             Finding::Disk(Err(error)) => ("disk", json!({ "error": error })),
             Finding::Database(ping) => ("database", json!(ping)),
@@ -145,23 +154,24 @@ pub(crate) async fn show(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
 ) -> Result<Json<Checks>, Problem> {
-    let (opening, codes_needed, log_time) = {
+    let (phase, opens_at, codes_needed, log_time) = {
         let state = app.flow.partition(&id).state();
         let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
         let phase = campaign.display_phase_at(now().max(state.now()));
-        let opening = Finding::Opening {
-            phase,
-            opens_at: campaign.spec().round_start(campaign.spec().round_to_claim(now())),
-        };
+        let opens_at = campaign.spec().round_start(campaign.spec().round_to_claim(now()));
         let needs_codes = campaign.spec().codes == CodeSource::Imported;
-        (opening, needs_codes.then(|| (campaign.id().clone(), campaign.stock())), state.now())
+        (phase, opens_at, needs_codes.then(|| (campaign.id().clone(), campaign.stock())), state.now())
     };
-    let mut findings = vec![opening];
+    let mut findings = vec![Finding::Opening { phase, opens_at }];
     if let Some((id, stock)) = codes_needed {
         findings.push(Finding::Codes { imported: codes::count(&app, &id), stock });
     }
     if app.flow.settings().page(&id).is_some() {
         findings.push(Finding::Page { has_button: app.page_users() != Users::Body });
+    }
+    if let Some(valid) = app.tls.get().map(|tls| tls.validity()) {
+        let lasts = valid.contains(&now()) && opens_at <= *valid.end();
+        findings.push(Finding::Certificate { valid_until: *valid.end(), lasts });
     }
     findings.extend([
         Finding::Clock { log_ahead_ms: (log_time.0 - now().0).max(0) },

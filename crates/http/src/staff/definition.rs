@@ -223,7 +223,7 @@ pub(crate) fn too_late(setting: Setting, is_fixed_by_intake: bool) -> Problem {
         (Setting::Stock, _) => "cannot change after the opening. Add coupons with a restock",
         (Setting::MaxRedemptions, _) => "can only grow after the opening",
         (Setting::Draft, _) => "cannot change after the opening. To stop claims, pause the campaign",
-        (Setting::Data, _) => "can only get more members after the opening, because coupons carry it",
+        (Setting::Data, _) => "can only get more fields after the opening, because coupons carry it",
         (_, Changes::OnlyLonger) => "can only make coupons valid for longer after the opening",
         _ => "cannot change after the opening, because people have pressed under these conditions",
     };

@@ -167,6 +167,15 @@ async fn a_second_rush_of_the_same_users_has_no_problems() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_crowd_finds_the_bugs_of_a_server_too() {
+    let fake = FakeServer::start(Fault::ForgetsAWin).await;
+    fake.campaign("c", 50, 1, 20);
+    let report = rush(&fake, "--mode crowd --users 300 --within 0s").await.unwrap();
+    assert_eq!((report.pressed, report.connections, report.exact), (300, 16, false));
+    assert!(report.acknowledged_but_missing > 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn open_mode_sends_all_presses() {
     let fake = FakeServer::start(Fault::None).await;
     fake.campaign("c", 50, 1, 0);
@@ -225,7 +234,8 @@ async fn the_report_can_be_printed_as_table_and_json() {
 async fn demo_creates_a_campaign_and_checks_it() {
     let fake = FakeServer::start(Fault::None).await;
     let server = ServerHandle { url: fake.url.clone(), admin_key: Some("k".into()), pid: std::process::id() };
-    let args = DemoArgs { users: 1_000, stock: 20, press: 2, connections: 16, keep: false };
+    let args =
+        DemoArgs { users: 1_000, stock: 20, press: 2, connections: Some(16), crowd: false, keep: false };
     let report = demo(&args, std::time::Duration::from_secs(2), &server, &Silent).await.unwrap();
     assert_exact(&report);
     assert_eq!((report.won, report.issued, report.presses, report.early), (20, 20, 2_050, 50));

@@ -64,6 +64,12 @@ impl KafkaSetting {
 pub struct LedgerSetting(String);
 
 impl LedgerSetting {
+    /// Whether it has a password, in its login or as a parameter.
+    pub(crate) fn has_password(&self) -> bool {
+        let login = self.0.split_once("://").and_then(|(_, rest)| rest.rsplit_once('@'));
+        login.is_some_and(|(login, _)| login.contains(':')) || self.0.contains("password")
+    }
+
     /// Returns the parsed URL. Its parameters are valid.
     pub(crate) fn url(&self) -> anyhow::Result<LedgerUrl> {
         let url: Result<LedgerUrl, String> = self.0.parse();

@@ -38,6 +38,15 @@ pub struct ServerSettings {
     #[arg(long, env = "DIBS_PUBLIC_LISTEN", value_name = "ADDR:PORT")]
     pub public_listen: Option<String>,
 
+    /// Serve HTTPS with the certificate in this PEM file, followed by its chain. Read again when it changes. Beside --public-listen,
+    /// a --listen on the loopback address stays HTTP [default: HTTP]
+    #[arg(long, env = "DIBS_TLS_CERT", value_name = "FILE")]
+    pub tls_cert: Option<PathBuf>,
+
+    /// PEM file with the private key of --tls-cert, not encrypted
+    #[arg(long, env = "DIBS_TLS_KEY", value_name = "FILE")]
+    pub tls_key: Option<PathBuf>,
+
     /// Address for Kafka clients, such as 127.0.0.1:9092. Port 0 selects a free port [default: no Kafka clients]
     #[arg(long, env = "DIBS_KAFKA_LISTEN", value_name = "HOST:PORT")]
     pub kafka_listen: Option<String>,
@@ -202,11 +211,13 @@ pub struct ServerSettings {
     #[arg(long, env = "DIBS_MISSING_WINS", value_name = "N")]
     pub missing_wins: Option<u64>,
 
-    /// Maximum number of open connections. Further clients wait until one is closed [default: 16384]
+    /// Maximum number of open connections of each port. Further clients wait until one is closed, or has been idle for a second
+    /// [default: as many as open files and memory allow]
     #[arg(long, env = "DIBS_CONNECTIONS", value_name = "N")]
     pub connections: Option<usize>,
 
-    /// Maximum number of connections that watch a campaign (event streams) [default: 3/4 of --connections]
+    /// Maximum number of connections that watch a campaign (event streams) [default: 3/4 of --connections, or without it
+    /// up to 12288]
     #[arg(long, env = "DIBS_EVENT_STREAMS", value_name = "N")]
     pub event_streams: Option<usize>,
 
@@ -259,6 +270,8 @@ impl ServerSettings {
             log_config: self.log_config.or(fallback.log_config),
             listen: self.listen.or(fallback.listen),
             public_listen: self.public_listen.or(fallback.public_listen),
+            tls_cert: self.tls_cert.or(fallback.tls_cert),
+            tls_key: self.tls_key.or(fallback.tls_key),
             kafka_listen: self.kafka_listen.or(fallback.kafka_listen),
             kafka_config: self.kafka_config.or(fallback.kafka_config),
             kafka_set: if self.kafka_set.is_empty() { fallback.kafka_set } else { self.kafka_set },
@@ -329,8 +342,7 @@ impl ServerSettings {
         self.issue_delay_ms.get_or_insert(flow.issue_delay.as_millis() as u64);
         self.in_flight.get_or_insert(flow.in_flight);
         self.hold_ms.get_or_insert(flow.gate_wait.as_millis() as u64);
-        let connections = *self.connections.get_or_insert(16_384);
-        self.event_streams.get_or_insert(connections.saturating_mul(3) / 4);
+        self.event_streams = self.event_streams.or(self.connections.map(|open| open.saturating_mul(3) / 4));
         self.press_mb.get_or_insert(1_024);
         self.press_days.get_or_insert(30);
         let timeouts = Timeouts::default();
@@ -364,6 +376,7 @@ impl ServerSettings {
             ("ledger", self.ledger != other.ledger),
             ("ledger_password", self.ledger_password != other.ledger_password),
             ("secret", self.secret != other.secret),
+            ("gate", self.gate != other.gate),
             ("kafka_set", self.kafka_set != other.kafka_set),
             ("kafka_add_scram", self.kafka_add_scram != other.kafka_add_scram),
         ];

@@ -86,7 +86,7 @@ fn change_option(setting: Setting) -> Arg {
     let limit = match info.changes {
         Changes::UntilOpening => " [until the opening]",
         Changes::UntilClosed => " [until you close the campaign]",
-        Changes::OnlyLonger if info.kind == Kind::Object => " [after the opening: only more members]",
+        Changes::OnlyLonger if info.kind == Kind::Object => " [after the opening: only more fields]",
         Changes::OnlyLonger if setting == Setting::MaxRedemptions => " [after the opening: only more]",
         Changes::OnlyLonger => " [after the opening: only longer]",
         Changes::Always | Changes::Never => "",

@@ -395,3 +395,16 @@ fn the_provider_never_takes_a_public_key_for_a_secret() {
     assert_eq!(verify(DecodingKey::from_secret(&SECRET).unwrap()), Some(true));
     assert_eq!(verify(DecodingKey::from_ed_der(&SECRET)), None);
 }
+
+#[test]
+fn the_signature_of_an_accepted_token_is_not_checked_again() {
+    let (mut trusted, header) = (secret(), json!({"alg": "HS256"}));
+    let shown = hmac_token(&header, &valid());
+    let in_leeway = hmac_token(&header, &json!({"sub": "lee", "exp": get_current_timestamp() - 1}));
+    let forged = format!("{}.{}", shown.rsplit_once('.').unwrap().0, base64([0; 32]));
+    assert!(trusted.user(&shown).is_ok() && trusted.user(&in_leeway).is_ok());
+    assert_eq!([(); 2].map(|()| trusted.user(&forged).is_ok()), [false; 2]);
+    trusted.keys.clear();
+    assert_eq!(trusted.user(&shown).as_deref(), Ok("kim"));
+    assert!(trusted.user(&in_leeway).is_err());
+}

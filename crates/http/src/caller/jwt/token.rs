@@ -168,9 +168,21 @@ pub(super) struct Claims {
     sub: Value,
     #[serde(default)]
     aud: Value,
+    #[serde(default)]
+    exp: Value,
 }
 
 impl Claims {
+    /// Reads the claims of a token that [`Token::verify`] has accepted before.
+    pub(super) fn of_verified(token: &str) -> Result<Claims, Refusal> {
+        insecure_decode_claims(token).map_err(|error| reason(&error))
+    }
+
+    /// `exp`, rounded down.
+    pub(super) fn expires(&self) -> u64 {
+        self.exp.as_f64().unwrap_or_default() as u64
+    }
+
     /// The (first) audience. `None` if the token is for everybody.
     pub(super) fn audience(&self) -> Option<&str> {
         match &self.aud {

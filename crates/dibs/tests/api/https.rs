@@ -1,0 +1,146 @@
+//! HTTPS without a gateway.
+
+use std::{
+    fs,
+    io::{self, Read, Write},
+    net::TcpStream,
+    sync::Arc,
+};
+
+use rustls::{
+    ClientConfig, ClientConnection, HandshakeKind, RootCertStore, StreamOwned,
+    pki_types::{CertificateDer, pem::PemObject},
+};
+use serde_json::{Value, json};
+
+use crate::{
+    contract::Api,
+    endpoint::certificate,
+    http::{Connection, TIMEOUT},
+    server::{Server, dibs_command, fixture, run_dibs, wait_until},
+};
+
+fn start(args: &[&str]) -> Server {
+    let (chain, key) = (certificate("localhost.pem"), certificate("localhost.key.pem"));
+    Server::start(&[&["--tls-cert", &chain, "--tls-key", &key], args].concat())
+}
+
+fn browser() -> Arc<ClientConfig> {
+    let mut roots = RootCertStore::empty();
+    roots.add(CertificateDer::from_pem_file(certificate("ca.pem")).unwrap()).unwrap();
+    ClientConfig::builder().with_root_certificates(roots).with_no_client_auth().into()
+}
+
+/// Returns the whole response, and the kind of the handshake.
+fn get(browser: &Arc<ClientConfig>, address: &str, path: &str) -> io::Result<(String, HandshakeKind)> {
+    let session = ClientConnection::new(browser.clone(), "localhost".try_into().unwrap()).unwrap();
+    let mut stream = StreamOwned::new(session, TcpStream::connect(address)?);
+    stream.sock.set_read_timeout(Some(TIMEOUT))?;
+    write!(stream, "GET {path} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n")?;
+    let mut response = String::new();
+    stream.read_to_string(&mut response)?;
+    Ok((response, stream.conn.handshake_kind().unwrap()))
+}
+
+#[test]
+fn a_second_connection_resumes_the_session() {
+    let (server, browser) = (start(&[]), browser());
+    for expected in [HandshakeKind::Full, HandshakeKind::Resumed] {
+        let (response, handshake) = get(&browser, &server.address, "/v1/openapi.json").unwrap();
+        assert!(response.starts_with("HTTP/1.1 200") && response.trim_end().ends_with('}'));
+        assert_eq!(handshake, expected);
+    }
+}
+
+#[test]
+fn plain_http_at_a_port_with_a_certificate_is_told_so() {
+    let server = start(&[]);
+    let response = Connection::open(&server.address).request("GET", "/healthz", &[], b"");
+    assert_eq!(response.status, 400);
+    assert!(response.text().contains("https://"), "{}", response.text());
+}
+
+#[test]
+fn beside_a_public_port_the_staff_on_this_machine_need_no_certificate() {
+    let mut server = start(&["--public-listen", "127.0.0.1:0", "--user-header", "x-user"]);
+    Api::new(&server.address).post("/v1/campaigns", &json!({"id": "c", "stock": 1})).expect_status(201);
+    let (page, _) = get(&browser(), &server.public_address(), "/e/c").unwrap();
+    assert!(page.starts_with("HTTP/1.1 200") && !page.contains("http://localhost"), "{page}");
+}
+
+#[test]
+fn a_renewed_certificate_is_used_as_soon_as_both_files_fit() {
+    let folder = tempfile::tempdir().unwrap();
+    let [chain, key] =
+        ["chain.pem", "key.pem"].map(|name| folder.path().join(name).to_str().unwrap().to_owned());
+    fs::copy(certificate("localhost.pem"), &chain).unwrap();
+    fs::copy(certificate("localhost.key.pem"), &key).unwrap();
+    let server = Server::start(&["--tls-cert", &chain, "--tls-key", &key]);
+    let is_trusted = || get(&browser(), &server.address, "/healthz").is_ok();
+    // As an editor on Windows saves it. The browser does not trust this certificate.
+    let renewed = fs::read_to_string(fixture("p256.crt.pem")).unwrap();
+    fs::write(&chain, format!("\u{feff}{}", renewed.replace('\n', "\r\n"))).unwrap();
+    server.send_sighup();
+    server.wait_for_log("the certificate was not reloaded, the old one stays in use");
+    assert!(is_trusted());
+    fs::copy(fixture("p256.expired.pem"), &chain).unwrap();
+    fs::copy(fixture("p256.pem"), &key).unwrap();
+    server.send_sighup();
+    server.wait_for_log("the old one stays in use: the new one is valid from");
+    assert!(is_trusted());
+    fs::copy(fixture("p256.crt.pem"), &chain).unwrap();
+    wait_until("the server sends the new certificate", || (!is_trusted()).then_some(()));
+    server.wait_for_log("the certificate was reloaded");
+}
+
+#[test]
+fn the_checks_before_an_opening_know_when_the_certificate_expires() {
+    let check = |chain: &str, opens_at: &str| {
+        let tls = ["--tls-cert", &fixture(chain), "--tls-key", &fixture("p256.pem")];
+        let server = Server::start(
+            &[&tls[..], &["--public-listen", "127.0.0.1:0", "--user-header", "x-user"]].concat(),
+        );
+        let api = Api::new(&server.address);
+        api.post("/v1/campaigns", &json!({"id": "c", "stock": 1, "opens_at": opens_at})).expect_status(201);
+        let checks = api.get("/v1/campaigns/c/checks").expect_status(200);
+        let found =
+            checks["checks"].as_array().unwrap().iter().find(|check| check["name"] == "certificate").unwrap();
+        (found["ok"] == true, api.get("/metrics").text().contains("\ndibs_certificate_valid_seconds -"))
+    };
+    assert_eq!(check("p256.crt.pem", "2099-01-01T00:00:00Z"), (true, false));
+    assert_eq!(check("p256.crt.pem", "2127-01-01T00:00:00Z"), (false, false));
+    assert_eq!(check("p256.expired.pem", "2099-01-01T00:00:00Z"), (false, true));
+}
+
+#[test]
+fn unusable_files_stop_the_start_with_their_cause() {
+    let folder = tempfile::tempdir().unwrap();
+    let (chain, key) = (certificate("localhost.pem"), certificate("localhost.key.pem"));
+    for (args, cause) in [
+        (&["--tls-cert", &chain][..], "needs both --tls-cert and --tls-key"),
+        (&["--tls-cert", &key, "--tls-key", &chain], "it has no certificate"),
+        (&["--tls-cert", &chain, "--tls-key", &chain], "it has no unencrypted private key"),
+        (&["--tls-cert", &chain, "--tls-key", &fixture("p256.pem")], "it belongs to another one"),
+    ] {
+        let output = run_dibs(
+            &[&["serve", "--listen", "127.0.0.1:0", "--data", folder.path().to_str().unwrap()], args]
+                .concat(),
+        );
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.code() == Some(2) && stderr.contains(cause), "{output:?}");
+    }
+}
+
+#[test]
+fn a_rush_speaks_https_to_a_server_that_it_trusts() {
+    let server = start(&[]);
+    let url = format!("https://{}", server.address.replace("127.0.0.1", "localhost"));
+    let crowd =
+        "rush --campaign c --mode crowd --users 50 --within 0s --create-stock 5 --opens-in 0s --json --url";
+    let rush = || dibs_command(&[&crowd.split(' ').collect::<Vec<_>>()[..], &[&url]].concat());
+    let refused = rush().output().unwrap();
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("SSL_CERT_FILE"), "{refused:?}");
+    let output = rush().env("SSL_CERT_FILE", certificate("ca.pem")).output().unwrap();
+    let report: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
+    assert_eq!((&report["exact"], &report["won"], &report["retries"]), (&json!(true), &json!(5), &json!(0)));
+}

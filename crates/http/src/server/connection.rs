@@ -1,0 +1,118 @@
+//! Answers the requests of one connection: a claim directly, everything else through the router.
+
+use std::{io, sync::Arc, time::Instant};
+
+use axum::{Router, body::Body};
+use bytes::Bytes;
+use dibs_flow::Arrival;
+use http_body_util::BodyExt;
+use hyper::{Request, Response, body::Body as _, header::HeaderValue};
+use tower::ServiceExt;
+
+use super::{
+    room::Seat,
+    short_path::{ShortPath, claim_path},
+    tls::Tls,
+};
+use crate::{
+    App,
+    caller::{origin::let_read, port::Port},
+    customers::claims::{self, ClaimRequest, Reply},
+    wire::{extract::Peer, problem::Problem},
+};
+
+/// What all connections of a port share.
+pub(super) struct Site {
+    pub(super) app: Arc<App>,
+    pub(super) routes: Router,
+    pub(super) port: Port,
+    pub(super) tls: Option<Tls>,
+}
+
+/// What all requests of a connection share.
+pub(super) struct Connection {
+    pub(super) site: Arc<Site>,
+    pub(super) seat: Seat,
+    pub(super) peer: Peer,
+    /// Whether it is beyond the limit, and has a single request.
+    pub(super) is_probe: bool,
+}
+
+/// What follows a request on the short path.
+pub(super) enum Next {
+    Request,
+    Close,
+    /// hyper takes the connection. If the first request is answered already, it sends this response.
+    Hyper(Option<Box<Response<Body>>>),
+}
+
+impl Connection {
+    /// Reads the request whose first bytes have arrived, and answers it.
+    pub(super) async fn answer(&self, short: &mut ShortPath, arrival: Arrival) -> io::Result<Next> {
+        let Some(arrival) = short.read_request(arrival).await else { return Ok(Next::Hyper(None)) };
+        self.seat.set_busy();
+        let (app, arrived) = (&self.site.app, arrival.at);
+        let (request, headers) = short.request();
+        let (status, body, answered);
+        if claim_path(request).is_some() {
+            let reply = match app.check_origin(request) {
+                Ok(page) => {
+                    page.inspect(|origin| let_read(headers, origin));
+                    self.claim(arrival, request).await.unwrap_or_else(Reply::Problem)
+                }
+                Err(problem) => {
+                    drop(arrival);
+                    Reply::Problem(problem)
+                }
+            };
+            (status, body) = reply.into_parts(headers);
+            answered = Instant::now();
+            app.answer_times.record(arrived, answered);
+        } else {
+            drop(arrival);
+            let response = Box::pin(self.route(std::mem::take(request).map(Body::from))).await;
+            if response.body().size_hint().exact().is_none() {
+                return Ok(Next::Hyper(Some(response.into())));
+            }
+            let (head, whole) = response.into_parts();
+            body = whole.collect().await.map_err(io::Error::other)?.to_bytes();
+            (status, *headers, answered) = (head.status, head.headers, Instant::now());
+        }
+        self.seat.set_idle(answered);
+        let is_last = self.is_probe || self.seat.must_end() || short.is_last();
+        tokio::select! {
+            biased;
+            sent = short.send(status, &body, is_last) => sent?,
+            // The client does not read its answers.
+            () = self.seat.cut_off() => return Ok(Next::Close),
+        }
+        Ok(if is_last { Next::Close } else { Next::Request })
+    }
+
+    async fn claim(&self, mut arrival: Arrival, request: &Request<Bytes>) -> Result<Reply, Problem> {
+        let Site { app, port, .. } = &*self.site;
+        let id = claim_path(request).expect("the caller checked the path");
+        let caller = arrival.through(app.admit(port.restrict(claims::ACCESS), request.headers())).await?;
+        let claim = ClaimRequest::read(app, id, &caller, request.headers(), request.body())?;
+        claims::claim(app, arrival, claim).await
+    }
+
+    /// Answers a request other than a claim.
+    pub(super) async fn route(&self, mut request: Request<Body>) -> Response<Body> {
+        let Site { app, routes, port, tls } = &*self.site;
+        let page = match app.check_page(&request) {
+            Ok(page) => page,
+            Err(response) => return response.map(Body::new),
+        };
+        if tls.is_some() {
+            // Handlers learn the scheme as they do behind a gateway.
+            request.headers_mut().insert("x-forwarded-proto", HeaderValue::from_static("https"));
+        }
+        request.extensions_mut().insert(self.peer);
+        request.extensions_mut().insert(*port);
+        let Ok(mut response) = routes.clone().oneshot(request).await;
+        app.mark_for_caches(response.headers_mut());
+        page.inspect(|origin| let_read(response.headers_mut(), origin));
+        response
+    }
+}

@@ -1,0 +1,158 @@
+//! Serves a connection with hyper: after a large, chunked, slow or malformed request, and for a response that is a stream.
+
+use std::{
+    convert::Infallible,
+    future::poll_fn,
+    pin::{Pin, pin},
+    sync::{Arc, Mutex},
+    task::{Context, Poll},
+    time::Instant,
+};
+
+use axum::body::Body;
+use bytes::Bytes;
+use dibs_flow::Arrival;
+use http_body_util::{BodyExt, LengthLimitError, Limited};
+use hyper::{
+    Request, Response,
+    body::{Body as _, Frame, Incoming},
+    header::{self, HeaderValue},
+    server::conn::http1,
+    service::service_fn,
+};
+use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use super::{
+    connection::{Connection, Site},
+    short_path::claim_path,
+};
+use crate::{
+    BODY_BYTES,
+    caller::origin::let_read,
+    customers::claims::{self, ClaimRequest, Reply},
+    wire::{problem::Problem, response::PERSONAL},
+};
+
+/// Serves the connection until it ends. `first` is the response to its first request, if the router has made it already.
+pub(super) async fn serve(
+    connection: Connection,
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    first: Option<Box<Response<Body>>>,
+) {
+    let (connection, first) = (Arc::new(connection), Mutex::new(first));
+    let service = service_fn(|request| {
+        let (busy, prepared) = (Busy::new(&connection), first.lock().expect("no panic while locked").take());
+        async move {
+            let response = match prepared {
+                Some(response) => *response,
+                None => answer(&busy.0, request).await,
+            };
+            Ok::<_, Infallible>(finish(response, busy))
+        }
+    });
+    let hyper = http1::Builder::new()
+        // Copying a small response is faster than a system call with two parts.
+        .writev(false)
+        // `pipeline_flush` stays off: it holds a response back while part of the next request has arrived, and
+        // loses it if that request is malformed.
+        .max_buf_size(16 * 1024)
+        .keep_alive(!connection.is_probe)
+        .serve_connection(TokioIo::new(stream), service);
+    let mut hyper = pin!(hyper);
+    tokio::select! {
+        biased;
+        // The connection has ended. An error concerns the client only.
+        _ = hyper.as_mut() => return,
+        () = connection.seat.ended() => hyper.as_mut().graceful_shutdown(),
+    }
+    let mut is_over =
+        |context: &mut Context<'_>| hyper.as_mut().poll(context).is_ready() || connection.seat.is_cut_off();
+    poll_fn(|context| if is_over(context) { Poll::Ready(()) } else { Poll::Pending }).await;
+}
+
+async fn answer(connection: &Connection, request: Request<Incoming>) -> Response<Body> {
+    if claim_path(&request).is_none() {
+        return connection.route(request.map(Body::new)).await;
+    }
+    let app = &connection.site.app;
+    let page = match app.check_origin(&request) {
+        Ok(page) => page,
+        Err(problem) => return problem.response().map(Body::new),
+    };
+    let arrival = app.line.arrive();
+    let arrived = arrival.at;
+    let mut response =
+        claim(&connection.site, arrival, request).await.unwrap_or_else(Reply::Problem).response();
+    app.answer_times.record(arrived, Instant::now());
+    page.inspect(|origin| let_read(response.headers_mut(), origin));
+    response.map(Body::new)
+}
+
+async fn claim(site: &Site, mut arrival: Arrival, request: Request<Incoming>) -> Result<Reply, Problem> {
+    let (app, (parts, body)) = (&site.app, request.into_parts());
+    let head = Request::from_parts(parts, ());
+    let id = claim_path(&head).expect("the caller checked the path");
+    let caller = arrival.through(app.admit(site.port.restrict(claims::ACCESS), head.headers())).await?;
+    let mut body = pin!(Limited::new(body, BODY_BYTES).collect());
+    // Most bodies are there already, and need no timer.
+    let body = match poll_fn(|cx| Poll::Ready(body.as_mut().poll(cx))).await {
+        Poll::Ready(body) => Ok(body),
+        Poll::Pending => arrival.through(tokio::time::timeout(app.timeouts.body, body)).await,
+    };
+    match body {
+        Ok(Ok(body)) => {
+            let body = body.to_bytes();
+            claims::claim(app, arrival, ClaimRequest::read(app, id, &caller, head.headers(), &body)?).await
+        }
+        Ok(Err(error)) if error.is::<LengthLimitError>() => {
+            Err(Problem::body_too_large().detail(format!("a claim is at most {BODY_BYTES} bytes")))
+        }
+        Ok(Err(error)) => Err(Problem::invalid(format!("the body could not be read: {error}"))),
+        Err(_) => Err(Problem::body_late()),
+    }
+}
+
+/// Marks a response as personal, unless its handler has said how to cache it. A stream keeps the connection busy.
+fn finish(mut response: Response<Body>, busy: Busy) -> Response<Body> {
+    response
+        .headers_mut()
+        .entry(header::CACHE_CONTROL)
+        .or_insert(const { HeaderValue::from_static(PERSONAL) });
+    let is_stream = response.body().size_hint().exact().is_none();
+    if is_stream { response.map(|body| Body::new(Stream { body, _busy: busy })) } else { response }
+}
+
+/// Marks its connection as busy until it is dropped.
+struct Busy(Arc<Connection>);
+
+impl Busy {
+    fn new(connection: &Arc<Connection>) -> Busy {
+        connection.seat.set_busy();
+        Busy(connection.clone())
+    }
+}
+
+impl Drop for Busy {
+    fn drop(&mut self) {
+        self.0.seat.set_idle(Instant::now());
+    }
+}
+
+/// Body of an event stream or a download.
+struct Stream {
+    body: Body,
+    _busy: Busy,
+}
+
+impl hyper::body::Body for Stream {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        Pin::new(&mut self.body).poll_frame(cx)
+    }
+}

@@ -1,0 +1,114 @@
+//! A crowd as it really comes. Each person has the event page open, on a connection of their own, and presses once. The presses
+//! follow a schedule that waits for no answer.
+//!
+//! People beyond the number of connections open no page. Each presses on the connection of an earlier one, after its answer.
+
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::task::{JoinSet, yield_now};
+use tokio::time::sleep;
+
+use crate::order::Press;
+use crate::pages::{FILES, Paths, get};
+use crate::state::{Rush, STOP_CHECK_INTERVAL};
+use crate::tally::{Tally, lock};
+use crate::worker::{TIMER_RESOLUTION, Worker};
+
+/// How long before the opening the pages are opened. A real page sends its last request within this time.
+const LEAD: Duration = Duration::from_secs(30);
+/// Most pages that load at the same time.
+const LOADING: u32 = 64;
+/// Time between the last loaded page and the first press, so that loading does not count as waiting.
+const CALM: Duration = Duration::from_millis(200);
+/// Most presses that are sent before answers are read again.
+const BURST: usize = 16;
+/// A header line for responses that are not read. A gateway could also compress the answer to a press.
+const COMPRESSED: &str = "accept-encoding: gzip, deflate, br, zstd\r\n";
+
+/// Lets everybody open the page, and then press. If loading takes until after the opening, the presses begin later.
+pub(crate) async fn run(rush: Arc<Rush>, tally: Arc<Mutex<Tally>>) {
+    wait_until(&rush, rush.schedule.opening.checked_sub(LEAD).unwrap_or(rush.schedule.start)).await;
+    let loading = Arc::new(Semaphore::new(LOADING as usize));
+    let (mut people, mut signals) = (JoinSet::new(), Vec::new());
+    for first in 0..rush.plan.connections {
+        let turn = loading.clone().acquire_owned().await.expect("the semaphore is never closed");
+        let (signal, pressing) = oneshot::channel();
+        signals.push(signal);
+        people.spawn(use_connection(rush.clone(), tally.clone(), first, turn, pressing));
+    }
+    drop(loading.acquire_many(LOADING).await);
+    rush.begin_crowd(rush.schedule.opening.max(Instant::now() + CALM));
+    wait_until(&rush, rush.opening()).await;
+    for (index, signal) in signals.into_iter().enumerate() {
+        let due = rush.crowd_press(index).map_or(rush.opening(), |(_, due)| due);
+        wait_until(&rush, due - TIMER_RESOLUTION).await;
+        // An error means that the load has stopped.
+        let _ = signal.send(());
+        if (index + 1).is_multiple_of(BURST) {
+            yield_now().await;
+        }
+    }
+    // Pages stay open after their answer. Closing them now would take the processor from those who still wait.
+    drop(people.join_all().await);
+}
+
+async fn wait_until(rush: &Rush, time: Instant) {
+    while let Some(left) = time.checked_duration_since(Instant::now()).filter(|_| !rush.is_stopped()) {
+        sleep(left.min(STOP_CHECK_INTERVAL)).await;
+    }
+}
+
+/// Acts for the person with the press number `first`, and for those who use the connection later. Returns the open connection.
+async fn use_connection(
+    rush: Arc<Rush>,
+    tally: Arc<Mutex<Tally>>,
+    first: usize,
+    loading: OwnedSemaphorePermit,
+    pressing: oneshot::Receiver<()>,
+) -> Option<Worker> {
+    let mut worker = Worker::new(rush.clone(), tally.clone(), first as u64);
+    let (press, _) = rush.crowd_press(first).filter(|_| !rush.is_stopped())?;
+    // The press has the token that the page has shown.
+    let description = worker.describe(press);
+    open_page(&rush, &tally, &mut worker, press, &description.0).await;
+    drop(loading);
+    let is_over = || rush.is_stopped() || rush.duration_is_over(Instant::now());
+    if pressing.await.is_err() || is_over() {
+        return None;
+    }
+    worker.press(press, Instant::now(), &description).await;
+    for (press, due) in (first..).step_by(rush.plan.connections).skip(1).map_while(|n| rush.crowd_press(n)) {
+        worker.wait_until(due).await;
+        if is_over() {
+            break;
+        }
+        worker.press(press, due, &worker.describe(press)).await;
+    }
+    Some(worker)
+}
+
+/// Sends what a browser sends until the button waits for the opening. It stops at the first request without an answer.
+async fn open_page(rush: &Rush, tally: &Mutex<Tally>, worker: &mut Worker, press: Press, identity: &str) {
+    let (paths, browser) =
+        (Paths::new(&rush.plan, press.user), rush.plan.customers.browser_headers() + COMPRESSED);
+    let files = FILES.iter().filter(|_| rush.plan.pages).map(|file| format!("/{file}"));
+    let anonymous = [paths.page].into_iter().chain(files).chain([paths.status]).map(|path| (path, ""));
+    let began = Instant::now();
+    for (path, identity) in anonymous.chain([(paths.own, identity)]) {
+        let Some(answered) = get(&mut worker.client, tally, &path, &format!("{browser}{identity}")).await
+        else {
+            // Otherwise each further person would wait for a server that has gone.
+            if began.elapsed() > CALM && !rush.has_response_since(began) {
+                rush.stop();
+            }
+            return;
+        };
+        rush.record_response(answered);
+    }
+    let pages = &mut lock(tally).pages;
+    pages.opened += 1;
+    pages.polls += 1;
+    pages.own_results += 1;
+}

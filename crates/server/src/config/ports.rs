@@ -1,0 +1,117 @@
+//! How each HTTP port is served: its certificate, and how many connections it can have.
+
+use std::{fs, net::SocketAddr};
+
+use anyhow::{Context, bail};
+use dibs_http::{Capacity, Endpoint, Port, Tls};
+use dibs_outbound::Identity;
+use rustix::process::{Resource, getrlimit};
+
+use super::ServerSettings;
+
+/// No system has as many open files. A larger setting means "no limit".
+const MAX_CONNECTIONS: usize = 1 << 30;
+/// Most connections that wait beyond `--connections`. Each costs a socket and about a kilobyte.
+const WAITING: usize = 4_096;
+/// Memory for a connection, with the kernel's share, TLS and a request in flight.
+const CONNECTION_BYTES: u64 = 16 * 1024;
+/// Most event streams unless a setting says otherwise. Each needs about 20 KB.
+const EVENT_STREAMS: usize = 12_288;
+
+/// What the process may use.
+#[derive(Clone, Copy)]
+struct Machine {
+    files: u64,
+    memory: u64,
+}
+
+impl Machine {
+    fn read() -> Machine {
+        let number = |text: &str| text.trim().trim_end_matches(" kB").parse::<u64>().ok();
+        let info = fs::read_to_string("/proc/meminfo").unwrap_or_default();
+        let total =
+            info.lines().find_map(|line| number(line.strip_prefix("MemTotal:")?)).map(|kib| kib * 1024);
+        // A container sees its limit at the root. A service of systemd has a group of its own.
+        let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+        let group = groups.lines().find_map(|line| line.strip_prefix("0::")).unwrap_or_default();
+        let limits =
+            [format!("{group}/memory.max"), "memory.max".into(), "memory/memory.limit_in_bytes".into()]
+                .map(|file| number(&fs::read_to_string(format!("/sys/fs/cgroup/{file}")).ok()?));
+        Machine {
+            files: getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX),
+            memory: limits.into_iter().chain([total]).flatten().min().unwrap_or(u64::MAX),
+        }
+    }
+
+    /// Connections of all HTTP ports together, with the waiting ones. They may take half of the memory.
+    fn connections(self, partitions: u32, has_kafka_clients: bool) -> usize {
+        let for_others = if has_kafka_clients { self.files / 2 } else { self.files / 64 };
+        let own_files = 128 + 4 * u64::from(partitions) + for_others;
+        let by_files = self.files.saturating_sub(own_files).max(self.files / 4);
+        by_files.min(self.memory / 2 / CONNECTION_BYTES).min(MAX_CONNECTIONS as u64) as usize
+    }
+}
+
+/// Returns how the ports at these addresses are served.
+pub(super) fn endpoints(
+    settings: &ServerSettings,
+    addresses: &[(Port, SocketAddr)],
+    has_kafka_clients: bool,
+) -> anyhow::Result<Vec<(SocketAddr, Endpoint)>> {
+    let tls = match (settings.tls_cert.clone(), settings.tls_key.clone()) {
+        (Some(certificate), Some(key)) => {
+            Some(Tls::open(Identity { certificate, key }).context("--tls-cert and --tls-key")?)
+        }
+        (None, None) => None,
+        _ => bail!("HTTPS needs both --tls-cert and --tls-key. They can name the same file"),
+    };
+    let partitions = settings.partitions.expect("has a default");
+    let total = Machine::read().connections(partitions, has_kafka_clients);
+    let has_public_port = addresses.iter().any(|(port, _)| *port == Port::Public);
+    let endpoint = |&(port, address): &(Port, SocketAddr)| {
+        let is_for_staff = has_public_port && port == Port::Main;
+        // Each port has its own limit, so that customers cannot lock out the staff.
+        let share = match (has_public_port, is_for_staff) {
+            (false, _) => total,
+            (true, true) => total / 8,
+            (true, false) => total - total / 8,
+        };
+        // Commands on this machine could not verify a certificate for the shop's name.
+        let tls = tls.clone().filter(|_| !(is_for_staff && address.ip().is_loopback()));
+        (address, Endpoint { port, capacity: capacity(settings.connections, share), tls })
+    };
+    Ok(addresses.iter().map(endpoint).collect())
+}
+
+fn capacity(setting: Option<usize>, share: usize) -> Capacity {
+    match setting {
+        Some(open) => Capacity { open: open.min(MAX_CONNECTIONS), waiting: WAITING, is_fixed: true },
+        None => {
+            let waiting = (share / 128).clamp(1, WAITING);
+            Capacity { open: share.saturating_sub(waiting).max(1), waiting, is_fixed: false }
+        }
+    }
+}
+
+/// Most event streams at a port. They never give way, so they must leave room for others.
+pub(super) fn event_streams(settings: &ServerSettings, main: Capacity) -> usize {
+    settings.event_streams.unwrap_or((main.open * 3 / 4).min(EVENT_STREAMS)).min(MAX_CONNECTIONS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const GIB: u64 = 1 << 30;
+
+    #[test]
+    fn the_limit_follows_from_files_and_memory() {
+        let open =
+            |files, memory, kafka| capacity(None, Machine { files, memory }.connections(1, kafka)).open;
+        assert_eq!(open(20_000, 16 * GIB, false), 19_404);
+        assert_eq!(open(20_000, 16 * GIB, true), 9_791);
+        assert_eq!(open(1_048_576, GIB, false), 32_512);
+        assert_eq!(open(1_024, u64::MAX, false), 870);
+        assert_eq!(open(64, u64::MAX, false), 15);
+    }
+}

@@ -1,0 +1,275 @@
+//! `cargo xtask bench crowd`: sends the crowd of `dibs rush --mode crowd` to the bound and to Dibs, on the same processors.
+
+use std::{
+    fs,
+    net::{SocketAddr, TcpListener, TcpStream},
+    path::{Path, PathBuf},
+    process::{Child, Command, Stdio},
+    thread,
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context, ensure};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use serde_json::Value;
+
+use super::{bound::Bound, process, subject::output};
+use crate::server::{self, Server};
+
+const STOCK: u64 = 1_000;
+/// Time for the pages to load.
+const OPENS_IN: Duration = Duration::from_secs(5);
+const ADMIN_KEY: &str = "key-of-the-crowd-benchmark";
+/// Test files of this repository, from its root.
+const CERTIFICATES: &str = "crates/cluster/testdata";
+const TOKEN_KEYS: &str = "crates/dibs/tests/data";
+
+/// `cargo xtask bench crowd`
+#[derive(clap::Args)]
+pub(crate) struct Args {
+    /// Number of runs of each row
+    #[arg(long, default_value_t = 3)]
+    rounds: usize,
+    /// Only measure rows that contain this text
+    #[arg(long, default_value = "", hide_default_value = true)]
+    only: String,
+    /// Measure this program instead of building one
+    #[arg(long)]
+    binary: Option<PathBuf>,
+    /// Also measure this earlier program, without TLS and nginx
+    #[arg(long, value_name = "PATH")]
+    before: Option<PathBuf>,
+}
+
+/// What the crowd connects to.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Way {
+    Bound,
+    Direct,
+    /// The program of `--before`.
+    Earlier,
+    Tls,
+    /// nginx opens a connection to Dibs for each request, as it does by default.
+    Nginx,
+    /// nginx keeps them, as in `deploy/nginx.conf`.
+    NginxPool,
+}
+
+/// The way, the algorithm of the tokens, the number of people, and the time in which they press.
+type Row = (Way, &'static str, u32, &'static str);
+
+const ROWS: [Row; 13] = [
+    (Way::Bound, "HS256", 15_000, "1s"),
+    (Way::Direct, "HS256", 15_000, "1s"),
+    (Way::Direct, "ES256", 15_000, "1s"),
+    (Way::Tls, "ES256", 15_000, "1s"),
+    (Way::NginxPool, "ES256", 15_000, "1s"),
+    (Way::Nginx, "ES256", 15_000, "1s"),
+    (Way::Bound, "HS256", 19_000, "1s"),
+    (Way::Direct, "HS256", 19_000, "1s"),
+    (Way::Direct, "ES256", 19_000, "1s"),
+    (Way::Bound, "HS256", 15_000, "0s"),
+    (Way::Direct, "HS256", 15_000, "0s"),
+    (Way::Direct, "ES256", 15_000, "0s"),
+    (Way::Tls, "ES256", 15_000, "0s"),
+];
+
+fn name((way, token, people, within): Row) -> String {
+    let way = match way {
+        Way::Bound => "bound",
+        Way::Direct => "Dibs",
+        Way::Earlier => "earlier Dibs",
+        Way::Tls => "Dibs with HTTPS",
+        Way::Nginx => "Dibs behind nginx, defaults",
+        Way::NginxPool => "Dibs behind nginx, keepalive",
+    };
+    let pace = if within == "0s" { "at once" } else { "in 1 s" };
+    format!("{people} {pace}, {token}: {way}")
+}
+
+/// The figures of one run.
+struct Measured {
+    report: Value,
+    /// Growth of the server's memory for each open page.
+    page_kb: Option<f64>,
+}
+
+pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
+    let files = getrlimit(Resource::Nofile);
+    setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files })?;
+    ensure!(
+        files.maximum.is_none_or(|most| most >= 20_000),
+        "each process needs 20,000 files: raise `ulimit -Hn`"
+    );
+    let dibs = match &args.binary {
+        Some(path) => server::binary(Some(path))?,
+        None => server::build("dibs", "dibs", &["--release", "--bin", "dibs"])?,
+    };
+    let before = args.before.as_deref().map(|path| server::binary(Some(path))).transpose()?;
+    let with_earlier = |row @ (way, token, people, within): Row| {
+        // Earlier programs may take only 16,384 connections.
+        let has_earlier = way == Way::Direct && before.is_some() && people <= 16_000;
+        [row].into_iter().chain(has_earlier.then_some((Way::Earlier, token, people, within)))
+    };
+    let wanted = ROWS.into_iter().filter(|row| name(*row).contains(&args.only)).flat_map(with_earlier);
+    let mut rows: Vec<_> = wanted.map(|row| (row, Vec::new())).collect();
+    // Alternates, so that a slow minute of the machine meets all rows.
+    for round in 1..=args.rounds {
+        for (row, runs) in &mut rows {
+            eprintln!("round {round}: {}", name(*row));
+            let serving = before.as_ref().filter(|_| row.0 == Way::Earlier).unwrap_or(&dibs);
+            runs.push(measure(*row, &dibs, serving).with_context(|| name(*row))?);
+        }
+    }
+    println!(
+        "{STOCK} coupons, {}, shared with the load. Median (range) of {} runs.\n",
+        process::machine(),
+        args.rounds
+    );
+    println!("| crowd | sent in, ms | p50, ms | p99, ms | of the first {STOCK}, lost | KB per open page |");
+    println!("| --- | ---: | ---: | ---: | ---: | ---: |");
+    for (row, runs) in rows {
+        let of = |pointer: &str, unit: f64, digits| {
+            spread(runs.iter().filter_map(|run| Some(run.report.pointer(pointer)?.as_f64()? / unit)), digits)
+        };
+        let cells = [
+            of("/crowd/pressed_within_ms", 1.0, 0),
+            of("/latency/p50_us", 1_000.0, 1),
+            of("/latency/p99_us", 1_000.0, 1),
+            of("/crowd/passed", 1.0, 0),
+            spread(runs.iter().filter_map(|run| run.page_kb), 1),
+        ];
+        println!("| {} | {} |", name(row), cells.join(" | "));
+    }
+    Ok(())
+}
+
+/// The median, and the range unless it is a single value.
+fn spread(values: impl Iterator<Item = f64>, digits: usize) -> String {
+    let mut values: Vec<f64> = values.collect();
+    values.sort_by(f64::total_cmp);
+    let Some(last) = values.len().checked_sub(1) else { return String::new() };
+    let [low, median, high] = [0, values.len() / 2, last].map(|index| format!("{:.digits$}", values[index]));
+    if low == high { median } else { format!("{median} ({low} to {high})") }
+}
+
+fn file(folder: &str, name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(folder).join(name)
+}
+
+fn measure((way, token, people, within): Row, dibs: &Path, serving: &Path) -> anyhow::Result<Measured> {
+    let folder = tempfile::tempdir_in(dibs.parent().context("the program is in a folder")?)?;
+    let (mut rush, mut serve) = (Command::new(dibs), Command::new(serving));
+    rush.args([
+        "rush",
+        "--json",
+        "--campaign",
+        "c",
+        "--mode",
+        "crowd",
+        "--within",
+        within,
+        "--users",
+        &people.to_string(),
+    ]);
+    serve.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(folder.path().join("data"));
+    if token == "ES256" {
+        rush.arg("--jwt-signing-key").arg(file(TOKEN_KEYS, "p256.pem"));
+        serve.arg("--jwt-key").arg(file(TOKEN_KEYS, "p256.pub.pem"));
+    } else {
+        for command in [&mut rush, &mut serve] {
+            command.arg("--jwt-hmac-secret-file").arg(file(TOKEN_KEYS, "hs256.txt"));
+        }
+    }
+    if way == Way::Bound {
+        let bound = Bound::start(STOCK)?;
+        let report = output(rush.args(["--no-check", "--url", &format!("http://{}", bound.address)]))?;
+        bound.stop()?;
+        return Ok(Measured { report: serde_json::from_str(&report)?, page_kb: None });
+    }
+    if way == Way::Tls {
+        serve.arg("--tls-cert").arg(file(CERTIFICATES, "localhost.pem"));
+        serve.arg("--tls-key").arg(file(CERTIFICATES, "localhost.key.pem"));
+        rush.env("SSL_CERT_FILE", file(CERTIFICATES, "ca.pem"));
+    }
+    serve.args(["--admin-key", ADMIN_KEY]);
+    let server = Server::spawn(serve, &folder.path().join("log"))?;
+    let nginx =
+        matches!(way, Way::Nginx | Way::NginxPool).then(|| Nginx::start(folder.path(), server.address, way));
+    let nginx = nginx.transpose()?;
+    let url = match &nginx {
+        Some(nginx) => format!("http://{}", nginx.address),
+        None if way == Way::Tls => format!("https://localhost:{}", server.address.port()),
+        None => format!("http://{}", server.address),
+    };
+    rush.args(["--url", &url, "--admin-key", ADMIN_KEY, "--create-stock", &STOCK.to_string()]);
+    rush.args(["--opens-in", &format!("{}s", OPENS_IN.as_secs())]);
+    let (report, page_kb) = thread::scope(|scope| {
+        let rush = scope.spawn(|| output(&mut rush));
+        let page_kb =
+            nginx.is_none().then(|| memory_per_page(server.pid(), people, || rush.is_finished())).flatten();
+        (rush.join().expect("running a command does not panic"), page_kb)
+    });
+    server.stop()?;
+    Ok(Measured { report: serde_json::from_str(&report?)?, page_kb })
+}
+
+/// Compares the memory without a connection to that when all pages are open. `None` if they never are.
+fn memory_per_page(pid: u32, people: u32, has_ended: impl Fn() -> bool) -> Option<f64> {
+    let (empty, mut before) = (process::rss_mib(pid).ok()?, 0.0);
+    let began = Instant::now();
+    while !has_ended() && began.elapsed() < 4 * OPENS_IN {
+        thread::sleep(Duration::from_millis(100));
+        let now = process::rss_mib(pid).ok()?;
+        // Counting the files takes long, so it waits until the memory grows slowly or the opening is near.
+        let is_calm = now - before < 0.1 || began.elapsed() > OPENS_IN;
+        if is_calm && fs::read_dir(format!("/proc/{pid}/fd")).ok()?.count() >= people as usize {
+            return Some((now - empty) * 1024.0 * 1024.0 / 1_000.0 / f64::from(people));
+        }
+        before = now;
+    }
+    None
+}
+
+/// nginx with one worker in front of a server. Dropping it kills it.
+struct Nginx {
+    process: Child,
+    address: SocketAddr,
+}
+
+impl Nginx {
+    fn start(folder: &Path, upstream: SocketAddr, way: Way) -> anyhow::Result<Nginx> {
+        let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+        let (pool, reuse) = match way {
+            Way::NginxPool => ("keepalive 512;", "proxy_http_version 1.1; proxy_set_header Connection '';"),
+            _ => ("", ""),
+        };
+        let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
+            .map(|kind| format!("{kind}_temp_path {kind};"));
+        let config = format!(
+            "daemon off; master_process off; pid pid; error_log stderr; events {{ worker_connections 19900; }}
+            http {{
+                access_log off; {}
+                upstream dibs {{ server {upstream}; {pool} }}
+                server {{ listen {address} backlog=4096; location / {{ proxy_pass http://dibs; {reuse} }} }}
+            }}",
+            temporary.concat()
+        );
+        fs::write(folder.join("nginx.conf"), config)?;
+        let mut command = Command::new("nginx");
+        command.arg("-p").arg(folder).args(["-c", "nginx.conf"]).stdin(Stdio::null());
+        let mut nginx = Nginx { process: command.spawn().context("cannot run nginx: install it")?, address };
+        while TcpStream::connect(address).is_err() {
+            ensure!(nginx.process.try_wait()?.is_none(), "nginx does not start");
+            thread::sleep(Duration::from_millis(10));
+        }
+        Ok(nginx)
+    }
+}
+
+impl Drop for Nginx {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
