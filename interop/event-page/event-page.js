@@ -674,6 +674,8 @@ await signed.api('campaigns', { id: 'c', stock: 9 });
 await test('a token in the address signs the customer in, and does not stay there', async () => {
   const unknown = await open(`${signed.url}/e/c`, { ignore: refusals });
   await state(unknown, 'user_unknown');
+  await unknown.goto(`${signed.url}/e/c#token=${jwt('same-tab')}`);
+  await state(unknown, 'open');
   await unknown.finish();
   const page = await open(`${signed.url}/e/c#token=${jwt('fragment')}`, { ignore: refusals });
   await press(page);
@@ -681,6 +683,18 @@ await test('a token in the address signs the customer in, and does not stay ther
   equal(page.url(), `${signed.url}/e/c`);
   await page.reload();
   await state(page, 'won');
+  await page.finish();
+});
+
+await test('a page shows its token once before the opening, also after a reload', async () => {
+  await signed.api('campaigns', { id: 'shown', stock: 1, opens_at: later(59) });
+  const page = await open(`${signed.url}/e/shown#token=${jwt('early')}`, { ignore: refusals });
+  await state(page, 'scheduled');
+  const tokens = [];
+  page.on('request', (request) => tokens.push(request.headers().authorization));
+  await Promise.all([page.waitForResponse(/claims\/me$/), page.reload()]);
+  for (let look = 0; look < 2; look++) await Promise.all([page.waitForResponse(/status$/), comeBack(page)]);
+  equal(tokens.filter(Boolean).length, 1);
   await page.finish();
 });
 

@@ -95,12 +95,19 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     this.client.choose(this);
     this.client.addEventListener('change', () => this.#draw());
     this.#timer = setInterval(() => this.#tick(), 200);
+    addEventListener('hashchange', this.#followToken);
     this.#draw();
     this.client.start();
   }
 
+  // A link that differs only in its token does not load the page again.
+  #followToken = () => {
+    this.client.token = this.token ?? tokenOfPage();
+  };
+
   disconnectedCallback() {
     clearInterval(this.#timer);
+    removeEventListener('hashchange', this.#followToken);
     this.client.stop();
   }
 

@@ -37,6 +37,7 @@ export class Dibs extends EventTarget {
   #id;
   #url;
   #token;
+  #tokenShownFor;
   #memory;
   #claiming;
   #timer;
@@ -82,6 +83,7 @@ export class Dibs extends EventTarget {
       this.#memory.write(null);
     }
     this.#token = token;
+    this.#tokenShownFor = undefined;
     if (this.#isStarted) this.start();
     this.#changed();
   }
@@ -198,7 +200,9 @@ export class Dibs extends EventTarget {
       this.campaign = shared.body;
       this.#longestInterval = Infinity;
       this.#answerRound ??= this.#round;
+      const mustShowToken = this.#takeTokenTurn();
       if (!this.#claiming && this.#mayHaveNews()) await this.#askForUser();
+      else if (mustShowToken) await this.#ask('claims/me');
     } else if (isFinal(shared)) {
       this.answer = shared.body;
     }
@@ -361,6 +365,16 @@ export class Dibs extends EventTarget {
     if (this.answer) return ['won', 'redeemed', 'held', 'entered', 'user_unknown'].includes(this.state);
     const known = this.#memory.read();
     return !known || known.hasPressed || !['scheduled', 'open'].includes(this.campaign.state);
+  }
+
+  // The server remembers a token that it has seen, and then needs less time for the press. So a page shows its token
+  // once in the minute before each opening.
+  #takeTokenTurn() {
+    const { users, state, opens_at } = this.campaign;
+    const isSoon = state === 'scheduled' && Date.parse(opens_at) - this.now() < 60_000;
+    if (users !== 'jwt' || !this.#token || !isSoon || this.#tokenShownFor === opens_at) return false;
+    this.#tokenShownFor = opens_at;
+    return true;
   }
 
   async #askForUser() {
