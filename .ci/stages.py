@@ -102,7 +102,7 @@ STAGES = (
     ),
     Stage("tests", "cargo test --workspace --locked --no-fail-fast", 20 * MINUTE, True, ("build",)),
     # These two mostly wait, and the databases leave a processor free.
-    debug_suite("docs", "interop/docs/run", 15, "jq", "curl", is_background=True),
+    debug_suite("docs", "interop/docs/run", 15, "jq", "curl", "sqlite3", is_background=True),
     debug_suite("kafka-client", "interop/run java", 15, "java", "maven", is_background=True),
     databases("databases", " ".join(f"--skip {name}" for name in SLOW_DATABASE_TESTS), is_gate=True),
     # A shell of macOS allows so few open files.
