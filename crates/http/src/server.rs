@@ -44,7 +44,7 @@ const ACCEPT_RETRY: Duration = Duration::from_millis(50);
 /// How a port is served.
 #[derive(Clone)]
 pub struct Endpoint {
-    /// Which routes it has.
+    /// Selects the routes that are served.
     pub port: Port,
     /// Its limit of connections.
     pub capacity: Capacity,

@@ -80,7 +80,7 @@ impl Rush {
         self.crowd_begins.get().copied().unwrap_or(self.schedule.opening)
     }
 
-    /// Whether they have begun.
+    /// Whether the presses after the opening have begun.
     pub(crate) fn has_opened(&self) -> bool {
         Instant::now() >= self.opening() && (!self.plan.is_crowd() || self.crowd_begins.get().is_some())
     }

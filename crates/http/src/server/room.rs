@@ -1,7 +1,7 @@
 //! Limits open connections, and closes idle ones.
 //!
 //! At the limit, the connection that has been idle longest gives way. If none can, new connections wait in the order of their
-//! arrival. Requests for health, readiness and metrics do not wait.
+//! arrival. Requests for health, readiness and metrics pass the accepted ones that wait, unless the port has TLS.
 
 use std::{
     cmp::Reverse,
@@ -32,7 +32,7 @@ const PROBES: [&[u8]; 3] = [b"GET /healthz ", b"GET /readyz ", b"GET /metrics "]
 /// Multiple of the idle timeout after which a connection is closed that has had requests: 90 s by default. It must be longer than
 /// balancers keep their connections (AWS 60 s, nginx 75 s). Otherwise they send requests to closed ones.
 const USED_CONNECTION: u32 = 6;
-/// Fraction of the idle timeout for which a new connection never gives way: 1 s by default. Its first request is on the way.
+/// The idle timeout divided by this is the time that a new connection has for its first request before it gives way: 1 s by default.
 const NEW_CONNECTION: u32 = 15;
 /// Idle connections that are closed when the process has run out of files.
 const SPARE_FILES: usize = 64;

@@ -26,7 +26,7 @@ use tokio_rustls::{TlsAcceptor, server::TlsStream};
 
 use crate::view;
 
-/// Shortest time between two looks at the files. A handshake causes the look.
+/// Shortest time between two checks of the files. Handshakes and requests for the validity cause them.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 /// First byte of a handshake (RFC 8446, 5.1).
 const HANDSHAKE: u8 = 22;
@@ -48,7 +48,7 @@ struct Certificate {
 #[derive(Debug)]
 struct Current {
     used: Loaded,
-    /// What the files have, while it is not valid and the used one is.
+    /// A newly read certificate that is not valid now. It replaces the used one when it becomes valid, or when that one expires.
     next: Option<Loaded>,
     /// Hash of the files at the last look, whether they could be used or not.
     seen: Vec<u8>,
@@ -132,7 +132,7 @@ impl Certificate {
         self.current.lock().expect("no panic while locked")
     }
 
-    /// Looks at the files if it is time to.
+    /// Reloads the files if a check is due, and returns the current certificate.
     fn recent(&self) -> MutexGuard<'_, Current> {
         let mut current = self.current();
         if current.looked.elapsed() >= LOOK_EVERY {
@@ -141,7 +141,7 @@ impl Certificate {
         current
     }
 
-    /// A renewal writes two files. Between them, the key does not fit, and the former certificate stays in use.
+    /// Reads changed files. A renewal writes certificate and key one after the other, so a mismatch keeps the former certificate.
     fn reload(&self, current: &mut Current) {
         const KEPT: &str = "the certificate was not reloaded, the old one stays in use";
         current.looked = Instant::now();
