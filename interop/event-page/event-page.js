@@ -722,6 +722,25 @@ await test('a token that is set later names the user, and another user sees noth
   await page.finish();
 });
 
+await test('a lookup that is answered after the press does not hide the coupon', async () => {
+  const page = await open(`${signed.url}/e/c#token=${jwt('before')}`, { ignore: refusals });
+  await state(page, 'open');
+  let lookup;
+  await page.route(/claims\/me$/, async (route) => (lookup = { route, response: await route.fetch() }));
+  // A stopped client makes no lookup but this one.
+  const stateAfterLookup = page.locator('dibs-button').evaluate(({ client }, token) => {
+    client.stop();
+    client.token = token;
+    return client.status();
+  }, jwt('overtaken'));
+  await until('the server has answered the lookup', () => lookup);
+  await press(page);
+  await state(page, 'won');
+  await lookup.route.fulfill({ response: lookup.response });
+  equal(await stateAfterLookup, 'won');
+  await page.finish();
+});
+
 await test('a customer who fails a condition is told so', async () => {
   await signed.api('campaigns', { id: 'gold', stock: 9, require: { grade: ['gold'] } });
   const page = await open(`${signed.url}/e/gold#token=${jwt('silver')}`, { ignore: refusals });

@@ -48,6 +48,8 @@ export class Dibs extends EventTarget {
   #answerRound;
   // Number of changes of the user. An answer for an earlier one is dropped.
   #turn = 0;
+  // Number of lookups and of answers that outdate them. A slow lookup must not hide a later win.
+  #version = 0;
   #longestInterval = Infinity;
   // The server's time minus the running time. Answers take a while and may come from a cache, so the largest difference
   // is the best one.
@@ -83,6 +85,7 @@ export class Dibs extends EventTarget {
       this.#memory.write(null);
     }
     this.#token = token;
+    this.#version++;
     this.#tokenShownFor = undefined;
     if (this.#isStarted) this.start();
     this.#changed();
@@ -228,9 +231,8 @@ export class Dibs extends EventTarget {
 
   // Gives up the place on the waitlist. The turn may have come meanwhile, so the server is asked first.
   async leave() {
-    await this.#askForUser();
-    if (isWaiting(this.answer) && (await this.#ask('claims/me/cancel', { method: 'POST' })).body)
-      await this.#askForUser();
+    const answer = (await this.#askForUser()) ?? this.answer;
+    if (isWaiting(answer) && (await this.#ask('claims/me/cancel', { method: 'POST' })).body) await this.#askForUser();
     this.#changed();
   }
 
@@ -322,6 +324,7 @@ export class Dibs extends EventTarget {
   }
 
   #setAnswer(body) {
+    this.#version++;
     if (body.state !== this.answer?.state) this.#hasChosenAgain = false;
     if (body.rank) this.win = body;
     this.answer = body;
@@ -378,13 +381,15 @@ export class Dibs extends EventTarget {
   }
 
   async #askForUser() {
+    const version = ++this.#version;
     const reply = await this.#ask('claims/me');
-    if (this.#claiming) return;
+    if (this.#claiming || version !== this.#version) return reply.body;
     // Without an answer, "sold out" could be wrong for a winner.
     this.#isUnsure = !this.answer && !isFinal(reply);
-    if (!isFinal(reply)) return;
+    if (!isFinal(reply)) return undefined;
     this.#setAnswer(reply.body);
     if (reply.status !== 401 && !this.#memory.read()) this.#memory.write({});
+    return reply.body;
   }
 
   // Sends a request. There is a `body` only if Dibs has answered: proxies and hotel networks have answers of their own.
