@@ -8,6 +8,7 @@
 mod describe;
 pub mod draw;
 pub mod limits;
+pub mod newer_rules;
 mod outbox;
 mod replay;
 
@@ -117,6 +118,7 @@ pub async fn audit<L: Ledger>(store: &Arc<Store>, ledger: &L, codes: &Codes) -> 
             outbox.compare(&events, ledger, &mut audit).await?;
         }
         outbox.finish(&replay.state, ledger, &mut audit).await?;
+        replay.newer_campaigns.drain(..).for_each(|what| audit.differ(what));
         audit.records += replay.records;
         audit.not_yet_issued += replay.not_yet_issued;
         audit.campaigns += replay.state.campaigns().len() as u64;

@@ -16,6 +16,8 @@ use dibs_log::{
 };
 use dibs_model::{Offset, Rank};
 
+use crate::newer_rules;
+
 /// Decides a partition from its first record.
 pub(super) struct Replay {
     reader: RecordReader,
@@ -29,12 +31,24 @@ pub(super) struct Replay {
     pub(super) records: u64,
     /// Number of coupons that are decided at `reached` or later.
     pub(super) not_yet_issued: u64,
+    /// Descriptions of the campaigns that this version cannot decide.
+    pub(super) newer_campaigns: Vec<String>,
 }
 
 impl Replay {
     pub(super) fn new(log: Arc<PartitionLog>, place: Place, reached: Offset, codes: Codes) -> Replay {
         let (reader, state) = (RecordReader::new(log, 0, Isolation::All), initial_state());
-        Replay { reader, place, codes, reached, state, latest: None, records: 0, not_yet_issued: 0 }
+        Replay {
+            reader,
+            place,
+            codes,
+            reached,
+            state,
+            latest: None,
+            records: 0,
+            not_yet_issued: 0,
+            newer_campaigns: Vec::new(),
+        }
     }
 
     /// Whether every committed record is decided.
@@ -45,10 +59,12 @@ impl Replay {
     /// Decides a chunk of the log. Returns the outbox rows that the ledger should have for it, by id.
     pub(super) fn step(&mut self) -> Result<Vec<OutboxRow>, RecordError> {
         self.reader.fill(CHUNK_BYTES)?;
-        let Replay { reader, place, codes, reached, state, latest, records, not_yet_issued } = self;
+        let Replay { reader, place, codes, reached, state, latest, records, not_yet_issued, newer_campaigns } =
+            self;
         let (mut events, mut rows) = (Vec::new(), Vec::new());
         reader.pass(|entry| {
             *records += 1;
+            newer_campaigns.extend(newer_rules::describe(entry));
             if entry.offset < *reached {
                 place.apply(state, entry, &mut events);
                 for (index, event) in events.drain(..) {

@@ -3,6 +3,7 @@
 use std::{path::PathBuf, sync::Arc};
 
 use anyhow::bail;
+use dibs_audit::newer_rules;
 use dibs_flow::{CLAIMS_TOPIC, Issuer, Throttle, load_codes, places};
 use dibs_ledger::{Ledger, Waiting};
 use dibs_server::data;
@@ -70,6 +71,10 @@ pub(crate) fn run(command: ReplayCommand) -> anyhow::Result<()> {
         }
         anyhow::Ok(())
     })?;
+    let newer = newer_rules::find_campaign(&store)?;
     store.close()?;
+    if let Some(campaign) = newer {
+        bail!("the new ledger lacks coupons, because {campaign}");
+    }
     Ok(())
 }

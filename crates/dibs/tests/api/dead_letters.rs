@@ -14,7 +14,7 @@ const REFUSED: &str =
     "kafka_dlt-exception-fqcn:shop.RefusedException,kafka_dlt-exception-message:no balance,shop:7";
 
 /// Runs a Kafka tool with this input. Returns its output.
-fn run_tool(kafka: &str, args: &[&str], input: &str) -> String {
+pub(crate) fn run_tool(kafka: &str, args: &[&str], input: &str) -> String {
     let mut command = dibs_command(&[args, &["--bootstrap-server", kafka]].concat());
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
