@@ -16,7 +16,7 @@ use dibs_decide::State;
 use dibs_flow::{CLAIMS_TOPIC, CODES_TOPIC, Flow, SETTINGS_TOPIC, now};
 use dibs_ledger::{AnyLedger, Ledger, LedgerError};
 use dibs_log::batch::DEAD_LETTER_SUFFIX;
-use dibs_model::{Offset, Timestamp};
+use dibs_model::{CampaignSpec, Offset, Timestamp};
 use dibs_presses::PRESSES_TOPIC;
 use dibs_saga::{
     SAGAS_TOPIC, TextPlace,
@@ -327,12 +327,17 @@ impl<'a> Steps<'a> {
 
 /// Refuses the pause near an opening. The conversion of a large log takes long, so the check before it is not enough.
 fn check_openings(converters: &[Converter<'_>], since: Timestamp) -> anyhow::Result<()> {
-    let near = since..=now().plus_seconds(QUIET_MINUTES * 60);
+    let until = now().plus_seconds(QUIET_MINUTES * 60);
     let states = (0..).zip(converters).filter_map(|(number, converter)| converter.state(number));
-    match states.flat_map(State::campaigns).find(|campaign| near.contains(&campaign.spec().opens_at)) {
+    match states.flat_map(State::campaigns).find(|campaign| opens_between(campaign.spec(), since, until)) {
         Some(campaign) => bail!("{} opens at about this time. The nodes can pause after that", campaign.id()),
         None => Ok(()),
     }
+}
+
+/// Whether the campaign or one of its rounds opens in this time.
+fn opens_between(spec: &CampaignSpec, since: Timestamp, until: Timestamp) -> bool {
+    spec.next_opening(Timestamp(since.0 - 1)).is_some_and(|at| at <= until)
 }
 
 /// Waits until the ledger has all records of a partition before `end`.
@@ -350,5 +355,22 @@ async fn await_ledger(ledger: &AnyLedger, partition: u32, end: Offset) -> anyhow
             "no node writes the coupons of partition {partition} to the ledger"
         );
         sleep(INTERVAL).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use dibs_model::Command;
+
+    use super::*;
+
+    #[test]
+    fn a_later_round_counts_as_an_opening() {
+        let create =
+            br#"{"type":"create","rules":6,"title":"t","stock":9,"opens_at":0,"campaign_rounds":{"every_seconds":60,"count":2}}"#;
+        let Ok(Command::Create(spec)) = Command::decode(create) else { panic!("the definition is valid") };
+        let opens = |since, until| opens_between(&spec, Timestamp(since), Timestamp(until));
+        assert!(opens(0, 1) && opens(1, 60_000));
+        assert!(!opens(1, 59_999) && !opens(60_001, 600_000));
     }
 }
