@@ -133,7 +133,7 @@ impl LostEnd<'_> {
         }
         commands.extend((added > 0).then(|| Command::restock(added, self.key())));
         if added > 0 && !campaign.spec().allotment.limits().is_empty() {
-            tracing::warn!(id = %rows.campaign.id, added, "the stock has a lost restock again, but no limit has: repeat it if it had --per");
+            tracing::warn!(id = %rows.campaign.id, added, "a lost restock is back in the stock. If it had --per, those limits stay lower. Do not repeat it: that adds its stock twice");
         }
         let row = &rows.campaign;
         let was_changed = |copied: &Campaign| {
