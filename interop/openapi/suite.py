@@ -6,6 +6,7 @@ import sys
 import tempfile
 
 DIBS = os.environ["DIBS"]
+CONFIG = os.path.join(os.path.dirname(__file__), "schemathesis.toml")
 KEY = "0123456789abcdef"
 # Earlier requests can make valid data fail: a campaign may be closed, or a code pattern too short for the
 # stock. Event streams are excluded, because they do not end.
@@ -29,7 +30,8 @@ with tempfile.TemporaryDirectory() as folder:
     try:
         url = server.stdout.readline().split()[-1]
         tool = os.path.join(os.path.dirname(sys.executable), "schemathesis")
-        run = subprocess.run([tool, "run", f"{url}/v1/openapi.json", *OPTIONS], stdout=subprocess.PIPE, text=True)
+        command = [tool, "--config-file", CONFIG, "run", f"{url}/v1/openapi.json", *OPTIONS]
+        run = subprocess.run(command, stdout=subprocess.PIPE, text=True)
     finally:
         server.terminate()
         server.wait(30)
