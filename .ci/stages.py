@@ -1,6 +1,6 @@
 """The stages of `.ci/run`, in the order in which they start.
 
-Every cargo command of the gate names the whole workspace and the dev profile. Another selection would build the
+Every cargo command of the gate names the whole workspace and the test profile. Another selection would build the
 dependencies again.
 """
 
@@ -90,7 +90,7 @@ STAGES = (
     Stage("format", "cargo fmt --all --check", 5 * MINUTE, is_gate=True),
     Stage("build", "cargo test --workspace --locked --no-run", 30 * MINUTE),
     # The part of `build` that experiments and suites need. After `build`, it has nothing to do.
-    Stage("programs", "cargo build --workspace --locked --bins", 20 * MINUTE),
+    Stage("programs", "cargo build --workspace --locked --profile test --bins", 20 * MINUTE),
     # Clippy uses the time in which the next stages wait. It would lock their target folder, so it has its own.
     Stage(
         "clippy",

@@ -29,7 +29,7 @@ pub(crate) struct Server {
 /// Returns the binary to test. Builds it if `given` is `None`.
 pub(crate) fn binary(given: Option<&Path>) -> anyhow::Result<PathBuf> {
     match given {
-        None => build("dibs", "dibs", &["--bin", "dibs"]),
+        None => build("dibs", "dibs", &["--profile", "test", "--bin", "dibs"]),
         Some(path) => {
             ensure!(path.is_file(), "there is no binary {}", path.display());
             path.canonicalize().context("cannot find the binary")
