@@ -225,6 +225,7 @@ const hardEvents = {
       await fill(page, { 'train별 수량': 900, '1인 한도': '', '한 번에 최대': 6, '최대 대기 인원': 200 });
       await addLimit(page, 1, ['한 사람'], { '최대 수량': 12 });
       await addCondition(page, 'guest', '다음 값이 아님', { 값: 'true' });
+      await field(page, '결제 서버만 확정 가능').check();
       await allowAgain(page);
     },
     '2030년 8월 20일(화) 오전 7시에 train마다 900장, 한 사람은 12장, 대상은 guest 값이 true 외인 고객, ' +
