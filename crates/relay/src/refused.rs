@@ -85,13 +85,8 @@ impl Refused {
     pub(crate) fn refuse(&mut self, event: Event, reason: String) {
         let earlier = self.by_aggregate.get(&event.aggregate).filter(|earlier| earlier.row == event.row.id);
         let attempts = earlier.map_or(0, |earlier| earlier.attempts) + 1;
-        tracing::warn!(
-            event = event.row.id,
-            aggregate = event.aggregate,
-            reason,
-            attempts,
-            "an event is refused"
-        );
+        // The aggregate can be a user id, which an erasure could not remove from these messages.
+        tracing::warn!(event = event.row.id, reason, attempts, "an event is refused");
         let backoff = Duration::from_secs(1 << (attempts - 1).min(16)).min(MAX_BACKOFF);
         let refusal = Refusal {
             row: event.row.id.clone(),

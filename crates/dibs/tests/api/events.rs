@@ -160,6 +160,25 @@ fn a_webhook_gets_signed_events_in_order_and_again_after_a_failure() {
 }
 
 #[test]
+fn the_warning_about_a_refused_event_names_no_user() {
+    let folder = tempfile::tempdir().unwrap();
+    let secret = folder.path().join("secret");
+    std::fs::write(&secret, "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw\n").unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}/hooks", listener.local_addr().unwrap());
+    let server = Server::start(&["--events", &url, "--webhook-secret-file", secret.to_str().unwrap()]);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "w", "stock": 2})).expect_status(201);
+    for kind in ["created", "opened"] {
+        assert_eq!(answer(&listener, "200 OK").1["type"], kind);
+    }
+    api.claim("w", "kim@example.com").expect_status(201);
+    assert_eq!(answer(&listener, "400 Bad Request").1["type"], "issued");
+    server.wait_for_log("an event is refused");
+    assert!(!server.log().contains("kim@"), "{}", server.log());
+}
+
+#[test]
 fn events_use_the_outbox_only_while_their_topic_refuses_them() {
     let mut server = Server::start(&["--kafka-listen", "127.0.0.1:0"]);
     let (api, kafka) = (Api::new(&server.address), server.kafka_address());
