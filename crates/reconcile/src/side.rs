@@ -21,7 +21,7 @@ use crate::{
 /// - `postgres://USER@HOST/DATABASE?table=TABLE&key=COLUMN`, `mysql://…`
 /// - `sqlite:FILE?table=TABLE&key=COLUMN`
 /// - `kafka://HOST:PORT/TOPIC?key=FIELD`
-/// - `http://HOST:PORT?campaign=ID`: the coupons of a Dibs server
+/// - `http[s]://HOST:PORT?campaign=ID`: the coupons of a Dibs server
 ///
 /// `zone=Asia/Seoul` is the time zone of local times in a table, file or topic.
 #[derive(Clone, Debug)]
@@ -41,7 +41,7 @@ impl FromStr for Side {
         let scheme = url.address.split_once(':').map_or("", |(scheme, _)| scheme);
         Ok(Side(match scheme {
             "kafka" => Inner::Stream(Origin::Topic(Topic::new(url)?)),
-            "http" => Inner::Stream(Origin::Coupons(Coupons::new(url)?)),
+            "http" | "https" => Inner::Stream(Origin::Coupons(Coupons::new(url)?)),
             "sqlite" => Inner::Stream(Origin::File(File::new(url)?)),
             _ => Inner::Table(Table::new(url)?),
         }))

@@ -144,3 +144,12 @@ fn a_rush_speaks_https_to_a_server_that_it_trusts() {
     let report: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
     assert_eq!((&report["exact"], &report["won"], &report["retries"]), (&json!(true), &json!(5), &json!(0)));
 }
+
+#[test]
+fn reconcile_reads_coupons_over_https() {
+    let server = start(&[]);
+    let url = format!("https://{}", server.address.replace("127.0.0.1", "localhost"));
+    let mut reconcile = dibs_command(&["reconcile", "--left", &url, "--right", &url]);
+    let output = reconcile.env("SSL_CERT_FILE", certificate("ca.pem")).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+}
