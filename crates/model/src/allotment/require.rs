@@ -42,10 +42,10 @@ impl Condition {
             Test::NoneOf(forbidden) => !texts.any(|text| forbidden.contains(text.trim())),
             Test::Between(min, max) => {
                 // A sum of money may come as 30000.0.
-                let whole = |item: &Json| {
-                    item.as_f64().map(|number| number as i64).or_else(|| item.as_str()?.trim().parse().ok())
+                let number_of = |item: &Json| {
+                    item.as_f64().or_else(|| Some(item.as_str()?.trim().parse::<i64>().ok()? as f64))
                 };
-                items.iter().filter_map(whole).any(|number| (*min..=*max).contains(&number))
+                items.iter().filter_map(number_of).any(|number| (*min as f64..=*max as f64).contains(&number))
             }
         }
     }

@@ -105,7 +105,8 @@ fn a_fact_identifies_a_person_unless_the_definition_lists_its_values() {
 
 #[test]
 fn conditions_accept_values_lists_and_numbers_as_tokens_have_them() {
-    let require = json!({"grade": ["gold", 3], "guest": {"not": true}, "spent": {"min": 30000}});
+    let require =
+        json!({"grade": ["gold", 3], "guest": {"not": true}, "spent": {"min": 30000, "max": 30001}});
     let allotment = spec(&json!({"require": require})).unwrap().allotment;
     let accepts = |index: usize, values: Json| {
         let values = values.as_array().unwrap().iter().map(Some).chain([None]);
@@ -114,8 +115,8 @@ fn conditions_accept_values_lists_and_numbers_as_tokens_have_them() {
     assert_eq!(accepts(0, json!(["gold", "3", ["x", "gold"], "Gold"])), [true, true, true, false, false]);
     assert_eq!(accepts(1, json!([false, true, "true"])), [true, false, false, true]);
     assert_eq!(
-        accepts(2, json!([30000, "30001", 30000.0, 29999.9, "x"])),
-        [true, true, true, false, false, false]
+        accepts(2, json!([30000, "30001", 30000.0, 29999.9, 30001.5, "x"])),
+        [true, true, true, false, false, false, false]
     );
 }
 
