@@ -134,6 +134,9 @@ fn audit_folder(command: &AuditCommand, folder: &Path) -> anyhow::Result<Audit> 
         url = LedgerUrl::Sqlite(copy);
     }
     let mut result = compare(&store, &secret, command.login.open(&url, command.coupon_table.as_deref()))?;
+    if command.coupon_table.is_none() && data::has_coupon_table(folder) {
+        result.not_compared.push("the coupon table that this folder has filled. Add --coupon-table".into());
+    }
     if let Some(file) = &command.receipts {
         let text =
             std::fs::read_to_string(file).with_context(|| format!("cannot read {}", file.display()))?;

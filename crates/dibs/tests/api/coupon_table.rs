@@ -84,6 +84,8 @@ fn the_table_follows_the_coupons_and_a_rebuilt_ledger_leaves_it_as_it_is() {
     let report = stdout(&run_dibs(&["audit", "--data", data, "--coupon-table", &file]));
     assert!(report.contains("c rank 2: member_coupon: status is USED, the log says ISSUED"), "{report}");
     assert!(report.contains("NOT exact: 1 differences"), "{report}");
+    let report = stdout(&run_dibs(&["audit", "--data", data]));
+    assert!(report.contains("not compared: the coupon table"), "{report}");
 }
 
 #[test]
