@@ -215,6 +215,7 @@ pub(crate) fn parse_args() -> Dibs {
 pub(crate) fn run(dibs: Dibs) -> ExitCode {
     let is_server = matches!(dibs.command, Command::Serve(_) | Command::Broker(_));
     log_lines::write_to_stderr(dibs.verbose, is_server, dibs.log_format);
+    process::exit_on_closed_output();
     match dispatch(dibs.command, dibs.verbose > 0) {
         Ok(Outcome::Success) => ExitCode::SUCCESS,
         Ok(Outcome::Failure) => ExitCode::from(1),

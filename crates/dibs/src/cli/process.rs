@@ -1,4 +1,4 @@
-//! What long-running commands need from the operating system: signals and open files.
+//! What commands need from the operating system: signals, pipes and open files.
 
 use std::{
     io,
@@ -58,6 +58,22 @@ pub(crate) fn on_stop_signal() -> io::Result<Arc<AtomicBool>> {
         flag.store(true, Ordering::Relaxed);
     });
     Ok(stopped)
+}
+
+/// Ends the process without a message when the reader of its output is gone, as `head` is after its lines.
+///
+/// Rust ignores SIGPIPE, so `println!` panics there. Restoring the signal needs unsafe code, and would let a socket end a server.
+pub(crate) fn exit_on_closed_output() {
+    /// What a shell reports for a process that SIGPIPE has ended.
+    const SIGPIPE_EXIT_CODE: i32 = 141;
+    let report = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        let message = panic.payload_as_str().unwrap_or_default();
+        if message.starts_with("failed printing to") && message.contains("Broken pipe") {
+            std::process::exit(SIGPIPE_EXIT_CODE);
+        }
+        report(panic);
+    }));
 }
 
 /// Raises the limit of open files to the maximum that the system allows.

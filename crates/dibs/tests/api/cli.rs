@@ -560,3 +560,12 @@ fn completions_and_help_are_printed() {
         assert!(!stdout(&output).is_empty());
     }
 }
+
+#[test]
+fn a_command_whose_reader_is_gone_ends_without_a_panic() {
+    let server = Server::start(&[]);
+    let (reader, writer) = std::io::pipe().unwrap();
+    drop(reader);
+    let output = dibs_command(&["audit", "--url", &server.url()]).stdout(writer).output().unwrap();
+    assert_eq!(expect_exit(&output, 141), "");
+}
