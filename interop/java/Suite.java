@@ -409,13 +409,9 @@ public class Suite {
                 for (int t = 0; t < 30; t++) {
                     producer.beginTransaction();
                     for (int i = 0; i < 20; i++) producer.send(new ProducerRecord<>(topic, i % 5, "k", t + " " + i));
-                    if (t % 3 == 0) {
-                        producer.abortTransaction();
-                    } else {
-                        // Without a flush, the client can send the commit before the records (docs/kafka-compatibility.md).
-                        producer.flush();
-                        producer.commitTransaction();
-                    }
+                    // Without a flush, the client can end the transaction before it sends the records (docs/kafka-compatibility.md).
+                    producer.flush();
+                    if (t % 3 == 0) producer.abortTransaction(); else producer.commitTransaction();
                 }
                 consumer.assign(List.of(0, 1, 2, 3, 4).stream().map(p -> new TopicPartition(topic, p)).toList());
                 expect(take(consumer, 400).stream().noneMatch(r -> Integer.parseInt(r.value().split(" ")[0]) % 3 == 0));
