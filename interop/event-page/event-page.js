@@ -613,6 +613,13 @@ await test('without scripts, a form gets the coupon', async () => {
   }
 });
 
+const linesOf = (elements) =>
+  elements.map((element) => {
+    const text = document.createRange();
+    text.selectNodeContents(element);
+    return text.getClientRects().length;
+  });
+
 await test('the page fits a phone with text of 200 %, in both languages and themes', async () => {
   await create({ id: 'phone', stock: 9 });
   for (const [lang, colorScheme, size] of [
@@ -628,6 +635,7 @@ await test('the page fits a phone with text of 200 %, in both languages and them
         document.documentElement.style.fontSize = '';
       });
       await inspect(page, `${wanted}-${lang}-${colorScheme}-${size}`);
+      if (wanted === 'open') equal(new Set(await page.locator('dt').evaluateAll(linesOf)).size, 1, 'no label breaks');
       await page.evaluate(() => {
         document.documentElement.style.fontSize = '200%';
       });
