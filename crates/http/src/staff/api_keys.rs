@@ -92,7 +92,7 @@ fn refused(error: KeyError) -> Problem {
             Problem::new(StatusCode::NOT_FOUND, "unknown_key", "There is no such API key")
         }
         KeyError::NoAdmin => {
-            Problem::new(StatusCode::CONFLICT, "no_admin_key", "No key could manage API keys any more")
+            Problem::new(StatusCode::CONFLICT, "no_admin_key", "No key would have the role admin")
         }
         KeyError::Log(why) => return Problem::unavailable(why),
     };
