@@ -3,6 +3,7 @@
 use std::{
     io::{BufRead, BufReader, Write},
     net::TcpListener,
+    path::Path,
     sync::LazyLock,
 };
 
@@ -134,15 +135,18 @@ fn answer(listener: &TcpListener, status: &str) -> (Vec<String>, Value) {
     (head, serde_json::from_slice(&body).unwrap())
 }
 
-#[test]
-fn a_webhook_gets_signed_events_in_order_and_again_after_a_failure() {
-    let folder = tempfile::tempdir().unwrap();
-    let secret = folder.path().join("secret");
+fn start_with_webhook(folder: &Path) -> (Server, TcpListener) {
+    let secret = folder.join("secret");
     std::fs::write(&secret, "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw\n").unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}/hooks", listener.local_addr().unwrap());
-    let secret = secret.to_str().unwrap();
-    let server = Server::start(&["--events", &url, "--webhook-secret-file", secret]);
+    (Server::start(&["--events", &url, "--webhook-secret-file", secret.to_str().unwrap()]), listener)
+}
+
+#[test]
+fn a_webhook_gets_signed_events_in_order_and_again_after_a_failure() {
+    let folder = tempfile::tempdir().unwrap();
+    let (server, listener) = start_with_webhook(folder.path());
     let api = Api::new(&server.address);
     api.post("/v1/campaigns", &json!({"id": "w", "stock": 2})).expect_status(201);
     let (first, body) = answer(&listener, "500 Broken");
@@ -162,11 +166,7 @@ fn a_webhook_gets_signed_events_in_order_and_again_after_a_failure() {
 #[test]
 fn the_warning_about_a_refused_event_names_no_user() {
     let folder = tempfile::tempdir().unwrap();
-    let secret = folder.path().join("secret");
-    std::fs::write(&secret, "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw\n").unwrap();
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let url = format!("http://{}/hooks", listener.local_addr().unwrap());
-    let server = Server::start(&["--events", &url, "--webhook-secret-file", secret.to_str().unwrap()]);
+    let (server, listener) = start_with_webhook(folder.path());
     let api = Api::new(&server.address);
     api.post("/v1/campaigns", &json!({"id": "w", "stock": 2})).expect_status(201);
     for kind in ["created", "opened"] {
