@@ -145,7 +145,14 @@ fn page(help: &Help, below: &[Help], version: &str) -> (String, String) {
 /// Escapes what roff would interpret: backslashes, hyphens, and dots and quotes at the start of a line.
 fn escape(text: &str) -> String {
     let text = text.replace('\\', "\\e").replace('-', "\\-");
+    let text = text.split(' ').map(allow_breaks).collect::<Vec<_>>().join(" ");
     if text.starts_with(['.', '\'']) { format!("\\&{text}") } else { text }
+}
+
+/// Lets a word that could exceed a line, such as a URL, break after each slash and comma.
+fn allow_breaks(word: &str) -> String {
+    const LONG_WORD: usize = 60;
+    if word.len() > LONG_WORD { word.replace('/', "/\\:").replace(',', ",\\:") } else { word.to_owned() }
 }
 
 #[cfg(test)]
