@@ -236,7 +236,7 @@ impl Clients {
                 let (user, key) = request.claim().expect("only claims pass the gate");
                 let at = partition.state().next_offset();
                 self.log_step(format!("{campaign} {user} {key:?} is refused at {at}: {verdict:?}"));
-                self.compare(request, expected, verdict);
+                self.compare(flow, request, expected, verdict);
                 let Action::Command(claim) = request.action.clone() else { unreachable!("it is a claim") };
                 let (partition, clock) = (partition.number, now);
                 self.history.refused.push(GateRefusal { partition, at, clock, verdict, campaign, claim });
@@ -246,7 +246,7 @@ impl Clients {
                     "{campaign} offset {}: {:?} for {:?}",
                     answer.offset, answer.verdict, request.action
                 ));
-                self.compare(request, expected, answer.verdict);
+                self.compare(flow, request, expected, answer.verdict);
                 self.record_answer(flow, request, answer);
             }
         }
@@ -289,7 +289,7 @@ impl Clients {
     }
 
     /// Compares a verdict with what clients knew when they sent the request.
-    fn compare(&mut self, request: &Request, expected: &Expected, verdict: Verdict) {
+    fn compare(&mut self, flow: &Flow, request: &Request, expected: &Expected, verdict: Verdict) {
         if verdict == Verdict::UnknownCampaign
             && expected.campaign
             && !self.drafts.contains(&request.campaign)
@@ -298,6 +298,7 @@ impl Clients {
         }
         if let Some(rank) = expected.rank.filter(|_| verdict != Verdict::InvalidWish)
             && verdict != (Verdict::AlreadyWon { rank })
+            && !is_earlier_claim_from_waitlist(flow, &request.campaign, rank, verdict)
         {
             self.contradict(
                 request,
@@ -310,4 +311,14 @@ impl Clients {
         let what = format!("contradiction: {what}: {} {:?}", request.campaign, request.action);
         self.contradiction.get_or_insert(what);
     }
+}
+
+/// Whether the verdict names a win that came after `rank`, from a claim before it.
+///
+/// A user who waits can win another choice with the same key. If the place on the waitlist wins too, the key names that win.
+fn is_earlier_claim_from_waitlist(flow: &Flow, campaign: &str, rank: Rank, verdict: Verdict) -> bool {
+    let Verdict::AlreadyWon { rank: named } = verdict else { return false };
+    let state = flow.partition(campaign).state();
+    let claim_offset = |rank| Some(state.campaign(campaign)?.win_by_rank(rank)?.offset);
+    named > rank && claim_offset(named).zip(claim_offset(rank)).is_some_and(|(named, first)| named < first)
 }
