@@ -48,8 +48,8 @@ export class Dibs extends EventTarget {
   #answerRound;
   // Number of changes of the user. An answer for an earlier one is dropped.
   #turn = 0;
-  // Number of lookups and of answers that outdate them. A slow lookup must not hide a later win.
-  #version = 0;
+  // Increases with each lookup, answer and token. A lookup is dropped if this changed meanwhile.
+  #lookupEpoch = 0;
   #longestInterval = Infinity;
   // The server's time minus the running time. Answers take a while and may come from a cache, so the largest difference
   // is the best one.
@@ -85,7 +85,7 @@ export class Dibs extends EventTarget {
       this.#memory.write(null);
     }
     this.#token = token;
-    this.#version++;
+    this.#lookupEpoch++;
     this.#tokenShownFor = undefined;
     if (this.#isStarted) this.start();
     this.#changed();
@@ -203,7 +203,7 @@ export class Dibs extends EventTarget {
       this.campaign = shared.body;
       this.#longestInterval = Infinity;
       this.#answerRound ??= this.#round;
-      const mustShowToken = this.#takeTokenTurn();
+      const mustShowToken = this.#markTokenIfDue();
       if (!this.#claiming && this.#mayHaveNews()) await this.#askForUser();
       else if (mustShowToken) await this.#ask('claims/me');
     } else if (isFinal(shared)) {
@@ -324,7 +324,7 @@ export class Dibs extends EventTarget {
   }
 
   #setAnswer(body) {
-    this.#version++;
+    this.#lookupEpoch++;
     if (body.state !== this.answer?.state) this.#hasChosenAgain = false;
     if (body.rank) this.win = body;
     this.answer = body;
@@ -372,7 +372,7 @@ export class Dibs extends EventTarget {
 
   // The server remembers a token that it has seen, and then needs less time for the press. So a page shows its token
   // once in the minute before each opening.
-  #takeTokenTurn() {
+  #markTokenIfDue() {
     const { users, state, opens_at } = this.campaign;
     const isSoon = state === 'scheduled' && Date.parse(opens_at) - this.now() < 60_000;
     if (users !== 'jwt' || !this.#token || !isSoon || this.#tokenShownFor === opens_at) return false;
@@ -381,9 +381,9 @@ export class Dibs extends EventTarget {
   }
 
   async #askForUser() {
-    const version = ++this.#version;
+    const epoch = ++this.#lookupEpoch;
     const reply = await this.#ask('claims/me');
-    if (this.#claiming || version !== this.#version) return reply.body;
+    if (this.#claiming || epoch !== this.#lookupEpoch) return reply.body;
     // Without an answer, "sold out" could be wrong for a winner.
     this.#isUnsure = !this.answer && !isFinal(reply);
     if (!isFinal(reply)) return undefined;

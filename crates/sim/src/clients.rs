@@ -313,7 +313,7 @@ impl Clients {
     }
 }
 
-/// Whether the verdict names a win that came after `rank`, from a claim before it.
+/// Whether the verdict names a win from the waitlist, whose claim is older than that of `rank`.
 ///
 /// A user who waits can win another choice with the same key. If the place on the waitlist wins too, the key names that win.
 fn is_earlier_claim_from_waitlist(flow: &Flow, campaign: &str, rank: Rank, verdict: Verdict) -> bool {
