@@ -78,12 +78,12 @@ fn run_healthy(world: World, seeds: u64) {
 
 #[test]
 fn nothing_acknowledged_is_ever_lost() {
-    run_healthy(server, 400);
+    run_healthy(server, 2_000);
 }
 
 #[test]
 fn nodes_never_contradict_each_other() {
-    run_healthy(cluster, 200);
+    run_healthy(cluster, 500);
 }
 
 /// Returns the first violation that the mutation causes and `is_meant` accepts.

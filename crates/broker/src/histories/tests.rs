@@ -42,7 +42,7 @@ fn one_log_explains_everything_that_clients_see() {
         println!("{:?}", run_seed(seed, true));
         return;
     }
-    let (next, seeds) = (AtomicU64::new(0), from_env("SEEDS").unwrap_or(750));
+    let (next, seeds) = (AtomicU64::new(0), from_env("SEEDS").unwrap_or(1_500));
     let run = || {
         let mut total = Summary::default();
         while let seed @ 0.. = next.fetch_add(1, Relaxed)

@@ -320,7 +320,7 @@ fn seeds(default: u64) -> std::ops::Range<u64> {
 
 #[test]
 fn every_saga_ends_and_the_databases_agree() {
-    for seed in seeds(1_000) {
+    for seed in seeds(2_000) {
         World::new(seed, false).run().unwrap_or_else(|error| panic!("SEED={seed}: {error}"));
     }
 }
