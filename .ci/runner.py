@@ -8,14 +8,18 @@ import sys
 import tempfile
 import time
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
+
+from passes import Passes
 
 from counts import SKIP, Counts, count
 
 LIMIT = Path(__file__).resolve().parents[1] / "interop/limit"
 # Lines that are shown from the log of a failed stage.
 TAIL_LINES = 150
+VERSION_WIDTH = 14
+PASSED_BEFORE = "ok, not run again"
 
 
 @dataclass(frozen=True)
@@ -32,11 +36,9 @@ class Stage:
     packages: tuple[str, ...] = ()
     # Later stages start while this one runs.
     is_background: bool = False
-    # Starts when all earlier stages have ended, also those in the background.
-    is_alone: bool = False
 
     def waits_for(self, earlier: "Stage") -> bool:
-        return self.is_alone or earlier.name in self.needs or not earlier.is_background
+        return earlier.name in self.needs or not earlier.is_background
 
 
 @dataclass(frozen=True)
@@ -48,7 +50,7 @@ class Outcome:
 
     @property
     def is_success(self) -> bool:
-        return self.verdict in ("ok", "skipped")
+        return self.verdict in ("ok", "skipped", PASSED_BEFORE)
 
 
 @dataclass(frozen=True)
@@ -64,10 +66,18 @@ class Run:
     def __init__(self, stages: Sequence[Stage], logs: Path) -> None:
         self.stages = stages
         self.logs = logs
+        self.passes = Passes(logs)
         self.waiting = list(stages)
         self.running: dict[int, Process] = {}
         self.outcomes: dict[str, Outcome] = {}
         self.is_interrupted = False
+
+    def keep_current_passes(self) -> None:
+        """Leaves out the stages that have passed with the same files, unless another stage needs them."""
+        passes = {stage.name: found for stage in self.stages if (found := self.passes.current(stage.name))}
+        self.waiting = select(self.stages, {stage.name for stage in self.stages} - passes.keys())
+        for name in passes.keys() - {stage.name for stage in self.waiting}:
+            self.outcomes[name] = Outcome(PASSED_BEFORE, passes[name].counts)
 
     def execute(self) -> None:
         self.logs.mkdir(parents=True, exist_ok=True)
@@ -100,6 +110,7 @@ class Run:
 
     def start(self, stage: Stage) -> None:
         print(f"== {stage.name}: {stage.command}", flush=True)
+        self.passes.note_start(stage.name)
         # A stage that is ended early cannot remove its files. PostgreSQL needs access as another user.
         folder = tempfile.mkdtemp(prefix="dibs-")
         os.chmod(folder, 0o1777)
@@ -139,6 +150,8 @@ class Run:
             verdict = "ok" if counts.passed or not counts.skipped else "skipped"
             for line in SKIP.findall(output):
                 print(line)
+            if verdict == "ok":
+                self.passes.note_pass(stage.name, counts)
         print(f"== {stage.name}, {seconds:.0f} s ({counts}): {verdict}", flush=True)
         self.outcomes[stage.name] = Outcome(verdict, counts, seconds, processor_seconds)
 
@@ -147,11 +160,13 @@ class Run:
 
     def report(self, seconds: float) -> None:
         width = max(len(stage.name) for stage in self.stages) + 5
-        print(f"\n{'stage':{width}}  seconds  processor")
+        print(f"\n{'stage':{width}}  seconds  processor  {'last passed':{VERSION_WIDTH}}  result")
         for stage in self.stages:
             outcome = self.outcomes[stage.name]
             times = f"{outcome.seconds:7.0f}  {outcome.processor_seconds:9.0f}"
-            print(f"{stage.name:{width}}  {times}  {outcome.verdict}")
+            print(
+                f"{stage.name:{width}}  {times}  {self.passes.describe(stage.name):{VERSION_WIDTH}}  {outcome.verdict}"
+            )
         processor_seconds = sum(outcome.processor_seconds for outcome in self.outcomes.values())
         print(f"{'total':{width}}  {seconds:7.0f}  {processor_seconds:9.0f}")
         print(sum((outcome.counts for outcome in self.outcomes.values()), Counts()))
@@ -173,19 +188,31 @@ def main(table: Sequence[Stage], logs: Path) -> int:
         epilog=f"The exit status is 0 only if no stage failed. The output of each stage is in {logs}.",
     )
     parser.add_argument("stages", nargs="*", metavar="STAGE", help="run these stages, and what they need")
-    parser.add_argument("--all", action="store_true", help="run every stage, which takes hours")
-    parser.add_argument("--list", action="store_true", help="print the stages and their commands")
+    parser.add_argument(
+        "--all",
+        action="store_true",
+        help="run every stage that has not passed with these files, one at a time. This takes hours",
+    )
+    parser.add_argument(
+        "--list", action="store_true", help="print the stages, where they last passed, and their commands"
+    )
     arguments = parser.parse_args()
     known = [stage.name for stage in table]
     if unknown := [name for name in arguments.stages if name not in known]:
         parser.error(f"there is no stage {', '.join(unknown)}. The stages are: {', '.join(known)}")
     gate = [stage.name for stage in select(table, {stage.name for stage in table if stage.is_gate})]
     if arguments.list:
+        passes = Passes(logs)
         for stage in table:
-            print(f"{stage.name:{max(map(len, known))}}  {'gate ' if stage.name in gate else '--all'}  {stage.command}")
+            name, kind = stage.name.ljust(max(map(len, known))), "gate " if stage.name in gate else "--all"
+            print(f"{name}  {kind}  {passes.describe(stage.name):{VERSION_WIDTH}}  {stage.command}")
         return 0
     started_at = time.monotonic()
-    run = Run(select(table, set(known if arguments.all else arguments.stages or gate)), logs)
+    if arguments.all:
+        run = Run([replace(stage, is_background=False) for stage in table], logs)
+        run.keep_current_passes()
+    else:
+        run = Run(select(table, set(arguments.stages or gate)), logs)
     run.execute()
     run.report(time.monotonic() - started_at)
     return 0 if all(outcome.is_success for outcome in run.outcomes.values()) else 1

@@ -1,6 +1,6 @@
 """The stages of `.ci/run`, in the order in which they start.
 
-Every cargo command of the gate names the whole workspace and the test profile. Another selection would build the
+Every cargo command of the gate names the program or the whole workspace. Another selection would build the
 dependencies again.
 """
 
@@ -14,11 +14,9 @@ MINUTE = 60
 DEBUG = '"$CARGO_TARGET_DIR/debug/dibs"'
 RELEASE = '"$CARGO_TARGET_DIR/release/dibs"'
 DATABASES = ("postgresql", "mariadb")
-# Parts of the names of tests for which the gate has no time.
-SLOW_DATABASE_TESTS = ("mariadb::", "load::", "faults::mysql::")
-SLOW_CONSOLE_TESTS = "[(]desk[)]|example|2,000 stores"
 CLUSTER = ("java", "maven", "postgresql", "redis")
 BROWSER = ("chromium-headless-shell", "korean-fonts", "npm", "decoders", "libreoffice")
+EXAMPLES = ("java", "maven", "npm", "go", "venv", "curl", "mariadb", "nginx")
 CLIENTS = ("java", "maven", "npm", "go", "c++", "venv", "kcat", "postgresql")
 
 
@@ -30,11 +28,6 @@ def experiment(name: str, arguments: str, minutes: int, *packages: str, is_gate:
     """A fault experiment of xtask with the debug build."""
     needs = ("programs", "system", *(("kafka-jars",) if "java" in packages else ()))
     return Stage(name, xtask(f"{arguments} --binary {DEBUG}"), minutes * MINUTE, is_gate, needs, packages)
-
-
-def databases(name: str, filters: str, is_gate: bool) -> Stage:
-    command = f"interop/ledger --locked --no-fail-fast -- {filters}"
-    return Stage(name, command, 25 * MINUTE, is_gate, ("system", "mysql"), (*DATABASES, "pgbouncer"))
 
 
 def debug_suite(name: str, command: str, minutes: int, *packages: str, is_background: bool = False) -> Stage:
@@ -88,9 +81,11 @@ STAGES = (
         is_background=True,
     ),
     Stage("format", "cargo fmt --all --check", 5 * MINUTE, is_gate=True),
-    Stage("build", "cargo test --workspace --locked --no-run", 30 * MINUTE),
-    # The part of `build` that experiments and suites need. After `build`, it has nothing to do.
-    Stage("programs", "cargo build --workspace --locked --profile test --bins", 20 * MINUTE),
+    # The first command of the README. A shell of macOS allows so few open files.
+    Stage("demo", "ulimit -Sn 256; cargo run --locked -- demo", 30 * MINUTE, is_gate=True),
+    Stage("build", ".ci/one_build.py", 30 * MINUTE),
+    # What experiments and suites need.
+    Stage("programs", "cargo build --workspace --locked --bins", 30 * MINUTE),
     # Clippy uses the time in which the next stages wait. It would lock their target folder, so it has its own.
     Stage(
         "clippy",
@@ -100,23 +95,36 @@ STAGES = (
         is_gate=True,
         is_background=True,
     ),
-    Stage("tests", "cargo test --workspace --locked --no-fail-fast", 20 * MINUTE, True, ("build",)),
+    Stage("tests", "cargo test --workspace --locked --no-fail-fast", 40 * MINUTE, True, ("build",)),
     # These two mostly wait, and the databases leave a processor free.
     debug_suite("docs", "interop/docs/run", 15, "jq", "curl", "sqlite3", is_background=True),
     debug_suite("kafka-client", "interop/run java", 15, "java", "maven", is_background=True),
-    databases("databases", " ".join(f"--skip {name}" for name in SLOW_DATABASE_TESTS), is_gate=True),
-    # A shell of macOS allows so few open files.
-    Stage("demo", f"ulimit -Sn 256; {DEBUG} demo --users 20000", 5 * MINUTE, is_gate=True, needs=("programs",)),
-    experiment("crash", "crash --rounds 10", 5, is_gate=True),
-    experiment("broker-crash", "kill-broker --rounds 3", 5, is_gate=True),
-    debug_suite("event-page", "interop/event-page/run", 15, *BROWSER, is_background=True),
-    debug_suite("console", f"EXCEPT='{SLOW_CONSOLE_TESTS}' interop/console/run", 15, *BROWSER),
+    Stage(
+        "databases",
+        "INTEROP_LIMIT=1800 interop/ledger --locked --no-fail-fast",
+        35 * MINUTE,
+        is_gate=True,
+        needs=("system", "mysql"),
+        packages=(*DATABASES, "pgbouncer"),
+    ),
+    experiment("crash", "crash --rounds 10", 10, is_gate=True),
+    experiment("broker-crash", "kill-broker --rounds 3", 10, is_gate=True),
+    debug_suite("event-page", "interop/event-page/run", 20, *BROWSER, is_background=True),
+    debug_suite("console", "INTEROP_LIMIT=1800 interop/console/run", 35, *BROWSER),
+    debug_suite("openapi", "interop/run openapi", 20, "venv", is_background=True),
+    debug_suite("examples", "examples/check", 40, *EXAMPLES),
+    Stage(
+        "failover",
+        "KAFKA_TIER=1 " + xtask(f"failover nodes --quick --only 'partition leader' --binary {DEBUG}"),
+        15 * MINUTE,
+        is_gate=True,
+        needs=("programs", "system", "kafka-jars"),
+        packages=CLUSTER,
+    ),
     # The gate ends here.
-    Stage("first-build", ".ci/first-build", 25 * MINUTE, is_alone=True),
-    databases("databases-long", " ".join(SLOW_DATABASE_TESTS), is_gate=False),
     Stage("advisories", ".ci/advisories", 15 * MINUTE, needs=("cargo-deny",)),
     Stage("macos", ".ci/install macos && .ci/macos", 30 * MINUTE, needs=("system",), packages=("venv",)),
-    Stage("fresh-seeds", ".ci/fresh_seeds.py", 30 * MINUTE, needs=("build",)),
+    Stage("fresh-seeds", ".ci/fresh_seeds.py", 120 * MINUTE, needs=("build",)),
     experiment("crash-long", "crash --rounds 30", 25),
     experiment("broker-crash-long", "kill-broker --rounds 15", 25),
     experiment("stall", "stall", 10),
@@ -124,24 +132,14 @@ STAGES = (
     experiment("power-cut", "power-cut --rounds 5", 25, "e2fsprogs"),
     experiment("ledger-faults", "ledger-faults", 25, "e2fsprogs", *DATABASES),
     experiment("relay-faults", "relay-faults --rounds 20", 25, "postgresql"),
-    Stage(
-        "failover",
-        "KAFKA_TIER=1 " + xtask(f"failover nodes --quick --only 'partition leader' --binary {DEBUG}"),
-        10 * MINUTE,
-        needs=("programs", "system", "kafka-jars"),
-        packages=CLUSTER,
-    ),
-    experiment("cluster-faults", "failover nodes", 60, "e2fsprogs", "iproute2", *CLUSTER),
+    experiment("cluster-faults", "failover nodes", 120, "e2fsprogs", "iproute2", *CLUSTER),
     experiment("cluster-migration", "failover migration", 25, *CLUSTER),
     experiment("cluster-erasure", "failover erasure", 25, *CLUSTER),
     Stage("client-failover", xtask("failover client"), 25 * MINUTE, False, ("programs", "kafka-jars"), ("venv",)),
     Stage("truncation", xtask("failover truncation"), 15 * MINUTE, needs=("programs", "kafka-jars")),
-    Stage("release", "cargo build --locked --release --bin dibs", 30 * MINUTE),
-    release_suite("console-long", "interop/console/run", 20, *BROWSER),
+    Stage("release", "cargo build --locked --release --bin dibs", 60 * MINUTE),
     release_suite("deploy", "deploy/check", 25),
     release_suite("packages", "deploy/package-check", 25, "npm", "iproute2"),
-    release_suite("examples", "examples/check", 40, "java", "maven", "npm", "go", "venv", "curl", "mariadb", "nginx"),
-    release_suite("openapi", "interop/run openapi", 25, "venv"),
     release_suite("kafka-clients", "interop/run", 60, *CLIENTS),
     release_suite("apache-kafka", "interop/conformance", 40, *CLIENTS),
     Stage("fuzz", "fuzz/run", 40 * MINUTE, needs=("system",), packages=("c++",)),

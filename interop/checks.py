@@ -26,7 +26,7 @@ def check(function):
     return function
 
 
-def eventually(condition, seconds=10):
+def eventually(condition, seconds=60):
     """Waits until a condition holds. Apache Kafka's brokers see metadata changes with a delay."""
     end_at = time.monotonic() + seconds
     while not condition():

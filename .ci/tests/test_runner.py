@@ -61,7 +61,7 @@ def test_a_run_ends_with_the_seconds_of_each_stage_and_the_total(run):
     status, lines = run([gate("plain", "true"), gate("cargo", f"{cargo}; {cargo}"), gate("suites", suites)])
     assert (status, lines[-1]) == (0, "14 passed, 0 failed, 2 skipped")
     for name, line in zip(["plain", "cargo", "suites"], lines[-5:-2], strict=True):
-        assert re.fullmatch(rf"{name} +\d+ +\d+  ok", line)
+        assert re.fullmatch(rf"{name} +\d+ +\d+  never +ok", line)
 
 
 @pytest.mark.parametrize(
@@ -140,9 +140,9 @@ def test_a_background_stage_overlaps_the_next_one(run, tmp_path):
     assert status == 0
 
 
-@pytest.mark.parametrize("options", [{"is_alone": True}, {"needs": ("download",)}])
-def test_a_stage_can_wait_for_the_background(run, options):
-    _, lines = run([gate("download", "true", is_background=True), gate("tests", "true", **options)])
+@pytest.mark.parametrize(("needs", "arguments"), [(("download",), []), ((), ["--all"])])
+def test_a_stage_waits_for_the_background_if_it_needs_it_or_all_stages_run(run, needs, arguments):
+    _, lines = run([gate("download", "true", is_background=True), gate("tests", "true", needs=needs)], *arguments)
     assert lines[1].startswith("== download, ")
 
 
@@ -166,3 +166,78 @@ def test_an_unknown_stage_is_refused_with_the_list(run):
     status, lines = run(TABLE, "quick", "qick")
     assert (status, started(lines)) == (2, [])
     assert lines[-1].endswith("there is no stage qick. The stages are: install, build, quick, slow")
+
+
+@pytest.fixture
+def commit(tmp_path):
+    """Makes the folder a repository. The function commits its files, and returns the commit."""
+
+    def git(*arguments):
+        identity = ["-c", "user.name=test", "-c", "user.email=test@example.com", "-c", "commit.gpgsign=false"]
+        return subprocess.check_output(["git", *identity, *arguments], cwd=tmp_path, text=True).strip()
+
+    def commit():
+        git("add", ".")
+        git("commit", "--allow-empty", "--message", "Change")
+        return git("rev-parse", "--short", "HEAD")
+
+    git("init", "--quiet")
+    (tmp_path / ".gitignore").write_text("logs\nready\nworks\n")
+    return commit
+
+
+def last_passes(lines):
+    rows = [re.fullmatch(r"([\w-]+) +\d+ +\d+  (\S+) +\S.*", line) for line in lines]
+    return {row[1]: row[2] for row in rows if row}
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
+def test_all_continues_after_an_interruption(start, run, commit, tmp_path, number):
+    version = commit()
+    os.mkfifo(tmp_path / "ready")
+    slow = Stage("slow", "[ -e works ] || { echo >ready; cat ready; }", 60, needs=("build",))
+    table = [Stage("build", "true", 60), gate("quick", "echo '7 passed, 0 failed'"), slow, Stage("last", "true", 60)]
+    process = start(table, "--all")
+    (tmp_path / "ready").read_text()
+    process.send_signal(number)
+    process.wait(120)
+    if number == signal.SIGKILL:
+        # The stage has outlived its runner.
+        (tmp_path / "ready").write_text("")
+    (tmp_path / "works").touch()
+    status, lines = run(table, "--all")
+    assert (status, started(lines), lines[-1]) == (0, ["build", "slow", "last"], "10 passed, 0 failed, 0 skipped")
+    assert last_passes(lines) == {stage.name: version for stage in table}
+    assert started(run(table, "--all")[1]) == []
+
+
+def test_all_runs_a_stage_again_after_any_change_and_names_its_last_pass(run, commit, tmp_path):
+    table = [gate("check", "[ ! -e fault ]")]
+    first = commit()
+    run(table)
+    (tmp_path / "fault").touch()
+    status, lines = run(table, "--all")
+    assert (status, last_passes(lines)) == (1, {"check": first})
+    (tmp_path / "fault").rename(tmp_path / "source")
+    assert last_passes(run(table, "--all")[1])["check"].startswith(f"{first}+")
+    (tmp_path / "source").write_text("more")
+    assert started(run(table, "--all")[1]) == ["check"]
+    second = commit()
+    assert started(run(table, "--all")[1]) == ["check"]
+    assert run(table, "--list")[1][0].split()[:3] == ["check", "gate", second]
+
+
+@pytest.mark.parametrize("command", ["echo 'SKIPPED: no compiler'", "echo edit >>.gitignore"])
+def test_a_stage_has_not_passed_if_it_was_skipped_or_the_files_changed_meanwhile(run, commit, command):
+    commit()
+    assert last_passes(run([gate("stage", command)])[1]) == {"stage": "never"}
+
+
+def test_all_repeats_a_stage_that_has_failed_after_its_pass(run, commit, tmp_path):
+    table = [gate("flaky", "[ -e works ]")]
+    commit()
+    (tmp_path / "works").touch()
+    run(table)
+    (tmp_path / "works").unlink()
+    run(table)
+    assert run(table, "--all")[0] == 1

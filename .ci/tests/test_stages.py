@@ -33,6 +33,11 @@ def test_the_gate_runs_the_test_command_of_the_readme():
     assert f"{command} --locked --no-fail-fast" in [stage.command for stage in STAGES if stage.is_gate]
 
 
+def test_the_gate_runs_the_first_command_of_the_readme():
+    arguments = re.findall(r"^cargo run (.*)", (ROOT / "README.md").read_text(), re.MULTILINE)[0]
+    assert [stage for stage in STAGES if stage.is_gate and stage.command.endswith(f"cargo run --locked {arguments}")]
+
+
 def test_the_gate_needs_no_release_build():
     listing = subprocess.check_output([ROOT / ".ci/run", "--list"], text=True)
     gate = [line for line in listing.splitlines() if line.split()[1] == "gate"]

@@ -8,14 +8,14 @@ import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 import { chromium } from 'playwright-core';
 
-const { DIBS, SHOTS, WEB, ONLY = '', EXCEPT = '^$' } = process.env;
+const { DIBS, SHOTS, WEB, ONLY = '' } = process.env;
 const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 const run = promisify(execFile);
 
 const servers = new Set();
 const counts = { passed: 0, failed: 0, skipped: 0 };
 export async function test(name, body) {
-  if (!name.includes(ONLY) || new RegExp(EXCEPT).test(name)) return;
+  if (!name.includes(ONLY)) return;
   const start = Date.now();
   try {
     const skipped = await body();

@@ -29,6 +29,8 @@ SAGAS = int(os.environ.get("SAGAS", "2000"))
 SERVICES = os.environ["SERVICES"]
 # Seconds in which the sagas start, and between two kills.
 STARTING, PAUSE = 40, 7
+# Seconds in which at least one saga must change its state. A busy machine needs any time for all of them.
+STALL = 180
 STEPS = {"charge": "payments", "gift": "gifts", "ship": "shipping"}
 folder = tempfile.TemporaryDirectory()
 
@@ -172,14 +174,16 @@ users, waiting, ranks = list(plans), [f"w-{i}" for i in range(SAGAS // 2)], {}
 call(connection, "POST", "/v1/campaigns", {"id": "summer", "stock": SAGAS, "waitlist": SAGAS})
 
 
-def wait_for_all(wanted, seconds):
+def wait_for_all(wanted):
     """Waits until each coupon has a saga in one of these states. The next user in line has one too."""
-    deadline = time.monotonic() + seconds
+    earlier, deadline = None, 0
     while True:
         states = collections.Counter(saga["state"] for saga in sagas().values())
         if sum(states[state] for state in wanted) == SAGAS + states["compensated"]:
             return dict(states)
-        assert time.monotonic() < deadline, states
+        if states != earlier:
+            earlier, deadline = states, time.monotonic() + STALL
+        assert time.monotonic() < deadline, f"no progress for {STALL} s: {states}"
         time.sleep(0.5)
 
 
@@ -196,7 +200,7 @@ def every_coupon_starts_a_saga_that_ends():
         stop.set()
         killer.join()
     assert len(ranks) == SAGAS
-    states = wait_for_all(["completed", "compensated", "needs_attention"], 100)
+    states = wait_for_all(["completed", "compensated", "needs_attention"])
     print(f"{states} in {time.monotonic() - began:.0f} s, killed: {dict(kills)}", flush=True)
 
 
@@ -205,7 +209,7 @@ def only_compensations_that_are_refused_need_attention():
     stuck = [saga for saga in sagas().values() if saga["state"] == "needs_attention"]
     assert stuck and all(plan_of(saga).get("charge") == "stuck" for saga in stuck)
     call(connection, "POST", "/v1/sagas", {"action": "done", "state": "needs_attention", "limit": 1000})
-    wait_for_all(["completed", "compensated"], 30)
+    wait_for_all(["completed", "compensated"])
 
 
 @check

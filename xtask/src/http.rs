@@ -10,6 +10,7 @@ use serde_json::Value;
 
 /// Time limit for a response. Longer than the pause of `xtask stall`.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
+const AUDIT_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// A keep-alive connection.
 pub(crate) struct Connection {
@@ -30,6 +31,14 @@ impl Connection {
         stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
         stream.set_write_timeout(Some(RESPONSE_TIMEOUT))?;
         Ok(Connection { stream: BufReader::new(stream) })
+    }
+
+    /// Lets the server audit itself. That takes longer than other requests, and longer still on a busy machine.
+    pub(crate) fn audit(&mut self) -> io::Result<Reply> {
+        self.stream.get_ref().set_read_timeout(Some(AUDIT_TIMEOUT))?;
+        let reply = self.call("POST", "/v1/audit", "", None)?;
+        self.stream.get_ref().set_read_timeout(Some(RESPONSE_TIMEOUT))?;
+        Ok(reply)
     }
 
     /// Sends a request and waits for the response. An empty `key` sends no `Idempotency-Key`.

@@ -134,7 +134,7 @@ impl Judge {
         if all_issued {
             wait_for_issuers(&mut connection)?;
         }
-        let audit = connection.call("POST", "/v1/audit", "", None)?;
+        let audit = connection.audit()?;
         ensure!(audit.body["exact"] == true, "the audit found differences: {}", audit.body);
         ensure!(
             !all_issued || audit.body["not_yet_issued"] == 0,
