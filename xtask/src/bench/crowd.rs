@@ -36,7 +36,7 @@ pub(crate) struct Args {
     /// Measure this program instead of building one
     #[arg(long)]
     binary: Option<PathBuf>,
-    /// Also measure this earlier program, without TLS and nginx
+    /// Also measure this earlier program, without nginx
     #[arg(long, value_name = "PATH")]
     before: Option<PathBuf>,
 }
@@ -49,10 +49,26 @@ enum Way {
     /// The program of `--before`.
     Earlier,
     Tls,
+    EarlierTls,
     /// nginx opens a connection to Dibs for each request, as it does by default.
     Nginx,
     /// nginx keeps them, as in `deploy/nginx.conf`.
     NginxPool,
+}
+
+impl Way {
+    /// The same way to the program of `--before`.
+    fn earlier(self) -> Option<Way> {
+        match self {
+            Way::Direct => Some(Way::Earlier),
+            Way::Tls => Some(Way::EarlierTls),
+            _ => None,
+        }
+    }
+
+    fn has_tls(self) -> bool {
+        matches!(self, Way::Tls | Way::EarlierTls)
+    }
 }
 
 /// The way, the algorithm of the tokens, the number of people, and the time in which they press.
@@ -80,6 +96,7 @@ fn name((way, token, people, within): Row) -> String {
         Way::Direct => "Dibs",
         Way::Earlier => "earlier Dibs",
         Way::Tls => "Dibs with HTTPS",
+        Way::EarlierTls => "earlier Dibs with HTTPS",
         Way::Nginx => "Dibs behind nginx, defaults",
         Way::NginxPool => "Dibs behind nginx, keepalive",
     };
@@ -92,6 +109,8 @@ struct Measured {
     report: Value,
     /// Growth of the server's memory for each open page.
     page_kb: Option<f64>,
+    /// Processor time of the server for each person: connection, page and press.
+    person_us: Option<f64>,
 }
 
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
@@ -108,8 +127,8 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let before = args.before.as_deref().map(|path| server::binary(Some(path))).transpose()?;
     let with_earlier = |row @ (way, token, people, within): Row| {
         // Earlier programs may take only 16,384 connections.
-        let has_earlier = way == Way::Direct && before.is_some() && people <= 16_000;
-        [row].into_iter().chain(has_earlier.then_some((Way::Earlier, token, people, within)))
+        let earlier = way.earlier().filter(|_| before.is_some() && people <= 16_000);
+        [row].into_iter().chain(earlier.map(|way| (way, token, people, within)))
     };
     let wanted = ROWS.into_iter().filter(|row| name(*row).contains(&args.only)).flat_map(with_earlier);
     let mut rows: Vec<_> = wanted.map(|row| (row, Vec::new())).collect();
@@ -117,7 +136,8 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     for round in 1..=args.rounds {
         for (row, runs) in &mut rows {
             eprintln!("round {round}: {}", name(*row));
-            let serving = before.as_ref().filter(|_| row.0 == Way::Earlier).unwrap_or(&dibs);
+            let serving =
+                before.as_ref().filter(|_| matches!(row.0, Way::Earlier | Way::EarlierTls)).unwrap_or(&dibs);
             runs.push(measure(*row, &dibs, serving).with_context(|| name(*row))?);
         }
     }
@@ -126,8 +146,10 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
         process::machine(),
         args.rounds
     );
-    println!("| crowd | sent in, ms | p50, ms | p99, ms | of the first {STOCK}, lost | KB per open page |");
-    println!("| --- | ---: | ---: | ---: | ---: | ---: |");
+    println!(
+        "| crowd | sent in, ms | p50, ms | p99, ms | of the first {STOCK}, lost | KB per open page | CPU per person, µs |"
+    );
+    println!("| --- | ---: | ---: | ---: | ---: | ---: | ---: |");
     for (row, runs) in rows {
         let of = |pointer: &str, unit: f64, digits| {
             spread(runs.iter().filter_map(|run| Some(run.report.pointer(pointer)?.as_f64()? / unit)), digits)
@@ -138,6 +160,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
             of("/latency/p99_us", 1_000.0, 1),
             of("/crowd/passed", 1.0, 0),
             spread(runs.iter().filter_map(|run| run.page_kb), 1),
+            spread(runs.iter().filter_map(|run| run.person_us), 0),
         ];
         println!("| {} | {} |", name(row), cells.join(" | "));
     }
@@ -185,9 +208,9 @@ fn measure((way, token, people, within): Row, dibs: &Path, serving: &Path) -> an
         let bound = Bound::start(STOCK)?;
         let report = output(rush.args(["--no-check", "--url", &format!("http://{}", bound.address)]))?;
         bound.stop()?;
-        return Ok(Measured { report: serde_json::from_str(&report)?, page_kb: None });
+        return Ok(Measured { report: serde_json::from_str(&report)?, page_kb: None, person_us: None });
     }
-    if way == Way::Tls {
+    if way.has_tls() {
         serve.arg("--tls-cert").arg(file(CERTIFICATES, "localhost.pem"));
         serve.arg("--tls-key").arg(file(CERTIFICATES, "localhost.key.pem"));
         rush.env("SSL_CERT_FILE", file(CERTIFICATES, "ca.pem"));
@@ -199,7 +222,7 @@ fn measure((way, token, people, within): Row, dibs: &Path, serving: &Path) -> an
     let nginx = nginx.transpose()?;
     let url = match &nginx {
         Some(nginx) => format!("http://{}", nginx.address),
-        None if way == Way::Tls => format!("https://localhost:{}", server.address.port()),
+        None if way.has_tls() => format!("https://localhost:{}", server.address.port()),
         None => format!("http://{}", server.address),
     };
     rush.args(["--url", &url, "--admin-key", ADMIN_KEY, "--create-stock", &STOCK.to_string()]);
@@ -210,8 +233,9 @@ fn measure((way, token, people, within): Row, dibs: &Path, serving: &Path) -> an
             nginx.is_none().then(|| memory_per_page(server.pid(), people, || rush.is_finished())).flatten();
         (rush.join().expect("running a command does not panic"), page_kb)
     });
+    let person_us = Some(process::cpu(server.pid())?.as_secs_f64() * 1e6 / f64::from(people));
     server.stop()?;
-    Ok(Measured { report: serde_json::from_str(&report?)?, page_kb })
+    Ok(Measured { report: serde_json::from_str(&report?)?, page_kb, person_us })
 }
 
 /// Compares the memory without a connection to that when all pages are open. `None` if they never are.
