@@ -14,13 +14,18 @@ thread_local! {
     pub(crate) static SET: std::cell::Cell<Option<i64>> = const { std::cell::Cell::new(None) };
 }
 
-/// Milliseconds since the Unix epoch.
+/// Milliseconds since the Unix epoch. Retention, groups and transactions ignore a test clock, because Kafka clients do not know it.
 pub(crate) fn wall_ms() -> i64 {
     #[cfg(test)]
     if let Some(set) = SET.get() {
         return set;
     }
-    dibs_clock::now_ms()
+    dibs_clock::real_ms()
+}
+
+/// The time that an appended record gets, in ms since the Unix epoch. It follows a test clock.
+pub(crate) fn append_ms() -> i64 {
+    wall_ms() + dibs_clock::ahead_ms()
 }
 
 /// Milliseconds of the monotonic clock.

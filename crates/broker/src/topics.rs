@@ -70,7 +70,7 @@ impl Topics {
         let topics = Topics::uncommitted(store, owned);
         let owned = topics.owned.clone();
         let commits = move |topic: &str| !owned.iter().any(|o| o.topic == topic);
-        let committer = topics.store.start_committer(COMMITTERS, clock::wall_ms, commits)?;
+        let committer = topics.store.start_committer(COMMITTERS, clock::append_ms, commits)?;
         Ok(Topics { committer: Mutex::new(Some(committer)), ..topics })
     }
 
@@ -253,13 +253,13 @@ impl fmt::Debug for Topic {
 impl Partition {
     /// Appends a client's batch. A committer thread makes it durable soon after.
     pub(crate) fn append(&self, batch: &[u8]) -> Result<Appended, AppendError> {
-        self.0.produce(batch, Some(clock::wall_ms()), Origin::Client)
+        self.0.produce(batch, Some(clock::append_ms()), Origin::Client)
     }
 
     /// Appends a client's batch that may begin a transaction here, because the transaction coordinator knows about
     /// this partition.
     pub(crate) fn append_verified(&self, batch: &[u8]) -> Result<Appended, AppendError> {
-        self.0.produce(batch, Some(clock::wall_ms()), Origin::Verified)
+        self.0.produce(batch, Some(clock::append_ms()), Origin::Verified)
     }
 
     /// Appends a batch of the group coordinator or the transaction coordinator.

@@ -2,6 +2,9 @@
 //!
 //! Time ends coupons, erases users and deletes old records, and nothing undoes this. So after such a jump, [`now_us`] continues at the
 //! pace of the monotonic clock until the system's clock is plausible again (docs/decisions/0030).
+//!
+//! A test clock runs ahead of that time by what [`set_ahead_ms`] says (docs/decisions/0036). Whatever another program compares with its
+//! own clock uses [`real_ms`].
 
 use std::{
     sync::atomic::{AtomicI64, Ordering::Relaxed},
@@ -22,10 +25,12 @@ const MONOTONIC: ClockId = ClockId::Boottime;
 const MONOTONIC: ClockId = ClockId::Monotonic;
 
 static GUARD: Guard = Guard::new();
+/// How far the test clock is ahead, in ms.
+static AHEAD_MS: AtomicI64 = AtomicI64::new(0);
 
 /// The current time, in µs since the Unix epoch.
 pub fn now_us() -> i64 {
-    GUARD.time(system_us(), monotonic_us())
+    real_us() + ahead_ms() * 1_000
 }
 
 /// The current time, in ms since the Unix epoch.
@@ -33,22 +38,41 @@ pub fn now_ms() -> i64 {
     now_us() / 1_000
 }
 
-/// How far the system's clock is ahead of [`now_ms`], in ms. 0 unless it has jumped.
+/// The current time without the test clock, in ms since the Unix epoch.
+pub fn real_ms() -> i64 {
+    real_us() / 1_000
+}
+
+/// How far the test clock is ahead of [`real_ms`], in ms. 0 without a test clock.
+pub fn ahead_ms() -> i64 {
+    AHEAD_MS.load(Relaxed)
+}
+
+/// Sets the test clock of the whole process. It never goes back.
+pub fn set_ahead_ms(ahead: i64) {
+    AHEAD_MS.fetch_max(ahead, Relaxed);
+}
+
+/// How far the system's clock is ahead of [`real_ms`], in ms. 0 unless it has jumped.
 pub fn jump_ms() -> i64 {
     let system = system_us();
     (system - GUARD.time(system, monotonic_us())) / 1_000
 }
 
-/// The latest time that is plausible now, in ms. Unlike [`now_ms`], it does not go back with the system's clock.
+/// The latest time that is plausible now, in ms. Unlike [`real_ms`], it does not go back with the system's clock.
 pub fn latest_ms() -> i64 {
-    now_us();
+    real_us();
     (GUARD.offset.load(Relaxed) + monotonic_us()) / 1_000
 }
 
 /// Tells that this time has come already, in ms. A clock that is behind it at present may then catch up.
 pub fn trust_ms(time: i64) {
-    now_us();
+    real_us();
     GUARD.offset.fetch_max(time.saturating_mul(1_000) - monotonic_us(), Relaxed);
+}
+
+fn real_us() -> i64 {
+    GUARD.time(system_us(), monotonic_us())
 }
 
 fn system_us() -> i64 {

@@ -178,11 +178,12 @@ impl Campaign {
 
     /// The first time at which `open`, `end`, `close`, `expire` or `remind` has something to do. [`Timestamp::NEVER`] if there is none.
     pub(crate) fn due_at(&self) -> Timestamp {
+        self.due_times().into_iter().fold(Timestamp::NEVER, Timestamp::min)
+    }
+
+    /// The first such time for each of these commands.
+    pub(crate) fn due_times(&self) -> [Timestamp; 5] {
         let deadline = self.first_deadline().map_or(Timestamp::NEVER, |(_, time)| time);
-        self.next_opening_or_end()
-            .min(deadline)
-            .min(self.next_reminder())
-            .min(self.next_close())
-            .min(self.next_turn())
+        [self.next_opening_or_end(), deadline, self.next_reminder(), self.next_close(), self.next_turn()]
     }
 }

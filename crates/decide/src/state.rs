@@ -215,6 +215,15 @@ impl State {
         self.due.range(..=(now, CampaignIndex::MAX)).map(|(_, index)| self.at(*index))
     }
 
+    /// The first time from `now` on at which one of these commands may become due. [`Timestamp::NEVER`] if there is none.
+    pub fn next_due(&self, now: Timestamp) -> Timestamp {
+        let later = (Bound::Excluded((now, CampaignIndex::MAX)), Bound::Unbounded);
+        let first_later = self.due.range(later).next().map(|(time, _)| *time);
+        // A campaign that waits between two rounds for its opening stays due, which hides its later times.
+        let hidden = self.due(now).flat_map(Campaign::due_times).filter(|time| *time >= now);
+        hidden.chain(first_later).min().unwrap_or(Timestamp::NEVER)
+    }
+
     /// Campaigns that wait for their draw although their round is published at this time, each with that round.
     pub fn due_draws(&self, now: Timestamp) -> impl Iterator<Item = (&Listing, Round)> {
         let ended = self.undrawn.range(..=(now, CampaignIndex::MAX));

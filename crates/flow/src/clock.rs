@@ -33,7 +33,12 @@ impl Clock {
     }
 }
 
-/// The time of the system's clock, unless that has jumped far ahead.
+/// The time of the system's clock, unless that has jumped far ahead. It follows a test clock.
 pub fn now() -> Timestamp {
     Timestamp(dibs_clock::now_ms())
+}
+
+/// Like [`now`], but ignores a test clock. For times that other programs have set, such as those of a certificate.
+pub fn real_now() -> Timestamp {
+    Timestamp(dibs_clock::real_ms())
 }

@@ -25,6 +25,8 @@ pub struct FlowConfig {
     pub issue_grace: Duration,
     /// Stamps the log.
     pub clock: Clock,
+    /// Whether a new log is marked as one for tests, whose clock can be moved.
+    pub has_test_clock: bool,
 }
 
 impl Default for FlowConfig {
@@ -38,6 +40,7 @@ impl Default for FlowConfig {
             gate_wait: Duration::from_secs(3),
             issue_grace: Duration::from_secs(3),
             clock: Clock::default(),
+            has_test_clock: false,
         }
     }
 }

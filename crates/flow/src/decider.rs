@@ -22,6 +22,7 @@ use tokio::time::Instant;
 
 use crate::{
     archive::{Archiver, has_archived_codes},
+    due::due_commands,
     intake::Answer,
     partition::Partition,
     remote::Ticket,
@@ -43,8 +44,6 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(2);
 const DRAIN_INTERVAL: Duration = Duration::from_millis(10);
 /// Shortest time between two checks of opening times and the deadlines of reservations, in ms.
 const CHECK_MS: i64 = 10;
-/// Most campaigns that get due commands in one check. After a long pause of the server, there can be many.
-const DUE_CAMPAIGNS: usize = 1_000;
 /// How often opening times and deadlines are checked when no claim arrives.
 const IDLE: Duration = Duration::from_millis(250);
 
@@ -234,7 +233,7 @@ impl Decider {
         }
     }
 
-    /// Appends `open`, `end`, `close`, `remind` and `expire` for what is due by this node's clock. The log's time decides whether it is.
+    /// Appends the commands that are due by this node's clock.
     fn send_due_commands(&mut self) {
         let now = self.partition.clock.now();
         // The clock may have been set back.
@@ -244,21 +243,10 @@ impl Decider {
         }
         self.checked = now;
         let state = self.partition.state();
-        for campaign in state.due(now).take(DUE_CAMPAIGNS) {
-            let changes = [
-                (campaign.is_due_to_open(now) || campaign.is_behind(now), Command::Open),
-                (campaign.is_due_to_end(now), Command::End),
-                // Before `expire`, which would give the unit to the waitlist.
-                (campaign.is_due_to_close(now), Command::Close { key: "".into() }),
-                (campaign.is_due_to_remind(now), Command::Remind),
-            ];
-            let changes = changes.into_iter().filter(|(is_due, _)| *is_due).map(|(_, command)| command);
-            let expired = campaign.deadlines().take_while(|(_, t)| *t < now).take(1_000);
-            for command in changes.chain(expired.map(|(rank, _)| Command::Expire { rank })) {
-                // A failed append is repeated at the next check.
-                if self.partition.intake().send(campaign.id().as_str(), &command).is_ok() {
-                    self.sent = Some((campaign.id().clone(), command, Instant::now()));
-                }
+        for (id, command) in due_commands(&state, now) {
+            // A failed append is repeated at the next check.
+            if self.partition.intake().send(id.as_str(), &command).is_ok() {
+                self.sent = Some((id.clone(), command, Instant::now()));
             }
         }
     }

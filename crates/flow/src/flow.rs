@@ -133,7 +133,7 @@ impl Flow {
     ) -> Result<Flow, FlowError> {
         create_topic(&store, CLAIMS_TOPIC, config.partitions)?;
         create_topic(&store, CODES_TOPIC, 1)?;
-        let settings = Settings::open(&store, cluster.clone(), secret, config.clock.clone())?;
+        let settings = Settings::open(&store, cluster.clone(), secret, config)?;
         let codes = Arc::new(Codes::with_log(secret.clone(), store.partition(CODES_TOPIC, 0)));
         let import = Arc::new(CodeImport::new(&store, cluster.clone(), config.clock.clone(), codes.clone()));
         let (mut partitions, mut archived) = (Vec::new(), HashSet::new());

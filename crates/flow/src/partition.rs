@@ -19,6 +19,7 @@ use crate::{
     clock::Clock,
     config::FlowConfig,
     counters::Counters,
+    due::due_commands,
     gate::{self, Gate},
     identity::{CompareError, Mismatch, Origin, read_record},
     intake::{Answer, CommandError, Intake, Waiter},
@@ -38,6 +39,8 @@ const MAX_SILENCE: Duration = Duration::from_secs(5);
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 /// Delay before a claim whose time at the gate is over looks again whether it is at the front of its queue.
 const OVERDUE: Duration = Duration::from_millis(50);
+/// Most commands that [`Partition::finish_due`] has in flight.
+const DUE_IN_FLIGHT: usize = 1_000;
 
 /// A partition that this process decides.
 pub struct Partition {
@@ -452,6 +455,26 @@ impl Partition {
     ) -> Result<impl Future<Output = Result<Answer, CommandError>> + use<'_>, CommandError> {
         let waiter = self.intake().command(&campaign.into(), command, actor)?;
         Ok(self.answer(waiter))
+    }
+
+    /// Sends the commands that are due at this time, until none is left. The decider does the same, but only now and then.
+    pub async fn finish_due(&self, now: Timestamp) -> Result<(), CommandError> {
+        loop {
+            let due: Vec<_> = due_commands(&self.state(), now)
+                .take(DUE_IN_FLIGHT)
+                .map(|(id, command)| (id.clone(), command))
+                .collect();
+            let mut last = None;
+            for (id, command) in &due {
+                match self.intake().command(&id.as_str().into(), command, "") {
+                    Ok(waiter) => last = Some(waiter),
+                    Err(CommandError::Overloaded) if last.is_some() => break,
+                    Err(error) => return Err(error),
+                }
+            }
+            let Some(last) = last else { return Ok(()) };
+            self.answer(last).await?;
+        }
     }
 
     /// Tells all callers that the outcome of their commands is unknown. For the cluster's client, after it has given up on

@@ -19,7 +19,9 @@ pub use self::attachments::Cancellation;
 use crate::{
     batch_writer::BatchWriter,
     clock::Clock,
+    config::FlowConfig,
     error::FlowError,
+    identity::read_record,
     remote::RemoteLog,
     topics::{SETTINGS_TOPIC, create_topic},
 };
@@ -28,6 +30,10 @@ use crate::{
 const SECRET: &str = "secret";
 /// Record key of the number of partitions of `dibs.claims`. Only in a cluster, where somebody could add partitions.
 const PARTITIONS: &str = "partitions";
+/// Record key of the time by which the test clock is ahead, in ms.
+const TEST_CLOCK: &str = "test-clock";
+/// Precedes the fingerprint in a log with a test clock. So releases that know no test clock refuse this log too.
+const TEST_MARK: &str = "test-clock:";
 /// An API key's record key is this and the name of the API key.
 const API_KEY: &str = "api-key/";
 
@@ -43,6 +49,16 @@ struct Installation {
     /// Version of the defaults. 0 before they had versions.
     #[serde(default)]
     defaults: u32,
+}
+
+impl Installation {
+    fn has_test_clock(&self) -> bool {
+        self.fingerprint.starts_with(TEST_MARK)
+    }
+
+    fn has_secret(&self, secret: &Secret) -> bool {
+        self.fingerprint.trim_start_matches(TEST_MARK) == secret.fingerprint()
+    }
 }
 
 /// Why an API key cannot be created or revoked.
@@ -77,6 +93,7 @@ struct Current {
     next: Offset,
     installation: Option<Installation>,
     partitions: Option<usize>,
+    test_clock_ahead_ms: i64,
     keys: KeyRing,
     attachments: Attachments,
 }
@@ -87,26 +104,34 @@ impl Settings {
         store: &Store,
         cluster: Option<Arc<dyn RemoteLog>>,
         secret: &Secret,
-        clock: Clock,
+        config: &FlowConfig,
     ) -> Result<Settings, FlowError> {
+        let clock = config.clock.clone();
         create_topic(store, SETTINGS_TOPIC, 1)?;
         let log = store.partition(SETTINGS_TOPIC, 0).expect("the topic was created");
         let writer = BatchWriter::new(log.clone(), cluster, clock.clone());
         let settings = Settings { log, writer, clock, current: RwLock::default(), change: Mutex::new(()) };
         settings.catch_up()?;
         if settings.current().installation.is_none() {
-            let value = Installation { fingerprint: secret.fingerprint(), defaults: DEFAULTS };
+            let mark = if config.has_test_clock { TEST_MARK } else { "" };
+            let value =
+                Installation { fingerprint: format!("{mark}{}", secret.fingerprint()), defaults: DEFAULTS };
             settings.write(SECRET, Some(&value)).map_err(FlowError::Write)?;
         }
         // Another node may have been faster, with another secret.
-        let is_ours = |recorded: &Installation| recorded.fingerprint == secret.fingerprint();
-        let has_our_secret = settings.current().installation.as_ref().is_some_and(is_ours);
+        let has_our_secret =
+            settings.current().installation.as_ref().is_some_and(|own| own.has_secret(secret));
         if has_our_secret { Ok(settings) } else { Err(WrongSecret.into()) }
     }
 
     /// Version of the defaults that this installation started with. 0 before they had versions.
     pub fn defaults(&self) -> u32 {
         self.current().installation.as_ref().map_or(0, |installation| installation.defaults)
+    }
+
+    /// Records by how many ms the test clock is ahead. Blocks for a disk write.
+    pub fn record_test_clock(&self, ahead_ms: i64) -> Result<(), String> {
+        self.write(TEST_CLOCK, Some(&ahead_ms))
     }
 
     /// Records the number of partitions of `dibs.claims` at the first start, and refuses another one later: campaigns would
@@ -231,6 +256,9 @@ impl Current {
         } else if key == PARTITIONS {
             let value = value.and_then(|v| serde_json::from_slice(v).ok());
             self.partitions = self.partitions.or(value);
+        } else if key == TEST_CLOCK {
+            let value = value.and_then(|v| serde_json::from_slice(v).ok());
+            self.test_clock_ahead_ms = value.unwrap_or(self.test_clock_ahead_ms);
         } else if let Some(Ok(name)) = key.strip_prefix(API_KEY).map(KeyName::new) {
             match value.map(serde_json::from_slice::<ApiKey>) {
                 Some(Ok(key)) if key.name == name => self.keys.insert(key),
@@ -249,7 +277,20 @@ pub(crate) fn check_secret(store: &Store, secret: &Secret) -> Result<(), FlowErr
     let mut current = Current::default();
     current.catch_up(&log)?;
     match current.installation {
-        Some(recorded) if recorded.fingerprint != secret.fingerprint() => Err(WrongSecret.into()),
+        Some(recorded) if !recorded.has_secret(secret) => Err(WrongSecret.into()),
         _ => Ok(()),
     }
+}
+
+/// By how many ms the test clock of a log is ahead. `None` if the log has no test clock.
+pub fn read_test_clock(store: &Store) -> Result<Option<i64>, RecordError> {
+    let Some(log) = store.partition(SETTINGS_TOPIC, 0) else { return Ok(None) };
+    // The first record tells, so a real log is not read to its end.
+    let first = read_record(&log, 0, |record| serde_json::from_slice::<Installation>(record.value?).ok())?;
+    if !first.flatten().is_some_and(|installation| installation.has_test_clock()) {
+        return Ok(None);
+    }
+    let mut current = Current::default();
+    current.catch_up(&log)?;
+    Ok(Some(current.test_clock_ahead_ms))
 }

@@ -9,6 +9,7 @@ use dibs_keys::Secret;
 use dibs_model::{Offset, Rank, Timestamp};
 use dibs_relay::RefusedEvents;
 use serde::Serialize;
+use tokio::sync::Mutex;
 
 pub(crate) use self::erasures::Erasure;
 pub use self::erasures::{ErasureQueue, ErasureState};
@@ -37,6 +38,32 @@ pub struct Host {
     pub erasures: Arc<ErasureQueue>,
     /// Whether the server fetches the seeds of draws.
     pub draws_by_itself: bool,
+    /// `None` if the time is real.
+    pub test_clock: Option<TestClock>,
+}
+
+/// Moves the time of a server for tests.
+pub struct TestClock {
+    /// Moves it to a time, and does everything that is due until then. The error says what was not done.
+    pub(crate) advance: Box<dyn Fn(Timestamp) -> BoxFuture<'static, Result<Advanced, String>> + Send + Sync>,
+    /// One call moves the clock at a time.
+    pub(crate) moving: Mutex<()>,
+}
+
+impl TestClock {
+    /// A clock that this function moves.
+    pub fn new(
+        advance: impl Fn(Timestamp) -> BoxFuture<'static, Result<Advanced, String>> + Send + Sync + 'static,
+    ) -> TestClock {
+        TestClock { advance: Box::new(advance), moving: Mutex::default() }
+    }
+}
+
+/// What remains to be done after a test clock has moved.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct Advanced {
+    /// Coupons that are not in the ledger, because the database refuses their rows.
+    pub waiting_coupons: u64,
 }
 
 /// Takes the `data` of a campaign as JSON.

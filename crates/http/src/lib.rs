@@ -54,7 +54,7 @@ use dibs_keys::TokenHash;
 use dibs_model::{Command, Verdict};
 use dibs_saga::runtime::Sagas;
 use futures_util::future::BoxFuture;
-pub use host::{ErasureQueue, ErasureState, Host, Misfit, RehearsalResult, Rehearse};
+pub use host::{Advanced, ErasureQueue, ErasureState, Host, Misfit, RehearsalResult, Rehearse, TestClock};
 use hyper::StatusCode;
 pub use server::{
     Endpoint,
@@ -67,7 +67,7 @@ use shop::{checkout, coupons, guesses::Guesses};
 pub use staff::prometheus::Metrics;
 use staff::{
     actions::{self, Actions},
-    api_keys, campaigns, checks, codes,
+    api_keys, campaigns, checks, clock, codes,
     dead_letters::{self, DeadLetters},
     draw, erasures,
     ledger::{self, LedgerPing},
@@ -280,6 +280,11 @@ impl App {
         done.await.expect("settings do not panic").map_err(Problem::unavailable)
     }
 
+    /// `None` if the time is real.
+    pub(crate) fn test_clock(&self) -> Option<&TestClock> {
+        self.host.as_ref()?.test_clock.as_ref()
+    }
+
     /// Whether only staff may know of this campaign.
     pub(crate) fn is_draft(&self, id: &str) -> bool {
         self.flow.partition(id).state().is_draft(id)
@@ -343,11 +348,11 @@ impl App {
         let waiting = dibs_takeover::unsettled(&self.flow).iter().filter(|campaign| campaign.waits).count();
         gauge("dibs_restore_waiting_campaigns", "Campaigns that are paused since a restore.", waiting as i64);
         if let Some(tls) = self.tls.get() {
-            let left = (tls.validity().end().0 - dibs_flow::now().0) / 1_000;
+            let left = (tls.validity().end().0 - dibs_flow::real_now().0) / 1_000;
             gauge("dibs_certificate_valid_seconds", "Time until the certificate of HTTPS expires.", left);
         }
         if let Some(at) = self.host.as_ref().and_then(|host| (host.last_backup)()) {
-            let age = (dibs_flow::now().0 - at.0).max(0) / 1_000;
+            let age = (dibs_flow::real_now().0 - at.0).max(0) / 1_000;
             gauge("dibs_backup_age_seconds", "Age of the latest successful backup.", age);
         }
     }
@@ -442,6 +447,8 @@ fn other_routes() -> Vec<Route> {
         (Anyone, "/v1/session", post(session::sign_in)),
         (Anyone, "/v1/session", get(session::show)),
         (Anyone, "/v1/session", delete(session::sign_out)),
+        (Always, "/v1/clock", get(clock::show)),
+        (Key(OPERATE), "/v1/clock/advance", post(clock::advance)),
         (Always, "/v1/keys", get(ops::keys)),
         (Always, "/v1/openapi.json", get(ops::openapi)),
         (Always, "/healthz", get(ops::health)),

@@ -4,6 +4,7 @@ pub(crate) mod actions;
 pub(crate) mod api_keys;
 pub(crate) mod campaigns;
 pub(crate) mod checks;
+pub(crate) mod clock;
 pub(crate) mod codes;
 pub(crate) mod dead_letters;
 mod definition;

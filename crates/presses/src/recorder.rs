@@ -4,18 +4,22 @@ use std::{
     collections::{BTreeMap, HashMap},
     sync::{
         Mutex, PoisonError,
-        atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering},
+        atomic::{AtomicU64, AtomicUsize, Ordering},
         mpsc::{Receiver, SyncSender, sync_channel},
     },
 };
 
 pub use dibs_clock::now_us;
+use tokio::sync::{Notify, watch};
 
 use crate::{
     late::{LatePress, LatePresses},
     record::{PressRecord, TOO_LATE},
 };
 
+/// How long the writer waits for the answers to earlier presses, in µs. A win is answered later than a refusal, because it must be
+/// on disk first.
+pub(crate) const LATE_ANSWERS_US: i64 = 500_000;
 /// Presses in a chunk.
 const CHUNK: usize = 1_024;
 /// Full chunks that can wait for the writer. It gets little processor time during a rush, so they have room for a million presses.
@@ -31,7 +35,9 @@ pub struct Recorder {
     /// The writer counts the presses of each campaign, so that the threads that answer have no work with it.
     counts: Mutex<HashMap<Box<str>, PressCounts>>,
     late: Mutex<LatePresses>,
-    recorded_until_us: AtomicI64,
+    recorded_until_us: watch::Sender<i64>,
+    /// Ends the pause of the writer.
+    pub(crate) wake: Notify,
     started_us: i64,
 }
 
@@ -88,7 +94,8 @@ impl Recorder {
             lost: AtomicU64::new(0),
             counts: Mutex::default(),
             late: Mutex::default(),
-            recorded_until_us: AtomicI64::new(0),
+            recorded_until_us: watch::Sender::new(0),
+            wake: Notify::new(),
             started_us: now_us(),
         };
         (recorder, chunks)
@@ -133,11 +140,19 @@ impl Recorder {
 
     /// Until when the topic has all presses of this process, in µs since the epoch. 0 before the first write.
     pub(crate) fn recorded_until_us(&self) -> i64 {
-        self.recorded_until_us.load(Ordering::Acquire)
+        *self.recorded_until_us.borrow()
     }
 
     pub(crate) fn set_recorded_until(&self, until_us: i64) {
-        self.recorded_until_us.store(until_us, Ordering::Release);
+        self.recorded_until_us.send_replace(until_us);
+    }
+
+    /// Wakes the writer, and waits until it has written the presses that are due now.
+    pub async fn flush(&self) {
+        let due_us = now_us() - LATE_ANSWERS_US;
+        self.wake.notify_one();
+        // Fails only without a sender, and the recorder has it.
+        let _ = self.recorded_until_us.subscribe().wait_for(|until| *until >= due_us).await;
     }
 
     /// Records a press that arrived at this time. Campaign and user must be valid ids. `rank` is that of a win, and else the round or 0.

@@ -9,15 +9,12 @@ use std::{
 use dibs_client::{ClientConfig, ClientError, Cluster, TopicPartition, batch::BatchBuilder};
 use futures_util::future::BoxFuture;
 use metrics::counter;
-use tokio::{
-    sync::watch,
-    time::{Instant, sleep},
-};
+use tokio::{sync::watch, time::sleep};
 
 use crate::{
     line::Line,
     record::{Gap, PRESSES_TOPIC, PressRecord},
-    recorder::{Chunk, Press, Recorder, now_us},
+    recorder::{Chunk, LATE_ANSWERS_US, Press, Recorder, now_us},
     topic::{self, Found, TopicLimits},
 };
 
@@ -27,11 +24,8 @@ const INTERVAL: Duration = Duration::from_millis(250);
 const CHUNKS_AT_ONCE: usize = 64;
 /// Presses that go through each table together. The tables are large, and the cache misses of a short loop overlap.
 const GROUP: usize = 128;
-/// How long the writer waits for the answers to earlier presses, in µs. A win is answered later than a refusal, because it must be
-/// on disk first.
-const LATE_ANSWERS_US: i64 = 500_000;
-/// Delay between two records about the repeated presses of a user.
-const REPEATED_EVERY: Duration = Duration::from_secs(10);
+/// Delay between two records about the repeated presses of a user, in µs.
+const REPEATED_EVERY_US: i64 = 10_000_000;
 /// Delay before a failed connection is tried again.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Size of a batch, in bytes.
@@ -73,15 +67,17 @@ impl Writer {
                 None => output.recover(self.recorder.started_us()).await,
             };
             let (mut line, mut waiting) = (Line::new(numbers), Vec::new());
-            let mut next_repeated = Instant::now() + REPEATED_EVERY;
+            let mut repeated_at_us = now_us();
             let mut is_drained = true;
             loop {
                 let is_last = tokio::select! {
                     () = sleep(if is_drained { INTERVAL } else { Duration::ZERO }) => false,
+                    () = self.recorder.wake.notified() => false,
                     _ = stop.wait_for(|s| *s) => true,
                 };
+                let now = now_us();
                 is_drained = self.take(&mut waiting);
-                let until = if is_last { i64::MAX } else { now_us() - LATE_ANSWERS_US };
+                let until = if is_last { i64::MAX } else { now - LATE_ANSWERS_US };
                 let ready = waiting.partition_point(|press: &Press| press.at_us <= until);
                 for group in waiting[..ready].chunks(GROUP) {
                     let group: Vec<_> = group.iter().map(|press| (press, line.add(press))).collect();
@@ -96,9 +92,10 @@ impl Writer {
                     }
                 }
                 waiting.drain(..ready);
-                if is_last || Instant::now() >= next_repeated {
+                // The clock may have been set back.
+                if is_last || !(0..REPEATED_EVERY_US).contains(&(now - repeated_at_us)) {
                     output.push_repeated(&mut line).await;
-                    next_repeated = Instant::now() + REPEATED_EVERY;
+                    repeated_at_us = now;
                 }
                 output.note_lost(self.recorder.take_lost());
                 if output.write().await && is_drained {

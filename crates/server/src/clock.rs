@@ -54,7 +54,7 @@ fn day_of(ms: i64) -> Date {
 
 /// Fails if the clock is much later than the last use of the folder, unless somebody has confirmed it. Changes no file.
 pub(crate) fn check_start(folder: &Path, confirmed: Option<ConfirmedTime>) -> anyhow::Result<()> {
-    let now = dibs_clock::now_ms();
+    let now = dibs_clock::real_ms();
     let last_seen = fs::read_to_string(folder.join(LAST_SEEN))
         .ok()
         .and_then(|text| text.trim().parse::<Timestamp>().ok());

@@ -11,6 +11,7 @@ mod ports;
 mod redacted;
 mod retention;
 mod settings;
+mod test_clock;
 mod users;
 
 use std::{
@@ -171,12 +172,11 @@ impl ServerConfig {
         let settings = settings.with_defaults();
         let listen = listen_addresses(&settings)?;
         let users = users::source(&settings, &listen)?;
-        let kafka_settings = kafka_settings(
-            settings.kafka_config.as_deref(),
-            &settings.kafka_set,
-            settings.kafka_listen.as_deref(),
-        )?;
+        let kafka_settings = server_kafka_settings(&settings)?;
         let kafka = broker_config(&kafka_settings)?.unwrap_or_else(BrokerConfig::in_process);
+        if settings.test_clock {
+            test_clock::check(&settings, &listen, &kafka)?;
+        }
         let kafka_users = settings.kafka_add_scram.clone();
         if !kafka_users.is_empty() && kafka.listeners.is_empty() {
             bail!("--kafka-add-scram needs an address where Kafka clients log in: see --kafka-config");
@@ -228,6 +228,7 @@ impl ServerConfig {
             issue_delay: milliseconds(settings.issue_delay_ms),
             in_flight,
             gate_wait: milliseconds(settings.hold_ms),
+            has_test_clock: settings.test_clock,
             ..FlowConfig::default()
         };
         let origins: Result<Vec<WebOrigin>, _> =
@@ -361,6 +362,17 @@ pub fn kafka_settings(
         settings.push(("listeners".to_owned(), format!("PLAINTEXT://{listen}")));
     }
     Ok(settings)
+}
+
+/// The broker settings of a server.
+fn server_kafka_settings(settings: &ServerSettings) -> anyhow::Result<Vec<(String, String)>> {
+    let (file, listen) = (settings.kafka_config.as_deref(), settings.kafka_listen.as_deref());
+    let mut pairs = kafka_settings(file, &settings.kafka_set, listen)?;
+    if settings.test_clock && !pairs.is_empty() {
+        let (name, value) = test_clock::APPEND_TIME;
+        pairs.insert(0, (name.to_owned(), value.to_owned()));
+    }
+    Ok(pairs)
 }
 
 /// Validates the Kafka settings of a server. Returns `None` if there are none.

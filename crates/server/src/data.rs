@@ -20,7 +20,7 @@ use dibs_log::{
 use dibs_model::Timestamp;
 use dibs_sql::DatabaseUrl;
 
-use crate::{clock::check_clock, ledger::outbox_of};
+use crate::{clock::check_clock, ledger::outbox_of, test_clock};
 
 const SECRET_FILE: &str = "secret.key";
 /// The default ledger.
@@ -98,6 +98,7 @@ fn open_while_converted(folder: &Path, config: StoreConfig) -> anyhow::Result<Ar
     let store = Store::open(Arc::new(storage), config)
         .with_context(|| format!("cannot open the log in {}", folder.display()))?;
     let store = Arc::new(store);
+    test_clock::follow(&store);
     take_over(folder, &store).context("cannot take over the copy")?;
     for found in store.recovery() {
         tracing::debug!(?found, "recovered");
@@ -111,7 +112,8 @@ fn take_over(folder: &Path, store: &Arc<Store>) -> anyhow::Result<()> {
     dibs_backup::take_over(folder)?;
     let Some(mark) = dibs_backup::restored(folder)? else { return Ok(()) };
     if store.topic(CLAIMS_TOPIC).is_some() && !folder.join(COPIED_TOPICS_FILE).exists() {
-        dibs_takeover::record_restore(store, Some(Timestamp(mark.time)), now())?;
+        // A mark has the real time.
+        dibs_takeover::record_restore(store, Some(Timestamp(mark.time + dibs_clock::ahead_ms())), now())?;
         tracing::warn!(
             "this data folder is a copy, and may lack the last wins of the original. See `dibs take-over show`"
         );
@@ -168,6 +170,7 @@ pub fn view_copy(folder: &Path) -> anyhow::Result<(Arc<Store>, Arc<View>)> {
     let view = Arc::new(View::open(folder)?);
     let store = Store::open(view.clone(), StoreConfig::default())
         .with_context(|| format!("cannot open the copied log in {}", folder.display()))?;
+    test_clock::follow(&store);
     Ok((Arc::new(store), view))
 }
 

@@ -50,5 +50,6 @@ pub(crate) fn host_functions(
         saga_names: saga_names.to_vec(),
         erasures,
         draws_by_itself: config.beacon.is_some(),
+        test_clock: None,
     }
 }

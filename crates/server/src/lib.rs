@@ -7,7 +7,7 @@
 //!
 //! `server` keeps the port, and `services` has everything that stops and starts again for an erasure. `erasures` decides when to
 //! erase, and [`socket`] receives the requests of `dibs erase`. `event_topic` and `event_relay` publish events, `presses` records
-//! presses, `beacon` draws, and `host` answers what the API asks about the machine.
+//! presses, `beacon` draws, `test_clock` moves the time, and `host` answers what the API asks about the machine.
 //!
 //! Commands that work without a server share [`config`], [`data`] and [`text_file`] with it.
 //!
@@ -30,6 +30,7 @@ mod server;
 mod services;
 pub mod socket;
 mod take_over;
+mod test_clock;
 pub mod text_file;
 
 pub use clock::check_clock;
@@ -39,3 +40,4 @@ pub use ledger::open_ledger;
 pub use rehearsal::own_program;
 pub use server::{Control, Server};
 pub use services::add_scram_users;
+pub use test_clock::check_kind;

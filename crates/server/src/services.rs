@@ -8,7 +8,7 @@ use dibs_broker::Broker;
 use dibs_client::ClientConfig;
 use dibs_cluster::KafkaLog;
 use dibs_flow::{Answer, Flow, IntakeTopics, LocalTopics};
-use dibs_http::{App, Auditor, ErasureQueue, Metrics};
+use dibs_http::{App, Auditor, ErasureQueue, Host, Metrics};
 use dibs_keys::Secret;
 use dibs_ledger::{AnyLedger, Ledger};
 use dibs_log::Store;
@@ -23,7 +23,7 @@ use tokio::{sync::watch, task::JoinHandle};
 use crate::{
     beacon,
     clock::{check_start, note_time, watch_clock},
-    config::{Redacted, ServerConfig, ServerSettings},
+    config::{Redacted, ServerConfig, ServerSettings, is_webhook},
     data,
     erasures::eraser_of,
     event_relay::publish_events,
@@ -32,6 +32,7 @@ use crate::{
     ledger::open_ledger,
     presses::PressThread,
     take_over::TakeOver,
+    test_clock::{TimedParts, check_kind},
 };
 
 /// How long the start waits for the ledger to open. The server then starts without it.
@@ -64,14 +65,7 @@ impl Services {
         erasures: Arc<ErasureQueue>,
         stopped: watch::Receiver<bool>,
     ) -> anyhow::Result<Services> {
-        check_start(&config.data, config.confirmed_time)?;
-        eraser_of(&config).finish_interrupted().await?;
-        let store = match config.cluster {
-            Some(_) => data::open_copy(&config.data)?,
-            None => data::open(&config.data, config.kafka.topic_defaults())?,
-        };
-        note_time(&store);
-        data::note_ledger(&store, &config.data, &config.ledger, config.coupon_table.is_some())?;
+        let store = open_folder(&config).await?;
         let secret = data::load_secret(&store, config.secret.clone())?;
         let ledger =
             Arc::new(open_ledger(&config.ledger, &config.ledger_server, config.coupon_table.take())?);
@@ -102,9 +96,10 @@ impl Services {
             }
             None => None,
         };
+        let local_topics = Arc::new(LocalTopics::open(flow.store()));
         let intake_topics: Arc<dyn IntakeTopics> = match &cluster {
             Some(cluster) => Arc::new(cluster.intake_topics()),
-            None => Arc::new(LocalTopics::open(flow.store())),
+            None => local_topics.clone(),
         };
         let feeding = tokio::spawn(dibs_flow::feed(flow.clone(), intake_topics, stopped.clone()));
         if let Some(gate) = config.gate.take() {
@@ -118,6 +113,15 @@ impl Services {
             config.beacon.take().map(|at| tokio::spawn(beacon::run(at, flow.clone(), stopped.clone())));
         let (press_thread, presses) = PressThread::start(&flow, config.presses, kafka.clone())?;
         let auditor = auditor(flow.clone(), ledger.clone());
+        let timed_parts = config.flow.has_test_clock.then(|| TimedParts {
+            flow: flow.clone(),
+            ledger: ledger.clone(),
+            intake: local_topics,
+            sagas: sagas.as_ref().map(|(_, sagas, _)| sagas.clone()),
+            presses: presses.as_ref().map(|presses| presses.recorder.clone()),
+            has_event_topic: config.events.as_ref().is_some_and(|events| !is_webhook(&events.to)),
+        });
+        let host = Host { test_clock: timed_parts.map(TimedParts::into_test_clock), ..host };
         let app = App::new(flow.clone(), auditor, kafka, config.api, metrics, stopped);
         let app = app.with_host(host).with_sagas(sagas.as_ref().map(|(_, sagas, _)| sagas.clone()));
         let app = Arc::new(app.with_presses(presses).with_shop(config.shop));
@@ -186,6 +190,27 @@ impl Services {
         ledger.close().await;
         Ok(())
     }
+}
+
+/// Opens the data folder, unless the clock or the settings do not fit it.
+async fn open_folder(config: &ServerConfig) -> anyhow::Result<Arc<Store>> {
+    let (folder, wants_test_clock) = (&config.data, config.flow.has_test_clock);
+    check_start(folder, config.confirmed_time)?;
+    // Opening a copy takes it over, which cannot be undone. The start reports a copy that cannot be read.
+    if dibs_backup::is_copy(folder)
+        && let Ok((copy, _)) = data::view_copy(folder)
+    {
+        check_kind(&copy, folder, wants_test_clock)?;
+    }
+    eraser_of(config).finish_interrupted().await?;
+    let store = match config.cluster {
+        Some(_) => data::open_copy(folder)?,
+        None => data::open(folder, config.kafka.topic_defaults())?,
+    };
+    check_kind(&store, folder, wants_test_clock)?;
+    note_time(&store);
+    data::note_ledger(&store, folder, &config.ledger, config.coupon_table.is_some())?;
+    Ok(store)
 }
 
 /// Starts the pipeline on the log in the data folder.

@@ -34,6 +34,7 @@ pub(crate) struct ApiClient {
 const MAX_BODY: u64 = 1 << 30;
 /// Time limit of a request. It leaves room for the largest response.
 const TIMEOUT: Option<Duration> = Some(Duration::from_secs(600));
+const CLOCK_TIMEOUT: Option<Duration> = Some(Duration::from_secs(5));
 const JSON: (&str, &str) = ("content-type", "application/json");
 
 /// Response to an API request. The body is a JSON string if the server did not send JSON.
@@ -82,6 +83,14 @@ impl ApiClient {
     /// Lets the server audit itself. There is no time limit, because the time grows with the log.
     pub(crate) fn audit(&self) -> anyhow::Result<ApiResponse> {
         self.call(None, &[JSON], |client, headers| client.post("/v1/audit", headers, b"{}"))
+    }
+
+    /// Lets [`now`] follow the server's test clock, if it has one. The next request reports a server that does not answer.
+    pub(crate) fn follow_test_clock(&self) {
+        let clock = self.call(CLOCK_TIMEOUT, &[], |client, headers| client.get("/v1/clock", headers));
+        if let Some(ahead_ms) = clock.ok().and_then(|clock| clock.body["ahead_ms"].as_i64()) {
+            dibs_clock::set_ahead_ms(ahead_ms);
+        }
     }
 
     /// Adds the API key to `headers`, lets `send` make the request, and reads the response.
@@ -133,6 +142,11 @@ impl ApiResponse {
         let colon = if detail.is_empty() { "" } else { ": " };
         Refused(format!("{title}{colon}{detail} ({})", self.status)).into()
     }
+}
+
+/// The current time. Call [`ApiClient::follow_test_clock`] first.
+pub(crate) fn now() -> jiff::Timestamp {
+    jiff::Timestamp::from_millisecond(dibs_clock::now_ms()).unwrap_or(jiff::Timestamp::MAX)
 }
 
 /// Percent-encodes one segment of a path.

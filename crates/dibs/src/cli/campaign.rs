@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use self::settings::{ChangedSettings, NewSettings};
 use super::{
-    api_client::{ApiClient, encode_segment},
+    api_client::{ApiClient, encode_segment, now},
     confirm::Confirm,
     fields::{format_fields, format_value, parse_pair, print_body, with_pairs},
     local_time::local_time,
@@ -236,8 +236,13 @@ fn confirm_opening(campaign: &Value, confirm: Confirm) -> anyhow::Result<bool> {
 }
 
 fn create(api: &ApiClient, command: &CreateCampaign) -> anyhow::Result<()> {
+    api.follow_test_clock();
     let mut body = command.settings.body.clone();
     body["id"] = command.id.as_str().into();
+    if body["opens_at"] == "now" {
+        // This is the default. So the command can be repeated.
+        body.as_object_mut().map(|fields| fields.remove("opens_at"));
+    }
     command.daily.rounds().context(InvalidConfig)?.into_iter().for_each(|rounds| body["rounds"] = rounds);
     if settings::has_passed(&body["opens_at"]) && body["draft"] != true {
         command.confirm.ask(|| Ok(format!("--opens-at is in the past. Open {} at once?", command.id)))?;
@@ -246,6 +251,7 @@ fn create(api: &ApiClient, command: &CreateCampaign) -> anyhow::Result<()> {
 }
 
 fn publish(api: &ApiClient, id: &str, confirm: Confirm) -> anyhow::Result<()> {
+    api.follow_test_clock();
     let campaign = fetch(api, id)?;
     if campaign["state"] == "draft" && settings::has_passed(&campaign["opens_at"]) {
         confirm_opening(&campaign, confirm)?;
@@ -254,14 +260,19 @@ fn publish(api: &ApiClient, id: &str, confirm: Confirm) -> anyhow::Result<()> {
 }
 
 fn change(api: &ApiClient, ChangeCampaign { id, settings, confirm }: &ChangeCampaign) -> anyhow::Result<()> {
-    let [opens, ends] = ["opens_at", "closes_at"].map(|name| settings::has_passed(&settings.body[name]));
+    api.follow_test_clock();
+    let mut body = settings.body.clone();
+    if body["opens_at"] == "now" {
+        body["opens_at"] = now().to_string().into();
+    }
+    let [opens, ends] = ["opens_at", "closes_at"].map(|name| settings::has_passed(&body[name]));
     let campaign = if opens || ends { fetch(api, id)? } else { Value::Null };
     if ends && campaign["draft"] != true {
         confirm.ask(|| Ok(format!("--closes-at is in the past. End {} for good?", describe(&campaign))))?;
     } else if opens && campaign["draft"] != true {
         confirm_opening(&campaign, *confirm)?;
     }
-    send_settings(api, &format!("/v1/campaigns/{}/change", encode_segment(id)), &settings.body)
+    send_settings(api, &format!("/v1/campaigns/{}/change", encode_segment(id)), &body)
 }
 
 /// Creates or changes a campaign, and prints it.

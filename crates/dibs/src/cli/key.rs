@@ -1,6 +1,6 @@
 //! `dibs key`: manages the API keys of a server.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use anyhow::Context;
 use clap::{Subcommand, builder::PossibleValuesParser};
@@ -8,7 +8,7 @@ use dibs_keys::Role;
 use serde_json::{Value, json};
 
 use super::{
-    api_client::{ApiClient, encode_segment},
+    api_client::{ApiClient, encode_segment, now},
     confirm::Confirm,
     local_time::local_time,
 };
@@ -66,8 +66,9 @@ pub(crate) fn run(command: &KeyCommand, api: &ApiClient) -> anyhow::Result<()> {
 fn create(api: &ApiClient, name: &str, role: &str, expires_in: Option<Duration>) -> anyhow::Result<()> {
     let mut body = json!({ "name": name, "role": role });
     if let Some(duration) = expires_in {
-        let at = SystemTime::now().checked_add(duration).context("--expires-in is too long")?;
-        body["expires_at"] = humantime::format_rfc3339_millis(at).to_string().into();
+        api.follow_test_clock();
+        let at = now().checked_add(duration).ok().context("--expires-in is too long")?;
+        body["expires_at"] = format!("{at:.3}").into();
     }
     let created = api.post("/v1/api-keys", None, &body)?.into_body()?;
     if api.json {

@@ -100,11 +100,12 @@ fn every_change_of_coupons_and_campaigns_is_an_event() {
 
 #[test]
 fn a_campaign_that_opens_later_announces_its_opening() {
-    let mut server = Server::start(&["--kafka-listen", "127.0.0.1:0", "--event-key", "campaign"]);
+    let mut server =
+        Server::start(&["--kafka-listen", "127.0.0.1:0", "--event-key", "campaign", "--test-clock"]);
     let (api, kafka) = (Api::new(&server.address), server.kafka_address());
-    let opens_at = jiff::Timestamp::now().as_millisecond() + 300;
-    let opens_at = jiff::Timestamp::from_millisecond(opens_at).unwrap().to_string();
-    api.post("/v1/campaigns", &json!({"id": "later", "stock": 1, "opens_at": opens_at})).expect_status(201);
+    api.post("/v1/campaigns", &json!({"id": "later", "stock": 1, "opens_at": api.time_in(600)}))
+        .expect_status(201);
+    api.advance(600);
     let events = read_events(&kafka, 2);
     assert_eq!(
         events.iter().map(|event| header(event, "ce_type")).collect::<Vec<_>>(),

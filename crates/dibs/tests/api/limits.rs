@@ -94,23 +94,21 @@ pub(crate) fn check_answers(api: &Api<'_>) {
 
 #[test]
 fn unused_coupons_return_with_the_next_round_and_each_round_has_its_events() {
-    let mut server = Server::start(&["--kafka-listen", "127.0.0.1:0"]);
+    let mut server = Server::start(&["--kafka-listen", "127.0.0.1:0", "--test-clock"]);
     let (kafka, api) = (server.kafka_address(), Api::new(&server.address));
-    // The first round lasts long enough for a slow machine.
-    let rounds = json!({"at": [in_seconds(-3), in_seconds(7), "2099-01-01T00:00:00Z"], "open_seconds": 6});
+    let at = [api.time_in(0), api.time_in(7_200), "2099-01-01T00:00:00Z".to_owned()];
+    let rounds = json!({"at": at, "open_seconds": 3_600});
     let limits = json!([{"per": ["round"], "max": 1}]);
     let campaign = json!({"id": "c", "stock": 1, "rounds": rounds, "limits": limits, "valid_for_round": true, "unused_coupons": "return"});
     api.post("/v1/campaigns", &campaign).expect_status(201);
     let first = api.claim("c", "kim").expect_status(201);
-    let early = wait_until("the end of the round", || {
-        Some(api.claim("c", "kim")).filter(|answer| answer.status != 200)
-    });
+    api.advance(3_600);
+    let early = api.claim("c", "kim");
     assert_eq!(early.expect_problem(425, "not_open")["opens_at"], campaign["rounds"]["at"][1]);
     let status = api.get("/v1/campaigns/c/status").expect_status(200);
     assert_eq!((&status["state"], &status["opens_at"]), (&json!("scheduled"), &campaign["rounds"]["at"][1]));
-    let second =
-        wait_until("the next round", || Some(api.claim("c", "kim")).filter(|answer| answer.status != 425));
-    assert_eq!(second.expect_status(201)["round"], 2);
+    api.advance(3_600);
+    assert_eq!(api.claim("c", "kim").expect_status(201)["round"], 2);
     let redeem =
         api.post(&format!("/v1/coupons/{}/redeem", first["code"].as_str().unwrap()), &json!({"by": "till"}));
     redeem.expect_problem(410, "coupon_expired");

@@ -54,6 +54,7 @@ mod settings;
 mod take_over;
 mod target;
 mod terminal;
+mod test_clock;
 mod traces;
 mod users;
 mod variables;

@@ -2,10 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::{
-    contract::Api,
-    server::{Server, wait_until},
-};
+use crate::{contract::Api, server::Server};
 
 /// Marketing moves the date. After the opening, nobody may have pressed under other conditions.
 pub(crate) fn change_plans(api: &Api<'_>) {
@@ -127,21 +124,21 @@ pub(crate) fn prepare_draws(api: &Api<'_>) {
 /// The closing time is a change like any other, and an event tells of it. After it, the campaign stays closed.
 #[test]
 fn the_closing_time_is_recorded() {
-    let server = Server::start(&["--events", "off"]);
+    let server = Server::start(&["--events", "off", "--test-clock"]);
     let api = Api::new(&server.address);
-    let soon = (jiff::Timestamp::now() + jiff::SignedDuration::from_millis(300)).to_string();
+    let soon = api.time_in(600);
     api.post("/v1/campaigns", &json!({"id": "short", "stock": 1, "closes_at": soon})).expect_status(201);
     let ends = || {
         let changes = api.get("/v1/campaigns/short/changes").expect_status(200);
         changes["changes"].as_array().unwrap().iter().filter(|change| change["change"] == "end").count()
     };
-    wait_until("the end is recorded", || (ends() == 1).then_some(()));
+    assert_eq!(ends(), 0);
+    api.advance(600);
+    assert_eq!(ends(), 1);
     let ledger = rusqlite::Connection::open(server.folder().join("ledger.db")).unwrap();
-    let events = || {
-        let sql = "SELECT count(*) FROM outbox WHERE type = 'closed' AND json_extract(payload, '$.state') = 'closed'";
-        ledger.query_row(sql, [], |row| row.get::<_, u32>(0)).unwrap()
-    };
-    wait_until("the event is written", || (events() == 1).then_some(()));
+    let sql =
+        "SELECT count(*) FROM outbox WHERE type = 'closed' AND json_extract(payload, '$.state') = 'closed'";
+    assert_eq!(ledger.query_row(sql, [], |row| row.get::<_, u32>(0)).unwrap(), 1);
     api.post("/v1/campaigns/short/change", &json!({"closes_at": null})).expect_problem(410, "closed");
     assert_eq!(api.post("/v1/audit", &Value::Null).expect_status(200)["exact"], true);
 }

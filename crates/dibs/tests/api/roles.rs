@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::{
     contract::{Api, Coverage, OPENAPI},
     http::{Connection, Response},
-    server::{ADMIN_KEY, Server, dibs_command, fixture, run_dibs, wait_until},
+    server::{ADMIN_KEY, Server, dibs_command, fixture, run_dibs},
 };
 
 const ROLES: [&str; 6] = ["viewer", "till", "service", "backend", "operator", "admin"];
@@ -75,7 +75,8 @@ pub(crate) fn check_roles_of_every_operation(coverage: &Coverage) {
 
 #[test]
 fn api_keys_survive_a_restart_until_they_are_revoked_or_expire() {
-    let mut server = Server::start(&["--admin-key", ADMIN_KEY]);
+    let args = ["--admin-key", ADMIN_KEY, "--test-clock"];
+    let mut server = Server::start(&args);
     let key = |server: &Server, args: &[&str]| {
         let url = server.url();
         run_dibs(&[&["key"][..], args, &["--url", &url, "--admin-key", ADMIN_KEY]].concat())
@@ -92,14 +93,15 @@ fn api_keys_survive_a_restart_until_they_are_revoked_or_expire() {
     let twice = json!({"name": "till-7", "role": "admin"});
     api.post("/v1/api-keys", &twice).expect_problem(409, "key_exists");
 
-    let soon = jiff::Timestamp::now() + jiff::SignedDuration::from_millis(300);
-    let short = json!({"name": "short", "role": "till", "expires_at": soon.to_string()});
+    let short = json!({"name": "short", "role": "till", "expires_at": api.time_in(600)});
     let short = api.post("/v1/api-keys", &short).expect_status(201)["key"].as_str().unwrap().to_owned();
-    wait_until("the key expires", || (look_up(&api, &short).status == 401).then_some(()));
+    look_up(&api, &short).expect_problem(404, "unknown_coupon");
+    api.advance(600);
+    look_up(&api, &short).expect_problem(401, "admin_key_required");
 
     assert!(server.stop().success());
     let folder = server.folder().to_owned();
-    let server = Server::start_in(&folder, &["--admin-key", ADMIN_KEY]);
+    let server = Server::start_in(&folder, &args);
     let api = Api::new(&server.address);
     look_up(&api, &till).expect_problem(404, "unknown_coupon");
     look_up(&api, &short).expect_problem(401, "admin_key_required");

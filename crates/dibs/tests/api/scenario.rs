@@ -12,7 +12,7 @@ use crate::{
     http::Connection,
     limits, offers, overload, pages, plans, presses, results, retries, roles, sagas,
     server::{ADMIN_KEY, Server, run_dibs, wait_until},
-    take_over,
+    take_over, test_clock,
 };
 
 /// Documented responses that this test cannot cause: the operation, the status and the reason.
@@ -30,7 +30,7 @@ const EXCLUDED_PROBLEMS: [&str; 4] = ["erasure_running", "not_ready", "unconfirm
 #[test]
 fn every_documented_response_occurs() {
     let coverage = Coverage::default();
-    let server = Server::start(&["--admin-key", ADMIN_KEY]);
+    let server = Server::start(&["--admin-key", ADMIN_KEY, "--test-clock"]);
     let api = Api::with_coverage(&server.address, &coverage);
     create_campaigns(&api);
     list_campaigns(&api);
@@ -75,6 +75,7 @@ fn every_documented_response_occurs() {
     call_console_operations(&coverage);
     event_page::check_status(&coverage);
     take_over::check_standby(&coverage);
+    test_clock::check_answers(&coverage);
     call_with_too_many_streams(&coverage);
     call_with_invalid_paths(&coverage);
     call_with_incomplete_bodies(&coverage);
@@ -151,7 +152,8 @@ fn call_with_invalid_paths(coverage: &Coverage) {
 }
 
 /// Paths of all POST operations with a JSON body.
-const WITH_BODY: [&str; 23] = [
+const WITH_BODY: [&str; 24] = [
+    "/v1/clock/advance",
     "/v1/symbols",
     "/v1/erasures",
     "/v1/coupons/x/cancel",
@@ -342,13 +344,14 @@ fn remove_codes(api: &Api<'_>) {
 
 /// A user whose reservation has expired may claim again.
 fn claim_again(api: &Api<'_>) {
-    let campaign = json!({"id": "declined", "stock": 1, "hold_seconds": 1, "claim_again_after_cancel": true});
+    let campaign =
+        json!({"id": "declined", "stock": 1, "hold_seconds": 600, "claim_again_after_cancel": true});
     assert_eq!(api.post("/v1/campaigns", &campaign).expect_status(201)["claim_again_after_cancel"], true);
     let claim = || api.claim("declined", "payer-3");
     claim().expect_status(201);
     assert_eq!(claim().expect_status(200)["verdict"], "already_won");
-    let again = wait_until("the reservation expires", || Some(claim()).filter(|answer| answer.status == 201));
-    assert_eq!(again.json()["rank"], 2);
+    api.advance(600);
+    assert_eq!(claim().expect_status(201)["rank"], 2);
     api.post("/v1/campaigns/declined/claims/payer-3/cancel", &Value::Null).expect_status(200);
     assert_eq!(claim().expect_status(201)["rank"], 3);
 }
@@ -396,7 +399,7 @@ fn claim_coupons(api: &Api<'_>) {
 /// One coupon with confirmation. If a winner does not confirm, the next user on the waitlist wins.
 fn confirm_wins(api: &Api<'_>) {
     let path = |user: &str, what: &str| format!("/v1/campaigns/held/claims/{user}/{what}");
-    let held = json!({"id": "held", "stock": 1, "hold_seconds": 1, "waitlist": 4});
+    let held = json!({"id": "held", "stock": 1, "hold_seconds": 600, "waitlist": 4});
     api.post("/v1/campaigns", &held).expect_status(201);
     let win = api.claim("held", "a").expect_status(201);
     assert_eq!((&win["state"], win.get("code")), (&json!("held"), None));
@@ -415,23 +418,17 @@ fn confirm_wins(api: &Api<'_>) {
         api.get(&format!("/v1/campaigns/held/claims/{user}")).expect_status(200)["state"].clone()
     };
     // The win expires without a request.
-    wait_until("the win of a expires", || (state("a") == "expired").then_some(()));
+    api.advance(600);
+    assert_eq!(state("a"), "expired");
     api.post(&path("a", "confirm"), &Value::Null).expect_problem(409, "expired");
     api.post(&path("a", "cancel"), &json!({"rank": 1})).expect_problem(409, "expired");
     // The user may try again, behind those who wait.
     api.claim("held", "a").expect_status(202);
-    wait_until("b or c has confirmed", || {
-        // On a busy machine, the second of b or c can pass before the request arrives, so this tries both repeatedly.
-        ["b", "c"].iter().find(|u| api.post(&path(u, "confirm"), &Value::Null).status == 200).map(|user| {
-            let kept = api.get(&format!("/v1/campaigns/held/claims/{user}")).expect_status(200);
-            assert_eq!(kept["state"], "won");
-            assert!(kept["code"].is_string());
-            assert_eq!(
-                api.post(&path(user, "confirm"), &Value::Null).expect_status(200)["verdict"],
-                "confirmed"
-            );
-        })
-    });
+    api.post(&path("b", "confirm"), &Value::Null).expect_status(200);
+    let kept = api.get("/v1/campaigns/held/claims/b").expect_status(200);
+    assert_eq!(kept["state"], "won");
+    assert!(kept["code"].is_string());
+    assert_eq!(api.post(&path("b", "confirm"), &Value::Null).expect_status(200)["verdict"], "confirmed");
     api.post(&path("nobody", "confirm"), &Value::Null).expect_problem(409, "no_such_win");
     api.post(&path("nobody", "cancel"), &Value::Null).expect_problem(409, "no_such_win");
     api.post(&path("a", "confirm"), &json!({"rank": 0})).expect_problem(422, "invalid_request");
@@ -533,10 +530,8 @@ fn redeem_ambiguous_codes(api: &Api<'_>) {
 
 fn call_operator_endpoints(api: &Api<'_>) {
     assert_eq!(api.get("/healthz").text(), "ok\n");
-    assert_eq!(
-        wait_until("ready", || Some(api.get("/readyz")).filter(|r| r.status == 200)).text(),
-        "ready\n"
-    );
+    let ready = wait_until("ready", || Some(api.get("/readyz")).filter(|r| r.status == 200));
+    assert_eq!(ready.text().lines().next(), Some("ready"));
     assert_eq!(api.get("/v1/openapi.json").expect_status(200), *OPENAPI);
     let metrics = api.get("/metrics");
     for name in [

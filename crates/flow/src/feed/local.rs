@@ -6,6 +6,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
+use dibs_decide::Campaign;
 use dibs_log::{
     PartitionLog, Store, TimestampType,
     records::{Entry, Isolation, RecordReader},
@@ -13,7 +14,8 @@ use dibs_log::{
 use dibs_model::{CampaignId, Offset, Timestamp};
 use futures_util::future::BoxFuture;
 
-use super::{FoundTopic, IntakePartition, IntakeReader, IntakeTopics, blocking};
+use super::{FoundTopic, IntakePartition, IntakeReader, IntakeTopics, blocking, campaigns};
+use crate::flow::Flow;
 
 /// The small file with the positions: a line `campaign partition topic-id offset` each.
 const POSITIONS: &str = "intake.positions";
@@ -49,6 +51,20 @@ impl LocalTopics {
         let text = String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned();
         let positions = Positions { next: text.lines().filter_map(line).collect(), changed: false };
         LocalTopics { store: store.clone(), positions: Arc::new(Mutex::new(positions)) }
+    }
+
+    /// Whether the claims of all records in the intake topics are answered. The records of a paused campaign wait, and do not count.
+    pub fn is_drained(&self, flow: &Flow) -> bool {
+        campaigns(flow).into_iter().all(|(id, intake)| {
+            let Some(topic) = self.store.topic(&intake.topic) else { return true };
+            let is_read = |log: &Arc<PartitionLog>| {
+                let position = lock(&self.positions).next.get(&(id.clone(), log.partition())).cloned();
+                let next = position.filter(|(topic_id, _)| *topic_id == topic.id().to_string());
+                next.map_or(0, |(_, next)| next) >= log.last_stable_offset()
+            };
+            topic.partitions().iter().all(is_read)
+                || flow.partition(id.as_str()).state().campaign(id.as_str()).is_some_and(Campaign::is_paused)
+        })
     }
 }
 

@@ -9,7 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use dibs_flow::now;
+use dibs_flow::real_now;
 use dibs_model::Timestamp;
 use dibs_outbound::Identity;
 use rustls::{
@@ -70,7 +70,7 @@ impl Loaded {
     }
 
     fn is_valid(&self) -> bool {
-        self.valid.contains(&now())
+        self.valid.contains(&real_now())
     }
 
     fn period(&self) -> String {

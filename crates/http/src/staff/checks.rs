@@ -170,7 +170,7 @@ pub(crate) async fn show(
         findings.push(Finding::Page { has_button: app.page_users() != Users::Body });
     }
     if let Some(valid) = app.tls.get().map(|tls| tls.validity()) {
-        let lasts = valid.contains(&now()) && opens_at <= *valid.end();
+        let lasts = valid.contains(&dibs_flow::real_now()) && opens_at <= *valid.end();
         findings.push(Finding::Certificate { valid_until: *valid.end(), lasts });
     }
     findings.extend([

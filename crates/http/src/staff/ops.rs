@@ -8,7 +8,7 @@ use hyper::{StatusCode, header};
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
-use crate::{App, caller::user::UserSource, wire::problem::Problem};
+use crate::{App, caller::user::UserSource, view, wire::problem::Problem};
 
 /// The OpenAPI 3.1 document. Tests compare it with the routes and their responses.
 pub(crate) const OPENAPI: &str = include_str!("../openapi.json");
@@ -19,9 +19,10 @@ pub(crate) async fn health() -> &'static str {
 }
 
 /// `GET /readyz`: whether claims can be answered.
-pub(crate) async fn ready(State(app): State<Arc<App>>) -> Result<&'static str, Problem> {
+pub(crate) async fn ready(State(app): State<Arc<App>>) -> Result<String, Problem> {
     if app.flow.is_ready() && !lacks_jwt_keys(&app) {
-        return Ok("ready\n");
+        let test_clock = app.test_clock().map(|_| format!("test clock: {}\n", view::time(dibs_flow::now())));
+        return Ok(format!("ready\n{}", test_clock.unwrap_or_default()));
     }
     let problem = Problem::not_ready();
     Err(match failure(&app) {

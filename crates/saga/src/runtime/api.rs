@@ -6,7 +6,10 @@ use dibs_client::ClientError;
 use futures_util::future::BoxFuture;
 use tokio::{sync::watch, time::timeout};
 
-use super::node::Node;
+use super::{
+    node::Node,
+    settle::{Settled, settle},
+};
 use crate::{
     Action, Cursor, Filter, History, LogRecord, MAX_INPUT, PausedTopic, Summary, check_id, definition::Topic,
 };
@@ -77,6 +80,14 @@ impl Sagas {
         let started = timeout(START_TIMEOUT, node.wait_for(Option::is_some)).await;
         let node = started.ok().and_then(Result::ok).and_then(|node| node.clone());
         node.ok_or_else(|| SagaError::Unavailable("it is still being read".to_owned()))
+    }
+
+    /// Waits until the sagas have done everything that is due at `now`, in ms. Only for a server without a cluster.
+    ///
+    /// # Errors
+    /// See [`SagaError`].
+    pub fn settle(&self, now: u64) -> BoxFuture<'_, Result<Settled, SagaError>> {
+        Box::pin(async move { Ok(settle(&*self.node().await?, now).await?) })
     }
 
     /// Starts a saga with a JSON input. The same key gives the same saga.

@@ -15,11 +15,11 @@ use tokio::{
 
 use super::{
     metrics::Gauges,
-    node::Node,
+    node::{Node, Positions},
     now,
     sender::Work,
     snapshots,
-    starter::{Positions, start_sagas},
+    starter::start_sagas,
 };
 use crate::{Definition, LogRecord, SAGAS_TOPIC};
 
@@ -69,7 +69,7 @@ pub(crate) async fn take_part(
     let mut gauges = Gauges::default();
     while !*stop.borrow() {
         let joining = async {
-            let sources = existing_sources(node, definitions).await?;
+            let sources = existing_sources(node).await?;
             let topics: Vec<String> = [SAGAS_TOPIC.to_owned()].into_iter().chain(sources.clone()).collect();
             let assigned = member.join(&topics).await?;
             let committed = node.cluster.committed(GROUP, Some(&assigned)).await?;
@@ -92,19 +92,11 @@ pub(crate) async fn take_part(
         let own = own.iter().map(|tp| (tp.partition as usize, offset(tp).unwrap_or(0) as u64)).collect();
         assign(node, &own, commands).await;
         let events: Vec<_> = events.into_iter().map(|tp| (tp.clone(), offset(&tp))).collect();
-        // Positions of partitions that this node has lost must not be committed.
-        let (mut starting, positions) = (JoinSet::new(), Positions::default());
+        let (mut starting, positions) = (JoinSet::new(), node.reset_positions());
         if !events.is_empty() {
             starting.spawn(start_sagas(node.clone(), definitions.to_vec(), events, positions.clone()));
         }
-        let work = Duty {
-            node,
-            definitions,
-            member: &mut member,
-            positions: &positions,
-            gauges: &mut gauges,
-            sources,
-        };
+        let work = Duty { node, member: &mut member, positions: &positions, gauges: &mut gauges, sources };
         work.run(stop).await;
     }
     if let Err(error) = member.leave().await {
@@ -132,10 +124,9 @@ async fn assign(node: &Node, own: &BTreeMap<usize, u64>, commands: &mpsc::Sender
 }
 
 /// The topics with events that start sagas, as far as they exist.
-async fn existing_sources(node: &Node, definitions: &[Definition]) -> Result<BTreeSet<String>, ClientError> {
+async fn existing_sources(node: &Node) -> Result<BTreeSet<String>, ClientError> {
     let mut existing = BTreeSet::new();
-    let topics: BTreeSet<&str> = definitions.iter().filter_map(|d| Some(&*d.start.as_ref()?.topic)).collect();
-    for topic in topics {
+    for topic in &node.sources {
         if node.cluster.find_topic(topic).await?.is_some() {
             existing.insert(topic.to_owned());
         }
@@ -146,7 +137,6 @@ async fn existing_sources(node: &Node, definitions: &[Definition]) -> Result<BTr
 /// The work between two rebalances.
 struct Duty<'a> {
     node: &'a Node,
-    definitions: &'a [Definition],
     member: &'a mut GroupMember,
     positions: &'a Positions,
     gauges: &'a mut Gauges,
@@ -183,7 +173,7 @@ impl Duty<'_> {
             }
             if count.is_multiple_of(TICKS_PER_SEARCH) {
                 self.gauges.update(self.node);
-                let found = existing_sources(self.node, self.definitions).await;
+                let found = existing_sources(self.node).await;
                 if found.is_ok_and(|found| found != self.sources) {
                     break;
                 }
@@ -209,7 +199,7 @@ impl Duty<'_> {
     async fn commit(&self, committed: &mut BTreeMap<TopicPartition, i64>) {
         let running = self.node.running().map(|(number, _)| number);
         let sent = running.map(|p| (TopicPartition::new(SAGAS_TOPIC, p as i32), self.node.sent(p) as i64));
-        let mut offsets = self.positions.all();
+        let mut offsets = self.positions.lock().clone();
         offsets.extend(sent);
         if offsets != *committed {
             match self.member.commit(&offsets).await {

@@ -17,12 +17,15 @@ mod log_writer;
 mod metrics;
 mod node;
 mod sender;
+mod settle;
 mod snapshots;
 mod starter;
 mod topic_queue;
 mod topics;
 
-pub use self::{erasure::replace_texts, snapshots::convert_snapshots, topics::SNAPSHOTS_TOPIC};
+pub use self::{
+    erasure::replace_texts, settle::Settled, snapshots::convert_snapshots, topics::SNAPSHOTS_TOPIC,
+};
 
 use std::{pin::Pin, sync::Arc, time::Duration};
 
@@ -136,7 +139,7 @@ async fn run_node(
     let mut tasks = JoinSet::new();
     let (writer, writing) = log_writer::log_writer(cluster.clone(), &topic);
     tasks.spawn(writing);
-    let node = Arc::new(Node::new(cluster, writer, machines, started));
+    let node = Arc::new(Node::new(cluster, writer, machines, &config.definitions, started));
     let (commands, queue) = mpsc::channel(QUEUED_BATCHES);
     tasks.spawn(follower::follow(node.clone(), commands.clone()));
     tasks.spawn(sender::send_commands(node.clone(), config.cancel_coupon.clone(), queue));

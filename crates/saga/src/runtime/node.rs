@@ -1,8 +1,9 @@
 //! What the tasks of a node share.
 
 use std::{
+    collections::{BTreeMap, BTreeSet},
     sync::{
-        PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard,
+        Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -15,7 +16,7 @@ use dibs_trace::Recent;
 use tokio::{sync::watch, time::timeout};
 
 use super::log_writer::LogWriter;
-use crate::{LogRecord, Machine, Replica, SAGAS_TOPIC};
+use crate::{Definition, LogRecord, Machine, Replica, SAGAS_TOPIC};
 
 /// How long a caller waits until this node has read the end of the log.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -29,6 +30,24 @@ pub(crate) struct Node {
     pub(crate) partitions: Vec<Partition>,
     /// Traces of the sagas that a sampled event has started.
     pub(crate) traces: Recent<String>,
+    /// The topics whose events start sagas.
+    pub(crate) sources: BTreeSet<String>,
+    /// How far these events have led to sagas, in the partitions that this node has now.
+    positions: RwLock<Positions>,
+    /// Number of coupons that this node has begun to give up.
+    pub(crate) cancellations_begun: AtomicU64,
+    /// Number of these attempts that have ended.
+    pub(crate) cancellations_ended: AtomicU64,
+}
+
+/// How far the events have led to sagas, by partition.
+#[derive(Clone, Default)]
+pub(crate) struct Positions(Arc<Mutex<BTreeMap<TopicPartition, i64>>>);
+
+impl Positions {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, BTreeMap<TopicPartition, i64>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 /// A partition of `dibs.sagas` on this node.
@@ -80,9 +99,48 @@ impl Partition {
 }
 
 impl Node {
-    pub(crate) fn new(cluster: Cluster, writer: LogWriter, machines: Vec<Machine>, started: u64) -> Node {
-        let partitions = machines.into_iter().map(Partition::new).collect();
-        Node { started, cluster, writer, partitions, traces: Recent::default() }
+    pub(crate) fn new(
+        cluster: Cluster,
+        writer: LogWriter,
+        machines: Vec<Machine>,
+        definitions: &[Definition],
+        started: u64,
+    ) -> Node {
+        Node {
+            started,
+            cluster,
+            writer,
+            partitions: machines.into_iter().map(Partition::new).collect(),
+            traces: Recent::default(),
+            sources: definitions.iter().filter_map(|d| Some(d.start.as_ref()?.topic.to_string())).collect(),
+            positions: RwLock::default(),
+            cancellations_begun: AtomicU64::new(0),
+            cancellations_ended: AtomicU64::new(0),
+        }
+    }
+
+    /// Begins new positions after a rebalance. Those of partitions that this node has lost must not be committed.
+    pub(crate) fn reset_positions(&self) -> Positions {
+        let positions = Positions::default();
+        *self.positions.write().unwrap_or_else(PoisonError::into_inner) = positions.clone();
+        positions
+    }
+
+    /// The offset up to which the events of a partition have started their sagas. 0 if this node does not read it.
+    pub(crate) fn started_up_to(&self, partition: &TopicPartition) -> i64 {
+        self.positions
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .lock()
+            .get(partition)
+            .copied()
+            .unwrap_or(0)
+    }
+
+    /// Whether this node runs a partition, and has sent the commands of all records that it has applied.
+    pub(crate) fn has_sent_all(&self, number: usize) -> bool {
+        let partition = &self.partitions[number];
+        partition.read().is_running() && self.sent(number) >= partition.applied()
     }
 
     /// The partition of a saga.
@@ -147,7 +205,7 @@ impl Node {
 
     /// The offset up to which a partition's commands were sent.
     pub(crate) fn sent(&self, partition: usize) -> u64 {
-        self.partitions[partition].sent.load(Ordering::Relaxed)
+        self.partitions[partition].sent.load(Ordering::Acquire)
     }
 }
 

@@ -125,7 +125,7 @@ impl Sender {
             sent.entry(partition).and_modify(|next| *next = offset.min(*next));
         }
         for (partition, next) in sent {
-            self.node.partitions[partition].sent.store(next, Ordering::Relaxed);
+            self.node.partitions[partition].sent.store(next, Ordering::Release);
         }
     }
 
@@ -136,6 +136,7 @@ impl Sender {
         }
         while self.coupons.try_join_next().is_some() {}
         let (node, cancel) = (self.node.clone(), self.cancel_coupon.clone());
+        node.cancellations_begun.fetch_add(1, Ordering::AcqRel);
         self.coupons.spawn(async move {
             let reply = match coupon_of(&command.value) {
                 Ok(Some(coupon)) => match cancel(coupon).await {
@@ -151,6 +152,7 @@ impl Sender {
                 // The command times out and is repeated.
                 tracing::warn!(saga = command.saga, %error, "the result of a cancelled coupon was not written");
             }
+            node.cancellations_ended.fetch_add(1, Ordering::AcqRel);
         });
     }
 }
@@ -191,7 +193,7 @@ mod tests {
         let connector = broker.in_process();
         let cluster = Cluster::connect(ClientConfig::in_process(move || connector.connect())).await.unwrap();
         let (writer, _writing) = log_writer(cluster.clone(), &topics::prepare(&cluster).await.unwrap());
-        let node = Arc::new(Node::new(cluster, writer, vec![Machine::default()], 0));
+        let node = Arc::new(Node::new(cluster, writer, vec![Machine::default()], &[], 0));
         let mut sender = Sender::new(node.clone(), Arc::new(|_| Box::pin(async { Ok(()) })));
         let command = |topic: &str, offset| Command {
             target: Target::Topic(topic.to_owned()),

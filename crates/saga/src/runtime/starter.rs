@@ -1,12 +1,6 @@
 //! Starts sagas for the events of other topics.
 
-use std::{
-    collections::BTreeMap,
-    convert::Infallible,
-    ops::ControlFlow,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{convert::Infallible, ops::ControlFlow, sync::Arc, time::Duration};
 
 use dibs_client::{
     ClientError, Cluster, FetchedBatches, Fetcher, FetcherConfig, Isolation, OffsetReset, OffsetSpec,
@@ -15,7 +9,11 @@ use dibs_client::{
 };
 use tokio::{sync::mpsc, time::sleep};
 
-use super::{log_writer::PendingOffset, node::Node, now};
+use super::{
+    log_writer::PendingOffset,
+    node::{Node, Positions},
+    now,
+};
 use crate::{Definition, LogRecord, MAX_INPUT, check_id};
 
 /// Delay before a failed step is repeated.
@@ -24,21 +22,6 @@ const RETRY: Duration = Duration::from_millis(500);
 const MAX_PENDING: usize = 8;
 /// Size at which a batch of dead letters is full.
 const BATCH_BYTES: usize = 256 * 1024;
-
-/// How far the events have led to sagas, by partition.
-#[derive(Clone, Default)]
-pub(crate) struct Positions(Arc<Mutex<BTreeMap<TopicPartition, i64>>>);
-
-impl Positions {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<TopicPartition, i64>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// A copy of all positions.
-    pub(crate) fn all(&self) -> BTreeMap<TopicPartition, i64> {
-        self.lock().clone()
-    }
-}
 
 /// Starts sagas for all events of some partitions. Never returns.
 ///
@@ -82,16 +65,40 @@ async fn run(
     partitions: &[(TopicPartition, Result<i64, OffsetSpec>)],
     positions: &Positions,
 ) -> Result<Infallible, ClientError> {
+    let mut starts = Vec::new();
+    for (partition, start) in partitions {
+        let offset = match start {
+            Ok(offset) => *offset,
+            Err(since) => find_offset(&node.cluster, partition, *since).await?,
+        };
+        positions.lock().insert(partition.clone(), offset);
+        starts.push((partition.clone(), Ok(offset)));
+    }
     let config = FetcherConfig::new(&mut Properties::default(), Some(Isolation::ReadCommitted))?;
     let config = FetcherConfig { reset: OffsetReset::Earliest, ..config };
     let mut fetcher = Fetcher::new(node.cluster.with_own_connections(), config);
-    fetcher.assign(partitions.iter().cloned());
+    fetcher.assign(starts);
     // Reads the next events while the starts of the last ones are being written.
     let (written, pending) = mpsc::channel(MAX_PENDING);
     tokio::select! {
         ended = read_events(node, definitions, fetcher, written) => ended,
         ended = confirm(pending, positions) => ended,
     }
+}
+
+/// The offset of the first record since a time, or the end of the partition.
+async fn find_offset(
+    cluster: &Cluster,
+    partition: &TopicPartition,
+    since: OffsetSpec,
+) -> Result<i64, ClientError> {
+    let find = async |spec| {
+        let found = cluster.offsets(&[(partition.clone(), spec)], Isolation::ReadCommitted).await?;
+        Ok::<_, ClientError>(found.into_values().flatten().next().map(|found| found.offset))
+    };
+    // Read first: records that arrive during the search must not be skipped.
+    let end = find(OffsetSpec::Latest).await?;
+    Ok(find(since).await?.or(end).unwrap_or(0))
 }
 
 /// A partition, its next position, and the starts that must be in the log before.

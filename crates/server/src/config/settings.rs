@@ -138,6 +138,12 @@ pub struct ServerSettings {
     #[serde(default)]
     pub demo_users: bool,
 
+    /// Let tests move the time forward with POST /v1/clock/advance. Needs loopback addresses and a new data folder, which then
+    /// works only with this flag
+    #[arg(long, env = "DIBS_TEST_CLOCK")]
+    #[serde(default)]
+    pub test_clock: bool,
+
     /// Let only the shop's backend claim, confirm and cancel, with an API key of the role service
     #[arg(long, env = "DIBS_BACKEND_ONLY")]
     #[serde(default)]
@@ -292,6 +298,7 @@ impl ServerSettings {
             admin_key: self.admin_key.or(fallback.admin_key),
             user_header: self.user_header.or(fallback.user_header),
             demo_users: self.demo_users || fallback.demo_users,
+            test_clock: self.test_clock || fallback.test_clock,
             backend_only: self.backend_only || fallback.backend_only,
             jwt_key: self.jwt_key.or(fallback.jwt_key),
             jwt_hmac_secret_file: self.jwt_hmac_secret_file.or(fallback.jwt_hmac_secret_file),

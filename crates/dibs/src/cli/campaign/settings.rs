@@ -7,6 +7,8 @@ use dibs_model::{
 };
 use serde_json::{Value as Json, json};
 
+use crate::cli::api_client::now;
+
 pub(super) type NewSettings = GivenSettings<false>;
 pub(super) type ChangedSettings = GivenSettings<true>;
 
@@ -97,17 +99,17 @@ fn change_option(setting: Setting) -> Arg {
 
 /// An opening cannot be undone, so a wrong year must not cause one. The server refuses what is no time.
 fn parse_new_opening(text: &str) -> Result<String, &'static str> {
-    let now = jiff::Timestamp::now();
     match text.parse::<jiff::Timestamp>() {
-        Ok(time) if time < now => Err("it is in the past. To open the campaign at once, use --opens-at now"),
-        _ if text == "now" => Ok(now.to_string()),
+        Ok(time) if time < now() => {
+            Err("it is in the past. To open the campaign at once, use --opens-at now")
+        }
         _ => Ok(text.to_owned()),
     }
 }
 
 /// Whether a field has a time that has come.
 pub(super) fn has_passed(field: &Json) -> bool {
-    time_of(field).is_some_and(|time| time <= jiff::Timestamp::now())
+    time_of(field).is_some_and(|time| time <= now())
 }
 
 fn time_of(field: &Json) -> Option<jiff::Timestamp> {
@@ -160,7 +162,6 @@ fn member(matches: &ArgMatches, setting: Setting) -> Option<Json> {
         Kind::U64(..) => json!(matches.get_one::<u64>(name)?),
         Kind::End if text()? == "never" => Json::Null,
         // The default of `create`. With the present time, a retry would describe another campaign.
-        Kind::Time if text()? == "now" => return None,
         Kind::Time | Kind::End | Kind::Text(_) | Kind::OneOf(_) => json!(text()?),
         Kind::Object | Kind::Json => matches.get_one::<Json>(name)?.clone(),
         // `--label ""` removes all.

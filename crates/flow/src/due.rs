@@ -1,0 +1,30 @@
+//! The commands that time makes due: `open`, `end`, `close`, `remind` and `expire`.
+
+use dibs_decide::State;
+use dibs_model::{CampaignId, Command, Timestamp};
+
+/// Most campaigns that get due commands at once. After a long pause of the server, there can be many.
+const CAMPAIGNS: usize = 1_000;
+/// Most reservations of a campaign that expire at once.
+const RESERVATIONS: usize = 1_000;
+
+/// The commands that are due at this time, in the order in which they must be appended. The log's time decides their effect.
+pub(crate) fn due_commands(
+    state: &State,
+    now: Timestamp,
+) -> impl Iterator<Item = (&CampaignId, Command<'static>)> {
+    state.due(now).take(CAMPAIGNS).flat_map(move |campaign| {
+        let changes = [
+            (campaign.is_due_to_open(now) || campaign.is_behind(now), Command::Open),
+            (campaign.is_due_to_end(now), Command::End),
+            // Before `expire`, which would give the unit to the waitlist.
+            (campaign.is_due_to_close(now), Command::Close { key: "".into() }),
+            (campaign.is_due_to_remind(now), Command::Remind),
+        ];
+        let changes = changes.into_iter().filter(|(is_due, _)| *is_due).map(|(_, command)| command);
+        let expired =
+            campaign.deadlines().take_while(move |(_, deadline)| *deadline < now).take(RESERVATIONS);
+        let commands = changes.chain(expired.map(|(rank, _)| Command::Expire { rank }));
+        commands.map(|command| (campaign.id(), command))
+    })
+}

@@ -1,0 +1,44 @@
+//! Which settings fit `--test-clock`.
+
+use std::net::SocketAddr;
+
+use anyhow::{bail, ensure};
+use dibs_broker::BrokerConfig;
+use dibs_http::Port;
+
+use super::{CLUSTER_SCHEME, ServerSettings};
+
+/// The first Kafka setting of a server with a test clock. Producers do not know that clock, so the records of an intake topic would
+/// seem older than their campaign.
+pub(super) const APPEND_TIME: (&str, &str) = ("log.message.timestamp.type", "LogAppendTime");
+
+/// Refuses what lets other machines reach a test clock, and what cannot follow one.
+pub(super) fn check(
+    settings: &ServerSettings,
+    http: &[(Port, SocketAddr)],
+    kafka: &BrokerConfig,
+) -> anyhow::Result<()> {
+    let http = http
+        .iter()
+        .filter(|(_, address)| !address.ip().is_loopback())
+        .map(|(_, address)| address.to_string());
+    let kafka = kafka.listeners.iter().filter(|listener| !listener.is_loopback()).map(ToString::to_string);
+    if let Some(open) = http.chain(kafka).next() {
+        bail!(
+            "--test-clock is only for tests on this machine, and others could reach {open}. Listen on 127.0.0.1"
+        );
+    }
+    ensure!(
+        !settings.log.as_ref().is_some_and(|log| log.starts_with(CLUSTER_SCHEME)),
+        "--test-clock cannot move the time of a Kafka cluster. Remove --log"
+    );
+    ensure!(
+        settings.beacon.is_none(),
+        "--test-clock cannot move the time of a beacon. Remove --beacon, and let your test draw with a seed"
+    );
+    ensure!(
+        settings.erase_after_days.is_none(),
+        "--test-clock cannot wait for the pause of an erasure. Remove --erase-after-days, and let your test run `dibs erase --after-days`"
+    );
+    Ok(())
+}

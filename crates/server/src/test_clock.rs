@@ -1,0 +1,166 @@
+//! The test clock: which folders have one, and how it moves (docs/decisions/0036).
+
+use std::{fmt::Display, path::Path, sync::Arc, time::Duration};
+
+use anyhow::{Context, bail};
+use dibs_flow::{Flow, LocalTopics, now, read_test_clock};
+use dibs_http::{Advanced, TestClock};
+use dibs_ledger::{AnyLedger, Ledger, LedgerError, Waiting};
+use dibs_log::Store;
+use dibs_model::Timestamp;
+use dibs_presses::Recorder;
+use dibs_saga::runtime::Sagas;
+use tokio::time::{sleep, timeout};
+
+use crate::error::InvalidConfig;
+
+/// Longest wait for one part of the server at one time of the clock.
+const PATIENCE: Duration = Duration::from_secs(30);
+/// Delay between two looks at a part that does not report its progress.
+const INTERVAL: Duration = Duration::from_millis(2);
+
+/// Lets this process continue at the time of the log's test clock, if it has one.
+pub(crate) fn follow(store: &Store) {
+    // Whatever reads the log next reports its damage.
+    if let Ok(Some(ahead_ms)) = read_test_clock(store) {
+        dibs_clock::set_ahead_ms(ahead_ms);
+    }
+}
+
+/// Refuses a real log with a test clock, and a log for tests without one. A new folder can become either.
+pub fn check_kind(store: &Store, folder: &Path, wants_test_clock: bool) -> anyhow::Result<()> {
+    let (has_test_clock, folder) = (read_test_clock(store)?.is_some(), folder.display());
+    let checked = || {
+        if has_test_clock && !wants_test_clock {
+            bail!(
+                "{folder} was created with --test-clock. Its times are not real, so only `dibs serve --test-clock` can use its log. \
+                 For real events, use a new folder"
+            );
+        }
+        if wants_test_clock && !has_test_clock && !store.topics().is_empty() {
+            bail!(
+                "{folder} has real data, and a test clock would end its coupons for good. With --test-clock, give --data a new folder"
+            );
+        }
+        Ok(())
+    };
+    checked().context(InvalidConfig)
+}
+
+/// The parts of a server that act by the time.
+pub(crate) struct TimedParts {
+    pub(crate) flow: Arc<Flow>,
+    pub(crate) ledger: Arc<AnyLedger>,
+    pub(crate) intake: Arc<LocalTopics>,
+    pub(crate) sagas: Option<Sagas>,
+    pub(crate) presses: Option<Arc<Recorder>>,
+    /// Whether events go to a topic. A webhook is not awaited, because its receiver may be the test that waits for the clock.
+    pub(crate) has_event_topic: bool,
+}
+
+impl TimedParts {
+    pub(crate) fn into_test_clock(self) -> TestClock {
+        let parts = Arc::new(self);
+        TestClock::new(move |to| {
+            let parts = parts.clone();
+            Box::pin(async move { parts.advance(to).await })
+        })
+    }
+
+    /// Moves the clock from one due time to the next. So a reservation that begins on the way can end on the way too.
+    async fn advance(&self, to: Timestamp) -> Result<Advanced, String> {
+        // Nothing happens by the time while the ledger is away, so a caller can simply repeat the call.
+        self.finish_ledger().await?;
+        loop {
+            let now = now();
+            let next = self.finish_due(now).await?;
+            if now > to {
+                break;
+            }
+            // A reservation ends only after its deadline.
+            self.jump(Timestamp(next.min(to).0 + 1)).await?;
+        }
+        if let Some(presses) = &self.presses {
+            within("recording the presses", async { Ok::<_, String>(presses.flush().await) }).await?;
+        }
+        self.finish_ledger().await?;
+        let waiting_coupons = self.flow.partitions().iter().map(|p| p.issuance.refused_count()).sum();
+        Ok(Advanced { waiting_coupons })
+    }
+
+    /// Does everything that is due at this time. Returns the next time at which something is.
+    async fn finish_due(&self, now: Timestamp) -> Result<Timestamp, String> {
+        let (mut cancellations, mut next_of_sagas) = (None, Timestamp::NEVER);
+        loop {
+            let is_drained = async || Ok::<_, String>(self.intake.is_drained(&self.flow));
+            within("reading the intake topics", poll(is_drained)).await?;
+            for partition in self.flow.partitions() {
+                within("writing the log", partition.finish_due(now)).await?;
+            }
+            let Some(sagas) = &self.sagas else { break };
+            // Events start sagas, and a saga that gives up its coupon causes further events.
+            self.finish_ledger().await?;
+            let settled = within("running the sagas", sagas.settle(now.0.cast_unsigned())).await?;
+            next_of_sagas =
+                settled.next_due.and_then(|due| due.try_into().ok()).map_or(Timestamp::NEVER, Timestamp);
+            if cancellations.replace(settled.cancellations) == Some(settled.cancellations) {
+                break;
+            }
+        }
+        let next_of_campaigns =
+            self.flow.partitions().iter().map(|partition| partition.state().next_due(now));
+        Ok(next_of_campaigns.fold(next_of_sagas, Timestamp::min))
+    }
+
+    /// Waits until the ledger has everything that is in the log now, and the topic has its events.
+    async fn finish_ledger(&self) -> Result<(), String> {
+        for partition in self.flow.partitions() {
+            let is_rewritten = async || {
+                let waiting = self.ledger.waiting(partition.number).await?;
+                Ok::<_, LedgerError>(waiting.iter().all(|one| one.rank != Waiting::ALL))
+            };
+            let write = async {
+                partition.issuance.reached(partition.high_watermark()).await;
+                poll(is_rewritten).await
+            };
+            within("writing the ledger", write).await?;
+            if self.has_event_topic {
+                let is_published =
+                    async || self.ledger.outbox(partition.number, "", 1).await.map(|rows| rows.is_empty());
+                within("publishing the events", poll(is_published)).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Sets the clock to a time, unless that has come. The log knows it first, so the clock never goes back with a restart.
+    async fn jump(&self, to: Timestamp) -> Result<(), String> {
+        let ahead_ms = to.0 - dibs_clock::real_ms();
+        if ahead_ms <= dibs_clock::ahead_ms() {
+            return Ok(());
+        }
+        let flow = self.flow.clone();
+        let record =
+            move || flow.settings().record_test_clock(ahead_ms).map(|()| dibs_clock::set_ahead_ms(ahead_ms));
+        within("writing the log", async {
+            tokio::task::spawn_blocking(record).await.expect("settings do not panic")
+        })
+        .await
+    }
+}
+
+/// Waits for a part of the server. The error names its task.
+async fn within<T, E: Display>(task: &str, work: impl Future<Output = Result<T, E>>) -> Result<T, String> {
+    match timeout(PATIENCE, work).await {
+        Ok(done) => done.map_err(|error| format!("{task} has failed: {error}")),
+        Err(_) => Err(format!("{task} takes more than {} s", PATIENCE.as_secs())),
+    }
+}
+
+/// Waits until a condition holds.
+async fn poll<E, F: Future<Output = Result<bool, E>>>(holds: impl Fn() -> F) -> Result<(), E> {
+    while !holds().await? {
+        sleep(INTERVAL).await;
+    }
+    Ok(())
+}
