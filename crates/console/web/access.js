@@ -1,7 +1,7 @@
 // Who can use the console and the API: give a colleague a key, and take it away.
 import { ask, copy, find, say } from './actions.js';
 import { words } from './access-words.js';
-import { api } from './api.js';
+import { api, serverNow } from './api.js';
 import { latestRestore, RestoreWarning } from './attention-restore.js';
 import { dayWords, endWords } from './dates.js';
 import { flag, html, Icon } from './html.js';
@@ -17,7 +17,7 @@ async function load() {
 
 // The key of the server's settings was not made here, so it has no date and cannot be revoked here.
 function Key(t, { name, role, created_at: createdAt, created_by: createdBy, expires_at: end }) {
-  const hasEnded = Date.parse(end) <= Date.now();
+  const hasEnded = Date.parse(end) <= serverNow();
   const Revoke = html`
     <button class="button quiet" data-do="revoke" value="${name}" aria-label="${name} ${t.revoke}">
       ${t.revoke}

@@ -45,13 +45,15 @@ export const randomKey = () =>
   Array.from(crypto.getRandomValues(new Uint8Array(12)), (byte) => byte.toString(16).padStart(2, '0')).join('');
 
 // The difference between the server's clock and this one, from the answer that came back fastest.
-const clock = { offset: 0, error: Infinity };
+const clock = { offset: 0, error: Infinity, ahead: 0 };
 export function setClock(now, sent, received) {
   const error = (received - sent) / 2;
   if (error < clock.error) Object.assign(clock, { offset: Date.parse(now) - (sent + received) / 2, error });
 }
+// A test clock has moved, so earlier answers no longer tell the difference.
+export const setAhead = (ahead) => Object.assign(clock, { offset: ahead, error: Infinity, ahead });
 export const serverNow = () => Date.now() + clock.offset;
-export const clockOffset = () => (clock.error < 1000 ? clock.offset : undefined);
+export const clockOffset = () => (clock.error < 1000 ? clock.offset - clock.ahead : undefined);
 
 // Repeats a task while the page is visible. The task returns the pause until the next time, in ms.
 export function repeat(task) {

@@ -1,5 +1,5 @@
 // What the server may lack since it was restored from a backup.
-import { api, campaignPath, optional } from './api.js';
+import { api, campaignPath, optional, serverNow } from './api.js';
 import { common } from './common-words.js';
 import { timeWords } from './dates.js';
 import { html } from './html.js';
@@ -23,7 +23,7 @@ export const pausedEvents = (restore) =>
 
 // `advice` says what to do about it on this page.
 export function RestoreWarning(restore, advice) {
-  const isRecent = Date.now() - Date.parse(restore.restored_at) < WARN_MS;
+  const isRecent = serverNow() - Date.parse(restore.restored_at) < WARN_MS;
   if (!isRecent && pausedBy(restore).length === 0) return '';
   return html`<p class="quote restored"><b>${common().restored(timeWords(restore.complete_until))}</b> ${advice}</p>`;
 }

@@ -1,6 +1,6 @@
 // Everything that waits for a person's decision, most urgent first.
 import { find, say } from './actions.js';
-import { optional } from './api.js';
+import { optional, serverNow } from './api.js';
 import { itemsOf } from './attention-items.js';
 import { RestoreWarning } from './attention-restore.js';
 import { words } from './attention-words.js';
@@ -16,7 +16,7 @@ const RESTORE_ACTOR = 'take-over';
 async function load() {
   const [open, log] = await Promise.all([decisions(), optional('actions')]);
   remember(numberOf(open));
-  return { found: open, restore: open.restore, log: log?.actions ?? [], at: new Date(), progress: {} };
+  return { found: open, restore: open.restore, log: log?.actions ?? [], at: new Date(serverNow()), progress: {} };
 }
 
 function Actions(t, item, progress) {
@@ -40,7 +40,7 @@ const Decision = (t, item, progress) => html`
   <li class="decision">
     <p class="level">
       ${Icon(item.urgent ? 'alert' : 'clock')}<b>${item.urgent ? t.now : t.today}</b>
-      <span>${item.since && t.since(age(Date.now() - Date.parse(item.since)))}</span>
+      <span>${item.since && t.since(age(serverNow() - Date.parse(item.since)))}</span>
     </p>
     <div>
       <h2>${item.title}</h2>

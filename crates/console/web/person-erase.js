@@ -1,6 +1,6 @@
 // Erases a user: the question, the wait while the server pauses, and the result.
 import { ask } from './actions.js';
-import { api, campaignPath, Problem, repeat } from './api.js';
+import { api, campaignPath, Problem, repeat, serverNow } from './api.js';
 import { count, html } from './html.js';
 import { enTime, koTime } from './person-answers.js';
 
@@ -125,7 +125,7 @@ async function openingEvent({ reason, detail }) {
 }
 
 function Opening(t, { id, title, opens_at: opensAt, round, rounds }) {
-  const at = [opensAt, round?.opens_at, round?.next_opens_at].find((time) => Date.parse(time) > Date.now());
+  const at = [opensAt, round?.opens_at, round?.next_opens_at].find((time) => Date.parse(time) > serverNow());
   return html`
     <p class="row"><a href="campaigns#${new URLSearchParams({ campaign: id })}">${t.opening(title || id, at)}</a></p>
     <p class="row">${rounds ? t.afterRounds : t.afterOpening}</p>`;

@@ -1,5 +1,5 @@
 // The customer's page beside the editor, drawn by the scenes of the real page.
-import { api } from './api.js';
+import { api, serverNow } from './api.js';
 import { textOf } from './campaign-texts.js';
 import { html } from './html.js';
 import { dailyPattern } from './rules-rounds.js';
@@ -61,8 +61,8 @@ function optionsOf({ choices = {}, limits = [] }) {
 
 function viewOf({ id, campaign, offer, state }) {
   const language = offer.language ?? document.documentElement.lang;
-  const opensAt = Math.max(Date.parse(campaign.opens_at) || 0, Date.now());
-  const now = state === 'scheduled' ? Math.min(Date.now(), opensAt - 3_600_000) : opensAt;
+  const opensAt = Math.max(Date.parse(campaign.opens_at) || 0, serverNow());
+  const now = state === 'scheduled' ? Math.min(serverNow(), opensAt - 3_600_000) : opensAt;
   const after = (ms) => new Date(opensAt + ms).toISOString();
   const options = optionsOf(campaign);
   const choice = Object.fromEntries(options?.order.map((name) => [name, options.choices[name][0]]) ?? []);

@@ -1,4 +1,5 @@
 // The verdicts of the till. Green means yes, black means no, and white means that there is nothing to accept.
+import { serverNow } from './api.js';
 import { nameOf, textOf } from './campaign-texts.js';
 import { dayWords, endWords, hourWords } from './dates.js';
 import { html, Icon } from './html.js';
@@ -7,7 +8,7 @@ import { isOwn } from './till-device.js';
 import { benefitOf, choicesOf } from './till-offer.js';
 import { canRedeem } from './ui.js';
 
-const isToday = (time) => new Date(time).toDateString() === new Date().toDateString();
+const isToday = (time) => new Date(time).toDateString() === new Date(serverNow()).toDateString();
 const when = (t, time) => time && `${isToday(time) ? t.today : dayWords(time)} ${hourWords(time)}`;
 const until = (t, { valid_until: end }) => end && t.until(endWords(end));
 

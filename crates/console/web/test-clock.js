@@ -1,0 +1,37 @@
+// Shows that the server has a test clock, and follows it.
+import { find } from './actions.js';
+import { api, repeat, serverNow, setAhead } from './api.js';
+import { common } from './common-words.js';
+import { timeWords } from './dates.js';
+
+const POLL_MS = 2000;
+// How far the test clock is ahead, in ms. `undefined` if the time is real.
+let ahead;
+
+export function showTestClock() {
+  if (ahead === undefined) return;
+  if (!find('.test-clock')) document.body.insertAdjacentHTML('afterbegin', '<p class="test-clock" role="status"></p>');
+  const text = common().testClock(timeWords(serverNow()));
+  // A screen reader announces each change.
+  if (find('.test-clock').textContent !== text) find('.test-clock').textContent = text;
+}
+
+// Calls `moved` after each move of the clock. A real server is asked only once.
+export function watchTestClock(moved) {
+  const stop = repeat(async () => {
+    const clock = await api('clock').catch(() => undefined);
+    if (clock?.test_clock) {
+      const hasMoved = clock.ahead_ms !== (ahead ?? 0);
+      ahead = clock.ahead_ms;
+      if (hasMoved) {
+        setAhead(ahead);
+        moved();
+      }
+      showTestClock();
+    } else if (clock) {
+      stop();
+      if (ahead !== undefined) location.reload();
+    }
+    return POLL_MS;
+  });
+}
