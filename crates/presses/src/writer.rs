@@ -67,7 +67,7 @@ impl Writer {
                 None => output.recover(self.recorder.started_us()).await,
             };
             let (mut line, mut waiting) = (Line::new(numbers), Vec::new());
-            let mut repeated_at_us = now_us();
+            let mut repeated_at_us = self.recorder.started_us();
             let mut is_drained = true;
             loop {
                 let is_last = tokio::select! {
