@@ -12,7 +12,7 @@ use dibs_backup::View;
 use dibs_broker::OwnedTopic;
 use dibs_cluster::COPIED_TOPICS_FILE;
 use dibs_erasure::Eraser;
-use dibs_flow::{CLAIMS_TOPIC, CODES_TOPIC, SETTINGS_TOPIC, now};
+use dibs_flow::{CLAIMS_TOPIC, CODES_TOPIC, SETTINGS_TOPIC, now, read_test_clock};
 use dibs_keys::Secret;
 use dibs_log::{
     Damage, DiskStorage, OpenError, STORE_FILES, Store, StoreConfig, TOPICS_FILE, batch::DEAD_LETTER_SUFFIX,
@@ -20,7 +20,7 @@ use dibs_log::{
 use dibs_model::Timestamp;
 use dibs_sql::DatabaseUrl;
 
-use crate::{clock::check_clock, ledger::outbox_of, test_clock};
+use crate::{clock::check_clock, error::InvalidConfig, ledger::outbox_of};
 
 const SECRET_FILE: &str = "secret.key";
 /// The default ledger.
@@ -98,7 +98,7 @@ fn open_while_converted(folder: &Path, config: StoreConfig) -> anyhow::Result<Ar
     let store = Store::open(Arc::new(storage), config)
         .with_context(|| format!("cannot open the log in {}", folder.display()))?;
     let store = Arc::new(store);
-    test_clock::follow(&store);
+    follow_test_clock(&store);
     take_over(folder, &store).context("cannot take over the copy")?;
     for found in store.recovery() {
         tracing::debug!(?found, "recovered");
@@ -170,7 +170,7 @@ pub fn view_copy(folder: &Path) -> anyhow::Result<(Arc<Store>, Arc<View>)> {
     let view = Arc::new(View::open(folder)?);
     let store = Store::open(view.clone(), StoreConfig::default())
         .with_context(|| format!("cannot open the copied log in {}", folder.display()))?;
-    test_clock::follow(&store);
+    follow_test_clock(&store);
     Ok((Arc::new(store), view))
 }
 
@@ -239,6 +239,35 @@ pub fn eraser(folder: &Path, url: DatabaseUrl, password: Option<String>) -> Eras
         url,
         password,
     }
+}
+
+/// Lets this process continue at the time of the log's test clock, if it has one.
+fn follow_test_clock(store: &Store) {
+    // Whatever reads the log next reports its damage.
+    if let Ok(Some(ahead_ms)) = read_test_clock(store) {
+        dibs_clock::set_ahead_ms(ahead_ms);
+    }
+}
+
+/// Refuses a real log with a test clock, and a log for tests without one. A new folder can become either.
+pub fn check_kind(store: &Store, folder: &Path, wants_test_clock: bool) -> anyhow::Result<()> {
+    let (has_test_clock, folder) = (read_test_clock(store)?.is_some(), folder.display());
+    let checked = || {
+        if has_test_clock && !wants_test_clock {
+            bail!(
+                "{folder} was created with --test-clock. Its times are not real, so only `dibs serve --test-clock` can use its log. \
+                 For real events, use a new folder"
+            );
+        }
+        let is_new = store.topics().is_empty() && matches!(store.get(SECRET_FILE), Ok(None));
+        if wants_test_clock && !has_test_clock && !is_new {
+            bail!(
+                "{folder} belongs to a real server, and a test clock would end its coupons for good. With --test-clock, give --data a new folder"
+            );
+        }
+        Ok(())
+    };
+    checked().context(InvalidConfig)
 }
 
 /// Returns the installation's secret: `configured`, or the secret in the data folder.

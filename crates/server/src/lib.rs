@@ -40,4 +40,3 @@ pub use ledger::open_ledger;
 pub use rehearsal::own_program;
 pub use server::{Control, Server};
 pub use services::add_scram_users;
-pub use test_clock::check_kind;

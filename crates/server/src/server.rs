@@ -63,14 +63,14 @@ impl Server {
         let (addresses, folder) = (config.listen.clone(), config.data.clone());
         warn_of_unproven_users(&config);
         warn_of_few_files(&settings);
-        if settings.test_clock {
-            tracing::warn!("this server has a test clock. Do not use it for real events");
-        }
         let (control, erasures) = (Control::default(), Erasures::new(&config));
         let mut lasting = Lasting { source, settings, metrics, control, erasures, listeners: Vec::new() };
         let runtime = Runtime::new()?;
         let (running, addresses) = runtime.block_on(async {
             let running = lasting.start(config).await?;
+            if lasting.settings.test_clock {
+                tracing::warn!("this server has a test clock. Do not use it for real events");
+            }
             anyhow::Ok((running, lasting.listen(addresses, &folder)?))
         })?;
         Ok(Server { running, lasting, addresses, folder, runtime })

@@ -32,7 +32,7 @@ use crate::{
     ledger::open_ledger,
     presses::PressThread,
     take_over::TakeOver,
-    test_clock::{TimedParts, check_kind},
+    test_clock::TimedParts,
 };
 
 /// How long the start waits for the ledger to open. The server then starts without it.
@@ -200,14 +200,14 @@ async fn open_folder(config: &ServerConfig) -> anyhow::Result<Arc<Store>> {
     if dibs_backup::is_copy(folder)
         && let Ok((copy, _)) = data::view_copy(folder)
     {
-        check_kind(&copy, folder, wants_test_clock)?;
+        data::check_kind(&copy, folder, wants_test_clock)?;
     }
     eraser_of(config).finish_interrupted().await?;
     let store = match config.cluster {
         Some(_) => data::open_copy(folder)?,
         None => data::open(folder, config.kafka.topic_defaults())?,
     };
-    check_kind(&store, folder, wants_test_clock)?;
+    data::check_kind(&store, folder, wants_test_clock)?;
     note_time(&store);
     data::note_ledger(&store, folder, &config.ledger, config.coupon_table.is_some())?;
     Ok(store)

@@ -1,51 +1,19 @@
-//! The test clock: which folders have one, and how it moves (docs/decisions/0036).
+//! How a test clock moves (docs/decisions/0036).
 
-use std::{fmt::Display, path::Path, sync::Arc, time::Duration};
+use std::{fmt::Display, sync::Arc, time::Duration};
 
-use anyhow::{Context, bail};
-use dibs_flow::{Flow, LocalTopics, now, read_test_clock};
+use dibs_flow::{Flow, LocalTopics, now};
 use dibs_http::{Advanced, TestClock};
 use dibs_ledger::{AnyLedger, Ledger, LedgerError, Waiting};
-use dibs_log::Store;
 use dibs_model::Timestamp;
 use dibs_presses::Recorder;
 use dibs_saga::runtime::Sagas;
 use tokio::time::{sleep, timeout};
 
-use crate::error::InvalidConfig;
-
 /// Longest wait for one part of the server at one time of the clock.
 const PATIENCE: Duration = Duration::from_secs(30);
 /// Delay between two looks at a part that does not report its progress.
 const INTERVAL: Duration = Duration::from_millis(2);
-
-/// Lets this process continue at the time of the log's test clock, if it has one.
-pub(crate) fn follow(store: &Store) {
-    // Whatever reads the log next reports its damage.
-    if let Ok(Some(ahead_ms)) = read_test_clock(store) {
-        dibs_clock::set_ahead_ms(ahead_ms);
-    }
-}
-
-/// Refuses a real log with a test clock, and a log for tests without one. A new folder can become either.
-pub fn check_kind(store: &Store, folder: &Path, wants_test_clock: bool) -> anyhow::Result<()> {
-    let (has_test_clock, folder) = (read_test_clock(store)?.is_some(), folder.display());
-    let checked = || {
-        if has_test_clock && !wants_test_clock {
-            bail!(
-                "{folder} was created with --test-clock. Its times are not real, so only `dibs serve --test-clock` can use its log. \
-                 For real events, use a new folder"
-            );
-        }
-        if wants_test_clock && !has_test_clock && !store.topics().is_empty() {
-            bail!(
-                "{folder} has real data, and a test clock would end its coupons for good. With --test-clock, give --data a new folder"
-            );
-        }
-        Ok(())
-    };
-    checked().context(InvalidConfig)
-}
 
 /// The parts of a server that act by the time.
 pub(crate) struct TimedParts {
@@ -81,7 +49,11 @@ impl TimedParts {
             self.jump(Timestamp(next.min(to).0 + 1)).await?;
         }
         if let Some(presses) = &self.presses {
-            within("recording the presses", async { Ok::<_, String>(presses.flush().await) }).await?;
+            let flush = async {
+                presses.flush().await;
+                Ok::<_, String>(())
+            };
+            within("recording the presses", flush).await?;
         }
         self.finish_ledger().await?;
         let waiting_coupons = self.flow.partitions().iter().map(|p| p.issuance.refused_count()).sum();

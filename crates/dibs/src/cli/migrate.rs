@@ -84,7 +84,7 @@ pub(crate) fn run(command: &MigrateCommand) -> anyhow::Result<()> {
                 }
                 opened => (opened?, None),
             };
-            dibs_server::check_kind(&store, data, false)?;
+            data::check_kind(&store, data, false)?;
             let is_stopped = copy.is_none();
             let copied = runtime.block_on(async {
                 tokio::select! {
@@ -115,7 +115,7 @@ pub(crate) fn run(command: &MigrateCommand) -> anyhow::Result<()> {
         (Some(cluster), None) => {
             let client = client(cluster)?;
             let store = data::open(Path::new(&command.to), BTreeMap::new())?;
-            dibs_server::check_kind(&store, Path::new(&command.to), false)?;
+            data::check_kind(&store, Path::new(&command.to), false)?;
             let copied = runtime.block_on(async {
                 tokio::select! {
                     copied = dibs_cluster::copy_from_cluster(client, &store) => Ok(copied?),

@@ -267,12 +267,48 @@ fn the_clock_survives_a_crash_an_erasure_and_a_restore() {
 }
 
 #[test]
+fn the_clock_of_a_copy_stands_while_a_campaign_waits_for_a_decision() {
+    let (server, folder) = (Server::start(&["--test-clock"]), tempfile::tempdir().unwrap());
+    let (api, copy) = (Api::new(&server.address), folder.path().join("copy"));
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 9, "hold_seconds": 600})).expect_status(201);
+    api.claim("c", "kim").expect_status(201);
+    back_up(&server, &copy);
+    let server = Server::start_in(&copy, &["--test-clock"]);
+    let api = Api::new(&server.address);
+    api.post("/v1/clock/advance", &json!({"seconds": HOUR})).expect_problem(409, "wins_may_be_missing");
+    api.post("/v1/campaigns/c/resume", &json!({"missing_wins": 0})).expect_status(200);
+    api.advance(HOUR);
+    assert_eq!(api.get("/v1/campaigns/c/claims/kim").expect_status(200)["state"], "expired");
+}
+
+#[test]
+fn no_way_gives_a_test_clock_the_secret_or_the_ledger_of_a_real_server() {
+    let mut real = Server::start(&[]);
+    let api = Api::new(&real.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 9})).expect_status(201);
+    real.stop();
+    let (secret, folders) = (real.folder().join("secret.key"), tempfile::tempdir().unwrap());
+    let (text, new) = (fs::read_to_string(&secret).unwrap(), folders.path().join("new"));
+    for args in [["--secret-file", secret.to_str().unwrap()], ["--secret", text.trim()]] {
+        assert!(refused_start(&new, &[&["--test-clock"][..], &args].concat()).contains("Remove --secret"));
+    }
+    let ledger = format!("sqlite:{}", real.folder().join("ledger.db").display());
+    let serve = ["serve", "--test-clock", "--listen", "127.0.0.1:0", "--data", new.to_str().unwrap()];
+    let refusal = expect_exit(&run_dibs(&[&serve[..], &["--ledger", &ledger]].concat()), 3);
+    assert!(refusal.contains("another installation"), "{refusal}");
+    let with_secret = folders.path().join("with-secret");
+    fs::create_dir(&with_secret).unwrap();
+    fs::copy(&secret, with_secret.join("secret.key")).unwrap();
+    refused_start(&with_secret, &["--test-clock"]);
+}
+
+#[test]
 fn a_folder_never_changes_between_tests_and_real_events() {
     let folders = tempfile::tempdir().unwrap();
     let (with_clock, without) = (&["--test-clock"][..], &[][..]);
     for (name, own, other, message) in [
         ("test", with_clock, without, "was created with --test-clock"),
-        ("real", without, with_clock, "has real data"),
+        ("real", without, with_clock, "belongs to a real server"),
     ] {
         let mut server = Server::start(own);
         let copy = folders.path().join(name);

@@ -8,6 +8,7 @@ use dibs_model::Timestamp;
 use hyper::StatusCode;
 use serde::{Deserialize, Serialize};
 
+use super::take_over::wins_may_be_missing;
 use crate::{
     Advanced, App, view,
     wire::{
@@ -58,7 +59,7 @@ impl Advance {
         if target.0 < now.0 - PASSED_MS {
             let now = view::time(now);
             return Err(Problem::invalid(format!(
-                "the clock is at {now}, and never goes back. Start with a new data folder"
+                "the clock is at {now}, and never goes back. To finish what is due, send {{\"seconds\":0}}"
             )));
         }
         if target > real_now().plus_days(MAX_AHEAD_DAYS) {
@@ -94,6 +95,10 @@ pub(crate) async fn advance(
     })?;
     let _moving = clock.moving.lock().await;
     let target = request.target(now())?;
+    // No reservation of such a campaign would end.
+    if let Some(waiting) = dibs_takeover::unsettled(&app.flow).iter().find(|campaign| campaign.waits) {
+        return Err(wins_may_be_missing(waiting.id.as_str(), waiting.may_be_missing));
+    }
     let advanced = tokio::select! {
         advanced = (clock.advance)(target) => advanced,
         () = app.stopping() => Err("the server stops".to_owned()),

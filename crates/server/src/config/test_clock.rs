@@ -32,6 +32,11 @@ pub(super) fn check(
         !settings.log.as_ref().is_some_and(|log| log.starts_with(CLUSTER_SCHEME)),
         "--test-clock cannot move the time of a Kafka cluster. Remove --log"
     );
+    // The secret tells a ledger whose it is, and makes codes and receipts.
+    ensure!(
+        settings.secret.is_none() && settings.secret_file.is_none(),
+        "--test-clock makes a secret of its own, so that no real ledger, code or receipt fits it. Remove --secret and --secret-file"
+    );
     ensure!(
         settings.beacon.is_none(),
         "--test-clock cannot move the time of a beacon. Remove --beacon, and let your test draw with a seed"

@@ -40,9 +40,15 @@ pub(crate) fn restore(command: &RestoreCommand) -> anyhow::Result<()> {
     let records: u64 = logs.iter().map(|log| log.high_watermark()).sum();
     let data = command.data.display();
     println!("{data} is complete up to {}: {records} records in dibs.claims", time(&mark));
-    println!("Start it with: dibs serve --data {data}");
+    println!("Start it with: {}", serve_command(&command.data)?);
     println!("Before that, you can compare coupons and log: dibs audit --data {data}");
     Ok(())
+}
+
+/// The command that starts a server on a copy.
+pub(super) fn serve_command(copy: &Path) -> anyhow::Result<String> {
+    let has_test_clock = dibs_flow::read_test_clock(&data::view_copy(copy)?.0)?.is_some();
+    Ok(format!("dibs serve{} --data {}", if has_test_clock { " --test-clock" } else { "" }, copy.display()))
 }
 
 /// Restores copies into a temporary folder, and audits it.
