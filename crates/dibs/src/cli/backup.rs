@@ -131,6 +131,12 @@ impl Backup<'_> {
 
     /// The file gets its name when its first round is durable. Only then does the note name it.
     fn copy_to_file(&self, to: &Path) -> anyhow::Result<()> {
+        // The new file would take the place of a device or a pipe.
+        ensure!(
+            to.is_file() || !to.exists(),
+            "{} is no regular file. To write into it, use `--to -` and `>`",
+            to.display()
+        );
         let mut partial = to.as_os_str().to_owned();
         partial.push(".partial");
         let partial = PathBuf::from(partial);

@@ -305,3 +305,13 @@ fn two_copies_run_at_the_same_time() {
     }
     place.run("backup --verify a b", 0, "rows             6");
 }
+
+#[test]
+fn a_backup_does_not_replace_what_is_no_file() {
+    let (server, folder) = (Server::start(&[]), tempfile::tempdir().unwrap());
+    let socket = folder.path().join("socket");
+    let _listener = std::os::unix::net::UnixListener::bind(&socket).unwrap();
+    let output =
+        run_dibs(&["backup", "--data", server.folder().to_str().unwrap(), "--to", socket.to_str().unwrap()]);
+    assert!(!output.status.success() && !socket.is_file());
+}
