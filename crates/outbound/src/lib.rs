@@ -15,4 +15,5 @@ mod tls;
 
 pub use client::{Client, Headers, Options, Response};
 pub use error::{CallError, explain_tls, without_secrets};
+pub use proxy::is_on_this_machine;
 pub use tls::{Identity, system_certificates, tls_client};

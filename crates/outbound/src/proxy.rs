@@ -46,6 +46,12 @@ fn normalize(host: &str) -> String {
     host.trim_end_matches('.').replace(['[', ']'], "").to_ascii_lowercase()
 }
 
+/// Whether a URL names this machine.
+pub fn is_on_this_machine(url: &str) -> bool {
+    url.parse::<ureq::http::Uri>()
+        .is_ok_and(|url| url.host().is_some_and(|host| is_loopback(&normalize(host))))
+}
+
 /// A proxy would take these for its own machine.
 fn is_loopback(host: &str) -> bool {
     let address = host.parse::<IpAddr>().map(|address| address.to_canonical());

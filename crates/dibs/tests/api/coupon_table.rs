@@ -352,3 +352,21 @@ fn data_that_does_not_fit_the_table_and_an_empty_variable_are_refused_before_any
     );
     Server::start_in(folder.path(), &[]).wait_for_log("that table gets no more changes");
 }
+
+#[test]
+fn a_new_test_clock_refuses_a_table_with_rows_and_leaves_its_folder_alone() {
+    let (folder, data) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let ((db, settings), ledger) = (shop(folder.path()), folder.path().join("ledger.db"));
+    let args = ["--test-clock", "--coupon-table", &settings, "--ledger", ledger.to_str().unwrap()];
+    db.execute_batch("INSERT INTO member_coupon VALUES (1, 4711, 17, 'ISSUED', '2026-07-01', NULL)").unwrap();
+    assert!(crate::test_clock::refused_start(data.path(), &args).contains("has rows"));
+    assert_eq!(data.path().read_dir().unwrap().count(), 0);
+    db.execute_batch("DELETE FROM member_coupon").unwrap();
+    let server = Server::start_in(data.path(), &args);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 1, "data": {"policy_id": 17}})).expect_status(201);
+    api.claim("c", "4711").expect_status(201);
+    api.advance(0);
+    drop(server);
+    Api::new(&Server::start_in(data.path(), &args).address).get("/v1/campaigns/c").expect_status(200);
+}

@@ -48,7 +48,7 @@ fn select(server: &Server, sql: &str) -> Vec<String> {
 
 /// Returns the message of a start that is refused.
 #[track_caller]
-fn refused_start(folder: &Path, args: &[&str]) -> String {
+pub(crate) fn refused_start(folder: &Path, args: &[&str]) -> String {
     let serve = ["serve", "--data", folder.to_str().unwrap(), "--admin-key", ADMIN_KEY];
     expect_exit(&run_dibs(&[&serve, args].concat()), 2)
 }
@@ -340,6 +340,7 @@ fn settings_that_reach_beyond_the_machine_or_need_the_real_time_are_refused() {
         (&["--public-listen", "192.0.2.1:8081", "--backend-only"], "Listen on 127.0.0.1"),
         (&sasl, "Listen on 127.0.0.1"),
         (&["--log", "kafka://127.0.0.1:1"], "Remove --log"),
+        (&["--events", "https://192.0.2.1/hooks"], "a URL on 127.0.0.1"),
         (&["--beacon", "http://127.0.0.1:1"], "Remove --beacon"),
         (&["--erase-after-days", "30"], "Remove --erase-after-days"),
     ] {

@@ -12,7 +12,8 @@ use twox_hash::XxHash3_64;
 #[derive(Clone, Debug, Deserialize)]
 #[serde(try_from = "Given")]
 pub struct CouponTable {
-    pub(super) table: Table,
+    /// The table in the shop's database.
+    pub table: Table,
     /// Zone of the columns that store a time without one.
     pub(super) zone: Option<TimeZone>,
     /// The columns of the key come first.

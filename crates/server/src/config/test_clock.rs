@@ -6,7 +6,7 @@ use anyhow::{bail, ensure};
 use dibs_broker::BrokerConfig;
 use dibs_http::Port;
 
-use super::{CLUSTER_SCHEME, ServerSettings};
+use super::{CLUSTER_SCHEME, ServerSettings, events::is_webhook};
 
 /// The first Kafka setting of a server with a test clock. Producers do not know that clock, so the records of an intake topic would
 /// seem older than their campaign.
@@ -31,6 +31,10 @@ pub(super) fn check(
     ensure!(
         !settings.log.as_ref().is_some_and(|log| log.starts_with(CLUSTER_SCHEME)),
         "--test-clock cannot move the time of a Kafka cluster. Remove --log"
+    );
+    ensure!(
+        settings.events.as_deref().is_none_or(|to| !is_webhook(to) || dibs_outbound::is_on_this_machine(to)),
+        "--test-clock sends no webhook to another machine, which could take it for real. Give --events a URL on 127.0.0.1"
     );
     // The secret tells a ledger whose it is, and makes codes and receipts.
     ensure!(
