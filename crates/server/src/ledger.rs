@@ -14,24 +14,28 @@ pub fn open_ledger(
     AnyLedger::open_later_with(url, options, table).map_err(|error| anyhow!("the ledger {url}: {error}"))
 }
 
-/// Refuses a coupon table that has rows. They may be real, and a test clock would end them.
-pub(crate) async fn check_table_is_empty(
+/// Refuses a coupon table with more rows than the ledger has coupons. They may be real, and a log with a test clock would end them.
+pub async fn check_table_for_tests(
     url: &LedgerUrl,
     password: Option<&str>,
     table: &CouponTable,
 ) -> anyhow::Result<()> {
     let name = table.table.quoted(url.dialect());
-    let read = async {
-        Connection::open(url, password).await?.query_texts(&format!("SELECT 1 FROM {name} LIMIT 1")).await
-    };
-    let rows = read
-        .await
-        .with_context(|| format!("--test-clock needs to see that the coupon table {name} is empty"))?;
+    let unseen = || format!("a test clock needs to see the rows of the coupon table {name}");
+    let mut db = Connection::open(url, password).await.with_context(unseen)?;
+    let rows = count(&mut db, &name).await.with_context(unseen)?;
+    // A new ledger has no tables yet.
+    let coupons = count(&mut db, &url.own_table("coupons").quoted(url.dialect())).await.unwrap_or(0);
     ensure!(
-        rows.is_empty(),
-        "the coupon table {name} has rows, which may be real. A new folder with --test-clock needs an empty table"
+        rows <= coupons,
+        "the coupon table {name} has rows that this ledger has not written, and they may be real. Give a test clock a database of its own"
     );
     Ok(())
+}
+
+async fn count(db: &mut Connection, table: &str) -> anyhow::Result<u64> {
+    let rows = db.query_texts(&format!("SELECT count(*) FROM {table}")).await?;
+    Ok(rows.first().and_then(|row| row.first()?.as_deref()).unwrap_or_default().parse()?)
 }
 
 /// The outbox of a ledger.

@@ -36,7 +36,7 @@ pub mod text_file;
 pub use clock::check_clock;
 pub use dibs_http::Metrics;
 pub use error::{InvalidConfig, message};
-pub use ledger::open_ledger;
+pub use ledger::{check_table_for_tests, open_ledger};
 pub use rehearsal::own_program;
 pub use server::{Control, Server};
 pub use services::add_scram_users;

@@ -11,7 +11,7 @@ use dibs_flow::{Answer, Flow, IntakeTopics, LocalTopics};
 use dibs_http::{App, Auditor, ErasureQueue, Host, Metrics};
 use dibs_keys::Secret;
 use dibs_ledger::{AnyLedger, Ledger};
-use dibs_log::{Store, TOPICS_FILE};
+use dibs_log::Store;
 use dibs_model::{CampaignId, Command, UserId, Verdict, alias::is_alias};
 use dibs_saga::{
     Definition,
@@ -30,7 +30,7 @@ use crate::{
     event_relay::publish_events,
     event_topic::publisher,
     host::host_functions,
-    ledger::{check_table_is_empty, open_ledger},
+    ledger::{check_table_for_tests, open_ledger},
     presses::PressThread,
     take_over::TakeOver,
     test_clock::TimedParts,
@@ -203,11 +203,9 @@ async fn open_folder(config: &ServerConfig) -> anyhow::Result<Arc<Store>> {
     {
         data::check_kind(&copy, folder, wants_test_clock)?;
     }
-    if let Some(table) =
-        config.coupon_table.as_ref().filter(|_| wants_test_clock && !folder.join(TOPICS_FILE).exists())
-    {
+    if let Some(table) = config.coupon_table.as_ref().filter(|_| wants_test_clock) {
         let password = config.ledger_server.password.as_deref();
-        check_table_is_empty(&config.ledger, password, table).await.context(InvalidConfig)?;
+        check_table_for_tests(&config.ledger, password, table).await.context(InvalidConfig)?;
     }
     eraser_of(config).finish_interrupted().await?;
     let store = match config.cluster {

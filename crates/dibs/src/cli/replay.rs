@@ -6,7 +6,7 @@ use anyhow::bail;
 use dibs_audit::newer_rules;
 use dibs_flow::{CLAIMS_TOPIC, Issuer, Throttle, load_codes, places};
 use dibs_ledger::{Ledger, Waiting};
-use dibs_server::data;
+use dibs_server::{config::read_coupon_table, data};
 use dibs_sql::DatabaseUrl as LedgerUrl;
 
 use super::{ledger::LedgerLogin, process::raise_open_file_limit, secret::InstallationSecret};
@@ -39,8 +39,13 @@ pub(crate) fn run(command: ReplayCommand) -> anyhow::Result<()> {
     let (store, _) = data::open_to_read(&command.data)?;
     let secret = command.secret.load(&store)?;
     let codes = Arc::new(load_codes(&store, &secret)?);
+    let has_test_clock = dibs_flow::read_test_clock(&store)?.is_some();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
+        if let Some(file) = command.coupon_table.as_deref().filter(|_| has_test_clock) {
+            let (table, password) = (read_coupon_table(file)?, command.login.password()?);
+            dibs_server::check_table_for_tests(&command.into, password.as_deref(), &table).await?;
+        }
         let ledger = Arc::new(command.login.open(&command.into, command.coupon_table.as_deref()).await?);
         let (mut coupons, mut partitions, mut refused) = (0, 0, Vec::new());
         for place in places(&store) {

@@ -354,7 +354,7 @@ fn data_that_does_not_fit_the_table_and_an_empty_variable_are_refused_before_any
 }
 
 #[test]
-fn a_new_test_clock_refuses_a_table_with_rows_and_leaves_its_folder_alone() {
+fn a_test_clock_never_writes_into_a_table_with_rows_of_others() {
     let (folder, data) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let ((db, settings), ledger) = (shop(folder.path()), folder.path().join("ledger.db"));
     let args = ["--test-clock", "--coupon-table", &settings, "--ledger", ledger.to_str().unwrap()];
@@ -369,4 +369,24 @@ fn a_new_test_clock_refuses_a_table_with_rows_and_leaves_its_folder_alone() {
     api.advance(0);
     drop(server);
     Api::new(&Server::start_in(data.path(), &args).address).get("/v1/campaigns/c").expect_status(200);
+    // The used folder meets another shop, and its own table with a further row.
+    let other = tempfile::tempdir().unwrap();
+    for (db, folder) in [(shop(other.path()).0, other.path()), (db, folder.path())] {
+        db.execute_batch("INSERT INTO member_coupon VALUES (9, 7, 17, 'USED', '2026-07-01', NULL)").unwrap();
+        let ledger = folder.join("ledger.db").display().to_string();
+        assert!(
+            crate::test_clock::refused_start(data.path(), &[&args[..4], &[&ledger]].concat())
+                .contains("has rows")
+        );
+        let replay = [
+            "replay",
+            "--data",
+            data.path().to_str().unwrap(),
+            "--into",
+            &ledger,
+            "--coupon-table",
+            &settings,
+        ];
+        assert!(stderr(&run_dibs(&replay)).contains("has rows"));
+    }
 }
