@@ -25,7 +25,7 @@ fuzz_target!(|data: &[u8]| {
             // Takes the time from the value, so that reservations expire and clocks go back.
             let timestamp = Timestamp(value.last().map_or(0, |b| i64::from(*b) * 100));
             let (offset, key, value) = (offset as u64, Some(&b"c"[..]), Some(value));
-            state.apply_record(Record { offset, timestamp, key, value, actor: "" }, &mut events);
+            state.apply_record(Record { offset, timestamp, key, value, actor: "", revision: None }, &mut events);
             for campaign in state.campaigns().iter().map(|c| c.load()) {
                 assert!(campaign.live() <= campaign.stock());
             }

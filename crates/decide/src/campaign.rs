@@ -5,6 +5,7 @@
 //! A concept that counts wins takes part in three places: `admit` asks it, `add_win` takes from it, and `release` gives back.
 
 mod admission;
+mod checks;
 mod codes;
 mod coupons;
 mod definition;
@@ -26,7 +27,7 @@ mod wins;
 
 use alloc::boxed::Box;
 
-use dibs_model::{CampaignId, CampaignSpec, Command, Rule, Timestamp, Verdict};
+use dibs_model::{CampaignId, CampaignSpec, Command, Timestamp, Verdict};
 
 pub use self::{
     admission::{Admission, Claim},
@@ -66,6 +67,9 @@ pub struct Campaign {
     restocks: Restocks,
     history: History,
     requests: Requests,
+    /// The digests of accepted commands, by request key. They have lists of their own, because older rules depend on how long
+    /// `requests` keeps a key.
+    digests: Requests,
     lost: Lost,
 }
 
@@ -87,6 +91,7 @@ encode_fields!(Campaign {
     restocks,
     history,
     requests,
+    digests,
     lost
 } then Campaign::with_counters);
 
@@ -118,6 +123,7 @@ impl Campaign {
             restocks: Restocks::default(),
             history: History::default(),
             requests: Requests::default(),
+            digests: Requests::default(),
             lost: Lost::new(era),
         };
         campaign.recount();
@@ -132,12 +138,20 @@ impl Campaign {
         command: &Command<'_>,
         mut emit: impl FnMut(Event),
     ) -> Verdict {
-        if self.spec().has(Rule::Safeguards)
-            && let Some(refusal) = self.safeguard(command, context.now)
-        {
+        if let Some(refusal) = self.check(context, command) {
             return refusal;
         }
-        let emit = &mut emit;
+        let verdict = self.carry_out(context, command, &mut emit);
+        self.remember_digest(command, verdict);
+        verdict
+    }
+
+    fn carry_out(
+        &mut self,
+        context: Context<'_>,
+        command: &Command<'_>,
+        emit: &mut impl FnMut(Event),
+    ) -> Verdict {
         // Other commands leave it to the next record. They could change a win twice, and the ids of events would not keep the order.
         if matches!(command, Command::Claim { .. } | Command::Open) && self.is_behind(context.now) {
             self.catch_up(context, emit);

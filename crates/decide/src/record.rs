@@ -15,6 +15,15 @@ pub struct Record<'a> {
     pub value: Option<&'a [u8]>,
     /// Name of the API key that sent the command. Empty if unknown. It never changes a verdict.
     pub actor: &'a str,
+    /// The [revision](crate::Campaign::revision) that the command expects. `None` accepts any.
+    pub revision: Option<u64>,
+}
+
+impl<'a> Record<'a> {
+    /// A record that names no sender and expects no revision.
+    pub fn new(offset: Offset, timestamp: Timestamp, key: &'a [u8], value: &'a [u8]) -> Record<'a> {
+        Record { offset, timestamp, key: Some(key), value: Some(value), actor: "", revision: None }
+    }
 }
 
 /// Offset, time and sender of the command that is being applied.
@@ -24,4 +33,5 @@ pub(crate) struct Context<'a> {
     pub(crate) now: Timestamp,
     /// Name of the API key. Empty if unknown.
     pub(crate) actor: &'a str,
+    pub(crate) revision: Option<u64>,
 }

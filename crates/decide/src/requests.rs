@@ -9,7 +9,7 @@ use alloc::{
 };
 use core::fmt::Display;
 
-use dibs_model::{Rank, limits::REQUEST_KEYS};
+use dibs_model::{Command, Rank, limits::REQUEST_KEYS};
 
 use crate::encoding::{Encoded, Reader, encode_fields, put_bytes};
 
@@ -25,6 +25,7 @@ pub(crate) enum Action<'a> {
     /// Contains who redeems the coupon, because two tills may use the same key.
     Redeem(&'a str),
     Unredeem,
+    Restock,
     Change,
     Pause,
     Resume,
@@ -41,7 +42,60 @@ pub(crate) struct Requests {
 
 encode_fields!(Requests { users, coupons, operators });
 
-/// The latest [`REQUEST_KEYS`] requests and the win that each of them referred to. Drops the oldest first.
+/// A command with a request key. A claim or a redemption is none, because its win has its key and its values.
+pub(crate) struct Request<'c> {
+    command: &'c Command<'c>,
+    action: Action<'c>,
+    subject: String,
+    key: &'c str,
+}
+
+impl<'c> Request<'c> {
+    /// `None` for other commands, and without a key.
+    pub(crate) fn of(command: &'c Command<'c>) -> Option<Request<'c>> {
+        let (action, subject, key): (_, &dyn Display, _) = match command {
+            Command::Confirm { user, key, .. } => (Action::Confirm, user, key),
+            Command::Cancel { user, key, .. } => (Action::Cancel, user, key),
+            Command::Unredeem { rank, key } | Command::UnredeemFor { rank, key, .. } => {
+                (Action::Unredeem, rank, key)
+            }
+            Command::Restock { key, .. } => (Action::Restock, &"", key),
+            Command::Change { key, .. } => (Action::Change, &"", key),
+            Command::Pause { key } => (Action::Pause, &"", key),
+            Command::Resume { key } => (Action::Resume, &"", key),
+            Command::Close { key } => (Action::Close, &"", key),
+            _ => return None,
+        };
+        (!key.is_empty()).then(|| Request { command, action, subject: format!("{subject}"), key })
+    }
+
+    /// The JSON of a command is a format, so the digest never changes.
+    pub(crate) fn digest(&self) -> u32 {
+        crc32c::crc32c(&self.command.to_json())
+    }
+}
+
+impl Requests {
+    pub(crate) fn digest(&self, request: &Request<'_>) -> Option<u32> {
+        let list = match request.action {
+            Action::Confirm | Action::Cancel => &self.users,
+            Action::Unredeem => &self.coupons,
+            _ => &self.operators,
+        };
+        list.get(request.action, &request.subject, request.key)
+    }
+
+    pub(crate) fn add_digest(&mut self, request: &Request<'_>) {
+        let list = match request.action {
+            Action::Confirm | Action::Cancel => &mut self.users,
+            Action::Unredeem => &mut self.coupons,
+            _ => &mut self.operators,
+        };
+        list.insert(request.action, &request.subject, request.key, request.digest());
+    }
+}
+
+/// The latest [`REQUEST_KEYS`] requests, each with a number: the rank that it referred to, or its digest. Drops the oldest first.
 #[derive(Default)]
 pub(crate) struct RequestHistory {
     /// Rank by request id.
@@ -107,6 +161,7 @@ fn request_id(action: Action<'_>, subject: impl Display, key: &str) -> String {
         Action::Cancel => ("cancel", ""),
         Action::Redeem(by) => ("redeem", by),
         Action::Unredeem => ("unredeem", ""),
+        Action::Restock => ("restock", ""),
         Action::Change => ("change", ""),
         Action::Pause => ("pause", ""),
         Action::Resume => ("resume", ""),

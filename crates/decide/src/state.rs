@@ -95,7 +95,8 @@ impl State {
         let campaign = record.key.and_then(|k| core::str::from_utf8(k).ok());
         let command = record.value.and_then(|v| Command::decode(v).ok());
         let (Some(campaign), Some(command)) = (campaign, command) else { return Verdict::Malformed };
-        let context = Context { offset: record.offset, now: self.now, actor: record.actor };
+        let context =
+            Context { offset: record.offset, now: self.now, actor: record.actor, revision: record.revision };
         match (self.names.get(campaign), command) {
             (_, Command::Restore { since }) => {
                 self.restores.push_back(Restore::after(self.era(), context.offset, context.now, since));
@@ -115,6 +116,9 @@ impl State {
                 move_key(&mut self.due, index, due_at, campaign.due_at());
                 move_key(&mut self.touched, index, touched_at, campaign.touched_at());
                 verdict
+            }
+            (None, Command::Create(_)) if record.revision.is_some_and(|revision| revision > 0) => {
+                Verdict::Stale
             }
             (None, Command::Create(spec)) => match CampaignId::new(campaign) {
                 Ok(id) => self.create(context, id, spec, events),

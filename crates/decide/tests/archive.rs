@@ -30,13 +30,8 @@ fn day(number: u32) -> Timestamp {
 
 fn apply(state: &mut State, timestamp: Timestamp, members: &str) -> (Verdict, Vec<(CampaignIndex, Event)>) {
     let (value, mut events) = (format!("{{\"type\":{members}}}"), Vec::new());
-    let record = Record {
-        offset: state.next_offset(),
-        timestamp,
-        key: Some(b"c"),
-        value: Some(value.as_bytes()),
-        actor: "shop",
-    };
+    let record =
+        Record { actor: "shop", ..Record::new(state.next_offset(), timestamp, b"c", value.as_bytes()) };
     let verdict = state.apply_record(record, &mut events);
     assert_ne!(verdict, Verdict::Malformed, "{value}");
     (verdict, events)

@@ -24,7 +24,7 @@ impl Log {
     fn apply_as(&mut self, actor: &str, time: i64, value: &str) -> Verdict {
         let (offset, timestamp) = (self.0.next_offset(), Timestamp(time));
         let (key, value) = (Some(&b"c"[..]), Some(value.as_bytes()));
-        self.0.apply_record(Record { offset, timestamp, key, value, actor }, &mut Vec::new())
+        self.0.apply_record(Record { offset, timestamp, key, value, actor, revision: None }, &mut Vec::new())
     }
 
     fn campaign(&self) -> &Campaign {
@@ -123,10 +123,17 @@ fn history_names_the_api_key_of_every_change() {
         }
         log.restart();
         assert_eq!(log.campaign().imported_codes(), 5);
-        let changes: Vec<CampaignChange> = log.campaign().changes().cloned().collect();
-        let change =
-            |kind| CampaignChange { at: Timestamp(7), kind, actor: "shop".into(), per: Default::default() };
+        let changes: Vec<CampaignChange> =
+            log.campaign().changes().map(|change| CampaignChange { offset: 0, ..change.clone() }).collect();
+        let change = |kind| CampaignChange {
+            offset: 0,
+            at: Timestamp(7),
+            kind,
+            actor: "shop".into(),
+            per: Default::default(),
+        };
         let created = CampaignChange {
+            offset: 0,
             at: Timestamp(0),
             kind: ChangeKind::Create,
             actor: "".into(),
@@ -262,7 +269,8 @@ fn campaign_totals_follow_its_commands() {
 #[should_panic(expected = "offset 0 comes after 1 has been applied")]
 fn repeated_offset_panics() {
     let mut state = State::new(1);
-    let record = Record { offset: 0, timestamp: Timestamp(0), key: None, value: None, actor: "" };
+    let record =
+        Record { offset: 0, timestamp: Timestamp(0), key: None, value: None, actor: "", revision: None };
     state.apply_record(record, &mut Vec::new());
     state.apply_record(record, &mut Vec::new());
 }

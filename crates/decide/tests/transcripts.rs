@@ -32,8 +32,10 @@ fn run(script: &str) -> String {
         let mut events = Vec::new();
         let time = Timestamp(time.parse().expect("milliseconds"));
         let (key, value) = (Some(key.as_bytes()), Some(json.as_bytes()));
-        let verdict =
-            state.apply_record(Record { offset, timestamp: time, key, value, actor: "" }, &mut events);
+        let verdict = state.apply_record(
+            Record { offset, timestamp: time, key, value, actor: "", revision: None },
+            &mut events,
+        );
         offset += 1;
         writeln!(out, "  {} {verdict:?}", verdict.number()).unwrap();
         for (_, event) in events {

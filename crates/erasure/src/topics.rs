@@ -1,6 +1,6 @@
 //! What an erasure does with the records of each topic.
 
-use std::{collections::HashMap, io};
+use std::{borrow::Cow, collections::HashMap, io};
 
 use dibs_decide::State;
 use dibs_flow::{CLAIMS_TOPIC, CODES_TOPIC, Place, SETTINGS_TOPIC, Settings, places};
@@ -151,11 +151,17 @@ impl<'a> Converter<'a> {
     /// Searches a record as it is after its conversion. Also returns its user, which may be empty.
     fn search(&self, topic: &str, record: &Record<'_>, new: Option<&Replacement>) -> (Finding, String) {
         let search = &self.erasure.search;
-        if search.is_empty() || topic == SETTINGS_TOPIC && !Settings::has_text(record.key.unwrap_or_default())
-        {
+        if search.is_empty() {
             return (Finding::Nothing, String::new());
         }
         let (format, (record, headers)) = (format_of(topic, record), record.replaced(new));
+        if topic == SETTINGS_TOPIC {
+            let typed =
+                Settings::typed_text(record.key.unwrap_or_default(), record.value.unwrap_or_default());
+            let key = record.key.filter(|_| matches!(typed, Some(Cow::Borrowed(_))));
+            let parts = key.into_iter().chain(typed.as_deref()).map(|part| search.in_part(part, format, ""));
+            return (parts.max().unwrap_or(Finding::Nothing), String::new());
+        }
         let owner = record.value.and_then(|value| json::member(value, "user")).unwrap_or_default();
         let parts = [record.key, record.value].into_iter().flatten();
         let in_parts = parts.map(|part| search.in_part(part, format, &owner));

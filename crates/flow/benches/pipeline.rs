@@ -71,7 +71,10 @@ fn decide_alone(name: &str, stock: u64) {
     let create = format!(r#"{{"type":"create","title":"bench","stock":{stock}}}"#);
     let (mut state, mut events) = (State::new(1), Vec::new());
     let (key, value) = (Some(&b"bench"[..]), Some(create.as_bytes()));
-    state.apply_record(Record { offset: 0, timestamp: Timestamp(1), key, value, actor: "" }, &mut events);
+    state.apply_record(
+        Record { offset: 0, timestamp: Timestamp(1), key, value, actor: "", revision: None },
+        &mut events,
+    );
     let start = Instant::now();
     let mut offset = 1;
     for bytes in &batches {
@@ -79,7 +82,10 @@ fn decide_alone(name: &str, stock: u64) {
             for record in batch.expect("just built").records().expect("just built") {
                 let record = record.expect("just built");
                 let (timestamp, key, value) = (Timestamp(record.timestamp), record.key, record.value);
-                state.apply_record(Record { offset, timestamp, key, value, actor: "" }, &mut events);
+                state.apply_record(
+                    Record { offset, timestamp, key, value, actor: "", revision: None },
+                    &mut events,
+                );
                 events.clear();
                 offset += 1;
             }

@@ -37,9 +37,19 @@ pub fn judge(
     let latest = decided.max(Timestamp(now.0.saturating_add(MAX_CLOCK_SKEW_MS)));
     let admit = |time| campaign.admit(claim, time);
     let too_early = Admission::Refuse(Verdict::NotOpen);
-    match admit(earliest) {
+    let is_next_near = campaign.next_chance() <= latest;
+    let admission = admit(earliest);
+    if let Some(verdict) = campaign.missing_key_check(claim) {
+        let is_hidden =
+            matches!(admission, Admission::Refuse(Verdict::Closed | Verdict::Paused | Verdict::NotOpen));
+        // A claim that waits may lose its place with the next round.
+        if !is_hidden && (verdict == Verdict::KeyReused || !is_next_near) {
+            return Gate::Refuse(verdict);
+        }
+    }
+    match admission {
         // The next round begins, or coupons return. The state shows neither before the log has a record of that time.
-        _ if campaign.next_chance() <= latest => {}
+        _ if is_next_near => {}
         early if early == too_early && admit(latest) != too_early => {}
         Admission::Refuse(verdict) => return Gate::Refuse(verdict),
         Admission::Win | Admission::Waitlist => {}
@@ -61,8 +71,7 @@ mod tests {
     const T: i64 = 1_000_000;
 
     fn record(offset: u64, time: i64, value: &str) -> Record<'_> {
-        let (timestamp, key) = (Timestamp(time), Some(&b"c"[..]));
-        Record { offset, timestamp, key, value: Some(value.as_bytes()), actor: "" }
+        Record::new(offset, Timestamp(time), b"c", value.as_bytes())
     }
 
     /// A campaign from `T` to `T + 10 s`, and commands to it with their times.

@@ -15,7 +15,7 @@ use hashbrown::HashTable;
 use tokio::{sync::oneshot, time::Instant};
 
 use crate::{
-    records::ACTOR_HEADER,
+    records::{ACTOR_HEADER, REVISION_HEADER},
     remote::{Appender, Ticket},
 };
 
@@ -56,6 +56,8 @@ pub(crate) struct Sender<'a> {
     /// Name of the API key, or empty.
     pub(crate) actor: &'a str,
     pub(crate) trace: Option<Trace>,
+    /// The revision of the campaign that the command expects.
+    pub(crate) revision: Option<u64>,
 }
 
 /// A command that is appended and not decided.
@@ -185,9 +187,20 @@ impl Intake {
         command: &Command<'_>,
         actor: &str,
     ) -> Result<Waiter, CommandError> {
+        self.command_at(campaign, command, actor, None)
+    }
+
+    /// Like [`Intake::command`]. The log refuses the command if the campaign has another revision.
+    pub(crate) fn command_at(
+        &mut self,
+        campaign: &Arc<str>,
+        command: &Command<'_>,
+        actor: &str,
+        revision: Option<u64>,
+    ) -> Result<Waiter, CommandError> {
         let (reply, waiter) = oneshot::channel();
         let pending = Pending::new(campaign, Box::default(), 0, reply);
-        self.append(&command.to_json(), Sender { actor, trace: dibs_trace::current() }, pending)?;
+        self.append(&command.to_json(), Sender { actor, trace: dibs_trace::current(), revision }, pending)?;
         Ok(waiter)
     }
 
@@ -199,18 +212,21 @@ impl Intake {
     fn append(
         &mut self,
         value: &[u8],
-        Sender { actor, trace }: Sender<'_>,
+        Sender { actor, trace, revision }: Sender<'_>,
         mut pending: Pending,
     ) -> Result<(), CommandError> {
         if self.queue.len() >= self.limit {
             return Err(CommandError::Overloaded);
         }
-        let trace = trace.map(|trace| trace.header());
-        let headers = [
-            Header { name: ACTOR_HEADER, value: Some(actor.as_bytes()) },
+        let (trace, revision) =
+            (trace.map(|trace| trace.header()), revision.map(|number| number.to_string()));
+        let mut headers = [
+            Header { name: ACTOR_HEADER, value: Some(actor.as_bytes()).filter(|name| !name.is_empty()) },
             Header { name: dibs_trace::HEADER, value: trace.as_ref().map(String::as_bytes) },
+            Header { name: REVISION_HEADER, value: revision.as_ref().map(String::as_bytes) },
         ];
-        let headers = &headers[usize::from(actor.is_empty())..1 + usize::from(trace.is_some())];
+        headers.sort_by_key(|header| header.value.is_none());
+        let headers = &headers[..headers.partition_point(|header| header.value.is_some())];
         let appended = self.appender.append(pending.campaign.as_bytes(), value, headers);
         pending.ticket = appended.map_err(|e| match e {
             AppendError::Full => CommandError::Overloaded,

@@ -55,9 +55,11 @@ pub use issuance::Issuance;
 pub use issuer::{IssueError, Issuer};
 pub use line::{Arrival, Line};
 pub use partition::{ClaimOutcome, Form, Partition};
-pub use records::{ACTOR_HEADER, BARRIER_HEADER, USER_MEMBERS};
+pub use records::{ACTOR_HEADER, BARRIER_HEADER, REVISION_HEADER, USER_MEMBERS};
 pub use remote::RemoteLog;
-pub use settings::{Cancellation, KeyError, Settings, read_test_clock};
+pub use settings::{
+    Cancellation, Difference, Journaled, KeyError, Outcome, RequestMark, Settings, Work, read_test_clock,
+};
 pub use snapshot::{initial_state, latest_state, remove_snapshots};
 pub use spelling::Spelling;
 pub use throttle::{IssueLimit, Throttle};

@@ -446,6 +446,18 @@ impl Partition {
         self.send(campaign, command, actor)?.await
     }
 
+    /// Like [`Partition::command`]. The verdict is [`Verdict::Stale`] if the campaign has another revision by then.
+    pub async fn command_at(
+        &self,
+        campaign: &str,
+        command: &Command<'_>,
+        actor: &str,
+        revision: Option<u64>,
+    ) -> Result<Answer, CommandError> {
+        let waiter = self.intake().command_at(&campaign.into(), command, actor, revision)?;
+        self.answer(waiter).await
+    }
+
     /// Like [`Partition::command`], but appends at once. So several commands in flight keep their order.
     pub fn send(
         &self,

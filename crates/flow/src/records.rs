@@ -24,6 +24,9 @@ pub const USER_MEMBERS: [&str; 3] = ["user", "userId", "user_id"];
 /// Header with the name of the API key that sent a command.
 pub const ACTOR_HEADER: &str = "dibs-key";
 
+/// Header with the revision that a command or a page expects, in decimal digits.
+pub const REVISION_HEADER: &str = "dibs-revision";
+
 /// Header of the record with which an erasure replaces the log of a cluster.
 pub const BARRIER_HEADER: &str = "dibs-history";
 
@@ -40,6 +43,12 @@ fn actor<'a>(entry: &Entry<'a>) -> &'a str {
     name.unwrap_or_default()
 }
 
+/// The revision that a record expects. One that cannot be read matches none.
+pub(crate) fn revision(entry: &Entry<'_>) -> Option<u64> {
+    let header = entry.headers.filter(|h| !h.is_empty())?.iter().find(|h| h.name == REVISION_HEADER)?;
+    Some(header.value.and_then(|digits| std::str::from_utf8(digits).ok()?.parse().ok()).unwrap_or(u64::MAX))
+}
+
 impl Place {
     /// Applies a record to the state. A command to a campaign of another partition is malformed: otherwise two partitions
     /// could create the same campaign.
@@ -53,7 +62,10 @@ impl Place {
         let value =
             entry.value.filter(|v| v.starts_with(CLAIM) || self.has(entry.key) || v.starts_with(RESTORE));
         let Entry { offset, timestamp, key, .. } = *entry;
-        state.apply_record(Record { offset, timestamp, key, value, actor: actor(entry) }, events)
+        state.apply_record(
+            Record { offset, timestamp, key, value, actor: actor(entry), revision: revision(entry) },
+            events,
+        )
     }
 
     /// Why a record became a dead letter, for people.

@@ -2,6 +2,7 @@
 //! topic `dibs.settings`; its key names the setting, and its latest value counts.
 
 mod attachments;
+mod journal;
 
 use std::sync::{Arc, Mutex, RwLock, RwLockReadGuard};
 
@@ -14,8 +15,11 @@ use dibs_log::{
 use dibs_model::{KeyName, Offset, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use self::attachments::Attachments;
-pub use self::attachments::Cancellation;
+use self::{attachments::Attachments, journal::Journal};
+pub use self::{
+    attachments::Cancellation,
+    journal::{Difference, Journaled, Outcome, RequestMark, Work},
+};
 use crate::{
     batch_writer::BatchWriter,
     clock::Clock,
@@ -96,6 +100,7 @@ struct Current {
     test_clock_ahead_ms: i64,
     keys: KeyRing,
     attachments: Attachments,
+    journal: Journal,
 }
 
 impl Settings {
@@ -174,18 +179,9 @@ impl Settings {
         admin_exists: bool,
     ) -> Result<(ApiKey, Token), KeyError> {
         let _change = self.change.lock().expect("no panic while locked");
-        let created_at = self.clock.now();
-        {
-            let keys = &self.current().keys;
-            if keys.get(&name).is_some() {
-                return Err(KeyError::Exists(name));
-            }
-            if role != Role::Admin && !admin_exists && !keys.has_admin_without(None, created_at) {
-                return Err(KeyError::NoAdmin);
-            }
-        }
+        self.check_new_key(&name, role, admin_exists)?;
         let token = Token::random();
-        let key = ApiKey::new(name, role, &token, created_at, expires_at, created_by);
+        let key = ApiKey::new(name, role, &token, self.clock.now(), expires_at, created_by);
         self.write(&format!("{API_KEY}{}", key.name), Some(&key)).map_err(KeyError::Log)?;
         Ok((key, token))
     }
@@ -193,15 +189,26 @@ impl Settings {
     /// Revokes an API key, at once. Blocks for a disk write.
     pub fn revoke_key(&self, name: &KeyName, admin_exists: bool) -> Result<(), KeyError> {
         let _change = self.change.lock().expect("no panic while locked");
-        {
-            let keys = &self.current().keys;
-            let key = keys.get(name).ok_or_else(|| KeyError::Unknown(name.clone()))?;
-            let last_admin = key.role == Role::Admin && !keys.has_admin_without(Some(name), self.clock.now());
-            if last_admin && !admin_exists && keys.len() > 1 {
-                return Err(KeyError::NoAdmin);
-            }
-        }
+        self.check_revocation(name, admin_exists)?;
         self.write::<()>(&format!("{API_KEY}{name}"), None).map_err(KeyError::Log)
+    }
+
+    /// The refusal that [`Settings::create_key`] would give now.
+    pub fn check_new_key(&self, name: &KeyName, role: Role, admin_exists: bool) -> Result<(), KeyError> {
+        let keys = &self.current().keys;
+        if keys.get(name).is_some() {
+            return Err(KeyError::Exists(name.clone()));
+        }
+        let has_admin = role == Role::Admin || admin_exists || keys.has_admin_without(None, self.clock.now());
+        if has_admin { Ok(()) } else { Err(KeyError::NoAdmin) }
+    }
+
+    /// The refusal that [`Settings::revoke_key`] would give now.
+    pub fn check_revocation(&self, name: &KeyName, admin_exists: bool) -> Result<(), KeyError> {
+        let keys = &self.current().keys;
+        let key = keys.get(name).ok_or_else(|| KeyError::Unknown(name.clone()))?;
+        let last_admin = key.role == Role::Admin && !keys.has_admin_without(Some(name), self.clock.now());
+        if last_admin && !admin_exists && keys.len() > 1 { Err(KeyError::NoAdmin) } else { Ok(()) }
     }
 
     /// Waits until the copy of the topic has everything below `end`, and applies it.
@@ -227,6 +234,10 @@ impl Settings {
     fn write_bytes(&self, key: &str, value: Option<&[u8]>) -> Result<(), String> {
         let mut record = BatchBuilder::new();
         record.push(Some(key.as_bytes()), value);
+        self.append(record)
+    }
+
+    fn append(&self, record: BatchBuilder) -> Result<(), String> {
         self.writer.write(&self.writer.encode(record)).map_err(|e| e.to_string())?;
         self.catch_up().map_err(|e| e.to_string())
     }
@@ -265,6 +276,8 @@ impl Current {
                 // An unreadable key must not keep the rights of the one that it replaces.
                 _ => self.keys.remove(&name),
             }
+        } else if let Some(id) = key.strip_prefix(journal::PREFIX) {
+            self.journal.apply(id, record);
         } else {
             self.attachments.apply(key, record);
         }

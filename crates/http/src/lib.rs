@@ -1,36 +1,25 @@
-//! The HTTP API. The table of routes is here; `caller::access` decides who may call them. Claims are the hot path: `server` reads
+//! The HTTP API. `routes` has the table of routes, and `write` carries out what staff change. Claims are the hot path: `server` reads
 //! plain requests without hyper, and answers claims beneath the router.
 //!
 //! The handlers are in `staff`, `shop` and `customers`, by who calls them. Each module uses only those after it in this order:
-//! `server`, `staff`, `shop`, `customers`, `caller`, `view`, `wire`, `host`.
+//! `server`, `routes`, `staff`, `shop`, `customers`, `write`, `caller`, `view`, `wire`, `host`.
 
 mod caller;
 mod customers;
 mod host;
+mod routes;
 mod server;
 mod shop;
 mod staff;
 mod view;
 mod wire;
+mod write;
 
 use std::{
     sync::{Arc, OnceLock, RwLock},
     time::{Duration, Instant},
 };
 
-use axum::{
-    Router,
-    body::Body,
-    extract::DefaultBodyLimit,
-    http::{HeaderMap, Uri},
-    middleware,
-    response::{IntoResponse, Redirect, Response},
-    routing::{MethodRouter, delete, get, post, put},
-};
-use caller::{
-    access::{self, ACT_FOR_USER, ADMINISTER, Access, CANCEL, OPERATE, READ, READ_USER, REDEEM},
-    session, wall_pass,
-};
 pub use caller::{
     jwt::{JwtConfig, KeySource, KeyUrl, Verifier},
     origin::WebOrigin,
@@ -38,24 +27,18 @@ pub use caller::{
     user::UserSource,
 };
 pub use customers::presses::Presses;
-use customers::{
-    answer_times::AnswerTimes,
-    claims, event_page,
-    pictures::Pictures,
-    streams::{self, Streams},
-    symbols,
-};
+use customers::{answer_times::AnswerTimes, pictures::Pictures, streams::Streams};
 use dibs_audit::{Audit, AuditError};
 use dibs_client::ClientConfig;
 use dibs_console::Offer;
 pub use dibs_console::Shop;
-use dibs_flow::{Flow, Line, Settings};
+use dibs_flow::{Answer, Flow, Line, Settings};
 use dibs_keys::TokenHash;
-use dibs_model::{Command, Verdict};
+use dibs_model::{Command, Offset, Verdict};
 use dibs_saga::runtime::Sagas;
 use futures_util::future::BoxFuture;
 pub use host::{Advanced, ErasureQueue, ErasureState, Host, Misfit, RehearsalResult, Rehearse, TestClock};
-use hyper::StatusCode;
+pub use routes::{RouteKind, route_table};
 pub use server::{
     Endpoint,
     pause::{SHORT_PAUSE, serve_pause},
@@ -63,28 +46,18 @@ pub use server::{
     serve,
     tls::Tls,
 };
-use shop::{checkout, coupons, guesses::Guesses};
+use shop::guesses::Guesses;
 pub use staff::prometheus::Metrics;
-use staff::{
-    actions::{self, Actions},
-    api_keys, campaigns, checks, clock, codes,
-    dead_letters::{self, DeadLetters},
-    draw, erasures,
-    ledger::{self, LedgerPing},
-    live::{self, Proofs},
-    ops::{self, Audits},
-    overview, pages, people, plans, refused_events, rehearsal, results, sagas, take_over, winners,
-};
+use staff::{dead_letters::DeadLetters, ledger::LedgerPing, live::Proofs, ops::Audits};
 use tokio::sync::{Mutex, watch};
 use view::draw::Verifications;
 use wire::problem::Problem;
+use write::Turns;
 
 /// Recent claims that mean a rush.
 const RUSH_CLAIMS: u64 = 500;
 /// Largest body of a request, in bytes.
 const BODY_BYTES: usize = 64 * 1024;
-/// Largest body with the definition of a campaign, in bytes. It has room for the spaces of a file.
-const DEFINITION_BYTES: usize = 1024 * 1024;
 /// Largest body of a code import, in bytes.
 pub const IMPORT_BYTES: usize = 64 * 1024 * 1024;
 
@@ -154,7 +127,7 @@ pub struct App {
     proofs: Proofs,
     verifications: Verifications,
     audits: Audits,
-    actions: Actions,
+    turns: Turns,
     shop: Shop,
     pictures: Pictures,
     /// Set when a port with HTTPS is served.
@@ -201,7 +174,7 @@ impl App {
             proofs: Proofs::default(),
             verifications: Verifications::default(),
             audits: Audits::default(),
-            actions: Actions::new(),
+            turns: Turns::default(),
             shop: Shop::default(),
             pictures: Pictures::default(),
             tls: OnceLock::new(),
@@ -246,28 +219,34 @@ impl App {
         *self.admin_key.read().expect("no panic while locked")
     }
 
-    /// Sends a command to a campaign. Refuses it here if only the campaign's older rules would accept it.
+    /// Sends a command to a campaign. Refuses it here if only the campaign's older rules would accept it. Returns the verdict, and
+    /// the offset if the log has the command.
     pub(crate) async fn send(
         &self,
         id: &str,
         command: &Command<'_>,
         actor: &str,
-    ) -> Result<Verdict, Problem> {
+        revision: Option<u64>,
+    ) -> Result<(Verdict, Option<Offset>), Problem> {
         let partition = self.flow.partition(id);
         let refusal = {
             let state = partition.state();
-            let campaign = state.campaign(id).ok_or_else(|| Problem::unknown_campaign(id))?;
-            campaign.missing_safeguard(command, dibs_flow::now().max(state.now()))
+            match state.campaign(id) {
+                None if matches!(command, Command::Create(_)) => None,
+                None => return Err(Problem::unknown_campaign(id)),
+                Some(campaign) => campaign.missing_safeguard(command, dibs_flow::now().max(state.now())),
+            }
         };
-        match refusal {
-            Some(verdict) => Ok(verdict),
-            None => Ok(partition.command(id, command, actor).await?.verdict),
+        if let Some(verdict) = refusal {
+            return Ok((verdict, None));
         }
+        let Answer { verdict, offset, .. } = partition.command_at(id, command, actor, revision).await?;
+        Ok((verdict, Some(offset)))
     }
 
     /// What the page of a campaign says and shows.
     pub(crate) fn offer(&self, id: &str) -> Offer {
-        self.shop.offer(id, self.flow.settings().page(id).as_deref())
+        self.shop.offer(id, self.flow.settings().page(id).1.as_deref())
     }
 
     /// Reads or writes settings on a thread that may wait for the disk.
@@ -356,141 +335,4 @@ impl App {
             gauge("dibs_backup_age_seconds", "Age of the latest successful backup.", age);
         }
     }
-}
-
-/// A path with a method, and who may call it.
-type Route = (Access, &'static str, MethodRouter<Arc<App>>);
-
-/// Every route. Claims come here only if their path is percent-encoded.
-fn routes() -> impl Iterator<Item = Route> {
-    campaign_routes().into_iter().chain(other_routes())
-}
-
-fn campaign_routes() -> Vec<Route> {
-    use Access::{Anyone, Key, User};
-    let (import, definition) = (DefaultBodyLimit::max(IMPORT_BYTES), DefaultBodyLimit::max(DEFINITION_BYTES));
-    let picture = DefaultBodyLimit::max(pages::PICTURE_BYTES);
-    vec![
-        (Key(OPERATE), "/v1/campaigns", post(plans::create).layer(definition)),
-        (Anyone, "/v1/campaigns", get(campaigns::list)),
-        (Anyone, "/v1/campaigns/{id}", get(campaigns::show)),
-        (Key(OPERATE), "/v1/campaigns/{id}/change", post(plans::change).layer(definition)),
-        (Key(OPERATE), "/v1/campaigns/{id}/apply", post(plans::apply).layer(definition)),
-        (Key(OPERATE), "/v1/campaigns/{id}/publish", post(plans::publish)),
-        (Key(OPERATE), "/v1/campaigns/{id}/draw", post(draw::draw)),
-        (Key(READ_USER), "/v1/campaigns/{id}/draw/entries", get(draw::entries)),
-        (Key(OPERATE), "/v1/campaigns/{id}/restock", post(campaigns::restock)),
-        (Key(OPERATE), "/v1/campaigns/{id}/pause", post(campaigns::pause)),
-        (Key(OPERATE), "/v1/campaigns/{id}/resume", post(campaigns::resume)),
-        (Key(OPERATE), "/v1/campaigns/{id}/close", post(campaigns::close)),
-        (Key(OPERATE), "/v1/campaigns/{id}/codes", post(codes::import).layer(import)),
-        (Key(OPERATE), "/v1/campaigns/{id}/codes", get(codes::list)),
-        (Key(OPERATE), "/v1/campaigns/{id}/codes/remove", post(codes::remove).layer(import)),
-        (Key(READ_USER), "/v1/campaigns/{id}/changes", get(campaigns::changes)),
-        (Anyone, "/v1/campaigns/{id}/status", get(event_page::status)),
-        (Anyone, "/v1/campaigns/{id}/choices", get(customers::choices::show)),
-        (Anyone, "/e/{id}", get(event_page::show).post(event_page::press)),
-        (Anyone, "/v1/campaigns/{id}/opening", get(customers::presses::opening)),
-        (Key(READ_USER), "/v1/campaigns/{id}/presses", get(staff::presses::of_user)),
-        (Key(READ_USER), "/v1/campaigns/{id}/coupons", get(coupons::of_campaign)),
-        (Anyone, "/v1/campaigns/{id}/events", get(streams::events)),
-        (claims::ACCESS, "/v1/campaigns/{id}/claims", post(claims::routed)),
-        (User(READ_USER), "/v1/campaigns/{id}/claims/{user}", get(claims::show)),
-        (User(ACT_FOR_USER), "/v1/campaigns/{id}/claims/{user}/confirm", post(claims::confirm)),
-        (User(ACT_FOR_USER), "/v1/campaigns/{id}/claims/{user}/cancel", post(claims::cancel)),
-        (Key(READ_USER), "/v1/campaigns/{id}/live", get(live::show)),
-        (Key(OPERATE), "/v1/campaigns/{id}/proof", post(live::prove)),
-        (Key(OPERATE), "/v1/campaigns/{id}/rehearsal", post(rehearsal::rehearse)),
-        (Key(READ_USER), "/v1/campaigns/{id}/wall-pass", get(wall_pass::show)),
-        (Key(READ_USER), "/v1/campaigns/{id}/checks", get(checks::show)),
-        (Key(READ), "/v1/campaigns/{id}/page", get(pages::show)),
-        (Key(OPERATE), "/v1/campaigns/{id}/page", put(pages::replace)),
-        (Key(OPERATE), "/v1/pictures", post(pages::add_picture).layer(picture)),
-        (Key(OPERATE), "/v1/code-files", post(codes::preview).layer(import)),
-        (Key(READ_USER), "/v1/campaigns/{id}/results", get(results::show)),
-        (Key(READ_USER), "/v1/campaigns/{id}/winners", get(winners::list)),
-        (Key(READ_USER), "/v1/campaigns/{id}/winners.xlsx", get(winners::export)),
-        (Anyone, "/v1/symbols", post(symbols::make)),
-    ]
-}
-
-fn other_routes() -> Vec<Route> {
-    use Access::{Always, Anyone, Key, User};
-    vec![
-        (Key(READ), "/v1/coupons/{code}", get(coupons::show)),
-        (Key(REDEEM), "/v1/coupons/{code}/redeem", post(checkout::redeem)),
-        (Key(REDEEM), "/v1/coupons/{code}/unredeem", post(checkout::unredeem)),
-        (Key(CANCEL), "/v1/coupons/{code}/cancel", post(checkout::cancel)),
-        (User(READ_USER), "/v1/users/{user}/coupons", get(coupons::of_user)),
-        (Key(ADMINISTER), "/v1/api-keys", post(api_keys::create)),
-        (Key(ADMINISTER), "/v1/api-keys", get(api_keys::list)),
-        (Key(ADMINISTER), "/v1/api-keys/{name}", delete(api_keys::revoke)),
-        (Key(OPERATE), "/v1/dead-letters", get(dead_letters::list)),
-        (Key(OPERATE), "/v1/dead-letters/{topic}", get(dead_letters::show)),
-        (Key(OPERATE), "/v1/dead-letters/{topic}/replay", post(dead_letters::replay)),
-        (Key(OPERATE), "/v1/dead-letters/{topic}/drop", post(dead_letters::drop)),
-        (Key(READ_USER), "/v1/sagas", get(sagas::list)),
-        (Key(OPERATE), "/v1/sagas", post(sagas::act)),
-        (Key(ACT_FOR_USER), "/v1/sagas/{saga}", post(shop::sagas::start)),
-        (Key(READ_USER), "/v1/sagas/{saga}", get(sagas::show)),
-        (Key(READ_USER), "/v1/take-over", get(take_over::show)),
-        (Key(OPERATE), "/v1/take-over/receipts", post(take_over::receipts)),
-        (Key(OPERATE), "/v1/audit", post(ops::audit)),
-        (Key(READ_USER), "/v1/overview", get(overview::show)),
-        (Key(READ), "/v1/people", get(people::find)),
-        (Key(OPERATE), "/v1/refused-events", get(refused_events::list)),
-        (Key(OPERATE), "/v1/refused-events", post(refused_events::retry)),
-        (Key(OPERATE), "/v1/refused-events/{id}", get(refused_events::show)),
-        (Key(OPERATE), "/v1/refused-events/{id}", delete(refused_events::skip)),
-        (Key(READ_USER), "/v1/ledger", get(ledger::show)),
-        (Key(READ_USER), "/v1/actions", get(actions::list)),
-        (Anyone, "/v1/session", post(session::sign_in)),
-        (Anyone, "/v1/session", get(session::show)),
-        (Anyone, "/v1/session", delete(session::sign_out)),
-        (Always, "/v1/clock", get(clock::show)),
-        (Key(OPERATE), "/v1/clock/advance", post(clock::advance)),
-        (Always, "/v1/keys", get(ops::keys)),
-        (Always, "/v1/openapi.json", get(ops::openapi)),
-        (Always, "/healthz", get(ops::health)),
-        (Always, "/readyz", get(ops::ready)),
-        (Always, "/metrics", get(ops::metrics)),
-        (Key(OPERATE), "/v1/erasures", post(erasures::start)),
-        (Key(OPERATE), "/v1/erasures/{id}", get(erasures::show)),
-    ]
-}
-
-/// The files of the console. Everybody may read them, because the data come from the routes above.
-async fn console(uri: Uri, headers: HeaderMap) -> Response {
-    let Some(file) = uri.path().strip_prefix("/console/") else {
-        // Relative, because a gateway may add a prefix.
-        return Redirect::permanent("console/").into_response();
-    };
-    match dibs_console::respond(file, &headers) {
-        Some(response) => response.map(Body::new),
-        None => Problem::no_such_route().into_response(),
-    }
-}
-
-pub(crate) fn router(app: &Arc<App>, port: Port) -> Router {
-    let mut router = Router::new();
-    for (access, path, handler) in routes().filter(|(_, path, _)| port.serves(path)) {
-        let access = port.restrict(access);
-        let authorize = middleware::from_fn_with_state((app.clone(), access, path), access::authorize);
-        router = router.route(path, handler.route_layer(authorize));
-    }
-    let console_paths: &[&str] = match port {
-        Port::Main => &["/console", "/console/", "/console/{*file}"],
-        // The event page has the same icon.
-        Port::Public => &["/console/icon.svg"],
-    };
-    for path in console_paths {
-        router = router.route(path, get(console));
-    }
-    router
-        .fallback(event_page::file)
-        .method_not_allowed_fallback(|| async {
-            Problem::new(StatusCode::METHOD_NOT_ALLOWED, "method_not_allowed", "This route has other methods")
-        })
-        .layer(DefaultBodyLimit::max(BODY_BYTES))
-        .with_state(app.clone())
 }

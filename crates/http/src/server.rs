@@ -29,7 +29,7 @@ use tokio::{
     task::JoinSet,
 };
 
-use crate::{App, caller::port::Port, router, wire::extract::Peer};
+use crate::{App, caller::port::Port, routes::router, wire::extract::Peer};
 use bell::Bell;
 use connection::{Connection, Next, Site};
 use room::{Admission, Capacity, Entry, Room, Seat};

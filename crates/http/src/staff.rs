@@ -1,6 +1,5 @@
 //! What staff call, with the console, the command line or their monitoring.
 
-pub(crate) mod actions;
 pub(crate) mod api_keys;
 pub(crate) mod campaigns;
 pub(crate) mod checks;
@@ -10,6 +9,7 @@ pub(crate) mod dead_letters;
 mod definition;
 pub(crate) mod draw;
 pub(crate) mod erasures;
+pub(crate) mod journal;
 pub(crate) mod ledger;
 pub(crate) mod live;
 pub(crate) mod ops;

@@ -5,10 +5,10 @@ pub(crate) mod saga;
 mod time;
 mod win;
 
-use dibs_decide::Campaign;
+use dibs_decide::{Campaign, Record, State};
 use dibs_flow::now;
 use dibs_model::{
-    CampaignSpec, Setting, Timestamp,
+    CampaignSpec, Command, Setting, Timestamp,
     campaign::{self, Audience, Kind},
 };
 use serde_json::{Value, json};
@@ -35,10 +35,39 @@ pub(crate) fn campaign(
     draw_of: Option<u32>,
 ) -> Result<Value, Problem> {
     let partition = app.flow.partition(id);
-    let (issued, stalled) = (partition.issuance.issued(id), partition.issuance.is_stalled());
-    let state = partition.state();
-    let c = state.campaign(id).ok_or_else(|| Problem::unknown_campaign(id))?;
-    let now = now().max(state.now());
+    let issuing = (partition.issuance.issued(id), partition.issuance.is_stalled());
+    let mut shown = {
+        let state = partition.state();
+        let campaign = state.campaign(id).ok_or_else(|| Problem::unknown_campaign(id))?;
+        described(campaign, partition.number, issuing, now().max(state.now()), audience, draw_of)
+    };
+    if shown["draw"]["state"] == "drawn"
+        && let Some(verification) = app.verifications.verify(partition, id, draw_of)
+    {
+        shown["draw"]["verification"] = verification.name().into();
+    }
+    Ok(shown)
+}
+
+/// A campaign as staff would see it if it were created now.
+pub(crate) fn planned(app: &App, id: &str, spec: &CampaignSpec) -> Value {
+    let (partition, mut state) = (app.flow.partition(id), State::new(0));
+    let create = Command::Create(Box::new(spec.clone())).to_json();
+    state.apply_record(
+        Record::new(partition.high_watermark(), now(), id.as_bytes(), &create),
+        &mut Vec::new(),
+    );
+    described(state.at(0), partition.number, (0, false), now(), Audience::Staff, None)
+}
+
+fn described(
+    c: &Campaign,
+    partition: u32,
+    (issued, stalled): (u64, bool),
+    now: Timestamp,
+    audience: Audience,
+    draw_of: Option<u32>,
+) -> Value {
     let mut shown = json!({
         "id": c.id().as_str(),
         "state": c.display_phase_at(now).name(),
@@ -49,7 +78,7 @@ pub(crate) fn campaign(
         "issued": issued,
         "issuing": if stalled { "stalled" } else { "running" },
         "waitlisted": c.waiting(),
-        "partition": partition.number,
+        "partition": partition,
         "created_offset": c.created(),
     });
     if audience == Audience::Staff && c.awaits_settlement() && !c.is_closed() {
@@ -80,13 +109,7 @@ pub(crate) fn campaign(
             shown[setting.name()] = setting_value(setting, value);
         }
     }
-    drop(state);
-    if shown["draw"]["state"] == "drawn"
-        && let Some(verification) = app.verifications.verify(partition, id, draw_of)
-    {
-        shown["draw"]["verification"] = verification.name().into();
-    }
-    Ok(shown)
+    shown
 }
 
 /// A round and its times.

@@ -22,6 +22,11 @@ pub struct Timestamp(pub i64);
 pub(crate) const DAY_MS: i64 = 86_400_000;
 
 impl Timestamp {
+    /// The revision that something gets by a change at this time.
+    pub fn next_revision(self, revision: u64) -> u64 {
+        self.0.max(0).cast_unsigned().max(revision + 1)
+    }
+
     /// Later than every real time. Means that a campaign never closes.
     pub const NEVER: Timestamp = Timestamp(i64::MAX);
 

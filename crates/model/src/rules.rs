@@ -2,9 +2,9 @@
 
 /// Newest version of the rules that `decide` applies. A campaign keeps the version of its `create`, so an old
 /// log always gives the same verdicts. A `create` without a version means version 1.
-pub const RULES: u32 = 6;
+pub const RULES: u32 = 7;
 
-/// A behaviour that only campaigns with newer rules have. Decisions 0011, 0021, 0028 and 0033 give the reasons.
+/// A behaviour that only campaigns with newer rules have. Decisions 0011, 0021, 0028, 0033 and 0037 give the reasons.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
     /// Wins and restocks end where the code pattern has no more safe codes.
@@ -29,6 +29,8 @@ pub enum Rule {
     OwnBeacon,
     /// A campaign can have rounds, choices, limits and quantities, and what depends on them.
     Allotment,
+    /// A request key that a command has used refuses every other command of its kind, and wins at most once.
+    KeyNamesOneRequest,
 }
 
 impl Rule {
@@ -42,6 +44,7 @@ impl Rule {
             Rule::SecondChance | Rule::CodeComesWithCoupon => 3,
             Rule::CouponsAreUsable | Rule::Safeguards | Rule::NumberedEntries | Rule::OwnBeacon => 5,
             Rule::Allotment => 6,
+            Rule::KeyNamesOneRequest => 7,
         }
     }
 }

@@ -6,7 +6,8 @@ use crate::{Rank, Timestamp};
 ///
 /// A claim gets the first verdict that applies, in this order: `malformed`, `unknown_campaign`, `invalid_wish`,
 /// `already_won`, `cancelled`, `closed`, `paused`, `not_open`, `limit_reached`, `won`, `waitlisted`, `sold_out`. Rules 1 check
-/// `not_open`, `paused` and `closed` in this order and have no `cancelled`.
+/// `not_open`, `paused` and `closed` in this order and have no `cancelled`. From rules 7, `idempotency_key_reused` follows
+/// `invalid_wish`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// The record is not a valid command.
@@ -100,6 +101,10 @@ pub enum Verdict {
     InUse,
     /// `cancel`, and from rules 5 `restock`, `close` and a `change` of the waitlist: a draw is due. Its result must not change any more.
     DrawPending,
+    /// From rules 7: the request key belongs to a command with other values.
+    KeyReused,
+    /// The record expects another revision of the campaign.
+    Stale,
     /// `redeem`, and from rules 5 `confirm`: the coupon was valid until an earlier time.
     CouponExpired {
         /// Rank of the win.
@@ -107,6 +112,23 @@ pub enum Verdict {
         /// First time at which it could no longer be redeemed.
         at: Timestamp,
     },
+}
+
+impl Verdict {
+    /// Whether a command other than a claim has taken effect, now or earlier.
+    pub fn is_accepted(self) -> bool {
+        use Verdict::{Cancelled, Confirmed, Created, Done, Redeemed, Restocked, Unredeemed};
+        matches!(
+            self,
+            Created
+                | Done
+                | Cancelled
+                | Confirmed { .. }
+                | Redeemed { .. }
+                | Unredeemed { .. }
+                | Restocked { .. }
+        )
+    }
 }
 
 /// The counter that has refused a claim.
@@ -187,4 +209,6 @@ verdicts! {
     Verdict::InUse => 35 "in_use",
     Verdict::CouponExpired { .. } => 36 "coupon_expired",
     Verdict::DrawPending => 37 "draw_pending",
+    Verdict::KeyReused => 38 "idempotency_key_reused",
+    Verdict::Stale => 39 "changed_meanwhile",
 }

@@ -176,7 +176,8 @@ impl Response {
         body.map_err(|error| self.route.explain(error))
     }
 
-    fn header(&self, name: &str) -> Option<&str> {
+    /// The value of a header, if it is ASCII.
+    pub fn header(&self, name: &str) -> Option<&str> {
         self.inner.headers().get(name)?.to_str().ok()
     }
 

@@ -11,7 +11,7 @@ use dibs_erasure::{
     ClusterErasure, ClusterSettings, Erased, Eraser, Progress, QUIET_MINUTES, RecordCounts, Request,
     erase_in_cluster,
 };
-use dibs_flow::{Flow, now};
+use dibs_flow::{Flow, Journaled, Outcome, Work, now};
 use dibs_http::{App, ErasureQueue, ErasureState};
 use dibs_ledger::{AnyLedger, Ledger};
 use dibs_model::Timestamp;
@@ -39,6 +39,8 @@ const RETRY_SECONDS: u32 = 600;
 
 /// The erasures of a server.
 pub(crate) struct Erasures {
+    /// The number of records of an erasure that the journal lacks. The log is closed while it runs.
+    unrecorded: Option<u64>,
     eraser: Eraser,
     listener: Option<UnixListener>,
     /// Requests of the API.
@@ -112,6 +114,7 @@ pub(crate) struct Pause {
 impl Erasures {
     pub(crate) fn new(config: &ServerConfig) -> Erasures {
         Erasures {
+            unrecorded: None,
             eraser: eraser_of(config),
             listener: None,
             queue: Arc::default(),
@@ -289,6 +292,16 @@ impl Erasures {
         }
     }
 
+    /// Adds the latest erasure to the journal, whoever has asked for it. Blocks for a disk write.
+    pub(crate) fn record(&mut self, flow: &Flow) {
+        let Some(records) = self.unrecorded.take() else { return };
+        let work = Work { action: "erase".into(), count: Some(records), ..Default::default() };
+        let entry = Journaled::begin(format!("{:016x}", now().0), "", work);
+        if let Err(error) = flow.settings().write_journal(&Journaled { outcome: Outcome::Done, ..entry }) {
+            tracing::warn!(%error, "the journal lacks an erasure");
+        }
+    }
+
     /// Reports the result, and notes when the next erasure may begin.
     fn conclude(&mut self, Task { request, asker, at }: Task, result: anyhow::Result<Erased>) {
         let asker = match asker {
@@ -301,6 +314,7 @@ impl Erasures {
             Ok(erased) => {
                 let RecordCounts { erased: records, left } = erased.total();
                 tracing::info!(records, left, ms = now().0 - at.0, "user ids were erased");
+                self.unrecorded = Some(records);
             }
             Err(error) => tracing::error!("{}", message(error)),
         }

@@ -135,6 +135,7 @@ impl Server {
                 break;
             }
             running = runtime.block_on(lasting.start_again(config))?;
+            lasting.erasures.record(&running.services.flow);
         }
         tracing::info!("stopped");
         Ok(())

@@ -177,7 +177,10 @@ fn to_decide_record<'a>(record: &batch::Record<'a>) -> Record<'a> {
     let named = record.headers.iter().find(|h| h.name == ACTOR_HEADER).and_then(|h| h.value);
     let actor = named.map_or("", |name| std::str::from_utf8(name).expect("the world writes UTF-8"));
     let (offset, timestamp) = (record.offset, Timestamp(record.timestamp));
-    Record { offset, timestamp, key: record.key, value: record.value, actor }
+    let expected = record.headers.iter().find(|h| h.name == dibs_flow::REVISION_HEADER).and_then(|h| h.value);
+    let revision =
+        expected.map(|digits| String::from_utf8_lossy(digits).parse().expect("the world writes a number"));
+    Record { offset, timestamp, key: record.key, value: record.value, actor, revision }
 }
 
 /// Length of the waitlist. It can change without an event.
@@ -241,7 +244,10 @@ fn check_refusal(state: &State, refused: &GateRefusal) -> Result<(), String> {
         let claim = refused.claim.to_json();
         let (offset, timestamp) = (copy.next_offset(), Timestamp(refused.clock.0 + skew));
         let (key, value) = (Some(refused.campaign.as_bytes()), Some(&*claim));
-        copy.apply_record(Record { offset, timestamp, key, value, actor: "" }, &mut Vec::new())
+        copy.apply_record(
+            Record { offset, timestamp, key, value, actor: "", revision: None },
+            &mut Vec::new(),
+        )
     };
     let right = [0, -MAX_CLOCK_SKEW_MS, MAX_CLOCK_SKEW_MS]
         .into_iter()

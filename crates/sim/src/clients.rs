@@ -6,7 +6,9 @@ use std::{
 };
 
 use dibs_flow::{Answer, ClaimOutcome, CommandError, Flow};
-use dibs_model::{CampaignSpec, CodeSource, Command, CommandKind, RULES, Rank, Setting, Timestamp, Verdict};
+use dibs_model::{
+    CampaignSpec, CodeSource, Command, CommandKind, Keys, RULES, Rank, Setting, Timestamp, Verdict,
+};
 
 use crate::{
     check::{ClientAnswer, GateRefusal, History},
@@ -42,6 +44,14 @@ impl Request {
             _ => None,
         }
     }
+
+    /// Choice and quantity of a claim.
+    fn wish(&self) -> (Keys, u32) {
+        match &self.action {
+            Action::Command(Command::Claim { wish: Some(wish), .. }) => (wish.choice.clone(), wish.quantity),
+            _ => (Keys::new(), 1),
+        }
+    }
 }
 
 /// What a client gets.
@@ -60,8 +70,8 @@ pub(crate) type Outcome = Result<Response, CommandError>;
 pub(crate) struct Expected {
     campaign: bool,
     user: bool,
-    /// Rank that the same claim has won.
-    rank: Option<Rank>,
+    /// Rank that a claim with the same request key has won, with its choice and quantity.
+    win: Option<(Rank, (Keys, u32))>,
 }
 
 /// The clients of a world.
@@ -80,7 +90,7 @@ pub(crate) struct Clients {
     /// Campaign and user of every acknowledged win.
     winners: HashSet<(Arc<str>, String)>,
     /// Ranks of acknowledged wins by campaign, user and request key.
-    ranks: HashMap<(Arc<str>, String, String), Rank>,
+    ranks: HashMap<(Arc<str>, String, String), (Rank, (Keys, u32))>,
     pub(crate) history: History,
     pub(crate) summary: Summary,
     /// First response that contradicts an earlier one.
@@ -194,10 +204,10 @@ impl Clients {
             (Action::Show { user }, _) => self.winners.contains(&(campaign.clone(), user.to_string())),
             _ => false,
         };
-        let rank = request.claim().and_then(|(user, key)| {
-            self.ranks.get(&(campaign.clone(), user.to_owned(), key.to_owned())).copied()
+        let win = request.claim().and_then(|(user, key)| {
+            self.ranks.get(&(campaign.clone(), user.to_owned(), key.to_owned())).cloned()
         });
-        Expected { campaign: self.created.contains(&campaign), user, rank }
+        Expected { campaign: self.created.contains(&campaign), user, win }
     }
 
     /// Takes back a request that its server can no longer answer.
@@ -236,7 +246,7 @@ impl Clients {
                 let (user, key) = request.claim().expect("only claims pass the gate");
                 let at = partition.state().next_offset();
                 self.log_step(format!("{campaign} {user} {key:?} is refused at {at}: {verdict:?}"));
-                self.compare(flow, request, expected, verdict);
+                self.compare(request, expected, verdict);
                 let Action::Command(claim) = request.action.clone() else { unreachable!("it is a claim") };
                 let (partition, clock) = (partition.number, now);
                 self.history.refused.push(GateRefusal { partition, at, clock, verdict, campaign, claim });
@@ -246,7 +256,7 @@ impl Clients {
                     "{campaign} offset {}: {:?} for {:?}",
                     answer.offset, answer.verdict, request.action
                 ));
-                self.compare(flow, request, expected, answer.verdict);
+                self.compare(request, expected, answer.verdict);
                 self.record_answer(flow, request, answer);
             }
         }
@@ -264,7 +274,7 @@ impl Clients {
                 let decided = state.campaign(&campaign).expect("decided");
                 // Without a request key, another claim can be a new attempt (rules 3).
                 if !key.is_empty() || decided.spec().rules < 3 {
-                    self.ranks.insert((campaign.clone(), user.clone(), key.clone()), rank);
+                    self.ranks.insert((campaign.clone(), user.clone(), key.clone()), (rank, request.wish()));
                 }
                 flow.codes().code(decided, rank)
             }
@@ -289,16 +299,16 @@ impl Clients {
     }
 
     /// Compares a verdict with what clients knew when they sent the request.
-    fn compare(&mut self, flow: &Flow, request: &Request, expected: &Expected, verdict: Verdict) {
+    fn compare(&mut self, request: &Request, expected: &Expected, verdict: Verdict) {
         if verdict == Verdict::UnknownCampaign
             && expected.campaign
             && !self.drafts.contains(&request.campaign)
         {
             self.contradict(request, "a campaign that a client has created is unknown");
         }
-        if let Some(rank) = expected.rank.filter(|_| verdict != Verdict::InvalidWish)
-            && verdict != (Verdict::AlreadyWon { rank })
-            && !is_earlier_claim_from_waitlist(flow, &request.campaign, rank, verdict)
+        if let Some((rank, wish)) = expected.win.as_ref().filter(|_| verdict != Verdict::InvalidWish)
+            && !(verdict == Verdict::KeyReused && *wish != request.wish())
+            && verdict != (Verdict::AlreadyWon { rank: *rank })
         {
             self.contradict(
                 request,
@@ -311,14 +321,4 @@ impl Clients {
         let what = format!("contradiction: {what}: {} {:?}", request.campaign, request.action);
         self.contradiction.get_or_insert(what);
     }
-}
-
-/// Whether the verdict names a win from the waitlist, whose claim is older than that of `rank`.
-///
-/// A user who waits can win another choice with the same key. If the place on the waitlist wins too, the key names that win.
-fn is_earlier_claim_from_waitlist(flow: &Flow, campaign: &str, rank: Rank, verdict: Verdict) -> bool {
-    let Verdict::AlreadyWon { rank: named } = verdict else { return false };
-    let state = flow.partition(campaign).state();
-    let claim_offset = |rank| Some(state.campaign(campaign)?.win_by_rank(rank)?.offset);
-    named > rank && claim_offset(named).zip(claim_offset(rank)).is_some_and(|(named, first)| named < first)
 }

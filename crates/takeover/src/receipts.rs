@@ -26,12 +26,12 @@ pub type CheckedReceipt = (ReceiptOutcome, Option<SignedWin>);
 
 /// Adds the wins of these receipts to the log. With `may_restock`, the stock grows for those whose unit was sold again.
 ///
-/// `actor` is the name of the API key, or empty.
+/// `actor` is the name of the API key, or empty. With `None`, it is a trial: it judges each receipt alone, and adds nothing.
 pub fn take_back_receipts<'a>(
     flow: &'a Flow,
     receipts: &'a [String],
     may_restock: bool,
-    actor: &'a str,
+    actor: Option<&'a str>,
 ) -> BoxFuture<'a, Result<Vec<CheckedReceipt>, CommandError>> {
     Box::pin(async move {
         let public_key = flow.receipt_signer().public_key();
@@ -50,7 +50,7 @@ async fn take_back(
     flow: &Flow,
     win: &SignedWin,
     may_restock: bool,
-    actor: &str,
+    actor: Option<&str>,
 ) -> Result<ReceiptOutcome, CommandError> {
     let partition = flow.partition(&win.campaign);
     let refusal = match partition.state().campaign(&win.campaign) {
@@ -74,7 +74,13 @@ async fn take_back(
         redeemed_at: None,
         terms: win.terms.clone(),
     };
-    Ok(match partition.command(&win.campaign, &Command::Recover(Box::new(lost)), actor).await?.verdict {
+    let command = Command::Recover(Box::new(lost));
+    let foresee = || partition.state().campaign(&win.campaign)?.refusal(&command, dibs_flow::now());
+    let verdict = match actor {
+        Some(actor) => partition.command(&win.campaign, &command, actor).await?.verdict,
+        None => foresee().unwrap_or(Verdict::Done),
+    };
+    Ok(match verdict {
         Verdict::Done => ReceiptOutcome::Recovered,
         Verdict::SoldOut => ReceiptOutcome::SoldOut,
         _ => ReceiptOutcome::NotLost,

@@ -247,7 +247,7 @@ async fn history(seed: u64) -> (usize, usize) {
 
 async fn take_back_all_receipts(world: &World, flow: &Flow) -> usize {
     let before = stocks(flow);
-    let outcomes = take_back_receipts(flow, &world.receipts, false, "").await.unwrap();
+    let outcomes = take_back_receipts(flow, &world.receipts, false, Some("")).await.unwrap();
     assert_eq!(stocks(flow), before, "a receipt has increased the stock");
     let mut honoured = Vec::new();
     for (receipt, (outcome, win)) in world.receipts.iter().zip(&outcomes) {

@@ -99,6 +99,17 @@ pub fn current() -> Option<Trace> {
     if is_on() { CURRENT.try_with(|trace| *trace).ok() } else { None }
 }
 
+/// Lets work continue in the current span, although another task runs it.
+pub fn inherit<T>(work: impl Future<Output = T>) -> impl Future<Output = T> {
+    let span = current();
+    async move {
+        match span {
+            Some(span) => CURRENT.scope(span, work).await,
+            None => work.await,
+        }
+    }
+}
+
 /// Nanoseconds since the Unix epoch.
 pub fn now() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos() as u64

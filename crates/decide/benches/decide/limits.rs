@@ -42,13 +42,7 @@ impl Log {
 
     fn apply(&mut self, day: u64, command: &str) -> Verdict {
         let timestamp = Timestamp((OPENS_AT_MS + day * DAY_MS) as i64);
-        let record = Record {
-            offset: self.offset,
-            timestamp,
-            key: Some(b"c"),
-            value: Some(command.as_bytes()),
-            actor: "",
-        };
+        let record = Record::new(self.offset, timestamp, b"c", command.as_bytes());
         self.offset += 1;
         self.events.clear();
         self.state.apply_record(record, &mut self.events)

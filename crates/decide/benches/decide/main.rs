@@ -11,7 +11,7 @@ use dibs_model::{Command, Timestamp};
 const CLAIMS: u64 = 4_000_000;
 
 fn record(offset: u64, value: &[u8]) -> Record<'_> {
-    Record { offset, timestamp: Timestamp(1), key: Some(b"c"), value: Some(value), actor: "" }
+    Record::new(offset, Timestamp(1), b"c", value)
 }
 
 fn main() {

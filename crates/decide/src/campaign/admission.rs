@@ -42,6 +42,16 @@ impl Campaign {
         self.demand(claim).map_or_else(Admission::Refuse, |demand| self.judge(claim, &demand, now))
     }
 
+    /// The verdict with which the newest rules refuse the request key of a claim, if this campaign's own rules ignore it.
+    pub fn missing_key_check(&self, claim: Claim<'_>) -> Option<Verdict> {
+        if self.spec().has(Rule::KeyNamesOneRequest) {
+            return None;
+        }
+        let (Claim { user, key, .. }, demand) = (claim, self.demand(claim).ok()?);
+        let reused = self.has_won_other(user, key, &demand).then_some(Verdict::KeyReused);
+        reused.or_else(|| self.waiting_verdict(user, key, &demand))
+    }
+
     /// Number of claims that can still win or wait.
     pub fn room(&self) -> u64 {
         self.free().saturating_add(self.free_places())
@@ -57,6 +67,10 @@ impl Campaign {
     }
 
     fn judge(&self, Claim { user, key, .. }: Claim<'_>, demand: &Demand<'_>, now: Timestamp) -> Admission {
+        let has_strict_keys = self.spec().has(Rule::KeyNamesOneRequest);
+        if has_strict_keys && self.has_won_other(user, key, demand) {
+            return Admission::Refuse(Verdict::KeyReused);
+        }
         let same = || self.same_win(user, demand, now).map(|win| Verdict::AlreadyWon { rank: win.rank });
         if let Some(verdict) = self.earlier_verdict(user, key).or_else(|| key.is_empty().then(same)?) {
             return Admission::Refuse(verdict);
@@ -71,6 +85,9 @@ impl Campaign {
                 return Admission::Refuse(Verdict::DrawPending);
             }
             Phase::Open | Phase::SoldOut => {}
+        }
+        if has_strict_keys && let Some(verdict) = self.waiting_verdict(user, key, demand) {
+            return Admission::Refuse(verdict);
         }
         let refusal = match self.shortage(user, demand, round) {
             None if !self.awaits_draw() => return Admission::Win,

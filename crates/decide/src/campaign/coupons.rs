@@ -122,27 +122,36 @@ impl Campaign {
         emit(Event::Redeem { rank, redemption });
     }
 
-    pub(super) fn unredeem(&mut self, rank: Rank, key: &str, emit: &mut impl FnMut(Event)) -> Verdict {
-        if self.requests.coupons.get(Action::Unredeem, rank, key).is_some() {
-            return Verdict::Unredeemed { rank };
-        }
+    pub(super) fn refuse_unredeem(&self, rank: Rank, key: &str) -> Option<Verdict> {
         match self.winners.get(rank).map(|w| w.status) {
-            Some(Status::Redeemed) => {
-                self.winners.set(rank, Status::Won, None);
-                let used = self.coupons.redemptions.remove(&rank).expect("a redeemed win has a redemption");
-                self.coupons.orders.remove(&rank);
-                self.coupons.units -= self.units_of(rank);
-                self.return_if_ended(rank);
-                self.forget_actor(rank);
-                if self.spec().has(Rule::RetriesHaveNoEffect) {
-                    self.requests.coupons.insert(Action::Redeem(&used.by), rank, &used.key, rank);
-                    self.requests.coupons.insert(Action::Unredeem, rank, key, rank);
-                }
-                emit(Event::Unredeem { rank });
-                Verdict::Unredeemed { rank }
-            }
-            Some(Status::Won) => Verdict::NotRedeemed,
-            _ => Verdict::NoSuchWin,
+            _ if self.is_undone_by(rank, key) => None,
+            Some(Status::Redeemed) => None,
+            Some(Status::Won) => Some(Verdict::NotRedeemed),
+            _ => Some(Verdict::NoSuchWin),
         }
+    }
+
+    fn is_undone_by(&self, rank: Rank, key: &str) -> bool {
+        self.requests.coupons.get(Action::Unredeem, rank, key).is_some()
+    }
+
+    pub(super) fn unredeem(&mut self, rank: Rank, key: &str, emit: &mut impl FnMut(Event)) -> Verdict {
+        if let Some(refusal) = self.refuse_unredeem(rank, key) {
+            return refusal;
+        }
+        if !self.is_undone_by(rank, key) {
+            self.winners.set(rank, Status::Won, None);
+            let used = self.coupons.redemptions.remove(&rank).expect("a redeemed win has a redemption");
+            self.coupons.orders.remove(&rank);
+            self.coupons.units -= self.units_of(rank);
+            self.return_if_ended(rank);
+            self.forget_actor(rank);
+            if self.spec().has(Rule::RetriesHaveNoEffect) {
+                self.requests.coupons.insert(Action::Redeem(&used.by), rank, &used.key, rank);
+                self.requests.coupons.insert(Action::Unredeem, rank, key, rank);
+            }
+            emit(Event::Unredeem { rank });
+        }
+        Verdict::Unredeemed { rank }
     }
 }

@@ -82,13 +82,7 @@ impl Campaign {
             .any(|own| own.is_same_campaign(spec))
     }
 
-    /// The verdict with which the newest rules would refuse a change at this time.
-    pub fn refuse_change(&self, change: &SpecChange, now: Timestamp) -> Option<Verdict> {
-        let command = Command::Change { change: change.clone(), key: "".into() };
-        self.safeguard(&command, now).or_else(|| self.changed_spec(change, now).err())
-    }
-
-    fn changed_spec(&self, change: &SpecChange, now: Timestamp) -> Result<CampaignSpec, Verdict> {
+    pub(super) fn changed_spec(&self, change: &SpecChange, now: Timestamp) -> Result<CampaignSpec, Verdict> {
         if self.is_closed() && !change.is_allowed_after_closing() {
             return Err(Verdict::Closed);
         }

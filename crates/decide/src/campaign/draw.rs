@@ -155,6 +155,17 @@ impl Campaign {
 
     /// Draws the order of the first claims, and gives the coupons to the first ones. Claims after the draw's end follow in the
     /// order in which they came. A repeated draw can add the signature.
+    pub(super) fn refuse_draw(&self, seed: &str, now: Timestamp) -> Option<Verdict> {
+        let Some(end) = self.draw_end() else { return Some(Verdict::Conflict) };
+        match self.drawn(self.draw_number()) {
+            _ if self.was_drawn_with(seed) => None,
+            Some(result) => (*result.seed != *seed).then_some(Verdict::Conflict),
+            None if self.is_closed() => Some(Verdict::Closed),
+            None if now < end || self.spec().draft => Some(Verdict::NotOpen),
+            None => self.awaits_settlement().then_some(Verdict::Paused),
+        }
+    }
+
     pub(super) fn draw(
         &mut self,
         context: Context<'_>,
@@ -162,15 +173,14 @@ impl Campaign {
         signature: &str,
         emit: &mut impl FnMut(Event),
     ) -> Verdict {
-        let Some(end) = self.draw_end() else { return Verdict::Conflict };
-        match self.drawn(self.draw_number()).map(|result| &*result.seed) {
-            _ if self.was_drawn_with(seed) => return Verdict::Done,
-            Some(drawn) if drawn == seed => {}
-            Some(_) => return Verdict::Conflict,
-            None if self.is_closed() => return Verdict::Closed,
-            None if context.now < end || self.spec().draft => return Verdict::NotOpen,
-            None if self.awaits_settlement() => return Verdict::Paused,
-            None => self.draw_order(context, seed, emit),
+        if let Some(refusal) = self.refuse_draw(seed, context.now) {
+            return refusal;
+        }
+        if self.was_drawn_with(seed) {
+            return Verdict::Done;
+        }
+        if self.drawn(self.draw_number()).is_none() {
+            self.draw_order(context, seed, emit);
         }
         if seed_of(signature).is_some_and(|signed| signed == seed) {
             self.draws.result.signature = signature.into();

@@ -1,4 +1,4 @@
-//! What operators and tills have done, and with which API key. No verdict depends on it.
+//! What operators and tills have done, and with which API key. No verdict depends on it, but for the revision.
 
 use alloc::{
     boxed::Box,
@@ -6,7 +6,7 @@ use alloc::{
     vec::Vec,
 };
 
-use dibs_model::{Keys, Rank, Timestamp, limits::CHANGES};
+use dibs_model::{Keys, Offset, Rank, Timestamp, limits::CHANGES};
 
 use super::Campaign;
 use crate::{
@@ -17,6 +17,8 @@ use crate::{
 /// A change of the whole campaign by an operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CampaignChange {
+    /// Offset of its command.
+    pub offset: Offset,
     /// Time of the change, from the log.
     pub at: Timestamp,
     /// Type of the change.
@@ -103,10 +105,11 @@ pub(super) struct History {
     actors: BTreeMap<Rank, Box<str>>,
     /// Latest changes, oldest first.
     changes: VecDeque<CampaignChange>,
+    revision: u64,
 }
 
-encode_fields!(History { actors, changes });
-encode_fields!(CampaignChange { at, kind, actor, per });
+encode_fields!(History { actors, changes, revision });
+encode_fields!(CampaignChange { offset, at, kind, actor, per });
 
 /// A type number and an amount, which is 0 if the type has none.
 impl Encoded for ChangeKind {
@@ -158,6 +161,12 @@ impl Campaign {
         self.history.changes.iter()
     }
 
+    /// Names the current definition and stock: the time of their last change, or more. So it is never 0, and a restored log
+    /// does not repeat it, as it would an offset.
+    pub fn revision(&self) -> u64 {
+        self.history.revision
+    }
+
     /// Time of the last change or win.
     pub fn touched_at(&self) -> Timestamp {
         let last_win = self.winners.get(self.ranks()).map(|win| self.won_at(&win));
@@ -175,10 +184,14 @@ impl Campaign {
     }
 
     pub(super) fn record_change_per(&mut self, context: Context<'_>, kind: ChangeKind, per: Keys) {
+        if matches!(kind, ChangeKind::Create | ChangeKind::Change | ChangeKind::Restock { .. }) {
+            self.history.revision = context.now.next_revision(self.history.revision);
+        }
         if self.history.changes.len() == CHANGES {
             self.history.changes.pop_front();
         }
         self.history.changes.push_back(CampaignChange {
+            offset: context.offset,
             at: context.now,
             kind,
             actor: context.actor.into(),

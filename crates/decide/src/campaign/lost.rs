@@ -115,12 +115,8 @@ impl Campaign {
     }
 
     /// Adds what the log lacks of a win. It takes nothing back, so it can be repeated.
-    pub(super) fn recover(
-        &mut self,
-        context: Context<'_>,
-        lost: &LostWin,
-        emit: &mut impl FnMut(Event),
-    ) -> Verdict {
+    /// The units that the stock lacks for a lost win. `None` if the win has its coupon.
+    pub(super) fn check_recovery(&self, lost: &LostWin, now: Timestamp) -> Result<Option<u64>, Verdict> {
         let rank = lost.rank;
         let known = self.winners.get(rank).map(|win| (win.user == &*lost.user, win.status));
         let is_issued = self.winners.get(rank).is_some_and(|win| win.issued);
@@ -129,35 +125,50 @@ impl Campaign {
             Some((true, status)) => {
                 matches!(status, Status::Reserved | Status::Expired) && lost.confirmed && !is_issued
             }
-            _ => return Verdict::Conflict,
+            _ => return Err(Verdict::Conflict),
         };
         let is_taken = |number| self.code_numbers().rank(number).is_some_and(|owner| owner != rank);
         if lacks_coupon && lost.code_number.is_some_and(is_taken) {
-            return Verdict::Conflict;
+            return Err(Verdict::Conflict);
         }
         let exceeds_limit =
-            || lost.terms.as_ref().is_some_and(|terms| self.exceeds_limit(terms, context.now));
-        if known.is_none() && !lost.may_restock && exceeds_limit() {
-            return Verdict::SoldOut;
+            || known.is_none() && lost.terms.as_ref().is_some_and(|terms| self.exceeds_limit(terms, now));
+        let has_unit = !lacks_coupon || known.is_some_and(|(_, status)| status.is_live());
+        let units =
+            if has_unit { 0 } else { (self.live() + self.lost_quantity(lost)).saturating_sub(self.stock) };
+        if !lost.may_restock && (units > 0 || exceeds_limit()) {
+            return Err(Verdict::SoldOut);
         }
-        if lacks_coupon {
-            let has_unit = known.is_some_and(|(_, status)| status.is_live());
-            let quantity = if known.is_some() { self.units_of(rank) } else { lost.quantity().into() };
-            let units = if has_unit { 0 } else { (self.live() + quantity).saturating_sub(self.stock) };
+        Ok(lacks_coupon.then_some(units))
+    }
+
+    fn lost_quantity(&self, lost: &LostWin) -> u64 {
+        if self.winners.get(lost.rank).is_some() { self.units_of(lost.rank) } else { lost.quantity().into() }
+    }
+
+    pub(super) fn recover(
+        &mut self,
+        context: Context<'_>,
+        lost: &LostWin,
+        emit: &mut impl FnMut(Event),
+    ) -> Verdict {
+        let rank = lost.rank;
+        let lacking = match self.check_recovery(lost, context.now) {
+            Ok(lacking) => lacking,
+            Err(refusal) => return refusal,
+        };
+        if let Some(units) = lacking {
             if units > 0 {
-                if !lost.may_restock {
-                    return Verdict::SoldOut;
-                }
                 self.stock += units;
                 self.record_change(context, ChangeKind::Restock { units });
                 emit(Event::Campaign);
             } else {
                 self.count_recovery(context);
             }
-            self.lost.withheld = self.lost.withheld.saturating_sub(quantity);
-            match known {
+            self.lost.withheld = self.lost.withheld.saturating_sub(self.lost_quantity(lost));
+            match self.winners.get(rank).map(drop) {
                 None => self.add_lost_win(context, lost, emit),
-                Some(_) => self.issue_lost_coupon(context, lost, emit),
+                Some(()) => self.issue_lost_coupon(context, lost, emit),
             }
             // A reservation had its own unit, so the one that was kept for it is free now.
             self.serve_waitlist(context, emit);

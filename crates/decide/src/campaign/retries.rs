@@ -42,6 +42,32 @@ impl Campaign {
         latest_counted.filter(|_| counted >= self.spec().per_user_limit as usize).or_else(is_spent)
     }
 
+    /// Whether this request key has won another choice or quantity.
+    pub(super) fn has_won_other(&self, user: &str, key: &str, demand: &Demand<'_>) -> bool {
+        let allotment = &self.spec().allotment;
+        let share = || self.share(&self.win_for_claim(user, key)?);
+        !allotment.is_plain()
+            && share().is_some_and(|share| {
+                (allotment.choice_in(share.cell), share.quantity)
+                    != (allotment.choice_in(demand.cell), demand.quantity)
+            })
+    }
+
+    /// The verdict if a claim with this request key waits. In a plain campaign, no later claim of its user can win.
+    pub(super) fn waiting_verdict(&self, user: &str, key: &str, demand: &Demand<'_>) -> Option<Verdict> {
+        if key.is_empty() || self.spec().allotment.is_plain() {
+            return None;
+        }
+        let (own, shape) =
+            (self.waitlist.claim_of(user).filter(|own| *own.key == *key)?.shape, self.shape_of(demand));
+        let is_same = (own.choice, own.quantity) == (shape.choice, shape.quantity);
+        Some(if is_same {
+            Verdict::Waitlisted { position: self.position_of(user)? }
+        } else {
+            Verdict::KeyReused
+        })
+    }
+
     /// The win that a claim without a request key repeats: it has the same round, choice and quantity.
     pub(super) fn same_win(&self, user: &str, demand: &Demand<'_>, now: Timestamp) -> Option<Win<'_>> {
         let (spec, allotment) = (self.spec(), &self.spec().allotment);

@@ -2,23 +2,12 @@
 //!
 //! From rules 5 on, the log refuses them. For older campaigns, the API asks the same function before it appends them.
 
-use dibs_model::{Command, Rule, Setting, Timestamp, Verdict};
+use dibs_model::{Command, Setting, Timestamp, Verdict};
 
 use super::Campaign;
 use crate::requests::Action;
 
 impl Campaign {
-    /// The verdict with which the newest rules refuse a command, if this campaign's own rules would accept it.
-    pub fn missing_safeguard(&self, command: &Command<'_>, now: Timestamp) -> Option<Verdict> {
-        match command {
-            Command::Confirm { user, rank, .. } if !self.spec().has(Rule::CouponsAreUsable) => {
-                self.refuse_ended_coupon(user, *rank, now)
-            }
-            _ if self.spec().has(Rule::Safeguards) => None,
-            _ => self.safeguard(command, now),
-        }
-    }
-
     pub(super) fn safeguard(&self, command: &Command<'_>, now: Timestamp) -> Option<Verdict> {
         let has_ended = now >= self.closes_at();
         let if_list_is_fixed = || self.is_list_fixed(now).then_some(Verdict::DrawPending);

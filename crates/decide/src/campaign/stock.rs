@@ -107,6 +107,27 @@ impl Campaign {
         }
     }
 
+    /// Returns the counters that a restock raises, or its refusal.
+    pub(super) fn check_restock(
+        &self,
+        units: u64,
+        per: &Keys,
+        now: Timestamp,
+    ) -> Result<Vec<CounterId>, Verdict> {
+        if self.is_closed() {
+            return Err(Verdict::Closed);
+        }
+        // Ranks are never reused, so every released unit uses up one more rank.
+        let fits = self.stock + units + (self.winners.len() - self.winners.live()) <= STOCK;
+        if !fits || self.spec().has(Rule::PatternLimitsWins) && !self.has_codes_for(units) {
+            return Err(Verdict::StockLimit);
+        }
+        match self.counters_to_restock(per, now) {
+            Err(_) if self.spec().has(Rule::Allotment) => Err(Verdict::InvalidWish),
+            counters => Ok(counters.unwrap_or_default()),
+        }
+    }
+
     pub(super) fn restock(
         &mut self,
         context: Context<'_>,
@@ -118,18 +139,9 @@ impl Campaign {
         if let Some(stock) = self.restocked(key) {
             return Verdict::Restocked { stock };
         }
-        if self.is_closed() {
-            return Verdict::Closed;
-        }
-        // Ranks are never reused, so every released unit uses up one more rank.
-        let fits = self.stock + units + (self.winners.len() - self.winners.live()) <= STOCK;
-        if !fits || self.spec().has(Rule::PatternLimitsWins) && !self.has_codes_for(units) {
-            return Verdict::StockLimit;
-        }
-        let counters = match self.counters_to_restock(per, context.now) {
+        let counters = match self.check_restock(units, per, context.now) {
             Ok(counters) => counters,
-            Err(_) if self.spec().has(Rule::Allotment) => return Verdict::InvalidWish,
-            Err(_) => Vec::new(),
+            Err(refusal) => return refusal,
         };
         let per = if counters.is_empty() { Keys::new() } else { per.clone() };
         if !per.is_empty() && !self.spec().has_begun(context.now) {
@@ -162,8 +174,10 @@ mod tests {
     use super::*;
 
     fn apply(state: &mut State, value: String) -> Verdict {
-        let (offset, key, value) = (state.next_offset(), Some(&b"c"[..]), Some(value.as_bytes()));
-        state.apply_record(Record { offset, timestamp: Timestamp(0), key, value, actor: "" }, &mut Vec::new())
+        state.apply_record(
+            Record::new(state.next_offset(), Timestamp(0), b"c", value.as_bytes()),
+            &mut Vec::new(),
+        )
     }
 
     /// Regression test: from rank 2^20 on, `####` repeated the codes of earlier ranks.

@@ -133,15 +133,23 @@ impl Campaign {
         let Some((rank, status)) = self.find_win(user, rank, Status::is_live) else {
             return Verdict::NoSuchWin;
         };
-        match status {
-            Status::Redeemed => Verdict::InUse,
-            Status::Cancelled => Verdict::Cancelled,
-            Status::Expired => Verdict::Expired { rank },
-            Status::Reserved | Status::Won => {
-                self.set_actor(rank, context.actor);
-                self.release(context, rank, Status::Cancelled, emit);
-                Verdict::Cancelled
-            }
+        if let Some(refusal) = self.refuse_cancel(user, rank, context.now) {
+            return refusal;
+        }
+        if status != Status::Cancelled {
+            self.set_actor(rank, context.actor);
+            self.release(context, rank, Status::Cancelled, emit);
+        }
+        Verdict::Cancelled
+    }
+
+    pub(super) fn refuse_cancel(&self, user: &str, rank: Rank, now: Timestamp) -> Option<Verdict> {
+        match self.find_win(user, Some(rank), Status::is_live) {
+            _ if self.is_fixed_entry(user, now) => Some(Verdict::DrawPending),
+            None => Some(Verdict::NoSuchWin),
+            Some((_, Status::Redeemed)) => Some(Verdict::InUse),
+            Some((_, Status::Expired)) => Some(Verdict::Expired { rank }),
+            Some((_, Status::Reserved | Status::Won | Status::Cancelled)) => None,
         }
     }
 

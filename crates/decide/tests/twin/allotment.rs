@@ -113,6 +113,9 @@ fn compare(create: &Value, steps: Vec<(i64, Command<'static>)>, cut: usize) -> B
             "the gate would answer {gate:?} to {command:?}"
         );
         twin.compare(state.campaign("c").unwrap());
+        let wins = state.campaign("c").unwrap().wins_after(0).filter(|win| !win.key.is_empty());
+        let mut keys = BTreeSet::new();
+        assert!(wins.into_iter().all(|win| keys.insert((win.user, win.key))), "one key has won twice");
         reached.insert(verdict.name());
         if offset as usize == cut {
             let bytes = state.snapshot();
@@ -150,6 +153,7 @@ fn schedules_reach_every_answer_and_every_way_back() {
         "not_open",
         "closed",
         "invalid_wish",
+        "idempotency_key_reused",
         "restocked",
         "expired",
         "a return",

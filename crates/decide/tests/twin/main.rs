@@ -17,7 +17,7 @@ use crate::{
 };
 
 fn record(offset: u64, time: i64, value: &[u8]) -> Record<'_> {
-    Record { offset, timestamp: Timestamp(time), key: Some(b"c"), value: Some(value), actor: "" }
+    Record::new(offset, Timestamp(time), b"c", value)
 }
 
 /// Totals that can change without an event.
@@ -213,6 +213,43 @@ proptest! {
                 state = State::restore(&bytes, 8).unwrap();
                 prop_assert_eq!(&state.snapshot(), &bytes);
             }
+        }
+    }
+
+    #[test]
+    fn a_trial_foresees_the_verdict_of_every_command_of_staff(steps in schedule()) {
+        let Command::Create(spec) = &steps[0].command else { unreachable!("a schedule begins so") };
+        let create = Command::Create(Box::new(CampaignSpec { rules: dibs_model::RULES, ..(**spec).clone() }));
+        let mut state = State::new(7);
+        apply(&mut state, &Step { command: create, ..steps[0] });
+        for step in &steps[1..] {
+            let now = state.now().max(Timestamp(step.time));
+            let foreseen = state.campaign("c").and_then(|campaign| campaign.refusal(&step.command, now));
+            let (verdict, _) = apply(&mut state, step);
+            let kinds = ["restock", "change", "draw", "pause", "resume", "close", "settle", "recover", "unredeem", "unredeem_for"];
+            if kinds.contains(&step.command.kind().name()) || matches!(step.command, Command::Cancel { rank: Some(_), .. }) {
+                let accepted = ["done", "restocked", "cancelled", "unredeemed", "unknown_campaign"].contains(&verdict.name());
+                prop_assert_eq!(foreseen, (!accepted).then_some(verdict), "{:?}", step);
+            }
+        }
+    }
+
+    #[test]
+    fn a_command_for_an_earlier_revision_changes_nothing(steps in schedule(), lags in proptest::collection::vec(0u64..2, 120)) {
+        let mut state = State::new(7);
+        apply(&mut state, &steps[0]);
+        for (step, lag) in steps[1..].iter().zip(lags) {
+            let Some(campaign) = state.campaign("c") else { break };
+            let (revision, before) = (campaign.revision(), (campaign.spec().clone(), campaign.stock()));
+            let is_checked = campaign.is_retry(&step.command).is_none() && !matches!(step.command, Command::Restore { .. });
+            let (json, mut events) = (step.command.to_json(), Vec::new());
+            let record = Record { revision: Some(revision - lag), ..record(step.offset, step.time, &json) };
+            let verdict = state.apply_record(record, &mut events);
+            prop_assert!(!is_checked || (verdict == Verdict::Stale) == (lag > 0), "{:?}", step);
+            prop_assert!(verdict != Verdict::Stale || events.is_empty());
+            let campaign = state.campaign("c").unwrap();
+            let is_changed = before != (campaign.spec().clone(), campaign.stock());
+            prop_assert_eq!(is_changed, campaign.revision() != revision);
         }
     }
 

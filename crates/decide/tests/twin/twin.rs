@@ -1,5 +1,6 @@
 //! The twin: the rules again, as simply as possible.
 
+mod keys;
 mod lost;
 mod orders;
 
@@ -67,6 +68,8 @@ pub(crate) struct Twin {
     codes_follow_ranks: u64,
     /// Rank and order of each redemption that names one.
     orders: Vec<(u32, String)>,
+    /// Accepted commands, in order.
+    accepted: Vec<Command<'static>>,
 }
 
 impl Twin {
@@ -174,9 +177,7 @@ impl Twin {
         }
     }
 
-    pub(crate) fn apply(&mut self, ts: i64, command: &Command<'_>) -> Verdict {
-        self.events.clear();
-        self.now = self.now.max(ts);
+    fn carry_out(&mut self, command: &Command<'_>) -> Verdict {
         let Some(spec) = self.spec.clone() else {
             return match command {
                 Command::RemoveCodes { from, to } => self.remove_codes(*from, *to),

@@ -125,7 +125,8 @@ fn add_schema(at: &str, schema: &Value, api: &Value, lines: &mut Lines) {
     for kind in types.iter().filter_map(Value::as_str) {
         lines.insert(format!("{at}: {kind}"));
     }
-    for value in schema["enum"].as_array().into_iter().flatten().chain(schema.get("const")) {
+    let listed = ["enum", "x-extensible-enum"].into_iter().filter_map(|keyword| schema[keyword].as_array());
+    for value in listed.flatten().chain(schema.get("const")) {
         lines.insert(format!("{at} = {value}"));
     }
     let required: Vec<&str> = schema["required"].as_array().into_iter().flatten().map(text).collect();

@@ -19,7 +19,9 @@ pub(crate) fn roll_orders_back(api: &Api<'_>) {
         redeem(json!(2)).expect_problem(409, "already_redeemed");
         let other = undo(json!({ "order": 2 })).expect_status(200);
         assert_eq!((&other["verdict"], &other["state"]), (&json!("not_redeemed"), &json!("redeemed")));
-        undo(json!({ "by": "app" })).expect_problem(409, "not_redeemed");
+        for other in [json!({ "by": "app" }), json!({ "by": "app", "order": "1" })] {
+            undo(other).expect_problem(409, "not_redeemed");
+        }
         for wrong in [json!({ "order_id": 2 }), json!({ "order": null }), json!({ "order": "" })] {
             undo(wrong).expect_problem(422, "invalid_request");
         }

@@ -222,8 +222,9 @@ fn the_requests_of_a_page_get_the_same_responses_with_and_without_hyper() {
         let [ours, theirs] = connections.each_mut().map(|connection| {
             connection.send(format!("{line} HTTP/1.1\r\nhost: x\r\n{headers}\r\n"));
             let has_body = ![204, 304].contains(&status);
-            let mut response =
-                if has_body { connection.read_response() } else { connection.read_head() }.unwrap();
+            let mut response = if has_body { connection.read_response() } else { connection.read_head() }
+                .unwrap()
+                .without_request_id();
             response.headers.retain(|(name, _)| name != "date");
             response.headers.sort();
             (response.status, response.headers, response.bytes)
@@ -263,7 +264,7 @@ fn a_claim_gets_the_same_response_with_and_without_hyper() {
                     body.len()
                 ));
                 connection.send(body);
-                let response = connection.read_response().unwrap();
+                let response = connection.read_response().unwrap().without_request_id();
                 assert!(response.header("date").is_some_and(|date| date.ends_with(" GMT")));
                 let headers = ["content-type", "access-control-allow-origin", "cache-control"]
                     .map(|name| response.header(name).map(str::to_owned));

@@ -119,7 +119,7 @@ fn find_operation(method: &str, path: &str) -> Option<&'static Value> {
     methods.get(method.to_ascii_lowercase())
 }
 
-fn resolve(value: &'static Value) -> &'static Value {
+pub(crate) fn resolve(value: &'static Value) -> &'static Value {
     match value["$ref"].as_str() {
         Some(path) => OPENAPI.pointer(&path[1..]).unwrap_or_else(|| panic!("{path} does not exist")),
         None => value,
@@ -141,11 +141,11 @@ pub(crate) fn validate(schema: &'static Value, value: &Value, at: &str) -> Resul
     for (keyword, want) in schema.as_object().expect("a schema is an object") {
         let all = || want.as_array().expect("a list").iter();
         let holds = match keyword.as_str() {
-            "title" | "description" | "default" | "example" => true,
+            "title" | "description" | "default" | "example" | "readOnly" => true,
             "$ref" => return validate(resolve(schema), value, at),
             "type" => is_type(want.as_str().expect("one type"), value),
             "const" => value == want,
-            "enum" => all().any(|w| w == value),
+            "enum" | "x-extensible-enum" => all().any(|w| w == value),
             "minimum" => value.as_i64() >= want.as_i64(),
             "maximum" => value.as_i64() <= want.as_i64(),
             "minLength" => value.as_str().is_some_and(|s| s.chars().count() as u64 >= want.as_u64().unwrap()),
@@ -226,6 +226,12 @@ fn the_schema_validator_rejects_invalid_problems() {
     assert!(validate(problem, &json!({"title": "", "status": 409}), "").is_err());
 }
 
+/// Generators turn `enum` into a closed type, which fails on the first new value.
+#[test]
+fn a_new_problem_type_breaks_no_generated_client() {
+    assert!(!OPENAPI.to_string().contains(r#""enum":["urn:dibs:problem"#));
+}
+
 /// Users copy the examples, so they must be valid.
 #[test]
 fn openapi_examples_match_their_schemas() {
@@ -245,19 +251,9 @@ fn openapi_examples_match_their_schemas() {
 /// The router and `openapi.json` have the same routes, but for the event page, which is no operation.
 #[test]
 fn every_route_is_in_openapi() {
-    let mut routes = BTreeSet::new();
-    let table = include_str!("../../../http/src/lib.rs").split("fn campaign_routes()").nth(1).unwrap();
-    for row in table
-        .split("async fn console")
-        .next()
-        .unwrap()
-        .lines()
-        .filter(|l| l.contains(", \"/") && !l.contains("\"/e/"))
-    {
-        let path = row.split('"').nth(1).unwrap();
-        let of = |m: &str| row.contains(&format!(" {m}(")).then(|| (path.to_owned(), m.to_owned()));
-        routes.extend(["get", "post", "put", "delete", "patch"].into_iter().filter_map(of));
-    }
+    let routes = dibs_http::route_table().into_iter().filter(|(_, path, _)| !path.starts_with("/e/"));
+    let routes: BTreeSet<_> =
+        routes.map(|(method, path, _)| (path.to_owned(), method.as_str().to_lowercase())).collect();
     let documented = OPENAPI["paths"].as_object().unwrap().iter().flat_map(|(path, methods)| {
         methods.as_object().unwrap().keys().map(move |method| (path.clone(), method.clone()))
     });
@@ -297,7 +293,7 @@ fn every_problem_type_is_in_openapi_and_the_docs() {
         names.insert(if name == "conflict" { "campaign_conflict".into() } else { name });
     }
     assert!(names.len() > 20, "{names:?}");
-    let types = &OPENAPI["components"]["schemas"]["Problem"]["properties"]["type"]["enum"];
+    let types = &OPENAPI["components"]["schemas"]["Problem"]["properties"]["type"]["x-extensible-enum"];
     let documented =
         types.as_array().unwrap().iter().map(|t| t.as_str().unwrap().rsplit(':').next().unwrap());
     assert_eq!(

@@ -24,7 +24,7 @@ pub(crate) fn run_tool(kafka: &str, args: &[&str], input: &str) -> String {
 }
 
 /// Creates the topic `orders` and four dead letters of it.
-fn create_letters(kafka: &str) {
+pub(crate) fn create_letters(kafka: &str) {
     for topic in ["orders", "orders-dlt"] {
         run_tool(kafka, &["topic", "create", "--topic", topic, "--partitions", "1"], "");
     }

@@ -62,13 +62,21 @@ fn a_visitor_cannot_tell_a_draft_from_an_unknown_campaign() {
     }
     for address in [&public, &server.address] {
         for (method, template) in &routes {
-            let answer = |id: &str| {
-                let path = template.replace("{id}", id).replace(['{', '}'], "");
-                let response = Connection::open(address).request(method, &path, &[("x-user", "kim")], b"");
+            let answer = |id: &str, query: &str| {
+                let path = template.replace("{id}", id).replace(['{', '}'], "") + query;
+                let response = Connection::open(address)
+                    .request(method, &path, &[("x-user", "kim")], b"")
+                    .without_request_id();
                 (response.status, response.text().replace("absent", "hidden"))
             };
-            assert_eq!(answer("hidden"), answer("absent"), "{method} {template}");
-            assert_eq!(answer("%68idden"), answer("%61bsent"), "{method} {template}");
+            for query in ["", "?dry_run=true"] {
+                assert_eq!(answer("hidden", query), answer("absent", query), "{method} {template}{query}");
+                assert_eq!(
+                    answer("%68idden", query),
+                    answer("%61bsent", query),
+                    "{method} {template}{query}"
+                );
+            }
         }
     }
     assert_eq!(api.get_as_admin("/v1/campaigns/hidden").expect_status(200)["draft"], true);

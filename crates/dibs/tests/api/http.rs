@@ -24,6 +24,16 @@ impl Response {
         self.headers.iter().find(|(n, _)| n == name).map(|(_, v)| v.as_str())
     }
 
+    /// The same response, but for its request id.
+    pub(crate) fn without_request_id(mut self) -> Response {
+        if let Some(id) =
+            serde_json::from_slice::<Value>(&self.bytes).unwrap_or_default()["request_id"].as_str()
+        {
+            self.bytes = self.text().replace(id, "").into();
+        }
+        self
+    }
+
     pub(crate) fn text(&self) -> &str {
         std::str::from_utf8(&self.bytes).expect("a response is UTF-8")
     }

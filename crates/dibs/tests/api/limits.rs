@@ -322,7 +322,8 @@ fn a_restock_keeps_its_store_through_retries_and_changes() {
     assert_eq!(api.get("/v1/campaigns/c/changes").expect_status(200).to_string().matches("판교").count(), 1);
     definition["choices"] = json!({"store": ["busan", "gangnam", "판교"]});
     api.post("/v1/campaigns/c/apply", &definition).expect_status(200);
-    assert_eq!(restock("판교").expect_status(200)["round"]["remaining"], 3 * 3 + 5);
+    restock("판교").expect_status(200);
+    assert_eq!(api.get("/v1/campaigns/c").expect_status(200)["round"]["remaining"], 3 * 3 + 5);
 
     let url = server.url();
     let twice =

@@ -58,3 +58,4 @@ mod test_clock;
 mod traces;
 mod users;
 mod variables;
+mod writes;

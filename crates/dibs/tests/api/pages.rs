@@ -59,14 +59,14 @@ fn an_allowed_page_can_claim() {
     assert_eq!(permission.status, 204);
     assert_eq!(permission.header("access-control-allow-origin"), Some(SHOP));
     let headers = permission.header("access-control-allow-headers").unwrap();
-    assert_eq!(headers, "Authorization, Idempotency-Key, Content-Type");
+    assert_eq!(headers, "Authorization, Idempotency-Key, Content-Type, If-Match, Prefer");
     assert!(permission.header("access-control-allow-methods").unwrap().contains("POST"));
     assert_eq!(ask("https://other.example.com").header("access-control-allow-origin"), None);
 
     let from_shop = [("origin", SHOP), ("sec-fetch-site", "cross-site")];
     let won = api.call("POST", claims, &from_shop, br#"{"user":"u"}"#);
     assert_eq!((won.status, won.header("access-control-allow-origin")), (201, Some(SHOP)));
-    assert_eq!(won.header("access-control-expose-headers"), Some("Retry-After"));
+    assert_eq!(won.header("access-control-expose-headers"), Some("Retry-After, ETag"));
     let shown = api.call("GET", "/v1/campaigns/c", &from_shop, b"");
     assert_eq!(shown.header("access-control-allow-origin"), Some(SHOP));
     // A cache must keep the answers to different pages apart.

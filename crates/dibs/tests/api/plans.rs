@@ -17,13 +17,14 @@ pub(crate) fn change_plans(api: &Api<'_>) {
     assert_eq!((&moved["title"], &moved["stock"]), (&json!("Moved"), &json!(9)));
     assert_eq!(moved["opens_at"], "2099-01-01T00:00:00.000Z");
     change("b", json!({"stock": 3})).expect_status(200);
-    assert_eq!(change("a", json!({"stock": 9})).expect_status(200)["stock"], 3, "a late retry");
+    change("a", json!({"stock": 9})).expect_problem(422, "idempotency_key_reused");
     assert_eq!(api.post("/v1/campaigns", &planned).expect_status(200)["stock"], 3, "a repeated create");
     // The stock was replaced in between.
     let restock = || api.post_with_key("/v1/campaigns/moved/restock", "r", &json!({"units": 100}));
     assert_eq!(restock().expect_status(200)["stock"], 103);
     change("g", json!({"stock": 3})).expect_status(200);
-    assert_eq!(restock().expect_status(200)["stock"], 3, "a late retry");
+    assert_eq!(restock().expect_status(200)["stock"], 103, "the first answer");
+    assert_eq!(api.get("/v1/campaigns/moved").expect_status(200)["stock"], 3, "a late retry");
     let early =
         change("c", json!({"closes_at": "2020-01-01T00:00:00Z"})).expect_problem(422, "invalid_request");
     assert_eq!(early["field"], "closes_at");

@@ -104,15 +104,15 @@ pub(crate) fn check_late_retries(coverage: &Coverage) {
     assert_eq!(api.get_as_admin(&format!("/v1/coupons/{code}")).expect_status(200)["state"], "redeemed");
 
     let change = |action: &str, key: &str| {
-        api.post_with_key(&format!("/v1/campaigns/c/{action}"), key, &json!({})).expect_status(200)["state"]
-            .clone()
+        api.post_with_key(&format!("/v1/campaigns/c/{action}"), key, &json!({})).expect_status(200);
+        api.get("/v1/campaigns/c").expect_status(200)["state"].clone()
     };
     assert_eq!(change("pause", "p1"), "paused");
     assert_eq!(change("resume", "r1"), "sold_out");
     assert_eq!(change("pause", "p1"), "sold_out");
     let changes = api.get_as_admin("/v1/campaigns/c/changes").expect_status(200);
     let changes: Vec<&Value> = changes["changes"].as_array().unwrap().iter().map(|c| &c["change"]).collect();
-    assert_eq!(changes, ["create", "sold_out", "pause", "resume"]);
+    assert_eq!(changes, ["create", "sold_out", "unredeem", "pause", "resume"]);
 
     // A retry of a cancelled claim does not join the waitlist again.
     let claims = "/v1/campaigns/c/claims";
@@ -167,8 +167,9 @@ fn a_restock_with_the_key_of_another_one_is_refused() {
     assert_eq!(restock("tuesday", 200).expect_status(200)["stock"], 315);
     for (key, units, other) in [("monday", 100, 200), ("tuesday", 200, 100)] {
         let refused = restock(key, other).expect_problem(422, "idempotency_key_reused");
-        assert!(refused["detail"].as_str().unwrap().contains(&format!("added {units} units")), "{refused}");
-        assert_eq!(restock(key, units).expect_status(200)["stock"], 315);
+        assert!(refused["detail"].as_str().unwrap().contains(&format!("(restock, {units})")), "{refused}");
+        restock(key, units).expect_status(200);
+        assert_eq!(api.get("/v1/campaigns/c").expect_status(200)["stock"], 315);
     }
 }
 

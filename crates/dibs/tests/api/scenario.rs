@@ -12,7 +12,7 @@ use crate::{
     http::Connection,
     limits, offers, overload, pages, plans, presses, results, retries, roles, sagas,
     server::{ADMIN_KEY, Server, run_dibs, wait_until},
-    take_over, test_clock,
+    take_over, test_clock, writes,
 };
 
 /// Documented responses that this test cannot cause: the operation, the status and the reason.
@@ -76,6 +76,7 @@ fn every_documented_response_occurs() {
     event_page::check_status(&coverage);
     take_over::check_standby(&coverage);
     test_clock::check_answers(&coverage);
+    writes::try_every_route(&coverage);
     call_with_too_many_streams(&coverage);
     call_with_invalid_paths(&coverage);
     call_with_incomplete_bodies(&coverage);
@@ -107,7 +108,9 @@ fn check_coverage(coverage: &Coverage) {
         "documented responses that did not occur (left), and the excluded ones (right)"
     );
     let seen_types = coverage.problems.lock().unwrap();
-    let types = OPENAPI["components"]["schemas"]["Problem"]["properties"]["type"]["enum"].as_array().unwrap();
+    let types = OPENAPI["components"]["schemas"]["Problem"]["properties"]["type"]["x-extensible-enum"]
+        .as_array()
+        .unwrap();
     let names = types.iter().map(|t| t.as_str().unwrap());
     let unseen: BTreeSet<&str> =
         names.filter(|t| !seen_types.contains(*t)).map(|t| t.rsplit(':').next().unwrap()).collect();
@@ -151,41 +154,12 @@ fn call_with_invalid_paths(coverage: &Coverage) {
     }
 }
 
-/// Paths of all POST operations with a JSON body.
-const WITH_BODY: [&str; 24] = [
-    "/v1/clock/advance",
-    "/v1/symbols",
-    "/v1/erasures",
-    "/v1/coupons/x/cancel",
-    "/v1/campaigns/x/apply",
-    "/v1/coupons/x/unredeem",
-    "/v1/campaigns/summer/resume",
-    "/v1/take-over/receipts",
-    "/v1/campaigns/x/draw",
-    "/v1/dead-letters/x/replay",
-    "/v1/dead-letters/x/drop",
-    "/v1/api-keys",
-    "/v1/campaigns",
-    "/v1/campaigns/x/change",
-    "/v1/campaigns/x/restock",
-    "/v1/campaigns/x/claims",
-    "/v1/campaigns/x/claims/u/confirm",
-    "/v1/campaigns/x/claims/u/cancel",
-    "/v1/coupons/x/redeem",
-    "/v1/sagas",
-    "/v1/sagas/x",
-    "/v1/campaigns/x/rehearsal",
-    "/v1/refused-events",
-    "/v1/session",
-];
-
 /// Sends requests whose bodies never arrive.
 fn call_with_incomplete_bodies(coverage: &Coverage) {
     let server = Server::start(&["--body-ms", "1", "--import-ms", "1"]);
     let api = Api::with_coverage(&server.address, coverage);
-    let files = ["/v1/campaigns/x/codes", "/v1/campaigns/x/codes/remove", "/v1/code-files", "/v1/pictures"];
-    let posts = WITH_BODY.into_iter().chain(files).map(|path| ("POST", path));
-    for (method, path) in posts.chain([("PUT", "/v1/campaigns/x/page")]) {
+    for (method, path) in writes::with_body() {
+        let (method, path) = (method.as_str(), &path);
         let mut connection = Connection::open(&api.address);
         connection.send(format!("{method} {path} HTTP/1.1\r\nhost: dibs\r\ncontent-length: 10\r\n\r\n{{"));
         let response = connection.read_response().expect("a response");
@@ -643,14 +617,15 @@ fn call_with_invalid_requests(api: &Api<'_>) {
         api.call("POST", path, &wrong_key, b"{}").expect_problem(401, "admin_key_required");
     }
     let admin = [("authorization", &*format!("Bearer {ADMIN_KEY}"))];
-    for path in WITH_BODY {
-        let has_definition =
-            ["/v1/campaigns", "/v1/campaigns/x/change", "/v1/campaigns/x/apply"].contains(&path);
-        let large = vec![b' '; if has_definition { 1024 } else { 64 } * 1024 + 1];
-        api.call("POST", path, &admin, &large).expect_problem(413, "too_large");
-    }
-    for path in ["/v1/campaigns/x/codes", "/v1/campaigns/x/codes/remove"] {
-        api.call("POST", path, &admin, &vec![b' '; 64 * 1024 * 1024 + 1]).expect_problem(413, "too_large");
+    for (method, path) in writes::with_body() {
+        let kib = match path.rsplit('/').next().unwrap() {
+            "codes" | "remove" | "code-files" => 64 * 1024,
+            "campaigns" | "change" | "apply" => 1024,
+            "pictures" => 512,
+            _ => 64,
+        };
+        api.call(method.as_str(), &path, &admin, &vec![b' '; kib * 1024 + 1])
+            .expect_problem(413, "too_large");
     }
     api.get("/v1/campaigns/summer/codes").expect_problem(401, "admin_key_required");
     for path in ["/v1/users/%FF/coupons", "/v1/campaigns/summer/claims/%FF"] {

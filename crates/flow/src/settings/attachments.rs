@@ -1,14 +1,20 @@
 //! What staff attach to campaigns and coupons: pages, pictures, and the reasons for cancellations. No verdict depends on them, and none
 //! of them may have personal data, because an erasure does not change this topic.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{borrow::Cow, collections::HashMap, sync::Arc};
 
-use dibs_log::records::Entry;
+use dibs_log::{
+    batch::{BatchBuilder, Header},
+    records::Entry,
+};
 use dibs_model::{Offset, Rank};
 use serde::{Deserialize, Serialize};
 
-use super::Settings;
-use crate::identity::read_record;
+use super::{Settings, journal};
+use crate::{
+    identity::read_record,
+    records::{self, REVISION_HEADER},
+};
 
 /// Beginnings of the record keys.
 const PAGE: &str = "page/";
@@ -26,8 +32,8 @@ pub struct Cancellation {
 
 #[derive(Default)]
 pub(super) struct Attachments {
-    /// JSON by campaign.
-    pages: HashMap<Box<str>, Arc<[u8]>>,
+    /// Revision and JSON by campaign.
+    pages: HashMap<Box<str>, (u64, Arc<[u8]>)>,
     /// Pictures stay on the disk.
     pictures: HashMap<Box<str>, Offset>,
     /// By campaign and rank, as in the key of the record.
@@ -38,7 +44,10 @@ impl Attachments {
     pub(super) fn apply(&mut self, key: &str, record: &Entry<'_>) {
         let Some(value) = record.value else { return };
         if let Some(campaign) = key.strip_prefix(PAGE) {
-            self.pages.insert(campaign.into(), value.into());
+            let revision = self.pages.get(campaign).map_or(0, |page| page.0);
+            if records::revision(record).is_none_or(|expected| expected == revision) {
+                self.pages.insert(campaign.into(), (record.timestamp.next_revision(revision), value.into()));
+            }
         } else if let Some(id) = key.strip_prefix(PICTURE) {
             self.pictures.insert(id.into(), record.offset);
         } else if let (Some(coupon), Ok(read)) =
@@ -51,22 +60,36 @@ impl Attachments {
 
 /// The functions that write block for the disk, and return why the log cannot be written.
 impl Settings {
-    /// Whether people have typed a part of the record with this key. In the others, only chance can spell the id of a user.
-    pub fn has_text(key: &[u8]) -> bool {
-        !key.starts_with(PICTURE.as_bytes()) && !key.starts_with(CANCELLATION.as_bytes())
-    }
-
-    /// The JSON of a campaign's page.
-    pub fn page(&self, campaign: &str) -> Option<Arc<[u8]>> {
-        self.current().attachments.pages.get(campaign).cloned()
-    }
-
-    /// Replaces the page of a campaign.
-    pub fn set_page(&self, campaign: &str, json: &[u8]) -> Result<(), String> {
-        if self.page(campaign).as_deref() == Some(json) {
-            return Ok(());
+    /// The JSON of a record that people have typed. In the rest, only chance can spell the id of a user.
+    pub fn typed_text<'v>(key: &[u8], value: &'v [u8]) -> Option<Cow<'v, [u8]>> {
+        if key.starts_with(journal::PREFIX.as_bytes()) {
+            return journal::typed_text(value).map(Cow::Owned);
         }
-        self.write_bytes(&format!("{PAGE}{campaign}"), Some(json))
+        (![PICTURE, CANCELLATION].iter().any(|prefix| key.starts_with(prefix.as_bytes())))
+            .then_some(value.into())
+    }
+
+    /// The revision of a campaign's page, and its JSON. Without a page, the revision is 0.
+    pub fn page(&self, campaign: &str) -> (u64, Option<Arc<[u8]>>) {
+        let page = self.current().attachments.pages.get(campaign).cloned();
+        page.map_or((0, None), |(revision, json)| (revision, Some(json)))
+    }
+
+    /// Replaces the page of a campaign, unless it has another revision when the log has the record. Returns the new revision.
+    pub fn set_page(
+        &self,
+        campaign: &str,
+        json: &[u8],
+        revision: Option<u64>,
+    ) -> Result<Option<u64>, String> {
+        let _change = self.change.lock().expect("no panic while locked");
+        let (digits, mut record) = (revision.map(|number| number.to_string()), BatchBuilder::new());
+        let header =
+            digits.as_ref().map(|digits| Header { name: REVISION_HEADER, value: Some(digits.as_bytes()) });
+        record.push_with(Some(format!("{PAGE}{campaign}").as_bytes()), Some(json), header.as_slice());
+        self.append(record)?;
+        let (current, stored) = self.page(campaign);
+        Ok((revision.is_none() || stored.as_deref() == Some(json)).then_some(current))
     }
 
     /// Whether the log has this picture.

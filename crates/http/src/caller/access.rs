@@ -1,12 +1,10 @@
 //! Decides who may call a route, from the head of the request, before its body is read.
 
-use std::{borrow::Cow, sync::Arc, time::Duration};
+use std::{borrow::Cow, time::Duration};
 
 use axum::{
     RequestExt,
-    extract::{FromRequestParts, RawPathParams, Request, State},
-    middleware::Next,
-    response::{IntoResponse, Response},
+    extract::{FromRequestParts, RawPathParams, Request},
 };
 use dibs_console::Users;
 use dibs_flow::Spelling;
@@ -18,10 +16,7 @@ use super::{
     user::{UserSource, bearer, user_in_header},
     wall_pass::has_wall_pass,
 };
-use crate::{
-    App,
-    wire::{extract::trace_of, problem::Problem},
-};
+use crate::{App, wire::problem::Problem};
 
 /// How long a request waits while the log is replayed. Most starts are faster.
 const REPLAY_WAIT: Duration = Duration::from_secs(3);
@@ -225,7 +220,7 @@ impl App {
 
 /// The API key of a request, from its header or from the console's cookie. Pages of other origins cannot use the cookie. `SameSite`
 /// does not stop those on other ports and sibling domains.
-fn token(headers: &HeaderMap) -> Option<Cow<'_, str>> {
+pub(crate) fn token(headers: &HeaderMap) -> Option<Cow<'_, str>> {
     let cookie = || dibs_console::cookie::api_key(headers).filter(|_| is_from_own_page(headers));
     bearer(headers).map(Cow::Borrowed).or_else(|| cookie().map(Cow::Owned))
 }
@@ -262,8 +257,14 @@ fn campaign_of(path: &str) -> Option<&str> {
 }
 
 /// Answers a customer's request about a draft as if the campaign did not exist.
-async fn hide_draft(app: &App, access: Access, route: &str, request: &mut Request) -> Result<(), Problem> {
-    if matches!(access, Access::Key(_)) || !route.starts_with("/v1/campaigns/{id}") {
+pub(crate) async fn hide_draft(
+    app: &App,
+    access: Access,
+    route: &str,
+    request: &mut Request,
+) -> Result<(), Problem> {
+    if matches!(access, Access::Key(_)) || has_pass(app, request) || !route.starts_with("/v1/campaigns/{id}")
+    {
         return Ok(());
     }
     // The handler refuses a path that cannot be read.
@@ -279,42 +280,19 @@ async fn hide_draft(app: &App, access: Access, route: &str, request: &mut Reques
     }
 }
 
-/// Middleware of every route: admits or refuses the request.
-pub(crate) async fn authorize(
-    State((app, access, route)): State<(Arc<App>, Access, &'static str)>,
-    mut request: Request,
-    next: Next,
-) -> Response {
-    let has_pass = app.host.as_ref().is_some_and(|host| has_wall_pass(&host.secret, &request));
-    let access = if has_pass { Access::Anyone } else { access };
-    let admitted = match app.admit(access, request.headers()).await {
+fn has_pass(app: &App, request: &Request) -> bool {
+    app.host.as_ref().is_some_and(|host| has_wall_pass(&host.secret, request))
+}
+
+/// Admits or refuses a request to a route. The request is borrowed mutably, because its body cannot be shared between threads.
+pub(crate) async fn authorize(app: &App, access: Access, request: &mut Request) -> Result<Caller, Problem> {
+    let access = if has_pass(app, request) { Access::Anyone } else { access };
+    let caller = app.admit(access, request.headers()).await?;
+    if !matches!(access, Access::Always) {
         // Another node may have answered a command that this one has not decided yet.
-        Ok(caller) if !matches!(access, Access::Always) => {
-            let current = app.flow.catch_up(campaign_of(request.uri().path())).await;
-            current.map(|()| caller).map_err(Problem::from)
-        }
-        admitted => admitted,
-    };
-    let admitted = match admitted {
-        Ok(caller) if !has_pass => hide_draft(&app, access, route, &mut request).await.map(|()| caller),
-        admitted => admitted,
-    };
-    match admitted {
-        Ok(caller) => {
-            let trace = trace_of(request.headers());
-            // The path can contain a user id or a coupon code.
-            let name = trace.map(|_| format!("{} {route}", request.method()));
-            request.extensions_mut().insert(caller);
-            let status = |response: &Response| {
-                let code = || response.status().as_u16().to_string().into();
-                // For OpenTelemetry, a 4xx is a failure of the caller and not of the server.
-                let error = response.status().is_server_error().then(|| (dibs_trace::ERROR_TYPE, code()));
-                [("dibs.status", code())].into_iter().chain(error).collect()
-            };
-            dibs_trace::serve(trace, &name.unwrap_or_default(), next.run(request), status).await
-        }
-        Err(problem) => problem.into_response(),
+        app.flow.catch_up(campaign_of(request.uri().path())).await?;
     }
+    Ok(caller)
 }
 
 impl<S: Send + Sync> FromRequestParts<S> for Caller {
@@ -326,6 +304,8 @@ impl<S: Send + Sync> FromRequestParts<S> for Caller {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use axum::body::Body;
     use dibs_client::ClientConfig;
     use dibs_flow::{Flow, FlowConfig};
@@ -336,7 +316,10 @@ mod tests {
     use tower::ServiceExt;
 
     use super::*;
-    use crate::{ApiConfig, Metrics, Port, Timeouts, UserSource, router, routes};
+    use crate::{
+        ApiConfig, Metrics, Port, Timeouts, UserSource,
+        routes::{router, routes},
+    };
 
     /// The deciders do not run, so the replay never ends.
     #[tokio::test(start_paused = true)]
@@ -356,16 +339,10 @@ mod tests {
         let auditor = Box::new(|| unreachable!());
         let app = Arc::new(App::new(Arc::new(flow), auditor, kafka, config, Metrics::default(), stopped));
         let router = router(&app, Port::Main);
-        for (access, path, _) in routes() {
-            let methods: &[&str] = if path == "/v1/api-keys/{name}" { &["DELETE"] } else { &["GET", "POST"] };
-            for method in methods {
-                let request = Request::builder().method(*method).uri(path.replace(['{', '}'], ""));
-                let answer = router.clone().oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
-                let other = answer.status() == StatusCode::METHOD_NOT_ALLOWED;
-                if !other && !matches!(access, Access::Always) {
-                    assert_eq!(answer.status(), StatusCode::SERVICE_UNAVAILABLE, "{method} {path}");
-                }
-            }
+        for route in routes().filter(|route| !matches!(route.access, Access::Always)) {
+            let request = Request::builder().method(&route.method).uri(route.path.replace(['{', '}'], ""));
+            let answer = router.clone().oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
+            assert_eq!(answer.status(), StatusCode::SERVICE_UNAVAILABLE, "{} {}", route.method, route.path);
         }
     }
 

@@ -92,7 +92,10 @@ fn permission(origin: &HeaderValue) -> Plain {
     let headers = response.headers_mut();
     for (name, value) in [
         (header::ACCESS_CONTROL_ALLOW_METHODS, "GET, POST, PUT, DELETE"),
-        (header::ACCESS_CONTROL_ALLOW_HEADERS, "Authorization, Idempotency-Key, Content-Type"),
+        (
+            header::ACCESS_CONTROL_ALLOW_HEADERS,
+            "Authorization, Idempotency-Key, Content-Type, If-Match, Prefer",
+        ),
         // One more round trip before a claim is a disadvantage, so ask once. Browsers shorten this to some hours.
         (header::ACCESS_CONTROL_MAX_AGE, "86400"),
     ] {
@@ -105,7 +108,7 @@ fn permission(origin: &HeaderValue) -> Plain {
 /// Lets a page read an answer.
 pub(crate) fn let_read(headers: &mut HeaderMap, origin: &HeaderValue) {
     headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone());
-    headers.insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static("Retry-After"));
+    headers.insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static("Retry-After, ETag"));
 }
 
 #[cfg(test)]

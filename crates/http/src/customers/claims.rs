@@ -17,7 +17,7 @@ use dibs_flow::{Arrival, Asked, ClaimOutcome, CommandError, Form, Partition};
 use dibs_model::{CampaignId, Command, Rank, Rule, Timestamp, Verdict, Wish};
 use dibs_presses::now_us;
 use dibs_trace::Trace;
-use hyper::{StatusCode, header};
+use hyper::{Method, StatusCode, Uri, header};
 use serde::{Deserialize, Deserializer, de::Visitor};
 use serde_json::Value;
 
@@ -28,6 +28,7 @@ use crate::{
     view::{self, WinView, draw, last_win_at},
     wire::{
         extract::{Body, Path, parse, request_key, trace_of},
+        names::{Checked, Names, list_ignored},
         problem::{PROBLEM_JSON, Problem},
         response::{JSON, Plain, assemble_response, json_response},
     },
@@ -56,18 +57,54 @@ impl Reply {
         (status, body)
     }
 
+    /// Lists foreign names, unless the claim is refused.
+    fn ignoring(mut self, names: &[String]) -> Reply {
+        if let Reply::Json(_, body) = &mut self {
+            list_ignored(body, names);
+        }
+        self
+    }
+
     pub(crate) fn response(self) -> Plain {
         assemble_response(|headers| self.into_parts(headers))
     }
 }
 
-#[derive(Deserialize)]
+/// The body of nearly every claim. One with other names needs the check that all other requests get.
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields)]
 struct ClaimBody<'a> {
     #[serde(borrow, default)]
     user: Option<Id<'a>>,
     choice: Option<Value>,
     quantity: Option<Value>,
     facts: Option<Value>,
+}
+
+impl<'a> ClaimBody<'a> {
+    /// Returns the foreign names too. A user that a header or a JWT names overrides that of the body, whatever it is.
+    fn read(
+        uri: &Uri,
+        headers: &HeaderMap,
+        body: &'a [u8],
+        is_proven: bool,
+    ) -> Result<(ClaimBody<'a>, Vec<String>), Problem> {
+        if uri.query().is_none() && !headers.contains_key(header::IF_MATCH) {
+            let plain = if body.is_empty() && is_proven { Ok(ClaimBody::default()) } else { parse(body) };
+            if let Ok(plain) = plain {
+                return Ok((plain, Vec::new()));
+            }
+        }
+        static NAMES: LazyLock<&Names> =
+            LazyLock::new(|| Names::of(&Method::POST, PATH).expect("it is documented"));
+        let Checked { members, ignored, .. } = NAMES.check(uri, headers, Some(body))?;
+        let mut members = members.unwrap_or_default();
+        members.retain(|name, _| name != "user" || !is_proven);
+        let json = serde_json::to_vec(&members).expect("members are JSON");
+        let ClaimBody { user, choice, quantity, facts } = parse(&json)?;
+        let user = user.map(|Id(user)| Id(user.into_owned().into()));
+        Ok((ClaimBody { user, choice, quantity, facts }, ignored))
+    }
 }
 
 /// A user id as a text, or as a whole number. A number with a fraction or an exponent may have lost digits, and is refused.
@@ -105,6 +142,9 @@ impl<'de> Visitor<'de> for IdVisitor {
     }
 }
 
+/// The route of a claim.
+pub(crate) const PATH: &str = "/v1/campaigns/{id}/claims";
+
 /// Who may claim.
 pub(crate) const ACCESS: Access = Access::User(ACT_FOR_USER);
 
@@ -118,6 +158,8 @@ pub(crate) struct ClaimRequest<'a> {
     actor: &'a str,
     trace: Option<Trace>,
     wish: WishSource<'a>,
+    /// The foreign names of the request.
+    ignored: Vec<String>,
 }
 
 impl<'a> ClaimRequest<'a> {
@@ -125,25 +167,31 @@ impl<'a> ClaimRequest<'a> {
         app: &App,
         id: &'a str,
         caller: &'a Caller,
-        headers: &'a HeaderMap,
+        (uri, headers): (&Uri, &'a HeaderMap),
         body: &'a [u8],
     ) -> Result<ClaimRequest<'a>, Problem> {
         CampaignId::check(id).map_err(Problem::invalid)?;
-        let mut wish = WishSource { caller, headers, body, asked: None };
-        let user = match caller.proven_user() {
-            Some(user) => app.proven_user(id, user)?.into(),
-            None => {
-                let ClaimBody { user, choice, quantity, facts } = parse(body)?;
-                wish.asked = Some(Asked { choice, quantity, facts });
-                let Id(user) = user.ok_or_else(|| Problem::invalid("the body must name the user"))?;
-                match app.named_user(id, &user)? {
-                    Cow::Owned(canonical) => canonical.into(),
-                    Cow::Borrowed(_) => user,
-                }
-            }
+        let (ClaimBody { user, choice, quantity, facts }, ignored) =
+            ClaimBody::read(uri, headers, body, caller.proven_user().is_some())?;
+        let user = match (caller.proven_user(), user) {
+            (Some(user), _) => app.proven_user(id, user)?.into(),
+            (None, None) => return Err(Problem::invalid("the body must name the user")),
+            (None, Some(Id(user))) => match app.named_user(id, &user)? {
+                Cow::Owned(canonical) => canonical.into(),
+                Cow::Borrowed(_) => user,
+            },
         };
-        let key = request_key(headers)?;
-        Ok(ClaimRequest { campaign: id, user, key, actor: &caller.key, trace: trace_of(headers), wish })
+        let (key, wish) =
+            (request_key(headers)?, WishSource { caller, headers, asked: Asked { choice, quantity, facts } });
+        Ok(ClaimRequest {
+            campaign: id,
+            user,
+            key,
+            actor: &caller.key,
+            trace: trace_of(headers),
+            wish,
+            ignored,
+        })
     }
 }
 
@@ -152,10 +200,11 @@ pub(crate) async fn routed(
     caller: Caller,
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
+    uri: Uri,
     headers: HeaderMap,
     Body(body): Body,
 ) -> Result<Response, Problem> {
-    let request = ClaimRequest::read(&app, &id, &caller, &headers, &body)?;
+    let request = ClaimRequest::read(&app, &id, &caller, (&uri, &headers), &body)?;
     Ok(claim(&app, app.line.arrive(), request).await?.response().map(axum::body::Body::new))
 }
 
@@ -165,7 +214,7 @@ pub(crate) async fn claim(
     mut arrival: Arrival,
     request: ClaimRequest<'_>,
 ) -> Result<Reply, Problem> {
-    let ClaimRequest { campaign: id, user, key, actor, trace, wish } = request;
+    let ClaimRequest { campaign: id, user, key, actor, trace, wish, ignored } = request;
     let partition = app.flow.partition(id);
     let form = arrival.through(partition.claim_form(id)).await?;
     let arrived = app.presses.as_ref().map(|_| now_us() - arrival.at.elapsed().as_micros() as i64);
@@ -175,7 +224,7 @@ pub(crate) async fn claim(
                 .detail(format!("{id} is a draft. Nobody can claim until you publish it")));
         }
         Form::Unknown => return Err(Problem::unknown_campaign(id)),
-        Form::UserOnly => (None, false),
+        Form::UserOnly => (wish.refuse_any()?, false),
         Form::Of(allotment) => (wish.read(app, id, &allotment)?, allotment.rounds().is_some()),
     };
     let claim = Claim { user: &user, key, wish: wish.as_deref() };
@@ -191,17 +240,20 @@ pub(crate) async fn claim(
         presses.record(id, &user, arrived, &outcome, has_rounds.then(round).flatten().unwrap_or(0));
     }
     let answer = match outcome {
-        ClaimOutcome::Refused(verdict) => return refused(app, id, claim, verdict, None),
+        ClaimOutcome::Refused(verdict) => {
+            return Ok(refused(app, id, claim, verdict, None)?.ignoring(&ignored));
+        }
         ClaimOutcome::Answered(answer) => answer,
     };
     let Verdict::Won { rank } = answer.verdict else {
-        return refused(app, id, claim, answer.verdict, Some(answer.timestamp));
+        return Ok(refused(app, id, claim, answer.verdict, Some(answer.timestamp))?.ignoring(&ignored));
     };
     let (group, index) = answer.receipt.expect("a win has a receipt");
     let win = decided_win(partition, id, rank);
     let receipt = group.receipt(index, app.flow.receipt_signer());
     app.flow.receipt_signer().remember(partition.number, answer.offset, &group, index);
-    Ok(Reply::Json(StatusCode::CREATED, win.with_receipt(&app.flow, partition, "won", &receipt)))
+    Ok(Reply::Json(StatusCode::CREATED, win.with_receipt(&app.flow, partition, "won", &receipt))
+        .ignoring(&ignored))
 }
 
 /// Copies a decided win from the state.
@@ -228,9 +280,6 @@ fn refused(
         )),
         Verdict::AlreadyWon { rank } => {
             let win = decided_win(partition(), id, rank);
-            if !claim.key.is_empty() && win.has_terms() {
-                wishes::check_retry(partition().state().campaign(id).expect(EXISTS), rank, claim.wish)?;
-            }
             Ok(Reply::Json(StatusCode::OK, win.to_json(&app.flow, partition(), Some(verdict))))
         }
         Verdict::Waitlisted { position } => {
@@ -242,6 +291,9 @@ fn refused(
             let round = spec.round_to_claim(decided.unwrap_or_else(|| dibs_flow::now().max(state.now())));
             let problem = Problem::verdict(verdict).with("opens_at", view::time(spec.round_start(round)));
             Err(if round > 0 { problem.with("next_round", round) } else { problem })
+        }
+        Verdict::KeyReused => {
+            Err(Problem::key_reused("the claim with this key had another choice or quantity"))
         }
         Verdict::UnknownCampaign => Err(Problem::unknown_campaign(id)),
         other => Err(Problem::verdict(other)),
@@ -327,21 +379,30 @@ fn no_claim(app: &App, id: &str, user: &str) -> Problem {
     if app.flow.is_in_cluster() { problem } else { problem.with("number", press.number) }
 }
 
-#[derive(Deserialize, Default)]
+#[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct RankBody {
-    #[serde(default)]
-    rank: Option<u32>,
+    rank: Option<Rank>,
 }
 
 /// Reads the optional rank from the body of a `confirm` or `cancel`.
-fn requested_rank(body: &[u8]) -> Result<Option<u32>, Problem> {
+fn requested_rank(app: &App, id: &str, user: &str, body: &[u8]) -> Result<Option<Rank>, Problem> {
     if body.is_empty() {
         return Ok(None);
     }
-    let body: RankBody = parse(body)?;
-    match body.rank {
+    let has_several = || {
+        let state = app.flow.partition(id).state();
+        state.campaign(id).is_some_and(|campaign| {
+            campaign.wins_of(user).filter(|win| win.status.is_live()).nth(1).is_some()
+        })
+    };
+    match parse::<RankBody>(body)?.rank {
         Some(0) => Err(Problem::invalid("ranks count from 1")),
+        // It may be a variable that was never set.
+        None if parse::<Value>(body)?.get("rank").is_some() && has_several() => Err(Problem::invalid(
+            "rank: it is null, and the user has several wins. Send a rank, or leave it out",
+        )
+        .with("field", "rank")),
         rank => Ok(rank),
     }
 }
@@ -355,7 +416,7 @@ pub(crate) async fn confirm(
     Body(body): Body,
 ) -> Result<Response, Problem> {
     let user = caller.user_in(&app, &id, &user)?;
-    let (rank, key) = (requested_rank(&body)?, request_key(&headers)?);
+    let (rank, key) = (requested_rank(&app, &id, &user, &body)?, request_key(&headers)?);
     let partition = app.flow.partition(&id);
     let service_confirms = {
         let state = partition.state();
@@ -365,7 +426,7 @@ pub(crate) async fn confirm(
         caller.must_act_for_users()?;
     }
     let command = Command::Confirm { user: user.into(), rank, key: key.into() };
-    match app.send(&id, &command, &caller.key).await? {
+    match app.send(&id, &command, &caller.key, None).await?.0 {
         verdict @ Verdict::CouponExpired { at, .. } => {
             Err(Problem::verdict(verdict).with("valid_until", view::time(at)))
         }
@@ -386,7 +447,7 @@ pub(crate) async fn cancel(
     Body(body): Body,
 ) -> Result<Response, Problem> {
     let user = caller.user_in(&app, &id, &user)?;
-    let (requested, key) = (requested_rank(&body)?, request_key(&headers)?);
+    let (requested, key) = (requested_rank(&app, &id, &user, &body)?, request_key(&headers)?);
     let partition = app.flow.partition(&id);
     let rank = {
         let state = partition.state();
@@ -400,7 +461,7 @@ pub(crate) async fn cancel(
         }
     };
     let command = Command::Cancel { user: user.as_str().into(), rank, key: key.into() };
-    match partition.command(&id, &command, &caller.key).await?.verdict {
+    match app.send(&id, &command, &caller.key, None).await?.0 {
         Verdict::Cancelled => {}
         other => return Err(Problem::verdict(other)),
     }

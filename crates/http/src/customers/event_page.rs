@@ -154,7 +154,8 @@ pub(crate) async fn press(
     let reply = async {
         let mut arrival = app.line.arrive();
         let caller = arrival.through(app.admit(port.restrict(claims::ACCESS), &headers)).await?;
-        claim(&app, arrival, ClaimRequest::read(&app, &id, &caller, &headers, b"{}")?).await
+        claim(&app, arrival, ClaimRequest::read(&app, &id, &caller, (&Uri::default(), &headers), b"{}")?)
+            .await
     };
     let (status, body) = reply.await.unwrap_or_else(claims::Reply::Problem).into_parts(&mut HeaderMap::new());
     let mut answer: Value = serde_json::from_slice(&body).unwrap_or_default();

@@ -15,19 +15,33 @@ use crate::{
         user::{UserSource, bearer},
     },
     view,
-    wire::{extract::parse, problem::Problem},
+    wire::problem::Problem,
 };
 
 /// Where the wish of a claim is.
 pub(super) struct WishSource<'a> {
     pub(super) caller: &'a Caller,
     pub(super) headers: &'a HeaderMap,
-    pub(super) body: &'a [u8],
-    /// The fields of the body, if it was read for the user.
-    pub(super) asked: Option<Asked>,
+    /// The fields of the body.
+    pub(super) asked: Asked,
 }
 
 impl WishSource<'_> {
+    /// Refuses a choice or a quantity for a campaign whose rules would ignore it.
+    pub(super) fn refuse_any(self) -> Result<Option<Box<Wish>>, Problem> {
+        let Asked { choice, quantity, .. } = self.asked;
+        let refusal =
+            |field| Problem::invalid("this campaign gives one unit, and has no choices").with("field", field);
+        match (
+            choice.filter(|choice| *choice != serde_json::json!({})),
+            quantity.filter(|quantity| *quantity != 1),
+        ) {
+            (Some(_), _) => Err(refusal("choice")),
+            (_, Some(_)) => Err(refusal("quantity")),
+            _ => Ok(None),
+        }
+    }
+
     /// Reads the wish, and checks whether the customer may claim.
     pub(super) fn read(
         self,
@@ -35,13 +49,7 @@ impl WishSource<'_> {
         id: &str,
         allotment: &Allotment,
     ) -> Result<Option<Box<Wish>>, Problem> {
-        let mut asked = match self.asked {
-            Some(asked) => asked,
-            None if self.body.trim_ascii().is_empty() => Asked::default(),
-            // The token or header names the user, so a plain campaign ignores an invalid body.
-            None if allotment.is_plain() && !allotment.needs_facts() => parse(self.body).unwrap_or_default(),
-            None => parse(self.body)?,
-        };
+        let mut asked = self.asked;
         if allotment.needs_facts() {
             if asked.facts.is_some() && !self.caller.may_state_facts() {
                 return Err(Problem::forbidden(
@@ -61,17 +69,6 @@ impl WishSource<'_> {
             }
         })
     }
-}
-
-/// Refuses a claim whose request key belongs to a win with another choice or quantity.
-pub(super) fn check_retry(campaign: &Campaign, rank: u32, wish: Option<&Wish>) -> Result<(), Problem> {
-    let wish = wish.unwrap_or(Wish::PLAIN);
-    let terms = campaign.win_by_rank(rank).and_then(|win| campaign.terms(&win));
-    let differs = terms.is_some_and(|terms| terms.choice != wish.choice || terms.quantity != wish.quantity);
-    if differs && !campaign.spec().allotment.is_plain() {
-        return Err(Problem::key_reused("the claim with this key had another choice or quantity"));
-    }
-    Ok(())
 }
 
 /// The problem of a claim that meets a full counter. Written by hand, because a store that is sold out gets most claims of a rush.

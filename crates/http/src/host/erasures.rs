@@ -5,8 +5,6 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-use data_encoding::HEXLOWER;
-use ring::rand::{SystemRandom, generate};
 use serde::Serialize;
 use tokio::sync::Notify;
 
@@ -59,24 +57,37 @@ struct Inner {
     erasures: VecDeque<Erasure>,
 }
 
+impl Inner {
+    fn is_running(&self) -> bool {
+        matches!(self.erasures.front(), Some(Erasure { state: ErasureState::Running, .. }))
+    }
+}
+
 impl ErasureQueue {
     fn inner(&self) -> MutexGuard<'_, Inner> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// `None` while another one runs.
-    pub(crate) fn ask(&self, user: String) -> Option<Erasure> {
+    pub(crate) fn is_running(&self) -> bool {
+        self.inner().is_running()
+    }
+
+    /// Whether the erasure with this id runs, or has succeeded.
+    pub(crate) fn is_under_way(&self, id: &str) -> bool {
+        self.find(id).is_some_and(|erasure| !matches!(erasure.state, ErasureState::Failed { .. }))
+    }
+
+    /// Returns false while another one runs.
+    pub(crate) fn ask(&self, id: &str, user: String) -> bool {
         let mut inner = self.inner();
-        if matches!(inner.erasures.front(), Some(Erasure { state: ErasureState::Running, .. })) {
-            return None;
+        if inner.is_running() {
+            return false;
         }
-        let random: [u8; 8] = generate(&SystemRandom::new()).expect("the system has random numbers").expose();
-        let erasure = Erasure { id: HEXLOWER.encode(&random), state: ErasureState::Running };
         inner.user = Some(user);
         inner.erasures.truncate(KEPT - 1);
-        inner.erasures.push_front(erasure.clone());
+        inner.erasures.push_front(Erasure { id: id.to_owned(), state: ErasureState::Running });
         self.asked.notify_one();
-        Some(erasure)
+        true
     }
 
     pub(crate) fn find(&self, id: &str) -> Option<Erasure> {
@@ -108,11 +119,10 @@ mod tests {
     #[tokio::test]
     async fn a_second_erasure_is_refused_until_the_first_has_a_result() {
         let queue = ErasureQueue::default();
-        let first = queue.ask("kim".into()).unwrap();
-        assert!(queue.ask("lee".into()).is_none());
+        assert!(queue.ask("1", "kim".into()) && !queue.ask("2", "lee".into()));
         assert_eq!(queue.next_user().await, "kim");
         queue.finish(ErasureState::Done { erased: 1, left: 0, detail: String::new() });
-        queue.ask("lee".into()).unwrap();
-        assert!(matches!(queue.find(&first.id).unwrap().state, ErasureState::Done { erased: 1, .. }));
+        assert!(queue.ask("2", "lee".into()));
+        assert!(matches!(queue.find("1").unwrap().state, ErasureState::Done { erased: 1, .. }));
     }
 }

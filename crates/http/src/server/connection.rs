@@ -93,7 +93,7 @@ impl Connection {
         let Site { app, port, .. } = &*self.site;
         let id = claim_path(request).expect("the caller checked the path");
         let caller = arrival.through(app.admit(port.restrict(claims::ACCESS), request.headers())).await?;
-        let claim = ClaimRequest::read(app, id, &caller, request.headers(), request.body())?;
+        let claim = ClaimRequest::read(app, id, &caller, (request.uri(), request.headers()), request.body())?;
         claims::claim(app, arrival, claim).await
     }
 

@@ -103,7 +103,12 @@ async fn claim(site: &Site, mut arrival: Arrival, request: Request<Incoming>) ->
     match body {
         Ok(Ok(body)) => {
             let body = body.to_bytes();
-            claims::claim(app, arrival, ClaimRequest::read(app, id, &caller, head.headers(), &body)?).await
+            claims::claim(
+                app,
+                arrival,
+                ClaimRequest::read(app, id, &caller, (head.uri(), head.headers()), &body)?,
+            )
+            .await
         }
         Ok(Err(error)) if error.is::<LengthLimitError>() => {
             Err(Problem::body_too_large().detail(format!("a claim is at most {BODY_BYTES} bytes")))

@@ -4,10 +4,12 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use axum::{Extension, extract::State, http::HeaderMap, response::Response};
 use dibs_decide::Status;
+use dibs_flow::Work;
 use dibs_model::{
-    Command, Timestamp, Verdict,
+    CampaignId, Command, Rank, Timestamp, Verdict,
     limits::{ORDER_BYTES, REDEEMER_BYTES},
 };
+use hyper::StatusCode;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -19,7 +21,9 @@ use crate::{
     wire::{
         extract::{Body, Path, Peer, Query, parse, request_key},
         problem::Problem,
+        response::json_response,
     },
+    write::{Done, Plan, Write, difference, work},
 };
 
 /// A free text would collect personal data that no erasure finds.
@@ -33,9 +37,10 @@ struct Redeem {
 }
 
 /// Which redemption an undo means. Programs may send further fields.
-#[derive(Default, Deserialize)]
+#[derive(Deserialize)]
 struct Unredeem {
     by: Option<String>,
+    order: Option<Value>,
     #[serde(flatten)]
     others: BTreeMap<String, Value>,
 }
@@ -79,7 +84,9 @@ pub(crate) async fn redeem(
     };
     let partition = app.flow.partition(id.as_str());
     match partition.command(id.as_str(), &command, &caller.key).await?.verdict {
-        verdict @ Verdict::Redeemed { .. } => Ok(shown(&app, &id, rank, Some(verdict))),
+        verdict @ Verdict::Redeemed { .. } => {
+            Ok(json_response(StatusCode::OK, shown(&app, &id, rank, Some(verdict))))
+        }
         verdict @ Verdict::AlreadyRedeemed { at, .. } => {
             let state = partition.state();
             let current = state.campaign(id.as_str()).and_then(|c| c.redemption(rank));
@@ -105,72 +112,101 @@ fn already_redeemed(verdict: Verdict, at: Timestamp, current: Option<(Timestamp,
 }
 
 /// `POST /v1/coupons/{code}/unredeem`
-pub(crate) async fn unredeem(
-    caller: Caller,
-    Extension(peer): Extension<Peer>,
-    State(app): State<Arc<App>>,
-    Path(code): Path<String>,
-    Query(within): Query<In>,
-    headers: HeaderMap,
-    Body(body): Body,
-) -> Result<Response, Problem> {
-    let is_object = body.trim_ascii_start().starts_with(b"{");
-    let Unredeem { by, mut others } = if is_object { parse(&body)? } else { Unredeem::default() };
-    // An order that is null is a mistake, and must not undo every order.
-    let order = others.remove("order").map(order_of).transpose()?;
+pub(crate) async fn unredeem(write: Arc<Write>) -> Result<Plan, Problem> {
+    let Unredeem { by, order, others } = write.optional_body()?;
+    let order = order.map(order_of).transpose()?;
     refuse_misspelt(others.keys(), "the body has order and by, and the query has user")?;
-    let (by, key) = (by.map(|by| check_text("by", by, REDEEMER_BYTES)).transpose()?, request_key(&headers)?);
-    let (id, rank) = find(&app, &caller, peer, &code, &within)?;
-    let names_order = order.is_some();
-    let command = match (order, by) {
-        (Some(order), _) => Command::UnredeemFor { rank, by: "".into(), order: order.into(), key: "".into() },
-        (None, Some(by)) => Command::UnredeemFor { rank, by: by.into(), order: "".into(), key: key.into() },
-        (None, None) => Command::Unredeem { rank, key: key.into() },
+    let by = by.map(|by| check_text("by", by, REDEEMER_BYTES)).transpose()?;
+    let (id, rank) = find(&write.app, &write.caller, write.peer, &write.variable, &write.query()?)?;
+    let command = write.keyed(id.as_str(), |key| match (order.clone(), by.clone()) {
+        // The order tells a retry. A key would keep it from undoing a second redemption.
+        (Some(order), by) => Command::UnredeemFor {
+            rank,
+            by: by.unwrap_or_default().into(),
+            order: order.into(),
+            key: "".into(),
+        },
+        (None, Some(by)) => Command::UnredeemFor { rank, by: by.into(), order: "".into(), key },
+        (None, None) => Command::Unredeem { rank, key },
+    });
+    let step = |is_trial| {
+        let (write, id, command, order) = (write.clone(), id.clone(), command.clone(), order.clone());
+        async move {
+            let refusal = if is_trial {
+                write.foresee(id.as_str(), &command)?
+            } else {
+                write.send(id.as_str(), &command).await?
+            };
+            let is_free = order.is_some()
+                && write.campaign(id.as_str(), |campaign| campaign.order(rank) != order.as_deref())?;
+            let verdict = match refusal {
+                None => Verdict::Unredeemed { rank },
+                // The order does not have the coupon, which is what a rollback wants.
+                Some(Verdict::NotRedeemed) if is_free => Verdict::NotRedeemed,
+                Some(other) => return Err(Problem::verdict(other)),
+            };
+            let answer = Done::of_json(shown(&write.app, &id, rank, (!is_trial).then_some(verdict)));
+            Ok(answer.changed(refusal.is_none() && write.has_appended()))
+        }
     };
-    match app.flow.partition(id.as_str()).command(id.as_str(), &command, &caller.key).await?.verdict {
-        verdict @ Verdict::Unredeemed { .. } => Ok(shown(&app, &id, rank, Some(verdict))),
-        // The order does not have the coupon, which is what a rollback wants.
-        Verdict::NotRedeemed if names_order => Ok(shown(&app, &id, rank, Some(Verdict::NotRedeemed))),
-        other => Err(Problem::verdict(other)),
-    }
+    let changes = write.foresee(id.as_str(), &command)?.is_none().then_some(Status::Won);
+    Ok(Plan::new(work_on(&write, "unredeem", &id, rank, changes)?, step(true), step(false)).forget_answer())
 }
 
-/// The reason for a cancellation. Programs may send any body here.
-fn reason_in(body: &[u8]) -> Result<Option<&'static str>, Problem> {
-    let body: Value = parse(body).unwrap_or_default();
-    let known = CANCEL_REASONS.into_iter().find(|reason| body["cancel_reason"] == *reason);
-    if known.is_none() && !body["cancel_reason"].is_null() {
-        return Err(Problem::invalid(format!("cancel_reason must be one of: {}", CANCEL_REASONS.join(", "))));
-    }
-    Ok(known)
+/// Work that gives a coupon another status, or leaves it as it is. The rank names the coupon, and no erasure needs to change that.
+fn work_on(
+    write: &Write,
+    action: &str,
+    id: &CampaignId,
+    rank: Rank,
+    to: Option<Status>,
+) -> Result<Work, Problem> {
+    let from = write.campaign(id.as_str(), |campaign| campaign.win_by_rank(rank).map(|win| win.status))?;
+    let changes = from
+        .zip(to)
+        .filter(|(from, to)| from != to)
+        .map(|(from, to)| difference("state", from.name(), to.name()));
+    Ok(Work {
+        subject: Some(rank.to_string()),
+        changes: changes.into_iter().collect(),
+        ..work(action, Some(id.as_str()))
+    })
+}
+
+#[derive(Deserialize)]
+struct Cancel {
+    cancel_reason: Option<Value>,
 }
 
 /// `POST /v1/coupons/{code}/cancel`
-pub(crate) async fn cancel(
-    caller: Caller,
-    Extension(peer): Extension<Peer>,
-    State(app): State<Arc<App>>,
-    Path(code): Path<String>,
-    Query(within): Query<In>,
-    Body(body): Body,
-) -> Result<Response, Problem> {
-    let reason = reason_in(&body)?;
-    let (id, rank) = find(&app, &caller, peer, &code, &within)?;
-    let partition = app.flow.partition(id.as_str());
-    let (user, status) = {
-        let state = partition.state();
-        let win = state.campaign(id.as_str()).and_then(|campaign| campaign.win_by_rank(rank));
-        win.map(|win| (win.user.to_owned(), win.status)).expect("a found win exists")
-    };
-    if let Some(reason) = reason.filter(|_| status == Status::Won) {
-        let campaign = id.clone();
-        app.with_settings(move |settings| settings.set_cancellation(campaign.as_str(), rank, reason)).await?;
-    }
+pub(crate) async fn cancel(write: Arc<Write>) -> Result<Plan, Problem> {
+    let Cancel { cancel_reason } = write.optional_body()?;
+    let unknown = || Problem::invalid(format!("cancel_reason must be one of: {}", CANCEL_REASONS.join(", ")));
+    let known = |given: Value| CANCEL_REASONS.into_iter().find(|reason| given == *reason).ok_or_else(unknown);
+    let reason = cancel_reason.map(known).transpose()?;
+    let (id, rank) = find(&write.app, &write.caller, write.peer, &write.variable, &write.query()?)?;
+    let win = write.campaign(id.as_str(), |campaign| {
+        campaign.win_by_rank(rank).map(|win| (win.user.to_owned(), win.status))
+    })?;
+    let (user, status) = win.expect("a found win exists");
     let command = Command::Cancel { user: user.into(), rank: Some(rank), key: "".into() };
-    match partition.command(id.as_str(), &command, &caller.key).await?.verdict {
-        Verdict::Cancelled => Ok(shown(&app, &id, rank, Some(Verdict::Cancelled))),
-        other => Err(Problem::verdict(other)),
-    }
+    let refuse = |refusal: Option<Verdict>| refusal.map_or(Ok(()), |refusal| Err(Problem::verdict(refusal)));
+    let trial = refuse(write.foresee(id.as_str(), &command)?)
+        .map(|()| Done::of_json(shown(&write.app, &id, rank, None)));
+    let work = work_on(&write, "cancel", &id, rank, Some(Status::Cancelled))?;
+    let plan = Plan::new(work, async { trial }, async move {
+        if let Some(reason) = reason.filter(|_| status == Status::Won) {
+            let campaign = id.clone();
+            write
+                .app
+                .with_settings(move |settings| settings.set_cancellation(campaign.as_str(), rank, reason))
+                .await?;
+        }
+        refuse(write.send(id.as_str(), &command).await?)?;
+        Ok(Done::of_json(shown(&write.app, &id, rank, Some(Verdict::Cancelled)))
+            .changed(status != Status::Cancelled))
+    });
+    Ok(plan.forget_answer())
 }
 
 #[cfg(test)]

@@ -103,14 +103,14 @@ pub(crate) fn look_up(app: &App, code: &str, within: &In) -> Result<(CampaignId,
     }
 }
 
-pub(super) fn shown(app: &App, id: &CampaignId, rank: Rank, verdict: Option<Verdict>) -> Response {
+pub(super) fn shown(app: &App, id: &CampaignId, rank: Rank, verdict: Option<Verdict>) -> Vec<u8> {
     let partition = app.flow.partition(id.as_str());
     let win = {
         let state = partition.state();
         let campaign = state.campaign(id.as_str()).expect("a found campaign exists");
         WinView::for_staff(&app.flow, campaign, campaign.win_by_rank(rank).expect("a found win exists"))
     };
-    json_response(StatusCode::OK, win.to_json(&app.flow, partition, verdict))
+    win.to_json(&app.flow, partition, verdict)
 }
 
 /// `GET /v1/coupons/{code}`
@@ -122,7 +122,7 @@ pub(crate) async fn show(
     Query(within): Query<In>,
 ) -> Result<Response, Problem> {
     let (id, rank) = find(&app, &caller, peer, &code, &within)?;
-    Ok(shown(&app, &id, rank, None))
+    Ok(json_response(StatusCode::OK, shown(&app, &id, rank, None)))
 }
 
 /// `GET /v1/users/{user}/coupons`: the user's coupons and reservations in all campaigns.

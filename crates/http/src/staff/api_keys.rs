@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use axum::{Json, extract::State};
-use dibs_flow::KeyError;
-use dibs_keys::{ApiKey, Role};
+use dibs_flow::{KeyError, Work};
+use dibs_keys::{ApiKey, Role, Token};
 use dibs_model::KeyName;
 use hyper::StatusCode;
 use serde::Deserialize;
@@ -12,12 +12,10 @@ use serde_json::{Value, json};
 
 use crate::{
     App,
-    caller::access::{ADMIN_KEY, Caller},
+    caller::access::ADMIN_KEY,
     view,
-    wire::{
-        extract::{Body, Path, parse},
-        problem::Problem,
-    },
+    wire::problem::Problem,
+    write::{Done, Plan, Write, difference, work},
 };
 
 #[derive(Deserialize)]
@@ -29,12 +27,8 @@ struct Create {
 }
 
 /// `POST /v1/api-keys`
-pub(crate) async fn create(
-    caller: Caller,
-    State(app): State<Arc<App>>,
-    Body(body): Body,
-) -> Result<(StatusCode, Json<Value>), Problem> {
-    let request: Create = parse(&body)?;
+pub(crate) async fn create(write: Arc<Write>) -> Result<Plan, Problem> {
+    let (request, app): (Create, _) = (write.body()?, write.app.clone());
     let name = KeyName::new(&request.name).map_err(Problem::invalid)?;
     let role = Role::parse(&request.role).ok_or_else(|| {
         let names: Vec<&str> = Role::ALL.iter().map(|r| r.name()).collect();
@@ -49,12 +43,21 @@ pub(crate) async fn create(
     if configured && name.as_str() == ADMIN_KEY {
         return Err(refused(KeyError::Exists(name)));
     }
-    let created =
-        blocking(move || app.flow.settings().create_key(name, role, expires_at, &caller.key, configured));
-    let (key, token) = created.await?;
-    let mut shown = shown(&key);
-    shown["key"] = token.reveal().into();
-    Ok((StatusCode::CREATED, Json(shown)))
+    app.flow.refresh_settings().await?;
+    app.flow.settings().check_new_key(&name, role, configured).map_err(refused)?;
+    let planned =
+        ApiKey::new(name.clone(), role, &Token::random(), dibs_flow::now(), expires_at, &write.caller.key);
+    let expiry = expires_at.map(|at| difference("expires_at", Value::Null, view::time(at)));
+    let changes = [difference("role", Value::Null, role.name())].into_iter().chain(expiry).collect();
+    let work = Work { subject: Some(name.to_string()), changes, ..work("create_key", None) };
+    Ok(Plan::checked(work, Done::new(shown(&planned)), async move {
+        let create =
+            move || app.flow.settings().create_key(name, role, expires_at, &write.caller.key, configured);
+        let (key, token) = blocking(create).await?;
+        let mut shown = shown(&key);
+        shown["key"] = token.reveal().into();
+        Ok(Done::new(shown).status(StatusCode::CREATED))
+    }))
 }
 
 /// `GET /v1/api-keys`
@@ -66,14 +69,19 @@ pub(crate) async fn list(State(app): State<Arc<App>>) -> Json<Value> {
 }
 
 /// `DELETE /v1/api-keys/{name}`
-pub(crate) async fn revoke(
-    State(app): State<Arc<App>>,
-    Path(name): Path<String>,
-) -> Result<Json<Value>, Problem> {
-    let name = KeyName::new(&name).map_err(Problem::invalid)?;
-    let body = json!({ "name": name.as_str(), "revoked": true });
-    blocking(move || app.flow.settings().revoke_key(&name, app.admin_key().is_some())).await?;
-    Ok(Json(body))
+pub(crate) async fn revoke(write: Arc<Write>) -> Result<Plan, Problem> {
+    let (name, app) = (KeyName::new(&write.variable).map_err(Problem::invalid)?, write.app.clone());
+    let configured = app.admin_key().is_some();
+    app.flow.refresh_settings().await?;
+    app.flow.settings().check_revocation(&name, configured).map_err(refused)?;
+    let key = app.flow.settings().keys().into_iter().find(|key| key.name == name);
+    let changes = key.map(|key| difference("role", key.role.name(), Value::Null)).into_iter().collect();
+    let work = Work { subject: Some(name.to_string()), changes, ..work("revoke_key", None) };
+    let [preview, answer] =
+        [false, true].map(|revoked| Done::new(json!({ "name": name.as_str(), "revoked": revoked })));
+    Ok(Plan::checked(work, preview, async move {
+        blocking(move || app.flow.settings().revoke_key(&name, configured)).await.map(|()| answer)
+    }))
 }
 
 /// Runs something that waits for the disk.

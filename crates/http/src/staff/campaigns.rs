@@ -2,8 +2,9 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use axum::{Json, extract::State, http::HeaderMap};
-use dibs_decide::{Campaign, CampaignChange, ChangeKind};
+use axum::{Json, extract::State, http::HeaderMap, response::IntoResponse};
+use dibs_decide::Campaign;
+use dibs_flow::Work;
 use dibs_model::{CampaignId, CodeSource, Command, Keys, Verdict, allotment::text_of, campaign::Audience};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -15,12 +16,12 @@ use super::{
 };
 use crate::{
     App,
-    caller::access::Caller,
     view::{self, shown, with_note},
     wire::{
-        extract::{Body, Path, Query, parse, request_key},
+        extract::{Path, Query},
         problem::Problem,
     },
+    write::{Plan, Write, difference, etag, work},
 };
 
 #[derive(Deserialize)]
@@ -91,9 +92,11 @@ pub(crate) async fn show(
     headers: HeaderMap,
     Path(id): Path<String>,
     Query(OfRound { round }): Query<OfRound>,
-) -> Result<Json<Value>, Problem> {
+) -> Result<impl IntoResponse, Problem> {
     let audience = if app.is_staff(&headers).await { Audience::Staff } else { Audience::Public };
-    view::campaign(&app, &id, audience, round).map(Json)
+    // The revision comes first, so that it is never newer than what the caller sees.
+    let revision = app.flow.partition(&id).state().campaign(&id).map_or(0, Campaign::revision);
+    Ok((etag(revision), Json(view::campaign(&app, &id, audience, round)?)))
 }
 
 #[derive(Deserialize)]
@@ -105,177 +108,100 @@ struct Restock {
 }
 
 /// `POST /v1/campaigns/{id}/restock`
-pub(crate) async fn restock(
-    caller: Caller,
-    State(app): State<Arc<App>>,
-    Path(id): Path<String>,
-    headers: HeaderMap,
-    Body(body): Body,
-) -> Result<Json<Value>, Problem> {
-    let request: Restock = parse(&body)?;
-    if !(1..=dibs_model::limits::STOCK).contains(&request.units) {
+pub(crate) async fn restock(write: Arc<Write>) -> Result<Plan, Problem> {
+    let (Restock { units, per }, id) = (write.body()?, &write.variable);
+    if !(1..=dibs_model::limits::STOCK).contains(&units) {
         return Err(Problem::invalid(format!("units must be 1 to {}", dibs_model::limits::STOCK)));
     }
-    let key = request_key(&headers)?;
-    let wrong_keys = |detail: &str| Problem::invalid(format!("per: {detail}")).with("field", "per");
-    let per: Option<Keys> = request.per.iter().map(|(name, value)| Some((name, text_of(value)?))).collect();
+    let per: Option<Keys> = per.iter().map(|(name, value)| Some((name, text_of(value)?))).collect();
     let per = per.ok_or_else(|| wrong_keys("each value must be a text or a whole number"))?;
-    let codes_needed = {
-        let state = app.flow.partition(&id).state();
-        let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
-        // A retry adds nothing, so it needs no codes.
-        let units = if campaign.restocked(key).is_some() { 0 } else { request.units };
-        if units > 0 {
-            campaign
-                .counters_to_restock(&per, dibs_flow::now().max(state.now()))
-                .map_err(|why| wrong_keys(&why))?;
-        }
-        if units > 0 && !campaign.has_codes_for(units) {
+    let command = write.keyed(id, |key| Command::Restock { units, key, per: per.clone() });
+    // A retry adds nothing, so it needs no codes.
+    if write.campaign(id, |campaign| campaign.is_retry(&command).is_none())? {
+        check_restock(&write, units, &per)?;
+    }
+    let stock = write.campaign(id, Campaign::stock)?;
+    let changes = vec![difference("stock", stock, stock + units)];
+    let work = Work { count: Some(units), changes, ..work("restock", Some(id)) };
+    Ok(Plan::of_commands(&write, work, vec![command], Problem::verdict))
+}
+
+fn wrong_keys(detail: &str) -> Problem {
+    Problem::invalid(format!("per: {detail}")).with("field", "per")
+}
+
+/// Refuses keys that no limit has, and units without codes.
+fn check_restock(write: &Write, units: u64, per: &Keys) -> Result<(), Problem> {
+    let codes_needed = write.campaign(&write.variable, |campaign| {
+        campaign.counters_to_restock(per, dibs_flow::now()).map_err(|why| wrong_keys(&why))?;
+        if !campaign.has_codes_for(units) {
             return Err(Problem::verdict(Verdict::StockLimit).detail(
                 "the codes of so many coupons could be guessed: create a campaign with a longer code pattern",
             ));
         }
-        let imported = campaign.spec().codes == CodeSource::Imported && units > 0;
-        imported.then(|| (campaign.id().clone(), campaign.stock() + units))
-    };
-    if let Some((id, stock)) = codes_needed {
-        codes::check_stock(&app, &id, stock)?;
-    }
-    let command = Command::Restock { units: request.units, key: key.into(), per: per.clone() };
-    let partition = app.flow.partition(&id);
-    match app.send(&id, &command, &caller.key).await? {
-        Verdict::Restocked { stock } => {
-            let earlier = partition.state().campaign(&id).and_then(|campaign| restock_to(campaign, stock));
-            match earlier.filter(|(units, keys)| (*units, keys) != (request.units, &per)) {
-                Some((units, keys)) => {
-                    let keys: String = keys.iter().map(|(name, value)| format!(", {name}={value}")).collect();
-                    Err(Problem::key_reused(format!("the restock with this key added {units} units{keys}")))
-                }
-                None => with_note(&app, &id).map(Json),
-            }
-        }
-        other => Err(Problem::verdict(other)),
-    }
-}
-
-/// Units and keys of the restock that led to this stock. `None` if the list of changes does not tell.
-fn restock_to(campaign: &Campaign, stock: u64) -> Option<(u64, Keys)> {
-    let mut reached = campaign.stock();
-    for change in campaign.changes().rev() {
-        match change.kind {
-            ChangeKind::Restock { units } if reached == stock => return Some((units, change.per.clone())),
-            ChangeKind::Restock { units } => reached -= units,
-            // It may have replaced the stock.
-            ChangeKind::Change => return None,
-            _ => {}
-        }
-    }
-    None
+        Ok((campaign.spec().codes == CodeSource::Imported)
+            .then(|| (campaign.id().clone(), campaign.stock() + units)))
+    })??;
+    codes_needed.map_or(Ok(()), |(id, stock)| codes::check_stock(&write.app, &id, stock))
 }
 
 /// `POST /v1/campaigns/{id}/pause`
-pub(crate) async fn pause(
-    caller: Caller,
-    State(app): State<Arc<App>>,
-    Path(id): Path<String>,
-    headers: HeaderMap,
-) -> Result<Json<Value>, Problem> {
-    let key = request_key(&headers)?.into();
-    change(&app, &caller, &id, Command::Pause { key }).await
+pub(crate) async fn pause(write: Arc<Write>) -> Result<Plan, Problem> {
+    let command = write.keyed(&write.variable, |key| Command::Pause { key });
+    switch(&write, "pause", ("paused", Campaign::is_paused, true), vec![command])
+}
+
+/// `POST /v1/campaigns/{id}/close`
+pub(crate) async fn close(write: Arc<Write>) -> Result<Plan, Problem> {
+    let command = write.keyed(&write.variable, |key| Command::Close { key });
+    switch(&write, "close", ("closed", Campaign::is_closed, true), vec![command])
+}
+
+#[derive(Deserialize)]
+struct Resume {
+    missing_wins: Option<Value>,
 }
 
 /// `POST /v1/campaigns/{id}/resume`
-pub(crate) async fn resume(
-    caller: Caller,
-    State(app): State<Arc<App>>,
-    Path(id): Path<String>,
-    headers: HeaderMap,
-    Body(body): Body,
-) -> Result<Json<Value>, Problem> {
-    let key = request_key(&headers)?.into();
-    // Programs may send any body here.
-    let missing_wins =
-        parse::<Value>(&body).ok().and_then(|mut body| body.get_mut("missing_wins").map(Value::take));
-    let uncertain = {
-        let state = app.flow.partition(&id).state();
-        let waiting =
-            state.campaign(&id).filter(|campaign| campaign.awaits_settlement() && !campaign.is_closed());
-        waiting.map(Campaign::uncertain_units)
-    };
-    match (missing_wins.filter(|units| !units.is_null()), uncertain) {
+pub(crate) async fn resume(write: Arc<Write>) -> Result<Plan, Problem> {
+    let (Resume { missing_wins }, app, id) = (write.optional_body()?, &write.app, &write.variable);
+    let uncertain = write.campaign(id, |campaign| {
+        (campaign.awaits_settlement() && !campaign.is_closed()).then(|| campaign.uncertain_units())
+    })?;
+    let mut commands = Vec::new();
+    match (missing_wins, uncertain) {
         (Some(units), _) => {
             let units = units
                 .as_u64()
                 .ok_or_else(|| Problem::invalid("missing_wins must be a whole number, 0 or more"))?;
-            if app.flow.partition(&id).state().era() == 0 {
+            if app.flow.partition(id).state().era() == 0 {
                 return Err(Problem::invalid(
                     "this log was never restored, so no win is missing: omit missing_wins",
                 ));
             }
             if let Some(uncertain) = uncertain {
-                check_ledger_is_compared(&app, &id, uncertain).await?;
+                check_ledger_is_compared(app, id, uncertain).await?;
             }
-            drop(change(&app, &caller, &id, Command::Settle { units }).await?);
+            commands.push(Command::Settle { units });
         }
-        (None, Some(units)) => return Err(wins_may_be_missing(&id, units)),
+        (None, Some(units)) => return Err(wins_may_be_missing(id, units)),
         (None, None) => {}
     }
-    change(&app, &caller, &id, Command::Resume { key }).await
+    commands.push(write.keyed(id, |key| Command::Resume { key }));
+    switch(&write, "resume", ("paused", Campaign::is_paused, false), commands)
 }
 
-/// `POST /v1/campaigns/{id}/close`
-pub(crate) async fn close(
-    caller: Caller,
-    State(app): State<Arc<App>>,
-    Path(id): Path<String>,
-    headers: HeaderMap,
-) -> Result<Json<Value>, Problem> {
-    let key = request_key(&headers)?.into();
-    change(&app, &caller, &id, Command::Close { key }).await
-}
-
-async fn change(app: &App, caller: &Caller, id: &str, command: Command<'_>) -> Result<Json<Value>, Problem> {
-    match app.send(id, &command, &caller.key).await? {
-        Verdict::Done => with_note(app, id).map(Json),
-        other => Err(Problem::verdict(other)),
-    }
-}
-
-/// `GET /v1/campaigns/{id}/changes`: what happened to the campaign, when and with which API key.
-pub(crate) async fn changes(
-    State(app): State<Arc<App>>,
-    Path(id): Path<String>,
-) -> Result<Json<Value>, Problem> {
-    let partition = app.flow.partition(&id);
-    let (mut changes, last_coupon) = {
-        let state = partition.state();
-        let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
-        let last_win = campaign.win_by_rank(campaign.ranks()).filter(|_| campaign.free() == 0);
-        let changes: Vec<_> = campaign.changes().map(|change| (change.at, shown_change(change))).collect();
-        (changes, last_win.map(|win| win.decided))
-    };
-    // No command sells a campaign out, so the state does not list it.
-    if let Some(at) = last_coupon.and_then(|offset| partition.time_of(offset)) {
-        let place = changes.partition_point(|(time, _)| *time <= at);
-        changes.insert(place, (at, json!({ "at": view::time(at), "change": Verdict::SoldOut.name() })));
-    }
-    Ok(Json(json!({ "changes": changes.into_iter().map(|(_, shown)| shown).collect::<Vec<_>>() })))
-}
-
-fn shown_change(change: &CampaignChange) -> Value {
-    let mut shown = json!({ "at": view::time(change.at), "change": change.kind.name() });
-    match change.kind {
-        ChangeKind::Restock { units } | ChangeKind::Settle { units } => shown["units"] = units.into(),
-        ChangeKind::Recover { wins } => shown["units"] = wins.into(),
-        ChangeKind::Codes { imported } => shown["imported"] = imported.into(),
-        ChangeKind::RemoveCodes { removed } => shown["removed"] = removed.into(),
-        _ => {}
-    }
-    if !change.per.is_empty() {
-        shown["per"] = json!(change.per);
-    }
-    if !change.actor.is_empty() {
-        shown["api_key"] = (&*change.actor).into();
-    }
-    shown
+/// Plans commands that give a flag of a campaign a value.
+fn switch(
+    write: &Arc<Write>,
+    action: &str,
+    (flag, read, value): (&str, fn(&Campaign) -> bool, bool),
+    commands: Vec<Command<'static>>,
+) -> Result<Plan, Problem> {
+    let changes = (write.campaign(&write.variable, read)? != value).then(|| difference(flag, !value, value));
+    let count = commands
+        .iter()
+        .find_map(|command| if let Command::Settle { units } = command { Some(*units) } else { None });
+    let work = Work { count, changes: changes.into_iter().collect(), ..work(action, Some(&write.variable)) };
+    Ok(Plan::of_commands(write, work, commands, Problem::verdict))
 }

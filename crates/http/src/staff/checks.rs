@@ -166,7 +166,7 @@ pub(crate) async fn show(
     if let Some((id, stock)) = codes_needed {
         findings.push(Finding::Codes { imported: codes::count(&app, &id), stock });
     }
-    if app.flow.settings().page(&id).is_some() {
+    if app.flow.settings().page(&id).1.is_some() {
         findings.push(Finding::Page { has_button: app.page_users() != Users::Body });
     }
     if let Some(valid) = app.tls.get().map(|tls| tls.validity()) {

@@ -3,18 +3,16 @@
 use std::sync::Arc;
 
 use axum::{Json, extract::State};
-use dibs_flow::{now, real_now};
+use dibs_flow::{Work, now, real_now};
 use dibs_model::Timestamp;
 use hyper::StatusCode;
 use serde::{Deserialize, Serialize};
 
 use super::take_over::wins_may_be_missing;
 use crate::{
-    Advanced, App, view,
-    wire::{
-        extract::{Body, parse},
-        problem::Problem,
-    },
+    Advanced, App, TestClock, view,
+    wire::problem::Problem,
+    write::{Done, Plan, Write, difference, work},
 };
 
 /// Furthest that a test clock goes beyond the real time: 100 years.
@@ -84,27 +82,42 @@ pub(crate) async fn show(State(app): State<Arc<App>>) -> Json<Clock> {
 }
 
 /// `POST /v1/clock/advance`
-pub(crate) async fn advance(
-    State(app): State<Arc<App>>,
-    Body(body): Body,
-) -> Result<Json<MovedClock>, Problem> {
-    let request: Advance = parse(&body)?;
-    let clock = app.test_clock().ok_or_else(|| {
-        Problem::new(StatusCode::CONFLICT, "no_test_clock", "The time of this server is real")
-            .detail("start a server for your tests with --test-clock and a new data folder")
-    })?;
-    let _moving = clock.moving.lock().await;
-    let target = request.target(now())?;
+pub(crate) async fn advance(write: Arc<Write>) -> Result<Plan, Problem> {
+    let (request, app): (Advance, _) = (write.body()?, write.app.clone());
+    test_clock(&app)?;
+    let (from, to) = (now(), request.target(now())?);
     // No reservation of such a campaign would end.
     if let Some(waiting) = dibs_takeover::unsettled(&app.flow).iter().find(|campaign| campaign.waits) {
         return Err(wins_may_be_missing(waiting.id.as_str(), waiting.may_be_missing));
     }
+    let work = Work {
+        changes: vec![difference("now", view::time(from), view::time(to))],
+        ..work("advance_clock", None)
+    };
+    let preview =
+        Done::new(MovedClock { clock: Clock::read(&app), advanced: Advanced { waiting_coupons: 0 } });
+    Ok(Plan::checked(work, preview, async move {
+        Ok(Done::new(move_clock(&app, &request).await?).changed(request.seconds != Some(0)))
+    }))
+}
+
+fn test_clock(app: &App) -> Result<&TestClock, Problem> {
+    app.test_clock().ok_or_else(|| {
+        Problem::new(StatusCode::CONFLICT, "no_test_clock", "The time of this server is real")
+            .detail("start a server for your tests with --test-clock and a new data folder")
+    })
+}
+
+async fn move_clock(app: &App, request: &Advance) -> Result<MovedClock, Problem> {
+    let clock = test_clock(app)?;
+    let _moving = clock.moving.lock().await;
+    let target = request.target(now())?;
     let advanced = tokio::select! {
         advanced = (clock.advance)(target) => advanced,
         () = app.stopping() => Err("the server stops".to_owned()),
     };
     match advanced {
-        Ok(advanced) => Ok(Json(MovedClock { clock: Clock::read(&app), advanced })),
+        Ok(advanced) => Ok(MovedClock { clock: Clock::read(app), advanced }),
         Err(why) => {
             let (now, to) = (view::time(now()), view::time(target.max(now())));
             Err(Problem::new(

@@ -1,12 +1,12 @@
 //! Imported codes of a campaign: import, list, remove.
 
-use std::sync::Arc;
+use std::{collections::HashSet, sync::Arc};
 
 use axum::{Json, extract::State};
 use bytes::Bytes;
 use dibs_decide::CodeNumbers;
 use dibs_flow::RemoveCodesError;
-use dibs_model::{CampaignId, CodeSource};
+use dibs_model::{CampaignId, CodeSource, Verdict};
 use dibs_sheets::{CodeFile, CodeFileOptions};
 use hyper::StatusCode;
 use serde::Deserialize;
@@ -14,11 +14,11 @@ use serde_json::{Value, json};
 
 use crate::{
     App,
-    caller::access::Caller,
     wire::{
-        extract::{ImportBody, Path, Query},
+        extract::{Body, Path, Query},
         problem::Problem,
     },
+    write::{Done, Plan, Write, work},
 };
 
 /// Refuses a stock for which there are not enough codes.
@@ -85,7 +85,7 @@ async fn read(app: &App, query: FileQuery, body: Bytes) -> Result<CodeFile, Prob
 pub(crate) async fn preview(
     State(app): State<Arc<App>>,
     Query(query): Query<FileQuery>,
-    ImportBody(body): ImportBody,
+    Body(body): Body,
 ) -> Result<Json<Value>, Problem> {
     let file = read(&app, query, body).await?;
     let shown = |(line, code): &(usize, String)| json!({ "line": line, "code": code });
@@ -97,28 +97,38 @@ pub(crate) async fn preview(
 }
 
 /// `POST /v1/campaigns/{id}/codes`
-pub(crate) async fn import(
-    caller: Caller,
-    State(app): State<Arc<App>>,
-    Path(id): Path<String>,
-    Query(query): Query<FileQuery>,
-    ImportBody(body): ImportBody,
-) -> Result<Json<Value>, Problem> {
-    let id = CampaignId::new(&id).map_err(Problem::invalid)?;
-    let file = read(&app, query, body).await?;
+pub(crate) async fn import(write: Arc<Write>) -> Result<Plan, Problem> {
+    let (id, app) = (CampaignId::new(&write.variable).map_err(Problem::invalid)?, write.app.clone());
+    let file = Arc::new(read(&app, write.query()?, write.bytes.clone()).await?);
     // A code twice has always counted once, without a word.
     let left_out: Vec<Value> =
         file.left_out.iter().map(|row| json!(row)).filter(|row| row["reason"] != "repeated").collect();
-    let before = app.flow.codes().imported(&id);
-    let (flow, campaign) = (app.flow.clone(), id.clone());
-    let import = tokio::task::spawn_blocking(move || flow.import_codes(&campaign, file.codes()));
-    let length = import.await.expect("importing does not panic").map_err(Problem::unavailable)?;
-    app.flow.announce_codes(&id, &caller.key).await?;
-    let mut answer = json!({ "imported": length - before, "total": count(&app, &id) });
-    if !left_out.is_empty() {
-        answer["left_out"] = left_out.into();
-    }
-    Ok(Json(answer))
+    let answer = move |imported: u64, total: u64| {
+        let mut answer = json!({ "imported": imported, "total": total });
+        if !left_out.is_empty() {
+            answer["left_out"] = left_out.into();
+        }
+        Done::new(answer).count(imported)
+    };
+    let trial = {
+        let (app, id, file, answer) = (app.clone(), id.clone(), file.clone(), answer.clone());
+        let count_new = move || {
+            let distinct = Vec::from_iter(HashSet::<_>::from_iter(file.codes()));
+            let new = (distinct.len() - app.flow.codes().numbers(&id, Some(&distinct)).len()) as u64;
+            Ok(answer(new, count(&app, &id) + new))
+        };
+        async { tokio::task::spawn_blocking(count_new).await.expect("counting does not panic") }
+    };
+    Ok(Plan::new(work("codes", Some(id.as_str())), trial, async move {
+        let before = app.flow.codes().imported(&id);
+        let (flow, campaign) = (app.flow.clone(), id.clone());
+        let import = tokio::task::spawn_blocking(move || flow.import_codes(&campaign, file.codes()));
+        let length = import.await.expect("importing does not panic").map_err(Problem::unavailable)?;
+        // The codes are stored, so this must not look like a refusal.
+        let announced = app.flow.announce_codes(&id, &write.caller.key).await;
+        announced.map_err(|_| dibs_flow::CommandError::Unknown)?;
+        Ok(answer(length - before, count(&app, &id)))
+    }))
 }
 
 #[derive(Deserialize)]
@@ -164,22 +174,45 @@ pub(crate) async fn list(
 }
 
 /// `POST /v1/campaigns/{id}/codes/remove`: the codes of a file, or all with `?all=true`. Codes of winners stay.
-pub(crate) async fn remove(
-    caller: Caller,
-    State(app): State<Arc<App>>,
-    Path(id): Path<String>,
-    Query(query): Query<FileQuery>,
-    ImportBody(body): ImportBody,
-) -> Result<Json<Value>, Problem> {
-    let id = CampaignId::new(&id).map_err(Problem::invalid)?;
+pub(crate) async fn remove(write: Arc<Write>) -> Result<Plan, Problem> {
+    let (id, app) = (CampaignId::new(&write.variable).map_err(Problem::invalid)?, write.app.clone());
+    let query: FileQuery = write.query()?;
+    if query.all && !matches!(write.bytes.trim_ascii(), b"" | b"{}" | b"null") {
+        return Err(
+            Problem::invalid("send either all=true or a file with the codes to remove").with("field", "all")
+        );
+    }
     // What looks like a header may be the very code that was imported by mistake.
     let query = FileQuery { as_is: true, skip_lines: query.skip_lines.or(Some(0)), ..query };
-    let file = if query.all { None } else { Some(read(&app, query, body).await?) };
-    let codes: Option<Vec<&str>> = file.as_ref().map(|file| file.codes().collect());
-    match app.flow.remove_codes(&id, codes.as_deref(), &caller.key).await {
-        Ok(counts) => Ok(Json(json!({ "removed": counts.removed, "used": counts.given }))),
-        Err(RemoveCodesError::Command(error)) => Err(error.into()),
-        Err(RemoveCodesError::Refused(verdict)) => Err(Problem::verdict(verdict)),
-        Err(RemoveCodesError::Import(error)) => Err(Problem::unavailable(error)),
-    }
+    let file = Arc::new(if query.all { None } else { Some(read(&app, query, write.bytes.clone()).await?) });
+    let answer = |removed: usize, used: usize| {
+        Done::new(json!({ "removed": removed, "used": used })).count(removed as u64)
+    };
+    let trial = {
+        let (write, id, file) = (write.clone(), id.clone(), file.clone());
+        async move {
+            let numbers = write.app.flow.codes().numbers(&id, codes_of(&file).as_deref());
+            let makes_codes =
+                write.campaign(id.as_str(), |campaign| campaign.spec().codes != CodeSource::Imported);
+            if !numbers.is_empty() && makes_codes.unwrap_or(false) {
+                return Err(Problem::verdict(Verdict::Conflict));
+            }
+            let used = with_numbers(&write.app, &id, |given| {
+                numbers.iter().filter_map(|number| given.rank(*number)).count()
+            });
+            Ok(answer(numbers.len() - used, used))
+        }
+    };
+    Ok(Plan::new(work("remove_codes", Some(id.as_str())), trial, async move {
+        match app.flow.remove_codes(&id, codes_of(&file).as_deref(), &write.caller.key).await {
+            Ok(counts) => Ok(answer(counts.removed, counts.given)),
+            Err(RemoveCodesError::Command(error)) => Err(error.into()),
+            Err(RemoveCodesError::Refused(verdict)) => Err(Problem::verdict(verdict)),
+            Err(RemoveCodesError::Import(error)) => Err(Problem::unavailable(error)),
+        }
+    }))
+}
+
+fn codes_of(file: &Option<CodeFile>) -> Option<Vec<&str>> {
+    file.as_ref().map(|file| file.codes().collect())
 }

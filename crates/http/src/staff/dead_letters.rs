@@ -16,6 +16,7 @@ use dibs_dead_letters::{
     Example, Filter, Group, Groups, Letter, LetterId, Letters, Limits, Outcome, Replay, ReplayError,
     Transform, TransformError, dead_letter_topics,
 };
+use dibs_flow::Work;
 use hyper::StatusCode;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -25,13 +26,12 @@ use tokio::{
 };
 
 use crate::{
-    App,
-    caller::access::Caller,
-    view,
+    App, view,
     wire::{
-        extract::{Body, Path, Query, parse},
+        extract::{Path, Query},
         problem::Problem,
     },
+    write::{Done, Plan, Write, work},
 };
 
 /// Time after which a call returns what it has done so far.
@@ -253,35 +253,37 @@ pub(crate) async fn show(
 }
 
 /// `POST /v1/dead-letters/{topic}/replay`
-pub(crate) async fn replay(
-    caller: Caller,
-    State(app): State<Arc<App>>,
-    Path(topic): Path<String>,
-    Body(body): Body,
-) -> Result<Json<Value>, Problem> {
-    let request: Request = parse(&body)?;
-    let limit = request.limit(10_000, 10_000)?;
+pub(crate) async fn replay(write: Arc<Write>) -> Result<Plan, Problem> {
+    let (request, limit, is_trial) = read_write(&write)?;
     if request.rate == Some(0) {
         return Err(Problem::invalid("rate must be at least 1"));
     }
-    if request.execute != Some(true) {
-        return preview(&app, &topic, &request, limit).await;
+    let work = Work { subject: Some(write.variable.clone()), ..work("replay_letters", None) };
+    let trial = {
+        let (write, request) = (write.clone(), request.clone());
+        async move { preview(&write.app, &write.variable, &request, limit).await }
+    };
+    let effect = async move { execute_replay(&write.app, &write.variable, &request, limit).await };
+    Ok(Plan::new(work, trial, effect).only_tried_if(is_trial))
+}
+
+/// The request of a replay or a drop, its limit, and whether it is a trial for lack of `execute`.
+fn read_write(write: &Write) -> Result<(Arc<Request>, usize, bool), Problem> {
+    let request: Request = write.body()?;
+    let (limit, is_trial) = (request.limit(10_000, 10_000)?, request.execute != Some(true));
+    if is_trial && write.dry_run == Some(false) {
+        return Err(Problem::invalid("dry_run is false, so send execute as true").with("field", "execute"));
     }
-    // If the caller hangs up, a replay must not end between a record and its mark.
-    let replay = tokio::spawn(async move {
-        let replayed = execute_replay(&app, &topic, &request, limit).await?;
-        app.actions.add(
-            &caller,
-            "replay_letters",
-            json!({ "subject": topic, "count": replayed["replayed"] }),
-        );
-        Ok(replayed)
-    });
-    replay.await.map_err(Problem::kafka_failed)?
+    Ok((request.into(), limit, is_trial))
+}
+
+/// The answer about some letters.
+fn done(body: Value, count: usize, next: Option<LetterId>) -> Done {
+    Done::new(page(body, next).0).count(count as u64)
 }
 
 /// Shows what a replay would do.
-async fn preview(app: &App, topic: &str, request: &Request, limit: usize) -> Result<Json<Value>, Problem> {
+async fn preview(app: &App, topic: &str, request: &Request, limit: usize) -> Result<Done, Problem> {
     let _permit = within(app.dead_letters.readers.acquire()).await?;
     let transform = transform(request).await?;
     let mut letters = app.dead_letters.letters(Some(topic), request).await?;
@@ -300,7 +302,7 @@ async fn preview(app: &App, topic: &str, request: &Request, limit: usize) -> Res
         let examples = transform.examples(&first).await.map_err(|e| replay_failed(e.into()))?;
         result["examples"] = examples.iter().map(Example::to_json).collect();
     }
-    Ok(page(result, next))
+    Ok(done(result, count, next))
 }
 
 async fn transform(request: &Request) -> Result<Option<Transform>, Problem> {
@@ -308,12 +310,7 @@ async fn transform(request: &Request) -> Result<Option<Transform>, Problem> {
     Transform::new(filter).await.map(Some).map_err(|e| replay_failed(e.into()))
 }
 
-async fn execute_replay(
-    app: &App,
-    topic: &str,
-    request: &Request,
-    limit: usize,
-) -> Result<Json<Value>, Problem> {
+async fn execute_replay(app: &App, topic: &str, request: &Request, limit: usize) -> Result<Done, Problem> {
     let _changes = within(app.dead_letters.changes.lock()).await?;
     let transform = transform(request).await?;
     let mut letters = app.dead_letters.letters(Some(topic), request).await?;
@@ -325,25 +322,29 @@ async fn execute_replay(
     match replayed.error {
         // Otherwise the next call starts with this letter, and reports it.
         Some(error) if replayed.count == 0 => Err(replay_failed(error)),
-        _ => Ok(page(json!({ "replayed": replayed.count, "executed": true }), replayed.next)),
+        _ => Ok(done(json!({ "replayed": replayed.count, "executed": true }), replayed.count, replayed.next)),
     }
 }
 
 /// `POST /v1/dead-letters/{topic}/drop`
-pub(crate) async fn drop(
-    caller: Caller,
-    State(app): State<Arc<App>>,
-    Path(topic): Path<String>,
-    Body(body): Body,
-) -> Result<Json<Value>, Problem> {
-    let request: Request = parse(&body)?;
-    let limit = request.limit(10_000, 10_000)?;
+pub(crate) async fn drop(write: Arc<Write>) -> Result<Plan, Problem> {
+    let (request, limit, is_trial) = read_write(&write)?;
     if request.rate.is_some() || request.transform.is_some() {
         return Err(Problem::invalid("rate and transform are only for a replay"));
     }
-    let execute = request.execute == Some(true);
-    let _changes = within(app.dead_letters.changes.lock()).await?;
-    let mut letters = app.dead_letters.letters(Some(&topic), &request).await?;
+    let step = |execute| drop_letters(write.clone(), request.clone(), limit, execute);
+    let work = Work { subject: Some(write.variable.clone()), ..work("drop_letters", None) };
+    Ok(Plan::new(work, step(false), step(true)).only_tried_if(is_trial))
+}
+
+async fn drop_letters(
+    write: Arc<Write>,
+    request: Arc<Request>,
+    limit: usize,
+    execute: bool,
+) -> Result<Done, Problem> {
+    let _changes = within(write.app.dead_letters.changes.lock()).await?;
+    let mut letters = write.app.dead_letters.letters(Some(&write.variable), &request).await?;
     let mut dropped = Vec::new();
     let next = read_page(&mut letters, |letter| {
         let fits = dropped.len() < limit;
@@ -356,9 +357,8 @@ pub(crate) async fn drop(
     let next = next.await?;
     if execute {
         within(letters.handled().add(&dropped, Outcome::Dropped)).await?.map_err(kafka_failed)?;
-        app.actions.add(&caller, "drop_letters", json!({ "subject": topic, "count": dropped.len() }));
     }
-    Ok(page(json!({ "dropped": dropped.len(), "executed": execute }), next))
+    Ok(done(json!({ "dropped": dropped.len(), "executed": execute }), dropped.len(), next))
 }
 
 #[cfg(test)]

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use axum::{
-    Json,
     extract::State,
     response::{IntoResponse, Response},
 };
@@ -11,16 +10,14 @@ use dibs_audit::draw::signed_seed;
 use dibs_model::{CampaignSpec, Command, Verdict, limits::SEED_BYTES};
 use hyper::{StatusCode, header};
 use serde::Deserialize;
-use serde_json::Value;
 
 use crate::{
-    App,
-    caller::access::Caller,
-    view::{self, with_note},
+    App, view,
     wire::{
-        extract::{Body, Path, Query, parse},
+        extract::{Path, Query},
         problem::Problem,
     },
+    write::{Plan, Write, work},
 };
 
 #[derive(Deserialize)]
@@ -31,13 +28,8 @@ struct Draw {
 }
 
 /// `POST /v1/campaigns/{id}/draw`
-pub(crate) async fn draw(
-    caller: Caller,
-    State(app): State<Arc<App>>,
-    Path(id): Path<String>,
-    Body(body): Body,
-) -> Result<Json<Value>, Problem> {
-    let request: Draw = parse(&body)?;
+pub(crate) async fn draw(write: Arc<Write>) -> Result<Plan, Problem> {
+    let (request, id): (Draw, _) = (write.body()?, &write.variable);
     let [seed, signature] = [request.seed, request.signature].map(|text| Some(text?.trim().to_lowercase()));
     let is_valid =
         |seed: &str| (16..=SEED_BYTES).contains(&seed.len()) && !seed.chars().any(char::is_control);
@@ -46,13 +38,7 @@ pub(crate) async fn draw(
             "send the beacon's signature, or its randomness as a seed of 16 to 128 bytes",
         ));
     }
-    let spec = app
-        .flow
-        .partition(&id)
-        .state()
-        .campaign(&id)
-        .map(|campaign| (campaign.spec().clone(), campaign.draw_number()));
-    let (spec, number) = spec.ok_or_else(|| Problem::unknown_campaign(&id))?;
+    let (spec, number) = write.campaign(id, |campaign| (campaign.spec().clone(), campaign.draw_number()))?;
     let signed = signature.as_deref().map(|signature| verify(&spec, number, signature)).transpose()?;
     if seed.is_some() && signed.is_some() && seed != signed {
         return Err(Problem::invalid(
@@ -61,16 +47,13 @@ pub(crate) async fn draw(
     }
     let seed = seed.or(signed).expect("the request has one of them").into();
     let command = Command::Draw { seed, signature: signature.unwrap_or_default().into() };
-    match app.send(&id, &command, &caller.key).await? {
-        Verdict::Done => with_note(&app, &id).map(Json),
-        Verdict::Conflict => Err(no_draw()),
-        Verdict::NotOpen => {
-            let at = spec.draw_round(number).ok_or_else(no_draw)?.at;
-            let detail = format!("the beacon publishes the seed at {}. Draw after that", view::time(at));
-            Err(Problem::verdict(Verdict::NotOpen).detail(detail))
-        }
-        other => Err(Problem::verdict(other)),
-    }
+    let explain = move |refusal| match (refusal, spec.draw_round(number)) {
+        (Verdict::Conflict, _) | (Verdict::NotOpen, None) => no_draw(),
+        (Verdict::NotOpen, Some(round)) => Problem::verdict(refusal)
+            .detail(format!("the beacon publishes the seed at {}. Draw after that", view::time(round.at))),
+        _ => Problem::verdict(refusal),
+    };
+    Ok(Plan::of_commands(&write, work("draw", Some(id)), vec![command], explain))
 }
 
 /// Returns the seed of a valid signature.

@@ -3,17 +3,17 @@
 use std::sync::Arc;
 
 use axum::{Json, extract::State};
+use dibs_flow::Work;
 use dibs_model::UserId;
 use hyper::StatusCode;
 use serde::Deserialize;
+use serde_json::json;
 
 use crate::{
     App,
     host::{Erasure, ErasureQueue},
-    wire::{
-        extract::{Body, Path, parse},
-        problem::Problem,
-    },
+    wire::{extract::Path, problem::Problem, request_id},
+    write::{Done, Plan, Write, work},
 };
 
 #[derive(Deserialize)]
@@ -27,14 +27,32 @@ fn queue(app: &App) -> Result<&ErasureQueue, Problem> {
 }
 
 /// `POST /v1/erasures`
-pub(crate) async fn start(
-    State(app): State<Arc<App>>,
-    Body(body): Body,
-) -> Result<(StatusCode, Json<Erasure>), Problem> {
-    let Request { user } = parse(&body)?;
+pub(crate) async fn start(write: Arc<Write>) -> Result<Plan, Problem> {
+    let Request { user } = write.body()?;
     UserId::check(&user).map_err(Problem::invalid)?;
+    let answer = |id: &str| Done::new(json!({ "id": id, "state": "running" })).status(StatusCode::ACCEPTED);
+    // A retry erases again, unless this node knows that the first erasure runs or has succeeded.
+    let first = write.first.as_ref().map(|first| &first.request_id);
+    if let Some(id) = first.filter(|id| queue(&write.app).is_ok_and(|queue| queue.is_under_way(id))) {
+        return Ok(Plan::idle(work("ask_erasure", None), answer(id)).forget_answer());
+    }
+    let id = first.filter(|_| write.is_resumed()).cloned().unwrap_or_else(request_id::current);
     let busy = || Problem::new(StatusCode::CONFLICT, "erasure_running", "Another erasure has not ended yet");
-    Ok((StatusCode::ACCEPTED, Json(queue(&app)?.ask(user).ok_or_else(busy)?)))
+    if queue(&write.app)?.is_running() {
+        return Err(busy());
+    }
+    let spelling = dibs_flow::Spelling::new(&user);
+    let wins_in = |partition: &Arc<dibs_flow::Partition>| -> usize {
+        let state = partition.state();
+        let campaigns = state.campaigns().iter().filter_map(|listing| spelling.load(listing));
+        campaigns.map(|(campaign, user)| campaign.wins_of(user).count()).sum()
+    };
+    let wins: usize = write.app.flow.partitions().iter().map(wins_in).sum();
+    let work = Work { count: Some(wins as u64), ..work("ask_erasure", None) };
+    Ok(Plan::checked(work, Done::new(json!({ "id": "", "state": "not_started" })), async move {
+        queue(&write.app)?.ask(&id, user).then(|| answer(&id)).ok_or_else(busy)
+    })
+    .forget_answer())
 }
 
 /// `GET /v1/erasures/{id}`

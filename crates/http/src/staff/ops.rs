@@ -8,10 +8,12 @@ use hyper::{StatusCode, header};
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
-use crate::{App, caller::user::UserSource, view, wire::problem::Problem};
-
-/// The OpenAPI 3.1 document. Tests compare it with the routes and their responses.
-pub(crate) const OPENAPI: &str = include_str!("../openapi.json");
+use crate::{
+    App,
+    caller::user::UserSource,
+    view,
+    wire::{names::OPENAPI, problem::Problem},
+};
 
 /// `GET /healthz`: the process runs.
 pub(crate) async fn health() -> &'static str {

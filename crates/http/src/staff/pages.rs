@@ -2,19 +2,18 @@
 
 use std::sync::Arc;
 
-use axum::{Json, extract::State};
+use axum::{Json, extract::State, response::IntoResponse};
 use data_encoding::HEXLOWER;
 use dibs_console::{Offer, media_of_picture};
+use dibs_flow::Work;
 use hyper::StatusCode;
 use ring::digest::{SHA256, digest};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use crate::{
     App,
-    wire::{
-        extract::{Body, ImportBody, Path, parse},
-        problem::Problem,
-    },
+    wire::{extract::Path, problem::Problem},
+    write::{Done, Plan, Write, difference, etag, work},
 };
 
 /// Largest picture. A record of a Kafka cluster has at most 1 MB, and everybody loads the picture at the opening.
@@ -26,24 +25,43 @@ const ID_BYTES: usize = 16;
 pub(crate) async fn show(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
-) -> Result<Json<Offer>, Problem> {
+) -> Result<impl IntoResponse, Problem> {
     refresh(&app, &id).await?;
-    Ok(Json(app.offer(&id)))
+    let (revision, stored) = app.flow.settings().page(&id);
+    Ok((etag(revision), Json(app.shop.offer(&id, stored.as_deref()))))
 }
 
 /// `PUT /v1/campaigns/{id}/page`
-pub(crate) async fn replace(
-    State(app): State<Arc<App>>,
-    Path(id): Path<String>,
-    Body(body): Body,
-) -> Result<Json<Offer>, Problem> {
-    let offer: Offer = parse(&body)?;
+pub(crate) async fn replace(write: Arc<Write>) -> Result<Plan, Problem> {
+    let (offer, app, id): (Offer, _, _) = (write.body()?, write.app.clone(), write.variable.clone());
     refresh(&app, &id).await?;
     let checked = offer.check(|picture| app.flow.settings().has_picture(picture));
     checked.map_err(|(field, why)| Problem::invalid(why).with("field", field))?;
-    let (campaign, json) = (id.clone(), serde_json::to_vec(&offer).expect("an offer is JSON"));
-    app.with_settings(move |settings| settings.set_page(&campaign, &json)).await?;
-    Ok(Json(app.offer(&id)))
+    let (json, (revision, stored)) =
+        (serde_json::to_vec(&offer).expect("an offer is JSON"), app.flow.settings().page(&id));
+    let answer = Done::new(app.shop.offer(&id, Some(&json)));
+    let work =
+        Work { changes: differences(stored.as_deref().unwrap_or(b"{}"), &json), ..work("page", Some(&id)) };
+    if stored.as_deref() == Some(&json) {
+        write.check_idle(revision)?;
+        return Ok(Plan::idle(work, answer.revision(revision)));
+    }
+    let expected = write.expect_revision(revision)?;
+    Ok(Plan::checked(work, answer.clone().revision(revision), async move {
+        let replaced = app.with_settings(move |settings| settings.set_page(&id, &json, expected)).await?;
+        Ok(answer.revision(replaced.ok_or_else(Problem::changed_meanwhile)?))
+    }))
+}
+
+fn differences(before: &[u8], after: &[u8]) -> Vec<dibs_flow::Difference> {
+    let [before, after] =
+        [before, after].map(|json| serde_json::from_slice::<Map<_, _>>(json).unwrap_or_default());
+    let names = before.keys().chain(after.keys().filter(|name| !before.contains_key(*name)));
+    let value = |page: &Map<_, Value>, name| page.get(name).cloned();
+    names
+        .filter(|name| before.get(*name) != after.get(*name))
+        .map(|name| difference(name, value(&before, name), value(&after, name)))
+        .collect()
 }
 
 /// Refuses an unknown campaign, and waits for what other nodes have stored.
@@ -53,14 +71,17 @@ async fn refresh(app: &App, id: &str) -> Result<(), Problem> {
 }
 
 /// `POST /v1/pictures`. The same content gets the same id, so the copy of a campaign needs no room.
-pub(crate) async fn add_picture(
-    State(app): State<Arc<App>>,
-    ImportBody(body): ImportBody,
-) -> Result<(StatusCode, Json<Value>), Problem> {
-    media_of_picture(&body)
+pub(crate) async fn add_picture(write: Arc<Write>) -> Result<Plan, Problem> {
+    media_of_picture(&write.bytes)
         .ok_or_else(|| Problem::invalid("the body must be a picture in PNG, JPEG or WebP"))?;
-    let id = HEXLOWER.encode(&digest(&SHA256, &body).as_ref()[..ID_BYTES]);
-    let answer = json!({ "id": id });
-    app.with_settings(move |settings| settings.add_picture(&id, &body)).await?;
-    Ok((StatusCode::CREATED, Json(answer)))
+    let id = HEXLOWER.encode(&digest(&SHA256, &write.bytes).as_ref()[..ID_BYTES]);
+    let answer = Done::new(json!({ "id": id }))
+        .status(StatusCode::CREATED)
+        .changed(!write.app.flow.settings().has_picture(&id));
+    let work = Work { subject: Some(id.clone()), ..work("picture", None) };
+    Ok(Plan::checked(work, answer.clone(), async move {
+        let content = write.bytes.clone();
+        write.app.with_settings(move |settings| settings.add_picture(&id, &content)).await?;
+        Ok(answer)
+    }))
 }

@@ -2,14 +2,7 @@
 
 use std::sync::Arc;
 
-use axum::{
-    Json,
-    extract::State,
-    http::HeaderMap,
-    response::{IntoResponse, Response},
-};
-use dibs_decide::Campaign;
-use dibs_flow::now;
+use dibs_flow::{Difference, Work, now};
 use dibs_model::{
     CampaignId, CampaignSpec, CodeSource, Command, Setting, SpecChange, Timestamp, Verdict,
     campaign::{self, SettingValues},
@@ -24,30 +17,44 @@ use super::{
 };
 use crate::{
     App,
-    caller::access::Caller,
-    view::{setting_value, with_note},
-    wire::{
-        extract::{Body, Path, Query, parse, request_key},
-        problem::Problem,
-    },
+    view::{self, setting_value},
+    wire::problem::Problem,
+    write::{Done, Plan, Write, difference, work},
 };
 
 /// `POST /v1/campaigns`
-pub(crate) async fn create(
-    caller: Caller,
-    State(app): State<Arc<App>>,
-    Body(body): Body,
-) -> Result<Response, Problem> {
-    let request: Create = parse(&body)?;
+pub(crate) async fn create(write: Arc<Write>) -> Result<Plan, Problem> {
+    let (request, app): (Create, _) = (write.body()?, write.app.clone());
     let existing = spec_of(&app, &request.id);
     let (id, spec) = request.spec(existing.as_ref())?;
     check_codes(&app, &id, &spec)?;
     if existing.is_none() {
         check_data(&app, &spec)?;
     }
-    send_create(&app, &caller, &id, spec).await?;
-    let status = if existing.is_some() { StatusCode::OK } else { StatusCode::CREATED };
-    Ok((status, Json(with_note(&app, id.as_str())?)).into_response())
+    let work = if existing.is_none() { creation(&id, &spec) } else { work("create", Some(id.as_str())) };
+    let status = if existing.is_some() && !write.is_resumed() { StatusCode::OK } else { StatusCode::CREATED };
+    let trial = {
+        let (write, id, spec) = (write.clone(), id.to_string(), spec.clone());
+        async move {
+            let Some(existing) = existing else { return Ok(Done::new(view::planned(&app, &id, &spec))) };
+            let refusal = write.foresee(&id, &Command::Create(Box::new(spec.clone())))?;
+            refusal.map_or_else(|| write.show_campaign(&id), |_| Err(conflict(&spec, &existing)))
+        }
+    };
+    Ok(Plan::new(work, trial, async move {
+        send_create(&write, &id, spec).await?;
+        Ok(write.show_campaign(id.as_str())?.status(status))
+    }))
+}
+
+fn creation(id: &CampaignId, spec: &CampaignSpec) -> Work {
+    let stated = |(setting, value): (Setting, _)| {
+        difference(setting.name(), Value::Null, setting_value(setting, value))
+    };
+    Work {
+        changes: spec.stated_values().into_iter().map(stated).collect(),
+        ..work("create", Some(id.as_str()))
+    }
 }
 
 fn spec_of(app: &App, id: &str) -> Option<CampaignSpec> {
@@ -73,88 +80,106 @@ fn check_data(app: &App, spec: &CampaignSpec) -> Result<(), Problem> {
     }
 }
 
-async fn send_create(app: &App, caller: &Caller, id: &CampaignId, spec: CampaignSpec) -> Result<(), Problem> {
-    let create = Command::Create(Box::new(spec.clone()));
-    match app.flow.partition(id.as_str()).command(id.as_str(), &create, &caller.key).await?.verdict {
-        Verdict::Created if spec.codes == CodeSource::Imported => {
-            Ok(app.flow.announce_codes(id, &caller.key).await?)
+async fn send_create(write: &Write, id: &CampaignId, spec: CampaignSpec) -> Result<(), Problem> {
+    match write.send(id.as_str(), &Command::Create(Box::new(spec.clone()))).await? {
+        None if spec.codes == CodeSource::Imported => {
+            Ok(write.app.flow.announce_codes(id, &write.caller.key).await?)
         }
-        Verdict::Created => Ok(()),
-        Verdict::Conflict if let Some(existing) = spec_of(app, id.as_str()) => {
+        None => Ok(()),
+        Some(Verdict::Conflict) if let Some(existing) = spec_of(&write.app, id.as_str()) => {
             Err(conflict(&spec, &existing))
         }
-        other => Err(Problem::verdict(other)),
+        Some(other) => Err(Problem::verdict(other)),
     }
 }
 
 /// `POST /v1/campaigns/{id}/change`
-pub(crate) async fn change(
-    caller: Caller,
-    State(app): State<Arc<App>>,
-    Path(id): Path<String>,
-    headers: HeaderMap,
-    Body(body): Body,
-) -> Result<Json<Value>, Problem> {
-    let change = parse::<Change>(&body)?.spec()?;
-    let key = request_key(&headers)?;
-    let spec = spec_of(&app, &id).ok_or_else(|| Problem::unknown_campaign(&id))?;
-    CheckedChange::new(&app, &id, with_defaults(change, &spec)?, spec)?.send(&app, &caller, key).await?;
-    with_note(&app, &id).map(Json)
+pub(crate) async fn change(write: Arc<Write>) -> Result<Plan, Problem> {
+    let change = write.body::<Change>()?.spec()?;
+    let spec = write.campaign(&write.variable, |campaign| campaign.spec().clone())?;
+    let change = CheckedChange::new(&write, with_defaults(change, &spec)?, spec)?;
+    Ok(Plan::of_commands(&write, change.work(), vec![change.command.clone()], move |refusal| {
+        change.explain(refusal)
+    }))
 }
 
 /// `POST /v1/campaigns/{id}/publish`
-pub(crate) async fn publish(
-    caller: Caller,
-    State(app): State<Arc<App>>,
-    Path(id): Path<String>,
-) -> Result<Json<Value>, Problem> {
-    let spec = spec_of(&app, &id).ok_or_else(|| Problem::unknown_campaign(&id))?;
-    if spec.draft {
-        let change = SpecChange::new([(Setting::Draft, campaign::Value::Flag(false))]);
-        let sent = CheckedChange::new(&app, &id, change, spec)?.send(&app, &caller, "").await;
+pub(crate) async fn publish(write: Arc<Write>) -> Result<Plan, Problem> {
+    let (spec, revision) =
+        write.campaign(&write.variable, |campaign| (campaign.spec().clone(), campaign.revision()))?;
+    if !spec.draft {
+        write.check_idle(revision)?;
+        return Ok(Plan::idle(work("change", Some(&write.variable)), write.show_campaign(&write.variable)?));
+    }
+    let change = SpecChange::new([(Setting::Draft, campaign::Value::Flag(false))]);
+    let change = Arc::new(CheckedChange::new(&write, change, spec)?);
+    let trial = {
+        let (write, change) = (write.clone(), change.clone());
+        async move { change.foresee(&write).and_then(|()| write.show_campaign(&write.variable)) }
+    };
+    Ok(Plan::new(change.work(), trial, async move {
+        let sent = change.send(&write).await;
         // A colleague may have been faster.
-        if app.is_draft(&id) {
+        if write.app.is_draft(&write.variable)
+            || sent.as_ref().is_err_and(|problem| problem.is(StatusCode::PRECONDITION_FAILED))
+        {
             sent?;
         }
-    }
-    with_note(&app, &id).map(Json)
+        write.show_campaign(&write.variable)
+    }))
 }
 
 /// A change that gives a valid definition. The log can still refuse it.
 struct CheckedChange {
     id: CampaignId,
     change: SpecChange,
+    command: Command<'static>,
     before: CampaignSpec,
+    /// With restocks.
+    stock: u64,
 }
 
 impl CheckedChange {
-    fn new(app: &App, id: &str, change: SpecChange, before: CampaignSpec) -> Result<CheckedChange, Problem> {
-        let id = CampaignId::new(id).map_err(Problem::invalid)?;
+    fn new(write: &Write, change: SpecChange, before: CampaignSpec) -> Result<CheckedChange, Problem> {
+        let (id, stock) =
+            write.campaign(&write.variable, |campaign| (campaign.id().clone(), campaign.stock()))?;
         let after = check_change(&change, &before)?;
         let is_published = before.draft && !after.draft;
         if change.has(Setting::Stock) || is_published {
-            check_codes(app, &id, &after).map_err(|problem| problem.with("field", "stock"))?;
+            check_codes(&write.app, &id, &after).map_err(|problem| problem.with("field", "stock"))?;
         }
         if change.has(Setting::Data) {
-            check_data(app, &after)?;
+            check_data(&write.app, &after)?;
         }
         let change = if is_published { with_publication(change, &after, now())? } else { change };
-        Ok(CheckedChange { id, change, before })
+        let command = write.keyed(id.as_str(), |key| Command::Change { change: change.clone(), key });
+        Ok(CheckedChange { id, change, command, before, stock })
     }
 
-    async fn send(&self, app: &App, caller: &Caller, key: &str) -> Result<(), Problem> {
-        let command = Command::Change { change: self.change.clone(), key: key.into() };
-        match app.send(self.id.as_str(), &command, &caller.key).await? {
-            Verdict::Done => Ok(()),
-            refusal => Err(self.explain(refusal)),
-        }
+    /// Each of these settings, with its value before and after.
+    fn compare<'v>(&self, values: &'v SettingValues) -> impl Iterator<Item = Difference> + use<'v> {
+        let before = CampaignSpec { stock: self.stock, ..self.before.clone() }.values();
+        values.iter().map(move |(setting, value)| {
+            let [from, to] = [&before[setting], value].map(|value| setting_value(*setting, value.clone()));
+            Difference { field: setting.name().into(), from, to }
+        })
     }
 
-    /// Returns the refusal that the log would give now.
-    fn try_out(&self, app: &App) -> Result<(), Problem> {
-        let state = app.flow.partition(self.id.as_str()).state();
-        let refuse = |campaign: &Campaign| campaign.refuse_change(&self.change, now().max(state.now()));
-        state.campaign(self.id.as_str()).and_then(refuse).map_or(Ok(()), |refusal| Err(self.explain(refusal)))
+    fn work(&self) -> Work {
+        let changed = self.compare(self.change.values()).filter(|field| field.from != field.to);
+        let changes = changed.map(|Difference { field, from, to }| difference(&field, from, to)).collect();
+        Work { changes, ..work("change", Some(self.id.as_str())) }
+    }
+
+    async fn send(&self, write: &Write) -> Result<(), Problem> {
+        write
+            .send(self.id.as_str(), &self.command)
+            .await?
+            .map_or(Ok(()), |refusal| Err(self.explain(refusal)))
+    }
+
+    fn foresee(&self, write: &Write) -> Result<(), Problem> {
+        write.foresee(self.id.as_str(), &self.command)?.map_or(Ok(()), |refusal| Err(self.explain(refusal)))
     }
 
     fn explain(&self, refusal: Verdict) -> Problem {
@@ -182,67 +207,64 @@ impl CheckedChange {
     }
 }
 
-/// A misspelt `dry_run` must not change anything.
+/// `apply` has always refused every parameter but `dry_run`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct ApplyOptions {
-    #[serde(default)]
-    dry_run: bool,
-}
+struct NoOptions {}
 
 /// `POST /v1/campaigns/{id}/apply`: creates the campaign, or changes it until it equals the definition.
-pub(crate) async fn apply(
-    caller: Caller,
-    State(app): State<Arc<App>>,
-    Path(id): Path<String>,
-    Query(ApplyOptions { dry_run }): Query<ApplyOptions>,
-    Body(body): Body,
-) -> Result<Json<Value>, Problem> {
-    let request: Create = parse(&body)?;
-    if request.id != id {
+pub(crate) async fn apply(write: Arc<Write>) -> Result<Plan, Problem> {
+    let (NoOptions {}, request): (_, Create) = (write.query()?, write.body()?);
+    if request.id != write.variable {
         return Err(Problem::invalid("the path and the body name different campaigns").with("field", "id"));
     }
-    let existing = app.flow.partition(&id).state().campaign(&id).map(|c| (c.spec().clone(), c.stock()));
-    let (id, mut wanted) = request.spec(existing.as_ref().map(|(spec, _)| spec))?;
+    let existing = write.campaign(&request.id, |c| (c.spec().clone(), c.stock(), c.revision())).ok();
+    let (id, mut wanted) = request.spec(existing.as_ref().map(|(spec, ..)| spec))?;
     // A publication stays, as a pause does. Otherwise the next run of a pipeline would hide the campaign again.
-    wanted.draft &= existing.as_ref().is_none_or(|(spec, _)| spec.draft);
-    let (now, earlier) = (now(), existing.as_ref().map(|(spec, _)| spec.clone()));
-    let is_over = |spec: &CampaignSpec| !spec.draft && spec.ends_at().min(spec.validity.until) <= now;
-    let answer = |result: &str, changes: Vec<Value>| {
-        let ends_now = is_over(&wanted) && !earlier.as_ref().is_some_and(is_over);
-        let opens_now = wanted.has_begun(now)
-            && !is_over(&wanted)
-            && !earlier.as_ref().is_some_and(|spec| spec.has_begun(now));
-        let is_changed = result != "unchanged";
-        Json(json!({
-            "id": id.as_str(), "result": result, "changes": changes, "draft": wanted.draft,
-            "opens_now": opens_now && is_changed, "ends_now": ends_now && is_changed,
-        }))
+    wanted.draft &= existing.as_ref().is_none_or(|(spec, ..)| spec.draft);
+    let Some((spec, stock, revision)) = existing else {
+        check_codes(&write.app, &id, &wanted)?;
+        check_data(&write.app, &wanted)?;
+        write.expect_revision(0)?;
+        let answer = applied(&id, "created", &[], None, &wanted);
+        return Ok(Plan::checked(creation(&id, &wanted), answer.clone().revision(0), async move {
+            send_create(&write, &id, wanted).await?;
+            Ok(answer.revision(write.revision(id.as_str())))
+        }));
     };
-    let Some((spec, stock)) = existing else {
-        check_codes(&app, &id, &wanted)?;
-        check_data(&app, &wanted)?;
-        if !dry_run {
-            send_create(&app, &caller, &id, wanted.clone()).await?;
-        }
-        return Ok(answer("created", Vec::new()));
-    };
-    let (different, before) =
-        (differences(&wanted, &spec, stock)?, CampaignSpec { stock, ..spec.clone() }.values());
+    let different = differences(&wanted, &spec, stock)?;
     if different.is_empty() {
-        return Ok(answer("unchanged", Vec::new()));
+        write.check_idle(revision)?;
+        let answer = applied(&id, "unchanged", &[], Some(&spec), &wanted).revision(revision);
+        return Ok(Plan::idle(work("change", Some(id.as_str())), answer));
     }
-    let shown = |(setting, value): (&Setting, &campaign::Value)| {
-        let [from, to] = [&before[setting], value].map(|value| setting_value(*setting, value.clone()));
-        json!({ "field": setting.name(), "from": from, "to": to })
-    };
-    let changes = different.iter().map(shown).collect();
-    let change = CheckedChange::new(&app, id.as_str(), SpecChange::new(different), spec)?;
-    match dry_run {
-        true => change.try_out(&app)?,
-        false => change.send(&app, &caller, "").await?,
-    }
-    Ok(answer("changed", changes))
+    let change = CheckedChange::new(&write, SpecChange::new(different.clone()), spec)?;
+    let answer =
+        applied(&id, "changed", &Vec::from_iter(change.compare(&different)), Some(&change.before), &wanted);
+    let trial = change.foresee(&write).map(|()| answer.clone().revision(revision));
+    Ok(Plan::new(change.work(), async { trial }, async move {
+        change.send(&write).await?;
+        Ok(answer.revision(write.revision(id.as_str())))
+    }))
+}
+
+/// The answer of `apply`.
+fn applied(
+    id: &CampaignId,
+    result: &str,
+    changes: &[Difference],
+    earlier: Option<&CampaignSpec>,
+    wanted: &CampaignSpec,
+) -> Done {
+    let (now, is_changed) = (now(), result != "unchanged");
+    let is_over = |spec: &CampaignSpec| !spec.draft && spec.ends_at().min(spec.validity.until) <= now;
+    let ends_now = is_over(wanted) && !earlier.is_some_and(is_over);
+    let opens_now =
+        wanted.has_begun(now) && !is_over(wanted) && !earlier.is_some_and(|spec| spec.has_begun(now));
+    Done::new(json!({
+        "id": id.as_str(), "result": result, "changes": changes, "draft": wanted.draft,
+        "opens_now": opens_now && is_changed, "ends_now": ends_now && is_changed,
+    }))
 }
 
 /// The wanted values that a campaign lacks. `stock` has its restocks.

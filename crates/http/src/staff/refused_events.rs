@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use axum::{Json, extract::State};
+use dibs_flow::Work;
 use dibs_relay::{RefusedEvents, RelayError, RetriedEvent, Retry};
 use hyper::StatusCode;
 use serde::Deserialize;
@@ -10,15 +11,14 @@ use serde_json::{Value, json};
 
 use crate::{
     App,
-    caller::access::Caller,
-    wire::{
-        extract::{Body, Path, parse},
-        problem::Problem,
-    },
+    wire::{extract::Path, problem::Problem},
+    write::{Done, Plan, Write, work},
 };
 
 /// Most reasons in a response.
 const CAUSES: usize = 50;
+/// Most reasons among which a trial looks for its own.
+const COUNTED_CAUSES: usize = 100_000;
 
 fn events(app: &App) -> Result<&RefusedEvents, Problem> {
     let unknown = || unknown_event("this server publishes no events: start it without --events off");
@@ -70,31 +70,50 @@ struct RetryBody {
 }
 
 /// `POST /v1/refused-events`: sends one again, or all with the same reason.
-pub(crate) async fn retry(
-    caller: Caller,
-    State(app): State<Arc<App>>,
-    Body(body): Body,
-) -> Result<Json<Value>, Problem> {
-    let request: RetryBody = parse(&body)?;
-    let selected = match (request.id, request.reason) {
-        (Some(id), None) => Retry::Event(id),
-        (None, Some(reason)) => Retry::Reason(reason),
+pub(crate) async fn retry(write: Arc<Write>) -> Result<Plan, Problem> {
+    let selected = Arc::new(match write.body()? {
+        RetryBody { id: Some(id), reason: None } => Retry::Event(id),
+        RetryBody { id: None, reason: Some(reason) } => Retry::Reason(reason),
         _ => return Err(Problem::invalid("the body must have either id or reason")),
+    });
+    events(&write.app)?;
+    let step = |is_trial| {
+        let (app, selected) = (write.app.clone(), selected.clone());
+        async move {
+            let count = if is_trial {
+                count(&app, &selected).await?
+            } else {
+                events(&app)?.retry(&selected).await.map_err(failed)?
+            };
+            Ok(Done::new(json!({ "retried": count })).count(count))
+        }
     };
-    let count = events(&app)?.retry(&selected).await.map_err(failed)?;
-    app.actions.add(&caller, "retry_events", json!({ "count": count }));
-    Ok(Json(json!({ "retried": count })))
+    Ok(Plan::new(work("retry_events", None), step(true), step(false)))
+}
+
+/// The number of refused events that a retry would send.
+async fn count(app: &App, selected: &Retry) -> Result<u64, Problem> {
+    Ok(match selected {
+        Retry::Event(id) => {
+            matches!(events(app)?.find(id).await.map_err(failed)?, RetriedEvent::Refused(_)).into()
+        }
+        Retry::Reason(reason) => {
+            let causes = events(app)?.causes(COUNTED_CAUSES).await.map_err(failed)?;
+            causes.iter().find(|cause| cause.reason == *reason).map_or(0, |cause| cause.count.unsigned_abs())
+        }
+    })
 }
 
 /// `DELETE /v1/refused-events/{id}`: deletes an event without sending it.
-pub(crate) async fn skip(
-    caller: Caller,
-    State(app): State<Arc<App>>,
-    Path(id): Path<String>,
-) -> Result<Json<Value>, Problem> {
-    if !events(&app)?.skip(&id).await.map_err(failed)? {
-        return Err(unknown_event("it was accepted or deleted, or it is being sent again"));
+pub(crate) async fn skip(write: Arc<Write>) -> Result<Plan, Problem> {
+    let gone = || unknown_event("it was accepted or deleted, or it is being sent again");
+    let id = write.variable.clone();
+    if count(&write.app, &Retry::Event(id.clone())).await? == 0 {
+        return Err(gone());
     }
-    app.actions.add(&caller, "skip_event", json!({ "subject": id }));
-    Ok(Json(json!({ "id": id, "skipped": true })))
+    let [preview, answer] = [false, true].map(|skipped| Done::new(json!({ "id": id, "skipped": skipped })));
+    Ok(Plan::checked(Work { subject: Some(id), ..work("skip_event", None) }, preview, async move {
+        let is_skipped = events(&write.app)?.skip(&write.variable).await.map_err(failed)?;
+        is_skipped.then_some(answer).ok_or_else(gone)
+    }))
 }

@@ -2,20 +2,15 @@
 
 use std::sync::Arc;
 
-use axum::{Json, extract::State};
-use dibs_flow::now;
+use dibs_flow::{Work, now};
 use hyper::StatusCode;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::{
-    App,
-    caller::access::Caller,
     view,
-    wire::{
-        extract::{Body, Path, parse},
-        problem::Problem,
-    },
+    wire::problem::Problem,
+    write::{Done, Plan, Write, work},
 };
 
 /// Most users of a rehearsal. It uses the processors of the server.
@@ -30,17 +25,9 @@ struct Request {
 }
 
 /// `POST /v1/campaigns/{id}/rehearsal`
-pub(crate) async fn rehearse(
-    caller: Caller,
-    State(app): State<Arc<App>>,
-    Path(id): Path<String>,
-    Body(body): Body,
-) -> Result<Json<Value>, Problem> {
-    let stock = {
-        let state = app.flow.partition(&id).state();
-        state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?.stock()
-    };
-    let request: Request = parse(&body)?;
+pub(crate) async fn rehearse(write: Arc<Write>) -> Result<Plan, Problem> {
+    let (app, stock) = (write.app.clone(), write.campaign(&write.variable, dibs_decide::Campaign::stock)?);
+    let request: Request = write.body()?;
     if !(1..=USERS).contains(&request.users) {
         return Err(Problem::invalid(format!("users must be 1 to {USERS}")));
     }
@@ -51,15 +38,21 @@ pub(crate) async fn rehearse(
     if let Some(next) = app.flow.next_opening(QUIET_SECONDS) {
         return Err(refused(format!("the campaign {:?} opens within {QUIET_SECONDS} s", next.as_str())));
     }
-    let _running =
-        app.rehearsing.try_lock().map_err(|_| refused("another rehearsal is running".to_owned()))?;
-    let host = app.host.as_ref().expect("`dibs serve` sets it");
-    let mut shown = json!({ "users": request.users, "stock": stock });
-    match (host.rehearse)(stock, request.users).await {
-        Ok(result) => shown["result"] = serde_json::to_value(result).expect("a result is JSON"),
-        Err(why) => shown["error"] = why.into(),
-    }
-    shown["at"] = view::time(now()).into();
-    app.actions.add(&caller, "rehearse", json!({ "subject": id, "count": request.users }));
-    Ok(Json(shown))
+    let mut shown = json!({ "users": request.users, "stock": stock, "at": view::time(now()) });
+    let work = Work { count: Some(request.users), ..work("rehearse", Some(&write.variable)) };
+    Ok(Plan::checked(work, Done::new(&shown), async move {
+        let _running =
+            app.rehearsing.try_lock().map_err(|_| refused("another rehearsal is running".to_owned()))?;
+        let host = app.host.as_ref().expect("`dibs serve` sets it");
+        let result = tokio::select! {
+            result = (host.rehearse)(stock, request.users) => result,
+            () = app.stopping() => Err("the server stops".to_owned()),
+        };
+        match result {
+            Ok(result) => shown["result"] = json!(result),
+            Err(why) => shown["error"] = why.into(),
+        }
+        shown["at"] = view::time(now()).into();
+        Ok(Done::new(shown))
+    }))
 }

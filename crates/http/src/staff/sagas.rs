@@ -3,19 +3,20 @@
 use std::sync::Arc;
 
 use axum::{Json, extract::State};
-use dibs_saga::{Action, Cursor, Filter, PausedTopic, SagaState, Summary};
+use dibs_flow::Work;
+use dibs_saga::{Action, Cursor, Filter, PausedTopic, SagaState, Summary, runtime::Sagas};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::{
     App,
-    caller::access::Caller,
     shop::sagas::{sagas, unknown_saga},
     view::saga::{summary, with_history},
     wire::{
-        extract::{Body, Path, Query, parse},
+        extract::{Path, Query},
         problem::Problem,
     },
+    write::{Done, Plan, Write, work},
 };
 
 /// Most sagas in a response.
@@ -80,50 +81,80 @@ struct Command {
     action: String,
     id: Option<String>,
     topic: Option<String>,
-    #[serde(default)]
-    dry_run: bool,
     #[serde(flatten)]
     selection: Option<Value>,
 }
 
 /// `POST /v1/sagas`
-pub(crate) async fn act(
-    caller: Caller,
-    State(app): State<Arc<App>>,
-    Body(body): Body,
-) -> Result<Json<Value>, Problem> {
-    let command: Command = parse(&body)?;
-    let selection: Selection = serde_json::from_value(command.selection.unwrap_or_else(|| json!({})))
-        .map_err(|e| Problem::invalid(format!("the body: {e}")))?;
-    let (filter, after, limit) = selection.read()?;
-    if let ("pause" | "resume", Some(topic)) = (&*command.action, &command.topic) {
-        let sagas = sagas(&app)?;
-        sagas.pause(topic, command.action == "pause").await?;
-        return Ok(page(0, &[], &sagas.list(&filter, None, 1).await?.paused));
+pub(crate) async fn act(write: Arc<Write>) -> Result<Plan, Problem> {
+    let Command { action, id, topic, selection } = write.body()?;
+    let selection = selection.unwrap_or_else(|| json!({}));
+    let has_filter = selection.as_object().is_some_and(|members| members.keys().any(|name| name != "limit"));
+    let selection: Selection =
+        serde_json::from_value(selection).map_err(|e| Problem::invalid(format!("the body: {e}")))?;
+    let definition = selection.saga.clone();
+    let selection = Arc::new(selection.read()?);
+    if [id.is_some(), topic.is_some(), has_filter].into_iter().filter(|is_given| *is_given).count() > 1 {
+        return Err(Problem::invalid("send only one of these: id, topic, or filters"));
     }
-    let action = Action::ALL.into_iter().find(|action| action.name() == command.action).ok_or_else(|| {
-        Problem::invalid("action must be retry, skip, done or compensate, or pause or resume with a topic")
-    })?;
-    let acted = match command.id {
-        Some(id) if command.dry_run => {
-            let found = sagas(&app)?.history(&id).await?.ok_or_else(|| unknown(&id))?.summary;
-            let applies = action.applies_to(found.state);
-            return Ok(page(applies.into(), if applies { std::slice::from_ref(&found) } else { &[] }, &[]));
-        }
-        Some(id) => sagas(&app)?.act(action, &id, &caller.key).await?.ok_or_else(|| unknown(&id))?,
-        None => {
-            let sagas = sagas(&app)?;
-            sagas.act_on_all(action, &filter, after.as_ref(), limit, &caller.key, command.dry_run).await?
+    let saga_action = Action::ALL.into_iter().find(|known| known.name() == action);
+    let action = match (&*action, topic, saga_action) {
+        ("pause" | "resume", Some(topic), _) => return switch_topic(&write, topic, action == "pause"),
+        (_, None, Some(action)) => action,
+        _ => {
+            return Err(Problem::invalid(
+                "action must be retry, skip, done or compensate, or pause or resume with a topic",
+            ));
         }
     };
-    if !command.dry_run {
-        let mut details = json!({ "count": acted.sagas.len() });
-        if let [one] = &*acted.sagas {
-            details["subject"] = one.id.as_str().into();
+    sagas(&write.app)?;
+    // The rest of an id can name a customer. The history of the saga names the API key.
+    let subject = id.as_deref().and_then(|id| Some(id.split_once(':')?.0.to_owned())).or(definition);
+    let step = |is_trial| {
+        let (write, id, selection) = (write.clone(), id.clone(), selection.clone());
+        async move {
+            let (sagas, (filter, after, limit), actor) = (sagas(&write.app)?, &*selection, &write.caller.key);
+            let (matching, acted) = match id {
+                Some(id) if is_trial => {
+                    let found = sagas.history(&id).await?.ok_or_else(|| unknown(&id))?.summary;
+                    if action.applies_to(found.state) { (1, vec![found]) } else { (0, Vec::new()) }
+                }
+                Some(id) => sagas
+                    .act(action, &id, actor)
+                    .await?
+                    .map(|acted| (acted.matching, acted.sagas))
+                    .ok_or_else(|| unknown(&id))?,
+                None => {
+                    let acted =
+                        sagas.act_on_all(action, filter, after.as_ref(), *limit, actor, is_trial).await?;
+                    (acted.matching, acted.sagas)
+                }
+            };
+            Ok(Done::new(page(matching, &acted, &[]).0).count(acted.len() as u64))
         }
-        app.actions.add(&caller, &format!("{}_saga", action.name()), details);
-    }
-    Ok(page(acted.matching, &acted.sagas, &[]))
+    };
+    Ok(Plan::new(Work { subject, ..work(&format!("{}_saga", action.name()), None) }, step(true), step(false)))
+}
+
+/// Plans to pause or resume the commands to a topic.
+fn switch_topic(write: &Arc<Write>, topic: String, is_paused: bool) -> Result<Plan, Problem> {
+    sagas(&write.app)?;
+    Sagas::check_topic(&topic)?;
+    let step = |is_trial: bool| {
+        let (app, topic) = (write.app.clone(), topic.clone());
+        async move {
+            let sagas = sagas(&app)?;
+            if !is_trial {
+                sagas.pause(&topic, is_paused).await?;
+            }
+            Ok(Done::new(page(0, &[], &sagas.list(&Filter::default(), None, 1).await?.paused).0))
+        }
+    };
+    let work = Work {
+        subject: Some(topic.clone()),
+        ..work(if is_paused { "pause_topic" } else { "resume_topic" }, None)
+    };
+    Ok(Plan::new(work, step(true), step(false)))
 }
 
 /// `GET /v1/sagas/{saga}`: a saga with its history.

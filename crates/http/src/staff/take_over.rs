@@ -10,13 +10,9 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use crate::{
-    App,
-    caller::access::Caller,
-    view,
-    wire::{
-        extract::{Body, parse},
-        problem::Problem,
-    },
+    App, view,
+    wire::problem::Problem,
+    write::{Done, Plan, Write, work},
 };
 
 /// Longest wait for an issuer that is just starting.
@@ -67,14 +63,21 @@ struct Receipts {
 }
 
 /// `POST /v1/take-over/receipts`
-pub(crate) async fn receipts(
-    caller: Caller,
-    State(app): State<Arc<App>>,
-    Body(body): Body,
-) -> Result<Json<Value>, Problem> {
-    let request: Receipts = parse(&body)?;
-    let outcomes = take_back_receipts(&app.flow, &request.receipts, request.restock, &caller.key).await?;
-    Ok(Json(json!({ "receipts": outcomes.into_iter().map(shown_outcome).collect::<Vec<_>>() })))
+pub(crate) async fn receipts(write: Arc<Write>) -> Result<Plan, Problem> {
+    let request = Arc::new(write.body::<Receipts>()?);
+    let step = |is_trial: bool| {
+        let (write, request) = (write.clone(), request.clone());
+        async move {
+            let actor = (!is_trial).then_some(&*write.caller.key);
+            let outcomes =
+                take_back_receipts(&write.app.flow, &request.receipts, request.restock, actor).await?;
+            let recovered =
+                outcomes.iter().filter(|(outcome, _)| *outcome == ReceiptOutcome::Recovered).count();
+            Ok(Done::new(json!({ "receipts": Value::from_iter(outcomes.into_iter().map(shown_outcome)) }))
+                .count(recovered as u64))
+        }
+    };
+    Ok(Plan::new(work("recover", None), step(true), step(false)))
 }
 
 fn shown_outcome((outcome, win): CheckedReceipt) -> Value {

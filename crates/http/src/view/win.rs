@@ -84,10 +84,6 @@ impl WinView {
         }
     }
 
-    pub(crate) fn has_terms(&self) -> bool {
-        self.terms.is_some()
-    }
-
     /// The win as JSON with a receipt of its own. Without a verdict, the member `verdict` shows the state of the
     /// win.
     pub(crate) fn to_json(&self, flow: &Flow, partition: &Partition, verdict: Option<Verdict>) -> Vec<u8> {

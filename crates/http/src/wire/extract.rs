@@ -1,16 +1,16 @@
 //! Extractors for handlers. They answer unreadable requests with problem details; those of axum would answer with plain text.
 
-use std::{net::IpAddr, sync::Arc, time::Duration};
+use std::{net::IpAddr, time::Duration};
 
-use axum::extract::{FromRequest, FromRequestParts, Request, rejection::BytesRejection};
+use axum::extract::FromRequestParts;
 use bytes::Bytes;
 use dibs_model::RequestKey;
 use dibs_trace::Trace;
-use hyper::{HeaderMap, StatusCode, header, http::request::Parts};
+use http_body_util::{BodyExt, LengthLimitError, Limited};
+use hyper::{HeaderMap, header, http::request::Parts};
 use serde::{Deserialize, de::DeserializeOwned};
 
 use super::problem::Problem;
-use crate::App;
 
 // A name that is given as a text would be parsed for each claim.
 static IDEMPOTENCY_KEY: header::HeaderName = header::HeaderName::from_static("idempotency-key");
@@ -54,46 +54,37 @@ pub(crate) fn parse<'b, T: Deserialize<'b>>(body: &'b [u8]) -> Result<T, Problem
     serde_json::from_slice(body).map_err(|e| Problem::invalid(format!("the body: {e}")))
 }
 
-/// The whole body. It must fit the route's size limit and arrive within [`Timeouts::body`](crate::Timeouts::body).
+/// The whole body of a request, which the table of routes has read and checked.
+#[derive(Clone)]
 pub(crate) struct Body(pub(crate) Bytes);
 
-impl FromRequest<Arc<App>> for Body {
+impl<S: Send + Sync> FromRequestParts<S> for Body {
     type Rejection = Problem;
-    async fn from_request(request: Request, app: &Arc<App>) -> Result<Self, Problem> {
-        read_body(request, app.timeouts.body).await.map(Body)
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
+        Ok(parts.extensions.remove().expect("the route reads a body"))
     }
 }
 
-/// The whole body of a code import. It must arrive within [`Timeouts::import`](crate::Timeouts::import).
-pub(crate) struct ImportBody(pub(crate) Bytes);
-
-impl FromRequest<Arc<App>> for ImportBody {
-    type Rejection = Problem;
-    async fn from_request(request: Request, app: &Arc<App>) -> Result<Self, Problem> {
-        read_body(request, app.timeouts.import).await.map(ImportBody)
-    }
-}
-
-async fn read_body(request: Request, within: Duration) -> Result<Bytes, Problem> {
-    match tokio::time::timeout(within, Bytes::from_request(request, &())).await {
-        Ok(Ok(body)) => Ok(body),
-        Ok(Err(error)) => Err(unread(&error)),
+/// Reads a body that must fit a size and arrive in time.
+pub(crate) async fn read_body(
+    body: axum::body::Body,
+    bytes: usize,
+    within: Duration,
+) -> Result<Bytes, Problem> {
+    match tokio::time::timeout(within, Limited::new(body, bytes).collect()).await {
+        Ok(Ok(body)) => Ok(body.to_bytes()),
+        Ok(Err(error)) if error.is::<LengthLimitError>() => Err(Problem::body_too_large()),
+        Ok(Err(error)) => Err(Problem::invalid(format!("the body could not be read: {error}"))),
         Err(_) => Err(Problem::body_late()),
     }
 }
 
-fn unread(error: &BytesRejection) -> Problem {
-    match error.status() {
-        StatusCode::PAYLOAD_TOO_LARGE => Problem::body_too_large(),
-        _ => Problem::invalid(format!("the body could not be read: {}", error.body_text())),
-    }
-}
-
-/// The `Idempotency-Key` header; empty without one.
+/// The `Idempotency-Key` header; empty without one. The IETF draft writes it in quotes.
 pub(crate) fn request_key(headers: &HeaderMap) -> Result<&str, Problem> {
     let Some(value) = headers.get(&IDEMPOTENCY_KEY) else { return Ok("") };
     let key = std::str::from_utf8(value.as_bytes());
     let key = key.map_err(|_| Problem::invalid("the Idempotency-Key is not UTF-8"))?;
+    let key = key.strip_prefix('"').and_then(|key| key.strip_suffix('"')).unwrap_or(key);
     RequestKey::check(key).map_err(Problem::invalid)?;
     Ok(key)
 }

@@ -10,7 +10,7 @@ use http_body_util::Full;
 use hyper::{Response, StatusCode, header};
 use serde_json::{Map, Value, json};
 
-use super::response::assemble_response;
+use super::{request_id, response::assemble_response};
 
 /// One problem.
 #[derive(Debug)]
@@ -48,6 +48,11 @@ impl Problem {
         self.status == status
     }
 
+    /// Whether the request has surely changed nothing.
+    pub(crate) fn is_refusal(&self) -> bool {
+        self.status.is_client_error()
+    }
+
     pub(crate) fn invalid(detail: impl ToString) -> Problem {
         Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "invalid_request", "The request is not valid")
             .detail(detail)
@@ -61,6 +66,16 @@ impl Problem {
             "This Idempotency-Key belongs to another request",
         )
         .detail(format!("{earlier}. Nothing was changed: send this request with a new key"))
+    }
+
+    /// What `If-Match` names is not the current revision.
+    pub(crate) fn changed_meanwhile() -> Problem {
+        Problem::new(
+            StatusCode::PRECONDITION_FAILED,
+            "changed_meanwhile",
+            "Somebody has changed this meanwhile",
+        )
+        .detail("nothing was changed. Read it again, and repeat your change if it is still right")
     }
 
     pub(crate) fn body_too_large() -> Problem {
@@ -148,6 +163,12 @@ impl Problem {
                 "the campaign was changed a moment ago, and no longer has this choice, quantity or limit",
             );
         }
+        if verdict == Verdict::KeyReused {
+            return Problem::key_reused("the request with this key had other values");
+        }
+        if verdict == Verdict::Stale {
+            return Problem::changed_meanwhile();
+        }
         let (status, title) = Problem::status_and_title(verdict);
         let name = if verdict == Verdict::Conflict { "campaign_conflict" } else { verdict.name() };
         let problem = Problem::new(status, name, title).with("verdict", verdict.name());
@@ -181,7 +202,11 @@ impl Problem {
     }
 
     /// Adds the headers of the response. Returns its status and its body.
-    pub(crate) fn into_parts(self, headers: &mut hyper::HeaderMap) -> (StatusCode, Bytes) {
+    pub(crate) fn into_parts(mut self, headers: &mut hyper::HeaderMap) -> (StatusCode, Bytes) {
+        // Millions of claims get a verdict, which says everything.
+        if request_id::is_routed() || !self.more.contains_key("verdict") {
+            self.more.insert("request_id".into(), request_id::log_problem(self.status, self.name).into());
+        }
         headers.insert(header::CONTENT_TYPE, PROBLEM_JSON);
         if let Some(seconds) = self.retry_after {
             headers.insert(header::RETRY_AFTER, seconds.into());

@@ -41,3 +41,11 @@ pub(crate) fn cacheable_json(body: &serde_json::Value) -> axum::response::Respon
     response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("public, max-age=1"));
     response
 }
+
+/// Adds a member to the end of a JSON object.
+pub(crate) fn add_member(object: &mut Vec<u8>, name: &str, value: &serde_json::Value) {
+    if object.pop_if(|last| *last == b'}').is_some() {
+        let comma = if object.ends_with(b"{") { "" } else { "," };
+        object.extend(format!(r#"{comma}"{name}":{value}}}"#).bytes());
+    }
+}

@@ -224,6 +224,14 @@ impl Sagas {
         })
     }
 
+    /// Refuses what [`Sagas::pause`] would refuse.
+    ///
+    /// # Errors
+    /// If no topic can have this name.
+    pub fn check_topic(topic: &str) -> Result<(), SagaError> {
+        Topic::try_from(topic.to_owned()).map(drop).map_err(SagaError::Invalid)
+    }
+
     /// Holds all commands to a topic, or lets them leave gradually.
     ///
     /// # Errors

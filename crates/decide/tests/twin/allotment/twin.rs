@@ -227,6 +227,8 @@ impl Twin {
         let is_same = |other: &Asked| {
             other.has_same(&asked, &["user", "round", "store", "item"]) && other.quantity == asked.quantity
         };
+        let has_same_wish =
+            |other: &Asked| other.has_same(&asked, &["store", "item"]) && other.quantity == asked.quantity;
         let has_key = |other: &Asked| !key.is_empty() && other.is_of(user) && other.key == key;
         let is_repeated = |win: &TwinWin| {
             key.is_empty() && !is_between && is_same(&win.asked) && self.counts_for_owner(win)
@@ -252,10 +254,15 @@ impl Twin {
         let rivals = self.waitlist.iter().filter(|other| other.has_same(&asked, &["store", "item"])).count();
         match self.waitlist.iter().find(|other| other.is_of(user)) {
             _ if wish.quantity > self.number("/max_quantity") as u32 => "invalid_wish",
+            _ if self.wins.iter().any(|win| has_key(&win.asked) && !has_same_wish(&win.asked)) => {
+                "idempotency_key_reused"
+            }
             _ if self.wins.iter().any(|win| has_key(&win.asked) || is_repeated(win)) => "already_won",
             _ if self.left.iter().any(has_key) => "cancelled",
             _ if self.is_over() || self.now >= self.valid_until() => "closed",
             _ if is_between => "not_open",
+            Some(own) if has_key(own) && has_same_wish(own) => "waitlisted",
+            Some(own) if has_key(own) => "idempotency_key_reused",
             _ if full.iter().any(|(_, limit)| is_personal(limit)) => "limit_reached",
             _ if full.is_empty() => {
                 assert_eq!(verdict, Verdict::Won { rank: self.win(asked) });

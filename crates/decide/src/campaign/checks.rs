@@ -1,0 +1,77 @@
+//! What a command must pass before it has an effect: its request key, its revision, and the safeguards.
+
+use dibs_model::{Command, Rule, Timestamp, Verdict};
+
+use super::Campaign;
+use crate::{record::Context, requests::Request};
+
+impl Campaign {
+    /// The verdict with which the newest rules refuse a command, if this campaign's own rules would accept it.
+    pub fn missing_safeguard(&self, command: &Command<'_>, now: Timestamp) -> Option<Verdict> {
+        match command {
+            _ if !self.spec().has(Rule::KeyNamesOneRequest) && self.is_retry(command) == Some(false) => {
+                Some(Verdict::KeyReused)
+            }
+            Command::Confirm { user, rank, .. } if !self.spec().has(Rule::CouponsAreUsable) => {
+                self.refuse_ended_coupon(user, *rank, now)
+            }
+            _ if self.spec().has(Rule::Safeguards) => None,
+            _ => self.safeguard(command, now),
+        }
+    }
+
+    /// The verdict with which the newest rules would refuse a command of staff at this time. It changes nothing, so it answers trials.
+    pub fn refusal(&self, command: &Command<'_>, now: Timestamp) -> Option<Verdict> {
+        let is_retry = self.is_retry(command);
+        if is_retry == Some(false) {
+            return Some(Verdict::KeyReused);
+        }
+        self.safeguard(command, now).or_else(|| match command {
+            Command::Create(spec) => (!self.is_created_as(spec)).then_some(Verdict::Conflict),
+            Command::Restock { key, .. } if self.restocked(key).is_some() => None,
+            Command::Restock { units, per, .. } => self.check_restock(*units, per, now).err(),
+            Command::Change { .. } if is_retry.is_some() => None,
+            Command::Change { change, .. } => self.changed_spec(change, now).err(),
+            Command::Recover(lost) => self.check_recovery(lost, now).err(),
+            Command::Draw { seed, .. } => self.refuse_draw(seed, now),
+            Command::Cancel { user, rank: Some(rank), .. } => self.refuse_cancel(user, *rank, now),
+            Command::UnredeemFor { rank, by, order, .. } if self.is_used_by_other(*rank, by, order) => {
+                Some(Verdict::NotRedeemed)
+            }
+            Command::Unredeem { rank, key } | Command::UnredeemFor { rank, key, .. } => {
+                self.refuse_unredeem(*rank, key)
+            }
+            _ => None,
+        })
+    }
+
+    /// Whether a command equals the accepted one with its request key. `None` if no accepted command of its kind had that key.
+    pub fn is_retry(&self, command: &Command<'_>) -> Option<bool> {
+        let request = Request::of(command)?;
+        Some(self.digests.digest(&request)? == request.digest())
+    }
+
+    /// The refusal by the campaign's own rules.
+    pub(super) fn check(&self, context: Context<'_>, command: &Command<'_>) -> Option<Verdict> {
+        match self.is_retry(command) {
+            Some(false) if self.spec().has(Rule::KeyNamesOneRequest) => return Some(Verdict::KeyReused),
+            // Its first try may have caused the new revision.
+            Some(true) => {}
+            _ if context.revision.is_some_and(|expected| expected != self.revision()) => {
+                return Some(Verdict::Stale);
+            }
+            _ => {}
+        }
+        self.spec().has(Rule::Safeguards).then(|| self.safeguard(command, context.now))?
+    }
+
+    /// A refused command leaves its key free.
+    pub(super) fn remember_digest(&mut self, command: &Command<'_>, verdict: Verdict) {
+        if let Some(request) = Request::of(command)
+            && verdict.is_accepted()
+            && self.digests.digest(&request).is_none()
+        {
+            self.digests.add_digest(&request);
+        }
+    }
+}

@@ -1,0 +1,36 @@
+//! A request key names one command.
+
+use dibs_model::{Command, Verdict};
+
+use super::Twin;
+
+/// What a request key is unique for, and the key.
+fn scope<'c>(command: &'c Command<'_>) -> Option<(String, &'c str)> {
+    let (scope, key) = match command {
+        Command::Confirm { user, key, .. } => (format!("confirm {user}"), key),
+        Command::Cancel { user, key, .. } => (format!("cancel {user}"), key),
+        Command::Unredeem { rank, key } | Command::UnredeemFor { rank, key, .. } => {
+            (format!("undo {rank}"), key)
+        }
+        Command::Restock { key, .. } | Command::Change { key, .. } => (command.kind().name().into(), key),
+        _ => return None,
+    };
+    (!key.is_empty()).then_some((scope, key))
+}
+
+impl Twin {
+    pub(crate) fn apply(&mut self, ts: i64, command: &Command<'static>) -> Verdict {
+        self.events.clear();
+        self.now = self.now.max(ts);
+        let first =
+            self.accepted.iter().find(|earlier| scope(command).is_some() && scope(earlier) == scope(command));
+        if first.is_some_and(|first| first != command) && self.rules() >= 7 {
+            return Verdict::KeyReused;
+        }
+        let verdict = self.carry_out(command);
+        if ["cancelled", "confirmed", "done", "restocked", "unredeemed"].contains(&verdict.name()) {
+            self.accepted.push(command.clone());
+        }
+        verdict
+    }
+}

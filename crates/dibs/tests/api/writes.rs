@@ -1,0 +1,497 @@
+//! Walks the table of routes, and tries names, trials, request keys, revisions and the journal on every one.
+
+mod samples;
+
+use std::{
+    collections::BTreeSet,
+    path::Path,
+    sync::{Arc, Barrier},
+    thread,
+};
+
+use dibs_flow::SETTINGS_TOPIC;
+use dibs_http::{RouteKind, route_table};
+use dibs_log::{
+    DiskStorage, Store, StoreConfig,
+    batch::BatchBuilder,
+    records::{Entry, Isolation, RecordReader},
+};
+use serde_json::{Value, json};
+
+use self::samples::{Sample, USER, World};
+use crate::{
+    contract::{Api, Coverage, OPENAPI, resolve},
+    draws::write_log,
+    http::{Connection, Response},
+    server::{ADMIN_KEY, Server, files_with, wait_until},
+};
+
+/// Method and path of every operation that reads a body. Its variables name nothing.
+pub(crate) fn with_body() -> impl Iterator<Item = (String, String)> {
+    let routes =
+        route_table().into_iter().filter(|(.., kind)| !matches!(kind, RouteKind::Read | RouteKind::Free));
+    routes.map(|(method, path, _)| (method.to_string(), any_path(path)))
+}
+
+fn any_path(route: &str) -> String {
+    route.split('/').map(|part| if part.starts_with('{') { "x" } else { part }).collect::<Vec<_>>().join("/")
+}
+
+/// The parameters and the members of an operation.
+fn names_of(operation: &'static Value, place: &str) -> BTreeSet<&'static str> {
+    let parameters = operation["parameters"].as_array().into_iter().flatten().map(resolve);
+    let members =
+        resolve(&operation["requestBody"]["content"]["application/json"]["schema"])["properties"].as_object();
+    let members = members
+        .into_iter()
+        .flatten()
+        .filter(|(_, schema)| place == "body" && resolve(schema)["readOnly"] != true);
+    let parameters = parameters
+        .filter(|parameter| parameter["in"] == place)
+        .map(|parameter| parameter["name"].as_str().unwrap());
+    parameters.chain(members.map(|(name, _)| name.as_str())).collect()
+}
+
+/// Every name that some operation takes, and misspellings.
+fn all_names() -> BTreeSet<&'static str> {
+    let operations = OPENAPI["paths"]
+        .as_object()
+        .unwrap()
+        .values()
+        .flat_map(|methods| methods.as_object().unwrap().values());
+    let taken = operations
+        .flat_map(|operation| ["path", "query", "body"].map(|place| names_of(operation, place)))
+        .flatten();
+    taken
+        .chain(["dryRun", "dry-run", "DRY_RUN", "dry_rnu", "dry", "campain", "Rank", "idempotencyKey"])
+        .collect()
+}
+
+/// One route, with its sample.
+struct Walk<'w> {
+    world: &'w World,
+    api: Api<'w>,
+    method: String,
+    kind: RouteKind,
+    operation: &'static Value,
+    sample: Sample,
+}
+
+/// Visits every route that has a body. The erasure comes last.
+fn walk<'w>(world: &'w World, coverage: &'w Coverage, mut visit: impl FnMut(Walk<'w>)) {
+    for (method, route, kind) in route_table() {
+        if !matches!(kind, RouteKind::Read | RouteKind::Free) {
+            println!("{method} {route}");
+            let (method, api) = (method.to_string(), Api::with_coverage(&world.server.address, coverage));
+            let (operation, sample) =
+                (&OPENAPI["paths"][route][method.to_lowercase()], world.sample(&method, route));
+            world.api().advance(0);
+            visit(Walk { world, api, method, kind, operation, sample });
+        }
+    }
+}
+
+impl Walk<'_> {
+    fn send(&self, query: &str, header: Option<(&str, &str)>, body: &[u8]) -> Response {
+        let login = format!("Bearer {ADMIN_KEY}");
+        let headers = Vec::from_iter([("authorization", &*login)].into_iter().chain(header));
+        self.api.call(&self.method, &format!("{}{query}", self.sample.path), &headers, body)
+    }
+
+    /// Whether Dibs reads the members of the body.
+    fn has_members(&self) -> bool {
+        self.operation["requestBody"].is_null() || !names_of(self.operation, "body").is_empty()
+    }
+
+    fn with_member(&self, name: &str, value: Value) -> Vec<u8> {
+        let mut body = serde_json::from_slice(&self.sample.body).unwrap_or(json!({}));
+        body[name] = value;
+        body.to_string().into()
+    }
+
+    fn probe(&self) -> Option<Value> {
+        let mut answer = self.api.get_as_admin(self.sample.probe.as_ref()?).json();
+        answer["request_id"].take();
+        Some(answer)
+    }
+
+    fn journal(&self) -> Value {
+        let entries = self.api.get_as_admin("/v1/journal?limit=2").expect_status(200)["entries"].take();
+        // The server adds an entry of its own when it has erased.
+        entries[usize::from(entries[0]["action"] == "erase")].clone()
+    }
+
+    /// What any write would change.
+    fn state(&self) -> (Option<Value>, Value, Vec<String>) {
+        let metrics = self.api.get("/metrics");
+        let ends = metrics.text().lines().filter(|line| line.starts_with("dibs_log_high_watermark"));
+        (self.probe(), self.journal(), ends.map(str::to_owned).collect())
+    }
+
+    fn refuse_names(&self) {
+        let (mut connection, login) = (Connection::open(&self.api.address), format!("Bearer {ADMIN_KEY}"));
+        let mut refuse = |query: &str, body: &[u8]| {
+            let answer = connection.request(
+                &self.method,
+                &format!("{}{query}", self.sample.path),
+                &[("authorization", &login)],
+                body,
+            );
+            assert_eq!(answer.status, 422, "{query} {}: {}", String::from_utf8_lossy(body), answer.text());
+        };
+        let (query, members) = (names_of(self.operation, "query"), names_of(self.operation, "body"));
+        for name in all_names() {
+            if !query.contains(name) {
+                refuse(&format!("?{name}=1"), &self.sample.body);
+            }
+            for value in
+                [json!(1), Value::Null].into_iter().filter(|_| self.has_members() && !members.contains(name))
+            {
+                refuse("", &self.with_member(name, value));
+            }
+        }
+        for broken in [r#"{"#, "[]", "dry_run=true", "1", r#"{"dry_run":true,"dry_run":false}"#] {
+            if self.has_members() {
+                refuse("", broken.as_bytes());
+            }
+        }
+        for selector in ["rank", "order", "by"].into_iter().filter(|name| members.contains(name)) {
+            refuse("", &self.with_member(selector, Value::Null));
+        }
+        refuse("?dry_run=yes", &self.sample.body);
+        let strict = self.send("?merchant_uid=7", Some(("prefer", "handling=strict")), &self.sample.body);
+        let id = strict.expect_problem(422, "invalid_request")["request_id"].take();
+        assert!(id.is_string());
+    }
+
+    fn try_out(&self) {
+        let in_body =
+            self.has_members().then(|| self.send("", None, &self.with_member("dry_run", true.into())));
+        for answer in in_body.into_iter().chain([self.send("?dry_run=true", None, &self.sample.body)]) {
+            match self.kind {
+                RouteKind::Write => assert!(answer.expect_status(200)["trial"]["action"].is_string()),
+                _ => drop(answer.expect_problem(422, "invalid_request")),
+            }
+        }
+        let stale = self.send("", Some(("if-match", "\"999999\"")), &self.sample.body);
+        match names_of(self.operation, "header").contains("If-Match") {
+            true => stale.expect_problem(412, "changed_meanwhile"),
+            false => stale.expect_problem(422, "invalid_request"),
+        };
+    }
+
+    /// Sends the sample with a key, and returns the answer.
+    fn carry_out(&self, key: &str) -> Response {
+        let (before, foreseen) =
+            (self.probe(), self.send("?dry_run=true", None, &self.sample.body).json()["trial"].take());
+        let answer = self.send("", Some(("idempotency-key", key)), &self.sample.body);
+        assert!(answer.status < 300, "{}", answer.text());
+        if self.sample.path == "/v1/erasures" {
+            assert_eq!(erasure_result(&self.world.server, &answer)["state"], "done");
+        }
+        if self.kind == RouteKind::Write {
+            let entry = self.journal();
+            assert_eq!((&entry["api_key"], &entry["outcome"]), (&json!("admin"), &json!("done")), "{entry}");
+            for member in ["action", "campaign", "subject", "count"] {
+                assert_eq!(entry[member], foreseen[member], "the trial has foreseen another {member}");
+            }
+        }
+        self.world.post("/v1/clock/advance", &json!({"seconds": 0}));
+        assert!(before.is_none() || before != self.probe(), "nothing has changed");
+        answer
+    }
+
+    fn retry(&self, key: &str, first: &Response) {
+        let (before, quoted) = ((self.probe(), self.journal()), format!("\"{key}\""));
+        // `apply` has always refused foreign parameters, but its retry is known before that.
+        let retry = self.send("?_=17", Some(("idempotency-key", &quoted)), &self.sample.body);
+        let mut answer = retry.json();
+        assert_eq!(answer.as_object_mut().unwrap().remove("ignored"), Some(json!(["_"])), "{answer}");
+        if self.kind == RouteKind::Write {
+            assert_eq!((retry.status, answer), (first.status, first.json()));
+        }
+        let header = Some(("idempotency-key", key));
+        if self.kind == RouteKind::Write {
+            let foreseen = self.send("?dry_run=true", header, &self.sample.body).expect_status(200);
+            assert!(foreseen["trial"]["changes"].is_null(), "a retry changes nothing: {foreseen}");
+        }
+        let other = match &self.sample.other {
+            Some(other) => Some(self.send("", header, other.to_string().as_bytes())),
+            None if self.kind != RouteKind::Write => None,
+            None => Some(match self.sample.path.strip_prefix("/v1/campaigns/") {
+                Some(path) => {
+                    let restock = format!("/v1/campaigns/{}/restock", path.split('/').next().unwrap());
+                    self.api.post_with_key(&restock, key, &json!({"units": 1}))
+                }
+                None => {
+                    self.api.post_with_key("/v1/api-keys", key, &json!({"name": "other", "role": "till"}))
+                }
+            }),
+        };
+        other.inspect(|other| drop(other.expect_problem(422, "idempotency_key_reused")));
+        assert_eq!((self.probe(), self.journal()), before);
+    }
+}
+
+/// Causes the responses that all routes have in common.
+pub(crate) fn try_every_route(coverage: &Coverage) {
+    let world = World::start();
+    walk(&world, coverage, |route| route.try_out());
+    let api = Api::with_coverage(&world.server.address, coverage);
+    for (_, route, _) in route_table().into_iter().filter(|(.., kind)| *kind == RouteKind::Read) {
+        api.get_as_admin(&format!("{}?dry_run=true", any_path(route))).expect_problem(422, "invalid_request");
+    }
+    api.get_as_admin("/v1/journal").expect_status(200);
+    // The answer belongs to the token that has asked.
+    let pause = || {
+        let token = world.post("/v1/api-keys", &json!({"name": "ops", "role": "operator"}))["key"].take();
+        let headers =
+            [("authorization", &*format!("Bearer {}", token.as_str().unwrap())), ("idempotency-key", "k")];
+        let answer = api.call("POST", "/v1/campaigns/lost/pause", &headers, b"");
+        api.call("DELETE", "/v1/api-keys/ops", &[("authorization", &format!("Bearer {ADMIN_KEY}"))], b"")
+            .expect_status(200);
+        answer
+    };
+    pause().expect_status(200);
+    pause().expect_problem(422, "not_repeated");
+}
+
+#[test]
+fn no_route_ignores_a_name_and_no_trial_or_refusal_changes_anything() {
+    let (world, coverage) = (World::start(), Coverage::default());
+    walk(&world, &coverage, |route| {
+        let before = route.state();
+        route.refuse_names();
+        route.try_out();
+        assert_eq!(route.state(), before);
+    });
+    let (mut connection, login) = (Connection::open(&world.server.address), format!("Bearer {ADMIN_KEY}"));
+    for (_, route, _) in route_table().into_iter().filter(|(.., kind)| *kind == RouteKind::Read) {
+        let mut read = |name: &str| {
+            connection.request(
+                "GET",
+                &format!("{}?{name}=1", any_path(route)),
+                &[("authorization", &login)],
+                b"",
+            )
+        };
+        for name in all_names().difference(&names_of(&OPENAPI["paths"][route]["get"], "query")) {
+            assert_eq!(read(name).status, 422, "{route} {name}");
+        }
+        assert_eq!(read("_").header("dibs-ignored"), Some("_"), "{route}");
+    }
+}
+
+#[test]
+fn every_write_happens_once_for_its_key_and_is_in_the_journal_after_a_crash() {
+    let (world, coverage, mut stored) = (World::start(), Coverage::default(), Vec::new());
+    walk(&world, &coverage, |route| {
+        let key = format!("key-{}", stored.len());
+        let first = route.carry_out(&key);
+        if route.kind != RouteKind::Question {
+            route.retry(&key, &first);
+        }
+        let is_kept = route.kind == RouteKind::Write
+            && !["/v1/coupons/", "/v1/erasures"].iter().any(|path| route.sample.path.starts_with(path));
+        stored.push(is_kept.then_some((route.method, route.sample, key, first)));
+    });
+    let journal = |world: &World| world.api().get_as_admin("/v1/journal?limit=1000").expect_status(200);
+    let (before, world) = (journal(&world), world.restart_with(|_| ()));
+    for (method, sample, key, first) in stored.into_iter().flatten() {
+        let headers = [("authorization", &*format!("Bearer {ADMIN_KEY}")), ("idempotency-key", &key)];
+        let retry = world.api().call(&method, &sample.path, &headers, &sample.body);
+        assert_eq!(
+            (retry.status, retry.text(), retry.header("etag")),
+            (first.status, first.text(), first.header("etag"))
+        );
+        if let Some(token) = first.json()["key"].as_str() {
+            assert_eq!(files_with(world.server.folder(), token), [""; 0].map(std::path::PathBuf::from));
+        }
+    }
+    assert_eq!(journal(&world), before);
+    assert!(!before.to_string().contains(USER));
+}
+
+#[test]
+fn a_write_that_was_interrupted_after_its_effect_undoes_no_later_work() {
+    let (world, coverage, mut sent) = (World::start(), Coverage::default(), Vec::new());
+    walk(&world, &coverage, |route| {
+        if route.kind == RouteKind::Write && route.sample.path != "/v1/erasures" {
+            let key = format!("key-{}", sent.len());
+            route.carry_out(&key);
+            sent.push((route.method, route.sample, key));
+        }
+    });
+    let world = world.restart_with(forget_outcomes);
+    let (api, login) = (world.api(), format!("Bearer {ADMIN_KEY}"));
+    let send = |method: &str, path: &str, key: &str, body: &[u8]| {
+        api.call(method, path, &[("authorization", &login), ("idempotency-key", key)], body)
+    };
+    send("POST", "/v1/campaigns/campaignsidcodesremove/codes", "", b"A-1\n").expect_status(200);
+    send("PUT", "/v1/campaigns/campaignsidpage/page", "", br#"{"title":"Later"}"#).expect_status(200);
+    world.post("/v1/api-keys", &json!({"name": "old", "role": "till"}));
+    world.post("/v1/campaigns/campaignsidpause/resume", &Value::Null);
+    world.post("/v1/campaigns/campaignsidapply/change", &json!({"title": "Later"}));
+    for (method, sample, key) in sent {
+        let probe = || sample.probe.as_ref().map(|path| api.get_as_admin(path).without_request_id().bytes);
+        world.post("/v1/clock/advance", &json!({"seconds": 0}));
+        let (before, retry) = (probe(), send(&method, &sample.path, &key, &sample.body));
+        assert!(
+            retry.status < 300 || retry.json()["type"] == "urn:dibs:problem:not_repeated",
+            "{}: {}",
+            sample.path,
+            retry.text()
+        );
+        assert!(probe() == before, "{}", sample.path);
+    }
+}
+
+/// Leaves the journal as a crash before each outcome would: the latest record of each keyed write is its first one.
+fn forget_outcomes(folder: &Path) {
+    let store = Store::open(Arc::new(DiskStorage::new(folder).unwrap()), StoreConfig::default()).unwrap();
+    let (log, mut begun) = (store.partition(SETTINGS_TOPIC, 0).unwrap(), BatchBuilder::new());
+    let mut latest = 0;
+    let mut reader = RecordReader::new(log.clone(), 0, Isolation::All);
+    let copy = |record: &Entry<'_>| {
+        let entry: Value = serde_json::from_slice(record.value.unwrap_or_default()).unwrap_or_default();
+        if entry["outcome"] == "unknown" && entry["mark"].is_object() {
+            begun.push(record.key, record.value);
+        }
+        latest = record.timestamp.0;
+    };
+    reader.pass_all(copy).unwrap();
+    log.append_batch(&begun.finish(latest)).unwrap();
+    log.commit(latest).unwrap();
+}
+
+#[test]
+fn a_failed_erasure_is_not_in_the_journal_as_done_and_its_retry_erases() {
+    let server = Server::start(&[]);
+    let api = Api::new(&server.address);
+    let soon = jiff::Timestamp::now() + jiff::SignedDuration::from_mins(5);
+    api.post("/v1/campaigns", &json!({"id": "soon", "stock": 1, "opens_at": soon.to_string()}))
+        .expect_status(201);
+    let erase = || {
+        erasure_result(&server, &api.post_with_key("/v1/erasures", "k", &json!({"user": USER})))["state"]
+            .take()
+    };
+    let latest = || api.get("/v1/journal").expect_status(200)["entries"][0]["action"].take();
+    assert_eq!((erase(), latest()), (json!("failed"), json!("ask_erasure")));
+    api.post("/v1/campaigns/soon/change", &json!({"opens_at": "2099-01-01T00:00:00Z"})).expect_status(200);
+    assert_eq!((erase(), latest()), (json!("done"), json!("erase")));
+}
+
+/// Waits through the pause of the server.
+fn erasure_result(server: &Server, started: &Response) -> Value {
+    let id = started.expect_status(202)["id"].take();
+    let ask = format!(
+        "GET /v1/erasures/{} HTTP/1.1\r\nauthorization: Bearer {ADMIN_KEY}\r\n\r\n",
+        id.as_str().unwrap()
+    );
+    wait_until("the erasure ends", || {
+        let mut connection = Connection::open(&server.address);
+        connection.try_send(&ask);
+        Some(connection.read_response()?.json())
+            .filter(|erasure| ["done", "failed"].map(Value::from).contains(&erasure["state"]))
+    })
+}
+
+#[test]
+fn of_many_writes_for_one_revision_one_succeeds_and_one_key_has_one_effect() {
+    let server = Server::start(&[]);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 5})).expect_status(201);
+    let race = |method: &str, path: &str, header: (&str, &str), body: &(dyn Fn(u32) -> Value + Sync)| {
+        let start = Barrier::new(8);
+        let send = |number| {
+            start.wait();
+            api.call(method, path, &[header], body(number).to_string().as_bytes()).status
+        };
+        thread::scope(|scope| {
+            let threads = Vec::from_iter((0..8).map(|number| scope.spawn(move || send(number))));
+            threads.into_iter().map(|thread| thread.join().unwrap()).filter(|status| *status == 200).count()
+        })
+    };
+    for (read, method, path) in [("", "POST", "/change"), ("/page", "PUT", "/page")] {
+        let shown = api.get(&format!("/v1/campaigns/c{read}"));
+        let header = ("if-match", shown.header("etag").unwrap());
+        assert_eq!(
+            race(
+                method,
+                &format!("/v1/campaigns/c{path}"),
+                header,
+                &|number| json!({"title": format!("t{number}")})
+            ),
+            1
+        );
+    }
+    assert_eq!(
+        race("POST", "/v1/campaigns/c/restock", ("idempotency-key", "k"), &|_| json!({"units": 1})),
+        8
+    );
+    assert_eq!(api.get("/v1/campaigns/c").json()["stock"], 6);
+    let changes = api.get("/v1/campaigns/c/changes").expect_status(200)["changes"].take();
+    let kinds =
+        Vec::from_iter(changes.as_array().unwrap().iter().map(|change| change["change"].as_str().unwrap()));
+    assert_eq!(kinds, ["create", "change", "page", "restock"]);
+    assert_eq!(
+        race("POST", "/v1/campaigns/c/restock", ("prefer", "handling=strict"), &|_| json!({"units": 1})),
+        8
+    );
+    let entries = api.get("/v1/journal?campaign=c&limit=9").expect_status(200)["entries"].take();
+    for (entry, stock) in entries.as_array().unwrap().iter().rev().zip(5..) {
+        assert_eq!(entry["changes"], json!([{"field": "stock", "from": stock, "to": stock + 1}]));
+    }
+}
+
+#[test]
+fn two_callers_can_use_one_key_and_a_problem_is_found_in_the_log() {
+    let server = Server::start(&["--admin-key", ADMIN_KEY]);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 5})).expect_status(201);
+    let token =
+        api.post("/v1/api-keys", &json!({"name": "ops", "role": "operator"})).expect_status(201)["key"]
+            .take();
+    for (token, stock) in [(ADMIN_KEY, 6), (token.as_str().unwrap(), 7)] {
+        let headers = [("authorization", &*format!("Bearer {token}")), ("idempotency-key", "k")];
+        assert_eq!(
+            api.call("POST", "/v1/campaigns/c/restock", &headers, br#"{"units":1}"#).json()["stock"],
+            stock
+        );
+    }
+    for path in ["/v1/campaigns/c/restock", "/v1/campaigns/c/claims"] {
+        server.wait_for_log(api.post(path, &json!({})).expect_status(422)["request_id"].as_str().unwrap());
+    }
+}
+
+#[test]
+fn a_key_that_waits_wins_nothing_else_under_old_and_new_rules() {
+    let folder = tempfile::tempdir().unwrap();
+    let settings = |rules: u32| {
+        json!({
+            "rules": rules, "draw_seconds": 0, "campaign_choices": {"run": ["am", "pm"]}, "campaign_limits": [{"per": ["run"], "max": 1}],
+            "waitlist": 5, "per_user_limit": 2,
+        })
+    };
+    write_log(folder.path(), &[("old", settings(6)), ("new", settings(dibs_model::RULES))], &[""; 0]);
+    let server = Server::start_in(folder.path(), &[]);
+    let api = Api::new(&server.address);
+    for id in ["old", "new"] {
+        let claim = |user, run| {
+            api.post_with_key(
+                &format!("/v1/campaigns/{id}/claims"),
+                "k",
+                &json!({"user": user, "choice": {"run": run}}),
+            )
+        };
+        assert_eq!([claim("kim", "am").status, claim("lee", "am").status], [201, 202]);
+        for user in ["kim", "lee"] {
+            claim(user, "pm").expect_problem(422, "idempotency_key_reused");
+        }
+        let cancel =
+            |body: &Value| api.post_with_key(&format!("/v1/campaigns/{id}/claims/kim/cancel"), "k", body);
+        cancel(&json!({})).expect_status(200);
+        cancel(&json!({"rank": 1})).expect_problem(422, "idempotency_key_reused");
+        assert_eq!(claim("lee", "am").expect_status(200)["state"], "won");
+    }
+}

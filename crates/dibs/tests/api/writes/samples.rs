@@ -1,0 +1,267 @@
+//! A server on which every write has something to do, and a valid request for each route.
+
+use std::{
+    fs,
+    net::TcpListener,
+    sync::{Arc, atomic::AtomicU16},
+};
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::{
+    console::serve_webhooks,
+    contract::Api,
+    dead_letters::create_letters,
+    http::Response,
+    server::{ADMIN_KEY, Server, wait_until},
+    take_over::back_up,
+};
+
+/// The customer of all samples. The journal must not have this id.
+pub(super) const USER: &str = "kim-4711";
+
+const SAGAS: &str = r#"
+[saga.fulfil]
+step = [{ name = "charge", command = "payments.commands", timeout = "1000h" }]
+"#;
+
+/// A valid request.
+pub(super) struct Sample {
+    pub(super) path: String,
+    pub(super) body: Vec<u8>,
+    /// A read whose answer the request changes.
+    pub(super) probe: Option<String>,
+    /// A body that asks for something else.
+    pub(super) other: Option<Value>,
+}
+
+impl Sample {
+    fn new(path: impl ToString, body: &Value) -> Sample {
+        let body = match body {
+            Value::Null => Vec::new(),
+            Value::String(file) => file.chars().map(|byte| byte as u8).collect(),
+            object => object.to_string().into(),
+        };
+        Sample { path: path.to_string(), body, probe: None, other: None }
+    }
+
+    fn seen_in(self, probe: impl ToString) -> Sample {
+        Sample { probe: Some(probe.to_string()), ..self }
+    }
+
+    fn or(self, other: Value) -> Sample {
+        Sample { other: Some(other), ..self }
+    }
+}
+
+/// A standby with sagas, dead letters, a webhook that refuses, and a win that only its receipt proves.
+pub(super) struct World {
+    pub(super) server: Server,
+    receipt: Value,
+    args: Vec<String>,
+    folder: TempDir,
+}
+
+impl World {
+    pub(super) fn start() -> World {
+        let (folder, hooks) = (tempfile::tempdir().unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
+        let file = |name: &str, text: &str| {
+            fs::write(folder.path().join(name), text).unwrap();
+            folder.path().join(name).display().to_string()
+        };
+        let (sagas, secret) =
+            (file("sagas.toml", SAGAS), file("secret", "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"));
+        let url = format!("http://{}/hooks", hooks.local_addr().unwrap());
+        serve_webhooks(hooks, Arc::new(AtomicU16::new(400)));
+        let first = Server::start(&["--test-clock"]);
+        let api = Api::new(&first.address);
+        api.post("/v1/campaigns", &json!({"id": "lost", "stock": 1})).expect_status(201);
+        back_up(&first, &folder.path().join("data"));
+        let receipt = api.claim("lost", USER).expect_status(201)["receipt"].take();
+        let args =
+            ["--test-clock", "--admin-key", ADMIN_KEY, "--kafka-listen", "127.0.0.1:0", "--sagas", &sagas];
+        let args = [&args[..], &["--events", &url, "--webhook-secret-file", &secret]].concat();
+        let mut server = Server::start_in(&folder.path().join("data"), &args);
+        create_letters(&server.kafka_address());
+        let world = World { server, receipt, args: args.into_iter().map(str::to_owned).collect(), folder };
+        world.post("/v1/campaigns/lost/resume", &json!({"missing_wins": 1}));
+        world
+    }
+
+    /// Kills the server, changes its folder, and starts it again.
+    pub(super) fn restart_with(self, change: fn(&std::path::Path)) -> World {
+        let World { server, receipt, args, folder } = self;
+        drop(server);
+        change(&folder.path().join("data"));
+        let server =
+            Server::start_in(&folder.path().join("data"), &Vec::from_iter(args.iter().map(String::as_str)));
+        World { server, receipt, args, folder }
+    }
+
+    pub(super) fn api(&self) -> Api<'static> {
+        Api::new(&self.server.address)
+    }
+
+    #[track_caller]
+    pub(super) fn post(&self, path: &str, body: &Value) -> Value {
+        let answer: Response = wait_until("the server is ready", || {
+            Some(self.api().post(path, body)).filter(|answer| answer.status != 503)
+        });
+        assert!(answer.status < 300, "{path}: {}", answer.text());
+        answer.json()
+    }
+
+    /// Creates a campaign, and returns its path.
+    fn campaign(&self, id: &str, settings: &Value) -> String {
+        let mut definition = json!({"id": id, "stock": 5});
+        definition.as_object_mut().unwrap().extend(settings.as_object().cloned().unwrap_or_default());
+        self.post("/v1/campaigns", &definition);
+        format!("/v1/campaigns/{id}")
+    }
+
+    /// Prepares what a route needs. A new route that writes needs a line here.
+    pub(super) fn sample(&self, method: &str, route: &str) -> Sample {
+        let id: String = route.chars().filter(char::is_ascii_alphabetic).skip(1).collect();
+        if let Some(rest) = route.strip_prefix("/v1/campaigns/{id}/") {
+            return self.sample_of_campaign(&id, rest);
+        }
+        if let Some(rest) = route.strip_prefix("/v1/coupons/{code}/") {
+            let claims = format!("{}/claims", self.campaign(&id, &Value::Null));
+            let coupon = format!(
+                "/v1/coupons/{}",
+                self.post(&claims, &json!({"user": USER}))["code"].as_str().unwrap()
+            );
+            let at = |body: &Value| Sample::new(format!("{coupon}/{rest}"), body).seen_in(&coupon);
+            return match rest {
+                "redeem" => at(&json!({"by": "till 7"})),
+                "unredeem" => {
+                    self.post(&format!("{coupon}/redeem"), &json!({"by": "till 7"}));
+                    at(&json!({"by": "till 7"})).or(json!({"by": "till 8"}))
+                }
+                "cancel" => at(&json!({"cancel_reason": "abuse"})).or(json!({})),
+                _ => panic!("{route} has no sample"),
+            };
+        }
+        self.other_sample(method, route)
+    }
+
+    fn sample_of_campaign(&self, id: &str, rest: &str) -> Sample {
+        let settings = match rest {
+            "publish" => json!({"draft": true}),
+            "draw" => json!({"opens_at": self.api().time_in(60), "draw_seconds": 60}),
+            "codes" | "codes/remove" => json!({"draft": true, "imported_codes": true}),
+            "claims" => json!({"choices": {"item": ["mug", "bag"]}, "per_user_limit": 2}),
+            "claims/{user}/confirm" | "claims/{user}/cancel" => {
+                json!({"hold_seconds": 86_400, "per_user_limit": 2})
+            }
+            _ => Value::Null,
+        };
+        let campaign = self.campaign(id, &settings);
+        let at = |body: Value| {
+            Sample::new(format!("{campaign}/{}", rest.replace("{user}", USER)), &body).seen_in(&campaign)
+        };
+        let claim =
+            |key| self.api().post_with_key(&format!("{campaign}/claims"), key, &json!({"user": USER}));
+        let import = || {
+            self.api().call(
+                "POST",
+                &format!("{campaign}/codes"),
+                &[("authorization", &format!("Bearer {ADMIN_KEY}"))],
+                b"A-1\nA-2\n",
+            )
+        };
+        match rest {
+            "change" => at(json!({"title": "Summer"})).or(json!({"closes_at": "2099-01-01T00:00:00Z"})),
+            "apply" => at(json!({"id": id, "stock": 5, "title": "Summer"})).or(json!({"id": id, "stock": 5})),
+            "restock" => at(json!({"units": 10})).or(json!({"units": 500})),
+            "publish" | "pause" | "close" => at(Value::Null),
+            "resume" => {
+                self.post(&format!("{campaign}/pause"), &Value::Null);
+                at(Value::Null)
+            }
+            "draw" => {
+                self.api().advance(70);
+                claim("a").expect_status(202);
+                self.api().advance(600);
+                at(json!({"seed": "a seed of sixteen bytes"})).or(json!({"seed": "another seed of 16 bytes"}))
+            }
+            "codes" => at(json!("A-1\nA-2\n")).seen_in(format!("{campaign}/codes")),
+            "codes/remove" => {
+                import().expect_status(200);
+                at(json!("A-1\n")).seen_in(format!("{campaign}/codes"))
+            }
+            "page" => at(json!({"benefit": "90% off"})).seen_in(format!("{campaign}/page")).or(json!({})),
+            "claims" => at(json!({"user": USER, "choice": {"item": "mug"}}))
+                .or(json!({"user": USER, "choice": {"item": "bag"}})),
+            "claims/{user}/confirm" | "claims/{user}/cancel" => {
+                for key in ["a", "b"] {
+                    claim(key).expect_status(201);
+                }
+                at(json!({"rank": 1})).or(json!({"rank": 2}))
+            }
+            "rehearsal" => Sample { probe: None, ..at(json!({"users": 10})).or(json!({"users": 11})) },
+            "proof" => Sample { probe: None, ..at(Value::Null) },
+            _ => panic!("{rest} has no sample"),
+        }
+    }
+
+    fn other_sample(&self, method: &str, route: &str) -> Sample {
+        let at = |body: Value| Sample::new(route, &body);
+        let refused_event = || {
+            let event = || {
+                self.api().get_as_admin("/v1/refused-events").json()["causes"][0]["event"]
+                    .as_str()
+                    .map(str::to_owned)
+            };
+            wait_until("the webhook has refused an event", event)
+        };
+        let letters = |action: &str, key: &str| {
+            let sample = Sample::new(
+                format!("/v1/dead-letters/orders/{action}"),
+                &json!({"key": key, "execute": true}),
+            );
+            sample.seen_in("/v1/dead-letters/orders").or(json!({"execute": true}))
+        };
+        match (method, route) {
+            (_, "/v1/campaigns") => at(json!({"id": "new", "stock": 5}))
+                .seen_in("/v1/campaigns/new")
+                .or(json!({"id": "new", "stock": 6})),
+            (_, "/v1/pictures") => at(json!("\u{89}PNG\r\n\u{1a}\n picture")),
+            (_, "/v1/code-files") => at(json!("A-1\n")),
+            (_, "/v1/symbols") => at(json!({"text": "A-1"})),
+            (_, "/v1/api-keys") => at(json!({"name": "till-7", "role": "till"}))
+                .seen_in(route)
+                .or(json!({"name": "till-8", "role": "till"})),
+            (_, "/v1/api-keys/{name}") => {
+                self.post("/v1/api-keys", &json!({"name": "old", "role": "till"}));
+                Sample::new("/v1/api-keys/old", &Value::Null).seen_in("/v1/api-keys")
+            }
+            (_, "/v1/dead-letters/{topic}/replay") => letters("replay", "kim"),
+            (_, "/v1/dead-letters/{topic}/drop") => letters("drop", "lee"),
+            (_, "/v1/sagas") => {
+                let id = self.post("/v1/sagas/fulfil", &json!({}))["id"].as_str().unwrap().to_owned();
+                at(json!({"action": "done", "id": id}))
+                    .seen_in("/v1/sagas?state=completed")
+                    .or(json!({"action": "skip", "id": id}))
+            }
+            (_, "/v1/sagas/{saga}") => {
+                Sample::new("/v1/sagas/fulfil", &json!({"user": USER})).or(json!({"user": "lee"}))
+            }
+            (_, "/v1/take-over/receipts") => at(json!({"receipts": [self.receipt]}))
+                .seen_in("/v1/campaigns/lost")
+                .or(json!({"receipts": []})),
+            (_, "/v1/refused-events") => at(json!({"id": refused_event()})).or(json!({"reason": "any"})),
+            (_, "/v1/refused-events/{id}") => {
+                Sample::new(format!("/v1/refused-events/{}", refused_event()), &Value::Null)
+            }
+            ("POST", "/v1/session") => at(json!({"key": ADMIN_KEY})),
+            (_, "/v1/session" | "/v1/audit") => at(Value::Null),
+            (_, "/v1/clock/advance") => at(json!({"seconds": 60})).or(json!({"seconds": 61})),
+            (_, "/v1/erasures") => at(json!({"user": USER}))
+                .seen_in(format!("/v1/users/{USER}/coupons"))
+                .or(json!({"user": "lee"})),
+            _ => panic!("{method} {route} has no sample"),
+        }
+    }
+}

@@ -1,0 +1,303 @@
+//! No name of a request is ignored in silence. `openapi.json` declares which names each route takes.
+//!
+//! A name that another route takes, or that nearly spells one, is refused. A foreign name is accepted, because programs send them, and
+//! the answer lists it.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap},
+    fmt,
+    sync::LazyLock,
+};
+
+use axum::extract::Query;
+use hyper::{HeaderMap, Method, Uri, header};
+use serde::{
+    Deserialize, Deserializer,
+    de::{MapAccess, Visitor},
+};
+use serde_json::{Value, value::RawValue};
+
+use super::{extract::parse, problem::Problem, response::add_member};
+
+/// The OpenAPI 3.1 document. Tests compare it with the routes and their responses.
+pub(crate) const OPENAPI: &str = include_str!("../openapi.json");
+
+/// The name that asks for a trial.
+pub(crate) const DRY_RUN: &str = "dry_run";
+/// Without these, a write concerns something else or more. So `null` cannot stand for their absence, unless the document says so.
+const SELECTORS: [&str; 9] =
+    ["order", "by", "id", "topic", "saga", "state", "step", "error", "older_than_seconds"];
+/// Most foreign names of a request.
+const FOREIGN_NAMES: usize = 100;
+
+static DOCUMENT: LazyLock<Document> = LazyLock::new(Document::read);
+
+struct Document {
+    routes: HashMap<(Method, String), Names>,
+    /// Every name of every request, by its [`skeleton`].
+    known: BTreeMap<String, String>,
+}
+
+/// The names that a route takes.
+#[derive(Default)]
+pub(crate) struct Names {
+    path: String,
+    query: BTreeSet<String>,
+    /// The members of its body, each with whether it can be `null`. `None` if the body is a file, or belongs to the shop.
+    members: Option<BTreeMap<String, bool>>,
+    takes_if_match: bool,
+}
+
+/// A request whose names are checked.
+#[derive(Clone, Default)]
+pub(crate) struct Checked {
+    /// What the request says about `dry_run`.
+    pub(crate) dry_run: Option<bool>,
+    /// The parameters that the route takes, by name.
+    pub(crate) query: Vec<(String, String)>,
+    /// The members that the route takes. `None` if the body has no members that Dibs reads.
+    pub(crate) members: Option<BTreeMap<String, Box<RawValue>>>,
+    /// The body without `dry_run`, if it had one. An empty text for a body that says nothing.
+    pub(crate) new_body: Option<String>,
+    pub(crate) takes_if_match: bool,
+    /// The foreign names.
+    pub(crate) ignored: Vec<String>,
+}
+
+impl Document {
+    fn read() -> Document {
+        let document: Value = serde_json::from_str(OPENAPI).expect("the document is JSON");
+        let (mut routes, mut known) = (HashMap::new(), BTreeMap::new());
+        for (path, operations) in members_of(&document["paths"]) {
+            for (method, operation) in members_of(operations) {
+                let names = Names::read(&document, path, operation);
+                let all = names.variables().chain(names.taken());
+                known.extend(all.map(|name| (skeleton(name), name.to_owned())));
+                routes.insert((method.to_uppercase().parse().expect("a method"), path.clone()), names);
+            }
+        }
+        known.insert(skeleton("idempotency_key"), "the header Idempotency-Key".into());
+        known.insert(skeleton("if_match"), "the header If-Match".into());
+        Document { routes, known }
+    }
+}
+
+fn members_of(object: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    object.as_object().into_iter().flatten()
+}
+
+/// A name without case and separators.
+fn skeleton(name: &str) -> String {
+    name.chars().filter(|letter| letter.is_alphanumeric()).flat_map(char::to_lowercase).collect()
+}
+
+impl Names {
+    /// `None` if the document lacks the route.
+    pub(crate) fn of(method: &Method, route: &str) -> Option<&'static Names> {
+        DOCUMENT.routes.get(&(method.clone(), route.to_owned()))
+    }
+
+    fn read<'d>(document: &'d Value, path: &str, operation: &'d Value) -> Names {
+        let resolve = |value: &'d Value| {
+            value["$ref"].as_str().and_then(|to| document.pointer(&to[1..])).unwrap_or(value)
+        };
+        let mut names = Names { path: path.to_owned(), ..Names::default() };
+        for parameter in operation["parameters"].as_array().into_iter().flatten().map(resolve) {
+            names.takes_if_match |= parameter["name"] == "If-Match";
+            names
+                .query
+                .extend(parameter["name"].as_str().filter(|_| parameter["in"] == "query").map(str::to_owned));
+        }
+        let properties =
+            &resolve(&operation["requestBody"]["content"]["application/json"]["schema"])["properties"];
+        if properties.is_object() || operation["requestBody"].is_null() {
+            let is_nullable = |schema: &Value| schema.to_string().contains(r#""null""#);
+            let sent = members_of(properties).filter(|(_, schema)| resolve(schema)["readOnly"] != true);
+            names.members =
+                Some(sent.map(|(name, schema)| (name.clone(), is_nullable(resolve(schema)))).collect());
+        }
+        names
+    }
+
+    fn variables(&self) -> impl Iterator<Item = &str> {
+        self.path.split('/').filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'))
+    }
+
+    fn taken(&self) -> impl Iterator<Item = &str> {
+        self.query.iter().chain(self.members.iter().flat_map(BTreeMap::keys)).map(String::as_str)
+    }
+
+    /// Checks a request. A read has no body.
+    pub(crate) fn check(
+        &self,
+        uri: &Uri,
+        headers: &HeaderMap,
+        body: Option<&[u8]>,
+    ) -> Result<Checked, Problem> {
+        if body.is_some() && !self.takes_if_match && headers.contains_key(header::IF_MATCH) {
+            return Err(refusal("If-Match", "this route has no revision to compare"));
+        }
+        let mut checked = Checked { takes_if_match: self.takes_if_match, ..Checked::default() };
+        let Query(pairs) = Query::<Vec<(String, String)>>::try_from_uri(uri)
+            .map_err(|error| Problem::invalid(format!("the query: {}", error.body_text())))?;
+        for (name, value) in pairs {
+            if !self.query.contains(&name) {
+                self.pass_over(name, Some(&value), uri, &mut checked)?;
+            } else if name == DRY_RUN {
+                checked.set_dry_run(&value)?;
+            } else {
+                checked.query.push((name, value));
+            }
+        }
+        checked.query.sort();
+        if let (Some(members), Some(body)) = (&self.members, body) {
+            self.check_body(members, body, uri, &mut checked)?;
+        }
+        match checked.ignored.first() {
+            Some(name) if is_strict(headers) => {
+                Err(refusal(name, "Dibs does not know this name, and the request is strict"))
+            }
+            _ => Ok(checked),
+        }
+    }
+
+    fn check_body(
+        &self,
+        members: &BTreeMap<String, bool>,
+        body: &[u8],
+        uri: &Uri,
+        checked: &mut Checked,
+    ) -> Result<(), Problem> {
+        let mut taken = BTreeMap::new();
+        if matches!(body.trim_ascii(), b"" | b"null") {
+            (checked.members, checked.new_body) = (Some(taken), Some(String::new()));
+            return Ok(());
+        }
+        let Members(all) = parse(body)?;
+        for (name, value) in &all {
+            match members.get(name) {
+                _ if name == DRY_RUN && self.query.contains(DRY_RUN) => checked.set_dry_run(value.get())?,
+                Some(false) if value.get() == "null" && SELECTORS.contains(&&**name) => {
+                    return Err(refusal(name, "it is null. Send a value, or leave it out"));
+                }
+                Some(_) if taken.insert(name.clone(), (*value).to_owned()).is_some() => {
+                    return Err(refusal(name, "the body has it twice"));
+                }
+                Some(_) => {}
+                None => {
+                    let text = serde_json::from_str::<String>(value.get()).ok();
+                    self.pass_over(name.clone(), text.as_deref(), uri, checked)?;
+                }
+            }
+        }
+        if all.iter().any(|(name, _)| name == DRY_RUN) {
+            let others: BTreeMap<_, _> = all.into_iter().filter(|(name, _)| name != DRY_RUN).collect();
+            checked.new_body = Some(serde_json::to_string(&others).expect("members are JSON"));
+        }
+        checked.members = Some(taken);
+        Ok(())
+    }
+
+    /// Refuses a name that has no effect here, unless it is foreign or repeats the path.
+    fn pass_over(
+        &self,
+        name: String,
+        value: Option<&str>,
+        uri: &Uri,
+        checked: &mut Checked,
+    ) -> Result<(), Problem> {
+        let is_campaign = name == "campaign" && self.path.starts_with("/v1/campaigns/");
+        let variable = format!("{{{}}}", if is_campaign { "id" } else { &name });
+        if self
+            .path
+            .split('/')
+            .zip(uri.path().split('/'))
+            .any(|(part, given)| part == variable && Some(given) == value)
+        {
+            return Ok(());
+        }
+        match self.meaning_of(&name) {
+            Some(known) if known != name => {
+                Err(refusal(&name, &format!("it would be ignored. Do you mean {known}?")))
+            }
+            Some(_) if self.query.contains(&name) => Err(refusal(&name, "it belongs in the query")),
+            Some(_) if self.taken().any(|taken| taken == name) => {
+                Err(refusal(&name, "it belongs in the body"))
+            }
+            Some(_) => Err(refusal(&name, "this route does not take it, and it would be ignored")),
+            None if checked.ignored.len() == FOREIGN_NAMES => Err(Problem::invalid(format!(
+                "the request has more than {FOREIGN_NAMES} names that Dibs does not know"
+            ))),
+            None => {
+                checked.ignored.push(name);
+                Ok(())
+            }
+        }
+    }
+
+    /// The name of the API that a name spells, or nearly spells.
+    fn meaning_of(&self, name: &str) -> Option<&'static str> {
+        let (given, known) = (skeleton(name), &DOCUMENT.known);
+        // Short words are near many others. So they count only for the route's own names.
+        let is_near = |(other, name): &(&String, &String)| {
+            other.len().abs_diff(given.len()) <= 1
+                && (other.len() >= 6 || other.len() >= 4 && self.taken().any(|own| own == *name))
+                && strsim::osa_distance(other, &given) <= 1
+        };
+        let meant = known.get(&given).or_else(|| known.iter().find(is_near).map(|(_, name)| name));
+        meant.map(String::as_str).or(given.starts_with("dry").then_some(DRY_RUN))
+    }
+}
+
+impl Checked {
+    fn set_dry_run(&mut self, value: &str) -> Result<(), Problem> {
+        let asked = value.parse().map_err(|_| refusal(DRY_RUN, "it must be true or false"))?;
+        match self.dry_run.replace(asked) {
+            Some(earlier) if earlier != asked => Err(refusal(DRY_RUN, "it is both true and false")),
+            _ => Ok(()),
+        }
+    }
+}
+
+fn refusal(name: &str, why: &str) -> Problem {
+    Problem::invalid(format!("{name}: {why}")).with("field", name)
+}
+
+/// Whether the caller wants foreign names refused too: `Prefer: handling=strict` (RFC 7240).
+fn is_strict(headers: &HeaderMap) -> bool {
+    let values = headers.get_all("prefer").into_iter().filter_map(|value| value.to_str().ok());
+    values
+        .flat_map(|value| value.split([',', ';']))
+        .any(|preference| skeleton(preference) == "handlingstrict")
+}
+
+/// Adds the member `ignored` to a JSON object.
+pub(crate) fn list_ignored(object: &mut Vec<u8>, names: &[String]) {
+    if !names.is_empty() {
+        add_member(object, "ignored", &names.into());
+    }
+}
+
+/// The members of an object, in order and with their repetitions.
+struct Members<'b>(Vec<(String, &'b RawValue)>);
+
+impl<'b> Deserialize<'b> for Members<'b> {
+    fn deserialize<D: Deserializer<'b>>(deserializer: D) -> Result<Members<'b>, D::Error> {
+        deserializer.deserialize_map(Members(Vec::new()))
+    }
+}
+
+impl<'b> Visitor<'b> for Members<'b> {
+    type Value = Members<'b>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'b>>(mut self, mut map: A) -> Result<Members<'b>, A::Error> {
+        while let Some(member) = map.next_entry()? {
+            self.0.push(member);
+        }
+        Ok(self)
+    }
+}

@@ -1,0 +1,126 @@
+//! How a write sends commands to a campaign, or foresees their verdicts.
+
+use std::{
+    borrow::Cow,
+    sync::{Arc, atomic::Ordering},
+};
+
+use dibs_decide::Campaign;
+use dibs_flow::Work;
+use dibs_model::{Command, Verdict};
+
+use super::{Done, Plan, Write};
+use crate::{view::with_note, wire::problem::Problem};
+
+impl Plan {
+    /// Plans commands to the campaign of the path, and answers with that campaign. `explain` describes a refusal.
+    pub(crate) fn of_commands(
+        write: &Arc<Write>,
+        work: Work,
+        commands: Vec<Command<'static>>,
+        explain: impl Fn(Verdict) -> Problem + Send + Sync + 'static,
+    ) -> Plan {
+        let shared = Arc::new((write.clone(), commands, explain));
+        let step = |is_trial| {
+            let shared = shared.clone();
+            async move {
+                let (write, commands, explain) = &*shared;
+                for command in commands {
+                    let id = &write.variable;
+                    let refusal =
+                        if is_trial { write.foresee(id, command)? } else { write.send(id, command).await? };
+                    refusal.map_or(Ok(()), |refusal| Err(explain(refusal)))?;
+                }
+                write.show_campaign(&write.variable)
+            }
+        };
+        Plan::new(work, step(true), step(false)).safe_to_repeat()
+    }
+}
+
+impl Write {
+    /// Reads a campaign. The decider waits meanwhile.
+    pub(crate) fn campaign<T>(&self, id: &str, read: impl FnOnce(&Campaign) -> T) -> Result<T, Problem> {
+        self.app
+            .flow
+            .partition(id)
+            .state()
+            .campaign(id)
+            .map(read)
+            .ok_or_else(|| Problem::unknown_campaign(id))
+    }
+
+    /// Gives a command the request key of this write, which differs for each caller.
+    pub(crate) fn keyed(
+        &self,
+        id: &str,
+        command: impl Fn(Cow<'static, str>) -> Command<'static>,
+    ) -> Command<'static> {
+        let Some(key) = &self.key else { return command("".into()) };
+        // Up to format 4, the log got the key as it was sent.
+        let as_sent = command(key.given.clone().into());
+        let is_known = self.campaign(id, |campaign| campaign.is_retry(&as_sent).is_some()).unwrap_or(false);
+        if is_known { as_sent } else { command(key.digest.clone().into()) }
+    }
+
+    /// Whether the log has accepted this command of an earlier try.
+    pub(crate) fn has_sent(&self, id: &str, command: &Command<'_>) -> bool {
+        // A change is computed from the state, so its retry can differ.
+        let is_retry = |campaign: &Campaign| {
+            campaign.is_retry(command).is_some_and(|is_same| is_same || self.is_resumed())
+        };
+        let is_in_log = self.campaign(id, is_retry).unwrap_or(false);
+        self.is_in_log.store(is_in_log, Ordering::Relaxed);
+        is_in_log
+    }
+
+    /// The revision of a campaign. 0 if it does not exist.
+    pub(crate) fn revision(&self, id: &str) -> u64 {
+        self.campaign(id, Campaign::revision).unwrap_or(0)
+    }
+
+    /// Checks `If-Match` for a write that sends no command, unless an earlier try may have caused the new revision.
+    pub(crate) fn check_idle(&self, revision: u64) -> Result<(), Problem> {
+        if self.is_resumed() { Ok(()) } else { self.expect_revision(revision).map(drop) }
+    }
+
+    /// The refusal that [`Write::send`] would return now.
+    pub(crate) fn foresee(&self, id: &str, command: &Command<'_>) -> Result<Option<Verdict>, Problem> {
+        if self.has_sent(id, command) {
+            return Ok(None);
+        }
+        self.expect_revision(self.revision(id))?;
+        let now = dibs_flow::now().max(self.app.flow.partition(id).state().now());
+        self.campaign(id, |campaign| campaign.refusal(command, now))
+    }
+
+    /// Sends a command, which the log compares with `If-Match`. Returns its refusal.
+    pub(crate) async fn send(&self, id: &str, command: &Command<'_>) -> Result<Option<Verdict>, Problem> {
+        if self.has_sent(id, command) {
+            return Ok(None);
+        }
+        let revision = self.expect_revision(self.revision(id))?;
+        let (verdict, offset) = self.app.send(id, command, &self.caller.key, revision).await?;
+        self.offsets.lock().expect("no panic while locked").extend(offset);
+        Ok(Some(verdict).filter(|verdict| !verdict.is_accepted()))
+    }
+
+    /// Whether the log has a command of this try.
+    pub(crate) fn has_appended(&self) -> bool {
+        !self.offsets.lock().expect("no panic while locked").is_empty()
+    }
+
+    /// Whether a command of this try is among the changes of a campaign.
+    pub(crate) fn has_changed(&self, id: &str) -> bool {
+        let offsets = self.offsets.lock().expect("no panic while locked").clone();
+        self.campaign(id, |campaign| campaign.changes().any(|change| offsets.contains(&change.offset)))
+            .unwrap_or(false)
+    }
+
+    /// The campaign as it is now, as the answer.
+    pub(crate) fn show_campaign(&self, id: &str) -> Result<Done, Problem> {
+        // The revision comes first, so that it is never newer than what the caller sees.
+        let revision = self.revision(id);
+        Ok(Done::new(with_note(&self.app, id)?).revision(revision).changed(self.has_changed(id)))
+    }
+}
