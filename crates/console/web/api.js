@@ -17,13 +17,24 @@ export class Problem extends Error {
 export const apiUrl = (path) => new URL(`../v1/${path}`, import.meta.url);
 export const campaignPath = (id) => `campaigns/${encodeURIComponent(id)}`;
 
+/** The `ETag` of each answer that has one. @type {WeakMap<object, string | null>} */
+const revisions = new WeakMap();
+/** @param {object} answer */
+export const revisionOf = (answer) => revisions.get(answer)?.replace('W/', '');
+
 /**
- * A text or a file is sent as it is, and another body as JSON. `key` makes a command safe to repeat.
- * @param {string} path @param {{ method?: string, body?: any, key?: string }} [options]
+ * A text or a file is sent as it is, and another body as JSON. `key` makes a command safe to repeat. With `unchangedSince`, an
+ * earlier answer, the server refuses the command if somebody has changed its subject since.
+ * @param {string} path @param {{ method?: string, body?: any, key?: string, unchangedSince?: object }} [options]
  */
-export async function api(path, { method = 'GET', body, key } = {}) {
-  const pass = params().get('pass');
-  const headers = { ...(pass && { authorization: `Wall ${pass}` }), ...(key && { 'idempotency-key': key }) };
+export async function api(path, { method = 'GET', body, key, unchangedSince } = {}) {
+  const [pass, revision] = [params().get('pass'), unchangedSince && revisionOf(unchangedSince)];
+  const headers = {
+    prefer: 'handling=strict',
+    ...(pass && { authorization: `Wall ${pass}` }),
+    ...(key && { 'idempotency-key': key }),
+    ...(revision && { 'if-match': revision }),
+  };
   const isJson = body !== undefined && typeof body !== 'string' && !(body instanceof Blob);
   const request = fetch(apiUrl(path), { method, headers, body: isJson ? JSON.stringify(body) : body });
   const response = await request.catch(() => undefined);
@@ -31,6 +42,7 @@ export async function api(path, { method = 'GET', body, key } = {}) {
   // A hotel's network answers 200 with a page of its own.
   if (!response || (response.ok && !answer)) throw new Problem(0);
   if (!response.ok) throw new Problem(response.status, answer);
+  if (response.headers.has('etag')) revisions.set(answer, response.headers.get('etag'));
   return answer;
 }
 

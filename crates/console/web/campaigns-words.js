@@ -59,6 +59,9 @@ const ko = {
     set_aside: '복원 후 일시정지',
     recover: '당첨 복구',
     settle: '복원 후 다시 열기',
+    page: '페이지 변경',
+    unredeem: '쿠폰 사용 취소',
+    cancel: '쿠폰 취소',
   },
 
   published: '게시했습니다',
@@ -232,6 +235,9 @@ const en = {
     set_aside: 'Paused by a restore',
     recover: 'Wins taken back',
     settle: 'Resumed after a restore',
+    page: 'Page changed',
+    unredeem: 'Use of a coupon undone',
+    cancel: 'Coupon cancelled',
   },
 
   published: 'Published',

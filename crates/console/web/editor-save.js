@@ -1,5 +1,5 @@
 // The event that is being edited, and how it gets to the server. Each step is safe to repeat.
-import { api, campaignPath, Problem, serverNow } from './api.js';
+import { api, campaignPath, Problem, revisionOf, serverNow } from './api.js';
 import { definitionOf, difference, offerOf, stated } from './editor-definition.js';
 import { lastRoundEnd } from './rules-rounds.js';
 import { isSame } from './rules.js';
@@ -7,9 +7,8 @@ import { isSame } from './rules.js';
 // A refusal that the editor finds itself. `name` selects its text.
 export const refusal = (field, name = 'invalid', more = {}) => new Problem(422, { type: name, field, ...more });
 
-const post = (path, body) => api(path, { method: 'POST', body });
+const post = (path, body, unchangedSince) => api(path, { method: 'POST', body, unchangedSince });
 const isUnanswered = ({ status }) => status === 0 || status >= 500;
-const settingsOf = (campaign) => ({ ...campaign, draw_seconds: campaign.draw?.seconds });
 const differsIn = (fields, a, b) => fields.some((field) => !isSame(a[field], b[field]));
 
 // Each of these moments fixes some settings.
@@ -123,14 +122,14 @@ export class Work {
 
   async publish() {
     await this.save();
-    this.campaign = await post(`${this.#path}/publish`, {});
+    this.campaign = await post(`${this.#path}/publish`, {}, this.campaign);
   }
 
   get #path() {
     return campaignPath(this.campaign.id);
   }
 
-  // The API has no conditional change, so the form compares before it writes.
+  // A save has several steps. This keeps the first from happening when a later one would be refused.
   async #checkUnchanged() {
     if (!this.campaign) return;
     const [campaign, page] = await Promise.all([api(this.#path), api(`${this.#path}/page`)]);
@@ -142,9 +141,9 @@ export class Work {
     }
     // Publishing shows the whole page. Later, colleagues can change different parts of it.
     const parts = Object.keys(this.isPublished ? this.pageChanges : offerOf(this.answers));
-    const settings = Object.keys(this.#savedDefinition);
-    const hasOtherRules = differsIn(settings, settingsOf(campaign), settingsOf(this.campaign));
+    const hasOtherRules = revisionOf(campaign) !== revisionOf(this.campaign);
     if (hasOtherRules || differsIn(parts, page, this.#storedPage)) throw refusal('', 'changed_meanwhile');
+    this.#storedPage = page;
   }
 
   // The server accepts a closing time after the last round, but ends the event with that round.
@@ -185,11 +184,7 @@ export class Work {
     const [definition, { changes }] = [definitionOf(this.answers), this];
     // The server would derive this one from the others.
     if ('limits' in changes || 'max_quantity' in changes) changes.per_user_limit = definition.per_user_limit;
-    if (JSON.stringify(changes) !== '{}') {
-      const campaign = await post(`${this.#path}/change`, changes);
-      if (!this.isPublished && !campaign.draft) throw refusal('', 'published_while_saving');
-      this.campaign = campaign;
-    }
+    if (JSON.stringify(changes) !== '{}') this.campaign = await post(`${this.#path}/change`, changes, this.campaign);
     this.#savedDefinition = definition;
   }
 
@@ -197,8 +192,9 @@ export class Work {
     const [offer, changes] = [offerOf(this.answers), this.pageChanges];
     if (!Object.keys(changes).length) return;
     // The call replaces the whole page, and a colleague may have changed another part.
-    const body = { ...(await api(`${this.#path}/page`)), ...changes };
-    this.#storedPage = await api(`${this.#path}/page`, { method: 'PUT', body });
+    const page = revisionOf(this.#storedPage) ? this.#storedPage : await api(`${this.#path}/page`);
+    const body = { ...page, ...changes };
+    this.#storedPage = await api(`${this.#path}/page`, { method: 'PUT', body, unchangedSince: page });
     this.#savedOffer = offer;
   }
 

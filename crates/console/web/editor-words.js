@@ -172,7 +172,6 @@ const ko = {
       '그사이 게시된 이벤트라서 저장을 멈췄습니다. 새로고침해 게시된 내용을 확인한 뒤 수정해 주세요.',
     changed_meanwhile:
       '그사이 다른 곳에서 이벤트를 바꿔서 저장을 멈췄습니다. 새로고침해 바뀐 내용을 확인한 뒤 수정해 주세요.',
-    published_while_saving: '저장하는 사이에 게시되어 바꾼 규칙이 고객에게 적용되었습니다. 새로고침해 확인해 주세요.',
     created_earlier:
       '앞서 누른 저장이 이미 처리되어 ID와 번호 설정을 그때의 값으로 되돌렸습니다. 확인하고 다시 눌러 주세요.',
     too_late: '이미 오픈해서 바꿀 수 없습니다. 원래 값으로 되돌려 주세요.',
@@ -358,7 +357,6 @@ const en = {
     codes_differ: 'The number of imported codes differs from the file. Save again.',
     published_meanwhile: 'Saving has stopped, because the event was published meanwhile. Reload, and edit it again.',
     changed_meanwhile: 'Saving has stopped, because the event was changed elsewhere. Reload, and edit it again.',
-    published_while_saving: 'The event was published during the save, so your rules are live. Reload, and check them.',
     created_earlier:
       'An earlier save has succeeded, so its ID and code settings are back. Check them, and press again.',
     too_late: 'The event has opened, so this cannot change. Put the old value back.',

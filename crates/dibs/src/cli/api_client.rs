@@ -41,6 +41,8 @@ const JSON: (&str, &str) = ("content-type", "application/json");
 pub(crate) struct ApiResponse {
     pub(crate) status: u16,
     pub(crate) body: Value,
+    /// The `ETag`.
+    pub(crate) revision: Option<String>,
 }
 
 impl ApiClient {
@@ -59,18 +61,18 @@ impl ApiClient {
         idempotency_key: Option<&str>,
         body: &Value,
     ) -> anyhow::Result<ApiResponse> {
-        self.post_json(path, idempotency_key, &body.to_string())
+        self.post_json(path, idempotency_key.map(|key| ("idempotency-key", key)), &body.to_string())
     }
 
-    /// Like [`ApiClient::post`], for JSON that must arrive as it was written.
+    /// Like [`ApiClient::post`], for JSON that must arrive as it was written, and with any further header.
     pub(crate) fn post_json(
         &self,
         path: &str,
-        idempotency_key: Option<&str>,
+        header: Option<(&str, &str)>,
         body: &str,
     ) -> anyhow::Result<ApiResponse> {
         let mut headers = vec![JSON];
-        headers.extend(idempotency_key.map(|key| ("idempotency-key", key)));
+        headers.extend(header);
         self.call(TIMEOUT, &headers, |client, headers| client.post(path, headers, body.as_bytes()))
     }
 
@@ -104,16 +106,16 @@ impl ApiClient {
         let url = format!("{scheme}{}", self.url.trim_end_matches('/'));
         let client = Client::new(&url, Options { timeout, ..Options::default() })?;
         let login = self.admin_key.as_ref().map(|key| format!("Bearer {key}"));
-        let mut headers = headers.to_vec();
+        let mut headers = [headers, &[("prefer", "handling=strict")]].concat();
         headers.extend(login.as_deref().map(|login| ("authorization", login)));
         let response = send(&client, &headers).map_err(|error| match error {
             CallError::NotListening(url) => anyhow!("cannot reach {url}: is `dibs serve` running?"),
             error => error.into(),
         })?;
-        let status = response.status();
+        let (status, revision) = (response.status(), response.header("etag").map(str::to_owned));
         let bytes = response.read(MAX_BODY)?;
         let body = serde_json::from_slice(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into());
-        Ok(ApiResponse { status, body })
+        Ok(ApiResponse { status, body, revision })
     }
 }
 

@@ -310,10 +310,24 @@ fn list_campaigns(api: &ApiClient, label: Option<&str>, with_old: bool) -> anyho
 fn format_changes(body: &Value) -> String {
     let line = |change: &Value| {
         let text = |name: &str| change[name].as_str().unwrap_or("-").to_owned();
-        let number = ["units", "imported", "removed"].iter().find_map(|name| change[name].as_u64());
+        let number = ["units", "imported", "removed", "rank"].iter().find_map(|name| change[name].as_u64());
         let mut number = number.map_or(String::new(), |n| format!(" {n}"));
         let per = change["per"].as_object().into_iter().flatten();
         number.extend(per.map(|(name, value)| format!(", {name}={}", value.as_str().unwrap_or_default())));
+        if matches!(change["change"].as_str(), Some("change" | "page")) {
+            let fields = change["changes"].as_array().into_iter().flatten();
+            number.extend(fields.map(|field| {
+                format!(
+                    ", {}: {} -> {}",
+                    field["field"].as_str().unwrap_or_default(),
+                    field["from"],
+                    field["to"]
+                )
+            }));
+        }
+        if change["outcome"] == "unknown" {
+            number += " (outcome unknown)";
+        }
         format!("{}  {:<16}  {}{number}\n", local_time(&text("at")), text("api_key"), text("change"))
     };
     body["changes"].as_array().into_iter().flatten().map(line).collect()

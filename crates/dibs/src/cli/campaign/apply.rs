@@ -40,16 +40,24 @@ struct Definition<'a> {
 }
 
 impl Definition<'_> {
-    fn apply(&self, api: &ApiClient, dry_run: bool) -> anyhow::Result<Value> {
+    /// Returns the answer, and the revision of the campaign. With a `revision`, the server refuses a campaign that has another one.
+    fn apply(
+        &self,
+        api: &ApiClient,
+        dry_run: bool,
+        revision: Option<&str>,
+    ) -> anyhow::Result<(Value, Option<String>)> {
         let path = format!("/v1/campaigns/{}/apply?dry_run={dry_run}", encode_segment(&self.id));
-        let body = api.post_json(&path, None, &self.json)?.into_body();
-        body.with_context(|| format!("{}: {}", self.file.display(), self.id))
+        let mut response =
+            api.post_json(&path, revision.map(|revision| ("if-match", revision)), &self.json)?;
+        let revision = response.revision.take();
+        Ok((response.into_body().with_context(|| format!("{}: {}", self.file.display(), self.id))?, revision))
     }
 }
 
 pub(super) fn run(command: &ApplyFiles, api: &ApiClient) -> anyhow::Result<()> {
     let definitions = read_all(&command.files).context(InvalidConfig)?;
-    let steps = plan(&definitions, api)?;
+    let (steps, revisions): (Vec<_>, Vec<_>) = plan(&definitions, api)?.into_iter().unzip();
     if command.dry_run {
         return print_body(api, &steps.clone().into(), |_| describe(&steps, "would be "));
     }
@@ -57,15 +65,16 @@ pub(super) fn run(command: &ApplyFiles, api: &ApiClient) -> anyhow::Result<()> {
         || Ok(format!("{}An opening or an end cannot be undone. Go on?", describe(&steps, "will be ")));
     let is_final = steps.iter().any(|step| step["opens_now"] == true || step["ends_now"] == true);
     let confirm = command.confirm.reading(command.files.iter().map(PathBuf::as_path));
-    if is_final && confirm.ask(question)? && plan(&definitions, api)? != steps {
+    if is_final && confirm.ask(question)? && !plan(&definitions, api)?.iter().map(|(step, _)| step).eq(&steps)
+    {
         return Err(Refused(
             "a campaign has changed since the question. Nothing was changed: run the command again".into(),
         )
         .into());
     }
     let mut done = Vec::new();
-    let applied = definitions.iter().try_for_each(|definition| {
-        done.push(definition.apply(api, false)?);
+    let applied = definitions.iter().zip(&revisions).try_for_each(|(definition, revision)| {
+        done.push(definition.apply(api, false, revision.as_deref())?.0);
         // An interrupted run must show how far it came.
         if api.json {
             Ok(())
@@ -78,10 +87,10 @@ pub(super) fn run(command: &ApplyFiles, api: &ApiClient) -> anyhow::Result<()> {
 }
 
 /// Asks what each definition would do. Reports all refusals, so that one run shows what needs to be mended.
-fn plan(definitions: &[Definition<'_>], api: &ApiClient) -> anyhow::Result<Vec<Value>> {
+fn plan(definitions: &[Definition<'_>], api: &ApiClient) -> anyhow::Result<Vec<(Value, Option<String>)>> {
     let mut steps = Vec::new();
     for definition in definitions {
-        match definition.apply(api, true) {
+        match definition.apply(api, true, None) {
             Ok(step) => steps.push(step),
             Err(error) if error.is::<Refused>() => eprintln!("{error:#}"),
             Err(error) => return Err(error),
@@ -125,6 +134,7 @@ fn read_all(files: &[PathBuf]) -> anyhow::Result<Vec<Definition<'_>>> {
     #[derive(Deserialize)]
     struct Named {
         id: String,
+        dry_run: Option<Value>,
     }
     let (mut definitions, mut files_by_id) = (Vec::new(), BTreeMap::new());
     for file in files {
@@ -133,8 +143,9 @@ fn read_all(files: &[PathBuf]) -> anyhow::Result<Vec<Definition<'_>>> {
         let text = text_file::read(if file.as_os_str() == "-" { Path::new("/dev/stdin") } else { file })?;
         for json in split(file, &text).with_context(|| name.to_string())? {
             let named = serde_json::from_str(&json).ok().filter(|_| json.trim_start().starts_with('{'));
-            let Named { id } =
+            let Named { id, dry_run } =
                 named.with_context(|| format!("{name}: each campaign needs one id, as a text"))?;
+            ensure!(dry_run.is_none(), "{name}: dry_run is no field of a campaign. Use --dry-run");
             if let Some(first) = files_by_id.insert(id.clone(), file) {
                 bail!("{id} is defined twice, in {} and in {name}. Remove one of them", first.display());
             }
