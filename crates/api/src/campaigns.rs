@@ -1,0 +1,323 @@
+//! Campaigns, and what staff do with them.
+
+use std::collections::BTreeMap;
+
+use dibs_model::limits;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use serde_with::skip_serializing_none;
+
+use crate::{
+    Time,
+    journal::Difference,
+    schema::identifier,
+    settings::{NewSettings, ShownSettings},
+};
+
+names! {
+    /// Whether a claim could win now.
+    CampaignState { Draft = "draft", Scheduled = "scheduled", Open = "open", Paused = "paused", SoldOut = "sold_out", Closed = "closed" }
+}
+
+names! {
+    /// `stalled` if no coupons have reached the ledger for 10 s although they should. Claims are still answered, and the coupons follow.
+    Issuing { Running = "running", Stalled = "stalled" }
+}
+
+/// A campaign, with its counts and its settings.
+#[skip_serializing_none]
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Campaign {
+    /// Its ID.
+    pub id: String,
+    /// Whether a claim could win now.
+    pub state: CampaignState,
+    /// Number of coupons, including restocks.
+    pub stock: u64,
+    /// Current wins, including unconfirmed ones.
+    pub won: u64,
+    /// Wins that are not confirmed yet.
+    pub held: u64,
+    /// Coupons that can still be won.
+    pub remaining: u64,
+    /// Coupons written to the ledger.
+    pub issued: u64,
+    /// `stalled` if no coupons have reached the ledger for 10 s although they should. Claims are still answered.
+    pub issuing: Issuing,
+    /// Claims on the waitlist.
+    pub waitlisted: u64,
+    /// Only for staff, while the campaign waits after a restore: most wins that the log can lack.
+    pub may_be_missing: Option<u64>,
+    /// Coupons that stay unsold for wins that a restore has lost. Absent if there are none.
+    pub withheld: Option<u64>,
+    /// Number of redeemed units. Only with `max_redemptions`.
+    pub redeemed: Option<u64>,
+    /// Only in a campaign with rounds.
+    pub round: Option<Round>,
+    /// Only in a campaign with a draw.
+    pub draw: Option<Draw>,
+    /// Partition of `dibs.claims` with this campaign.
+    pub partition: u32,
+    /// Offset of the record that created it.
+    pub created_offset: u64,
+    /// Its definition.
+    #[serde(flatten)]
+    pub settings: ShownSettings,
+}
+
+/// The round that is open, or else the next one, or else the last one.
+#[skip_serializing_none]
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Round {
+    /// From 1.
+    pub number: u32,
+    /// When it begins.
+    pub opens_at: Time,
+    /// When it ends. Absent if it stays open.
+    pub closes_at: Option<Time>,
+    /// When the next one begins. Absent in the last round.
+    pub next_opens_at: Option<Time>,
+    /// Units that can still be won in it. Not in the status.
+    pub remaining: Option<u64>,
+}
+
+names! {
+    /// `due`: nobody can join any more, and the seed is missing.
+    DrawState { Open = "open", Due = "due", Drawn = "drawn" }
+}
+
+names! {
+    /// Who publishes the seed.
+    BeaconKind { Drand = "drand", Other = "other" }
+}
+
+names! {
+    /// Who has signed a seed.
+    Verification { Verified = "verified", OtherBeacon = "other_beacon", NotVerified = "not_verified" }
+}
+
+/// The draw that decides the order of the first claims.
+#[skip_serializing_none]
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Draw {
+    /// The campaign's `draw_seconds`.
+    pub seconds: u32,
+    /// Claims before this time take part.
+    pub until: Time,
+    /// `due`: nobody can join any more, and the seed is missing.
+    pub state: DrawState,
+    /// Number of the public value that becomes the seed.
+    pub round: u64,
+    /// When the public value is published.
+    pub seed_at: Time,
+    /// Address of the public value. For another beacon, only the path below its address.
+    pub seed_url: String,
+    /// `other`: The campaign has a `draw_beacon`, which is not the public drand.
+    pub beacon: BeaconKind,
+    /// The seed that was used.
+    pub seed: Option<String>,
+    /// The signature that came with the seed. `verification` tells whether it is valid.
+    pub signature: Option<String>,
+    /// Present after the draw. `verified`: The public drand has signed the seed. `other_beacon`: The campaign's `draw_beacon` has signed
+    /// it, and whoever has its key knew it before. `not_verified`: The seed has no valid signature, so somebody may have chosen it.
+    pub verification: Option<Verification>,
+    /// Rank of the first winner. Only present if a restore has set ranks aside.
+    pub first_rank: Option<u32>,
+    /// Number of entries that won with the draw. They have the first ranks.
+    pub winners: Option<u64>,
+    /// The round of the campaign that is drawn. Only in a campaign with rounds.
+    pub campaign_round: Option<u32>,
+}
+
+/// Selects a draw.
+#[derive(Deserialize, JsonSchema)]
+pub struct OfRound {
+    /// Selects the draw of an earlier round.
+    pub round: Option<u32>,
+}
+
+/// Selects campaigns.
+#[derive(Deserialize, JsonSchema)]
+pub struct CampaignFilter {
+    /// Only campaigns with this label. Needs an API key that may read users.
+    pub label: Option<String>,
+    /// Whether to list campaigns that have been closed or sold out for 30 days. The default is false. It is true with `label`, and in
+    /// installations that are older than this parameter.
+    pub all: Option<bool>,
+}
+
+/// A page of campaigns.
+#[skip_serializing_none]
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct CampaignPage {
+    /// Ordered by ID.
+    pub campaigns: Vec<Campaign>,
+    /// Use as `after` for the next page. Absent on the last page.
+    pub next: Option<String>,
+}
+
+/// Searches campaigns.
+#[derive(Deserialize, JsonSchema)]
+pub struct CampaignSearch {
+    /// Text in the id, the title, the labels or the note.
+    #[serde(default)]
+    pub find: String,
+    /// Only campaigns in this state.
+    pub state: Option<CampaignState>,
+    /// Only campaigns with this label.
+    pub label: Option<String>,
+    /// Only campaigns whose draw is in this state. `due` waits for its seed.
+    pub draw: Option<DrawState>,
+    /// Most campaigns. The default is 50.
+    #[schemars(range(min = 1, max = 200))]
+    pub limit: Option<usize>,
+    /// Number of campaigns before this page.
+    #[serde(default)]
+    pub skip: usize,
+}
+
+/// A page of the campaigns that match.
+#[derive(Serialize, JsonSchema)]
+pub struct Overview {
+    /// Number of matching campaigns.
+    pub matching: usize,
+    /// Number of campaigns that are left out, because they have been closed or sold out for 30 days. Search for a text, a label or a state
+    /// to see them.
+    pub older: usize,
+    /// Number of campaigns with this text in each state.
+    pub states: BTreeMap<&'static str, usize>,
+    /// Those that open or have opened around now come first.
+    pub campaigns: Vec<Campaign>,
+}
+
+/// The definition of a campaign.
+#[derive(Serialize, JsonSchema)]
+#[schemars(deny_unknown_fields)]
+pub struct CreateCampaign {
+    /// Its ID.
+    #[schemars(transform = identifier)]
+    pub id: String,
+    /// Its settings.
+    #[serde(flatten)]
+    pub settings: NewSettings,
+}
+
+names! {
+    /// What `apply` does.
+    ApplyResult { Created = "created", Changed = "changed", Unchanged = "unchanged" }
+}
+
+/// What `apply` has done, or would do.
+#[derive(PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Applied {
+    /// ID of the campaign.
+    pub id: String,
+    /// What became of the campaign.
+    pub result: ApplyResult,
+    /// The settings that differ.
+    pub changes: Vec<Difference>,
+    /// Whether this call opens the campaign.
+    pub opens_now: bool,
+    /// Whether the campaign ends with this call, because one of its ends has passed.
+    pub ends_now: bool,
+    /// Whether it is a draft afterwards.
+    pub draft: bool,
+}
+
+/// More coupons.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Restock {
+    /// Number of coupons to add.
+    #[schemars(range(min = 1, max = limits::STOCK))]
+    pub units: u64,
+    /// Values of choices, and perhaps `round`. Each limit without a person whose choices are all named grows too.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub per: BTreeMap<String, Value>,
+}
+
+/// Ends a pause.
+#[skip_serializing_none]
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Resume {
+    /// After a restore: coupons that stay unsold, for wins that the copy lacks. Send it again to change the number.
+    #[schemars(with = "Option<u64>")]
+    pub missing_wins: Option<Value>,
+}
+
+/// Has `signature`, `seed` or both.
+#[skip_serializing_none]
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct DrawSeed {
+    /// The `randomness` of the campaign's round. Without `signature`, the draw is shown as `not_verified`.
+    #[schemars(length(min = 16, max = limits::SEED_BYTES), pattern("^[0-9a-f]+$"))]
+    pub seed: Option<String>,
+    /// The `signature` of the campaign's round, from `draw.seed_url`. The server verifies it, and computes the seed.
+    #[schemars(pattern("^[0-9a-f]{96}$"))]
+    pub signature: Option<String>,
+}
+
+names! {
+    /// How the server knows who the user is.
+    Users { Header = "header", Jwt = "jwt", Body = "body" }
+}
+
+/// What everybody may know of a campaign.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+pub struct CampaignStatus {
+    /// Time of the server. Pages count down by it.
+    pub now: Time,
+    /// A draft has no status.
+    #[schemars(extend("enum" = ["scheduled", "open", "paused", "sold_out", "closed"]))]
+    pub state: CampaignState,
+    /// Time of the first possible win.
+    pub opens_at: Time,
+    /// Units that can still be won in the open round, or else in the next one.
+    pub remaining: Option<u64>,
+    /// Units that can still be redeemed. Only with `max_redemptions`.
+    pub redeemable: Option<u64>,
+    /// Whether the waitlist has room.
+    pub waitlist: bool,
+    /// How the server knows who the user is. With `body`, it believes every request, so the event page offers no button.
+    pub users: Users,
+    /// Present if a claim needs a `choice`.
+    pub needs_choice: Option<bool>,
+    /// Only in a campaign with rounds.
+    pub round: Option<Round>,
+    /// Only in a campaign with a draw.
+    pub draw: Option<DrawState>,
+    /// End of the entries of the draw, until it has passed.
+    pub draw_until: Option<Time>,
+    /// As `verification` of the draw.
+    pub draw_verification: Option<Verification>,
+    /// When the last coupon went. Present while the campaign is sold out.
+    pub last_win_at: Option<Time>,
+}
+
+/// The choices that the query has not fixed.
+#[skip_serializing_none]
+#[derive(Default, Serialize, JsonSchema)]
+pub struct Choices {
+    /// The values of each choice.
+    pub choices: BTreeMap<String, Vec<String>>,
+    /// Those values that have no unit left, whatever else is chosen.
+    pub sold_out: BTreeMap<String, Vec<String>>,
+    /// For each choice, the units that each value can still get, in the order of `choices`.
+    pub remaining: BTreeMap<String, Vec<u64>>,
+    /// The names of all choices, in the order in which a page asks for them.
+    pub order: Vec<String>,
+    /// Most units of one claim.
+    pub max_quantity: u32,
+    /// Only in a campaign with rounds.
+    pub round: Option<u32>,
+}
+
+/// A picture for event pages.
+#[derive(Serialize, JsonSchema)]
+pub struct Picture {
+    /// The same for the same content. Everybody can read it at `/dibs-picture-ID`.
+    pub id: String,
+}

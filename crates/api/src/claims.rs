@@ -1,0 +1,259 @@
+//! Claims and wins.
+
+use std::collections::BTreeMap;
+
+use dibs_model::limits;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use serde_with::skip_serializing_none;
+
+use crate::{
+    Time,
+    campaigns::Draw,
+    coupons::CancelReason,
+    schema::{user_id, without_null},
+};
+
+/// A claim.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+#[schemars(transform = without_null)]
+pub struct ClaimRequest {
+    /// 1 to 128 bytes of UTF-8 without control characters. A whole number is accepted too: 4711 is the user "4711".
+    #[schemars(transform = user_id)]
+    pub user: String,
+    /// A value for each of the campaign's `choices`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub choice: BTreeMap<String, String>,
+    /// Number of units, all or none. The default is 1.
+    #[schemars(range(min = 1, max = limits::PER_USER))]
+    pub quantity: Option<u32>,
+    /// What is true of the user. Only with a key that may act for users. Otherwise facts come from the JWT. A campaign that needs no facts
+    /// ignores the field.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub facts: BTreeMap<String, Value>,
+}
+
+/// Number of the win in the campaign, from 1. Never assigned twice.
+#[derive(Clone, Copy, Serialize, Deserialize, JsonSchema)]
+pub struct Rank(#[schemars(range(min = 1))] pub u32);
+
+/// Selects one of a user's wins.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct WhichWin {
+    /// Without it, the latest claim is meant.
+    pub rank: Option<Rank>,
+}
+
+names! {
+    /// What a request has done with a win.
+    WinVerdict {
+        Won = "won", AlreadyWon = "already_won", Held = "held", Confirmed = "confirmed", Cancelled = "cancelled",
+        Redeemed = "redeemed", Unredeemed = "unredeemed", NotRedeemed = "not_redeemed",
+    }
+}
+
+names! {
+    /// The state of a win.
+    WinState { Won = "won", Held = "held", Redeemed = "redeemed", Cancelled = "cancelled", Expired = "expired" }
+}
+
+/// A coupon or a reservation.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Win {
+    /// Everything but its proof.
+    #[serde(flatten)]
+    pub details: WinDetails,
+    /// Signed proof of the win: `WIN.PROOF.SIGNATURE`, each part in base64url. `dibs receipt verify` checks it without a server.
+    pub receipt: String,
+}
+
+/// A win without its receipt.
+#[skip_serializing_none]
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct WinDetails {
+    /// Result of this request. For a GET request, `held` or `won`.
+    pub verdict: WinVerdict,
+    /// ID of the campaign.
+    pub campaign: String,
+    /// ID of the winner.
+    pub user: String,
+    /// Identifies the win in its campaign.
+    pub rank: Rank,
+    /// `held` is a reservation.
+    pub state: WinState,
+    /// What was won.
+    #[serde(flatten)]
+    pub terms: Terms,
+    /// Time until which the win must be confirmed.
+    pub confirm_by: Option<Time>,
+    /// Code of the coupon. Absent until the win is confirmed.
+    pub code: Option<String>,
+    /// The record of the claim.
+    pub claim: LogPosition,
+    /// Whether the coupon is in the ledger.
+    pub issuance: Option<Issuance>,
+    /// Time from which the coupon cannot be redeemed any more. Absent if it always can.
+    pub valid_until: Option<Time>,
+    /// True if the coupon is unused and `valid_until` has passed. Its `state` stays `won`.
+    pub has_ended: Option<bool>,
+    /// The `data` of the campaign. Absent if it has none.
+    pub data: Option<BTreeMap<String, Value>>,
+    /// The user's line in the public list of the draw. Only present if the claim takes part.
+    pub draw_entry: Option<String>,
+    /// Name given at redemption.
+    pub redeemed_by: Option<String>,
+    /// Time of the redemption.
+    pub redeemed_at: Option<Time>,
+    /// The order that has redeemed the coupon. Shown to staff only.
+    pub order: Option<String>,
+    /// Name of the API key that redeemed or cancelled the coupon. Shown to staff only.
+    pub api_key: Option<String>,
+    /// Why staff have cancelled the coupon. Shown to staff only.
+    pub cancel_reason: Option<CancelReason>,
+    /// When staff have cancelled it with a reason.
+    pub cancelled_at: Option<Time>,
+    /// The user's place on the waitlist for another win. Only present when a claim is shown.
+    pub waitlist_position: Option<u64>,
+}
+
+/// What a win has got in a campaign with rounds, choices, limits or quantities.
+#[skip_serializing_none]
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+pub struct Terms {
+    /// Round of the win. Only in a campaign with rounds.
+    pub round: Option<u32>,
+    /// Position among the wins of its round.
+    pub round_rank: Option<u32>,
+    /// A text for each choice of the campaign.
+    pub choice: Option<BTreeMap<String, String>>,
+    /// Number of units. Only in a campaign with rounds, choices, limits or quantities.
+    pub quantity: Option<u32>,
+    /// The facts of limits whose values the campaign lists.
+    pub facts: Option<BTreeMap<String, String>>,
+}
+
+impl From<Option<dibs_model::Terms>> for Terms {
+    fn from(terms: Option<dibs_model::Terms>) -> Terms {
+        terms.map_or_else(Terms::default, |terms| Terms {
+            round: terms.round,
+            round_rank: terms.round_rank,
+            choice: values_of(&terms.choice),
+            quantity: Some(terms.quantity),
+            facts: values_of(&terms.facts),
+        })
+    }
+}
+
+/// Values by their names. `None` if there are none.
+pub fn values_of(keys: &dibs_model::Keys) -> Option<BTreeMap<String, String>> {
+    (!keys.is_empty()).then(|| keys.iter().map(|(name, value)| (name.into(), value.into())).collect())
+}
+
+/// A record of `dibs.claims`.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct LogPosition {
+    /// Its partition.
+    pub partition: u32,
+    /// Position in the partition. Claims are decided in this order.
+    pub offset: u64,
+    /// Time of the claim in the log.
+    pub timestamp: Time,
+}
+
+/// Whether a coupon is in the ledger.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(untagged)]
+#[expect(missing_docs, reason = "each variant is described by its type")]
+pub enum Issuance {
+    Issued(IssuedCoupon),
+    Pending(PendingCoupon),
+}
+
+names! {
+    /// The coupon is in the ledger.
+    Issued { Issued = "issued" }
+}
+
+names! {
+    /// The coupon waits for the ledger.
+    Pending { Pending = "pending" }
+}
+
+/// A coupon that is in the ledger.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct IssuedCoupon {
+    /// Always `issued`.
+    pub state: Issued,
+}
+
+/// A coupon that waits for the ledger.
+#[skip_serializing_none]
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct PendingCoupon {
+    /// Always `pending`.
+    pub state: Pending,
+    /// Number of coupons to write until this one is written.
+    pub position: u64,
+    /// The database has refused the row. The coupon is valid, and is written when the cause is gone.
+    pub refused: Option<bool>,
+    /// Estimated time in milliseconds.
+    pub eta_ms: Option<u64>,
+}
+
+/// A place on the waitlist.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+pub struct Waiting {
+    /// Always `waitlisted`.
+    #[schemars(extend("enum" = ["waitlisted"]))]
+    pub verdict: &'static str,
+    /// ID of the campaign.
+    pub campaign: String,
+    /// ID of the user.
+    pub user: String,
+    /// Place on the waitlist, from 1.
+    pub position: u64,
+    /// Round in which the claim waits.
+    pub round: Option<u32>,
+    /// What it waits for.
+    pub choice: Option<BTreeMap<String, String>>,
+    /// Number of units that it needs.
+    pub quantity: Option<u32>,
+    /// The draw that the claim waits for.
+    pub draw: Option<Draw>,
+    /// The user's line in the public list of the draw. Only present if the claim takes part.
+    pub draw_entry: Option<String>,
+}
+
+/// A place on the waitlist that was given up.
+#[derive(Serialize, JsonSchema)]
+pub struct LeftTheLine {
+    /// Always `cancelled`.
+    #[schemars(extend("enum" = ["cancelled"]))]
+    pub verdict: &'static str,
+    /// ID of the campaign.
+    pub campaign: String,
+    /// ID of the user.
+    pub user: String,
+}
+
+/// A win, or a place on the waitlist.
+#[derive(JsonSchema)]
+#[schemars(untagged)]
+#[expect(missing_docs, reason = "each variant is described by its type")]
+pub enum ClaimOfUser {
+    Win(Box<Win>),
+    Waiting(Box<Waiting>),
+}
+
+/// The cancelled win, or the cancelled place on the waitlist.
+#[derive(JsonSchema)]
+#[schemars(untagged)]
+#[expect(missing_docs, reason = "each variant is described by its type")]
+pub enum CancelledClaim {
+    Win(Box<Win>),
+    LeftTheLine(LeftTheLine),
+}

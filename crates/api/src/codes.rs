@@ -1,0 +1,106 @@
+//! Imported codes.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
+
+/// What the caller says about a file with codes.
+#[derive(Deserialize, JsonSchema)]
+pub struct FileOptions {
+    /// Name of the column with the codes, or its number from 1. By default, it is found by its content.
+    pub column: Option<String>,
+    /// Name of the sheet with the codes. By default, the only one that is not empty.
+    pub sheet: Option<String>,
+    /// Number of lines before the first code. By default, they are found by their content.
+    pub skip_lines: Option<u32>,
+    /// Also takes codes that look like a mistake, such as NULL or rounded numbers.
+    #[serde(default)]
+    pub as_is: bool,
+}
+
+/// Selects codes without a file.
+#[derive(Deserialize, JsonSchema)]
+pub struct WhichCodes {
+    /// Removes all codes that no winner has. The request then has no body.
+    #[serde(default)]
+    pub all: bool,
+}
+
+/// What an import would understand of a file.
+#[derive(Serialize, JsonSchema)]
+pub struct CodeFile {
+    /// Number of different codes.
+    pub count: usize,
+    /// The first three.
+    pub first: Vec<CodeInFile>,
+    /// The last one.
+    pub last: CodeInFile,
+    /// The name of each column, or else its first cell.
+    pub columns: Vec<String>,
+    /// The column with the codes, from 1.
+    pub column: usize,
+    /// The first 20.
+    pub left_out: Vec<LeftOutRow>,
+    /// Number of all rows that are left out.
+    pub left_out_count: usize,
+}
+
+/// A code and its place.
+#[derive(Serialize, JsonSchema)]
+pub struct CodeInFile {
+    /// From 1.
+    pub line: usize,
+    /// As it would be imported.
+    pub code: String,
+}
+
+/// A row without a code of its own.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+pub struct LeftOutRow {
+    /// From 1.
+    pub line: usize,
+    /// Its content.
+    pub text: String,
+    /// Why it is left out.
+    #[schemars(extend("enum" = ["header", "total", "empty", "repeated"]))]
+    pub reason: String,
+}
+
+/// The result of an import. Codes that the campaign already had are ignored.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct ImportedCodes {
+    /// Number of new codes.
+    pub imported: u64,
+    /// Number of all imported codes.
+    pub total: u64,
+    /// The first headers and rows of totals, if the file has any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub left_out: Vec<LeftOutRow>,
+}
+
+/// The counts of a campaign's codes, and a page of the unused ones.
+#[skip_serializing_none]
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct CodePage {
+    /// Number of imported codes.
+    pub total: u64,
+    /// Number of codes that winners have.
+    pub used: u64,
+    /// Number of codes that no winner has.
+    pub unused: u64,
+    /// Number of removed codes. `total` does not contain them.
+    pub removed: u64,
+    /// In the order of their import.
+    pub codes: Vec<String>,
+    /// Use as `after` for the next page. Absent on the last page.
+    pub next: Option<u32>,
+}
+
+/// The result of a removal.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct RemovedCodes {
+    /// Number of codes that were removed, now or earlier.
+    pub removed: usize,
+    /// Number of codes that stay, because winners have them.
+    pub used: usize,
+}

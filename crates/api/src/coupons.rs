@@ -1,0 +1,156 @@
+//! Coupons by their codes, and lists of them.
+
+use dibs_model::limits;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use serde_with::skip_serializing_none;
+
+use crate::{
+    Time,
+    claims::{Terms, Win, WinState},
+    schema::{ONE_LINE, identifier, without_null},
+};
+
+/// Where a code is searched.
+#[derive(Default, Deserialize, JsonSchema)]
+pub struct CouponScope {
+    /// Search only in this campaign.
+    #[schemars(transform = identifier)]
+    pub campaign: Option<String>,
+    /// The customer who typed the code. Only coupons of this user are found, so that the codes of others cannot be guessed.
+    #[schemars(length(min = 1, max = limits::USER_ID_BYTES))]
+    pub user: Option<String>,
+    /// The foreign parameters.
+    #[serde(flatten)]
+    #[schemars(skip)]
+    pub others: std::collections::BTreeMap<String, String>,
+}
+
+fn order_number(schema: &mut schemars::Schema) {
+    schema.insert("type".into(), serde_json::json!(["string", "integer"]));
+    schema.insert("minLength".into(), 1.into());
+    schema.insert("maxLength".into(), limits::ORDER_BYTES.into());
+}
+
+/// Uses a coupon.
+#[skip_serializing_none]
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(transform = without_null)]
+pub struct Redeem {
+    /// Name of the till, shop or person that accepts the coupon.
+    #[schemars(length(min = 1, max = limits::REDEEMER_BYTES), pattern(ONE_LINE))]
+    pub by: String,
+    /// The order that uses the coupon. The same order again is a retry, and `Idempotency-Key` has no effect.
+    #[schemars(transform = order_number)]
+    pub order: Option<Value>,
+}
+
+/// Which redemption is undone.
+#[skip_serializing_none]
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(transform = without_null)]
+pub struct Unredeem {
+    /// Undoes only the redemption of this order. If it has none, the answer is 200 with the verdict `not_redeemed`.
+    #[schemars(transform = order_number)]
+    pub order: Option<Value>,
+    /// Without `order`: undoes only a redemption with this `by`.
+    #[schemars(length(min = 1, max = limits::REDEEMER_BYTES))]
+    pub by: Option<String>,
+    /// The foreign members.
+    #[serde(flatten)]
+    #[schemars(skip)]
+    pub others: std::collections::BTreeMap<String, Value>,
+}
+
+names! {
+    /// Why staff cancel a coupon. A free text would collect personal data that no erasure finds.
+    CancelReason { CustomerRequest = "customer_request", Abuse = "abuse", Mistake = "mistake", Other = "other" }
+}
+
+/// Cancels a coupon.
+#[skip_serializing_none]
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(transform = without_null)]
+pub struct CancelCoupon {
+    /// Why the coupon is cancelled. Staff see it later.
+    pub cancel_reason: Option<CancelReason>,
+}
+
+/// A page of a user's coupons and unconfirmed wins.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+pub struct Coupons {
+    /// Grouped by campaign. Within a campaign, the oldest is first.
+    pub coupons: Vec<Win>,
+    /// Use as `after` for the next page. Absent on the last page.
+    pub next: Option<String>,
+}
+
+/// A page of a campaign's coupons. Ranks without a coupon count for `limit`, and are left out.
+#[skip_serializing_none]
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct CouponPage {
+    /// Ordered by rank.
+    pub coupons: Vec<CouponOfCampaign>,
+    /// Use as `after` for the next page. Absent on the last page.
+    pub next: Option<u32>,
+}
+
+/// A coupon in the list of its campaign.
+#[skip_serializing_none]
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct CouponOfCampaign {
+    /// ID of the campaign.
+    pub campaign: String,
+    /// Identifies the win in its campaign.
+    pub rank: u32,
+    /// ID of the winner.
+    pub user: String,
+    /// Absent if the code was not imported yet.
+    pub code: Option<String>,
+    /// A reservation is no coupon.
+    #[schemars(extend("enum" = ["won", "redeemed", "cancelled", "expired"]))]
+    pub state: WinState,
+    /// Time of the claim in the log.
+    pub claimed_at: Time,
+    /// The user's line in the public list of the draw. Only present if the claim takes part.
+    pub draw_entry: Option<String>,
+    /// What was won.
+    #[serde(flatten)]
+    pub terms: Terms,
+}
+
+/// The content of a QR code and a barcode.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SymbolText {
+    /// At most 300 bytes.
+    #[schemars(length(min = 1, max = SymbolText::BYTES))]
+    pub text: String,
+}
+
+impl SymbolText {
+    /// Longest text. Anybody may ask, and the work grows with the square of the length.
+    pub const BYTES: usize = 300;
+}
+
+/// A text as pictures.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+pub struct Symbols {
+    /// Its QR code.
+    pub qr: Symbol,
+    /// Its Code 128. Absent for more than 40 characters, and for others than those of ASCII.
+    pub barcode: Option<Symbol>,
+}
+
+/// A QR code or a barcode.
+#[derive(Serialize, JsonSchema)]
+pub struct Symbol {
+    /// Width in modules, with the margins. A QR code is as high, and a barcode has the height 1.
+    pub width: usize,
+    /// The dark modules, as the data of a path in SVG.
+    pub path: String,
+}

@@ -1,0 +1,271 @@
+//! Records that their receivers could not take: dead letters and refused events.
+
+use std::collections::BTreeMap;
+
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
+
+use crate::Time;
+
+/// A position in the dead letters.
+const LETTER: &str = "^.+-[0-9]+@[0-9]+$";
+
+/// Which letters a request is about.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct LetterSelection {
+    /// Only letters with this text in the class or message of their exception.
+    pub cause: Option<String>,
+    /// Only letters with this key.
+    pub key: Option<String>,
+    /// Only letters since this time.
+    #[schemars(with = "Option<Time>")]
+    pub since: Option<String>,
+    /// Only letters before this time.
+    #[schemars(with = "Option<Time>")]
+    pub until: Option<String>,
+    /// Continues after this letter. Use `next` of the previous call.
+    #[schemars(pattern(LETTER))]
+    pub after: Option<String>,
+}
+
+/// The query of a list of letters.
+#[derive(JsonSchema)]
+pub struct LetterQuery {
+    /// The filters.
+    #[schemars(flatten)]
+    pub selection: LetterSelection,
+    /// Only letters with this header, as `NAME=VALUE`. Can be repeated.
+    #[schemars(inner(pattern("=")))]
+    pub header: Option<Vec<String>>,
+    /// Most entries. The default is 1,000 groups, or 50 letters.
+    #[schemars(range(min = 1, max = 1_000))]
+    pub limit: Option<usize>,
+}
+
+/// Selects a topic.
+#[derive(JsonSchema)]
+pub struct OfTopic {
+    /// Only letters of this topic, such as `orders`.
+    pub topic: Option<String>,
+}
+
+/// Letters to mark as not needed.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct DropDeadLetters {
+    /// The filters.
+    #[serde(flatten)]
+    pub selection: LetterSelection,
+    /// Only letters with all these headers.
+    pub headers: Option<BTreeMap<String, String>>,
+    /// Largest number of letters. The default is 10,000.
+    #[schemars(range(min = 1, max = 10_000))]
+    pub limit: Option<usize>,
+    /// `true` makes the change.
+    pub execute: Option<bool>,
+}
+
+/// Letters to send to their original topic.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ReplayDeadLetters {
+    /// The filters.
+    #[serde(flatten)]
+    pub selection: LetterSelection,
+    /// Only letters with all these headers.
+    pub headers: Option<BTreeMap<String, String>>,
+    /// Largest number of letters. The default is 10,000.
+    #[schemars(range(min = 1, max = 10_000))]
+    pub limit: Option<usize>,
+    /// `true` makes the change.
+    pub execute: Option<bool>,
+    /// Most letters per second.
+    #[schemars(range(min = 1))]
+    pub rate: Option<u32>,
+    /// A jq filter that changes the value of each letter. Without `execute`, the answer shows what it does with ten letters.
+    pub transform: Option<String>,
+}
+
+/// Numbers of dead letters. Add those of all pages.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+pub struct DeadLetterGroups {
+    /// Ordered by topic and cause.
+    pub groups: Vec<DeadLetterGroup>,
+    /// Use as `after` for the next page. Absent if there are no more letters.
+    pub next: Option<String>,
+}
+
+/// The letters of one topic with one cause.
+#[derive(Serialize, JsonSchema)]
+pub struct DeadLetterGroup {
+    /// The topic of the original records.
+    pub topic: String,
+    /// Class of the exception.
+    pub cause: String,
+    /// Number of letters.
+    pub count: u64,
+    /// Time of the oldest letter.
+    pub first: Time,
+    /// Time of the latest letter.
+    pub last: Time,
+    /// Message of the latest letter.
+    pub message: String,
+}
+
+/// A page of dead letters.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+pub struct DeadLetters {
+    /// In the order of partitions and offsets.
+    pub letters: Vec<DeadLetter>,
+    /// Use as `after` for the next page. Absent if there are no more letters.
+    pub next: Option<String>,
+}
+
+/// A record that a consumer could not process.
+#[derive(Serialize, JsonSchema)]
+pub struct DeadLetter {
+    /// Partition and offset of the letter.
+    pub letter: String,
+    /// The topic of the original record.
+    pub topic: String,
+    /// When it became a letter.
+    pub time: Time,
+    /// Class of the exception.
+    pub cause: String,
+    /// Message of the exception.
+    pub message: String,
+    /// Key of the record.
+    pub key: RecordText,
+    /// Value of the record.
+    pub value: RecordText,
+    /// Name and value of each header.
+    pub headers: Vec<Vec<RecordText>>,
+}
+
+/// Bytes of a record. Those that are not UTF-8 are replaced.
+#[derive(Serialize, JsonSchema)]
+pub struct RecordText(#[schemars(schema_with = "text_or_null")] pub Option<String>);
+
+fn text_or_null(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({ "oneOf": [{ "type": "string" }, { "const": null }] })
+}
+
+impl From<&Option<Vec<u8>>> for RecordText {
+    fn from(bytes: &Option<Vec<u8>>) -> RecordText {
+        RecordText(bytes.as_deref().map(|bytes| String::from_utf8_lossy(bytes).into()))
+    }
+}
+
+/// What a replay has done, or would do. A call works for about 10 s.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+pub struct Replayed {
+    /// Number of letters.
+    pub replayed: usize,
+    /// `false` if nothing was changed.
+    pub executed: bool,
+    /// What `transform` does with the first letters.
+    pub examples: Option<Vec<ReplayExample>>,
+    /// Repeat the call with this as `after`. Absent if there are no more letters.
+    pub next: Option<String>,
+}
+
+/// A letter before and after a transformation.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+pub struct ReplayExample {
+    /// Partition and offset of the letter.
+    pub letter: String,
+    /// Its value.
+    pub before: RecordText,
+    /// Its new value.
+    pub after: Option<RecordText>,
+    /// Why the letter cannot be transformed.
+    pub error: Option<String>,
+}
+
+/// What a drop has done, or would do.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+pub struct Dropped {
+    /// Number of letters.
+    pub dropped: usize,
+    /// `false` if nothing was changed.
+    pub executed: bool,
+    /// Repeat the call with this as `after`. Absent if there are no more letters.
+    pub next: Option<String>,
+}
+
+/// Numbers of the events that their receiver refuses.
+#[derive(Serialize, JsonSchema)]
+pub struct RefusedEvents {
+    /// At most 50 reasons, the most frequent first.
+    pub causes: Vec<RefusalCause>,
+}
+
+/// The events that are refused for one reason.
+#[derive(Serialize, JsonSchema)]
+pub struct RefusalCause {
+    /// The answer of the receiver.
+    pub reason: String,
+    /// Number of events.
+    pub count: i64,
+    /// Time of the oldest failed delivery.
+    pub since: String,
+    /// Id of one of the events.
+    pub event: String,
+}
+
+names! {
+    /// What became of a refused event.
+    EventState { Refused = "refused", Waiting = "waiting", Gone = "gone" }
+}
+
+/// An event that its receiver has refused.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+pub struct RefusedEvent {
+    /// Id of the event.
+    pub id: String,
+    /// `gone` means that the receiver has accepted it, or that it was deleted.
+    pub state: EventState,
+    /// The record key. Later events with this key wait.
+    pub key: Option<String>,
+    /// The answer of the receiver.
+    pub reason: Option<String>,
+    /// Number of failed deliveries.
+    pub attempts: Option<i64>,
+    /// Time of the last one.
+    pub failed_at: Option<String>,
+}
+
+/// Has either `id` or `reason`.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RetryEvents {
+    /// Send this event.
+    pub id: Option<String>,
+    /// Send all events with this reason.
+    pub reason: Option<String>,
+}
+
+/// Events that are sent within a second.
+#[derive(Serialize, JsonSchema)]
+pub struct RetriedEvents {
+    /// Number of events.
+    pub retried: u64,
+}
+
+/// An event that is deleted without being sent.
+#[derive(Serialize, JsonSchema)]
+pub struct SkippedEvent {
+    /// Id of the event.
+    pub id: String,
+    /// `false` after a trial.
+    #[schemars(extend("enum" = [true, false]))]
+    pub skipped: bool,
+}

@@ -1,0 +1,222 @@
+//! Who changed what, and what a write would do.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use serde_with::skip_serializing_none;
+
+use crate::Time;
+
+/// A field before and after a write. In the journal, a value above 8 KiB is `{"omitted_bytes":N}`.
+#[derive(Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Difference {
+    /// Its name.
+    pub field: String,
+    /// `null` if it had no value.
+    pub from: Value,
+    /// `null` if it has no value.
+    pub to: Value,
+}
+
+/// What a write does.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+pub struct Trial {
+    /// Such as `restock`, `page` or `revoke_key`. Later versions can add names.
+    pub action: String,
+    /// ID of its campaign.
+    pub campaign: Option<String>,
+    /// An API key, a topic, a picture, an event, the name of a saga, or the rank of a coupon.
+    pub subject: Option<String>,
+    /// Number of units, codes, records, sagas or wins.
+    pub count: Option<u64>,
+    /// The fields that get another value.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub changes: Vec<Difference>,
+}
+
+names! {
+    /// Whether a write has taken effect.
+    WriteOutcome { Done = "done", Unknown = "unknown" }
+}
+
+/// Selects a campaign.
+#[derive(Deserialize, JsonSchema)]
+pub struct OfCampaign {
+    /// Only entries of this campaign.
+    pub campaign: Option<String>,
+}
+
+/// A page of the journal.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+pub struct Journal {
+    /// Newest first.
+    pub entries: Vec<JournalEntry>,
+    /// Use as `after` for the next page. Absent on the last page.
+    pub next: Option<u64>,
+}
+
+/// A write of staff.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+pub struct JournalEntry {
+    /// When it began.
+    pub at: Time,
+    /// Name of the API key. Absent if none was needed.
+    pub api_key: Option<String>,
+    /// Identifies the request.
+    pub request_id: String,
+    /// `unknown`: It still runs, or has ended with a crash or a failure.
+    pub outcome: WriteOutcome,
+    /// What it does.
+    #[serde(flatten)]
+    pub work: Trial,
+}
+
+/// When something was done, and by whom.
+#[skip_serializing_none]
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Signature {
+    /// When it was done.
+    pub at: Time,
+    /// Name of the API key. Absent if none was needed.
+    pub api_key: Option<String>,
+    /// Identifies the request.
+    pub request_id: Option<String>,
+    /// `unknown`: It still runs, or has ended with a crash or a failure.
+    pub outcome: Option<WriteOutcome>,
+}
+
+/// What has happened to a campaign.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct CampaignChanges {
+    /// The last 100 changes of the campaign, the last 100 of its page and coupons, and when it sold out. Oldest first.
+    pub changes: Vec<CampaignChange>,
+}
+
+/// One change of a campaign.
+#[skip_serializing_none]
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct CampaignChange {
+    /// `sold_out`: The last free coupon was won. Only listed while no coupon is free. `set_aside`: The campaign began to wait after a
+    /// restore. `recover`: Lost wins were taken back. `settle`: The wait ended.
+    #[schemars(extend("x-extensible-enum" = CHANGES))]
+    pub change: String,
+    /// Who made it.
+    #[serde(flatten)]
+    pub signature: Signature,
+    /// For `restock`: number of added coupons. For `recover`: number of wins. For `settle`: coupons that stay unsold.
+    pub units: Option<u64>,
+    /// For `restock`: the keys that it has named.
+    pub per: Option<BTreeMap<String, String>>,
+    /// For `codes`: number of imported codes after this change.
+    pub imported: Option<u64>,
+    /// For `remove_codes`: number of removed codes after this change.
+    pub removed: Option<u64>,
+    /// For `unredeem` and `cancel`: the coupon.
+    pub rank: Option<u32>,
+    /// The fields that got another value.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub changes: Vec<Difference>,
+}
+
+impl CampaignChange {
+    /// A change without details.
+    pub fn new(change: &str, signature: Signature) -> CampaignChange {
+        let change = change.into();
+        CampaignChange {
+            change,
+            signature,
+            units: None,
+            per: None,
+            imported: None,
+            removed: None,
+            rank: None,
+            changes: Vec::new(),
+        }
+    }
+}
+
+const CHANGES: [&str; 18] = [
+    "create",
+    "open",
+    "sold_out",
+    "change",
+    "draw",
+    "restock",
+    "pause",
+    "resume",
+    "end",
+    "close",
+    "codes",
+    "remove_codes",
+    "set_aside",
+    "recover",
+    "settle",
+    "page",
+    "unredeem",
+    "cancel",
+];
+
+/// What people did lately.
+#[derive(Serialize, JsonSchema)]
+pub struct Actions {
+    /// A day ago.
+    pub since: Time,
+    /// The latest 100 actions since then.
+    pub actions: Vec<Action>,
+}
+
+/// Something that a person did.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+pub struct Action {
+    /// What was done.
+    #[schemars(extend("x-extensible-enum" = ACTIONS))]
+    pub action: String,
+    /// Who did it.
+    #[serde(flatten)]
+    pub signature: Signature,
+    /// The campaign, event, topic, API key, picture or name of a saga.
+    pub subject: Option<String>,
+    /// Number of changed things.
+    pub count: Option<u64>,
+}
+
+const ACTIONS: &[&str] = &[
+    "create",
+    "restock",
+    "pause",
+    "resume",
+    "close",
+    "codes",
+    "remove_codes",
+    "set_aside",
+    "recover",
+    "settle",
+    "change",
+    "draw",
+    "retry_events",
+    "skip_event",
+    "replay_letters",
+    "drop_letters",
+    "retry_saga",
+    "skip_saga",
+    "done_saga",
+    "compensate_saga",
+    "rehearse",
+    "page",
+    "unredeem",
+    "cancel",
+    "picture",
+    "create_key",
+    "revoke_key",
+    "ask_erasure",
+    "erase",
+    "pause_topic",
+    "resume_topic",
+    "advance_clock",
+];

@@ -1,0 +1,53 @@
+//! The requests and answers of the HTTP API. The server and the command line share them.
+//!
+//! The OpenAPI document is generated from these types, so their comments speak to the users of the API. `Option` is a member that
+//! can be absent.
+
+/// Defines an enumeration whose values the API writes as these texts.
+macro_rules! names {
+    ($(#[$doc:meta])+ $type:ident { $($variant:ident = $name:literal),+ $(,)? }) => {
+        $(#[$doc])+
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+        #[schemars(inline)]
+        #[expect(missing_docs, reason = "a comment on a value would turn the enum of the schema into a oneOf")]
+        pub enum $type {
+            $(#[serde(rename = $name)] $variant),+
+        }
+
+        impl $type {
+            /// The value with this text.
+            pub fn parse(text: &str) -> Option<$type> {
+                [$($type::$variant),+].into_iter().find(|value| value.name() == text)
+            }
+
+            /// Its text in the API.
+            pub fn name(self) -> &'static str {
+                match self {
+                    $($type::$variant => $name),+
+                }
+            }
+        }
+    };
+}
+
+pub mod campaigns;
+pub mod claims;
+pub mod codes;
+pub mod coupons;
+pub mod events;
+pub mod journal;
+pub mod keys;
+pub mod live;
+pub mod operations;
+mod page;
+pub mod people;
+pub mod problem;
+pub mod results;
+pub mod sagas;
+pub mod schema;
+pub mod settings;
+mod time;
+
+pub use page::Page;
+pub use time::Time;

@@ -1,0 +1,264 @@
+//! An event before and while it runs: checks, rehearsal, Live and proof.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
+
+use crate::{
+    Time,
+    campaigns::{Campaign, CampaignState},
+    operations::LedgerReason,
+};
+
+/// Whether a campaign can open.
+#[derive(Serialize, JsonSchema)]
+pub struct CampaignChecks {
+    /// Time of the checks.
+    pub at: Time,
+    /// Whether all are good.
+    pub ready: bool,
+    /// One entry for each check.
+    pub checks: Vec<CampaignCheck>,
+}
+
+names! {
+    /// What is checked.
+    CheckName {
+        Opening = "opening", Codes = "codes", Clock = "clock", Disk = "disk", Database = "database", Claimers = "claimers",
+        Log = "log", Events = "events", Page = "page", Certificate = "certificate",
+    }
+}
+
+/// One check.
+#[derive(Serialize, JsonSchema)]
+pub struct CampaignCheck {
+    /// What is checked.
+    pub name: CheckName,
+    /// Whether the event can open like this.
+    pub ok: bool,
+    /// What was found.
+    pub value: CheckValue,
+}
+
+/// What a check has found. Each member begins with the name of its check.
+#[skip_serializing_none]
+#[derive(Default, Serialize, JsonSchema)]
+pub struct CheckValue {
+    /// `opening`: state of the campaign.
+    pub state: Option<CampaignState>,
+    /// `opening`: time of the next opening.
+    pub opens_at: Option<Time>,
+    /// `codes`: number of imported codes.
+    pub imported: Option<u64>,
+    /// `codes`: number of coupons.
+    pub stock: Option<u64>,
+    /// `page`: whether the event page knows its users.
+    pub has_button: Option<bool>,
+    /// `clock`: how far the time of the log is ahead of the clock.
+    pub log_ahead_ms: Option<i64>,
+    /// `certificate`: its end.
+    pub valid_until: Option<Time>,
+    /// `disk`: room for the log.
+    pub free_bytes: Option<u64>,
+    /// `database`: how long it takes for a small question.
+    pub latency_us: Option<u64>,
+    /// `claimers`: `gateway`, `jwt` or `request`.
+    pub proven_by: Option<&'static str>,
+    /// `log`: number of partitions that answer.
+    pub ready: Option<usize>,
+    /// `log`: number of all partitions.
+    pub partitions: Option<usize>,
+    /// `events`: number of events that their receiver refuses.
+    pub refused: Option<u64>,
+    /// `events`: how long their receiver has been away.
+    pub failing_seconds: Option<u64>,
+    /// Any check: why nothing was found.
+    pub error: Option<String>,
+}
+
+/// A rehearsal of an opening.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Rehearse {
+    /// Simulated users. Each one presses twice.
+    #[schemars(range(min = 1, max = Rehearse::USERS))]
+    pub users: u64,
+}
+
+impl Rehearse {
+    /// Most users. A rehearsal uses the processors of the server.
+    pub const USERS: u64 = 1_000_000;
+}
+
+/// A rehearsal that has ended.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+pub struct Rehearsal {
+    /// Its end.
+    pub at: Time,
+    /// Simulated users.
+    pub users: u64,
+    /// Coupons, as many as in this campaign.
+    pub stock: u64,
+    /// What it has shown.
+    pub result: Option<RehearsalResult>,
+    /// Why it could not run.
+    pub error: Option<String>,
+}
+
+/// What a rehearsal has shown.
+#[derive(Serialize, JsonSchema)]
+pub struct RehearsalResult {
+    /// Number of wins.
+    pub won: u64,
+    /// Wins beyond the stock.
+    pub over: u64,
+    /// Wins beyond the limit of their user.
+    pub twice: u64,
+    /// Time until the last answer.
+    pub elapsed_ms: u64,
+    /// 99th percentile of the answer times, in microseconds.
+    pub p99_us: u64,
+    /// People who were among the first to press, and lost to somebody later.
+    pub passed: u64,
+    /// People with a connection of their own. The others have waited for these connections.
+    pub connections: u64,
+    /// Whether every answer was right.
+    pub exact: bool,
+}
+
+/// One moment of an event. A wall shows it without a login, so it has nothing that is only for staff.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+pub struct Live {
+    /// Time of the server's clock.
+    pub now: Time,
+    /// As everybody sees it.
+    pub campaign: Campaign,
+    /// When the first claim could win. Absent before the opening.
+    pub started_at: Option<Time>,
+    /// When the latest winner claimed.
+    pub last_win_at: Option<Time>,
+    /// Open event streams of this campaign on this node.
+    pub watching: usize,
+    /// Absent if presses are not recorded, or if the campaign opened before this node started.
+    pub presses: Option<LivePresses>,
+    /// Absent if there were no claims.
+    pub answers: Option<LiveAnswers>,
+    /// The coupons that wait for the ledger.
+    pub ledger: LiveLedger,
+    /// The latest proof.
+    pub proof: Option<Proof>,
+}
+
+/// Who has pressed.
+#[derive(Serialize, JsonSchema)]
+pub struct LivePresses {
+    /// Number of people by the verdict that they got.
+    pub people: BTreeMap<&'static str, u64>,
+    /// Presses of people who had the same answer, or their coupon, already.
+    pub repeated: u64,
+    /// Whether these are all presses. In a cluster, they are those that this node has answered.
+    pub all_nodes: bool,
+}
+
+/// How fast this node answers.
+#[derive(Serialize, JsonSchema)]
+pub struct LiveAnswers {
+    /// Claims that it answered in the last 10 s.
+    pub count: u64,
+    /// Median answer time, in microseconds.
+    pub p50_us: u64,
+    /// 99th percentile.
+    pub p99_us: u64,
+}
+
+/// The coupons that wait for the ledger.
+#[skip_serializing_none]
+#[derive(Default, Serialize, JsonSchema)]
+pub struct LiveLedger {
+    /// Coupons that are not in the database yet.
+    pub waiting: u64,
+    /// Coupons per second that are written at present.
+    pub rate: Option<u64>,
+    /// Estimated time until all are written.
+    pub eta_ms: Option<u64>,
+    /// Why they wait.
+    pub reason: Option<LedgerReason>,
+    /// When the latest coupon was written. Absent if another process wrote it.
+    pub latest_issued_at: Option<Time>,
+}
+
+/// The result of an audit for one campaign. It names no user.
+#[derive(Clone, Serialize, JsonSchema)]
+pub struct Proof {
+    /// Time of the audit.
+    pub at: Time,
+    /// Valid wins of this campaign.
+    pub won: u64,
+    /// Its stock.
+    pub stock: u64,
+    /// Wins beyond the stock.
+    pub over: u64,
+    /// Wins beyond the limit of their user.
+    pub twice: u64,
+    /// Whether log and ledger of the server agree.
+    pub exact: bool,
+    /// Records that were decided again.
+    pub records: u64,
+    /// Number of differences between log and ledger.
+    pub differences: u64,
+}
+
+/// The first moments of a campaign. The lists are empty before the opening, and if presses are not recorded.
+#[derive(Serialize, JsonSchema)]
+pub struct Opening {
+    /// Opening time. Without one, the campaign opened when it was created.
+    pub opens_at: Time,
+    /// Since when all presses are recorded. Later than `opens_at` if some are missing, and `null` if none are recorded.
+    pub recorded_from: Option<Time>,
+    /// Until when this node has recorded its presses. Later wins can be missing for a moment. `null` if none are recorded.
+    pub recorded_until: Option<Time>,
+    /// `null` while coupons are left.
+    pub last_coupon: Option<LastCoupon>,
+    /// Number of people that one entry of `presses` stands for.
+    pub each: u64,
+    /// The first presses, about 1.3 times as many as coupons, and at most 1,500 entries.
+    pub presses: Vec<OpeningPress>,
+    /// All presses of the first 10 s.
+    pub crowd: OpeningCrowd,
+}
+
+/// The press that got the last coupon.
+#[derive(Serialize, JsonSchema)]
+pub struct LastCoupon {
+    /// When it arrived.
+    pub at: Time,
+    /// Microseconds after the opening.
+    pub after_us: i64,
+    /// Place in the line.
+    pub number: u64,
+}
+
+/// One of the first presses.
+#[derive(Serialize, JsonSchema)]
+pub struct OpeningPress {
+    /// Microseconds after the opening.
+    pub after_us: i64,
+    /// Place in the line.
+    pub number: u64,
+    /// Its answer.
+    #[schemars(extend("enum" = ["won", "waitlisted", "sold_out"]))]
+    pub verdict: &'static str,
+}
+
+/// Presses over time.
+#[derive(Serialize, JsonSchema)]
+pub struct OpeningCrowd {
+    /// Length of a step.
+    pub step_ms: i64,
+    /// Number of people who pressed in each step.
+    pub counts: Vec<u32>,
+}

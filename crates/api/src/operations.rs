@@ -1,0 +1,236 @@
+//! The state of a server: its clock, its ledger, audits, restores and erasures.
+
+use dibs_model::limits;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
+
+use crate::{Time, schema::without_null};
+
+/// The time of the server.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Clock {
+    /// Its current time.
+    pub now: Time,
+    /// Whether the server runs with `--test-clock`.
+    pub test_clock: bool,
+    /// How far `now` is ahead of the real time.
+    pub ahead_ms: i64,
+}
+
+/// Has either `seconds` or `to`.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(transform = without_null)]
+pub struct AdvanceClock {
+    /// How far to move the clock.
+    #[schemars(range(max = 3_155_760_000_u32))]
+    pub seconds: Option<u32>,
+    /// At most a minute ago, and at most 100 years after the real time.
+    #[schemars(with = "Option<Time>")]
+    pub to: Option<String>,
+}
+
+/// A test clock that has moved.
+#[derive(Serialize, JsonSchema)]
+pub struct MovedClock {
+    /// Its new time.
+    #[serde(flatten)]
+    pub clock: Clock,
+    /// Coupons that are not in the ledger, because the database refuses their rows.
+    pub waiting_coupons: u64,
+}
+
+/// The result of an audit.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Audit {
+    /// Whether the ledger says what the log says.
+    pub exact: bool,
+    /// Number of records in the log.
+    pub records: u64,
+    /// Number of campaigns in the log.
+    pub campaigns: u64,
+    /// Number of issued coupons according to the log.
+    pub coupons: u64,
+    /// Coupons written to the ledger.
+    pub rows: u64,
+    /// Events that the log has caused.
+    pub events: u64,
+    /// Events that are no longer in the outbox, because they were published.
+    pub published: u64,
+    /// Number of coupons that are decided but not written to the ledger yet.
+    pub not_yet_issued: u64,
+    /// Number of checked receipts.
+    pub receipts: u64,
+    /// Number of differences.
+    pub differences: u64,
+    /// Descriptions of the first 1,000 differences.
+    pub named: Vec<String>,
+    /// Parts that were not compared, because the ledger was written to during the audit.
+    pub not_compared: Vec<String>,
+}
+
+/// How far the ledger is behind the log of this node.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+pub struct LedgerState {
+    /// Decided records that are not in the ledger yet.
+    pub records_behind: u64,
+    /// Whether nothing was written for 10 s although something waits.
+    pub stalled: bool,
+    /// Whether another server writes to the ledger.
+    pub fenced: bool,
+    /// Why coupons wait.
+    pub reason: LedgerReason,
+    /// Absent if there are none.
+    pub refused: Option<RefusedCoupons>,
+    /// Why this node cannot answer claims. Absent if it can.
+    pub node_failure: Option<String>,
+}
+
+/// Why coupons wait for the ledger.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+pub struct LedgerReason {
+    /// How long the database takes for a small question, in microseconds.
+    pub latency_us: Option<u64>,
+    /// Why the database does not answer.
+    pub error: Option<String>,
+    /// What limits the writing of coupons at present.
+    #[schemars(extend("enum" = ["nothing", "rate", "latency", "database"]))]
+    pub limited_by: Option<String>,
+}
+
+/// Coupons that wait, because the database refuses their rows.
+#[derive(Serialize, JsonSchema)]
+pub struct RefusedCoupons {
+    /// Their number.
+    pub count: u64,
+    /// The first 100.
+    pub coupons: Vec<RefusedCoupon>,
+}
+
+/// A coupon whose row the database refuses.
+#[derive(Serialize, JsonSchema)]
+pub struct RefusedCoupon {
+    /// ID of the campaign.
+    pub campaign: String,
+    /// Rank of the win.
+    pub rank: u32,
+    /// The answer of the database.
+    pub reason: String,
+}
+
+/// The latest restore. Without one, there is only an empty `campaigns`.
+#[skip_serializing_none]
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+pub struct TakeOver {
+    /// When a server started on the copy.
+    pub restored_at: Option<Time>,
+    /// The copy has everything up to this time.
+    pub complete_until: Option<Time>,
+    /// Whether the log has every win that the ledger knows.
+    pub ledger_compared: Option<bool>,
+    /// The campaigns that may lack wins, ordered by ID.
+    pub campaigns: Vec<UnsettledCampaign>,
+    /// Use as `after` for the next page. Absent on the last page.
+    pub next: Option<String>,
+}
+
+/// A campaign that may lack wins.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct UnsettledCampaign {
+    /// Its ID.
+    pub id: String,
+    /// Whether it is paused until `resume` says how many wins are missing.
+    pub waits: bool,
+    /// Most wins that can be missing, unless a restock was lost too.
+    pub may_be_missing: u64,
+    /// Coupons that stay unsold for missing wins.
+    pub withheld: u64,
+    /// Imported codes that its free coupons lack.
+    #[serde(default)]
+    pub missing_codes: u64,
+}
+
+/// Receipts of wins that the log lacks.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct LostReceipts {
+    /// About 50 fit into a body.
+    pub receipts: Vec<String>,
+    /// Whether the stock grows for a win whose coupon was sold again.
+    #[serde(default)]
+    pub restock: bool,
+}
+
+/// What became of receipts.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct ReceiptOutcomes {
+    /// In the order of the request.
+    pub receipts: Vec<ReceiptOutcome>,
+}
+
+names! {
+    /// Whether a lost win was taken back.
+    Recovery {
+        Recovered = "recovered", Known = "known", Invalid = "invalid", UnknownCampaign = "unknown_campaign", NotLost = "not_lost",
+        SoldOut = "sold_out",
+    }
+}
+
+/// What became of a receipt.
+#[skip_serializing_none]
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct ReceiptOutcome {
+    /// Whether the win was taken back.
+    pub outcome: Recovery,
+    /// Why the win was not taken back, and what to do.
+    pub detail: Option<String>,
+    /// Absent if the receipt is not valid.
+    pub campaign: Option<String>,
+    /// Absent if the receipt is not valid.
+    pub user: Option<String>,
+    /// Absent if the receipt is not valid.
+    pub rank: Option<u32>,
+}
+
+/// Whom to erase.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct StartErasure {
+    /// ID of the user.
+    #[schemars(length(min = 1, max = limits::USER_ID_BYTES))]
+    pub user: String,
+}
+
+names! {
+    /// How far an erasure has come.
+    ErasureProgress { NotStarted = "not_started", Running = "running", Done = "done", Failed = "failed" }
+}
+
+/// An erasure, without the id of its user.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+pub struct Erasure {
+    /// Identifies it on this node.
+    pub id: String,
+    /// `not_started` answers a trial.
+    pub state: ErasureProgress,
+    /// Records that no longer have the id.
+    pub erased: Option<u64>,
+    /// Records and files that still have it. Only 0 is a full success.
+    pub left: Option<u64>,
+    /// Why it has failed.
+    #[schemars(extend("enum" = ["opening_soon", "rush", "error"]))]
+    pub reason: Option<&'static str>,
+    /// The result for people.
+    pub detail: Option<String>,
+}
+
+impl Erasure {
+    /// An erasure without a result.
+    pub fn new(id: &str, state: ErasureProgress) -> Erasure {
+        Erasure { id: id.into(), state, erased: None, left: None, reason: None, detail: None }
+    }
+}

@@ -1,0 +1,123 @@
+//! What support can find out about a customer.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
+
+use crate::{Time, campaigns::Campaign, claims::WinDetails, sagas::Saga, schema::user_id};
+
+/// Searches a customer.
+#[derive(Deserialize, JsonSchema)]
+pub struct PersonSearch {
+    /// User id, coupon code or order number.
+    pub find: String,
+    /// Show the claims in this campaign.
+    pub campaign: Option<String>,
+}
+
+names! {
+    /// What the searched text has turned out to be.
+    FoundBy { User = "user", Code = "code", Order = "order" }
+}
+
+/// A customer, and what happened to their claims in one campaign.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+pub struct Person {
+    /// What the searched text is.
+    pub found_by: FoundBy,
+    /// The user id. For the role `till`, only its beginning.
+    pub user: String,
+    /// At most 20 campaigns: first those in which the user has a place, then those that opened last.
+    pub campaigns: Vec<CampaignOfPerson>,
+    /// Whether the presses of all campaigns were searched. If not, the user may have pressed in a campaign that is not listed.
+    pub presses_searched: Option<bool>,
+    /// Absent if there is no campaign.
+    #[serde(flatten)]
+    pub in_campaign: Option<PersonInCampaign>,
+    /// The sagas that these coupons have started, with their histories.
+    pub orders: Vec<Saga>,
+    /// If the user has no win: winners whose ids differ by one character.
+    pub similar: Option<Vec<String>>,
+}
+
+/// A campaign in which a customer may have claimed.
+#[derive(Serialize, JsonSchema)]
+pub struct CampaignOfPerson {
+    /// Its ID.
+    pub id: String,
+    /// Its title.
+    pub title: String,
+    /// Whether the user has a win or a place on the waitlist.
+    pub has_place: bool,
+    /// Whether a press of the user is recorded.
+    pub has_pressed: bool,
+}
+
+/// A campaign, and the claims of a customer in it.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+pub struct PersonInCampaign {
+    /// As everybody sees it.
+    pub campaign: Campaign,
+    /// When the first claim could win.
+    pub started_at: Option<Time>,
+    /// When the latest winner claimed.
+    pub last_win_at: Option<Time>,
+    /// The place on the waitlist.
+    pub waitlist_position: Option<u64>,
+    /// The entry of the user in the current draw, before and after it.
+    pub draw_entry: Option<String>,
+    /// The user's latest 20 wins in this campaign, newest first.
+    pub claims: Vec<PersonClaim>,
+}
+
+/// A win as support sees it.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+pub struct PersonClaim {
+    /// The win.
+    #[serde(flatten)]
+    pub details: WinDetails,
+    /// Signed proof of the win. The role `till` does not get it, because it names the user.
+    pub receipt: Option<String>,
+    /// When the coupon was issued, if that was later than the claim.
+    pub decided_at: Option<Time>,
+}
+
+/// Selects a user.
+#[derive(Deserialize, JsonSchema)]
+pub struct OfUser {
+    /// ID of the user.
+    #[schemars(transform = user_id)]
+    pub user: String,
+}
+
+/// A page of a user's presses in a campaign.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+pub struct PressesOfUser {
+    /// In the order of their arrival.
+    pub presses: Vec<PressOfUser>,
+    /// Since when all presses are recorded. Before this time, some may be missing. `null` if none are recorded.
+    #[serialize_always]
+    pub complete_since: Option<Time>,
+    /// Use as `after` for the next page. Absent on the last page.
+    pub next: Option<u32>,
+}
+
+/// Presses in a row that got the same answer.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+pub struct PressOfUser {
+    /// When the first of them arrived.
+    pub at: Time,
+    /// When the last of them arrived.
+    pub last_at: Time,
+    /// Place in the line. Absent if the press was not in line, for example before the opening.
+    pub number: Option<u64>,
+    /// Their answer.
+    pub verdict: String,
+    /// Number of presses.
+    pub count: u64,
+}

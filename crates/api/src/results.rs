@@ -1,0 +1,137 @@
+//! The report of a campaign, and its winners.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
+
+use crate::{Time, claims::Terms, coupons::CancelReason};
+
+/// Selects the choice of a report.
+#[derive(Deserialize, JsonSchema)]
+pub struct ResultsBy {
+    /// Name of a choice. By default, the first one.
+    pub by: Option<String>,
+}
+
+/// Pressed, won and used, by round, choice and time.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+pub struct Results {
+    /// Time of the report.
+    pub at: Time,
+    /// The whole campaign.
+    pub total: Tally,
+    /// The latest 20,000 rounds that have begun.
+    pub rounds: Vec<Tally>,
+    /// The choice of `values` and `cells`.
+    pub by: Option<String>,
+    /// By value.
+    pub values: Option<Vec<Tally>>,
+    /// By round and value. Absent if there would be more than 20,000.
+    pub cells: Option<Vec<Tally>>,
+    /// Units by quarter of an hour, without empty ones.
+    pub steps: Vec<ResultStep>,
+}
+
+/// Units, by what has become of them.
+#[skip_serializing_none]
+#[derive(Clone, Default, Serialize, JsonSchema)]
+pub struct Tally {
+    /// Units of all coupons: the sum of `used`, `unused`, `expired` and `cancelled`.
+    pub won: u64,
+    /// Were redeemed.
+    pub used: u64,
+    /// Can still be used.
+    pub unused: u64,
+    /// Have ended unused.
+    pub expired: u64,
+    /// Were cancelled.
+    pub cancelled: u64,
+    /// Units of open reservations.
+    pub held: u64,
+    /// Units of reservations that have ended without a coupon.
+    pub lapsed: u64,
+    /// Time of the latest win.
+    pub last_win_at: Option<Time>,
+    /// Number of the round.
+    pub round: Option<u32>,
+    /// Start of the round.
+    pub opens_at: Option<Time>,
+    /// A value of the choice `by`.
+    pub value: Option<String>,
+    /// The stock, or the limit that counts exactly this round and value.
+    pub capacity: Option<u64>,
+    /// Different people who have pressed. Absent unless every press is recorded.
+    pub pressed: Option<u64>,
+}
+
+/// A quarter of an hour.
+#[derive(Serialize, JsonSchema)]
+pub struct ResultStep {
+    /// Its start.
+    pub at: Time,
+    /// Units that were won in it.
+    pub won: u64,
+    /// Units that were redeemed in it.
+    pub used: u64,
+}
+
+names! {
+    /// What has become of a win, as staff say it.
+    WinnerState { Unused = "unused", Used = "used", Expired = "expired", Cancelled = "cancelled", Held = "held", Lapsed = "lapsed" }
+}
+
+/// Selects winners.
+#[derive(Deserialize, JsonSchema)]
+pub struct WinnerFilter {
+    /// A part of a user id, or a whole coupon code.
+    #[serde(default)]
+    pub find: String,
+    /// Only wins in this state.
+    pub state: Option<WinnerState>,
+    /// Only wins of this round.
+    pub round: Option<u32>,
+}
+
+/// A page of winners.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+pub struct WinnerPage {
+    /// Ordered by rank.
+    pub winners: Vec<Winner>,
+    /// Number of winners on all pages.
+    pub matching: u64,
+    /// Use as `after` for the next page. Absent on the last page.
+    pub next: Option<u32>,
+}
+
+/// A win as staff see it.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+pub struct Winner {
+    /// Identifies the win in its campaign.
+    pub rank: u32,
+    /// ID of the winner.
+    pub user: String,
+    /// Absent until the win is confirmed.
+    pub code: Option<String>,
+    /// `held` is a reservation, and `lapsed` one that has ended without a coupon.
+    pub state: WinnerState,
+    /// What was won.
+    #[serde(flatten)]
+    pub terms: Terms,
+    /// Time of the win.
+    pub won_at: Time,
+    /// Time from which the coupon cannot be redeemed any more.
+    pub valid_until: Option<Time>,
+    /// Time of the redemption.
+    pub redeemed_at: Option<Time>,
+    /// Name given at redemption.
+    pub redeemed_by: Option<String>,
+    /// When staff have cancelled it with a reason.
+    pub cancelled_at: Option<Time>,
+    /// Why staff have cancelled it.
+    pub cancel_reason: Option<CancelReason>,
+    /// The key that has redeemed or cancelled the coupon.
+    pub api_key: Option<String>,
+}

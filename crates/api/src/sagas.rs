@@ -1,0 +1,150 @@
+//! Sagas.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use serde_with::skip_serializing_none;
+
+use crate::{Time, schema::without_null};
+
+names! {
+    /// How far a saga has come.
+    SagaState {
+        Running = "running", Retrying = "retrying", Compensating = "compensating", Completed = "completed",
+        Compensated = "compensated", NeedsAttention = "needs_attention",
+    }
+}
+
+/// One run of a saga.
+#[skip_serializing_none]
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Saga {
+    /// Identifies the run.
+    pub id: String,
+    /// Name in the definitions.
+    pub saga: String,
+    /// Version of the definition that the saga started with.
+    pub version: u32,
+    /// How far it has come.
+    pub state: SagaState,
+    /// The first step that is not finished. Absent if the saga has ended.
+    pub step: Option<String>,
+    /// Its start.
+    pub started_at: Time,
+    /// Time of its latest event.
+    pub changed_at: Time,
+    /// The last refusal, error or timeout.
+    pub error: Option<String>,
+    /// The JSON that the saga started with. Not in lists.
+    pub input: Option<Value>,
+    /// Everything that has happened. Not in lists.
+    pub history: Option<Vec<SagaStep>>,
+}
+
+names! {
+    /// What has happened to a step.
+    SagaEvent {
+        Sent = "sent", Held = "held", Done = "done", Refused = "refused", Failed = "failed", TimedOut = "timed_out", GaveUp = "gave_up",
+        Retried = "retried", Skipped = "skipped", DoneByOperator = "done_by_operator", Aborted = "aborted",
+    }
+}
+
+names! {
+    /// Whether a step is done or undone.
+    Direction { Execute = "execute", Compensate = "compensate" }
+}
+
+/// An entry in the history of a saga.
+#[skip_serializing_none]
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct SagaStep {
+    /// Its time.
+    pub at: Time,
+    /// What has happened.
+    pub event: SagaEvent,
+    /// Name of the step.
+    pub step: String,
+    /// Whether the step is done or undone.
+    pub direction: Direction,
+    /// The reply of the service.
+    pub reply: Option<Value>,
+    /// Why the service refused or failed.
+    pub reason: Option<String>,
+    /// Name of the API key that was used.
+    pub operator: Option<String>,
+}
+
+/// A page of sagas, and the paused topics.
+#[skip_serializing_none]
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct SagaPage {
+    /// Number of matching sagas, from `after` to the end.
+    pub matching: usize,
+    /// Ordered by their start.
+    pub sagas: Vec<Saga>,
+    /// Present if more sagas match. Send it as `after`.
+    pub next: Option<String>,
+    /// Topics whose commands wait.
+    pub paused_topics: Vec<PausedTopic>,
+}
+
+/// A topic whose commands wait.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct PausedTopic {
+    /// Its name.
+    pub topic: String,
+    /// Number of sagas that wait.
+    pub waiting: usize,
+}
+
+/// Selects sagas.
+#[skip_serializing_none]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SagaSelection {
+    /// Only sagas with this name.
+    pub saga: Option<String>,
+    /// Only sagas in this state.
+    #[schemars(with = "Option<SagaState>")]
+    pub state: Option<String>,
+    /// Only sagas that wait for this step.
+    pub step: Option<String>,
+    /// Only sagas whose last error contains this text.
+    pub error: Option<String>,
+    /// Only sagas that started earlier.
+    pub older_than_seconds: Option<u64>,
+    /// `next` of the previous response.
+    pub after: Option<String>,
+    /// Most sagas. The default is 100.
+    #[schemars(range(min = 1, max = SagaSelection::MOST))]
+    pub limit: Option<usize>,
+}
+
+impl SagaSelection {
+    /// Most sagas in a response.
+    pub const MOST: usize = 1_000;
+}
+
+names! {
+    /// What an operator does.
+    SagaAction { Retry = "retry", Skip = "skip", Done = "done", Compensate = "compensate", Pause = "pause", Resume = "resume" }
+}
+
+/// An action on one saga or on all that match, or a topic to pause or resume.
+#[skip_serializing_none]
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(transform = without_null)]
+pub struct SagaCommand {
+    /// What to do.
+    pub action: SagaAction,
+    /// Change only this saga.
+    pub id: Option<String>,
+    /// For `pause` and `resume`: the topic whose commands wait.
+    pub topic: Option<String>,
+    /// Only say which sagas would be changed.
+    pub dry_run: Option<bool>,
+    /// The filters.
+    #[serde(flatten)]
+    pub selection: SagaSelection,
+}

@@ -1,0 +1,49 @@
+//! What several schemas have in common.
+
+use dibs_model::limits;
+use schemars::Schema;
+use serde_json::{Value, json};
+
+/// A text without control characters.
+pub const ONE_LINE: &str = r"^[^\u0000-\u001f\u007f-\u009f]*$";
+
+/// Limits a text to the name of a campaign or an API key.
+pub fn identifier(schema: &mut Schema) {
+    limit_text(schema, limits::CAMPAIGN_ID_BYTES, "^[A-Za-z0-9_][A-Za-z0-9_.-]*$");
+}
+
+/// Limits a text to a user id.
+pub fn user_id(schema: &mut Schema) {
+    limit_text(schema, limits::USER_ID_BYTES, ONE_LINE);
+}
+
+fn limit_text(schema: &mut Schema, bytes: usize, pattern: &str) {
+    schema.insert("minLength".into(), 1.into());
+    schema.insert("maxLength".into(), bytes.into());
+    schema.insert("pattern".into(), pattern.into());
+}
+
+/// Says that the optional members of an object are absent, and never `null`.
+pub fn without_null(schema: &mut Schema) {
+    let required = schema.get("required").and_then(Value::as_array).cloned().unwrap_or_default();
+    let members = schema.get_mut("properties").and_then(Value::as_object_mut).into_iter().flatten();
+    for (_, member) in members.filter(|(name, _)| !required.contains(&json!(name))) {
+        let Some(member) = member.as_object_mut() else { continue };
+        for (keyword, null) in
+            [("type", json!("null")), ("enum", Value::Null), ("anyOf", json!({ "type": "null" }))]
+        {
+            if let Some(Value::Array(values)) = member.get_mut(keyword) {
+                values.retain(|value| *value != null);
+            }
+        }
+        member.retain(|keyword, value| keyword != "default" || !value.is_null());
+        if let Some([only]) = member.get("type").and_then(Value::as_array).map(Vec::as_slice) {
+            member.insert("type".into(), only.clone());
+        }
+        if let Some([Value::Object(only)]) = member.get("anyOf").and_then(Value::as_array).cloned().as_deref()
+        {
+            member.remove("anyOf");
+            member.extend(only.clone());
+        }
+    }
+}

@@ -1,0 +1,269 @@
+//! The settings of a campaign. Their schemas come from the table in `dibs_model`.
+
+use std::{borrow::Cow, collections::BTreeMap};
+
+use dibs_model::{
+    Setting, Timestamp,
+    campaign::{self, Fallback, Kind},
+    limits,
+};
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::{Time, schema};
+
+/// Settings that cannot be `null` in a new campaign. For the others, `null` means the default.
+pub const NOT_NULL: [Setting; 12] = [
+    Setting::Stock,
+    Setting::ImportedCodes,
+    Setting::HoldSeconds,
+    Setting::Waitlist,
+    Setting::ClaimAgainAfterCancel,
+    Setting::ServiceConfirms,
+    Setting::DrawSeconds,
+    Setting::ValidDays,
+    Setting::Data,
+    Setting::Draft,
+    Setting::Note,
+    Setting::Labels,
+];
+
+/// Values by their settings. `PLACE` tells which settings can occur.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Settings<const PLACE: u8>(BTreeMap<String, Value>);
+
+/// The place of the settings that a campaign shows.
+pub const IN_ANSWER: u8 = 0;
+/// The place of those that a new campaign takes.
+pub const IN_CREATION: u8 = 1;
+/// The place of those that can change.
+pub const IN_CHANGE: u8 = 2;
+
+/// The settings in an answer.
+pub type ShownSettings = Settings<IN_ANSWER>;
+/// The settings of a new campaign.
+pub type NewSettings = Settings<IN_CREATION>;
+/// The settings that get new values.
+pub type ChangeCampaign = Settings<IN_CHANGE>;
+
+impl<const PLACE: u8> Settings<PLACE> {
+    /// The settings that can occur.
+    pub fn all() -> impl Iterator<Item = Setting> {
+        Setting::ALL.iter().copied().filter(|setting| Self::has(*setting))
+    }
+
+    /// Whether a setting can occur.
+    pub fn has(setting: Setting) -> bool {
+        match PLACE {
+            // A campaign has its stock with the restocks, and its `draw` has the seconds.
+            IN_ANSWER => !matches!(setting, Setting::Stock | Setting::DrawSeconds),
+            IN_CHANGE => setting.can_change(),
+            _ => true,
+        }
+    }
+
+    /// `null` for a setting that is absent.
+    pub fn get(&self, setting: Setting) -> &Value {
+        self.0.get(setting.name()).unwrap_or(&Value::Null)
+    }
+
+    /// The value of a setting that is a time.
+    pub fn time(&self, setting: Setting) -> Option<Timestamp> {
+        Time::parse(self.get(setting).as_str()?).ok()
+    }
+
+    /// Gives a setting a value.
+    pub fn set(&mut self, setting: Setting, value: Value) {
+        self.0.insert(setting.name().into(), value);
+    }
+
+    /// Makes a setting absent.
+    pub fn remove(&mut self, setting: Setting) {
+        self.0.remove(setting.name());
+    }
+
+    fn is_required(setting: Setting) -> bool {
+        let default = &setting.info().default;
+        match PLACE {
+            IN_ANSWER => matches!(default, Fallback::Required | Fallback::Stated(_)),
+            // The id stands in for a title.
+            IN_CREATION => *default == Fallback::Required && setting != Setting::Title,
+            _ => false,
+        }
+    }
+}
+
+impl<const PLACE: u8> FromIterator<(Setting, Value)> for Settings<PLACE> {
+    fn from_iter<I: IntoIterator<Item = (Setting, Value)>>(values: I) -> Self {
+        Settings(values.into_iter().map(|(setting, value)| (setting.name().into(), value)).collect())
+    }
+}
+
+impl<const PLACE: u8> JsonSchema for Settings<PLACE> {
+    fn schema_name() -> Cow<'static, str> {
+        if PLACE == IN_CHANGE { "ChangeCampaign" } else { "Settings" }.into()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        let mut members = BTreeMap::new();
+        for setting in Self::all() {
+            let mut member = schema_of(setting, generator);
+            member["description"] = describe(setting).into();
+            if PLACE == IN_CHANGE || PLACE == IN_CREATION && !NOT_NULL.contains(&setting) {
+                member["type"] = json!([member["type"], "null"]);
+                member
+                    .get_mut("enum")
+                    .and_then(Value::as_array_mut)
+                    .into_iter()
+                    .for_each(|all| all.push(Value::Null));
+            }
+            members.insert(setting.name(), member);
+        }
+        let required =
+            Vec::from_iter(Self::all().filter(|setting| Self::is_required(*setting)).map(Setting::name));
+        let mut schema = json_schema!({ "type": "object", "properties": members, "required": required });
+        if PLACE == IN_CHANGE {
+            schema.insert("additionalProperties".into(), false.into());
+            schema
+                .insert("description".into(), "`null` removes an end, and keeps every other setting.".into());
+        }
+        schema
+    }
+}
+
+/// The value of a setting as the API writes it.
+pub fn json_of(setting: Setting, value: campaign::Value) -> Value {
+    match value {
+        campaign::Value::Time(Timestamp::NEVER) => Value::Null,
+        campaign::Value::Text(text) if text.is_empty() => Value::Null,
+        campaign::Value::Flag(flag) => flag.into(),
+        campaign::Value::Number(number) => number.into(),
+        campaign::Value::Time(at) => json!(Time(at)),
+        campaign::Value::Text(text) if setting.info().kind == Kind::Labels => text.split(',').collect(),
+        campaign::Value::Text(text) if matches!(setting.info().kind, Kind::Object | Kind::Json) => {
+            let mut json: Value = serde_json::from_str(&text).unwrap_or_default();
+            let times =
+                json.get_mut("at").filter(|_| setting == Setting::Rounds).and_then(Value::as_array_mut);
+            times.into_iter().flatten().for_each(|at| *at = json!(Time::from_ms(at.as_i64().unwrap_or(0))));
+            json
+        }
+        campaign::Value::Text(text) => text.into(),
+    }
+}
+
+/// Caps the units for each combination of its keys.
+#[derive(JsonSchema)]
+#[schemars(deny_unknown_fields, transform = schema::without_null)]
+#[expect(dead_code, reason = "only its schema is used: the model reads limits")]
+struct Limit {
+    /// Its keys: `user`, `round`, periods, choices and facts.
+    per: Vec<String>,
+    /// A number, or an object with one for each value of a key.
+    max: Value,
+    /// What it counts. The default is `units`.
+    #[schemars(extend("enum" = ["units", "wins"]), skip_serializing_if = "Option::is_none")]
+    counts: Option<String>,
+}
+
+fn schema_of(setting: Setting, generator: &mut SchemaGenerator) -> Value {
+    let text = |min: usize, max: usize, pattern: &str| json!({ "type": "string", "minLength": min, "maxLength": max, "pattern": pattern });
+    match (setting.info().kind, setting) {
+        (Kind::Flag, _) => json!({ "type": "boolean" }),
+        (Kind::U32(min, max), _) => json!({ "type": "integer", "minimum": min, "maximum": max }),
+        (Kind::U64(min, max), _) => json!({ "type": "integer", "minimum": min, "maximum": max }),
+        (Kind::Time | Kind::End, _) => generator.subschema_for::<Time>().into(),
+        (Kind::Text(bytes), Setting::Title) => text(1, bytes, schema::ONE_LINE),
+        (Kind::Text(bytes), Setting::IntakeTopic) => text(1, bytes, "^[A-Za-z0-9._-]+$"),
+        (Kind::Text(bytes), Setting::DrawBeacon) => text(0, bytes, "^([0-9a-f]{192}:[0-9]+:[0-9]+)?$"),
+        (Kind::Text(bytes), _) => text(0, bytes, schema::ONE_LINE),
+        (Kind::OneOf(names), _) => json!({ "type": "string", "enum": names }),
+        (Kind::Object, _) => {
+            json!({ "type": "object", "additionalProperties": { "type": ["string", "integer", "boolean"] } })
+        }
+        (Kind::Json, Setting::Limits) => {
+            json!({ "type": "array", "items": generator.subschema_for::<Limit>(), "maxItems": limits::LIMITS })
+        }
+        (Kind::Json, _) => json!({ "type": "object", "additionalProperties": {} }),
+        (Kind::Labels, _) => {
+            const VISIBLE: &str = r"^[^,\u0000-\u001f\u007f-\u009f]*[^,\s\u0000-\u001f\u007f-\u009f][^,\u0000-\u001f\u007f-\u009f]*$";
+            json!({ "type": "array", "items": text(1, limits::LABEL_BYTES, VISIBLE), "maxItems": limits::LABELS })
+        }
+    }
+}
+
+fn describe(setting: Setting) -> &'static str {
+    match setting {
+        Setting::Title => "Title to display. The default is the ID.",
+        Setting::Stock => "Number of coupons. In a change, it replaces earlier restocks.",
+        Setting::OpensAt => "Time of the first possible win.",
+        Setting::ClosesAt => {
+            "Time from which claims are refused. Without it, the campaign does not close by itself."
+        }
+        Setting::PerUserLimit => {
+            "Maximum number of units per user. The default is `max_quantity`. If a limit names `user`, there is no default, and 0 \
+             means none. Cancelled wins count, unless `claim_again_after_cancel` is set."
+        }
+        Setting::Rounds => {
+            "`every_seconds` and `count`, a list of times `at`, or `daily` with `zone`, `from` and `days`. Optionally `open_seconds` \
+             and `periods`. docs/limits.md explains them."
+        }
+        Setting::Choices => r#"A list of values for each choice, such as `{"item":["mug","bag"]}`."#,
+        Setting::Limits => "A claim wins only if all of these have room.",
+        Setting::MaxQuantity => "Most units of one claim.",
+        Setting::Require => {
+            "For each fact: a value, a list of values, `min` and `max`, or `not`. Only staff see it."
+        }
+        Setting::CodePattern => {
+            "Format of the codes. Each `#` becomes an unpredictable character. Absent with `imported_codes`."
+        }
+        Setting::ImportedCodes => "Uses the imported codes, in their order.",
+        Setting::HoldSeconds => {
+            "Seconds in which a win must be confirmed. 0 means that no confirmation is needed."
+        }
+        Setting::HoldUntil => "Every reservation lasts at least until this time.",
+        Setting::HoldForRound => "Reservations end with their round at the latest.",
+        Setting::Waitlist => "Maximum number of claims on the waitlist.",
+        Setting::IntakeTopic => "Kafka topic with user IDs. Each of its records is a claim.",
+        Setting::IntakeFormat => {
+            "Format of the user IDs in the intake topic: text (or JSON that is recognised), a Java long or JSON."
+        }
+        Setting::IntakeFromStart => {
+            "Whether records from before the creation and opening of the campaign are claims too."
+        }
+        Setting::ClaimAgainAfterCancel => {
+            "A user may claim again after a cancelled win. An expired win never prevents another one."
+        }
+        Setting::ServiceConfirms => "Wins can only be confirmed with an API key that has the role `service`.",
+        Setting::ValidUntil => {
+            "Time from which coupons cannot be redeemed any more. After the opening, it can only become later."
+        }
+        Setting::ValidDays => {
+            "Days of 24 hours after the win in which a coupon can be redeemed. 0 means no limit. With `valid_until`, the earlier end \
+             counts. After the opening, the number can only grow."
+        }
+        Setting::RemindDays => {
+            "Days between the event `expiring` of an unused coupon and its end. 0 means no event. The default is 3."
+        }
+        Setting::ValidForRound => "Coupons end with their round.",
+        Setting::UnusedCoupons => {
+            "Whether a coupon that ends unused can be won again. With `forfeit`, it still counts for its owner."
+        }
+        Setting::MaxRedemptions => "Number of units that can be redeemed. 0 means all.",
+        Setting::DrawSeconds => {
+            "Seconds after the opening in which the order of claims does not matter. A draw decides it. 0 means that nothing is \
+             drawn. Needs `opens_at`."
+        }
+        Setting::DrawBeacon => {
+            "Another chain than the public drand for the draw, as `PUBLIC_KEY:GENESIS_TIME:PERIOD`."
+        }
+        Setting::Data => {
+            "An object of your own, of up to 512 bytes. Coupons, events and your coupon table carry it. In a campaign, only staff see \
+             it. After the opening, it can only get more fields."
+        }
+        Setting::Draft => "Only staff see a draft. It neither opens nor ends until it is published.",
+        Setting::Note => "Note for colleagues. Only staff see it.",
+        Setting::Labels => "Texts to find the campaign by. A change replaces all of them.",
+    }
+}
