@@ -8,6 +8,7 @@ use bls12_381::{
     pairing,
 };
 use data_encoding::HEXLOWER;
+use dibs_api::campaigns::Verification;
 use dibs_decide::draw::{score, seed_of, signature_bytes};
 use dibs_model::Beacon;
 use sha2_for_bls::{Digest, Sha256};
@@ -15,35 +16,13 @@ use sha2_for_bls::{Digest, Sha256};
 /// Domain of drand's scheme `bls-unchained-g1-rfc9380`.
 const DOMAIN: &[u8] = b"BLS_SIG_BLS12381G1_XMD:SHA-256_SSWU_RO_NUL_";
 
-/// What is known about the origin of a seed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verification {
-    /// The public drand has signed it, in the round of the draw.
-    Verified,
-    /// The campaign's own beacon has signed it. Whoever has that beacon's private key knew it in advance.
-    OtherBeacon,
-    /// It has no signature, or a wrong one. Somebody may have chosen it.
-    NotVerified,
-}
-
-impl Verification {
-    /// Verifies the signature of a seed. Takes some milliseconds.
-    pub fn of(beacon: Beacon<'_>, round: u64, seed: &str, signature: &str) -> Verification {
-        let is_its_seed = seed_of(signature).is_some_and(|signed| signed == seed);
-        match is_its_seed && is_signed(beacon.key, round, signature) {
-            true if beacon == Beacon::DRAND => Verification::Verified,
-            true => Verification::OtherBeacon,
-            false => Verification::NotVerified,
-        }
-    }
-
-    /// Stable name, as used in the API.
-    pub fn name(self) -> &'static str {
-        match self {
-            Verification::Verified => "verified",
-            Verification::OtherBeacon => "other_beacon",
-            Verification::NotVerified => "not_verified",
-        }
+/// Tells who has signed a seed. Takes some milliseconds.
+pub fn verify_seed(beacon: Beacon<'_>, round: u64, seed: &str, signature: &str) -> Verification {
+    let is_its_seed = seed_of(signature).is_some_and(|signed| signed == seed);
+    match is_its_seed && is_signed(beacon.key, round, signature) {
+        true if beacon == Beacon::DRAND => Verification::Verified,
+        true => Verification::OtherBeacon,
+        false => Verification::NotVerified,
     }
 }
 
@@ -109,7 +88,7 @@ mod tests {
 
     #[test]
     fn a_published_signature_verifies_only_its_own_round_and_seed() {
-        let verify = |round, seed| Verification::of(Beacon::DRAND, round, seed, ROUND_1000);
+        let verify = |round, seed| verify_seed(Beacon::DRAND, round, seed, ROUND_1000);
         assert_eq!(verify(1000, RANDOMNESS_1000), Verification::Verified);
         assert_eq!(verify(1001, RANDOMNESS_1000), Verification::NotVerified);
         assert_eq!(verify(1000, "0123456789abcdef"), Verification::NotVerified);
@@ -123,7 +102,7 @@ mod tests {
     #[test]
     fn the_key_of_drand_with_other_times_is_another_beacon() {
         let shifted = format!("{}:1792803367:3", Beacon::DRAND.key);
-        let found = Verification::of(Beacon::parse(&shifted).unwrap(), 1000, RANDOMNESS_1000, ROUND_1000);
+        let found = verify_seed(Beacon::parse(&shifted).unwrap(), 1000, RANDOMNESS_1000, ROUND_1000);
         assert_eq!(found, Verification::OtherBeacon);
     }
 

@@ -20,7 +20,6 @@ use dibs_ledger::{
 };
 use dibs_log::Store;
 use dibs_model::{Offset, Rank};
-use serde::Serialize;
 
 use dibs_coupon::{Codes, receipt};
 use dibs_flow::{CLAIMS_TOPIC, places, rows::campaign_row};
@@ -36,7 +35,7 @@ const MAX_DESCRIBED: usize = 1_000;
 const MAX_RETRIES: u32 = 10;
 
 /// The result of an audit.
-#[derive(Clone, Debug, Default, Serialize)]
+#[derive(Clone, Debug, Default)]
 pub struct Audit {
     /// Records read from the log.
     pub records: u64,
@@ -63,6 +62,37 @@ pub struct Audit {
 }
 
 impl Audit {
+    /// The result as the API and the command line show it.
+    pub fn shown(&self) -> dibs_api::operations::Audit {
+        let Audit {
+            records,
+            campaigns,
+            coupons,
+            rows,
+            events,
+            published,
+            not_yet_issued,
+            receipts,
+            differences,
+            named,
+            not_compared,
+        } = self.clone();
+        dibs_api::operations::Audit {
+            exact: self.is_exact(),
+            records,
+            campaigns,
+            coupons,
+            rows,
+            events,
+            published,
+            not_yet_issued,
+            receipts,
+            differences,
+            named,
+            not_compared,
+        }
+    }
+
     /// Whether the log, the ledger and the receipts agree.
     pub fn is_exact(&self) -> bool {
         self.differences == 0

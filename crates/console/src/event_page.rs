@@ -2,6 +2,7 @@
 //! `<dibs-button>`. Browsers without scripts send the form in it, and get the answer as a page.
 
 use bytes::Bytes;
+use dibs_api::campaigns::Users;
 use http_body_util::Full;
 use hyper::{HeaderMap, Response, header};
 use serde_json::{Value, json};
@@ -12,28 +13,6 @@ use crate::{
     offer::{Offer, Text},
     shop::{COLOR_FILE, PICTURE_FILE, POLICY, Shop},
 };
-
-/// How the server knows who presses.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Users {
-    /// By a header that a gateway sets. So a form is enough.
-    Header,
-    /// By a JWT, which only a script can send.
-    Jwt,
-    /// Not at all: a request can name any user. So nobody can press on this page.
-    Body,
-}
-
-impl Users {
-    /// The name in the status of a campaign.
-    pub fn name(self) -> &'static str {
-        match self {
-            Users::Header => "header",
-            Users::Jwt => "jwt",
-            Users::Body => "body",
-        }
-    }
-}
 
 /// What the page shows of a campaign.
 pub struct Event<'a> {

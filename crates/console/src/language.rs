@@ -2,6 +2,7 @@
 
 use std::sync::LazyLock;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -11,13 +12,13 @@ pub(crate) static WORDS: LazyLock<Value> = LazyLock::new(|| {
 });
 
 /// Language of the page.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
+#[schemars(inline)]
+#[expect(missing_docs, reason = "a comment on a value would turn the enum of the schema into a oneOf")]
 pub enum Language {
-    /// Korean.
     #[default]
     Ko,
-    /// English.
     En,
 }
 

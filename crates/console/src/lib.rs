@@ -11,7 +11,7 @@ mod language;
 mod offer;
 mod shop;
 
-pub use event_page::{Event, Users};
+pub use event_page::Event;
 pub use files::respond;
 pub use language::Language;
 pub use offer::{Offer, media_of_picture};

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use crate::{color::Color, language::Language};
 
@@ -14,57 +16,63 @@ const LINES: usize = 10;
 const LINK_BYTES: usize = 2_000;
 
 /// Texts, links and pictures of a campaign. All are optional.
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[skip_serializing_none]
+#[derive(Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
+#[schemars(rename = "EventPage")]
 pub struct Offer {
     /// Replaces the title of the campaign.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) title: Option<Text>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// What a winner gets.
     pub(crate) benefit: Option<Text>,
+    /// Conditions of use.
     #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = LINES))]
     pub(crate) conditions: Vec<Text>,
     /// How to use the coupon.
     #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = LINES))]
     pub(crate) steps: Vec<Text>,
     /// What a messenger shows below the title.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) description: Option<Text>,
     /// What customers read instead of the name of a choice, or of one of its values.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) names: BTreeMap<String, Text>,
     /// Name of the shop.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) shop: Option<Text>,
     /// Where customers sign in.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = LINK_BYTES), pattern("^https?://.+"))]
     pub(crate) link: Option<String>,
     /// Where customers pay for a reservation.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = LINK_BYTES), pattern("^https?://.+"))]
     pub(crate) pay: Option<String>,
     /// The address of this page for customers. A gateway can hide it from the server.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = LINK_BYTES), pattern("^https?://.+"))]
     pub(crate) url: Option<String>,
     /// Brand colour as `#rrggbb`.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(pattern("^#[0-9a-fA-F]{6}$"))]
     pub(crate) color: Option<String>,
     /// Language of addresses without `?lang=`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) language: Option<Language>,
-    /// Id of a picture.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// An id from `POST /v1/pictures`.
     pub(crate) picture: Option<String>,
-    /// Id of a picture.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// An id from `POST /v1/pictures`.
     pub(crate) logo: Option<String>,
 }
 
-/// A text for both languages, or one for each.
-#[derive(Clone, Serialize, Deserialize)]
+/// A text for both languages, or one for each. It has 1 to 200 characters, in one line.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "PageText")]
 #[serde(untagged, deny_unknown_fields, expecting = "expected a text, or { ko = \"…\", en = \"…\" }")]
 pub(crate) enum Text {
-    Both(String),
-    Each { ko: String, en: String },
+    Both(#[schemars(length(min = 1, max = TEXT_CHARS))] String),
+    #[schemars(title = "TextByLanguage")]
+    Each {
+        #[schemars(length(min = 1, max = TEXT_CHARS))]
+        ko: String,
+        #[schemars(length(min = 1, max = TEXT_CHARS))]
+        en: String,
+    },
 }
 
 impl Text {

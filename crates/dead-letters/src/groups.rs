@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::{Value, json};
+use dibs_api::{Time, events::DeadLetterGroup};
 
-use crate::letter::{Letter, format_time};
+use crate::letter::Letter;
 
 /// Longest cause and message in a group, in characters. Headers can be a megabyte long.
 const TEXT_CHARS: usize = 500;
@@ -28,11 +28,15 @@ pub struct Group {
 
 impl Group {
     /// The group for scripts.
-    pub fn to_json(&self) -> Value {
-        json!({
-            "topic": self.topic, "cause": self.cause, "count": self.count, "first": format_time(self.first),
-            "last": format_time(self.last), "message": self.message,
-        })
+    pub fn shown(&self) -> DeadLetterGroup {
+        DeadLetterGroup {
+            topic: self.topic.clone(),
+            cause: self.cause.clone(),
+            count: self.count,
+            first: Time::from_ms(self.first),
+            last: Time::from_ms(self.last),
+            message: self.message.clone(),
+        }
     }
 }
 

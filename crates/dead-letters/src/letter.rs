@@ -2,8 +2,11 @@
 
 use std::{fmt, str::FromStr};
 
+use dibs_api::{
+    Time,
+    events::{DeadLetter, RecordText},
+};
 use dibs_client::{TopicPartition, batch::Record};
-use serde_json::{Value, json};
 
 use crate::failure::{FRAMEWORKS, HeaderNames, spring_original};
 
@@ -128,17 +131,19 @@ impl Letter {
     }
 
     /// The letter for people and scripts. Bytes that are not UTF-8 are replaced.
-    pub fn to_json(&self) -> Value {
-        let text = |bytes: &Option<Vec<u8>>| {
-            bytes.as_deref().map_or(Value::Null, |bytes| String::from_utf8_lossy(bytes).into())
-        };
-        let headers: Vec<Value> =
-            self.headers.iter().map(|(name, value)| json!([name, text(value)])).collect();
-        json!({
-            "letter": self.id().to_string(), "topic": self.topic(),
-            "time": format_time(self.timestamp), "cause": self.cause(), "message": self.message(),
-            "key": text(&self.key), "value": text(&self.value), "headers": headers,
-        })
+    pub fn shown(&self) -> DeadLetter {
+        let header =
+            |(name, value): &(String, _)| vec![RecordText(Some(name.clone())), RecordText::from(value)];
+        DeadLetter {
+            letter: self.id().to_string(),
+            topic: self.topic().into(),
+            time: Time::from_ms(self.timestamp),
+            cause: self.cause().into(),
+            message: self.message().into(),
+            key: (&self.key).into(),
+            value: (&self.value).into(),
+            headers: self.headers.iter().map(header).collect(),
+        }
     }
 }
 

@@ -9,9 +9,9 @@ use std::{
     process::{Command, Stdio},
 };
 
+use dibs_api::events::{RecordText, ReplayExample};
 use futures_util::future::BoxFuture;
 use rustix::process::{Resource, Rlimit, setrlimit};
-use serde_json::{Value, json};
 
 use crate::{
     jq::{self, Transformed},
@@ -60,12 +60,13 @@ pub struct Example {
 
 impl Example {
     /// The example for scripts. It has `after` or `error`.
-    pub fn to_json(&self) -> Value {
-        let (name, value) = match &self.after {
-            Ok(value) => ("after", value.clone()),
-            Err(why) => ("error", Some(why.clone())),
-        };
-        json!({ "letter": self.letter.to_string(), "before": self.before, name: value })
+    pub fn shown(&self) -> ReplayExample {
+        ReplayExample {
+            letter: self.letter.to_string(),
+            before: RecordText(self.before.clone()),
+            after: self.after.clone().ok().map(RecordText),
+            error: self.after.clone().err(),
+        }
     }
 }
 

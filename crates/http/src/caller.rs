@@ -1,10 +1,9 @@
 //! Who is calling, and whether they may.
 
-pub(crate) mod access;
+pub mod access;
 pub(crate) mod jwt;
 pub(crate) mod origin;
 mod own_page;
-pub(crate) mod port;
-pub(crate) mod session;
-pub(crate) mod user;
-pub(crate) mod wall_pass;
+pub mod port;
+pub mod user;
+pub mod wall_pass;

@@ -1,11 +1,11 @@
 //! What customers call: claims, the event page, and what it shows. A shop's backend can claim for them.
 
-pub(crate) mod answer_times;
-pub(crate) mod choices;
-pub(crate) mod claims;
-pub(crate) mod event_page;
+pub mod answer_times;
+pub mod choices;
+pub mod claims;
+pub mod event_page;
 pub(crate) mod pictures;
-pub(crate) mod presses;
-pub(crate) mod streams;
-pub(crate) mod symbols;
+pub mod presses;
+pub mod streams;
+pub mod symbols;
 mod wishes;

@@ -21,6 +21,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use axum::Router;
 use futures_util::future::BoxFuture;
 use tokio::{
     net::{TcpListener, TcpStream},
@@ -29,7 +30,7 @@ use tokio::{
     task::JoinSet,
 };
 
-use crate::{App, caller::port::Port, routes::router, wire::extract::Peer};
+use crate::{App, caller::port::Port, wire::extract::Peer};
 use bell::Bell;
 use connection::{Connection, Next, Site};
 use room::{Admission, Capacity, Entry, Room, Seat};
@@ -53,6 +54,7 @@ pub struct Endpoint {
 }
 
 /// Serves until `stop` is true, then answers the requests in flight and returns. The connections run in the current runtime.
+/// `routes` answers everything but plain claims.
 ///
 /// They are accepted in a thread of their own. A press on a new connection gets its place only then, and a task could wait behind
 /// thousands of others.
@@ -60,6 +62,7 @@ pub fn serve(
     listener: net::TcpListener,
     endpoint: Endpoint,
     app: Arc<App>,
+    routes: Router,
     stop: watch::Receiver<bool>,
 ) -> io::Result<BoxFuture<'static, io::Result<()>>> {
     let Endpoint { port, capacity, tls } = endpoint;
@@ -68,7 +71,7 @@ pub fn serve(
     }
     let door = Door {
         room: Arc::new(Room::new(capacity, app.timeouts.idle)),
-        site: Arc::new(Site { routes: router(&app, port), app, port, tls }),
+        site: Arc::new(Site { routes, app, port, tls }),
         workers: Handle::current(),
         open: JoinSet::new(),
     };

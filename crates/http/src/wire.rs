@@ -1,7 +1,7 @@
 //! Reads requests and writes responses, whoever calls.
 
-pub(crate) mod extract;
-pub(crate) mod names;
-pub(crate) mod problem;
-pub(crate) mod request_id;
-pub(crate) mod response;
+pub mod extract;
+pub mod names;
+pub mod problem;
+pub mod request_id;
+pub mod response;

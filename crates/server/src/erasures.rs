@@ -12,9 +12,10 @@ use dibs_erasure::{
     erase_in_cluster,
 };
 use dibs_flow::{Flow, Journaled, Outcome, Work, now};
-use dibs_http::{App, ErasureQueue, ErasureState};
+use dibs_http::App;
 use dibs_ledger::{AnyLedger, Ledger};
 use dibs_model::Timestamp;
+use dibs_routes::{ErasureQueue, ErasureState};
 use metrics::{counter, gauge};
 use tokio::{
     sync::oneshot,

@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
-use dibs_http::{ErasureQueue, Host};
-use dibs_keys::Secret;
 use dibs_ledger::{AnyLedger, EventKind, Ledger, event_id};
 use dibs_relay::RefusedEvents;
+use dibs_routes::{Auditor, ErasureQueue, Host};
 
 use crate::{
     config::{ServerConfig, ServerSettings},
@@ -17,7 +16,7 @@ use crate::{
 pub(crate) fn host_functions(
     settings: &ServerSettings,
     config: &ServerConfig,
-    secret: &Secret,
+    auditor: Auditor,
     ledger: &Arc<AnyLedger>,
     saga_names: &[String],
     erasures: Arc<ErasureQueue>,
@@ -27,7 +26,7 @@ pub(crate) fn host_functions(
     let refused_events =
         config.events.as_ref().map(|_| RefusedEvents::new(outbox_of(&config.ledger, password)));
     Host {
-        secret: secret.clone(),
+        auditor,
         misfit: Box::new({
             let ledger = ledger.clone();
             move |data| ledger.misfit(data)
@@ -47,6 +46,7 @@ pub(crate) fn host_functions(
         }),
         issued_event: |partition, offset, rank| event_id(partition, offset, EventKind::Issued, rank),
         rehearse: rehearse(settings, config),
+        sagas: None,
         saga_names: saga_names.to_vec(),
         erasures,
         draws_by_itself: config.beacon.is_some(),

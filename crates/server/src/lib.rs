@@ -34,7 +34,7 @@ mod test_clock;
 pub mod text_file;
 
 pub use clock::check_clock;
-pub use dibs_http::Metrics;
+pub use dibs_routes::Metrics;
 pub use error::{InvalidConfig, message};
 pub use ledger::{check_table_for_tests, open_ledger};
 pub use rehearsal::own_program;

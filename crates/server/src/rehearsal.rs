@@ -7,7 +7,8 @@ use std::{
 };
 
 use anyhow::{Context, ensure};
-use dibs_http::{RehearsalResult, Rehearse};
+use dibs_api::live::RehearsalResult;
+use dibs_routes::Rehearse;
 use serde_json::Value;
 
 use crate::config::{ServerConfig, ServerSettings};

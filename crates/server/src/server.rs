@@ -8,7 +8,8 @@ use std::{
 
 use anyhow::{Context, bail};
 use dibs_broker::Broker;
-use dibs_http::{Endpoint, Metrics, Tls, UserSource};
+use dibs_http::{Endpoint, Tls, UserSource};
+use dibs_routes::{Metrics, router};
 use futures_util::future::join_all;
 use rustix::process::{Resource, getrlimit};
 use tokio::{
@@ -189,13 +190,14 @@ impl Lasting {
     /// Runs the services until the stop, a fatal error or an erasure.
     async fn serve(&mut self, running: Running) -> anyhow::Result<Option<Restart>> {
         let Running { services, mut reloader, stop } = running;
-        let Services { flow, ledger, app, .. } = &services;
+        let Services { flow, ledger, app, office, .. } = &services;
         let mut http_servers = Vec::new();
         for (endpoint, listener) in &self.listeners {
             http_servers.push(dibs_http::serve(
                 listener.try_clone()?,
                 endpoint.clone(),
                 app.clone(),
+                router(office, endpoint.port),
                 stop.subscribe(),
             )?);
         }

@@ -8,11 +8,12 @@ use dibs_broker::Broker;
 use dibs_client::ClientConfig;
 use dibs_cluster::KafkaLog;
 use dibs_flow::{Answer, Flow, IntakeTopics, LocalTopics};
-use dibs_http::{App, Auditor, ErasureQueue, Host, Metrics};
+use dibs_http::App;
 use dibs_keys::Secret;
 use dibs_ledger::{AnyLedger, Ledger};
 use dibs_log::Store;
 use dibs_model::{CampaignId, Command, UserId, Verdict, alias::is_alias};
+use dibs_routes::{Auditor, ErasureQueue, Host, Metrics, Office};
 use dibs_saga::{
     Definition,
     runtime::{CancelCoupon, CancelError, SagaConfig, Sagas},
@@ -47,6 +48,7 @@ pub(crate) struct Services {
     pub(crate) flow: Arc<Flow>,
     pub(crate) ledger: Arc<AnyLedger>,
     pub(crate) app: Arc<App>,
+    pub(crate) office: Arc<Office>,
     pub(crate) broker: Option<Broker>,
     cluster: Option<Arc<KafkaLog>>,
     press_thread: PressThread,
@@ -109,11 +111,17 @@ impl Services {
         let definitions = std::mem::take(&mut config.sagas);
         let sagas = start_sagas(definitions, kafka.clone(), &flow, stopped.clone());
         let names = sagas.as_ref().map_or(&[][..], |(names, ..)| names);
-        let host = host_functions(settings, &config, &secret, &ledger, names, erasures);
+        let host = host_functions(
+            settings,
+            &config,
+            auditor(flow.clone(), ledger.clone()),
+            &ledger,
+            names,
+            erasures,
+        );
         let drawing =
             config.beacon.take().map(|at| tokio::spawn(beacon::run(at, flow.clone(), stopped.clone())));
         let (press_thread, presses) = PressThread::start(&flow, config.presses, kafka.clone())?;
-        let auditor = auditor(flow.clone(), ledger.clone());
         let timed_parts = config.flow.has_test_clock.then(|| TimedParts {
             flow: flow.clone(),
             ledger: ledger.clone(),
@@ -122,14 +130,16 @@ impl Services {
             presses: presses.as_ref().map(|presses| presses.recorder.clone()),
             has_event_topic: config.events.as_ref().is_some_and(|events| !is_webhook(&events.to)),
         });
-        let host = Host { test_clock: timed_parts.map(TimedParts::into_test_clock), ..host };
-        let app = App::new(flow.clone(), auditor, kafka, config.api, metrics, stopped);
-        let app = app.with_host(host).with_sagas(sagas.as_ref().map(|(_, sagas, _)| sagas.clone()));
+        let test_clock = timed_parts.map(TimedParts::into_test_clock);
+        let host = Host { test_clock, sagas: sagas.as_ref().map(|(_, sagas, _)| sagas.clone()), ..host };
+        let app = App::new(flow.clone(), secret.clone(), config.api, stopped);
         let app = Arc::new(app.with_presses(presses).with_shop(config.shop));
+        let office = Arc::new(Office::new(app.clone(), host, kafka, metrics));
         Ok(Services {
             flow,
             ledger,
             app,
+            office,
             broker,
             cluster,
             press_thread,

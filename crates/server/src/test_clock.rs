@@ -3,10 +3,10 @@
 use std::{fmt::Display, sync::Arc, time::Duration};
 
 use dibs_flow::{Flow, LocalTopics, now};
-use dibs_http::{Advanced, TestClock};
 use dibs_ledger::{AnyLedger, Ledger, LedgerError, Waiting};
 use dibs_model::Timestamp;
 use dibs_presses::Recorder;
+use dibs_routes::TestClock;
 use dibs_saga::runtime::Sagas;
 use tokio::time::{sleep, timeout};
 
@@ -36,7 +36,7 @@ impl TimedParts {
     }
 
     /// Moves the clock from one due time to the next. So a reservation that begins on the way can end on the way too.
-    async fn advance(&self, to: Timestamp) -> Result<Advanced, String> {
+    async fn advance(&self, to: Timestamp) -> Result<u64, String> {
         // Nothing happens by the time while the ledger is away, so a caller can simply repeat the call.
         self.finish_ledger().await?;
         loop {
@@ -57,7 +57,7 @@ impl TimedParts {
         }
         self.finish_ledger().await?;
         let waiting_coupons = self.flow.partitions().iter().map(|p| p.issuance.refused_count()).sum();
-        Ok(Advanced { waiting_coupons })
+        Ok(waiting_coupons)
     }
 
     /// Does everything that is due at this time. Returns the next time at which something is.

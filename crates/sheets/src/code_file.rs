@@ -16,7 +16,6 @@ use std::{
 };
 
 use dibs_model::limits;
-use serde::Serialize;
 
 use self::row::{Row, has_digit};
 pub use self::unclear::Unclear;
@@ -66,12 +65,14 @@ pub struct CodeFile {
 }
 
 /// A row without a code of its own.
-#[derive(Debug, PartialEq, Eq, Serialize)]
+#[derive(Debug, PartialEq, Eq)]
 pub struct LeftOut {
-    line: usize,
-    text: String,
+    /// From 1.
+    pub line: usize,
+    /// Its content.
+    pub text: String,
     /// `header`, `total`, `empty` or `repeated`.
-    reason: &'static str,
+    pub reason: &'static str,
 }
 
 /// What the user says about the file. What is missing is found by the content.

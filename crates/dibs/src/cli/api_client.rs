@@ -1,10 +1,15 @@
 //! HTTP client for the commands that send requests to a running server.
 
-use std::time::Duration;
+use std::{ops::Deref, time::Duration};
 
-use anyhow::anyhow;
+use anyhow::{Context, anyhow};
+use dibs_api::{
+    operations::{Audit, Clock},
+    problem::{FullLimit, Problem},
+};
 use dibs_outbound::{CallError, Client, Headers, Options, Response};
-use serde_json::Value;
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde_json::{Value, json};
 
 use super::{local_time::local_time, outcome::Refused};
 
@@ -45,6 +50,20 @@ pub(crate) struct ApiResponse {
     pub(crate) revision: Option<String>,
 }
 
+/// An answer as its type, and as it was sent. `--json` prints the latter, which can have members of a newer server.
+pub(crate) struct Answer<T> {
+    pub(crate) typed: T,
+    pub(crate) json: Value,
+}
+
+impl<T> Deref for Answer<T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        &self.typed
+    }
+}
+
 impl ApiClient {
     pub(crate) fn get(&self, path: &str) -> anyhow::Result<ApiResponse> {
         self.call(TIMEOUT, &[], |client, headers| client.get(path, headers))
@@ -59,9 +78,9 @@ impl ApiClient {
         &self,
         path: &str,
         idempotency_key: Option<&str>,
-        body: &Value,
+        body: &impl Serialize,
     ) -> anyhow::Result<ApiResponse> {
-        self.post_json(path, idempotency_key.map(|key| ("idempotency-key", key)), &body.to_string())
+        self.post_json(path, idempotency_key.map(|key| ("idempotency-key", key)), &json!(body).to_string())
     }
 
     /// Like [`ApiClient::post`], for JSON that must arrive as it was written, and with any further header.
@@ -83,15 +102,15 @@ impl ApiClient {
     }
 
     /// Lets the server audit itself. There is no time limit, because the time grows with the log.
-    pub(crate) fn audit(&self) -> anyhow::Result<ApiResponse> {
-        self.call(None, &[JSON], |client, headers| client.post("/v1/audit", headers, b"{}"))
+    pub(crate) fn audit(&self) -> anyhow::Result<Answer<Audit>> {
+        self.call(None, &[JSON], |client, headers| client.post("/v1/audit", headers, b"{}"))?.read()
     }
 
     /// Lets [`now`] follow the server's test clock, if it has one. The next request reports a server that does not answer.
     pub(crate) fn follow_test_clock(&self) {
         let clock = self.call(CLOCK_TIMEOUT, &[], |client, headers| client.get("/v1/clock", headers));
-        if let Some(ahead_ms) = clock.ok().and_then(|clock| clock.body["ahead_ms"].as_i64()) {
-            dibs_clock::set_ahead_ms(ahead_ms);
+        if let Ok(clock) = clock.and_then(ApiResponse::read::<Clock>) {
+            dibs_clock::set_ahead_ms(clock.ahead_ms);
         }
     }
 
@@ -125,24 +144,27 @@ impl ApiResponse {
         if self.status < 300 { Ok(self.body) } else { Err(self.into_error()) }
     }
 
+    /// Like [`ApiResponse::into_body`], for an answer whose members are needed.
+    pub(crate) fn read<T: DeserializeOwned>(self) -> anyhow::Result<Answer<T>> {
+        let json = self.into_body()?;
+        let typed = T::deserialize(&json)
+            .context("this program cannot read the answer. Use the version of the server")?;
+        Ok(Answer { typed, json })
+    }
+
     fn into_error(self) -> anyhow::Error {
-        let text = |name: &str| self.body.get(name).and_then(Value::as_str).unwrap_or_default().to_owned();
-        let (title, mut detail) = (text("title"), text("detail"));
-        if let Some(limit) = self.body.get("limit") {
-            detail =
-                format!("the limit per {} has {} of {} left", limit["per"], limit["remaining"], limit["max"])
-                    .replace("limit per []", "stock");
-        }
-        if self.body.get("next_round").is_some() {
-            let round =
-                format!("round {} opens at {}", self.body["next_round"], local_time(&text("opens_at")));
-            detail = if detail.is_empty() { round } else { format!("{detail}; {round}") };
-        }
-        if title.is_empty() {
+        let Ok(problem) = Problem::deserialize(&self.body) else {
             return anyhow!("the server responded with status {}: {}", self.status, self.body);
-        }
+        };
+        let limit = problem.limit.map(|FullLimit { per, max, remaining }| {
+            let name = if per.is_empty() { "stock".into() } else { format!("limit per {}", json!(per)) };
+            format!("the {name} has {remaining} of {max} left")
+        });
+        let round = problem.next_round.zip(problem.opens_at);
+        let round = round.map(|(round, at)| format!("round {round} opens at {}", local_time(at)));
+        let detail = Vec::from_iter(limit.or(problem.detail).into_iter().chain(round)).join("; ");
         let colon = if detail.is_empty() { "" } else { ": " };
-        Refused(format!("{title}{colon}{detail} ({})", self.status)).into()
+        Refused(format!("{}{colon}{detail} ({})", problem.title, self.status)).into()
     }
 }
 

@@ -6,6 +6,7 @@ use std::{
 };
 
 use anyhow::{Context, bail};
+use dibs_api::operations;
 use dibs_audit::{Audit, audit, check_receipts};
 use dibs_backup::Scratch;
 use dibs_coupon::receipt::ReceiptSigner;
@@ -15,7 +16,7 @@ use dibs_ledger::{AnyLedger, Ledger, ServerOptions};
 use dibs_log::Store;
 use dibs_server::{data, open_ledger};
 use dibs_sql::DatabaseUrl as LedgerUrl;
-use serde_json::Value;
+use serde_json::json;
 
 use super::{
     api_client::ApiClient, campaign::draw_audit, ledger::LedgerLogin, outcome::Outcome,
@@ -67,50 +68,43 @@ pub(crate) fn run(command: &AuditCommand) -> anyhow::Result<Outcome> {
         return draw_audit::run(&command.api, campaign, command.round);
     }
     let report = match &command.data {
-        Some(folder) => report_of(&audit_folder(command, folder)?)?,
-        None => command.api.audit()?.into_body()?,
+        Some(folder) => audit_folder(command, folder)?.shown(),
+        None => command.api.audit()?.typed,
     };
     if command.api.json {
-        println!("{report}");
+        println!("{}", json!(report));
     } else {
         print_report(&report);
     }
-    Ok(if report["exact"] == true { Outcome::Success } else { Outcome::Failure })
+    Ok(if report.exact { Outcome::Success } else { Outcome::Failure })
 }
 
-fn print_report(report: &Value) {
-    for name in [
-        "records",
-        "campaigns",
-        "coupons",
-        "rows",
-        "events",
-        "published",
-        "not_yet_issued",
-        "receipts",
-        "differences",
+fn print_report(report: &operations::Audit) {
+    for (name, count) in [
+        ("records", report.records),
+        ("campaigns", report.campaigns),
+        ("coupons", report.coupons),
+        ("rows", report.rows),
+        ("events", report.events),
+        ("published", report.published),
+        ("not yet issued", report.not_yet_issued),
+        ("receipts", report.receipts),
+        ("differences", report.differences),
     ] {
-        println!("{:<16} {}", name.replace('_', " "), report[name]);
+        println!("{name:<16} {count}");
     }
-    let texts = |name: &str| report[name].as_array().into_iter().flatten().filter_map(Value::as_str);
-    texts("named").for_each(|difference| println!("  {difference}"));
-    texts("not_compared").for_each(|part| println!("not compared: {part}"));
+    report.named.iter().for_each(|difference| println!("  {difference}"));
+    report.not_compared.iter().for_each(|part| println!("not compared: {part}"));
     println!("{}", summary(report));
 }
 
 /// Returns the result of an audit in one sentence.
-pub(crate) fn summary(report: &Value) -> String {
-    if report["exact"] == true {
+pub(crate) fn summary(report: &operations::Audit) -> String {
+    if report.exact {
         "exact: the ledger says what the log says".into()
     } else {
-        format!("NOT exact: {} differences", report["differences"])
+        format!("NOT exact: {} differences", report.differences)
     }
-}
-
-fn report_of(audit: &Audit) -> anyhow::Result<Value> {
-    let mut report = serde_json::to_value(audit)?;
-    report["exact"] = audit.is_exact().into();
-    Ok(report)
 }
 
 /// Audits a data folder that no server uses. A copy stays unchanged.
@@ -155,7 +149,7 @@ pub(super) fn audit_scratch(store: &Arc<Store>, secret: &Secret, folder: &Path) 
         ledger.ready().await.context("cannot open the copied ledger")?;
         Ok(ledger)
     })?;
-    print_report(&report_of(&audit)?);
+    print_report(&audit.shown());
     Ok(audit)
 }
 

@@ -8,15 +8,21 @@ mod settings;
 
 use std::path::PathBuf;
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use clap::Subcommand;
-use serde_json::{Value, json};
+use dibs_api::{
+    campaigns::{self, Campaign, CampaignPage, CampaignState, DrawSeed, Restock, Resume},
+    journal::{CampaignChange, CampaignChanges, Difference, Signature, WriteOutcome},
+};
+use dibs_model::Setting;
+use serde::Serialize;
+use serde_json::json;
 
-use self::settings::{ChangedSettings, NewSettings};
+use self::settings::{ChangedSettings, NewSettings, has_passed};
 use super::{
-    api_client::{ApiClient, encode_segment, now},
+    api_client::{Answer, ApiClient, encode_segment, now},
     confirm::Confirm,
-    fields::{format_fields, format_value, parse_pair, print_body, with_pairs},
+    fields::{by_name, format_fields, format_value, parse_pair, print_body},
     local_time::local_time,
     outcome::InvalidConfig,
     table::format_table,
@@ -165,14 +171,14 @@ pub(crate) fn run_campaign(command: &CampaignCommand, api: &ApiClient) -> anyhow
         api.post(&format!("/v1/campaigns/{}/{action}", encode_segment(id)), None, &json!({}))
     };
     let ask = |confirm: &Confirm, id: &str, before: &str, after: &str| {
-        confirm.ask(|| Ok(format!("{before} {}? {after}", describe(&fetch(api, id)?))))
+        confirm.ask(|| Ok(format!("{before} {}? {after}", describe(&fetch(api, id)?.typed))))
     };
     let response = match command {
         CampaignCommand::Create(command) => return create(api, command),
         CampaignCommand::List { label, all } => return list_campaigns(api, label.as_deref(), *all),
         CampaignCommand::Apply(files) => return apply::run(files, api),
         CampaignCommand::Publish { id, confirm } => return publish(api, id, *confirm),
-        CampaignCommand::Show { id } => return print_body(api, &fetch(api, id)?, format_fields),
+        CampaignCommand::Show { id } => return print_body(api, &fetch(api, id)?.json, format_fields),
         CampaignCommand::Change(command) => return change(api, command),
         CampaignCommand::Restock { id, units, per, key, confirm } => {
             ask(
@@ -182,32 +188,33 @@ pub(crate) fn run_campaign(command: &CampaignCommand, api: &ApiClient) -> anyhow
                 "After the opening, the stock cannot shrink.",
             )?;
             let path = format!("/v1/campaigns/{}/restock", encode_segment(id));
-            api.post(&path, key.as_deref(), &with_pairs(json!({ "units": units }), "per", per)?)?
+            api.post(&path, key.as_deref(), &Restock { units: *units, per: by_name(per)? })?
         }
         CampaignCommand::Draw { id, seed: None, signature: None, .. } => {
-            let campaign = fetch(api, id)?;
-            ensure!(campaign["draw"].is_object(), "{id} has no draw: create it with --draw-seconds");
-            return print_body(api, &campaign["draw"], format_fields);
+            let draw = fetch(api, id)?
+                .typed
+                .draw
+                .with_context(|| format!("{id} has no draw: create it with --draw-seconds"))?;
+            return print_body(api, &json!(draw), format_fields);
         }
         CampaignCommand::Draw { id, seed, signature, confirm } => {
             ask(confirm, id, "Draw the winners of", "A draw happens only once.")?;
-            let body = json!({ "seed": seed, "signature": signature });
+            let body = DrawSeed { seed: seed.clone(), signature: signature.clone() };
             api.post(&format!("/v1/campaigns/{}/draw", encode_segment(id)), None, &body)?
         }
         CampaignCommand::Pause { id } => post_action(id, "pause")?,
-        CampaignCommand::Resume { id, missing_wins: None } => post_action(id, "resume")?,
-        CampaignCommand::Resume { id, missing_wins: Some(units) } => api.post(
-            &format!("/v1/campaigns/{}/resume", encode_segment(id)),
-            None,
-            &json!({ "missing_wins": units }),
-        )?,
+        CampaignCommand::Resume { id, missing_wins } => {
+            let request = Resume { missing_wins: missing_wins.map(Into::into) };
+            api.post(&format!("/v1/campaigns/{}/resume", encode_segment(id)), None, &request)?
+        }
         CampaignCommand::Close { id, confirm } => {
             ask(confirm, id, "Close", "It cannot be opened again.")?;
             post_action(id, "close")?
         }
         CampaignCommand::Changes { id } => {
             let path = format!("/v1/campaigns/{}/changes", encode_segment(id));
-            return print_body(api, &api.get(&path)?.into_body()?, format_changes);
+            let answer = api.get(&path)?.read::<CampaignChanges>()?;
+            return print_body(api, &answer.json, |_| answer.changes.iter().map(format_change).collect());
         }
         CampaignCommand::ImportCodes { id, file, options } => return codes::import(api, id, file, options),
         CampaignCommand::Codes { id } => return codes::list(api, id),
@@ -218,42 +225,49 @@ pub(crate) fn run_campaign(command: &CampaignCommand, api: &ApiClient) -> anyhow
     print_body(api, &response.into_body()?, format_fields)
 }
 
-fn fetch(api: &ApiClient, id: &str) -> anyhow::Result<Value> {
-    api.get(&format!("/v1/campaigns/{}", encode_segment(id)))?.into_body()
+fn fetch(api: &ApiClient, id: &str) -> anyhow::Result<Answer<Campaign>> {
+    api.get(&format!("/v1/campaigns/{}", encode_segment(id)))?.read()
+}
+
+fn title_of(campaign: &Campaign) -> &str {
+    campaign.settings.get(Setting::Title).as_str().unwrap_or_default()
 }
 
 /// Names a campaign in a question, so that a wrong id or server shows.
-fn describe(campaign: &Value) -> String {
-    let [id, title, state, won, stock] =
-        ["id", "title", "state", "won", "stock"].map(|name| format_value(name, &campaign[name]));
-    format!("{id} (\"{title}\", {state}, {won} of {stock} won)")
+fn describe(campaign: &Campaign) -> String {
+    let Campaign { id, state, won, stock, .. } = campaign;
+    format!("{id} (\"{}\", {}, {won} of {stock} won)", title_of(campaign), state.name())
 }
 
 /// Asks before a command that opens the campaign at once.
-fn confirm_opening(campaign: &Value, confirm: Confirm) -> anyhow::Result<bool> {
+fn confirm_opening(campaign: &Campaign, confirm: Confirm) -> anyhow::Result<bool> {
     confirm
         .ask(|| Ok(format!("Open {} at once? Its conditions can then no longer change.", describe(campaign))))
 }
 
 fn create(api: &ApiClient, command: &CreateCampaign) -> anyhow::Result<()> {
     api.follow_test_clock();
-    let mut body = command.settings.body.clone();
-    body["id"] = command.id.as_str().into();
-    if body["opens_at"] == "now" {
+    let mut settings = command.settings.given.clone();
+    if settings.get(Setting::OpensAt) == "now" {
         // This is the default. So the command can be repeated.
-        body.as_object_mut().map(|fields| fields.remove("opens_at"));
+        settings.remove(Setting::OpensAt);
     }
-    command.daily.rounds().context(InvalidConfig)?.into_iter().for_each(|rounds| body["rounds"] = rounds);
-    if settings::has_passed(&body["opens_at"]) && body["draft"] != true {
+    command
+        .daily
+        .rounds()
+        .context(InvalidConfig)?
+        .into_iter()
+        .for_each(|rounds| settings.set(Setting::Rounds, rounds));
+    if has_passed(settings.time(Setting::OpensAt)) && settings.get(Setting::Draft) != true {
         command.confirm.ask(|| Ok(format!("--opens-at is in the past. Open {} at once?", command.id)))?;
     }
-    send_settings(api, "/v1/campaigns", &body)
+    send_settings(api, "/v1/campaigns", &campaigns::CreateCampaign { id: command.id.clone(), settings })
 }
 
 fn publish(api: &ApiClient, id: &str, confirm: Confirm) -> anyhow::Result<()> {
     api.follow_test_clock();
     let campaign = fetch(api, id)?;
-    if campaign["state"] == "draft" && settings::has_passed(&campaign["opens_at"]) {
+    if campaign.state == CampaignState::Draft && has_passed(campaign.settings.time(Setting::OpensAt)) {
         confirm_opening(&campaign, confirm)?;
     }
     send_settings(api, &format!("/v1/campaigns/{}/publish", encode_segment(id)), &json!({}))
@@ -261,27 +275,31 @@ fn publish(api: &ApiClient, id: &str, confirm: Confirm) -> anyhow::Result<()> {
 
 fn change(api: &ApiClient, ChangeCampaign { id, settings, confirm }: &ChangeCampaign) -> anyhow::Result<()> {
     api.follow_test_clock();
-    let mut body = settings.body.clone();
-    if body["opens_at"] == "now" {
-        body["opens_at"] = now().to_string().into();
+    let mut settings = settings.given.clone();
+    if settings.get(Setting::OpensAt) == "now" {
+        settings.set(Setting::OpensAt, now().to_string().into());
     }
-    let [opens, ends] = ["opens_at", "closes_at"].map(|name| settings::has_passed(&body[name]));
-    let campaign = if opens || ends { fetch(api, id)? } else { Value::Null };
-    if ends && campaign["draft"] != true {
-        confirm.ask(|| Ok(format!("--closes-at is in the past. End {} for good?", describe(&campaign))))?;
-    } else if opens && campaign["draft"] != true {
-        confirm_opening(&campaign, *confirm)?;
+    let [opens, ends] =
+        [Setting::OpensAt, Setting::ClosesAt].map(|setting| has_passed(settings.time(setting)));
+    let campaign = (opens || ends).then(|| fetch(api, id)).transpose()?;
+    if let Some(campaign) = campaign.filter(|campaign| campaign.settings.get(Setting::Draft) != true) {
+        if ends {
+            confirm
+                .ask(|| Ok(format!("--closes-at is in the past. End {} for good?", describe(&campaign))))?;
+        } else {
+            confirm_opening(&campaign, *confirm)?;
+        }
     }
-    send_settings(api, &format!("/v1/campaigns/{}/change", encode_segment(id)), &body)
+    send_settings(api, &format!("/v1/campaigns/{}/change", encode_segment(id)), &settings)
 }
 
 /// Creates or changes a campaign, and prints it.
-fn send_settings(api: &ApiClient, path: &str, body: &Value) -> anyhow::Result<()> {
-    let campaign = api.post(path, None, body)?.into_body()?;
-    for doubt in settings::doubts(&campaign) {
+fn send_settings(api: &ApiClient, path: &str, body: &impl Serialize) -> anyhow::Result<()> {
+    let campaign = api.post(path, None, body)?.read::<Campaign>()?;
+    for doubt in settings::doubts(&campaign.settings) {
         eprintln!("warning: {doubt}");
     }
-    print_body(api, &campaign, format_fields)
+    print_body(api, &campaign.json, format_fields)
 }
 
 /// Prints a list of campaigns. The server returns it in pages.
@@ -291,44 +309,43 @@ fn list_campaigns(api: &ApiClient, label: Option<&str>, with_old: bool) -> anyho
     let label = label.map(|label| format!("&label={}", encode_segment(label))).unwrap_or_default();
     let old = if with_old { "&all=true" } else { "" };
     loop {
-        let page = api.get(&format!("/v1/campaigns?limit=1000{label}{old}{after}"))?.into_body()?;
-        all.extend(page["campaigns"].as_array().cloned().unwrap_or_default());
-        match page["next"].as_str() {
-            Some(next) => after = format!("&after={}", encode_segment(next)),
-            None => break,
-        }
+        let page =
+            api.get(&format!("/v1/campaigns?limit=1000{label}{old}{after}"))?.read::<CampaignPage>()?.typed;
+        all.extend(page.campaigns);
+        let Some(next) = page.next else { break };
+        after = format!("&after={}", encode_segment(&next));
     }
     print_body(api, &json!(all), |_| {
-        let names = ["id", "state", "stock", "won", "remaining", "issued", "opens_at", "title"];
-        let row = |campaign: &Value| names.map(|name| format_value(name, &campaign[name])).to_vec();
-        let rows: Vec<Vec<String>> = all.iter().map(row).collect();
-        format_table(&names.map(str::to_uppercase).each_ref().map(String::as_str), &rows)
+        let row = |campaign: &Campaign| {
+            let mut cells = vec![campaign.id.clone(), campaign.state.name().into()];
+            cells.extend(
+                [campaign.stock, campaign.won, campaign.remaining, campaign.issued]
+                    .map(|count| count.to_string()),
+            );
+            cells.extend([
+                format_value("opens_at", campaign.settings.get(Setting::OpensAt)),
+                title_of(campaign).into(),
+            ]);
+            cells
+        };
+        let titles = ["ID", "STATE", "STOCK", "WON", "REMAINING", "ISSUED", "OPENS_AT", "TITLE"];
+        format_table(&titles, &Vec::from_iter(all.iter().map(row)))
     })
 }
 
-/// Formats one change per line: time, API key, change and number of coupons.
-fn format_changes(body: &Value) -> String {
-    let line = |change: &Value| {
-        let text = |name: &str| change[name].as_str().unwrap_or("-").to_owned();
-        let number = ["units", "imported", "removed", "rank"].iter().find_map(|name| change[name].as_u64());
-        let mut number = number.map_or(String::new(), |n| format!(" {n}"));
-        let per = change["per"].as_object().into_iter().flatten();
-        number.extend(per.map(|(name, value)| format!(", {name}={}", value.as_str().unwrap_or_default())));
-        if matches!(change["change"].as_str(), Some("change" | "page")) {
-            let fields = change["changes"].as_array().into_iter().flatten();
-            number.extend(fields.map(|field| {
-                format!(
-                    ", {}: {} -> {}",
-                    field["field"].as_str().unwrap_or_default(),
-                    field["from"],
-                    field["to"]
-                )
-            }));
-        }
-        if change["outcome"] == "unknown" {
-            number += " (outcome unknown)";
-        }
-        format!("{}  {:<16}  {}{number}\n", local_time(&text("at")), text("api_key"), text("change"))
-    };
-    body["changes"].as_array().into_iter().flatten().map(line).collect()
+/// Formats a change as a line: time, API key, change and number of coupons.
+fn format_change(change: &CampaignChange) -> String {
+    let number = change.units.or(change.imported).or(change.removed).or(change.rank.map(u64::from));
+    let mut details = number.map_or(String::new(), |number| format!(" {number}"));
+    details.extend(change.per.iter().flatten().map(|(name, value)| format!(", {name}={value}")));
+    if matches!(&*change.change, "change" | "page") {
+        details.extend(
+            change.changes.iter().map(|Difference { field, from, to }| format!(", {field}: {from} -> {to}")),
+        );
+    }
+    let Signature { at, api_key, outcome, .. } = &change.signature;
+    if *outcome == Some(WriteOutcome::Unknown) {
+        details += " (outcome unknown)";
+    }
+    format!("{}  {:<16}  {}{details}\n", local_time(at), api_key.as_deref().unwrap_or("-"), change.change)
 }

@@ -1,12 +1,15 @@
 //! `dibs claim` and `dibs coupon`.
 
 use clap::Subcommand;
-use serde_json::{Value, json};
+use dibs_api::{
+    claims::{ClaimRequest, Win, WinDetails},
+    coupons::{CancelCoupon, Redeem, Unredeem},
+};
 
 use super::{
     api_client::{ApiClient, encode_segment},
     confirm::Confirm,
-    fields::{format_fields, format_value, parse_pair, print_body, with_pairs},
+    fields::{by_name, format_fields, parse_pair, print_body},
 };
 
 /// `dibs claim`
@@ -34,10 +37,9 @@ pub(crate) struct ClaimCommand {
 
 pub(crate) fn run_claim(command: &ClaimCommand) -> anyhow::Result<()> {
     let path = format!("/v1/campaigns/{}/claims", encode_segment(&command.campaign));
-    let mut body = with_pairs(json!({ "user": command.user }), "choice", &command.choice)?;
-    command.quantity.into_iter().for_each(|quantity| body["quantity"] = quantity.into());
-    let response =
-        command.api.post(&path, command.key.as_deref(), &with_pairs(body, "facts", &command.fact)?)?;
+    let (choice, facts) = (by_name(&command.choice)?, by_name(&command.fact)?);
+    let request = ClaimRequest { user: command.user.clone(), choice, quantity: command.quantity, facts };
+    let response = command.api.post(&path, command.key.as_deref(), &request)?;
     print_body(&command.api, &response.into_body()?, format_fields)
 }
 
@@ -85,26 +87,21 @@ pub(crate) fn run_coupon(command: &CouponCommand, api: &ApiClient) -> anyhow::Re
         CouponCommand::Show { code } => api.get(&format!("/v1/coupons/{}", encode_segment(code)))?,
         CouponCommand::Redeem { code, by, key, order } => {
             let path = format!("/v1/coupons/{}/redeem", encode_segment(code));
-            api.post(&path, key.as_deref(), &with_order(json!({ "by": by }), order.as_deref()))?
+            api.post(&path, key.as_deref(), &Redeem { by: by.clone(), order: order.clone().map(Into::into) })?
         }
         CouponCommand::Unredeem { code, order } => api.post(
             &format!("/v1/coupons/{}/unredeem", encode_segment(code)),
             None,
-            &with_order(json!({}), order.as_deref()),
+            &Unredeem { order: order.clone().map(Into::into), ..Unredeem::default() },
         )?,
         CouponCommand::Cancel { code, confirm } => {
             confirm.ask(|| {
-                let coupon = api.get(&format!("/v1/coupons/{}", encode_segment(code)))?.into_body()?;
-                let [user, campaign] = ["user", "campaign"].map(|name| format_value(name, &coupon[name]));
+                let coupon = api.get(&format!("/v1/coupons/{}", encode_segment(code)))?.read::<Win>()?;
+                let WinDetails { user, campaign, .. } = &coupon.details;
                 Ok(format!("Cancel the coupon of {user} in {campaign} for good?"))
             })?;
-            api.post(&format!("/v1/coupons/{}/cancel", encode_segment(code)), None, &json!({}))?
+            api.post(&format!("/v1/coupons/{}/cancel", encode_segment(code)), None, &CancelCoupon::default())?
         }
     };
     print_body(api, &response.into_body()?, format_fields)
-}
-
-fn with_order(mut body: Value, order: Option<&str>) -> Value {
-    order.into_iter().for_each(|order| body["order"] = order.into());
-    body
 }

@@ -10,8 +10,9 @@ use std::{
 };
 
 use anyhow::{Context, bail};
+use dibs_api::operations::Audit;
 use dibs_rush::{DemoArgs, Row, ServerHandle, progress_for};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{api_client::ApiClient, audit, outcome::Outcome, process::StopSignals};
 
@@ -163,9 +164,8 @@ async fn run_demo(command: &DemoCommand, folder: &Path) -> anyhow::Result<(Serve
     let handle = ServerHandle { url: server.url.clone(), admin_key: None, pid: server.process.id() };
     let opens_in = if command.has_audience() { OPENS_IN_FOR_PEOPLE } else { OPENS_IN };
     let report = dibs_rush::demo(&command.rush, opens_in, &handle, &*progress_for(command.json)).await?;
-    let response = tokio::task::spawn_blocking(move || api.audit()).await??;
-    let audit_report = response.into_body()?;
-    let exact = report.exact && audit_report["exact"] == true;
+    let audit_report = tokio::task::spawn_blocking(move || api.audit()).await??.typed;
+    let exact = report.exact && audit_report.exact;
     if command.json {
         println!("{}", json!({ "report": report, "audit": audit_report, "exact": exact }));
     } else {
@@ -178,11 +178,11 @@ async fn run_demo(command: &DemoCommand, folder: &Path) -> anyhow::Result<(Serve
     Ok((server, if exact { Outcome::Success } else { Outcome::Failure }))
 }
 
-fn audit_rows(audit_report: &Value) -> Vec<Row> {
+fn audit_rows(audit_report: &Audit) -> Vec<Row> {
     vec![
-        Row::new("log records", dibs_rush::count(audit_report["records"].as_u64().unwrap_or(0))),
-        Row::new("ledger rows", dibs_rush::count(audit_report["rows"].as_u64().unwrap_or(0))),
-        Row::judged("audit", audit::summary(audit_report), audit_report["exact"] == true),
+        Row::new("log records", dibs_rush::count(audit_report.records)),
+        Row::new("ledger rows", dibs_rush::count(audit_report.rows)),
+        Row::judged("audit", audit::summary(audit_report), audit_report.exact),
     ]
 }
 

@@ -1,6 +1,6 @@
 //! Fields of the API as people type and read them.
 
-use std::io::Write;
+use std::{collections::BTreeMap, io::Write};
 
 use serde_json::Value;
 
@@ -13,17 +13,17 @@ pub(super) fn parse_pair(text: &str) -> Result<(String, String), &'static str> {
         .ok_or("write it as NAME=VALUE")
 }
 
-/// Adds pairs to a request as one field, if there are any.
-pub(super) fn with_pairs(mut body: Value, field: &str, pairs: &[(String, String)]) -> anyhow::Result<Value> {
+/// Collects pairs for a request.
+pub(super) fn by_name<V: From<String>>(pairs: &[(String, String)]) -> anyhow::Result<BTreeMap<String, V>> {
+    let mut values = BTreeMap::new();
     for (name, value) in pairs {
-        if !body[field][name].is_null() {
+        if values.insert(name.clone(), value.clone().into()).is_some() {
             return Err(
                 anyhow::anyhow!("{name} is given twice. Give one value for it").context(InvalidConfig)
             );
         }
-        body[field][name] = value.as_str().into();
     }
-    Ok(body)
+    Ok(values)
 }
 
 /// Prints a response as JSON with `--json`, and otherwise with `format`.

@@ -23,7 +23,7 @@ fn everything_that_was_released_is_still_there() {
         std::fs::read_to_string(&file).unwrap_or_default().lines().map(str::to_owned).collect();
     let mut present = Lines::new();
     add_command("dibs", &Dibs::command(), &mut present);
-    add_api(&mut present);
+    add_api(&released, &mut present);
     add_metrics(&mut present);
     add_exit_codes(&mut present);
 
@@ -75,7 +75,7 @@ fn add_argument(command: &str, arg: &Arg, lines: &mut Lines) {
     }
 }
 
-fn add_api(lines: &mut Lines) {
+fn add_api(released: &Lines, lines: &mut Lines) {
     let api: Value = serde_json::from_str(include_str!("../../../http/src/openapi.json")).unwrap();
     let members = |value: &Value| value.as_object().cloned().unwrap_or_default();
     for (path, methods) in members(&api["paths"]) {
@@ -91,11 +91,16 @@ fn add_api(lines: &mut Lines) {
                 ));
             }
             for (media, content) in members(&operation["requestBody"]["content"]) {
-                add_schema(&format!("request {name} {media} "), &content["schema"], &api, lines);
+                add_schema(&format!("request {name} {media} "), &content["schema"], (&api, released), lines);
             }
             for (status, response) in members(&operation["responses"]) {
                 for (media, content) in members(&resolve(&api, &response)["content"]) {
-                    add_schema(&format!("answer {name} {status} {media} "), &content["schema"], &api, lines);
+                    add_schema(
+                        &format!("answer {name} {status} {media} "),
+                        &content["schema"],
+                        (&api, released),
+                        lines,
+                    );
                 }
             }
         }
@@ -110,15 +115,16 @@ fn resolve<'a>(api: &'a Value, value: &'a Value) -> &'a Value {
     value["$ref"].as_str().and_then(|path| api.pointer(&path[1..])).unwrap_or(value)
 }
 
-/// Adds the type of a value, and those of its members. In answers, a schema with a name has lines of its own.
-fn add_schema(at: &str, schema: &Value, api: &Value, lines: &mut Lines) {
+/// Adds the type of a value, and those of its members. In answers, a schema whose name was promised has lines of its own.
+fn add_schema(at: &str, schema: &Value, known @ (api, released): (&Value, &Lines), lines: &mut Lines) {
     let is_request = at.starts_with("request");
     if let Some(path) = schema["$ref"].as_str() {
         let (name, schema) = (path.rsplit('/').next().unwrap_or_default(), resolve(api, schema));
-        if is_request {
-            add_schema(at, schema, api, lines);
+        let own = format!("answer {name}:");
+        if is_request || !released.range(own.clone()..).next().is_some_and(|line| line.starts_with(&own)) {
+            add_schema(at, schema, known, lines);
         } else if lines.insert(format!("{at}: {name}")) {
-            add_schema(&format!("answer {name}"), schema, api, lines);
+            add_schema(&format!("answer {name}"), schema, known, lines);
         }
     }
     let types = schema["type"].as_array().cloned().unwrap_or_else(|| vec![schema["type"].clone()]);
@@ -137,13 +143,13 @@ fn add_schema(at: &str, schema: &Value, api: &Value, lines: &mut Lines) {
             (false, true) => drop(lines.insert(format!("{at}.{name} is always there"))),
             _ => {}
         }
-        add_schema(&format!("{at}.{name}"), member, api, lines);
+        add_schema(&format!("{at}.{name}"), member, known, lines);
     }
     if schema.get("items").is_some() {
-        add_schema(&format!("{at}[]"), &schema["items"], api, lines);
+        add_schema(&format!("{at}[]"), &schema["items"], known, lines);
     }
     for part in ["allOf", "oneOf"].iter().filter_map(|name| schema[name].as_array()).flatten() {
-        add_schema(at, part, api, lines);
+        add_schema(at, part, known, lines);
     }
 }
 

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::{Subcommand, builder::PossibleValuesParser};
+use dibs_api::keys::{ApiKey, ApiKeys, CreateApiKey};
 use dibs_keys::Role;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{
     api_client::{ApiClient, encode_segment, now},
@@ -43,12 +44,8 @@ pub(crate) fn run(command: &KeyCommand, api: &ApiClient) -> anyhow::Result<()> {
     match command {
         KeyCommand::Create { name, role, expires_in } => create(api, name, role, *expires_in)?,
         KeyCommand::List => {
-            let body = api.get("/v1/api-keys")?.into_body()?;
-            if api.json {
-                println!("{}", body["api_keys"]);
-            } else {
-                print_keys(body["api_keys"].as_array().map_or(&[], Vec::as_slice));
-            }
+            let keys = api.get("/v1/api-keys")?.read::<ApiKeys>()?.typed.api_keys;
+            if api.json { println!("{}", json!(keys)) } else { print_keys(&keys) }
         }
         KeyCommand::Revoke { name, confirm } => {
             confirm.ask(|| Ok(format!("Revoke the key {name}? Programs that use it stop working.")))?;
@@ -64,39 +61,30 @@ pub(crate) fn run(command: &KeyCommand, api: &ApiClient) -> anyhow::Result<()> {
 }
 
 fn create(api: &ApiClient, name: &str, role: &str, expires_in: Option<Duration>) -> anyhow::Result<()> {
-    let mut body = json!({ "name": name, "role": role });
+    let mut request = CreateApiKey { name: name.into(), role: role.into(), expires_at: None };
     if let Some(duration) = expires_in {
         api.follow_test_clock();
         let at = now().checked_add(duration).ok().context("--expires-in is too long")?;
-        body["expires_at"] = format!("{at:.3}").into();
+        request.expires_at = Some(format!("{at:.3}"));
     }
-    let created = api.post("/v1/api-keys", None, &body)?.into_body()?;
+    let created = api.post("/v1/api-keys", None, &request)?.read::<ApiKey>()?;
     if api.json {
-        println!("{created}");
+        println!("{}", created.json);
     } else {
         // Scripts save standard output as the key, so the note goes to stderr.
-        println!("{}", text(&created, "key"));
+        println!("{}", created.key.as_ref().context("the server has sent no key")?);
         eprintln!("Save this key now: it cannot be shown again. Name: {name}, role: {role}");
     }
     Ok(())
 }
 
-fn print_keys(keys: &[Value]) {
-    let width = keys.iter().map(|k| text(k, "name").len()).max().unwrap_or(0).max(4);
+fn print_keys(keys: &[ApiKey]) {
+    let width = keys.iter().map(|key| key.name.len()).max().unwrap_or(0).max(4);
     println!("{:<width$}  {:<8}  {:<29}  {:<29}  CREATED BY", "NAME", "ROLE", "CREATED", "EXPIRES");
     for key in keys {
-        let or_dash = |name| Some(text(key, name)).filter(|t| !t.is_empty()).unwrap_or("-");
-        println!(
-            "{:<width$}  {:<8}  {:<29}  {:<29}  {}",
-            text(key, "name"),
-            text(key, "role"),
-            local_time(or_dash("created_at")),
-            local_time(or_dash("expires_at")),
-            or_dash("created_by"),
-        );
+        let [created, expires] =
+            [key.created_at, key.expires_at].map(|time| time.map_or("-".into(), local_time));
+        let creator = key.created_by.as_deref().filter(|name| !name.is_empty()).unwrap_or("-");
+        println!("{:<width$}  {:<8}  {created:<29}  {expires:<29}  {creator}", key.name, key.role.name());
     }
-}
-
-fn text<'v>(value: &'v Value, name: &str) -> &'v str {
-    value[name].as_str().unwrap_or_default()
 }

@@ -4,12 +4,13 @@ use std::{path::PathBuf, time::Duration};
 
 use anyhow::Context;
 use clap::{Subcommand, builder::PossibleValuesParser};
+use dibs_api::sagas::{self as api, PausedTopic, Saga, SagaAction, SagaPage, SagaSelection, SagaStep};
 use dibs_saga::SagaState;
 use dibs_server::config::read_sagas;
 use serde_json::{Value, json};
 
 use super::{
-    api_client::{ApiClient, encode_segment},
+    api_client::{Answer, ApiClient, encode_segment},
     fields::format_value,
     local_time::local_time,
     outcome::{InvalidConfig, Refused},
@@ -109,15 +110,15 @@ pub(crate) struct ActionArgs {
 }
 
 impl FilterArgs {
-    fn to_json(&self) -> Value {
-        let fields = [
-            ("saga", self.saga.clone().map(Value::from)),
-            ("state", self.state.clone().map(Value::from)),
-            ("step", self.step.clone().map(Value::from)),
-            ("error", self.error.clone().map(Value::from)),
-            ("older_than_seconds", self.older_than.map(|age| age.as_secs().into())),
-        ];
-        fields.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
+    fn selection(&self) -> SagaSelection {
+        SagaSelection {
+            saga: self.saga.clone(),
+            state: self.state.clone(),
+            step: self.step.clone(),
+            error: self.error.clone(),
+            older_than_seconds: self.older_than.map(|age| age.as_secs()),
+            ..SagaSelection::default()
+        }
     }
 }
 
@@ -129,27 +130,27 @@ pub(crate) fn run(command: &SagaCommand, api: &ApiClient) -> anyhow::Result<()> 
             let input: Value =
                 serde_json::from_str(input).context("the input is not JSON").context(InvalidConfig)?;
             let path = format!("/v1/sagas/{}", encode_segment(saga));
-            let started = api.post(&path, key.as_deref(), &input)?.into_body()?;
-            print(api, &started, |saga| println!("{}", text(saga, "id")));
+            let started = api.post(&path, key.as_deref(), &input)?.read()?;
+            print(api, &started, |saga: &Saga| println!("{}", saga.id));
         }
         SagaCommand::List { filter, limit } => list(api, filter, *limit)?,
         SagaCommand::Show { id } => {
-            let saga = api.get(&format!("/v1/sagas/{}", encode_segment(id)))?.into_body()?;
+            let saga = api.get(&format!("/v1/sagas/{}", encode_segment(id)))?.read()?;
             print(api, &saga, print_history);
         }
-        SagaCommand::Retry(args) => act(api, "retry", args)?,
-        SagaCommand::Skip(args) => act(api, "skip", args)?,
-        SagaCommand::Done(args) => act(api, "done", args)?,
-        SagaCommand::Compensate(args) => act(api, "compensate", args)?,
-        SagaCommand::Pause { topic } => pause(api, "pause", topic)?,
-        SagaCommand::Resume { topic } => pause(api, "resume", topic)?,
+        SagaCommand::Retry(args) => act(api, SagaAction::Retry, args)?,
+        SagaCommand::Skip(args) => act(api, SagaAction::Skip, args)?,
+        SagaCommand::Done(args) => act(api, SagaAction::Done, args)?,
+        SagaCommand::Compensate(args) => act(api, SagaAction::Compensate, args)?,
+        SagaCommand::Pause { topic } => pause(api, SagaAction::Pause, topic)?,
+        SagaCommand::Resume { topic } => pause(api, SagaAction::Resume, topic)?,
     }
     Ok(())
 }
 
 /// Prints JSON if the user wants it, and otherwise text.
-fn print(api: &ApiClient, value: &Value, as_text: impl FnOnce(&Value)) {
-    if api.json { println!("{value}") } else { as_text(value) }
+fn print<T>(api: &ApiClient, answer: &Answer<T>, as_text: impl FnOnce(&T)) {
+    if api.json { println!("{}", answer.json) } else { as_text(answer) }
 }
 
 fn check(file: &std::path::Path) -> anyhow::Result<()> {
@@ -172,95 +173,92 @@ fn draw(file: &std::path::Path, saga: Option<&str>) -> anyhow::Result<()> {
 
 fn list(api: &ApiClient, filter: &FilterArgs, limit: usize) -> anyhow::Result<()> {
     let mut query = format!("/v1/sagas?limit={limit}");
-    for (name, value) in filter.to_json().as_object().into_iter().flatten() {
+    for (name, value) in json!(filter.selection()).as_object().into_iter().flatten() {
         let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
         query += &format!("&{name}={}", encode_segment(&value));
     }
-    let page = api.get(&query)?.into_body()?;
-    print(api, &page, |page| {
-        print!("{}", table(&page["sagas"]));
-        for topic in page["paused_topics"].as_array().into_iter().flatten() {
-            println!("paused: {}, {} sagas wait", text(topic, "topic"), topic["waiting"]);
+    print(api, &api.get(&query)?.read()?, |page: &SagaPage| {
+        print!("{}", table(&page.sagas));
+        for PausedTopic { topic, waiting } in &page.paused_topics {
+            println!("paused: {topic}, {waiting} sagas wait");
         }
-        let shown = page["sagas"].as_array().map_or(0, Vec::len) as u64;
-        if page["matching"].as_u64().is_some_and(|all| all > shown) {
-            println!("{shown} of {} sagas", page["matching"]);
+        if page.matching > page.sagas.len() {
+            println!("{} of {} sagas", page.sagas.len(), page.matching);
         }
     });
     Ok(())
 }
 
-fn table(sagas: &Value) -> String {
-    let row = |saga: &Value| {
-        let names = ["id", "state", "step", "started_at", "error"];
-        let cell =
-            |name| if text(saga, name).is_empty() { "-".into() } else { format_value(name, &saga[name]) };
-        names.map(cell).to_vec()
+fn table(sagas: &[Saga]) -> String {
+    let or_dash = |text: &Option<String>| text.clone().filter(|text| !text.is_empty()).unwrap_or("-".into());
+    let row = |saga: &Saga| {
+        vec![
+            saga.id.clone(),
+            saga.state.name().into(),
+            or_dash(&saga.step),
+            local_time(saga.started_at),
+            or_dash(&saga.error),
+        ]
     };
-    let rows: Vec<_> = sagas.as_array().into_iter().flatten().map(row).collect();
-    format_table(&["ID", "STATE", "STEP", "STARTED", "ERROR"], &rows)
+    format_table(&["ID", "STATE", "STEP", "STARTED", "ERROR"], &Vec::from_iter(sagas.iter().map(row)))
 }
 
-fn print_history(saga: &Value) {
-    println!("{} (version {}): {}", text(saga, "id"), saga["version"], text(saga, "state"));
-    println!("input: {}", saga["input"]);
-    let row = |entry: &Value| {
-        let detail = ["reply", "reason", "operator"].into_iter().find_map(|name| entry.get(name));
-        let detail =
-            detail.map_or(String::new(), |d| d.as_str().map_or_else(|| d.to_string(), str::to_owned));
+fn print_history(saga: &Saga) {
+    println!("{} (version {}): {}", saga.id, saga.version, saga.state.name());
+    println!("input: {}", json!(saga.input));
+    let row = |entry: &SagaStep| {
+        let reply = entry.reply.as_ref().map(|reply| format_value("reply", reply));
+        let detail = reply.or(entry.reason.clone()).or(entry.operator.clone()).unwrap_or_default();
         vec![
-            local_time(text(entry, "at")),
-            text(entry, "step").to_owned(),
-            text(entry, "direction").to_owned(),
-            text(entry, "event").to_owned(),
+            local_time(entry.at),
+            entry.step.clone(),
+            entry.direction.name().into(),
+            entry.event.name().into(),
             detail,
         ]
     };
-    let rows: Vec<_> = saga["history"].as_array().into_iter().flatten().map(row).collect();
+    let rows: Vec<_> = saga.history.iter().flatten().map(row).collect();
     print!("{}", format_table(&["TIME", "STEP", "DIRECTION", "EVENT", "DETAIL"], &rows));
 }
 
-/// Changes one saga, or all that match in several requests.
-fn act(api: &ApiClient, action: &str, args: &ActionArgs) -> anyhow::Result<()> {
-    let mut body = args.filter.to_json();
-    body["action"] = action.into();
+fn act(api: &ApiClient, action: SagaAction, args: &ActionArgs) -> anyhow::Result<()> {
+    let send = |command: &api::SagaCommand| api.post("/v1/sagas", None, command)?.read::<SagaPage>();
+    let (id, selection) = (args.id.clone(), args.filter.selection());
+    let (mut command, action) =
+        (api::SagaCommand { action, id, topic: None, dry_run: None, selection }, action.name());
     if let Some(id) = &args.id {
-        body["id"] = id.as_str().into();
-        let changed = api.post("/v1/sagas", None, &body)?.into_body()?;
-        if changed["matching"] == 0 {
+        let changed = send(&command)?;
+        if changed.matching == 0 {
             return Err(Refused(format!("{action} does not apply to the state of {id}")).into());
         }
-        print(api, &changed, |changed| print!("{}", table(&changed["sagas"])));
+        print(api, &changed, |changed| print!("{}", table(&changed.sagas)));
         return Ok(());
     }
-    body["limit"] = if args.execute { 1_000 } else { 10 }.into();
-    body["dry_run"] = (!args.execute).into();
+    command.selection.limit = Some(if args.execute { SagaSelection::MOST } else { 10 });
+    if !args.execute {
+        print(api, &send(&api::SagaCommand { dry_run: Some(true), ..command })?, |found| {
+            print!("{}", table(&found.sagas));
+            println!("{action} applies to {} sagas. Add --execute to change them", found.matching);
+        });
+        return Ok(());
+    }
     let (mut done, mut total) = (0, None);
     loop {
-        let changed = api.post("/v1/sagas", None, &body)?.into_body()?;
-        if !args.execute {
-            print(api, &changed, |changed| {
-                print!("{}", table(&changed["sagas"]));
-                println!("{action} applies to {} sagas. Add --execute to change them", changed["matching"]);
-            });
-            return Ok(());
-        }
-        let total = *total.get_or_insert(changed["matching"].as_u64().unwrap_or_default());
-        done += changed["sagas"].as_array().map_or(0, Vec::len);
+        let changed = send(&command)?;
+        let total = *total.get_or_insert(changed.matching);
+        done += changed.sagas.len();
         print(api, &changed, |_| println!("{action}: {done} of {total} sagas"));
-        match changed.get("next") {
-            Some(next) => body["after"] = next.clone(),
-            None => return Ok(()),
+        command.selection.after = changed.typed.next;
+        if command.selection.after.is_none() {
+            return Ok(());
         }
     }
 }
 
-fn pause(api: &ApiClient, action: &str, topic: &str) -> anyhow::Result<()> {
-    let page = api.post("/v1/sagas", None, &json!({ "action": action, "topic": topic }))?.into_body()?;
-    print(api, &page, |_| println!("{action}d {topic}"));
+fn pause(api: &ApiClient, action: SagaAction, topic: &str) -> anyhow::Result<()> {
+    let selection = SagaSelection::default();
+    let command = api::SagaCommand { action, id: None, topic: Some(topic.into()), dry_run: None, selection };
+    let page = api.post("/v1/sagas", None, &command)?.read::<SagaPage>()?;
+    print(api, &page, |_| println!("{}d {topic}", action.name()));
     Ok(())
-}
-
-fn text<'v>(value: &'v Value, name: &str) -> &'v str {
-    value[name].as_str().unwrap_or_default()
 }

@@ -8,8 +8,9 @@ use std::{
 
 use anyhow::{Context, ensure};
 use clap::Subcommand;
+use dibs_api::operations::{LostReceipts, ReceiptOutcomes, Recovery, TakeOver, UnsettledCampaign};
 use dibs_server::data;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{api_client::ApiClient, local_time::local_time, outcome::Outcome, table::format_table};
 
@@ -43,8 +44,8 @@ pub(crate) enum TakeOverCommand {
 pub(crate) fn run(command: &TakeOverCommand, api: &ApiClient) -> anyhow::Result<Outcome> {
     match command {
         TakeOverCommand::Show => {
-            let body = api.get("/v1/take-over")?.into_body()?;
-            if api.json { println!("{body}") } else { print!("{}", describe(&body)) }
+            let answer = api.get("/v1/take-over")?.read()?;
+            if api.json { println!("{}", answer.json) } else { print!("{}", describe(&answer)) }
         }
         TakeOverCommand::Receipts { file, restock } => return send_receipts(api, file, *restock),
         TakeOverCommand::Declare { data } => {
@@ -58,30 +59,28 @@ pub(crate) fn run(command: &TakeOverCommand, api: &ApiClient) -> anyhow::Result<
     Ok(Outcome::Success)
 }
 
-fn describe(body: &Value) -> String {
-    let (Some(restored), Some(until)) = (body["restored_at"].as_str(), body["complete_until"].as_str())
-    else {
+fn describe(restore: &TakeOver) -> String {
+    let (Some(restored), Some(until)) = (restore.restored_at, restore.complete_until) else {
         return "This log was never restored from a copy\n".into();
     };
     let (restored, until) = (local_time(restored), local_time(until));
     let mut text = format!("Restored at {restored}, from a copy that was complete up to {until}\n");
-    text += if body["ledger_compared"] == true {
+    text += if restore.ledger_compared == Some(true) {
         "The ledger knows no further wins. It can know lost ones only if both servers used the same database\n"
     } else {
         "The ledger has not been compared yet, and may know more wins. The server's log says why\n"
     };
-    let campaigns = body["campaigns"].as_array().map_or(&[][..], Vec::as_slice);
+    let campaigns = &restore.campaigns;
     if campaigns.is_empty() {
         return text + "No campaign waits\n";
     }
-    let row = |campaign: &Value| {
-        let state = if campaign["waits"] == true { "waits" } else { "continues" };
-        let id = campaign["id"].as_str().unwrap_or_default();
+    let row = |campaign: &UnsettledCampaign| {
+        let state = if campaign.waits { "waits" } else { "continues" };
         vec![
-            id.into(),
+            campaign.id.clone(),
             state.into(),
-            campaign["may_be_missing"].to_string(),
-            campaign["withheld"].to_string(),
+            campaign.may_be_missing.to_string(),
+            campaign.withheld.to_string(),
         ]
     };
     text += &format!(
@@ -91,8 +90,9 @@ fn describe(body: &Value) -> String {
             &campaigns.iter().map(row).collect::<Vec<_>>()
         )
     );
-    for campaign in campaigns.iter().filter(|campaign| campaign["missing_codes"].as_u64() > Some(0)) {
-        let (id, codes) = (campaign["id"].as_str().unwrap_or_default(), &campaign["missing_codes"]);
+    for UnsettledCampaign { id, missing_codes: codes, .. } in
+        campaigns.iter().filter(|own| own.missing_codes > 0)
+    {
         text += &format!(
             "{id} needs {codes} new codes. Those of earlier files may have been given out: do not import them again\n"
         );
@@ -112,20 +112,20 @@ fn send_receipts(api: &ApiClient, file: &Path, restock: bool) -> anyhow::Result<
     ensure!(!receipts.is_empty(), "{} has no receipt", file.display());
     let mut outcomes = Vec::with_capacity(receipts.len());
     for group in receipts.chunks(RECEIPTS_AT_ONCE) {
-        let texts: Vec<&str> = group.iter().map(|(_, receipt)| *receipt).collect();
-        let mut body = api
-            .post("/v1/take-over/receipts", None, &json!({ "receipts": texts, "restock": restock }))?
-            .into_body()?;
-        outcomes.extend(body["receipts"].as_array_mut().map(std::mem::take).into_iter().flatten());
+        let request =
+            LostReceipts { receipts: group.iter().map(|(_, receipt)| (*receipt).into()).collect(), restock };
+        outcomes.extend(
+            api.post("/v1/take-over/receipts", None, &request)?.read::<ReceiptOutcomes>()?.typed.receipts,
+        );
     }
-    let count = |name: &str| outcomes.iter().filter(|outcome| outcome["outcome"] == name).count();
-    let (recovered, known) = (count("recovered"), count("known"));
+    let count = |wanted| outcomes.iter().filter(|receipt| receipt.outcome == wanted).count();
+    let (recovered, known) = (count(Recovery::Recovered), count(Recovery::Known));
     let refused = receipts.len() - recovered - known;
     if api.json {
-        println!("{}", json!({ "receipts": outcomes }));
+        println!("{}", json!(ReceiptOutcomes { receipts: outcomes }));
     } else {
         for ((line, _), outcome) in receipts.iter().zip(&outcomes) {
-            outcome["detail"].as_str().inspect(|detail| eprintln!("line {line}: {detail}"));
+            outcome.detail.as_ref().inspect(|detail| eprintln!("line {line}: {detail}"));
         }
         println!("{recovered} wins taken back, {known} known already, {refused} refused");
     }

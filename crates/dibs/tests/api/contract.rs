@@ -5,6 +5,7 @@ use std::{
     sync::{LazyLock, Mutex},
 };
 
+use dibs_api::problem::ProblemType;
 use serde_json::{Value, json};
 
 use crate::{
@@ -138,12 +139,23 @@ pub(crate) fn expect_undocumented_problem(response: &Response, status: u16, name
 /// so that no part of a schema is ignored.
 pub(crate) fn validate(schema: &'static Value, value: &Value, at: &str) -> Result<(), String> {
     let fail = |what: String| Err(format!("{at}: {what}"));
-    for (keyword, want) in schema.as_object().expect("a schema is an object") {
+    if value.is_null() && schema["type"].as_array().is_some_and(|names| names.contains(&json!("null"))) {
+        return Ok(());
+    }
+    // Clients must expect new members, but this server has none that its types lack.
+    if let (Some(known), true) = (schema["properties"].as_object(), schema["type"] == "object")
+        && let Some(name) =
+            value.as_object().and_then(|members| members.keys().find(|name| !known.contains_key(*name)))
+    {
+        return fail(format!("{name} is not documented"));
+    }
+    for (keyword, want) in schema.as_object().into_iter().flatten() {
         let all = || want.as_array().expect("a list").iter();
         let holds = match keyword.as_str() {
             "title" | "description" | "default" | "example" | "readOnly" => true,
             "$ref" => return validate(resolve(schema), value, at),
-            "type" => is_type(want.as_str().expect("one type"), value),
+            "type" if want.is_array() => all().any(|name| is_type(name, value)),
+            "type" => is_type(want, value),
             "const" => value == want,
             "enum" | "x-extensible-enum" => all().any(|w| w == value),
             "minimum" => value.as_i64() >= want.as_i64(),
@@ -196,8 +208,9 @@ pub(crate) fn validate(schema: &'static Value, value: &Value, at: &str) -> Resul
     Ok(())
 }
 
-fn is_type(name: &str, value: &Value) -> bool {
-    match name {
+fn is_type(name: &Value, value: &Value) -> bool {
+    match name.as_str().expect("the name of a type") {
+        "null" => value.is_null(),
         "object" => value.is_object(),
         "array" => value.is_array(),
         "string" => value.is_string(),
@@ -248,59 +261,10 @@ fn openapi_examples_match_their_schemas() {
     }
 }
 
-/// The router and `openapi.json` have the same routes, but for the event page, which is no operation.
+/// The table of problem types and docs/api.md have the same names.
 #[test]
-fn every_route_is_in_openapi() {
-    let routes = dibs_http::route_table().into_iter().filter(|(_, path, _)| !path.starts_with("/e/"));
-    let routes: BTreeSet<_> =
-        routes.map(|(method, path, _)| (path.to_owned(), method.as_str().to_lowercase())).collect();
-    let documented = OPENAPI["paths"].as_object().unwrap().iter().flat_map(|(path, methods)| {
-        methods.as_object().unwrap().keys().map(move |method| (path.clone(), method.clone()))
-    });
-    assert_eq!(routes, documented.collect());
-}
-
-/// The texts of the Rust files in a folder and below it.
-fn sources_in(folder: &std::path::Path) -> Vec<String> {
-    let mut sources = Vec::new();
-    for path in std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
-        if path.is_dir() {
-            sources.extend(sources_in(&path));
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
-            sources.push(std::fs::read_to_string(path).unwrap());
-        }
-    }
-    sources
-}
-
-/// The code, `openapi.json` and docs/api.md have the same problem types.
-#[test]
-fn every_problem_type_is_in_openapi_and_the_docs() {
-    let sources = sources_in(concat!(env!("CARGO_MANIFEST_DIR"), "/../http/src").as_ref());
-    let mut names = BTreeSet::new();
-    for part in sources.iter().flat_map(|s| s.split("Problem::new(").skip(1)) {
-        // The name is the second argument. It is no literal in `Problem::verdict`, which uses the verdict's name.
-        let argument = part.split(',').nth(1).unwrap().trim();
-        names.extend(argument.strip_prefix('"').map(|name| name.trim_end_matches('"').to_owned()));
-    }
-    let verdicts = include_str!("../../../http/src/wire/problem.rs").split("let name =").next().unwrap();
-    for part in verdicts.split("            Verdict::").skip(1) {
-        let variant: String = part.chars().take_while(|c| c.is_alphanumeric()).collect();
-        let name: String = variant.chars().fold(String::new(), |name, c| {
-            let underscore = if c.is_uppercase() && !name.is_empty() { "_" } else { "" };
-            name + underscore + &c.to_lowercase().to_string()
-        });
-        names.insert(if name == "conflict" { "campaign_conflict".into() } else { name });
-    }
-    assert!(names.len() > 20, "{names:?}");
-    let types = &OPENAPI["components"]["schemas"]["Problem"]["properties"]["type"]["x-extensible-enum"];
-    let documented =
-        types.as_array().unwrap().iter().map(|t| t.as_str().unwrap().rsplit(':').next().unwrap());
-    assert_eq!(
-        documented.map(String::from).collect::<BTreeSet<_>>(),
-        names,
-        "openapi.json (left), the code (right)"
-    );
+fn every_problem_type_is_in_the_docs() {
+    let names = BTreeSet::from_iter(ProblemType::ALL.iter().map(|kind| kind.info().name.to_owned()));
     let page =
         include_str!("../../../../docs/api.md").split("## Problems").nth(1).expect("a section Problems");
     let rows = page.lines().filter_map(|l| l.strip_prefix("| `")?.split('`').next());

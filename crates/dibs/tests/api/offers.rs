@@ -62,7 +62,7 @@ pub(crate) fn check_files_of_codes(api: &Api<'_>) {
     let unclear =
         send(api, "POST", "/v1/code-files", b"A1,B1\nA2,B2\nA3,B3\n").expect_problem(422, "invalid_request");
     assert_eq!((&unclear["reason"], &unclear["choices"]), (&json!("column"), &json!(["A1", "B1"])));
-    send(api, "POST", "/v1/code-files", &vec![b'a'; dibs_http::IMPORT_BYTES + 1])
+    send(api, "POST", "/v1/code-files", &vec![b'a'; dibs_routes::IMPORT_BYTES + 1])
         .expect_problem(413, "too_large");
 
     api.post("/v1/campaigns", &json!({"id": "file", "stock": 2, "imported_codes": true, "draft": true}))

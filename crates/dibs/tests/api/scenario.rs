@@ -16,13 +16,10 @@ use crate::{
 };
 
 /// Documented responses that this test cannot cause: the operation, the status and the reason.
-const EXCLUDED_RESPONSES: [(&str, u16, &str); 2] = [
-    ("ready", 503, "the replay of a short log ends too soon"),
-    ("startErasure", 409, "a single server stops its API at once; dibs-http tests the queue"),
-];
-/// Documented responses of operations that return 503 only while the log is replayed or Kafka is away. `dibs-http` tests
-/// them.
-const NOT_READY: [&str; 2] = ["#/components/responses/NotReady", "#/components/responses/KafkaFailed"];
+const EXCLUDED_RESPONSES: [(&str, u16, &str); 1] =
+    [("startErasure", 409, "a single server stops its API at once; dibs-routes tests the queue")];
+/// Problems that occur only while the log is replayed or Kafka is away. `dibs-routes` tests them.
+const NOT_READY: [&str; 3] = ["not_ready", "unavailable", "kafka_failed"];
 /// Problem types that this test cannot cause. `unconfirmed` is impossible in practice, because an unconfirmed win has
 /// no code to redeem.
 const EXCLUDED_PROBLEMS: [&str; 4] = ["erasure_running", "not_ready", "unconfirmed", "kafka_failed"];
@@ -94,9 +91,7 @@ fn check_coverage(coverage: &Coverage) {
         OPENAPI["paths"].as_object().unwrap().values().flat_map(|m| m.as_object().unwrap().values())
     {
         let responses = operation["responses"].as_object().unwrap().iter();
-        for (status, _) in
-            responses.filter(|(_, response)| !NOT_READY.iter().any(|name| response["$ref"] == *name))
-        {
+        for (status, _) in responses.filter(|(_, response)| !is_only_not_ready(response)) {
             missing.insert((operation["operationId"].as_str().unwrap().to_owned(), status.parse().unwrap()));
         }
     }
@@ -120,6 +115,12 @@ fn check_coverage(coverage: &Coverage) {
     assert!(write_failures.iter().any(|e| !unseen.contains(e)));
     let unseen: BTreeSet<&str> = unseen.into_iter().filter(|t| !write_failures.contains(t)).collect();
     assert_eq!(unseen, EXCLUDED_PROBLEMS.into_iter().chain(without_operation).collect());
+}
+
+/// The name of a shared response lists its problems.
+fn is_only_not_ready(response: &Value) -> bool {
+    let name = response["$ref"].as_str().and_then(|path| path.rsplit('/').next());
+    name.is_some_and(|name| name.split('.').all(|problem| NOT_READY.contains(&problem)))
 }
 
 /// Opens more event streams than the server allows.

@@ -10,12 +10,12 @@ use std::{
 };
 
 use dibs_flow::SETTINGS_TOPIC;
-use dibs_http::{RouteKind, route_table};
 use dibs_log::{
     DiskStorage, Store, StoreConfig,
     batch::BatchBuilder,
     records::{Entry, Isolation, RecordReader},
 };
+use dibs_routes::{RouteKind, route_table};
 use serde_json::{Value, json};
 
 use self::samples::{Sample, USER, World};

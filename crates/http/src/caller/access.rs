@@ -6,7 +6,7 @@ use axum::{
     RequestExt,
     extract::{FromRequestParts, RawPathParams, Request},
 };
-use dibs_console::Users;
+use dibs_api::campaigns::Users;
 use dibs_flow::Spelling;
 use dibs_keys::{Role, TokenHash};
 use hyper::{HeaderMap, http::request::Parts};
@@ -23,7 +23,7 @@ const REPLAY_WAIT: Duration = Duration::from_secs(3);
 
 /// Who may call a route.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Access {
+pub enum Access {
     /// Everybody. The answer does not depend on the log, so it is given during a replay too.
     Always,
     /// Everybody.
@@ -37,26 +37,25 @@ pub(crate) enum Access {
 }
 
 /// Roles that read data of any user.
-pub(crate) const READ_USER: &[Role] =
-    &[Role::Viewer, Role::Service, Role::Backend, Role::Operator, Role::Admin];
+pub const READ_USER: &[Role] = &[Role::Viewer, Role::Service, Role::Backend, Role::Operator, Role::Admin];
 /// Roles that claim, confirm and cancel for any user.
-pub(crate) const ACT_FOR_USER: &[Role] = &[Role::Service, Role::Backend, Role::Admin];
+pub const ACT_FOR_USER: &[Role] = &[Role::Service, Role::Backend, Role::Admin];
 /// Roles that look up coupons.
-pub(crate) const READ: &[Role] = &Role::ALL;
+pub const READ: &[Role] = &Role::ALL;
 /// Roles that redeem coupons.
-pub(crate) const REDEEM: &[Role] = &[Role::Till, Role::Backend, Role::Admin];
+pub const REDEEM: &[Role] = &[Role::Till, Role::Backend, Role::Admin];
 /// Roles that may cancel a coupon by its code.
-pub(crate) const CANCEL: &[Role] = &[Role::Service, Role::Backend, Role::Operator, Role::Admin];
+pub const CANCEL: &[Role] = &[Role::Service, Role::Backend, Role::Operator, Role::Admin];
 /// Roles that manage campaigns.
-pub(crate) const OPERATE: &[Role] = &[Role::Operator, Role::Admin];
+pub const OPERATE: &[Role] = &[Role::Operator, Role::Admin];
 /// Roles that manage API keys.
-pub(crate) const ADMINISTER: &[Role] = &[Role::Admin];
+pub const ADMINISTER: &[Role] = &[Role::Admin];
 
 /// The sender of an admitted request.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Caller {
+pub struct Caller {
     /// Name of the API key; empty without one. The log records it.
-    pub(crate) key: Box<str>,
+    pub key: Box<str>,
     /// Role of the API key. `None` without a key. While no key is configured, everybody is an admin.
     role: Option<Role>,
     /// User that a header or a JWT names.
@@ -65,7 +64,7 @@ pub(crate) struct Caller {
 
 impl Caller {
     /// The user that the request is about. A user from a header or a JWT overrides the one that the path names.
-    pub(crate) fn user(&self, named: String) -> String {
+    pub fn user(&self, named: String) -> String {
         self.user.clone().unwrap_or(named)
     }
 
@@ -78,17 +77,17 @@ impl Caller {
     }
 
     /// How [`Caller::user`] is looked up in several campaigns.
-    pub(crate) fn spelling<'u>(&self, user: &'u str) -> Spelling<'u> {
+    pub fn spelling<'u>(&self, user: &'u str) -> Spelling<'u> {
         if self.user.is_some() { Spelling::exact(user) } else { Spelling::new(user) }
     }
 
     /// Role of the API key. `None` without a key.
-    pub(crate) fn role(&self) -> Option<Role> {
+    pub fn role(&self) -> Option<Role> {
         self.role
     }
 
     /// Whether the caller may read the data of any user.
-    pub(crate) fn reads_users(&self) -> bool {
+    pub fn reads_users(&self) -> bool {
         self.role.is_some_and(|role| READ_USER.contains(&role))
     }
 
@@ -115,7 +114,7 @@ impl Caller {
 
 impl App {
     /// Admits a request to a route, or returns the reason for the refusal.
-    pub(crate) async fn admit(&self, access: Access, headers: &HeaderMap) -> Result<Caller, Problem> {
+    pub async fn admit(&self, access: Access, headers: &HeaderMap) -> Result<Caller, Problem> {
         if matches!(access, Access::Always) {
             return Ok(Caller::default());
         }
@@ -190,7 +189,7 @@ impl App {
     }
 
     /// Whether the sender of a request that everybody may send could also read the data of customers.
-    pub(crate) async fn is_staff(&self, headers: &HeaderMap) -> bool {
+    pub async fn is_staff(&self, headers: &HeaderMap) -> bool {
         self.admit(Access::Key(READ_USER), headers).await.is_ok()
     }
 
@@ -203,7 +202,7 @@ impl App {
     }
 
     /// Whether any API key exists.
-    pub(crate) fn has_keys(&self) -> bool {
+    pub fn has_keys(&self) -> bool {
         self.admin_key().is_some() || self.flow.settings().has_keys()
     }
 
@@ -220,13 +219,13 @@ impl App {
 
 /// The API key of a request, from its header or from the console's cookie. Pages of other origins cannot use the cookie. `SameSite`
 /// does not stop those on other ports and sibling domains.
-pub(crate) fn token(headers: &HeaderMap) -> Option<Cow<'_, str>> {
+pub fn token(headers: &HeaderMap) -> Option<Cow<'_, str>> {
     let cookie = || dibs_console::cookie::api_key(headers).filter(|_| is_from_own_page(headers));
     bearer(headers).map(Cow::Borrowed).or_else(|| cookie().map(Cow::Owned))
 }
 
 /// Name of the key that `--admin-key` configures.
-pub(crate) const ADMIN_KEY: &str = "admin";
+pub const ADMIN_KEY: &str = "admin";
 
 impl Caller {
     fn must_be(self, permitted: &[Role]) -> Result<Caller, Problem> {
@@ -257,7 +256,7 @@ fn campaign_of(path: &str) -> Option<&str> {
 }
 
 /// Answers a customer's request about a draft as if the campaign did not exist.
-pub(crate) async fn hide_draft(
+pub async fn hide_draft(
     app: &App,
     access: Access,
     route: &str,
@@ -281,11 +280,11 @@ pub(crate) async fn hide_draft(
 }
 
 fn has_pass(app: &App, request: &Request) -> bool {
-    app.host.as_ref().is_some_and(|host| has_wall_pass(&host.secret, request))
+    has_wall_pass(&app.secret, request)
 }
 
 /// Admits or refuses a request to a route. The request is borrowed mutably, because its body cannot be shared between threads.
-pub(crate) async fn authorize(app: &App, access: Access, request: &mut Request) -> Result<Caller, Problem> {
+pub async fn authorize(app: &App, access: Access, request: &mut Request) -> Result<Caller, Problem> {
     let access = if has_pass(app, request) { Access::Anyone } else { access };
     let caller = app.admit(access, request.headers()).await?;
     if !matches!(access, Access::Always) {
@@ -304,47 +303,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Caller {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
-    use axum::body::Body;
-    use dibs_client::ClientConfig;
-    use dibs_flow::{Flow, FlowConfig};
-    use dibs_keys::Secret;
-    use dibs_log::{MemoryStorage, Store, StoreConfig};
-    use hyper::StatusCode;
-    use tokio::sync::watch;
-    use tower::ServiceExt;
-
     use super::*;
-    use crate::{
-        ApiConfig, Metrics, Port, Timeouts, UserSource,
-        routes::{router, routes},
-    };
-
-    /// The deciders do not run, so the replay never ends.
-    #[tokio::test(start_paused = true)]
-    async fn routes_answer_503_while_the_log_is_replayed() {
-        let store = Store::open(Arc::new(MemoryStorage::new(1)), StoreConfig::default()).unwrap();
-        let flow = Flow::open(Arc::new(store), &Secret::new([1; 32]), &FlowConfig::default()).unwrap();
-        let config = ApiConfig {
-            users: UserSource::Body,
-            is_backend_only: false,
-            admin_key: None,
-            timeouts: Timeouts::default(),
-            event_streams: 1,
-            allowed_origins: Vec::new(),
-        };
-        let (_stop, stopped) = watch::channel(false);
-        let kafka = ClientConfig::in_process(|| unreachable!());
-        let auditor = Box::new(|| unreachable!());
-        let app = Arc::new(App::new(Arc::new(flow), auditor, kafka, config, Metrics::default(), stopped));
-        let router = router(&app, Port::Main);
-        for route in routes().filter(|route| !matches!(route.access, Access::Always)) {
-            let request = Request::builder().method(&route.method).uri(route.path.replace(['{', '}'], ""));
-            let answer = router.clone().oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
-            assert_eq!(answer.status(), StatusCode::SERVICE_UNAVAILABLE, "{} {}", route.method, route.path);
-        }
-    }
 
     #[test]
     fn pages_of_other_origins_cannot_use_the_cookie() {

@@ -186,7 +186,7 @@ impl Verifier {
     }
 
     /// Whether any token can be verified.
-    pub(crate) fn has_keys(&self) -> bool {
+    pub fn has_keys(&self) -> bool {
         !self.trusted().keys.is_empty()
     }
 

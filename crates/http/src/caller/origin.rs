@@ -14,7 +14,10 @@ use hyper::{
 use super::own_page::{is_own_page, without_default_port};
 use crate::{
     App,
-    wire::{problem::Problem, response::Plain},
+    wire::{
+        problem::{Problem, ProblemType},
+        response::Plain,
+    },
 };
 
 /// Scheme, host and port of a web page, as browsers write them.
@@ -68,11 +71,9 @@ impl App {
             return Ok(None);
         }
         let origin = String::from_utf8_lossy(origin.as_bytes());
-        let refusal =
-            Problem::new(StatusCode::FORBIDDEN, "foreign_origin", "A web page of another site sent this")
-                .detail(format!(
-                    "nothing was changed. If the page is yours, start the server with --allow-origin {origin}"
-                ));
+        let refusal = Problem::new(ProblemType::ForeignOrigin).detail(format!(
+            "nothing was changed. If the page is yours, start the server with --allow-origin {origin}"
+        ));
         Err(refusal)
     }
 

@@ -28,12 +28,12 @@ pub enum Port {
 
 impl Port {
     /// Whether it has this route.
-    pub(crate) fn serves(self, route: &str) -> bool {
+    pub fn serves(self, route: &str) -> bool {
         self == Port::Main || PUBLIC_ROUTES.contains(&route)
     }
 
     /// Who may call a route here.
-    pub(crate) fn restrict(self, access: Access) -> Access {
+    pub fn restrict(self, access: Access) -> Access {
         match (self, access) {
             (Port::Public, Access::User(roles)) => Access::Customer(roles),
             _ => access,

@@ -2,7 +2,8 @@
 
 use std::{borrow::Cow, sync::Arc};
 
-use dibs_console::{Users, cookie};
+use dibs_api::campaigns::Users;
+use dibs_console::cookie;
 use dibs_model::UserId;
 use hyper::{HeaderMap, header};
 
@@ -58,7 +59,7 @@ pub(super) fn user_in_header(name: &header::HeaderName, headers: &HeaderMap) -> 
 
 impl App {
     /// How the server knows who presses on an event page.
-    pub(crate) fn page_users(&self) -> Users {
+    pub fn page_users(&self) -> Users {
         match self.users {
             _ if self.is_backend_only => Users::Body,
             UserSource::Body => Users::Body,
@@ -69,7 +70,7 @@ impl App {
     }
 
     /// Validates a user id that a body, a path or a query names. Returns the id of this user in a campaign.
-    pub(crate) fn named_user<'u>(&self, campaign: &str, given: &'u str) -> Result<Cow<'u, str>, Problem> {
+    pub fn named_user<'u>(&self, campaign: &str, given: &'u str) -> Result<Cow<'u, str>, Problem> {
         self.flow.user_id(campaign, given).map_err(Problem::invalid)
     }
 

@@ -1,5 +1,6 @@
 //! Links for a wall: a pass opens the Live screen of one campaign without a login.
 
+use dibs_api::{Time, keys::WallPass};
 use std::sync::Arc;
 
 use axum::{Json, extract::State, http::Request};
@@ -9,10 +10,9 @@ use dibs_keys::Secret;
 use dibs_model::Timestamp;
 use hyper::{Method, header};
 use ring::hmac;
-use serde_json::{Value, json};
 
 use crate::{
-    App, view,
+    App,
     wire::{extract::Path, problem::Problem},
 };
 
@@ -49,16 +49,12 @@ pub(crate) fn has_wall_pass<B>(secret: &Secret, request: &Request<B>) -> bool {
 }
 
 /// `GET /v1/campaigns/{id}/wall-pass`
-pub(crate) async fn show(
-    State(app): State<Arc<App>>,
-    Path(id): Path<String>,
-) -> Result<Json<Value>, Problem> {
+pub async fn show(State(app): State<Arc<App>>, Path(id): Path<String>) -> Result<Json<WallPass>, Problem> {
     if app.flow.partition(&id).state().campaign(&id).is_none() {
         return Err(Problem::unknown_campaign(&id));
     }
     let ends_at = Timestamp(now().0 + PASS_MS);
-    let pass = app.host.as_ref().map(|host| wall_pass(&host.secret, &id, ends_at));
-    Ok(Json(json!({ "campaign": id, "pass": pass, "ends_at": view::time(ends_at) })))
+    Ok(Json(WallPass { pass: wall_pass(&app.secret, &id, ends_at), campaign: id, ends_at: Time(ends_at) }))
 }
 
 #[cfg(test)]

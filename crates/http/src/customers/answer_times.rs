@@ -35,17 +35,20 @@ thread_local! {
 }
 
 /// Answer times of a server. Each runtime may have only one of these, because its threads remember their counts.
-pub(crate) struct AnswerTimes {
+pub struct AnswerTimes {
     start: Instant,
     threads: Mutex<Vec<Arc<Counts>>>,
 }
 
 /// Answer times of the last seconds.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Summary {
-    pub(crate) count: u64,
-    pub(crate) p50: Duration,
-    pub(crate) p99: Duration,
+pub struct Summary {
+    /// Number of claims.
+    pub count: u64,
+    /// Median time.
+    pub p50: Duration,
+    /// 99th percentile.
+    pub p99: Duration,
 }
 
 impl AnswerTimes {
@@ -82,7 +85,7 @@ impl AnswerTimes {
     }
 
     /// The answers of the last ten seconds. `None` if there were none.
-    pub(crate) fn summary(&self, now: Instant) -> Option<Summary> {
+    pub fn summary(&self, now: Instant) -> Option<Summary> {
         let latest = self.second_of(now);
         let mut sums = [0_u64; BUCKETS];
         for counts in self.threads.lock().expect("no panic while locked").iter() {

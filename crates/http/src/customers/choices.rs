@@ -3,8 +3,8 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use axum::{extract::State, response::Response};
+use dibs_api::campaigns::Choices;
 use dibs_flow::now;
-use serde_json::json;
 
 use crate::{
     App,
@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// `GET /v1/campaigns/{id}/choices?store=gangnam`: the same for everybody. It describes the open round, or else the next one.
-pub(crate) async fn show(
+pub async fn show(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
     Query(given): Query<BTreeMap<String, String>>,
@@ -30,21 +30,23 @@ pub(crate) async fn show(
     let parts = allotment.choices().filter_map(|axis| Some(axis.part(Some(given.get(axis.name())?))));
     let cell = parts.sum::<Result<u32, String>>().map_err(Problem::invalid)?;
     let in_round = campaign.available(round);
-    let mut shown =
-        json!({ "choices": {}, "sold_out": {}, "remaining": {}, "max_quantity": allotment.max_quantity() });
+    let mut shown = Choices {
+        order: allotment.choices().map(|axis| axis.name().into()).collect(),
+        max_quantity: allotment.max_quantity(),
+        round: (round > 0).then_some(round),
+        ..Choices::default()
+    };
     for (index, axis) in axes.iter().enumerate().filter(|(index, axis)| !axis.is_fact() && !is_given(*index))
     {
         let is_known = |other| other == index || is_given(other);
         let left = |part: u32| campaign.available_in(round, cell + part, is_known).min(in_round);
-        let left: Vec<(&str, u64)> = axis.parts().map(|(value, part)| (value, left(part))).collect();
-        shown["choices"][axis.name()] = left.iter().map(|(value, _)| *value).collect();
-        shown["sold_out"][axis.name()] =
-            left.iter().filter(|(_, units)| *units == 0).map(|(value, _)| *value).collect();
-        shown["remaining"][axis.name()] = left.iter().map(|(_, units)| *units).collect();
-    }
-    shown["order"] = allotment.choices().map(|axis| axis.name()).collect();
-    if round > 0 {
-        shown["round"] = round.into();
+        let (values, left): (Vec<String>, Vec<u64>) =
+            axis.parts().map(|(value, part)| (value.into(), left(part))).unzip();
+        let sold_out =
+            values.iter().zip(&left).filter(|(_, units)| **units == 0).map(|(value, _)| value.clone());
+        shown.sold_out.insert(axis.name().into(), sold_out.collect());
+        shown.choices.insert(axis.name().into(), values);
+        shown.remaining.insert(axis.name().into(), left);
     }
     drop(state);
     Ok(cacheable_json(&shown))

@@ -1,5 +1,9 @@
 //! Claims: the hot path, then reading, confirming and cancelling them.
 
+use dibs_api::{
+    Time,
+    claims::{LeftTheLine, Waiting, WhichWin, values_of},
+};
 use std::{
     borrow::Cow,
     fmt,
@@ -14,7 +18,7 @@ use axum::{
 use bytes::Bytes;
 use dibs_decide::{Claim, LatestClaim};
 use dibs_flow::{Arrival, Asked, ClaimOutcome, CommandError, Form, Partition};
-use dibs_model::{CampaignId, Command, Rank, Rule, Timestamp, Verdict, Wish};
+use dibs_model::{CampaignId, Command, Rank, Rule, Timestamp, Verdict};
 use dibs_presses::now_us;
 use dibs_trace::Trace;
 use hyper::{Method, StatusCode, Uri, header};
@@ -25,12 +29,12 @@ use super::wishes::{self, WishSource};
 use crate::{
     App,
     caller::access::{ACT_FOR_USER, Access, Caller},
-    view::{self, WinView, draw, last_win_at},
+    view::{WinView, draw, last_win_at},
     wire::{
         extract::{Body, Path, parse, request_key, trace_of},
         names::{Checked, Names, list_ignored},
-        problem::{PROBLEM_JSON, Problem},
-        response::{JSON, Plain, assemble_response, json_response},
+        problem::{PROBLEM_JSON, Problem, ProblemType},
+        response::{JSON, Plain, assemble_response, json_response, to_json},
     },
 };
 
@@ -70,7 +74,7 @@ impl Reply {
     }
 }
 
-/// The body of nearly every claim. One with other names needs the check that all other requests get.
+/// The body of nearly every claim, as [`dibs_api::claims::ClaimRequest`] describes it. One with other names needs the check that all other requests get.
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ClaimBody<'a> {
@@ -143,10 +147,10 @@ impl<'de> Visitor<'de> for IdVisitor {
 }
 
 /// The route of a claim.
-pub(crate) const PATH: &str = "/v1/campaigns/{id}/claims";
+pub const PATH: &str = "/v1/campaigns/{id}/claims";
 
 /// Who may claim.
-pub(crate) const ACCESS: Access = Access::User(ACT_FOR_USER);
+pub const ACCESS: Access = Access::User(ACT_FOR_USER);
 
 /// A claim that was read from its request.
 pub(crate) struct ClaimRequest<'a> {
@@ -196,7 +200,7 @@ impl<'a> ClaimRequest<'a> {
 }
 
 /// `POST /v1/campaigns/{id}/claims`, called by the router.
-pub(crate) async fn routed(
+pub async fn routed(
     caller: Caller,
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
@@ -289,8 +293,10 @@ fn refused(
             let state = partition().state();
             let spec = state.campaign(id).expect(EXISTS).spec();
             let round = spec.round_to_claim(decided.unwrap_or_else(|| dibs_flow::now().max(state.now())));
-            let problem = Problem::verdict(verdict).with("opens_at", view::time(spec.round_start(round)));
-            Err(if round > 0 { problem.with("next_round", round) } else { problem })
+            Err(Problem::verdict(verdict).with(|members| {
+                members.opens_at = Some(Time(spec.round_start(round)));
+                members.next_round = (round > 0).then_some(round);
+            }))
         }
         Verdict::KeyReused => {
             Err(Problem::key_reused("the claim with this key had another choice or quantity"))
@@ -301,35 +307,30 @@ fn refused(
 }
 
 fn waiting(app: &App, id: &str, user: &str, position: u64) -> Vec<u8> {
-    let mut body = serde_json::json!({
-        "verdict": "waitlisted", "campaign": id, "user": user, "position": position,
-    });
     let state = app.flow.partition(id).state();
-    let Some(campaign) = state.campaign(id) else { return body.to_string().into_bytes() };
-    if let Some(Wish { choice, quantity, .. }) = campaign.awaited_wish(user) {
-        body["quantity"] = quantity.into();
-        if !choice.is_empty() {
-            body["choice"] = serde_json::json!(choice);
-        }
-        if campaign.round() > 0 {
-            body["round"] = campaign.round().into();
-        }
-    }
+    let campaign = state.campaign(id);
+    let wish = campaign.and_then(|campaign| campaign.awaited_wish(user));
     // A user who pressed too late for the draw only waits.
-    if let Some(entry) = campaign.draw_entry(user) {
-        body["draw_entry"] = entry.into();
-        if let Some(draw) = draw::shown(campaign, campaign.draw_number()).filter(|_| campaign.awaits_draw()) {
-            body["draw"] = draw;
-        }
-    }
-    body.to_string().into_bytes()
+    let draw_entry = campaign.and_then(|campaign| campaign.draw_entry(user));
+    let drawing = campaign.filter(|campaign| draw_entry.is_some() && campaign.awaits_draw());
+    to_json(&Waiting {
+        verdict: "waitlisted",
+        campaign: id.into(),
+        user: user.into(),
+        position,
+        round: wish.as_ref().and(campaign).map(|campaign| campaign.round()).filter(|round| *round > 0),
+        choice: wish.as_ref().and_then(|wish| values_of(&wish.choice)),
+        quantity: wish.map(|wish| wish.quantity),
+        draw: drawing.and_then(|campaign| draw::shown(campaign, campaign.draw_number())),
+        draw_entry,
+    })
 }
 
 /// Body of the sold-out response. A static needs no reference count, which all cores would write.
 static SOLD_OUT: LazyLock<Vec<u8>> = LazyLock::new(|| Problem::verdict(Verdict::SoldOut).body());
 
 /// `GET /v1/campaigns/{id}/claims/{user}`
-pub(crate) async fn show(
+pub async fn show(
     caller: Caller,
     State(app): State<Arc<App>>,
     Path((id, user)): Path<(String, String)>,
@@ -358,31 +359,23 @@ pub(crate) async fn show(
 /// The answer about a user without a win. People who came too late learn their place in the line here, and not with the verdict:
 /// it is known only after all earlier presses have arrived, and the body of the verdict is the same for everybody.
 fn no_claim(app: &App, id: &str, user: &str) -> Problem {
-    let mut problem =
-        Problem::new(StatusCode::NOT_FOUND, "no_claim", "This user holds nothing and does not wait here");
-    if let Some(entry) = app.flow.partition(id).state().campaign(id).and_then(|c| c.draw_entry(user)) {
-        problem = problem.with("draw_entry", entry);
-    }
-    // With rounds or choices, there is no single line.
-    let is_plain = app.flow.partition(id).state().campaign(id).is_some_and(|c| c.spec().allotment.is_plain());
-    let Some(press) =
-        app.presses.as_ref().filter(|_| is_plain).and_then(|presses| presses.recorder.late_press(id, user))
-    else {
-        return problem;
+    let (draw_entry, is_plain, last_win) = match app.flow.partition(id).state().campaign(id) {
+        Some(campaign) => {
+            (campaign.draw_entry(user), campaign.spec().allotment.is_plain(), last_win_at(campaign))
+        }
+        None => (None, false, None),
     };
-    let last_win = app.flow.partition(id).state().campaign(id).and_then(last_win_at);
-    let mut problem = problem.with("pressed_at", view::time(Timestamp(press.at_us / 1_000)));
-    if let Some(at) = last_win {
-        problem = problem.with("last_win_at", view::time(at));
-    }
-    // In a cluster, each node numbers its own presses only.
-    if app.flow.is_in_cluster() { problem } else { problem.with("number", press.number) }
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct RankBody {
-    rank: Option<Rank>,
+    // With rounds or choices, there is no single line.
+    let press =
+        app.presses.as_ref().filter(|_| is_plain).and_then(|presses| presses.recorder.late_press(id, user));
+    Problem::new(ProblemType::NoClaim).with(|members| {
+        members.draw_entry = draw_entry;
+        if let Some(press) = press {
+            (members.pressed_at, members.last_win_at) = (Some(Time::from_us(press.at_us)), last_win);
+            // In a cluster, each node numbers its own presses only.
+            members.number = (!app.flow.is_in_cluster()).then_some(press.number.into());
+        }
+    })
 }
 
 /// Reads the optional rank from the body of a `confirm` or `cancel`.
@@ -396,19 +389,19 @@ fn requested_rank(app: &App, id: &str, user: &str, body: &[u8]) -> Result<Option
             campaign.wins_of(user).filter(|win| win.status.is_live()).nth(1).is_some()
         })
     };
-    match parse::<RankBody>(body)?.rank {
+    match parse::<WhichWin>(body)?.rank.map(|rank| rank.0) {
         Some(0) => Err(Problem::invalid("ranks count from 1")),
         // It may be a variable that was never set.
         None if parse::<Value>(body)?.get("rank").is_some() && has_several() => Err(Problem::invalid(
             "rank: it is null, and the user has several wins. Send a rank, or leave it out",
         )
-        .with("field", "rank")),
+        .field("rank")),
         rank => Ok(rank),
     }
 }
 
 /// `POST …/confirm`
-pub(crate) async fn confirm(
+pub async fn confirm(
     caller: Caller,
     State(app): State<Arc<App>>,
     Path((id, user)): Path<(String, String)>,
@@ -428,7 +421,7 @@ pub(crate) async fn confirm(
     let command = Command::Confirm { user: user.into(), rank, key: key.into() };
     match app.send(&id, &command, &caller.key, None).await?.0 {
         verdict @ Verdict::CouponExpired { at, .. } => {
-            Err(Problem::verdict(verdict).with("valid_until", view::time(at)))
+            Err(Problem::verdict(verdict).with(|members| members.valid_until = Some(Time(at))))
         }
         verdict @ Verdict::Confirmed { rank } => {
             let win = decided_win(partition, &id, rank);
@@ -439,7 +432,7 @@ pub(crate) async fn confirm(
 }
 
 /// `POST …/cancel`
-pub(crate) async fn cancel(
+pub async fn cancel(
     caller: Caller,
     State(app): State<Arc<App>>,
     Path((id, user)): Path<(String, String)>,
@@ -484,6 +477,6 @@ pub(crate) async fn cancel(
 
 /// The response to a `cancel` that gave up a place on the waitlist, so that there is no win to show.
 fn left_waitlist(campaign: &str, user: &str) -> Response {
-    axum::Json(serde_json::json!({"verdict": "cancelled", "campaign": campaign, "user": user}))
+    axum::Json(LeftTheLine { verdict: "cancelled", campaign: campaign.into(), user: user.into() })
         .into_response()
 }

@@ -1,5 +1,9 @@
 //! The event page, and the small status that all open pages share.
 
+use dibs_api::{
+    Time,
+    campaigns::{CampaignStatus, DrawState, Users},
+};
 use std::sync::Arc;
 
 use axum::{
@@ -10,8 +14,8 @@ use axum::{
     response::Response,
 };
 use data_encoding::HEXLOWER;
-use dibs_console::{Event, Language, PICTURE_FILE, Shop, Users, cookie};
-use dibs_decide::Campaign;
+use dibs_console::{Event, Language, PICTURE_FILE, Shop, cookie};
+use dibs_decide::{Campaign, Phase};
 use dibs_flow::now;
 use dibs_model::Timestamp;
 use hyper::{
@@ -38,60 +42,52 @@ use crate::{
 };
 
 /// `GET /v1/campaigns/{id}/status`: the same for everybody, so that caches can answer for the server.
-pub(crate) async fn status(State(app): State<Arc<App>>, Path(id): Path<String>) -> Result<Response, Problem> {
+pub async fn status(State(app): State<Arc<App>>, Path(id): Path<String>) -> Result<Response, Problem> {
     let mut shown = {
         let state = app.flow.partition(&id).state();
         let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
-        let (spec, now) = (campaign.spec(), now().max(state.now()));
-        // No page must count down to a round that has nothing to give.
-        let (phase, is_exhausted) = (campaign.display_phase_at(now).name(), campaign.is_exhausted());
-        let round = if phase == "sold_out" { spec.round_at(now) } else { spec.round_to_claim(now) };
-        let mut shown = json!({
-            "state": phase,
-            "opens_at": view::time(spec.round_start(round)),
-            "waitlist": campaign.has_waitlist_room(),
-            "users": app.page_users().name(),
-        });
-        if phase != "closed" {
-            shown["remaining"] = campaign.available(round).into();
-        }
-        if spec.max_redemptions > 0 {
-            shown["redeemable"] = spec.max_redemptions.saturating_sub(campaign.redeemed()).into();
-        }
-        if let Some(end) = spec.draw_end(round).filter(|end| now < *end) {
-            shown["draw_until"] = view::time(end).into();
-        }
-        if round > 0 {
-            shown["round"] = view::round(spec, round);
-            if is_exhausted && let Some(round) = shown["round"].as_object_mut() {
-                round.retain(|name, _| name != "next_opens_at" && name != "closes_at");
-            }
-        }
-        if spec.allotment.choices().next().is_some() {
-            shown["needs_choice"] = true.into();
-        }
-        if let Some(draw) = draw::state(spec, campaign.summary()) {
-            // The draw of the next round has not begun.
-            shown["draw"] =
-                if round > campaign.draw_number() && draw == "drawn" { "open" } else { draw }.into();
-        }
-        if let Some(at) = last_win_at(campaign).filter(|_| phase == "sold_out") {
-            shown["last_win_at"] = view::time(at).into();
-        }
-        shown
+        status_of(campaign, now().max(state.now()), app.page_users())
     };
-    if shown["draw"] == "drawn"
-        && let Some(verification) = app.verifications.verify(app.flow.partition(&id), &id, None)
-    {
-        shown["draw_verification"] = verification.name().into();
+    if shown.draw == Some(DrawState::Drawn) {
+        shown.draw_verification = app.verifications.verify(app.flow.partition(&id), &id, None);
     }
     // Pages set their clocks by this.
-    shown["now"] = view::time(now()).into();
+    shown.now = Time(now());
     Ok(cacheable_json(&shown))
 }
 
+fn status_of(campaign: &Campaign, now: Timestamp, users: Users) -> CampaignStatus {
+    let (spec, phase) = (campaign.spec(), campaign.display_phase_at(now));
+    let number = if phase == Phase::SoldOut { spec.round_at(now) } else { spec.round_to_claim(now) };
+    let mut round = view::round(spec, number);
+    // No page must count down to a round that has nothing to give.
+    if let Some(round) = round.as_mut().filter(|_| campaign.is_exhausted()) {
+        (round.closes_at, round.next_opens_at) = (None, None);
+    }
+    CampaignStatus {
+        now: Time(now),
+        state: view::campaign_state(phase),
+        opens_at: Time(spec.round_start(number)),
+        remaining: (phase != Phase::Closed).then(|| campaign.available(number)),
+        redeemable: (spec.max_redemptions > 0)
+            .then(|| spec.max_redemptions.saturating_sub(campaign.redeemed())),
+        waitlist: campaign.has_waitlist_room(),
+        users,
+        needs_choice: spec.allotment.choices().next().map(|_| true),
+        round,
+        draw: draw::state(spec, campaign.summary()).map(|draw| match draw {
+            // The draw of the next round has not begun.
+            DrawState::Drawn if number > campaign.draw_number() => DrawState::Open,
+            draw => draw,
+        }),
+        draw_until: spec.draw_end(number).filter(|end| now < *end).map(Time),
+        draw_verification: None,
+        last_win_at: last_win_at(campaign).filter(|_| phase == Phase::SoldOut),
+    }
+}
+
 /// The files of the page and of the button. Their names can have a version, so they are no routes.
-pub(crate) async fn file(
+pub async fn file(
     State(app): State<Arc<App>>,
     method: Method,
     uri: Uri,
@@ -106,13 +102,14 @@ pub(crate) async fn file(
     Ok(response.map(Body::new))
 }
 
+/// The query of the page.
 #[derive(Deserialize)]
-pub(crate) struct Options {
+pub struct Options {
     lang: Option<Language>,
 }
 
 /// `GET /e/{id}`
-pub(crate) async fn show(
+pub async fn show(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
     Query(Options { lang }): Query<Options>,
@@ -137,7 +134,7 @@ fn give_demo_user(headers: &mut HeaderMap) {
 }
 
 /// `POST /e/{id}`: a press in a browser without scripts. The answer is a page.
-pub(crate) async fn press(
+pub async fn press(
     Extension(port): Extension<Port>,
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
@@ -159,7 +156,7 @@ pub(crate) async fn press(
     };
     let (status, body) = reply.await.unwrap_or_else(claims::Reply::Problem).into_parts(&mut HeaderMap::new());
     let mut answer: Value = serde_json::from_slice(&body).unwrap_or_default();
-    if let Some(opens_at) = answer["opens_at"].as_str().and_then(|text| view::parse_time(text).ok()) {
+    if let Some(opens_at) = answer["opens_at"].as_str().and_then(|text| Time::parse(text).ok()) {
         answer["minutes"] = minutes_until(opens_at).into();
     }
     show(state(status, &answer), &answer)
@@ -217,7 +214,7 @@ fn with_event(
 /// The dates and limits that customers read before they press. A limit whose maximum differs by value is left out.
 fn rules(campaign: &Campaign) -> Value {
     let spec = campaign.spec();
-    let time = |at: Timestamp| (at != Timestamp::NEVER && at.0 > 0).then(|| view::time(at));
+    let time = |at: Timestamp| (at != Timestamp::NEVER && at.0 > 0).then_some(Time(at));
     let limits = spec.allotment.limits().iter().filter_map(|limit| {
         Some(json!({ "per": limit.per(), "max": limit.common_max()?, "counts_wins": limit.amount(2) == 1 }))
     });

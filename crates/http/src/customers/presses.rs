@@ -1,17 +1,20 @@
 //! Presses: records them, and shows the opening of a campaign.
 
+use dibs_api::{
+    Time,
+    live::{LastCoupon, Opening, OpeningCrowd, OpeningPress},
+};
 use std::{sync::Arc, time::Duration};
 
 use axum::{Json, extract::State};
 use dibs_client::ClientError;
 use dibs_flow::{Answer, ClaimOutcome};
 use dibs_model::{Timestamp, Verdict};
-use dibs_presses::{PressCounts, PressReader, Recorder, STEP_MS};
-use serde_json::{Value, json};
+use dibs_presses::{FirstPress, PressCounts, PressReader, Recorder, STEP_MS};
 use tokio::time::timeout;
 
 use crate::{
-    App, view,
+    App,
     wire::{extract::Path, problem::Problem},
 };
 
@@ -44,27 +47,20 @@ impl Presses {
     }
 
     /// Counts of a campaign. `None` if it opened before this process, which does not know the earlier presses.
-    pub(crate) fn counts(&self, campaign: &str, started_at: Timestamp) -> Option<PressCounts> {
+    pub fn counts(&self, campaign: &str, started_at: Timestamp) -> Option<PressCounts> {
         (self.recorder.started_us() <= started_at.0 * 1_000).then(|| self.recorder.counts(campaign))
     }
 }
 
-/// Formats a time in microseconds since the epoch.
-pub(crate) fn time(us: i64) -> String {
-    view::time(Timestamp(us / 1_000))
-}
-
-pub(crate) async fn within<T>(read: impl Future<Output = Result<T, ClientError>>) -> Result<T, Problem> {
+/// Waits for a reader of presses.
+pub async fn within<T>(read: impl Future<Output = Result<T, ClientError>>) -> Result<T, Problem> {
     let read = timeout(READ_TIME, read).await;
     read.map_err(|_| Problem::kafka_failed("the presses could not be read in time; ask again"))?
         .map_err(Problem::kafka_failed)
 }
 
 /// `GET /v1/campaigns/{id}/opening`
-pub(crate) async fn opening(
-    State(app): State<Arc<App>>,
-    Path(id): Path<String>,
-) -> Result<Json<Value>, Problem> {
+pub async fn opening(State(app): State<Arc<App>>, Path(id): Path<String>) -> Result<Json<Opening>, Problem> {
     let partition = app.flow.partition(&id);
     let (opens_at, created, stock, is_sold_out) = {
         let state = partition.state();
@@ -73,22 +69,29 @@ pub(crate) async fn opening(
     };
     // Without an opening time, a campaign opens when it is created.
     let opens_at = partition.time_of(created).map_or(opens_at, |created| opens_at.max(created));
-    let mut shown = json!({
-        "opens_at": view::time(opens_at), "recorded_from": null, "recorded_until": null, "last_coupon": null, "each": 1, "presses": [],
-        "crowd": { "step_ms": STEP_MS, "counts": [] },
-    });
+    let mut shown = Opening {
+        opens_at: Time(opens_at),
+        recorded_from: None,
+        recorded_until: None,
+        last_coupon: None,
+        each: 1,
+        presses: Vec::new(),
+        crowd: OpeningCrowd { step_ms: STEP_MS, counts: Vec::new() },
+    };
     let Some(presses) = app.presses.as_ref().filter(|_| opens_at <= dibs_flow::now()) else {
         return Ok(Json(shown));
     };
     let opening = within(presses.reader.opening(&id, opens_at.0 * 1_000, stock)).await?;
-    shown["recorded_from"] = opening.recorded_from_us.map(time).into();
-    shown["recorded_until"] = time(opening.recorded_until_us).into();
-    shown["last_coupon"] = opening.last_coupon(is_sold_out).map_or(Value::Null, |last| {
-        json!({ "at": time(opening.opened_at_us + last.after_us), "number": last.number, "after_us": last.after_us })
+    shown.recorded_from = opening.recorded_from_us.map(Time::from_us);
+    shown.recorded_until = Some(Time::from_us(opening.recorded_until_us));
+    shown.last_coupon = opening.last_coupon(is_sold_out).map(|last| LastCoupon {
+        at: Time::from_us(opening.opened_at_us + last.after_us),
+        after_us: last.after_us,
+        number: last.number,
     });
-    shown["each"] = opening.each.into();
-    let press = |press: &dibs_presses::FirstPress| json!({ "after_us": press.after_us, "number": press.number, "verdict": press.verdict });
-    shown["presses"] = opening.presses.iter().map(press).collect();
-    shown["crowd"]["counts"] = opening.crowd.into();
+    shown.each = opening.each;
+    let press = |FirstPress { after_us, number, verdict }| OpeningPress { after_us, number, verdict };
+    shown.presses = opening.presses.into_iter().map(press).collect();
+    shown.crowd.counts = opening.crowd;
     Ok(Json(shown))
 }

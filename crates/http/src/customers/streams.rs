@@ -17,7 +17,6 @@ use axum::{
         sse::{Event, KeepAlive, Sse},
     },
 };
-use hyper::StatusCode;
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
     time::{Instant, sleep},
@@ -26,7 +25,10 @@ use tokio::{
 use crate::{
     App,
     view::shown,
-    wire::{extract::Path, problem::Problem},
+    wire::{
+        extract::Path,
+        problem::{Problem, ProblemType},
+    },
 };
 
 /// Shortest time between two events of a stream.
@@ -37,7 +39,7 @@ const INTERVAL_OF_ALL: Duration = Duration::from_micros(100);
 const SHARED: Duration = Duration::from_millis(100);
 
 /// The open streams of a server.
-pub(crate) struct Streams {
+pub struct Streams {
     limit: usize,
     /// Has a permit for each further stream.
     room: Arc<Semaphore>,
@@ -60,7 +62,7 @@ impl Streams {
     }
 
     /// Number of streams that watch a campaign.
-    pub(crate) fn watchers(&self, campaign: &str) -> usize {
+    pub fn watchers(&self, campaign: &str) -> usize {
         // One reference is in the map.
         self.watched().get(campaign).map_or(0, |streams| Arc::strong_count(streams) - 1)
     }
@@ -71,14 +73,13 @@ impl Streams {
 }
 
 /// `GET /v1/campaigns/{id}/events`: sends the campaign as a server-sent event whenever it changes.
-pub(crate) async fn events(State(app): State<Arc<App>>, Path(id): Path<String>) -> Result<Response, Problem> {
+pub async fn events(State(app): State<Arc<App>>, Path(id): Path<String>) -> Result<Response, Problem> {
     if app.flow.partition(&id).state().campaign(&id).is_none() {
         return Err(Problem::unknown_campaign(&id));
     }
     let permit = app.streams.room.clone().try_acquire_owned().map_err(|_| {
-        Problem::new(StatusCode::SERVICE_UNAVAILABLE, "too_many_streams", "Too many event streams are open")
+        Problem::new(ProblemType::TooManyStreams)
             .detail("read the campaign with GET instead, or try again later")
-            .retry_after(10)
     })?;
     let campaign = app.streams.watched().entry(id.as_str().into()).or_default().clone();
     let stream = EventStream { app, id, campaign, last: None, _permit: permit };
@@ -124,7 +125,7 @@ impl EventStream {
         {
             return Some(text.clone());
         }
-        let text: Arc<str> = shown(&self.app, &self.id).ok()?.to_string().into();
+        let text: Arc<str> = serde_json::to_string(&shown(&self.app, &self.id).ok()?).ok()?.into();
         *shared = Some((Instant::now(), text.clone()));
         Some(text)
     }

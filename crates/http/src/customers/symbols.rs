@@ -2,48 +2,25 @@
 
 use axum::Json;
 use barcoders::sym::code128::Code128;
+use dibs_api::coupons::{Symbol, SymbolText, Symbols};
 use qrcodegen::{QrCode, QrCodeEcc};
-use serde::{Deserialize, Serialize};
 
 use crate::wire::{
     extract::{Body, parse},
     problem::Problem,
 };
 
-/// Longest text. Anybody may ask, and the work grows with the square of the length.
-const TEXT_BYTES: usize = 300;
 /// Longest text of a barcode. Bars of a longer one would be too thin on a phone.
 const BARCODE_BYTES: usize = 40;
 /// Empty modules around a QR code (ISO/IEC 18004), and beside a barcode (ISO/IEC 15417).
 const QR_MARGIN: usize = 4;
 const BARCODE_MARGIN: usize = 10;
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Request {
-    text: String,
-}
-
-#[derive(Serialize)]
-pub(crate) struct Symbols {
-    qr: Symbol,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    barcode: Option<Symbol>,
-}
-
-/// The dark modules as a path of SVG, in which a module is 1 × 1.
-#[derive(Serialize)]
-struct Symbol {
-    /// With the margins.
-    width: usize,
-    path: String,
-}
-
 /// `POST /v1/symbols`. The text is in the body, because logs would keep a coupon code in an address.
-pub(crate) async fn make(Body(body): Body) -> Result<Json<Symbols>, Problem> {
-    let Request { text } = parse(&body)?;
-    let qr = (1..=TEXT_BYTES).contains(&text.len()).then(|| qr_code(&text)).flatten();
-    let qr = qr.ok_or_else(|| Problem::invalid(format!("text must be 1 to {TEXT_BYTES} bytes")))?;
+pub async fn make(Body(body): Body) -> Result<Json<Symbols>, Problem> {
+    let SymbolText { text } = parse(&body)?;
+    let qr = (1..=SymbolText::BYTES).contains(&text.len()).then(|| qr_code(&text)).flatten();
+    let qr = qr.ok_or_else(|| Problem::invalid(format!("text must be 1 to {} bytes", SymbolText::BYTES)))?;
     Ok(Json(Symbols { qr, barcode: barcode(&text) }))
 }
 

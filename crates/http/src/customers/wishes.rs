@@ -1,11 +1,12 @@
 //! What a claim asks for, and the answers if it does not fit.
 
+use dibs_api::Time;
 use std::io::Write;
 
 use dibs_decide::Campaign;
 use dibs_flow::{Asked, Unfit};
 use dibs_model::{Allotment, Counter, Shortage, Verdict, Wish, command::write_json_string};
-use hyper::{HeaderMap, StatusCode};
+use hyper::HeaderMap;
 
 use crate::{
     App,
@@ -14,8 +15,7 @@ use crate::{
         jwt,
         user::{UserSource, bearer},
     },
-    view,
-    wire::problem::Problem,
+    wire::problem::{Problem, ProblemType, type_of},
 };
 
 /// Where the wish of a claim is.
@@ -31,7 +31,7 @@ impl WishSource<'_> {
     pub(super) fn refuse_any(self) -> Result<Option<Box<Wish>>, Problem> {
         let Asked { choice, quantity, .. } = self.asked;
         let refusal =
-            |field| Problem::invalid("this campaign gives one unit, and has no choices").with("field", field);
+            |field| Problem::invalid("this campaign gives one unit, and has no choices").field(field);
         match (
             choice.filter(|choice| *choice != serde_json::json!({})),
             quantity.filter(|quantity| *quantity != 1),
@@ -61,12 +61,10 @@ impl WishSource<'_> {
             }
         }
         app.flow.wish(id, allotment, &asked).map_err(|unfit| match &unfit {
-            Unfit::Invalid(error) => Problem::invalid(error).with("field", error.field),
-            Unfit::Refused(fact) | Unfit::Missing(fact) => {
-                Problem::new(StatusCode::FORBIDDEN, "not_eligible", "This customer cannot take part")
-                    .detail(&unfit)
-                    .with("fact", &**fact)
-            }
+            Unfit::Invalid(error) => Problem::invalid(error).field(error.field),
+            Unfit::Refused(fact) | Unfit::Missing(fact) => Problem::new(ProblemType::NotEligible)
+                .detail(&unfit)
+                .with(|members| members.fact = Some(fact.to_string())),
         })
     }
 }
@@ -74,7 +72,7 @@ impl WishSource<'_> {
 /// The problem of a claim that meets a full counter. Written by hand, because a store that is sold out gets most claims of a rush.
 pub(super) fn shortage_body(campaign: &Campaign, verdict: Verdict, shortage: Shortage) -> Vec<u8> {
     const INFALLIBLE: &str = "writing into memory";
-    let (name, title) = (verdict.name(), Problem::title_of(verdict));
+    let (name, title) = (verdict.name(), type_of(verdict).info().title);
     let mut out = Vec::with_capacity(256);
     for text in [
         r#"{"type":"urn:dibs:problem:"#,
@@ -101,7 +99,7 @@ pub(super) fn shortage_body(campaign: &Campaign, verdict: Verdict, shortage: Sho
     }
     write!(out, r#"],"max":{},"remaining":{}}}"#, shortage.max, shortage.left).expect(INFALLIBLE);
     if shortage.next_round > 0 {
-        let opens_at = view::time(campaign.spec().round_start(shortage.next_round));
+        let opens_at = Time(campaign.spec().round_start(shortage.next_round));
         write!(out, r#","next_round":{},"opens_at":"{opens_at}""#, shortage.next_round).expect(INFALLIBLE);
     }
     out.push(b'}');

@@ -24,8 +24,6 @@ use tokio::{
 };
 use tokio_rustls::{TlsAcceptor, server::TlsStream};
 
-use crate::view;
-
 /// Shortest time between two checks of the files. Handshakes and requests for the validity cause them.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 /// First byte of a handshake (RFC 8446, 5.1).
@@ -74,7 +72,11 @@ impl Loaded {
     }
 
     fn period(&self) -> String {
-        format!("valid from {} until {}", view::time(*self.valid.start()), view::time(*self.valid.end()))
+        format!(
+            "valid from {} until {}",
+            dibs_api::Time(*self.valid.start()),
+            dibs_api::Time(*self.valid.end())
+        )
     }
 }
 
@@ -112,7 +114,7 @@ impl Tls {
     }
 
     /// When the certificate in use is valid.
-    pub(crate) fn validity(&self) -> RangeInclusive<Timestamp> {
+    pub fn validity(&self) -> RangeInclusive<Timestamp> {
         self.certificate.recent().used.valid.clone()
     }
 

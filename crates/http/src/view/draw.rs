@@ -2,59 +2,57 @@
 
 use std::{collections::HashMap, sync::RwLock};
 
-use dibs_audit::draw::Verification;
+use dibs_api::{
+    Time,
+    campaigns::{BeaconKind, Draw, DrawState, Verification},
+};
+use dibs_audit::draw::verify_seed;
 use dibs_decide::{Campaign, Summary};
 use dibs_flow::{Partition, now};
 use dibs_model::{Beacon, CampaignId, CampaignSpec};
-use serde_json::{Value, json};
-
-use super::time::time;
-
-/// The states of a draw.
-pub(crate) const STATES: [&str; 3] = ["open", "due", "drawn"];
 
 /// The state of the draw. `None` if nothing is drawn.
-pub(crate) fn state(spec: &CampaignSpec, summary: Summary) -> Option<&'static str> {
+pub fn state(spec: &CampaignSpec, summary: Summary) -> Option<DrawState> {
     let end = summary.draw_end?;
-    let [open, due, drawn] = STATES;
     match summary {
-        Summary { is_drawn: true, .. } => Some(drawn),
+        Summary { is_drawn: true, .. } => Some(DrawState::Drawn),
         Summary { is_closed: true, .. } => None,
-        _ if spec.draft || now() < end => Some(open),
-        _ => Some(due),
+        _ if spec.draft || now() < end => Some(DrawState::Open),
+        _ => Some(DrawState::Due),
     }
 }
 
 /// The draw of a round as a part of the campaign, without its verification. `None` if nothing is drawn in that round.
-pub(crate) fn shown(campaign: &Campaign, number: u32) -> Option<Value> {
+pub(crate) fn shown(campaign: &Campaign, number: u32) -> Option<Draw> {
     let (spec, drawn) = (campaign.spec(), campaign.drawn(number));
     let state = if number == campaign.draw_number() {
         state(spec, campaign.summary())?
     } else {
-        drawn.map(|_| "drawn")?
+        drawn.map(|_| DrawState::Drawn)?
     };
     let (end, round) = (spec.draw_end(number)?, spec.draw_round(number)?);
     // The definition has no address for another beacon.
-    let (beacon, url) =
-        if spec.beacon() == Beacon::DRAND { ("drand", Beacon::DRAND_URL) } else { ("other", "") };
-    let mut shown = json!({
-        "seconds": spec.draw_seconds, "until": time(end), "state": state, "beacon": beacon,
-        "round": round.number, "seed_at": time(round.at), "seed_url": format!("{url}/public/{}", round.number),
-    });
-    if number > 0 {
-        shown["campaign_round"] = number.into();
-    }
-    if let Some(drawn) = drawn {
-        shown["seed"] = (&*drawn.seed).into();
-        shown["winners"] = drawn.winners.into();
-        if let Some(first) = campaign.nth_win(drawn.earlier_wins + 1).filter(|win| win.rank > 1) {
-            shown["first_rank"] = first.rank.into();
-        }
-        if !drawn.signature.is_empty() {
-            shown["signature"] = (&*drawn.signature).into();
-        }
-    }
-    Some(shown)
+    let (beacon, url) = if spec.beacon() == Beacon::DRAND {
+        (BeaconKind::Drand, Beacon::DRAND_URL)
+    } else {
+        (BeaconKind::Other, "")
+    };
+    let first_win = drawn.and_then(|drawn| campaign.nth_win(drawn.earlier_wins + 1));
+    Some(Draw {
+        seconds: spec.draw_seconds,
+        until: Time(end),
+        state,
+        round: round.number,
+        seed_at: Time(round.at),
+        seed_url: format!("{url}/public/{}", round.number),
+        beacon,
+        seed: drawn.map(|drawn| drawn.seed.to_string()),
+        signature: drawn.map(|drawn| drawn.signature.to_string()).filter(|signature| !signature.is_empty()),
+        verification: None,
+        first_rank: first_win.map(|win| win.rank).filter(|rank| *rank > 1),
+        winners: drawn.map(|drawn| drawn.winners.into()),
+        campaign_round: (number > 0).then_some(number),
+    })
 }
 
 /// Results for the signatures in the log, by campaign and round. Such a signature never changes.
@@ -89,6 +87,6 @@ impl Verifications {
         let round = spec.draw_round(key.1)?.number;
         // Held meanwhile, so that all the pages that wait for the result cause one verification.
         let mut known = self.0.write().expect("no panic while locked");
-        Some(*known.entry(key).or_insert_with(|| Verification::of(spec.beacon(), round, &seed, &signature)))
+        Some(*known.entry(key).or_insert_with(|| verify_seed(spec.beacon(), round, &seed, &signature)))
     }
 }

@@ -1,16 +1,19 @@
 //! A win as the API shows it.
 
+use dibs_api::{
+    Time,
+    claims::{self, WinState},
+    coupons::CancelReason,
+};
 use dibs_decide::{Campaign, Redemption, Status, Win};
 use dibs_flow::{Cancellation, Flow, Partition, now};
 use dibs_model::{
     CampaignId, CodeSource, Offset, Rank, Terms, Timestamp, Verdict, command::write_json_string,
 };
 
-use super::time::time;
-
 /// A copy of a win. Code and receipt are made from it after the state was released, because the decider needs the
 /// state.
-pub(crate) struct WinView {
+pub struct WinView {
     campaign: CampaignId,
     codes: CodeSource,
     era: u32,
@@ -41,13 +44,27 @@ pub(crate) struct WinView {
 }
 
 /// Why staff have cancelled a win, if they have said it.
-pub(crate) fn cancellation(flow: &Flow, campaign: &Campaign, win: &Win<'_>) -> Option<Cancellation> {
-    (win.status == Status::Cancelled)
-        .then(|| flow.settings().cancellation(campaign.id().as_str(), win.rank))?
+pub fn cancellation(flow: &Flow, campaign: &Campaign, win: &Win<'_>) -> Option<Cancellation> {
+    let stored = (win.status == Status::Cancelled)
+        .then(|| flow.settings().cancellation(campaign.id().as_str(), win.rank))?;
+    // A newer node of the cluster may know more reasons.
+    stored.filter(|cancellation| CancelReason::parse(&cancellation.reason).is_some())
+}
+
+/// A status as the API calls it.
+pub fn win_state(status: Status) -> WinState {
+    match status {
+        Status::Reserved => WinState::Held,
+        Status::Won => WinState::Won,
+        Status::Redeemed => WinState::Redeemed,
+        Status::Cancelled => WinState::Cancelled,
+        Status::Expired => WinState::Expired,
+    }
 }
 
 impl WinView {
-    pub(crate) fn new(campaign: &Campaign, win: Win<'_>) -> WinView {
+    /// The win as its owner sees it.
+    pub fn new(campaign: &Campaign, win: Win<'_>) -> WinView {
         WinView {
             campaign: campaign.id().clone(),
             codes: campaign.spec().codes.clone(),
@@ -75,7 +92,7 @@ impl WinView {
     }
 
     /// Also has who used or cancelled the coupon, and why.
-    pub(crate) fn for_staff(flow: &Flow, campaign: &Campaign, win: Win<'_>) -> WinView {
+    pub fn for_staff(flow: &Flow, campaign: &Campaign, win: Win<'_>) -> WinView {
         WinView {
             api_key: campaign.actor(win.rank).map(Into::into),
             order: campaign.order(win.rank).map(Into::into),
@@ -86,7 +103,7 @@ impl WinView {
 
     /// The win as JSON with a receipt of its own. Without a verdict, the member `verdict` shows the state of the
     /// win.
-    pub(crate) fn to_json(&self, flow: &Flow, partition: &Partition, verdict: Option<Verdict>) -> Vec<u8> {
+    pub fn to_json(&self, flow: &Flow, partition: &Partition, verdict: Option<Verdict>) -> Vec<u8> {
         let receipt = flow.receipt_signer().sign(&dibs_coupon::receipt::SignedWin {
             campaign: self.campaign.as_str().into(),
             user: self.user.as_ref().into(),
@@ -101,7 +118,13 @@ impl WinView {
         self.with_receipt(flow, partition, verdict, &receipt)
     }
 
-    /// The win as JSON. Written by hand, because this is the response of the hot path.
+    /// The win as a part of a larger answer.
+    pub fn to_type(&self, flow: &Flow, partition: &Partition) -> claims::Win {
+        serde_json::from_slice(&self.to_json(flow, partition, None))
+            .expect("the tests hold this JSON against its type")
+    }
+
+    /// The JSON of a [`claims::Win`]. Written by hand, because this is the response of the hot path.
     pub(crate) fn with_receipt(
         &self,
         flow: &Flow,
@@ -121,7 +144,7 @@ impl WinView {
         write!(out, r#","rank":{},"state":"{}""#, self.rank, self.status.name()).expect(INFALLIBLE);
         self.terms.iter().for_each(|terms| terms.write_fields(&mut out));
         if let Some(deadline) = self.confirm_by {
-            write!(out, r#","confirm_by":"{}""#, time(deadline)).expect(INFALLIBLE);
+            write!(out, r#","confirm_by":"{}""#, Time(deadline)).expect(INFALLIBLE);
         }
         if self.issued
             && let Some(number) = self.code_number
@@ -130,7 +153,7 @@ impl WinView {
             out.extend_from_slice(br#","code":"#);
             write_json_string(&code, &mut out);
         }
-        let (partition_number, offset, timestamp) = (partition.number, self.offset, time(self.timestamp));
+        let (partition_number, offset, timestamp) = (partition.number, self.offset, Time(self.timestamp));
         write!(
             out,
             r#","claim":{{"partition":{partition_number},"offset":{offset},"timestamp":"{timestamp}"}}"#
@@ -140,7 +163,7 @@ impl WinView {
             self.write_issuance(flow, partition, &mut out);
         }
         if let Some(end) = self.valid_until {
-            write!(out, r#","valid_until":"{}""#, time(end)).expect(INFALLIBLE);
+            write!(out, r#","valid_until":"{}""#, Time(end)).expect(INFALLIBLE);
             if self.status == Status::Won && end <= now() {
                 out.extend_from_slice(br#","has_ended":true"#);
             }
@@ -155,7 +178,7 @@ impl WinView {
         if let Some(used) = &self.redemption {
             out.extend_from_slice(br#","redeemed_by":"#);
             write_json_string(&used.by, &mut out);
-            write!(out, r#","redeemed_at":"{}""#, time(used.at)).expect(INFALLIBLE);
+            write!(out, r#","redeemed_at":"{}""#, Time(used.at)).expect(INFALLIBLE);
         }
         self.write_for_staff(&mut out);
         if let Some(position) = self.waitlist_position {
@@ -168,7 +191,8 @@ impl WinView {
     }
 
     fn write_for_staff(&self, out: &mut Vec<u8>) {
-        let cancelled_at = self.cancellation.as_ref().map(|cancellation| time(Timestamp(cancellation.at)));
+        let cancelled_at =
+            self.cancellation.as_ref().map(|cancellation| Time::from_ms(cancellation.at).to_string());
         let fields = [
             (r#","order":"#, self.order.as_deref()),
             (r#","api_key":"#, self.api_key.as_deref()),

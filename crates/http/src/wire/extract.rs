@@ -18,10 +18,10 @@ static TRACEPARENT: header::HeaderName = header::HeaderName::from_static(dibs_tr
 
 /// The address of the client that sent a request.
 #[derive(Clone, Copy)]
-pub(crate) struct Peer(pub(crate) IpAddr);
+pub struct Peer(pub IpAddr);
 
 /// The variables of the path.
-pub(crate) struct Path<T>(pub(crate) T);
+pub struct Path<T>(pub T);
 
 impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequestParts<S> for Path<T> {
     type Rejection = Problem;
@@ -34,7 +34,7 @@ impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequestParts<S> for Path<T>
 }
 
 /// The query string.
-pub(crate) struct Query<T>(pub(crate) T);
+pub struct Query<T>(pub T);
 
 impl<T: DeserializeOwned, S: Send + Sync> FromRequestParts<S> for Query<T> {
     type Rejection = Problem;
@@ -47,7 +47,7 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequestParts<S> for Query<T> {
 }
 
 /// Parses a body that must be a JSON object. Serde alone would accept an array for a struct.
-pub(crate) fn parse<'b, T: Deserialize<'b>>(body: &'b [u8]) -> Result<T, Problem> {
+pub fn parse<'b, T: Deserialize<'b>>(body: &'b [u8]) -> Result<T, Problem> {
     if body.trim_ascii_start().first() != Some(&b'{') {
         return Err(Problem::invalid("the body must be a JSON object"));
     }
@@ -56,7 +56,7 @@ pub(crate) fn parse<'b, T: Deserialize<'b>>(body: &'b [u8]) -> Result<T, Problem
 
 /// The whole body of a request, which the table of routes has read and checked.
 #[derive(Clone)]
-pub(crate) struct Body(pub(crate) Bytes);
+pub struct Body(pub Bytes);
 
 impl<S: Send + Sync> FromRequestParts<S> for Body {
     type Rejection = Problem;
@@ -66,11 +66,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Body {
 }
 
 /// Reads a body that must fit a size and arrive in time.
-pub(crate) async fn read_body(
-    body: axum::body::Body,
-    bytes: usize,
-    within: Duration,
-) -> Result<Bytes, Problem> {
+pub async fn read_body(body: axum::body::Body, bytes: usize, within: Duration) -> Result<Bytes, Problem> {
     match tokio::time::timeout(within, Limited::new(body, bytes).collect()).await {
         Ok(Ok(body)) => Ok(body.to_bytes()),
         Ok(Err(error)) if error.is::<LengthLimitError>() => Err(Problem::body_too_large()),
@@ -80,7 +76,7 @@ pub(crate) async fn read_body(
 }
 
 /// The `Idempotency-Key` header; empty without one. The IETF draft writes it in quotes.
-pub(crate) fn request_key(headers: &HeaderMap) -> Result<&str, Problem> {
+pub fn request_key(headers: &HeaderMap) -> Result<&str, Problem> {
     let Some(value) = headers.get(&IDEMPOTENCY_KEY) else { return Ok("") };
     let key = std::str::from_utf8(value.as_bytes());
     let key = key.map_err(|_| Problem::invalid("the Idempotency-Key is not UTF-8"))?;
@@ -90,7 +86,7 @@ pub(crate) fn request_key(headers: &HeaderMap) -> Result<&str, Problem> {
 }
 
 /// The trace of a request that its caller samples.
-pub(crate) fn trace_of(headers: &HeaderMap) -> Option<Trace> {
+pub fn trace_of(headers: &HeaderMap) -> Option<Trace> {
     if !dibs_trace::is_on() {
         return None;
     }

@@ -19,11 +19,11 @@ use serde_json::{Value, value::RawValue};
 
 use super::{extract::parse, problem::Problem, response::add_member};
 
-/// The OpenAPI 3.1 document. Tests compare it with the routes and their responses.
-pub(crate) const OPENAPI: &str = include_str!("../openapi.json");
+/// The OpenAPI 3.1 document, as `dibs-routes` generates it from the table of routes.
+pub const OPENAPI: &str = include_str!("../openapi.json");
 
 /// The name that asks for a trial.
-pub(crate) const DRY_RUN: &str = "dry_run";
+pub const DRY_RUN: &str = "dry_run";
 /// Without these, a write concerns something else or more. So `null` cannot stand for their absence, unless the document says so.
 const SELECTORS: [&str; 9] =
     ["order", "by", "id", "topic", "saga", "state", "step", "error", "older_than_seconds"];
@@ -40,7 +40,7 @@ struct Document {
 
 /// The names that a route takes.
 #[derive(Default)]
-pub(crate) struct Names {
+pub struct Names {
     path: String,
     query: BTreeSet<String>,
     /// The members of its body, each with whether it can be `null`. `None` if the body is a file, or belongs to the shop.
@@ -50,18 +50,19 @@ pub(crate) struct Names {
 
 /// A request whose names are checked.
 #[derive(Clone, Default)]
-pub(crate) struct Checked {
+pub struct Checked {
     /// What the request says about `dry_run`.
-    pub(crate) dry_run: Option<bool>,
+    pub dry_run: Option<bool>,
     /// The parameters that the route takes, by name.
-    pub(crate) query: Vec<(String, String)>,
+    pub query: Vec<(String, String)>,
     /// The members that the route takes. `None` if the body has no members that Dibs reads.
-    pub(crate) members: Option<BTreeMap<String, Box<RawValue>>>,
+    pub members: Option<BTreeMap<String, Box<RawValue>>>,
     /// The body without `dry_run`, if it had one. An empty text for a body that says nothing.
-    pub(crate) new_body: Option<String>,
-    pub(crate) takes_if_match: bool,
+    pub new_body: Option<String>,
+    /// Whether the route has a revision.
+    pub takes_if_match: bool,
     /// The foreign names.
-    pub(crate) ignored: Vec<String>,
+    pub ignored: Vec<String>,
 }
 
 impl Document {
@@ -93,7 +94,7 @@ fn skeleton(name: &str) -> String {
 
 impl Names {
     /// `None` if the document lacks the route.
-    pub(crate) fn of(method: &Method, route: &str) -> Option<&'static Names> {
+    pub fn of(method: &Method, route: &str) -> Option<&'static Names> {
         DOCUMENT.routes.get(&(method.clone(), route.to_owned()))
     }
 
@@ -128,12 +129,7 @@ impl Names {
     }
 
     /// Checks a request. A read has no body.
-    pub(crate) fn check(
-        &self,
-        uri: &Uri,
-        headers: &HeaderMap,
-        body: Option<&[u8]>,
-    ) -> Result<Checked, Problem> {
+    pub fn check(&self, uri: &Uri, headers: &HeaderMap, body: Option<&[u8]>) -> Result<Checked, Problem> {
         if body.is_some() && !self.takes_if_match && headers.contains_key(header::IF_MATCH) {
             return Err(refusal("If-Match", "this route has no revision to compare"));
         }
@@ -260,7 +256,7 @@ impl Checked {
 }
 
 fn refusal(name: &str, why: &str) -> Problem {
-    Problem::invalid(format!("{name}: {why}")).with("field", name)
+    Problem::invalid(format!("{name}: {why}")).field(name)
 }
 
 /// Whether the caller wants foreign names refused too: `Prefer: handling=strict` (RFC 7240).
@@ -272,7 +268,7 @@ fn is_strict(headers: &HeaderMap) -> bool {
 }
 
 /// Adds the member `ignored` to a JSON object.
-pub(crate) fn list_ignored(object: &mut Vec<u8>, names: &[String]) {
+pub fn list_ignored(object: &mut Vec<u8>, names: &[String]) {
     if !names.is_empty() {
         add_member(object, "ignored", &names.into());
     }

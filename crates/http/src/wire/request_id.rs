@@ -36,7 +36,7 @@ fn next() -> u64 {
 }
 
 /// Answers a request under a new id.
-pub(crate) async fn identify<T>(method: Method, route: &'static str, answer: impl Future<Output = T>) -> T {
+pub async fn identify<T>(method: Method, route: &'static str, answer: impl Future<Output = T>) -> T {
     CURRENT.scope(Current { id: next(), method, route }, answer).await
 }
 
@@ -46,7 +46,7 @@ pub(super) fn is_routed() -> bool {
 }
 
 /// The id of the current request. Beneath the router, each call gives a new one.
-pub(crate) fn current() -> String {
+pub fn current() -> String {
     format!("{:016x}", CURRENT.try_with(|current| current.id).unwrap_or_else(|_| next()))
 }
 

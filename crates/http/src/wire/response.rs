@@ -8,7 +8,7 @@ use hyper::{
 };
 
 /// Media type of an answer that is no problem.
-pub(crate) const JSON: HeaderValue = HeaderValue::from_static("application/json");
+pub const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
 /// `Cache-Control` of every answer that does not name its own. Without one, caches would give the coupon of a user to others.
 pub(crate) const PERSONAL: &str = "private, no-store";
@@ -27,7 +27,7 @@ pub(crate) fn assemble_response(
 }
 
 /// A response with a JSON body, for axum handlers.
-pub(crate) fn json_response(status: StatusCode, body: Vec<u8>) -> axum::response::Response {
+pub fn json_response(status: StatusCode, body: Vec<u8>) -> axum::response::Response {
     let response = assemble_response(|headers| {
         headers.insert(header::CONTENT_TYPE, JSON);
         (status, body.into())
@@ -36,16 +36,21 @@ pub(crate) fn json_response(status: StatusCode, body: Vec<u8>) -> axum::response
 }
 
 /// An answer that is the same for everybody. Caches may keep it for a second.
-pub(crate) fn cacheable_json(body: &serde_json::Value) -> axum::response::Response {
-    let mut response = json_response(StatusCode::OK, body.to_string().into_bytes());
+pub(crate) fn cacheable_json(body: &impl serde::Serialize) -> axum::response::Response {
+    let mut response = json_response(StatusCode::OK, to_json(body));
     response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("public, max-age=1"));
     response
 }
 
 /// Adds a member to the end of a JSON object.
-pub(crate) fn add_member(object: &mut Vec<u8>, name: &str, value: &serde_json::Value) {
+pub fn add_member(object: &mut Vec<u8>, name: &str, value: &serde_json::Value) {
     if object.pop_if(|last| *last == b'}').is_some() {
         let comma = if object.ends_with(b"{") { "" } else { "," };
         object.extend(format!(r#"{comma}"{name}":{value}}}"#).bytes());
     }
+}
+
+/// The JSON of an answer.
+pub fn to_json(answer: &impl serde::Serialize) -> Vec<u8> {
+    serde_json::to_vec(answer).expect("an answer is JSON")
 }

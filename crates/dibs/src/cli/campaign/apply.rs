@@ -6,10 +6,14 @@ use std::{
 };
 
 use anyhow::{Context, anyhow, bail, ensure};
+use dibs_api::{
+    campaigns::{Applied, ApplyResult},
+    journal::Difference,
+};
 use dibs_model::Setting;
 use dibs_server::text_file;
 use serde::Deserialize;
-use serde_json::{Value, value::RawValue};
+use serde_json::{Value, json, value::RawValue};
 
 use crate::cli::{
     api_client::{ApiClient, encode_segment},
@@ -46,12 +50,15 @@ impl Definition<'_> {
         api: &ApiClient,
         dry_run: bool,
         revision: Option<&str>,
-    ) -> anyhow::Result<(Value, Option<String>)> {
+    ) -> anyhow::Result<(Applied, Option<String>)> {
         let path = format!("/v1/campaigns/{}/apply?dry_run={dry_run}", encode_segment(&self.id));
         let mut response =
             api.post_json(&path, revision.map(|revision| ("if-match", revision)), &self.json)?;
         let revision = response.revision.take();
-        Ok((response.into_body().with_context(|| format!("{}: {}", self.file.display(), self.id))?, revision))
+        Ok((
+            response.read().with_context(|| format!("{}: {}", self.file.display(), self.id))?.typed,
+            revision,
+        ))
     }
 }
 
@@ -59,11 +66,11 @@ pub(super) fn run(command: &ApplyFiles, api: &ApiClient) -> anyhow::Result<()> {
     let definitions = read_all(&command.files).context(InvalidConfig)?;
     let (steps, revisions): (Vec<_>, Vec<_>) = plan(&definitions, api)?.into_iter().unzip();
     if command.dry_run {
-        return print_body(api, &steps.clone().into(), |_| describe(&steps, "would be "));
+        return print_body(api, &json!(steps), |_| describe(&steps, "would be "));
     }
     let question =
         || Ok(format!("{}An opening or an end cannot be undone. Go on?", describe(&steps, "will be ")));
-    let is_final = steps.iter().any(|step| step["opens_now"] == true || step["ends_now"] == true);
+    let is_final = steps.iter().any(|step| step.opens_now || step.ends_now);
     let confirm = command.confirm.reading(command.files.iter().map(PathBuf::as_path));
     if is_final && confirm.ask(question)? && !plan(&definitions, api)?.iter().map(|(step, _)| step).eq(&steps)
     {
@@ -82,12 +89,12 @@ pub(super) fn run(command: &ApplyFiles, api: &ApiClient) -> anyhow::Result<()> {
             print_body(api, &Value::Null, |_| describe(&done[done.len() - 1..], ""))
         }
     });
-    print_body(api, &done.into(), |_| String::new())?;
+    print_body(api, &json!(done), |_| String::new())?;
     applied.context("the other campaigns may not have been applied. Run the command again")
 }
 
 /// Asks what each definition would do. Reports all refusals, so that one run shows what needs to be mended.
-fn plan(definitions: &[Definition<'_>], api: &ApiClient) -> anyhow::Result<Vec<(Value, Option<String>)>> {
+fn plan(definitions: &[Definition<'_>], api: &ApiClient) -> anyhow::Result<Vec<(Applied, Option<String>)>> {
     let mut steps = Vec::new();
     for definition in definitions {
         match definition.apply(api, true, None) {
@@ -106,24 +113,20 @@ fn plan(definitions: &[Definition<'_>], api: &ApiClient) -> anyhow::Result<Vec<(
     }
 }
 
-fn describe(steps: &[Value], tense: &str) -> String {
+fn describe(steps: &[Applied], tense: &str) -> String {
     let mut text = String::new();
     for step in steps {
-        let (id, result) = (format_value("id", &step["id"]), format_value("result", &step["result"]));
-        let tense = if result == "unchanged" { "" } else { tense };
+        let tense = if step.result == ApplyResult::Unchanged { "" } else { tense };
         let effects = [
-            ("opens_now", " and opened at once"),
-            ("ends_now", " and ended, because its end has passed"),
-            ("draft", " (draft)"),
+            (step.opens_now, " and opened at once"),
+            (step.ends_now, " and ended, because its end has passed"),
+            (step.draft, " (draft)"),
         ];
-        let effect = effects.iter().find(|(field, _)| step[field] == true).map_or("", |(_, effect)| effect);
-        text += &format!("{id}: {tense}{result}{effect}\n");
-        for change in step["changes"].as_array().into_iter().flatten() {
-            let field = change["field"].as_str().unwrap_or_default();
-            let [from, to] = ["from", "to"].map(|side| match &change[side] {
-                Value::Null => "(none)".to_owned(),
-                value => format_value(field, value),
-            });
+        let effect = effects.iter().find(|(applies, _)| *applies).map_or("", |(_, effect)| effect);
+        text += &format!("{}: {tense}{}{effect}\n", step.id, step.result.name());
+        for Difference { field, from, to } in &step.changes {
+            let [from, to] = [from, to]
+                .map(|value| if value.is_null() { "(none)".into() } else { format_value(field, value) });
             text += &format!("  {field}: {from} -> {to}\n");
         }
     }

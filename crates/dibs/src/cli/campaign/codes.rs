@@ -3,9 +3,10 @@
 use std::{fs::File, io::Read, path::Path};
 
 use anyhow::{Context, ensure};
-use dibs_http::IMPORT_BYTES;
+use dibs_api::codes::{CodePage, ImportedCodes, RemovedCodes};
+use dibs_routes::IMPORT_BYTES;
 use dibs_sheets::{CodeFile, CodeFileOptions};
-use serde_json::Value;
+use serde_json::json;
 
 use crate::cli::{
     api_client::{ApiClient, encode_segment},
@@ -42,8 +43,10 @@ pub(crate) struct CodeFileArgs {
 
 pub(super) fn import(api: &ApiClient, id: &str, file: &Path, options: &CodeFileArgs) -> anyhow::Result<()> {
     let path = format!("/v1/campaigns/{}/codes?{AS_LIST}", encode_segment(id));
-    let body = api.post_text(&path, &read_codes(file, options)?)?.into_body()?;
-    print_body(api, &body, |body| format!("{} codes imported, {} in all\n", body["imported"], body["total"]))
+    let answer = api.post_text(&path, &read_codes(file, options)?)?.read::<ImportedCodes>()?;
+    print_body(api, &answer.json, |_| {
+        format!("{} codes imported, {} in all\n", answer.imported, answer.total)
+    })
 }
 
 /// Removes the unused codes of a file, or all without one.
@@ -62,32 +65,28 @@ pub(super) fn remove(
         Some(codes) => api.post_text(&format!("{path}?{AS_LIST}"), &codes)?,
         None => api.post_text(&format!("{path}?all=true"), "")?,
     };
-    let body = response.into_body()?;
-    if body["removed"] == 0 && body["used"] == 0 {
+    let answer = response.read()?;
+    let RemovedCodes { removed, used } = *answer;
+    if removed == 0 && used == 0 {
         eprintln!("warning: the list of {id} has no such code. Check the ID of the campaign");
     }
-    print_body(api, &body, |body| {
-        format!("{} codes removed. {} stay, because winners have them\n", body["removed"], body["used"])
+    print_body(api, &answer.json, |_| {
+        format!("{removed} codes removed. {used} stay, because winners have them\n")
     })
 }
 
 /// Prints the unused codes one by one, and the counts to standard error.
 pub(super) fn list(api: &ApiClient, id: &str) -> anyhow::Result<()> {
     let path = format!("/v1/campaigns/{}/codes?limit=10000", encode_segment(id));
-    let mut body = api.get(&path)?.into_body()?;
-    let mut codes = Vec::new();
-    loop {
-        codes.extend(body["codes"].as_array_mut().map(std::mem::take).into_iter().flatten());
-        let Some(next) = body["next"].as_u64() else { break };
-        body = api.get(&format!("{path}&after={next}"))?.into_body()?;
+    let mut all = api.get(&path)?.read::<CodePage>()?.typed;
+    while let Some(next) = all.next {
+        let mut page = api.get(&format!("{path}&after={next}"))?.read::<CodePage>()?.typed;
+        all.codes.append(&mut page.codes);
+        all = CodePage { codes: all.codes, ..page };
     }
-    eprintln!(
-        "{} codes: winners have {}, {} are unused. {} were removed",
-        body["total"], body["used"], body["unused"], body["removed"]
-    );
-    body["codes"] = codes.into();
-    let line = |code: &Value| format!("{}\n", code.as_str().unwrap_or_default());
-    print_body(api, &body, |body| body["codes"].as_array().into_iter().flatten().map(line).collect())
+    let CodePage { total, used, unused, removed, .. } = all;
+    eprintln!("{total} codes: winners have {used}, {unused} are unused. {removed} were removed");
+    print_body(api, &json!(all), |_| all.codes.iter().map(|code| format!("{code}\n")).collect())
 }
 
 /// Reads the codes in a file, or in the standard input if the path is `-`. Returns one on each line, and tells what it found.

@@ -1,9 +1,12 @@
 //! `dibs audit --draw`: verifies the seed of a draw, and compares its order with the coupons.
 
 use anyhow::{Context, bail};
-use dibs_audit::draw::{OrderCheck, Verification};
-use dibs_model::{Beacon, Timestamp};
-use serde_json::Value;
+use dibs_api::{
+    campaigns::{BeaconKind, Campaign, Draw, Verification},
+    coupons::CouponPage,
+};
+use dibs_audit::draw::{OrderCheck, verify_seed};
+use dibs_model::{Beacon, Setting};
 
 use crate::cli::{
     api_client::{ApiClient, encode_segment},
@@ -13,40 +16,29 @@ use crate::cli::{
 /// Fails for a wrong signature or a wrong order. A draw without a signature passes, and is called not verified.
 pub(crate) fn run(api: &ApiClient, id: &str, round: Option<u32>) -> anyhow::Result<Outcome> {
     let path = format!("/v1/campaigns/{}", encode_segment(id));
-    let query = |round: Option<u64>| round.map_or(String::new(), |round| format!("?round={round}"));
-    let campaign = api.get(&format!("{path}{}", query(round.map(u64::from))))?.into_body()?;
-    let draw = &campaign["draw"];
-    let round = draw["campaign_round"].as_u64();
-    let Some(seed) = draw["seed"].as_str() else {
+    let query = |round: Option<u32>| round.map_or(String::new(), |round| format!("?round={round}"));
+    let campaign = api.get(&format!("{path}{}", query(round)))?.read::<Campaign>()?;
+    let Some(draw @ Draw { seed: Some(seed), .. }) = &campaign.draw else {
         bail!("{id} was not drawn yet. `dibs campaign draw {id}` tells when it can be")
     };
-    let winners = draw["winners"].as_u64().context("the server is older than this program")?;
-    let skipped = draw["first_rank"].as_u64().map_or(0, |first| first.saturating_sub(1));
-    let verification = verify(&campaign, seed).context("the server has sent no valid draw")?;
-    let is_forged = verification == Verification::NotVerified && draw["signature"].is_string();
-    let list = api.get(&format!("{path}/draw/entries{}", query(round)))?.into_body()?;
+    let winners = draw.winners.context("the server is older than this program")?;
+    let skipped = draw.first_rank.map_or(0, |first| first.saturating_sub(1));
+    let verification = verify(&campaign, draw, seed).context("the server has sent no valid draw")?;
+    let is_forged = verification == Verification::NotVerified && draw.signature.is_some();
+    let list = api.get(&format!("{path}/draw/entries{}", query(draw.campaign_round)))?.into_body()?;
     let list = list.as_str().context("the server has sent no list")?;
     let mut order = OrderCheck::new(seed, list.lines(), winners);
     let (mut coupons, mut differences, mut after) = (0, u64::from(is_forged), skipped);
     loop {
-        let page = api.get(&format!("{path}/coupons?limit=1000&after={after}"))?.into_body()?;
-        for coupon in page["coupons"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .filter(|coupon| coupon["round"].as_u64() == round)
-        {
-            let (rank, entry) = (coupon["rank"].as_u64().unwrap_or(0), coupon["draw_entry"].as_str());
-            coupons += u64::from(entry.is_some());
-            if !order.accept(rank.saturating_sub(skipped), entry) {
+        let page = api.get(&format!("{path}/coupons?limit=1000&after={after}"))?.read::<CouponPage>()?;
+        for coupon in page.coupons.iter().filter(|coupon| coupon.terms.round == draw.campaign_round) {
+            coupons += u64::from(coupon.draw_entry.is_some());
+            if !order.accept(coupon.rank.saturating_sub(skipped).into(), coupon.draw_entry.as_deref()) {
                 differences += 1;
-                println!(
-                    "rank {rank} belongs to another entry than {}",
-                    coupon["user"].as_str().unwrap_or("")
-                );
+                println!("rank {} belongs to another entry than {}", coupon.rank, coupon.user);
             }
         }
-        let Some(next) = page["next"].as_u64() else { break };
+        let Some(next) = page.next else { break };
         after = next;
     }
     let origin = match verification {
@@ -60,7 +52,7 @@ pub(crate) fn run(api: &ApiClient, id: &str, round: Option<u32>) -> anyhow::Resu
         }
     };
     println!("seed             {seed}");
-    println!("public value     {}", draw["seed_url"].as_str().unwrap_or_default());
+    println!("public value     {}", draw.seed_url);
     println!("signature        {origin}");
     println!("entries          {}", list.lines().count());
     println!("coupons          {coupons}");
@@ -69,13 +61,11 @@ pub(crate) fn run(api: &ApiClient, id: &str, round: Option<u32>) -> anyhow::Resu
 }
 
 /// Computes the round and verifies it here, without the server's own result.
-fn verify(campaign: &Value, seed: &str) -> Option<Verification> {
-    let draw = &campaign["draw"];
-    let beacon = match draw["beacon"].as_str()? {
-        "drand" => Beacon::DRAND,
-        _ => Beacon::parse(campaign["draw_beacon"].as_str()?)?,
+fn verify(campaign: &Campaign, draw: &Draw, seed: &str) -> Option<Verification> {
+    let beacon = match draw.beacon {
+        BeaconKind::Drand => Beacon::DRAND,
+        BeaconKind::Other => Beacon::parse(campaign.settings.get(Setting::DrawBeacon).as_str()?)?,
     };
-    let end: jiff::Timestamp = draw["until"].as_str()?.parse().ok()?;
-    let round = beacon.round_after(Timestamp(end.as_millisecond())).number;
-    Some(Verification::of(beacon, round, seed, draw["signature"].as_str().unwrap_or_default()))
+    let round = beacon.round_after(draw.until.0).number;
+    Some(verify_seed(beacon, round, seed, draw.signature.as_deref().unwrap_or_default()))
 }

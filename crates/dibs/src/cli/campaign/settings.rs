@@ -1,40 +1,34 @@
 //! The options of `dibs campaign create` and `dibs campaign change`, made from the table of settings.
 
 use clap::{Arg, ArgAction, ArgGroup, ArgMatches, Args, Command, FromArgMatches, value_parser};
+use dibs_api::settings::{IN_CHANGE, IN_CREATION, Settings, ShownSettings};
 use dibs_model::{
-    Setting,
+    Setting, Timestamp,
     campaign::{Changes, Fallback, Kind, Value},
 };
 use serde_json::{Value as Json, json};
 
 use crate::cli::api_client::now;
 
-pub(super) type NewSettings = GivenSettings<false>;
-pub(super) type ChangedSettings = GivenSettings<true>;
+pub(super) type NewSettings = GivenSettings<IN_CREATION>;
+pub(super) type ChangedSettings = GivenSettings<IN_CHANGE>;
 
 /// The settings that the user has given.
-pub(super) struct GivenSettings<const IS_CHANGE: bool> {
-    /// The settings as members of a request.
-    pub(super) body: Json,
+pub(super) struct GivenSettings<const PLACE: u8> {
+    pub(super) given: Settings<PLACE>,
 }
 
-impl<const IS_CHANGE: bool> GivenSettings<IS_CHANGE> {
-    fn settings() -> impl Iterator<Item = Setting> {
-        Setting::ALL.iter().copied().filter(|setting| !IS_CHANGE || setting.can_change())
-    }
-}
-
-impl<const IS_CHANGE: bool> Args for GivenSettings<IS_CHANGE> {
+impl<const PLACE: u8> Args for GivenSettings<PLACE> {
     fn augment_args(command: Command) -> Command {
-        if IS_CHANGE {
+        if PLACE == IN_CHANGE {
             let any = ArgGroup::new("changes").required(true).multiple(true);
-            let command = command.args(Self::settings().map(change_option));
+            let command = command.args(Settings::<PLACE>::all().map(change_option));
             // The usual line would list all options of the group.
             command
-                .group(any.args(Self::settings().map(Setting::name)))
+                .group(any.args(Settings::<PLACE>::all().map(Setting::name)))
                 .override_usage("dibs campaign change <ID> <OPTIONS>")
         } else {
-            command.args(Self::settings().map(create_option))
+            command.args(Settings::<PLACE>::all().map(create_option))
         }
     }
 
@@ -43,11 +37,11 @@ impl<const IS_CHANGE: bool> Args for GivenSettings<IS_CHANGE> {
     }
 }
 
-impl<const IS_CHANGE: bool> FromArgMatches for GivenSettings<IS_CHANGE> {
+impl<const PLACE: u8> FromArgMatches for GivenSettings<PLACE> {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let members =
-            Self::settings().filter_map(|setting| Some((setting.name(), member(matches, setting)?)));
-        Ok(GivenSettings { body: members.collect() })
+            Settings::<PLACE>::all().filter_map(|setting| Some((setting, member(matches, setting)?)));
+        Ok(GivenSettings { given: members.collect() })
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
@@ -107,26 +101,21 @@ fn parse_new_opening(text: &str) -> Result<String, &'static str> {
     }
 }
 
-/// Whether a field has a time that has come.
-pub(super) fn has_passed(field: &Json) -> bool {
-    time_of(field).is_some_and(|time| time <= now())
-}
-
-fn time_of(field: &Json) -> Option<jiff::Timestamp> {
-    field.as_str()?.parse().ok()
+/// Whether a time has come.
+pub(super) fn has_passed(time: Option<Timestamp>) -> bool {
+    time.is_some_and(|time| time.0 <= now().as_millisecond())
 }
 
 /// Describes settings of a campaign that the server accepts, but that hardly anybody means.
-pub(super) fn doubts(campaign: &Json) -> impl Iterator<Item = &'static str> {
-    let time = |name: &str| time_of(&campaign[name]);
-    let is_past = |name: &str| has_passed(&campaign[name]);
-    let ends_early = time("valid_until").zip(time("closes_at")).is_some_and(|(end, closing)| end < closing);
+pub(super) fn doubts(settings: &ShownSettings) -> impl Iterator<Item = &'static str> {
+    let [closing, end] = [Setting::ClosesAt, Setting::ValidUntil].map(|setting| settings.time(setting));
+    let ends_early = end.zip(closing).is_some_and(|(end, closing)| end < closing);
     let doubts = [
-        (is_past("closes_at"), "--closes-at is in the past, so nobody can win"),
-        (is_past("valid_until"), "--valid-until is in the past, so no coupon can be used"),
+        (has_passed(closing), "--closes-at is in the past, so nobody can win"),
+        (has_passed(end), "--valid-until is in the past, so no coupon can be used"),
         (ends_early, "--valid-until is before --closes-at, so nobody can win in between"),
         (
-            campaign["service_confirms"] == true && campaign["hold_seconds"] == 0,
+            settings.get(Setting::ServiceConfirms) == true && settings.get(Setting::HoldSeconds) == 0,
             "--service-confirms has no effect without --hold-seconds: winners get their coupons at once",
         ),
     ];

@@ -174,7 +174,7 @@ async fn show(letters: &mut Letters, limit: usize, json: bool) -> anyhow::Result
     }
     shown.truncate(limit);
     if json {
-        return print_json(&shown.iter().map(Letter::to_json).collect());
+        return print_json(&json!(Vec::from_iter(shown.iter().map(Letter::shown))));
     }
     shown.iter().try_for_each(print_letter)
 }
@@ -247,7 +247,7 @@ fn print_result(
     if json {
         let mut result = json!({ done: count, "executed": executed });
         if !examples.is_empty() {
-            result["examples"] = examples.iter().map(Example::to_json).collect();
+            result["examples"] = json!(Vec::from_iter(examples.iter().map(Example::shown)));
         }
         return print_json(&result);
     }
@@ -270,7 +270,7 @@ fn print_result(
 /// Prints one row for each original topic and cause.
 fn print_groups(groups: &Groups, json: bool) -> anyhow::Result<()> {
     if json {
-        return print_json(&groups.iter().map(Group::to_json).collect());
+        return print_json(&json!(Vec::from_iter(groups.iter().map(Group::shown))));
     }
     let cells = |group: &Group| {
         let (first, last) = (format_time(group.first), format_time(group.last));

@@ -1,0 +1,73 @@
+//! What the API asks about the server's database and machine. These are functions, so that the API does not depend on them.
+
+mod erasures;
+
+use std::{io, sync::Arc};
+
+use dibs_api::live::RehearsalResult;
+use dibs_audit::{Audit, AuditError};
+use dibs_flow::BoxFuture;
+use dibs_model::{Offset, Rank, Timestamp};
+use dibs_relay::RefusedEvents;
+use dibs_saga::runtime::Sagas;
+use tokio::sync::Mutex;
+
+pub use self::erasures::{ErasureQueue, ErasureState};
+
+/// Functions of the server that the API needs.
+pub struct Host {
+    /// Compares log and ledger.
+    pub auditor: Auditor,
+    /// Reads something small from the ledger.
+    pub ping_ledger: Box<dyn Fn() -> BoxFuture<'static, Result<(), String>> + Send + Sync>,
+    /// Why the shop's coupon table would refuse every coupon with this `data`.
+    pub misfit: Misfit,
+    /// Free bytes on the disk of the log.
+    pub free_bytes: Box<dyn Fn() -> io::Result<u64> + Send + Sync>,
+    /// Time of the latest successful backup. `None` if there was none.
+    pub last_backup: Box<dyn Fn() -> Option<Timestamp> + Send + Sync>,
+    /// Events that their target refuses. `None` if this server publishes none.
+    pub refused_events: Option<RefusedEvents>,
+    /// Id of the event that issued a coupon, from its partition, offset and rank.
+    pub issued_event: fn(u32, Offset, Rank) -> Box<str>,
+    /// Rehearses an opening on this machine.
+    pub rehearse: Rehearse,
+    /// `None` if the server runs no sagas.
+    pub sagas: Option<Sagas>,
+    /// Names of the saga definitions.
+    pub saga_names: Vec<String>,
+    /// Takes the users to erase.
+    pub erasures: Arc<ErasureQueue>,
+    /// Whether the server fetches the seeds of draws.
+    pub draws_by_itself: bool,
+    /// `None` if the time is real.
+    pub test_clock: Option<TestClock>,
+}
+
+/// Moves the time of a server for tests.
+pub struct TestClock {
+    /// Moves it to a time, and does everything that is due until then. Returns the number of coupons whose rows the database
+    /// refuses. The error says what was not done.
+    pub(crate) advance: Box<dyn Fn(Timestamp) -> BoxFuture<'static, Result<u64, String>> + Send + Sync>,
+    /// One call moves the clock at a time.
+    pub(crate) moving: Mutex<()>,
+}
+
+impl TestClock {
+    /// A clock that this function moves.
+    pub fn new(
+        advance: impl Fn(Timestamp) -> BoxFuture<'static, Result<u64, String>> + Send + Sync + 'static,
+    ) -> TestClock {
+        TestClock { advance: Box::new(advance), moving: Mutex::default() }
+    }
+}
+
+/// Audits the server.
+pub type Auditor = Box<dyn Fn() -> BoxFuture<'static, Result<Audit, AuditError>> + Send + Sync>;
+
+/// Takes the `data` of a campaign as JSON.
+pub type Misfit = Box<dyn Fn(&str) -> Option<String> + Send + Sync>;
+
+/// Rehearses an opening with this stock and this number of users.
+pub type Rehearse =
+    Box<dyn Fn(u64, u64) -> BoxFuture<'static, Result<RehearsalResult, String>> + Send + Sync>;

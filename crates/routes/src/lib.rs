@@ -1,0 +1,74 @@
+//! The routes of the HTTP API. `table` declares them. `router` serves them, and `openapi` describes them.
+//!
+//! The handlers are in `staff` and `shop`, and those of customers in `dibs-http`. `write` carries out what staff change. Each module
+//! uses only those after it in this order: `openapi`, `router`, `table`, `route`, `staff`, `shop`, `write`, `host`.
+
+mod host;
+mod openapi;
+mod route;
+mod router;
+mod shop;
+mod staff;
+mod table;
+mod write;
+
+use std::{ops::Deref, sync::Arc};
+
+use dibs_client::ClientConfig;
+use dibs_http::{App, caller, customers, view, wire};
+pub use host::{Auditor, ErasureQueue, ErasureState, Host, Misfit, Rehearse, TestClock};
+pub use openapi::openapi_document;
+pub use route::RouteKind;
+pub use router::router;
+use shop::guesses::Guesses;
+pub use staff::prometheus::Metrics;
+use staff::{dead_letters::DeadLetters, ledger::LedgerPing, live::Proofs, ops::Audits};
+pub use table::route_table;
+use tokio::sync::Mutex;
+use write::Turns;
+
+/// Largest body of a code import, in bytes.
+pub const IMPORT_BYTES: usize = 64 * 1024 * 1024;
+
+/// State of the back office: the handlers of staff and shop. They also use everything of [`App`].
+pub struct Office {
+    front: Arc<App>,
+    host: Host,
+    metrics: Metrics,
+    guesses: Guesses,
+    dead_letters: DeadLetters,
+    ledger: LedgerPing,
+    proofs: Proofs,
+    audits: Audits,
+    turns: Turns,
+    reading_codes: Arc<Mutex<()>>,
+    /// Only one rehearsal runs at a time.
+    rehearsing: Mutex<()>,
+}
+
+impl Office {
+    /// `kafka` has the dead letters.
+    pub fn new(front: Arc<App>, host: Host, kafka: ClientConfig, metrics: Metrics) -> Office {
+        Office {
+            front,
+            host,
+            metrics,
+            guesses: Guesses::default(),
+            dead_letters: DeadLetters::new(kafka),
+            ledger: LedgerPing::default(),
+            proofs: Proofs::default(),
+            audits: Audits::default(),
+            turns: Turns::default(),
+            reading_codes: Arc::default(),
+            rehearsing: Mutex::default(),
+        }
+    }
+}
+
+impl Deref for Office {
+    type Target = App;
+
+    fn deref(&self) -> &App {
+        &self.front
+    }
+}

@@ -1,0 +1,226 @@
+//! Makes the OpenAPI 3.1 document from the table of routes and the types of `dibs-api`.
+//!
+//! The server reads and serves the file `crates/http/src/openapi.json`, so that a review shows each change of the API. A test keeps
+//! it current.
+
+mod problems;
+mod schemas;
+
+use std::collections::BTreeSet;
+
+use dibs_api::schema;
+use dibs_model::limits;
+use schemars::{Schema, json_schema};
+use serde_json::{Map, Value, json};
+
+use self::schemas::Schemas;
+use crate::{
+    caller::access::Access,
+    route::{Content, Describe, Route, RouteKind},
+    table::routes,
+    wire::names::DRY_RUN,
+};
+
+/// Examples by operation, for its request and its statuses. A test holds them against the schemas.
+const EXAMPLES: &str = include_str!("openapi/examples.json");
+
+/// The text of the document.
+pub fn openapi_document() -> String {
+    let examples: Value = serde_json::from_str(EXAMPLES).expect("the examples are JSON");
+    let (mut schemas, mut responses) = (Schemas::new(), Map::new());
+    let (mut paths, mut tags) = (json!({}), BTreeSet::new());
+    for route in routes().filter(|route| !route.operation.id.is_empty()) {
+        let mut operation = operation(&route, &examples[route.operation.id], &mut schemas);
+        for (status, name, response) in problems::responses(&route) {
+            operation["responses"][status.to_string()] =
+                json!({ "$ref": format!("#/components/responses/{name}") });
+            responses.insert(name, response);
+        }
+        paths[route.path][route.method.as_str().to_lowercase()] = operation;
+        tags.insert(route.operation.tag);
+    }
+    let document = json!({
+        "openapi": "3.1.0",
+        "info": {
+            "title": "Dibs",
+            "version": env!("CARGO_PKG_VERSION"),
+            "summary": "First-come-first-served events that never oversell.",
+            "description": "Errors and refusals are problem details (RFC 9457) with a stable `type`. Unknown paths return 404 \
+                `no_such_route`, and unsupported methods 405 `method_not_allowed`. Later versions can add members to answers, and \
+                values to an `x-extensible-enum`. `docs/api.md` is a guide to this API.",
+            "license": { "name": "Apache-2.0", "identifier": "Apache-2.0" },
+        },
+        "servers": [{ "url": "/" }],
+        "tags": Value::from_iter(tags.into_iter().map(|name| json!({ "name": name }))),
+        "paths": paths,
+        "components": { "securitySchemes": security_schemes(), "schemas": schemas.finish(), "responses": responses },
+    });
+    let mut text = String::new();
+    write_json(&document, "\n", &mut text);
+    text + "\n"
+}
+
+fn security_schemes() -> Value {
+    json!({
+        "api_key": {
+            "type": "http",
+            "scheme": "bearer",
+            "description": "An API key with one of the listed roles. Not needed while the server has no API keys. The key of \
+                `--admin-key` has the role `admin`.",
+        },
+        "user_token": {
+            "type": "http",
+            "scheme": "bearer",
+            "bearerFormat": "JWT",
+            "description": "With `--jwt-key`, a JWT identifies the user: `sub` or the claim of `--jwt-user-claim` is the user's ID, \
+                and `exp` is required. With `--user-header`, a header of the gateway identifies the user. Otherwise the body or the \
+                path does.",
+        },
+    })
+}
+
+/// An operation without its problems.
+fn operation(route: &Route, examples: &Value, schemas: &mut Schemas) -> Value {
+    let about = &route.operation;
+    let with_role = |roles: &[dibs_keys::Role]| json!({ "api_key": Value::from_iter(roles.iter().map(|role| role.name())) });
+    let mut operation = json!({
+        "operationId": about.id,
+        "tags": [about.tag],
+        "summary": about.summary,
+        "parameters": parameters(route, schemas),
+        "security": match route.access {
+            Access::Always | Access::Anyone => json!([]),
+            Access::User(roles) | Access::Customer(roles) => json!([{}, { "user_token": [] }, with_role(roles)]),
+            Access::Key(roles) => json!([with_role(roles)]),
+        },
+    });
+    if !about.note.is_empty() {
+        operation["description"] = about.note.into();
+    }
+    if let Some(body) = about.body {
+        let content = content(body, examples.get("request"), |describe| schemas.of_request(describe));
+        operation["requestBody"] = json!({ "required": !about.is_body_optional, "content": content });
+    }
+    let answer = about.answer.expect("the table says what each operation answers");
+    let usual = [(200, if let Content::Other(_, what) = answer { what } else { "The answer." })];
+    for (status, meaning) in if about.statuses.is_empty() { &usual[..] } else { &about.statuses } {
+        let status = status.to_string();
+        let content =
+            content(answer, examples.get(&status), |describe| schemas.of_answer(describe, route.kind));
+        operation["responses"][&status] = json!({ "description": meaning, "content": content });
+        if about.is_revised {
+            operation["responses"][&status]["headers"] = json!({ "ETag": { "description": "The revision, for `If-Match`.", "schema": { "type": "string" } } });
+        }
+    }
+    operation
+}
+
+fn content(body: Content, example: Option<&Value>, schema: impl FnOnce(Describe) -> Value) -> Value {
+    let (media, schema) = match body {
+        Content::Json(describe) => ("application/json", schema(describe)),
+        Content::Other(media, what) if media.starts_with("text/") => {
+            (media, json!({ "type": "string", "description": what }))
+        }
+        Content::Other(media, what) => {
+            (media, json!({ "type": "string", "format": "binary", "description": what }))
+        }
+    };
+    match example {
+        Some(example) => json!({ media: { "schema": schema, "example": example } }),
+        None => json!({ media: { "schema": schema } }),
+    }
+}
+
+fn parameters(route: &Route, schemas: &mut Schemas) -> Vec<Value> {
+    let parameter = |place: &str, name: &str, description: &str, schema: Value| json!({ "in": place, "name": name, "description": description, "required": place == "path", "schema": schema });
+    let variables = route.path.split('/').filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
+    let mut all = Vec::from_iter(variables.map(|name| {
+        let (description, schema) = variable(route, name);
+        parameter("path", name, description, schema)
+    }));
+    for describe in &route.operation.queries {
+        all.extend(schemas.parameters(*describe));
+    }
+    if matches!(route.kind, RouteKind::Claim | RouteKind::Command | RouteKind::Write) {
+        let description = "Identifies the request: at most 64 bytes, with or without quotes. A retry has no further effect, and \
+            another request with this key is refused.";
+        let schema =
+            json!({ "type": "string", "maxLength": limits::REQUEST_KEY_BYTES, "pattern": schema::ONE_LINE });
+        all.push(parameter("header", "Idempotency-Key", description, schema));
+    }
+    if route.kind == RouteKind::Write {
+        let description = "Changes nothing, and answers with 200 and `trial`, or with the refusal. A JSON body can have it too.";
+        all.push(parameter("query", DRY_RUN, description, json!({ "type": "boolean", "default": false })));
+        if route.operation.is_revised {
+            let description = r#"The `ETag` of an earlier answer. `"0"` expects that nothing exists yet."#;
+            all.push(parameter(
+                "header",
+                "If-Match",
+                description,
+                json!({ "type": "string", "pattern": r#"^"[0-9]{1,18}"$"# }),
+            ));
+        }
+    }
+    all
+}
+
+/// Description and schema of a variable in a path.
+fn variable(route: &Route, name: &str) -> (&'static str, Value) {
+    let text = |limit: fn(&mut Schema)| {
+        let mut schema = json_schema!({ "type": "string" });
+        limit(&mut schema);
+        Value::from(schema)
+    };
+    let any = text(|_| {});
+    match name {
+        "id" if route.path.starts_with("/v1/campaigns/") => ("ID of the campaign.", text(schema::identifier)),
+        "user" => {
+            ("ID of the user. Ignored if a header or a JWT identifies the user.", text(schema::user_id))
+        }
+        "name" => ("Name of the API key.", text(schema::identifier)),
+        "code" => ("Code of the coupon.", any),
+        "topic" => ("Name of the topic, such as `orders`. `orders-dlt` means the same.", any),
+        "saga" if route.kind == RouteKind::Command => ("Name of the saga in the definitions.", any),
+        _ => ("Its `id`.", any),
+    }
+}
+
+/// Writes JSON with one line for each value that is short enough. `line_start` is a line break and the indentation.
+fn write_json(value: &Value, line_start: &str, out: &mut String) {
+    const SHORT: usize = 200;
+    let (flat, inner) = (value.to_string(), format!("{line_start} "));
+    let (open, close, parts): (_, _, Vec<_>) = match value {
+        Value::Object(members) if flat.len() > SHORT => {
+            ('{', '}', members.iter().map(|(name, value)| (format!("{}:", json!(name)), value)).collect())
+        }
+        Value::Array(items) if flat.len() > SHORT => {
+            ('[', ']', items.iter().map(|item| (String::new(), item)).collect())
+        }
+        _ => return out.push_str(&flat),
+    };
+    for (index, (name, part)) in parts.into_iter().enumerate() {
+        out.push(if index == 0 { open } else { ',' });
+        out.extend([&*inner, &name]);
+        write_json(part, &inner, out);
+    }
+    out.push_str(line_start);
+    out.push(close);
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::wire::names::OPENAPI;
+
+    #[test]
+    fn the_openapi_file_is_current() {
+        let document = super::openapi_document();
+        if std::env::var_os("UPDATE").is_some() {
+            return std::fs::write(
+                concat!(env!("CARGO_MANIFEST_DIR"), "/../http/src/openapi.json"),
+                document,
+            )
+            .unwrap();
+        }
+        assert!(document == OPENAPI, "run `UPDATE=1 cargo test --workspace --lib openapi`");
+    }
+}

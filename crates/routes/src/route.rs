@@ -1,0 +1,206 @@
+//! What the table says about a route: who may call it, what it takes, and what it answers.
+
+use std::sync::Arc;
+
+use axum::{
+    extract::{FromRef, Request, State},
+    handler::Handler,
+    http::Method,
+    routing::{MethodFilter, MethodRouter, on},
+};
+use dibs_http::{App, BODY_BYTES};
+use schemars::{JsonSchema, Schema, SchemaGenerator};
+
+use crate::{
+    Office,
+    caller::access::Access,
+    wire::problem::{Problem, ProblemType},
+    write::{self, Plan, Write},
+};
+
+/// What a route does, and so what it takes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RouteKind {
+    /// The event page or a probe. Links and load balancers add any query.
+    Free,
+    /// Reads, and has no body.
+    Read,
+    /// Has a body or a method that writes, but stores nothing.
+    Question,
+    /// A claim. It comes through the router only if its path is percent-encoded.
+    Claim,
+    /// Another step of a customer's order. The log has its request key and its sender, and it has no trial.
+    Command,
+    /// A write of staff: it has a trial, a stored answer for its request key, and an entry in the journal.
+    Write,
+}
+
+/// The state of the router. A handler takes the [`Office`], or only the [`App`].
+#[derive(Clone)]
+pub(crate) struct Shared(pub(crate) Arc<Office>);
+
+impl FromRef<Shared> for Arc<Office> {
+    fn from_ref(shared: &Shared) -> Arc<Office> {
+        shared.0.clone()
+    }
+}
+
+impl FromRef<Shared> for Arc<App> {
+    fn from_ref(shared: &Shared) -> Arc<App> {
+        shared.0.front.clone()
+    }
+}
+
+/// Makes the schema of a type.
+pub(crate) type Describe = fn(&mut SchemaGenerator) -> Schema;
+
+/// A body of a request or an answer.
+#[derive(Clone, Copy)]
+pub(crate) enum Content {
+    Json(Describe),
+    /// Its media type, and what it is.
+    Other(&'static str, &'static str),
+}
+
+/// A path with a method.
+pub(crate) struct Route {
+    pub(crate) kind: RouteKind,
+    pub(crate) access: Access,
+    pub(crate) method: Method,
+    pub(crate) path: &'static str,
+    pub(crate) handler: MethodRouter<Shared>,
+    pub(crate) body_bytes: usize,
+    /// Whether its body has the time of an import.
+    pub(crate) is_file: bool,
+    pub(crate) operation: Operation,
+}
+
+/// The part of a route that only the OpenAPI document needs. The event page has no `id`, and is no operation.
+#[derive(Default)]
+pub(crate) struct Operation {
+    pub(crate) id: &'static str,
+    pub(crate) tag: &'static str,
+    pub(crate) summary: &'static str,
+    pub(crate) note: &'static str,
+    pub(crate) queries: Vec<Describe>,
+    pub(crate) body: Option<Content>,
+    pub(crate) is_body_optional: bool,
+    pub(crate) answer: Option<Content>,
+    /// The statuses of success, and their meanings. Without any, the status is 200.
+    pub(crate) statuses: Vec<(u16, &'static str)>,
+    /// Those that do not follow from kind, access and path.
+    pub(crate) problems: Vec<ProblemType>,
+    pub(crate) is_revised: bool,
+    pub(crate) is_before_creation: bool,
+}
+
+pub(crate) fn route<T: 'static>(
+    kind: RouteKind,
+    access: Access,
+    method: Method,
+    path: &'static str,
+    handler: impl Handler<T, Shared>,
+) -> Route {
+    let handler = on(MethodFilter::try_from(method.clone()).expect("an ordinary method"), handler);
+    Route {
+        kind,
+        access,
+        method,
+        path,
+        handler,
+        body_bytes: BODY_BYTES,
+        is_file: false,
+        operation: Operation::default(),
+    }
+}
+
+pub(crate) fn read<T: 'static>(
+    access: Access,
+    path: &'static str,
+    handler: impl Handler<T, Shared>,
+) -> Route {
+    route(RouteKind::Read, access, Method::GET, path, handler)
+}
+
+/// The handler only plans. [`write::run`] decides whether the plan is carried out.
+pub(crate) fn write<F>(access: Access, method: Method, path: &'static str, plan: fn(Arc<Write>) -> F) -> Route
+where
+    F: Future<Output = Result<Plan, Problem>> + Send + 'static,
+{
+    let handler = move |State(app): State<Arc<Office>>, request: Request| {
+        write::run(app, request, Box::new(move |write| Box::pin(plan(write))))
+    };
+    route(RouteKind::Write, access, method, path, handler)
+}
+
+impl Route {
+    fn set(mut self, change: impl FnOnce(&mut Operation)) -> Route {
+        change(&mut self.operation);
+        self
+    }
+
+    /// Generated clients call their classes and methods after `tag` and `id`, so both are stable.
+    pub(crate) fn named(self, tag: &'static str, id: &'static str, summary: &'static str) -> Route {
+        self.set(|operation| (operation.tag, operation.id, operation.summary) = (tag, id, summary))
+    }
+
+    pub(crate) fn note(self, note: &'static str) -> Route {
+        self.set(|operation| operation.note = note)
+    }
+
+    /// Takes the members of a type as parameters.
+    pub(crate) fn query<T: JsonSchema>(self) -> Route {
+        self.set(|operation| operation.queries.push(T::json_schema))
+    }
+
+    pub(crate) fn body<T: JsonSchema>(self) -> Route {
+        self.set(|operation| operation.body = Some(Content::Json(SchemaGenerator::subschema_for::<T>)))
+    }
+
+    /// Its body is a file.
+    pub(crate) fn file(self, media: &'static str, body_bytes: usize, what: &'static str) -> Route {
+        Route { body_bytes, is_file: true, ..self }
+            .set(|operation| operation.body = Some(Content::Other(media, what)))
+    }
+
+    /// Its body may be absent.
+    pub(crate) fn optional(self) -> Route {
+        self.set(|operation| operation.is_body_optional = true)
+    }
+
+    pub(crate) fn up_to(self, body_bytes: usize) -> Route {
+        Route { body_bytes, ..self }
+    }
+
+    pub(crate) fn answers<T: JsonSchema>(self) -> Route {
+        self.set(|operation| operation.answer = Some(Content::Json(SchemaGenerator::subschema_for::<T>)))
+    }
+
+    /// Its answer is no JSON.
+    pub(crate) fn sends(self, media: &'static str, what: &'static str) -> Route {
+        self.set(|operation| operation.answer = Some(Content::Other(media, what)))
+    }
+
+    pub(crate) fn status(self, status: u16, meaning: &'static str) -> Route {
+        self.set(|operation| operation.statuses.push((status, meaning)))
+    }
+
+    pub(crate) fn problems(self, problems: &[ProblemType]) -> Route {
+        self.set(|operation| operation.problems.extend(problems))
+    }
+
+    /// It appends a command to a campaign.
+    pub(crate) fn appends(self) -> Route {
+        self.problems(&[ProblemType::Overloaded, ProblemType::OutcomeUnknown])
+    }
+
+    /// Its answer has an `ETag`. A write also takes `If-Match`.
+    pub(crate) fn revised(self) -> Route {
+        self.set(|operation| operation.is_revised = true)
+    }
+
+    /// The campaign of its path need not exist.
+    pub(crate) fn before_creation(self) -> Route {
+        self.set(|operation| operation.is_before_creation = true)
+    }
+}

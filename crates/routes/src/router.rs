@@ -1,0 +1,214 @@
+//! The way that every request takes to its handler.
+
+use std::sync::Arc;
+
+use axum::{
+    Router,
+    body::Body,
+    extract::{Request, State},
+    http::{HeaderMap, HeaderValue, Uri},
+    middleware::{self, Next},
+    response::{IntoResponse, Redirect, Response},
+    routing::get,
+};
+use http_body_util::BodyExt;
+use hyper::header;
+
+use crate::{
+    Office,
+    caller::{
+        access::{self, Access},
+        port::Port,
+    },
+    customers::event_page,
+    route::{
+        Route,
+        RouteKind::{self, Claim, Free},
+        Shared,
+    },
+    table::routes,
+    wire::{
+        extract::{self, read_body, trace_of},
+        names::{Names, list_ignored},
+        problem::{Problem, ProblemType},
+        request_id,
+        response::JSON,
+    },
+};
+
+/// The files of the console. Everybody may read them, because the data come from the API.
+async fn console(uri: Uri, headers: HeaderMap) -> Response {
+    let Some(file) = uri.path().strip_prefix("/console/") else {
+        // Relative, because a gateway may add a prefix.
+        return Redirect::permanent("console/").into_response();
+    };
+    match dibs_console::respond(file, &headers) {
+        Some(response) => response.map(Body::new),
+        None => Problem::no_such_route().into_response(),
+    }
+}
+
+/// The routes that a port serves.
+pub fn router(app: &Arc<Office>, port: Port) -> Router {
+    let mut router = Router::new();
+    for route in routes().filter(|route| port.serves(route.path)) {
+        let names = (route.kind != Free)
+            .then(|| Names::of(&route.method, route.path).expect("openapi.json has every route"));
+        let (access, handler) = (port.restrict(route.access), route.handler.clone());
+        let entrance = Arc::new(Entrance { app: app.clone(), access, names, route });
+        router = router
+            .route(entrance.route.path, handler.route_layer(middleware::from_fn_with_state(entrance, enter)));
+    }
+    let console_paths: &[&str] = match port {
+        Port::Main => &["/console", "/console/", "/console/{*file}"],
+        // The event page has the same icon.
+        Port::Public => &["/console/icon.svg"],
+    };
+    for path in console_paths {
+        router = router.route(path, get(console));
+    }
+    router
+        .fallback(event_page::file)
+        .method_not_allowed_fallback(|| async { Problem::new(ProblemType::MethodNotAllowed) })
+        .with_state(Shared(app.clone()))
+}
+
+/// A route at one port.
+struct Entrance {
+    app: Arc<Office>,
+    route: Route,
+    access: Access,
+    names: Option<&'static Names>,
+}
+
+/// Middleware of every route.
+async fn enter(State(entrance): State<Arc<Entrance>>, mut request: Request, next: Next) -> Response {
+    let (path, method) = (entrance.route.path, request.method().clone());
+    let answer = async {
+        match access::authorize(&entrance.app, entrance.access, &mut request).await {
+            Ok(caller) => request.extensions_mut().insert(caller),
+            Err(problem) => return problem.into_response(),
+        };
+        let trace = trace_of(request.headers());
+        // The path can contain a user id or a coupon code.
+        let name = trace.map(|_| format!("{} {path}", request.method()));
+        let status = |response: &Response| {
+            let code = || response.status().as_u16().to_string().into();
+            // For OpenTelemetry, a 4xx is a failure of the caller and not of the server.
+            let error = response.status().is_server_error().then(|| (dibs_trace::ERROR_TYPE, code()));
+            [("dibs.status", code())].into_iter().chain(error).collect()
+        };
+        let answer = async { entrance.receive(request, next).await.into_response() };
+        dibs_trace::serve(trace, &name.unwrap_or_default(), answer, status).await
+    };
+    request_id::identify(method, path, answer).await
+}
+
+impl Entrance {
+    /// A draft is hidden last, so that every earlier refusal is that of an unknown campaign. A claim does both itself.
+    async fn run(&self, mut request: Request, next: Next) -> Result<Response, Problem> {
+        if self.route.kind != Claim {
+            access::hide_draft(&self.app, self.access, self.route.path, &mut request).await?;
+        }
+        Ok(next.run(request).await)
+    }
+
+    /// Reads the body, checks all names, and lists the ignored ones in the answer.
+    async fn receive(&self, mut request: Request, next: Next) -> Result<Response, Problem> {
+        let (route, timeouts) = (&self.route, &self.app.timeouts);
+        let Some(names) = self.names else { return self.run(request, next).await };
+        if route.kind == RouteKind::Read {
+            let ignored = names.check(request.uri(), request.headers(), None)?.ignored;
+            return Ok(with_header(self.run(request, next).await?, &ignored));
+        }
+        let within = if route.is_file { timeouts.import } else { timeouts.body };
+        let mut body = read_body(std::mem::take(request.body_mut()), route.body_bytes, within).await?;
+        let mut ignored = Vec::new();
+        // A claim checks its names itself, on all its paths.
+        if route.kind != Claim {
+            let mut checked = names.check(request.uri(), request.headers(), Some(&body))?;
+            body = checked.new_body.take().map_or(body, Into::into);
+            ignored = std::mem::take(&mut checked.ignored);
+            request.extensions_mut().insert(checked);
+        }
+        request.extensions_mut().insert(extract::Body(body));
+        let response = self.run(request, next).await?;
+        if ignored.is_empty() || response.headers().get(header::CONTENT_TYPE) != Some(&JSON) {
+            return Ok(response);
+        }
+        let (head, body) = response.into_parts();
+        let mut json = body.collect().await.expect("JSON is in one piece").to_bytes().to_vec();
+        list_ignored(&mut json, &ignored);
+        let mut response = Response::from_parts(head, json.into());
+        response.headers_mut().remove(header::CONTENT_LENGTH);
+        Ok(response)
+    }
+}
+
+/// Lists the ignored names of a read, whose answer need not be JSON.
+fn with_header(mut response: Response, ignored: &[String]) -> Response {
+    if !ignored.is_empty() {
+        // Gateways allow only a few KB for all headers.
+        let listed: String = ignored.join(", ").escape_default().take(1_000).collect();
+        response.headers_mut().insert("dibs-ignored", HeaderValue::try_from(listed).expect("it is escaped"));
+    }
+    response
+}
+
+#[cfg(test)]
+mod tests {
+    use dibs_client::ClientConfig;
+    use dibs_flow::{Flow, FlowConfig};
+    use dibs_http::{ApiConfig, App, Timeouts, UserSource};
+    use dibs_keys::Secret;
+    use dibs_log::{MemoryStorage, Store, StoreConfig};
+    use hyper::StatusCode;
+    use tokio::sync::watch;
+    use tower::ServiceExt;
+
+    use super::*;
+    use crate::{Host, Metrics};
+
+    fn unused_host() -> Host {
+        Host {
+            auditor: Box::new(|| unreachable!()),
+            ping_ledger: Box::new(|| unreachable!()),
+            misfit: Box::new(|_| unreachable!()),
+            free_bytes: Box::new(|| unreachable!()),
+            last_backup: Box::new(|| unreachable!()),
+            refused_events: None,
+            issued_event: |_, _, _| unreachable!(),
+            rehearse: Box::new(|_, _| unreachable!()),
+            sagas: None,
+            saga_names: Vec::new(),
+            erasures: Arc::default(),
+            draws_by_itself: false,
+            test_clock: None,
+        }
+    }
+
+    /// The deciders do not run, so the replay never ends.
+    #[tokio::test(start_paused = true)]
+    async fn routes_answer_503_while_the_log_is_replayed() {
+        let store = Store::open(Arc::new(MemoryStorage::new(1)), StoreConfig::default()).unwrap();
+        let flow = Flow::open(Arc::new(store), &Secret::new([1; 32]), &FlowConfig::default()).unwrap();
+        let config = ApiConfig {
+            users: UserSource::Body,
+            is_backend_only: false,
+            admin_key: None,
+            timeouts: Timeouts::default(),
+            event_streams: 1,
+            allowed_origins: Vec::new(),
+        };
+        let (_stop, stopped) = watch::channel(false);
+        let kafka = ClientConfig::in_process(|| unreachable!());
+        let app = Arc::new(App::new(Arc::new(flow), Secret::new([1; 32]), config, stopped));
+        let app = Arc::new(Office::new(app, unused_host(), kafka, Metrics::default()));
+        let router = router(&app, Port::Main);
+        for route in routes().filter(|route| !matches!(route.access, Access::Always)) {
+            let request = Request::builder().method(&route.method).uri(route.path.replace(['{', '}'], ""));
+            let answer = router.clone().oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
+            assert_eq!(answer.status(), StatusCode::SERVICE_UNAVAILABLE, "{} {}", route.method, route.path);
+        }
+    }
+}

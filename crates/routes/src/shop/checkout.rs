@@ -1,0 +1,204 @@
+//! What a checkout does with a coupon: redeem it, undo that, or cancel it.
+
+use std::sync::Arc;
+
+use axum::{Extension, extract::State, http::HeaderMap, response::Response};
+use dibs_api::{
+    Time,
+    coupons::{CancelCoupon, CouponScope, Redeem, Unredeem},
+};
+use dibs_decide::Status;
+use dibs_flow::Work;
+use dibs_model::{
+    CampaignId, Command, Rank, Timestamp, Verdict,
+    limits::{ORDER_BYTES, REDEEMER_BYTES},
+};
+use hyper::StatusCode;
+use serde_json::Value;
+
+use super::coupons::{find, refuse_misspelt, shown};
+use crate::{
+    Office,
+    caller::access::Caller,
+    wire::{
+        extract::{Body, Path, Peer, Query, parse, request_key},
+        problem::Problem,
+        response::json_response,
+    },
+    write::{Done, Plan, Write, difference, work},
+};
+
+fn check_text(name: &str, text: String, max_bytes: usize) -> Result<String, Problem> {
+    if text.is_empty() || text.len() > max_bytes || text.chars().any(char::is_control) {
+        return Err(Problem::invalid(format!(
+            "{name} must be 1 to {max_bytes} bytes without control characters"
+        )));
+    }
+    Ok(text)
+}
+
+/// The order 4711 is the order "4711".
+fn order_of(value: Value) -> Result<String, Problem> {
+    match value {
+        Value::String(text) => check_text("order", text, ORDER_BYTES),
+        Value::Number(number) if !number.is_f64() => Ok(number.to_string()),
+        _ => Err(Problem::invalid("order must be a text or a whole number")),
+    }
+}
+
+/// `POST /v1/coupons/{code}/redeem`
+pub(crate) async fn redeem(
+    caller: Caller,
+    Extension(peer): Extension<Peer>,
+    State(app): State<Arc<Office>>,
+    Path(code): Path<String>,
+    Query(within): Query<CouponScope>,
+    headers: HeaderMap,
+    Body(body): Body,
+) -> Result<Response, Problem> {
+    let request: Redeem = parse(&body)?;
+    let by = check_text("by", request.by, REDEEMER_BYTES)?.into();
+    let (order, key) = (request.order.map(order_of).transpose()?, request_key(&headers)?);
+    let (id, rank) = find(&app, &caller, peer, &code, &within)?;
+    let command = match order {
+        // The order tells a retry. A key would refuse it after an undo.
+        Some(order) => Command::RedeemFor { rank, by, order: order.into() },
+        None => Command::Redeem { rank, by, key: key.into() },
+    };
+    let partition = app.flow.partition(id.as_str());
+    match partition.command(id.as_str(), &command, &caller.key).await?.verdict {
+        verdict @ Verdict::Redeemed { .. } => {
+            Ok(json_response(StatusCode::OK, shown(&app, &id, rank, Some(verdict))))
+        }
+        verdict @ Verdict::AlreadyRedeemed { at, .. } => {
+            let state = partition.state();
+            let current = state.campaign(id.as_str()).and_then(|c| c.redemption(rank));
+            Err(already_redeemed(verdict, at, current.map(|r| (r.at, &*r.by))))
+        }
+        verdict @ Verdict::CouponExpired { at, .. } => {
+            Err(Problem::verdict(verdict).with(|members| members.valid_until = Some(Time(at))))
+        }
+        Verdict::SoldOut => Err(Problem::verdict(Verdict::SoldOut)
+            .detail("as many coupons have been used as the campaign allows (max_redemptions)")),
+        other => Err(Problem::verdict(other)),
+    }
+}
+
+/// The refusal of a coupon that was redeemed `at` this time. `current` is the redemption now: it may have been taken back
+/// since, and even be another one.
+fn already_redeemed(verdict: Verdict, at: Timestamp, current: Option<(Timestamp, &str)>) -> Problem {
+    Problem::verdict(verdict).with(|members| {
+        members.redeemed_at = Some(Time(at));
+        members.redeemed_by = current.filter(|(since, _)| *since == at).map(|(_, by)| by.into());
+    })
+}
+
+/// `POST /v1/coupons/{code}/unredeem`
+pub(crate) async fn unredeem(write: Arc<Write>) -> Result<Plan, Problem> {
+    let Unredeem { by, order, others } = write.optional_body()?;
+    let order = order.map(order_of).transpose()?;
+    refuse_misspelt(others.keys(), "the body has order and by, and the query has user")?;
+    let by = by.map(|by| check_text("by", by, REDEEMER_BYTES)).transpose()?;
+    let (id, rank) = find(&write.app, &write.caller, write.peer, &write.variable, &write.query()?)?;
+    let command = write.keyed(id.as_str(), |key| match (order.clone(), by.clone()) {
+        // The order tells a retry. A key would keep it from undoing a second redemption.
+        (Some(order), by) => Command::UnredeemFor {
+            rank,
+            by: by.unwrap_or_default().into(),
+            order: order.into(),
+            key: "".into(),
+        },
+        (None, Some(by)) => Command::UnredeemFor { rank, by: by.into(), order: "".into(), key },
+        (None, None) => Command::Unredeem { rank, key },
+    });
+    let step = |is_trial| {
+        let (write, id, command, order) = (write.clone(), id.clone(), command.clone(), order.clone());
+        async move {
+            let refusal = if is_trial {
+                write.foresee(id.as_str(), &command)?
+            } else {
+                write.send(id.as_str(), &command).await?
+            };
+            let is_free = order.is_some()
+                && write.campaign(id.as_str(), |campaign| campaign.order(rank) != order.as_deref())?;
+            let verdict = match refusal {
+                None => Verdict::Unredeemed { rank },
+                // The order does not have the coupon, which is what a rollback wants.
+                Some(Verdict::NotRedeemed) if is_free => Verdict::NotRedeemed,
+                Some(other) => return Err(Problem::verdict(other)),
+            };
+            let answer = Done::of_json(shown(&write.app, &id, rank, (!is_trial).then_some(verdict)));
+            Ok(answer.changed(refusal.is_none() && write.has_appended()))
+        }
+    };
+    let changes = write.foresee(id.as_str(), &command)?.is_none().then_some(Status::Won);
+    Ok(Plan::new(work_on(&write, "unredeem", &id, rank, changes)?, step(true), step(false)).forget_answer())
+}
+
+/// Work that gives a coupon another status, or leaves it as it is. The rank names the coupon, and no erasure needs to change that.
+fn work_on(
+    write: &Write,
+    action: &str,
+    id: &CampaignId,
+    rank: Rank,
+    to: Option<Status>,
+) -> Result<Work, Problem> {
+    let from = write.campaign(id.as_str(), |campaign| campaign.win_by_rank(rank).map(|win| win.status))?;
+    let changes = from
+        .zip(to)
+        .filter(|(from, to)| from != to)
+        .map(|(from, to)| difference("state", from.name(), to.name()));
+    Ok(Work {
+        subject: Some(rank.to_string()),
+        changes: changes.into_iter().collect(),
+        ..work(action, Some(id.as_str()))
+    })
+}
+
+/// `POST /v1/coupons/{code}/cancel`
+pub(crate) async fn cancel(write: Arc<Write>) -> Result<Plan, Problem> {
+    let CancelCoupon { cancel_reason: reason } = write.optional_body()?;
+    let (id, rank) = find(&write.app, &write.caller, write.peer, &write.variable, &write.query()?)?;
+    let win = write.campaign(id.as_str(), |campaign| {
+        campaign.win_by_rank(rank).map(|win| (win.user.to_owned(), win.status))
+    })?;
+    let (user, status) = win.expect("a found win exists");
+    let command = Command::Cancel { user: user.into(), rank: Some(rank), key: "".into() };
+    let refuse = |refusal: Option<Verdict>| refusal.map_or(Ok(()), |refusal| Err(Problem::verdict(refusal)));
+    let trial = refuse(write.foresee(id.as_str(), &command)?)
+        .map(|()| Done::of_json(shown(&write.app, &id, rank, None)));
+    let work = work_on(&write, "cancel", &id, rank, Some(Status::Cancelled))?;
+    let plan = Plan::new(work, async { trial }, async move {
+        if let Some(reason) = reason.filter(|_| status == Status::Won) {
+            let campaign = id.clone();
+            write
+                .app
+                .with_settings(move |settings| {
+                    settings.set_cancellation(campaign.as_str(), rank, reason.name())
+                })
+                .await?;
+        }
+        refuse(write.send(id.as_str(), &command).await?)?;
+        Ok(Done::of_json(shown(&write.app, &id, rank, Some(Verdict::Cancelled)))
+            .changed(status != Status::Cancelled))
+    });
+    Ok(plan.forget_answer())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_redemption_that_was_taken_back_meanwhile_has_no_redeemer() {
+        let (rank, at) = (1, Timestamp(1_000));
+        let shown = |current| {
+            let problem = already_redeemed(Verdict::AlreadyRedeemed { rank, at }, at, current);
+            let body: Value = serde_json::from_slice(&problem.body()).unwrap();
+            (body["redeemed_at"].is_string(), body["redeemed_by"].as_str().map(str::to_owned))
+        };
+        assert_eq!(shown(Some((at, "till 1"))), (true, Some("till 1".into())));
+        assert_eq!(shown(None), (true, None));
+        assert_eq!(shown(Some((Timestamp(2_000), "till 2"))), (true, None));
+    }
+}

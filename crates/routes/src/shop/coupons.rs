@@ -1,0 +1,199 @@
+//! Coupons: look up by code, and list.
+
+use std::{sync::Arc, time::Instant};
+
+use axum::{Extension, Json, extract::State, response::Response};
+use dibs_api::{
+    Page, Time,
+    coupons::{CouponOfCampaign, CouponPage, CouponScope, Coupons},
+};
+use dibs_decide::{Campaign, Status, Win};
+use dibs_flow::Spelling;
+use dibs_model::{CampaignId, Rank, UserId, Verdict};
+use hyper::StatusCode;
+use metrics::counter;
+
+use super::guesses::Client;
+use crate::{
+    Office,
+    caller::access::Caller,
+    view::{self, WinView},
+    wire::{
+        extract::{Path, Peer, Query},
+        problem::{Problem, ProblemType},
+        response::json_response,
+    },
+};
+
+/// Refuses a field that is unknown and looks like a check. Ignoring it would accept the coupon of anybody.
+pub(super) fn refuse_misspelt<'a>(
+    unknown: impl IntoIterator<Item = &'a String>,
+    known: &str,
+) -> Result<(), Problem> {
+    const CHECKS: [&str; 9] =
+        ["user", "usr", "uesr", "owner", "member", "customer", "account", "order", "campaign"];
+    match unknown.into_iter().find(|name| CHECKS.iter().any(|check| name.to_lowercase().contains(check))) {
+        Some(name) => Err(Problem::invalid(format!("{name} would be ignored: {known}"))),
+        None => Ok(()),
+    }
+}
+
+/// The win that a code belongs to. Limits only lookups of codes that do not exist.
+pub(crate) fn find(
+    app: &Office,
+    caller: &Caller,
+    peer: Peer,
+    code: &str,
+    within: &CouponScope,
+) -> Result<(CampaignId, Rank), Problem> {
+    refuse_misspelt(within.others.keys(), "the query has user and campaign")?;
+    let found = look_up(app, code, within);
+    if found.as_ref().is_err_and(|p| p.is(ProblemType::UnknownCoupon)) {
+        counter!("dibs_unknown_codes_total", "api_key" => caller.key.to_string()).increment(1);
+        app.guesses.count(Client::new(&caller.key, peer.0), Instant::now()).map_err(|wait| {
+            let seconds = wait.as_secs() as u32 + 1;
+            Problem::new(ProblemType::TooManyGuesses)
+                .detail("there is no such coupon, and too many codes that do not exist were looked up")
+                .retry_after(seconds)
+        })?;
+    }
+    found
+}
+
+/// Finds a code in the campaigns. No table is needed, because the code contains the rank.
+pub(crate) fn look_up(app: &Office, code: &str, within: &CouponScope) -> Result<(CampaignId, Rank), Problem> {
+    // Scanners add a line end.
+    let code = code.trim();
+    let is_meant = |campaign: &Campaign, rank: Rank| {
+        let owner = within.user.as_deref().map(Spelling::new);
+        let is_of_user =
+            |win: &Win<'_>| owner.as_ref().is_none_or(|user| user.in_campaign(campaign) == win.user);
+        campaign.win_by_rank(rank).is_some_and(|win| win.issued && is_of_user(&win))
+    };
+    let mut found = Vec::new();
+    match within.campaign.as_deref() {
+        Some(id) => {
+            let state = app.flow.partition(id).state();
+            let codes = app.flow.codes();
+            let rank = |campaign| codes.rank(campaign, code).filter(|rank| is_meant(campaign, *rank));
+            found.extend(state.campaign(id).and_then(|c| Some((c.id().clone(), rank(c)?))));
+        }
+        None => {
+            for partition in app.flow.partitions() {
+                found.extend(partition.find_code(app.flow.codes(), code, is_meant));
+            }
+        }
+    }
+    match found.len() {
+        1 => Ok(found.remove(0)),
+        0 => Err(Problem::new(ProblemType::UnknownCoupon)),
+        _ => {
+            let ids = found.iter().map(|(id, _)| id.as_str().into()).collect();
+            Err(Problem::new(ProblemType::AmbiguousCode)
+                .detail("add ?campaign=ID")
+                .with(|members| members.campaigns = Some(ids)))
+        }
+    }
+}
+
+pub(super) fn shown(app: &Office, id: &CampaignId, rank: Rank, verdict: Option<Verdict>) -> Vec<u8> {
+    let partition = app.flow.partition(id.as_str());
+    let win = {
+        let state = partition.state();
+        let campaign = state.campaign(id.as_str()).expect("a found campaign exists");
+        WinView::for_staff(&app.flow, campaign, campaign.win_by_rank(rank).expect("a found win exists"))
+    };
+    win.to_json(&app.flow, partition, verdict)
+}
+
+/// `GET /v1/coupons/{code}`
+pub(crate) async fn show(
+    caller: Caller,
+    Extension(peer): Extension<Peer>,
+    State(app): State<Arc<Office>>,
+    Path(code): Path<String>,
+    Query(within): Query<CouponScope>,
+) -> Result<Response, Problem> {
+    let (id, rank) = find(&app, &caller, peer, &code, &within)?;
+    Ok(json_response(StatusCode::OK, shown(&app, &id, rank, None)))
+}
+
+/// The cursor is the campaign and the rank of a coupon.
+pub(crate) type PageOfUser = Page<String, 0>;
+
+/// `GET /v1/users/{user}/coupons`: the user's coupons and reservations in all campaigns.
+pub(crate) async fn of_user(
+    caller: Caller,
+    State(app): State<Arc<Office>>,
+    Path(user): Path<String>,
+    Query(page): Query<PageOfUser>,
+) -> Result<Json<Coupons>, Problem> {
+    let user = caller.user(user);
+    UserId::check(&user).map_err(Problem::invalid)?;
+    let user = caller.spelling(&user);
+    let mut wins = Vec::new();
+    for partition in app.flow.partitions() {
+        for (campaign, user) in partition.state().campaigns().iter().filter_map(|c| user.load(c)) {
+            let from = wins.len();
+            let own = campaign.wins_of(user).map(|win| {
+                let is_listed = win.issued || win.status == Status::Reserved;
+                (
+                    format!("{}:{}", campaign.id(), win.rank),
+                    is_listed.then(|| (partition, WinView::new(campaign, win))),
+                )
+            });
+            wins.extend(own);
+            // Oldest first.
+            wins[from..].reverse();
+        }
+    }
+    // A reservation that has ended is no longer listed, and still serves as a cursor.
+    let start = match &page.after {
+        Some(after) => wins.iter().position(|(cursor, _)| cursor == after).map(|index| index + 1),
+        None => Some(0),
+    };
+    let start =
+        start.ok_or_else(|| Problem::invalid("after must be the next of a response").field("after"))?;
+    let listed = wins.drain(start..).filter_map(|(cursor, win)| Some((cursor, win?)));
+    let (wins, next) = page.take(listed, |(cursor, _)| cursor.clone()).map_err(Problem::invalid)?;
+    let coupons = wins.into_iter().map(|(_, (partition, win))| win.to_type(&app.flow, partition)).collect();
+    Ok(Json(Coupons { coupons, next }))
+}
+
+pub(crate) type PageOfCampaign = Page<Rank, 100>;
+
+/// `GET /v1/campaigns/{id}/coupons`: a page of all coupons, in the order of their ranks.
+pub(crate) async fn of_campaign(
+    State(app): State<Arc<Office>>,
+    Path(id): Path<String>,
+    Query(page): Query<PageOfCampaign>,
+) -> Result<Json<CouponPage>, Problem> {
+    let (limit, mut last) = (page.limit().map_err(Problem::invalid)?, page.after.unwrap_or(0));
+    let (mut coupons, mut code_numbers) = (Vec::new(), Vec::new());
+    let (campaign, codes, era, ranks) = {
+        let state = app.flow.partition(&id).state();
+        let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
+        for win in campaign.wins_after(last).take(limit) {
+            last = win.rank;
+            if win.issued {
+                code_numbers.push(campaign.code_number(win.rank));
+                coupons.push(CouponOfCampaign {
+                    campaign: id.clone(),
+                    rank: win.rank,
+                    user: dibs_model::alias::without_entry(win.user).into(),
+                    code: None,
+                    state: view::win_state(win.status),
+                    claimed_at: Time(win.timestamp),
+                    draw_entry: campaign.draw_entry_of(&win),
+                    terms: campaign.terms(&win).into(),
+                });
+            }
+        }
+        (campaign.id().clone(), campaign.spec().codes.clone(), campaign.era(), campaign.ranks())
+    };
+    // The codes are computed after the state was released, because the decider needs it.
+    for (coupon, number) in coupons.iter_mut().zip(code_numbers) {
+        coupon.code = number.and_then(|number| app.flow.codes().code_of(&campaign, &codes, era, number));
+    }
+    Ok(Json(CouponPage { coupons, next: (last < ranks).then_some(last) }))
+}

@@ -1,0 +1,71 @@
+//! A saga as the API shows it.
+
+use dibs_api::{
+    Time,
+    sagas::{self as api, Saga, SagaEvent, SagaStep},
+};
+use dibs_saga::{Direction, EventKind, History, HistoryEntry, SagaState, Summary};
+use serde_json::Value;
+
+pub(crate) fn with_history(found: &History) -> Saga {
+    let history = found.entries.iter().map(step).collect();
+    Saga { input: Some(json_of(&found.input)), history: Some(history), ..summary(&found.summary) }
+}
+
+pub(crate) fn summary(saga: &Summary) -> Saga {
+    Saga {
+        id: saga.id.clone(),
+        saga: saga.saga.clone(),
+        version: saga.version,
+        state: match saga.state {
+            SagaState::Running => api::SagaState::Running,
+            SagaState::Retrying => api::SagaState::Retrying,
+            SagaState::Compensating => api::SagaState::Compensating,
+            SagaState::Completed => api::SagaState::Completed,
+            SagaState::Compensated => api::SagaState::Compensated,
+            SagaState::NeedsAttention => api::SagaState::NeedsAttention,
+        },
+        step: saga.step.clone(),
+        started_at: Time::from_ms(saga.started as i64),
+        changed_at: Time::from_ms(saga.changed as i64),
+        error: saga.error.clone(),
+        input: None,
+        history: None,
+    }
+}
+
+fn step(entry: &HistoryEntry) -> SagaStep {
+    let (mut reply, mut reason, mut operator) = (None, None, None);
+    match entry.kind {
+        _ if entry.text.is_empty() => {}
+        EventKind::Done => reply = Some(json_of(&entry.text)),
+        EventKind::Refused | EventKind::Failed => reason = Some(entry.text.clone()),
+        _ => operator = Some(entry.text.clone()),
+    }
+    let direction = match entry.direction {
+        Direction::Execute => api::Direction::Execute,
+        Direction::Compensate => api::Direction::Compensate,
+    };
+    let (at, event) = (Time::from_ms(entry.at as i64), event(entry.kind));
+    SagaStep { at, event, step: entry.step.clone(), direction, reply, reason, operator }
+}
+
+fn event(kind: EventKind) -> SagaEvent {
+    match kind {
+        EventKind::Sent => SagaEvent::Sent,
+        EventKind::Held => SagaEvent::Held,
+        EventKind::Done => SagaEvent::Done,
+        EventKind::Refused => SagaEvent::Refused,
+        EventKind::Failed => SagaEvent::Failed,
+        EventKind::TimedOut => SagaEvent::TimedOut,
+        EventKind::GaveUp => SagaEvent::GaveUp,
+        EventKind::Retried => SagaEvent::Retried,
+        EventKind::Skipped => SagaEvent::Skipped,
+        EventKind::DoneByOperator => SagaEvent::DoneByOperator,
+        EventKind::Aborted => SagaEvent::Aborted,
+    }
+}
+
+pub(crate) fn json_of(text: &str) -> Value {
+    serde_json::from_str(text).unwrap_or(Value::Null)
+}

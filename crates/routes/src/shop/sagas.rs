@@ -1,0 +1,64 @@
+//! Starts a saga.
+
+use std::sync::Arc;
+
+use axum::{Json, extract::State, http::HeaderMap};
+use dibs_api::sagas::Saga;
+use dibs_saga::runtime::{SagaError, Sagas};
+use hyper::StatusCode;
+use serde_json::Value;
+
+use super::saga_view::{json_of, summary};
+use crate::{
+    Office,
+    wire::{
+        extract::{Body, Path, parse, request_key},
+        problem::{Problem, ProblemType},
+    },
+};
+
+/// `POST /v1/sagas/{saga}`: starts one.
+pub(crate) async fn start(
+    State(app): State<Arc<Office>>,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+    Body(body): Body,
+) -> Result<(StatusCode, Json<Saga>), Problem> {
+    let input: serde_json::Map<String, Value> = parse(&body)?;
+    let key = match request_key(&headers)? {
+        "" => {
+            let mut random = [0; 16];
+            ring::rand::SecureRandom::fill(&ring::rand::SystemRandom::new(), &mut random)
+                .map_err(|_| Problem::unavailable("the system gives no random numbers"))?;
+            random.iter().map(|byte| format!("{byte:02x}")).collect()
+        }
+        key => key.to_owned(),
+    };
+    let started = sagas(&app)?.start(&name, &key, body.to_vec()).await.map_err(failed)?;
+    // The log keeps the first of two starts with the same key.
+    let first = sagas(&app)?.history(&started.summary.id).await.map_err(failed)?;
+    if first.is_some_and(|first| json_of(&first.input) != Value::Object(input)) {
+        return Err(Problem::key_reused("the saga with this key has another input"));
+    }
+    let status = if started.is_new { StatusCode::CREATED } else { StatusCode::OK };
+    Ok((status, Json(summary(&started.summary))))
+}
+
+pub(crate) fn sagas(app: &Office) -> Result<&Sagas, Problem> {
+    app.host
+        .sagas
+        .as_ref()
+        .ok_or_else(|| unknown_saga().detail("this server runs no sagas: start it with --sagas FILE"))
+}
+
+pub(crate) fn unknown_saga() -> Problem {
+    Problem::new(ProblemType::UnknownSaga)
+}
+
+pub(crate) fn failed(error: SagaError) -> Problem {
+    match error {
+        SagaError::Unavailable(_) => Problem::not_ready().detail(error),
+        SagaError::UnknownDefinition(_) => unknown_saga().detail(error),
+        SagaError::Invalid(why) => Problem::invalid(why),
+    }
+}

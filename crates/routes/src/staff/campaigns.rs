@@ -1,0 +1,175 @@
+//! Campaigns: list and show them, restock, pause and close them.
+
+use std::sync::Arc;
+
+use axum::{Json, extract::State, http::HeaderMap, response::IntoResponse};
+use dibs_api::{
+    Page,
+    campaigns::{CampaignFilter, CampaignPage, OfRound, Restock, Resume},
+};
+use dibs_decide::Campaign;
+use dibs_flow::Work;
+use dibs_model::{CampaignId, CodeSource, Command, Keys, Verdict, allotment::text_of, campaign::Audience};
+
+use super::{
+    codes,
+    take_over::{check_ledger_is_compared, wins_may_be_missing},
+};
+use crate::{
+    Office,
+    view::{self, shown, with_note},
+    wire::{
+        extract::{Path, Query},
+        problem::Problem,
+    },
+    write::{Plan, Write, difference, etag, work},
+};
+
+pub(crate) type PageOfCampaigns = Page<String, 50>;
+
+/// `GET /v1/campaigns`
+pub(crate) async fn list(
+    State(app): State<Arc<Office>>,
+    headers: HeaderMap,
+    Query(filter): Query<CampaignFilter>,
+    Query(page): Query<PageOfCampaigns>,
+) -> Result<Json<CampaignPage>, Problem> {
+    let limit = page.limit().map_err(Problem::invalid)?;
+    let is_staff = app.is_staff(&headers).await;
+    if filter.label.is_some() && !is_staff {
+        return Err(
+            Problem::key_required().detail("only staff see labels: send an API key that may read users")
+        );
+    }
+    let after = page.after.as_deref().unwrap_or_default();
+    let (now, lists_scheduled) = (dibs_flow::now(), app.flow.settings().defaults() < 3);
+    let is_listed = |campaign: &&dibs_decide::Listing| {
+        let spec = campaign.spec();
+        let is_visible = is_staff || spec.has_begun(now) || lists_scheduled && !spec.draft;
+        is_visible && filter.label.as_deref().is_none_or(|label| spec.has_label(label))
+    };
+    let all = filter.all.unwrap_or_else(|| filter.label.is_some() || app.flow.settings().defaults() < 2);
+    let mut ids: Vec<CampaignId> = Vec::new();
+    for partition in app.flow.partitions() {
+        // One more tells whether there is another page.
+        let state = partition.state();
+        let campaigns: Box<dyn Iterator<Item = _>> = match all {
+            true => Box::new(state.campaigns_after(after)),
+            false => Box::new(state.current_after(after, now)),
+        };
+        let found = campaigns.filter(is_listed).take(limit + 1);
+        ids.extend(found.map(|campaign| campaign.id().clone()));
+    }
+    ids.sort();
+    let (ids, next) = page.take(ids, CampaignId::to_string).map_err(Problem::invalid)?;
+    let show = if is_staff { with_note } else { shown };
+    let campaigns = ids.iter().map(|id| show(&app, id.as_str())).collect::<Result<_, _>>()?;
+    Ok(Json(CampaignPage { campaigns, next }))
+}
+
+/// `GET /v1/campaigns/{id}`
+pub(crate) async fn show(
+    State(app): State<Arc<Office>>,
+    headers: HeaderMap,
+    Path(id): Path<String>,
+    Query(OfRound { round }): Query<OfRound>,
+) -> Result<impl IntoResponse, Problem> {
+    let audience = if app.is_staff(&headers).await { Audience::Staff } else { Audience::Public };
+    // The revision comes first, so that it is never newer than what the caller sees.
+    let revision = app.flow.partition(&id).state().campaign(&id).map_or(0, Campaign::revision);
+    Ok((etag(revision), Json(view::campaign(&app, &id, audience, round)?)))
+}
+
+/// `POST /v1/campaigns/{id}/restock`
+pub(crate) async fn restock(write: Arc<Write>) -> Result<Plan, Problem> {
+    let (Restock { units, per }, id) = (write.body()?, &write.variable);
+    if !(1..=dibs_model::limits::STOCK).contains(&units) {
+        return Err(Problem::invalid(format!("units must be 1 to {}", dibs_model::limits::STOCK)));
+    }
+    let per: Option<Keys> = per.iter().map(|(name, value)| Some((name, text_of(value)?))).collect();
+    let per = per.ok_or_else(|| wrong_keys("each value must be a text or a whole number"))?;
+    let command = write.keyed(id, |key| Command::Restock { units, key, per: per.clone() });
+    // A retry adds nothing, so it needs no codes.
+    if write.campaign(id, |campaign| campaign.is_retry(&command).is_none())? {
+        check_restock(&write, units, &per)?;
+    }
+    let stock = write.campaign(id, Campaign::stock)?;
+    let changes = vec![difference("stock", stock, stock + units)];
+    let work = Work { count: Some(units), changes, ..work("restock", Some(id)) };
+    Ok(Plan::of_commands(&write, work, vec![command], Problem::verdict))
+}
+
+fn wrong_keys(detail: &str) -> Problem {
+    Problem::invalid(format!("per: {detail}")).field("per")
+}
+
+/// Refuses keys that no limit has, and units without codes.
+fn check_restock(write: &Write, units: u64, per: &Keys) -> Result<(), Problem> {
+    let codes_needed = write.campaign(&write.variable, |campaign| {
+        campaign.counters_to_restock(per, dibs_flow::now()).map_err(|why| wrong_keys(&why))?;
+        if !campaign.has_codes_for(units) {
+            return Err(Problem::verdict(Verdict::StockLimit).detail(
+                "the codes of so many coupons could be guessed: create a campaign with a longer code pattern",
+            ));
+        }
+        Ok((campaign.spec().codes == CodeSource::Imported)
+            .then(|| (campaign.id().clone(), campaign.stock() + units)))
+    })??;
+    codes_needed.map_or(Ok(()), |(id, stock)| codes::check_stock(&write.app, &id, stock))
+}
+
+/// `POST /v1/campaigns/{id}/pause`
+pub(crate) async fn pause(write: Arc<Write>) -> Result<Plan, Problem> {
+    let command = write.keyed(&write.variable, |key| Command::Pause { key });
+    switch(&write, "pause", ("paused", Campaign::is_paused, true), vec![command])
+}
+
+/// `POST /v1/campaigns/{id}/close`
+pub(crate) async fn close(write: Arc<Write>) -> Result<Plan, Problem> {
+    let command = write.keyed(&write.variable, |key| Command::Close { key });
+    switch(&write, "close", ("closed", Campaign::is_closed, true), vec![command])
+}
+
+/// `POST /v1/campaigns/{id}/resume`
+pub(crate) async fn resume(write: Arc<Write>) -> Result<Plan, Problem> {
+    let (Resume { missing_wins }, app, id) = (write.optional_body()?, &write.app, &write.variable);
+    let uncertain = write.campaign(id, |campaign| {
+        (campaign.awaits_settlement() && !campaign.is_closed()).then(|| campaign.uncertain_units())
+    })?;
+    let mut commands = Vec::new();
+    match (missing_wins, uncertain) {
+        (Some(units), _) => {
+            let units = units
+                .as_u64()
+                .ok_or_else(|| Problem::invalid("missing_wins must be a whole number, 0 or more"))?;
+            if app.flow.partition(id).state().era() == 0 {
+                return Err(Problem::invalid(
+                    "this log was never restored, so no win is missing: omit missing_wins",
+                ));
+            }
+            if let Some(uncertain) = uncertain {
+                check_ledger_is_compared(app, id, uncertain).await?;
+            }
+            commands.push(Command::Settle { units });
+        }
+        (None, Some(units)) => return Err(wins_may_be_missing(id, units)),
+        (None, None) => {}
+    }
+    commands.push(write.keyed(id, |key| Command::Resume { key }));
+    switch(&write, "resume", ("paused", Campaign::is_paused, false), commands)
+}
+
+/// Plans commands that give a flag of a campaign a value.
+fn switch(
+    write: &Arc<Write>,
+    action: &str,
+    (flag, read, value): (&str, fn(&Campaign) -> bool, bool),
+    commands: Vec<Command<'static>>,
+) -> Result<Plan, Problem> {
+    let changes = (write.campaign(&write.variable, read)? != value).then(|| difference(flag, !value, value));
+    let count = commands
+        .iter()
+        .find_map(|command| if let Command::Settle { units } = command { Some(*units) } else { None });
+    let work = Work { count, changes: changes.into_iter().collect(), ..work(action, Some(&write.variable)) };
+    Ok(Plan::of_commands(write, work, commands, Problem::verdict))
+}

@@ -1,0 +1,203 @@
+//! Imported codes of a campaign: import, list, remove.
+
+use std::{collections::HashSet, sync::Arc};
+
+use axum::{Json, extract::State};
+use bytes::Bytes;
+use dibs_api::{
+    Page,
+    codes::{
+        self as api, CodeInFile, CodePage, FileOptions, ImportedCodes, LeftOutRow, RemovedCodes, WhichCodes,
+    },
+};
+use dibs_decide::CodeNumbers;
+use dibs_flow::RemoveCodesError;
+use dibs_model::{CampaignId, CodeSource, Verdict};
+use dibs_sheets::{CodeFile, CodeFileOptions};
+
+use crate::{
+    Office,
+    wire::{
+        extract::{Body, Path, Query},
+        problem::{Problem, ProblemType},
+    },
+    write::{Done, Plan, Write, work},
+};
+
+/// Refuses a stock for which there are not enough codes.
+pub(crate) fn check_stock(app: &Office, id: &CampaignId, stock: u64) -> Result<(), Problem> {
+    let imported = count(app, id);
+    if imported >= stock {
+        return Ok(());
+    }
+    Err(Problem::new(ProblemType::CodesMissing)
+        .detail(format!("{imported} codes are imported for a stock of {stock}: import the others first"))
+        .with(|members| members.imported = Some(imported)))
+}
+
+/// Number of imported codes, without the removed ones.
+pub(crate) fn count(app: &Office, id: &CampaignId) -> u64 {
+    app.flow.codes().imported(id).saturating_sub(with_numbers(app, id, CodeNumbers::removed))
+}
+
+fn with_numbers<T>(app: &Office, id: &CampaignId, read: impl FnOnce(&CodeNumbers) -> T) -> T {
+    let state = app.flow.partition(id.as_str()).state();
+    read(state.code_numbers(id.as_str()).unwrap_or(&CodeNumbers::default()))
+}
+
+/// Finds the codes in a body. One file is read at a time, because the largest one needs 1 GB.
+async fn read(app: &Office, query: FileOptions, body: Bytes) -> Result<CodeFile, Problem> {
+    let FileOptions { column, sheet, skip_lines, as_is } = query;
+    let skip_lines = skip_lines.map(|lines| lines as usize);
+    let turn = app.reading_codes.clone().lock_owned().await;
+    let read = tokio::task::spawn_blocking(move || {
+        let _turn = turn;
+        CodeFile::read(&body, &CodeFileOptions { column, skip_lines, sheet, as_is })
+    });
+    read.await.expect("reading does not panic").map_err(|unclear| {
+        // The options are parameters of the query here.
+        let detail = [
+            ("--as-is", "?as_is=true"),
+            ("--skip-lines ", "?skip_lines="),
+            ("--skip-lines", "?skip_lines"),
+            ("--column", "?column"),
+            ("--sheet", "?sheet"),
+        ]
+        .into_iter()
+        .fold(unclear.to_string(), |text, (flag, parameter)| text.replace(flag, parameter));
+        Problem::invalid(detail).with(|members| {
+            members.reason = Some(unclear.reason.into());
+            (members.line, members.cell) = unclear.place.unzip();
+            members.choices = Some(unclear.choices).filter(|choices| !choices.is_empty());
+        })
+    })
+}
+
+/// `POST /v1/code-files`: tells what an import would understand, and imports nothing.
+pub(crate) async fn preview(
+    State(app): State<Arc<Office>>,
+    Query(query): Query<FileOptions>,
+    Body(body): Body,
+) -> Result<Json<api::CodeFile>, Problem> {
+    let file = read(&app, query, body).await?;
+    let shown = |(line, code): &(usize, String)| CodeInFile { line: *line, code: code.clone() };
+    Ok(Json(api::CodeFile {
+        count: file.codes.len(),
+        first: file.codes.iter().take(3).map(shown).collect(),
+        last: file.codes.last().map(shown).ok_or_else(|| Problem::invalid("the file has no codes"))?,
+        column: file.column + 1,
+        left_out: left_out(&file).collect(),
+        left_out_count: file.left_out_counts.values().sum(),
+        columns: file.columns,
+    }))
+}
+
+fn left_out(file: &CodeFile) -> impl Iterator<Item = LeftOutRow> {
+    file.left_out.iter().map(|row| LeftOutRow {
+        line: row.line,
+        text: row.text.clone(),
+        reason: row.reason.into(),
+    })
+}
+
+/// `POST /v1/campaigns/{id}/codes`
+pub(crate) async fn import(write: Arc<Write>) -> Result<Plan, Problem> {
+    let (id, app) = (CampaignId::new(&write.variable).map_err(Problem::invalid)?, write.app.clone());
+    let file = Arc::new(read(&app, write.query()?, write.bytes.clone()).await?);
+    // A code twice has always counted once, without a word.
+    let left_out = left_out(&file).filter(|row| row.reason != "repeated").collect();
+    let answer =
+        move |imported, total| Done::new(ImportedCodes { imported, total, left_out }).count(imported);
+    let trial = {
+        let (app, id, file, answer) = (app.clone(), id.clone(), file.clone(), answer.clone());
+        let count_new = move || {
+            let distinct = Vec::from_iter(HashSet::<_>::from_iter(file.codes()));
+            let new = (distinct.len() - app.flow.codes().numbers(&id, Some(&distinct)).len()) as u64;
+            Ok(answer(new, count(&app, &id) + new))
+        };
+        async { tokio::task::spawn_blocking(count_new).await.expect("counting does not panic") }
+    };
+    Ok(Plan::new(work("codes", Some(id.as_str())), trial, async move {
+        let before = app.flow.codes().imported(&id);
+        let (flow, campaign) = (app.flow.clone(), id.clone());
+        let import = tokio::task::spawn_blocking(move || flow.import_codes(&campaign, file.codes()));
+        let length = import.await.expect("importing does not panic").map_err(Problem::unavailable)?;
+        // The codes are stored, so this must not look like a refusal.
+        let announced = app.flow.announce_codes(&id, &write.caller.key).await;
+        announced.map_err(|_| dibs_flow::CommandError::Unknown)?;
+        Ok(answer(length - before, count(&app, &id)))
+    }))
+}
+
+pub(crate) type PageOfCodes = Page<u32, 100, 10_000>;
+
+/// `GET /v1/campaigns/{id}/codes`: how many codes are used, and a page of the others.
+pub(crate) async fn list(
+    State(app): State<Arc<Office>>,
+    Path(id): Path<String>,
+    Query(page): Query<PageOfCodes>,
+) -> Result<Json<CodePage>, Problem> {
+    let limit = page.limit().map_err(Problem::invalid)?;
+    let id = CampaignId::new(&id).map_err(Problem::invalid)?;
+    let length = app.flow.codes().imported(&id);
+    if length == 0 && app.flow.partition(id.as_str()).state().campaign(id.as_str()).is_none() {
+        return Err(Problem::unknown_campaign(id.as_str()));
+    }
+    let (given, removed, numbers) = with_numbers(&app, &id, |numbers| {
+        let unused = numbers.unused(page.after.unwrap_or(0), length as u32).take(limit + 1);
+        (numbers.given(), numbers.removed(), unused.collect::<Vec<u32>>())
+    });
+    let (numbers, next) = page.take(numbers, |last| *last).map_err(Problem::invalid)?;
+    let total = length.saturating_sub(removed);
+    let code = |number: &u32| app.flow.codes().code_of(&id, &CodeSource::Imported, 0, *number);
+    Ok(Json(CodePage {
+        total,
+        // Winners can wait for codes that are not imported yet.
+        used: given.min(total),
+        unused: total.saturating_sub(given),
+        removed,
+        codes: numbers.iter().filter_map(code).collect(),
+        next,
+    }))
+}
+
+/// `POST /v1/campaigns/{id}/codes/remove`: the codes of a file, or all with `?all=true`. Codes of winners stay.
+pub(crate) async fn remove(write: Arc<Write>) -> Result<Plan, Problem> {
+    let (id, app) = (CampaignId::new(&write.variable).map_err(Problem::invalid)?, write.app.clone());
+    let (WhichCodes { all }, query): (_, FileOptions) = (write.query()?, write.query()?);
+    if all && !matches!(write.bytes.trim_ascii(), b"" | b"{}" | b"null") {
+        return Err(Problem::invalid("send either all=true or a file with the codes to remove").field("all"));
+    }
+    // What looks like a header may be the very code that was imported by mistake.
+    let query = FileOptions { as_is: true, skip_lines: query.skip_lines.or(Some(0)), ..query };
+    let file = Arc::new(if all { None } else { Some(read(&app, query, write.bytes.clone()).await?) });
+    let answer =
+        |removed: usize, used: usize| Done::new(RemovedCodes { removed, used }).count(removed as u64);
+    let trial = {
+        let (write, id, file) = (write.clone(), id.clone(), file.clone());
+        async move {
+            let numbers = write.app.flow.codes().numbers(&id, codes_of(&file).as_deref());
+            let makes_codes =
+                write.campaign(id.as_str(), |campaign| campaign.spec().codes != CodeSource::Imported);
+            if !numbers.is_empty() && makes_codes.unwrap_or(false) {
+                return Err(Problem::verdict(Verdict::Conflict));
+            }
+            let used = with_numbers(&write.app, &id, |given| {
+                numbers.iter().filter_map(|number| given.rank(*number)).count()
+            });
+            Ok(answer(numbers.len() - used, used))
+        }
+    };
+    Ok(Plan::new(work("remove_codes", Some(id.as_str())), trial, async move {
+        match app.flow.remove_codes(&id, codes_of(&file).as_deref(), &write.caller.key).await {
+            Ok(counts) => Ok(answer(counts.removed, counts.given)),
+            Err(RemoveCodesError::Command(error)) => Err(error.into()),
+            Err(RemoveCodesError::Refused(verdict)) => Err(Problem::verdict(verdict)),
+            Err(RemoveCodesError::Import(error)) => Err(Problem::unavailable(error)),
+        }
+    }))
+}
+
+fn codes_of(file: &Option<CodeFile>) -> Option<Vec<&str>> {
+    file.as_ref().map(|file| file.codes().collect())
+}

@@ -1,0 +1,357 @@
+//! The definition of a campaign and its changes, as people write them. The members are those of the table of settings.
+
+pub(super) mod rounds;
+#[cfg(test)]
+mod tests;
+
+use std::{collections::BTreeMap, fmt, sync::LazyLock};
+
+use dibs_api::{Time, settings::NOT_NULL};
+use dibs_model::{
+    Allotment, CampaignId, CampaignSpec, RULES, Setting, SpecChange, SpecError, Timestamp, Verdict,
+    allotment::Limit,
+    campaign::{Changes, Fallback, Kind, SettingValues, Value},
+};
+use serde::{
+    Deserialize, Deserializer,
+    de::{Error, MapAccess, Visitor},
+};
+
+use crate::wire::problem::{Problem, ProblemType};
+
+/// Days before the end of a coupon at which an event reminds of it, unless the definition says otherwise.
+const REMIND_DAYS: u64 = 3;
+
+/// Reads a [`dibs_api::campaigns::CreateCampaign`], and names the member that is wrong.
+pub(crate) struct Create {
+    pub(crate) id: String,
+    members: Members,
+}
+
+impl<'de> Deserialize<'de> for Create {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Create, D::Error> {
+        static NAMES: LazyLock<Vec<&str>> =
+            LazyLock::new(|| ["id"].into_iter().chain(Setting::ALL.iter().map(|s| s.name())).collect());
+        let (id, members) = from.deserialize_map(BodyVisitor { names: &NAMES })?;
+        let id = id.ok_or_else(|| Error::missing_field("id"))?;
+        if let Some(null) = NOT_NULL.iter().find(|setting| matches!(members.get(setting), Some(None))) {
+            return Err(Error::custom(format!("{} cannot be null", null.name())));
+        }
+        // The id stands in for a title.
+        let is_required = |s: &&Setting| s.info().default == Fallback::Required && **s != Setting::Title;
+        match Setting::ALL.iter().filter(is_required).find(|setting| !members.contains_key(setting)) {
+            Some(missing) => Err(Error::missing_field(missing.name())),
+            None => Ok(Create { id, members }),
+        }
+    }
+}
+
+impl Create {
+    /// The definition. An `existing` campaign with this id sets defaults that were different in earlier releases, so that
+    /// a retry describes the same campaign.
+    pub(crate) fn spec(self, existing: Option<&CampaignSpec>) -> Result<(CampaignId, CampaignSpec), Problem> {
+        let id = CampaignId::new(&self.id).map_err(Problem::invalid)?;
+        let mut values = values(self.members, |_| None)?;
+        values.entry(Setting::Title).or_insert(Value::text(self.id));
+        if let Some(intake) = existing.and_then(|spec| spec.intake.as_ref())
+            && values.contains_key(&Setting::IntakeTopic)
+        {
+            values.entry(Setting::IntakeFromStart).or_insert(Value::Flag(!intake.since_opening));
+        }
+        if has_end(&values) {
+            values.entry(Setting::RemindDays).or_insert(Value::Number(REMIND_DAYS));
+        }
+        let given: Vec<Setting> = values.keys().copied().collect();
+        let mut spec = CampaignSpec::from_values(RULES, values).map_err(invalid_spec)?;
+        let rounds = spec.allotment.rounds();
+        let has_opening =
+            given.contains(&Setting::OpensAt) || rounds.is_some_and(|rounds| rounds.first_listed().is_some());
+        if let Some(rounds) = rounds.filter(|_| !given.contains(&Setting::OpensAt)) {
+            let earlier = existing.map(|spec| spec.opens_at).filter(|at| *at != Timestamp(0));
+            let at_once = || earlier.or_else(|| (!spec.draft).then(dibs_flow::now));
+            spec.opens_at = rounds.first_listed().or_else(at_once).unwrap_or(spec.opens_at);
+        }
+        if !given.contains(&Setting::PerUserLimit) {
+            spec.per_user_limit = default_per_user(&spec.allotment);
+        }
+        // A release gives back to every limit.
+        if !given.contains(&Setting::ClaimAgainAfterCancel)
+            && spec.allotment.limits().iter().any(Limit::is_personal)
+        {
+            spec.claim_again_after_cancel = true;
+        }
+        if spec.draw_seconds > 0 && !has_opening {
+            return Err(invalid_field(
+                "opens_at",
+                "a draw needs opens_at, so that people know when to press",
+            ));
+        }
+        spec.check().map_err(invalid_spec)?;
+        check_first_round(&spec).map(|()| (id, spec))
+    }
+}
+
+/// A user can make one claim, unless a limit says otherwise.
+fn default_per_user(allotment: &Allotment) -> u32 {
+    if allotment.limits().iter().any(Limit::names_user) { 0 } else { allotment.max_quantity() }
+}
+
+/// Without an opening time, regular rounds would begin in 1970.
+fn check_first_round(spec: &CampaignSpec) -> Result<(), Problem> {
+    match spec.round_start(1) {
+        Timestamp(0) => {
+            Err(invalid_field("opens_at", "these rounds need opens_at, the time of the first one"))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn invalid_spec(error: SpecError) -> Problem {
+    invalid_field(error.field(), &error)
+}
+
+/// Reads a [`dibs_api::settings::ChangeCampaign`].
+pub(crate) struct Change(Members);
+
+impl<'de> Deserialize<'de> for Change {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Change, D::Error> {
+        static NAMES: LazyLock<Vec<&str>> =
+            LazyLock::new(|| Setting::ALL.iter().filter(|s| s.can_change()).map(|s| s.name()).collect());
+        from.deserialize_map(BodyVisitor { names: &NAMES }).map(|(_, members)| Change(members))
+    }
+}
+
+impl Change {
+    /// `null` removes an end, and keeps every other setting.
+    pub(crate) fn spec(self) -> Result<SpecChange, Problem> {
+        let for_null = |kind| (kind == Kind::End).then_some(Value::Time(Timestamp::NEVER));
+        values(self.0, for_null).map(SpecChange::new)
+    }
+}
+
+/// Adds what a new campaign would get from the new settings: a reminder, the opening time and the limit per user.
+pub(crate) fn with_defaults(change: SpecChange, spec: &CampaignSpec) -> Result<SpecChange, Problem> {
+    let change = with_reminder(change, spec);
+    let mut values = spec.values();
+    values.extend(change.values().clone());
+    let allotment = CampaignSpec::from_values(spec.rules, values).map_err(invalid_spec)?.allotment;
+    let first =
+        allotment.rounds().and_then(|rounds| rounds.first_listed()).filter(|_| change.has(Setting::Rounds));
+    let (before, after) = (default_per_user(&spec.allotment), default_per_user(&allotment));
+    let per_user = (spec.per_user_limit == before && before != after).then_some(Value::Number(after.into()));
+    let defaults = [(Setting::OpensAt, first.map(Value::Time)), (Setting::PerUserLimit, per_user)];
+    let defaults = defaults.into_iter().filter_map(|(setting, value)| Some((setting, value?)));
+    // A given value comes later, and replaces a default.
+    Ok(SpecChange::new(defaults.chain(change.values().clone())))
+}
+
+/// A reminder comes with the first end of coupons, and goes with the last one.
+fn with_reminder(change: SpecChange, spec: &CampaignSpec) -> SpecChange {
+    let mut changed = spec.values();
+    changed.extend(change.values().clone());
+    let days = match (has_end(&spec.values()), has_end(&changed)) {
+        (false, true) => REMIND_DAYS,
+        (true, false) => 0,
+        _ => return change,
+    };
+    // A given value comes later, and replaces this one.
+    SpecChange::new([(Setting::RemindDays, Value::Number(days))].into_iter().chain(change.values().clone()))
+}
+
+/// Whether coupons end.
+fn has_end(values: &SettingValues) -> bool {
+    let is_set =
+        |setting: Setting| values.get(&setting).is_some_and(|v| Some(v) != setting.info().default.value());
+    is_set(Setting::ValidUntil) || is_set(Setting::ValidDays)
+}
+
+/// Completes the change that publishes a draft as `spec`. Refuses a draft whose times have passed meanwhile.
+pub(crate) fn with_publication(
+    change: SpecChange,
+    spec: &CampaignSpec,
+    now: Timestamp,
+) -> Result<SpecChange, Problem> {
+    let passed = [
+        (Setting::ClosesAt, spec.closes_at <= now, "nobody could win"),
+        (Setting::Rounds, spec.ends_at() <= now, "nobody could win"),
+        (Setting::ValidUntil, spec.validity.until <= now, "no coupon could be used"),
+        (Setting::OpensAt, spec.draw_seconds > 0 && spec.opens_at <= now, "people would miss the draw"),
+    ];
+    if let Some((setting, _, effect)) = passed.into_iter().find(|(_, has_passed, _)| *has_passed) {
+        let name = setting.name();
+        return Err(invalid_field(name, format!("{name} is in the past, so {effect}. Change it first")));
+    }
+    // Reports count from the opening, which would otherwise be the creation.
+    let opening = (spec.opens_at == Timestamp(0)).then_some((Setting::OpensAt, Value::Time(now)));
+    Ok(SpecChange::new(change.values().clone().into_iter().chain(opening)))
+}
+
+/// Returns the changed definition, if it is valid and the rules of the campaign know its settings.
+pub(crate) fn check_change(change: &SpecChange, spec: &CampaignSpec) -> Result<CampaignSpec, Problem> {
+    if let Some(new) = change.values().keys().find(|setting| setting.info().since > spec.rules) {
+        let name = new.name();
+        return Err(invalid_field(name, format!("this campaign is older than {name}. Create a new one")));
+    }
+    let changed = change.apply(spec).map_err(|error| {
+        // The pattern stays, so the stock is too large for it.
+        let field = if error.field() == "code_pattern" { "stock" } else { error.field() };
+        invalid_field(field, &error)
+    })?;
+    check_first_round(&changed).map(|()| changed)
+}
+
+/// The answer to a change of a setting that is fixed by now.
+pub(crate) fn too_late(setting: Setting, is_fixed_by_intake: bool) -> Problem {
+    let why = match (setting, setting.info().changes) {
+        _ if is_fixed_by_intake => "cannot change, because the campaign has an intake topic",
+        (Setting::Stock, _) => "cannot change after the opening. Add coupons with a restock",
+        (Setting::MaxRedemptions, _) => "can only grow after the opening",
+        (Setting::Draft, _) => "cannot change after the opening. To stop claims, pause the campaign",
+        (Setting::Data, _) => "can only get more fields after the opening, because coupons carry it",
+        (_, Changes::OnlyLonger) => "can only make coupons valid for longer after the opening",
+        _ => "cannot change after the opening, because people have pressed under these conditions",
+    };
+    Problem::new(ProblemType::TooLate).detail(format!("{} {why}", setting.name())).field(setting.name())
+}
+
+/// The answer to a change that a closed campaign does not take.
+pub(crate) fn closed(change: &SpecChange) -> Problem {
+    let lives_on =
+        |setting: &&Setting| matches!(setting.info().changes, Changes::Always | Changes::OnlyLonger);
+    let names: Vec<&str> = Setting::ALL.iter().filter(lives_on).map(|setting| setting.name()).collect();
+    let fixed = change.values().keys().find(|setting| !lives_on(setting)).map_or("it", |s| s.name());
+    let detail = format!(
+        "the campaign has ended, so {fixed} stays. Only these can still change: {}",
+        names.join(", ")
+    );
+    Problem::verdict(Verdict::Closed).detail(detail).field(fixed)
+}
+
+/// The answer to a `create` for a campaign that exists with another definition.
+pub(crate) fn conflict(wanted: &CampaignSpec, existing: &CampaignSpec) -> Problem {
+    let (wanted, existing) = (wanted.values(), existing.values());
+    let different = Setting::ALL.iter().filter(|setting| wanted.get(setting) != existing.get(setting));
+    let names: Vec<&str> = different.map(|setting| setting.name()).collect();
+    Problem::verdict(Verdict::Conflict)
+        .detail(format!("it differs in {}. Change it, or choose another id", names.join(", ")))
+        .field(names.first().copied().unwrap_or("id"))
+}
+
+/// Names the wrong member, so that a form can show the problem beside it.
+fn invalid_field(field: &str, detail: impl ToString) -> Problem {
+    Problem::invalid(detail).field(field)
+}
+
+/// The members of a body. `None` is `null`.
+type Members = BTreeMap<Setting, Option<Member>>;
+
+/// A member whose type is right.
+enum Member {
+    /// It is written as in the log.
+    Plain(Value),
+    Time(String),
+    Labels(Vec<String>),
+    Json(serde_json::Value),
+}
+
+/// Reads an object with these members: settings, and perhaps `id`.
+struct BodyVisitor {
+    names: &'static [&'static str],
+}
+
+impl<'de> Visitor<'de> for BodyVisitor {
+    type Value = (Option<String>, Members);
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+        let (mut id, mut members) = (None, Members::new());
+        while let Some(name) = map.next_key::<String>()? {
+            let known = self.names.iter().find(|known| **known == name);
+            let name = known.ok_or_else(|| Error::unknown_field(&name, self.names))?;
+            let is_repeated = match Setting::parse(name) {
+                Some(setting) => {
+                    // The error gets its position again.
+                    let named = |error: A::Error| {
+                        Error::custom(format!(
+                            "{name}: {}",
+                            error.to_string().split(" at line ").next().unwrap_or_default()
+                        ))
+                    };
+                    members
+                        .insert(setting, read_member(&mut map, setting.info().kind).map_err(named)?)
+                        .is_some()
+                }
+                None => id.replace(map.next_value()?).is_some(),
+            };
+            if is_repeated {
+                return Err(Error::duplicate_field(name));
+            }
+        }
+        Ok((id, members))
+    }
+}
+
+fn read_member<'de, A: MapAccess<'de>>(map: &mut A, kind: Kind) -> Result<Option<Member>, A::Error> {
+    Ok(match kind {
+        Kind::Time | Kind::End => map.next_value::<Option<_>>()?.map(Member::Time),
+        Kind::Labels => map.next_value::<Option<_>>()?.map(Member::Labels),
+        Kind::Json => map.next_value::<Option<_>>()?.map(Member::Json),
+        Kind::Object => map.next_value::<Option<_>>()?.map(|members| Member::Plain(object(&members))),
+        Kind::Flag | Kind::U32(..) | Kind::U64(..) | Kind::Text(_) | Kind::OneOf(_) => {
+            map.next_value_seed(kind)?.map(Member::Plain)
+        }
+    })
+}
+
+/// Converts members to values as the log has them.
+fn values(members: Members, for_null: fn(Kind) -> Option<Value>) -> Result<SettingValues, Problem> {
+    let mut values = SettingValues::new();
+    let mut end_of_days = None;
+    for (setting, member) in members {
+        let value = match member {
+            None => for_null(setting.info().kind),
+            Some(Member::Plain(value)) => Some(value),
+            Some(Member::Time(text)) => Some(Value::Time(time(setting.name(), &text)?)),
+            Some(Member::Json(json)) if setting == Setting::Rounds => {
+                let (rounds, end) =
+                    rounds::for_log(json).map_err(|why| invalid_field("rounds", format!("rounds: {why}")))?;
+                end_of_days = end;
+                Some(Value::json(&rounds))
+            }
+            Some(Member::Json(json)) => Some(Value::json(&json)),
+            Some(Member::Labels(labels)) => Some(Value::text(joined(&labels)?)),
+        };
+        values.extend(value.map(|value| (setting, value)));
+    }
+    if let Some(end) = end_of_days {
+        values.entry(Setting::ClosesAt).or_insert(Value::Time(end));
+    }
+    Ok(values)
+}
+
+/// An object as the log has it. Its members are sorted, so that a retry describes the same campaign.
+fn object(members: &BTreeMap<String, serde_json::Value>) -> Value {
+    let json = serde_json::to_string(members).expect("it was read from JSON");
+    Value::text(if members.is_empty() { "" } else { &json })
+}
+
+/// Labels as the log has them.
+fn joined(labels: &[String]) -> Result<String, Problem> {
+    let mut joined: Vec<&str> = Vec::new();
+    for label in labels.iter().map(|label| label.trim()) {
+        if label.is_empty() || label.contains(',') {
+            return Err(Problem::invalid("a label must not be empty, and cannot have a comma"));
+        }
+        if !joined.contains(&label) {
+            joined.push(label);
+        }
+    }
+    Ok(joined.join(","))
+}
+
+fn time(field: &str, text: &str) -> Result<Timestamp, Problem> {
+    Time::parse(text).map_err(|e| invalid_field(field, format!("{field}: {e}")))
+}

@@ -1,0 +1,85 @@
+//! The times of rounds as people write them. The log has a list in ms, because `decide` knows no time zones.
+
+use dibs_model::Timestamp;
+use jiff::{
+    civil::{Date, Time},
+    tz::TimeZone,
+};
+use serde::Deserialize;
+use serde_json::Value;
+
+/// Longest `days` (10 years).
+const DAYS: usize = 3_660;
+/// Most times of a day.
+const TIMES: usize = 48;
+const FIELDS: [&str; 4] = ["daily", "zone", "from", "days"];
+
+/// The same local times on each day.
+#[derive(Deserialize)]
+struct Daily {
+    daily: Vec<String>,
+    zone: String,
+    from: String,
+    days: usize,
+}
+
+/// Turns `at` and `daily` into the list of the log. The model checks the rest. Also returns the end of daily rounds whose last one would
+/// stay open.
+pub(super) fn for_log(mut rounds: Value) -> Result<(Value, Option<Timestamp>), String> {
+    let Some(fields) = rounds.as_object_mut() else { return Ok((rounds, None)) };
+    let mut end = None;
+    let times = if fields.contains_key("daily") {
+        if fields.contains_key("at") {
+            return Err("set either daily or at".into());
+        }
+        let daily = FIELDS.iter().filter_map(|name| fields.remove_entry(*name)).collect();
+        let mut times = Daily::deserialize(Value::Object(daily))
+            .map_err(|error| format!("daily needs a list of times, zone, from and days: {error}"))?
+            .times()?;
+        end = times.pop().map(Timestamp).filter(|_| !fields.contains_key("open_seconds"));
+        times
+    } else if let Some(Value::Array(texts)) = fields.get("at") {
+        let time = |text: &Value| {
+            dibs_api::Time::parse(text.as_str().ok_or("at must be a list of times")?).map(|time| time.0)
+        };
+        texts.iter().map(time).collect::<Result<_, String>>()?
+    } else {
+        return Ok((rounds, None));
+    };
+    fields.insert("at".into(), times.into());
+    Ok((rounds, end))
+}
+
+impl Daily {
+    /// The start of each round, and of one more. A time that the clocks skip comes so much later. Of a time that occurs twice, the first counts.
+    fn times(&self) -> Result<Vec<i64>, String> {
+        let zone = zone(&self.zone)?;
+        let from: Date = self.from.parse().map_err(|_| "from must be a date, such as 2027-05-01")?;
+        if !(1..=DAYS).contains(&self.days) || !(1..=TIMES).contains(&self.daily.len()) {
+            return Err(format!("days must be 1 to {DAYS}, and daily must have 1 to {TIMES} times"));
+        }
+        // People write 9:00.
+        let time = |text: &String| format!("{text:0>5}").parse::<Time>().ok().filter(|_| text.contains(':'));
+        let mut times: Vec<Time> = self
+            .daily
+            .iter()
+            .map(time)
+            .collect::<Option<_>>()
+            .ok_or("daily must have times such as 10:00")?;
+        times.sort();
+        let days = from.series(jiff::Span::new().days(1));
+        let local = days.flat_map(|day| times.iter().map(move |time| day.to_datetime(*time)));
+        local
+            .take(self.days * times.len() + 1)
+            .map(|time| {
+                zone.to_timestamp(time).map(|at| at.as_millisecond()).map_err(|error| error.to_string())
+            })
+            .collect()
+    }
+}
+
+/// Finds a time zone by its name.
+pub(crate) fn zone(name: &str) -> Result<TimeZone, String> {
+    let zone = if name == "UTC" { Ok(TimeZone::UTC) } else { TimeZone::get(name) };
+    zone.map_err(|_| format!("the server does not know the zone {name:?}. Use a name such as Asia/Seoul"))
+}

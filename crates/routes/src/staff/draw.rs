@@ -1,0 +1,87 @@
+//! The draw of a campaign. docs/draw.md explains it.
+
+use std::sync::Arc;
+
+use axum::{
+    extract::State,
+    response::{IntoResponse, Response},
+};
+use dibs_api::{
+    Time,
+    campaigns::{DrawSeed, OfRound},
+};
+use dibs_audit::draw::signed_seed;
+use dibs_model::{CampaignSpec, Command, Verdict, limits::SEED_BYTES};
+use hyper::header;
+
+use crate::{
+    Office,
+    wire::{
+        extract::{Path, Query},
+        problem::{Problem, ProblemType},
+    },
+    write::{Plan, Write, work},
+};
+
+/// `POST /v1/campaigns/{id}/draw`
+pub(crate) async fn draw(write: Arc<Write>) -> Result<Plan, Problem> {
+    let (request, id): (DrawSeed, _) = (write.body()?, &write.variable);
+    let [seed, signature] = [request.seed, request.signature].map(|text| Some(text?.trim().to_lowercase()));
+    let is_valid =
+        |seed: &str| (16..=SEED_BYTES).contains(&seed.len()) && !seed.chars().any(char::is_control);
+    if !seed.as_deref().map_or(signature.is_some(), is_valid) {
+        return Err(Problem::invalid(
+            "send the beacon's signature, or its randomness as a seed of 16 to 128 bytes",
+        ));
+    }
+    let (spec, number) = write.campaign(id, |campaign| (campaign.spec().clone(), campaign.draw_number()))?;
+    let signed = signature.as_deref().map(|signature| verify(&spec, number, signature)).transpose()?;
+    if seed.is_some() && signed.is_some() && seed != signed {
+        return Err(Problem::invalid(
+            "seed is not the randomness of this signature. Send only the signature",
+        ));
+    }
+    let seed = seed.or(signed).expect("the request has one of them").into();
+    let command = Command::Draw { seed, signature: signature.unwrap_or_default().into() };
+    let explain = move |refusal| match (refusal, spec.draw_round(number)) {
+        (Verdict::Conflict, _) | (Verdict::NotOpen, None) => no_draw(),
+        (Verdict::NotOpen, Some(round)) => Problem::verdict(refusal)
+            .detail(format!("the beacon publishes the seed at {}. Draw after that", Time(round.at))),
+        _ => Problem::verdict(refusal),
+    };
+    Ok(Plan::of_commands(&write, work("draw", Some(id)), vec![command], explain))
+}
+
+/// Returns the seed of a valid signature.
+fn verify(spec: &CampaignSpec, number: u32, signature: &str) -> Result<String, Problem> {
+    let round = spec.draw_round(number).ok_or_else(no_draw)?.number;
+    signed_seed(spec.beacon(), round, signature).ok_or_else(|| {
+        Problem::invalid(format!("the campaign's beacon has not made this signature for round {round}"))
+    })
+}
+
+fn no_draw() -> Problem {
+    Problem::new(ProblemType::NoDraw)
+        .detail("the campaign has no draw_seconds, or another seed was drawn already")
+}
+
+/// `GET /v1/campaigns/{id}/draw/entries`: a line for each user who takes part.
+pub(crate) async fn entries(
+    State(app): State<Arc<Office>>,
+    Path(id): Path<String>,
+    Query(OfRound { round }): Query<OfRound>,
+) -> Result<Response, Problem> {
+    // The list can have millions of lines.
+    let write = tokio::task::spawn_blocking(move || {
+        let list = app
+            .flow
+            .partition(&id)
+            .state()
+            .campaign(&id)
+            .map(|campaign| campaign.draw_list(round.unwrap_or(campaign.draw_number())));
+        let lines = list.ok_or_else(|| Problem::unknown_campaign(&id))?.into_lines();
+        Ok::<String, Problem>(lines.map(|line| line + "\n").collect())
+    });
+    let text = write.await.expect("writing the list does not panic")?;
+    Ok(([(header::CONTENT_TYPE, "text/plain; charset=utf-8")], text).into_response())
+}

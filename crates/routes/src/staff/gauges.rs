@@ -1,0 +1,65 @@
+//! The metrics that are read at the moment of a request.
+
+use crate::Office;
+
+impl Office {
+    /// The metrics as Prometheus text. Gauges are read at this moment.
+    pub(crate) fn render_metrics(&self) -> String {
+        use std::fmt::Write;
+        let mut text = self.metrics.render();
+        let mut gauge = |name: &str, help: &str, value: &dyn Fn(&dibs_flow::Partition) -> u64| {
+            let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} gauge");
+            for p in self.flow.partitions() {
+                let _ = writeln!(text, "{name}{{partition=\"{}\"}} {}", p.number, value(p));
+            }
+        };
+        gauge("dibs_log_high_watermark", "Offset after the last durable record.", &|p| p.high_watermark());
+        gauge("dibs_decided_offset", "Offset after the last decided record.", &|p| p.state().next_offset());
+        gauge("dibs_issued_offset", "Offset up to which the ledger is written.", &|p| {
+            p.issuance.next_offset()
+        });
+        gauge("dibs_issue_lag_records", "Decided records that the issuer has not read.", &|p| {
+            p.state().next_offset().saturating_sub(p.issuance.next_offset())
+        });
+        gauge("dibs_in_flight", "Commands appended and not decided.", &|p| p.in_flight());
+        gauge("dibs_issuing_stalled", "1 when no coupons reach the ledger.", &|p| {
+            p.issuance.is_stalled().into()
+        });
+        gauge("dibs_coupons_refused", "Coupons that wait because the database refuses their rows.", &|p| {
+            p.issuance.refused_count()
+        });
+        gauge("dibs_issuer_fenced", "1 when another issuer has taken over.", &|p| {
+            p.issuance.is_fenced().into()
+        });
+        gauge(
+            "dibs_draw_overdue_seconds",
+            "Longest time for which a draw has waited since its round.",
+            &|p| {
+                let now = dibs_flow::now();
+                p.state()
+                    .due_draws(now)
+                    .map(|(_, round)| now.0.abs_diff(round.at.0) / 1_000)
+                    .max()
+                    .unwrap_or(0)
+            },
+        );
+        self.render_server_metrics(&mut text);
+        text
+    }
+
+    fn render_server_metrics(&self, text: &mut String) {
+        let mut gauge = |name: &str, help: &str, value: i64| {
+            text.push_str(&format!("# HELP {name} {help}\n# TYPE {name} gauge\n{name} {value}\n"));
+        };
+        let waiting = dibs_takeover::unsettled(&self.flow).iter().filter(|campaign| campaign.waits).count();
+        gauge("dibs_restore_waiting_campaigns", "Campaigns that are paused since a restore.", waiting as i64);
+        if let Some(tls) = self.tls.get() {
+            let left = (tls.validity().end().0 - dibs_flow::real_now().0) / 1_000;
+            gauge("dibs_certificate_valid_seconds", "Time until the certificate of HTTPS expires.", left);
+        }
+        if let Some(at) = (self.host.last_backup)() {
+            let age = (dibs_flow::real_now().0 - at.0).max(0) / 1_000;
+            gauge("dibs_backup_age_seconds", "Age of the latest successful backup.", age);
+        }
+    }
+}

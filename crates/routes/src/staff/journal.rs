@@ -1,0 +1,171 @@
+//! Who changed what. The journal has every write of staff. The log of a campaign also has what Kafka clients, earlier releases and the
+//! time have done to it, so `changes` and `actions` join both.
+
+use std::{cmp::Reverse, sync::Arc};
+
+use axum::{Json, extract::State};
+use dibs_api::{
+    Page, Time,
+    claims::values_of,
+    journal::{
+        Action, Actions, CampaignChange, CampaignChanges, Journal, JournalEntry, OfCampaign, Signature,
+        WriteOutcome,
+    },
+};
+use dibs_decide::ChangeKind;
+use dibs_flow::{Journaled, Outcome, now};
+use dibs_model::{Offset, Timestamp, Verdict, limits::CHANGES};
+
+use crate::{
+    Office,
+    wire::{
+        extract::{Path, Query},
+        problem::Problem,
+    },
+    write::shown_work,
+};
+
+/// Most actions in a response.
+const ACTIONS: usize = 100;
+/// Actions are shown for a day, in ms.
+const DAY: i64 = 86_400_000;
+/// The actions that the log of a campaign has too.
+const IN_LOG: [&str; 10] =
+    ["create", "change", "restock", "pause", "resume", "close", "draw", "codes", "remove_codes", "recover"];
+
+async fn read(
+    app: &Office,
+    campaign: Option<String>,
+    below: Offset,
+    limit: usize,
+) -> Result<Vec<(Offset, Journaled)>, Problem> {
+    app.flow.refresh_settings().await?;
+    app.with_settings(move |settings| settings.journal(campaign.as_deref(), below, limit)).await
+}
+
+fn is_only_here(entry: &Journaled) -> bool {
+    !IN_LOG.contains(&&*entry.work.action)
+}
+
+fn signature(at: Timestamp, api_key: &str) -> Signature {
+    let api_key = (!api_key.is_empty()).then(|| api_key.into());
+    Signature { at: Time(at), api_key, request_id: None, outcome: None }
+}
+
+/// It tells if nobody knows whether the write has taken effect.
+fn signature_of(entry: &Journaled) -> Signature {
+    Signature {
+        request_id: Some(entry.request_id.clone()),
+        outcome: (entry.outcome == Outcome::Unknown).then_some(WriteOutcome::Unknown),
+        ..signature(Timestamp(entry.at), &entry.api_key)
+    }
+}
+
+pub(crate) type PageOfJournal = Page<Offset, 100>;
+
+/// `GET /v1/journal`: a page of the entries, newest first.
+pub(crate) async fn list(
+    State(app): State<Arc<Office>>,
+    Query(OfCampaign { campaign }): Query<OfCampaign>,
+    Query(page): Query<PageOfJournal>,
+) -> Result<Json<Journal>, Problem> {
+    let limit = page.limit().map_err(Problem::invalid)?;
+    let entries = read(&app, campaign, page.after.unwrap_or(Offset::MAX), limit + 1).await?;
+    let (entries, next) = page.take(entries, |(number, _)| *number).map_err(Problem::invalid)?;
+    let shown = |(_, entry): (Offset, Journaled)| {
+        let Signature { at, api_key, outcome, .. } = signature_of(&entry);
+        let outcome = outcome.unwrap_or(WriteOutcome::Done);
+        JournalEntry { at, api_key, request_id: entry.request_id, outcome, work: shown_work(entry.work) }
+    };
+    Ok(Json(Journal { entries: entries.into_iter().map(shown).collect(), next }))
+}
+
+/// `GET /v1/campaigns/{id}/changes`: what happened to the campaign, when and with which API key.
+pub(crate) async fn changes(
+    State(app): State<Arc<Office>>,
+    Path(id): Path<String>,
+) -> Result<Json<CampaignChanges>, Problem> {
+    let entries = read(&app, Some(id.clone()), Offset::MAX, CHANGES).await?;
+    let partition = app.flow.partition(&id);
+    let (logged, last_coupon) = {
+        let state = partition.state();
+        let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
+        let last_win = campaign.win_by_rank(campaign.ranks()).filter(|_| campaign.free() == 0);
+        (Vec::from_iter(campaign.changes().cloned()), last_win.map(|win| win.decided))
+    };
+    let entries = || entries.iter().rev().map(|(_, entry)| entry);
+    let fields = |entry: &Journaled| shown_work(entry.work.clone()).changes;
+    let of_log = logged.iter().map(|change| {
+        let entry =
+            entries().find(|entry| entry.offsets.as_ref().is_some_and(|own| own.contains(&change.offset)));
+        let changes = entry.filter(|entry| entry.work.action != "create").map(fields).unwrap_or_default();
+        CampaignChange { changes, ..shown_change(change) }
+    });
+    let of_journal = entries().filter(|entry| is_only_here(entry) && entry.work.action != "rehearse");
+    let of_journal = of_journal.map(|entry| CampaignChange {
+        rank: entry.work.subject.as_ref().and_then(|rank| rank.parse().ok()),
+        changes: fields(entry),
+        ..CampaignChange::new(&entry.work.action, signature_of(entry))
+    });
+    // No command sells a campaign out, so the state does not list it.
+    let sold_out = last_coupon.and_then(|offset| partition.time_of(offset));
+    let sold_out = sold_out.map(|at| CampaignChange::new(Verdict::SoldOut.name(), signature(at, "")));
+    let mut changes: Vec<_> = of_log.chain(sold_out).chain(of_journal).collect();
+    changes.sort_by_key(|change| change.signature.at);
+    Ok(Json(CampaignChanges { changes }))
+}
+
+fn shown_change(change: &dibs_decide::CampaignChange) -> CampaignChange {
+    let mut shown = CampaignChange::new(change.kind.name(), signature(change.at, &change.actor));
+    match change.kind {
+        ChangeKind::Restock { units } | ChangeKind::Settle { units } => shown.units = Some(units),
+        ChangeKind::Recover { wins } => shown.units = Some(wins.into()),
+        ChangeKind::Codes { imported } => shown.imported = Some(imported),
+        ChangeKind::RemoveCodes { removed } => shown.removed = Some(removed),
+        _ => {}
+    }
+    CampaignChange { per: values_of(&change.per), ..shown }
+}
+
+/// `GET /v1/actions`: what people did within the last day.
+pub(crate) async fn actions(State(app): State<Arc<Office>>) -> Result<Json<Actions>, Problem> {
+    let since = Timestamp(now().0 - DAY);
+    let entries = read(&app, None, Offset::MAX, ACTIONS).await?;
+    let of_journal = entries
+        .into_iter()
+        .map(|(_, entry)| entry)
+        .filter(|entry| is_only_here(entry) && entry.at >= since.0);
+    let mut actions = Vec::from_iter(of_journal.map(|entry| Action {
+        signature: signature_of(&entry),
+        action: entry.work.action,
+        subject: entry.work.campaign.or(entry.work.subject),
+        count: entry.work.count,
+    }));
+    for partition in app.flow.partitions() {
+        let state = partition.state();
+        for ((touched_at, _), campaign) in state.touched_after((since, 0)).rev() {
+            // All changes of the other campaigns are older.
+            if actions.get(ACTIONS - 1).is_some_and(|last| last.signature.at.0 > touched_at) {
+                break;
+            }
+            // Nobody opens or ends a campaign: its time comes.
+            let by_people = |kind| !matches!(kind, ChangeKind::Open | ChangeKind::End);
+            let changes =
+                campaign.load().changes().filter(|change| by_people(change.kind) && change.at >= since);
+            actions.extend(changes.map(|change| Action {
+                action: change.kind.name().into(),
+                signature: signature(change.at, &change.actor),
+                subject: Some(campaign.id().to_string()),
+                count: match change.kind {
+                    ChangeKind::Restock { units: count } | ChangeKind::Codes { imported: count } => {
+                        Some(count)
+                    }
+                    _ => None,
+                },
+            }));
+            actions.sort_by_key(|action| Reverse(action.signature.at));
+            actions.truncate(ACTIONS);
+        }
+    }
+    Ok(Json(Actions { since: Time(since), actions }))
+}

@@ -1,0 +1,82 @@
+//! How far the ledger is behind the log, and why.
+
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use axum::{Json, extract::State};
+use dibs_api::operations::{LedgerReason, LedgerState, RefusedCoupon, RefusedCoupons};
+use dibs_flow::Issuance;
+use tokio::sync::Mutex;
+
+use super::ops::failure;
+use crate::Office;
+
+/// How long an answer of the database is valid. All consoles share it.
+const VALID: Duration = Duration::from_secs(2);
+/// Longest wait for the database.
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Most refused coupons that an answer lists.
+const LISTED: usize = 100;
+
+/// How long the ledger takes for a small question in µs, or why it does not answer.
+pub(crate) type Ping = Result<u64, String>;
+
+/// The latest answer of the ledger.
+#[derive(Default)]
+pub(crate) struct LedgerPing(Mutex<Option<(Instant, Ping)>>);
+
+impl LedgerPing {
+    /// Asks the ledger a small question, unless its latest answer is still valid.
+    pub(crate) async fn ping(&self, app: &Office) -> Ping {
+        let mut latest = self.0.lock().await;
+        if let Some((at, answer)) = &*latest
+            && at.elapsed() < VALID
+        {
+            return answer.clone();
+        }
+        let start = Instant::now();
+        let answer = match tokio::time::timeout(TIMEOUT, (app.host.ping_ledger)()).await {
+            Ok(answer) => answer.map(|()| start.elapsed().as_micros() as u64),
+            Err(_) => Err(format!("no answer within {} s", TIMEOUT.as_secs())),
+        };
+        *latest = Some((Instant::now(), answer.clone()));
+        answer
+    }
+
+    /// Why coupons wait for the ledger.
+    pub(crate) async fn reason(&self, app: &Office) -> LedgerReason {
+        let limited_by = app.metrics.active_label("dibs_issue_limit", "limited_by");
+        let ping = self.ping(app).await;
+        LedgerReason { latency_us: ping.clone().ok(), error: ping.err(), limited_by }
+    }
+}
+
+/// `GET /v1/ledger`: how far the ledger is behind the log, and why. Also tells if this node answers no claims.
+pub(crate) async fn show(State(app): State<Arc<Office>>) -> Json<LedgerState> {
+    let (mut records, mut is_stalled, mut is_fenced) = (0, false, false);
+    for partition in app.flow.partitions() {
+        records += partition.state().next_offset().saturating_sub(partition.issuance.next_offset());
+        is_stalled |= partition.issuance.is_stalled();
+        is_fenced |= partition.issuance.is_fenced();
+    }
+    let reason = app.ledger.reason(&app).await;
+    let issuances = || app.flow.partitions().iter().map(|partition| &partition.issuance);
+    let count: u64 = issuances().map(Issuance::refused_count).sum();
+    let first = issuances().flat_map(|issuance| issuance.refused(LISTED)).take(LISTED);
+    let first = first.map(|one| RefusedCoupon {
+        campaign: one.campaign.to_string(),
+        rank: one.rank,
+        reason: one.reason.to_string(),
+    });
+    Json(LedgerState {
+        records_behind: records,
+        stalled: is_stalled,
+        fenced: is_fenced,
+        reason,
+        refused: (count > 0).then(|| RefusedCoupons { count, coupons: first.collect() }),
+        node_failure: failure(&app),
+    })
+}

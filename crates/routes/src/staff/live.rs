@@ -1,0 +1,150 @@
+//! What the Live screen shows: one response for each moment of an event, and the proof after it.
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex},
+    time::Instant,
+};
+
+use axum::{Json, extract::State};
+use dibs_api::{
+    Time,
+    live::{Live, LiveAnswers, LiveLedger, LivePresses, Proof},
+};
+use dibs_audit::{
+    Audit,
+    limits::{Beyond, Recount},
+};
+use dibs_decide::{Campaign, Win};
+use dibs_flow::now;
+use dibs_model::Rank;
+
+use super::ops;
+use crate::{
+    Office,
+    view::{last_win_at, shown},
+    wire::{extract::Path, problem::Problem},
+};
+
+/// Ranks that are read at once. The decider waits meanwhile.
+const RANKS: Rank = 10_000;
+
+/// `GET /v1/campaigns/{id}/live`
+pub(crate) async fn show(
+    State(app): State<Arc<Office>>,
+    Path(id): Path<String>,
+) -> Result<Json<Live>, Problem> {
+    let (now, campaign, partition) = (now(), shown(&app, &id)?, app.flow.partition(&id));
+    let (issued, issued_at) = (partition.issuance.issued(&id), partition.issuance.latest_issued_at(&id));
+    let (started_at, last_win_at, waiting) = {
+        let state = partition.state();
+        let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
+        let is_behind = state.next_offset() > partition.issuance.next_offset();
+        let waiting = if is_behind { campaign.summary().coupons.saturating_sub(issued) } else { 0 };
+        (campaign.started_at().filter(|at| *at <= now), last_win_at(campaign), waiting)
+    };
+    let counts = started_at.zip(app.presses.as_ref()).and_then(|(at, presses)| presses.counts(&id, at));
+    let mut ledger = LiveLedger { waiting, latest_issued_at: issued_at.map(Time), ..LiveLedger::default() };
+    if waiting > 0 {
+        ledger.rate = app.flow.issue_rate(partition);
+        ledger.eta_ms = ledger.rate.map(|rate| waiting * 1_000 / rate);
+        ledger.reason = Some(app.ledger.reason(&app).await);
+    }
+    Ok(Json(Live {
+        now: Time(now),
+        campaign,
+        started_at: started_at.map(Time),
+        last_win_at,
+        watching: app.streams.watchers(&id),
+        presses: counts.map(|counts| LivePresses {
+            people: counts.people,
+            repeated: counts.repeated,
+            all_nodes: !app.flow.is_in_cluster(),
+        }),
+        answers: app.answer_times.summary(Instant::now()).map(|times| LiveAnswers {
+            count: times.count,
+            p50_us: times.p50.as_micros() as u64,
+            p99_us: times.p99.as_micros() as u64,
+        }),
+        ledger,
+        proof: app.proofs.latest(&id),
+    }))
+}
+
+/// The latest proof of each campaign.
+#[derive(Default)]
+pub(crate) struct Proofs(Mutex<HashMap<String, Proof>>);
+
+impl Proofs {
+    fn latest(&self, id: &str) -> Option<Proof> {
+        self.0.lock().expect("no panic while locked").get(id).cloned()
+    }
+}
+
+/// `POST /v1/campaigns/{id}/proof`: audits the server, and counts the coupons of the campaign.
+pub(crate) async fn prove(
+    State(app): State<Arc<Office>>,
+    Path(id): Path<String>,
+) -> Result<Json<Proof>, Problem> {
+    if app.flow.partition(&id).state().campaign(&id).is_none() {
+        return Err(Problem::unknown_campaign(&id));
+    }
+    let audit = ops::run_audit(&app).await?;
+    let counting = (app.clone(), id.clone());
+    let counted = tokio::task::spawn_blocking(move || count(&counting.0, &counting.1, &audit));
+    let proof = counted.await.expect("counting does not panic")?;
+    app.proofs.0.lock().expect("no panic while locked").insert(id, proof.clone());
+    Ok(Json(proof))
+}
+
+/// Reads the wins of a campaign in steps, until `read` returns true.
+pub(crate) fn read_wins(
+    app: &Office,
+    id: &str,
+    mut read: impl FnMut(&Campaign, &mut dyn Iterator<Item = Win<'_>>) -> bool,
+) -> Result<(), Problem> {
+    let mut after = 0;
+    loop {
+        let state = app.flow.partition(id).state();
+        let campaign = state.campaign(id).ok_or_else(|| Problem::unknown_campaign(id))?;
+        let step = || campaign.wins_after(after).take(RANKS as usize);
+        let end = step().last().map_or(after, |win| win.rank);
+        if read(campaign, &mut step()) || end >= campaign.ranks() {
+            return Ok(());
+        }
+        after = end;
+    }
+}
+
+/// Counts the valid wins of a campaign, those beyond the stock or a limit, and those beyond a limit of their person.
+fn count(app: &Office, id: &str, audit: &Audit) -> Result<Proof, Problem> {
+    let (mut won, mut over, mut twice, mut stock) = (0_u64, 0_u64, 0_u64, 0);
+    let mut recount = Recount::default();
+    read_wins(app, id, |campaign, wins| {
+        for win in wins.filter(|win| win.status.is_live()) {
+            won += u64::from(campaign.quantity(&win));
+            let earlier =
+                campaign.wins_of(win.user).filter(|other| other.status.is_live() && other.rank < win.rank);
+            let units: u32 = earlier.chain([win]).map(|own| campaign.quantity(&own)).sum();
+            let is_beyond = (1..units).contains(&campaign.spec().per_user_limit);
+            match campaign.terms(&win).map(|terms| recount.add(campaign, &win, &terms)) {
+                Some(Beyond { shared, personal }) => {
+                    (over, twice) = (over + shared, twice + u64::from(personal || is_beyond))
+                }
+                None => twice += u64::from(is_beyond),
+            }
+        }
+        stock = campaign.stock();
+        false
+    })?;
+    Ok(Proof {
+        at: Time(now()),
+        won,
+        stock,
+        over: over.max(won.saturating_sub(stock)),
+        twice,
+        exact: audit.is_exact(),
+        records: audit.records,
+        differences: audit.differences,
+    })
+}

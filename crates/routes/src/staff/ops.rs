@@ -1,0 +1,101 @@
+//! For operators: health, readiness, metrics, public keys, the audit and the API's description.
+
+use std::{sync::Arc, time::Instant};
+
+use axum::{Json, extract::State, response::IntoResponse};
+use dibs_api::{
+    Time,
+    keys::{Keys, PublicKey},
+    operations,
+};
+use dibs_audit::Audit;
+use hyper::header;
+use tokio::sync::Mutex;
+
+use crate::{
+    Office,
+    caller::user::UserSource,
+    wire::{
+        names::OPENAPI,
+        problem::{Problem, ProblemType},
+    },
+};
+
+/// `GET /healthz`: the process runs.
+pub(crate) async fn health() -> &'static str {
+    "ok\n"
+}
+
+/// `GET /readyz`: whether claims can be answered.
+pub(crate) async fn ready(State(app): State<Arc<Office>>) -> Result<String, Problem> {
+    if app.flow.is_ready() && !lacks_jwt_keys(&app) {
+        let test_clock =
+            app.host.test_clock.as_ref().map(|_| format!("test clock: {}\n", Time(dibs_flow::now())));
+        return Ok(format!("ready\n{}", test_clock.unwrap_or_default()));
+    }
+    let problem = Problem::not_ready();
+    Err(match failure(&app) {
+        Some(failure) => problem.detail(failure),
+        None => problem,
+    })
+}
+
+/// Why this node cannot answer claims. `None` if it can, or will as soon as it has replayed the log.
+pub(crate) fn failure(app: &Office) -> Option<String> {
+    match app.flow.damage() {
+        Some(damage) => Some(format!("restore the data folder from a copy: {damage}")),
+        None if app.flow.is_broken() => {
+            Some("the log cannot be written any more: restart the server, which verifies it".to_owned())
+        }
+        None if !app.flow.is_answering() => {
+            Some("the Kafka cluster accepts no claims: the log of this server names the cause".to_owned())
+        }
+        None if lacks_jwt_keys(app) => Some(
+            "the keys of users' JWTs were not fetched yet: the log of this server names the cause".to_owned(),
+        ),
+        None => None,
+    }
+}
+
+fn lacks_jwt_keys(app: &Office) -> bool {
+    matches!(&app.users, UserSource::Jwt(verifier) if !verifier.has_keys())
+}
+
+/// `GET /metrics`
+pub(crate) async fn metrics(State(app): State<Arc<Office>>) -> impl IntoResponse {
+    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], app.render_metrics())
+}
+
+/// `GET /v1/keys`
+pub(crate) async fn keys(State(app): State<Arc<Office>>) -> Json<Keys> {
+    let public_key = app.flow.receipt_signer().public_key();
+    Json(Keys { keys: vec![PublicKey { purpose: "receipts", algorithm: "Ed25519", public_key }] })
+}
+
+/// `GET /v1/openapi.json`
+pub(crate) async fn openapi() -> impl IntoResponse {
+    ([(header::CONTENT_TYPE, "application/json")], OPENAPI)
+}
+
+/// The latest audit and its start. An audit reads the whole log and has a state of its own, so only one runs at a time.
+#[derive(Default)]
+pub(crate) struct Audits(Mutex<Option<(Instant, Arc<Audit>)>>);
+
+/// `POST /v1/audit`: decides the whole log again and compares the ledger with it.
+pub(crate) async fn audit(State(app): State<Arc<Office>>) -> Result<Json<operations::Audit>, Problem> {
+    Ok(Json(run_audit(&app).await?.shown()))
+}
+
+/// Audits the server. Callers that wait for the same audit share the next one.
+pub(crate) async fn run_audit(app: &Office) -> Result<Arc<Audit>, Problem> {
+    let asked_at = Instant::now();
+    let mut latest = app.audits.0.lock().await;
+    if let Some((_, shared)) = latest.as_ref().filter(|(begun_at, _)| *begun_at >= asked_at) {
+        return Ok(shared.clone());
+    }
+    let begun_at = Instant::now();
+    match (app.host.auditor)().await {
+        Ok(audit) => Ok(latest.insert((begun_at, Arc::new(audit))).1.clone()),
+        Err(error) => Err(Problem::new(ProblemType::AuditFailed).detail(error)),
+    }
+}

@@ -1,0 +1,60 @@
+//! What a till sees of a customer. Every member is named here, so a new one does not compile before somebody has decided about it.
+
+use dibs_api::{
+    claims::{Terms, WinDetails},
+    people::{FoundBy, Person, PersonClaim, PersonInCampaign},
+};
+
+/// The owner of a coupon, without what would name them.
+pub(super) fn person(user: &str, found: PersonInCampaign) -> Person {
+    // Enough to compare it with the id that the customer shows.
+    let user: String = user.chars().take(2).chain("•••".chars()).collect();
+    let in_campaign = PersonInCampaign {
+        campaign: found.campaign,
+        started_at: found.started_at,
+        last_win_at: found.last_win_at,
+        waitlist_position: found.waitlist_position,
+        draw_entry: None,
+        claims: found.claims.into_iter().map(|found| claim(&user, found)).collect(),
+    };
+    Person {
+        found_by: FoundBy::Code,
+        user,
+        // Other campaigns are not the business of a till.
+        campaigns: Vec::new(),
+        presses_searched: None,
+        in_campaign: Some(in_campaign),
+        // The input of a saga names the user.
+        orders: Vec::new(),
+        similar: None,
+    }
+}
+
+fn claim(user: &str, PersonClaim { details: win, decided_at, .. }: PersonClaim) -> PersonClaim {
+    let Terms { round, choice, quantity, .. } = win.terms;
+    let details = WinDetails {
+        verdict: win.verdict,
+        campaign: win.campaign,
+        user: user.into(),
+        rank: win.rank,
+        state: win.state,
+        terms: Terms { round, round_rank: None, choice, quantity, facts: None },
+        confirm_by: win.confirm_by,
+        code: win.code,
+        claim: win.claim,
+        issuance: win.issuance,
+        valid_until: win.valid_until,
+        has_ended: win.has_ended,
+        data: None,
+        draw_entry: None,
+        redeemed_by: win.redeemed_by,
+        redeemed_at: win.redeemed_at,
+        order: None,
+        api_key: win.api_key,
+        cancel_reason: None,
+        cancelled_at: None,
+        waitlist_position: None,
+    };
+    // The receipt names the user.
+    PersonClaim { details, receipt: None, decided_at }
+}

@@ -1,0 +1,55 @@
+//! What a user has pressed.
+
+use std::sync::Arc;
+
+use axum::{Json, extract::State};
+use dibs_api::{
+    Page, Time,
+    people::{OfUser, PressOfUser, PressesOfUser},
+};
+use dibs_model::Timestamp;
+
+use crate::{
+    Office,
+    customers::presses::within,
+    wire::{
+        extract::{Path, Query},
+        problem::Problem,
+    },
+};
+
+/// The cursor is the number of earlier entries.
+pub(crate) type PageOfPresses = Page<u32, 0>;
+
+/// `GET /v1/campaigns/{id}/presses?user=U`
+pub(crate) async fn of_user(
+    State(app): State<Arc<Office>>,
+    Path(id): Path<String>,
+    Query(OfUser { user }): Query<OfUser>,
+    Query(page): Query<PageOfPresses>,
+) -> Result<Json<PressesOfUser>, Problem> {
+    let user = app.named_user(&id, &user)?;
+    let created = {
+        let partition = app.flow.partition(&id);
+        let offset = partition.state().campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?.created();
+        partition.time_of(offset).unwrap_or(Timestamp(0))
+    };
+    let found = match &app.presses {
+        Some(presses) => within(presses.reader.of_user(&id, &user, created.0 * 1_000)).await?,
+        None => dibs_presses::UserPresses::default(),
+    };
+    let numbered = (1..).zip(&found.presses).skip(page.after.unwrap_or(0) as usize);
+    let (presses, next) = page.take(numbered, |(count, _)| *count).map_err(Problem::invalid)?;
+    let presses = presses.into_iter().map(|(_, press)| PressOfUser {
+        at: Time::from_us(press.at_us),
+        last_at: Time::from_us(press.last_at_us.unwrap_or(press.at_us)),
+        number: press.number,
+        verdict: press.verdict.to_string(),
+        count: press.count.into(),
+    });
+    Ok(Json(PressesOfUser {
+        presses: presses.collect(),
+        complete_since: found.complete_since_us.map(Time::from_us),
+        next,
+    }))
+}

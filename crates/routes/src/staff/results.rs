@@ -1,0 +1,175 @@
+//! The report of a campaign: pressed, won and used, by round, by choice and over time.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use axum::{Json, extract::State};
+use dibs_api::{
+    Time,
+    results::{ResultStep, Results, ResultsBy, Tally, WinnerState},
+};
+use dibs_decide::{Campaign, Win};
+use dibs_flow::now;
+use dibs_model::{CampaignSpec, Timestamp, allotment::Limit};
+use dibs_presses::Crowd;
+
+use super::{live::read_wins, winners::state_of};
+use crate::{
+    Office,
+    customers::presses::within,
+    wire::{
+        extract::{Path, Query},
+        problem::Problem,
+    },
+};
+
+/// Length of a step in time. The hours of every time zone begin with a step.
+const STEP_MS: i64 = 15 * 60_000;
+/// Most pairs of a round and a value. Nobody can read a larger table.
+const CELLS: usize = 20_000;
+
+fn add_to(tally: &mut Tally, state: WinnerState, units: u64, at: Timestamp) {
+    *match state {
+        WinnerState::Used => &mut tally.used,
+        WinnerState::Unused => &mut tally.unused,
+        WinnerState::Expired => &mut tally.expired,
+        WinnerState::Cancelled => &mut tally.cancelled,
+        WinnerState::Held => &mut tally.held,
+        WinnerState::Lapsed => &mut tally.lapsed,
+    } += units;
+    tally.won = tally.used + tally.unused + tally.expired + tally.cancelled;
+    tally.last_win_at = tally.last_win_at.max(Some(Time(at)));
+}
+
+#[derive(Default)]
+struct Report {
+    total: Tally,
+    rounds: BTreeMap<u32, Tally>,
+    /// By the index of a value.
+    values: BTreeMap<u32, Tally>,
+    /// By round and value. It stops growing above [`CELLS`].
+    cells: BTreeMap<(u32, u32), Tally>,
+    /// Units that were won and used, by the start of their step.
+    steps: BTreeMap<i64, [u64; 2]>,
+}
+
+impl Report {
+    fn add(&mut self, campaign: &Campaign, win: &Win<'_>, axis: Option<usize>, now: Timestamp) {
+        let (state, units, at) =
+            (state_of(campaign, win, now), campaign.quantity(win).into(), campaign.won_at(win));
+        let round = campaign.round_of(win);
+        add_to(&mut self.total, state, units, at);
+        add_to(self.rounds.entry(round).or_default(), state, units, at);
+        if let Some(value) = axis.and_then(|axis| campaign.value_of(win, axis)) {
+            add_to(self.values.entry(value).or_default(), state, units, at);
+            if self.cells.len() <= CELLS {
+                add_to(self.cells.entry((round, value)).or_default(), state, units, at);
+            }
+        }
+        let times = [win.issued.then_some(at), campaign.redemption(win.rank).map(|used| used.at)];
+        for (kind, at) in times.into_iter().enumerate().filter_map(|(kind, at)| Some((kind, at?))) {
+            self.steps.entry(at.0 - at.0.rem_euclid(STEP_MS)).or_default()[kind] += units;
+        }
+    }
+
+    fn shown(
+        &self,
+        campaign: &Campaign,
+        axis: Option<usize>,
+        crowd: Option<&Crowd>,
+        now: Timestamp,
+    ) -> Results {
+        let (spec, or_empty) = (campaign.spec(), |tally: Option<&Tally>| tally.cloned().unwrap_or_default());
+        let pressed = |round| crowd.map(|crowd| crowd.people.get(&round).copied().unwrap_or(0));
+        let last_round = spec.round_at(now.min(campaign.summary().closes_at));
+        let rounds = (last_round.saturating_sub(CELLS as u32) + 1..=last_round).map(|round| Tally {
+            round: Some(round),
+            opens_at: Some(Time(spec.round_start(round))),
+            capacity: capacity(campaign, round, None),
+            pressed: pressed(round),
+            ..or_empty(self.rounds.get(&round))
+        });
+        let step = |(at, &[won, used]): (&i64, &[u64; 2])| ResultStep { at: Time::from_ms(*at), won, used };
+        let mut shown = Results {
+            at: Time(now),
+            total: Tally { capacity: Some(campaign.stock()), pressed: pressed(0), ..self.total.clone() },
+            rounds: rounds.collect(),
+            by: None,
+            values: None,
+            cells: None,
+            steps: self.steps.iter().map(step).collect(),
+        };
+        let Some(axis) = axis else { return shown };
+        let values = || (0..).zip(spec.allotment.axes()[axis].parts());
+        shown.by = Some(spec.allotment.axes()[axis].name().into());
+        let of_value = |(index, (value, _)): (u32, (&str, u32))| Tally {
+            value: Some(value.into()),
+            ..or_empty(self.values.get(&index))
+        };
+        shown.values = Some(values().map(of_value).collect());
+        let rounds = u32::from(spec.allotment.rounds().is_some())..=last_round;
+        if rounds.clone().count() * values().count() <= CELLS {
+            let cells = rounds.flat_map(|round| values().map(move |value| (round, value)));
+            let cells = cells.map(|(round, (index, (value, part)))| Tally {
+                round: (round > 0).then_some(round),
+                value: Some(value.into()),
+                capacity: capacity(campaign, round, Some((axis, part))),
+                ..or_empty(self.cells.get(&(round, index)))
+            });
+            shown.cells = Some(cells.collect());
+        }
+        shown
+    }
+}
+
+/// The maximum of the limit that counts exactly by this round and this value of an axis. `None` without such a limit.
+fn capacity(campaign: &Campaign, round: u32, value: Option<(usize, u32)>) -> Option<u64> {
+    let counts_so = |limit: &Limit| {
+        let has_round = limit.per().iter().any(|key| key == "round");
+        !limit.is_personal() && has_round == (round > 0) && limit.axes().eq(value.map(|(axis, _)| axis))
+    };
+    let (index, limit) = (0..).zip(campaign.spec().allotment.limits()).find(|(_, limit)| counts_so(limit))?;
+    let (slot, cell) = (limit.slot(round), value.map_or(0, |(_, part)| part));
+    Some(u64::from(limit.max(slot, cell)) + campaign.restocked_for((index, slot, cell)))
+}
+
+/// `GET /v1/campaigns/{id}/results`
+pub(crate) async fn show(
+    State(app): State<Arc<Office>>,
+    Path(id): Path<String>,
+    Query(ResultsBy { by }): Query<ResultsBy>,
+) -> Result<Json<Results>, Problem> {
+    let (spec, created) = {
+        let state = app.flow.partition(&id).state();
+        let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
+        (campaign.spec().clone(), campaign.created())
+    };
+    let axis = spec
+        .allotment
+        .axes()
+        .iter()
+        .position(|axis| by.as_ref().map_or(!axis.is_fact(), |name| axis.name() == name));
+    if axis.is_none() && by.is_some() {
+        return Err(Problem::invalid("by must be the name of a choice of the campaign"));
+    }
+    let crowd = crowd(&app, &id, &spec, app.flow.partition(&id).time_of(created)).await;
+    let count = move || {
+        let (now, mut report) = (now(), Report::default());
+        read_wins(&app, &id, |campaign, wins| {
+            wins.for_each(|win| report.add(campaign, &win, axis, now));
+            false
+        })?;
+        let state = app.flow.partition(&id).state();
+        let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
+        Ok(Json(report.shown(campaign, axis, crowd.as_ref(), now)))
+    };
+    tokio::task::spawn_blocking(count).await.expect("counting does not panic")
+}
+
+/// The people who have pressed. `None` unless every press since the opening is recorded.
+async fn crowd(app: &Office, id: &str, spec: &CampaignSpec, created: Option<Timestamp>) -> Option<Crowd> {
+    // The claims of an intake topic are no presses.
+    let created = created.filter(|_| spec.intake.is_none())?;
+    let round_at = Box::new(|us| spec.round_at(Timestamp(us / 1_000)));
+    let crowd = within(app.presses.as_ref()?.reader.crowd(id, created.0 * 1_000, round_at)).await.ok()?;
+    (crowd.complete_since_us / 1_000 <= spec.opens_at.max(created).0).then_some(crowd)
+}

@@ -1,0 +1,99 @@
+//! Signs a browser in: an API key becomes a cookie, so that no script of a page can read it.
+
+use std::{net::IpAddr, sync::Arc};
+
+use axum::{
+    Extension, Json,
+    extract::State,
+    http::HeaderMap,
+    response::{IntoResponse, Response},
+};
+use dibs_api::keys::{Session, SignIn};
+use dibs_console::cookie;
+use hyper::header;
+
+use super::api_keys::shown_role;
+use crate::{
+    Office,
+    caller::access::{Access, Caller, READ},
+    wire::{
+        extract::{Body, Peer, parse},
+        problem::Problem,
+    },
+};
+
+/// `POST /v1/session`: exchanges an API key for a cookie.
+pub(crate) async fn sign_in(
+    State(app): State<Arc<Office>>,
+    headers: HeaderMap,
+    Body(body): Body,
+) -> Result<Response, Problem> {
+    let request: SignIn = parse(&body)?;
+    let mut with_key = HeaderMap::new();
+    let bearer = header::HeaderValue::try_from(format!("Bearer {}", request.key.trim()));
+    with_key.insert(header::AUTHORIZATION, bearer.map_err(|_| Problem::key_required())?);
+    let caller = app.admit(Access::Key(READ), &with_key).await?;
+    let cookie = cookie::sign_in(request.key.trim(), &headers);
+    Ok(([(header::SET_COOKIE, cookie)], Json(shown(&app, Some(&caller)))).into_response())
+}
+
+/// `GET /v1/session`: who is signed in. Without API keys, a browser on the machine of the server is.
+pub(crate) async fn show(
+    State(app): State<Arc<Office>>,
+    Extension(peer): Extension<Peer>,
+    headers: HeaderMap,
+) -> Json<Session> {
+    let may_enter = app.has_keys() || is_local(peer.0, &headers);
+    let caller = app.admit(Access::Key(READ), &headers).await.ok().filter(|_| may_enter);
+    Json(shown(&app, caller.as_ref()))
+}
+
+/// `DELETE /v1/session`
+pub(crate) async fn sign_out(State(app): State<Arc<Office>>, headers: HeaderMap) -> Response {
+    ([(header::SET_COOKIE, cookie::sign_out(&headers))], Json(shown(&app, None))).into_response()
+}
+
+fn shown(app: &Office, caller: Option<&Caller>) -> Session {
+    Session {
+        signed_in: caller.is_some(),
+        keys_exist: app.has_keys(),
+        role: caller.and_then(Caller::role).map(shown_role),
+        api_key: caller.map(|caller| caller.key.to_string()).filter(|name| !name.is_empty()),
+        reads_users: caller.map(Caller::reads_users),
+        users: caller.map(|_| app.page_users()),
+        draws_by_itself: caller.map(|_| app.host.draws_by_itself),
+    }
+}
+
+/// Whether a browser on this machine has sent the request. The name of the host tells gateways on this machine apart, and names of
+/// other sites that lead here.
+fn is_local(peer: IpAddr, headers: &HeaderMap) -> bool {
+    let host = headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
+    let name = match host.rsplit_once(':') {
+        Some((name, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => name,
+        _ => host,
+    };
+    let address = name.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>();
+    peer.to_canonical().is_loopback()
+        && (name.eq_ignore_ascii_case("localhost") || address.is_ok_and(|address| address.is_loopback()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_browsers_of_this_machine_are_local() {
+        let local = |peer: &str, host: &str| {
+            let headers = HeaderMap::from_iter([(header::HOST, host.parse().unwrap())]);
+            is_local(peer.parse().unwrap(), &headers)
+        };
+        for host in ["localhost:8080", "127.0.0.1:8080", "127.0.0.1", "[::1]:8080", "[::1]"] {
+            assert!(local("127.0.0.1", host) && local("::1", host), "{host}");
+            assert!(!local("192.0.2.7", host), "{host}");
+        }
+        for host in ["dibs.example", "dibs.example:80", "192.0.2.7:8080", ""] {
+            assert!(!local("127.0.0.1", host), "{host}");
+        }
+    }
+}

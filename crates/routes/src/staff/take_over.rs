@@ -1,0 +1,113 @@
+//! What a log may lack after a restore, and the receipts that prove lost wins.
+
+use std::{sync::Arc, time::Duration};
+
+use axum::{Json, extract::State};
+use dibs_api::{
+    Page, Time,
+    operations::{self as api, LostReceipts, ReceiptOutcomes, Recovery, TakeOver, UnsettledCampaign},
+};
+use dibs_takeover::{CheckedReceipt, ReceiptOutcome, Unsettled, take_back_receipts, unsettled};
+use tokio::time::timeout;
+
+use crate::{
+    Office,
+    wire::{
+        extract::Query,
+        problem::{Problem, ProblemType},
+    },
+    write::{Done, Plan, Write, work},
+};
+
+/// Longest wait for an issuer that is just starting.
+const LEDGER_WAIT: Duration = Duration::from_secs(3);
+
+pub(crate) type PageOfUnsettled = Page<String, 0>;
+
+/// `GET /v1/take-over`
+pub(crate) async fn show(
+    State(app): State<Arc<Office>>,
+    Query(page): Query<PageOfUnsettled>,
+) -> Result<Json<TakeOver>, Problem> {
+    let mut all = unsettled(&app.flow);
+    all.retain(|campaign| Some(campaign.id.as_str()) > page.after.as_deref());
+    all.sort_by(|a, b| a.id.cmp(&b.id));
+    let all = all.into_iter().map(|Unsettled { id, waits, may_be_missing, withheld, missing_codes }| {
+        UnsettledCampaign { id: id.to_string(), waits, may_be_missing, withheld, missing_codes }
+    });
+    let (campaigns, next) = page.take(all, |last| last.id.clone()).map_err(Problem::invalid)?;
+    let restores = app.flow.partitions().iter().map(|p| Some((p, *p.state().restores().next_back()?)));
+    let restores: Vec<_> = restores.flatten().collect();
+    let latest = restores.iter().map(|(_, restore)| restore).max_by_key(|restore| restore.since);
+    Ok(Json(TakeOver {
+        restored_at: latest.map(|restore| Time(restore.at)),
+        complete_until: latest.map(|restore| Time(restore.since)),
+        ledger_compared: latest
+            .map(|_| restores.iter().all(|(partition, _)| partition.issuance.has_started())),
+        campaigns,
+        next,
+    }))
+}
+
+/// The refusal of a `resume` that does not say how many wins are missing.
+pub(super) fn wins_may_be_missing(id: &str, units: u64) -> Problem {
+    Problem::new(ProblemType::WinsMayBeMissing)
+        .detail(format!(
+            "up to {units} more users may have been told that they won. Say how many coupons stay unsold for them: \
+             `dibs campaign resume {id} --missing-wins N`, or missing_wins in the body"
+        ))
+        .with(|members| members.may_be_missing = Some(units))
+}
+
+/// Refuses to let a campaign continue while the ledger may know wins that the log lacks.
+pub(super) async fn check_ledger_is_compared(app: &Office, id: &str, units: u64) -> Result<(), Problem> {
+    let started = timeout(LEDGER_WAIT, app.flow.partition(id).issuance.reached(0)).await;
+    started.map_err(|_| {
+        wins_may_be_missing(id, units).detail(
+            "the ledger has not been compared yet, and may know more wins. Wait until it answers. To continue without it, restart \
+             the server with --missing-wins N",
+        )
+    })
+}
+
+/// `POST /v1/take-over/receipts`
+pub(crate) async fn receipts(write: Arc<Write>) -> Result<Plan, Problem> {
+    let request = Arc::new(write.body::<LostReceipts>()?);
+    let step = |is_trial: bool| {
+        let (write, request) = (write.clone(), request.clone());
+        async move {
+            let actor = (!is_trial).then_some(&*write.caller.key);
+            let outcomes =
+                take_back_receipts(&write.app.flow, &request.receipts, request.restock, actor).await?;
+            let recovered =
+                outcomes.iter().filter(|(outcome, _)| *outcome == ReceiptOutcome::Recovered).count();
+            Ok(Done::new(ReceiptOutcomes { receipts: outcomes.into_iter().map(shown_outcome).collect() })
+                .count(recovered as u64))
+        }
+    };
+    Ok(Plan::new(work("recover", None), step(true), step(false)))
+}
+
+fn shown_outcome((outcome, win): CheckedReceipt) -> api::ReceiptOutcome {
+    let (outcome, detail) = match outcome {
+        ReceiptOutcome::Recovered => (Recovery::Recovered, None),
+        ReceiptOutcome::Known => (Recovery::Known, None),
+        ReceiptOutcome::Invalid(error) => (Recovery::Invalid, Some(error.to_string())),
+        ReceiptOutcome::UnknownCampaign => (
+            Recovery::UnknownCampaign,
+            Some("the campaign is newer than the copy: give the user a coupon of another one".into()),
+        ),
+        ReceiptOutcome::NotLost => (
+            Recovery::NotLost,
+            Some(
+                "the win is real, but no restore has kept its rank free: give the user another coupon".into(),
+            ),
+        ),
+        ReceiptOutcome::SoldOut => (
+            Recovery::SoldOut,
+            Some("all coupons are taken, or all within a limit: send it again with restock, and the stock grows if it must".into()),
+        ),
+    };
+    let (campaign, user) = win.as_ref().map(|win| (win.campaign.to_string(), win.user.to_string())).unzip();
+    api::ReceiptOutcome { outcome, detail, campaign, user, rank: win.map(|win| win.rank) }
+}

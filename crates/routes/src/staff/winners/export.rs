@@ -1,0 +1,241 @@
+//! The list of winners as a workbook. It is sent while it is written, so a million rows need no more memory than a thousand.
+
+use std::{
+    io::{self, BufWriter, Write},
+    sync::Arc,
+};
+
+use axum::{
+    body::Body,
+    extract::State,
+    response::{IntoResponse, Response},
+};
+use bytes::Bytes;
+use dibs_api::{
+    Time,
+    coupons::CancelReason,
+    results::{Winner, WinnerFilter, WinnerState},
+};
+use dibs_console::{Language, Offer};
+use dibs_decide::Campaign;
+use dibs_flow::now;
+use dibs_model::{Rank, allotment::Axis};
+use dibs_sheets::{Cell, Workbook};
+use hyper::header;
+use jiff::tz::TimeZone;
+use schemars::JsonSchema;
+use serde::Deserialize;
+use tokio::sync::mpsc;
+
+use super::{matcher, winner};
+use crate::{
+    Office,
+    staff::definition::rounds,
+    wire::{
+        extract::{Path, Query},
+        problem::Problem,
+    },
+};
+
+/// Wins that are copied at once. The decider waits meanwhile.
+const WINS: usize = 500;
+const CHUNK_BYTES: usize = 64 * 1024;
+pub(crate) const WORKBOOK: &str = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet";
+
+#[derive(Deserialize, JsonSchema)]
+pub(crate) struct ExportOptions {
+    /// Language of the titles and states. The default is `en`.
+    lang: Option<Language>,
+    /// Time zone of the times, such as Asia/Seoul. The default is UTC.
+    zone: Option<String>,
+}
+
+/// `GET /v1/campaigns/{id}/winners.xlsx`
+pub(crate) async fn export(
+    State(app): State<Arc<Office>>,
+    Path(id): Path<String>,
+    Query(filter): Query<WinnerFilter>,
+    Query(options): Query<ExportOptions>,
+) -> Result<Response, Problem> {
+    let zone = options.zone.as_deref().unwrap_or("UTC");
+    let format = Format {
+        language: options.lang.unwrap_or(Language::En),
+        zone: rounds::zone(zone).map_err(Problem::invalid)?,
+    };
+    let (columns, last) = {
+        let state = app.flow.partition(&id).state();
+        let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
+        (columns_of(campaign), campaign.ranks())
+    };
+    let file = format!("attachment; filename=\"{id}-winners.xlsx\"");
+    let export = Export { offer: app.offer(&id), app, id, filter, last, columns, format };
+    let (chunks, mut written) = mpsc::channel(4);
+    tokio::task::spawn_blocking(move || {
+        if let Err(error) = export.write(BufWriter::with_capacity(CHUNK_BYTES, Chunks(chunks.clone()))) {
+            // It cuts the connection, so that nobody takes the part for the whole. The caller may have gone already.
+            let _ = chunks.blocking_send(Err(error));
+        }
+    });
+    let body = Body::from_stream(futures_util::stream::poll_fn(move |context| written.poll_recv(context)));
+    Ok(([(header::CONTENT_TYPE, WORKBOOK), (header::CONTENT_DISPOSITION, &file)], body).into_response())
+}
+
+struct Chunks(mpsc::Sender<io::Result<Bytes>>);
+
+impl Write for Chunks {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let sent = self.0.blocking_send(Ok(Bytes::copy_from_slice(bytes)));
+        sent.map(|()| bytes.len()).map_err(|_| io::ErrorKind::BrokenPipe.into())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+enum Column {
+    Rank,
+    User,
+    Code,
+    Round,
+    Choice(Box<str>),
+    Quantity,
+    State,
+    WonAt,
+    ValidUntil,
+    RedeemedAt,
+    RedeemedBy,
+    CancelReason,
+}
+
+fn columns_of(campaign: &Campaign) -> Vec<Column> {
+    use Column::{
+        CancelReason, Choice, Code, Quantity, Rank, RedeemedAt, RedeemedBy, Round, State, User, ValidUntil,
+        WonAt,
+    };
+    let allotment = &campaign.spec().allotment;
+    let mut columns = vec![Rank, User, Code];
+    columns.extend(allotment.rounds().map(|_| Round));
+    columns.extend(allotment.choices().map(Axis::name).map(|name| Choice(name.into())));
+    columns.extend((allotment.max_quantity() > 1).then_some(Quantity));
+    columns.extend([State, WonAt, ValidUntil, RedeemedAt, RedeemedBy, CancelReason]);
+    columns
+}
+
+struct Format {
+    language: Language,
+    zone: TimeZone,
+}
+
+impl Format {
+    fn word(&self, korean: &'static str, english: &'static str) -> &'static str {
+        if self.language == Language::Ko { korean } else { english }
+    }
+
+    fn time(&self, time: Option<Time>) -> Cell<'static> {
+        let time = time.and_then(|Time(at)| jiff::Timestamp::from_millisecond(at.0).ok());
+        time.map_or(Cell::Empty, |time| Cell::Time(self.zone.to_datetime(time)))
+    }
+
+    fn outcome(&self, outcome: WinnerState) -> &'static str {
+        match outcome {
+            WinnerState::Unused => self.word("사용 전", "Unused"),
+            WinnerState::Used => self.word("사용 완료", "Used"),
+            WinnerState::Expired => self.word("기한 만료", "Expired"),
+            WinnerState::Cancelled => self.word("취소됨", "Cancelled"),
+            WinnerState::Held => self.word("결제 대기", "Awaiting payment"),
+            WinnerState::Lapsed => self.word("미결제", "Not paid"),
+        }
+    }
+
+    fn reason(&self, reason: CancelReason) -> &'static str {
+        match reason {
+            CancelReason::CustomerRequest => self.word("고객 요청", "Customer's request"),
+            CancelReason::Abuse => self.word("부정 참여", "Abuse"),
+            CancelReason::Mistake => self.word("잘못 발급", "Mistake"),
+            CancelReason::Other => self.word("기타", "Other"),
+        }
+    }
+}
+
+struct Export {
+    app: Arc<Office>,
+    id: String,
+    offer: Offer,
+    filter: WinnerFilter,
+    /// Later wins are left out, so that the file of a running event ends.
+    last: Rank,
+    columns: Vec<Column>,
+    format: Format,
+}
+
+impl Export {
+    fn write(&self, out: impl Write) -> io::Result<()> {
+        let mut book = Workbook::new(out, self.columns.iter().map(|column| self.title(column)).collect())?;
+        let (now, mut after) = (now(), 0);
+        while after < self.last {
+            let winners: Vec<Winner> = {
+                let state = self.app.flow.partition(&self.id).state();
+                let campaign = state.campaign(&self.id).ok_or(io::ErrorKind::NotFound)?;
+                let wins: Vec<_> = campaign.wins_after(after).take(WINS).collect();
+                after = wins.last().map_or(self.last, |win| win.rank);
+                let is_meant = matcher(&self.filter, &self.app, campaign, now);
+                wins.iter()
+                    .filter(|win| is_meant(win))
+                    .map(|win| winner(&self.app, campaign, win, now))
+                    .collect()
+            };
+            for winner in &winners {
+                book.push(self.columns.iter().map(|column| self.cell(column, winner)))?;
+            }
+        }
+        book.finish()?.flush()
+    }
+
+    /// The title of a column, and its width.
+    fn title(&self, column: &Column) -> (String, u8) {
+        let word = |korean, english| self.format.word(korean, english).to_owned();
+        let time = |korean, english| {
+            (format!("{} ({})", word(korean, english), self.format.zone.iana_name().unwrap_or("UTC")), 26)
+        };
+        match column {
+            Column::Rank => (word("순서", "Rank"), 9),
+            Column::User => (word("회원 ID", "User"), 24),
+            Column::Code => (word("쿠폰 번호", "Coupon code"), 24),
+            Column::Round => (word("회차", "Round"), 8),
+            Column::Choice(name) => (self.offer.name_of(name, self.format.language).to_owned(), 16),
+            Column::Quantity => (word("수량", "Quantity"), 9),
+            Column::State => (word("상태", "State"), 16),
+            Column::WonAt => time("당첨 시각", "Won at"),
+            Column::ValidUntil => time("사용 기한", "Valid until"),
+            Column::RedeemedAt => time("사용 시각", "Used at"),
+            Column::RedeemedBy => (word("사용처", "Used by"), 20),
+            Column::CancelReason => (word("취소 사유", "Reason for cancelling"), 20),
+        }
+    }
+
+    fn cell<'w>(&'w self, column: &Column, winner: &'w Winner) -> Cell<'w> {
+        let (terms, format) = (&winner.terms, &self.format);
+        let text = |text: Option<&'w str>| text.map_or(Cell::Empty, Cell::Text);
+        match column {
+            Column::Rank => Cell::Number(winner.rank),
+            Column::User => Cell::Text(&winner.user),
+            Column::Code => text(winner.code.as_deref()),
+            Column::Round => terms.round.map_or(Cell::Empty, Cell::Number),
+            Column::Choice(name) => text(
+                terms
+                    .choice
+                    .as_ref()
+                    .and_then(|choice| choice.get(&**name))
+                    .map(|value| self.offer.name_of(value, format.language)),
+            ),
+            Column::Quantity => Cell::Number(terms.quantity.unwrap_or(1)),
+            Column::State => Cell::Text(format.outcome(winner.state)),
+            Column::WonAt => format.time(Some(winner.won_at)),
+            Column::ValidUntil => format.time(winner.valid_until),
+            Column::RedeemedAt => format.time(winner.redeemed_at),
+            Column::RedeemedBy => text(winner.redeemed_by.as_deref()),
+            Column::CancelReason => text(winner.cancel_reason.map(|reason| format.reason(reason))),
+        }
+    }
+}

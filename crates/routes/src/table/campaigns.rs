@@ -1,0 +1,264 @@
+//! The routes with which staff plan, run and judge campaigns.
+
+use dibs_api::{
+    campaigns::{
+        Applied, Campaign, CampaignFilter, CampaignPage, CampaignSearch, CreateCampaign, DrawSeed, OfRound,
+        Overview, Picture, Restock, Resume,
+    },
+    codes::{CodeFile, CodePage, FileOptions, ImportedCodes, RemovedCodes, WhichCodes},
+    coupons::CouponPage,
+    journal::CampaignChanges,
+    keys::WallPass,
+    live::{CampaignChecks, Live, Proof, Rehearsal, Rehearse},
+    people::{OfUser, Person, PersonSearch, PressesOfUser},
+    results::{Results, ResultsBy, WinnerFilter, WinnerPage},
+    settings::ChangeCampaign,
+};
+use dibs_console::Offer;
+
+use super::{BY_CODE, POST, PUT};
+use crate::{
+    IMPORT_BYTES,
+    caller::{
+        access::{
+            Access::{Anyone, Key},
+            OPERATE, READ, READ_USER,
+        },
+        wall_pass,
+    },
+    route::{Route, RouteKind::Question, read, route, write},
+    shop::coupons,
+    staff::{
+        self, campaigns, checks, codes, draw, journal, live, overview, pages, people, plans, rehearsal,
+        results, winners,
+    },
+    wire::problem::ProblemType::{
+        AdminKeyRequired, AuditFailed, CampaignConflict, Closed, CodesMissing, DrawPending, KafkaFailed,
+        NoDraw, NoRehearsalNow, NotOpen, OutcomeUnknown, StockLimit, TooLate, UnknownCampaign,
+        WinsMayBeMissing,
+    },
+};
+
+/// Largest body with the definition of a campaign, in bytes. It has room for the spaces of a file.
+const DEFINITION_BYTES: usize = 1024 * 1024;
+
+pub(super) fn routes() -> impl Iterator<Item = Route> {
+    [definitions(), running(), attachments(), reports()].into_iter().flatten()
+}
+
+fn definitions() -> Vec<Route> {
+    vec![
+        write(Key(OPERATE), POST, "/v1/campaigns", plans::create)
+            .up_to(DEFINITION_BYTES)
+            .named("campaigns", "createCampaign", "Create a campaign. Safe to repeat with the same content")
+            .body::<CreateCampaign>()
+            .answers::<Campaign>()
+            .status(200, "The campaign already existed with the same content.")
+            .status(201, "The campaign was created.")
+            .appends()
+            .problems(&[CampaignConflict, CodesMissing]),
+        read(Anyone, "/v1/campaigns", campaigns::list)
+            .named("campaigns", "listCampaigns", "List campaigns, ordered by ID")
+            .query::<CampaignFilter>()
+            .query::<campaigns::PageOfCampaigns>()
+            .answers::<CampaignPage>()
+            .problems(&[AdminKeyRequired]),
+        read(Anyone, "/v1/campaigns/{id}", campaigns::show)
+            .named("campaigns", "showCampaign", "Show a campaign")
+            .query::<OfRound>()
+            .answers::<Campaign>()
+            .revised(),
+        write(Key(OPERATE), POST, "/v1/campaigns/{id}/change", plans::change)
+            .up_to(DEFINITION_BYTES)
+            .named("campaigns", "changeCampaign", "Change the definition of a campaign")
+            .note("Only the given fields change. After the opening, only a few can, such as `title` and `closes_at`. For another one, \
+                 the answer names it in `field`.")
+            .body::<ChangeCampaign>()
+            .answers::<Campaign>()
+            .revised()
+            .appends()
+            .problems(&[TooLate, DrawPending, Closed, CodesMissing]),
+        write(Key(OPERATE), POST, "/v1/campaigns/{id}/apply", plans::apply)
+            .up_to(DEFINITION_BYTES)
+            .named("campaigns", "applyCampaign", "Create a campaign, or change it until it equals this definition. Safe to repeat")
+            .note("A field that the definition leaves out gets its default. A pause and a publication stay. So do restocks, unless \
+                 `stock` changes.")
+            .body::<CreateCampaign>()
+            .answers::<Applied>()
+            .revised()
+            .appends()
+            .before_creation()
+            .problems(&[CampaignConflict, TooLate, DrawPending, Closed, CodesMissing]),
+        write(Key(OPERATE), POST, "/v1/campaigns/{id}/publish", plans::publish)
+            .named("campaigns", "publishCampaign", "Show a draft to customers. It opens at its opening time, or at once if that has passed. Safe to repeat")
+            .answers::<Campaign>()
+            .revised()
+            .appends()
+            .problems(&[Closed, CodesMissing]),
+        read(Key(READ_USER), "/v1/overview", overview::show)
+            .named("campaigns", "overview", "Find campaigns, those that open or have opened around now first")
+            .query::<CampaignSearch>()
+            .answers::<Overview>(),
+    ]
+}
+
+fn running() -> Vec<Route> {
+    vec![
+        write(Key(OPERATE), POST, "/v1/campaigns/{id}/draw", draw::draw)
+            .named("campaigns", "draw", "Draw the order of the first claims. Safe to repeat with the same seed")
+            .body::<DrawSeed>()
+            .answers::<Campaign>()
+            .revised()
+            .appends()
+            .problems(&[NoDraw, Closed, NotOpen]),
+        read(Key(READ_USER), "/v1/campaigns/{id}/draw/entries", draw::entries)
+            .named("campaigns", "listDrawEntries", "List who takes part in the draw, as entries that everybody may see")
+            .query::<OfRound>()
+            .sends("text/plain", "A line for each user, in the order of their claims: `CAMPAIGN#NUMBER`. In campaigns up to rules version 4, the \
+                 SHA-256 of `CAMPAIGN:USER`."),
+        write(Key(OPERATE), POST, "/v1/campaigns/{id}/restock", campaigns::restock)
+            .named("campaigns", "restock", "Add coupons to the stock. Users on the waitlist get them first")
+            .body::<Restock>()
+            .answers::<Campaign>()
+            .revised()
+            .appends()
+            .problems(&[DrawPending, Closed, CodesMissing, StockLimit]),
+        write(Key(OPERATE), POST, "/v1/campaigns/{id}/pause", campaigns::pause)
+            .named("campaigns", "pause", "Pause a campaign. Claims are refused until it is resumed")
+            .answers::<Campaign>()
+            .revised()
+            .appends(),
+        write(Key(OPERATE), POST, "/v1/campaigns/{id}/resume", campaigns::resume)
+            .named("campaigns", "resume", "Resume a paused campaign")
+            .body::<Resume>()
+            .optional()
+            .answers::<Campaign>()
+            .revised()
+            .appends()
+            .problems(&[WinsMayBeMissing]),
+        write(Key(OPERATE), POST, "/v1/campaigns/{id}/close", campaigns::close)
+            .named("campaigns", "close", "Close a campaign permanently")
+            .answers::<Campaign>()
+            .revised()
+            .appends()
+            .problems(&[DrawPending]),
+        write(Key(OPERATE), POST, "/v1/campaigns/{id}/rehearsal", rehearsal::rehearse)
+            .named("campaigns", "rehearse", "Rehearse the opening on this machine, with a second server that leaves nothing behind")
+            .body::<Rehearse>()
+            .answers::<Rehearsal>()
+            .problems(&[NoRehearsalNow]),
+        read(Key(READ_USER), "/v1/campaigns/{id}/checks", checks::show)
+            .named("campaigns", "checkCampaign", "Check whether a campaign can open")
+            .answers::<CampaignChecks>(),
+    ]
+}
+
+fn attachments() -> Vec<Route> {
+    vec![
+        write(Key(OPERATE), POST, "/v1/campaigns/{id}/codes", codes::import)
+            .named("campaigns", "importCodes", "Import coupon codes from a partner")
+            .query::<FileOptions>()
+            .file("text/plain", IMPORT_BYTES, "One code per line, a CSV file or an Excel workbook, at most 64 MiB. Headers and rows of totals are left out.")
+            .answers::<ImportedCodes>()
+            .before_creation()
+            .problems(&[OutcomeUnknown]),
+        read(Key(OPERATE), "/v1/campaigns/{id}/codes", codes::list)
+            .named("campaigns", "listCodes", "Count the imported codes, and list those that no winner has")
+            .query::<codes::PageOfCodes>()
+            .answers::<CodePage>(),
+        write(Key(OPERATE), POST, "/v1/campaigns/{id}/codes/remove", codes::remove)
+            .named("campaigns", "removeCodes", "Remove imported codes that no winner has")
+            .note("Undoes the import of a wrong file. Removed codes can be imported again. It also works before the campaign is created.")
+            .query::<WhichCodes>()
+            .query::<FileOptions>()
+            .file("text/plain", IMPORT_BYTES, "One code per line, at most 64 MiB.")
+            .optional()
+            .answers::<RemovedCodes>()
+            .appends()
+            .before_creation()
+            .problems(&[CampaignConflict]),
+        read(Key(READ), "/v1/campaigns/{id}/page", pages::show)
+            .named("campaigns", "getPage", "Read the texts and pictures of the event page")
+            .answers::<Offer>()
+            .revised(),
+        write(Key(OPERATE), PUT, "/v1/campaigns/{id}/page", pages::replace)
+            .named("campaigns", "replacePage", "Replace the texts and pictures of the event page")
+            .body::<Offer>()
+            .answers::<Offer>()
+            .revised(),
+        write(Key(OPERATE), POST, "/v1/pictures", pages::add_picture)
+            .named("campaigns", "addPicture", "Store a picture for event pages")
+            .file("application/octet-stream", pages::PICTURE_BYTES, "PNG, JPEG or WebP, at most 512 KiB.")
+            .answers::<Picture>()
+            .status(200, "The trial.")
+            .status(201, "The picture is stored. Everybody can read it at `/dibs-picture-ID`."),
+        route(Question, Key(OPERATE), POST, "/v1/code-files", codes::preview)
+            .named("campaigns", "readCodeFile", "Show what an import would understand of a file")
+            .query::<FileOptions>()
+            .file("text/plain", IMPORT_BYTES, "As for an import.")
+            .answers::<CodeFile>(),
+    ]
+}
+
+fn reports() -> Vec<Route> {
+    vec![
+        read(Key(READ_USER), "/v1/campaigns/{id}/changes", journal::changes)
+            .named("campaigns", "campaignChanges", "List the changes to a campaign")
+            .answers::<CampaignChanges>(),
+        read(Key(READ_USER), "/v1/campaigns/{id}/presses", staff::presses::of_user)
+            .named(
+                "campaigns",
+                "listPressesOfUser",
+                "List what a user has pressed in a campaign, with the answers",
+            )
+            .query::<OfUser>()
+            .query::<staff::presses::PageOfPresses>()
+            .answers::<PressesOfUser>()
+            .problems(&[KafkaFailed]),
+        read(Key(READ_USER), "/v1/campaigns/{id}/coupons", coupons::of_campaign)
+            .named("coupons", "listCouponsOfCampaign", "List all coupons of a campaign, ordered by rank")
+            .query::<coupons::PageOfCampaign>()
+            .answers::<CouponPage>(),
+        read(Key(READ_USER), "/v1/campaigns/{id}/live", live::show)
+            .named(
+                "campaigns",
+                "showLive",
+                "Show a campaign with its answer times, the state of the ledger and the latest proof",
+            )
+            .answers::<Live>(),
+        route(Question, Key(OPERATE), POST, "/v1/campaigns/{id}/proof", live::prove)
+            .named("campaigns", "proveCampaign", "Audit the server, and count the coupons of a campaign")
+            .answers::<Proof>()
+            .problems(&[AuditFailed]),
+        read(Key(READ_USER), "/v1/campaigns/{id}/wall-pass", wall_pass::show)
+            .named(
+                "campaigns",
+                "showWallPass",
+                "Make a pass for a screen that shows this campaign to everybody for 30 days",
+            )
+            .answers::<WallPass>(),
+        read(Key(READ_USER), "/v1/campaigns/{id}/results", results::show)
+            .named("console", "getResults", "Count pressed, won and used, by round, choice and time")
+            .query::<ResultsBy>()
+            .answers::<Results>(),
+        read(Key(READ_USER), "/v1/campaigns/{id}/winners", winners::list)
+            .named("console", "listWinners", "List and search the winners, ordered by rank")
+            .query::<WinnerFilter>()
+            .query::<winners::PageOfWinners>()
+            .answers::<WinnerPage>(),
+        read(Key(READ_USER), "/v1/campaigns/{id}/winners.xlsx", winners::export)
+            .named("console", "exportWinners", "Download the winners for Excel")
+            .query::<WinnerFilter>()
+            .query::<winners::ExportOptions>()
+            .sends(
+                winners::WORKBOOK,
+                "A workbook with a sheet for each million winners. Ids and codes are texts.",
+            ),
+        read(Key(READ), "/v1/people", people::find)
+            .named("claims", "findPerson", "Find a customer by user id, coupon code or order number")
+            .query::<PersonSearch>()
+            .answers::<Person>()
+            .problems(BY_CODE)
+            .problems(&[UnknownCampaign]),
+    ]
+}

@@ -1,0 +1,134 @@
+//! The routes of customers, and of the checkout that takes their coupons.
+
+use dibs_api::{
+    campaigns::{CampaignStatus, Choices},
+    claims::{CancelledClaim, ClaimOfUser, ClaimRequest, WhichWin, Win},
+    coupons::{CancelCoupon, CouponScope, Coupons, Redeem, SymbolText, Symbols, Unredeem},
+    live::Opening,
+};
+
+use super::{BY_CODE, GET, POST};
+use crate::{
+    caller::access::{
+        ACT_FOR_USER,
+        Access::{Anyone, Key, User},
+        CANCEL, READ, READ_USER, REDEEM,
+    },
+    customers::{self, claims, event_page, streams, symbols},
+    route::{
+        Route,
+        RouteKind::{Claim, Command, Free, Question},
+        read, route, write,
+    },
+    shop::{checkout, coupons},
+    wire::problem::ProblemType::{
+        AdminKeyRequired, AlreadyRedeemed, Cancelled, Closed, CouponExpired, DrawPending, Expired, InUse,
+        KafkaFailed, LimitReached, NoClaim, NoSuchWin, NotEligible, NotOpen, NotRedeemed, Paused, SoldOut,
+        TooManyStreams,
+    },
+};
+
+pub(super) fn routes() -> impl Iterator<Item = Route> {
+    [pages(), claims(), checkout()].into_iter().flatten()
+}
+
+fn pages() -> Vec<Route> {
+    vec![
+        read(Anyone, "/v1/campaigns/{id}/status", event_page::status)
+            .named("campaigns", "showStatus", "Show what everybody may know of a campaign, for event pages")
+            .answers::<CampaignStatus>(),
+        read(Anyone, "/v1/campaigns/{id}/choices", customers::choices::show)
+            .named("campaigns", "listChoices", "List what customers can choose, and what is sold out in the open or the next round")
+            .note("A parameter with the name of a choice, such as `?store=gangnam`, fixes that choice. Caches may keep the answer for a second.")
+            .answers::<Choices>(),
+        route(Free, Anyone, GET, "/e/{id}", event_page::show),
+        route(Free, Anyone, POST, "/e/{id}", event_page::press),
+        read(Anyone, "/v1/campaigns/{id}/opening", customers::presses::opening)
+            .named("campaigns", "showOpening", "Show the first moments of a campaign: who pressed when, and who won")
+            .answers::<Opening>()
+            .problems(&[KafkaFailed]),
+        read(Anyone, "/v1/campaigns/{id}/events", streams::events)
+            .named("campaigns", "watchCampaign", "Watch the progress of a campaign")
+            .sends("text/event-stream", "Server-sent events. Each `progress` event contains the campaign as JSON in `data`. The first event is sent at once, \
+                 and the next ones after changes, at most four per second.")
+            .problems(&[TooManyStreams]),
+        route(Question, Anyone, POST, "/v1/symbols", symbols::make)
+            .named("coupons", "makeSymbols", "Draw a text as a QR code and as a barcode")
+            .body::<SymbolText>()
+            .answers::<Symbols>(),
+    ]
+}
+
+fn claims() -> Vec<Route> {
+    vec![
+        route(Claim, claims::ACCESS, POST, claims::PATH, claims::routed)
+            .named("claims", "claim", "Claim a coupon")
+            .body::<ClaimRequest>()
+            .answers::<ClaimOfUser>()
+            .status(200, "The user already has this win.")
+            .status(201, "The claim has won. The win is stored durably before this response is sent. Two simultaneous presses of a user, or a \
+                 retry after a lost answer, can both get 201 for the same coupon. Do not pay out for each 201: pay once for each \
+                 `campaign` and `rank`, with a unique key in your database, or consume the event `issued`.")
+            .status(202, "The user is on the waitlist.")
+            .appends()
+            .problems(&[NotEligible, SoldOut, Cancelled, LimitReached, DrawPending, Closed, Paused, NotOpen]),
+        read(User(READ_USER), "/v1/campaigns/{id}/claims/{user}", claims::show)
+            .named("claims", "showClaim", "Show a user's latest win or place on the waitlist")
+            .answers::<ClaimOfUser>()
+            .problems(&[NoClaim]),
+        route(Command, User(ACT_FOR_USER), POST, "/v1/campaigns/{id}/claims/{user}/confirm", claims::confirm)
+            .named("claims", "confirm", "Confirm a win")
+            .body::<WhichWin>()
+            .optional()
+            .answers::<Win>()
+            .appends()
+            .problems(&[AdminKeyRequired, NoSuchWin, Expired, CouponExpired]),
+        route(Command, User(ACT_FOR_USER), POST, "/v1/campaigns/{id}/claims/{user}/cancel", claims::cancel)
+            .named("claims", "cancel", "Cancel a win or a place on the waitlist")
+            .body::<WhichWin>()
+            .optional()
+            .answers::<CancelledClaim>()
+            .appends()
+            .problems(&[NoSuchWin, DrawPending, InUse, Expired]),
+        read(User(READ_USER), "/v1/users/{user}/coupons", coupons::of_user)
+            .named("coupons", "couponsOfUser", "List a user's coupons of all campaigns")
+            .query::<coupons::PageOfUser>()
+            .answers::<Coupons>(),
+    ]
+}
+
+fn checkout() -> Vec<Route> {
+    vec![
+        read(Key(READ), "/v1/coupons/{code}", coupons::show)
+            .named("coupons", "showCoupon", "Show a coupon")
+            .query::<CouponScope>()
+            .answers::<Win>()
+            .problems(BY_CODE),
+        route(Command, Key(REDEEM), POST, "/v1/coupons/{code}/redeem", checkout::redeem)
+            .named("coupons", "redeem", "Redeem a coupon. Each coupon can be redeemed once")
+            .query::<CouponScope>()
+            .body::<Redeem>()
+            .answers::<Win>()
+            .appends()
+            .problems(BY_CODE)
+            .problems(&[AlreadyRedeemed, NoSuchWin, NotRedeemed, SoldOut, CouponExpired]),
+        write(Key(REDEEM), POST, "/v1/coupons/{code}/unredeem", checkout::unredeem)
+            .named("coupons", "unredeem", "Undo the redemption of a coupon")
+            .query::<CouponScope>()
+            .body::<Unredeem>()
+            .optional()
+            .answers::<Win>()
+            .appends()
+            .problems(BY_CODE)
+            .problems(&[NotRedeemed, NoSuchWin]),
+        write(Key(CANCEL), POST, "/v1/coupons/{code}/cancel", checkout::cancel)
+            .named("coupons", "cancelCoupon", "Cancel an unused coupon. It is safe to repeat this")
+            .query::<CouponScope>()
+            .body::<CancelCoupon>()
+            .optional()
+            .answers::<Win>()
+            .appends()
+            .problems(BY_CODE)
+            .problems(&[InUse, DrawPending, Expired]),
+    ]
+}

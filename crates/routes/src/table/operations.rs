@@ -1,0 +1,248 @@
+//! The routes that keep a server running.
+
+use dibs_api::{
+    events::{
+        DeadLetterGroups, DeadLetters, DropDeadLetters, Dropped, LetterQuery, OfTopic, RefusedEvent,
+        RefusedEvents, ReplayDeadLetters, Replayed, RetriedEvents, RetryEvents, SkippedEvent,
+    },
+    journal::{Actions, Journal, OfCampaign},
+    keys::{ApiKey, ApiKeys, CreateApiKey, Keys, RevokedApiKey, Session, SignIn},
+    operations::{
+        AdvanceClock, Audit, Clock, Erasure, LedgerState, LostReceipts, MovedClock, ReceiptOutcomes,
+        StartErasure, TakeOver,
+    },
+    sagas::{Saga, SagaCommand, SagaPage, SagaSelection},
+};
+
+use super::{DELETE, GET, Object, POST};
+use crate::{
+    caller::access::{
+        ACT_FOR_USER, ADMINISTER,
+        Access::{Always, Anyone, Key},
+        OPERATE, READ_USER,
+    },
+    route::{
+        Route,
+        RouteKind::{Command, Free, Question},
+        read, route, write,
+    },
+    shop,
+    staff::{
+        api_keys, clock, dead_letters, erasures, journal, ledger, ops, refused_events, sagas, session,
+        take_over,
+    },
+    wire::problem::ProblemType::{
+        AdminKeyRequired, AuditFailed, ErasureRunning, KafkaFailed, KeyExists, LedgerUnavailable, NoAdminKey,
+        NoTestClock, NotFinished, NotReady, OutcomeUnknown, UnknownErasure, UnknownEvent, UnknownKey,
+        UnknownSaga, UnknownTopic, WinsMayBeMissing,
+    },
+};
+
+pub(super) fn routes() -> impl Iterator<Item = Route> {
+    [access(), events(), saga_routes(), data(), server()].into_iter().flatten()
+}
+
+fn access() -> Vec<Route> {
+    vec![
+        write(Key(ADMINISTER), POST, "/v1/api-keys", api_keys::create)
+            .named(
+                "api-keys",
+                "createApiKey",
+                "Create an API key. Only this response contains the key itself",
+            )
+            .body::<CreateApiKey>()
+            .answers::<ApiKey>()
+            .status(200, "The trial.")
+            .status(201, "The new API key.")
+            .problems(&[KeyExists, NoAdminKey, OutcomeUnknown]),
+        read(Key(ADMINISTER), "/v1/api-keys", api_keys::list)
+            .named("api-keys", "listApiKeys", "List the names and roles of all API keys")
+            .query::<api_keys::PageOfKeys>()
+            .answers::<ApiKeys>(),
+        write(Key(ADMINISTER), DELETE, "/v1/api-keys/{name}", api_keys::revoke)
+            .named("api-keys", "revokeApiKey", "Revoke an API key immediately")
+            .answers::<RevokedApiKey>()
+            .problems(&[UnknownKey, NoAdminKey, OutcomeUnknown]),
+        route(Question, Anyone, POST, "/v1/session", session::sign_in)
+            .named("console", "signIn", "Exchange an API key for a cookie, for browsers")
+            .body::<SignIn>()
+            .answers::<Session>()
+            .status(200, "The cookie ends with the key.")
+            .problems(&[AdminKeyRequired]),
+        read(Anyone, "/v1/session", session::show)
+            .named(
+                "console",
+                "showSession",
+                "Show whether a browser is signed in, and what its API key permits",
+            )
+            .answers::<Session>(),
+        route(Question, Anyone, DELETE, "/v1/session", session::sign_out)
+            .named("console", "signOut", "Delete the cookie")
+            .answers::<Session>(),
+    ]
+}
+
+fn events() -> Vec<Route> {
+    vec![
+        read(Key(OPERATE), "/v1/dead-letters", dead_letters::list)
+            .named(
+                "dead-letters",
+                "countDeadLetters",
+                "Count the records that consumers could not process, by topic and cause",
+            )
+            .query::<OfTopic>()
+            .query::<LetterQuery>()
+            .answers::<DeadLetterGroups>()
+            .problems(&[UnknownTopic, KafkaFailed]),
+        read(Key(OPERATE), "/v1/dead-letters/{topic}", dead_letters::show)
+            .named("dead-letters", "showDeadLetters", "Show the dead letters of a topic")
+            .query::<LetterQuery>()
+            .answers::<DeadLetters>()
+            .problems(&[UnknownTopic, KafkaFailed]),
+        write(Key(OPERATE), POST, "/v1/dead-letters/{topic}/replay", dead_letters::replay)
+            .named(
+                "dead-letters",
+                "replayDeadLetters",
+                "Send dead letters to their original topic, in order. Changes nothing without `execute`",
+            )
+            .body::<ReplayDeadLetters>()
+            .answers::<Replayed>()
+            .problems(&[UnknownTopic, KafkaFailed]),
+        write(Key(OPERATE), POST, "/v1/dead-letters/{topic}/drop", dead_letters::drop)
+            .named(
+                "dead-letters",
+                "dropDeadLetters",
+                "Mark dead letters as not needed. Changes nothing without `execute`",
+            )
+            .body::<DropDeadLetters>()
+            .answers::<Dropped>()
+            .problems(&[UnknownTopic, KafkaFailed]),
+        read(Key(OPERATE), "/v1/refused-events", refused_events::list)
+            .named("events", "listRefusedEvents", "Count the events that their receiver refuses, by reason")
+            .answers::<RefusedEvents>()
+            .problems(&[LedgerUnavailable]),
+        write(Key(OPERATE), POST, "/v1/refused-events", refused_events::retry)
+            .named("events", "retryRefusedEvents", "Send refused events again")
+            .body::<RetryEvents>()
+            .answers::<RetriedEvents>()
+            .problems(&[UnknownEvent, LedgerUnavailable]),
+        read(Key(OPERATE), "/v1/refused-events/{id}", refused_events::show)
+            .named("events", "showRefusedEvent", "Show what became of an event")
+            .answers::<RefusedEvent>()
+            .problems(&[UnknownEvent, LedgerUnavailable]),
+        write(Key(OPERATE), DELETE, "/v1/refused-events/{id}", refused_events::skip)
+            .named("events", "skipRefusedEvent", "Delete a refused event without sending it")
+            .answers::<SkippedEvent>()
+            .problems(&[UnknownEvent, LedgerUnavailable]),
+    ]
+}
+
+fn saga_routes() -> Vec<Route> {
+    vec![
+        read(Key(READ_USER), "/v1/sagas", sagas::list)
+            .named("sagas", "listSagas", "List sagas, ordered by their start")
+            .query::<SagaSelection>()
+            .answers::<SagaPage>(),
+        write(Key(OPERATE), POST, "/v1/sagas", sagas::act)
+            .named("sagas", "changeSagas", "Retry, skip, finish or compensate one saga or all that match, or pause the commands to a topic")
+            .body::<SagaCommand>()
+            .answers::<SagaPage>()
+            .problems(&[UnknownSaga]),
+        route(Command, Key(ACT_FOR_USER), POST, "/v1/sagas/{saga}", shop::sagas::start)
+            .named("sagas", "startSaga", "Start a saga. The body is its input")
+            .body::<Object>()
+            .answers::<Saga>()
+            .status(200, "A saga with this `Idempotency-Key` exists. Nothing was changed.")
+            .status(201, "The new saga.")
+            .problems(&[UnknownSaga]),
+        read(Key(READ_USER), "/v1/sagas/{saga}", sagas::show)
+            .named("sagas", "showSaga", "Show a saga with its complete history")
+            .answers::<Saga>()
+            .problems(&[UnknownSaga]),
+    ]
+}
+
+fn data() -> Vec<Route> {
+    vec![
+        read(Key(READ_USER), "/v1/take-over", take_over::show)
+            .named(
+                "operations",
+                "showTakeOver",
+                "Show what the log may lack since it was restored from a copy",
+            )
+            .query::<take_over::PageOfUnsettled>()
+            .answers::<TakeOver>(),
+        write(Key(OPERATE), POST, "/v1/take-over/receipts", take_over::receipts)
+            .named(
+                "operations",
+                "takeBackReceipts",
+                "Take back the lost wins that receipts prove. It is safe to repeat this",
+            )
+            .body::<LostReceipts>()
+            .answers::<ReceiptOutcomes>()
+            .appends(),
+        route(Question, Key(OPERATE), POST, "/v1/audit", ops::audit)
+            .named(
+                "operations",
+                "audit",
+                "Decide all claims again from the log, and compare the result with the ledger",
+            )
+            .answers::<Audit>()
+            .problems(&[AuditFailed]),
+        read(Key(READ_USER), "/v1/ledger", ledger::show)
+            .named("operations", "showLedger", "Show how far the ledger is behind the log, and why")
+            .answers::<LedgerState>(),
+        read(Key(READ_USER), "/v1/actions", journal::actions)
+            .named("operations", "listActions", "List what people did lately, and with which API key")
+            .answers::<Actions>(),
+        read(Key(READ_USER), "/v1/journal", journal::list)
+            .named("operations", "listJournal", "List who changed what, newest first")
+            .query::<OfCampaign>()
+            .query::<journal::PageOfJournal>()
+            .answers::<Journal>(),
+        write(Key(OPERATE), POST, "/v1/erasures", erasures::start)
+            .named("operations", "startErasure", "Erase a user in all campaigns, for good")
+            .body::<StartErasure>()
+            .answers::<Erasure>()
+            .status(200, "The trial.")
+            .status(202, "The server pauses and erases. Ask the same node for the result.")
+            .problems(&[ErasureRunning]),
+        read(Key(OPERATE), "/v1/erasures/{id}", erasures::show)
+            .named("operations", "getErasure", "Read the result of an erasure")
+            .answers::<Erasure>()
+            .problems(&[UnknownErasure]),
+    ]
+}
+
+fn server() -> Vec<Route> {
+    vec![
+        read(Always, "/v1/clock", clock::show)
+            .named("operations", "getClock", "Read the time of the server")
+            .answers::<Clock>(),
+        write(Key(OPERATE), POST, "/v1/clock/advance", clock::advance)
+            .named(
+                "operations",
+                "advanceClock",
+                "Move a test clock forward, and wait until everything that was due has happened",
+            )
+            .body::<AdvanceClock>()
+            .answers::<MovedClock>()
+            .problems(&[NoTestClock, WinsMayBeMissing, NotFinished]),
+        read(Always, "/v1/keys", ops::keys)
+            .named("operations", "keys", "Get the public key that verifies receipts")
+            .answers::<Keys>(),
+        read(Always, "/v1/openapi.json", ops::openapi)
+            .named("operations", "openapi", "Get this document")
+            .answers::<Object>(),
+        route(Free, Always, GET, "/healthz", ops::health)
+            .named("operations", "health", "Check that the process is running")
+            .sends("text/plain", "The text `ok`."),
+        route(Free, Always, GET, "/readyz", ops::ready)
+            .named("operations", "ready", "Check that the server has replayed the log and can answer claims")
+            .sends("text/plain", "The text `ready`. With `--test-clock`, a second line has the time.")
+            .problems(&[NotReady]),
+        route(Free, Always, GET, "/metrics", ops::metrics)
+            .named("operations", "metrics", "Get metrics in the Prometheus text format")
+            .sends("text/plain", "The metrics."),
+    ]
+}

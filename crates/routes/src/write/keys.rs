@@ -1,0 +1,144 @@
+//! The `Idempotency-Key` of a write: what it stands for, and the answer that the journal keeps for it.
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex, Weak},
+};
+
+use data_encoding::{BASE64, HEXLOWER};
+use dibs_flow::RequestMark;
+use hyper::http::request::Parts;
+use ring::{
+    aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey},
+    hmac,
+    rand::{SystemRandom, generate},
+};
+use serde_json::Value;
+use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
+
+use super::{Done, not_repeated};
+use crate::{
+    Office,
+    caller::access::{Caller, token},
+    wire::{extract::request_key, names::Checked, problem::Problem},
+};
+
+/// Largest answer that is kept, in bytes. A record of a Kafka cluster has at most 1 MB.
+const ANSWER_BYTES: usize = 256 * 1024;
+
+pub(super) struct RequestKey {
+    /// As the caller has sent it.
+    pub(super) given: String,
+    /// Stands for the caller, the scope and the key.
+    id: String,
+    /// Stands for these and for the request. It is the request key of its commands.
+    pub(super) digest: String,
+    /// An answer can contain a new API key or a user id. So nobody reads it without the request and the caller's token.
+    cipher: LessSafeKey,
+}
+
+impl RequestKey {
+    /// `None` if the request has no key.
+    pub(super) fn read(
+        app: &Office,
+        caller: &Caller,
+        head: &Parts,
+        variable: &str,
+        checked: &Checked,
+        body: &[u8],
+    ) -> Result<Option<RequestKey>, Problem> {
+        let given = request_key(&head.headers)?;
+        if given.is_empty() {
+            return Ok(None);
+        }
+        let secret = app.secret.derive("request keys", "");
+        let hash = |parts: &[&[u8]]| {
+            let mut context = hmac::Context::with_key(&hmac::Key::new(hmac::HMAC_SHA256, &secret));
+            for part in parts {
+                context.update(&part.len().to_be_bytes());
+                context.update(part);
+            }
+            context.sign()
+        };
+        let (path, member) = (head.uri.path(), |name| Some(checked.members.as_ref()?.get(name)?.get()));
+        // Programs use one key for a step in several campaigns, and one key for all that their checkout does.
+        let scope = match path {
+            "/v1/campaigns" => member("id").and_then(|id| serde_json::from_str(id).ok()).unwrap_or_default(),
+            _ if path.starts_with("/v1/campaigns/") => variable.to_owned(),
+            _ if path.starts_with("/v1/coupons/") => {
+                format!("{path} {}", member("order").unwrap_or_default())
+            }
+            _ => String::new(),
+        };
+        let id = hash(&[b"key", caller.key.as_bytes(), scope.as_bytes(), given.as_bytes()]);
+        let members = checked.members.as_ref().map(canonical);
+        let query = serde_json::to_vec(&checked.query).expect("texts are JSON");
+        let request =
+            [head.method.as_str().as_bytes(), path.as_bytes(), &query, members.as_deref().unwrap_or(body)];
+        let digest = hash(&[b"request", id.as_ref(), hash(&request).as_ref()]);
+        let token = token(&head.headers).filter(|_| !caller.key.is_empty()).unwrap_or_default();
+        let cipher = hash(&[b"answer", given.as_bytes(), hash(&request).as_ref(), token.as_bytes()]);
+        let [id, digest] = [id, digest].map(|tag| HEXLOWER.encode(&tag.as_ref()[..16]));
+        let cipher =
+            LessSafeKey::new(UnboundKey::new(&CHACHA20_POLY1305, cipher.as_ref()).expect("32 bytes"));
+        Ok(Some(RequestKey { given: given.to_owned(), id, digest, cipher }))
+    }
+
+    pub(super) fn mark(&self) -> RequestMark {
+        RequestMark { key: self.id.clone(), digest: self.digest.clone(), answer: None }
+    }
+
+    /// Encrypts an answer. One that is too large becomes an empty text.
+    pub(super) fn seal(&self, answer: &Done) -> String {
+        let mut bytes = serde_json::to_vec(answer).expect("an answer is JSON");
+        if bytes.len() > ANSWER_BYTES {
+            return String::new();
+        }
+        let nonce: [u8; NONCE_LEN] =
+            generate(&SystemRandom::new()).expect("the system has random numbers").expose();
+        let sealed = self.cipher.seal_in_place_append_tag(
+            Nonce::assume_unique_for_key(nonce),
+            Aad::empty(),
+            &mut bytes,
+        );
+        sealed.expect("the answer is small");
+        BASE64.encode(&[&nonce, &bytes[..]].concat())
+    }
+
+    pub(super) fn open(&self, sealed: &str) -> Result<Done, Problem> {
+        let open = || {
+            let mut bytes = BASE64.decode(sealed.as_bytes()).ok()?;
+            let (nonce, rest) = bytes.split_first_chunk_mut()?;
+            serde_json::from_slice(
+                self.cipher.open_in_place(Nonce::assume_unique_for_key(*nonce), Aad::empty(), rest).ok()?,
+            )
+            .ok()
+        };
+        open().ok_or_else(|| not_repeated("it was carried out. Its answer was too large to keep, or belongs to an earlier API key of this name"))
+    }
+}
+
+/// The same bytes for the same JSON, whatever its spaces and the order of its members.
+fn canonical(members: &impl serde::Serialize) -> Vec<u8> {
+    let text = serde_json::to_vec(members).expect("members are JSON");
+    let Ok(mut value) = serde_json::from_slice::<Value>(&text) else { return text };
+    value.sort_all_objects();
+    value.to_string().into_bytes()
+}
+
+/// Lets writes with the same key or subject run one after another on this node.
+#[derive(Default)]
+pub(crate) struct Turns(Mutex<HashMap<String, Weak<AsyncMutex<()>>>>);
+
+impl Turns {
+    pub(super) async fn wait_for(&self, name: &str) -> OwnedMutexGuard<()> {
+        let turn = {
+            let mut running = self.0.lock().expect("no panic while locked");
+            running.retain(|_, turn| turn.strong_count() > 0);
+            let turn = running.get(name).and_then(Weak::upgrade).unwrap_or_default();
+            running.insert(name.to_owned(), Arc::downgrade(&turn));
+            turn
+        };
+        turn.lock_owned().await
+    }
+}

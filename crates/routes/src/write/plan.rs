@@ -1,0 +1,165 @@
+//! What a handler of a write returns, and what its effect answers.
+
+use axum::response::{IntoResponse, Response};
+use dibs_api::journal::{self as api, Trial};
+use dibs_flow::{Difference, Work};
+use futures_util::future::BoxFuture;
+use hyper::{
+    StatusCode,
+    header::{self, HeaderValue},
+};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::wire::{
+    problem::Problem,
+    response::{add_member, json_response, to_json},
+};
+
+/// Largest value before or after a change that the journal keeps, in bytes of JSON.
+const VALUE_BYTES: usize = 8 * 1024;
+
+type Step = BoxFuture<'static, Result<Done, Problem>>;
+
+/// A checked write. Nothing has happened yet, and only one of its two steps will run.
+pub(crate) struct Plan {
+    pub(super) work: Work,
+    pub(super) trial: Step,
+    pub(super) effect: Step,
+    pub(super) is_trial: bool,
+    pub(super) is_idle: bool,
+    pub(super) is_safe_to_repeat: bool,
+    pub(super) keeps_answer: bool,
+}
+
+impl Plan {
+    /// `trial` changes nothing, and gives the refusal that `effect` would give now, or an answer of the same shape.
+    pub(crate) fn new(
+        work: Work,
+        trial: impl Future<Output = Result<Done, Problem>> + Send + 'static,
+        effect: impl Future<Output = Result<Done, Problem>> + Send + 'static,
+    ) -> Plan {
+        Plan {
+            work,
+            trial: Box::pin(trial),
+            effect: Box::pin(effect),
+            is_trial: false,
+            is_idle: false,
+            is_safe_to_repeat: false,
+            keeps_answer: true,
+        }
+    }
+
+    /// A plan whose trial has nothing more to check.
+    pub(crate) fn checked(
+        work: Work,
+        preview: Done,
+        effect: impl Future<Output = Result<Done, Problem>> + Send + 'static,
+    ) -> Plan {
+        Plan::new(work, async { Ok(preview) }, effect)
+    }
+
+    /// A write that has nothing to change.
+    pub(crate) fn idle(work: Work, answer: Done) -> Plan {
+        Plan { is_idle: true, ..Plan::checked(work, answer.clone(), async { Ok(answer.changed(false)) }) }
+    }
+
+    /// For routes that have a spelling of their own for a trial. Its answer stays without `trial`.
+    pub(crate) fn only_tried_if(self, is_trial: bool) -> Plan {
+        Plan { is_trial, ..self }
+    }
+
+    /// For an answer that names a customer, or will be out of date. A retry is planned again, so its effect must be safe to repeat.
+    pub(crate) fn forget_answer(self) -> Plan {
+        Plan { keeps_answer: false, ..self.safe_to_repeat() }
+    }
+
+    /// For an effect that the log refuses to have twice. Any other is repeated after a crash only if nothing came after it.
+    pub(crate) fn safe_to_repeat(self) -> Plan {
+        Plan { is_safe_to_repeat: true, ..self }
+    }
+}
+
+/// The answer of a write.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Done {
+    status: u16,
+    body: String,
+    revision: Option<u64>,
+    /// The number of things that it has concerned, if only the effect knows it.
+    #[serde(skip)]
+    pub(super) count: Option<u64>,
+    #[serde(skip)]
+    pub(super) is_changed: bool,
+}
+
+impl Done {
+    pub(crate) fn new(body: impl Serialize) -> Done {
+        Done::of_json(to_json(&body))
+    }
+
+    pub(crate) fn of_json(body: Vec<u8>) -> Done {
+        let body = String::from_utf8(body).expect("JSON is UTF-8");
+        Done { status: StatusCode::OK.as_u16(), body, revision: None, count: None, is_changed: true }
+    }
+
+    pub(crate) fn status(self, status: StatusCode) -> Done {
+        Done { status: status.as_u16(), ..self }
+    }
+
+    /// Gives the answer an `ETag`.
+    pub(crate) fn revision(self, revision: u64) -> Done {
+        Done { revision: Some(revision), ..self }
+    }
+
+    /// A write that has concerned nothing has changed nothing.
+    pub(crate) fn count(self, count: u64) -> Done {
+        Done { count: Some(count), is_changed: count > 0, ..self }
+    }
+
+    /// Adds what the write would do. A retry would do nothing.
+    pub(super) fn into_trial(self, mut work: Work, is_retry: bool) -> Done {
+        work.count = self.count.or(work.count).map(|count| if is_retry { 0 } else { count });
+        work.changes.retain(|_| !is_retry);
+        let mut body = self.body.into_bytes();
+        add_member(&mut body, "trial", &json!(shown_work(work)));
+        Done { revision: self.revision, ..Done::of_json(body) }
+    }
+
+    pub(crate) fn changed(self, is_changed: bool) -> Done {
+        Done { is_changed, ..self }
+    }
+}
+
+impl IntoResponse for Done {
+    fn into_response(self) -> Response {
+        let status = StatusCode::from_u16(self.status).expect("it was a status");
+        (self.revision.map(etag), json_response(status, self.body.into())).into_response()
+    }
+}
+
+/// The header that names a revision.
+pub(crate) fn etag(revision: u64) -> [(header::HeaderName, HeaderValue); 1] {
+    [(header::ETAG, format!("\"{revision}\"").try_into().expect("digits and quotes"))]
+}
+
+/// Work with nothing but its name, and its campaign if it has one.
+pub(crate) fn work(action: &str, campaign: Option<&str>) -> Work {
+    Work { action: action.into(), campaign: campaign.map(str::to_owned), ..Work::default() }
+}
+
+/// A field before and after a write. A long value gives way to its size.
+pub(crate) fn difference(field: &str, from: impl Into<Value>, to: impl Into<Value>) -> Difference {
+    let [from, to] = [from.into(), to.into()].map(|value| match value.to_string().len() {
+        bytes if bytes > VALUE_BYTES => json!({ "omitted_bytes": bytes }),
+        _ => value,
+    });
+    Difference { field: field.into(), from, to }
+}
+
+/// Work as the API shows it. The journal stores a format of its own.
+pub(crate) fn shown_work(Work { action, campaign, subject, count, changes }: Work) -> Trial {
+    let changes =
+        changes.into_iter().map(|Difference { field, from, to }| api::Difference { field, from, to });
+    Trial { action, campaign, subject, count, changes: changes.collect() }
+}
