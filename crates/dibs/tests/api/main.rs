@@ -30,6 +30,7 @@ mod http;
 mod https;
 mod invalid_requests;
 mod limits;
+mod lists;
 mod login;
 mod logs;
 mod offers;
