@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use futures_util::future::BoxFuture;
+use jiff::tz::TimeZone;
 
 use crate::{
     dialect::Dialect,
@@ -231,6 +232,46 @@ impl Connection {
             // The session has the limits already.
             Dialect::Mysql | Dialect::MariaDb => "START TRANSACTION",
             Dialect::Sqlite => "BEGIN IMMEDIATE",
+        })
+    }
+
+    /// Lets the rest of a transaction run as that of an application would, so that defaults and triggers see its time. It waits at
+    /// most 1 s for the lock of a row. Call [`Connection::stop_acting`] before the connection is used again.
+    ///
+    /// PostgreSQL's JDBC driver gives a session the `zone` of its application. MySQL's drivers keep the zone of the server.
+    ///
+    /// # Errors
+    ///
+    /// See [`Connection::query`].
+    pub fn act_as_application<'a>(
+        &'a mut self,
+        zone: Option<&'a TimeZone>,
+    ) -> BoxFuture<'a, Result<(), SqlError>> {
+        Box::pin(async move {
+            match &mut self.inner {
+                Inner::Postgres(session) => {
+                    let name =
+                        zone.and_then(TimeZone::iana_name).map(|name| Dialect::Postgres.quote_text(name));
+                    let zone = name.map(|name| format!("; SET LOCAL TIME ZONE {name}")).unwrap_or_default();
+                    session.run(&format!("SET LOCAL lock_timeout = '1s'{zone}")).await
+                }
+                Inner::Mysql(session) => session.act_as_application().await,
+                Inner::Sqlite(_) => Ok(()),
+            }
+        })
+    }
+
+    /// Ends [`Connection::act_as_application`]. In PostgreSQL, the end of the transaction does that.
+    ///
+    /// # Errors
+    ///
+    /// See [`Connection::query`].
+    pub fn stop_acting(&mut self) -> BoxFuture<'_, Result<(), SqlError>> {
+        Box::pin(async move {
+            match &mut self.inner {
+                Inner::Mysql(session) => session.stop_acting().await,
+                Inner::Postgres(_) | Inner::Sqlite(_) => Ok(()),
+            }
         })
     }
 

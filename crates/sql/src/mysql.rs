@@ -21,11 +21,15 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const ROWS_PER_INSERT: [usize; 4] = [512, 64, 8, 1];
 /// Settings of each session. The server rejects invalid values instead of changing them. It closes the session if this
 /// process is suspended, which releases the locks.
-const SETUP: [&str; 2] = [
-    "SET SESSION sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION', time_zone = '+00:00', \
-     innodb_lock_wait_timeout = 5, wait_timeout = 15, autocommit = 1",
+const SETUP: [&str; 4] = [
+    // A server can ignore the character set of the handshake, or replace it in `init_connect`.
+    "SET NAMES utf8mb4",
+    "SET SESSION sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION', wait_timeout = 15, autocommit = 1",
+    OWN_TIMES,
     "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
 ];
+
+const OWN_TIMES: &str = "SET SESSION time_zone = '+00:00', innodb_lock_wait_timeout = 5";
 
 /// How to connect to a MySQL or MariaDB server.
 pub(crate) struct MysqlOptions {
@@ -77,6 +81,8 @@ pub(crate) struct MysqlSession {
     conn: Conn,
     /// User and host as the server has them in its list of accounts, which the host of this process can match.
     account: String,
+    /// The time zone that the server gives to a new session.
+    usual_zone: String,
     dialect: Dialect,
     closed: bool,
 }
@@ -112,17 +118,47 @@ impl MysqlSession {
             }
         };
         let (account, dialect) = (String::new(), Dialect::Mysql);
-        let mut session = MysqlSession { conn, account, dialect, closed: false };
+        let mut session = MysqlSession { conn, account, usual_zone: String::new(), dialect, closed: false };
+        let about =
+            session.query("SELECT CURRENT_USER(), @@session.time_zone, VERSION()", &[]).await?.concat();
         for statement in SETUP {
             session.run(statement).await?;
         }
-        let about = session.query("SELECT CURRENT_USER(), VERSION()", &[]).await?.concat();
         let mut about = about.into_iter().map(|value| value.into_text().unwrap_or_default());
         session.account = about.next().unwrap_or_default();
+        session.usual_zone = about.next().unwrap_or_default();
         if about.next().is_some_and(|version| version.contains("MariaDB")) {
             session.dialect = Dialect::MariaDb;
         }
         Ok(session)
+    }
+
+    /// Gives the session the offset that its usual zone has now. In the zone itself, one hour of a year would be ambiguous.
+    pub(crate) async fn act_as_application(&mut self) -> Result<(), SqlError> {
+        let zone = self.dialect.quote_text(&self.usual_zone);
+        let sql = format!(
+            "SELECT TIMESTAMPDIFF(MINUTE, UTC_TIMESTAMP(), CONVERT_TZ(UTC_TIMESTAMP(), '+00:00', {zone}))"
+        );
+        let minutes = self
+            .query_text(&sql)
+            .await?
+            .concat()
+            .pop()
+            .and_then(|value| value.into_text()?.parse::<i32>().ok());
+        let minutes = minutes.ok_or_else(|| {
+            SqlError::Broken(format!("the server cannot convert times to its zone {zone}").into())
+        })?;
+        let offset = format!(
+            "{}{:02}:{:02}",
+            if minutes < 0 { '-' } else { '+' },
+            minutes.abs() / 60,
+            minutes.abs() % 60
+        );
+        self.run(&format!("SET SESSION time_zone = '{offset}', innodb_lock_wait_timeout = 1")).await
+    }
+
+    pub(crate) async fn stop_acting(&mut self) -> Result<(), SqlError> {
+        self.run(OWN_TIMES).await
     }
 
     pub(crate) fn dialect(&self) -> Dialect {

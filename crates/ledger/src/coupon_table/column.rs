@@ -143,6 +143,8 @@ impl Column {
         match (self.dialect, self.kind) {
             (Dialect::Postgres, Kind::Instant) => format!("'{text}+00'"),
             (Dialect::Postgres, _) => self.dialect.quote_text(text),
+            // The session has a fixed offset, so this is exact.
+            (_, Kind::Instant) => format!("CONVERT_TZ('{text}', '+00:00', @@session.time_zone)"),
             // MySQL compares a text with a number as floats, which have only 53 bits.
             (_, Kind::Int | Kind::Decimal | Kind::Bool) if is_integer(text) => text.into(),
             _ => self.dialect.quote_text(text),
@@ -170,6 +172,7 @@ impl Column {
             (Dialect::Postgres, Kind::LocalTime) => format!("to_char({name}, {FORMAT})"),
             (Dialect::Postgres, Kind::Bool) => format!("{name}::int::text"),
             (Dialect::Postgres | Dialect::Sqlite, _) => format!("CAST({name} AS TEXT)"),
+            (_, Kind::Instant) => format!("CAST(CONVERT_TZ({name}, @@session.time_zone, '+00:00') AS CHAR)"),
             (_, Kind::Bool | Kind::Int) => format!("CAST({name} + 0 AS CHAR)"),
             _ => format!("CAST({name} AS CHAR)"),
         }

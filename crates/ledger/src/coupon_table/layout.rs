@@ -20,6 +20,8 @@ pub(crate) struct TableLayout {
     pub(super) columns: Vec<Column>,
     /// Number of columns in the key.
     pub(super) key: usize,
+    /// The time zone of the shop's application, if the settings name one.
+    pub(crate) zone: Option<TimeZone>,
     /// Changes with the settings. Never 0.
     pub(crate) fingerprint: i64,
 }
@@ -180,7 +182,14 @@ impl TableLayout {
             );
         }
         let quoted = settings.table.quoted(dialect);
-        Ok(TableLayout { name, quoted, columns, key: settings.key, fingerprint: settings.fingerprint })
+        Ok(TableLayout {
+            name,
+            quoted,
+            columns,
+            key: settings.key,
+            zone: settings.zone.clone(),
+            fingerprint: settings.fingerprint,
+        })
     }
 
     /// Statements that change nothing, and fail if a privilege is missing or a column refuses a configured value.

@@ -1,6 +1,7 @@
 //! Compares coupons with the rows of the shop's table, and builds the statements that write the differences.
 //!
-//! The rows are read first, because the table may have no unique index for an upsert. No statement deletes a row.
+//! The rows are read first, because the table may have no unique index for an upsert. No statement deletes a row. Afterwards
+//! the rows are read again, because a trigger, a rule or a character set can change what a statement does.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -41,6 +42,20 @@ struct Update {
 }
 
 impl Update {
+    /// Whether a status in the table is one that only the shop can have written.
+    fn is_state_of_shop(&self, column: &Column, stored: &Cell) -> bool {
+        let Source::Status { issued, redeemed, cancelled } = &column.source else { return false };
+        let is = |label: &String| column.convert(label.clone()).ok() == *stored;
+        // The log cancels no coupon that it knows as used.
+        let may_be_own_use = self.coupon.status != CouponStatus::Cancelled
+            || self.was.0 == CouponStatus::Redeemed
+            || self.is_rewrite;
+        stored.is_some()
+            && !is(issued)
+            && !is(cancelled)
+            && !(may_be_own_use && redeemed.as_ref().is_some_and(is))
+    }
+
     /// Whether this update writes a column of a row that exists.
     ///
     /// A new coupon writes nothing there. So a rebuilt ledger does not make a used coupon valid again.
@@ -106,6 +121,16 @@ pub(crate) struct Lookup<'a> {
     /// Each with the values of all columns.
     rows: Vec<(Update, Vec<Cell>)>,
 }
+
+/// The statements that write some coupons.
+pub(crate) struct Writes {
+    pub(crate) statements: Vec<String>,
+    /// The cells that they write: the index of the coupon, and that of the column.
+    written: Vec<(usize, usize)>,
+}
+
+/// By the index of a column, the rows in which it changes, each with the value that it has now.
+type Changed<'r> = BTreeMap<usize, Vec<(&'r [Cell], &'r Cell)>>;
 
 impl TableLayout {
     /// Prepares to write updates.
@@ -232,13 +257,12 @@ impl Lookup<'_> {
         format!("SELECT {} FROM {} WHERE {}", selected.join(", "), self.layout.quoted, self.any_key_of(&rows))
     }
 
-    /// The statements that write the coupons. `found` is the result of the query.
-    pub(crate) fn statements(&self, found: Vec<TextRow>) -> Result<Vec<String>, Poison> {
+    /// Plans to write the coupons. `found` is the result of the query.
+    pub(crate) fn plan(&self, found: Vec<TextRow>) -> Result<Writes, Poison> {
         let (layout, found) = (self.layout, self.by_key(found));
-        let mut new = Vec::new();
-        // By the index of a column, the rows in which it changes.
-        let mut changed: BTreeMap<usize, Vec<&[Cell]>> = BTreeMap::new();
-        for (update, cells) in &self.rows {
+        let (mut new, mut written) = (Vec::new(), Vec::new());
+        let mut changed = Changed::new();
+        for (row, (update, cells)) in self.rows.iter().enumerate() {
             let is_erased = is_alias(&update.coupon.user);
             let stored = match found.get(&cells[..layout.key]).map(Vec::as_slice) {
                 None if is_erased => continue,
@@ -249,6 +273,7 @@ impl Lookup<'_> {
                         .zip(cells)
                         .map(|(column, cell)| column.literal(cell.as_deref()));
                     new.push(format!("({})", values.collect::<Vec<_>>().join(", ")));
+                    written.extend((0..cells.len()).map(|index| (row, index)));
                     continue;
                 }
                 Some([stored]) => stored,
@@ -256,18 +281,50 @@ impl Lookup<'_> {
             };
             for (index, column) in layout.columns.iter().enumerate().filter(|(i, _)| stored[*i] != cells[*i])
             {
-                if column.source == Source::ClaimedAt || column.source == Source::User && !is_erased {
+                let is_of_another_win = match column.source {
+                    Source::ClaimedAt => true,
+                    Source::User => !is_erased,
+                    Source::Campaign | Source::Rank => stored[index].is_some(),
+                    Source::Code => stored[index].is_some() && cells[index].is_some(),
+                    _ => false,
+                };
+                if is_of_another_win {
                     let problem = format!("a row has the key of this coupon, but another {}", column.name);
                     return Err(layout.refusal(&problem));
                 }
-                if update.writes(column) {
-                    changed.entry(index).or_default().push(cells);
+                if update.writes(column) && !update.is_state_of_shop(column, &stored[index]) {
+                    changed.entry(index).or_default().push((cells, &stored[index]));
+                    written.push((row, index));
                 }
             }
         }
         let insert =
             format!("INSERT INTO {} ({}) VALUES {}", layout.quoted, layout.column_list(), new.join(", "));
-        Ok((!new.is_empty()).then_some(insert).into_iter().chain(self.updates(&changed)).collect())
+        let statements = (!new.is_empty()).then_some(insert).into_iter().chain(self.updates(&changed));
+        Ok(Writes { statements: statements.collect(), written })
+    }
+
+    /// Checks that the statements have written exactly one row for each coupon, with its values. `found` is the result of the
+    /// query after them.
+    pub(crate) fn verify(&self, writes: &Writes, found: Vec<TextRow>) -> Result<(), Poison> {
+        let (layout, found) = (self.layout, self.by_key(found));
+        for &(row, index) in &writes.written {
+            let (cells, column) = (&self.rows[row].1, &layout.columns[index]);
+            let problem = match found.get(&cells[..layout.key]).map(Vec::as_slice) {
+                None => "the database has accepted the row, but has not stored it with its key".into(),
+                Some([stored])
+                    if stored[index] == cells[index] || matches!(column.source, Source::Constant(_)) =>
+                {
+                    continue;
+                }
+                Some([_]) => format!("the database has stored another value in the column {}", column.name),
+                Some(_) => "the database has stored several rows with the key of this coupon".into(),
+            };
+            return Err(
+                layout.refusal(&format!("{problem}. Look at its triggers, and at the type of the column"))
+            );
+        }
+        Ok(())
     }
 
     /// Describes how the rows differ from the coupons. `found` is the result of the query.
@@ -307,11 +364,18 @@ impl Lookup<'_> {
     }
 
     /// One statement for all changed columns, so that the shop's constraints and triggers never see half a change.
-    fn updates(&self, changed: &BTreeMap<usize, Vec<&[Cell]>>) -> Option<String> {
-        let assign = |(index, rows): (&usize, &Vec<&[Cell]>)| {
+    fn updates(&self, changed: &Changed<'_>) -> Option<String> {
+        let assign = |(index, rows): (&usize, &Vec<(&[Cell], &Cell)>)| {
             let (column, name) = (&self.layout.columns[*index], self.layout.columns[*index].quoted());
-            let case = |row: &&[Cell]| {
-                format!("WHEN {} THEN {}", self.key_of(row), column.literal(row[*index].as_deref()))
+            let case = |(row, stored): &(&[Cell], &Cell)| {
+                // The shop's checkout may have used the coupon since the query.
+                let is_guarded = matches!(column.source, Source::Status { .. }) && stored.is_some();
+                let guard = if is_guarded {
+                    format!(" AND {name} = {}", column.literal(stored.as_deref()))
+                } else {
+                    String::new()
+                };
+                format!("WHEN {}{guard} THEN {}", self.key_of(row), column.literal(row[*index].as_deref()))
             };
             let cases: Vec<String> = rows.iter().map(case).collect();
             // Without the addition, MySQL would treat a BIT as a text here.
@@ -319,7 +383,7 @@ impl Lookup<'_> {
             format!("{name} = CASE {} ELSE {name}{} END", cases.join(" "), if is_bit { " + 0" } else { "" })
         };
         let assignments: Vec<String> = changed.iter().map(assign).collect();
-        let rows: BTreeSet<&[Cell]> = changed.values().flatten().copied().collect();
+        let rows: BTreeSet<&[Cell]> = changed.values().flatten().map(|(row, _)| *row).collect();
         let keys: Vec<String> = rows.iter().map(|row| format!("({})", self.key_of(row))).collect();
         let table = &self.layout.quoted;
         (!keys.is_empty())

@@ -31,17 +31,44 @@ pub(super) async fn check(
 /// Writes updates in an open transaction.
 pub(super) async fn write(db: &mut Connection, layout: &TableLayout, updates: Updates) -> Result<(), Fault> {
     let lookups: Vec<Lookup<'_>> = layout.lookups(updates).map_err(Fault::Row)?;
-    for lookup in &lookups {
-        let found = db.query_texts(&lookup.query()).await?;
-        for statement in lookup.statements(found).map_err(Fault::Row)? {
-            db.run(&statement).await?;
+    if lookups.is_empty() {
+        return Ok(());
+    }
+    db.act_as_application(layout.zone.as_ref()).await?;
+    let written = write_rows(db, &lookups).await;
+    // The connection of any other fault is closed.
+    if matches!(written, Ok(()) | Err(Fault::Row(_))) {
+        db.stop_acting().await?;
+    }
+    written
+}
+
+async fn write_rows(db: &mut Connection, lookups: &[Lookup<'_>]) -> Result<(), Fault> {
+    for lookup in lookups {
+        let found = db.query_texts(&lookup.query()).await.map_err(Fault::of_table)?;
+        let writes = lookup.plan(found).map_err(Fault::Row)?;
+        for statement in &writes.statements {
+            db.run(statement).await.map_err(Fault::of_table)?;
+        }
+        if db.dialect() == Dialect::Postgres {
+            // The search for a refused row never commits, so it would miss a deferred constraint or trigger.
+            db.run("SET CONSTRAINTS ALL IMMEDIATE").await.map_err(Fault::of_table)?;
+        }
+        if !writes.statements.is_empty() {
+            let found = db.query_texts(&lookup.query()).await.map_err(Fault::of_table)?;
+            lookup.verify(&writes, found).map_err(Fault::Row)?;
         }
     }
-    if !lookups.is_empty() && db.dialect() == Dialect::Postgres {
-        // The search for a refused row never commits, so it would miss a deferred constraint.
-        db.run("SET CONSTRAINTS ALL IMMEDIATE").await?;
-    }
     Ok(())
+}
+
+/// Whether the table takes statements that concern no row. After an error, close the connection.
+pub(super) async fn probe(db: &mut Connection, layout: &TableLayout) -> Result<(), SqlError> {
+    db.begin().await?;
+    for probe in layout.probes() {
+        db.run(&probe).await?;
+    }
+    db.run("ROLLBACK").await
 }
 
 pub(super) async fn compare(

@@ -21,7 +21,7 @@ use crate::{
     batch_rows::{BatchRows, changed_ranks},
     change::{Lease, LedgerBatch},
     coupon_table::TableLayout,
-    error::{LedgerError, Position},
+    error::{LedgerError, Poison, Position},
     rows::Coupon,
     sums::Sums,
     waiting::adopt_coupon_table,
@@ -68,35 +68,61 @@ impl Core {
 
     pub(super) async fn commit(&self, batch: &LedgerBatch) -> Result<(), LedgerError> {
         let _permit = self.writers.acquire().await.expect("the semaphore is never closed");
-        match self.write(batch, batch.changes.len(), true).await {
-            Err(Fault::Row(_)) => Err(self.find_refused_change(batch).await?),
+        match self.try_write(batch, batch.changes.len(), true).await? {
+            Some(_) => Err(self.find_refused_change(batch).await?),
+            None => Ok(()),
+        }
+    }
+
+    /// Like [`Core::write`]. Returns why one of the rows is refused.
+    ///
+    /// The codes of errors do not tell whose fault they are. If the shop's table takes a statement without rows, a row is at fault.
+    async fn try_write(
+        &self,
+        batch: &LedgerBatch,
+        count: usize,
+        commit: bool,
+    ) -> Result<Option<Poison>, LedgerError> {
+        match self.write(batch, count, commit).await {
+            Ok(()) => Ok(None),
+            Err(Fault::Row(poison)) => Ok(Some(poison)),
             Err(Fault::Ledger(error)) => Err(error),
-            Ok(()) => Ok(()),
+            Err(Fault::Table(error @ SqlError::Transient { cause: TransientCause::DiskFull, .. })) => {
+                Err(error.into())
+            }
+            Err(Fault::Table(error)) => {
+                let mut session = self.session().await?;
+                coupon_table::probe(&mut session, self.coupon_table().expect("the fault is of that table"))
+                    .await?;
+                session.release();
+                let (SqlError::Transient { detail, .. }
+                | SqlError::Broken(detail)
+                | SqlError::Refused(detail)
+                | SqlError::Duplicate(detail)) = error;
+                Ok(Some(Poison::Refused(detail)))
+            }
         }
     }
 
     /// Finds the first change that the database refuses. Writes longer and shorter parts of the batch and rolls them
     /// back.
     async fn find_refused_change(&self, batch: &LedgerBatch) -> Result<LedgerError, LedgerError> {
-        match self.write(batch, 0, false).await {
-            Ok(()) => {}
+        if let Some(reason) = self.try_write(batch, 0, false).await? {
             // The database refuses even the new position, so no coupon is at fault.
-            Err(Fault::Row(reason)) => return Err(LedgerError::Broken(reason.to_string().into())),
-            Err(Fault::Ledger(error)) => return Err(error),
+            return Err(LedgerError::Broken(reason.to_string().into()));
         }
         let (mut accepted, mut refused) = (0, batch.changes.len());
         let mut reason = None;
         while accepted + 1 < refused || reason.is_none() {
             let count = if reason.is_none() { refused } else { accepted.midpoint(refused) };
-            match self.write(batch, count, false).await {
-                Ok(()) if reason.is_none() => {
+            match self.try_write(batch, count, false).await? {
+                None if reason.is_none() => {
                     // The cause has disappeared. The caller sends the whole batch again.
                     let detail = "a row was refused, and is accepted now".into();
                     return Err(LedgerError::Transient { cause: TransientCause::Busy, detail });
                 }
-                Ok(()) => accepted = count,
-                Err(Fault::Row(poison)) => (refused, reason) = (count, Some(poison)),
-                Err(Fault::Ledger(error)) => return Err(error),
+                None => accepted = count,
+                poison => (refused, reason) = (count, poison),
             }
         }
         let offset = refused.checked_sub(1).map_or(batch.from, |index| batch.changes[index].0);

@@ -283,9 +283,10 @@ impl<'t> RowWriter<'t> {
     fn write_table(&mut self) -> Result<(), Fault> {
         let Some(table) = self.table else { return Ok(()) };
         for lookup in table.lookups(std::mem::take(&mut self.updates)).map_err(Fault::Poison)? {
-            let found = query_texts(self.tx, &lookup.query())?;
-            for statement in lookup.statements(found).map_err(Fault::Poison)? {
-                self.tx.execute_batch(&statement)?;
+            let writes = lookup.plan(query_texts(self.tx, &lookup.query())?).map_err(Fault::Poison)?;
+            if !writes.statements.is_empty() {
+                writes.statements.iter().try_for_each(|statement| self.tx.execute_batch(statement))?;
+                lookup.verify(&writes, query_texts(self.tx, &lookup.query())?).map_err(Fault::Poison)?;
             }
         }
         Ok(())

@@ -6,6 +6,7 @@ mod admin;
 mod coupon_table;
 mod faults;
 mod load;
+mod odd_tables;
 mod proxy;
 mod setup;
 
