@@ -43,8 +43,9 @@ const API_KEY: &str = "api-key/";
 
 /// Version of the defaults that a new installation gets. Existing installations keep theirs, so that an update does not
 /// change what they accept or answer. Version 1 refuses JWTs for an audience that is not configured. Version 2 leaves old campaigns
-/// out of the default list. Version 3 lists campaigns that have not opened only for staff.
-const DEFAULTS: u32 = 3;
+/// out of the default list. Version 3 lists campaigns that have not opened only for staff. Version 4 keeps the users of several
+/// JWT issuers apart.
+const DEFAULTS: u32 = 4;
 
 /// Value of the record `secret`, which the first start writes.
 #[derive(Serialize, Deserialize)]

@@ -112,10 +112,13 @@ pub struct App {
 impl App {
     /// `stop` ends event streams when the server stops.
     pub fn new(flow: Arc<Flow>, secret: Secret, config: ApiConfig, stop: watch::Receiver<bool>) -> App {
-        if let UserSource::Jwt(verifier) = &config.users
-            && flow.settings().defaults() < 1
-        {
-            verifier.accept_any_audience();
+        if let UserSource::Jwt(verifier) = &config.users {
+            if flow.settings().defaults() < 1 {
+                verifier.accept_any_audience();
+            }
+            if flow.settings().defaults() < 4 {
+                verifier.share_users();
+            }
         }
         App {
             flow,

@@ -13,13 +13,15 @@ use crate::config::{Config, ConfigSource, ServerConfig, ServerSettings};
 /// Settings that a reload applies. All others need a restart.
 const RELOADABLE: [&str; 3] = ["admin_key", "issue_rate", "hold_ms"];
 /// Settings that a reload applies if the server verified JWTs before the reload and still does.
-const RELOADABLE_WITH_JWT: [&str; 6] = [
+const RELOADABLE_WITH_JWT: [&str; 8] = [
     "jwt_key",
     "jwt_hmac_secret_file",
     "jwt_hmac_secret_base64",
     "jwt_issuer",
     "jwt_audience",
     "jwt_user_claim",
+    "jwt_issuer_users",
+    "jwt_require",
 ];
 
 /// Reads the configuration again and applies it to the running server.
@@ -67,6 +69,7 @@ impl ConfigReloader {
             (own.jwt_issuer, own.jwt_audience) = (settings.jwt_issuer, settings.jwt_audience);
             own.jwt_hmac_secret_base64 = settings.jwt_hmac_secret_base64;
             own.jwt_user_claim = settings.jwt_user_claim;
+            (own.jwt_issuer_users, own.jwt_require) = (settings.jwt_issuer_users, settings.jwt_require);
             reloadable.extend(RELOADABLE_WITH_JWT.map(str::to_owned));
         }
         let applied: Vec<&str> = changed.intersection(&reloadable).map(String::as_str).collect();

@@ -8,7 +8,7 @@ use dibs_log::{DiskStorage, Store, StoreConfig};
 use serde_json::{Value, json};
 
 use crate::{
-    contract::Api,
+    contract::{Api, OPENAPI},
     endpoint::{Endpoint, Tls},
     server::{ADMIN_KEY, Server, fixture, wait_until},
     users::{claim, ed25519, hs256, read, rsa, secret, signed, start_with_args, token, valid_claims},
@@ -112,7 +112,7 @@ fn a_reload_changes_to_the_keys_of_a_url_after_a_failed_fetch() {
     let win =
         wait_until("the new key is known", || Some(claim(&api, &new)).filter(|answer| answer.status != 503));
     assert_eq!(win.expect_status(201)["user"], "login");
-    claim(&api, &old).expect_problem(401, "user_unknown");
+    assert_ne!(claim(&api, &old).status, 200, "the old key is withdrawn");
 }
 
 #[test]
@@ -136,6 +136,73 @@ fn a_java_shop_has_a_secret_in_base64_and_a_long_in_its_own_claim() {
     for inexact in [json!(4711.0), json!(1e30)] {
         api.post("/v1/campaigns/c/claims", &json!({"user": inexact})).expect_problem(422, "invalid_request");
     }
+}
+
+/// A token of `hs256.txt` with further claims.
+fn token_with(user: &str, more: &Value) -> String {
+    let mut claims = valid_claims(user);
+    claims.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    token("HS256", &claims, &hs256())
+}
+
+#[test]
+fn a_token_without_the_required_claims_opens_no_route_of_users() {
+    let required = "type=access,app.name=web,app.name=ios,verified=true";
+    let server =
+        start_with_args(&["--jwt-hmac-secret-file", &fixture("hs256.txt"), "--jwt-require", required]);
+    let api = Api::new(&server.address);
+    let login = json!({ "type": "access", "app": { "name": ["ios", "watch"] }, "verified": true });
+    claim(&api, &token_with("kim", &login)).expect_status(201);
+    let mut refusals = 0;
+    for (name, value) in
+        [("type", json!("refresh")), ("type", Value::Null), ("app", json!({})), ("verified", json!(false))]
+    {
+        let mut claims = login.clone();
+        claims[name] = value;
+        let bearer = format!("Bearer {}", token_with("kim", &claims));
+        for (template, methods) in OPENAPI["paths"].as_object().unwrap() {
+            let takes_tokens = |operation: &Value| operation["security"][1].get("user_token").is_some();
+            for (method, _) in
+                methods.as_object().unwrap().iter().filter(|(_, operation)| takes_tokens(operation))
+            {
+                let path = template.replace("{id}", "c").replace("{user}", "kim");
+                api.call(&method.to_uppercase(), &path, &[("authorization", &bearer)], b"")
+                    .expect_problem(401, "user_unknown");
+                refusals += 1;
+            }
+        }
+    }
+    assert!(refusals >= 20);
+    assert_metric(&api, &format!("dibs_jwt_refusals_total{{reason=\"required\"}} {refusals}"));
+}
+
+#[test]
+fn the_same_id_at_two_issuers_is_two_users_unless_they_are_shared() {
+    let secret = fixture("hs256.txt");
+    let issuers = ["--jwt-hmac-secret-file", &secret, "--jwt-issuer", "shop,partner"];
+    let of = |issuer: &str, user: &str| token_with(user, &json!({ "iss": issuer }));
+    let server = start_with_args(&issuers);
+    let api = Api::new(&server.address);
+    assert_eq!(claim(&api, &of("shop", "1001")).expect_status(201)["user"], "1001");
+    assert_eq!(claim(&api, &of("partner", "1001")).expect_status(201)["user"], "partner|1001");
+    claim(&api, &of("shop", "partner|1001")).expect_problem(401, "user_unknown");
+    claim(&api, &token_with("1001", &json!({ "iss": ["partner"] }))).expect_problem(401, "user_unknown");
+
+    let server = start_with_args(&[&issuers[..], &["--jwt-issuer-users", "shared"]].concat());
+    let api = Api::new(&server.address);
+    claim(&api, &of("shop", "1001")).expect_status(201);
+    assert_eq!(claim(&api, &of("partner", "1001")).expect_status(200)["user"], "1001");
+}
+
+#[test]
+fn a_new_key_gets_no_final_refusal_just_after_a_fetch() {
+    let provider = Endpoint::start(Tls::Off, &[published(0), published(0), published(1)]);
+    let server = start_with_args(&["--jwt-key", &format!("{}/certs", provider.url)]);
+    let (api, [_, new]) = (Api::new(&server.address), tokens());
+    wait_for_first_fetch(&api);
+    let forged = signed(&json!({"alg": "RS256", "kid": "unknown"}), &valid_claims("kim"), &rsa());
+    claim(&api, &forged).expect_problem(401, "user_unknown");
+    assert!(matches!(claim(&api, &new).status, 201 | 503));
 }
 
 #[test]

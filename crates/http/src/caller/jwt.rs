@@ -5,6 +5,7 @@ mod jwks;
 mod key;
 mod key_file;
 mod key_url;
+mod login;
 mod pem;
 mod provider;
 mod refusal;
@@ -33,6 +34,7 @@ pub use self::key_url::KeyUrl;
 use self::{
     accepted::{Accepted, Fingerprint},
     key::Key,
+    login::Login,
     refusal::{Reason, Refusal},
     renewal::Renewal,
     token::{Claims, Token},
@@ -54,6 +56,10 @@ pub struct JwtConfig {
     pub audience: Option<String>,
     /// The claim that names the user, or a path with dots to it; `None` is `sub`.
     pub user_claim: Option<String>,
+    /// Claims that a token must have, each with an allowed value.
+    pub required: Vec<(String, String)>,
+    /// Whether an id is the same user at all issuers. `None` leaves it to [`Verifier::share_users`].
+    pub shares_users: Option<bool>,
 }
 
 /// Where the keys are, and their kind. The kind is never guessed: a public file that is taken for a secret would let
@@ -102,6 +108,7 @@ pub struct Verifier {
     source: Mutex<Source>,
     renewal: Renewal,
     accepts_any_audience: AtomicBool,
+    shares_users: AtomicBool,
     warned: Once,
 }
 
@@ -111,6 +118,8 @@ struct Trusted {
     keys: Vec<(Key, Validation)>,
     has_audience: bool,
     user_claim: Option<String>,
+    login: Login,
+    shares_users: Option<bool>,
     /// New keys or settings begin with none.
     accepted: Accepted,
 }
@@ -148,6 +157,7 @@ impl Verifier {
             source: Mutex::new(Source { config, last, next_look: Instant::now() + LOOK_EVERY }),
             renewal: Renewal::new(),
             accepts_any_audience: AtomicBool::new(false),
+            shares_users: AtomicBool::new(false),
             warned: Once::new(),
         })
     }
@@ -156,6 +166,19 @@ impl Verifier {
     /// defaults. RFC 7519, 4.1.3 forbids it: another service's tokens are valid here.
     pub(crate) fn accept_any_audience(&self) {
         self.accepts_any_audience.store(true, Ordering::Relaxed);
+    }
+
+    /// Takes an id for the same user at all issuers unless the configuration says otherwise, as installations before version 4 of the
+    /// defaults did. Their winners have such ids.
+    pub(crate) fn share_users(&self) {
+        self.shares_users.store(true, Ordering::Relaxed);
+        let trusted = self.trusted();
+        if trusted.login.has_several_issuers() && trusted.shares_users.is_none() {
+            tracing::warn!(
+                "users of different issuers with the same id share their coupons. Set --jwt-issuer-users to separate, or to shared if \
+                 they are the same people"
+            );
+        }
     }
 
     /// Judges a token for an audience while none is configured.
@@ -314,7 +337,15 @@ impl Verifier {
     }
 
     fn verify(&self, token: &str) -> Result<String, Refusal> {
-        self.trusted().subject(token, |audience| self.judge_audience(audience))
+        let trusted = self.trusted();
+        let user = trusted.subject(token, |audience| self.judge_audience(audience))?;
+        if trusted.login.is_plain() {
+            return Ok(user);
+        }
+        let claims = claims_of(token).unwrap_or_default();
+        trusted.login.check(&claims)?;
+        let is_shared = trusted.shares_users.unwrap_or(self.shares_users.load(Ordering::Relaxed));
+        if is_shared { Ok(user) } else { trusted.login.qualify(&claims, user) }
     }
 
     async fn verify_with_new_keys(&self, token: &str) -> Result<String, Refusal> {
@@ -322,7 +353,7 @@ impl Verifier {
         match self.verify(token) {
             Err(refusal) if refusal.reason == Reason::UnknownKey && !is_recent => {
                 Err(Reason::KeysUnavailable.because(
-                    "the JWT's key is unknown, and the identity provider's keys cannot be fetched; ask again",
+                    "the JWT's key is unknown, and the identity provider's keys cannot be fetched now; ask again",
                 ))
             }
             verified => verified,
@@ -339,12 +370,24 @@ impl Trusted {
             (key, validation)
         };
         let keys = keys.into_iter().map(with_validation).collect();
-        Trusted { keys, has_audience: audience.is_some(), user_claim: None, accepted: Accepted::new() }
+        Trusted {
+            keys,
+            has_audience: audience.is_some(),
+            user_claim: None,
+            login: Login::default(),
+            shares_users: None,
+            accepted: Accepted::new(),
+        }
     }
 
     fn of(config: &JwtConfig, keys: Vec<Key>) -> Arc<Trusted> {
         let trusted = Trusted::new(keys, config.issuer.as_deref(), config.audience.as_deref());
-        Arc::new(Trusted { user_claim: config.user_claim.clone().filter(|name| name != "sub"), ..trusted })
+        Arc::new(Trusted {
+            user_claim: config.user_claim.clone().filter(|name| name != "sub"),
+            login: Login::new(config),
+            shares_users: config.shares_users,
+            ..trusted
+        })
     }
 
     /// Returns the user, or why the token is not valid. `judge_audience` is asked about the token's audience if none is

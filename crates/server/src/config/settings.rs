@@ -171,6 +171,16 @@ pub struct ServerSettings {
     #[arg(long, env = "DIBS_JWT_ISSUER", value_name = "TEXT")]
     pub jwt_issuer: Option<String>,
 
+    /// Whether an ID is the same user at all issuers. If not, users of all but the first one are ISSUER|ID [default: separate]
+    #[arg(long, env = "DIBS_JWT_ISSUER_USERS", value_name = "MODE", value_parser = ["separate", "shared"])]
+    pub jwt_issuer_users: Option<String>,
+
+    /// Claims that make a JWT a login, such as type=access. Separate several with commas. A claim that is named twice needs one of
+    /// its values [default: none]
+    #[arg(long, env = "DIBS_JWT_REQUIRE", value_name = "CLAIM=VALUE", value_delimiter = ',')]
+    #[serde(default)]
+    pub jwt_require: Vec<String>,
+
     /// Required audience (aud) of users' JWTs, or several with commas, such as those of website and app [default: JWTs with an audience are refused]
     #[arg(long, env = "DIBS_JWT_AUDIENCE", value_name = "TEXT")]
     pub jwt_audience: Option<String>,
@@ -305,6 +315,8 @@ impl ServerSettings {
             jwt_hmac_secret_base64: self.jwt_hmac_secret_base64 || fallback.jwt_hmac_secret_base64,
             jwt_user_claim: self.jwt_user_claim.or(fallback.jwt_user_claim),
             jwt_issuer: self.jwt_issuer.or(fallback.jwt_issuer),
+            jwt_issuer_users: self.jwt_issuer_users.or(fallback.jwt_issuer_users),
+            jwt_require: if self.jwt_require.is_empty() { fallback.jwt_require } else { self.jwt_require },
             jwt_audience: self.jwt_audience.or(fallback.jwt_audience),
             allow_origin: if self.allow_origin.is_empty() {
                 fallback.allow_origin

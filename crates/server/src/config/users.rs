@@ -18,6 +18,13 @@ pub(super) fn source(settings: &ServerSettings, listen: &[(Port, SocketAddr)]) -
     }
     let (issuer, audience) = (settings.jwt_issuer.clone(), settings.jwt_audience.clone());
     let user_claim = settings.jwt_user_claim.clone();
+    let required =
+        settings.jwt_require.iter().map(|text| required_claim(text)).collect::<anyhow::Result<Vec<_>>>()?;
+    let shares_users = match settings.jwt_issuer_users.as_deref() {
+        None => None,
+        Some(mode @ ("shared" | "separate")) => Some(mode == "shared"),
+        Some(other) => bail!("--jwt-issuer-users is {other:?}. It must be separate or shared"),
+    };
     let is_public = listen.iter().any(|(port, _)| *port == Port::Public);
     match (&settings.user_header, key) {
         (Some(_), Some(_)) => bail!(
@@ -25,12 +32,18 @@ pub(super) fn source(settings: &ServerSettings, listen: &[(Port, SocketAddr)]) -
              can identify the user"
         ),
         (None, Some(key)) => {
-            Ok(UserSource::Jwt(Arc::new(Verifier::open(JwtConfig { key, issuer, audience, user_claim })?)))
+            let config = JwtConfig { key, issuer, audience, user_claim, required, shares_users };
+            Ok(UserSource::Jwt(Arc::new(Verifier::open(config)?)))
         }
         (_, None) if issuer.is_some() || audience.is_some() || user_claim.is_some() => bail!(
             "--jwt-issuer, --jwt-audience and --jwt-user-claim need --jwt-key or --jwt-hmac-secret-file, or an issuer that is \
              the URL of an OpenID provider"
         ),
+        (_, None) if !required.is_empty() || shares_users.is_some() => {
+            bail!(
+                "--jwt-require and --jwt-issuer-users need --jwt-key, --jwt-hmac-secret-file or --jwt-issuer"
+            )
+        }
         (Some(name), None) => Ok(UserSource::Header(
             name.parse().with_context(|| format!("--user-header {name:?} is not a valid header name"))?,
         )),
@@ -39,6 +52,13 @@ pub(super) fn source(settings: &ServerSettings, listen: &[(Port, SocketAddr)]) -
              --jwt-hmac-secret-file. If only your backend claims, set --backend-only"
         ),
         (None, None) => Ok(UserSource::Body),
+    }
+}
+
+fn required_claim(text: &str) -> anyhow::Result<(String, String)> {
+    match text.split_once('=').map(|(name, value)| (name.trim(), value.trim())) {
+        Some((name, value)) if !name.is_empty() && !value.is_empty() => Ok((name.into(), value.into())),
+        _ => bail!("--jwt-require {text:?} is not CLAIM=VALUE, such as type=access"),
     }
 }
 

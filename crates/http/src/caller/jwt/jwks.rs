@@ -56,6 +56,7 @@ fn verifying(jwk: &Value) -> anyhow::Result<Option<Key>> {
         Some(name) => Some(key::algorithm(name).context("its algorithm is unknown, or not for tokens")?),
         None => None,
     };
+    let jwk = &in_base64url(jwk);
     let kind = (text(jwk, "kty")?, text(jwk, "crv")?);
     let (usual, material) = material(jwk).ok_or_else(|| {
         check_members(jwk, kind).err().unwrap_or_else(|| anyhow!("its kind or curve is unknown"))
@@ -67,6 +68,17 @@ fn verifying(jwk: &Value) -> anyhow::Result<Option<Key>> {
         "its algorithm does not fit its kind"
     );
     Ok(Some(Key { id: text(jwk, "kid")?.map(Into::into), ..Key::new(algorithm, material)? }))
+}
+
+/// Some providers publish the numbers of a key with padding, or in the other alphabet of base64.
+fn in_base64url(jwk: &Value) -> Value {
+    let mut jwk = jwk.clone();
+    for name in ["n", "e", "x", "y", "k"] {
+        if let Some(Value::String(text)) = jwk.get_mut(name) {
+            *text = text.trim_end_matches('=').replace('+', "-").replace('/', "_");
+        }
+    }
+    jwk
 }
 
 /// Returns the usual algorithm of a key, and its content. Members that Dibs does not use, such as `x5c`, may have any type.

@@ -23,6 +23,7 @@ pub(super) enum Reason {
     NotYetValid,
     Issuer,
     Audience,
+    Required,
     User,
 }
 
@@ -42,6 +43,7 @@ impl Reason {
             Reason::NotYetValid => "not_yet_valid",
             Reason::Issuer => "issuer",
             Reason::Audience => "audience",
+            Reason::Required => "required",
             Reason::User => "user",
         }
     }

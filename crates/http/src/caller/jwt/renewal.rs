@@ -40,9 +40,10 @@ impl Renewal {
         self.0.send_modify(|state| state.is_due = true);
     }
 
-    /// Asks for a fetch because of an unknown key, and waits for it. Returns whether the keys are the provider's recent ones.
+    /// Asks for a fetch because of an unknown key, and waits for it. Returns whether the keys were fetched after this call. Earlier
+    /// ones may lack the key of a valid token.
     pub(super) async fn ask(&self) -> bool {
-        self.0.send_if_modified(|state| {
+        let has_begun = self.0.send_if_modified(|state| {
             let begins = !state.is_due && state.cooldown_end <= Instant::now();
             if begins {
                 (state.is_due, state.cooldown_end) = (true, Instant::now() + COOLDOWN);
@@ -51,7 +52,7 @@ impl Renewal {
         });
         let mut states = self.0.subscribe();
         let finished = timeout(WAIT, states.wait_for(|state| !state.is_due)).await;
-        matches!(finished, Ok(Ok(state)) if state.failures == 0)
+        has_begun && matches!(finished, Ok(Ok(state)) if state.failures == 0)
     }
 
     /// Waits until the next fetch must begin.
@@ -106,8 +107,8 @@ mod tests {
                 assert_eq!(seconds_until_due(&renewal).await, 0);
                 renewal.finish(true);
             };
-            assert_eq!(tokio::join!(renewal.ask(), renewal.ask(), fetch), (true, true, ()));
-            assert!(renewal.ask().await && !renewal.0.borrow().is_due);
+            assert_eq!(tokio::join!(biased; renewal.ask(), renewal.ask(), fetch), (true, false, ()));
+            assert!(!renewal.ask().await && !renewal.0.borrow().is_due);
             tokio::time::advance(COOLDOWN).await;
         }
     }

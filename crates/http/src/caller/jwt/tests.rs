@@ -303,12 +303,22 @@ fn unused_members_of_a_jwk_may_have_any_value() {
 }
 
 #[test]
+fn a_jwk_may_have_padding_and_the_other_alphabet() {
+    let secret = [0xfb; 34];
+    let keys = jwks(&json!([{"kty": "oct", "k": data_encoding::BASE64.encode(&secret)}])).unwrap();
+    let key = hmac::Key::new(hmac::HMAC_SHA256, &secret);
+    let signed =
+        token(&json!({"alg": "HS256"}), &valid(), |message| hmac::sign(&key, message).as_ref().to_vec());
+    assert_eq!(keys.user(&signed), Ok("kim".into()));
+}
+
+#[test]
 fn an_unusable_jwk_is_refused_with_the_reason() {
     let half = base64([1; 32]);
     for (jwk, reason) in [
         (json!({"kty": "RSA", "e": "AQAB"}), "it has no n"),
         (json!({"kty": "RSA", "n": "AA", "e": 3}), "its e is not text"),
-        (json!({"kty": "EC", "crv": "P-256", "x": half, "y": "+/"}), "its y is not base64url"),
+        (json!({"kty": "EC", "crv": "P-256", "x": half, "y": "?!"}), "its y is not base64url"),
         (json!({"kty": "EC", "crv": "P-521", "x": half, "y": half}), "its kind or curve is unknown"),
         (json!({"kty": "OKP", "crv": "P-256", "x": half}), "its kind or curve is unknown"),
         (json!({"kty": "EC", "crv": "P-256", "alg": "ES384", "x": half, "y": half}), "does not fit its kind"),

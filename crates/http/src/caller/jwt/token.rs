@@ -40,12 +40,15 @@ pub(super) fn validation(key: &Key, issuer: Option<&str>, audience: Option<&str>
         [("iss", &mut validation.iss, issuer), ("aud", &mut validation.aud, audience)]
     {
         let Some(configured) = configured else { continue };
-        // The text is one name, or several with commas between them.
-        let several = configured.split(',').map(str::trim).filter(|name| !name.is_empty());
-        *accepted = Some(several.chain([configured]).map(str::to_owned).collect());
+        *accepted = Some(names(configured).chain([configured]).map(str::to_owned).collect());
         validation.required_spec_claims.insert(claim.to_owned());
     }
     validation
+}
+
+/// The names in a text with commas between them.
+pub(super) fn names(text: &str) -> impl Iterator<Item = &str> {
+    text.split(',').map(str::trim).filter(|name| !name.is_empty())
 }
 
 /// A token of which only the header is read. Nothing is verified yet.
@@ -198,13 +201,15 @@ impl Claims {
     }
 }
 
-/// Returns the user in a claim of a token that [`Token::verify`] has accepted. Dots in `name` lead into objects, unless a claim has
-/// this whole name, such as a URL.
+/// Finds a claim. Dots in `name` lead into objects, unless a claim has this whole name, such as a URL.
+pub(super) fn claim<'c>(claims: &'c Value, name: &str) -> Option<&'c Value> {
+    claims.get(name).or_else(|| name.split('.').try_fold(claims, |object, member| object.get(member)))
+}
+
+/// Returns the user in a claim of a token that [`Token::verify`] has accepted.
 pub(super) fn user_in_claim(verified: &str, name: &str) -> Result<String, Refusal> {
     let claims: Value = insecure_decode_claims(verified).map_err(|error| reason(&error))?;
-    let claim =
-        claims.get(name).or_else(|| name.split('.').try_fold(&claims, |object, member| object.get(member)));
-    claim.cloned().and_then(user_of).ok_or(
+    claim(&claims, name).cloned().and_then(user_of).ok_or(
         Reason::User
             .because("the JWT lacks the claim of --jwt-user-claim, or it is neither text nor a whole number"),
     )
