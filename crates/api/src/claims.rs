@@ -228,8 +228,9 @@ pub struct Waiting {
     pub draw_entry: Option<String>,
 }
 
-/// A place on the waitlist that was given up.
+/// A place on the waitlist that was given up. A win has further members.
 #[derive(Serialize, JsonSchema)]
+#[schemars(deny_unknown_fields)]
 pub struct LeftTheLine {
     /// Always `cancelled`.
     #[schemars(extend("enum" = ["cancelled"]))]

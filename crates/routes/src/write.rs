@@ -24,7 +24,7 @@ use futures_util::future::BoxFuture;
 use hyper::{Uri, header};
 use serde::de::DeserializeOwned;
 
-use self::keys::RequestKey;
+use self::{keys::RequestKey, plan::Repeat};
 pub(crate) use self::{
     keys::Turns,
     plan::{Done, Plan, difference, etag, shown_work, work},
@@ -160,6 +160,15 @@ impl Write {
             .is_none_or(|(_, entry)| entry.request_id != first.request_id))
     }
 
+    async fn may_be_erased_since(&self, first: &Journaled) -> Result<bool, Problem> {
+        let latest =
+            self.app.with_settings(|settings| settings.journal(None, Offset::MAX, SEARCHED_ENTRIES)).await?;
+        let mut entries = latest.iter().map(|(_, entry)| entry);
+        let newest =
+            entries.find(|entry| entry.work.action == "erase" || entry.request_id == first.request_id);
+        Ok(newest.is_none_or(|entry| entry.request_id != first.request_id))
+    }
+
     async fn record(&self, entry: &Journaled) -> Result<(), Problem> {
         let entry = entry.clone();
         self.app.with_settings(move |settings| settings.write_journal(&entry)).await
@@ -201,6 +210,11 @@ pub(crate) async fn run(app: Arc<Office>, request: Request, planner: Planner) ->
         && let Some(stored) = first.mark.as_ref().and_then(|mark| mark.answer.as_ref())
     {
         let answer = key.open(stored)?;
+        if answer.is_personal && write.may_be_erased_since(first).await? {
+            return Err(not_repeated(
+                "it was carried out. Its answer can name a customer who has been erased since",
+            ));
+        }
         let answer = if is_trial { answer.into_trial(first.work.clone(), true) } else { answer };
         return Ok(([("idempotent-replayed", "true")], answer).into_response());
     }
@@ -212,8 +226,12 @@ pub(crate) async fn run(app: Arc<Office>, request: Request, planner: Planner) ->
         }
         Err(problem) => return Err(problem),
     };
-    if !plan.is_idle && !plan.is_safe_to_repeat && write.is_overtaken().await? {
-        return Err(interrupted("could undo a later write"));
+    match plan.repeat {
+        Repeat::Never if write.is_resumed() => return Err(interrupted("would go on from there")),
+        Repeat::UnlessOvertaken if !plan.is_idle && write.is_overtaken().await? => {
+            return Err(interrupted("could undo a later write"));
+        }
+        _ => {}
     }
     if is_trial {
         let answer = plan.trial.await?;

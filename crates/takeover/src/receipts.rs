@@ -26,7 +26,8 @@ pub type CheckedReceipt = (ReceiptOutcome, Option<SignedWin>);
 
 /// Adds the wins of these receipts to the log. With `may_restock`, the stock grows for those whose unit was sold again.
 ///
-/// `actor` is the name of the API key, or empty. With `None`, it is a trial: it judges each receipt alone, and adds nothing.
+/// `actor` is the name of the API key, or empty. With `None`, it is a trial: it adds nothing, and counts earlier receipts for the
+/// stock, but not for the limits.
 pub fn take_back_receipts<'a>(
     flow: &'a Flow,
     receipts: &'a [String],
@@ -38,12 +39,37 @@ pub fn take_back_receipts<'a>(
         let mut outcomes = Vec::with_capacity(receipts.len());
         for receipt in receipts {
             outcomes.push(match verify(receipt, &public_key) {
-                Ok(win) => (take_back(flow, &win, may_restock, actor).await?, Some(win)),
+                Ok(win) => match take_back(flow, &win, may_restock, actor).await? {
+                    ReceiptOutcome::Recovered if actor.is_none() => {
+                        (after_earlier(flow, &win, may_restock, &outcomes), Some(win))
+                    }
+                    outcome => (outcome, Some(win)),
+                },
                 Err(error) => (ReceiptOutcome::Invalid(error), None),
             });
         }
         Ok(outcomes)
     })
+}
+
+/// What would become of a win that could be taken back now, after the earlier receipts of a trial.
+fn after_earlier(
+    flow: &Flow,
+    win: &SignedWin,
+    may_restock: bool,
+    earlier: &[CheckedReceipt],
+) -> ReceiptOutcome {
+    let taken = earlier.iter().filter(|(outcome, _)| *outcome == ReceiptOutcome::Recovered);
+    let taken = taken.filter_map(|(_, other)| other.as_ref()).filter(|other| other.campaign == win.campaign);
+    if taken.clone().any(|other| other.rank == win.rank) {
+        return ReceiptOutcome::Known;
+    }
+    let units: u64 =
+        taken.chain([win]).map(|win| win.terms.as_ref().map_or(1, |terms| u64::from(terms.quantity))).sum();
+    let state = flow.partition(&win.campaign).state();
+    let fits =
+        state.campaign(&win.campaign).is_some_and(|campaign| campaign.live() + units <= campaign.stock());
+    if fits || may_restock { ReceiptOutcome::Recovered } else { ReceiptOutcome::SoldOut }
 }
 
 async fn take_back(

@@ -135,19 +135,14 @@ pub(crate) fn expect_undocumented_problem(response: &Response, status: u16, name
     validate(&OPENAPI["components"]["schemas"]["Problem"], &response.json(), "").unwrap();
 }
 
+const UNDOCUMENTED: &str = "is not documented";
+
 /// Validates a value with the subset of JSON Schema 2020-12 that `openapi.json` uses. Unknown keywords are an error,
 /// so that no part of a schema is ignored.
 pub(crate) fn validate(schema: &'static Value, value: &Value, at: &str) -> Result<(), String> {
     let fail = |what: String| Err(format!("{at}: {what}"));
     if value.is_null() && schema["type"].as_array().is_some_and(|names| names.contains(&json!("null"))) {
         return Ok(());
-    }
-    // Clients must expect new members, but this server has none that its types lack.
-    if let (Some(known), true) = (schema["properties"].as_object(), schema["type"] == "object")
-        && let Some(name) =
-            value.as_object().and_then(|members| members.keys().find(|name| !known.contains_key(*name)))
-    {
-        return fail(format!("{name} is not documented"));
     }
     for (keyword, want) in schema.as_object().into_iter().flatten() {
         let all = || want.as_array().expect("a list").iter();
@@ -198,13 +193,29 @@ pub(crate) fn validate(schema: &'static Value, value: &Value, at: &str) -> Resul
                 all().try_for_each(|s| validate(s, value, at))?;
                 true
             }
-            "oneOf" => all().filter(|s| validate(s, value, at).is_ok()).count() == 1,
+            "oneOf" => {
+                // For other validators, a variant with further members fits too.
+                let results = all().map(|variant| validate(variant, value, at));
+                let fitting =
+                    Vec::from_iter(results.filter(|result| {
+                        result.as_ref().err().is_none_or(|why| why.ends_with(UNDOCUMENTED))
+                    }));
+                fitting == [Ok(())]
+            }
             other => return fail(format!("the schema has the unknown keyword {other}")),
         };
         if !holds {
             return fail(format!("{keyword} {want} does not hold"));
         }
     }
+    // Clients must expect new members, but this server has none that its types lack.
+    if let (Some(known), true) = (schema["properties"].as_object(), schema["type"] == "object")
+        && let Some(name) =
+            value.as_object().and_then(|members| members.keys().find(|name| !known.contains_key(*name)))
+    {
+        return fail(format!("{name} {UNDOCUMENTED}"));
+    }
+
     Ok(())
 }
 

@@ -259,3 +259,26 @@ fn an_erasure_before_the_draw_does_not_move_its_result() {
     });
     assert_eq!(results[0], results[1]);
 }
+
+#[test]
+fn the_seed_of_an_earlier_round_is_no_success_while_a_draw_is_due() {
+    let server = Server::start(&["--test-clock"]);
+    let api = Api::new(&server.address);
+    let (rounds, limits) =
+        (json!({"every_seconds": 3_600, "count": 2}), json!([{"per": ["round"], "max": 1}]));
+    let campaign = json!({"id": "r", "stock": 2, "opens_at": api.time_in(60), "draw_seconds": 60, "rounds": rounds, "limits": limits});
+    api.post("/v1/campaigns", &campaign).expect_status(201);
+    let advance =
+        |seconds: u32| api.post("/v1/clock/advance", &json!({"seconds": seconds})).expect_status(200);
+    let draw = |seed: &str| api.post("/v1/campaigns/r/draw", &json!({"seed": seed.repeat(32)}));
+    advance(70);
+    api.claim("r", "kim").expect_status(202);
+    advance(600);
+    draw("a").expect_status(200);
+    draw("a").expect_status(200);
+    advance(3_000);
+    api.claim("r", "lee").expect_status(202);
+    advance(600);
+    draw("a").expect_problem(409, "no_draw");
+    assert_eq!(draw("b").expect_status(200)["draw"]["state"], "drawn");
+}

@@ -211,6 +211,11 @@ impl Walk<'_> {
             assert_eq!((retry.status, answer), (first.status, first.json()));
         }
         let header = Some(("idempotency-key", key));
+        if self.kind == RouteKind::Write && self.sample.path.starts_with("/v1/coupons/") {
+            let typed = self.sample.path.to_lowercase().replace('-', "");
+            let other = self.sample.other.as_ref().unwrap();
+            self.api.post_with_key(&typed, key, other).expect_problem(422, "idempotency_key_reused");
+        }
         if self.kind == RouteKind::Write {
             let foreseen = self.send("?dry_run=true", header, &self.sample.body).expect_status(200);
             assert!(foreseen["trial"]["changes"].is_null(), "a retry changes nothing: {foreseen}");
@@ -291,8 +296,10 @@ fn every_write_happens_once_for_its_key_and_is_in_the_journal_after_a_crash() {
         if route.kind != RouteKind::Question {
             route.retry(&key, &first);
         }
-        let is_kept = route.kind == RouteKind::Write
-            && !["/v1/coupons/", "/v1/erasures"].iter().any(|path| route.sample.path.starts_with(path));
+        // The walk has an erasure, which ends the answers that can name a customer.
+        let unkept = ["/v1/coupons/", "/v1/erasures", "/v1/sagas", "/v1/take-over/receipts"];
+        let is_kept =
+            route.kind == RouteKind::Write && !unkept.iter().any(|path| route.sample.path.starts_with(path));
         stored.push(is_kept.then_some((route.method, route.sample, key, first)));
     });
     let journal = |world: &World| world.api().get_as_admin("/v1/journal?limit=1000").expect_status(200);
@@ -344,6 +351,45 @@ fn a_write_that_was_interrupted_after_its_effect_undoes_no_later_work() {
         );
         assert!(probe() == before, "{}", sample.path);
     }
+}
+
+#[test]
+fn no_repeated_answer_names_a_customer_after_their_erasure() {
+    let (world, coverage, mut sent) = (World::start(), Coverage::default(), Vec::new());
+    walk(&world, &coverage, |route| {
+        if route.kind == RouteKind::Write && route.sample.path != "/v1/erasures" {
+            let key = format!("key-{}", sent.len());
+            let answer = route.carry_out(&key);
+            sent.push((route.method, route.sample, key, answer.text().contains(USER)));
+        }
+    });
+    erasure_result(&world.server, &world.api().post("/v1/erasures", &json!({ "user": USER })));
+    let login = format!("Bearer {ADMIN_KEY}");
+    assert!(sent.iter().filter(|(.., names_user)| *names_user).count() >= 3);
+    for (method, sample, key, _) in sent {
+        let headers = [("authorization", &*login), ("idempotency-key", &key)];
+        let retry = wait_until("the server is ready", || {
+            Some(world.api().call(&method, &sample.path, &headers, &sample.body))
+                .filter(|answer| answer.status != 503)
+        });
+        assert!(!retry.text().contains(USER), "{}: {}", sample.path, retry.text());
+    }
+}
+
+#[test]
+fn a_trial_counts_a_receipt_once_and_null_never_selects_all_letters() {
+    let world = World::start();
+    let receipts: Value =
+        serde_json::from_slice(&world.sample("POST", "/v1/take-over/receipts").body).unwrap();
+    let twice = json!({ "receipts": [receipts["receipts"][0], receipts["receipts"][0]] });
+    let foreseen = world.post("/v1/take-over/receipts?dry_run=true", &twice);
+    assert_eq!(foreseen["receipts"], world.post("/v1/take-over/receipts", &twice)["receipts"]);
+    let drop = |body| world.api().post("/v1/dead-letters/orders/drop", &body);
+    drop(json!({ "key": null, "cause": null, "execute": true })).expect_problem(422, "invalid_request");
+    assert_eq!(
+        drop(json!({ "key": "lee", "cause": null, "execute": true })).expect_status(200)["executed"],
+        true
+    );
 }
 
 /// Leaves the journal as a crash before each outcome would: the latest record of each keyed write is its first one.

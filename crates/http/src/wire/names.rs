@@ -27,6 +27,8 @@ pub const DRY_RUN: &str = "dry_run";
 /// Without these, a write concerns something else or more. So `null` cannot stand for their absence, unless the document says so.
 const SELECTORS: [&str; 9] =
     ["order", "by", "id", "topic", "saga", "state", "step", "error", "older_than_seconds"];
+/// These can be `null`, but not all of those that are sent: the request would concern every dead letter.
+const FILTERS: [&str; 5] = ["cause", "key", "headers", "since", "until"];
 /// Most foreign names of a request.
 const FOREIGN_NAMES: usize = 100;
 
@@ -185,6 +187,15 @@ impl Names {
                     self.pass_over(name.clone(), text.as_deref(), uri, checked)?;
                 }
             }
+        }
+        let filters = || taken.iter().filter(|(name, _)| FILTERS.contains(&name.as_str()) && members[*name]);
+        if let Some((name, _)) =
+            filters().next().filter(|_| filters().all(|(_, value)| value.get() == "null"))
+        {
+            return Err(refusal(
+                name,
+                "it is null, so the request would concern all letters. Send a value, or leave it out",
+            ));
         }
         if all.iter().any(|(name, _)| name == DRY_RUN) {
             let others: BTreeMap<_, _> = all.into_iter().filter(|(name, _)| name != DRY_RUN).collect();

@@ -65,7 +65,8 @@ pub(crate) async fn advance(write: Arc<Write>) -> Result<Plan, Problem> {
     let preview = Done::new(MovedClock { clock: read(&app), waiting_coupons: 0 });
     Ok(Plan::checked(work, preview, async move {
         Ok(Done::new(move_clock(&app, &request).await?).changed(request.seconds != Some(0)))
-    }))
+    })
+    .only_once())
 }
 
 fn test_clock(app: &Office) -> Result<&TestClock, Problem> {

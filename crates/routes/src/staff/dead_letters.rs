@@ -256,7 +256,7 @@ pub(crate) async fn replay(write: Arc<Write>) -> Result<Plan, Problem> {
     };
     let effect =
         async move { execute_replay(&write.app, &write.variable, &request, limit, transform, rate).await };
-    Ok(Plan::new(work, trial, effect).only_tried_if(is_trial))
+    Ok(Plan::new(work, trial, effect).only_tried_if(is_trial).only_once())
 }
 
 /// Returns the request of a replay or a drop, its limit, and whether it is a trial for lack of `execute`.
@@ -343,7 +343,7 @@ pub(crate) async fn drop(write: Arc<Write>) -> Result<Plan, Problem> {
     let (request, limit, is_trial) = check_write(&write, Request { selection, headers, limit }, execute)?;
     let step = |execute| drop_letters(write.clone(), request.clone(), limit, execute);
     let work = Work { subject: Some(write.variable.clone()), ..work("drop_letters", None) };
-    Ok(Plan::new(work, step(false), step(true)).only_tried_if(is_trial))
+    Ok(Plan::new(work, step(false), step(true)).only_tried_if(is_trial).only_once())
 }
 
 async fn drop_letters(

@@ -8,14 +8,15 @@ use axum::{
 };
 use dibs_api::{
     Time,
-    campaigns::{DrawSeed, OfRound},
+    campaigns::{DrawSeed, DrawState, OfRound},
 };
 use dibs_audit::draw::signed_seed;
+use dibs_decide::Campaign;
 use dibs_model::{CampaignSpec, Command, Verdict, limits::SEED_BYTES};
 use hyper::header;
 
 use crate::{
-    Office,
+    Office, view,
     wire::{
         extract::{Path, Query},
         problem::{Problem, ProblemType},
@@ -41,8 +42,17 @@ pub(crate) async fn draw(write: Arc<Write>) -> Result<Plan, Problem> {
             "seed is not the randomness of this signature. Send only the signature",
         ));
     }
-    let seed = seed.or(signed).expect("the request has one of them").into();
-    let command = Command::Draw { seed, signature: signature.unwrap_or_default().into() };
+    let seed = seed.or(signed).expect("the request has one of them");
+    // The log takes it for the retry of that round's draw.
+    let is_of_earlier_round = |campaign: &Campaign| {
+        let is_due = view::draw::state(campaign.spec(), campaign.summary()) == Some(DrawState::Due);
+        is_due && (1..number).any(|earlier| campaign.drawn(earlier).is_some_and(|drawn| *drawn.seed == *seed))
+    };
+    if write.campaign(id, is_of_earlier_round)? {
+        return Err(no_draw()
+            .detail(format!("an earlier round was drawn with this seed. Round {number} needs its own")));
+    }
+    let command = Command::Draw { seed: seed.into(), signature: signature.unwrap_or_default().into() };
     let explain = move |refusal| match (refusal, spec.draw_round(number)) {
         (Verdict::Conflict, _) | (Verdict::NotOpen, None) => no_draw(),
         (Verdict::NotOpen, Some(round)) => Problem::verdict(refusal)

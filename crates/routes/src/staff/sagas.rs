@@ -103,10 +103,11 @@ pub(crate) async fn act(write: Arc<Write>) -> Result<Plan, Problem> {
                     (acted.matching, acted.sagas)
                 }
             };
-            Ok(Done::new(page(matching, &acted, &[])).count(acted.len() as u64))
+            Ok(Done::new(page(matching, &acted, &[])).count(acted.len() as u64).personal())
         }
     };
-    Ok(Plan::new(Work { subject, ..work(&format!("{}_saga", action.name()), None) }, step(true), step(false)))
+    Ok(Plan::new(Work { subject, ..work(&format!("{}_saga", action.name()), None) }, step(true), step(false))
+        .only_once())
 }
 
 /// Plans to pause or resume the commands to a topic.

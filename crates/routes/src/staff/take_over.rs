@@ -81,8 +81,18 @@ pub(crate) async fn receipts(write: Arc<Write>) -> Result<Plan, Problem> {
                 take_back_receipts(&write.app.flow, &request.receipts, request.restock, actor).await?;
             let recovered =
                 outcomes.iter().filter(|(outcome, _)| *outcome == ReceiptOutcome::Recovered).count();
-            Ok(Done::new(ReceiptOutcomes { receipts: outcomes.into_iter().map(shown_outcome).collect() })
-                .count(recovered as u64))
+            let may_meet_limit = is_trial && !request.restock && recovered > 1;
+            let shown = |receipt: CheckedReceipt| {
+                let has_limits = receipt.1.as_ref().is_some_and(|win| win.terms.is_some());
+                let mut shown = shown_outcome(receipt);
+                if may_meet_limit && has_limits && shown.outcome == Recovery::Recovered {
+                    shown.detail = Some("unless the earlier receipts fill one of its limits".into());
+                }
+                shown
+            };
+            Ok(Done::new(ReceiptOutcomes { receipts: outcomes.into_iter().map(shown).collect() })
+                .count(recovered as u64)
+                .personal())
         }
     };
     Ok(Plan::new(work("recover", None), step(true), step(false)))

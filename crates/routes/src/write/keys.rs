@@ -60,7 +60,8 @@ impl RequestKey {
             }
             context.sign()
         };
-        let (path, member) = (head.uri.path(), |name| Some(checked.members.as_ref()?.get(name)?.get()));
+        let (path, member) =
+            (&*subject(head.uri.path(), variable), |name| Some(checked.members.as_ref()?.get(name)?.get()));
         // Programs use one key for a step in several campaigns, and one key for all that their checkout does.
         let scope = match path {
             "/v1/campaigns" => member("id").and_then(|id| serde_json::from_str(id).ok()).unwrap_or_default(),
@@ -115,6 +116,17 @@ impl RequestKey {
             .ok()
         };
         open().ok_or_else(|| not_repeated("it was carried out. Its answer was too large to keep, or belongs to an earlier API key of this name"))
+    }
+}
+
+/// The same path for every way to type a coupon code.
+fn subject(path: &str, variable: &str) -> String {
+    match path.strip_prefix("/v1/coupons/").and_then(|rest| rest.rsplit_once('/')) {
+        Some((_, call)) => {
+            let code: String = variable.chars().filter(|letter| letter.is_alphanumeric()).collect();
+            format!("/v1/coupons/{}/{call}", code.to_ascii_uppercase())
+        }
+        None => path.into(),
     }
 }
 

@@ -21,6 +21,15 @@ const VALUE_BYTES: usize = 8 * 1024;
 
 type Step = BoxFuture<'static, Result<Done, Problem>>;
 
+/// Whether the retry of an interrupted write carries it out again.
+#[derive(Clone, Copy)]
+pub(super) enum Repeat {
+    Always,
+    /// The effect sets a state, which a later write may have changed.
+    UnlessOvertaken,
+    Never,
+}
+
 /// A checked write. Nothing has happened yet, and only one of its two steps will run.
 pub(crate) struct Plan {
     pub(super) work: Work,
@@ -28,7 +37,7 @@ pub(crate) struct Plan {
     pub(super) effect: Step,
     pub(super) is_trial: bool,
     pub(super) is_idle: bool,
-    pub(super) is_safe_to_repeat: bool,
+    pub(super) repeat: Repeat,
     pub(super) keeps_answer: bool,
 }
 
@@ -45,7 +54,7 @@ impl Plan {
             effect: Box::pin(effect),
             is_trial: false,
             is_idle: false,
-            is_safe_to_repeat: false,
+            repeat: Repeat::UnlessOvertaken,
             keeps_answer: true,
         }
     }
@@ -76,7 +85,12 @@ impl Plan {
 
     /// For an effect that the log refuses to have twice. Any other is repeated after a crash only if nothing came after it.
     pub(crate) fn safe_to_repeat(self) -> Plan {
-        Plan { is_safe_to_repeat: true, ..self }
+        Plan { repeat: Repeat::Always, ..self }
+    }
+
+    /// For an effect that goes on from where things are, so that a second try would do more than was asked.
+    pub(crate) fn only_once(self) -> Plan {
+        Plan { repeat: Repeat::Never, ..self }
     }
 }
 
@@ -86,6 +100,9 @@ pub(crate) struct Done {
     status: u16,
     body: String,
     revision: Option<u64>,
+    /// Whether it can name a customer. An erasure ends its repetitions.
+    #[serde(default)]
+    pub(super) is_personal: bool,
     /// The number of things that it has concerned, if only the effect knows it.
     #[serde(skip)]
     pub(super) count: Option<u64>,
@@ -100,11 +117,23 @@ impl Done {
 
     pub(crate) fn of_json(body: Vec<u8>) -> Done {
         let body = String::from_utf8(body).expect("JSON is UTF-8");
-        Done { status: StatusCode::OK.as_u16(), body, revision: None, count: None, is_changed: true }
+        Done {
+            status: StatusCode::OK.as_u16(),
+            body,
+            revision: None,
+            is_personal: false,
+            count: None,
+            is_changed: true,
+        }
     }
 
     pub(crate) fn status(self, status: StatusCode) -> Done {
         Done { status: status.as_u16(), ..self }
+    }
+
+    /// Marks an answer that can name a customer.
+    pub(crate) fn personal(self) -> Done {
+        Done { is_personal: true, ..self }
     }
 
     /// Gives the answer an `ETag`.

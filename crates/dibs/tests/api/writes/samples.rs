@@ -23,7 +23,10 @@ pub(super) const USER: &str = "kim-4711";
 
 const SAGAS: &str = r#"
 [saga.fulfil]
-step = [{ name = "charge", command = "payments.commands", timeout = "1000h" }]
+step = [
+    { name = "charge", command = "payments.commands", timeout = "1000h" },
+    { name = "ship", command = "shipping.commands", timeout = "1000h" },
+]
 "#;
 
 /// A valid request.
@@ -242,7 +245,7 @@ impl World {
             (_, "/v1/sagas") => {
                 let id = self.post("/v1/sagas/fulfil", &json!({}))["id"].as_str().unwrap().to_owned();
                 at(json!({"action": "done", "id": id}))
-                    .seen_in("/v1/sagas?state=completed")
+                    .seen_in("/v1/sagas?step=ship")
                     .or(json!({"action": "skip", "id": id}))
             }
             (_, "/v1/sagas/{saga}") => {
