@@ -15,7 +15,7 @@ public class Client {
         dibs.updateBaseUri(System.getenv("DIBS_URL"));
         dibs.setRequestInterceptor(request -> request.header("Authorization", "Bearer " + System.getenv("DIBS_ADMIN_KEY")));
 
-        new CampaignsApi(dibs).createCampaign(new CreateCampaign().id("java").stock(1));
+        new CampaignsApi(dibs).createCampaign(new CreateCampaign().id("java").stock(1), null, null);
         ClaimsApi claims = new ClaimsApi(dibs);
         Win win = claims.claim("java", new ClaimRequest().user("kim"), null).getWin();   // or getWaiting()
         System.out.println(win.getUser() + " has won " + win.getCode());
