@@ -10,6 +10,7 @@ use dibs_model::{
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use serde_with::skip_serializing_none;
 
 use crate::{Time, schema};
 
@@ -161,10 +162,69 @@ struct Limit {
     /// Its keys: `user`, `round`, periods, choices and facts.
     per: Vec<String>,
     /// A number, or an object with one for each value of a key.
-    max: Value,
+    max: Maximum,
     /// What it counts. The default is `units`.
     #[schemars(extend("enum" = ["units", "wins"]), skip_serializing_if = "Option::is_none")]
     counts: Option<String>,
+}
+
+/// Units for all values of the keys, or for each value of one of them.
+#[derive(JsonSchema)]
+#[schemars(untagged)]
+#[expect(dead_code, reason = "only its schema is used")]
+enum Maximum {
+    Units(u32),
+    ByValue(BTreeMap<String, Value>),
+}
+
+/// When a campaign opens again.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+#[schemars(deny_unknown_fields, title = "Rounds", transform = schema::without_null)]
+struct Rounds {
+    /// Time from the start of a round to that of the next one.
+    every_seconds: Option<u32>,
+    /// With `every_seconds`: number of rounds.
+    count: Option<u32>,
+    /// The start of each round.
+    at: Option<Vec<Time>>,
+    /// Local times of each day, such as `10:00`. Answers have them as `at`.
+    daily: Option<Vec<String>>,
+    /// With `daily`: the time zone, such as `Asia/Seoul`.
+    zone: Option<String>,
+    /// With `daily`: the first day, such as `2027-05-01`.
+    from: Option<String>,
+    /// With `daily`: number of days.
+    days: Option<u32>,
+    /// How long each round is open.
+    open_seconds: Option<u32>,
+    /// Keys for groups of rounds: their length, or the first round of each group.
+    periods: Option<BTreeMap<String, Value>>,
+}
+
+/// What a fact must be: a value, one of some values, or within a range.
+#[derive(JsonSchema)]
+#[schemars(untagged)]
+#[expect(dead_code, reason = "only its schema is used")]
+enum Condition {
+    Text(String),
+    Number(i64),
+    Flag(bool),
+    OneOf(Vec<Value>),
+    Range(Range),
+}
+
+/// Bounds of a fact, or the values that it must not have.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+#[schemars(deny_unknown_fields, transform = schema::without_null)]
+struct Range {
+    /// Smallest allowed number.
+    min: Option<i64>,
+    /// Largest allowed number.
+    max: Option<i64>,
+    /// A value, or a list of values.
+    not: Option<Value>,
 }
 
 fn schema_of(setting: Setting, generator: &mut SchemaGenerator) -> Value {
@@ -185,7 +245,13 @@ fn schema_of(setting: Setting, generator: &mut SchemaGenerator) -> Value {
         (Kind::Json, Setting::Limits) => {
             json!({ "type": "array", "items": generator.subschema_for::<Limit>(), "maxItems": limits::LIMITS })
         }
-        (Kind::Json, _) => json!({ "type": "object", "additionalProperties": {} }),
+        (Kind::Json, Setting::Rounds) => Rounds::json_schema(generator).into(),
+        (Kind::Json, Setting::Choices) => {
+            json!({ "type": "object", "additionalProperties": { "type": "array", "items": { "type": ["string", "integer", "boolean"] } } })
+        }
+        (Kind::Json, _) => {
+            json!({ "type": "object", "additionalProperties": generator.subschema_for::<Condition>() })
+        }
         (Kind::Labels, _) => {
             const VISIBLE: &str = r"^[^,\u0000-\u001f\u007f-\u009f]*[^,\s\u0000-\u001f\u007f-\u009f][^,\u0000-\u001f\u007f-\u009f]*$";
             json!({ "type": "array", "items": text(1, limits::LABEL_BYTES, VISIBLE), "maxItems": limits::LABELS })

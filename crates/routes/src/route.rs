@@ -158,9 +158,9 @@ impl Route {
     }
 
     /// Its body is a file.
-    pub(crate) fn file(self, media: &'static str, body_bytes: usize, what: &'static str) -> Route {
+    pub(crate) fn file(self, body_bytes: usize, what: &'static str) -> Route {
         Route { body_bytes, is_file: true, ..self }
-            .set(|operation| operation.body = Some(Content::Other(media, what)))
+            .set(|operation| operation.body = Some(Content::Other("application/octet-stream", what)))
     }
 
     /// Its body may be absent.

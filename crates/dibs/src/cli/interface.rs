@@ -135,6 +135,9 @@ fn add_schema(at: &str, schema: &Value, known @ (api, released): (&Value, &Lines
     for value in listed.flatten().chain(schema.get("const")) {
         lines.insert(format!("{at} = {value}"));
     }
+    for problem in schema["x-problem-types"].as_array().into_iter().flatten() {
+        lines.extend([format!("{at}.type: string"), format!("{at}.type = {problem}")]);
+    }
     let required: Vec<&str> = schema["required"].as_array().into_iter().flatten().map(text).collect();
     for (name, member) in schema["properties"].as_object().into_iter().flatten() {
         // Clients may leave out a member of a request, and need not check for a member of an answer.

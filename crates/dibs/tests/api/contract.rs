@@ -148,7 +148,8 @@ pub(crate) fn validate(schema: &'static Value, value: &Value, at: &str) -> Resul
         let all = || want.as_array().expect("a list").iter();
         let holds = match keyword.as_str() {
             "title" | "description" | "default" | "example" | "readOnly" => true,
-            "$ref" => return validate(resolve(schema), value, at),
+            "$ref" => validate(resolve(schema), value, at).map(|()| true)?,
+            "x-problem-types" => all().any(|uri| value["type"] == *uri),
             "type" if want.is_array() => all().any(|name| is_type(name, value)),
             "type" => is_type(want, value),
             "const" => value == want,

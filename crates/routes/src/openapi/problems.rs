@@ -52,10 +52,8 @@ pub(super) fn responses(route: &Route) -> impl Iterator<Item = (u16, String, Val
     by_status.into_iter().map(|(status, problems)| {
         let meanings = Vec::from_iter(problems.iter().map(|problem| format!("`{}`: {}", problem.name, problem.meaning)));
         let types = Value::from_iter(problems.iter().map(|problem| problem.uri));
-        let schema = json!({ "allOf": [
-            { "$ref": "#/components/schemas/Problem" },
-            { "properties": { "type": { "type": "string", "x-extensible-enum": types } } },
-        ] });
+        // With a narrower schema, generators would make a class for each response.
+        let schema = json!({ "$ref": "#/components/schemas/Problem", "x-problem-types": types });
         let mut response = json!({ "description": meanings.join(" "), "content": { "application/problem+json": { "schema": schema } } });
         if problems.iter().all(|problem| problem.retry_after > 0) {
             response["headers"]["Retry-After"] = json!({ "description": "Seconds to wait before a retry.", "schema": { "type": "integer" } });

@@ -158,7 +158,7 @@ fn attachments() -> Vec<Route> {
         write(Key(OPERATE), POST, "/v1/campaigns/{id}/codes", codes::import)
             .named("campaigns", "importCodes", "Import coupon codes from a partner")
             .query::<FileOptions>()
-            .file("text/plain", IMPORT_BYTES, "One code per line, a CSV file or an Excel workbook, at most 64 MiB. Headers and rows of totals are left out.")
+            .file(IMPORT_BYTES, "One code per line, a CSV file or an Excel workbook, at most 64 MiB. Headers and rows of totals are left out.")
             .answers::<ImportedCodes>()
             .before_creation()
             .problems(&[OutcomeUnknown]),
@@ -171,7 +171,7 @@ fn attachments() -> Vec<Route> {
             .note("Undoes the import of a wrong file. Removed codes can be imported again. It also works before the campaign is created.")
             .query::<WhichCodes>()
             .query::<FileOptions>()
-            .file("text/plain", IMPORT_BYTES, "One code per line, at most 64 MiB.")
+            .file(IMPORT_BYTES, "One code per line, at most 64 MiB.")
             .optional()
             .answers::<RemovedCodes>()
             .appends()
@@ -188,14 +188,14 @@ fn attachments() -> Vec<Route> {
             .revised(),
         write(Key(OPERATE), POST, "/v1/pictures", pages::add_picture)
             .named("campaigns", "addPicture", "Store a picture for event pages")
-            .file("application/octet-stream", pages::PICTURE_BYTES, "PNG, JPEG or WebP, at most 512 KiB.")
+            .file(pages::PICTURE_BYTES, "PNG, JPEG or WebP, at most 512 KiB.")
             .answers::<Picture>()
             .status(200, "The trial.")
             .status(201, "The picture is stored. Everybody can read it at `/dibs-picture-ID`."),
         route(Question, Key(OPERATE), POST, "/v1/code-files", codes::preview)
             .named("campaigns", "readCodeFile", "Show what an import would understand of a file")
             .query::<FileOptions>()
-            .file("text/plain", IMPORT_BYTES, "As for an import.")
+            .file(IMPORT_BYTES, "As for an import.")
             .answers::<CodeFile>(),
     ]
 }
