@@ -55,6 +55,17 @@ pub struct Campaign {
     pub redeemed: Option<u64>,
     /// Only in a campaign with rounds.
     pub round: Option<Round>,
+    /// Number of rounds that begin before `closes_at`. Only in a campaign with rounds.
+    pub round_count: Option<u32>,
+    /// Time from which no claim can win: `closes_at`, or the end of the last round if that is earlier. Absent if there is neither.
+    pub ends_at: Option<Time>,
+    /// The opening that customers wait for. Only present while the campaign is scheduled, or sold out until a later round.
+    pub next_opening: Option<NextOpening>,
+    /// True if the campaign is sold out as a whole, or has closed with all coupons won. Otherwise absent.
+    pub all_taken: Option<bool>,
+    /// Only for staff: how each setting can change now. `only_more`: an end can become later, a number larger, and `data` can get more
+    /// fields. `not_now`: the state of the campaign fixes it. `never`: it is fixed from the creation on.
+    pub can_change: Option<BTreeMap<String, Leeway>>,
     /// Only in a campaign with a draw.
     pub draw: Option<Draw>,
     /// Partition of `dibs.claims` with this campaign.
@@ -64,6 +75,21 @@ pub struct Campaign {
     /// Its definition.
     #[serde(flatten)]
     pub settings: ShownSettings,
+}
+
+names! {
+    /// How a setting can change.
+    Leeway { Freely = "freely", OnlyMore = "only_more", NotNow = "not_now", Never = "never" }
+}
+
+/// A time from which claims can win again.
+#[skip_serializing_none]
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct NextOpening {
+    /// When it comes.
+    pub at: Time,
+    /// The round that begins. Only in a campaign with rounds.
+    pub round: Option<u32>,
 }
 
 /// The round that is open, or else the next one, or else the last one.

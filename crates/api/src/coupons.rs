@@ -27,6 +27,15 @@ pub struct CouponScope {
     pub others: std::collections::BTreeMap<String, String>,
 }
 
+/// Where a coupon is presented.
+#[derive(Deserialize, JsonSchema)]
+pub struct AtStore {
+    /// The store that is about to accept the coupon: a value of a choice, or its name on the event page. A usable coupon that its
+    /// customer chose for another store gets `wrong_store`.
+    #[schemars(length(min = 1, max = limits::REDEEMER_BYTES), pattern(ONE_LINE))]
+    pub redeeming_store: Option<String>,
+}
+
 fn order_number(schema: &mut schemars::Schema) {
     schema.insert("type".into(), serde_json::json!(["string", "integer"]));
     schema.insert("minLength".into(), 1.into());

@@ -123,6 +123,8 @@ problem_types! {
     AmbiguousCode("ambiguous_code", 409, "More than one campaign has this code")
     /// The coupon was already redeemed, by `redeemed_by` at `redeemed_at`.
     AlreadyRedeemed("already_redeemed", 409, "The coupon has been used already")
+    /// The customer chose the coupon for `store`, which is not the `redeeming_store`.
+    WrongStore("wrong_store", 409, "The coupon is for another store")
     /// The coupon is not redeemed. To redeem it again after an undo, use a new `Idempotency-Key`.
     NotRedeemed("not_redeemed", 409, "The coupon is not in use")
     /// The coupon could be redeemed until `valid_until`.
@@ -215,6 +217,8 @@ pub struct Problem {
     pub redeemed_by: Option<String>,
     /// With `already_redeemed`: when it was accepted.
     pub redeemed_at: Option<Time>,
+    /// With `wrong_store`: the store of the coupon, as the value of its choice.
+    pub store: Option<String>,
     /// With `coupon_expired`: the end of the coupon.
     pub valid_until: Option<Time>,
     /// With `ambiguous_code`: the campaigns that have the code.

@@ -11,6 +11,7 @@ mod coupons;
 mod definition;
 mod draw;
 mod history;
+mod leeway;
 mod limits;
 mod lost;
 mod reservations;
@@ -33,6 +34,7 @@ pub use self::{
     admission::{Admission, Claim},
     draw::Drawn,
     history::{CampaignChange, ChangeKind},
+    leeway::Leeway,
     schedule::Phase,
     wins::LatestClaim,
 };

@@ -30,7 +30,9 @@ mod state;
 mod summary;
 mod winners;
 
-pub use campaign::{Admission, Campaign, CampaignChange, ChangeKind, Claim, Drawn, LatestClaim, Phase};
+pub use campaign::{
+    Admission, Campaign, CampaignChange, ChangeKind, Claim, Drawn, LatestClaim, Leeway, Phase,
+};
 pub use code_numbers::CodeNumbers;
 pub use event::{Event, Redemption};
 pub use listing::{Archive, Listing};

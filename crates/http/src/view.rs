@@ -5,12 +5,12 @@ mod win;
 
 use dibs_api::{
     Time,
-    campaigns::{self as api, CampaignState, DrawState, Issuing, Round},
+    campaigns::{self as api, CampaignState, DrawState, Issuing, NextOpening, Round},
     settings::{ShownSettings, json_of},
 };
-use dibs_decide::{Campaign, Phase, Record, State};
+use dibs_decide::{Campaign, Leeway, Phase, Record, State};
 use dibs_flow::now;
-use dibs_model::{CampaignSpec, Command, Timestamp, campaign::Audience};
+use dibs_model::{CampaignSpec, Command, Setting, Timestamp, campaign::Audience};
 pub use win::{WinView, cancellation, win_state};
 
 use crate::{App, wire::problem::Problem};
@@ -69,6 +69,7 @@ fn described(
     let settings = spec.stated_values().into_iter();
     let settings =
         settings.filter(|(setting, _)| ShownSettings::has(*setting) && setting.info().audience <= audience);
+    let leeway_of = |setting: &Setting| (setting.name().into(), leeway(campaign.leeway(*setting, now)));
     api::Campaign {
         id: campaign.id().to_string(),
         state: campaign_state(campaign.display_phase_at(now)),
@@ -87,10 +88,26 @@ fn described(
             next_opens_at: round.next_opens_at.filter(|_| !campaign.is_closed()),
             ..round
         }),
+        round_count: spec.allotment.rounds().map(|_| spec.round_at(Timestamp::NEVER)),
+        ends_at: Time::if_ever(spec.ends_at()),
+        next_opening: campaign
+            .awaited_opening(now)
+            .map(|(round, at)| NextOpening { at: Time(at), round: (round > 0).then_some(round) }),
+        all_taken: campaign.is_all_taken(now).then_some(true),
+        can_change: (audience == Audience::Staff).then(|| Setting::ALL.iter().map(leeway_of).collect()),
         draw: draw::shown(campaign, draw_of.unwrap_or(campaign.draw_number())),
         partition,
         created_offset: campaign.created(),
         settings: settings.map(|(setting, value)| (setting, json_of(setting, value))).collect(),
+    }
+}
+
+fn leeway(leeway: Leeway) -> api::Leeway {
+    match leeway {
+        Leeway::Freely => api::Leeway::Freely,
+        Leeway::OnlyMore => api::Leeway::OnlyMore,
+        Leeway::NotNow => api::Leeway::NotNow,
+        Leeway::Never => api::Leeway::Never,
     }
 }
 

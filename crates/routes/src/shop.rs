@@ -5,3 +5,5 @@ pub(crate) mod coupons;
 pub(crate) mod guesses;
 pub(crate) mod saga_view;
 pub(crate) mod sagas;
+mod stores;
+mod text;

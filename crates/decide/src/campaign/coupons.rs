@@ -98,7 +98,7 @@ impl Campaign {
                 if let Some(at) = self.ended_at(rank, context.now) {
                     return Verdict::CouponExpired { rank, at };
                 }
-                if (1..self.redeemed() + self.units_of(rank)).contains(&self.spec().max_redemptions) {
+                if self.exceeds_redemptions(rank) {
                     return Verdict::SoldOut;
                 }
                 let redemption = Redemption { by: by.into(), key: key.into(), at: context.now };
@@ -107,6 +107,17 @@ impl Campaign {
                 Verdict::Redeemed { rank, at: context.now }
             }
         }
+    }
+
+    /// Whether a new redemption of this coupon would succeed.
+    pub fn can_redeem(&self, rank: Rank, now: Timestamp) -> bool {
+        self.winners.get(rank).is_some_and(|win| win.status == Status::Won)
+            && self.ended_at(rank, now).is_none()
+            && !self.exceeds_redemptions(rank)
+    }
+
+    fn exceeds_redemptions(&self, rank: Rank) -> bool {
+        (1..self.redeemed() + self.units_of(rank)).contains(&self.spec().max_redemptions)
     }
 
     /// The end of a coupon that has returned unused. The campaign may have a later end by now.

@@ -99,12 +99,20 @@ impl Campaign {
 
     /// Number of units that can still be won in a round, by whatever choice.
     pub fn available(&self, round: u32) -> u64 {
-        let left = |(index, limit): (u8, &Limit)| {
-            let (slot, tally) = (limit.slot(round), &self.counters.tallies[usize::from(index)]);
-            let capacity = limit.capacity(slot) + self.restocked_in(index, slot);
-            capacity.saturating_sub(if slot == tally.slot { tally.total } else { 0 })
-        };
-        self.shared_limits().map(left).fold(self.free(), u64::min)
+        self.shared_limits().map(|limit| self.left_of(limit, round)).fold(self.free(), u64::min)
+    }
+
+    fn left_of(&self, (index, limit): (u8, &Limit), round: u32) -> u64 {
+        let (slot, tally) = (limit.slot(round), &self.counters.tallies[usize::from(index)]);
+        let capacity = limit.capacity(slot) + self.restocked_in(index, slot);
+        capacity.saturating_sub(if slot == tally.slot { tally.total } else { 0 })
+    }
+
+    /// The first round after this one in which all full limits begin again. `None` if the stock or a limit stays full.
+    pub(super) fn next_round_with_room(&self, round: u32) -> Option<u32> {
+        let mut full = self.shared_limits().filter(|limit| self.left_of(*limit, round) == 0);
+        let next = full.try_fold(round + 1, |next, (_, limit)| Some(next.max(limit.next_round(round)?)));
+        next.filter(|_| self.free() > 0)
     }
 
     /// Number of units that a cell can still get in a round. Only limits whose axes are all known count.

@@ -76,6 +76,26 @@ impl Campaign {
         }
     }
 
+    /// The round that customers wait for, and its start. `None` if a claim can win now, or if no opening would help.
+    pub fn awaited_opening(&self, now: Timestamp) -> Option<(u32, Timestamp)> {
+        let spec = self.spec();
+        let round = match self.display_phase_at(now) {
+            Phase::Scheduled => spec.round_to_claim(now),
+            Phase::SoldOut => self.next_round_with_room(spec.round_at(now))?,
+            _ => return None,
+        };
+        Some((round, spec.round_start(round))).filter(|(_, start)| now < *start && *start != Timestamp::NEVER)
+    }
+
+    /// Whether the campaign is sold out as a whole, or has closed with all units won.
+    pub fn is_all_taken(&self, now: Timestamp) -> bool {
+        match self.display_phase_at(now) {
+            Phase::SoldOut => self.free() == 0 || self.spec().allotment.rounds().is_none(),
+            Phase::Closed => self.free() == 0,
+            _ => false,
+        }
+    }
+
     /// Whether the whole stock is won, and later rounds get no unit without a cancellation or a restock.
     pub fn is_exhausted(&self) -> bool {
         let spec = self.spec();

@@ -64,6 +64,9 @@ pub(crate) enum CouponCommand {
         /// The order that uses the coupon. A retry with the same order succeeds again
         #[arg(long, conflicts_with = "key")]
         order: Option<String>,
+        /// The store that accepts the coupon. A coupon that its customer chose for another store is refused
+        #[arg(long)]
+        store: Option<String>,
     },
     /// Mark a used coupon as unused, for example after a refund
     Unredeem {
@@ -85,8 +88,9 @@ pub(crate) enum CouponCommand {
 pub(crate) fn run_coupon(command: &CouponCommand, api: &ApiClient) -> anyhow::Result<()> {
     let response = match command {
         CouponCommand::Show { code } => api.get(&format!("/v1/coupons/{}", encode_segment(code)))?,
-        CouponCommand::Redeem { code, by, key, order } => {
-            let path = format!("/v1/coupons/{}/redeem", encode_segment(code));
+        CouponCommand::Redeem { code, by, key, order, store } => {
+            let query = store.as_deref().map(|store| format!("?redeeming_store={}", encode_segment(store)));
+            let path = format!("/v1/coupons/{}/redeem{}", encode_segment(code), query.unwrap_or_default());
             api.post(&path, key.as_deref(), &Redeem { by: by.clone(), order: order.clone().map(Into::into) })?
         }
         CouponCommand::Unredeem { code, order } => api.post(

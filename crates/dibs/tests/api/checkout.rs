@@ -1,8 +1,12 @@
-//! Orders that use a coupon in a transaction, which may roll back.
+//! Orders that use a coupon in a transaction, which may roll back, and the stores that accept it.
 
 use serde_json::{Value, json};
 
-use crate::contract::Api;
+use crate::{
+    cli::{expect_exit, run_json},
+    contract::Api,
+    server::{ADMIN_KEY, Server, run_dibs},
+};
 
 pub(crate) fn roll_orders_back(api: &Api<'_>) {
     api.post("/v1/campaigns", &json!({ "id": "orders", "stock": 1 })).expect_status(201);
@@ -40,4 +44,48 @@ pub(crate) fn roll_orders_back(api: &Api<'_>) {
         );
     }
     redeem(json!(1)).expect_problem(409, "no_such_win");
+}
+
+/// Returns the code of a coupon for `pangyo`. `key` is the name of that choice.
+fn win_for_store(api: &Api<'_>, id: &str, key: &str, names: &Value) -> String {
+    let choices = json!({ key: ["gangnam", "pangyo"], "item": ["mug", "bag"] });
+    api.post("/v1/campaigns", &json!({ "id": id, "stock": 1, "choices": choices })).expect_status(201);
+    let (admin, page) = (format!("Bearer {ADMIN_KEY}"), json!({ "names": names }).to_string());
+    api.call("PUT", &format!("/v1/campaigns/{id}/page"), &[("authorization", &admin)], page.as_bytes())
+        .expect_status(200);
+    let claim = json!({ "user": "kim", "choice": { key: "pangyo", "item": "mug" } });
+    let win = api.post(&format!("/v1/campaigns/{id}/claims"), &claim).expect_status(201);
+    win["code"].as_str().unwrap().into()
+}
+
+pub(crate) fn refuse_other_stores(api: &Api<'_>) {
+    let names = json!({ "place": { "ko": "지점", "en": "Place" }, "pangyo": { "ko": "판교점", "en": "Pan Gyo Mall" } });
+    // Only the name of a choice tells a store without a part in the campaign that the choice is about stores.
+    for (key, is_named) in [("store", true), ("place", true), ("pickup", false)] {
+        let code = win_for_store(api, &format!("by-{key}"), key, &names);
+        let show = |store: &str| api.get_as_admin(&format!("/v1/coupons/{code}?redeeming_store={store}"));
+        let redeem = |store: &str| {
+            api.post(&format!("/v1/coupons/{code}/redeem?redeeming_store={store}"), &json!({ "by": "till" }))
+        };
+        for answer in [show("gangnam"), redeem("gangnam")] {
+            assert_eq!(answer.expect_problem(409, "wrong_store")["store"], "pangyo");
+        }
+        assert_eq!(show("busan").status, if is_named { 409 } else { 200 }, "{key}");
+        redeem("").expect_problem(422, "invalid_request");
+        assert_eq!(show("PANGYO").expect_status(200)["state"], "won");
+        redeem("pangyo%20mall").expect_status(200);
+        show("gangnam").expect_status(200);
+        redeem("gangnam").expect_problem(409, "already_redeemed");
+    }
+}
+
+#[test]
+fn the_command_line_redeems_a_coupon_only_in_its_store() {
+    let server = Server::start(&[]);
+    let code = win_for_store(&Api::new(&server.address), "gift", "store", &json!({ "pangyo": "판교점" }));
+    let url = server.url();
+    let redeem =
+        |store| ["coupon", "redeem", &code, "--by", "till", "--url", &url, "--json", "--store", store];
+    assert!(expect_exit(&run_dibs(&redeem("gangnam")), 1).contains("for the store pangyo"));
+    assert_eq!(run_json(&redeem("판교 점"))["state"], "redeemed");
 }

@@ -8,6 +8,7 @@
 mod apply;
 mod audit;
 mod backup;
+mod can_change;
 mod checkout;
 mod checks;
 mod cli;
@@ -47,6 +48,7 @@ mod releases;
 mod results;
 mod retries;
 mod roles;
+mod rounds;
 mod sagas;
 mod scenario;
 mod secrets;

@@ -55,6 +55,7 @@ fn every_documented_response_occurs() {
     redeem_coupons(&api);
     redeem_ambiguous_codes(&api);
     checkout::roll_orders_back(&api);
+    checkout::refuse_other_stores(&api);
     list_coupons(&server, &api);
     call_operator_endpoints(&api);
     watch_a_campaign(&api);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::{Extension, extract::State, http::HeaderMap, response::Response};
 use dibs_api::{
     Time,
-    coupons::{CancelCoupon, CouponScope, Redeem, Unredeem},
+    coupons::{AtStore, CancelCoupon, CouponScope, Redeem, Unredeem},
 };
 use dibs_decide::Status;
 use dibs_flow::Work;
@@ -16,7 +16,11 @@ use dibs_model::{
 use hyper::StatusCode;
 use serde_json::Value;
 
-use super::coupons::{find, refuse_misspelt, shown};
+use super::{
+    coupons::{find, refuse_misspelt, shown},
+    stores,
+    text::check_text,
+};
 use crate::{
     Office,
     caller::access::Caller,
@@ -27,15 +31,6 @@ use crate::{
     },
     write::{Done, Plan, Write, difference, work},
 };
-
-fn check_text(name: &str, text: String, max_bytes: usize) -> Result<String, Problem> {
-    if text.is_empty() || text.len() > max_bytes || text.chars().any(char::is_control) {
-        return Err(Problem::invalid(format!(
-            "{name} must be 1 to {max_bytes} bytes without control characters"
-        )));
-    }
-    Ok(text)
-}
 
 /// The order 4711 is the order "4711".
 fn order_of(value: Value) -> Result<String, Problem> {
@@ -52,7 +47,7 @@ pub(crate) async fn redeem(
     Extension(peer): Extension<Peer>,
     State(app): State<Arc<Office>>,
     Path(code): Path<String>,
-    Query(within): Query<CouponScope>,
+    (Query(within), Query(at)): (Query<CouponScope>, Query<AtStore>),
     headers: HeaderMap,
     Body(body): Body,
 ) -> Result<Response, Problem> {
@@ -60,6 +55,7 @@ pub(crate) async fn redeem(
     let by = check_text("by", request.by, REDEEMER_BYTES)?.into();
     let (order, key) = (request.order.map(order_of).transpose()?, request_key(&headers)?);
     let (id, rank) = find(&app, &caller, peer, &code, &within)?;
+    stores::check(&app, &id, rank, at)?;
     let command = match order {
         // The order tells a retry. A key would refuse it after an undo.
         Some(order) => Command::RedeemFor { rank, by, order: order.into() },

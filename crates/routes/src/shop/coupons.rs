@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Instant};
 use axum::{Extension, Json, extract::State, response::Response};
 use dibs_api::{
     Page, Time,
-    coupons::{CouponOfCampaign, CouponPage, CouponScope, Coupons},
+    coupons::{AtStore, CouponOfCampaign, CouponPage, CouponScope, Coupons},
 };
 use dibs_decide::{Campaign, Status, Win};
 use dibs_flow::Spelling;
@@ -13,7 +13,7 @@ use dibs_model::{CampaignId, Rank, UserId, Verdict};
 use hyper::StatusCode;
 use metrics::counter;
 
-use super::guesses::Client;
+use super::{guesses::Client, stores};
 use crate::{
     Office,
     caller::access::Caller,
@@ -113,8 +113,10 @@ pub(crate) async fn show(
     State(app): State<Arc<Office>>,
     Path(code): Path<String>,
     Query(within): Query<CouponScope>,
+    Query(at): Query<AtStore>,
 ) -> Result<Response, Problem> {
     let (id, rank) = find(&app, &caller, peer, &code, &within)?;
+    stores::check(&app, &id, rank, at)?;
     Ok(json_response(StatusCode::OK, shown(&app, &id, rank, None)))
 }
 

@@ -3,7 +3,7 @@
 use dibs_api::{
     campaigns::{CampaignStatus, Choices},
     claims::{CancelledClaim, ClaimOfUser, ClaimRequest, WhichWin, Win},
-    coupons::{CancelCoupon, CouponScope, Coupons, Redeem, SymbolText, Symbols, Unredeem},
+    coupons::{AtStore, CancelCoupon, CouponScope, Coupons, Redeem, SymbolText, Symbols, Unredeem},
     live::Opening,
 };
 
@@ -24,7 +24,7 @@ use crate::{
     wire::problem::ProblemType::{
         AdminKeyRequired, AlreadyRedeemed, Cancelled, Closed, CouponExpired, DrawPending, Expired, InUse,
         KafkaFailed, LimitReached, NoClaim, NoSuchWin, NotEligible, NotOpen, NotRedeemed, Paused, SoldOut,
-        TooManyStreams,
+        TooManyStreams, WrongStore,
     },
 };
 
@@ -102,16 +102,19 @@ fn checkout() -> Vec<Route> {
         read(Key(READ), "/v1/coupons/{code}", coupons::show)
             .named("coupons", "showCoupon", "Show a coupon")
             .query::<CouponScope>()
+            .query::<AtStore>()
             .answers::<Win>()
-            .problems(BY_CODE),
+            .problems(BY_CODE)
+            .problems(&[WrongStore]),
         route(Command, Key(REDEEM), POST, "/v1/coupons/{code}/redeem", checkout::redeem)
             .named("coupons", "redeem", "Redeem a coupon. Each coupon can be redeemed once")
             .query::<CouponScope>()
+            .query::<AtStore>()
             .body::<Redeem>()
             .answers::<Win>()
             .appends()
             .problems(BY_CODE)
-            .problems(&[AlreadyRedeemed, NoSuchWin, NotRedeemed, SoldOut, CouponExpired]),
+            .problems(&[AlreadyRedeemed, NoSuchWin, NotRedeemed, SoldOut, CouponExpired, WrongStore]),
         write(Key(REDEEM), POST, "/v1/coupons/{code}/unredeem", checkout::unredeem)
             .named("coupons", "unredeem", "Undo the redemption of a coupon")
             .query::<CouponScope>()

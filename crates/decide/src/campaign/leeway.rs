@@ -1,0 +1,44 @@
+//! Which settings a `change` can change now.
+
+use dibs_model::{
+    Command, Setting, SpecChange, Timestamp,
+    campaign::{Changes, Value},
+};
+
+use super::Campaign;
+
+/// How a setting can change. The new definition must be valid too.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Leeway {
+    /// To any value.
+    Freely,
+    /// See [`Changes::OnlyLonger`].
+    OnlyMore,
+    /// The state of the campaign fixes it.
+    NotNow,
+    /// It is fixed from the creation on.
+    Never,
+}
+
+impl Campaign {
+    /// How a setting can change at this time. It foresees [`Campaign::refusal`], without the cost of a new definition.
+    pub fn leeway(&self, setting: Setting, now: Timestamp) -> Leeway {
+        use Setting::{Choices, Limits, MaxQuantity, OpensAt, Require, Rounds};
+        let (spec, info) = (self.spec(), setting.info());
+        if !setting.can_change() || info.since > spec.rules || setting == OpensAt && spec.intake.is_some() {
+            return Leeway::Never;
+        }
+        // These checks do not read the value.
+        let change = SpecChange::new([(setting, Value::Flag(false))]);
+        let is_refused = self.is_closed() && !change.is_allowed_after_closing()
+            || self.safeguard(&Command::Change { change, key: "".into() }, now).is_some();
+        let redivides =
+            matches!(setting, Rounds | Choices | Limits | MaxQuantity | Require) && self.win_count() > 0;
+        match info.changes {
+            _ if is_refused || redivides => Leeway::NotNow,
+            Changes::UntilOpening if spec.has_begun(now) => Leeway::NotNow,
+            Changes::OnlyLonger if spec.has_begun(now) => Leeway::OnlyMore,
+            _ => Leeway::Freely,
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! `can_change` of a campaign, held against real changes.
+
+use dibs_model::Setting;
+use serde_json::{Value, json};
+
+use crate::{
+    contract::Api,
+    server::{ADMIN_KEY, Server},
+};
+
+const DAY: i64 = 86_400;
+
+/// Two valid new values for the campaign of the test. Where it matters, the first gives customers less, and the second more.
+fn new_values(api: &Api<'_>, setting: Setting, is_draft: bool, age_days: i64) -> [Value; 2] {
+    let both = |value: Value| [value.clone(), value];
+    let days = |days: [i64; 2]| days.map(|days| json!(api.time_in((days - age_days) * DAY)));
+    match setting {
+        Setting::Title | Setting::Note | Setting::IntakeTopic => both(json!("other")),
+        Setting::OpensAt => days([2, 3]),
+        Setting::ClosesAt | Setting::HoldUntil => days([8, 12]),
+        Setting::ValidUntil => days([20, 90]),
+        Setting::Stock
+        | Setting::PerUserLimit
+        | Setting::MaxQuantity
+        | Setting::HoldSeconds
+        | Setting::Waitlist
+        | Setting::ValidDays
+        | Setting::RemindDays
+        | Setting::MaxRedemptions
+        | Setting::DrawSeconds => [json!(4), json!(6)],
+        Setting::Rounds => both(json!({ "every_seconds": DAY, "count": 20 })),
+        Setting::Choices => both(json!({ "item": ["mug"] })),
+        Setting::Limits => both(json!([{ "per": ["round"], "max": 1 }])),
+        Setting::Require => both(json!({ "grade": "gold" })),
+        Setting::CodePattern => both(json!("X-########")),
+        Setting::IntakeFormat => both(json!("json")),
+        Setting::UnusedCoupons => both(json!("return")),
+        Setting::DrawBeacon => both(json!(format!("{}:1:3", "a".repeat(192)))),
+        Setting::Data => [json!({}), json!({ "a": 1, "b": 2 })],
+        Setting::Labels => both(json!(["other"])),
+        Setting::Draft => both(json!(!is_draft)),
+        Setting::ImportedCodes
+        | Setting::HoldForRound
+        | Setting::IntakeFromStart
+        | Setting::ClaimAgainAfterCancel
+        | Setting::ServiceConfirms
+        | Setting::ValidForRound => both(json!(true)),
+    }
+}
+
+/// A campaign that opens after 1 day, and ends after 10.
+fn definition(api: &Api<'_>, id: &str, setting: Setting, kind: &str) -> Value {
+    let mut campaign = json!({
+        "id": id, "stock": 5, "per_user_limit": 9, "hold_seconds": 5, "max_redemptions": 5, "data": { "a": 1 },
+        "opens_at": api.time_in(DAY), "closes_at": api.time_in(10 * DAY), "rounds": { "every_seconds": DAY, "count": 30 },
+        "draft": kind == "draft",
+    });
+    // It excludes the other ends of a coupon.
+    if setting != Setting::ValidForRound {
+        campaign["valid_days"] = 5.into();
+        campaign["valid_until"] = api.time_in(40 * DAY).into();
+    }
+    campaign
+}
+
+#[test]
+fn can_change_foretells_each_change_in_each_state() {
+    let server = Server::start(&["--test-clock"]);
+    let api = Api::new(&server.address);
+    let states = [
+        ("draft", 0, "draft"),
+        ("scheduled", 0, "scheduled"),
+        ("withdrawn", 0, "closed"),
+        ("open", 1, "open"),
+        ("closed", 1, "closed"),
+        ("ended", 10, "closed"),
+    ];
+    for (kind, days, state) in states {
+        let path = |setting: Setting| format!("/v1/campaigns/{kind}-{}", setting.name());
+        for &setting in Setting::ALL {
+            let id = format!("{kind}-{}", setting.name());
+            api.post("/v1/campaigns", &definition(&api, &id, setting, kind)).expect_status(201);
+            if matches!(kind, "withdrawn" | "closed") {
+                api.post(&format!("{}/close", path(setting)), &Value::Null).expect_status(200);
+            }
+        }
+        api.advance(days * DAY + 1);
+        for &setting in Setting::ALL {
+            let (name, campaign) = (setting.name(), api.get(&path(setting)).expect_status(200));
+            assert_eq!(campaign["state"], state);
+            let statuses = new_values(&api, setting, kind == "draft", days)
+                .map(|value| api.post(&format!("{}/change", path(setting)), &json!({ name: value })).status);
+            let found = match statuses {
+                [200, 200] => "freely",
+                [409, 200] => "only_more",
+                [409, 409] | [410, 410] => "not_now",
+                [422, 422] => "never",
+                _ => panic!("{name} of a campaign that is {kind}: {statuses:?}"),
+            };
+            assert_eq!(campaign["can_change"][name], found, "{name} of a campaign that is {kind}");
+        }
+    }
+}
+
+#[test]
+fn only_staff_see_what_can_change() {
+    let server = Server::start(&["--admin-key", ADMIN_KEY]);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({ "id": "a", "stock": 1 })).expect_status(201);
+    assert_eq!(api.get("/v1/campaigns/a").expect_status(200).get("can_change"), None);
+    assert_eq!(api.get_as_admin("/v1/campaigns/a").expect_status(200)["can_change"]["title"], "freely");
+}
