@@ -2,6 +2,7 @@
 """Lints the scripts, pages and workflows of the repository in the current folder. Needs `.ci/install linters`.
 
 Every file is linted, also before it is added to Git, unless .ci/unlinted.txt lists it or a folder `vendor` has it.
+Browser modules are checked against the types of the API, and need types everywhere unless .ci/untyped.txt lists them.
 """
 
 import argparse
@@ -20,6 +21,10 @@ SETTINGS = Path(__file__).resolve().parent / "linters"
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", SETTINGS.parents[1] / "target")).resolve()
 TOOLS = TARGET / "linters"
 UNLINTED = Path(".ci/unlinted.txt")
+UNTYPED = Path(".ci/untyped.txt")
+OPENAPI = Path("crates/http/src/openapi.json")
+# openapi-typescript needs the library of TypeScript 5, which has a slower `tsc`.
+TSC = TOOLS / "node/node_modules/typescript-7/bin/tsc"
 LANGUAGES = {
     "javascript": (".js", ".mjs", ".cjs"),
     "formatted": (".css", ".html", ".ts"),
@@ -51,6 +56,10 @@ def list_files() -> list[Path]:
     return sorted({file for file in map(Path, names.split("\0")) if file.is_file()})
 
 
+def read_list(file: Path) -> set[Path]:
+    return {Path(line) for line in file.read_text().splitlines() if line and not line.startswith("#")}
+
+
 def run(command: Sequence[str | Path], files: Sequence[Path]) -> str:
     """Runs a linter on files. Returns its output if it fails."""
     if not files:
@@ -62,19 +71,34 @@ def run(command: Sequence[str | Path], files: Sequence[Path]) -> str:
     return f"{result.stdout}{result.stderr}exit status {result.returncode}" if result.returncode else ""
 
 
-def check_page_types(pages: list[Path], unlinted: set[Path]) -> str:
+def run_tsc(pages: list[Path], skipped: set[Path], api_types: Path, is_strict: bool) -> str:
     if not pages:
         return ""
-    with tempfile.TemporaryDirectory() as folder:
-        project = Path(folder, "tsconfig.json")
-        files = [str(page.resolve()) for page in pages]
-        project.write_text(json.dumps({"extends": str(SETTINGS / "tsconfig.json"), "files": files}))
-        output = run(["tsc", "--pretty", "false", "--project"], [project])
-    # tsc also reports on imported files that are not linted. Further lines of a message are indented.
+    project = api_types.with_name("tsconfig.json")
+    options = {"noImplicitAny": is_strict, "paths": {"dibs-openapi": [str(api_types)]}}
+    files = [str(page.resolve()) for page in pages]
+    settings = {"extends": str(SETTINGS / "tsconfig.json"), "compilerOptions": options, "files": files}
+    project.write_text(json.dumps(settings))
+    output = run([TSC, "--pretty", "false", "--project"], [project])
+    # tsc also reports on imported files that are skipped. Further lines of a message are indented.
     messages = re.split(r"\n(?! )", output)[:-1]
     files_of = {message: Path(message.partition("(")[0]) for message in messages}
-    relevant = [message for message, file in files_of.items() if file not in unlinted and "vendor" not in file.parts]
+    relevant = [message for message, file in files_of.items() if file not in skipped and "vendor" not in file.parts]
     return "\n".join(relevant) if messages else output
+
+
+def check_page_types(pages: list[Path], unlinted: set[Path], untyped: set[Path]) -> str:
+    strict = [page for page in pages if page not in untyped]
+    with tempfile.TemporaryDirectory() as folder:
+        api_types = Path(folder, "openapi.d.ts")
+        generate = ["openapi-typescript", "--default-non-nullable=false", "--output", str(api_types)]
+        if failure := run(generate, [OPENAPI] if pages and OPENAPI.exists() else []):
+            return failure
+        outputs = [
+            run_tsc([page for page in pages if page in untyped], unlinted | set(strict), api_types, is_strict=False),
+            run_tsc(strict, unlinted | untyped, api_types, is_strict=True),
+        ]
+    return "\n".join(filter(None, outputs))
 
 
 def check_python_types(sources: list[Path]) -> str:
@@ -88,21 +112,23 @@ def is_python_test(file: Path) -> bool:
     return "tests" in file.parts or file.name == "suite.py"
 
 
-def lint(files: list[Path], unlinted: set[Path], fix: bool) -> Iterator[Finding]:
+def lint(files: list[Path], fix: bool) -> Iterator[Finding]:
+    unlinted, untyped = read_list(UNLINTED), read_list(UNTYPED)
     languages = {file: detect_language(file) for file in files if file not in unlinted and "vendor" not in file.parts}
 
     def written_in(*wanted: str) -> list[Path]:
         return [file for file, language in languages.items() if language in wanted]
 
-    gone = sorted(unlinted - set(files))
-    yield str(UNLINTED), "\n".join(f"{file} does not exist. Remove it from the list." for file in gone)
+    for name, listed in ((UNLINTED, unlinted), (UNTYPED, untyped)):
+        gone = sorted(listed - set(files))
+        yield str(name), "\n".join(f"{file} does not exist. Remove it from the list." for file in gone)
 
     scripts = written_in("javascript")
     eslint = ["eslint", "--config", str(SETTINGS / "eslint.config.cjs"), "--max-warnings", "0"]
     yield "eslint", run([*eslint, *(["--fix"] if fix else [])], scripts)
     prettier = ["prettier", "--config", str(SETTINGS / "prettier.json"), "--write" if fix else "--check"]
     yield "prettier", run(prettier, written_in("javascript", "formatted"))
-    yield "tsc", check_page_types([script for script in scripts if script.parts[0] == "crates"], unlinted)
+    yield "tsc", check_page_types([script for script in scripts if script.parts[0] == "crates"], unlinted, untyped)
 
     python = written_in("python")
     ruff = ["--config", str(SETTINGS / "ruff.toml"), "--no-cache"]
@@ -121,9 +147,8 @@ def main() -> int:
     if not (TOOLS / "versions").exists():
         sys.exit("The linters are missing. Run: .ci/install linters")
     os.chdir(subprocess.check_output(["git", "rev-parse", "--show-toplevel"], text=True).strip())
-    unlinted = {Path(line) for line in UNLINTED.read_text().splitlines() if line and not line.startswith("#")}
     counts = Counts()
-    for linter, complaints in lint(list_files(), unlinted, arguments.fix):
+    for linter, complaints in lint(list_files(), arguments.fix):
         print(f"{complaints}\nFAILED {linter}" if complaints else f"ok {linter}", flush=True)
         counts += Counts(failed=1) if complaints else Counts(passed=1)
     print(counts)

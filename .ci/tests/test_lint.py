@@ -6,16 +6,18 @@ from pathlib import Path
 import pytest
 
 LINT = Path(__file__).resolve().parents[1] / "lint.py"
+ROOT = LINT.parents[1]
 WORKFLOW = "on: push\njobs:\n  test:\n    runs-on: ubuntu-24.04\n    steps:\n      - run: echo ${{ github.%s }}\n"
 WRONG_TYPE = "export const size = Math.abs('one');\n"
 
 
 @pytest.fixture
 def lint(tmp_path):
-    def lint(files, unlinted=()):
+    def lint(files, unlinted=(), untyped=()):
         """Returns the linters that fail."""
         subprocess.run(["git", "init", "--quiet", tmp_path], check=True)
-        for name, text in {**files, ".ci/unlinted.txt": "\n".join(unlinted)}.items():
+        lists = {".ci/unlinted.txt": "\n".join(unlinted), ".ci/untyped.txt": "\n".join(untyped)}
+        for name, text in {**files, **lists}.items():
             (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
             (tmp_path / name).write_text(text)
         result = subprocess.run([LINT], cwd=tmp_path, stdout=subprocess.PIPE, text=True, check=False)
@@ -69,3 +71,21 @@ def test_a_listed_file_is_not_linted_even_if_a_new_one_imports_it(lint):
 
 def test_a_listed_file_must_exist(lint):
     assert lint({}, unlinted=["gone.js"]) == [".ci/unlinted.txt"]
+    assert lint({}, untyped=["gone.js"]) == [".ci/untyped.txt"]
+
+
+def test_only_a_listed_module_may_have_a_parameter_without_a_type(lint):
+    files = {"crates/console/web/new.js": "export const twice = (n) => 2 * n;\n"}
+    assert lint(files) == ["tsc"]
+    assert lint(files, untyped=files) == []
+
+
+def test_a_renamed_member_of_an_answer_fails_the_module_that_reads_it(lint):
+    document = "crates/http/src/openapi.json"
+    names = (document, "crates/console/web/api.js", "crates/console/web/api-types.ts")
+    files = {name: (ROOT / name).read_text() for name in names}
+    files["crates/console/web/new.js"] = (
+        "import { api, campaignPath } from './api.js';\nconsole.log((await api(campaignPath('a'))).ends_at);\n"
+    )
+    assert lint(files) == []
+    assert lint({document: files[document].replace('"ends_at"', '"over_at"')}) == ["tsc"]

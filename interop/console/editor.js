@@ -448,6 +448,7 @@ await test('rows without a code are skipped on request, and a file that another 
 });
 
 await test('an event is changed: only what was edited, after one question, with the refusal at its field', async () => {
+  const server = await serve(['--test-clock']);
   const times = { opens_at: '2099-08-03T01:00:00Z', closes_at: '2099-08-09T01:00:00Z' };
   await server.api('campaigns', { id: 'plan', title: '가을 쿠폰', stock: 500, ...times });
   const offer = {
@@ -478,14 +479,15 @@ await test('an event is changed: only what was edited, after one question, with 
   await server.api('campaigns/plan/page', { ...offer, shop: '동료가 쓴 이름' }, 'PUT');
   await finish(page, '저장하기');
   equal(sent[1], { opens_at: '2099-08-04T01:00:00.000Z', closes_at: null });
-  equal(await stored('plan', '/page'), { ...offer, benefit: { ko: '무료', en: 'Half' }, shop: '동료가 쓴 이름' });
+  equal(await server.api('campaigns/plan/page'), {
+    ...offer,
+    benefit: { ko: '무료', en: 'Half' },
+    shop: '동료가 쓴 이름',
+  });
   // The event opens while somebody edits it.
   await reopen();
   await fill(page, { 수량: 700 });
-  // An opening by the clock changes no setting.
-  const json = await stored('plan');
-  await page.route('**/v1/campaigns/plan', (route) => route.fulfill({ json }), { times: 2 });
-  await server.api('campaigns/plan/change', { opens_at: '2020-01-01T00:00:00Z' });
+  await server.api('clock/advance', { to: '2099-08-04T01:00:00Z' });
   await confirm(page, '저장하기');
   await refusedAt(page, '수량', '이미 오픈해서 바꿀 수 없습니다');
   await fill(page, { 수량: 500 });
@@ -510,6 +512,25 @@ await test('an event is changed: only what was edited, after one question, with 
   await fill(page, { 라벨: ' 가을, 신규 고객 ,' });
   await finish(page, '저장하기');
   equal(sent.at(-1), { labels: ['가을', '신규 고객'] });
+  await page.finish();
+  await server.stop();
+});
+
+await test('more days keep a closing time of their own, and otherwise move the end', async () => {
+  const rounds = { daily: ['10:00'], zone: 'Asia/Seoul', from: '2099-08-03', days: 2 };
+  await server.api('campaigns', { id: 'days', stock: 9, rounds, closes_at: '2099-08-20T01:00:00Z', draft: true });
+  const page = await openEditor(server, '#campaign=days');
+  await showMore(page);
+  for (const [answers, expected] of [
+    [{ 종료일: '2099-08-05' }, [3, '2099-08-20T01:00:00.000Z']],
+    [{ '종료 시각': '' }, [3, '2099-08-06T01:00:00.000Z']],
+    [{ 종료일: '2099-08-06' }, [4, '2099-08-07T01:00:00.000Z']],
+  ]) {
+    await fill(page, answers);
+    await saveDraft(page);
+    const campaign = await stored('days');
+    equal([campaign.round_count, campaign.closes_at], expected);
+  }
   await page.finish();
 });
 

@@ -1,21 +1,24 @@
 // Calls of the API, the server's clock, and work that repeats.
+/** @import { Answer, Method, Schemas } from './api-types.js' */
 
 // What the address says after the `#`. Servers and their logs never see it.
 export const params = () => new URLSearchParams(location.hash.slice(1));
 
 // A refusal of the server. The status is 0 if there was no answer.
 export class Problem extends Error {
-  /** @param {number} status @param {any} [body] */
+  /** @param {number} status @param {Partial<Schemas['Problem']> & Record<string, unknown>} [body] */
   constructor(status, { type = '', title = '', detail = '', ...more } = {}) {
     super(detail || title);
     this.status = status;
-    this.name = type.split(':').pop();
+    this.name = type.split(':').pop() ?? '';
     this.more = more;
   }
 }
 
+/** @param {string} path */
 export const apiUrl = (path) => new URL(`../v1/${path}`, import.meta.url);
-export const campaignPath = (id) => `campaigns/${encodeURIComponent(id)}`;
+/** Its type is the name of the route, so that `api` knows the type of the answer. @param {string} id */
+export const campaignPath = (id) => /** @type {'campaigns/{id}'} */ (`campaigns/${encodeURIComponent(id)}`);
 
 /** The `ETag` of each answer that has one. @type {WeakMap<object, string | null>} */
 const revisions = new WeakMap();
@@ -25,9 +28,12 @@ export const revisionOf = (answer) => revisions.get(answer)?.replace('W/', '');
 /**
  * A text or a file is sent as it is, and another body as JSON. `key` makes a command safe to repeat. With `unchangedSince`, an
  * earlier answer, the server refuses the command if somebody has changed its subject since.
- * @param {string} path @param {{ method?: string, body?: any, key?: string, unchangedSince?: object }} [options]
+ * @template {string} Path
+ * @template {Method} [M='GET']
+ * @param {Path} path @param {{ method?: M, body?: any, key?: string, unchangedSince?: object }} [options]
+ * @returns {Promise<Answer<Path, M>>}
  */
-export async function api(path, { method = 'GET', body, key, unchangedSince } = {}) {
+export async function api(path, { method, body, key, unchangedSince } = {}) {
   const [pass, revision] = [params().get('pass'), unchangedSince && revisionOf(unchangedSince)];
   const headers = {
     prefer: 'handling=strict',
@@ -46,7 +52,7 @@ export async function api(path, { method = 'GET', body, key, unchangedSince } = 
   return answer;
 }
 
-// The answer, or nothing if the server does not have it or this role may not read it.
+/** The answer, or nothing if the server does not have it or this role may not read it. @template {string} Path @param {Path} path */
 export const optional = (path) =>
   api(path).catch((problem) => {
     if ([401, 403, 404].includes(problem.status)) return undefined;
@@ -58,18 +64,22 @@ export const randomKey = () =>
 
 // The difference between the server's clock and this one, from the answer that came back fastest.
 const clock = { offset: 0, error: Infinity, ahead: 0 };
+/** @param {string} now @param {number} sent @param {number} received */
 export function setClock(now, sent, received) {
   const error = (received - sent) / 2;
   if (error < clock.error) Object.assign(clock, { offset: Date.parse(now) - (sent + received) / 2, error });
 }
-// A test clock has moved, so earlier answers no longer tell the difference.
+/** A test clock has moved, so earlier answers no longer tell the difference. @param {number} ahead */
 export const setAhead = (ahead) => Object.assign(clock, { offset: ahead, error: Infinity, ahead });
 export const serverNow = () => Date.now() + clock.offset;
 export const clockOffset = () => (clock.error < 1000 ? clock.offset - clock.ahead : undefined);
 
-// Repeats a task while the page is visible. The task returns the pause until the next time, in ms.
+/**
+ * Repeats a task while the page is visible.
+ * @param {() => number | Promise<number>} task returns the pause until the next time, in ms
+ */
 export function repeat(task) {
-  let timer,
+  let timer = 0,
     running = false,
     stopped = false;
   const next = async () => {

@@ -38,8 +38,8 @@ function keysToRestock(campaign) {
 
 function Counter(t, campaign, page, key) {
   if (key === 'round') {
-    const { round, rounds } = campaign;
-    return NumberField('per-round', t.round, round?.number ?? 1, round?.number ?? 1, rounds.count ?? rounds.at?.length);
+    const number = campaign.round?.number ?? 1;
+    return NumberField('per-round', t.round, number, number, campaign.round_count);
   }
   const options = valuesOf(campaign, key).map((value) => [value, nameOf(page, value)]);
   const name = nameOf(page, key);

@@ -4,7 +4,6 @@ import { api, campaignPath } from './api.js';
 import { lacksPayPage } from './campaign-texts.js';
 import { problemText } from './common-words.js';
 import { count, Figure, html, Icon } from './html.js';
-import { nextOpening } from './live-state.js';
 import { millis, seconds } from './times.js';
 import { me } from './ui.js';
 
@@ -30,7 +29,7 @@ function verdict(t, { ready, checks }, state) {
 
 // The checks of the server know neither the next round nor the link for payments.
 function completeChecks({ checks: { ready, checks }, campaign, page }) {
-  const next = nextOpening(campaign);
+  const next = campaign.next_opening;
   const all = checks.map((one) => (one.name === 'opening' ? { ...one, value: { ...one.value, next } } : one));
   if (!lacksPayPage(campaign, page)) return { ready, checks: all };
   return { ready: false, checks: [...all, { name: 'pay', ok: false }] };
@@ -79,8 +78,11 @@ export async function rehearse(button, t, page) {
   button.disabled = true;
   button.textContent = t.running(count(REHEARSAL_USERS));
   say(button.textContent);
-  const request = { method: 'POST', body: { users: REHEARSAL_USERS } };
-  data.rehearsal = await api(`${campaignPath(data.campaign.id)}/rehearsal`, request).catch((problem) => ({ problem }));
+  const request = api(`${campaignPath(data.campaign.id)}/rehearsal`, {
+    method: 'POST',
+    body: { users: REHEARSAL_USERS },
+  });
+  data.rehearsal = await request.catch((problem) => ({ problem }));
   if (page.data !== data) return;
   page.draw();
   say('');

@@ -5,7 +5,6 @@ import { linkTo, textOf } from './campaign-texts.js';
 import { NoButton } from './campaigns-checks.js';
 import { timeWords } from './dates.js';
 import { html, Icon } from './html.js';
-import { nextOpening } from './live-state.js';
 import { canOperate, canRedeem } from './ui.js';
 
 // Pixels of a module in the download. The smallest QR code is then about 8 cm wide at 300 dpi.
@@ -65,7 +64,7 @@ export function Messenger(t, { campaign, page, share: { link } }) {
 }
 
 function Opening(t, campaign) {
-  const next = nextOpening(campaign);
+  const next = campaign.next_opening;
   if (!next) return t.publishedStates[campaign.state];
   const [before, after] = t.opensBySelf;
   return html`${before}<b>${timeWords(next.at)}</b>${after}<br>${t.untilThen}`;

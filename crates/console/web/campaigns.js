@@ -10,7 +10,6 @@ import { copyLink, Messenger, Published, readShare, saveQr, Share } from './camp
 import { words } from './campaigns-words.js';
 import { timeWords } from './dates.js';
 import { count, Figure, html, Icon } from './html.js';
-import { nextOpening } from './live-state.js';
 import { sentence } from './rules.js';
 import { clockTime, day } from './times.js';
 import { canOperate, mount } from './ui.js';
@@ -44,7 +43,7 @@ async function load(asked) {
 }
 
 // The API says `sold_out` also if only the current round is. Such an event goes on.
-const stateOf = (campaign) => (campaign.state === 'sold_out' && nextOpening(campaign) ? 'open' : campaign.state);
+const stateOf = (campaign) => (campaign.state === 'sold_out' && campaign.next_opening ? 'open' : campaign.state);
 
 function State(t, campaign) {
   const state = stateOf(campaign);
@@ -55,7 +54,7 @@ function State(t, campaign) {
 // Between rounds, people ask for the next opening.
 function opening(t, campaign) {
   const { opens_at: first, draft } = campaign;
-  const next = nextOpening(campaign);
+  const next = campaign.next_opening;
   if (next?.round > 1) return t.roundOpens(next);
   return Date.parse(first) > 0 ? timeWords(first) : draft ? t.whenPublished : t.atOnce;
 }

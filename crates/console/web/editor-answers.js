@@ -1,7 +1,6 @@
 // Fills the form: for a new event, from a stored one, or from a copy. What no question shows is carried along.
 import { randomKey, serverNow } from './api.js';
 import {
-  definitionOf,
   limitKeys,
   listText,
   PAGE_LISTS,
@@ -11,7 +10,16 @@ import {
   sumOfShares,
   valuesText,
 } from './editor-definition.js';
-import { addDays, dailyPattern, daysBetween, localDate, localTime, opensAtOnce, periodOfDays } from './rules-rounds.js';
+import {
+  addDays,
+  dailyPattern,
+  dayAfter,
+  daysBetween,
+  localDate,
+  localTime,
+  opensAtOnce,
+  periodOfDays,
+} from './rules-rounds.js';
 import { textOf } from './campaign-texts.js';
 import { hasGeneratedDescription, isSame, unitOf } from './rules.js';
 
@@ -37,7 +45,7 @@ function scheduleAnswers(campaign) {
   const atOnce = opensAtOnce(campaign);
   const first = atOnce ? `${addDays(today(), 1)}T10:00` : localTime(campaign.opens_at);
   // Without an end, the last round of a list stays open. Daily rounds of the form always end.
-  const pattern = rounds?.at && (rounds.open_seconds || campaign.closes_at) && dailyPattern(rounds.at);
+  const pattern = (rounds?.open_seconds || campaign.closes_at) && dailyPattern(rounds);
   const isOwn = ([key, period]) =>
     !campaign.limits?.some(({ per }) => per.includes(key)) ||
     !(key in PERIOD_DAYS && isSame(period, periodOfDays(campaign, PERIOD_DAYS[key])));
@@ -55,7 +63,9 @@ function scheduleAnswers(campaign) {
     periods: Object.fromEntries(Object.entries(rounds?.periods ?? {}).filter(isOwn)),
   };
   for (const end of ENDS) answers[end] = campaign[end] ? localTime(campaign[end]) : '';
-  return answers;
+  // The end of the last daily round moves with the last day.
+  const endsByItself = pattern && !rounds.open_seconds && answers['closes_at'] === dayAfter(pattern);
+  return endsByItself ? { ...answers, closes_at: '' } : answers;
 }
 
 // The choice whose values a `max` names. As on the server, it is the first key that has them all.
@@ -157,7 +167,7 @@ export function answersOf(campaign, page, keepsKeys = false) {
   const lang = page.language ?? document.documentElement.lang;
   const { rest, ...stock } = stockAnswers(campaign, (key) => textOf(page.names?.[key], lang), keepsKeys);
   const frame = { ...scheduleAnswers(campaign), ...stock };
-  const answers = {
+  return {
     ...frame,
     ...limitAnswers(campaign, rest, frame),
     ...audienceAnswers(campaign),
@@ -183,9 +193,6 @@ export function answersOf(campaign, page, keepsKeys = false) {
     note: campaign.note ?? '',
     labels: campaign.labels?.join(', ') ?? '',
   };
-  // The end of the last daily round moves with the last day.
-  const endsByItself = definitionOf({ ...answers, closes_at: '' }).closes_at === campaign.closes_at;
-  return endsByItself ? { ...answers, closes_at: '' } : answers;
 }
 
 // The public address of an event, without its id.

@@ -1,18 +1,8 @@
 // The controls of the form. Each is named by the path of its answer, such as `limits.0.max`.
-// `form` has the texts `t`, the `work`, its `answers`, and the moments that have `passed`.
+// `form` has the texts `t`, the `work`, its `answers`, and the server's `canChange`.
 import { dayWords, hourWords, timeWords } from './dates.js';
+import { isFixed, isFixedByCreation } from './editor-locks.js';
 import { flag, html, Icon, Select, Switch } from './html.js';
-
-// The moment from which an answer is fixed. The server decides; this only spares people a refusal.
-const FIXED_FROM = {
-  creation: 'id codes code_pattern claim_again_after_cancel service_confirms',
-  opening: `repeat atOnce start end times listed every count openFor entry hold hold_until hold_for_round choose choices
-    share stock limit limitPer limitInAll max_quantity limits audience grade require unused_coupons`,
-  closing: 'closes_at waitlist',
-};
-const momentOf = (path) =>
-  Object.keys(FIXED_FROM).find((at) => FIXED_FROM[at].split(/\s+/).includes(path.split('.')[0]));
-export const isFixed = (form, path) => Boolean(form.passed[momentOf(path) ?? '']);
 
 export const read = (answers, path) => path.split('.').reduce((value, key) => value[key], answers);
 export function write(answers, path, value) {
@@ -30,7 +20,7 @@ export function Hint(form, path, text = question(form, path)[1]) {
   if (isRefused(form, path)) {
     return html`<p class="hint problem" id="${path}-hint">${Icon('alert')}${form.work.problem.text(form.t)}</p>`;
   }
-  const fixed = momentOf(path) === 'creation' && (form.passed.creation ? form.t.isFixed : form.t.becomesFixed);
+  const fixed = isFixedByCreation(form, path) && (form.work.campaign ? form.t.isFixed : form.t.becomesFixed);
   return html`<p class="hint" id="${path}-hint">${[text, fixed].filter(Boolean).join(' ')}</p>`;
 }
 

@@ -1,10 +1,8 @@
 // Turns the answers of the form into the definition and the page that the API takes. The server checks the rules.
-import { addDays, daysBetween, periodOfDays, roundCount } from './rules-rounds.js';
+import { daysBetween, namedCount, periodOfDays } from './rules-rounds.js';
 import { textOf } from './campaign-texts.js';
 import { description, isSame, sum } from './rules.js';
 
-// The server's longest daily event. More would stall the browser while a year is half typed.
-const MOST_DAYS = 3660;
 const AT_ONCE = new Date(0).toISOString();
 const CHOICE_KEYS = new Map(Object.entries({ 매장: 'store', Store: 'store', 상품: 'item', Item: 'item' }));
 export const PERIOD_DAYS = { day: 1, week: 7 };
@@ -61,12 +59,9 @@ export function limitKeys(answers) {
   return new Map([...plain(['user', ...periods]), ...choices, ...plain(PERSON_FACTS)]);
 }
 
-export function dayCount({ start, end }) {
-  const days = daysBetween(start, end) + 1;
-  return days >= 1 && days <= MOST_DAYS ? days : 0;
-}
+const dayCount = ({ start, end }) => Math.max(0, daysBetween(start, end) + 1 || 0);
 
-function scheduleOf(answers) {
+export function scheduleOf(answers) {
   const { repeat, start, times } = answers;
   const open = seconds(answers.openFor) || undefined;
   const closing = instant(answers.closes_at);
@@ -76,13 +71,14 @@ function scheduleOf(answers) {
     const every = { every_seconds: seconds(answers.every), count: Number(answers.count) || undefined };
     return { opens_at: first, closes_at: closing, rounds: { ...every, open_seconds: open } };
   }
-  const days = Array.from({ length: dayCount(answers) }, (_, day) => addDays(start, day));
-  const local = repeat === 'daily' ? days.flatMap((day) => times.map((time) => `${day}T${time}`)) : answers.listed;
-  const at = local.map(instant).filter(Boolean).sort();
-  // The last daily round is as long as the others.
-  const needsEnd = repeat === 'daily' && !open && at.length;
-  const end = needsEnd ? instant(`${addDays(answers.end, 1)}T${times.toSorted()[0]}`) : null;
-  return { opens_at: at[0] ?? null, closes_at: closing ?? end, rounds: { at, open_seconds: open } };
+  if (repeat === 'listed') {
+    const at = answers.listed.map(instant).filter(Boolean).sort();
+    return { opens_at: at[0] ?? null, closes_at: closing, rounds: { at, open_seconds: open } };
+  }
+  const [daily, zone] = [times.filter(Boolean).sort(), Intl.DateTimeFormat().resolvedOptions().timeZone];
+  const rounds = { daily, zone, from: start, days: dayCount(answers), open_seconds: open };
+  // Without a closing time, the server chooses the end of the last day.
+  return { opens_at: instant(`${start}T${daily[0]}`), closes_at: closing ?? (open ? null : undefined), rounds };
 }
 
 // The limit that divides the stock among rounds and choices.
@@ -104,7 +100,7 @@ function shareOf(answers) {
 export function sumOfShares(answers) {
   const [first, ...others] = answers.choices.map(namedValues);
   const each = first ? sum(first.map(({ max }) => Number(max || answers.share))) : Number(answers.share);
-  const rounds = hasRounds(answers) ? (roundCount(scheduleOf(answers).rounds) ?? 0) : 1;
+  const rounds = hasRounds(answers) ? (namedCount(scheduleOf(answers).rounds) ?? 0) : 1;
   return others.reduce((product, values) => product * values.length, each * rounds);
 }
 

@@ -29,6 +29,7 @@ import {
   stated,
   sumOfShares,
 } from './editor-definition.js';
+import { isFixed } from './editor-locks.js';
 import { Choices, Conditions, Limits, personPeriods, roundWord, Times } from './editor-rows.js';
 import { count, html, Icon } from './html.js';
 import { me } from './ui.js';
@@ -95,10 +96,11 @@ function Opening(form) {
 }
 
 function Validity(form) {
-  const { t, answers, passed } = form;
+  const { t, answers } = form;
+  const isRoundFixed = isFixed(form, 'valid_for_round');
   const isForRound = answers.validity === 'round';
-  const offersRound = isForRound || (hasRounds(answers) && !passed.opening);
-  const others = isForRound && passed.opening ? [] : ['7', '30', 'none', 'other'];
+  const offersRound = isForRound || (hasRounds(answers) && !isRoundFixed);
+  const others = isForRound && isRoundFixed ? [] : ['7', '30', 'none', 'other'];
   return [
     Options(form, 'validity', offersRound ? ['round', ...others] : others),
     answers.validity === 'other' &&
@@ -109,7 +111,7 @@ function Validity(form) {
 function Schedule(form) {
   const { t, answers } = form;
   const opening = Date.parse(stated(definitionOf(answers)).opens_at);
-  const isPast = !form.passed.opening && opening < serverNow();
+  const isPast = !isFixed(form, 'opens_at') && opening < serverNow();
   const lacksPayPage = Number(answers.hold.amount) > 0 && !answers.pay.trim();
   const Draw = [Span(form, 'entry'), isDrawn(answers) && !me.draws_by_itself && Warning(t.manualDraw)];
   const Payment = [Span(form, 'hold'), Text(form, 'pay', { type: 'url' }), lacksPayPage && Warning(noPayPage())];
@@ -182,7 +184,7 @@ const Audience = (form) =>
     'audience',
     Options(form, 'audience'),
     form.answers.audience === 'grade' && Text(form, 'grade'),
-    (form.answers.require.length > 0 || !form.passed.opening) && More(form, 'audience', Conditions(form)),
+    (form.answers.require.length > 0 || !isFixed(form, 'require')) && More(form, 'audience', Conditions(form)),
   );
 
 const Coupons = (form) =>
@@ -200,11 +202,11 @@ const Coupons = (form) =>
   );
 
 export function Form(t, work) {
-  const form = { t, work, answers: work.answers, passed: work.passed };
-  const { opening, closing } = form.passed;
+  const form = { t, work, answers: work.answers, canChange: work.canChange };
+  const [hasOpened, hasEnded] = [isFixed(form, 'stock'), isFixed(form, 'closes_at')];
   return html`
     <div class="warnings">
-      ${opening && html`<p class="warning">${Icon('lock')}${closing ? t.hasEnded : t.hasOpened}</p>`}
+      ${hasOpened && html`<p class="warning">${Icon('lock')}${hasEnded ? t.hasEnded : t.hasOpened}</p>`}
       ${me.users === 'body' && Warning(t.noButton)}
     </div>
     ${[Benefit, Schedule, Quantities, Audience, Coupons].map((Part) => Part(form))}`;

@@ -5,7 +5,7 @@ import { lacksPayPage, noPayPage } from './campaign-texts.js';
 import { problemText } from './common-words.js';
 import { timeWords } from './dates.js';
 import { missingCodes } from './editor-codes.js';
-import { definitionOf, gapOf, offerOf, stated } from './editor-definition.js';
+import { gapOf, offerOf } from './editor-definition.js';
 import { questionOf } from './editor-form.js';
 import { refusal } from './editor-save.js';
 import { exitOf, reflect, showProblem } from './editor-view.js';
@@ -87,7 +87,7 @@ function publicationEffects(t, work, campaign) {
 }
 
 function changeEffects(t, work) {
-  const changed = Object.entries(work.changes).filter(([, value]) => value !== undefined);
+  const changed = Object.entries(work.changes).filter(([field, value]) => value !== undefined || field === 'closes_at');
   const questions = changed.map(([field]) => questionOf(field, work.answers).split('.')[0]);
   const labels = questions.map((name) => t.changed[name] ?? [t.questions[name]].flat()[0]);
   const all = [
@@ -102,7 +102,7 @@ function changeEffects(t, work) {
 }
 
 function confirm(t, work) {
-  const [campaign, offer] = [stated(definitionOf(work.answers)), offerOf(work.answers)];
+  const [campaign, offer] = [work.preliminary, offerOf(work.answers)];
   const effects = work.isPublished ? changeEffects(t, work) : publicationEffects(t, work, campaign);
   if (lacksPayPage(campaign, offer)) effects.push(noPayPage());
   return ask({

@@ -1,6 +1,7 @@
 // The questions with any number of rows: times, choices, further limits and conditions.
 import { zoneWords } from './dates.js';
-import { Add, Amount, Check, Compound, isFixed, Lines, Menu, Pair, Remove, Text, When } from './editor-controls.js';
+import { Add, Amount, Check, Compound, Lines, Menu, Pair, Remove, Text, When } from './editor-controls.js';
+import { isFixed } from './editor-locks.js';
 import { choiceKey, limitKeys } from './editor-definition.js';
 import { count, flag, html, Icon } from './html.js';
 
@@ -49,7 +50,7 @@ function Choice(form, index) {
   const isLong = values.length > MOST_ROWS;
   const hasOwnName = index > 0 || !['store', 'item'].includes(choiceKey(choice));
   const Name = html`<div class="time-row">
-    ${Text({ ...form, passed: {} }, `${path}.name`)}${index > 0 && Remove(form, path, name)}
+    ${Text({ ...form, canChange: {} }, `${path}.name`)}${index > 0 && Remove(form, path, name)}
   </div>`;
   return html`
     <div class="field">

@@ -1,30 +1,30 @@
 // The event that is being edited, and how it gets to the server. Each step is safe to repeat.
-import { api, campaignPath, Problem, revisionOf, serverNow } from './api.js';
-import { definitionOf, difference, offerOf, stated } from './editor-definition.js';
-import { lastRoundEnd } from './rules-rounds.js';
+/** @import { Campaign, Schemas } from './api-types.js' */
+import { api, campaignPath, Problem, randomKey, revisionOf } from './api.js';
+import { definitionOf, difference, offerOf, scheduleOf, stated } from './editor-definition.js';
 import { isSame } from './rules.js';
 
-// A refusal that the editor finds itself. `name` selects its text.
+/** A refusal that the editor finds itself. `name` selects its text. @param {string} field */
 export const refusal = (field, name = 'invalid', more = {}) => new Problem(422, { type: name, field, ...more });
 
-const post = (path, body, unchangedSince) => api(path, { method: 'POST', body, unchangedSince });
+/** @param {Problem} problem */
 const isUnanswered = ({ status }) => status === 0 || status >= 500;
+/** @type {(fields: string[], a: Record<string, unknown>, b: Record<string, unknown>) => boolean} */
 const differsIn = (fields, a, b) => fields.some((field) => !isSame(a[field], b[field]));
 
-// Each of these moments fixes some settings.
-export function passedMoments(campaign) {
-  if (!campaign || campaign.draft) return { creation: Boolean(campaign) };
-  // An event whose coupons have ended is shown as closed, but can go on if they become valid for longer.
-  const hasEnded = campaign.state === 'closed' && !(Date.parse(campaign.valid_until) <= serverNow());
-  return { creation: true, opening: hasEnded || Date.parse(campaign.opens_at) <= serverNow(), closing: hasEnded };
-}
+// What the server would make of a new draft with these settings.
+export const planDraft = (settings = {}) =>
+  api('campaigns?dry_run=true', {
+    method: 'POST',
+    body: { ...stated(settings), id: randomKey(), stock: 1, draft: true },
+  });
 
 export class Work {
-  /** The campaign as the server last returned it. @type {any} */
+  /** The campaign as the server last returned it. @type {Campaign | undefined} */
   campaign;
   /** The partner's file that is not imported yet. @type {any} */
   file;
-  /** The answer of `GET …/codes`. @type {any} */
+  /** The answer of `GET …/codes`. @type {Schemas['CodePage'] | undefined} */
   storedCodes;
   /** The latest refusal, and the question that it is about.
    * @type {{ question: string, text: (t: any) => string } | undefined} */
@@ -36,32 +36,38 @@ export class Work {
   openSections = new Set();
   // The rows that the latest paste has left out, by choice.
   skippedRows = new Map();
+  /** @type {{ state: string, dark?: boolean }} */
   preview = { state: 'open', dark: undefined };
   #savedAnswers;
+  /** @type {object | undefined} */
   #savedDefinition;
   #savedOffer = {};
-  // A creation without an answer. The draft may exist.
+  /** A creation without an answer. The draft may exist. @type {ReturnType<typeof definitionOf> | undefined} */
   #attempt;
-  // The page as the server last returned it.
+  /** The page as the server last returned it. @type {Schemas['EventPage']} */
   #storedPage = {};
   // After a save without an answer, a change on the server may be this form's own.
   #hasLostAnswer = false;
+  /** The latest schedule that the server has seen, and its answer. @type {{ schedule: object, answer: Campaign } | undefined} */
+  #plan;
 
-  constructor(answers, campaign) {
+  /** @param {any} answers @param {Campaign | undefined} campaign @param {Campaign['can_change']} canChange */
+  constructor(answers, campaign, canChange = {}) {
     this.answers = answers;
     this.campaign = campaign;
     this.address = location.hash;
     // An opening while somebody types must not lock an answer that they then cannot take back.
-    this.passed = passedMoments(campaign);
+    this.canChange = canChange;
     this.#savedAnswers = JSON.stringify(answers);
     if (!campaign) return;
+    this.#plan = { schedule: scheduleOf(answers), answer: campaign };
     this.#storedPage = answers.page;
     this.#savedDefinition = definitionOf(answers);
     this.#savedOffer = { ...offerOf(answers), description: answers.page.description };
   }
 
   get isPublished() {
-    return Boolean(this.campaign) && !this.campaign.draft;
+    return this.campaign !== undefined && !this.campaign.draft;
   }
 
   get newFile() {
@@ -86,20 +92,31 @@ export class Work {
     return difference(this.#savedOffer, offerOf(this.answers));
   }
 
+  // The definition, with its end if the server has told it.
+  get preliminary() {
+    const known = isSame(this.#plan?.schedule, scheduleOf(this.answers)) && this.#plan?.answer;
+    return {
+      ...stated(definitionOf(this.answers)),
+      ...(known && { closes_at: known.closes_at, ends_at: known.ends_at }),
+    };
+  }
+
   // Asks the server about the event, and changes nothing.
   async check() {
     if (this.newFile && !this.newFile.found) throw refusal('file');
     await this.#checkUnchanged();
-    this.#checkEnd();
+    await this.#checkEnd();
     if (this.campaign || this.#attempt) return;
     const definition = definitionOf(this.answers);
     const body = { ...stated(definition), draft: true };
     // The id becomes a part of the address, where a wrong one would name another route.
     if (!/^\w[\w.-]*$/.test(definition.id)) throw refusal('id');
-    const { result } = await post(`${campaignPath(definition.id)}/apply?dry_run=true`, body).catch((problem) => {
-      if (![409, 410].includes(problem.status)) throw problem;
-      return { result: 'refused' };
-    });
+    const { result } = await api(`${campaignPath(definition.id)}/apply?dry_run=true`, { method: 'POST', body }).catch(
+      (problem) => {
+        if (![409, 410].includes(problem.status)) throw problem;
+        return { result: 'refused' };
+      },
+    );
     if (result !== 'created') throw refusal('id', 'taken');
   }
 
@@ -117,16 +134,16 @@ export class Work {
       throw problem;
     }
     if (this.newFile) await this.#importCodes();
-    this.#savedAnswers = JSON.stringify({ ...JSON.parse(answers), id: this.campaign.id });
+    this.#savedAnswers = JSON.stringify({ ...JSON.parse(answers), id: this.campaign?.id });
   }
 
   async publish() {
     await this.save();
-    this.campaign = await post(`${this.#path}/publish`, {}, this.campaign);
+    this.campaign = await api(`${this.#path}/publish`, { method: 'POST', body: {}, unchangedSince: this.campaign });
   }
 
   get #path() {
-    return campaignPath(this.campaign.id);
+    return campaignPath(this.campaign?.id ?? '');
   }
 
   // A save has several steps. This keeps the first from happening when a later one would be refused.
@@ -146,24 +163,30 @@ export class Work {
     this.#storedPage = page;
   }
 
+  async #planSchedule() {
+    const schedule = scheduleOf(this.answers);
+    const answer = await planDraft(schedule);
+    this.#plan = { schedule, answer };
+    return answer;
+  }
+
   // The server accepts a closing time after the last round, but ends the event with that round.
-  #checkEnd() {
-    if (!['opens_at', 'closes_at', 'rounds'].some((field) => field in this.changes)) return;
-    const definition = definitionOf(this.answers);
-    const end = lastRoundEnd(definition);
-    if (Date.parse(definition.closes_at ?? '') > end) throw refusal('closes_at', 'after_last_round', { end });
+  async #checkEnd() {
+    const isChanged = ['opens_at', 'closes_at', 'rounds'].some((field) => field in this.changes);
+    if (!isChanged || this.answers.repeat === 'once') return;
+    const { closes_at: closing, ends_at: end } = await this.#planSchedule();
+    if (closing && closing !== end) throw refusal('closes_at', 'after_last_round', { end });
   }
 
   async #create() {
     const definition = (this.#attempt ??= definitionOf(this.answers));
     try {
-      this.campaign = await post('campaigns', { ...stated(definition), draft: true });
+      this.campaign = await api('campaigns', { method: 'POST', body: { ...stated(definition), draft: true } });
     } catch (/** @type {any} */ problem) {
       if (!isUnanswered(problem)) this.#attempt = undefined;
       throw problem.name === 'campaign_conflict' ? refusal('id', 'taken') : problem;
     }
     this.#savedDefinition = definition;
-    this.passed = passedMoments(this.campaign);
     // The draft may be that of an earlier attempt, and these settings never change.
     const {
       id,
@@ -184,7 +207,17 @@ export class Work {
     const [definition, { changes }] = [definitionOf(this.answers), this];
     // The server would derive this one from the others.
     if ('limits' in changes || 'max_quantity' in changes) changes.per_user_limit = definition.per_user_limit;
-    if (JSON.stringify(changes) !== '{}') this.campaign = await post(`${this.#path}/change`, changes, this.campaign);
+    // Daily rounds would replace the closing time, and only the server knows the end of their last day.
+    if (this.answers.repeat === 'daily' && ('rounds' in changes || 'closes_at' in changes)) {
+      changes.closes_at = (await this.#planSchedule()).closes_at ?? null;
+    }
+    if (JSON.stringify(changes) !== '{}') {
+      this.campaign = await api(`${this.#path}/change`, {
+        method: 'POST',
+        body: changes,
+        unchangedSince: this.campaign,
+      });
+    }
     this.#savedDefinition = definition;
   }
 
@@ -205,9 +238,12 @@ export class Work {
       await this.#checkUnchanged();
       // After an interruption, nobody knows which codes the draft has. Publishing then needs a file.
       this.storedCodes = undefined;
-      await post(`${this.#path}/codes/remove?all=true`, '');
+      await api(`${this.#path}/codes/remove?all=true`, { method: 'POST', body: '' });
     }
-    const { total } = await post(`${this.#path}/codes?${new URLSearchParams(query)}`, bytes);
+    const { total } = await api(`${this.#path}/codes?${String(new URLSearchParams(query))}`, {
+      method: 'POST',
+      body: bytes,
+    });
     this.storedCodes = await api(`${this.#path}/codes?limit=1`);
     if (!this.isPublished && total !== found.count) throw refusal('file', 'codes_differ');
     this.file = undefined;

@@ -2,7 +2,7 @@
 import { find, say } from './actions.js';
 import { serverNow } from './api.js';
 import { common } from './common-words.js';
-import { definitionOf, gapOf, offerOf, stated } from './editor-definition.js';
+import { gapOf, offerOf } from './editor-definition.js';
 import { Form } from './editor-form.js';
 import { patch } from './editor-patch.js';
 import { flag, html, Icon, Switch } from './html.js';
@@ -84,7 +84,7 @@ export function reflect(t, work) {
   const form = find('#form');
   // An upload can end after the person has left.
   if (!form || work.address !== location.hash) return;
-  const [campaign, offer] = [stated(definitionOf(work.answers)), offerOf(work.answers)];
+  const [campaign, offer] = [work.preliminary, offerOf(work.answers)];
   patch(form, Form(t, work));
   form.toggleAttribute('data-unsaved', work.isUnsaved);
   form.inert = work.isBusy;

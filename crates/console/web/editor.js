@@ -8,7 +8,7 @@ import { hasQuantity, hasRounds, isDivided, isDrawn, listText, parseTable, sumOf
 import { questionOf } from './editor-form.js';
 import { uploadPicture } from './editor-picture.js';
 import { explain, finish, saveDraft } from './editor-publish.js';
-import { passedMoments, refusal, Work } from './editor-save.js';
+import { planDraft, refusal, Work } from './editor-save.js';
 import { Kinds, KINDS, loadEvents, Past } from './editor-start.js';
 import { Editor, jump, reflect } from './editor-view.js';
 import { words } from './editor-words.js';
@@ -29,8 +29,8 @@ const NEW_ROWS = {
 /** @type {Work | undefined} */
 let current;
 
-function startWork(answers, campaign) {
-  const work = new Work(answers, campaign);
+async function startWork(answers, campaign) {
+  const work = new Work(answers, campaign, (campaign ?? (await planDraft())).can_change);
   // What an earlier event has set there must not go unseen.
   if (answers.limits.length) work.openSections.add('more-limits');
   if (answers.require.length) work.openSections.add('more-audience');
@@ -41,7 +41,7 @@ async function loadStored(id, isCopy) {
   const path = campaignPath(id);
   const [campaign, page] = await Promise.all([api(path), api(`${path}/page`)]);
   if (isCopy) return startWork(copiedAnswers(campaign, page));
-  const work = startWork(answersOf(campaign, page, passedMoments(campaign).opening), campaign);
+  const work = await startWork(answersOf(campaign, page, campaign.can_change?.choices !== 'freely'), campaign);
   if (campaign.imported_codes) work.storedCodes = await optional(`${path}/codes?limit=1`);
   return work;
 }
@@ -77,7 +77,7 @@ function change(t, work, apply) {
   apply(answers);
   if (isDivided(answers) && !before.isDivided) Object.assign(answers, { share: answers.stock, stock: '' });
   if (!isDivided(answers) && before.isDivided) answers.stock ||= answers.share || String(before.total);
-  if (isDrawn(answers) && !work.passed.opening) answers.atOnce = false;
+  if (isDrawn(answers) && work.canChange.opens_at === 'freely') answers.atOnce = false;
   if (!hasRounds(answers) && answers.validity === 'round') answers.validity = '7';
   if (answers.start !== before.start && daysBetween(answers.start, answers.end) < 0 && answers.start.length === 10) {
     answers.end = addDays(answers.start, 6);

@@ -3,7 +3,7 @@ import { clockOffset } from './api.js';
 import { timeWords } from './dates.js';
 import { perDot } from './dots.js';
 import { count, Figure, html } from './html.js';
-import { currentRound, isRace, nextOpening } from './live-state.js';
+import { currentRound, isRace } from './live-state.js';
 import { isComplete } from './opening.js';
 import { millis, seconds, span, spanText } from './times.js';
 
@@ -19,7 +19,7 @@ function stateText(t, { state, round, draw }) {
 // The large number of each scene, what stands beside it, and a sentence for people who cannot see the chart.
 export const moments = {
   countdown(t, { live: { campaign } }) {
-    const { at, round } = nextOpening(campaign) ?? {};
+    const { at, round } = campaign.next_opening ?? {};
     return {
       label: round ? t.roundOpensIn(round) : t.opensIn,
       lead: [t.opensAt(timeWords(at)), campaign.state === 'sold_out' && stateText(t, campaign)],

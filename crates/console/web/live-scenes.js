@@ -2,7 +2,7 @@
 import { find } from './actions.js';
 import { serverNow } from './api.js';
 import { axis, drawStock, pressChart } from './dots.js';
-import { nextOpening, sceneOf } from './live-state.js';
+import { sceneOf } from './live-state.js';
 import { replay, slowness } from './replay.js';
 import { clockTime, countdown, spanText } from './times.js';
 import { isWall } from './ui.js';
@@ -37,7 +37,7 @@ function stock(canvas, t, data) {
 }
 
 function waiting(canvas, t, data) {
-  const opensAt = Date.parse(nextOpening(data.live.campaign)?.at);
+  const opensAt = Date.parse(data.live.campaign.next_opening?.at);
   const tick = () => {
     const [value, unit] = countdown(opensAt - serverNow());
     putHero(value);

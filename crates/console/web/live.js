@@ -6,7 +6,7 @@ import { linkTo } from './campaign-texts.js';
 import { html, Icon, Select } from './html.js';
 import { figures, moments } from './live-figures.js';
 import { put, putHero, scenes, turnTo } from './live-scenes.js';
-import { isGone, isOver, isRace, nextOpening, sceneOf } from './live-state.js';
+import { isOver, isRace, sceneOf } from './live-state.js';
 import { words } from './live-words.js';
 import { crowdOf, filmOf, isComplete } from './opening.js';
 import { clockTime, day } from './times.js';
@@ -32,9 +32,9 @@ async function refresh(data) {
   data.live = await api(path(data, 'live'));
   const { campaign, now, last_win_at: lastWin } = data.live;
   setClock(now, sent, Date.now());
-  if (nextOpening(campaign)) {
+  if (campaign.next_opening) {
     data.checks ??= hasPass ? undefined : (await optional(path(data, 'checks')))?.checks;
-  } else if (isGone(campaign) && isRace(campaign) && !isComplete(data.opening)) {
+  } else if (campaign.all_taken && isRace(campaign) && !isComplete(data.opening)) {
     data.opening = await api(path(data, 'opening'));
     const hasWins = Date.parse(data.opening.recorded_until) >= Date.parse(lastWin);
     data.film = hasWins ? filmOf(data.opening) : undefined;
@@ -71,7 +71,7 @@ function Verify(t, { live, film, crowd, scene }) {
 
 function Pause(t, campaign) {
   const [action, icon] = campaign.state === 'paused' ? ['resume', 'play'] : ['pause', 'paused'];
-  const isRunning = ['open', 'paused'].includes(campaign.state) || nextOpening(campaign);
+  const isRunning = ['open', 'paused'].includes(campaign.state) || campaign.next_opening;
   return (
     isRunning && html`<button class="button quiet" data-do="ask" value="${action}">${Icon(icon)}${t[action]}</button>`
   );
@@ -140,7 +140,7 @@ async function verify(data) {
 function pauseOf(data) {
   const { campaign } = data.live;
   if (mustVerify(data)) return 250;
-  if (data.scene === 'countdown') return Date.parse(nextOpening(campaign)?.at) - serverNow() < 5000 ? 250 : 2000;
+  if (data.scene === 'countdown') return Date.parse(campaign.next_opening?.at) - serverNow() < 5000 ? 250 : 2000;
   if (campaign.state === 'open') return 500;
   return data.scene === 'behind' ? 1000 : 5000;
 }
@@ -154,7 +154,7 @@ function frameOf({ scene, live: { campaign }, film, crowd }) {
     stock,
     round?.number,
     draw?.state,
-    nextOpening(campaign)?.at,
+    campaign.next_opening?.at,
     film?.presses.length,
     !crowd,
   ].join();
@@ -170,8 +170,8 @@ function showNumbers(t, data) {
 
 const waitForEvent = (page) =>
   repeat(async () => {
-    const { campaigns } = await api('overview?limit=1').catch(() => ({}));
-    if (campaigns?.length) page.load();
+    const { campaigns } = await api('overview?limit=1').catch(() => ({ campaigns: [] }));
+    if (campaigns.length) page.load();
     return 1000;
   });
 

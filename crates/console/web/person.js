@@ -47,7 +47,7 @@ async function recordsOf({ campaign, user }) {
     optional(`users/${encodeURIComponent(user)}/coupons`),
     optional('take-over'),
   ]);
-  const restore = takeOver?.restored_at && takeOver;
+  const restore = takeOver?.restored_at ? takeOver : undefined;
   const history = restore && (await optional(`${campaignPath(campaign.id)}/changes`));
   return { record, opening, restore, changes: history?.changes, coupons: await withOffers(all?.coupons ?? []) };
 }
@@ -80,6 +80,7 @@ async function load(asked) {
   }
   const chosen = asked.get('campaign');
   const found = api(`people?${query({ find: text, campaign: chosen })}`);
+  /** @type {any} */
   const data = { text, ...(await found.catch((problem) => notFound(text, problem, chosen))) };
   if (!data.campaign) return data;
   // The campaign of the offer also has the conditions, which only staff see.

@@ -2,7 +2,7 @@
 import { api, serverNow } from './api.js';
 import { textOf } from './campaign-texts.js';
 import { html } from './html.js';
-import { dailyPattern } from './rules-rounds.js';
+import { hasOneRoundADay } from './rules.js';
 
 // The server sends these from the folder above the console.
 const fileOf = (name) => new URL(`../${name}`, import.meta.url).href;
@@ -66,8 +66,7 @@ function viewOf({ id, campaign, offer, state }) {
   const after = (ms) => new Date(opensAt + ms).toISOString();
   const options = optionsOf(campaign);
   const choice = Object.fromEntries(options?.order.map((name) => [name, options.choices[name][0]]) ?? []);
-  const { at, every_seconds: seconds } = campaign.rounds ?? {};
-  const isDaily = at ? dailyPattern(at)?.times.length === 1 : seconds === DAY / 1_000;
+  const isDaily = hasOneRoundADay(campaign);
   const drawEnd = campaign.draw_seconds && after(campaign.draw_seconds * 1_000);
   const answer = {
     rank: 1,

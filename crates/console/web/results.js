@@ -27,6 +27,7 @@ async function readResults(id, by) {
 }
 
 // The report begins with a choice that has a limit, because only that one can run out.
+/** @param {import('./api-types.js').Campaign} campaign */
 const limitedChoice = ({ limits, choices }) =>
   limits?.flatMap(({ per }) => per).find((key) => Object.hasOwn(choices ?? {}, key));
 

@@ -1,16 +1,16 @@
-// The rules of an event as one sentence. `campaign` is an answer of the API, or a definition with listed rounds.
+// The rules of an event as one sentence. `campaign` is an answer of the API, or a definition.
 import { textOf } from './campaign-texts.js';
 import { dayWords, endWords, hourWords, timeWords } from './dates.js';
 import { count } from './html.js';
 import {
-  addDays,
   dailyPattern,
+  dayAfter,
   daysBetween,
-  lastRoundEnd,
   localTime,
+  namedCount,
+  namedTimes,
   opensAtOnce,
   periodOfDays,
-  roundCount,
 } from './rules-rounds.js';
 import { words } from './rules-words.js';
 
@@ -29,17 +29,17 @@ const nameOf = (key, page) => textOf(page?.names?.[key]) || (phrases().keys[key]
 const drawSeconds = (campaign) => campaign.draw?.seconds ?? campaign.draw_seconds;
 const isPeriod = (key, { rounds }) => key === 'round' || Object.hasOwn(rounds?.periods ?? {}, key);
 const numbersOf = (max) => (typeof max === 'object' ? Object.values(max).flatMap(numbersOf) : [max]);
-const hasOneRoundADay = ({ rounds }) =>
-  rounds.every_seconds === 86_400 || (rounds.at && dailyPattern(rounds.at)?.times.length === 1);
+export const hasOneRoundADay = ({ rounds }) =>
+  rounds?.every_seconds === 86_400 || dailyPattern(rounds)?.times.length === 1;
 
 function openingParts(campaign, t) {
   const { rounds, opens_at: opening } = campaign;
-  const pattern = rounds?.at && dailyPattern(rounds.at);
-  const isAtOnce = !rounds?.at && opensAtOnce(campaign);
-  let [text, after] = isAtOnce ? [t.atOnce, t.afterRounds] : [timeWords(rounds?.at?.[0] ?? opening), t.afterTime];
-  if (pattern?.times.length > LISTED) [text, after] = [t.timesADay(pattern?.times.length), t.afterRounds];
-  else if (pattern) text = t.daily(rounds.at.slice(0, pattern.times.length).map(hourWords).join('·'));
-  else if (rounds?.at?.length > 1) [text, after] = [t.listed(text, rounds.at.length), t.afterRounds];
+  const [pattern, times = []] = [dailyPattern(rounds), namedTimes(rounds)];
+  const isAtOnce = !times.length && opensAtOnce(campaign);
+  let [text, after] = isAtOnce ? [t.atOnce, t.afterRounds] : [timeWords(times[0] ?? opening), t.afterTime];
+  if (pattern && pattern.times.length > LISTED) [text, after] = [t.timesADay(pattern.times.length), t.afterRounds];
+  else if (pattern) text = t.daily(times.slice(0, pattern.times.length).map(hourWords).join('·'));
+  else if (times.length > 1) [text, after] = [t.listed(text, times.length), t.afterRounds];
   else if (rounds?.every_seconds) [text, after] = [t.every(text, spanWords(rounds.every_seconds)), t.afterRounds];
   const seconds = drawSeconds(campaign);
   const rest = seconds ? t.draw({ text: spanWords(seconds), field: 'draw_seconds' }) : [after];
@@ -63,14 +63,15 @@ function limitWords({ per, max, counts }, campaign, page, t) {
   const keys = per.filter((key) => key !== 'user' && !isPeriod(key, campaign)).map((key) => nameOf(key, page));
   const period = per.find((key) => isPeriod(key, campaign));
   // "Every day" has been said already.
-  const isSaid = period === 'round' && !per.includes('user') && campaign.rounds?.at && hasOneRoundADay(campaign);
+  const isSaid =
+    period === 'round' && !per.includes('user') && namedTimes(campaign.rounds) && hasOneRoundADay(campaign);
   const won = keys.length || per.includes('user') ? amount : (drawSeconds(campaign) ? t.drawn : t.firstCome)(amount);
   return t.limit(isSaid ? '' : periodWords(period, campaign, t), keys.join('·'), won);
 }
 
 // Whether a limit with one number for all its counters adds up to the stock.
 function addsUp({ per, max }, { stock, rounds, choices }) {
-  const sizes = per.map((key) => (key === 'round' ? roundCount(rounds) : choices?.[key]?.length));
+  const sizes = per.map((key) => (key === 'round' ? namedCount(rounds) : choices?.[key]?.length));
   return sizes.reduce((product, size) => product * size, max) === stock;
 }
 
@@ -140,24 +141,20 @@ export const sentenceParts = (campaign, page) =>
 
 export const sentence = (campaign, page) => plain(sentenceParts(campaign, page));
 
-// The event ends at its closing time or with its last round, whichever comes first.
-function endingWords(campaign, pattern, t) {
-  const { rounds, closes_at: closing } = campaign;
-  if (!closing) return '';
-  const end = Math.min(Date.parse(closing), lastRoundEnd(campaign));
-  const afterLastDay = pattern && `${addDays(pattern.end, 1)}T${pattern.times[0]}`;
-  if (localTime(end) === afterLastDay) return '';
-  const isExtended = pattern && localTime(end) > afterLastDay;
-  return isExtended ? t.lastStaysOpen(dayWords(rounds.at.at(-1)), timeWords(end)) : t.closes(timeWords(end));
+// `ends_at` is missing until the server has seen the schedule.
+function endingWords({ closes_at: closing, ends_at: end = closing }, pattern, t) {
+  if (!closing || (pattern && localTime(end) === dayAfter(pattern))) return '';
+  const isExtended = pattern && localTime(end) > dayAfter(pattern);
+  return isExtended ? t.lastStaysOpen(dayWords(`${pattern.end}T12:00`), timeWords(end)) : t.closes(timeWords(end));
 }
 
 // What the sentence leaves out, as short phrases.
 export function details(campaign, page) {
   const t = phrases();
   const { rounds, choices = {}, valid_until: until, valid_days: days } = campaign;
-  const pattern = rounds?.at && dailyPattern(rounds.at);
+  const pattern = dailyPattern(rounds);
   return [
-    pattern && t.days(dayWords(rounds.at[0]), daysBetween(pattern.start, pattern.end) + 1),
+    pattern && t.days(dayWords(`${pattern.start}T12:00`), daysBetween(pattern.start, pattern.end) + 1),
     rounds?.count && t.rounds(rounds.count),
     rounds?.open_seconds && t.openFor(spanWords(rounds.open_seconds)),
     endingWords(campaign, pattern, t),

@@ -1,59 +1,69 @@
 // What the till asks the server. Each function returns the next screen, with the facts that it shows.
+/** @import { Schemas } from './api-types.js' */
 import { api, Problem } from './api.js';
-import { textOf } from './campaign-texts.js';
 import { isUnconfirmed, markSent, newOrder } from './till-device.js';
 import { couponVerdict, offerOf } from './till-offer.js';
 
+/** @typedef {{ name: string, store: string }} Till */
+/** @typedef {{ code: string, campaign: string, coupon: Schemas['Win'], order: string }} Shown */
+
 // A queue of customers cannot wait until the browser gives up.
 const ANSWER_MS = 10_000;
-const STORE_CHOICE = /^(store|shop|branch|매장|지점|점포)$/i;
 
+/** @type {<T>(request: Promise<T>) => Promise<T>} */
 const inTime = (request) =>
-  Promise.race([request, new Promise((_, reject) => setTimeout(() => reject(new Problem(0)), ANSWER_MS))]);
+  new Promise((resolve, reject) => {
+    request.then(resolve, reject);
+    setTimeout(() => reject(new Problem(0)), ANSWER_MS);
+  });
 
-// After these, a command may have been done or not.
+/** After these, a command may have been done or not. @param {Problem} problem */
 const isUnanswered = ({ status }) => status === 0 || status === 408 || status === 429 || status >= 500;
 
-const pathOf = (code, campaign, command = '') =>
-  `coupons/${encodeURIComponent(code)}${command}${campaign ? `?${new URLSearchParams({ campaign })}` : ''}`;
+/** @param {string} code */
+const couponPath = (code) => /** @type {'coupons/{code}'} */ (`coupons/${encodeURIComponent(code)}`);
+/** @param {string} campaign */
+const queryOf = (campaign, store = '') =>
+  String(new URLSearchParams({ ...(campaign && { campaign }), ...(store && { redeeming_store: store }) }));
 
-// The `by` of this till's commands.
+/** The `by` of this till's commands. @param {Till} till */
 export const placeOf = ({ store, name }) => `${store} ${name}`.trim();
 
-const plain = (text) => text.toLowerCase().replace(/\s/g, '');
-
-// The store that the customer chose, if it is another one. A choice is about stores if its name says so, or if the
-// store of this till is one of its values.
-function otherStore({ store }, { choice = {} }, { campaign, page }) {
-  if (!store) return undefined;
-  const spellings = (key) => [key, ...['ko', 'en'].map((lang) => String(textOf(page.names?.[key] ?? key, lang)))];
-  const isHere = (value) => spellings(value).some((text) => plain(text) === plain(store));
-  const isAboutStores = (key) =>
-    spellings(key).some((text) => STORE_CHOICE.test(text)) || campaign.choices?.[key]?.some(isHere);
-  const chosen = Object.keys(choice)
-    .filter(isAboutStores)
-    .map((key) => choice[key]);
-  return chosen.some(isHere) ? undefined : chosen[0];
+/**
+ * The coupon, and its store if the server refuses it in this one.
+ * @param {string} code @param {string} campaign @param {string} here
+ */
+async function readCoupon(code, campaign, here) {
+  try {
+    return { coupon: await api(`${couponPath(code)}?${queryOf(campaign, here)}`) };
+  } catch (problem) {
+    if (!(problem instanceof Problem) || problem.name !== 'wrong_store') throw problem;
+    return { coupon: await api(`${couponPath(code)}?${queryOf(campaign)}`), store: problem.more.store };
+  }
 }
 
-function judge(till, coupon, offer) {
-  const state = couponVerdict(coupon, offer.campaign);
+/** @type {Record<string, string>} */
+const REFUSALS = { redeemed: 'used', ended: 'expired', useless: 'limit' };
+
+/** @param {Schemas['Win']} coupon @param {Schemas['Campaign']} campaign @param {string} [store] */
+function judge(coupon, campaign, store) {
+  const state = couponVerdict(coupon, campaign);
   if (state === 'redeemed' && isUnconfirmed(coupon.order)) return { screen: 'redeemed', wasUnanswered: true };
-  if (state !== 'won')
-    return { screen: { redeemed: 'used', ended: 'expired', useless: 'limit' }[state] ?? 'cancelled' };
-  const store = otherStore(till, coupon, offer);
+  if (state !== 'won') return { screen: REFUSALS[state] ?? 'cancelled' };
   return store ? { screen: 'elsewhere', store } : { screen: 'usable' };
 }
 
+/** @param {Till} till @param {string} code @param {string} campaign */
 async function find(till, code, campaign) {
   try {
-    const coupon = await api(pathOf(code, campaign));
+    const { coupon, store } = await readCoupon(code, campaign, till.store);
     const offer = await offerOf(coupon.campaign);
-    return { code, campaign: coupon.campaign, coupon, offer, order: newOrder(), ...judge(till, coupon, offer) };
+    const verdict = judge(coupon, offer.campaign, store);
+    return { code, campaign: coupon.campaign, coupon, offer, order: newOrder(), ...verdict };
   } catch (problem) {
     if (!(problem instanceof Problem)) throw problem;
     if (problem.name === 'ambiguous_code') {
-      return { screen: 'ambiguous', code, offers: await Promise.all(problem.more.campaigns.map(offerOf)) };
+      return { screen: 'ambiguous', code, offers: await Promise.all(problem.more.campaigns?.map(offerOf) ?? []) };
     }
     const isUnknown = ['unknown_coupon', 'too_many_guesses', 'no_such_route'].includes(problem.name);
     if (isUnknown || [400, 414, 422].includes(problem.status)) return { screen: 'unknown', code };
@@ -61,23 +71,32 @@ async function find(till, code, campaign) {
   }
 }
 
+/** @param {Till} till @param {string} code @param {string} campaign */
 export const lookUp = (till, code, campaign) =>
   inTime(find(till, code, campaign)).catch((problem) => {
     if (!isUnanswered(problem)) throw problem;
     return { screen: 'offline', code, campaign };
   });
 
-// Another till or a program has changed the coupon since it was shown.
+/**
+ * Another till or a program has changed the coupon since it was shown.
+ * @param {Till} till @param {Shown} shown @param {string} name
+ */
 async function lookUpRefused(till, { code, campaign }, name) {
   const shown = await lookUp(till, code, campaign);
   return shown.screen === 'redeemed' ? shown : { ...shown, refused: name };
 }
 
-// A repetition has the same order, so it changes the coupon only once.
+/**
+ * A repetition has the same order, so it changes the coupon only once.
+ * @param {Till} till @param {Shown} shown @param {'/redeem' | '/unredeem'} name
+ * @param {{ order?: string, done: string, unanswered: string }} options
+ */
 async function command(till, shown, name, { order, done, unanswered }) {
   try {
+    const query = queryOf(shown.campaign, name === '/redeem' ? till.store : '');
     const body = { by: placeOf(till), order };
-    const coupon = await inTime(api(pathOf(shown.code, shown.campaign, name), { method: 'POST', body }));
+    const coupon = await inTime(api(`${couponPath(shown.code)}${name}?${query}`, { method: 'POST', body }));
     // A repeated undo gets this verdict too, but then the coupon is unused.
     if (coupon.verdict === 'not_redeemed' && coupon.state !== 'won') return lookUpRefused(till, shown, name);
     return { ...shown, screen: done, coupon };
@@ -90,10 +109,12 @@ async function command(till, shown, name, { order, done, unanswered }) {
   }
 }
 
+/** @param {Till} till @param {Shown} shown */
 export function redeem(till, shown) {
   markSent(shown.order);
   return command(till, shown, '/redeem', { order: shown.order, done: 'redeemed', unanswered: 'maybeRedeemed' });
 }
 
+/** @param {Till} till @param {Shown} shown */
 export const undo = (till, shown) =>
   command(till, shown, '/unredeem', { order: shown.coupon.order, done: 'undone', unanswered: 'maybeUndone' });

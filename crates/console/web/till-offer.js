@@ -21,7 +21,7 @@ export function stateOf({ state, has_ended: hasEnded, code, issuance }) {
 }
 
 // The state of a coupon, or `useless` if its event allows no further redemption of this size.
-export function couponVerdict(coupon, { redeemed, max_redemptions: most }) {
+export function couponVerdict(coupon, { redeemed = 0, max_redemptions: most = 0 }) {
   const state = stateOf(coupon);
   return state === 'won' && most && redeemed + (coupon.quantity ?? 1) > most ? 'useless' : state;
 }

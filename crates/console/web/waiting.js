@@ -23,7 +23,7 @@ export async function decisions() {
       Object.groupBy(sagas?.sagas ?? [], ({ saga, step, error }) => JSON.stringify([saga, step, error])),
     ),
     letters: letters.groups,
-    lettersProblem: letters.problem?.message,
+    lettersProblem: 'problem' in letters ? letters.problem.message : undefined,
     ledger: ledger?.stalled || ledger?.fenced ? ledger : undefined,
     // A server knows only itself. If its copy of the log is behind, it answers nothing, and each page says so.
     server: ledger?.node_failure,
