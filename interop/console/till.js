@@ -98,6 +98,18 @@ await test('a scanner needs no tap, and each coupon that cannot be used gets its
   await page.finish();
 });
 
+await test('the server checks the store again when the till redeems', async () => {
+  await create(server, { id: 'moved', stock: 1, choices: { store: ['a', 'b'] } }, { names: { a: '성수점' } });
+  const { code } = await claim(server, 'moved', 'kim', { choice: { store: 'a' } });
+  const page = await openTill();
+  await scan(page, code, '사용 가능');
+  await server.api('campaigns/moved/page', { names: { a: '연남점', b: '성수점' } }, 'PUT');
+  await press(page, '사용 처리');
+  await heading(page, '다른 매장');
+  equal((await couponOf(code)).state, 'won');
+  await page.finish();
+});
+
 await test('a till that was second, or comes after the last allowed use, redeems nothing', async () => {
   await create(server, { id: 'few', title: '선착순 사용', stock: 3, max_redemptions: 2 });
   const codes = [];

@@ -10,12 +10,16 @@ fn a_campaign_tells_the_number_and_the_end_of_its_rounds() {
     let api = Api::new(&server.address);
     let time = |hour: &str| json!(format!("2099-01-01T{hour}:00.000Z"));
     let daily = json!({ "daily": ["07:00", "09:00"], "zone": "Asia/Saigon", "from": "2099-01-01", "days": 1, "open_seconds": 60 });
+    let minutes = Vec::from_iter((0..60).map(|minute| format!("00:{minute:02}")));
+    let dense =
+        json!({ "daily": minutes, "zone": "UTC", "from": "2099-01-01", "days": 1, "open_seconds": 60 });
     for (rounds, closes_at, count, ends_at) in [
         (Value::Null, Value::Null, Value::Null, Value::Null),
         (json!({ "every_seconds": 3_600, "count": 2 }), time("09:00"), json!(2), time("02:00")),
         (json!({ "every_seconds": 3_600 }), time("02:30"), json!(3), time("02:30")),
         (json!({ "at": [time("00:00"), time("05:00")] }), Value::Null, json!(2), Value::Null),
         (daily, Value::Null, json!(2), time("02:01")),
+        (dense, Value::Null, json!(60), time("01:00")),
     ] {
         let body = json!({ "id": "a", "stock": 1, "opens_at": time("00:00"), "closes_at": closes_at, "rounds": rounds });
         let planned = api.post("/v1/campaigns?dry_run=true", &body).expect_status(200);

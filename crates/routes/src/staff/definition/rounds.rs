@@ -1,6 +1,6 @@
 //! The times of rounds as people write them. The log has a list in ms, because `decide` knows no time zones.
 
-use dibs_model::Timestamp;
+use dibs_model::{Timestamp, limits::ROUNDS};
 use jiff::{
     civil::{Date, Time},
     tz::TimeZone,
@@ -10,8 +10,6 @@ use serde_json::Value;
 
 /// Longest `days` (10 years).
 const DAYS: usize = 3_660;
-/// Most times of a day.
-const TIMES: usize = 48;
 const FIELDS: [&str; 4] = ["daily", "zone", "from", "days"];
 
 /// The same local times on each day.
@@ -55,8 +53,12 @@ impl Daily {
     fn times(&self) -> Result<Vec<i64>, String> {
         let zone = zone(&self.zone)?;
         let from: Date = self.from.parse().map_err(|_| "from must be a date, such as 2027-05-01")?;
-        if !(1..=DAYS).contains(&self.days) || !(1..=TIMES).contains(&self.daily.len()) {
-            return Err(format!("days must be 1 to {DAYS}, and daily must have 1 to {TIMES} times"));
+        if !(1..=DAYS).contains(&self.days)
+            || !(1..=ROUNDS as usize).contains(&(self.days * self.daily.len()))
+        {
+            return Err(format!(
+                "days must be 1 to {DAYS}, and give 1 to {ROUNDS} rounds with the times of daily"
+            ));
         }
         // People write 9:00.
         let time = |text: &String| format!("{text:0>5}").parse::<Time>().ok().filter(|_| text.contains(':'));
