@@ -11,7 +11,6 @@ use serde_with::skip_serializing_none;
 use crate::{
     Time,
     campaigns::Draw,
-    coupons::CancelReason,
     schema::{user_id, without_null},
 };
 
@@ -58,6 +57,11 @@ names! {
 names! {
     /// The state of a win.
     WinState { Won = "won", Held = "held", Redeemed = "redeemed", Cancelled = "cancelled", Expired = "expired" }
+}
+
+names! {
+    /// Why staff cancel a coupon. A free text would collect personal data that no erasure finds.
+    CancelReason { CustomerRequest = "customer_request", Abuse = "abuse", Mistake = "mistake", Other = "other" }
 }
 
 /// A coupon or a reservation.

@@ -8,7 +8,7 @@ use serde_with::skip_serializing_none;
 
 use crate::{
     Time,
-    claims::{Terms, Win, WinState},
+    claims::{CancelReason, Terms, Win, WinState},
     schema::{ONE_LINE, identifier, without_null},
 };
 
@@ -71,11 +71,6 @@ pub struct Unredeem {
     #[serde(flatten)]
     #[schemars(skip)]
     pub others: std::collections::BTreeMap<String, Value>,
-}
-
-names! {
-    /// Why staff cancel a coupon. A free text would collect personal data that no erasure finds.
-    CancelReason { CustomerRequest = "customer_request", Abuse = "abuse", Mistake = "mistake", Other = "other" }
 }
 
 /// Cancels a coupon.

@@ -4,7 +4,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
-use crate::{Time, claims::Terms, coupons::CancelReason};
+use crate::{
+    Time,
+    claims::{CancelReason, Terms},
+};
 
 /// Selects the choice of a report.
 #[derive(Deserialize, JsonSchema)]

@@ -17,6 +17,9 @@ use crate::{
     report::Summary,
 };
 
+/// The choice and the quantity of a claim.
+type Asked = (Keys, u32);
+
 #[derive(Clone, Debug)]
 pub(crate) struct Request {
     pub(crate) campaign: Arc<str>,

@@ -373,7 +373,7 @@ fn no_claim(app: &App, id: &str, user: &str) -> Problem {
         if let Some(press) = press {
             (members.pressed_at, members.last_win_at) = (Some(Time::from_us(press.at_us)), last_win);
             // In a cluster, each node numbers its own presses only.
-            members.number = (!app.flow.is_in_cluster()).then_some(press.number.into());
+            members.number = (!app.flow.is_in_cluster()).then_some(press.number);
         }
     })
 }

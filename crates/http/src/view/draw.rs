@@ -50,7 +50,7 @@ pub(crate) fn shown(campaign: &Campaign, number: u32) -> Option<Draw> {
         signature: drawn.map(|drawn| drawn.signature.to_string()).filter(|signature| !signature.is_empty()),
         verification: None,
         first_rank: first_win.map(|win| win.rank).filter(|rank| *rank > 1),
-        winners: drawn.map(|drawn| drawn.winners.into()),
+        winners: drawn.map(|drawn| drawn.winners),
         campaign_round: (number > 0).then_some(number),
     })
 }

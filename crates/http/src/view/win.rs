@@ -2,8 +2,7 @@
 
 use dibs_api::{
     Time,
-    claims::{self, WinState},
-    coupons::CancelReason,
+    claims::{self, CancelReason, WinState},
 };
 use dibs_decide::{Campaign, Redemption, Status, Win};
 use dibs_flow::{Cancellation, Flow, Partition, now};

@@ -50,10 +50,8 @@ impl Update {
         let may_be_own_use = self.coupon.status != CouponStatus::Cancelled
             || self.was.0 == CouponStatus::Redeemed
             || self.is_rewrite;
-        stored.is_some()
-            && !is(issued)
-            && !is(cancelled)
-            && !(may_be_own_use && redeemed.as_ref().is_some_and(is))
+        let is_own = is(issued) || is(cancelled) || may_be_own_use && redeemed.as_ref().is_some_and(is);
+        stored.is_some() && !is_own
     }
 
     /// Whether this update writes a column of a row that exists.

@@ -119,7 +119,7 @@ fn shown_change(change: &dibs_decide::CampaignChange) -> CampaignChange {
     let mut shown = CampaignChange::new(change.kind.name(), signature(change.at, &change.actor));
     match change.kind {
         ChangeKind::Restock { units } | ChangeKind::Settle { units } => shown.units = Some(units),
-        ChangeKind::Recover { wins } => shown.units = Some(wins.into()),
+        ChangeKind::Recover { wins } => shown.units = Some(wins),
         ChangeKind::Codes { imported } => shown.imported = Some(imported),
         ChangeKind::RemoveCodes { removed } => shown.removed = Some(removed),
         _ => {}

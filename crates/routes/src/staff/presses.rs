@@ -45,7 +45,7 @@ pub(crate) async fn of_user(
         last_at: Time::from_us(press.last_at_us.unwrap_or(press.at_us)),
         number: press.number,
         verdict: press.verdict.to_string(),
-        count: press.count.into(),
+        count: press.count,
     });
     Ok(Json(PressesOfUser {
         presses: presses.collect(),

@@ -65,7 +65,7 @@ pub(crate) async fn show(
             state: EventState::Refused,
             key: Some(event.aggregate),
             reason: Some(event.reason),
-            attempts: Some(event.attempts.into()),
+            attempts: Some(event.attempts),
             failed_at: Some(event.failed_at),
         },
         RetriedEvent::Waiting => RefusedEvent { state: EventState::Waiting, ..gone },

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use axum::{Json, extract::State};
 use dibs_api::{
     Page, Time,
-    coupons::CancelReason,
+    claims::CancelReason,
     results::{Winner, WinnerFilter, WinnerPage, WinnerState},
 };
 use dibs_decide::{Campaign, Status, Win};

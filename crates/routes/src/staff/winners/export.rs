@@ -13,7 +13,7 @@ use axum::{
 use bytes::Bytes;
 use dibs_api::{
     Time,
-    coupons::CancelReason,
+    claims::CancelReason,
     results::{Winner, WinnerFilter, WinnerState},
 };
 use dibs_console::{Language, Offer};
