@@ -103,8 +103,12 @@ impl Shop {
         let status = json!({ "issued": "ISSUED", "cancelled": "CANCELLED" });
         let columns = json!({ "member_id": "user", "campaign": "campaign", "code": "code", "status": status, "issued_at": "valid_until" });
         let settings = json!({ "table": table, "key": ["member_id", "campaign"], "time_zone": "Asia/Seoul", "columns": columns });
-        let (url, settings) =
-            (server.place().url().parse().unwrap(), serde_json::from_value(settings).unwrap());
+        let url = if server == Server::Mariadb {
+            server.place().url_with_own_user().await
+        } else {
+            server.place().url()
+        };
+        let (url, settings) = (url.parse().unwrap(), serde_json::from_value(settings).unwrap());
         let ledger = AnyLedger::open_later_with(&url, &ServerOptions::default(), Some(settings)).unwrap();
         let epoch = ledger.acquire(0).await.unwrap().epoch;
         Shop { server, table, admin, ledger, epoch, next: 1 }
@@ -185,7 +189,8 @@ async fn check_defaults(server: Server) {
     let mut shop = plain_shop(server).await;
     let minutes = match server {
         Server::Postgres => "extract(epoch FROM now() AT TIME ZONE 'Asia/Seoul' - created_at) / 60",
-        _ => "TIMESTAMPDIFF(MINUTE, created_at, CONVERT_TZ(NOW(), @@session.time_zone, @@global.time_zone))",
+        Server::Mariadb => "TIMESTAMPDIFF(MINUTE, created_at, UTC_TIMESTAMP() + INTERVAL 9 HOUR)",
+        Server::Mysql => "TIMESTAMPDIFF(MINUTE, created_at, NOW())",
     };
     assert_eq!(shop.count(&format!("abs({minutes}) < 30")).await, 5);
     assert_eq!(shop.ledger.compare_table(coupons()).await.unwrap().differences, [""; 0]);
