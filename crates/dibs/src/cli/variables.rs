@@ -133,6 +133,11 @@ fn server_risks(given: &ServerSettings) -> Vec<Risk> {
             of_jwts(&given.jwt_audience, "JWTs that are meant for others could be accepted"),
         ),
         (
+            "DIBS_JWT_REQUIRE",
+            (has_jwts && given.jwt_require.is_empty()).then_some("a refresh token could pass as a login"),
+        ),
+        ("DIBS_JWT_ISSUER_USERS", of_jwts(&given.jwt_issuer_users, "users could get other ids")),
+        (
             "DIBS_JWT_USER_CLAIM",
             of_jwts(&given.jwt_user_claim, "coupons would go to the user in the claim sub"),
         ),

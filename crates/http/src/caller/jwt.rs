@@ -172,8 +172,15 @@ impl Verifier {
     /// defaults did. Their winners have such ids.
     pub(crate) fn share_users(&self) {
         self.shares_users.store(true, Ordering::Relaxed);
+        self.warn_of_shared_users();
+    }
+
+    fn warn_of_shared_users(&self) {
         let trusted = self.trusted();
-        if trusted.login.has_several_issuers() && trusted.shares_users.is_none() {
+        if self.shares_users.load(Ordering::Relaxed)
+            && trusted.login.has_several_issuers()
+            && trusted.shares_users.is_none()
+        {
             tracing::warn!(
                 "users of different issuers with the same id share their coupons. Set --jwt-issuer-users to separate, or to shared if \
                  they are the same people"
@@ -197,14 +204,25 @@ impl Verifier {
         Ok(())
     }
 
-    /// Takes over the configuration and the keys of another verifier. After a change to another URL, the former ones stay in use
-    /// until it answers.
+    /// Takes over the configuration and the keys of another verifier. After a change to another URL, the former keys stay in use
+    /// until it answers, but under the new rules.
     pub fn replace(&self, new: &Verifier) {
         let mut source = self.source();
+        let first_issuer = |config: &JwtConfig| {
+            config.issuer.as_deref().and_then(|text| token::names(text).next()).map(str::to_owned)
+        };
+        let before = first_issuer(&source.config);
         std::mem::swap(&mut *source, &mut *new.source());
-        if new.has_keys() {
-            self.trust(new.trusted());
+        if let Some((before, after)) =
+            before.zip(first_issuer(&source.config)).filter(|(before, after)| before != after)
+        {
+            tracing::warn!(
+                "the first JWT issuer is {after} now. Its users get the coupons that the same ids have won at {before}"
+            );
         }
+        let former_keys = || self.trusted().keys.iter().map(|(key, _)| key.clone()).collect();
+        self.trust(if new.has_keys() { new.trusted() } else { Trusted::of(&source.config, former_keys()) });
+        self.warn_of_shared_users();
         self.renewal.demand();
     }
 

@@ -18,8 +18,12 @@ pub(super) fn source(settings: &ServerSettings, listen: &[(Port, SocketAddr)]) -
     }
     let (issuer, audience) = (settings.jwt_issuer.clone(), settings.jwt_audience.clone());
     let user_claim = settings.jwt_user_claim.clone();
-    let required =
-        settings.jwt_require.iter().map(|text| required_claim(text)).collect::<anyhow::Result<Vec<_>>>()?;
+    let required = settings
+        .jwt_require
+        .iter()
+        .flat_map(|text| text.split(','))
+        .map(required_claim)
+        .collect::<anyhow::Result<Vec<_>>>()?;
     let shares_users = match settings.jwt_issuer_users.as_deref() {
         None => None,
         Some(mode @ ("shared" | "separate")) => Some(mode == "shared"),

@@ -15,6 +15,7 @@ pub(super) fn algorithm(name: &str) -> Option<Algorithm> {
 }
 
 /// One key, whatever file it comes from.
+#[derive(Clone)]
 pub(super) struct Key {
     /// `kid`, if the key has one.
     pub(super) id: Option<String>,
