@@ -104,6 +104,11 @@ impl CodeNumbers {
         self.passed + self.removed.iter().map(|(first, last)| u64::from(last - first) + 1).sum::<u64>()
     }
 
+    /// True if no win has the code with this number, and none will get it.
+    pub fn is_removed(&self, number: u32) -> bool {
+        self.rank(number).is_none() && self.unused(number.saturating_sub(1), number).next().is_none()
+    }
+
     /// Numbers above `after` and up to `length` that no win has and that were not removed.
     pub fn unused(&self, after: u32, length: u32) -> impl Iterator<Item = u32> {
         (after.max(self.last).saturating_add(1)..=length).filter(|number| {
@@ -143,6 +148,7 @@ mod tests {
             codes.remove(from, to);
         }
         assert_eq!(codes.unused(0, 9).collect::<Vec<_>>(), [4, 7, 8, 9]);
+        assert_eq!((1..=9).filter(|number| codes.is_removed(*number)).collect::<Vec<_>>(), [2, 3, 5, 6]);
         assert_eq!((codes.given(), codes.removed()), (1, 4));
         // Rank 2 is a reservation.
         codes.give(3);

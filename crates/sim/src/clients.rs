@@ -49,7 +49,7 @@ impl Request {
     }
 
     /// Choice and quantity of a claim.
-    fn wish(&self) -> (Keys, u32) {
+    fn wish(&self) -> Asked {
         match &self.action {
             Action::Command(Command::Claim { wish: Some(wish), .. }) => (wish.choice.clone(), wish.quantity),
             _ => (Keys::new(), 1),
@@ -74,7 +74,7 @@ pub(crate) struct Expected {
     campaign: bool,
     user: bool,
     /// Rank that a claim with the same request key has won, with its choice and quantity.
-    win: Option<(Rank, (Keys, u32))>,
+    win: Option<(Rank, Asked)>,
 }
 
 /// The clients of a world.
@@ -93,7 +93,7 @@ pub(crate) struct Clients {
     /// Campaign and user of every acknowledged win.
     winners: HashSet<(Arc<str>, String)>,
     /// Ranks of acknowledged wins by campaign, user and request key.
-    ranks: HashMap<(Arc<str>, String, String), (Rank, (Keys, u32))>,
+    ranks: HashMap<(Arc<str>, String, String), (Rank, Asked)>,
     pub(crate) history: History,
     pub(crate) summary: Summary,
     /// First response that contradicts an earlier one.

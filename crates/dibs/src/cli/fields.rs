@@ -46,6 +46,8 @@ fn format_nested(body: &Value, prefix: &str) -> String {
     let line = |(name, value): (&String, &Value)| {
         let name = format!("{prefix}{name}");
         match value {
+            // It is for forms, and would be longer than the campaign itself.
+            Value::Object(_) if name == "can_change" => String::new(),
             Value::Object(_) => format_nested(value, &format!("{name}.")),
             _ => format!("{name:<18} {}\n", format_value(&name, value)),
         }

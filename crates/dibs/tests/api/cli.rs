@@ -316,7 +316,9 @@ fn every_api_command_prints_json_and_text() {
         "--waitlist",
         "3",
     ]);
-    assert_eq!(created, Api::new(&server.address).get("/v1/campaigns/c").expect_status(200));
+    let mut public = created.clone();
+    public.as_object_mut().unwrap().remove("can_change").unwrap();
+    assert_eq!(public, Api::new(&server.address).get("/v1/campaigns/c").expect_status(200));
     assert_eq!(
         (&created["title"], &created["hold_seconds"], &created["waitlist"]),
         (&json!("봄"), &json!(60), &json!(3))

@@ -116,6 +116,21 @@ fn a_reload_changes_to_the_keys_of_a_url_after_a_failed_fetch() {
 }
 
 #[test]
+fn new_rules_hold_for_the_former_keys_while_the_provider_is_down() {
+    let provider = Endpoint::start(Tls::Off, &[DOWN; 16]);
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("dibs.toml");
+    std::fs::write(&file, format!("jwt_key = {:?}", fixture("rsa.pub.pem"))).unwrap();
+    let server = start_with_args(&["--config", file.to_str().unwrap()]);
+    let (api, [old, _]) = (Api::new(&server.address), tokens());
+    claim(&api, &old).expect_status(201);
+    std::fs::write(&file, format!("jwt_key = {:?}\njwt_require = ['type=access']", provider.url)).unwrap();
+    server.send_sighup();
+    server.wait_for_log("The former keys stay in use");
+    wait_until("the token lacks a claim", || (claim(&api, &old).status == 401).then_some(()));
+}
+
+#[test]
 fn a_java_shop_has_a_secret_in_base64_and_a_long_in_its_own_claim() {
     let (file, bytes) = (tempfile::NamedTempFile::new().unwrap(), [200; 64]);
     std::fs::write(&file, BASE64.encode(&bytes)).unwrap();

@@ -54,6 +54,7 @@ fn an_empty_variable_is_refused_if_its_default_is_not_safe() {
     for (flags, names) in [
         ("", "DATA ADMIN_KEY CONFIG USER_HEADER JWT_KEY JWT_HMAC_SECRET_FILE JWT_ISSUER"),
         ("--jwt-key key.pem", "JWT_ISSUER JWT_AUDIENCE JWT_USER_CLAIM BACKEND_ONLY"),
+        ("--jwt-key key.pem", "JWT_REQUIRE JWT_ISSUER_USERS"),
         ("--ledger-password secret", "LEDGER"),
         ("--webhook-secret-file secret", "EVENTS"),
         ("--log kafka://127.0.0.1:1", "LOG_CONFIG"),

@@ -159,6 +159,7 @@ impl Walk<'_> {
             refuse("", &self.with_member(selector, Value::Null));
         }
         refuse("?dry_run=yes", &self.sample.body);
+        self.send("", Some(("dry-run", "true")), &self.sample.body).expect_problem(422, "invalid_request");
         let strict = self.send("?merchant_uid=7", Some(("prefer", "handling=strict")), &self.sample.body);
         let id = strict.expect_problem(422, "invalid_request")["request_id"].take();
         assert!(id.is_string());
@@ -377,6 +378,43 @@ fn no_repeated_answer_names_a_customer_after_their_erasure() {
 }
 
 #[test]
+fn an_erasure_does_not_make_an_undo_new() {
+    let world = World::start();
+    let undo = world.sample("POST", "/v1/coupons/{code}/unredeem");
+    let (coupon, body) = (undo.probe.unwrap(), json!({}));
+    world.api().post_with_key(&undo.path, "undo", &body).expect_status(200);
+    world.post(&format!("{coupon}/redeem"), &json!({ "by": "till 8" }));
+    erasure_result(&world.server, &world.api().post("/v1/erasures", &json!({ "user": USER })));
+    assert_eq!(world.api().post_with_key(&undo.path, "undo", &body).expect_status(200)["state"], "redeemed");
+}
+
+#[test]
+fn codes_of_an_interrupted_removal_can_be_imported_again() {
+    /// Writes only the first half of a removal.
+    fn remove_in_log(folder: &Path) {
+        let store = Store::open(Arc::new(DiskStorage::new(folder).unwrap()), StoreConfig::default()).unwrap();
+        let (log, mut batch) = (store.partition(dibs_flow::CLAIMS_TOPIC, 0).unwrap(), BatchBuilder::new());
+        batch.push(Some(b"half"), Some(&dibs_model::Command::RemoveCodes { from: 1, to: 2 }.to_json()));
+        log.append_batch(&batch.finish(dibs_flow::now().0)).unwrap();
+        log.commit(dibs_flow::now().0).unwrap();
+    }
+    let login = format!("Bearer {ADMIN_KEY}");
+    let import = |world: &World, query: &str| {
+        let path = format!("/v1/campaigns/half/codes{query}");
+        world.api().call("POST", &path, &[("authorization", &login)], b"A-1\nA-2\nA-3\n")
+    };
+    let world = World::start();
+    import(&world, "").expect_status(200);
+    world.post("/v1/campaigns", &json!({ "id": "half", "stock": 1, "imported_codes": true }));
+    world.api().post("/v1/campaigns/half/codes/remove?all=true&sheet=Feb", &Value::Null).expect_status(422);
+    let world = world.restart_with(remove_in_log);
+    for query in ["?dry_run=true", ""] {
+        let answer = import(&world, query).expect_status(200);
+        assert_eq!((&answer["imported"], &answer["total"]), (&json!(2), &json!(3)), "{query}");
+    }
+}
+
+#[test]
 fn a_trial_counts_a_receipt_once_and_null_never_selects_all_letters() {
     let world = World::start();
     let receipts: Value =
@@ -385,7 +423,7 @@ fn a_trial_counts_a_receipt_once_and_null_never_selects_all_letters() {
     let foreseen = world.post("/v1/take-over/receipts?dry_run=true", &twice);
     assert_eq!(foreseen["receipts"], world.post("/v1/take-over/receipts", &twice)["receipts"]);
     let drop = |body| world.api().post("/v1/dead-letters/orders/drop", &body);
-    drop(json!({ "key": null, "cause": null, "execute": true })).expect_problem(422, "invalid_request");
+    drop(json!({ "key": null, "cause": "", "execute": true })).expect_problem(422, "invalid_request");
     assert_eq!(
         drop(json!({ "key": "lee", "cause": null, "execute": true })).expect_status(200)["executed"],
         true

@@ -32,7 +32,7 @@ use crate::{
     view::{WinView, draw, last_win_at},
     wire::{
         extract::{Body, Path, parse, request_key, trace_of},
-        names::{Checked, Names, list_ignored},
+        names::{self, Checked, Names, list_ignored},
         problem::{PROBLEM_JSON, Problem, ProblemType},
         response::{JSON, Plain, assemble_response, json_response, to_json},
     },
@@ -93,7 +93,7 @@ impl<'a> ClaimBody<'a> {
         body: &'a [u8],
         is_proven: bool,
     ) -> Result<(ClaimBody<'a>, Vec<String>), Problem> {
-        if uri.query().is_none() && !headers.contains_key(header::IF_MATCH) {
+        if uri.query().is_none() && !names::concern(headers) {
             let plain = if body.is_empty() && is_proven { Ok(ClaimBody::default()) } else { parse(body) };
             if let Ok(plain) = plain {
                 return Ok((plain, Vec::new()));

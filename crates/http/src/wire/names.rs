@@ -10,7 +10,10 @@ use std::{
 };
 
 use axum::extract::Query;
-use hyper::{HeaderMap, Method, Uri, header};
+use hyper::{
+    HeaderMap, Method, Uri,
+    header::{self, HeaderName},
+};
 use serde::{
     Deserialize, Deserializer,
     de::{MapAccess, Visitor},
@@ -135,6 +138,9 @@ impl Names {
         if body.is_some() && !self.takes_if_match && headers.contains_key(header::IF_MATCH) {
             return Err(refusal("If-Match", "this route has no revision to compare"));
         }
+        if asks_for_trial(headers) {
+            return Err(refusal(DRY_RUN, "it belongs in the query, and not in a header"));
+        }
         let mut checked = Checked { takes_if_match: self.takes_if_match, ..Checked::default() };
         let Query(pairs) = Query::<Vec<(String, String)>>::try_from_uri(uri)
             .map_err(|error| Problem::invalid(format!("the query: {}", error.body_text())))?;
@@ -190,11 +196,11 @@ impl Names {
         }
         let filters = || taken.iter().filter(|(name, _)| FILTERS.contains(&name.as_str()) && members[*name]);
         if let Some((name, _)) =
-            filters().next().filter(|_| filters().all(|(_, value)| value.get() == "null"))
+            filters().next().filter(|_| filters().all(|(name, value)| selects_all(name, value)))
         {
             return Err(refusal(
                 name,
-                "it is null, so the request would concern all letters. Send a value, or leave it out",
+                "it is null or empty, so the request would concern all letters. Send a value, or leave it out",
             ));
         }
         if all.iter().any(|(name, _)| name == DRY_RUN) {
@@ -264,6 +270,22 @@ impl Checked {
             _ => Ok(()),
         }
     }
+}
+
+/// True if [`Names::check`] may refuse a request for one of these headers.
+pub(crate) fn concern(headers: &HeaderMap) -> bool {
+    headers.contains_key(header::IF_MATCH) || asks_for_trial(headers)
+}
+
+fn asks_for_trial(headers: &HeaderMap) -> bool {
+    static NAMES: [HeaderName; 2] =
+        [HeaderName::from_static("dry-run"), HeaderName::from_static("x-dry-run")];
+    NAMES.iter().any(|name| headers.contains_key(name))
+}
+
+/// An empty key is a key, but every cause contains an empty text.
+fn selects_all(filter: &str, value: &RawValue) -> bool {
+    matches!((filter, value.get()), (_, "null") | ("cause", r#""""#) | ("headers", "{}"))
 }
 
 fn refusal(name: &str, why: &str) -> Problem {

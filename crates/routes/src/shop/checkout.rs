@@ -8,7 +8,7 @@ use dibs_api::{
     coupons::{AtStore, CancelCoupon, CouponScope, Redeem, Unredeem},
 };
 use dibs_decide::Status;
-use dibs_flow::Work;
+use dibs_flow::{Outcome, Work};
 use dibs_model::{
     CampaignId, Command, Rank, Timestamp, Verdict,
     limits::{ORDER_BYTES, REDEEMER_BYTES},
@@ -96,6 +96,11 @@ pub(crate) async fn unredeem(write: Arc<Write>) -> Result<Plan, Problem> {
     refuse_misspelt(others.keys(), "the body has order and by, and the query has user")?;
     let by = by.map(|by| check_text("by", by, REDEEMER_BYTES)).transpose()?;
     let (id, rank) = find(&write.app, &write.caller, write.peer, &write.variable, &write.query()?)?;
+    if order.is_none() && write.first.as_ref().is_some_and(|first| first.outcome == Outcome::Done) {
+        // The log forgets the keys of an erased owner, but the journal does not.
+        let answer = Done::of_json(shown(&write.app, &id, rank, Some(Verdict::Unredeemed { rank })));
+        return Ok(Plan::idle(work_on(&write, "unredeem", &id, rank, None)?, answer).forget_answer());
+    }
     let command = write.keyed(id.as_str(), |key| match (order.clone(), by.clone()) {
         // The order tells a retry. A key would keep it from undoing a second redemption.
         (Some(order), by) => Command::UnredeemFor {

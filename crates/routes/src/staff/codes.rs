@@ -100,6 +100,19 @@ fn left_out(file: &CodeFile) -> impl Iterator<Item = LeftOutRow> {
     })
 }
 
+/// The codes of a file that an interrupted removal has left in the list. An import would pass them over.
+fn half_removed(app: &Office, id: &CampaignId, file: &CodeFile) -> Vec<String> {
+    if with_numbers(app, id, CodeNumbers::removed) == 0 {
+        return Vec::new();
+    }
+    let mut listed = app.flow.codes().numbers(id, Some(&Vec::from_iter(file.codes())));
+    with_numbers(app, id, |numbers| listed.retain(|number| numbers.is_removed(*number)));
+    listed
+        .iter()
+        .filter_map(|number| app.flow.codes().code_of(id, &CodeSource::Imported, 0, *number))
+        .collect()
+}
+
 /// `POST /v1/campaigns/{id}/codes`
 pub(crate) async fn import(write: Arc<Write>) -> Result<Plan, Problem> {
     let (id, app) = (CampaignId::new(&write.variable).map_err(Problem::invalid)?, write.app.clone());
@@ -112,12 +125,21 @@ pub(crate) async fn import(write: Arc<Write>) -> Result<Plan, Problem> {
         let (app, id, file, answer) = (app.clone(), id.clone(), file.clone(), answer.clone());
         let count_new = move || {
             let distinct = Vec::from_iter(HashSet::<_>::from_iter(file.codes()));
-            let new = (distinct.len() - app.flow.codes().numbers(&id, Some(&distinct)).len()) as u64;
+            let new = (distinct.len() - app.flow.codes().numbers(&id, Some(&distinct)).len()
+                + half_removed(&app, &id, &file).len()) as u64;
             Ok(answer(new, count(&app, &id) + new))
         };
         async { tokio::task::spawn_blocking(count_new).await.expect("counting does not panic") }
     };
     Ok(Plan::new(work("codes", Some(id.as_str())), trial, async move {
+        let left = half_removed(&app, &id, &file);
+        if !left.is_empty() {
+            let codes = Vec::from_iter(left.iter().map(String::as_str));
+            app.flow
+                .remove_codes(&id, Some(&codes), &write.caller.key)
+                .await
+                .map_err(Problem::unavailable)?;
+        }
         let before = app.flow.codes().imported(&id);
         let (flow, campaign) = (app.flow.clone(), id.clone());
         let import = tokio::task::spawn_blocking(move || flow.import_codes(&campaign, file.codes()));
@@ -165,7 +187,8 @@ pub(crate) async fn list(
 pub(crate) async fn remove(write: Arc<Write>) -> Result<Plan, Problem> {
     let (id, app) = (CampaignId::new(&write.variable).map_err(Problem::invalid)?, write.app.clone());
     let (WhichCodes { all }, query): (_, FileOptions) = (write.query()?, write.query()?);
-    if all && !matches!(write.bytes.trim_ascii(), b"" | b"{}" | b"null") {
+    let names_file = query.column.is_some() || query.sheet.is_some() || query.skip_lines.is_some();
+    if all && (names_file || !matches!(write.bytes.trim_ascii(), b"" | b"{}" | b"null")) {
         return Err(Problem::invalid("send either all=true or a file with the codes to remove").field("all"));
     }
     // What looks like a header may be the very code that was imported by mistake.
