@@ -22,8 +22,8 @@ public class Client {
         System.out.println("state: " + claims.showClaim("java", "kim").getWin().getState());
 
         CouponsApi coupons = new CouponsApi(dibs);
-        coupons.redeem(win.getCode(), new Redeem().by("till 7"), null, null, null);
-        System.out.println("redeemed by " + coupons.showCoupon(win.getCode(), null, null).getRedeemedBy());
+        coupons.redeem(win.getCode(), new Redeem().by("till 7"), null, null, null, null);
+        System.out.println("redeemed by " + coupons.showCoupon(win.getCode(), null, null, null).getRedeemedBy());
         try {
             claims.claim("java", new ClaimRequest().user("lee"), null);
         } catch (ApiException refusal) {

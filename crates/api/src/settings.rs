@@ -210,6 +210,8 @@ enum Condition {
     Text(String),
     Number(i64),
     Flag(bool),
+    // Some generators cannot read `"items": true`.
+    #[schemars(extend("items" = {}))]
     OneOf(Vec<Value>),
     Range(Range),
 }
