@@ -98,7 +98,7 @@ impl Storage for DiskStorage {
     fn try_lock(&self, path: &str) -> io::Result<Option<Lock>> {
         let file = self.open_file(path, true)?;
         match file.try_lock() {
-            Ok(()) => Ok(Some(Lock::new(file))),
+            Ok(()) => Ok(Some(Lock::new(LockedFile(file)))),
             Err(fs::TryLockError::WouldBlock) => Ok(None),
             Err(fs::TryLockError::Error(e)) => Err(e),
         }
@@ -106,6 +106,15 @@ impl Storage for DiskStorage {
 
     fn describe(&self) -> String {
         self.folder.display().to_string()
+    }
+}
+
+/// Closing alone would not release the lock while another thread starts a process, which has a copy of each descriptor until its `exec`.
+struct LockedFile(fs::File);
+
+impl Drop for LockedFile {
+    fn drop(&mut self) {
+        let _ = self.0.unlock();
     }
 }
 
@@ -183,5 +192,22 @@ mod uninit {
         // SAFETY: `pread` has initialised `read`, which is the first `n` bytes of the spare capacity.
         unsafe { out.set_len(new_len) };
         Ok(n)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copy_of_the_descriptor_does_not_keep_the_lock() {
+        let folder = tempfile::tempdir().unwrap();
+        let storage = DiskStorage::new(folder.path()).unwrap();
+        let file = storage.open_file("lock", true).unwrap();
+        file.lock().unwrap();
+        let _of_child = file.try_clone().unwrap();
+        assert!(storage.try_lock("lock").unwrap().is_none());
+        drop(LockedFile(file));
+        assert!(storage.try_lock("lock").unwrap().is_some());
     }
 }
