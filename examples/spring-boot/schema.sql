@@ -20,6 +20,7 @@ CREATE TABLE member_coupon (
     issued_at        DATETIME NOT NULL,
     expires_at       DATETIME NOT NULL,
     used_at          DATETIME,
+    order_no         CHAR(36),
     KEY (member_id, coupon_policy_id),
     KEY (coupon_policy_id, status)
 );
@@ -30,6 +31,7 @@ CREATE TABLE orders (
     member_coupon_id BIGINT,
     amount           INT NOT NULL,
     ordered_at       DATETIME NOT NULL,
+    cancelled_at     DATETIME,
     KEY (member_coupon_id)
 );
 

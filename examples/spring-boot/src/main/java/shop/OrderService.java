@@ -4,6 +4,7 @@ import java.util.UUID;
 import org.springframework.http.HttpStatus;
 import org.springframework.jdbc.core.simple.JdbcClient;
 import org.springframework.stereotype.Service;
+import org.springframework.transaction.annotation.Isolation;
 import org.springframework.transaction.annotation.Transactional;
 import org.springframework.web.server.ResponseStatusException;
 import shop.dibs.DibsCheckout;
@@ -15,6 +16,8 @@ class OrderService {
 
     record Policy(long id, int discount) {}
 
+    record Order(long memberCouponId, int amount) {}
+
     private final JdbcClient database;
     private final DibsCheckout dibs;
 
@@ -23,8 +26,8 @@ class OrderService {
         this.dibs = dibs;
     }
 
-    /** Returns the order number. */
-    @Transactional
+    /** Returns the order number. With snapshot isolation, a simultaneous order would get an SQL error instead of 409. */
+    @Transactional(isolation = Isolation.READ_COMMITTED)
     public String place(long memberId, long couponId) {
         Policy policy = findPolicy(memberId, couponId);
         int amount = PRICE - policy.discount();
@@ -32,9 +35,21 @@ class OrderService {
         database.sql("INSERT INTO orders (order_no, member_id, member_coupon_id, amount, ordered_at) VALUES (?, ?, ?, ?, NOW())")
                 .params(orderNo, memberId, couponId, amount).update();
         if (dibs.manages(policy.id())) dibs.redeem(policy.id(), memberId, orderNo);
-        else markUsed(couponId); // Dibs writes the status of its own coupons.
+        else useCoupon(couponId, orderNo);
         pay(memberId, amount);
         return orderNo;
+    }
+
+    /** Refunds the points and gives the coupon back. The sweep frees a coupon that was redeemed through Dibs. */
+    @Transactional(isolation = Isolation.READ_COMMITTED)
+    public void cancel(long memberId, String orderNo) {
+        Order order = database.sql("SELECT * FROM orders WHERE order_no = ? AND member_id = ? AND cancelled_at IS NULL FOR UPDATE")
+                .params(orderNo, memberId).query(Order.class).optional()
+                .orElseThrow(() -> new ResponseStatusException(HttpStatus.NOT_FOUND, "You have no such order, or it is already cancelled."));
+        database.sql("UPDATE orders SET cancelled_at = NOW() WHERE order_no = ?").param(orderNo).update();
+        Policy policy = findPolicy(memberId, order.memberCouponId());
+        if (!dibs.manages(policy.id())) returnCoupon(order.memberCouponId(), orderNo);
+        database.sql("UPDATE member SET point = point + ? WHERE id = ?").params(order.amount(), memberId).update();
     }
 
     private Policy findPolicy(long memberId, long couponId) {
@@ -45,12 +60,21 @@ class OrderService {
                 .orElseThrow(() -> new ResponseStatusException(HttpStatus.NOT_FOUND, "You have no such coupon."));
     }
 
-    private void markUsed(long couponId) {
+    private void useCoupon(long couponId, String orderNo) {
         int rows = database.sql("""
-                UPDATE member_coupon SET status = 'USED', used_at = NOW()
-                WHERE id = ? AND status = 'ISSUED' AND expires_at > NOW()""").param(couponId).update();
-        if (rows == 0) {
+                UPDATE member_coupon SET status = 'USED', used_at = NOW(), order_no = ?
+                WHERE id = ? AND status = 'ISSUED' AND expires_at > NOW()""").params(orderNo, couponId).update();
+        if (rows != 1) {
             throw new ResponseStatusException(HttpStatus.CONFLICT, "This coupon cannot be used.");
+        }
+    }
+
+    private void returnCoupon(long couponId, String orderNo) {
+        int rows = database.sql("""
+                UPDATE member_coupon SET status = 'ISSUED', used_at = NULL, order_no = NULL
+                WHERE id = ? AND status = 'USED' AND order_no = ?""").params(couponId, orderNo).update();
+        if (rows != 1) {
+            throw new ResponseStatusException(HttpStatus.CONFLICT, "This order no longer has its coupon. Contact support.");
         }
     }
 

@@ -7,6 +7,7 @@ import java.util.Map;
 import org.springframework.http.HttpStatus;
 import org.springframework.jdbc.core.simple.JdbcClient;
 import org.springframework.web.bind.annotation.GetMapping;
+import org.springframework.web.bind.annotation.PathVariable;
 import org.springframework.web.bind.annotation.PostMapping;
 import org.springframework.web.bind.annotation.RequestBody;
 import org.springframework.web.bind.annotation.ResponseStatus;
@@ -38,5 +39,11 @@ class ShopController {
     @ResponseStatus(HttpStatus.CREATED)
     Map<String, String> placeOrder(@RequestBody NewOrder order, HttpServletRequest request) {
         return Map.of("orderNo", orders.place(login.memberId(request), order.couponId()));
+    }
+
+    @PostMapping("/orders/{orderNo}/cancel")
+    @ResponseStatus(HttpStatus.NO_CONTENT)
+    void cancelOrder(@PathVariable String orderNo, HttpServletRequest request) {
+        orders.cancel(login.memberId(request), orderNo);
     }
 }

@@ -44,7 +44,7 @@ class KillTest {
 
     @BeforeEach
     void start() throws Exception {
-        stack = new Stack();
+        stack = new Stack(Stack.Checkout.THROUGH_DIBS);
         stack.start();
     }
 
@@ -83,6 +83,7 @@ class KillTest {
         eventually(() -> {
             assertThat(select("SELECT member_id FROM member_coupon ORDER BY 1")).isEqualTo(winners);
             assertThat(select("SELECT member_id FROM member_coupon WHERE status = 'USED' ORDER BY 1")).isEqualTo(buyers);
+            assertThat(select("SELECT member_id FROM notification ORDER BY 1")).isEqualTo(winners);
         });
         assertThat(select("SELECT member_id FROM orders ORDER BY 1")).isEqualTo(buyers);
         assertThat(select("SELECT id FROM member WHERE point = 85000 ORDER BY 1")).isEqualTo(buyers);

@@ -19,7 +19,7 @@ class ReadmeTest {
         int java = readLines("src/main/java/shop/dibs").size();
         int configuration = readLines("dibs").size();
         int existing = (int) readLines("src/main/java/shop", "src/main/resources", "nginx.conf", "schema.sql", "pom.xml").stream()
-                .filter(line -> line.toLowerCase(Locale.ROOT).contains("dibs")).count();
+                .filter(line -> line.toLowerCase(Locale.ROOT).matches(".*(dibs|kafka).*")).count();
 
         String text = Files.readString(Path.of(readme));
         assertThat(text.lines().filter(line -> line.matches("\\|.* \\| \\d+ \\|")).map(line -> Integer.valueOf(line.replaceAll(".* (\\d+) \\|", "$1"))))

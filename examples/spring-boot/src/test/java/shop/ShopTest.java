@@ -3,18 +3,13 @@ package shop;
 import static org.assertj.core.api.Assertions.assertThat;
 import static shop.Stack.eventually;
 
-import com.sun.net.httpserver.HttpServer;
-import java.net.ServerSocket;
 import java.sql.Connection;
 import java.time.Instant;
 import java.time.LocalDateTime;
 import java.time.ZoneId;
 import java.time.temporal.ChronoUnit;
 import java.util.List;
-import java.util.concurrent.Callable;
-import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
-import java.util.concurrent.FutureTask;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
@@ -29,29 +24,9 @@ class ShopTest {
     private static final String SHOP_CLAIM = "/events/summer/claims";
     private static Stack stack;
 
-    /** A member whose coupon is in member_coupon. */
-    record Winner(Member member, String code, long couponId) {
-        Http.Answer order() throws Exception {
-            return member.jwt().post("/orders", "{\"couponId\":" + couponId + "}");
-        }
-
-        JsonNode inDibs() throws Exception {
-            return stack.admin.get("/v1/coupons/" + code).json();
-        }
-
-        void awaitStatus(String status) {
-            eventually(() -> assertThat(stack.database.sql("SELECT status FROM member_coupon WHERE id = ?")
-                    .param(couponId).query(String.class).single()).isEqualTo(status));
-        }
-
-        List<String> orders() {
-            return stack.database.sql("SELECT order_no FROM orders WHERE member_coupon_id = ?").param(couponId).query(String.class).list();
-        }
-    }
-
     @BeforeAll
     static void start() throws Exception {
-        stack = new Stack();
+        stack = new Stack(Stack.Checkout.OWN_TABLE);
         stack.start();
     }
 
@@ -66,7 +41,7 @@ class ShopTest {
         Http.Answer win = member.jwt().post(DIRECT_CLAIM, "");
         assertThat(win.status()).isEqualTo(201);
 
-        JsonNode row = awaitCoupon(member);
+        JsonNode row = Winner.awaitCoupon(member);
         LocalDateTime claimedAt = LocalDateTime.ofInstant(Instant.parse(win.json().at("/claim/timestamp").asString()), ZoneId.of("Asia/Seoul"))
                 .truncatedTo(ChronoUnit.SECONDS);
         assertThat(row.get("couponPolicyId").asInt()).isEqualTo(17);
@@ -94,138 +69,93 @@ class ShopTest {
     }
 
     @Test
-    void the_rollback_of_a_second_order_leaves_the_coupon_with_the_first() throws Exception {
-        Winner winner = addWinner(100_000);
-        String orderNo = winner.order().json().get("orderNo").asString();
-        assertThat(winner.order().status()).isEqualTo(409);
-        assertThat(winner.inDibs().path("order").asString()).isEqualTo(orderNo);
-        assertThat(winner.orders()).containsExactly(orderNo);
-        winner.awaitStatus("USED");
+    void two_simultaneous_orders_get_one_discount() throws Exception {
+        Winner winner = Winner.add(stack, 100_000);
+        Future<Http.Answer> first;
+        Future<Http.Answer> second;
+        try (Connection lock = winner.blockPayment()) {
+            first = winner.orderInBackground();
+            awaitStatement("UPDATE member SET point");
+            second = winner.orderInBackground();
+            awaitStatement("UPDATE member_coupon SET status = 'USED'");
+        }
+        assertThat(List.of(first.get().status(), second.get().status())).containsExactly(201, 409);
+        assertThat(winner.orders()).containsExactly(first.get().json().get("orderNo").asString());
+        assertThat(winner.points()).isEqualTo(85_000);
+        assertThat(winner.status()).isEqualTo("USED");
+        assertThat(stack.audit()).contains("exact");
     }
 
     @Test
-    void a_failed_payment_frees_the_coupon_at_once() throws Exception {
-        Winner winner = addWinner(0);
+    void a_failed_payment_rolls_back_the_use_of_the_coupon() throws Exception {
+        Winner winner = Winner.add(stack, 0);
         assertThat(winner.order().status()).isEqualTo(402);
-        assertThat(winner.inDibs().get("state").asString()).isEqualTo("won");
+        assertThat(winner.status()).isEqualTo("ISSUED");
+    }
 
-        stack.database.sql("UPDATE member SET point = 15000 WHERE id = ?").param(winner.member().id()).update();
+    @Test
+    void a_cancelled_order_returns_its_coupon_and_points_once() throws Exception {
+        Winner winner = Winner.add(stack, 15_000);
+        Http.Answer first = winner.order();
+        assertThat(Winner.add(stack, 0).cancel(first).status()).isEqualTo(404);
+        assertThat(winner.cancel(first).status()).isEqualTo(204);
         assertThat(winner.order().status()).isEqualTo(201);
+
+        assertThat(winner.cancel(first).status()).isEqualTo(404);
+        assertThat(winner.status()).isEqualTo("USED");
+        assertThat(winner.points()).isZero();
     }
 
     @Test
-    void a_cancelled_coupon_cannot_be_used() throws Exception {
-        Winner winner = addWinner(100_000);
-        stack.admin.post("/v1/coupons/" + winner.code() + "/cancel", "");
-        assertThat(winner.order().status()).isEqualTo(409);
-        winner.awaitStatus("CANCELLED");
-    }
+    void the_checkout_refuses_expired_and_cancelled_rows() throws Exception {
+        Winner cancelled = Winner.add(stack, 100_000);
+        stack.admin.post("/v1/coupons/" + cancelled.code() + "/cancel", "");
+        cancelled.awaitStatus("CANCELLED");
+        assertThat(cancelled.order().status()).isEqualTo(409);
 
-    @Test
-    void other_coupons_work_while_dibs_is_down() throws Exception {
-        Winner winner = addWinner(100_000);
-        long couponId = stack.database.sql("""
+        Member member = stack.addMember(100_000);
+        long expired = stack.database.sql("""
                 INSERT INTO member_coupon (member_id, coupon_policy_id, status, issued_at, expires_at)
-                VALUES (?, 1, 'ISSUED', NOW(), '9999-01-01') RETURNING id""").param(winner.member().id()).query(Long.class).single();
+                VALUES (?, 1, 'ISSUED', '2020-01-01', '2020-02-01') RETURNING id""").param(member.id()).query(Long.class).single();
+        assertThat(new Winner(stack, member, null, expired).order().status()).isEqualTo(409);
+    }
+
+    @Test
+    void the_checkout_works_while_dibs_is_down() throws Exception {
+        Winner winner = Winner.add(stack, 100_000);
         stack.dibs.kill();
         try {
-            assertThat(winner.order().status()).isEqualTo(503);
-            assertThat(new Winner(winner.member(), null, couponId).order().status()).isEqualTo(201);
+            assertThat(winner.order().status()).isEqualTo(201);
         } finally {
             stack.dibs.start();
         }
     }
 
     @Test
-    void the_sweep_frees_the_coupon_after_a_kill_between_redeem_and_commit() throws Exception {
-        Winner winner = addWinner(100_000);
-        try (Connection lock = blockPayment(winner)) {
-            orderInBackground(winner);
-            winner.awaitStatus("USED");
-            stack.shop.kill();
-        }
-        assertThat(winner.inDibs().get("state").asString()).isEqualTo("redeemed");
+    void an_event_that_arrives_twice_gives_one_notification() throws Exception {
+        Winner winner = Winner.add(stack, 0);
+        eventually(() -> assertThat(winner.notifications()).containsExactly("issued"));
 
-        stack.shop.start();
-        winner.awaitStatus("ISSUED");
-        assertThat(winner.orders()).isEmpty();
-        assertThat(winner.order().status()).isEqualTo(201);
+        // A new group reads the topic from its start. The member's events arrive in order, so "cancelled" follows the duplicate.
+        stack.startShop("--spring.kafka.consumer.group-id=again");
+        stack.admin.post("/v1/coupons/" + winner.code() + "/cancel", "");
+        eventually(() -> assertThat(winner.notifications()).contains("cancelled"));
+        assertThat(winner.notifications()).containsExactly("issued", "cancelled");
     }
 
     @Test
-    void the_sweep_waits_for_an_order_that_is_still_paying() throws Exception {
-        Winner winner = addWinner(100_000);
-        Future<Http.Answer> order;
-        try (Connection lock = blockPayment(winner)) {
-            order = orderInBackground(winner);
-            winner.awaitStatus("USED");
-            eventually(() -> assertThat(stack.database.sql("SELECT info FROM information_schema.processlist").query(String.class).list())
-                    .contains("SELECT 1 FROM orders WHERE order_no = '%s' FOR UPDATE".formatted(winner.inDibs().path("order").asString())));
-        }
-        String orderNo = order.get().json().get("orderNo").asString();
-        awaitSweep();
-        assertThat(winner.inDibs().path("order").asString()).isEqualTo(orderNo);
+    void the_listener_skips_a_user_who_is_not_a_member() throws Exception {
+        assertThat(stack.admin.post("/v1/campaigns", "{\"id\":\"guests\",\"stock\":1}").status()).isEqualTo(201);
+        assertThat(stack.admin.post("/v1/campaigns/guests/claims", "{\"user\":\"kim\"}").status()).isEqualTo(201);
+        eventually(() -> assertThat(stack.database.sql("SELECT user_id FROM dibs_coupons").query(String.class).list()).contains("kim"));
+
+        Winner next = Winner.add(stack, 0);
+        eventually(() -> assertThat(next.notifications()).containsExactly("issued"));
     }
 
-    @Test
-    void the_sweep_frees_the_coupon_if_a_redeem_without_an_answer_arrives_after_its_undo() throws Exception {
-        Winner winner = addWinner(100_000);
-        CompletableFuture<Callable<Http.Answer>> lateRedeem = new CompletableFuture<>();
-        HttpServer network = Proxies.holdRedeem(stack.admin, lateRedeem);
-        try {
-            stack.startShop("--dibs.url=http://127.0.0.1:" + network.getAddress().getPort());
-            assertThat(winner.order().status()).isEqualTo(503);
-            assertThat(lateRedeem.get().call().json().get("state").asString()).isEqualTo("redeemed");
-            eventually(() -> assertThat(winner.inDibs().get("state").asString()).isEqualTo("won"));
-            assertThat(winner.orders()).isEmpty();
-        } finally {
-            network.stop(0);
-            stack.startShop();
-        }
-    }
-
-    @Test
-    void an_order_whose_commit_gets_no_answer_keeps_its_coupon() throws Exception {
-        Winner winner = addWinner(100_000);
-        try (ServerSocket network = Proxies.loseAnswerToCommit(stack.mariadbPort)) {
-            stack.startShop("--spring.datasource.url=jdbc:mariadb://127.0.0.1:%d/shop".formatted(network.getLocalPort()));
-            assertThat(winner.order().status()).isEqualTo(500);
-            awaitSweep();
-            assertThat(winner.orders()).containsExactly(winner.inDibs().path("order").asString());
-        } finally {
-            stack.startShop();
-        }
-    }
-
-    /** Sweeps run one after the other. When a new coupon without an order is free, all earlier sweeps have ended. */
-    private static void awaitSweep() throws Exception {
-        Winner orphan = addWinner(0);
-        assertThat(stack.admin.post("/v1/coupons/" + orphan.code() + "/redeem", "{\"by\":\"shop\",\"order\":\"lost\"}").status()).isEqualTo(200);
-        eventually(() -> assertThat(orphan.inDibs().get("state").asString()).isEqualTo("won"));
-    }
-
-    /** Locks the member's points until the connection closes. An order then stops between redeem and commit. */
-    private static Connection blockPayment(Winner winner) throws Exception {
-        Connection connection = stack.dataSource.getConnection();
-        connection.setAutoCommit(false);
-        connection.createStatement().execute("SELECT point FROM member WHERE id = " + winner.member().id() + " FOR UPDATE");
-        return connection;
-    }
-
-    private static Future<Http.Answer> orderInBackground(Winner winner) {
-        FutureTask<Http.Answer> order = new FutureTask<>(winner::order);
-        new Thread(order).start();
-        return order;
-    }
-
-    private static Winner addWinner(int points) throws Exception {
-        Member member = stack.addMember(points);
-        String code = member.jwt().post(DIRECT_CLAIM, "").json().get("code").asString();
-        return new Winner(member, code, awaitCoupon(member).get("id").asLong());
-    }
-
-    private static JsonNode awaitCoupon(Member member) throws Exception {
-        eventually(() -> assertThat(member.jwt().get("/coupons").json().size()).isOne());
-        return member.jwt().get("/coupons").json().get(0);
+    /** Waits until MariaDB runs a statement that starts with this text. */
+    private static void awaitStatement(String start) {
+        eventually(() -> assertThat(stack.database.sql("SELECT info FROM information_schema.processlist WHERE info IS NOT NULL")
+                .query(String.class).list()).anyMatch(statement -> statement.startsWith(start)));
     }
 }

@@ -37,8 +37,23 @@ class Stack implements AutoCloseable {
     /** A member who is signed in, with one client for each kind of login. */
     record Member(long id, Http jwt, Http session) {}
 
+    /** Where an order uses its coupon. */
+    enum Checkout {
+        OWN_TABLE("dibs/coupon-table.toml", "default"),
+        THROUGH_DIBS("dibs/coupon-table-redeem.toml", "redeem");
+
+        final String couponTable;
+        final String profile;
+
+        Checkout(String couponTable, String profile) {
+            this.couponTable = couponTable;
+            this.profile = profile;
+        }
+    }
+
+    private final Checkout checkout;
     private final Path folder = Files.createTempDirectory(Path.of("target").toAbsolutePath(), "stack-");
-    private final Map<String, Integer> ports = findFreePorts("3000", "3306", "8000", "8080", "8081");
+    private final Map<String, Integer> ports = findFreePorts("3000", "3306", "8000", "8080", "8081", "9092");
     private final String adminKey = UUID.randomUUID().toString();
     private final Map<String, String> environment = new HashMap<>();
     private final List<Server> servers = new ArrayList<>();
@@ -51,7 +66,9 @@ class Stack implements AutoCloseable {
     final JdbcClient database = JdbcClient.create(dataSource);
     Server mariadb, dibs, shop, nginx;
 
-    Stack() throws IOException {}
+    Stack(Checkout checkout) throws IOException {
+        this.checkout = checkout;
+    }
 
     void start() throws Exception {
         byte[] secret = new byte[64];
@@ -59,7 +76,7 @@ class Stack implements AutoCloseable {
         environment.putAll(Map.of("JWT_SECRET", Base64.getEncoder().encodeToString(secret), "DB_PASSWORD", "shop",
                 "DIBS_LEDGER_PASSWORD", "change-me", "DIBS_ADMIN_KEY", adminKey, "DIBS_URL", admin.url()));
         Files.createDirectory(folder.resolve("dibs"));
-        for (String file : List.of("nginx.conf", "dibs/location.conf", "dibs/dibs.toml", "dibs/coupon-table.toml", "dibs/summer.json")) {
+        for (String file : List.of("nginx.conf", "dibs/location.conf", "dibs/dibs.toml", checkout.couponTable, "dibs/summer.json")) {
             Files.writeString(folder.resolve(file), read(file));
         }
         startMariadb();
@@ -75,19 +92,21 @@ class Stack implements AutoCloseable {
         run("mariadb-install-db", "--no-defaults", data, user, log, "--auth-root-authentication-method=normal", "--skip-test-db");
         JdbcClient root = JdbcClient.create(connectAsRoot(""));
         mariadb = new Server(command(findDaemon("mariadbd"), "--no-defaults", data, user, log, "--bind-address=127.0.0.1",
-                "--port=" + mariadbPort, "--socket=socket", "--skip-name-resolve", "--character-set-server=utf8mb4"),
+                "--port=" + mariadbPort, "--socket=socket", "--skip-name-resolve", "--character-set-server=utf8mb4",
+                "--loose-innodb-snapshot-isolation=ON"), // The default of newer versions.
                 folder.resolve("mariadb.log"), () -> root.sql("SELECT true").query(Boolean.class).single());
         launch(mariadb);
         root.sql("CREATE DATABASE shop; CREATE USER shop IDENTIFIED BY 'shop'; GRANT ALL ON shop.* TO shop").update();
         database.sql(read("schema.sql")).update();
         database.sql(read("dibs/user.sql")).update();
+        database.sql(read("dibs/notification.sql")).update();
     }
 
     private void startDibs() throws Exception {
         Path secret = Files.writeString(folder.resolve("jwt.secret"), environment.get("JWT_SECRET") + "\n");
         Files.setPosixFilePermissions(secret, PosixFilePermissions.fromString("rw-------"));
-        dibs = new Server(command(DIBS, "serve", "--config", "dibs/dibs.toml"), folder.resolve("dibs.log"),
-                () -> admin.get("/readyz").status() == 200);
+        dibs = new Server(command(DIBS, "serve", "--config", "dibs/dibs.toml", "--coupon-table", checkout.couponTable),
+                folder.resolve("dibs.log"), () -> admin.get("/readyz").status() == 200);
         launch(dibs);
         run(DIBS, "campaign", "apply", "dibs/summer.json");
         environment.put("DIBS_KEY", run(DIBS, "key", "create", "shop", "--role", "backend").strip());
@@ -101,7 +120,9 @@ class Stack implements AutoCloseable {
         Files.writeString(folder.resolve("application.properties"), read("src/main/resources/application.properties"));
         String java = Path.of(System.getProperty("java.home"), "bin", "java").toString();
         ProcessBuilder command = command(java, "-XX:TieredStopAtLevel=1", "-Xmx256m", "-cp", System.getProperty("java.class.path"),
-                Shop.class.getName(), "--dibs.sweep-interval=500ms");
+                Shop.class.getName(), "--spring.profiles.active=" + checkout.profile, "--dibs.sweep-interval=500ms",
+                // A restarted shop replaces the killed consumer without waiting for its session timeout.
+                "--spring.kafka.consumer.properties.group.instance.id=shop");
         command.command().addAll(List.of(options));
         shop = new Server(command, folder.resolve("shop.log"),
                 () -> Http.anonymous(withFreePorts("http://127.0.0.1:3000")).get("/coupons").status() == 401);

@@ -13,7 +13,7 @@ import org.springframework.web.client.RestClient;
 import org.springframework.web.client.RestClientException;
 import org.springframework.web.server.ResponseStatusException;
 
-/** Redeems coupons for orders, and frees the coupons of orders that roll back. */
+/** Redeems coupons through Dibs, and frees those of orders that roll back or are cancelled. Only the profile "redeem" uses it. */
 @Component
 public class DibsCheckout {
     record Coupon(String code, String order) {}
@@ -59,21 +59,21 @@ public class DibsCheckout {
         }
     }
 
-    /** Frees coupons whose undo was lost, for example because the shop was killed. Any number of instances may run it. */
+    /** Frees the coupons of cancelled orders, and those whose undo was lost. Any number of instances may run it. */
     @Scheduled(fixedDelayString = "${dibs.sweep-interval}")
     void sweep() {
         campaigns.keySet().forEach(policyId -> database.sql("""
                 SELECT member_id FROM member_coupon c WHERE coupon_policy_id = ? AND status = 'USED'
-                AND NOT EXISTS (SELECT 1 FROM orders WHERE member_coupon_id = c.id)""")
-                .param(policyId).query(Long.class).list().forEach(memberId -> freeIfRolledBack(policyId, memberId)));
+                AND NOT EXISTS (SELECT 1 FROM orders WHERE member_coupon_id = c.id AND cancelled_at IS NULL)""")
+                .param(policyId).query(Long.class).list().forEach(memberId -> freeIfOrderIsGone(policyId, memberId)));
     }
 
-    private void freeIfRolledBack(long policyId, long memberId) {
+    private void freeIfOrderIsGone(long policyId, long memberId) {
         try {
             Coupon coupon = dibs.get().uri("/coupons/{code}", fetchCode(policyId, memberId)).retrieve().body(Coupon.class);
             if (coupon.order() == null) return;
-            // FOR UPDATE waits for a transaction that has inserted the order. So a missing order has rolled back.
-            var order = database.sql("SELECT 1 FROM orders WHERE order_no = ? FOR UPDATE").param(coupon.order());
+            // FOR UPDATE waits for a transaction that has inserted the order. So a missing order has rolled back or is cancelled.
+            var order = database.sql("SELECT 1 FROM orders WHERE order_no = ? AND cancelled_at IS NULL FOR UPDATE").param(coupon.order());
             if (order.query().listOfRows().isEmpty()) unredeem(coupon.code(), coupon.order());
         } catch (RuntimeException failure) {
             LoggerFactory.getLogger(getClass()).warn("The next sweep checks member {} again: {}", memberId, failure.toString());
