@@ -82,6 +82,26 @@ fn known_keys_outlast_their_provider_and_a_restart() {
 }
 
 #[test]
+fn a_key_of_one_issuer_signs_no_token_of_another() {
+    let providers = [0, 1].map(|key| {
+        Endpoint::start_with(Tls::Off, |url| {
+            let document = json!({"issuer": url, "jwks_uri": format!("{url}/certs")});
+            vec![("200 OK", &*document.to_string().leak()), published(key)]
+        })
+    });
+    let server = start_with_args(&["--jwt-issuer", &format!("{},{}", providers[0].url, providers[1].url)]);
+    let api = Api::new(&server.address);
+    wait_for_first_fetch(&api);
+    for (issuer, provider) in providers.iter().enumerate() {
+        let mut claims = valid_claims("kim");
+        claims["iss"] = provider.url.clone().into();
+        let statuses = [token("RS256", &claims, &rsa()), token("EdDSA", &claims, &ed25519())]
+            .map(|token| claim(&api, &token).status);
+        assert_eq!(statuses, if issuer == 0 { [201, 401] } else { [401, 201] });
+    }
+}
+
+#[test]
 fn the_keys_of_an_issuer_are_discovered() {
     let keys = Endpoint::start(Tls::Off, &[published(0)]);
     let provider = Endpoint::start_with(Tls::Off, |url| {

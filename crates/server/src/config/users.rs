@@ -101,14 +101,9 @@ fn key_source(settings: &ServerSettings) -> anyhow::Result<Option<KeySource>> {
         }),
         (None, Some(path)) if is_base64 => Some(KeySource::Base64Secret(path.clone())),
         (None, Some(path)) => Some(KeySource::HmacSecret(path.clone())),
-        (None, None) => match settings.jwt_issuer.as_deref().filter(|text| is_url(text)) {
-            Some(issuers) if issuers.contains(',') => {
-                bail!(
-                    "the keys can be discovered for one issuer only. For several, give their URL as --jwt-key"
-                )
-            }
-            issuer => issuer.map(|url| published(url, true)),
-        },
+        (None, None) => {
+            settings.jwt_issuer.as_deref().filter(|text| is_url(text)).map(|urls| published(urls, true))
+        }
     })
 }
 

@@ -67,7 +67,9 @@ fn verifying(jwk: &Value) -> anyhow::Result<Option<Key>> {
         usual.family() != AlgorithmFamily::Ec || algorithm == usual,
         "its algorithm does not fit its kind"
     );
-    Ok(Some(Key { id: text(jwk, "kid")?.map(Into::into), ..Key::new(algorithm, material)? }))
+    // Microsoft Entra publishes a template for the keys that all its tenants share.
+    let issuer = jwk["issuer"].as_str().filter(|issuer| !issuer.contains('{')).map(Into::into);
+    Ok(Some(Key { id: text(jwk, "kid")?.map(Into::into), issuer, ..Key::new(algorithm, material)? }))
 }
 
 /// Some providers publish the numbers of a key with padding, or in the other alphabet of base64.

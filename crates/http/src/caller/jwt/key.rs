@@ -19,6 +19,8 @@ pub(super) fn algorithm(name: &str) -> Option<Algorithm> {
 pub(super) struct Key {
     /// `kid`, if the key has one.
     pub(super) id: Option<String>,
+    /// The only issuer whose tokens it signs, if the key names one.
+    pub(super) issuer: Option<String>,
     /// The only algorithms that the key verifies. All are of the key's family.
     pub(super) algorithms: Vec<Algorithm>,
     pub(super) material: DecodingKey,
@@ -52,14 +54,14 @@ impl Key {
                 ensure!(point.len() == length, "the key has {} bytes instead of {length}", point.len());
             }
         }
-        Ok(Key { id: None, algorithms: vec![algorithm], material })
+        Ok(Key { id: None, issuer: None, algorithms: vec![algorithm], material })
     }
 
     /// Makes a key for HS256, HS384 and HS512. Some libraries choose among them by the length of the secret.
     pub(super) fn of_secret(secret: &[u8]) -> anyhow::Result<Key> {
         check_secret(secret)?;
         let algorithms = AlgorithmFamily::Hmac.algorithms().to_vec();
-        Ok(Key { id: None, algorithms, material: DecodingKey::from_secret(secret)? })
+        Ok(Key { id: None, issuer: None, algorithms, material: DecodingKey::from_secret(secret)? })
     }
 }
 

@@ -12,8 +12,9 @@ use anyhow::{Context, bail, ensure};
 use dibs_outbound::{Client, Options, without_secrets};
 use jsonwebtoken::AlgorithmFamily;
 use serde::Deserialize;
+use serde_json::{Value, json};
 
-use super::{key::Key, key_file};
+use super::{key::Key, key_file, token::names};
 
 /// Time limit of one request to the provider.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -23,7 +24,7 @@ const DISCOVERY_PATH: &str = "/.well-known/openid-configuration";
 /// Where an identity provider publishes its keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyUrl {
-    /// URL of the keys, or of the issuer.
+    /// URL of the keys, or of the issuer, or of several issuers with commas between them.
     pub url: String,
     /// Whether `url` is an issuer, whose discovery document names the URL of the keys.
     pub is_issuer: bool,
@@ -41,39 +42,33 @@ struct Discovery {
 impl KeyUrl {
     /// The URL for messages.
     pub(super) fn shown(&self) -> String {
-        without_secrets(&self.url)
+        Vec::from_iter(self.urls().into_iter().map(without_secrets)).join(", ")
+    }
+
+    fn urls(&self) -> Vec<&str> {
+        if self.is_issuer { names(&self.url).collect() } else { vec![&self.url] }
     }
 
     /// Validates the URL. Does not connect.
     pub(super) fn check(&self) -> anyhow::Result<()> {
         let flag = if self.is_issuer { "--jwt-issuer" } else { "--jwt-key" };
-        client(&self.url).map(drop).with_context(|| format!("{flag} is not valid"))
+        self.urls()
+            .into_iter()
+            .try_for_each(|url| client(url).map(drop))
+            .with_context(|| format!("{flag} is not valid"))
     }
 
     /// Downloads the keys. Blocks for the network.
     pub(super) fn fetch(&self) -> anyhow::Result<Vec<u8>> {
-        if !self.is_issuer {
-            return download(&self.url);
+        match self.urls()[..] {
+            _ if !self.is_issuer => download(&self.url),
+            [issuer] => discover(issuer),
+            ref issuers => {
+                let sets =
+                    issuers.iter().map(|issuer| keys_of(issuer).with_context(|| without_secrets(issuer)));
+                Ok(json!({"keys": sets.collect::<anyhow::Result<Vec<_>>>()?.concat()}).to_string().into())
+            }
         }
-        let document = download(&format!("{}{DISCOVERY_PATH}", self.url.trim_end_matches('/')))?;
-        download(&self.keys_url(&document)?)
-    }
-
-    /// Reads the URL of the keys from the issuer's discovery document.
-    fn keys_url(&self, document: &[u8]) -> anyhow::Result<String> {
-        let Ok(Discovery { issuer, jwks_uri }) = serde_json::from_slice(document) else {
-            bail!("its discovery document has no issuer and jwks_uri. Give the URL of the keys as --jwt-key");
-        };
-        // Section 4.3. Tokens have the issuer of the document, so they would be refused anyway.
-        ensure!(
-            issuer == self.url,
-            "its discovery document names the issuer {issuer:?}. Set --jwt-issuer to exactly that"
-        );
-        ensure!(
-            jwks_uri.starts_with("https://") || !self.url.starts_with("https://"),
-            "its discovery document names keys without HTTPS"
-        );
-        Ok(jwks_uri)
     }
 
     /// Reads the copy. `None` if there is none of this URL.
@@ -98,6 +93,37 @@ impl KeyUrl {
     fn first_line(&self) -> String {
         format!("{} {}\n", if self.is_issuer { "issuer" } else { "keys" }, self.url)
     }
+}
+
+/// Downloads the keys of an issuer.
+fn discover(issuer: &str) -> anyhow::Result<Vec<u8>> {
+    let document = download(&format!("{}{DISCOVERY_PATH}", issuer.trim_end_matches('/')))?;
+    download(&keys_url(issuer, &document)?)
+}
+
+/// The keys of an issuer, each with the name of that issuer, whatever it claims itself.
+fn keys_of(issuer: &str) -> anyhow::Result<Vec<Value>> {
+    let mut set: Value = serde_json::from_slice(&discover(issuer)?).ok().context("its keys are no JSON")?;
+    let keys = set.get_mut("keys").and_then(Value::as_array_mut).context("its keys are no JWKS")?;
+    keys.iter_mut().filter(|key| key.is_object()).for_each(|key| key["issuer"] = issuer.into());
+    Ok(std::mem::take(keys))
+}
+
+/// Reads the URL of the keys from the issuer's discovery document.
+fn keys_url(url: &str, document: &[u8]) -> anyhow::Result<String> {
+    let Ok(Discovery { issuer, jwks_uri }) = serde_json::from_slice(document) else {
+        bail!("its discovery document has no issuer and jwks_uri. Give the URL of the keys as --jwt-key");
+    };
+    // Section 4.3. Tokens have the issuer of the document, so they would be refused anyway.
+    ensure!(
+        issuer == url,
+        "its discovery document names the issuer {issuer:?}. Set --jwt-issuer to exactly that"
+    );
+    ensure!(
+        jwks_uri.starts_with("https://") || !url.starts_with("https://"),
+        "its discovery document names keys without HTTPS"
+    );
+    Ok(jwks_uri)
 }
 
 /// Reads published keys. Leaves out HMAC secrets, because everybody who can read the URL could sign with them.
@@ -125,16 +151,13 @@ fn download(url: &str) -> anyhow::Result<Vec<u8>> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]
     fn a_discovery_document_must_name_its_issuer_and_keep_https() {
-        let source = KeyUrl { url: "https://login.example/".into(), is_issuer: true, copy: PathBuf::new() };
         let read = |issuer: &str, keys: &str| {
             let document = json!({"issuer": issuer, "jwks_uri": keys}).to_string();
-            source.keys_url(document.as_bytes()).map_err(|error| error.to_string())
+            keys_url("https://login.example/", document.as_bytes()).map_err(|error| error.to_string())
         };
         assert_eq!(
             read("https://login.example/", "https://cdn.example/k"),
@@ -148,8 +171,7 @@ mod tests {
 
     #[test]
     fn published_secrets_and_discovery_documents_are_no_keys() {
-        let error =
-            |published: serde_json::Value| parse(published.to_string().as_bytes()).err().unwrap().to_string();
+        let error = |published: Value| parse(published.to_string().as_bytes()).err().unwrap().to_string();
         assert!(
             error(json!({"keys": [{"kty": "oct", "k": "A".repeat(43)}]})).contains("must not be published")
         );

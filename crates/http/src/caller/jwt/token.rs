@@ -27,7 +27,8 @@ const MALFORMED: Refusal =
     Reason::Malformed.because("the JWT is malformed: expected HEADER.CLAIMS.SIGNATURE in base64url");
 const NO_KEY: Refusal = Reason::UnknownKey.because("no configured key fits the JWT's alg and kid");
 
-/// Returns what a token of this key must fulfil. A configured issuer or audience must be in the token.
+/// Returns what a token of this key must fulfil. A configured issuer or audience must be in the token. Among several issuers,
+/// a key that names one signs only for that one.
 pub(super) fn validation(key: &Key, issuer: Option<&str>, audience: Option<&str>) -> Validation {
     let mut validation = Validation {
         algorithms: key.algorithms.clone(),
@@ -42,6 +43,9 @@ pub(super) fn validation(key: &Key, issuer: Option<&str>, audience: Option<&str>
         let Some(configured) = configured else { continue };
         *accepted = Some(names(configured).chain([configured]).map(str::to_owned).collect());
         validation.required_spec_claims.insert(claim.to_owned());
+    }
+    if let (Some(own), Some(accepted)) = (&key.issuer, validation.iss.as_mut().filter(|all| all.len() > 1)) {
+        accepted.retain(|issuer| issuer == own);
     }
     validation
 }
@@ -77,7 +81,12 @@ impl<'t> Token<'t> {
         // A token without a kid may belong to any key: while keys are exchanged there are two.
         for (key, validation) in keys.iter().filter(|(key, _)| token.fits(key)) {
             match token.decode(key, validation) {
+                Err(error)
+                    if matches!(error.kind(), ErrorKind::InvalidSignature)
+                        && refusal.reason == Reason::Issuer => {}
                 Err(error) if matches!(error.kind(), ErrorKind::InvalidSignature) => refusal = reason(&error),
+                // Two issuers can publish the same key.
+                Err(error) if matches!(error.kind(), ErrorKind::InvalidIssuer) => refusal = reason(&error),
                 decoded => return decoded.map_err(|error| reason(&error)),
             }
         }
