@@ -14,6 +14,7 @@ mod history;
 mod leeway;
 mod limits;
 mod lost;
+mod orders;
 mod reservations;
 mod retries;
 mod returns;
@@ -25,6 +26,7 @@ mod terms;
 mod validity;
 mod waitlist;
 mod wins;
+mod withdrawals;
 
 use alloc::boxed::Box;
 
@@ -35,13 +37,16 @@ pub use self::{
     draw::Drawn,
     history::{CampaignChange, ChangeKind},
     leeway::Leeway,
+    orders::Till,
     schedule::Phase,
     wins::LatestClaim,
+    withdrawals::Cancellation,
 };
 use self::{
     codes::ImportedCodes, coupons::Coupons, definition::Definition, draw::Draws, history::History,
-    limits::Counters, lost::Lost, reservations::Reservations, returns::Returns, rounds::Rounds,
-    schedule::Schedule, stock::Restocks, terms::WinTerms, validity::Ends,
+    limits::Counters, lost::Lost, orders::Orders, reservations::Reservations, returns::Returns,
+    rounds::Rounds, schedule::Schedule, stock::Restocks, terms::WinTerms, validity::Ends,
+    withdrawals::Withdrawals,
 };
 use crate::{
     code_numbers::CodeNumbers, encoding::encode_fields, event::Event, queue::Queue, record::Context,
@@ -64,6 +69,8 @@ pub struct Campaign {
     counters: Counters,
     reservations: Reservations,
     coupons: Coupons,
+    orders: Orders,
+    withdrawals: Withdrawals,
     /// Empty after the campaign is closed. No claim in it has room, unless a draw, a `settle` or the next round is due or the coupons have ended.
     waitlist: Queue,
     restocks: Restocks,
@@ -89,6 +96,8 @@ encode_fields!(Campaign {
     counters,
     reservations,
     coupons,
+    orders,
+    withdrawals,
     waitlist,
     restocks,
     history,
@@ -121,6 +130,8 @@ impl Campaign {
             winners: Winners::new(seed),
             reservations: Reservations::default(),
             coupons: Coupons::default(),
+            orders: Orders::default(),
+            withdrawals: Withdrawals::default(),
             waitlist: Queue::default(),
             restocks: Restocks::default(),
             history: History::default(),
@@ -164,16 +175,26 @@ impl Campaign {
             }
             Command::Create(spec) if self.is_created_as(spec) => Verdict::Created,
             Command::Create(_) => Verdict::Conflict,
-            Command::Confirm { user, rank, key } => self.confirm(context, user, *rank, key, emit),
-            Command::Cancel { user, rank, key } => self.cancel(context, user, *rank, key, emit),
-            Command::Expire { rank } => self.expire(context, *rank, emit),
-            Command::Redeem { rank, by, key } => self.redeem(context, *rank, by, key, emit),
-            Command::Unredeem { rank, key } => self.unredeem(*rank, key, emit),
-            Command::RedeemFor { rank, by, order } => self.redeem_for(context, *rank, by, order, emit),
-            Command::UnredeemFor { rank, by, order, .. } if self.is_used_by_other(*rank, by, order) => {
-                Verdict::NotRedeemed
+            Command::Confirm { user, rank, key, order } => {
+                self.confirm(context, user, *rank, (key, order), emit)
             }
-            Command::UnredeemFor { rank, key, .. } => self.unredeem(*rank, key, emit),
+            Command::Extend { user, rank, seconds, key } => {
+                self.extend(context, (user, *rank), *seconds, key)
+            }
+            Command::Cancel { user, rank, key, by } => self.cancel(context, (user, *rank), key, *by, emit),
+            Command::Release { rank } => self.finish_withdrawal(context, *rank, emit),
+            Command::Keep { rank } => self.keep(*rank),
+            Command::Expire { rank } => self.expire(context, *rank, emit),
+            Command::Redeem { rank, by, key, sender } => {
+                self.redeem(context, *rank, Till { by, sender: sender.as_deref() }, key, emit)
+            }
+            Command::Unredeem { rank, key } => self.unredeem(*rank, key, emit),
+            Command::RedeemFor { rank, by, order, sender } => {
+                self.redeem_for(context, *rank, Till { by, sender: sender.as_deref() }, order, emit)
+            }
+            Command::UnredeemFor { rank, by, order, key, sender } => {
+                self.unredeem_for(*rank, Till { by, sender: sender.as_deref() }, order, key, emit)
+            }
             Command::Restock { units, key, per } => self.restock(context, *units, per, key, emit),
             Command::Codes { imported } => self.report_codes(context, *imported, emit),
             Command::RemoveCodes { from, to } => self.remove_codes(context, *from, *to),
@@ -188,7 +209,7 @@ impl Campaign {
             Command::SetAside(ranks) => self.set_aside(context, *ranks, emit),
             Command::Recover(win) => self.recover(context, win, emit),
             Command::Settle { units } => self.settle(context, *units, emit),
-            Command::Restore { .. } => unreachable!("the state applies it"),
+            Command::Restore { .. } | Command::Checkout { .. } => unreachable!("the state applies it"),
         }
     }
 

@@ -31,7 +31,8 @@ mod summary;
 mod winners;
 
 pub use campaign::{
-    Admission, Campaign, CampaignChange, ChangeKind, Claim, Drawn, LatestClaim, Leeway, Phase,
+    Admission, Campaign, CampaignChange, Cancellation, ChangeKind, Claim, Drawn, LatestClaim, Leeway, Phase,
+    Till,
 };
 pub use code_numbers::CodeNumbers;
 pub use event::{Event, Redemption};

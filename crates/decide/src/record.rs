@@ -34,4 +34,6 @@ pub(crate) struct Context<'a> {
     /// Name of the API key. Empty if unknown.
     pub(crate) actor: &'a str,
     pub(crate) revision: Option<u64>,
+    /// See [`crate::State::is_checkout_in_shop`].
+    pub(crate) is_checkout_in_shop: bool,
 }

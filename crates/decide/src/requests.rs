@@ -21,10 +21,17 @@ pub(crate) const NO_RANK: Rank = 0;
 pub(crate) enum Action<'a> {
     Claim,
     Confirm,
+    Extend,
     Cancel,
     /// Contains who redeems the coupon, because two tills may use the same key.
     Redeem(&'a str),
     Unredeem,
+    /// A redemption for an order has arrived. Contains who redeems the coupon, or nothing for anybody.
+    Present(&'a str),
+    /// The undo of an order has overtaken its redemption. Contains the same.
+    Block(&'a str),
+    /// An API key has an order of its own with the number of the one that has the coupon. Contains its name.
+    Rival(&'a str),
     Restock,
     Change,
     Pause,
@@ -55,6 +62,7 @@ impl<'c> Request<'c> {
     pub(crate) fn of(command: &'c Command<'c>) -> Option<Request<'c>> {
         let (action, subject, key): (_, &dyn Display, _) = match command {
             Command::Confirm { user, key, .. } => (Action::Confirm, user, key),
+            Command::Extend { user, key, .. } => (Action::Extend, user, key),
             Command::Cancel { user, key, .. } => (Action::Cancel, user, key),
             Command::Unredeem { rank, key } | Command::UnredeemFor { rank, key, .. } => {
                 (Action::Unredeem, rank, key)
@@ -69,16 +77,23 @@ impl<'c> Request<'c> {
         (!key.is_empty()).then(|| Request { command, action, subject: format!("{subject}"), key })
     }
 
-    /// The JSON of a command is a format, so the digest never changes.
+    /// The JSON of a command is a format, so the digest never changes. It leaves the sender out, which a first try before an
+    /// upgrade has not named.
     pub(crate) fn digest(&self) -> u32 {
-        crc32c::crc32c(&self.command.to_json())
+        let mut command = self.command.clone();
+        match &mut command {
+            Command::Cancel { by, .. } => *by = None,
+            Command::UnredeemFor { sender, .. } => *sender = None,
+            _ => {}
+        }
+        crc32c::crc32c(&command.to_json())
     }
 }
 
 impl Requests {
     pub(crate) fn digest(&self, request: &Request<'_>) -> Option<u32> {
         let list = match request.action {
-            Action::Confirm | Action::Cancel => &self.users,
+            Action::Confirm | Action::Extend | Action::Cancel => &self.users,
             Action::Unredeem => &self.coupons,
             _ => &self.operators,
         };
@@ -87,7 +102,7 @@ impl Requests {
 
     pub(crate) fn add_digest(&mut self, request: &Request<'_>) {
         let list = match request.action {
-            Action::Confirm | Action::Cancel => &mut self.users,
+            Action::Confirm | Action::Extend | Action::Cancel => &mut self.users,
             Action::Unredeem => &mut self.coupons,
             _ => &mut self.operators,
         };
@@ -158,7 +173,11 @@ fn request_id(action: Action<'_>, subject: impl Display, key: &str) -> String {
     let (name, by) = match action {
         Action::Claim => ("claim", ""),
         Action::Confirm => ("confirm", ""),
+        Action::Extend => ("extend", ""),
         Action::Cancel => ("cancel", ""),
+        Action::Present(by) => ("present", by),
+        Action::Block(by) => ("block", by),
+        Action::Rival(sender) => ("rival", sender),
         Action::Redeem(by) => ("redeem", by),
         Action::Unredeem => ("unredeem", ""),
         Action::Restock => ("restock", ""),

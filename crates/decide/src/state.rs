@@ -59,6 +59,9 @@ pub struct State {
     pub(crate) early_removals: BTreeMap<CampaignId, CodeNumbers>,
     /// Oldest first.
     pub(crate) restores: VecDeque<Restore>,
+    pub(crate) is_checkout_in_shop: bool,
+    /// Campaigns with coupons that the shop's table has yet to withdraw.
+    withdrawing: BTreeSet<CampaignIndex>,
     seed: u64,
 }
 
@@ -80,6 +83,8 @@ impl State {
             touched: BTreeSet::new(),
             early_removals: BTreeMap::new(),
             restores: VecDeque::new(),
+            is_checkout_in_shop: false,
+            withdrawing: BTreeSet::new(),
             seed,
         }
     }
@@ -95,11 +100,20 @@ impl State {
         let campaign = record.key.and_then(|k| core::str::from_utf8(k).ok());
         let command = record.value.and_then(|v| Command::decode(v).ok());
         let (Some(campaign), Some(command)) = (campaign, command) else { return Verdict::Malformed };
-        let context =
-            Context { offset: record.offset, now: self.now, actor: record.actor, revision: record.revision };
+        let context = Context {
+            offset: record.offset,
+            now: self.now,
+            actor: record.actor,
+            revision: record.revision,
+            is_checkout_in_shop: self.is_checkout_in_shop,
+        };
         match (self.names.get(campaign), command) {
             (_, Command::Restore { since }) => {
                 self.restores.push_back(Restore::after(self.era(), context.offset, context.now, since));
+                Verdict::Done
+            }
+            (_, Command::Checkout { is_in_shop }) => {
+                self.is_checkout_in_shop = is_in_shop;
                 Verdict::Done
             }
             (Some(&index), command) => {
@@ -115,6 +129,11 @@ impl State {
                 move_key(&mut self.undrawn, index, undrawn_from, campaign.undrawn_from());
                 move_key(&mut self.due, index, due_at, campaign.due_at());
                 move_key(&mut self.touched, index, touched_at, campaign.touched_at());
+                if campaign.is_withdrawing() {
+                    self.withdrawing.insert(index);
+                } else {
+                    self.withdrawing.remove(&index);
+                }
                 verdict
             }
             (None, Command::Create(_)) if record.revision.is_some_and(|revision| revision > 0) => {
@@ -167,6 +186,7 @@ impl State {
         move_key(&mut self.due, index, Timestamp::NEVER, campaign.due_at());
         move_key(&mut self.undrawn, index, Timestamp::NEVER, campaign.undrawn_from());
         self.touched.insert((campaign.touched_at(), index));
+        self.withdrawing.extend(campaign.is_withdrawing().then_some(index));
         self.with_intake.extend(campaign.spec().intake.as_ref().map(|_| index));
         self.campaigns.push(Listing::new(campaign));
         index
@@ -207,6 +227,16 @@ impl State {
     pub fn next_opening(&self, now: Timestamp, seconds: u32) -> Option<&Campaign> {
         let until = now.plus_seconds(seconds);
         self.due(until).find(|campaign| campaign.spec().next_opening(now).is_some_and(|at| at <= until))
+    }
+
+    /// Whether the shop can use coupons in its own table, without a `redeem`.
+    pub fn is_checkout_in_shop(&self) -> bool {
+        self.is_checkout_in_shop
+    }
+
+    /// Campaigns that have [withdrawals](Campaign::withdrawals).
+    pub fn withdrawing(&self) -> impl Iterator<Item = &Campaign> {
+        self.withdrawing.iter().map(|index| self.at(*index))
     }
 
     /// Campaigns that have an intake topic.

@@ -42,6 +42,19 @@ pub enum Command<'a> {
         rank: Option<Rank>,
         /// Request key. Under rules 2, a retry never confirms another win.
         key: Cow<'a, str>,
+        /// The shop's name of the order that pays for the win. Empty if there is none.
+        order: Cow<'a, str>,
+    },
+    /// Gives a reservation more time.
+    Extend {
+        /// Owner of the win.
+        user: Cow<'a, str>,
+        /// Rank of the win. The default is the user's latest reservation.
+        rank: Option<Rank>,
+        /// Time from now on in which it can be confirmed, at least 1.
+        seconds: u32,
+        /// Request key. A retry gives no more time.
+        key: Cow<'a, str>,
     },
     /// Gives up a win or a place on the waitlist.
     Cancel {
@@ -52,6 +65,24 @@ pub enum Command<'a> {
         rank: Option<Rank>,
         /// Request key. Under rules 2, a retry never gives up anything else.
         key: Cow<'a, str>,
+        /// Who cancels, if that is known.
+        by: Option<Canceller>,
+    },
+    /// Says whether the shop can use coupons in its own table. If so, no coupon gives its unit back before a `release`. It concerns
+    /// the partition, and ignores the record key.
+    Checkout {
+        /// Whether it can.
+        is_in_shop: bool,
+    },
+    /// Reports that the shop's table has withdrawn an unused coupon, which completes its cancellation or return.
+    Release {
+        /// Rank of the win.
+        rank: Rank,
+    },
+    /// Reports that the shop may have used a coupon, which ends its cancellation or return without effect.
+    Keep {
+        /// Rank of the win.
+        rank: Rank,
     },
     /// Releases a reservation that was not confirmed in time.
     Expire {
@@ -66,6 +97,8 @@ pub enum Command<'a> {
         by: Cow<'a, str>,
         /// Request key. The same key again is a retry.
         key: Cow<'a, str>,
+        /// Name of the API key. It tells the requests of two tills apart. Commands up to format 4 have none.
+        sender: Option<Cow<'a, str>>,
     },
     /// Undoes a redemption.
     Unredeem {
@@ -82,6 +115,8 @@ pub enum Command<'a> {
         by: Cow<'a, str>,
         /// The shop's name of the order. 1 to 64 bytes.
         order: Cow<'a, str>,
+        /// As in `redeem`.
+        sender: Option<Cow<'a, str>>,
     },
     /// Undoes a redemption only if it is the one that is meant.
     UnredeemFor {
@@ -93,6 +128,8 @@ pub enum Command<'a> {
         order: Cow<'a, str>,
         /// Request key, as in `unredeem`.
         key: Cow<'a, str>,
+        /// As in `redeem`. With it, an undo that overtakes the redemption of its order blocks that redemption.
+        sender: Option<Cow<'a, str>>,
     },
     /// Increases the stock.
     Restock {
@@ -176,9 +213,64 @@ impl<'a> Command<'a> {
         Command::Claim { user: user.into(), key: key.into(), wish: None }
     }
 
+    /// A confirmation without an order.
+    pub fn confirm(
+        user: impl Into<Cow<'a, str>>,
+        rank: Option<Rank>,
+        key: impl Into<Cow<'a, str>>,
+    ) -> Command<'a> {
+        Command::Confirm { user: user.into(), rank, key: key.into(), order: "".into() }
+    }
+
+    /// A cancellation that does not say who cancels.
+    pub fn cancel(
+        user: impl Into<Cow<'a, str>>,
+        rank: Option<Rank>,
+        key: impl Into<Cow<'a, str>>,
+    ) -> Command<'a> {
+        Command::Cancel { user: user.into(), rank, key: key.into(), by: None }
+    }
+
+    /// A redemption without an order and a sender.
+    pub fn redeem(rank: Rank, by: impl Into<Cow<'a, str>>, key: impl Into<Cow<'a, str>>) -> Command<'a> {
+        Command::Redeem { rank, by: by.into(), key: key.into(), sender: None }
+    }
+
     /// A restock that raises only the stock.
     pub fn restock(units: u64, key: impl Into<Cow<'a, str>>) -> Command<'a> {
         Command::Restock { units, key: key.into(), per: Keys::new() }
+    }
+}
+
+/// Who gives a win up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Canceller {
+    /// Its owner, with their own login.
+    Customer,
+    /// The shop's backend, for the owner.
+    Backend,
+    /// Staff, by the coupon's code.
+    Staff,
+    /// A saga that has failed.
+    Saga,
+    /// The end of an unused coupon.
+    Expiry,
+}
+
+impl Canceller {
+    /// All of them. Snapshots store the index.
+    pub const ALL: [Canceller; 5] =
+        [Canceller::Customer, Canceller::Backend, Canceller::Staff, Canceller::Saga, Canceller::Expiry];
+
+    /// Stable name, as the log and the events have it.
+    pub fn name(self) -> &'static str {
+        match self {
+            Canceller::Customer => "customer",
+            Canceller::Backend => "backend",
+            Canceller::Staff => "staff",
+            Canceller::Saga => "saga",
+            Canceller::Expiry => "expiry",
+        }
     }
 }
 
@@ -218,7 +310,11 @@ command_kinds! {
     Create = "create",
     Claim = "claim",
     Confirm = "confirm",
+    Extend = "extend",
     Cancel = "cancel",
+    Checkout = "checkout",
+    Release = "release",
+    Keep = "keep",
     Expire = "expire",
     Redeem = "redeem",
     Unredeem = "unredeem",

@@ -24,7 +24,7 @@ pub use beacon::{Beacon, Round};
 pub use campaign::{
     CampaignSpec, CodeSource, IntakeFormat, IntakeTopic, Setting, SpecChange, UnusedCoupons, Validity,
 };
-pub use command::{Command, CommandKind, LostRanks, LostWin, Malformed};
+pub use command::{Canceller, Command, CommandKind, LostRanks, LostWin, Malformed};
 pub use ids::{CampaignId, IdError, KeyName, Offset, Partition, Rank, RequestKey, Timestamp, UserId};
 pub use keys::Keys;
 pub use pattern::{Pattern, PatternError};

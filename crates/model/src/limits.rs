@@ -45,6 +45,8 @@ pub const EARLY_REMOVALS: usize = 1_000;
 pub const INTAKE_TOPIC_BYTES: usize = 245;
 /// Largest `hold_seconds` (30 days).
 pub const HOLD_SECONDS: u32 = 30 * 24 * 3600;
+/// Most seconds by which `extend` moves the first deadline of a reservation (1 hour).
+pub const EXTENSION_SECONDS: u32 = 3_600;
 /// Largest `draw_seconds` (7 days).
 pub const DRAW_SECONDS: u32 = 7 * 24 * 3600;
 /// Longest seed of a draw, in bytes.
@@ -65,8 +67,8 @@ pub const LABEL_BYTES: usize = 40;
 pub const REMINDERS: usize = 1_000;
 /// Request keys of restocks that a campaign remembers. The oldest are dropped first.
 pub const RESTOCK_KEYS: usize = 1_024;
-/// Requests that a campaign remembers by request key, each for users, coupons and operators. The oldest are
-/// dropped first. One takes about 130 bytes and at most 300. All three lists together stay below 60 MB.
+/// Requests that a campaign remembers by request key, each for users, coupons, orders and operators. The oldest are
+/// dropped first. One takes about 130 bytes and at most 300, so a list stays below 20 MB.
 pub const REQUEST_KEYS: usize = 65_536;
 /// Longest `by` of a redemption, in bytes of UTF-8.
 pub const REDEEMER_BYTES: usize = 128;

@@ -31,6 +31,8 @@ pub enum Rule {
     Allotment,
     /// A request key that a command has used refuses every other command of its kind, and wins at most once.
     KeyNamesOneRequest,
+    /// The event of a coupon that returns unused names its end as the canceller.
+    ExpiryIsNamed,
 }
 
 impl Rule {
@@ -44,7 +46,7 @@ impl Rule {
             Rule::SecondChance | Rule::CodeComesWithCoupon => 3,
             Rule::CouponsAreUsable | Rule::Safeguards | Rule::NumberedEntries | Rule::OwnBeacon => 5,
             Rule::Allotment => 6,
-            Rule::KeyNamesOneRequest => 7,
+            Rule::KeyNamesOneRequest | Rule::ExpiryIsNamed => 7,
         }
     }
 }

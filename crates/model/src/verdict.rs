@@ -48,7 +48,7 @@ pub enum Verdict {
     /// `create`: the id belongs to a campaign with another definition. `codes`: the campaign generates its
     /// codes.
     Conflict,
-    /// `confirm`: the reservation is confirmed.
+    /// `confirm`, `extend`: the reservation is confirmed.
     Confirmed {
         /// Rank of the win.
         rank: Rank,
@@ -105,6 +105,23 @@ pub enum Verdict {
     KeyReused,
     /// The record expects another revision of the campaign.
     Stale,
+    /// `cancel`, `redeem`: the shop's table has yet to withdraw the coupon. A `release` or a `keep` follows.
+    Withdrawing {
+        /// Rank of the win.
+        rank: Rank,
+    },
+    /// `cancel`: the campaign does not let customers cancel this coupon, or no longer.
+    NotCancellable,
+    /// `extend`: the reservation has at least the time that was asked for, now or earlier by the same request.
+    Extended {
+        /// Rank of the win.
+        rank: Rank,
+    },
+    /// `extend`: the reservation cannot last that long.
+    HoldLimit {
+        /// Its latest possible deadline.
+        at: Timestamp,
+    },
     /// `redeem`, and from rules 5 `confirm`: the coupon was valid until an earlier time.
     CouponExpired {
         /// Rank of the win.
@@ -117,13 +134,14 @@ pub enum Verdict {
 impl Verdict {
     /// Whether a command other than a claim has taken effect, now or earlier.
     pub fn is_accepted(self) -> bool {
-        use Verdict::{Cancelled, Confirmed, Created, Done, Redeemed, Restocked, Unredeemed};
+        use Verdict::{Cancelled, Confirmed, Created, Done, Extended, Redeemed, Restocked, Unredeemed};
         matches!(
             self,
             Created
                 | Done
                 | Cancelled
                 | Confirmed { .. }
+                | Extended { .. }
                 | Redeemed { .. }
                 | Unredeemed { .. }
                 | Restocked { .. }
@@ -211,4 +229,8 @@ verdicts! {
     Verdict::DrawPending => 37 "draw_pending",
     Verdict::KeyReused => 38 "idempotency_key_reused",
     Verdict::Stale => 39 "changed_meanwhile",
+    Verdict::Withdrawing { .. } => 40 "cancellation_pending",
+    Verdict::NotCancellable => 41 "not_cancellable",
+    Verdict::Extended { .. } => 42 "extended",
+    Verdict::HoldLimit { .. } => 43 "hold_limit",
 }

@@ -2,7 +2,7 @@
 
 use dibs_model::{Command, Rule, Timestamp, Verdict};
 
-use super::Campaign;
+use super::{Campaign, Till};
 use crate::{record::Context, requests::Request};
 
 impl Campaign {
@@ -34,8 +34,10 @@ impl Campaign {
             Command::Change { change, .. } => self.changed_spec(change, now).err(),
             Command::Recover(lost) => self.check_recovery(lost, now).err(),
             Command::Draw { seed, .. } => self.refuse_draw(seed, now),
-            Command::Cancel { user, rank: Some(rank), .. } => self.refuse_cancel(user, *rank, now),
-            Command::UnredeemFor { rank, by, order, .. } if self.is_used_by_other(*rank, by, order) => {
+            Command::Cancel { user, rank: Some(rank), by, .. } => self.refuse_cancel(user, *rank, *by, now),
+            Command::UnredeemFor { rank, by, order, sender, .. }
+                if self.is_used_by_other(*rank, Till { by, sender: sender.as_deref() }, order) =>
+            {
                 Some(Verdict::NotRedeemed)
             }
             Command::Unredeem { rank, key } | Command::UnredeemFor { rank, key, .. } => {
@@ -68,7 +70,7 @@ impl Campaign {
     /// A refused command leaves its key free.
     pub(super) fn remember_digest(&mut self, command: &Command<'_>, verdict: Verdict) {
         if let Some(request) = Request::of(command)
-            && verdict.is_accepted()
+            && (verdict.is_accepted() || matches!(verdict, Verdict::Withdrawing { .. }))
             && self.digests.digest(&request).is_none()
         {
             self.digests.add_digest(&request);

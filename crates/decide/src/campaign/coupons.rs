@@ -1,10 +1,10 @@
-//! The use of coupons: `redeem` and `unredeem`, also for an order.
+//! The use of coupons: `redeem` and `unredeem`.
 
-use alloc::{boxed::Box, collections::BTreeMap};
+use alloc::collections::BTreeMap;
 
 use dibs_model::{Rank, Rule, Timestamp, Verdict};
 
-use super::Campaign;
+use super::{Campaign, Till};
 use crate::{
     encoding::encode_fields,
     event::{Event, Redemption},
@@ -16,13 +16,11 @@ use crate::{
 #[derive(Default)]
 pub(super) struct Coupons {
     redemptions: BTreeMap<Rank, Redemption>,
-    /// The orders of those redemptions that name one.
-    orders: BTreeMap<Rank, Box<str>>,
     /// Units of all redeemed coupons.
     units: u64,
 }
 
-encode_fields!(Coupons { redemptions, orders, units });
+encode_fields!(Coupons { redemptions, units });
 encode_fields!(Redemption { by, key, at });
 
 impl Campaign {
@@ -36,46 +34,15 @@ impl Campaign {
         self.coupons.units
     }
 
-    /// The order that has redeemed the coupon with this rank.
-    pub fn order(&self, rank: Rank) -> Option<&str> {
-        self.coupons.orders.get(&rank).map(|order| &**order)
-    }
-
-    /// Whether the coupon is redeemed by somebody else or for another order. An empty text matches all.
-    pub(super) fn is_used_by_other(&self, rank: Rank, by: &str, order: &str) -> bool {
-        self.redemption(rank).is_some_and(|used| {
-            !by.is_empty() && *used.by != *by || !order.is_empty() && self.order(rank) != Some(order)
-        })
-    }
-
-    pub(super) fn redeem_for(
-        &mut self,
-        context: Context<'_>,
-        rank: Rank,
-        by: &str,
-        order: &str,
-        emit: &mut impl FnMut(Event),
-    ) -> Verdict {
-        match self.redeem(context, rank, by, "", emit) {
-            Verdict::AlreadyRedeemed { rank, at } if self.order(rank) == Some(order) => {
-                Verdict::Redeemed { rank, at }
-            }
-            verdict @ Verdict::Redeemed { .. } => {
-                self.coupons.orders.insert(rank, order.into());
-                verdict
-            }
-            refusal => refusal,
-        }
-    }
-
     pub(super) fn redeem(
         &mut self,
         context: Context<'_>,
         rank: Rank,
-        by: &str,
+        till: Till<'_>,
         key: &str,
         emit: &mut impl FnMut(Event),
     ) -> Verdict {
+        let by = till.by;
         match self.winners.get(rank).map(|w| w.status) {
             Some(Status::Expired) if let Some(at) = self.returned_at(rank) => {
                 Verdict::CouponExpired { rank, at }
@@ -84,7 +51,8 @@ impl Campaign {
             Some(Status::Reserved) => Verdict::Unconfirmed,
             Some(Status::Redeemed) => {
                 let earlier = &self.coupons.redemptions[&rank];
-                if !key.is_empty() && *earlier.key == *key && *earlier.by == *by {
+                if !key.is_empty() && *earlier.key == *key && *earlier.by == *by && self.is_sender(rank, till)
+                {
                     Verdict::Redeemed { rank, at: earlier.at }
                 } else {
                     Verdict::AlreadyRedeemed { rank, at: earlier.at }
@@ -98,12 +66,16 @@ impl Campaign {
                 if let Some(at) = self.ended_at(rank, context.now) {
                     return Verdict::CouponExpired { rank, at };
                 }
+                if self.is_withdrawing_rank(rank) {
+                    return Verdict::Withdrawing { rank };
+                }
                 if self.exceeds_redemptions(rank) {
                     return Verdict::SoldOut;
                 }
                 let redemption = Redemption { by: by.into(), key: key.into(), at: context.now };
                 self.mark_redeemed(rank, redemption, emit);
                 self.set_actor(rank, context.actor);
+                self.set_sender(rank, till);
                 Verdict::Redeemed { rank, at: context.now }
             }
         }
@@ -111,13 +83,16 @@ impl Campaign {
 
     /// Whether a new redemption of this coupon would succeed.
     pub fn can_redeem(&self, rank: Rank, now: Timestamp) -> bool {
-        self.winners.get(rank).is_some_and(|win| win.status == Status::Won)
+        self.is_unused_coupon(rank)
             && self.ended_at(rank, now).is_none()
+            && !self.is_withdrawing_rank(rank)
             && !self.exceeds_redemptions(rank)
     }
 
-    fn exceeds_redemptions(&self, rank: Rank) -> bool {
-        (1..self.redeemed() + self.units_of(rank)).contains(&self.spec().max_redemptions)
+    /// Whether a redemption of this coupon would exceed `max_redemptions`.
+    pub fn exceeds_redemptions(&self, rank: Rank) -> bool {
+        let most = self.spec().max_redemptions;
+        most > 0 && self.redeemed() + self.units_of(rank) > most
     }
 
     /// The end of a coupon that has returned unused. The campaign may have a later end by now.
@@ -127,6 +102,8 @@ impl Campaign {
     }
 
     pub(super) fn mark_redeemed(&mut self, rank: Rank, redemption: Redemption, emit: &mut impl FnMut(Event)) {
+        // A take-over can recover the redemption of a coupon that is withdrawn.
+        self.keep(rank);
         self.winners.set(rank, Status::Redeemed, None);
         self.coupons.redemptions.insert(rank, redemption.clone());
         self.coupons.units += self.units_of(rank);
@@ -153,7 +130,7 @@ impl Campaign {
         if !self.is_undone_by(rank, key) {
             self.winners.set(rank, Status::Won, None);
             let used = self.coupons.redemptions.remove(&rank).expect("a redeemed win has a redemption");
-            self.coupons.orders.remove(&rank);
+            self.forget_order(rank, &used.by);
             self.coupons.units -= self.units_of(rank);
             self.return_if_ended(rank);
             self.forget_actor(rank);

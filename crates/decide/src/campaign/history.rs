@@ -161,7 +161,7 @@ impl Campaign {
         self.history.changes.iter()
     }
 
-    /// Names the current definition and stock: the time of their last change, or more. So it is never 0, and a restored log
+    /// Names the current definition, stock and imported codes: the time of their last change, or more. So it is never 0, and a restored log
     /// does not repeat it, as it would an offset.
     pub fn revision(&self) -> u64 {
         self.history.revision
@@ -184,7 +184,8 @@ impl Campaign {
     }
 
     pub(super) fn record_change_per(&mut self, context: Context<'_>, kind: ChangeKind, per: Keys) {
-        if matches!(kind, ChangeKind::Create | ChangeKind::Change | ChangeKind::Restock { .. }) {
+        use ChangeKind::{Change, Codes, Create, RemoveCodes, Restock};
+        if matches!(kind, Create | Change | Restock { .. } | Codes { .. } | RemoveCodes { .. }) {
             self.history.revision = context.now.next_revision(self.history.revision);
         }
         if self.history.changes.len() == CHANGES {

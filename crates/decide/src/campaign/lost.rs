@@ -173,8 +173,7 @@ impl Campaign {
             // A reservation had its own unit, so the one that was kept for it is free now.
             self.serve_waitlist(context, emit);
         }
-        let is_unused = self.winners.get(rank).is_some_and(|win| win.status == Status::Won);
-        if let Some((by, at)) = lost.redemption().filter(|_| is_unused) {
+        if let Some((by, at)) = lost.redemption().filter(|_| self.is_unused_coupon(rank)) {
             self.mark_redeemed(rank, Redemption { by: by.into(), key: "".into(), at }, emit);
         }
         Verdict::Done

@@ -1,21 +1,34 @@
-//! Wins that must be confirmed in time: `confirm` and `expire`.
+//! Wins that must be confirmed in time: `confirm`, `extend` and `expire`.
 
 use alloc::collections::BTreeMap;
 
-use dibs_model::{Rank, Rule, Timestamp, Verdict};
+use dibs_model::{Rank, Rule, Timestamp, Verdict, limits::EXTENSION_SECONDS};
 
 use super::Campaign;
 use crate::{encoding::encode_fields, event::Event, record::Context, requests::Action, winners::Status};
 
 #[derive(Default)]
 pub(super) struct Reservations {
-    /// Deadlines of unconfirmed wins. The order of ranks is also the order of deadlines: log time never
+    /// Deadlines of unconfirmed wins that were not extended. The order of ranks is also the order of deadlines: log time never
     /// decreases, and a later win never has an earlier deadline.
     deadlines: BTreeMap<Rank, Timestamp>,
+    /// Deadlines of the extended ones.
+    extended: BTreeMap<Rank, Timestamp>,
+    /// Their first deadlines, in the order of the present ones.
+    first_deadlines: BTreeMap<(Timestamp, Rank), Timestamp>,
     units: u64,
 }
 
-encode_fields!(Reservations { deadlines, units });
+encode_fields!(Reservations { deadlines, extended, first_deadlines, units });
+
+impl Reservations {
+    /// Removes a deadline, and returns the first one that the reservation had.
+    fn remove(&mut self, rank: Rank) -> Option<Timestamp> {
+        self.deadlines
+            .remove(&rank)
+            .or_else(|| self.first_deadlines.remove(&(self.extended.remove(&rank)?, rank)))
+    }
+}
 
 impl Campaign {
     /// Number of units in reservations: wins that wait for `confirm`.
@@ -25,7 +38,7 @@ impl Campaign {
 
     /// Deadline for the confirmation of a reservation.
     pub fn confirm_by(&self, rank: Rank) -> Option<Timestamp> {
-        self.reservations.deadlines.get(&rank).copied()
+        self.reservations.deadlines.get(&rank).or_else(|| self.reservations.extended.get(&rank)).copied()
     }
 
     /// Reservation that expires first, and its deadline.
@@ -35,7 +48,13 @@ impl Campaign {
 
     /// Reservations and their deadlines, earliest first. None ends before a `settle`, because its `confirm` may be lost.
     pub fn deadlines(&self) -> impl Iterator<Item = (Rank, Timestamp)> {
-        self.reservations.deadlines.iter().take_while(|_| !self.awaits_settlement()).map(|(r, t)| (*r, *t))
+        let mut plain = self.reservations.deadlines.iter().map(|(rank, at)| (*rank, *at)).peekable();
+        let mut extended = self.reservations.first_deadlines.keys().map(|(at, rank)| (*rank, *at)).peekable();
+        let earliest = move || {
+            let other = extended.peek().map_or(Timestamp::NEVER, |(_, at)| *at);
+            plain.next_if(|(_, at)| *at <= other).or_else(|| extended.next())
+        };
+        core::iter::from_fn(earliest).take_while(|_| !self.awaits_settlement())
     }
 
     pub(super) fn confirm(
@@ -43,10 +62,16 @@ impl Campaign {
         context: Context<'_>,
         user: &str,
         rank: Option<Rank>,
-        key: &str,
+        (key, order): (&str, &str),
         emit: &mut impl FnMut(Event),
     ) -> Verdict {
-        let rank = match rank {
+        let paid = || {
+            self.winners
+                .wins_of(user)
+                .map(|win| win.rank)
+                .find(|rank| self.confirming_order(*rank) == Some(order))
+        };
+        let rank = match rank.or_else(paid) {
             None if self.spec().has(Rule::LatestClaimIsMeant) => match self.win_to_confirm(user, key) {
                 None => return Verdict::NoSuchWin,
                 rank => rank,
@@ -66,6 +91,7 @@ impl Campaign {
             }
             Status::Reserved => {
                 self.end_reservation(rank);
+                self.set_confirmation(rank, key, order);
                 self.winners.set(rank, Status::Won, Some(context.offset));
                 // A reservation that is never confirmed uses up no code.
                 if self.spec().has(Rule::CodeComesWithCoupon) {
@@ -77,6 +103,40 @@ impl Campaign {
             Status::Won | Status::Redeemed => Verdict::Confirmed { rank },
             Status::Expired => Verdict::Expired { rank },
             Status::Cancelled => Verdict::NoSuchWin,
+        }
+    }
+
+    pub(super) fn extend(
+        &mut self,
+        context: Context<'_>,
+        (user, rank): (&str, Option<Rank>),
+        seconds: u32,
+        key: &str,
+    ) -> Verdict {
+        let earlier = self.requests.users.get(Action::Extend, user, key);
+        match self.find_win(user, earlier.or(rank), |status| status == Status::Reserved) {
+            None | Some((_, Status::Cancelled)) => Verdict::NoSuchWin,
+            Some((rank, Status::Won | Status::Redeemed)) => Verdict::Confirmed { rank },
+            Some((rank, Status::Expired)) => Verdict::Expired { rank },
+            Some((rank, Status::Reserved)) if self.is_overdue(rank, context.now) => Verdict::Expired { rank },
+            Some((rank, Status::Reserved)) if earlier.is_some() => Verdict::Extended { rank },
+            Some((rank, Status::Reserved)) => {
+                let deadline = self.confirm_by(rank).expect("a reservation has a deadline");
+                let first =
+                    self.reservations.first_deadlines.get(&(deadline, rank)).map_or(deadline, |at| *at);
+                let (wanted, latest) =
+                    (context.now.plus_seconds(seconds), first.plus_seconds(EXTENSION_SECONDS));
+                if wanted > latest {
+                    return Verdict::HoldLimit { at: latest };
+                }
+                if wanted > deadline {
+                    self.reservations.remove(rank);
+                    self.reservations.extended.insert(rank, wanted);
+                    self.reservations.first_deadlines.insert((wanted, rank), first);
+                }
+                self.requests.users.insert(Action::Extend, user, key, rank);
+                Verdict::Extended { rank }
+            }
         }
     }
 
@@ -140,7 +200,7 @@ impl Campaign {
 
     /// Returns whether the win was a reservation.
     pub(super) fn end_reservation(&mut self, rank: Rank) -> bool {
-        let was_reserved = self.reservations.deadlines.remove(&rank).is_some();
+        let was_reserved = self.reservations.remove(rank).is_some();
         self.reservations.units -= if was_reserved { self.units_of(rank) } else { 0 };
         was_reserved
     }

@@ -2,10 +2,10 @@
 
 use alloc::vec::Vec;
 
-use dibs_model::{Rank, Timestamp, UnusedCoupons};
+use dibs_model::{Canceller, Rank, Rule, Timestamp, UnusedCoupons};
 
 use super::Campaign;
-use crate::{encoding::encode_fields, event::Event, winners::Status};
+use crate::{encoding::encode_fields, event::Event, record::Context, winners::Status};
 
 #[derive(Default)]
 pub(super) struct Returns {
@@ -30,14 +30,15 @@ impl Campaign {
         }
     }
 
-    pub(super) fn return_unused(&mut self, now: Timestamp, emit: &mut impl FnMut(Event)) {
-        while self.next_return() <= now {
+    pub(super) fn return_unused(&mut self, context: Context<'_>, emit: &mut impl FnMut(Event)) {
+        while self.next_return() <= context.now {
             let rank = self.returns.undone.pop().unwrap_or_else(|| {
                 self.returns.checked += 1;
                 self.winners.nth(self.returns.checked).expect("it was due").rank
             });
-            if self.winners.get(rank).is_some_and(|win| win.status == Status::Won) {
-                self.give_back(rank, Status::Expired, emit);
+            if self.is_unused_coupon(rank) {
+                let by = self.spec().has(Rule::ExpiryIsNamed).then_some(Canceller::Expiry);
+                self.withdraw(context, rank, (Status::Expired, by), emit);
             }
         }
     }

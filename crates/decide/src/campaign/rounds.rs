@@ -69,7 +69,7 @@ impl Campaign {
                 self.empty_waitlist();
             }
         }
-        self.return_unused(context.now, emit);
+        self.return_unused(context, emit);
         if self.next_round_start() <= context.now {
             self.expire_overdue(context.now, emit);
             self.empty_waitlist();

@@ -1,6 +1,6 @@
 //! A win takes a unit, and `cancel` gives it back.
 
-use dibs_model::{Offset, Rank, Rule, Timestamp, Verdict, allotment::Demand};
+use dibs_model::{Canceller, Offset, Rank, Rule, Timestamp, Verdict, allotment::Demand};
 
 use super::{Campaign, admission::Claim};
 use crate::{
@@ -113,9 +113,9 @@ impl Campaign {
     pub(super) fn cancel(
         &mut self,
         context: Context<'_>,
-        user: &str,
-        rank: Option<Rank>,
+        (user, rank): (&str, Option<Rank>),
         key: &str,
+        by: Option<Canceller>,
         emit: &mut impl FnMut(Event),
     ) -> Verdict {
         if self.is_fixed_entry(user, context.now) {
@@ -133,21 +133,32 @@ impl Campaign {
         let Some((rank, status)) = self.find_win(user, rank, Status::is_live) else {
             return Verdict::NoSuchWin;
         };
-        if let Some(refusal) = self.refuse_cancel(user, rank, context.now) {
+        if let Some(refusal) = self.refuse_cancel(user, rank, by, context.now) {
             return refusal;
         }
-        if status != Status::Cancelled {
+        if status != Status::Cancelled && !self.is_withdrawing_rank(rank) {
             self.set_actor(rank, context.actor);
-            self.release(context, rank, Status::Cancelled, emit);
+            self.withdraw(context, rank, (Status::Cancelled, by), emit);
+            self.serve_waitlist(context, emit);
         }
-        Verdict::Cancelled
+        if self.is_withdrawing_rank(rank) { Verdict::Withdrawing { rank } } else { Verdict::Cancelled }
     }
 
-    pub(super) fn refuse_cancel(&self, user: &str, rank: Rank, now: Timestamp) -> Option<Verdict> {
+    pub(super) fn refuse_cancel(
+        &self,
+        user: &str,
+        rank: Rank,
+        by: Option<Canceller>,
+        now: Timestamp,
+    ) -> Option<Verdict> {
+        let is_forbidden = by == Some(Canceller::Customer) && !self.spec().lets_customers_cancel(now);
         match self.find_win(user, Some(rank), Status::is_live) {
             _ if self.is_fixed_entry(user, now) => Some(Verdict::DrawPending),
             None => Some(Verdict::NoSuchWin),
             Some((_, Status::Redeemed)) => Some(Verdict::InUse),
+            Some((_, Status::Won)) if is_forbidden && !self.is_withdrawing_rank(rank) => {
+                Some(Verdict::NotCancellable)
+            }
             Some((_, Status::Expired)) => Some(Verdict::Expired { rank }),
             Some((_, Status::Reserved | Status::Won | Status::Cancelled)) => None,
         }

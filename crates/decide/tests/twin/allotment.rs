@@ -80,10 +80,10 @@ fn command() -> impl Strategy<Value = Command<'static>> {
     let key = select(&["", "", "k1", "k2", "k3"][..]);
     prop_oneof![
         20 => (user(), key, wish()).prop_map(|(user, key, wish)| Command::Claim { user: user.into(), key: key.into(), wish: Some(wish.into()) }),
-        8 => (user(), option::of(rank())).prop_map(|(user, rank)| Command::Cancel { user: user.into(), rank, key: "".into() }),
-        4 => (user(), option::of(rank())).prop_map(|(user, rank)| Command::Confirm { user: user.into(), rank, key: "".into() }),
+        8 => (user(), option::of(rank())).prop_map(|(user, rank)| Command::cancel(user, rank, "")),
+        4 => (user(), option::of(rank())).prop_map(|(user, rank)| Command::confirm(user, rank, "")),
         2 => rank().prop_map(|rank| Command::Expire { rank }),
-        4 => rank().prop_map(|rank| Command::Redeem { rank, by: "till".into(), key: "".into() }),
+        4 => rank().prop_map(|rank| Command::redeem(rank, "till", "")),
         2 => rank().prop_map(|rank| Command::Unredeem { rank, key: "".into() }),
         1 => (1u64..4, per).prop_map(|(units, per)| Command::Restock { units, key: "".into(), per }),
         1 => Just(Command::Open),

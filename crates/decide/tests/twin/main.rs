@@ -30,6 +30,7 @@ fn with_key(mut command: Command<'static>, new: String) -> Command<'static> {
     match &mut command {
         Command::Claim { key, .. }
         | Command::Confirm { key, .. }
+        | Command::Extend { key, .. }
         | Command::Cancel { key, .. }
         | Command::Redeem { key, .. }
         | Command::Unredeem { key, .. }
@@ -47,6 +48,9 @@ fn with_key(mut command: Command<'static>, new: String) -> Command<'static> {
         | Command::End
         | Command::Remind
         | Command::RedeemFor { .. }
+        | Command::Checkout { .. }
+        | Command::Release { .. }
+        | Command::Keep { .. }
         | Command::Restore { .. }
         | Command::SetAside(_)
         | Command::Recover(_)
@@ -86,6 +90,11 @@ fn compare_states(state: &State, twin: &Twin) {
     let positions = twin.waitlist.iter().map(|(user, ..)| campaign.position_of(user));
     assert!(positions.eq((1..=campaign.waiting()).map(Some)), "the waitlist is {:?}", twin.waitlist);
     assert!(!twin.is_anything_due() || state.due(state.now()).count() == 1, "the decider would not wake up");
+    assert!(campaign.deadlines().is_sorted_by_key(|(_, at)| at), "a reservation would expire late");
+    assert_eq!(
+        BTreeSet::from_iter(state.withdrawing().flat_map(Campaign::withdrawals).map(|(rank, _)| rank)),
+        twin.withdrawing
+    );
     if campaign.spec().codes == CodeSource::Imported {
         let given =
             (1..=campaign.ranks()).filter_map(|r| Some((campaign.code_number(r)?.into(), r as usize)));
@@ -112,6 +121,10 @@ fn schedules_reach_draws_reminders_ends_and_every_change() {
                 Command::Draw { .. } if events.len() > 2 => reached.extend(["a draw with two winners"]),
                 Command::Remind if !events.is_empty() => reached.extend(["a reminder"]),
                 Command::Recover(_) if !events.is_empty() => reached.extend(["a recovered win"]),
+                Command::Release { .. } if !events.is_empty() => reached.extend(["a release"]),
+                Command::RedeemFor { .. } if verdict == Verdict::NotRedeemed => {
+                    reached.extend(["a blocked order"])
+                }
                 Command::End if !events.is_empty() => reached.extend(["an end"]),
                 Command::Change { change, .. } if !events.is_empty() => {
                     reached.extend(change.values().keys().map(|setting| setting.name()));
@@ -131,6 +144,11 @@ fn schedules_reach_draws_reminders_ends_and_every_change() {
         "draw_pending",
         "coupon_expired",
         "expired",
+        "extended",
+        "hold_limit",
+        "not_cancellable",
+        "a release",
+        "a blocked order",
     ];
     let missing: Vec<_> = changes.chain(others).filter(|name| !reached.contains(name)).collect();
     assert_eq!(missing, [""; 0]);
@@ -228,7 +246,7 @@ proptest! {
             let (verdict, _) = apply(&mut state, step);
             let kinds = ["restock", "change", "draw", "pause", "resume", "close", "settle", "recover", "unredeem", "unredeem_for"];
             if kinds.contains(&step.command.kind().name()) || matches!(step.command, Command::Cancel { rank: Some(_), .. }) {
-                let accepted = ["done", "restocked", "cancelled", "unredeemed", "unknown_campaign"].contains(&verdict.name());
+                let accepted = ["done", "restocked", "cancelled", "cancellation_pending", "unredeemed", "unknown_campaign"].contains(&verdict.name());
                 prop_assert_eq!(foreseen, (!accepted).then_some(verdict), "{:?}", step);
             }
         }
@@ -238,18 +256,23 @@ proptest! {
     fn a_command_for_an_earlier_revision_changes_nothing(steps in schedule(), lags in proptest::collection::vec(0u64..2, 120)) {
         let mut state = State::new(7);
         apply(&mut state, &steps[0]);
+        let revised = |state: &State, command: &Command<'_>| {
+            // A take-over sets codes aside and gives them back, as wins would use them.
+            let is_take_over = matches!(command, Command::SetAside(_) | Command::Recover(_) | Command::Settle { .. });
+            let removed = state.code_numbers("c").filter(|_| !is_take_over).map(dibs_decide::CodeNumbers::removed);
+            state.campaign("c").map(|campaign| (campaign.spec().clone(), campaign.stock(), campaign.imported_codes(), removed))
+        };
         for (step, lag) in steps[1..].iter().zip(lags) {
             let Some(campaign) = state.campaign("c") else { break };
-            let (revision, before) = (campaign.revision(), (campaign.spec().clone(), campaign.stock()));
-            let is_checked = campaign.is_retry(&step.command).is_none() && !matches!(step.command, Command::Restore { .. });
+            let (revision, before) = (campaign.revision(), revised(&state, &step.command));
+            let is_checked = campaign.is_retry(&step.command).is_none() && !matches!(step.command, Command::Restore { .. } | Command::Checkout { .. });
             let (json, mut events) = (step.command.to_json(), Vec::new());
             let record = Record { revision: Some(revision - lag), ..record(step.offset, step.time, &json) };
             let verdict = state.apply_record(record, &mut events);
             prop_assert!(!is_checked || (verdict == Verdict::Stale) == (lag > 0), "{:?}", step);
             prop_assert!(verdict != Verdict::Stale || events.is_empty());
             let campaign = state.campaign("c").unwrap();
-            let is_changed = before != (campaign.spec().clone(), campaign.stock());
-            prop_assert_eq!(is_changed, campaign.revision() != revision);
+            prop_assert_eq!(before != revised(&state, &step.command), campaign.revision() != revision);
         }
     }
 
@@ -297,6 +320,7 @@ proptest! {
             let is_unkeyed = matches!(
                 command,
                 Command::RedeemFor { .. }
+                    | Command::Release { .. }
                     | Command::Remind
                     | Command::End
                     | Command::SetAside(_)

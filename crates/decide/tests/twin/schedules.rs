@@ -1,8 +1,10 @@
 //! Random campaigns and commands. A new setting or command does not compile until it has values here.
 
+use std::borrow::Cow;
+
 use dibs_model::{
-    CampaignSpec, Command, CommandKind, Keys, LostRanks, LostWin, RULES, Rule, Setting, SpecChange,
-    Timestamp,
+    CampaignSpec, Canceller, Command, CommandKind, Keys, LostRanks, LostWin, RULES, Rule, Setting,
+    SpecChange, Timestamp,
     campaign::{SettingValues, Value},
 };
 use proptest::{option, prelude::*, sample::select, strategy::Union};
@@ -32,7 +34,8 @@ fn value(setting: Setting) -> BoxedStrategy<Value> {
         Setting::ImportedCodes
         | Setting::IntakeFromStart
         | Setting::ClaimAgainAfterCancel
-        | Setting::ServiceConfirms => any::<bool>().prop_map(Value::Flag).boxed(),
+        | Setting::ServiceConfirms
+        | Setting::ServiceCancels => any::<bool>().prop_map(Value::Flag).boxed(),
         Setting::ValidUntil => prop_oneof![never(), time(1_000, 10, 60), time(DAY_MS / 2, 1, 9)].boxed(),
         Setting::ValidDays => number(&[0, 0, 1, 2, 3]),
         Setting::RemindDays => number(&[0, 1, 1, 2]),
@@ -55,7 +58,9 @@ fn value(setting: Setting) -> BoxedStrategy<Value> {
         ]),
         Setting::Require => json(&["{}", r#"{"grade":"gold"}"#]),
         Setting::MaxQuantity => number(&[1, 1, 2]),
-        Setting::HoldUntil => prop_oneof![3 => never(), 1 => time(1_000, 12, 30)].boxed(),
+        Setting::HoldUntil | Setting::CancelUntil => {
+            prop_oneof![3 => never(), 1 => time(1_000, 12, 30)].boxed()
+        }
         Setting::HoldForRound | Setting::ValidForRound => {
             prop::bool::weighted(0.2).prop_map(Value::Flag).boxed()
         }
@@ -104,50 +109,106 @@ fn change() -> impl Strategy<Value = SpecChange> {
     proptest::collection::vec(entry, 1..4).prop_map(SpecChange::new)
 }
 
-/// Commands of one kind, and their weight among all commands.
-fn commands_of(kind: CommandKind) -> (u32, BoxedStrategy<Command<'static>>) {
-    let user = || (0u8..8).prop_map(|u| format!("u{u}").into());
-    let key = || select(&["", "k1", "k2"][..]).prop_map(Into::into);
+fn user() -> impl Strategy<Value = Cow<'static, str>> {
+    (0u8..8).prop_map(|u| format!("u{u}").into())
+}
+
+fn text(all: &'static [&'static str]) -> impl Strategy<Value = Cow<'static, str>> {
+    select(all).prop_map(Into::into)
+}
+
+fn key() -> impl Strategy<Value = Cow<'static, str>> {
+    text(&["", "k1", "k2"])
+}
+
+/// Like [`commands_of`], for what becomes of a win.
+fn commands_of_win(kind: CommandKind) -> (u32, BoxedStrategy<Command<'static>>) {
     let rank = || prop_oneof![1u32..4, 1u32..9];
     let which = || (user(), option::of(rank()), key());
+    let till = || {
+        (
+            prop_oneof![Just(1), rank()],
+            text(&["pos", "pos", "web"]),
+            option::weighted(0.8, text(&["north", "south"])),
+        )
+    };
+    match kind {
+        CommandKind::Confirm => (
+            24,
+            (which(), text(&["", "A", "B"]))
+                .prop_map(|((user, rank, key), order)| Command::Confirm { user, rank, key, order })
+                .boxed(),
+        ),
+        CommandKind::Extend => (
+            12,
+            (which(), select(&[1, 3, 9, 3_601][..]))
+                .prop_map(|((user, rank, key), seconds)| Command::Extend { user, rank, seconds, key })
+                .boxed(),
+        ),
+        CommandKind::Cancel => (
+            24,
+            (which(), option::of(select(&[Canceller::Customer, Canceller::Staff][..])))
+                .prop_map(|((user, rank, key), by)| Command::Cancel { user, rank, key, by })
+                .boxed(),
+        ),
+        CommandKind::Checkout => {
+            (6, prop::bool::weighted(0.7).prop_map(|is_in_shop| Command::Checkout { is_in_shop }).boxed())
+        }
+        CommandKind::Release => (10, rank().prop_map(|rank| Command::Release { rank }).boxed()),
+        CommandKind::Keep => (6, rank().prop_map(|rank| Command::Keep { rank }).boxed()),
+        CommandKind::Expire => (24, rank().prop_map(|rank| Command::Expire { rank }).boxed()),
+        CommandKind::Redeem => (
+            16,
+            (till(), key())
+                .prop_map(|((rank, by, sender), key)| Command::Redeem { rank, by, key, sender })
+                .boxed(),
+        ),
+        CommandKind::Unredeem => {
+            (8, (rank(), key()).prop_map(|(rank, key)| Command::Unredeem { rank, key }).boxed())
+        }
+        CommandKind::RedeemFor => (
+            20,
+            (till(), text(&["A", "A", "B"]))
+                .prop_map(|((rank, by, sender), order)| Command::RedeemFor { rank, by, order, sender })
+                .boxed(),
+        ),
+        CommandKind::UnredeemFor => {
+            let fields = (till(), text(&["", "", "pos", "web"]), text(&["", "A", "A", "B"]), key());
+            (
+                12,
+                fields
+                    .prop_map(|((rank, _, sender), by, order, key)| Command::UnredeemFor {
+                        rank,
+                        by,
+                        order,
+                        key,
+                        sender,
+                    })
+                    .boxed(),
+            )
+        }
+        _ => unreachable!("{kind:?} concerns the campaign"),
+    }
+}
+
+/// Commands of one kind, and their weight among all commands.
+fn commands_of(kind: CommandKind) -> (u32, BoxedStrategy<Command<'static>>) {
     match kind {
         CommandKind::Create => (1, spec().prop_map(|spec| Command::Create(Box::new(spec))).boxed()),
         CommandKind::Claim => {
             (96, (user(), key()).prop_map(|(user, key)| Command::Claim { user, key, wish: None }).boxed())
         }
-        CommandKind::Confirm => {
-            (24, which().prop_map(|(user, rank, key)| Command::Confirm { user, rank, key }).boxed())
-        }
-        CommandKind::Cancel => {
-            (24, which().prop_map(|(user, rank, key)| Command::Cancel { user, rank, key }).boxed())
-        }
-        CommandKind::Expire => (24, rank().prop_map(|rank| Command::Expire { rank }).boxed()),
-        CommandKind::Redeem => (
-            16,
-            (rank(), user(), key()).prop_map(|(rank, by, key)| Command::Redeem { rank, by, key }).boxed(),
-        ),
-        CommandKind::Unredeem => {
-            (8, (rank(), key()).prop_map(|(rank, key)| Command::Unredeem { rank, key }).boxed())
-        }
-        CommandKind::RedeemFor => {
-            let fields = (rank(), user(), select(&["A", "B"][..]));
-            (
-                8,
-                fields
-                    .prop_map(|(rank, by, order)| Command::RedeemFor { rank, by, order: order.into() })
-                    .boxed(),
-            )
-        }
-        CommandKind::UnredeemFor => {
-            let text = |all: &'static [&'static str]| select(all).prop_map(Into::into);
-            let fields = (rank(), text(&["", "", "u1"]), text(&["", "A", "B"]), key());
-            (
-                8,
-                fields
-                    .prop_map(|(rank, by, order, key)| Command::UnredeemFor { rank, by, order, key })
-                    .boxed(),
-            )
-        }
+        CommandKind::Confirm
+        | CommandKind::Extend
+        | CommandKind::Cancel
+        | CommandKind::Checkout
+        | CommandKind::Release
+        | CommandKind::Keep
+        | CommandKind::Expire
+        | CommandKind::Redeem
+        | CommandKind::Unredeem
+        | CommandKind::RedeemFor
+        | CommandKind::UnredeemFor => commands_of_win(kind),
         CommandKind::Restock => {
             let units = prop_oneof![1u64..4, 20u64..40];
             (

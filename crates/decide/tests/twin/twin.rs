@@ -1,12 +1,15 @@
 //! The twin: the rules again, as simply as possible.
 
+mod ends;
 mod keys;
 mod lost;
 mod orders;
 
-use dibs_decide::{Event, Status};
+use std::collections::BTreeSet;
+
+use dibs_decide::{Event, Status, Till};
 use dibs_model::{
-    CampaignSpec, CodeSource, Command, Setting, SpecChange, Timestamp, Verdict, campaign::Value,
+    CampaignSpec, Canceller, CodeSource, Command, Setting, SpecChange, Timestamp, Verdict, campaign::Value,
 };
 use sha2::{Digest, Sha256};
 
@@ -22,6 +25,10 @@ struct TwinWin {
     won_at: i64,
     is_reminded: bool,
     deadline: i64,
+    extended: Option<i64>,
+    sender: Option<String>,
+    /// The order that has confirmed it.
+    payment: Option<String>,
     redeemed: Option<(String, String, i64)>,
 }
 
@@ -68,6 +75,13 @@ pub(crate) struct Twin {
     codes_follow_ranks: u64,
     /// Rank and order of each redemption that names one.
     orders: Vec<(u32, String)>,
+    /// Orders that a till has presented without keeping the coupon, or whose undo came first, by `by`.
+    presented: Vec<orders::Entry>,
+    blocked: Vec<orders::Entry>,
+    /// Orders with the number of another till's, by sender.
+    rivals: Vec<orders::Entry>,
+    is_checkout_in_shop: bool,
+    pub(crate) withdrawing: BTreeSet<u32>,
     /// Accepted commands, in order.
     accepted: Vec<Command<'static>>,
 }
@@ -123,7 +137,19 @@ impl Twin {
         let deadline = self.now + i64::from(hold) * 1_000;
         let (user, key, won_at) = (user.into(), key.into(), self.now);
         let ordinal = self.in_order(None).len() + 1;
-        TwinWin { user, key, ordinal, status, won_at, is_reminded: false, deadline, redeemed: None }
+        TwinWin {
+            user,
+            key,
+            ordinal,
+            status,
+            won_at,
+            is_reminded: false,
+            deadline,
+            extended: None,
+            sender: None,
+            payment: None,
+            redeemed: None,
+        }
     }
 
     fn win(&mut self, user: &str, key: &str) -> u32 {
@@ -203,13 +229,26 @@ impl Twin {
             }
             Command::Create(_) => Verdict::Conflict,
             Command::Claim { user, key, .. } => self.claim(&spec, user, key),
-            Command::Confirm { user, rank, key } => self.confirm(user, *rank, key),
-            Command::Cancel { user, rank, key } => self.cancel(user, *rank, key),
+            Command::Confirm { user, rank, key, order } => self.confirm(user, *rank, key, order),
+            Command::Extend { user, rank, seconds, key } => self.extend(user, *rank, *seconds, key),
+            Command::Cancel { user, rank, key, by } => self.cancel(user, *rank, key, *by),
+            Command::Checkout { is_in_shop } => {
+                self.is_checkout_in_shop = *is_in_shop;
+                Verdict::Done
+            }
+            Command::Release { rank } => self.answer_withdrawal(*rank, true),
+            Command::Keep { rank } => self.answer_withdrawal(*rank, false),
             Command::Expire { rank } => self.expire(*rank as usize - 1),
-            Command::Redeem { rank, by, key } => self.redeem(*rank as usize - 1, by, key),
+            Command::Redeem { rank, by, key, sender } => {
+                self.redeem(*rank as usize - 1, Till { by, sender: sender.as_deref() }, key)
+            }
             Command::Unredeem { rank, key } => self.unredeem(*rank, key),
-            Command::RedeemFor { rank, by, order } => self.redeem_for(*rank, by, order),
-            Command::UnredeemFor { rank, by, order, key } => self.unredeem_for(*rank, by, order, key),
+            Command::RedeemFor { rank, by, order, sender } => {
+                self.redeem_for(*rank, Till { by, sender: sender.as_deref() }, order)
+            }
+            Command::UnredeemFor { rank, by, order, key, sender } => {
+                self.unredeem_for(*rank, Till { by, sender: sender.as_deref() }, order, key)
+            }
             Command::Restock { units, key, .. } => self.restock(&spec, *units, key),
             Command::Codes { .. } if spec.codes != CodeSource::Imported => Verdict::Conflict,
             Command::Codes { imported } => {
@@ -315,7 +354,7 @@ impl Twin {
     }
 
     fn is_overdue(&self, win: &TwinWin) -> bool {
-        win.status == Status::Reserved && win.deadline < self.now && !self.waits
+        win.status == Status::Reserved && win.extended.unwrap_or(win.deadline) < self.now && !self.waits
     }
 
     fn next_to_remind(&self) -> Option<usize> {
@@ -512,7 +551,10 @@ impl Twin {
         self.claims.iter().rfind(|c| c.0 == user).map(|c| c.1)
     }
 
-    fn confirm(&mut self, user: &str, rank: Option<u32>, key: &str) -> Verdict {
+    fn confirm(&mut self, user: &str, rank: Option<u32>, key: &str, order: &str) -> Verdict {
+        let paid =
+            self.wins.iter().rposition(|win| win.user == user && win.payment.as_deref() == Some(order));
+        let rank = rank.or(paid.filter(|_| !order.is_empty()).map(|i| i as u32 + 1));
         let found = match (self.rules(), rank) {
             (2.., None) => match self.referenced_claim("confirm", user, key) {
                 None | Some(ClaimState::Waiting) => None,
@@ -532,7 +574,7 @@ impl Twin {
                 Verdict::CouponExpired { rank, at: Timestamp(self.end_of(&self.wins[i])) }
             }
             Status::Reserved => {
-                self.wins[i].status = Status::Won;
+                (self.wins[i].status, self.wins[i].payment) = (Status::Won, Some(order.into()));
                 if self.rules() > 2 {
                     self.give_code(i + 1);
                 }
@@ -544,7 +586,7 @@ impl Twin {
         }
     }
 
-    fn cancel(&mut self, user: &str, rank: Option<u32>, key: &str) -> Verdict {
+    fn cancel(&mut self, user: &str, rank: Option<u32>, key: &str, by: Option<Canceller>) -> Verdict {
         if self.awaits_draw() && self.now >= self.draw_end() && self.waitlist.iter().any(|(u, ..)| u == user)
         {
             return Verdict::DrawPending;
@@ -574,7 +616,15 @@ impl Twin {
             _ => self.find(user, rank, Status::is_live),
         };
         let Some(i) = found else { return Verdict::NoSuchWin };
+        let (rank, spec) = (i as u32 + 1, self.spec.as_ref().unwrap());
+        let is_late = spec.service_cancels || self.now >= spec.cancel_until.0;
         match self.wins[i].status {
+            _ if self.withdrawing.contains(&rank) => Verdict::Withdrawing { rank },
+            Status::Won if is_late && by == Some(Canceller::Customer) => Verdict::NotCancellable,
+            Status::Won if self.is_checkout_in_shop => {
+                self.withdrawing.insert(rank);
+                Verdict::Withdrawing { rank }
+            }
             Status::Redeemed => Verdict::InUse,
             Status::Expired => Verdict::Expired { rank: i as u32 + 1 },
             Status::Cancelled => Verdict::Cancelled,
@@ -597,23 +647,26 @@ impl Twin {
         }
     }
 
-    fn redeem(&mut self, i: usize, by: &str, key: &str) -> Verdict {
-        let (rank, now) = (i as u32 + 1, self.now);
+    fn redeem(&mut self, i: usize, till: Till<'_>, key: &str) -> Verdict {
+        let (rank, now, by) = (i as u32 + 1, self.now, till.by);
+        let has_other_sender = self.has_other_sender(rank, till);
         let was_undone = self.request("redeem", &format!("{rank} {by}"), key).is_some();
         let end = Timestamp(self.wins.get(i).map_or(0, |win| self.end_of(win)));
         let Some(w) = self.wins.get_mut(i) else { return Verdict::NoSuchWin };
         match w.status {
             Status::Won if was_undone => Verdict::NotRedeemed,
             Status::Won if now >= end.0 => Verdict::CouponExpired { rank, at: end },
+            Status::Won if self.withdrawing.contains(&rank) => Verdict::Withdrawing { rank },
             Status::Won => {
                 w.status = Status::Redeemed;
+                w.sender = till.sender.map(Into::into);
                 w.redeemed = Some((by.into(), key.into(), now));
                 Verdict::Redeemed { rank, at: Timestamp(now) }
             }
             Status::Redeemed => {
                 let (b, k, at) = w.redeemed.clone().unwrap();
                 let at = Timestamp(at);
-                if !key.is_empty() && b == by && k == key {
+                if !key.is_empty() && b == by && k == key && !has_other_sender {
                     Verdict::Redeemed { rank, at }
                 } else {
                     Verdict::AlreadyRedeemed { rank, at }
@@ -632,7 +685,12 @@ impl Twin {
             Some(w) if w.status == Status::Redeemed => {
                 let (by, used, _) = w.redeemed.take().unwrap();
                 w.status = Status::Won;
-                self.orders.retain(|(other, _)| *other != rank);
+                w.sender = None;
+                self.presented.extend(
+                    self.orders
+                        .extract_if(.., |(other, _)| *other == rank)
+                        .map(|(_, order)| (rank, by.clone(), order)),
+                );
                 self.remember("redeem", &format!("{rank} {by}"), &used, ClaimState::Left);
                 self.remember("unredeem", &rank.to_string(), key, ClaimState::Left);
                 Verdict::Unredeemed { rank }
@@ -671,6 +729,8 @@ fn set(spec: &mut CampaignSpec, setting: Setting, value: &Value) -> Limit {
         Setting::ValidUntil => (spec.validity.until = time, Limit::None),
         Setting::ValidDays => (spec.validity.days = number as u32, Limit::None),
         Setting::RemindDays => (spec.validity.remind_days = number as u32, Limit::None),
+        Setting::ServiceCancels => (spec.service_cancels = number == 1, Limit::None),
+        Setting::CancelUntil => (spec.cancel_until = time, Limit::None),
         Setting::Title => (spec.title = text.into(), Limit::None),
         Setting::Data => (spec.data = text.into(), Limit::None),
         Setting::Note => (spec.note = text.into(), Limit::None),

@@ -317,6 +317,32 @@ settings! {
         }
     }
 
+    /// Whether customers cannot cancel their coupons. They can always give up a reservation or a place on the waitlist.
+    service_cancels: bool {
+        ServiceCancels {
+            name: "service_cancels",
+            help: "Allow only API keys to cancel coupons. Customers can still give up unconfirmed wins",
+            kind: Kind::Flag,
+            default: NO,
+            changes: Changes::Always,
+            since: 1,
+            audience: Audience::Public,
+        }
+    }
+
+    /// First time at which customers can no longer cancel their coupons. [`Timestamp::NEVER`] if there is none.
+    cancel_until: Timestamp {
+        CancelUntil {
+            name: "cancel_until",
+            help: "Time from which only API keys can cancel coupons, such as 2026-08-31T00:00:00+09:00, or never",
+            kind: Kind::End,
+            default: NEVER,
+            changes: Changes::Always,
+            since: 1,
+            audience: Audience::Public,
+        }
+    }
+
     /// How long coupons can be redeemed.
     validity: Validity {
         ValidUntil {
@@ -522,6 +548,11 @@ impl CampaignSpec {
     /// Whether the campaign's version of the rules has this behaviour.
     pub fn has(&self, rule: Rule) -> bool {
         self.rules >= rule.since()
+    }
+
+    /// Whether customers can cancel their coupons at this time.
+    pub fn lets_customers_cancel(&self, now: Timestamp) -> bool {
+        !self.service_cancels && now < self.cancel_until
     }
 
     /// Whether the campaign has this label.

@@ -8,7 +8,7 @@ use serde::{
     de::{self, DeserializeSeed, IntoDeserializer, MapAccess, Visitor, value::MapAccessDeserializer},
 };
 
-use super::{Command, CommandKind, LostWin};
+use super::{Canceller, Command, CommandKind, LostWin};
 use crate::{
     CampaignSpec, Keys, Rank, RequestKey, Rule, Setting, SpecChange, Timestamp, UserId, Wish,
     campaign::{SettingValues, Value},
@@ -164,28 +164,44 @@ impl<'a> RawCommand<'a> {
             CommandKind::Claim => {
                 Command::Claim { user: self.user()?, key: self.key()?, wish: self.claim_wish }
             }
-            CommandKind::Confirm => {
-                Command::Confirm { user: self.user()?, rank: self.rank, key: self.key_or_empty() }
-            }
-            CommandKind::Cancel => {
-                Command::Cancel { user: self.user()?, rank: self.rank, key: self.key_or_empty() }
-            }
+            CommandKind::Confirm => Command::Confirm {
+                user: self.user()?,
+                rank: self.rank,
+                key: self.key_or_empty(),
+                order: read_again::<Payment>(json)?
+                    .confirm_order
+                    .map(check_order)
+                    .transpose()?
+                    .unwrap_or_default(),
+            },
+            CommandKind::Extend => Command::Extend {
+                user: self.user()?,
+                rank: self.rank,
+                seconds: seconds(json)?,
+                key: self.key()?,
+            },
+            CommandKind::Cancel => Command::Cancel {
+                user: self.user()?,
+                rank: self.rank,
+                key: self.key_or_empty(),
+                by: canceller(json),
+            },
+            CommandKind::Checkout => Command::Checkout { is_in_shop: read_again::<Checkout>(json)?.in_shop },
+            CommandKind::Release => Command::Release { rank: self.rank()? },
+            CommandKind::Keep => Command::Keep { rank: self.rank()? },
             CommandKind::Expire => Command::Expire { rank: self.rank()? },
-            CommandKind::Redeem => Command::Redeem { rank: self.rank()?, by: self.by()?, key: self.key()? },
+            CommandKind::Redeem => Command::Redeem {
+                rank: self.rank()?,
+                by: self.by()?,
+                key: self.key()?,
+                sender: sender(json)?,
+            },
             CommandKind::Unredeem => Command::Unredeem { rank: self.rank()?, key: self.key_or_empty() },
             CommandKind::RedeemFor => {
                 let order = order(json)?.ok_or_else(|| missing("order"))?;
-                Command::RedeemFor { rank: self.rank()?, by: self.by()?, order }
+                Command::RedeemFor { rank: self.rank()?, by: self.by()?, order, sender: sender(json)? }
             }
-            CommandKind::UnredeemFor => {
-                let by = if self.by.is_some() { self.by()? } else { Cow::default() };
-                Command::UnredeemFor {
-                    rank: self.rank()?,
-                    by,
-                    order: order(json)?.unwrap_or_default(),
-                    key: self.key()?,
-                }
-            }
+            CommandKind::UnredeemFor => self.unredeem_for(json)?,
             CommandKind::Restock => Command::Restock {
                 units: self.units()?,
                 key: self.key()?,
@@ -209,6 +225,16 @@ impl<'a> RawCommand<'a> {
             CommandKind::SetAside => Command::SetAside(read_again(json)?),
             CommandKind::Recover => Command::Recover(Box::new(self.lost_win(json)?)),
             CommandKind::Settle => Command::Settle { units: self.units.ok_or_else(|| missing("units"))? },
+        })
+    }
+
+    fn unredeem_for(&self, json: &[u8]) -> Result<Command<'a>, Malformed> {
+        Ok(Command::UnredeemFor {
+            by: if self.by.is_some() { self.by()? } else { Cow::default() },
+            rank: self.rank()?,
+            order: order(json)?.unwrap_or_default(),
+            key: self.key()?,
+            sender: sender(json)?,
         })
     }
 
@@ -295,10 +321,58 @@ fn order<'a>(json: &[u8]) -> Result<Option<Cow<'a, str>>, Malformed> {
     struct Order {
         order: Option<String>,
     }
-    let Some(order) = read_again::<Order>(json)?.order else { return Ok(None) };
+    read_again::<Order>(json)?.order.map(check_order).transpose()
+}
+
+fn check_order<'a>(order: String) -> Result<Cow<'a, str>, Malformed> {
     crate::ids::check_text("order", &order, limits::ORDER_BYTES)
         .map_err(|e| Malformed::Field(boxed_message(e)))?;
-    Ok(Some(order.into()))
+    Ok(order.into())
+}
+
+/// The further field of `confirm`.
+#[derive(Deserialize)]
+struct Payment {
+    confirm_order: Option<String>,
+}
+
+/// The field `sent_with`, if there is one.
+fn sender<'a>(json: &[u8]) -> Result<Option<Cow<'a, str>>, Malformed> {
+    #[derive(Deserialize)]
+    struct Sender {
+        sent_with: Option<String>,
+    }
+    match read_again::<Sender>(json)?.sent_with {
+        Some(name) if name.len() > limits::ACTOR_BYTES || name.contains('\0') => Err(missing("sent_with")),
+        name => Ok(name.map(Cow::Owned)),
+    }
+}
+
+/// The field `seconds`.
+fn seconds(json: &[u8]) -> Result<u32, Malformed> {
+    #[derive(Deserialize)]
+    struct Seconds {
+        seconds: u32,
+    }
+    Some(read_again::<Seconds>(json)?.seconds)
+        .filter(|seconds| *seconds > 0)
+        .ok_or_else(|| missing("seconds"))
+}
+
+/// The field `cancelled_by`. Other producers may have written anything there, which must stay ignored.
+fn canceller(json: &[u8]) -> Option<Canceller> {
+    #[derive(Deserialize)]
+    struct By {
+        cancelled_by: String,
+    }
+    let name = read_again::<By>(json).ok()?.cancelled_by;
+    Canceller::ALL.into_iter().find(|by| by.name() == name)
+}
+
+/// The fields of `checkout`.
+#[derive(Deserialize)]
+struct Checkout {
+    in_shop: bool,
 }
 
 /// The fields of `restore`.

@@ -2,7 +2,7 @@
 
 use alloc::{string::ToString, vec::Vec};
 
-use super::{Command, CommandKind};
+use super::{Canceller, Command, CommandKind};
 use crate::{
     CampaignSpec, Rank, Setting, SpecChange, Wish,
     campaign::{Kind, Value},
@@ -16,18 +16,35 @@ impl Command<'_> {
         let o = match self {
             Command::Create(spec) => write_spec(o, spec),
             Command::Claim { user, key, wish } => return encode_claim(o, user, key, wish.as_deref()),
-            Command::Confirm { user, rank, key } | Command::Cancel { user, rank, key } => {
-                o.text("user", user).optional_number("rank", *rank).key(key)
+            Command::Confirm { user, rank, key, order } => o
+                .text("user", user)
+                .optional_number("rank", *rank)
+                .key(key)
+                .optional_text("confirm_order", order),
+            Command::Extend { user, rank, seconds, key } => {
+                o.text("user", user).optional_number("rank", *rank).number("seconds", seconds).key(key)
             }
-            Command::Expire { rank } => o.number("rank", rank),
-            Command::Redeem { rank, by, key } => o.number("rank", rank).text("by", by).key(key),
+            Command::Cancel { user, rank, key, by } => {
+                let by = by.map_or("", Canceller::name);
+                o.text("user", user).optional_number("rank", *rank).key(key).optional_text("cancelled_by", by)
+            }
+            Command::Checkout { is_in_shop } => o.json("in_shop", is_in_shop),
+            Command::Expire { rank } | Command::Release { rank } | Command::Keep { rank } => {
+                o.number("rank", rank)
+            }
+            Command::Redeem { rank, by, key, sender } => {
+                o.number("rank", rank).text("by", by).key(key).sender(sender.as_deref())
+            }
             Command::Unredeem { rank, key } => o.number("rank", rank).key(key),
-            Command::RedeemFor { rank, by, order } => {
-                o.number("rank", rank).text("by", by).text("order", order)
+            Command::RedeemFor { rank, by, order, sender } => {
+                o.number("rank", rank).text("by", by).text("order", order).sender(sender.as_deref())
             }
-            Command::UnredeemFor { rank, by, order, key } => {
-                o.number("rank", rank).optional_text("by", by).optional_text("order", order).key(key)
-            }
+            Command::UnredeemFor { rank, by, order, key, sender } => o
+                .number("rank", rank)
+                .optional_text("by", by)
+                .optional_text("order", order)
+                .key(key)
+                .sender(sender.as_deref()),
             Command::Restock { units, key, per } if per.is_empty() => o.number("units", units).key(key),
             Command::Restock { units, key, per } => {
                 o.number("units", units).key(key).json("restock_per", per)
@@ -142,6 +159,11 @@ impl<'o> ObjectWriter<'o> {
     /// Writes the request key unless it is empty.
     fn key(self, key: &str) -> Self {
         self.optional_text("key", key)
+    }
+
+    /// Writes an empty name too, because a server without API keys has one.
+    fn sender(self, name: Option<&str>) -> Self {
+        name.into_iter().fold(self, |o, name| o.text("sent_with", name))
     }
 
     fn optional_text(self, name: &str, value: &str) -> Self {

@@ -8,6 +8,7 @@ use super::Twin;
 fn scope<'c>(command: &'c Command<'_>) -> Option<(String, &'c str)> {
     let (scope, key) = match command {
         Command::Confirm { user, key, .. } => (format!("confirm {user}"), key),
+        Command::Extend { user, key, .. } => (format!("extend {user}"), key),
         Command::Cancel { user, key, .. } => (format!("cancel {user}"), key),
         Command::Unredeem { rank, key } | Command::UnredeemFor { rank, key, .. } => {
             (format!("undo {rank}"), key)
@@ -18,17 +19,29 @@ fn scope<'c>(command: &'c Command<'_>) -> Option<(String, &'c str)> {
     (!key.is_empty()).then_some((scope, key))
 }
 
+fn without_sender(command: &Command<'static>) -> Command<'static> {
+    match command.clone() {
+        Command::Cancel { user, rank, key, .. } => Command::cancel(user, rank, key),
+        Command::UnredeemFor { rank, by, order, key, .. } => {
+            Command::UnredeemFor { rank, by, order, key, sender: None }
+        }
+        other => other,
+    }
+}
+
 impl Twin {
     pub(crate) fn apply(&mut self, ts: i64, command: &Command<'static>) -> Verdict {
         self.events.clear();
         self.now = self.now.max(ts);
         let first =
             self.accepted.iter().find(|earlier| scope(command).is_some() && scope(earlier) == scope(command));
-        if first.is_some_and(|first| first != command) && self.rules() >= 7 {
+        if first.is_some_and(|first| without_sender(first) != without_sender(command)) && self.rules() >= 7 {
             return Verdict::KeyReused;
         }
         let verdict = self.carry_out(command);
-        if ["cancelled", "confirmed", "done", "restocked", "unredeemed"].contains(&verdict.name()) {
+        if ["cancelled", "cancellation_pending", "extended", "confirmed", "done", "restocked", "unredeemed"]
+            .contains(&verdict.name())
+        {
             self.accepted.push(command.clone());
         }
         verdict

@@ -71,6 +71,7 @@ impl Twin {
             self.serve_waitlist();
         }
         if let Some((by, at)) = lost.redemption().filter(|_| self.wins[i].status == Status::Won) {
+            self.withdrawing.remove(&lost.rank);
             (self.wins[i].status, self.wins[i].redeemed) =
                 (Status::Redeemed, Some((by.into(), String::new(), at.0)));
         }
@@ -82,7 +83,9 @@ impl Twin {
         self.leave_waitlist(&lost.user);
         let mut win =
             TwinWin { status: Status::Reserved, won_at: lost.claimed_at, ..self.new_win(&lost.user, "") };
-        let later = self.wins[i..].iter().filter(|later| later.status == Status::Reserved);
+        let later = self.wins[i..]
+            .iter()
+            .filter(|later| later.status == Status::Reserved && later.extended.is_none());
         win.deadline = later.map(|later| later.deadline).fold(win.deadline, i64::min);
         self.wins[i] = win;
         self.claims.push((lost.user.to_string(), ClaimState::Won(i)));

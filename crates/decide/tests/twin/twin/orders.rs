@@ -1,24 +1,63 @@
-//! Redemptions that name an order.
+//! Redemptions that name an order, and their tills.
 
+use dibs_decide::Till;
 use dibs_model::{Timestamp, Verdict};
 
 use super::Twin;
 
+/// Rank, a name, and an order.
+pub(super) type Entry = (u32, String, String);
+
 impl Twin {
-    pub(super) fn redeem_for(&mut self, rank: u32, by: &str, order: &str) -> Verdict {
-        if self.orders.contains(&(rank, order.into())) {
-            let (.., at) = self.wins[rank as usize - 1].redeemed.as_ref().unwrap();
-            return Verdict::Redeemed { rank, at: Timestamp(*at) };
+    fn redeemer(&self, rank: u32) -> Option<&(String, String, i64)> {
+        self.wins.get(rank as usize - 1)?.redeemed.as_ref()
+    }
+
+    pub(super) fn has_other_sender(&self, rank: u32, till: Till<'_>) -> bool {
+        let first = self.wins.get(rank as usize - 1).and_then(|win| win.sender.as_deref());
+        first.is_some() && till.sender.is_some() && first != till.sender
+    }
+
+    pub(super) fn redeem_for(&mut self, rank: u32, till: Till<'_>, order: &str) -> Verdict {
+        let entry = |name: &str| (rank, name.to_owned(), order.to_owned());
+        if till.sender.is_some()
+            && (self.blocked.contains(&entry("")) || self.blocked.contains(&entry(till.by)))
+        {
+            return Verdict::NotRedeemed;
         }
-        let verdict = self.redeem(rank as usize - 1, by, "");
-        self.orders.extend(matches!(verdict, Verdict::Redeemed { .. }).then(|| (rank, order.into())));
+        if self.orders.contains(&(rank, order.into())) {
+            let (by, _, at) = self.redeemer(rank).unwrap();
+            if till.sender.is_none() || by == till.by && !self.has_other_sender(rank, till) {
+                return Verdict::Redeemed { rank, at: Timestamp(*at) };
+            }
+            self.rivals.extend(till.sender.map(entry));
+        }
+        let verdict = self.redeem(rank as usize - 1, till, "");
+        if matches!(verdict, Verdict::Redeemed { .. }) {
+            self.orders.push((rank, order.into()));
+            self.rivals.retain(|rival| Some(rival) != till.sender.map(entry).as_ref());
+        } else if till.sender.is_some() {
+            self.presented.push(entry(till.by));
+        }
         verdict
     }
 
-    pub(super) fn unredeem_for(&mut self, rank: u32, by: &str, order: &str, key: &str) -> Verdict {
-        match self.wins.get(rank as usize - 1).and_then(|win| win.redeemed.as_ref()) {
-            Some((user, ..)) if !["", user].contains(&by) => Verdict::NotRedeemed,
-            Some(_) if !order.is_empty() && !self.orders.contains(&(rank, order.into())) => {
+    pub(super) fn unredeem_for(&mut self, rank: u32, till: Till<'_>, order: &str, key: &str) -> Verdict {
+        let is_meant = |by: &str| till.by.is_empty() || till.by == by;
+        let has_order = self.orders.contains(&(rank, order.into()));
+        let has_arrived = has_order && is_meant(&self.redeemer(rank).unwrap().0)
+            || self
+                .presented
+                .iter()
+                .any(|(other, by, own)| (*other, &**own) == (rank, order) && is_meant(by));
+        if till.sender.is_some() && !has_arrived {
+            self.blocked.push((rank, till.by.into(), order.into()));
+        }
+        let is_rival =
+            till.sender.is_some_and(|sender| self.rivals.contains(&(rank, sender.into(), order.into())));
+        match self.redeemer(rank) {
+            Some((by, ..)) if !is_meant(by) || !order.is_empty() && !has_order => Verdict::NotRedeemed,
+            Some(_) if is_rival && (till.by.is_empty() || self.has_other_sender(rank, till)) => {
                 Verdict::NotRedeemed
             }
             _ => self.unredeem(rank, key),

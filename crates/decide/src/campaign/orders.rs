@@ -1,0 +1,198 @@
+//! The shop's orders: the one that has confirmed a reservation, and the one that has redeemed a coupon.
+//!
+//! Each till numbers its own orders. So a redemption repeats another one only if order, `by` and API key are the same. An undo may
+//! come with another API key, unless that key has shown an order of its own with this number.
+
+use alloc::{boxed::Box, collections::BTreeMap};
+
+use dibs_model::{
+    Rank, Verdict,
+    alias::{REDEEMER, names_owner},
+};
+
+use super::Campaign;
+use crate::{
+    encoding::encode_fields,
+    event::Event,
+    record::Context,
+    requests::{Action, RequestHistory},
+};
+
+/// Who redeems a coupon, or undoes that.
+#[derive(Clone, Copy, Debug)]
+pub struct Till<'a> {
+    /// The name that it gives itself. An undo may leave it empty.
+    pub by: &'a str,
+    /// The name of its API key. Without one, a command has its meaning of format 4.
+    pub sender: Option<&'a str>,
+}
+
+#[derive(Default)]
+pub(super) struct Orders {
+    /// The orders of those redemptions that name one.
+    redeeming: BTreeMap<Rank, Box<str>>,
+    /// The senders of those redemptions that name one.
+    senders: BTreeMap<Rank, Box<str>>,
+    /// Request key and order of each confirmation. Both can be empty.
+    confirming: BTreeMap<Rank, (Box<str>, Box<str>)>,
+    /// What is known about orders that do not have the coupon. A fact holds if its value is [`YES`].
+    facts: RequestHistory,
+}
+
+const YES: u32 = 1;
+
+encode_fields!(Orders { redeeming, senders, confirming, facts });
+
+impl Campaign {
+    /// The order that has redeemed the coupon with this rank.
+    pub fn order(&self, rank: Rank) -> Option<&str> {
+        self.orders.redeeming.get(&rank).map(|order| &**order)
+    }
+
+    /// Like [`Campaign::order`], for events and rows. Those of earlier formats had none, and must stay the same.
+    pub fn published_order(&self, rank: Rank) -> Option<&str> {
+        self.order(rank).filter(|_| self.orders.senders.contains_key(&rank))
+    }
+
+    /// The order that has confirmed the win with this rank.
+    pub fn confirming_order(&self, rank: Rank) -> Option<&str> {
+        self.orders.confirming.get(&rank).map(|(_, order)| &**order).filter(|order| !order.is_empty())
+    }
+
+    /// Ranks of the wins that an order with this name has redeemed or confirmed. It reads all orders.
+    pub fn ranks_of_order(&self, order: &str) -> impl Iterator<Item = Rank> {
+        let confirming = self.orders.confirming.iter().map(|(rank, (_, own))| (rank, own));
+        let all = self.orders.redeeming.iter().chain(confirming);
+        all.filter(move |(_, own)| ***own == *order && !order.is_empty()).map(|(rank, _)| *rank)
+    }
+
+    /// Whether another payment has confirmed a reservation. A request without order and key cannot tell.
+    pub fn is_confirmed_by_other(&self, rank: Rank, key: &str, order: &str) -> bool {
+        self.orders.confirming.get(&rank).is_some_and(|(first_key, first_order)| match (key, order) {
+            ("", "") => false,
+            (key, "") => **first_key != *key,
+            (_, order) => **first_order != *order,
+        })
+    }
+
+    /// Whether the order of a till is known not to have the coupon.
+    pub fn is_free_of_order(&self, rank: Rank, till: Till<'_>, order: &str) -> bool {
+        let is_told_apart =
+            !self.is_sender(rank, till) || !till.by.is_empty() && !self.is_redeemer(rank, till.by);
+        self.order(rank) != Some(order) || self.is_rival(rank, till, order) && is_told_apart
+    }
+
+    /// Whether the coupon is redeemed by somebody else or for another order. An empty text matches all.
+    pub(super) fn is_used_by_other(&self, rank: Rank, till: Till<'_>, order: &str) -> bool {
+        self.redemption(rank).is_some_and(|used| {
+            let may_be_rival =
+                self.is_rival(rank, till, order) && (till.by.is_empty() || !self.is_sender(rank, till));
+            !till.by.is_empty() && *used.by != *till.by
+                || !order.is_empty() && self.order(rank) != Some(order)
+                || may_be_rival
+        })
+    }
+
+    pub(super) fn redeem_for(
+        &mut self,
+        context: Context<'_>,
+        rank: Rank,
+        till: Till<'_>,
+        order: &str,
+        emit: &mut impl FnMut(Event),
+    ) -> Verdict {
+        let name = self.till_name(rank, till.by);
+        if till.sender.is_some()
+            && [name, ""].into_iter().any(|by| self.knows(Action::Block(by), rank, order))
+        {
+            return Verdict::NotRedeemed;
+        }
+        let is_same_till =
+            till.sender.is_none() || self.is_redeemer(rank, till.by) && self.is_sender(rank, till);
+        let verdict = self.redeem(context, rank, till, "", emit);
+        match (verdict, till.sender) {
+            (Verdict::AlreadyRedeemed { rank, at }, _) if self.order(rank) == Some(order) && is_same_till => {
+                return Verdict::Redeemed { rank, at };
+            }
+            (Verdict::Redeemed { .. }, sender) => {
+                self.orders.redeeming.insert(rank, order.into());
+                if let Some(sender) = sender.filter(|_| self.is_rival(rank, till, order)) {
+                    self.orders.facts.insert(Action::Rival(sender), rank, order, 0);
+                }
+            }
+            (_, Some(sender)) => {
+                self.note_presented(rank, name, order);
+                if self.order(rank) == Some(order) {
+                    self.orders.facts.insert(Action::Rival(sender), rank, order, YES);
+                }
+            }
+            (_, None) => {}
+        }
+        verdict
+    }
+
+    pub(super) fn unredeem_for(
+        &mut self,
+        rank: Rank,
+        till: Till<'_>,
+        order: &str,
+        key: &str,
+        emit: &mut impl FnMut(Event),
+    ) -> Verdict {
+        let name = self.till_name(rank, till.by);
+        let has_coupon =
+            self.order(rank) == Some(order) && (till.by.is_empty() || self.is_redeemer(rank, till.by));
+        if till.sender.is_some() && !has_coupon && !self.knows(Action::Present(name), rank, order) {
+            self.orders.facts.insert(Action::Block(name), rank, order, YES);
+        }
+        if self.is_used_by_other(rank, till, order) {
+            Verdict::NotRedeemed
+        } else {
+            self.unredeem(rank, key, emit)
+        }
+    }
+
+    pub(super) fn set_confirmation(&mut self, rank: Rank, key: &str, order: &str) {
+        self.orders.confirming.insert(rank, (key.into(), order.into()));
+    }
+
+    pub(super) fn set_sender(&mut self, rank: Rank, till: Till<'_>) {
+        self.orders.senders.extend(till.sender.map(|sender| (rank, sender.into())));
+    }
+
+    /// Whether the redemption has come with the API key of this till, as far as both name one.
+    pub(super) fn is_sender(&self, rank: Rank, till: Till<'_>) -> bool {
+        till.sender.zip(self.orders.senders.get(&rank)).is_none_or(|(own, first)| *own == **first)
+    }
+
+    /// Forgets the order of a redemption that is undone. That order may redeem the coupon again.
+    pub(super) fn forget_order(&mut self, rank: Rank, by: &str) {
+        self.orders.senders.remove(&rank);
+        if let Some(order) = self.orders.redeeming.remove(&rank) {
+            self.note_presented(rank, self.till_name(rank, by), &order);
+        }
+    }
+
+    fn note_presented(&mut self, rank: Rank, name: &str, order: &str) {
+        for by in [name, ""] {
+            self.orders.facts.insert(Action::Present(by), rank, order, YES);
+        }
+    }
+
+    fn knows(&self, fact: Action<'_>, rank: Rank, order: &str) -> bool {
+        self.orders.facts.get(fact, rank, order) == Some(YES)
+    }
+
+    fn is_rival(&self, rank: Rank, till: Till<'_>, order: &str) -> bool {
+        till.sender.is_some_and(|sender| self.knows(Action::Rival(sender), rank, order))
+    }
+
+    fn is_redeemer(&self, rank: Rank, by: &str) -> bool {
+        self.redemption(rank).is_some_and(|used| self.till_name(rank, &used.by) == self.till_name(rank, by))
+    }
+
+    /// All names that an erasure of the owner would replace count as one, so that it changes no verdict.
+    fn till_name<'n>(&self, rank: Rank, by: &'n str) -> &'n str {
+        if self.winners.get(rank).is_some_and(|win| names_owner(by, win.user)) { REDEEMER } else { by }
+    }
+}

@@ -1,0 +1,120 @@
+//! The end of an unused coupon (docs/decisions/0039).
+//!
+//! If the shop can use coupons in its own table, the log cannot know that a coupon is unused. So a cancellation or a return only begins
+//! a withdrawal. The issuer changes the row, and answers with `release` or `keep`.
+
+use alloc::{collections::BTreeMap, vec::Vec};
+
+use dibs_model::{Canceller, Offset, Rank, Timestamp, Verdict};
+
+use super::Campaign;
+use crate::{
+    encoding::{Encoded, Reader, encode_fields},
+    event::Event,
+    record::Context,
+    winners::Status,
+};
+
+/// When a win was cancelled or has returned unused, and who has caused that.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Cancellation {
+    /// Time of the log.
+    pub at: Timestamp,
+    /// `None` if the command does not say.
+    pub by: Option<Canceller>,
+}
+
+#[derive(Default)]
+pub(super) struct Withdrawals {
+    /// Also of the coupons in `pending`.
+    cancellations: BTreeMap<Rank, Cancellation>,
+    /// The record that has begun each withdrawal, and whether it is a return.
+    pending: BTreeMap<Rank, (Offset, bool)>,
+}
+
+encode_fields!(Withdrawals { cancellations, pending });
+encode_fields!(Cancellation { at, by });
+
+impl Encoded for Option<Canceller> {
+    fn put(&self, out: &mut Vec<u8>) {
+        Canceller::ALL.iter().position(|by| Some(*by) == *self).map_or(u8::MAX, |index| index as u8).put(out);
+    }
+
+    fn read(from: &mut Reader<'_>) -> Option<Self> {
+        Some(Canceller::ALL.get(usize::from(from.read::<u8>()?)).copied())
+    }
+}
+
+impl Campaign {
+    /// The cancellation of a win, also while it is withdrawn.
+    pub fn cancellation(&self, rank: Rank) -> Option<Cancellation> {
+        self.withdrawals.cancellations.get(&rank).copied()
+    }
+
+    /// The coupons that the shop's table has yet to withdraw, each with the offset of the record that asks for it.
+    pub fn withdrawals(&self) -> impl Iterator<Item = (Rank, Offset)> {
+        self.withdrawals.pending.iter().map(|(rank, (offset, _))| (*rank, *offset))
+    }
+
+    /// Whether this coupon is among the [withdrawals](Campaign::withdrawals).
+    pub fn is_withdrawing_rank(&self, rank: Rank) -> bool {
+        self.withdrawals.pending.contains_key(&rank)
+    }
+
+    /// The verdict of a `cancel` that has begun the withdrawal of this coupon, by now.
+    pub fn withdrawal_verdict(&self, rank: Rank) -> Verdict {
+        match self.winners.get(rank).map(|win| win.status) {
+            _ if self.is_withdrawing_rank(rank) => Verdict::Withdrawing { rank },
+            Some(Status::Cancelled) => Verdict::Cancelled,
+            Some(Status::Expired) => Verdict::Expired { rank },
+            _ => Verdict::InUse,
+        }
+    }
+
+    pub(crate) fn is_withdrawing(&self) -> bool {
+        !self.withdrawals.pending.is_empty()
+    }
+
+    /// Gives a live, unredeemed win this final status, or begins its withdrawal. The caller serves the waitlist.
+    pub(super) fn withdraw(
+        &mut self,
+        context: Context<'_>,
+        rank: Rank,
+        (status, by): (Status, Option<Canceller>),
+        emit: &mut impl FnMut(Event),
+    ) {
+        if self.is_withdrawing_rank(rank) {
+            return;
+        }
+        self.withdrawals.cancellations.insert(rank, Cancellation { at: context.now, by });
+        if context.is_checkout_in_shop && self.is_unused_coupon(rank) {
+            self.withdrawals.pending.insert(rank, (context.offset, status == Status::Expired));
+        } else {
+            self.give_back(rank, status, emit);
+        }
+    }
+
+    pub(super) fn finish_withdrawal(
+        &mut self,
+        context: Context<'_>,
+        rank: Rank,
+        emit: &mut impl FnMut(Event),
+    ) -> Verdict {
+        if let Some((_, is_return)) = self.withdrawals.pending.remove(&rank) {
+            self.release(context, rank, if is_return { Status::Expired } else { Status::Cancelled }, emit);
+        }
+        Verdict::Done
+    }
+
+    pub(super) fn keep(&mut self, rank: Rank) -> Verdict {
+        if self.withdrawals.pending.remove(&rank).is_some() {
+            self.withdrawals.cancellations.remove(&rank);
+            self.forget_actor(rank);
+        }
+        Verdict::Done
+    }
+
+    pub(super) fn is_unused_coupon(&self, rank: Rank) -> bool {
+        self.winners.get(rank).is_some_and(|win| win.status == Status::Won)
+    }
+}

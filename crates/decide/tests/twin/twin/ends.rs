@@ -1,0 +1,47 @@
+//! Reservations that last longer, and coupons that wait for the shop's table.
+
+use dibs_decide::Status;
+use dibs_model::{Timestamp, Verdict};
+
+use super::{ClaimState, Twin};
+
+impl Twin {
+    pub(super) fn extend(&mut self, user: &str, rank: Option<u32>, seconds: u32, key: &str) -> Verdict {
+        let is_retry = |(command, subject, own, _): &&(&str, String, String, ClaimState)| {
+            (*command, &**subject, &**own) == ("extend", user, key)
+        };
+        let earlier =
+            self.requests.iter().find(is_retry).filter(|_| !key.is_empty()).map(|request| request.3);
+        let found = if let Some(ClaimState::Won(i)) = earlier {
+            Some(i)
+        } else {
+            self.find(user, rank, |s| s == Status::Reserved)
+        };
+        let Some(i) = found else { return Verdict::NoSuchWin };
+        let (rank, wanted, latest) =
+            (i as u32 + 1, self.now + i64::from(seconds) * 1_000, self.wins[i].deadline + 3_600_000);
+        match self.wins[i].status {
+            Status::Cancelled => Verdict::NoSuchWin,
+            Status::Expired => Verdict::Expired { rank },
+            Status::Won | Status::Redeemed => Verdict::Confirmed { rank },
+            Status::Reserved if self.is_overdue(&self.wins[i]) => Verdict::Expired { rank },
+            Status::Reserved if earlier.is_some() => Verdict::Extended { rank },
+            Status::Reserved if wanted > latest => Verdict::HoldLimit { at: Timestamp(latest) },
+            Status::Reserved => {
+                if wanted > self.wins[i].extended.unwrap_or(self.wins[i].deadline) {
+                    self.wins[i].extended = Some(wanted);
+                }
+                self.remember("extend", user, key, ClaimState::Won(i));
+                Verdict::Extended { rank }
+            }
+        }
+    }
+
+    pub(super) fn answer_withdrawal(&mut self, rank: u32, is_unused: bool) -> Verdict {
+        if self.withdrawing.remove(&rank) && is_unused {
+            self.wins[rank as usize - 1].status = Status::Cancelled;
+            self.serve_waitlist();
+        }
+        Verdict::Done
+    }
+}
