@@ -9,10 +9,7 @@ use crate::partition::Partition;
 
 /// The trace of a record, if its sender samples it.
 pub(crate) fn trace_of(entry: &Entry<'_>) -> Option<Trace> {
-    if !dibs_trace::is_on() {
-        return None;
-    }
-    Trace::parse(entry.headers?.iter().find(|header| header.name == dibs_trace::HEADER)?.value?)
+    Trace::find(|name| entry.headers?.iter().find(|header| header.name == name)?.value)
 }
 
 fn nanoseconds(time: Timestamp) -> u64 {
@@ -29,10 +26,10 @@ pub(crate) fn decide_in(
 ) -> Verdict {
     let (partition, offset) = (partition.to_string(), entry.offset.to_string());
     let place = [("messaging.destination.partition.id", &*partition), ("dibs.offset", &*offset)];
-    parent.child().end(parent, Kind::Internal, "write log", nanoseconds(entry.timestamp), &place);
+    parent.child().end(&parent, Kind::Internal, "write log", nanoseconds(entry.timestamp), &place);
     let start = dibs_trace::now();
     let verdict = decide();
-    parent.child().end(parent, Kind::Internal, "decide", start, &[("dibs.verdict", verdict.name())]);
+    parent.child().end(&parent, Kind::Internal, "decide", start, &[("dibs.verdict", verdict.name())]);
     verdict
 }
 
@@ -42,13 +39,13 @@ pub(crate) fn send_rows(partition: &Partition, batch: &LedgerBatch) {
         return;
     }
     for (offset, change) in &batch.changes {
-        let parent = batch.traces.get(offset).and_then(|trace| Trace::parse(trace.as_bytes()));
+        let parent = batch.traces.get(offset).and_then(|headers| Trace::of_headers(headers));
         if let (Change::Issued(coupon), Some(parent)) = (change, parent) {
             let time =
                 if coupon.offset == *offset { Some(coupon.timestamp) } else { partition.time_of(*offset) };
             let start = time.map_or_else(dibs_trace::now, nanoseconds);
             parent.child().end(
-                parent,
+                &parent,
                 Kind::Internal,
                 "write coupon",
                 start,

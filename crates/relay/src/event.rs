@@ -46,12 +46,20 @@ pub(crate) fn find_trace(column: Option<&str>, payload: Option<&[u8]>) -> Option
     }
     if let Some(text) = column {
         // Debezium's column has Java properties.
-        let property = text.lines().find_map(|line| line.strip_prefix(HEADER)?.strip_prefix('='));
-        return Trace::parse(property.unwrap_or(text).as_bytes());
+        let property = |name| {
+            Some(
+                text.lines()
+                    .find_map(|line| line.strip_prefix(name)?.strip_prefix('='))?
+                    .replace("\\=", "=")
+                    .replace("\\:", ":"),
+            )
+        };
+        return Trace::find(|name| property(name).or_else(|| (name == HEADER).then(|| text.to_owned())));
     }
     // The search is much faster than parsing every payload.
     let payload = std::str::from_utf8(payload?).ok().filter(|payload| payload.contains(HEADER))?;
-    Trace::parse(serde_json::from_str::<Value>(payload).ok()?.get(HEADER)?.as_str()?.as_bytes())
+    let payload: Value = serde_json::from_str(payload).ok()?;
+    Trace::find(|name| payload.get(name)?.as_str())
 }
 
 /// The delivery of an event in its trace.
@@ -64,19 +72,19 @@ pub(crate) struct Delivery {
 impl Delivery {
     /// Begins the span of a delivery: the parent of what consumers do.
     pub(crate) fn begin(parent: Trace) -> Delivery {
-        Delivery { parent, own: parent.child(), start: dibs_trace::now() }
+        Delivery { own: parent.child(), parent, start: dibs_trace::now() }
     }
 
-    /// Value of the header `traceparent`.
-    pub(crate) fn header(&self) -> String {
-        self.own.header()
+    /// Names and values of its headers.
+    pub(crate) fn headers(&self) -> Vec<(&'static str, String)> {
+        self.own.headers()
     }
 
     /// Sends the span. `error` says why the delivery failed.
     pub(crate) fn end(&self, kind: &str, id: &str, error: Option<&str>) {
         let mut attributes = vec![("messaging.message.id", id)];
         attributes.extend(error.map(|error| (ERROR_TYPE, error)));
-        self.own.end(self.parent, Kind::Producer, &format!("publish {kind}"), self.start, &attributes);
+        self.own.end(&self.parent, Kind::Producer, &format!("publish {kind}"), self.start, &attributes);
     }
 }
 

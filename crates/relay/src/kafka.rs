@@ -78,9 +78,9 @@ impl Envelope<'_> {
             header("content-type", "application/json"),
         ];
         headers.extend(self.time.map(|time| header("ce_time", time)));
-        let delivery = self.trace.map(Delivery::begin);
-        let trace = delivery.as_ref().map(Delivery::header);
-        headers.extend(trace.as_deref().map(|trace| header(dibs_trace::HEADER, trace)));
+        let delivery = self.trace.clone().map(Delivery::begin);
+        let trace = delivery.as_ref().map(Delivery::headers).unwrap_or_default();
+        headers.extend(trace.iter().map(|(name, value)| header(name, value)));
         let pushed = push(&headers);
         delivery.inspect(|delivery| delivery.end(self.kind, self.id, None));
         pushed
@@ -274,7 +274,7 @@ impl KafkaTarget {
         let own: Vec<_> = own.iter().map(|(name, value)| (name, text_of(value))).collect();
         let Event { id, kind, aggregate, time, trace, .. } = event;
         let envelope =
-            Envelope { id, kind, source, subject: aggregate, time: time.as_deref(), trace: *trace };
+            Envelope { id, kind, source, subject: aggregate, time: time.as_deref(), trace: trace.clone() };
         envelope.send(|headers| {
             let mut headers = Cow::from(headers);
             for (name, value) in &own {

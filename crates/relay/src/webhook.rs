@@ -250,8 +250,8 @@ impl Endpoint {
     fn send(&self, event: &Event, source: &str) -> Result<(), Problem> {
         let body = body(event).map_err(Problem::Event)?;
         let (id, now) = (header_value(&event.id), Timestamp::now().as_second());
-        let delivery = event.trace.map(crate::event::Delivery::begin);
-        let trace = delivery.as_ref().map(crate::event::Delivery::header);
+        let delivery = event.trace.clone().map(crate::event::Delivery::begin);
+        let trace = delivery.as_ref().map(crate::event::Delivery::headers).unwrap_or_default();
         let (timestamp, signature) = (now.to_string(), self.secret.sign(&id, now, &body));
         let mut headers = vec![
             ("content-type", "application/json"),
@@ -260,7 +260,7 @@ impl Endpoint {
             ("webhook-signature", &signature),
             ("ce-source", source),
         ];
-        headers.extend(trace.as_deref().map(|trace| (dibs_trace::HEADER, trace)));
+        headers.extend(trace.iter().map(|(name, value)| (*name, value.as_str())));
         let answer = self.client.post("", &headers, body.as_bytes());
         if let Some(delivery) = delivery {
             let error = match answer.as_ref().map(|answer| answer.status()) {

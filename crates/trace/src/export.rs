@@ -94,7 +94,7 @@ pub(crate) fn span(
         // 64-bit numbers are texts in OTLP's JSON.
         concat!(
             r#"{{"traceId":"{:032x}","spanId":"{:016x}","parentSpanId":"{:016x}","name":{},"kind":{},"#,
-            r#""startTimeUnixNano":"{}","endTimeUnixNano":"{}","attributes":[{}]{}}}"#
+            r#""startTimeUnixNano":"{}","endTimeUnixNano":"{}","attributes":[{}]{}{}}}"#
         ),
         own.trace,
         own.span,
@@ -104,6 +104,7 @@ pub(crate) fn span(
         start,
         end.max(start),
         attributes.join(","),
+        own.state.as_deref().map(|state| format!(r#","traceState":{}"#, json!(state))).unwrap_or_default(),
         status.unwrap_or_default()
     )
 }
@@ -120,7 +121,7 @@ mod tests {
     fn a_span_has_the_form_of_otlp_and_a_status_only_if_it_failed() {
         let parent = Trace::read("00-0000000000000000000000000000000a-000000000000000b-01").unwrap();
         let read = |attribute| -> serde_json::Value {
-            let own = Trace { span: 12, ..parent };
+            let own = Trace { span: 12, ..parent.clone() };
             serde_json::from_str(&span(&own, &parent, Kind::Server, "\"a\"", (5, 7), &[attribute])).unwrap()
         };
         let expected = json!({

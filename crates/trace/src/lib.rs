@@ -13,7 +13,7 @@ mod settings;
 
 use std::{
     borrow::Cow,
-    sync::OnceLock,
+    sync::{Arc, OnceLock},
     time::{SystemTime, UNIX_EPOCH},
 };
 
@@ -24,6 +24,10 @@ use settings::Settings;
 
 /// Name of the header in requests, records, events and webhooks.
 pub const HEADER: &str = "traceparent";
+/// Name of the header with the data of vendors, which goes wherever the other one goes.
+pub const STATE_HEADER: &str = "tracestate";
+/// Longest `tracestate` that is passed on. Trace Context asks for at least this.
+const STATE_BYTES: usize = 512;
 
 /// The attribute that says why an operation failed. A span with it has the status `Error`.
 pub const ERROR_TYPE: &str = "error.type";
@@ -40,11 +44,12 @@ tokio::task_local! {
 }
 
 /// A span of a trace: the parent of what follows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Trace {
     trace: u128,
     span: u64,
     flags: u8,
+    state: Option<Arc<str>>,
 }
 
 /// The role of a span, as OTLP numbers it.
@@ -96,7 +101,7 @@ pub fn is_on() -> bool {
 
 /// The span in which this task runs.
 pub fn current() -> Option<Trace> {
-    if is_on() { CURRENT.try_with(|trace| *trace).ok() } else { None }
+    if is_on() { CURRENT.try_with(Trace::clone).ok() } else { None }
 }
 
 /// Lets work continue in the current span, although another task runs it.
@@ -125,16 +130,26 @@ pub async fn serve<T>(
     let Some(parent) = parent else { return answer.await };
     let (span, start) = (parent.child(), now());
     // Boxed, so that all other requests have a smaller future.
-    let answer = Box::pin(CURRENT.scope(span, answer)).await;
+    let answer = Box::pin(CURRENT.scope(span.clone(), answer)).await;
     let attributes = describe(&answer);
     let attributes: Vec<_> = attributes.iter().map(|(name, value)| (*name, &**value)).collect();
-    span.end(parent, Kind::Server, name, start, &attributes);
+    span.end(&parent, Kind::Server, name, start, &attributes);
     answer
 }
 
 impl Trace {
-    /// Reads a `traceparent`. `None` if no spans are sent, or if the caller does not sample this request.
-    pub fn parse(header: &[u8]) -> Option<Trace> {
+    /// Reads the headers that `header` finds by name. `None` if no spans are sent, or if the caller does not sample this request.
+    pub fn find<V: AsRef<[u8]>>(header: impl Fn(&'static str) -> Option<V>) -> Option<Trace> {
+        let trace = Trace::parse(is_on().then(|| header(HEADER))??.as_ref())?;
+        Some(Trace { state: header(STATE_HEADER).and_then(|state| read_state(state.as_ref())), ..trace })
+    }
+
+    /// Reads the result of [`Trace::headers`].
+    pub fn of_headers(headers: &[(&'static str, String)]) -> Option<Trace> {
+        Trace::find(|name| headers.iter().find(|(own, _)| *own == name).map(|(_, value)| value))
+    }
+
+    fn parse(header: &[u8]) -> Option<Trace> {
         // Most callers send the header with every request, and sample few of them.
         if !is_on() || matches!(header, [b'0', b'0', .., b'0' | b'2']) {
             return None;
@@ -155,25 +170,43 @@ impl Trace {
         }
         // Unknown flags must not be passed on.
         let flags = flags & (SAMPLED | RANDOM);
-        (flags & SAMPLED != 0 && trace != 0 && span != 0).then_some(Trace { trace, span, flags })
+        (flags & SAMPLED != 0 && trace != 0 && span != 0).then_some(Trace { trace, span, flags, state: None })
     }
 
-    /// The value of the header for what follows.
-    pub fn header(&self) -> String {
+    /// Names and values of the headers for what follows.
+    pub fn headers(&self) -> Vec<(&'static str, String)> {
+        let state = self.state.as_deref().map(|state| (STATE_HEADER, state.to_owned()));
+        [(HEADER, self.header())].into_iter().chain(state).collect()
+    }
+
+    fn header(&self) -> String {
         format!("00-{:032x}-{:016x}-{:02x}", self.trace, self.span, self.flags)
     }
 
     /// A new span in the same trace.
     pub fn child(&self) -> Trace {
-        Trace { span: fastrand::u64(1..), ..*self }
+        Trace { span: fastrand::u64(1..), ..self.clone() }
     }
 
     /// Sends this span. `start` is in ns since the Unix epoch.
-    pub fn end(&self, parent: Trace, kind: Kind, name: &str, start: u64, attributes: &[(&str, &str)]) {
+    pub fn end(&self, parent: &Trace, kind: Kind, name: &str, start: u64, attributes: &[(&str, &str)]) {
         if let Some(exporter) = EXPORTER.get() {
-            exporter.send(export::span(self, &parent, kind, name, (start, now()), attributes));
+            exporter.send(export::span(self, parent, kind, name, (start, now()), attributes));
         }
     }
+}
+
+/// The first entries of a `tracestate` that fit the limit. `None` if it has none, or other bytes than printable ASCII.
+fn read_state(header: &[u8]) -> Option<Arc<str>> {
+    let entries =
+        std::str::from_utf8(header).ok()?.split(',').map(str::trim).filter(|entry| !entry.is_empty());
+    let mut length = 0;
+    let fits = |entry: &&str| {
+        length += entry.len() + 1;
+        length <= STATE_BYTES + 1
+    };
+    let state = Vec::from_iter(entries.take_while(fits)).join(",");
+    (!state.is_empty() && state.bytes().all(|byte| (b' '..=b'~').contains(&byte))).then(|| state.into())
 }
 
 #[cfg(test)]
@@ -204,6 +237,16 @@ mod tests {
             assert_eq!(Trace::read(other), None, "{other}");
         }
         assert_eq!(Trace::parse(sampled.as_bytes()), None, "without a collector");
+    }
+
+    #[test]
+    fn a_long_state_loses_whole_entries_and_an_invalid_one_everything() {
+        let long = format!("a=1 , ,b={},c={}", "x".repeat(500), "y".repeat(9));
+        assert_eq!(read_state(long.as_bytes()), Some(format!("a=1,b={}", "x".repeat(500)).into()));
+        assert_eq!(
+            ["", "a=1\r\nb: 2", "a=여름"].map(|state| read_state(state.as_bytes())),
+            [None, None, None]
+        );
     }
 
     #[test]

@@ -22,9 +22,9 @@ impl<K> Default for Recent<K> {
 }
 
 impl<K: Clone + Eq + Hash> Recent<K> {
-    /// Remembers the trace that a header names, if its caller samples it.
-    pub fn note(&self, key: impl FnOnce() -> K, header: Option<&[u8]>) {
-        let Some(trace) = header.and_then(Trace::parse) else { return };
+    /// Remembers a trace, if there is one.
+    pub fn note(&self, key: impl FnOnce() -> K, trace: Option<Trace>) {
+        let Some(trace) = trace else { return };
         let (key, mut recent) = (key(), self.0.lock().unwrap_or_else(PoisonError::into_inner));
         if recent.0.insert(key.clone(), trace).is_none() {
             recent.1.push_back(key);
@@ -41,6 +41,6 @@ impl<K: Clone + Eq + Hash> Recent<K> {
         if !is_on() {
             return None;
         }
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).0.get(key).copied()
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).0.get(key).cloned()
     }
 }

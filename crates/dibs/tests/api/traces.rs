@@ -44,8 +44,13 @@ fn a_sampled_claim_is_one_trace_up_to_its_event() {
     let claim = |user: &str, flags: &str| {
         let parent = format!("00-{TRACE}-00f067aa0ba902b7-{flags}");
         let body = json!({ "user": user }).to_string();
-        api.call("POST", "/v1/campaigns/c/claims", &[("traceparent", &parent)], body.as_bytes())
-            .expect_status(201);
+        api.call(
+            "POST",
+            "/v1/campaigns/c/claims",
+            &[("traceparent", &parent), ("tracestate", "ot=th:0"), ("tracestate", "dd=s:1")],
+            body.as_bytes(),
+        )
+        .expect_status(201);
     };
     // The caller decides what is sampled.
     claim("ann", "00");
@@ -57,7 +62,7 @@ fn a_sampled_claim_is_one_trace_up_to_its_event() {
     });
     let span = |name: &str| found.iter().find(|span| span["name"] == name).expect(name);
     assert_eq!(found.len(), names.len(), "{found:?}");
-    assert!(found.iter().all(|span| span["traceId"] == TRACE));
+    assert!(found.iter().all(|span| span["traceId"] == TRACE && span["traceState"] == "ot=th:0,dd=s:1"));
     assert_eq!(span("claim")["parentSpanId"], "00f067aa0ba902b7");
     assert_eq!(span(names[5])["parentSpanId"], span(names[4])["spanId"]);
     for child in &names[1..5] {
@@ -70,7 +75,7 @@ fn a_sampled_claim_is_one_trace_up_to_its_event() {
     let events = run_dibs(&[&consume[..], &print[..]].concat());
     let events = String::from_utf8(events.stdout).unwrap();
     let parent = format!("traceparent:00-{TRACE}-{}-01", span("publish issued")["spanId"].as_str().unwrap());
-    assert!(events.contains(&parent), "{events}");
+    assert!(events.contains(&parent) && events.contains("tracestate:ot=th:0,dd=s:1"), "{events}");
     assert_eq!(events.matches("traceparent:").count(), 1, "{events}");
 }
 
@@ -90,12 +95,18 @@ fn an_event_in_the_outbox_keeps_its_trace_through_a_restart() {
     let mut server = start(&["--events", "off"]);
     let api = Api::new(&server.address);
     api.post("/v1/campaigns", &json!({"id": "c", "stock": 9})).expect_status(201);
-    api.call("POST", "/v1/campaigns/c/claims", &[("traceparent", &parent())], br#"{"user":"kim"}"#)
-        .expect_status(201);
+    api.call(
+        "POST",
+        "/v1/campaigns/c/claims",
+        &[("traceparent", &parent()), ("tracestate", "a=1,b=2")],
+        br#"{"user":"kim"}"#,
+    )
+    .expect_status(201);
     assert!(server.stop().success());
     let audit = run_dibs(&["audit", "--data", folder.path().to_str().unwrap()]);
     assert!(audit.status.success(), "{audit:?}");
     let _server = start(&[]);
+    assert_eq!(wait_for_span(&spans, "publish issued")["traceState"], "a=1,b=2");
     // The first process has sent its spans while it stopped.
     assert_eq!(
         wait_for_span(&spans, "publish issued")["parentSpanId"],

@@ -64,8 +64,12 @@ fn apply(node: &Node, fetched: &FetchedBatches) -> Result<Work, ClientError> {
     fetched.for_each(|_, record| {
         if dibs_trace::is_on() {
             let saga = || String::from_utf8_lossy(record.key.unwrap_or_default()).into_owned();
-            let header = record.headers.iter().find(|header| header.name == dibs_trace::HEADER);
-            node.traces.note(saga, header.and_then(|header| header.value));
+            node.traces.note(
+                saga,
+                dibs_trace::Trace::find(|name| {
+                    record.headers.iter().find(|header| header.name == name)?.value
+                }),
+            );
         }
         replica.apply(record, &mut commands);
         if LogRecord::is_snapshot(record) {

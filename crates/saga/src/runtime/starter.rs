@@ -205,8 +205,8 @@ fn start_of(definition: &Definition, partition: &TopicPartition, event: &Record<
     let id = event_id.map(|id| format!("{}:{id}", definition.name)).filter(|id| check_id(id).is_ok());
     let id = id.unwrap_or_else(|| format!("{}:{partition}-{}", definition.name, event.offset));
     let mut start = LogRecord::start(&definition.name, &id, value.to_vec());
-    if let Some(trace) = header(event, dibs_trace::HEADER).filter(|_| dibs_trace::is_on()) {
-        start.headers.push((dibs_trace::HEADER, trace.into()));
+    for name in [dibs_trace::HEADER, dibs_trace::STATE_HEADER].into_iter().filter(|_| dibs_trace::is_on()) {
+        start.headers.extend(header(event, name).map(|value| (name, value.into())));
     }
     Some(start)
 }

@@ -156,10 +156,10 @@ async fn deliver(
         ];
         let trace = node.traces.get(&command.saga).map(|saga| {
             let span = saga.child();
-            span.end(saga, Kind::Producer, &format!("command to {topic}"), dibs_trace::now(), &[]);
-            span.header()
+            span.end(&saga, Kind::Producer, &format!("command to {topic}"), dibs_trace::now(), &[]);
+            span.headers()
         });
-        headers.extend(trace.as_ref().map(|trace| header(dibs_trace::HEADER, trace.as_bytes())));
+        headers.extend(trace.iter().flatten().map(|(name, value)| header(name, value.as_bytes())));
         producer.push(&ProducerRecord {
             partition: None,
             key: Some(command.saga.as_bytes()),
