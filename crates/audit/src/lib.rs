@@ -51,6 +51,8 @@ pub struct Audit {
     pub published: u64,
     /// Coupons that the issuer has not written yet. They are not compared.
     pub not_yet_issued: u64,
+    /// Coupons that the shop has used in its own table, without Dibs.
+    pub used_in_shop: u64,
     /// Receipts checked.
     pub receipts: u64,
     /// Number of differences.
@@ -72,6 +74,7 @@ impl Audit {
             events,
             published,
             not_yet_issued,
+            used_in_shop,
             receipts,
             differences,
             named,
@@ -86,6 +89,7 @@ impl Audit {
             events,
             published,
             not_yet_issued,
+            used_in_shop,
             receipts,
             differences,
             named,
@@ -344,8 +348,8 @@ async fn compare_coupons<L: Ledger>(
             sums.add(i, &expected);
             if waiting.has(&row.campaign, Waiting::ALL) {
                 expected.valid_until = row.valid_until;
-            } else {
-                in_table.push(expected.clone());
+            } else if !campaigns[i].is_withdrawing_rank(row.rank) {
+                in_table.extend(replay.noted_row(campaigns[i], row.rank));
             }
             match describe::coupon(&expected, row) {
                 Some((_, true)) if advanced => newer += 1,
@@ -355,6 +359,7 @@ async fn compare_coupons<L: Ledger>(
         }
         let table = ledger.compare_table(in_table).await?;
         skipped += table.skipped;
+        audit.used_in_shop += table.used_in_shop;
         if !table.differences.is_empty() && ledger.next_offset(number).await?.unwrap_or(0) > replay.reached {
             newer += table.differences.len();
         } else {
@@ -371,7 +376,9 @@ async fn compare_coupons<L: Ledger>(
             }
         }
     }
+    let withdrawing = state.withdrawing().map(|campaign| campaign.withdrawals().count() as u64).sum();
     let parts = [
+        (withdrawing, "with the coupon table, which has yet to cancel them"),
         (newer as u64, "that were redeemed or changed meanwhile"),
         (skipped, "with the coupon table, because their campaign has no data or their winner was erased"),
     ];

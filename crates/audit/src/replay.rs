@@ -86,6 +86,11 @@ impl Replay {
     pub(super) fn row(&self, campaign: &Campaign, rank: Rank) -> Option<Coupon> {
         current_row(campaign, rank, self.place.number, &self.codes)
     }
+
+    /// The same for the shop's table.
+    pub(super) fn noted_row(&self, campaign: &Campaign, rank: Rank) -> Option<Coupon> {
+        dibs_flow::rows::noted_row(campaign, rank, self.place.number, &self.codes)
+    }
 }
 
 fn clone_state(state: &State) -> State {

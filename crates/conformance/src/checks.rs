@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use dibs_ledger::{
     CampaignState, Change, Counts, Coupon, CouponStatus, EventKind, Identity, Lease, Ledger, LedgerBatch,
-    LedgerError, MAX_OFFSET, Poison, Position, Renumbering, Rewind, WINDOW_OFFSETS, event_id,
+    LedgerError, MAX_OFFSET, Notes, Poison, Position, Renumbering, Rewind, WINDOW_OFFSETS, event_id,
 };
 use dibs_model::{Offset, Partition, Rank, Timestamp};
 
@@ -128,6 +128,7 @@ pub async fn invalid_change_rolls_back_the_batch<D: Database>(database: &D) {
         rank,
         by: "till".into(),
         at: Timestamp(1_785_000_000_000),
+        notes: Notes::default(),
     };
     let mut not_issued = coupon("summer", 99, 0, 15);
     not_issued.status = CouponStatus::Redeemed;
@@ -141,7 +142,7 @@ pub async fn invalid_change_rolls_back_the_batch<D: Database>(database: &D) {
         (Change::Issued(coupon("summer", 3, 0, 15)), duplicate),
         (Change::Issued(coupon("summer", 99, 0, 3)), duplicate),
         (redeemed(77), missing),
-        (Change::Cancelled { campaign: "winter".into(), rank: 1 }, missing),
+        (Change::Cancelled { campaign: "winter".into(), rank: 1, notes: Notes::default() }, missing),
         (redeemed(1), |p| *p == Poison::Status(CouponStatus::Redeemed)),
         (Change::Unredeemed { campaign: summer.clone(), rank: 2 }, |p| {
             *p == Poison::Status(CouponStatus::Issued)
@@ -260,10 +261,28 @@ pub async fn coupon_changes_reach_rows_counts_and_outbox<D: Database>(database: 
         (20, Change::Issued(new.clone())),
         (20, Change::Issued(found)),
         (21, Change::CodeAssigned { campaign: id.clone(), rank: 1, code: "C-1".into() }),
-        (22, Change::Redeemed { campaign: id.clone(), rank: 1, by: "a".into(), at: Timestamp(5) }),
+        (
+            22,
+            Change::Redeemed {
+                campaign: id.clone(),
+                rank: 1,
+                by: "a".into(),
+                at: Timestamp(5),
+                notes: Notes::default(),
+            },
+        ),
         (23, Change::Unredeemed { campaign: id.clone(), rank: 1 }),
-        (24, Change::Redeemed { campaign: id.clone(), rank: 1, by: "b".into(), at: Timestamp(6) }),
-        (25, Change::Cancelled { campaign: id.clone(), rank: 2 }),
+        (
+            24,
+            Change::Redeemed {
+                campaign: id.clone(),
+                rank: 1,
+                by: "b".into(),
+                at: Timestamp(6),
+                notes: Notes::default(),
+            },
+        ),
+        (25, Change::Cancelled { campaign: id.clone(), rank: 2, notes: Notes::default() }),
     ];
     ledger.commit(&batch(lease, 0, 30, steps)).await.unwrap();
 
@@ -454,7 +473,9 @@ pub async fn events_can_be_left_out_and_added_later<D: Database>(database: &D) {
     let lease = ledger.acquire(0).await.unwrap();
     let event = dibs_ledger::OutboxRow::new(119, EventKind::Expiring, &coupon("summer", 1, 0, 0));
     let mut without = LedgerBatch { fills_outbox: false, ..first_coupons(120, lease) };
-    without.changes.push((119, Change::Cancelled { campaign: "summer".into(), rank: 2 }));
+    without
+        .changes
+        .push((119, Change::Cancelled { campaign: "summer".into(), rank: 2, notes: Notes::default() }));
     without.changes.push((119, Change::Event(event.clone())));
     ledger.commit(&without).await.unwrap();
     assert_eq!(ledger.coupons_claimed(0, 0, 1_000).await.unwrap().len(), 120);
@@ -471,13 +492,19 @@ pub async fn events_of_a_sampled_record_have_its_trace<D: Database>(database: &D
     let event = dibs_ledger::OutboxRow::new(119, EventKind::Expiring, &coupon("summer", 1, 0, 0));
     sampled.changes.push((119, Change::Event(event.clone())));
     let early = sampled.changes[10].0;
-    sampled.traces = [(early, "00-a".into()), (119, "00-b".into())].into();
+    let trace = |parent: &str| vec![("traceparent", parent.into()), ("tracestate", "a=1,b=}}".into())];
+    sampled.traces = [(early, trace("00-a")), (119, trace("00-b"))].into();
     ledger.commit(&sampled).await.unwrap();
     let rows = ledger.outbox(0, "", 1_000).await.unwrap();
     for row in &rows {
         let trace = sampled.traces.get(&dibs_ledger::outbox::record_of(&row.id).unwrap().1);
         let member = row.payload.split_once("\"traceparent\":").map(|(_, value)| value.to_owned());
-        assert_eq!(member, trace.map(|trace| format!("\"{trace}\"}}")), "{}", row.id);
+        assert_eq!(
+            member,
+            trace.map(|trace| format!(r#""{}","tracestate":"{}"}}"#, trace[0].1, trace[1].1)),
+            "{}",
+            row.id
+        );
     }
     assert_eq!(rows.last().cloned().map(dibs_ledger::OutboxRow::without_trace), Some(event));
     ledger.close().await;
@@ -488,7 +515,7 @@ pub async fn a_rewind_leaves_the_rows_of_an_earlier_offset<D: Database>(database
     let ledger = database.open().await;
     let (lease, before) = issue_ten_coupons(&ledger).await;
     let lost = vec![
-        (10, Change::Cancelled { campaign: "summer".into(), rank: 2 }),
+        (10, Change::Cancelled { campaign: "summer".into(), rank: 2, notes: Notes::default() }),
         issued("summer", 11, 0, 11),
         (12, Change::Campaign(campaign("winter", 0, 12))),
         issued("winter", 1, 0, 13),
@@ -520,7 +547,9 @@ pub async fn a_rewind_leaves_the_rows_of_an_earlier_offset<D: Database>(database
 pub async fn events_of_a_restored_log_have_other_ids<D: Database>(database: &D) {
     let ledger = database.open().await;
     let mut restored = first_coupons(60, ledger.acquire(0).await.unwrap());
-    restored.changes.push((59, Change::Cancelled { campaign: "summer".into(), rank: 60 }));
+    restored
+        .changes
+        .push((59, Change::Cancelled { campaign: "summer".into(), rank: 60, notes: Notes::default() }));
     let renumbering = |offset| Renumbering { era: 0x7000_0000, issued: (offset == 59).then_some((0, 99)) };
     restored.renumberings = (0..60).map(|offset| (offset, renumbering(offset))).collect();
     ledger.commit(&restored).await.unwrap();

@@ -69,17 +69,24 @@ impl Erasure {
         if let Command::Claim { wish: Some(wish), .. } = &mut new {
             self.erase_facts(&campaign, &mut wish.facts);
         }
+        if let Command::Confirm { user, order, .. } = &mut new
+            && !order.is_empty()
+            && (self.alias(&campaign, user).is_some() || names_user(order, ""))
+        {
+            *order = self.hash(&format!("order {campaign}"), order).into();
+        }
         // Shops make request keys from user ids and order numbers. So a selected user's keys go, whatever they contain.
         let (key, scope) = match &mut new {
             Command::Claim { user, key, .. }
             | Command::Confirm { user, key, .. }
+            | Command::Extend { user, key, .. }
             | Command::Cancel { user, key, .. } => {
                 let alias = self.alias_in_log(&campaign, user);
                 let scope = (alias.is_some() || names_user(key, user)).then(|| format!("{campaign} {user}"));
                 alias.into_iter().for_each(|alias| *user = alias.into());
                 (key, scope)
             }
-            Command::Redeem { rank, by, key } => {
+            Command::Redeem { rank, by, key, .. } => {
                 let owner = self.owner(&campaign, *rank);
                 // Two tills may use the same key. It must still tell them apart when they have the same name.
                 let scope = (owner.is_some() || names_user(key, "")).then(|| format!("{campaign} {by}"));
@@ -92,11 +99,11 @@ impl Erasure {
                 let is_replaced = self.owner(&campaign, *rank).is_some() || names_user(key, "");
                 (key, is_replaced.then(|| campaign.to_string()))
             }
-            Command::RedeemFor { rank, by, order } => {
+            Command::RedeemFor { rank, by, order, .. } => {
                 self.erase_order(&campaign, *rank, by, order);
                 return (new != old).then(|| Replacement { value: new.to_json(), ..Replacement::default() });
             }
-            Command::UnredeemFor { rank, by, order, key } => {
+            Command::UnredeemFor { rank, by, order, key, .. } => {
                 self.erase_order(&campaign, *rank, by, order);
                 let is_replaced = self.owner(&campaign, *rank).is_some() || names_user(key, "");
                 (key, is_replaced.then(|| campaign.to_string()))
@@ -192,8 +199,12 @@ impl Erasure {
             if USER_MEMBERS.contains(&member) || self.survey.selection.members.iter().any(|m| m == member) {
                 return self.alias(campaign, value);
             }
-            let owner = (member == "redeemed_by").then(|| json::member(text, "user"))??;
-            let is_erased = alias::names_owner(value, &owner) && self.alias(campaign, &owner).is_some();
+            let owner = matches!(member, "redeemed_by" | "order").then(|| json::member(text, "user"))??;
+            // Only in an event of Dibs. The orders in other records belong to the shop.
+            let is_order =
+                member == "order" && json::member(text, "status").is_some() && value != alias::REDEEMER;
+            let is_erased = (is_order || member != "order" && alias::names_owner(value, &owner))
+                && self.alias(campaign, &owner).is_some();
             is_erased.then(|| alias::REDEEMER.to_owned())
         })
     }

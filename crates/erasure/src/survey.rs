@@ -122,7 +122,7 @@ impl Survey {
         let reserved = campaign.wins_after(0).filter(|win| win.status == Status::Reserved);
         let reserved = reserved.filter(|win| self.selection.contains(id, win.user));
         let cancel = |user: &str, rank| {
-            let command = Command::Cancel { user: user.to_owned().into(), rank, key: "".into() };
+            let command = Command::cancel(user.to_owned(), rank, "");
             Cancellation { partition, campaign: id.to_owned(), command }
         };
         // The waitlist first, so that no free unit goes to another selected user.
@@ -236,7 +236,7 @@ mod tests {
         let create = r#"{"type":"create","rules":4,"title":"t","stock":1,"hold_seconds":60,"waitlist":5}"#;
         let claims = ["ann", ALIAS, "kim", "stays"].map(|user| command(2, "claim", user));
         let found = survey(&["ann", "kim"], &[&[(1, create.to_owned())], &claims[..]].concat());
-        let cancel = |user: &'static str, rank| Command::Cancel { user: user.into(), rank, key: "".into() };
+        let cancel = |user: &'static str, rank| Command::cancel(user, rank, "");
         let commands: Vec<_> = found.cancellations.into_iter().map(|found| found.command).collect();
         assert_eq!(commands, [cancel(ALIAS, None), cancel("kim", None), cancel("ann", Some(1))]);
     }

@@ -27,6 +27,8 @@ pub struct FlowConfig {
     pub clock: Clock,
     /// Whether a new log is marked as one for tests, whose clock can be moved.
     pub has_test_clock: bool,
+    /// Whether the shop can use coupons in its own table. `None` leaves what the log says.
+    pub is_checkout_in_shop: Option<bool>,
 }
 
 impl Default for FlowConfig {
@@ -41,6 +43,7 @@ impl Default for FlowConfig {
             issue_grace: Duration::from_secs(3),
             clock: Clock::default(),
             has_test_clock: false,
+            is_checkout_in_shop: None,
         }
     }
 }

@@ -94,6 +94,8 @@ pub struct Decider {
     sent: Option<(CampaignId, Command<'static>, Instant)>,
     /// See [`Decider::probe`].
     probed: Option<Instant>,
+    /// When the last `checkout` was sent.
+    declared: Option<Instant>,
     archiver: Archiver,
 }
 
@@ -129,6 +131,7 @@ impl Decider {
             checked,
             sent: None,
             probed: None,
+            declared: None,
         }
     }
 
@@ -160,6 +163,10 @@ impl Decider {
             self.answer();
         }
         if self.reader.next_offset() >= self.partition.required.load(Ordering::Acquire) {
+            // Before this node takes a `cancel`.
+            if !self.partition.is_ready() {
+                self.declare_checkout();
+            }
             self.partition.caught_up.store(true, Ordering::Release);
         }
         self.partition.announce_progress();
@@ -242,12 +249,25 @@ impl Decider {
             return;
         }
         self.checked = now;
+        self.declare_checkout();
         let state = self.partition.state();
         for (id, command) in due_commands(&state, now) {
             // A failed append is repeated at the next check.
             if self.partition.intake().send(id.as_str(), &command).is_ok() {
                 self.sent = Some((id.clone(), command, Instant::now()));
             }
+        }
+    }
+
+    /// Tells the log where coupons are used, if it says otherwise. A failed append is repeated.
+    fn declare_checkout(&mut self) {
+        let in_log = self.partition.state().is_checkout_in_shop();
+        let is_due = self.declared.is_none_or(|at| at.elapsed() > COMMAND_TIMEOUT);
+        if let Some(is_in_shop) =
+            self.partition.is_checkout_in_shop.filter(|wanted| *wanted != in_log && is_due)
+        {
+            self.declared = Some(Instant::now());
+            drop(self.partition.intake().send("", &Command::Checkout { is_in_shop }));
         }
     }
 

@@ -51,7 +51,7 @@ pub(crate) type Reply = oneshot::Sender<Result<Answer, CommandError>>;
 pub(crate) type Waiter = oneshot::Receiver<Result<Answer, CommandError>>;
 
 /// Who has sent a command. The headers of its record say it.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Sender<'a> {
     /// Name of the API key, or empty.
     pub(crate) actor: &'a str,
@@ -218,11 +218,18 @@ impl Intake {
         if self.queue.len() >= self.limit {
             return Err(CommandError::Overloaded);
         }
-        let (trace, revision) =
-            (trace.map(|trace| trace.header()), revision.map(|number| number.to_string()));
+        let (trace, revision) = (
+            trace.map(|trace| trace.headers()).unwrap_or_default(),
+            revision.map(|number| number.to_string()),
+        );
+        let of_trace = |name| Header {
+            name,
+            value: trace.iter().find(|(own, _)| *own == name).map(|(_, value)| value.as_bytes()),
+        };
         let mut headers = [
             Header { name: ACTOR_HEADER, value: Some(actor.as_bytes()).filter(|name| !name.is_empty()) },
-            Header { name: dibs_trace::HEADER, value: trace.as_ref().map(String::as_bytes) },
+            of_trace(dibs_trace::HEADER),
+            of_trace(dibs_trace::STATE_HEADER),
             Header { name: REVISION_HEADER, value: revision.as_ref().map(String::as_bytes) },
         ];
         headers.sort_by_key(|header| header.value.is_none());

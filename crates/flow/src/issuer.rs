@@ -7,6 +7,7 @@
 mod events;
 mod start;
 mod waiting;
+mod withdrawals;
 
 use std::{collections::BTreeMap, ops::ControlFlow, sync::Arc, time::Duration};
 
@@ -25,7 +26,7 @@ use tokio::{
     time::{Instant, error::Elapsed},
 };
 
-use self::waiting::Backlog;
+use self::{waiting::Backlog, withdrawals::Postponed};
 use crate::{
     archive::Archiver,
     clock::Clock,
@@ -131,6 +132,9 @@ pub struct Issuer<L> {
     /// Their [repeats](LedgerBatch::repeats).
     repeats: BTreeMap<Offset, dibs_ledger::Repeat>,
     backlog: Backlog,
+    postponed: Postponed,
+    /// End of the log when this issuer started. An earlier ledger may have written the records before it.
+    known_end: Offset,
 }
 
 /// Where an issuer writes snapshots and dead letters. A replay writes neither.
@@ -174,12 +178,17 @@ impl<L: Ledger> Issuer<L> {
         let mut paced = Instant::now();
         loop {
             self.archive_if_due(&partition.clock);
+            if *issuing.borrow() == Issuing::On && self.withdraw(partition).await? && self.reader.is_at_end()
+            {
+                continue;
+            }
             if self.reader.is_at_end() && self.backlog.is_due() && *issuing.borrow() == Issuing::On {
                 self.write_waiting(Some(partition)).await?;
                 continue;
             }
             if self.reader.is_at_end() {
-                let retry = self.backlog.next_retry();
+                let retry =
+                    self.backlog.next_retry().into_iter().chain(self.postponed.values().copied()).min();
                 let more = async {
                     // Wakes up now and then, so that the reported limit is up to date.
                     while self.wait_for_records(OBSERVATION).await.is_err() {
@@ -274,7 +283,7 @@ impl<L: Ledger> Issuer<L> {
                 if !events.is_empty()
                     && let Some(trace) = spans::trace_of(entry)
                 {
-                    traces.insert(entry.offset, trace.header());
+                    traces.insert(entry.offset, trace.headers());
                 }
                 for (index, event) in events.drain(..) {
                     let renumbering = renumbering(state, index, &event);
@@ -338,8 +347,20 @@ impl<L: Ledger> Issuer<L> {
         let renumberings = std::mem::take(&mut self.renumberings);
         let identity = Some(identity_of(&self.log, &self.state, &self.codes.installation())?);
         let repeats = std::mem::take(&mut self.repeats);
-        let mut batch =
-            LedgerBatch { to, changes, traces, renumberings, identity, repeats, ..empty_batch(self.lease) };
+        // The lost end of the log has written the row of a recovered win.
+        let is_recovered = |(_, change): &(Offset, Change)| matches!(change, Change::Issued(new) if self.state.campaign(&new.campaign).is_some_and(|c| c.lost_offset(new.rank).is_some()));
+        let may_be_rebuild = self.lease.next_offset < self.known_end
+            || self.state.era() > 0 && changes.iter().any(is_recovered);
+        let mut batch = LedgerBatch {
+            to,
+            changes,
+            traces,
+            renumberings,
+            identity,
+            repeats,
+            may_be_rebuild,
+            ..empty_batch(self.lease)
+        };
         let is_refused = |campaign: &Arc<str>, rank| self.backlog.is_refused(campaign, rank);
         if batch
             .changes

@@ -39,6 +39,8 @@ const MAX_SILENCE: Duration = Duration::from_secs(5);
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 /// Delay before a claim whose time at the gate is over looks again whether it is at the front of its queue.
 const OVERDUE: Duration = Duration::from_millis(50);
+/// How long a cancellation waits for the shop's table.
+const WITHDRAWAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Most commands that [`Partition::finish_due`] has in flight.
 const DUE_IN_FLIGHT: usize = 1_000;
 
@@ -79,6 +81,8 @@ pub struct Partition {
     /// Number of nodes that share the limit of claims in flight.
     nodes: AtomicU64,
     code_index: CodeIndex,
+    /// See [`FlowConfig::is_checkout_in_shop`].
+    pub(crate) is_checkout_in_shop: Option<bool>,
 }
 
 /// What a claim must name.
@@ -132,6 +136,7 @@ impl Partition {
             gate_wait_ms: AtomicU64::new(config.gate_wait.as_millis() as u64),
             nodes: AtomicU64::new(1),
             code_index: CodeIndex::default(),
+            is_checkout_in_shop: config.is_checkout_in_shop,
             cluster,
         }
     }
@@ -456,6 +461,15 @@ impl Partition {
     ) -> Result<Answer, CommandError> {
         let waiter = self.intake().command_at(&campaign.into(), command, actor, revision)?;
         self.answer(waiter).await
+    }
+
+    /// The result of a `cancel` with this verdict. It stays [`Verdict::Withdrawing`] only if the shop's table does not answer in time.
+    pub async fn finish_cancel(&self, campaign: &str, verdict: Verdict) -> Verdict {
+        let Verdict::Withdrawing { rank } = verdict else { return verdict };
+        let result =
+            || self.state().campaign(campaign).map_or(verdict, |found| found.withdrawal_verdict(rank));
+        let _ = tokio::time::timeout(WITHDRAWAL_TIMEOUT, self.moved_until(|| result() != verdict)).await;
+        result()
     }
 
     /// Like [`Partition::command`], but appends at once. So several commands in flight keep their order.

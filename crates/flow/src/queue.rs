@@ -63,7 +63,7 @@ impl Queued {
     }
 
     pub(crate) fn sender(&self) -> Sender<'_> {
-        Sender { actor: &self.actor, trace: self.trace, revision: None }
+        Sender { actor: &self.actor, trace: self.trace.clone(), revision: None }
     }
 
     fn finish(self, passed: Passed) {

@@ -15,8 +15,8 @@ use crate::{
 /// How the value of nearly every record begins: that of a claim.
 const CLAIM: &[u8] = br#"{"type":"claim","#;
 
-/// How the value of a `restore` begins, which concerns every partition.
-const RESTORE: &[u8] = br#"{"type":"restore","#;
+/// How the values begin that concern every partition.
+const OF_PARTITION: [&[u8]; 2] = [br#"{"type":"restore","#, br#"{"type":"checkout","#];
 
 /// Members of JSON objects that name a user.
 pub const USER_MEMBERS: [&str; 3] = ["user", "userId", "user_id"];
@@ -59,8 +59,11 @@ impl Place {
         events: &mut Vec<(CampaignIndex, Event)>,
     ) -> Verdict {
         // A claim needs no check: the campaign is unknown here, which is just as well and costs nothing.
-        let value =
-            entry.value.filter(|v| v.starts_with(CLAIM) || self.has(entry.key) || v.starts_with(RESTORE));
+        let value = entry.value.filter(|v| {
+            v.starts_with(CLAIM)
+                || self.has(entry.key)
+                || OF_PARTITION.iter().any(|start| v.starts_with(start))
+        });
         let Entry { offset, timestamp, key, .. } = *entry;
         state.apply_record(
             Record { offset, timestamp, key, value, actor: actor(entry), revision: revision(entry) },

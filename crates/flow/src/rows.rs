@@ -4,11 +4,16 @@ use std::sync::Arc;
 
 use dibs_coupon::Codes;
 use dibs_decide::{Campaign, CampaignIndex, ChangeKind, Event, State, Status, Win};
-use dibs_ledger::{CampaignState, Change, Coupon, CouponStatus, EventKind, OutboxRow, Renumbering, Repeat};
-use dibs_model::{CodeSource, Offset, Rank, UnusedCoupons};
+pub use dibs_ledger::Coupon;
+use dibs_ledger::{CampaignState, Change, CouponStatus, EventKind, Notes, OutboxRow, Renumbering, Repeat};
+use dibs_model::{CodeSource, Keys, Offset, Rank, Terms, Timestamp, UnusedCoupons, allotment::Axis};
 
 /// Days after the closing time during which an event still tells of it.
 const NEWS_DAYS: u32 = 7;
+/// How the orders of the console's till begin. They only tell its requests apart, and mean nothing to the shop.
+const TILL_ORDERS: &str = "till-";
+/// Imported codes among which the longest one is searched.
+const SAMPLED_CODES: u64 = 1_000;
 
 /// Turns an event of a campaign into changes of the ledger. The campaign's state must be the one after the record.
 pub(crate) fn ledger_changes(
@@ -41,7 +46,9 @@ pub(crate) fn ledger_changes(
             };
             let row = coupon(campaign, rank, partition, codes);
             if let Some(kind) = how {
-                put(Change::Event(OutboxRow::new(offset, kind, &row)));
+                let notes =
+                    Notes { order: campaign.confirming_order(rank).map(Into::into), ..Notes::default() };
+                put(Change::Event(OutboxRow::new(offset, kind, &Coupon { notes, ..row.clone() })));
             }
             put(Change::Issued(row));
             sold_out(campaign, rank, offset, partition).into_iter().for_each(put);
@@ -53,14 +60,22 @@ pub(crate) fn ledger_changes(
             }
             sold_out(campaign, rank, offset, partition).into_iter().for_each(put);
         }
-        Event::Release { rank, issued: true } => put(Change::Cancelled { campaign: id(), rank }),
+        Event::Release { rank, issued: true } => {
+            put(Change::Cancelled { campaign: id(), rank, notes: notes(campaign, rank) })
+        }
         Event::Release { rank, issued: false } => {
             let is_expired = campaign.win_by_rank(rank).is_some_and(|win| win.status == Status::Expired);
             let kind = if is_expired { EventKind::Expired } else { EventKind::Cancelled };
             put(reservation(campaign, offset, kind, rank, partition));
         }
         Event::Redeem { rank, redemption } => {
-            put(Change::Redeemed { campaign: id(), rank, by: redemption.by, at: redemption.at });
+            put(Change::Redeemed {
+                campaign: id(),
+                rank,
+                by: redemption.by,
+                at: redemption.at,
+                notes: notes(campaign, rank),
+            });
         }
         Event::Unredeem { rank } => put(Change::Unredeemed { campaign: id(), rank }),
         Event::Remind { rank } => {
@@ -134,7 +149,7 @@ pub(crate) fn event_of(
         _ => OutboxRow::new(
             offset,
             change.event_kind()?,
-            &current_row(campaign, change.rank()?, partition, codes)?,
+            &noted_row(campaign, change.rank()?, partition, codes)?,
         ),
     })
 }
@@ -153,6 +168,55 @@ pub fn current_row(campaign: &Campaign, rank: Rank, partition: u32, codes: &Code
         row.redeemed_at = Some(redemption.at);
     }
     Some(row)
+}
+
+/// Like [`current_row`], with what events and the shop's table carry too.
+pub fn noted_row(campaign: &Campaign, rank: Rank, partition: u32, codes: &Codes) -> Option<Coupon> {
+    Some(Coupon { notes: notes(campaign, rank), ..current_row(campaign, rank, partition, codes)? })
+}
+
+fn notes(campaign: &Campaign, rank: Rank) -> Notes {
+    let cancellation = campaign.cancellation(rank).filter(|_| !campaign.is_withdrawing_rank(rank));
+    Notes {
+        order: campaign.published_order(rank).filter(|order| !order.starts_with(TILL_ORDERS)).map(Into::into),
+        cancelled_at: cancellation.map(|cancellation| cancellation.at),
+        cancelled_by: cancellation.and_then(|cancellation| cancellation.by),
+    }
+}
+
+/// The coupon of a campaign that needs the most room in a table, if it is won at this time. It has no user.
+pub fn largest_row(campaign: &Campaign, codes: &Codes, at: Timestamp) -> Coupon {
+    let (spec, rank) = (campaign.spec(), campaign.stock().max(campaign.ranks().into()) as Rank);
+    let longest = |axis: &Axis| {
+        let value = axis.parts().map(|(value, _)| value).max_by_key(|value| value.chars().count())?;
+        Some((axis.name().to_owned(), value.to_owned()))
+    };
+    let round = spec.allotment.rounds().map(|_| spec.round_to_claim(at));
+    let terms = Terms {
+        round,
+        round_rank: round.map(|_| 1),
+        choice: spec.allotment.choices().filter_map(longest).collect(),
+        quantity: spec.allotment.max_quantity(),
+        facts: Keys::new(),
+    };
+    let imported = (1..=codes.imported(campaign.id()).min(SAMPLED_CODES) as u32).chain([rank]);
+    let all = imported.filter_map(|number| codes.code_of(campaign.id(), &spec.codes, campaign.era(), number));
+    Coupon {
+        campaign: campaign.id().as_str().into(),
+        rank,
+        user: "".into(),
+        code: all.max_by_key(|code| code.chars().count()).map(Into::into),
+        status: CouponStatus::Issued,
+        partition: 0,
+        offset: 0,
+        timestamp: at,
+        redeemed_by: None,
+        redeemed_at: None,
+        valid_until: Some(spec.coupon_end(round.unwrap_or(0), at)).filter(|end| *end != Timestamp::NEVER),
+        terms: Some(Box::new(terms)),
+        data: data_of(campaign),
+        notes: Notes::default(),
+    }
 }
 
 /// What happened to a campaign with its latest change.
@@ -194,7 +258,7 @@ fn sold_out(campaign: &Campaign, rank: Rank, offset: Offset, partition: u32) -> 
 
 /// An event of a win that has no coupon.
 fn reservation(campaign: &Campaign, offset: Offset, kind: EventKind, rank: Rank, partition: u32) -> Change {
-    let win = win_row(campaign, rank, partition, None);
+    let win = Coupon { notes: notes(campaign, rank), ..win_row(campaign, rank, partition, None) };
     let status = match kind {
         EventKind::Promoted | EventKind::Reserved => EventKind::Reserved.name(),
         kind => kind.name(),
@@ -272,6 +336,7 @@ fn win_row(campaign: &Campaign, rank: Rank, partition: u32, code: Option<Box<str
         valid_until: campaign.valid_until(&win),
         terms: campaign.terms(&win).map(Box::new),
         data: data_of(campaign),
+        notes: Notes::default(),
     }
 }
 

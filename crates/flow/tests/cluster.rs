@@ -189,7 +189,7 @@ async fn a_repeated_claim_is_answered_from_the_end_of_the_log() {
     create(&node, 2).await;
     claim(&node, "kim").await.unwrap();
     cluster.is_paused.store(true, Ordering::SeqCst);
-    let cancel = Command::Cancel { user: "kim".into(), rank: Some(1), key: "".into() };
+    let cancel = Command::cancel("kim", Some(1), "");
     cluster.send(0, b"c", &cancel.to_json(), &[]).unwrap();
     let claiming = tokio::spawn({
         let node = node.clone();

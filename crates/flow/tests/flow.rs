@@ -87,7 +87,7 @@ async fn records_contain_the_actor_of_their_command() {
     let flow = start(&storage);
     create(&flow, "c", generated()).await;
     claim(&flow, "c", "u1").await.unwrap();
-    let redeem = Command::Redeem { rank: 1, by: "kim".into(), key: "".into() };
+    let redeem = Command::redeem(1, "kim", "");
     flow.partition("c").command("c", &redeem, "till 7").await.unwrap();
     flow.partition("c").command("c", &Command::Pause { key: "".into() }, "shop").await.unwrap();
     flow.stop().await;
@@ -257,7 +257,7 @@ async fn an_old_campaign_leaves_memory_and_its_coupon_can_still_be_redeemed() {
     assert!(!partition.state().campaigns()[0].is_in_memory());
     assert_eq!(partition.find_code(flow.codes(), &won, |_, _| true), [(CampaignId::new("old").unwrap(), 2)]);
     assert_eq!(claim(&flow, "old", "bob").await.unwrap(), Verdict::AlreadyWon { rank: 2 });
-    let redeem = Command::Redeem { rank: 2, by: "till".into(), key: "".into() };
+    let redeem = Command::redeem(2, "till", "");
     assert!(matches!(partition.command("old", &redeem, "").await.unwrap().verdict, Verdict::Redeemed { .. }));
     partition.issuance.reached(partition.high_watermark()).await;
     assert!(audit(flow.store(), &*ledger, flow.codes()).await.unwrap().is_exact());

@@ -9,7 +9,7 @@ use futures_util::future::BoxFuture;
 use crate::{
     audit::Window,
     change::{Lease, LedgerBatch},
-    coupon_table::{CouponTable, TableComparison},
+    coupon_table::{CouponTable, TableComparison, Withdrawal},
     error::OpenError,
     ledger::{Ledger, LedgerFuture},
     outbox::OutboxRow,
@@ -77,6 +77,18 @@ impl AnyLedger {
         match &self.0 {
             Inner::Sqlite(ledger) => ledger.coupon_table()?.misfit(data),
             Inner::Remote(ledger) => ledger.coupon_table()?.misfit(data),
+        }
+    }
+
+    /// Reads the shop's table again, and checks that it takes the whole life of this coupon. Returns false if there is no such table.
+    ///
+    /// # Errors
+    ///
+    /// [`OpenError::CouponTable`] names the column and a way out.
+    pub fn inspect_table(&self, coupon: Coupon) -> BoxFuture<'_, Result<bool, OpenError>> {
+        match &self.0 {
+            Inner::Sqlite(ledger) => Box::pin(ledger.inspect_table(coupon)),
+            Inner::Remote(ledger) => Box::pin(ledger.inspect_table(coupon)),
         }
     }
 
@@ -153,6 +165,10 @@ impl Ledger for AnyLedger {
 
     fn compare_table(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, TableComparison> {
         self.ledger().compare_table(coupons)
+    }
+
+    fn withdraw(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, Vec<Withdrawal>> {
+        self.ledger().withdraw(coupons)
     }
 
     fn close(&self) -> BoxFuture<'_, ()> {

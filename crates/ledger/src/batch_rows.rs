@@ -15,7 +15,7 @@ use crate::{
     coupon_table::Updates,
     error::{LedgerError, Poison},
     outbox::OutboxRow,
-    rows::{Campaign, Coupon},
+    rows::{Campaign, Coupon, Notes},
     sums::Sums,
 };
 
@@ -102,7 +102,8 @@ impl<'a> BatchRows<'a> {
         }
         // Most coupons that are written again are right already.
         let mut stored = stored.iter();
-        rows.changed_coupons.retain(|coupon| stored.next() != Some(coupon));
+        rows.changed_coupons
+            .retain(|coupon| stored.next() != Some(&Coupon { notes: Notes::default(), ..coupon.clone() }));
         Ok(rows)
     }
 

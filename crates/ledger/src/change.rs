@@ -9,7 +9,7 @@ use crate::{
     error::{LedgerError, Poison, Position},
     outbox::{EventKind, OutboxRow, Renumbering},
     rewind::Rewind,
-    rows::{Campaign, Coupon, CouponStatus, Identity},
+    rows::{Campaign, Coupon, CouponStatus, Identity, Notes},
     waiting::Waiting,
 };
 
@@ -52,13 +52,16 @@ pub struct LedgerBatch {
     pub rewind: Option<Rewind>,
     /// Offsets of the claims whose winners have an earlier coupon of the same campaign.
     pub repeats: BTreeMap<Offset, Repeat>,
+    /// Whether an earlier ledger may have written these changes. Otherwise a row that the shop's table has for a new coupon is that of
+    /// another win.
+    pub may_be_rebuild: bool,
 }
 
 /// The ids of the events of records, by offset.
 pub type Renumberings = BTreeMap<Offset, Renumbering>;
 
-/// The `traceparent` of sampled records, by offset.
-pub type Traces = BTreeMap<Offset, String>;
+/// The `traceparent` and `tracestate` of sampled records, by offset. Each has its name.
+pub type Traces = BTreeMap<Offset, Vec<(&'static str, String)>>;
 
 /// A change of one campaign or coupon.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,6 +80,8 @@ pub enum Change {
         by: Box<str>,
         /// Time of the redemption, from the log.
         at: Timestamp,
+        /// Its order.
+        notes: Notes,
     },
     /// The redemption was undone.
     Unredeemed {
@@ -91,6 +96,8 @@ pub enum Change {
         campaign: Arc<str>,
         /// Rank of the coupon.
         rank: Rank,
+        /// When, and by whom.
+        notes: Notes,
     },
     /// The coupon was issued without a code, and its imported code has arrived.
     CodeAssigned {
@@ -156,7 +163,7 @@ impl Change {
             Change::Rewritten { coupon, .. } => Some((&coupon.campaign, coupon.rank)),
             Change::Redeemed { campaign, rank, .. }
             | Change::Unredeemed { campaign, rank }
-            | Change::Cancelled { campaign, rank }
+            | Change::Cancelled { campaign, rank, .. }
             | Change::CodeAssigned { campaign, rank, .. } => Some((campaign, *rank)),
         }
     }
@@ -192,7 +199,7 @@ impl LedgerBatch {
     /// An event of the record at this offset, as the outbox gets it.
     pub(crate) fn stored(&self, offset: Offset, event: OutboxRow) -> OutboxRow {
         let renumbering = self.renumberings.get(&offset).copied().unwrap_or_default();
-        renumbering.apply(event).with_trace(self.traces.get(&offset))
+        renumbering.apply(event).with_trace(self.traces.get(&offset).map(Vec::as_slice))
     }
 
     /// Checks the change at `index` without looking at the database: its offset, partition and initial
@@ -239,7 +246,8 @@ impl Coupon {
     /// same.
     pub fn apply(&mut self, change: &Change) -> Result<(), Poison> {
         match (change, self.status) {
-            (Change::Redeemed { by, at, .. }, CouponStatus::Issued) => {
+            (Change::Redeemed { by, at, notes, .. }, CouponStatus::Issued) => {
+                self.notes = notes.clone();
                 self.status = CouponStatus::Redeemed;
                 self.redeemed_by = Some(by.clone());
                 self.redeemed_at = Some(*at);
@@ -248,8 +256,12 @@ impl Coupon {
                 self.status = CouponStatus::Issued;
                 self.redeemed_by = None;
                 self.redeemed_at = None;
+                self.notes = Notes::default();
             }
-            (Change::Cancelled { .. }, CouponStatus::Issued) => self.status = CouponStatus::Cancelled,
+            (Change::Cancelled { notes, .. }, CouponStatus::Issued) => {
+                self.status = CouponStatus::Cancelled;
+                self.notes = notes.clone();
+            }
             (Change::CodeAssigned { .. }, _) if self.code.is_some() => return Err(Poison::HasCode),
             (Change::CodeAssigned { code, .. }, _) => self.code = Some(code.clone()),
             (Change::Rewritten { coupon, .. }, _) if coupon.offset != self.offset => {
@@ -306,6 +318,7 @@ mod tests {
             valid_until: None,
             terms: None,
             data: None,
+            notes: Notes::default(),
         }
     }
 
@@ -313,7 +326,10 @@ mod tests {
     fn rank_returns_the_rank_of_the_changed_coupon() {
         let (campaign, by) = (Arc::from("summer"), "till".into());
         assert_eq!(Change::Issued(issued()).rank(), Some(17));
-        assert_eq!(Change::Redeemed { campaign, rank: 18, by, at: Timestamp(6) }.rank(), Some(18));
+        assert_eq!(
+            Change::Redeemed { campaign, rank: 18, by, at: Timestamp(6), notes: Notes::default() }.rank(),
+            Some(18)
+        );
     }
 
     #[test]

@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use crate::{
     audit::Window,
     change::{Lease, LedgerBatch},
-    coupon_table::TableComparison,
+    coupon_table::{TableComparison, Withdrawal},
     error::LedgerError,
     outbox::OutboxRow,
     rows::{Campaign, Counts, Coupon, Identity},
@@ -82,6 +82,10 @@ pub trait Ledger: Send + Sync + 'static {
 
     /// Compares coupons with their rows in the shop's table. Finds nothing if there is no such table.
     fn compare_table(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, TableComparison>;
+
+    /// Cancels the rows of these coupons in the shop's table, unless the shop has used them. The coupons have their cancelled state. It
+    /// can be repeated, and returns one outcome for each. Without such a table, all are [`Withdrawal::Kept`].
+    fn withdraw(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, Vec<Withdrawal>>;
 
     /// Finishes the calls that are waiting and closes the database. Later calls fail with
     /// [`LedgerError::Closed`].

@@ -3,7 +3,7 @@
 
 use std::{borrow::Cow, collections::BTreeMap};
 
-use dibs_model::{Offset, Partition, Rank, Terms, Timestamp, alias};
+use dibs_model::{Canceller, Offset, Partition, Rank, Terms, Timestamp, alias};
 use serde::{Deserialize, Serialize};
 
 use crate::rows::{Campaign, Coupon};
@@ -42,8 +42,11 @@ impl OutboxRow {
         status: &str,
         confirm_by: Option<Timestamp>,
     ) -> OutboxRow {
-        let payload =
-            Payload { status: status.into(), confirm_by: confirm_by.map(|at| at.0), ..Payload::of(win) };
+        let payload = Payload {
+            status: status.into(),
+            confirm_by: confirm_by.map(|at| at.0),
+            ..Payload::noted(kind, win)
+        };
         OutboxRow::with_payload(offset, kind, win, &payload)
     }
 
@@ -66,12 +69,13 @@ impl OutboxRow {
             Some(by) if alias::names_owner(by, &payload.user) => Some(alias::REDEEMER.into()),
             other => other.clone(),
         };
-        let payload = to_json(&Payload { user: user.into(), redeemed_by, ..payload });
+        let erased_order = payload.order.as_ref().map(|_| alias::REDEEMER.into());
+        let payload = to_json(&Payload { user: user.into(), redeemed_by, order: erased_order, ..payload });
         Some(OutboxRow { aggregateid: user.into(), payload, ..self.clone() })
     }
 
     /// The same event with a `traceparent` in its payload, if there is one.
-    pub(crate) fn with_trace(self, trace: Option<&String>) -> OutboxRow {
+    pub(crate) fn with_trace(self, trace: Option<&[(&str, String)]>) -> OutboxRow {
         let Some(trace) = trace else { return self };
         let mut payload = self.payload.into_boxed_bytes().into_vec();
         add_trace(&mut payload, trace);
@@ -81,7 +85,8 @@ impl OutboxRow {
     /// The event as the log describes it. Only an issuer with a collector adds a trace.
     #[must_use]
     pub fn without_trace(self) -> OutboxRow {
-        let is_last = |(_, trace): &(&str, &str)| !trace.contains(',') && !trace.ends_with("}}");
+        let is_last =
+            |(_, trace): &(&str, &str)| serde_json::from_str::<Members>(&format!(r#"{{"":{trace}"#)).is_ok();
         match self.payload.rsplit_once(TRACE_MEMBER).filter(is_last) {
             Some((rest, _)) => OutboxRow { payload: format!("{rest}}}").into(), ..self },
             None => self,
@@ -107,6 +112,7 @@ impl OutboxRow {
             round: Some(round).filter(|round| *round > 0),
             data: members(campaign.data.as_deref()),
             traceparent: None,
+            tracestate: None,
         };
         OutboxRow {
             id: event_id(campaign.partition, offset, kind, round),
@@ -285,6 +291,10 @@ struct Payload<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     redeemed_at: Option<i64>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    order: Option<Cow<'a, str>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cancelled_by: Option<Cow<'a, str>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     valid_until: Option<i64>,
     #[serde(flatten)]
     terms: Option<Cow<'a, Terms>>,
@@ -292,6 +302,8 @@ struct Payload<'a> {
     data: Option<Members>,
     #[serde(skip_serializing_if = "Option::is_none")]
     traceparent: Option<Cow<'a, str>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tracestate: Option<Cow<'a, str>>,
 }
 
 /// A campaign in the column `payload`.
@@ -312,6 +324,8 @@ struct CampaignPayload<'a> {
     data: Option<Members>,
     #[serde(skip_serializing_if = "Option::is_none")]
     traceparent: Option<Cow<'a, str>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tracestate: Option<Cow<'a, str>>,
 }
 
 /// The `data` of a campaign. Its members are sorted, so their order does not depend on the database.
@@ -325,11 +339,27 @@ impl Payload<'_> {
     /// The events of later changes have no end, because the row may have an old one at that time.
     fn of_change(kind: EventKind, coupon: &Coupon) -> Payload<'_> {
         use EventKind::{Cancelled, CodeAssigned, Redeemed, Unredeemed};
-        let mut payload = Payload::of(coupon);
+        let mut payload = Payload::noted(kind, coupon);
         if matches!(kind, Redeemed | Unredeemed | Cancelled | CodeAssigned) {
             payload.valid_until = None;
         }
         payload
+    }
+
+    /// The order of an erased winner would lead to that person.
+    fn noted(kind: EventKind, coupon: &Coupon) -> Payload<'_> {
+        let order = coupon
+            .notes
+            .order
+            .as_deref()
+            .filter(|_| matches!(kind, EventKind::Confirmed | EventKind::Redeemed));
+        let cancelled_by = coupon.notes.cancelled_by.filter(|_| kind == EventKind::Cancelled);
+        Payload {
+            order: order
+                .map(|order| if alias::is_alias(&coupon.user) { alias::REDEEMER } else { order }.into()),
+            cancelled_by: cancelled_by.map(Canceller::name).map(Cow::Borrowed),
+            ..Payload::of(coupon)
+        }
     }
 
     fn of(coupon: &Coupon) -> Payload<'_> {
@@ -345,10 +375,13 @@ impl Payload<'_> {
             confirm_by: None,
             redeemed_by: coupon.redeemed_by.as_deref().map(Cow::Borrowed),
             redeemed_at: coupon.redeemed_at.map(|at| at.0),
+            order: None,
+            cancelled_by: None,
             valid_until: coupon.valid_until.map(|at| at.0),
             terms: coupon.terms.as_deref().map(Cow::Borrowed),
             data: members(coupon.data.as_deref()),
             traceparent: None,
+            tracestate: None,
         }
     }
 }
@@ -368,14 +401,16 @@ pub(crate) fn write_payload(into: &mut Vec<u8>, kind: EventKind, coupon: &Coupon
     serde_json::to_writer(into, &Payload::of_change(kind, coupon)).expect(ALWAYS_JSON);
 }
 
-/// Begins the last member of a payload that has a trace.
+/// Begins the last members of a payload that has a trace.
 const TRACE_MEMBER: &str = r#","traceparent":"#;
 
-/// Adds the member `traceparent` to the end of a payload.
-pub(crate) fn add_trace(payload: &mut Vec<u8>, trace: &str) {
+/// Adds the members of a trace to the end of a payload.
+pub(crate) fn add_trace(payload: &mut Vec<u8>, trace: &[(&str, String)]) {
     payload.pop();
-    payload.extend_from_slice(TRACE_MEMBER.as_bytes());
-    serde_json::to_writer(&mut *payload, trace).expect(ALWAYS_JSON);
+    for (name, value) in trace {
+        payload.extend_from_slice(format!(r#","{name}":"#).as_bytes());
+        serde_json::to_writer(&mut *payload, value).expect(ALWAYS_JSON);
+    }
     payload.push(b'}');
 }
 

@@ -22,7 +22,7 @@ use tokio::{
 use crate::{
     audit::Window,
     change::{Lease, LedgerBatch},
-    coupon_table::{CouponTable, TableComparison, TableLayout},
+    coupon_table::{CouponTable, TableComparison, TableLayout, Withdrawal},
     error::{LedgerError, OpenError},
     ledger::{Ledger, LedgerFuture},
     outbox::{OutboxRow, id_range},
@@ -93,6 +93,16 @@ impl RemoteLedger {
         ready.await.unwrap_or_else(|_| Err(self.core.open_error(LedgerError::Closed)))
     }
 
+    /// See [`crate::AnyLedger::inspect_table`].
+    pub(crate) async fn inspect_table(&self, coupon: Coupon) -> Result<bool, OpenError> {
+        if self.core.settings.is_none() {
+            return Ok(false);
+        }
+        let core = self.core.clone();
+        let inspected = self.run(Box::pin(async move { Ok(core.inspect_table(&coupon).await) }));
+        inspected.await.map_err(|error| self.core.open_error(error))?
+    }
+
     fn runtime(&self) -> &Runtime {
         self.runtime.as_ref().expect("the ledger is not dropped")
     }
@@ -156,7 +166,7 @@ impl Core {
             let mut session = self.pool.get().await.map_err(|error| self.open_error(error.into()))?;
             Migration { db: &mut session, url: &self.url }.run().await?;
             let table = match &self.settings {
-                Some(settings) => Some(coupon_table::check(&mut session, &self.url, settings).await?),
+                Some(settings) => Some(self.open_table(&mut session, settings).await?),
                 None => None,
             };
             session.release();
@@ -276,15 +286,12 @@ impl Ledger for RemoteLedger {
 
     fn compare_table(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, TableComparison> {
         let core = self.core.clone();
-        self.run(Box::pin(async move {
-            let mut session = core.session().await?;
-            let comparison = match core.coupon_table() {
-                Some(layout) => coupon_table::compare(&mut session, layout, coupons).await?,
-                None => TableComparison::default(),
-            };
-            session.release();
-            Ok(comparison)
-        }))
+        self.run(Box::pin(async move { core.compare_table(coupons).await }))
+    }
+
+    fn withdraw(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, Vec<Withdrawal>> {
+        let core = self.core.clone();
+        self.run(Box::pin(async move { core.withdraw(&coupons).await }))
     }
 
     fn close(&self) -> BoxFuture<'_, ()> {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use dibs_model::{Keys, Offset, Partition, Rank, Terms, Timestamp};
+use dibs_model::{Canceller, Keys, Offset, Partition, Rank, Terms, Timestamp};
 
 use crate::audit::coupon_hash;
 
@@ -74,6 +74,19 @@ pub struct Coupon {
     pub terms: Option<Box<Terms>>,
     /// The `data` of the campaign. Only the row of the campaign stores it.
     pub data: Option<Arc<str>>,
+    /// What only events and the shop's table carry. A row that is read from the ledger has none.
+    pub notes: Notes,
+}
+
+/// The circumstances of the latest change of a coupon.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Notes {
+    /// The order that has redeemed it. In the event of a confirmation, the one that has paid.
+    pub order: Option<Box<str>>,
+    /// When it was cancelled.
+    pub cancelled_at: Option<Timestamp>,
+    /// Who has cancelled it.
+    pub cancelled_by: Option<Canceller>,
 }
 
 /// The [`Terms`] of a coupon as columns: `round_no`, `round_rank` and `quantity`, and the JSON of `choice` and `facts`.

@@ -17,7 +17,7 @@ mod worker;
 mod write;
 
 use std::{
-    path::Path,
+    path::{Path, PathBuf},
     sync::{Arc, Mutex, OnceLock, PoisonError},
     time::Duration,
 };
@@ -30,7 +30,7 @@ use tokio::time::Instant;
 use crate::{
     audit::Window,
     change::{Lease, LedgerBatch},
-    coupon_table::{CouponTable, TableComparison, TableLayout},
+    coupon_table::{CouponTable, TableComparison, TableLayout, Withdrawal},
     error::{LedgerError, OpenError},
     ledger::{Ledger, LedgerFuture},
     outbox::OutboxRow,
@@ -62,6 +62,8 @@ pub struct SqliteLedger {
     next_coupon: Mutex<Option<Instant>>,
     /// The shop's table, if there is one. The writer sets it when it opens the file.
     table: Arc<OnceLock<TableLayout>>,
+    /// Its settings, and the path of the file.
+    settings: Option<(CouponTable, PathBuf)>,
 }
 
 impl SqliteLedger {
@@ -97,11 +99,11 @@ impl SqliteLedger {
     ) -> Self {
         let (write, read) = (path.to_owned(), path.to_owned());
         let table = Arc::new(OnceLock::new());
-        let checked = table.clone();
+        let (checked, kept) = (table.clone(), settings.clone().map(|settings| (settings, path.to_owned())));
         let open = move || {
             let db = open_writer(&write)?;
             if let Some(settings) = &settings {
-                let layout = coupon_table::check(&write, &db, settings)?;
+                let layout = coupon_table::open(&write, &db, settings)?;
                 checked.get_or_init(|| layout);
             }
             Ok(db)
@@ -111,6 +113,7 @@ impl SqliteLedger {
             reader: Worker::start("ledger-read", reader, Box::new(move || open_reader(&read))),
             next_coupon: Mutex::default(),
             table,
+            settings: kept,
         }
     }
 
@@ -121,6 +124,18 @@ impl SqliteLedger {
     /// Same as [`SqliteLedger::open`]. Check [`OpenError::is_transient`] before a retry.
     pub async fn ready(&self) -> Result<(), OpenError> {
         self.writer.open().await.unwrap_or(Ok(()))
+    }
+
+    /// See [`crate::AnyLedger::inspect_table`].
+    pub(crate) async fn inspect_table(&self, coupon: Coupon) -> Result<bool, OpenError> {
+        let Some((settings, path)) = self.settings.clone() else { return Ok(false) };
+        self.ready().await?;
+        let ledger = faults::name_of(&path);
+        let inspect = move |db: &mut Connection| {
+            let inspected = coupon_table::inspect(&path, db, &settings, Some(&coupon));
+            Ok(settings.admit(inspected, false, faults::name_of(&path)).map(|_| true))
+        };
+        self.writer.run(inspect).await.map_err(|error| OpenError::Prepare { ledger, error })?
     }
 
     /// Limits the size of the database file, in bytes. The write-ahead log is not included. A batch that
@@ -166,6 +181,7 @@ impl SqliteLedger {
             writer,
             next_coupon: Mutex::default(),
             table: Arc::default(),
+            settings: None,
         })
     }
 }
@@ -293,6 +309,14 @@ impl Ledger for SqliteLedger {
             };
             self.read(compare).await
         })
+    }
+
+    fn withdraw(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, Vec<Withdrawal>> {
+        let table = self.table.clone();
+        Box::pin(self.writer.run(move |db| match table.get() {
+            Some(layout) => coupon_table::withdraw(db, layout, &coupons),
+            None => Ok(vec![Withdrawal::Postponed; coupons.len()]),
+        }))
     }
 
     fn close(&self) -> BoxFuture<'_, ()> {

@@ -45,3 +45,27 @@ pub(crate) fn adopt_coupon_table(
     let record = format!("UPDATE {progress} SET coupon_table = {fingerprint} WHERE {is_other}");
     (fingerprint != 0).then_some(wait).into_iter().chain([record]).collect()
 }
+
+/// Replaces a user id wherever it is a whole word. Databases quote the values that they refuse.
+pub fn without_word(text: &str, user: &str) -> String {
+    let (mut rest, mut out) = (0, String::new());
+    for (start, _) in text.match_indices(user) {
+        let end = start + user.len();
+        if !text[..start].ends_with(char::is_alphanumeric) && !text[end..].starts_with(char::is_alphanumeric)
+        {
+            out.extend([&text[rest..start], "USER"]);
+            rest = end;
+        }
+    }
+    out + &text[rest..]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reason_does_not_name_the_user() {
+        assert_eq!(without_word("Key (member_id)=(42) of 1420", "42"), "Key (member_id)=(USER) of 1420");
+    }
+}

@@ -1,8 +1,8 @@
 //! Random campaigns and commands. A new setting or command does not compile until it has values here.
 
 use dibs_model::{
-    CampaignSpec, Command, CommandKind, Keys, LostRanks, LostWin, RULES, Rule, Setting, SpecChange,
-    Timestamp, Wish,
+    CampaignSpec, Canceller, Command, CommandKind, Keys, LostRanks, LostWin, RULES, Rule, Setting,
+    SpecChange, Timestamp, Wish,
     campaign::{SettingValues, Value},
     limits::MAX_CLOCK_SKEW_MS,
 };
@@ -57,9 +57,10 @@ fn random_value(random: &mut Rng, setting: Setting) -> Value {
         // Nobody reads the topic, but it fixes the opening time.
         Setting::IntakeTopic => Value::text("users"),
         Setting::IntakeFormat => Value::text(pick(random, &["string", "long", "json"])),
-        Setting::IntakeFromStart | Setting::ClaimAgainAfterCancel | Setting::ServiceConfirms => {
-            Value::Flag(random.bool())
-        }
+        Setting::IntakeFromStart
+        | Setting::ClaimAgainAfterCancel
+        | Setting::ServiceConfirms
+        | Setting::ServiceCancels => Value::Flag(random.bool()),
         Setting::ValidUntil => {
             time(pick(random, &[BEGIN + 4_000, BEGIN + DAY_MS + 4_000, BEGIN + DAY_MS + 2_000, NEVER, NEVER]))
         }
@@ -74,7 +75,9 @@ fn random_value(random: &mut Rng, setting: Setting) -> Value {
         // It is checked before the log.
         Setting::Require => json(random, &["{}", r#"{"grade":["gold"]}"#]),
         Setting::MaxQuantity => Value::Number(pick(random, &[1, 1, 2])),
-        Setting::HoldUntil => time(pick(random, &[BEGIN + 6_000, NEVER, NEVER, NEVER])),
+        Setting::HoldUntil | Setting::CancelUntil => {
+            time(pick(random, &[BEGIN + 6_000, NEVER, NEVER, NEVER]))
+        }
         Setting::HoldForRound | Setting::ValidForRound => Value::Flag(random.u32(..3) == 0),
         Setting::UnusedCoupons => Value::text(pick(random, &["keep", "keep", "return", "forfeit"])),
         Setting::MaxRedemptions => Value::Number(pick(random, &[0, 0, 2])),
@@ -127,6 +130,8 @@ fn weight(kind: CommandKind) -> usize {
         CommandKind::Unredeem | CommandKind::Restock | CommandKind::Resume => 8,
         CommandKind::RedeemFor
         | CommandKind::UnredeemFor
+        | CommandKind::Extend
+        | CommandKind::Checkout
         | CommandKind::Pause
         | CommandKind::Recover
         | CommandKind::Settle => 4,
@@ -137,6 +142,8 @@ fn weight(kind: CommandKind) -> usize {
         | CommandKind::Open
         | CommandKind::End
         | CommandKind::Remind
+        | CommandKind::Release
+        | CommandKind::Keep
         | CommandKind::Restore
         | CommandKind::SetAside
         | CommandKind::Close => 1,
@@ -150,20 +157,27 @@ pub(crate) fn random_command(random: &mut Rng, user: String) -> Option<Command<'
     let user = user.into();
     let key = pick(random, &["", "k1", "k2", "k3"]).into();
     let rank = random.u32(1..12);
+    let order = pick(random, &["A", "B"]).into();
+    let sender = pick(random, &[None, Some("north"), Some("south")]).map(Into::into);
     Some(match kind {
         CommandKind::Create => return None,
         CommandKind::Claim => Command::Claim { user, key, wish: None },
-        CommandKind::Confirm => Command::Confirm { user, rank: None, key },
-        CommandKind::Cancel => Command::Cancel { user, rank: random.bool().then_some(rank), key },
+        CommandKind::Confirm => Command::Confirm { user, rank: None, key, order },
+        CommandKind::Extend => {
+            Command::Extend { user, rank: None, seconds: pick(random, &[2, 5, 9_000]), key }
+        }
+        CommandKind::Cancel => {
+            let by = random.bool().then(|| pick(random, &Canceller::ALL));
+            Command::Cancel { user, rank: random.bool().then_some(rank), key, by }
+        }
+        CommandKind::Checkout => Command::Checkout { is_in_shop: random.u32(..4) > 0 },
+        CommandKind::Release => Command::Release { rank },
+        CommandKind::Keep => Command::Keep { rank },
         CommandKind::Expire => Command::Expire { rank },
-        CommandKind::Redeem => Command::Redeem { rank, by: user, key },
+        CommandKind::Redeem => Command::Redeem { rank, by: user, key, sender },
         CommandKind::Unredeem => Command::Unredeem { rank, key },
-        CommandKind::RedeemFor => {
-            Command::RedeemFor { rank, by: user, order: pick(random, &["A", "B"]).into() }
-        }
-        CommandKind::UnredeemFor => {
-            Command::UnredeemFor { rank, by: "".into(), order: pick(random, &["A", "B"]).into(), key }
-        }
+        CommandKind::RedeemFor => Command::RedeemFor { rank, by: user, order, sender },
+        CommandKind::UnredeemFor => Command::UnredeemFor { rank, by: "".into(), order, key, sender },
         // The large value exceeds the number of codes of some patterns.
         CommandKind::Restock => {
             let per = Keys::from_iter((random.u32(..4) == 0).then_some(("store", "b")));

@@ -12,7 +12,7 @@ use std::{
 
 use dibs_ledger::{
     Campaign, Counts, Coupon, Identity, Lease, Ledger, LedgerBatch, LedgerError, LedgerFuture, OutboxRow,
-    SqliteLedger, TableComparison, TransientCause, Waiting, Window,
+    SqliteLedger, TableComparison, TransientCause, Waiting, Window, Withdrawal,
 };
 use dibs_model::{Offset, Partition};
 use tokio::{sync::Notify, task::unconstrained};
@@ -256,6 +256,13 @@ impl Ledger for FaultyLedger {
 
     fn compare_table(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, TableComparison> {
         Box::pin(async move { finish(self.inner().compare_table(coupons)) })
+    }
+
+    /// The shop has used every third coupon.
+    fn withdraw(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, Vec<Withdrawal>> {
+        let outcome =
+            |coupon: &Coupon| if coupon.rank.is_multiple_of(3) { Withdrawal::Kept } else { Withdrawal::Done };
+        Box::pin(async move { Ok(coupons.iter().map(outcome).collect()) })
     }
 
     fn close(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {

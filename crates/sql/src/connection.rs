@@ -245,16 +245,11 @@ impl Connection {
     /// See [`Connection::query`].
     pub fn act_as_application<'a>(
         &'a mut self,
-        zone: Option<&'a TimeZone>,
+        application: Application<'a>,
     ) -> BoxFuture<'a, Result<(), SqlError>> {
         Box::pin(async move {
             match &mut self.inner {
-                Inner::Postgres(session) => {
-                    let name =
-                        zone.and_then(TimeZone::iana_name).map(|name| Dialect::Postgres.quote_text(name));
-                    let zone = name.map(|name| format!("; SET LOCAL TIME ZONE {name}")).unwrap_or_default();
-                    session.run(&format!("SET LOCAL lock_timeout = '1s'{zone}")).await
-                }
+                Inner::Postgres(session) => session.run(&application.postgres_settings()).await,
                 Inner::Mysql(session) => session.act_as_application().await,
                 Inner::Sqlite(_) => Ok(()),
             }
@@ -292,5 +287,37 @@ impl Connection {
             }
             self.run("COMMIT").await
         })
+    }
+}
+
+/// What the sessions of another application have set, in PostgreSQL.
+#[derive(Clone, Copy)]
+pub struct Application<'a> {
+    /// Its time zone, which the JDBC driver gives each session.
+    pub zone: Option<&'a TimeZone>,
+    /// A schema that comes before the search path of the role.
+    pub first_schema: Option<&'a str>,
+    /// A schema that comes after it.
+    pub last_schema: Option<&'a str>,
+}
+
+impl Application<'_> {
+    /// Statements whose effect ends with the transaction.
+    fn postgres_settings(self) -> String {
+        let text = |text: &str| Dialect::Postgres.quote_text(text);
+        let mut statements = "SET LOCAL lock_timeout = '1s'".to_owned();
+        statements.extend(
+            self.zone
+                .and_then(TimeZone::iana_name)
+                .map(|name| format!("; SET LOCAL TIME ZONE {}", text(name))),
+        );
+        if self.first_schema.or(self.last_schema).is_some() {
+            let [first, last] = [self.first_schema, self.last_schema]
+                .map(|name| name.map_or("NULL".into(), |name| text(&Dialect::Postgres.quote(name))));
+            let path =
+                format!("concat_ws(', ', {first}, nullif(current_setting('search_path'), ''), {last})");
+            statements.extend(["; SELECT set_config('search_path', ", &path, ", true)"]);
+        }
+        statements
     }
 }

@@ -11,7 +11,7 @@ use crate::{
     dialect::Dialect,
     error::{SqlError, TransientCause},
     insert::Insert,
-    tls::{Tls, TlsMode, certificate_problem, other_names},
+    tls::{Tls, TlsMode, certificate_problem, has_other_name},
     url::Address,
     value::Value,
 };
@@ -95,14 +95,13 @@ impl MysqlSession {
                     let plain = OptsBuilder::from_opts(options.opts.clone()).ssl_opts(None);
                     Conn::new(plain).await
                 }
-                // The driver wants a valid name, although only the authority matters. So it gets one that the certificate has.
+                // The driver skips the check of the name only if the error contains this word, and rustls quotes the expected name.
+                // It checks the name last, so the chain is valid then.
                 Err(Error::Io(IoError::Io(error)))
-                    if options.needs_only_authority
-                        && let Some(name) = other_names(&error).pop() =>
+                    if options.needs_only_authority && has_other_name(&error) =>
                 {
-                    let name = name.replace('*', "any");
                     let tls = options.opts.ssl_opts().cloned();
-                    let tls = tls.map(|tls| tls.with_danger_tls_hostname_override(Some(name)));
+                    let tls = tls.map(|tls| tls.with_danger_tls_hostname_override(Some("NotValidForName")));
                     Conn::new(OptsBuilder::from_opts(options.opts.clone()).ssl_opts(tls)).await
                 }
                 connected => connected,

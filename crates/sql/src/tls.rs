@@ -192,14 +192,10 @@ fn public_key(
     Ok(certificate.public_key.into())
 }
 
-/// The names in a certificate that does not have the expected one.
-pub(crate) fn other_names(error: &std::io::Error) -> Vec<String> {
-    match error.get_ref().and_then(|error| error.downcast_ref()) {
-        Some(Error::InvalidCertificate(CertificateError::NotValidForNameContext { presented, .. })) => {
-            names(presented)
-        }
-        _ => Vec::new(),
-    }
+/// Whether a certificate lacks only the expected name.
+pub(crate) fn has_other_name(error: &std::io::Error) -> bool {
+    let cause = error.get_ref().and_then(|error| error.downcast_ref());
+    matches!(cause, Some(Error::InvalidCertificate(CertificateError::NotValidForNameContext { .. })))
 }
 
 /// Names without the type that rustls writes before them, such as `DnsName("db1")`.

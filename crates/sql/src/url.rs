@@ -74,6 +74,12 @@ impl DatabaseUrl {
         }
     }
 
+    /// The schema in which a JDBC driver with this URL looks for tables.
+    pub fn current_schema(&self) -> Option<&str> {
+        let DatabaseUrl::Postgres(address) = self else { return None };
+        address.namespace.as_deref().filter(|_| address.is_current_schema)
+    }
+
     /// A table of any application: `TABLE` or `SCHEMA.TABLE`. In PostgreSQL, the default is the schema of the URL.
     pub fn table(&self, name: &str) -> Table {
         let Table { schema, name } = Table::parse(name);
@@ -105,6 +111,8 @@ pub struct Address {
     place: String,
     /// The chosen schema, or the prefix of the tables.
     namespace: Option<String>,
+    /// Whether JDBC's `currentSchema` has named it.
+    is_current_schema: bool,
     tls: Box<Tls>,
 }
 
@@ -117,11 +125,12 @@ impl Address {
                  the command `idn {host}` prints"
             ));
         }
-        let Parameters { namespace, tls, for_driver } = Parameters::read(parts)?;
+        let Parameters { namespace, is_current_schema, tls, for_driver } = Parameters::read(parts)?;
         Ok(Address {
             url: parts.for_driver(&for_driver),
             place: parts.place(),
             namespace,
+            is_current_schema,
             tls: Box::new(tls),
         })
     }

@@ -114,6 +114,16 @@ async fn mysql_certificates_are_checked_only_on_request() {
     assert!(why.contains("not valid for 127.0.0.1"), "{why}");
 }
 
+/// MySQL makes such certificates itself.
+#[tokio::test]
+async fn a_certificate_without_a_name_needs_only_its_authority() {
+    let url = variable("DIBS_TEST_NAMELESS");
+    connect(&url, "ssl-mode=VERIFY_CA&ssl-ca=FILE").await.unwrap();
+    assert!(refusal(&url, "sslmode=verify-full&sslrootcert=FILE").await.contains("not valid for"));
+    let other = format!("sslmode=verify-ca&sslrootcert={}/p521.crt", variable("DIBS_TEST_CERTIFICATES"));
+    assert!(connect(&url, &other).await.is_err());
+}
+
 #[tokio::test]
 async fn mysql_gets_the_certificate_of_the_client() {
     let url = variable("DIBS_TEST_MYSQL");

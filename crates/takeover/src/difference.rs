@@ -112,8 +112,12 @@ impl Difference {
     fn repair(&mut self, row: Coupon) {
         let (campaign, rank, offset) = (row.campaign.clone(), row.rank, row.offset);
         let later = match (row.status, row.redeemed_by.clone(), row.redeemed_at) {
-            (CouponStatus::Cancelled, ..) => Some(Change::Cancelled { campaign, rank }),
-            (_, Some(by), Some(at)) => Some(Change::Redeemed { campaign, rank, by, at }),
+            (CouponStatus::Cancelled, ..) => {
+                Some(Change::Cancelled { campaign, rank, notes: row.notes.clone() })
+            }
+            (_, Some(by), Some(at)) => {
+                Some(Change::Redeemed { campaign, rank, by, at, notes: row.notes.clone() })
+            }
             _ => None,
         };
         let new = Coupon { status: CouponStatus::Issued, redeemed_by: None, redeemed_at: None, ..row };

@@ -127,9 +127,9 @@ impl World {
                 .map(|win| (win.rank, win.user.to_owned()));
             let ((rank, winner), key) = (win.unwrap_or((1, user.clone())), "".into());
             let command = match self.random.u32(..16) {
-                0..3 => Command::Confirm { user: winner.into(), rank: Some(rank), key },
-                3..5 => Command::Cancel { user: winner.into(), rank: Some(rank), key },
-                5..7 => Command::Redeem { rank, by: user.into(), key },
+                0..3 => Command::confirm(winner, Some(rank), key),
+                3..5 => Command::cancel(winner, Some(rank), key),
+                5..7 => Command::redeem(rank, user, key),
                 7 => Command::Unredeem { rank, key },
                 8 => Command::restock(1, key),
                 _ => {

@@ -65,7 +65,7 @@ impl<L: Ledger> Issuer<L> {
                 if records.contains(&entry.offset)
                     && let Some(trace) = spans::trace_of(entry)
                 {
-                    traces.insert(entry.offset, trace.header());
+                    traces.insert(entry.offset, trace.headers());
                 }
                 for (index, event) in decided.drain(..).filter(|_| records.contains(&entry.offset)) {
                     push_outbox_rows(state, index, entry.offset, event, number, codes, &mut events);

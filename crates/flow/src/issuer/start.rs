@@ -50,6 +50,7 @@ impl<L: Ledger> Issuer<L> {
         let backlog = Backlog::new(&ledger.waiting(place.number).await.map_err(IssueError::Ledger)?);
         let mut issuer = Issuer {
             place,
+            known_end: log.high_watermark(),
             log,
             reader,
             ledger,
@@ -62,6 +63,7 @@ impl<L: Ledger> Issuer<L> {
             renumberings,
             repeats: BTreeMap::new(),
             backlog,
+            postponed: BTreeMap::new(),
         };
         if let Some(records) = in_transit {
             issuer.recover_events(records).await?;

@@ -11,14 +11,16 @@ use std::{
 };
 
 use dibs_decide::Campaign;
-use dibs_ledger::{Change, CouponStatus, EventKind, Ledger, LedgerBatch, OutboxRow, Poison, Waiting};
+use dibs_ledger::{
+    Change, CouponStatus, EventKind, Ledger, LedgerBatch, OutboxRow, Poison, Waiting, without_word,
+};
 use dibs_model::{Offset, Rank};
 use tokio::time::Instant;
 
 use super::{BATCH_CHANGES, IssueError, Issuer, empty_batch};
 use crate::{
     partition::Partition,
-    rows::{campaign_row, current_row, issued_event_offset, repeat_of},
+    rows::{campaign_row, issued_event_offset, noted_row, repeat_of},
 };
 
 /// Refusals of one campaign after which its other coupons in a batch wait untried. Each refusal costs several transactions.
@@ -77,6 +79,11 @@ impl Backlog {
 
     pub(super) fn is_refused(&self, campaign: &Arc<str>, rank: Rank) -> bool {
         !self.refused.is_empty() && self.refused.contains(&(campaign.clone(), rank))
+    }
+
+    /// Whether the shop's table may lack any row of a campaign.
+    pub(super) fn is_outdated(&self, campaign: &str) -> bool {
+        self.outdated.contains_key(campaign)
     }
 
     pub(super) fn is_due(&self) -> bool {
@@ -175,6 +182,11 @@ impl<L: Ledger> Issuer<L> {
         let (is_retry, mut reached) = (self.backlog.is_retry_due(), None);
         if is_retry {
             for (id, rank) in self.backlog.take_turn(limit) {
+                // Its withdrawal may have found no row, so it must not get a valid one.
+                if self.state.campaign(&id).is_some_and(|campaign| campaign.is_withdrawing_rank(rank)) {
+                    self.backlog.retry_at = Instant::now() + RETRY;
+                    continue;
+                }
                 // A take-over can remove a coupon.
                 let offset =
                     self.state.campaign(&id).and_then(|campaign| self.rewrite(campaign, rank, &mut batch));
@@ -234,7 +246,7 @@ impl<L: Ledger> Issuer<L> {
 
     /// Adds the present state of a coupon to a batch, and returns the offset of its claim. `None` if there is no such coupon.
     fn rewrite(&self, campaign: &Campaign, rank: Rank, batch: &mut LedgerBatch) -> Option<Offset> {
-        let coupon = current_row(campaign, rank, self.place.number, &self.codes)?;
+        let coupon = noted_row(campaign, rank, self.place.number, &self.codes)?;
         let (win, offset) = (campaign.win_by_rank(rank)?, coupon.offset);
         // After `redeemed` or `cancelled`, this event would say that the coupon is valid.
         let event = (coupon.status == CouponStatus::Issued).then(|| {
@@ -243,29 +255,5 @@ impl<L: Ledger> Issuer<L> {
         batch.repeats.extend(repeat_of(campaign, rank).map(|repeat| (offset, repeat)));
         batch.changes.push((offset, Change::Rewritten { coupon: Box::new(coupon), event }));
         Some(offset)
-    }
-}
-
-/// Replaces a user id wherever it is a whole word. Databases quote the values that they refuse.
-fn without_word(text: &str, user: &str) -> String {
-    let (mut rest, mut out) = (0, String::new());
-    for (start, _) in text.match_indices(user) {
-        let end = start + user.len();
-        if !text[..start].ends_with(char::is_alphanumeric) && !text[end..].starts_with(char::is_alphanumeric)
-        {
-            out.extend([&text[rest..start], "USER"]);
-            rest = end;
-        }
-    }
-    out + &text[rest..]
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_reason_does_not_name_the_user() {
-        assert_eq!(without_word("Key (member_id)=(42) of 1420", "42"), "Key (member_id)=(USER) of 1420");
     }
 }

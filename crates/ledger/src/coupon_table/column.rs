@@ -6,6 +6,7 @@ use dibs_model::Timestamp;
 use dibs_sql::Dialect;
 use jiff::{civil::DateTime, tz::TimeZone};
 use serde_json::Value as Json;
+use twox_hash::XxHash3_64;
 
 use super::settings::{Source, scalar_text};
 use crate::rows::{Coupon, CouponStatus};
@@ -18,6 +19,8 @@ pub(super) type Members = BTreeMap<String, Json>;
 
 /// Stands for "never" in a column that cannot be NULL.
 const LAST_DAY: DateTime = DateTime::constant(9999, 12, 31, 0, 0, 0, 0);
+/// The same for a `TIMESTAMP` of MySQL, which ends on the next day.
+const LAST_DAY_OF_MYSQL: DateTime = DateTime::constant(2038, 1, 18, 0, 0, 0, 0);
 
 /// What a column can store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,6 +30,9 @@ pub(super) enum Kind {
     Bool,
     Text,
     Uuid,
+    /// A UUID as 16 bytes, in the order of its text.
+    BinaryUuid,
+    Date,
     /// A time that the database converts between zones.
     Instant,
     /// A time without a zone.
@@ -43,6 +49,8 @@ impl Kind {
             "boolean" => Kind::Bool,
             "bit" if dialect.is_mysql() => Kind::Bool,
             "uuid" => Kind::Uuid,
+            "binary" | "varbinary" if name.ends_with("(16)") => Kind::BinaryUuid,
+            "date" => Kind::Date,
             "timestamp" if dialect.is_mysql() || name.ends_with("with time zone") => Kind::Instant,
             "timestamp" | "datetime" => Kind::LocalTime,
             "char" | "character" | "varchar" | "citext" | "enum" | "json" | "jsonb" => Kind::Text,
@@ -59,6 +67,8 @@ pub(super) struct Column {
     pub(super) name: String,
     pub(super) source: Source,
     pub(super) kind: Kind,
+    /// The type as the database names it.
+    pub(super) type_name: String,
     pub(super) is_nullable: bool,
     /// Whether it stores milliseconds. Otherwise Dibs cuts them off, because databases round.
     pub(super) has_milliseconds: bool,
@@ -73,6 +83,11 @@ impl Column {
         let text = match &self.source {
             Source::ClaimedAt => return self.time(coupon.timestamp).map(Some),
             Source::RedeemedAt => return coupon.redeemed_at.map(|at| self.time(at)).transpose(),
+            Source::CancelledAt => return coupon.notes.cancelled_at.map(|at| self.time(at)).transpose(),
+            Source::UpdatedAt => return self.time(Timestamp(dibs_clock::now_ms())).map(Some),
+            Source::Sequence { .. } => return Ok(Some(String::new())),
+            Source::NewId => Some(self.new_id(coupon)),
+            Source::Order => coupon.notes.order.as_deref().map(str::to_owned),
             Source::ValidUntil if self.is_nullable && coupon.valid_until.is_none() => return Ok(None),
             Source::ValidUntil => return self.time(coupon.valid_until.unwrap_or(Timestamp::NEVER)).map(Some),
             Source::User => Some(coupon.user.to_string()),
@@ -91,7 +106,7 @@ impl Column {
             Source::Status { issued, redeemed, cancelled } => Some(match coupon.status {
                 CouponStatus::Issued => issued.clone(),
                 CouponStatus::Redeemed => redeemed.as_ref().unwrap_or(issued).clone(),
-                CouponStatus::Cancelled => cancelled.clone(),
+                CouponStatus::Cancelled => cancelled.as_ref().unwrap_or(issued).clone(),
             }),
         };
         text.map(|text| self.convert(text)).transpose()
@@ -108,11 +123,11 @@ impl Column {
             (Kind::Bool, "0" | "1") | (Kind::Text, _) => return Ok(text),
             (Kind::Int | Kind::Decimal, _) if is_integer(&text) => return Ok(text),
             (Kind::Decimal, _) if !is_user && text.contains('.') => return Ok(without_zeros(&text).into()),
-            (Kind::Uuid, _) if is_uuid() => return Ok(text),
+            (Kind::Uuid | Kind::BinaryUuid, _) if is_uuid() => return Ok(text),
             (Kind::Int | Kind::Decimal, _) => "a number without leading zeros",
             (Kind::Bool, _) => "true or false",
-            (Kind::Uuid, _) => "a UUID in lower case",
-            (Kind::Instant | Kind::LocalTime, _) => "a time",
+            (Kind::Uuid | Kind::BinaryUuid, _) => "a UUID in lower case",
+            (Kind::Instant | Kind::LocalTime | Kind::Date, _) => "a time",
         };
         Err(format!("the column {} needs {needed}", self.name))
     }
@@ -122,15 +137,37 @@ impl Column {
             return Ok(time.0.to_string());
         }
         if time == Timestamp::NEVER {
-            return Ok(self.format_time(LAST_DAY));
+            return Ok(self.format_time(self.last_day()));
         }
-        let time = jiff::Timestamp::from_millisecond(time.0);
+        // A shop reads a date as the last day on which the coupon is valid.
+        let is_last_day = self.kind == Kind::Date && self.source == Source::ValidUntil;
+        let time = jiff::Timestamp::from_millisecond(time.0 - i64::from(is_last_day));
         let time = time.map_err(|_| format!("the time for the column {} is out of range", self.name))?;
         Ok(self.format_time(self.zone.to_datetime(time)))
     }
 
+    pub(super) fn last_day(&self) -> DateTime {
+        if self.kind == Kind::Instant && self.dialect.is_mysql() { LAST_DAY_OF_MYSQL } else { LAST_DAY }
+    }
+
     fn format_time(&self, time: DateTime) -> String {
-        time.strftime(if self.has_milliseconds { "%F %T%.3f" } else { "%F %T" }).to_string()
+        let format = match self.kind {
+            Kind::Date => "%F",
+            _ if self.has_milliseconds => "%F %T%.3f",
+            _ => "%F %T",
+        };
+        time.strftime(format).to_string()
+    }
+
+    /// A positive number of 63 bits, or a UUID of version 7 (RFC 9562) with the time of the claim.
+    fn new_id(&self, coupon: &Coupon) -> String {
+        let win = format!("{} {} {}", coupon.campaign, coupon.rank, coupon.timestamp.0);
+        let [high, low] = [0, 1].map(|seed| XxHash3_64::oneshot_with_seed(seed, win.as_bytes()));
+        if matches!(self.kind, Kind::Int | Kind::Decimal) {
+            return (low >> 1).max(1).to_string();
+        }
+        let time = coupon.timestamp.0 & 0xffff_ffff_ffff;
+        with_hyphens(&format!("{time:012x}7{:03x}{:016x}", high & 0xfff, low >> 2 | 1 << 63))
     }
 
     pub(super) fn quoted(&self) -> String {
@@ -143,6 +180,7 @@ impl Column {
         match (self.dialect, self.kind) {
             (Dialect::Postgres, Kind::Instant) => format!("'{text}+00'"),
             (Dialect::Postgres, _) => self.dialect.quote_text(text),
+            (_, Kind::BinaryUuid) => format!("X'{}'", text.replace('-', "")),
             // The session has a fixed offset, so this is exact.
             (_, Kind::Instant) => format!("CONVERT_TZ('{text}', '+00:00', @@session.time_zone)"),
             // MySQL compares a text with a number as floats, which have only 53 bits.
@@ -170,6 +208,8 @@ impl Column {
         match (self.dialect, self.kind) {
             (Dialect::Postgres, Kind::Instant) => format!("to_char({name} AT TIME ZONE 'UTC', {FORMAT})"),
             (Dialect::Postgres, Kind::LocalTime) => format!("to_char({name}, {FORMAT})"),
+            (Dialect::Postgres, Kind::Date) => format!("to_char({name}, 'YYYY-MM-DD')"),
+            (_, Kind::BinaryUuid) => format!("NULLIF(LOWER(HEX({name})), '')"),
             (Dialect::Postgres, Kind::Bool) => format!("{name}::int::text"),
             (Dialect::Postgres | Dialect::Sqlite, _) => format!("CAST({name} AS TEXT)"),
             (_, Kind::Instant) => format!("CAST(CONVERT_TZ({name}, @@session.time_zone, '+00:00') AS CHAR)"),
@@ -182,6 +222,7 @@ impl Column {
     pub(super) fn read(&self, text: String) -> String {
         let converted = match self.kind {
             Kind::Instant | Kind::LocalTime => text.parse().ok().map(|time| self.format_time(time)),
+            Kind::BinaryUuid if text.len() == 32 => Some(with_hyphens(&text)),
             Kind::Decimal if text.contains('.') => Some(without_zeros(&text).into()),
             // Databases reorder JSON.
             _ if self.source == Source::Data => {
@@ -191,6 +232,10 @@ impl Column {
         };
         converted.unwrap_or(text)
     }
+}
+
+fn with_hyphens(uuid: &str) -> String {
+    [&uuid[..8], &uuid[8..12], &uuid[12..16], &uuid[16..20], &uuid[20..]].join("-")
 }
 
 fn is_integer(text: &str) -> bool {

@@ -20,8 +20,6 @@ pub(crate) struct TableLayout {
     pub(super) columns: Vec<Column>,
     /// Number of columns in the key.
     pub(super) key: usize,
-    /// The time zone of the shop's application, if the settings name one.
-    pub(crate) zone: Option<TimeZone>,
     /// Changes with the settings. Never 0.
     pub(crate) fingerprint: i64,
 }
@@ -35,6 +33,7 @@ struct Found {
     starts_index: bool,
     /// Why Dibs cannot write the table.
     problem: Option<String>,
+    is_generated: bool,
 }
 
 /// Selects what [`TableLayout::new`] needs to know about each column.
@@ -47,7 +46,7 @@ pub(crate) fn catalog_query(settings: &CouponTable, dialect: Dialect) -> String 
              EXISTS (SELECT 1 FROM pg_index WHERE indrelid = attrelid AND indkey[0] = attnum), \
              (SELECT format('a privilege is missing. A database administrator can run: GRANT USAGE ON SEQUENCE %s TO %I;', \
              serial, current_user) FROM pg_get_serial_sequence(attrelid::regclass::text, attname) AS serial \
-             WHERE attidentity = '' AND NOT has_sequence_privilege(serial, 'USAGE, UPDATE')) \
+             WHERE attidentity = '' AND NOT has_sequence_privilege(serial, 'USAGE, UPDATE')), attgenerated <> '' OR attidentity = 'a' \
              FROM pg_attribute JOIN pg_type ON pg_type.oid = atttypid \
              WHERE attnum > 0 AND NOT attisdropped AND attrelid = to_regclass({}) ORDER BY attnum",
             dialect.quote_text(&table.quoted(dialect))
@@ -59,13 +58,14 @@ pub(crate) fn catalog_query(settings: &CouponTable, dialect: Dialect) -> String 
                 "SELECT column_name, column_type, is_nullable = 'YES', column_default IS NOT NULL OR extra <> '', \
                  column_name IN (SELECT column_name FROM information_schema.statistics WHERE {of_table} AND seq_in_index = 1), \
                  (SELECT CONCAT('its engine ', engine, ' has no transactions') FROM information_schema.tables \
-                 JOIN information_schema.engines USING (engine) WHERE {of_table} AND transactions = 'NO') \
+                 JOIN information_schema.engines USING (engine) WHERE {of_table} AND transactions = 'NO'), \
+                 coalesce(generation_expression, '') <> '' \
                  FROM information_schema.columns WHERE {of_table} ORDER BY ordinal_position"
             )
         }
         Dialect::Sqlite => format!(
             "SELECT name, lower(type), NOT `notnull`, dflt_value IS NOT NULL OR pk > 0, pk = 1 OR name IN \
-             (SELECT i.name FROM pragma_index_list({name}) AS l, pragma_index_info(l.name) AS i WHERE i.seqno = 0), NULL \
+             (SELECT i.name FROM pragma_index_list({name}) AS l, pragma_index_info(l.name) AS i WHERE i.seqno = 0), NULL, 0 \
              FROM pragma_table_info({name})"
         ),
     }
@@ -81,17 +81,21 @@ impl Found {
             has_default: is_true(3),
             starts_index: is_true(4),
             problem: row[5].clone(),
+            is_generated: is_true(6),
         }
     }
 
     /// Checks that this column can store its source.
     fn column(&self, source: &Source, zone: Option<&TimeZone>, dialect: Dialect) -> Result<Column, String> {
         let Found { name, kind: type_name, .. } = self;
+        if self.is_generated {
+            return Err(format!("the database computes the column {name}. Leave it out of [columns]"));
+        }
         let wrong_type =
             || format!("the column {name} has the type {type_name}, which does not fit what goes into it");
         let kind = match (Kind::of(dialect, type_name).ok_or_else(wrong_type)?, source) {
             (Kind::Text, _) if source.is_time() && dialect == Dialect::Sqlite => Kind::LocalTime,
-            (kind @ (Kind::Instant | Kind::LocalTime), _) if source.is_time() => kind,
+            (kind @ (Kind::Instant | Kind::LocalTime | Kind::Date), _) if source.is_time() => kind,
             // Milliseconds need 64 bits.
             (Kind::Int, _)
                 if source.is_time() && (type_name.starts_with("bigint") || dialect == Dialect::Sqlite) =>
@@ -99,10 +103,14 @@ impl Found {
                 Kind::Int
             }
             _ if source.is_time() => return Err(wrong_type()),
+            (kind @ (Kind::Int | Kind::Decimal), Source::Sequence { .. }) => kind,
+            (_, Source::Sequence { .. }) | (Kind::Bool, Source::NewId | Source::Order) => {
+                return Err(wrong_type());
+            }
             (Kind::Text, _) => Kind::Text,
-            (Kind::Instant | Kind::LocalTime, _) | (_, Source::Data) => return Err(wrong_type()),
+            (Kind::Instant | Kind::LocalTime | Kind::Date, _) | (_, Source::Data) => return Err(wrong_type()),
             (
-                Kind::Bool | Kind::Uuid,
+                Kind::Bool | Kind::Uuid | Kind::BinaryUuid,
                 Source::Rank | Source::Round | Source::RoundRank | Source::Quantity,
             )
             | (Kind::Bool, Source::User | Source::Campaign | Source::Code) => {
@@ -110,12 +118,14 @@ impl Found {
             }
             (kind, _) => kind,
         };
-        if matches!(source, Source::RedeemedAt | Source::RedeemedBy) && !self.is_nullable {
-            return Err(format!("the column {name} is NOT NULL, but a new coupon has no value for it"));
+        if (source.is_of_use() || *source == Source::CancelledAt) && !self.is_nullable {
+            return Err(format!(
+                "the column {name} is NOT NULL, but a new coupon has no value for it. Allow NULL, or leave it out"
+            ));
         }
         let zone = match (kind, zone) {
-            (Kind::LocalTime, Some(zone)) => zone.clone(),
-            (Kind::LocalTime, None) => {
+            (Kind::LocalTime | Kind::Date, Some(zone)) => zone.clone(),
+            (Kind::LocalTime | Kind::Date, None) => {
                 return Err(format!(
                     "the column {name} stores times without a zone. Name the zone of your application, such as \
                      time_zone = \"Asia/Seoul\" or \"UTC\""
@@ -126,8 +136,16 @@ impl Found {
         let digits = type_name.split(['(', ')']).nth(1).and_then(|digits| digits.parse::<u8>().ok());
         let has_milliseconds = digits.map_or(!dialect.is_mysql(), |digits| digits >= 3);
         let (source, is_nullable) = (source.clone(), self.is_nullable);
-        let column =
-            Column { name: name.clone(), source, kind, is_nullable, has_milliseconds, zone, dialect };
+        let column = Column {
+            name: name.clone(),
+            source,
+            kind,
+            type_name: type_name.clone(),
+            is_nullable,
+            has_milliseconds,
+            zone,
+            dialect,
+        };
         for value in column.source.constants() {
             column.convert(value.clone()).map_err(|problem| format!("{problem}, not {value:?}"))?;
             if type_name.starts_with("enum(") && !type_name.contains(&dialect.quote_text(value)) {
@@ -146,8 +164,7 @@ impl TableLayout {
         catalog: Vec<TextRow>,
     ) -> Result<TableLayout, OpenError> {
         let name = settings.table.name.clone();
-        let invalid =
-            |problem: String| OpenError::CouponTable { table: name.as_str().into(), problem: problem.into() };
+        let invalid = |problem: String| settings.misfit(problem);
         let found: Vec<Found> = catalog.into_iter().map(Found::new).collect();
         if found.is_empty() {
             return Err(invalid(
@@ -172,7 +189,7 @@ impl TableLayout {
             .find(|column| !column.is_nullable && !column.has_default && !is_among(column, &columns))
         {
             return Err(invalid(format!(
-                "the column {name} is NOT NULL and has no default. Add it to [columns]"
+                "the column {name} is NOT NULL and has no default. Add it to [columns], an id as \"new_id\" or {{ sequence = \"NAME\" }}"
             )));
         }
         if !found.iter().any(|column| column.starts_index && is_among(column, &columns[..settings.key])) {
@@ -182,33 +199,32 @@ impl TableLayout {
             );
         }
         let quoted = settings.table.quoted(dialect);
-        Ok(TableLayout {
-            name,
-            quoted,
-            columns,
-            key: settings.key,
-            zone: settings.zone.clone(),
-            fingerprint: settings.fingerprint,
-        })
+        Ok(TableLayout { name, quoted, columns, key: settings.key, fingerprint: settings.fingerprint })
     }
 
-    /// Statements that change nothing, and fail if a privilege is missing or a column refuses a configured value.
-    pub(crate) fn probes(&self) -> Vec<String> {
+    /// Statements that change nothing, and fail if a privilege is missing or a column refuses a configured value. Most concern
+    /// one column.
+    pub(crate) fn probes(&self) -> Vec<(String, Option<&str>)> {
         let (table, names) = (&self.quoted, self.column_list());
         let mut probes =
-            vec![format!("INSERT INTO {table} ({names}) SELECT {names} FROM {table} WHERE 1 = 0")];
+            vec![(format!("INSERT INTO {table} ({names}) SELECT {names} FROM {table} WHERE 1 = 0"), None)];
         for column in &self.columns[self.key..] {
             let name = column.quoted();
             let constants =
                 column.source.constants().into_iter().filter_map(|value| column.convert(value.clone()).ok());
             let values = constants.map(|value| column.literal(Some(&value))).chain([name.clone()]);
-            probes.extend(values.map(|value| format!("UPDATE {table} SET {name} = {value} WHERE 1 = 0")));
+            probes.extend(values.map(|value| {
+                (format!("UPDATE {table} SET {name} = {value} WHERE 1 = 0"), Some(&*column.name))
+            }));
         }
+        probes.extend(
+            self.columns.iter().filter_map(|column| Some((column.sequence_probe()?, Some(&*column.name)))),
+        );
         probes
     }
 
     /// Explains why one of the probes has failed.
-    pub(crate) fn probe_error(&self, ledger: Box<str>, error: SqlError) -> OpenError {
+    pub(crate) fn probe_error(&self, ledger: Box<str>, column: Option<&str>, error: SqlError) -> OpenError {
         let problem = match error {
             SqlError::Transient { cause: TransientCause::Denied, detail } => {
                 // The driver's advice is about the tables of Dibs.
@@ -219,7 +235,15 @@ impl TableLayout {
             SqlError::Transient { .. } => {
                 return OpenError::Prepare { ledger, error: LedgerError::from(error) };
             }
-            SqlError::Duplicate(detail) | SqlError::Refused(detail) | SqlError::Broken(detail) => detail,
+            SqlError::Duplicate(detail) | SqlError::Refused(detail) | SqlError::Broken(detail) => {
+                match column {
+                    Some(name) => {
+                        format!("the column {name}: {detail}. Change the table, or what [columns] gives it")
+                            .into()
+                    }
+                    None => detail,
+                }
+            }
         };
         OpenError::CouponTable { table: self.name.as_str().into(), problem }
     }

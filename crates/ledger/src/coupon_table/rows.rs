@@ -26,32 +26,26 @@ use crate::{
 };
 
 /// Coupons in one statement. SQLite limits the depth of an expression to 1,000.
-const ROWS_PER_STATEMENT: usize = 250;
+pub(crate) const ROWS_PER_STATEMENT: usize = 250;
 
 /// Status and time of redemption.
 type Usage = (CouponStatus, Option<Timestamp>);
 
 /// What a batch does to one coupon.
-struct Update {
+pub(super) struct Update {
     /// The coupon after the batch.
-    coupon: Coupon,
+    pub(super) coupon: Coupon,
     /// Its usage before the batch.
-    was: Usage,
-    is_rewrite: bool,
+    pub(super) was: Usage,
+    pub(super) is_rewrite: bool,
+    /// Whether no ledger can have written its row before.
+    is_first_write: bool,
     repeat: Option<Repeat>,
 }
 
 impl Update {
-    /// Whether a status in the table is one that only the shop can have written.
-    fn is_state_of_shop(&self, column: &Column, stored: &Cell) -> bool {
-        let Source::Status { issued, redeemed, cancelled } = &column.source else { return false };
-        let is = |label: &String| column.convert(label.clone()).ok() == *stored;
-        // The log cancels no coupon that it knows as used.
-        let may_be_own_use = self.coupon.status != CouponStatus::Cancelled
-            || self.was.0 == CouponStatus::Redeemed
-            || self.is_rewrite;
-        let is_own = is(issued) || is(cancelled) || may_be_own_use && redeemed.as_ref().is_some_and(is);
-        stored.is_some() && !is_own
+    pub(super) fn of(coupon: Coupon, was: Usage) -> Update {
+        Update { coupon, was, is_rewrite: false, is_first_write: false, repeat: None }
     }
 
     /// Whether this update writes a column of a row that exists.
@@ -64,7 +58,9 @@ impl Update {
         match column.source {
             _ if is_erased_in(column, &self.coupon) => false,
             Source::Status { redeemed: None, .. } => *status == CouponStatus::Cancelled,
-            Source::Status { .. } | Source::RedeemedAt | Source::RedeemedBy => is_used_anew,
+            Source::Status { .. } | Source::RedeemedAt | Source::RedeemedBy | Source::Order => is_used_anew,
+            Source::CancelledAt => self.coupon.notes.cancelled_at.is_some(),
+            Source::UpdatedAt | Source::NewId | Source::Sequence { .. } => false,
             Source::Code => code.is_some(),
             Source::ValidUntil | Source::Data | Source::Member(_) => self.is_rewrite,
             Source::User | Source::Campaign | Source::Rank | Source::ClaimedAt | Source::Constant(_) => false,
@@ -79,7 +75,7 @@ impl Update {
 /// place for the new one.
 fn is_erased_in(column: &Column, coupon: &Coupon) -> bool {
     match column.source {
-        Source::User => is_alias(&coupon.user),
+        Source::User | Source::Order => is_alias(&coupon.user),
         Source::RedeemedBy => coupon.redeemed_by.as_deref() == Some(REDEEMER) && is_alias(&coupon.user),
         _ => false,
     }
@@ -94,11 +90,17 @@ impl Updates {
     pub(crate) fn add(&mut self, batch: &LedgerBatch, change: &Change, coupon: &Coupon, was: Option<Usage>) {
         let key = (coupon.campaign.clone(), coupon.rank);
         let earlier = self.0.get(&key);
+        let mut coupon = coupon.clone();
+        if let (Change::CodeAssigned { .. }, Some(earlier)) = (change, earlier) {
+            coupon.notes = earlier.coupon.notes.clone();
+        }
+        let is_first_write = was.is_none() && !(batch.may_be_rebuild && matches!(change, Change::Issued(_)));
         let update = Update {
-            coupon: coupon.clone(),
+            is_first_write: earlier.map_or(is_first_write, |earlier| earlier.is_first_write),
             was: earlier.map(|update| update.was).or(was).unwrap_or((CouponStatus::Issued, None)),
             is_rewrite: matches!(change, Change::Rewritten { .. }) || earlier.is_some_and(|u| u.is_rewrite),
             repeat: batch.repeats.get(&coupon.offset).copied(),
+            coupon,
         };
         self.0.insert(key, update);
     }
@@ -109,15 +111,17 @@ impl Updates {
 pub struct TableComparison {
     /// Coupons that were not compared, because their campaign has no `data` or their winner was erased.
     pub skipped: u64,
+    /// Coupons that the shop has used in its table, without Dibs.
+    pub used_in_shop: u64,
     /// A description of each coupon whose row is missing or differs.
     pub differences: Vec<String>,
 }
 
 /// Some coupons whose rows one query finds.
 pub(crate) struct Lookup<'a> {
-    layout: &'a TableLayout,
+    pub(super) layout: &'a TableLayout,
     /// Each with the values of all columns.
-    rows: Vec<(Update, Vec<Cell>)>,
+    pub(super) rows: Vec<(Update, Vec<Cell>)>,
 }
 
 /// The statements that write some coupons.
@@ -178,7 +182,7 @@ impl TableLayout {
             match self.cells(&coupon) {
                 Ok(cells) => {
                     let was = (coupon.status, coupon.redeemed_at);
-                    rows.push((Update { coupon, was, is_rewrite: false, repeat: None }, cells));
+                    rows.push((Update::of(coupon, was), cells));
                 }
                 Err(problem) => comparison.differences.push(self.difference(&coupon, &problem)),
             }
@@ -208,17 +212,17 @@ impl TableLayout {
         }
     }
 
-    fn has_in_key(&self, source: &Source) -> bool {
+    pub(super) fn has_in_key(&self, source: &Source) -> bool {
         self.columns[..self.key].iter().any(|column| column.source == *source)
     }
 
     /// Whether a coupon belongs into the table. If a column needs `data`, campaigns without it have other purposes.
-    fn takes(&self, coupon: &Coupon) -> bool {
+    pub(super) fn takes(&self, coupon: &Coupon) -> bool {
         let needs_data = |column: &Column| matches!(column.source, Source::Data | Source::Member(_));
         coupon.data.is_some() || !self.columns.iter().any(needs_data)
     }
 
-    fn cells(&self, coupon: &Coupon) -> Result<Vec<Cell>, String> {
+    pub(super) fn cells(&self, coupon: &Coupon) -> Result<Vec<Cell>, String> {
         let data: Members =
             coupon.data.as_deref().and_then(|data| serde_json::from_str(data).ok()).unwrap_or_default();
         let cell = |(index, column): (usize, &Column)| {
@@ -238,6 +242,56 @@ impl TableLayout {
         self.columns.iter().enumerate().map(cell).collect()
     }
 
+    /// The beginning of a query for rows.
+    pub(super) fn select(&self) -> String {
+        let selected: Vec<String> = self.columns.iter().map(Column::selected).collect();
+        format!("SELECT {} FROM {}", selected.join(", "), self.quoted)
+    }
+
+    /// A column which shows that a row with the key of a coupon belongs to another win.
+    pub(super) fn column_of_another_win(
+        &self,
+        coupon: &Coupon,
+        cells: &[Cell],
+        stored: &[Cell],
+    ) -> Option<&Column> {
+        let differs = |(column, (cell, stored)): &(&Column, (&Cell, &Cell))| match column.source {
+            _ if cell == stored => false,
+            Source::ClaimedAt => true,
+            Source::User => !is_alias(&coupon.user),
+            Source::Campaign | Source::Rank => stored.is_some(),
+            Source::Code => stored.is_some() && cell.is_some(),
+            _ => false,
+        };
+        self.columns.iter().zip(cells.iter().zip(stored)).find(differs).map(|(column, _)| column)
+    }
+
+    /// Whether a row has a value that only this win can have given it.
+    pub(super) fn proves_win(&self, cells: &[Cell], stored: &[Cell]) -> bool {
+        let is_proof = |(column, (cell, stored)): (&Column, (&Cell, &Cell))| {
+            let is_unique = matches!(column.source, Source::Code | Source::NewId)
+                || column.source == Source::ClaimedAt && column.kind != Kind::Date;
+            is_unique && cell.is_some() && cell == stored
+        };
+        self.columns.iter().zip(cells.iter().zip(stored)).any(is_proof)
+    }
+
+    /// The statements that insert rows.
+    fn inserts(&self, rows: &[&[Cell]]) -> Vec<String> {
+        if rows.is_empty() {
+            return Vec::new();
+        }
+        let values = |(index, cells): (usize, &&[Cell])| {
+            let value = |(column, cell): (&Column, &Cell)| {
+                column.next_id(index, rows.len()).unwrap_or_else(|| column.literal(cell.as_deref()))
+            };
+            format!("({})", Vec::from_iter(self.columns.iter().zip(*cells).map(value)).join(", "))
+        };
+        let values = Vec::from_iter(rows.iter().enumerate().map(values)).join(", ");
+        let insert = format!("INSERT INTO {} ({}) VALUES {values}", self.quoted, self.column_list());
+        self.columns.iter().filter_map(|column| column.take_ids(rows.len())).chain([insert]).collect()
+    }
+
     fn refusal(&self, problem: &str) -> Poison {
         Poison::Refused(format!("{}: {problem}", self.name).into())
     }
@@ -250,9 +304,8 @@ impl TableLayout {
 impl Lookup<'_> {
     /// Selects the rows of these coupons, and perhaps some others.
     pub(crate) fn query(&self) -> String {
-        let selected: Vec<String> = self.layout.columns.iter().map(Column::selected).collect();
         let rows: Vec<&[Cell]> = self.rows.iter().map(|(_, cells)| &cells[..]).collect();
-        format!("SELECT {} FROM {} WHERE {}", selected.join(", "), self.layout.quoted, self.any_key_of(&rows))
+        format!("{} WHERE {}", self.layout.select(), self.any_key_of(&rows))
     }
 
     /// Plans to write the coupons. `found` is the result of the query.
@@ -261,45 +314,41 @@ impl Lookup<'_> {
         let (mut new, mut written) = (Vec::new(), Vec::new());
         let mut changed = Changed::new();
         for (row, (update, cells)) in self.rows.iter().enumerate() {
-            let is_erased = is_alias(&update.coupon.user);
             let stored = match found.get(&cells[..layout.key]).map(Vec::as_slice) {
-                None if is_erased => continue,
+                None if is_alias(&update.coupon.user) => continue,
                 None => {
-                    let values = layout
-                        .columns
-                        .iter()
-                        .zip(cells)
-                        .map(|(column, cell)| column.literal(cell.as_deref()));
-                    new.push(format!("({})", values.collect::<Vec<_>>().join(", ")));
+                    new.push(&cells[..]);
                     written.extend((0..cells.len()).map(|index| (row, index)));
                     continue;
                 }
                 Some([stored]) => stored,
                 Some(_) => return Err(layout.refusal("several rows have the key of this coupon")),
             };
-            for (index, column) in layout.columns.iter().enumerate().filter(|(i, _)| stored[*i] != cells[*i])
-            {
-                let is_of_another_win = match column.source {
-                    Source::ClaimedAt => true,
-                    Source::User => !is_erased,
-                    Source::Campaign | Source::Rank => stored[index].is_some(),
-                    Source::Code => stored[index].is_some() && cells[index].is_some(),
-                    _ => false,
-                };
-                if is_of_another_win {
-                    let problem = format!("a row has the key of this coupon, but another {}", column.name);
-                    return Err(layout.refusal(&problem));
-                }
-                if update.writes(column) && !update.is_state_of_shop(column, &stored[index]) {
-                    changed.entry(index).or_default().push((cells, &stored[index]));
-                    written.push((row, index));
-                }
+            if let Some(Column { name, .. }) = layout.column_of_another_win(&update.coupon, cells, stored) {
+                return Err(layout.refusal(&format!("a row has the key of this coupon, but another {name}")));
+            }
+            if update.is_first_write && !layout.proves_win(cells, stored) {
+                return Err(layout.refusal("a row had the key of this coupon before it was won. Remove that row, or add code to the key"));
+            }
+            let (is_of_shop, before) = (layout.has_state_of_shop(update, stored), written.len());
+            let is_written = |index: &usize| {
+                let column = &layout.columns[*index];
+                stored[*index] != cells[*index]
+                    && update.writes(column)
+                    && !(is_of_shop && column.source.is_of_state())
+            };
+            written.extend((0..cells.len()).filter(is_written).map(|index| (row, index)));
+            let is_changed = written.len() > before;
+            let stamps = (0..cells.len())
+                .filter(|index| is_changed && layout.columns[*index].source == Source::UpdatedAt);
+            for index in written[before..].iter().map(|(_, index)| *index).chain(stamps) {
+                changed.entry(index).or_default().push((cells, &stored[index]));
             }
         }
-        let insert =
-            format!("INSERT INTO {} ({}) VALUES {}", layout.quoted, layout.column_list(), new.join(", "));
-        let statements = (!new.is_empty()).then_some(insert).into_iter().chain(self.updates(&changed));
-        Ok(Writes { statements: statements.collect(), written })
+        Ok(Writes {
+            statements: layout.inserts(&new).into_iter().chain(self.updates(&changed)).collect(),
+            written,
+        })
     }
 
     /// Checks that the statements have written exactly one row for each coupon, with its values. `found` is the result of the
@@ -310,9 +359,7 @@ impl Lookup<'_> {
             let (cells, column) = (&self.rows[row].1, &layout.columns[index]);
             let problem = match found.get(&cells[..layout.key]).map(Vec::as_slice) {
                 None => "the database has accepted the row, but has not stored it with its key".into(),
-                Some([stored])
-                    if stored[index] == cells[index] || matches!(column.source, Source::Constant(_)) =>
-                {
+                Some([stored]) if stored[index] == cells[index] || !column.source.follows_log() => {
                     continue;
                 }
                 Some([_]) => format!("the database has stored another value in the column {}", column.name),
@@ -325,8 +372,8 @@ impl Lookup<'_> {
         Ok(())
     }
 
-    /// Describes how the rows differ from the coupons. `found` is the result of the query.
-    pub(crate) fn differences(&self, found: Vec<TextRow>) -> Vec<String> {
+    /// Adds how the rows differ from the coupons. `found` is the result of the query.
+    pub(crate) fn compare(&self, found: Vec<TextRow>, comparison: &mut TableComparison) {
         let (layout, found) = (self.layout, self.by_key(found));
         let describe = |(Update { coupon, .. }, cells): &(Update, Vec<Cell>)| {
             let stored = match found.get(&cells[..layout.key]).map(Vec::as_slice) {
@@ -334,8 +381,10 @@ impl Lookup<'_> {
                 Some([stored]) => stored,
                 Some(rows) => return Some(layout.difference(coupon, &format!("{} rows", rows.len()))),
             };
+            let is_used_in_shop = coupon.status == CouponStatus::Issued && layout.is_used_in_shop(stored);
+            comparison.used_in_shop += u64::from(is_used_in_shop);
             let is_compared = |column: &Column| match column.source {
-                Source::Constant(_) => false,
+                _ if !column.source.follows_log() || is_used_in_shop && column.source.is_of_state() => false,
                 Source::Status { redeemed: None, .. } => coupon.status == CouponStatus::Cancelled,
                 _ => true,
             };
@@ -348,10 +397,11 @@ impl Lookup<'_> {
             let wrong: Vec<String> = wrong.collect();
             (!wrong.is_empty()).then(|| layout.difference(coupon, &wrong.join("; ")))
         };
-        self.rows.iter().filter_map(describe).collect()
+        let differences: Vec<String> = self.rows.iter().filter_map(describe).collect();
+        comparison.differences.extend(differences);
     }
 
-    fn by_key(&self, found: Vec<TextRow>) -> HashMap<Vec<Cell>, Vec<Vec<Cell>>> {
+    pub(super) fn by_key(&self, found: Vec<TextRow>) -> HashMap<Vec<Cell>, Vec<Vec<Cell>>> {
         let mut rows: HashMap<_, Vec<_>> = HashMap::new();
         for row in found {
             let read = |(text, column): (Cell, &Column)| text.map(|text| column.read(text));
@@ -389,7 +439,7 @@ impl Lookup<'_> {
     }
 
     /// The condition for exactly one key.
-    fn key_of(&self, row: &[Cell]) -> String {
+    pub(super) fn key_of(&self, row: &[Cell]) -> String {
         let key = self.layout.columns[..self.layout.key].iter().zip(row);
         key.map(|(column, cell)| column.equals(cell.as_deref())).collect::<Vec<_>>().join(" AND ")
     }

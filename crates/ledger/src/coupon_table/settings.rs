@@ -15,7 +15,7 @@ pub struct CouponTable {
     /// The table in the shop's database.
     pub table: Table,
     /// Zone of the columns that store a time without one.
-    pub(super) zone: Option<TimeZone>,
+    pub(crate) zone: Option<TimeZone>,
     /// The columns of the key come first.
     pub(super) columns: Vec<(String, Source)>,
     /// Number of columns in the key.
@@ -44,6 +44,19 @@ pub(super) enum Source {
     ValidUntil,
     RedeemedAt,
     RedeemedBy,
+    /// The order of the redemption.
+    Order,
+    CancelledAt,
+    /// The time at which Dibs writes the row.
+    UpdatedAt,
+    /// An id that follows from the win, as a number or a UUID.
+    NewId,
+    /// An id from a sequence, or from the table with which Hibernate imitates one.
+    Sequence {
+        name: Table,
+        /// Ids that the shop's application takes at a time.
+        allocation_size: u32,
+    },
     /// The campaign's `data` as JSON.
     Data,
     /// One member of it.
@@ -55,30 +68,49 @@ pub(super) enum Source {
     /// A fact whose values the campaign lists.
     Fact(String),
     Constant(String),
-    /// Without `redeemed`, the shop records redemptions itself.
+    /// Without `redeemed`, the shop records redemptions itself. Without `cancelled`, the table has no such state.
     Status {
         issued: String,
         redeemed: Option<String>,
-        cancelled: String,
+        cancelled: Option<String>,
     },
 }
 
 const SOURCES: &str = "\"user\", \"campaign\", \"rank\", \"code\", \"status\", \"claimed_at\", \"valid_until\", \"redeemed_at\", \
-                       \"redeemed_by\", \"data\", \"data.NAME\", \"round\", \"round_rank\", \"quantity\", \"choice.NAME\", \
-                       \"facts.NAME\", { value = … } or { issued = …, redeemed = …, cancelled = … }";
+                       \"redeemed_by\", \"order\", \"cancelled_at\", \"updated_at\", \"new_id\", \"data\", \"data.NAME\", \"round\", \
+                       \"round_rank\", \"quantity\", \"choice.NAME\", \"facts.NAME\", { value = … }, { sequence = … } or \
+                       { issued = …, redeemed = …, cancelled = … }";
+
+/// The default of JPA's `@SequenceGenerator`.
+const ALLOCATION_SIZE: u32 = 50;
 
 impl Source {
     fn parse(given: &Json) -> Option<Source> {
         let Json::Object(members) = given else { return Source::from_name(given.as_str()?) };
-        let member = |name: &str| scalar_text(members.get(name)?);
-        let status = |redeemed| {
-            Some(Source::Status { issued: member("issued")?, redeemed, cancelled: member("cancelled")? })
+        let has_only = |names: &[&str]| {
+            members.contains_key(names[0])
+                && members
+                    .iter()
+                    .all(|(name, value)| names.contains(&&**name) && scalar_text(value).is_some())
         };
-        match members.len() {
-            1 => member("value").map(Source::Constant),
-            2 => status(None),
-            3 => status(Some(member("redeemed")?)),
-            _ => None,
+        let member = |name: &str| scalar_text(members.get(name)?);
+        if has_only(&["value"]) {
+            member("value").map(Source::Constant)
+        } else if has_only(&["sequence", "allocation_size"]) {
+            let allocation_size =
+                member("allocation_size").map_or(Some(ALLOCATION_SIZE), |size| size.parse().ok());
+            Some(Source::Sequence {
+                name: Table::parse(&member("sequence")?),
+                allocation_size: allocation_size.filter(|size| *size > 0)?,
+            })
+        } else if has_only(&["issued", "redeemed", "cancelled"]) {
+            Some(Source::Status {
+                issued: member("issued")?,
+                redeemed: member("redeemed"),
+                cancelled: member("cancelled"),
+            })
+        } else {
+            None
         }
     }
 
@@ -92,6 +124,10 @@ impl Source {
             "valid_until" => Source::ValidUntil,
             "redeemed_at" => Source::RedeemedAt,
             "redeemed_by" => Source::RedeemedBy,
+            "order" => Source::Order,
+            "cancelled_at" => Source::CancelledAt,
+            "updated_at" => Source::UpdatedAt,
+            "new_id" => Source::NewId,
             "data" => Source::Data,
             "round" => Source::Round,
             "round_rank" => Source::RoundRank,
@@ -99,7 +135,7 @@ impl Source {
             "status" => Source::Status {
                 issued: "issued".into(),
                 redeemed: Some("redeemed".into()),
-                cancelled: "cancelled".into(),
+                cancelled: Some("cancelled".into()),
             },
             _ => match name.split_once('.')? {
                 ("data", member) => Source::Member(member.into()),
@@ -111,7 +147,31 @@ impl Source {
     }
 
     pub(super) fn is_time(&self) -> bool {
-        matches!(self, Source::ClaimedAt | Source::ValidUntil | Source::RedeemedAt)
+        use Source::{CancelledAt, ClaimedAt, RedeemedAt, UpdatedAt, ValidUntil};
+        matches!(self, ClaimedAt | ValidUntil | RedeemedAt | CancelledAt | UpdatedAt)
+    }
+
+    /// Whether only a used coupon has a value for it.
+    pub(super) fn is_of_use(&self) -> bool {
+        matches!(self, Source::RedeemedAt | Source::RedeemedBy | Source::Order)
+    }
+
+    /// Whether it tells that a coupon is used or cancelled.
+    pub(super) fn is_of_state(&self) -> bool {
+        self.is_of_use() || matches!(self, Source::Status { .. } | Source::CancelledAt)
+    }
+
+    /// Whether a cancelled coupon has another value for it than an issued one.
+    pub(super) fn shows_cancellation(&self) -> bool {
+        match self {
+            Source::Status { issued, cancelled, .. } => cancelled.as_ref().is_some_and(|own| own != issued),
+            source => *source == Source::CancelledAt,
+        }
+    }
+
+    /// Whether the log determines its value for good. The shop may change the others.
+    pub(super) fn follows_log(&self) -> bool {
+        !matches!(self, Source::Constant(_) | Source::UpdatedAt | Source::NewId | Source::Sequence { .. })
     }
 
     /// The values that the settings themselves name.
@@ -119,7 +179,7 @@ impl Source {
         match self {
             Source::Constant(value) => vec![value],
             Source::Status { issued, redeemed, cancelled } => {
-                [issued, cancelled].into_iter().chain(redeemed).collect()
+                [issued].into_iter().chain(redeemed).chain(cancelled).collect()
             }
             _ => Vec::new(),
         }
@@ -132,6 +192,13 @@ pub(super) fn scalar_text(value: &Json) -> Option<String> {
         Json::String(text) => Some(text.clone()),
         Json::Number(_) | Json::Bool(_) => Some(value.to_string()),
         _ => None,
+    }
+}
+
+impl CouponTable {
+    /// Whether the shop can record a use in a column that Dibs knows.
+    pub fn has_state(&self) -> bool {
+        self.columns.iter().any(|(_, source)| source.is_of_state())
     }
 }
 

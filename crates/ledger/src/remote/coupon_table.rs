@@ -1,85 +1,231 @@
 //! Runs the statements for the shop's coupon table.
 
-use dibs_sql::{Connection, DatabaseUrl, Dialect, SqlError};
+use dibs_sql::{Application, Connection, Dialect, SqlError, TextRow};
 
-use super::fault::Fault;
+use super::{Core, fault::Fault, migrate::TABLES, tables::quoted};
 use crate::{
-    coupon_table::{CouponTable, Lookup, TableComparison, TableLayout, Updates, catalog_query},
-    error::OpenError,
+    coupon_table::{
+        CouponTable, Judged, LISTS, Lookup, PLACED, ROWS_PER_STATEMENT, TableComparison, TableLayout,
+        Updates, Withdrawal, catalog_query,
+    },
+    error::{LedgerError, OpenError},
     rows::Coupon,
 };
 
-/// Checks the settings against the table. After an error, close the connection.
-pub(super) async fn check(
-    db: &mut Connection,
-    url: &DatabaseUrl,
-    settings: &CouponTable,
-) -> Result<TableLayout, OpenError> {
-    let failed = |error: SqlError| OpenError::Prepare { ledger: url.to_string().into(), error: error.into() };
-    let query = catalog_query(settings, db.dialect());
-    let catalog = db.query_texts(&query).await.map_err(failed)?;
-    let layout = TableLayout::new(settings, db.dialect(), catalog)?;
-    // A trigger for whole statements runs even without rows.
-    db.begin().await.map_err(failed)?;
-    for probe in layout.probes() {
-        db.run(&probe).await.map_err(|error| layout.probe_error(url.to_string().into(), error))?;
+impl Core {
+    /// Lets a session in a transaction behave like one of the shop's own driver.
+    async fn act_as_shop(&self, db: &mut Connection) -> Result<(), SqlError> {
+        let settings = self.settings.as_ref().expect("only called with a coupon table");
+        // That schema has the tables of Dibs, which would hide the shop's table.
+        let is_hidden = settings.table.schema.is_none() && TABLES.contains(&&*settings.table.name);
+        let first_schema = self.url.current_schema().filter(|_| !is_hidden);
+        let application = Application {
+            zone: settings.zone.as_ref(),
+            first_schema,
+            last_schema: settings.table.schema.as_deref(),
+        };
+        db.act_as_application(application).await
     }
-    db.run("ROLLBACK").await.map_err(failed)?;
-    Ok(layout)
-}
 
-/// Writes updates in an open transaction.
-pub(super) async fn write(db: &mut Connection, layout: &TableLayout, updates: Updates) -> Result<(), Fault> {
-    let lookups: Vec<Lookup<'_>> = layout.lookups(updates).map_err(Fault::Row)?;
-    if lookups.is_empty() {
-        return Ok(());
+    async fn begin_as_shop(&self, db: &mut Connection) -> Result<(), SqlError> {
+        db.begin().await?;
+        self.act_as_shop(db).await
     }
-    db.act_as_application(layout.zone.as_ref()).await?;
-    let written = write_rows(db, &lookups).await;
-    // The connection of any other fault is closed.
-    if matches!(written, Ok(()) | Err(Fault::Row(_))) {
+
+    /// Checks the settings against the table, as [`CouponTable::admit`] describes. After an error, close the connection.
+    pub(super) async fn open_table(
+        &self,
+        db: &mut Connection,
+        settings: &CouponTable,
+    ) -> Result<TableLayout, OpenError> {
+        let known = db.query_texts(&settings.known_query(&quoted(&self.url, "progress"))).await;
+        let is_known = !known.map_err(|error| self.open_error(error.into()))?.is_empty();
+        settings.admit(self.inspect(db, settings, None).await, is_known, self.url.to_string().into())
+    }
+
+    /// See [`crate::AnyLedger::inspect_table`].
+    pub(super) async fn inspect_table(&self, coupon: &Coupon) -> Result<bool, OpenError> {
+        let settings = self.settings.as_ref().expect("only called with a coupon table");
+        let mut session = self.session().await.map_err(|error| self.open_error(error))?;
+        let inspected = self.inspect(&mut session, settings, Some(coupon)).await?;
+        session.release();
+        settings.admit(Ok(inspected), false, self.url.to_string().into()).map(|_| true)
+    }
+
+    /// Reads the table's layout, and why it would refuse a part of the life of every coupon or of this one.
+    async fn inspect(
+        &self,
+        db: &mut Connection,
+        settings: &CouponTable,
+        coupon: Option<&Coupon>,
+    ) -> Result<(TableLayout, Option<String>), OpenError> {
+        let failed = |error: SqlError| self.open_error(error.into());
+        // A trigger for whole statements runs even without rows.
+        self.begin_as_shop(db).await.map_err(failed)?;
+        let catalog = db.query_texts(&catalog_query(settings, db.dialect())).await.map_err(failed)?;
+        let layout = TableLayout::new(settings, db.dialect(), catalog)?;
+        for (probe, column) in layout.probes() {
+            db.run(&probe)
+                .await
+                .map_err(|error| layout.probe_error(self.url.to_string().into(), column, error))?;
+        }
+        let mut problem = layout.overflow(coupon);
+        db.run("SAVEPOINT question").await.map_err(failed)?;
+        // MySQL shows a table only to a user with a privilege on all of it.
+        let constraints = ask(db, &layout.constraints_query()).await.map_err(failed)?;
+        for question in layout.questions(&constraints) {
+            if problem.is_none() && !ask(db, &question.query).await.map_err(failed)?.is_empty() {
+                problem = Some(question.problem);
+            }
+        }
+        roll_back(db).await.map_err(failed)?;
+        Ok((layout, problem))
+    }
+
+    /// Writes updates in an open transaction.
+    pub(super) async fn write_table(
+        &self,
+        db: &mut Connection,
+        layout: &TableLayout,
+        updates: Updates,
+    ) -> Result<(), Fault> {
+        let lookups: Vec<Lookup<'_>> = layout.lookups(updates).map_err(Fault::Row)?;
+        if lookups.is_empty() {
+            return Ok(());
+        }
+        self.act_as_shop(db).await?;
+        let written = async {
+            let list = quoted(&self.url, PLACED);
+            for mut lookup in lookups {
+                let found = db.query_texts(&lookup.query()).await.map_err(Fault::of_table)?;
+                let placed = db.query_texts(&lookup.placed_query(&list)).await?;
+                if let Some(record) = lookup.place(&list, &found, placed) {
+                    db.run(&record).await.map_err(LedgerError::from)?;
+                }
+                write_rows(db, &lookup, found).await?;
+            }
+            Ok(())
+        };
+        let written = written.await;
+        // The connection of any other fault is closed.
+        if matches!(written, Ok(()) | Err(Fault::Row(_))) {
+            db.stop_acting().await?;
+        }
+        written
+    }
+
+    /// Fails unless the table takes statements that concern no row.
+    pub(super) async fn probe_table(&self) -> Result<(), LedgerError> {
+        let mut session = self.session().await?;
+        self.begin_as_shop(&mut session).await?;
+        for (probe, _) in self.coupon_table().expect("only called with a coupon table").probes() {
+            session.run(&probe).await?;
+        }
+        roll_back(&mut session).await?;
+        session.release();
+        Ok(())
+    }
+
+    pub(super) async fn withdraw(&self, coupons: &[Coupon]) -> Result<Vec<Withdrawal>, LedgerError> {
+        let _permit = self.writers.acquire().await.expect("the semaphore is never closed");
+        self.prepare().await?;
+        let Some(layout) = self.coupon_table() else { return Ok(vec![Withdrawal::Postponed; coupons.len()]) };
+        let (mut outcomes, mut parts) =
+            (Vec::new(), Vec::from_iter(coupons.chunks(ROWS_PER_STATEMENT).rev()));
+        let mut locked = 0;
+        while let Some(part) = parts.pop() {
+            // Each lock costs a second, and the issuer waits meanwhile.
+            if locked == LOCK_WAITS {
+                outcomes.extend(vec![Withdrawal::Postponed; part.len()]);
+                continue;
+            }
+            let fault = match self.try_withdraw(layout, part).await {
+                Ok(done) => {
+                    outcomes.extend(done);
+                    continue;
+                }
+                Err(fault) => fault,
+            };
+            if matches!(fault, Fault::Table(_)) {
+                self.probe_table().await?;
+                locked += 1;
+            }
+            match (fault, part) {
+                (Fault::Ledger(error), _) => return Err(error),
+                (Fault::Row(reason), [coupon]) => outcomes.push(Withdrawal::refused(coupon, &reason)),
+                (Fault::Table(_), [_]) => outcomes.push(Withdrawal::Postponed),
+                _ => parts.extend(part.chunks(1).rev()),
+            }
+        }
+        Ok(outcomes)
+    }
+
+    async fn try_withdraw(&self, layout: &TableLayout, coupons: &[Coupon]) -> Result<Vec<Withdrawal>, Fault> {
+        let mut db = self.session().await?;
+        self.begin_as_shop(&mut db).await?;
+        let withdrawing = layout.withdrawing(coupons, LISTS.map(|name| quoted(&self.url, name)));
+        let (queries, rows) = withdrawing.queries();
+        let found = db.query_texts(&rows).await.map_err(Fault::of_table)?;
+        let mut lists = LISTS.map(|_| Vec::new());
+        for (list, query) in lists.iter_mut().zip(queries) {
+            *list = db.query_texts(&query).await?;
+        }
+        let Judged { outcomes, unused, record } = withdrawing.judge(lists, found);
+        if let Some((lookup, found)) = unused {
+            write_rows(&mut db, &lookup, found).await?;
+        }
+        if let Some(record) = record {
+            db.run(&record).await.map_err(LedgerError::from)?;
+        }
         db.stop_acting().await?;
+        db.run("COMMIT").await.map_err(LedgerError::from)?;
+        db.release();
+        Ok(outcomes)
     }
-    written
+
+    pub(super) async fn compare_table(&self, coupons: Vec<Coupon>) -> Result<TableComparison, LedgerError> {
+        let (mut session, mut comparison) = (self.session().await?, TableComparison::default());
+        if let Some(layout) = self.coupon_table() {
+            self.begin_as_shop(&mut session).await?;
+            for lookup in layout.lookups_to_compare(coupons, &mut comparison) {
+                lookup.compare(session.query_texts(&lookup.query()).await?, &mut comparison);
+            }
+            roll_back(&mut session).await?;
+        }
+        session.release();
+        Ok(comparison)
+    }
 }
 
-async fn write_rows(db: &mut Connection, lookups: &[Lookup<'_>]) -> Result<(), Fault> {
-    for lookup in lookups {
-        let found = db.query_texts(&lookup.query()).await.map_err(Fault::of_table)?;
-        let writes = lookup.plan(found).map_err(Fault::Row)?;
-        for statement in &writes.statements {
-            db.run(statement).await.map_err(Fault::of_table)?;
-        }
-        if db.dialect() == Dialect::Postgres {
-            // The search for a refused row never commits, so it would miss a deferred constraint or trigger.
-            db.run("SET CONSTRAINTS ALL IMMEDIATE").await.map_err(Fault::of_table)?;
-        }
-        if !writes.statements.is_empty() {
-            let found = db.query_texts(&lookup.query()).await.map_err(Fault::of_table)?;
-            lookup.verify(&writes, found).map_err(Fault::Row)?;
-        }
+/// Failed waits for a lock after which the other coupons of a call are postponed.
+const LOCK_WAITS: u32 = 4;
+
+/// Runs a query after the savepoint. One that fails has no rows.
+async fn ask(db: &mut Connection, query: &str) -> Result<Vec<TextRow>, SqlError> {
+    match db.query_texts(query).await {
+        Err(_) => db.run("ROLLBACK TO SAVEPOINT question").await.map(|()| Vec::new()),
+        rows => rows,
     }
-    Ok(())
 }
 
-/// Whether the table takes statements that concern no row. After an error, close the connection.
-pub(super) async fn probe(db: &mut Connection, layout: &TableLayout) -> Result<(), SqlError> {
-    db.begin().await?;
-    for probe in layout.probes() {
-        db.run(&probe).await?;
-    }
+async fn roll_back(db: &mut Connection) -> Result<(), SqlError> {
+    db.stop_acting().await?;
     db.run("ROLLBACK").await
 }
 
-pub(super) async fn compare(
-    db: &mut Connection,
-    layout: &TableLayout,
-    coupons: Vec<Coupon>,
-) -> Result<TableComparison, SqlError> {
-    let mut comparison = TableComparison::default();
-    for lookup in layout.lookups_to_compare(coupons, &mut comparison) {
-        let found = db.query_texts(&lookup.query()).await?;
-        comparison.differences.extend(lookup.differences(found));
+/// `found` is the result of the lookup's query.
+async fn write_rows(db: &mut Connection, lookup: &Lookup<'_>, found: Vec<TextRow>) -> Result<(), Fault> {
+    let writes = lookup.plan(found).map_err(Fault::Row)?;
+    for statement in &writes.statements {
+        db.run(statement).await.map_err(Fault::of_table)?;
     }
-    Ok(comparison)
+    if db.dialect() == Dialect::Postgres {
+        // The search for a refused row never commits, so it would miss a deferred constraint or trigger.
+        db.run("SET CONSTRAINTS ALL IMMEDIATE").await.map_err(Fault::of_table)?;
+    }
+    if !writes.statements.is_empty() {
+        let found = db.query_texts(&lookup.query()).await.map_err(Fault::of_table)?;
+        lookup.verify(&writes, found).map_err(Fault::Row)?;
+    }
+    Ok(())
 }

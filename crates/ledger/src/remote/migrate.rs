@@ -6,7 +6,7 @@ use super::tables::quoted;
 use crate::error::{LedgerError, OpenError};
 
 /// The tables that the steps create.
-const TABLES: [&str; 9] = [
+pub(super) const TABLES: [&str; 11] = [
     "campaigns",
     "campaign_counts",
     "coupons",
@@ -16,6 +16,8 @@ const TABLES: [&str; 9] = [
     "issue_schedule",
     "log_identity",
     "waiting_coupons",
+    "withdrawn_coupons",
+    "placed_coupons",
 ];
 
 /// Migration steps, oldest first. Each step can be repeated after a failure. `@` is before each name of a table.
@@ -24,12 +26,14 @@ const POSTGRES_STEPS: &[&str] = &[
     include_str!("../../migrations/postgres/0002_log_identity.sql"),
     include_str!("../../migrations/postgres/0003_ends_and_waiting.sql"),
     include_str!("../../migrations/postgres/0004_terms.sql"),
+    include_str!("../../migrations/postgres/0005_withdrawn.sql"),
 ];
 const MYSQL_STEPS: &[&str] = &[
     include_str!("../../migrations/mysql/0001_tables.sql"),
     include_str!("../../migrations/mysql/0002_log_identity.sql"),
     include_str!("../../migrations/mysql/0003_ends_and_waiting.sql"),
     include_str!("../../migrations/mysql/0004_terms.sql"),
+    include_str!("../../migrations/mysql/0005_withdrawn.sql"),
 ];
 
 /// The end of MySQL's message if a repeated step adds a column again.

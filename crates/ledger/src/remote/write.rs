@@ -9,7 +9,7 @@ use dibs_model::{Offset, Partition, Rank};
 use dibs_sql::{Connection, DatabaseUrl, Dialect, IfExists, Insert, Sql, SqlError, TransientCause, Value};
 
 use super::{
-    Core, coupon_table,
+    Core,
     fault::Fault,
     tables::{
         CAMPAIGNS, COUNTS, COUPONS, Columns, IDENTITY, Layout, OUTBOX, WAITING, WINDOWS, bound, int,
@@ -91,10 +91,7 @@ impl Core {
                 Err(error.into())
             }
             Err(Fault::Table(error)) => {
-                let mut session = self.session().await?;
-                coupon_table::probe(&mut session, self.coupon_table().expect("the fault is of that table"))
-                    .await?;
-                session.release();
+                self.probe_table().await?;
                 let (SqlError::Transient { detail, .. }
                 | SqlError::Broken(detail)
                 | SqlError::Refused(detail)
@@ -135,7 +132,7 @@ impl Core {
         session.begin().await?;
         let mut writer = Writer { db: &mut session, url: &self.url };
         let table = self.coupon_table().filter(|_| batch.rewind.is_none());
-        let written = writer.write_changes(batch, count, table).await;
+        let written = writer.write_changes(self, batch, count, table).await;
         match &written {
             Ok(()) if commit => session.run("COMMIT").await?,
             // After these errors the connection is usable.
@@ -202,6 +199,7 @@ impl Writer<'_> {
 
     async fn write_changes(
         &mut self,
+        core: &Core,
         batch: &LedgerBatch,
         count: usize,
         table: Option<&TableLayout>,
@@ -229,7 +227,7 @@ impl Writer<'_> {
         self.write_sums(batch.partition, &rows.sums).await?;
         self.write_waiting(batch.partition, &rows.waiting).await?;
         if let Some((table, updates)) = table.zip(rows.updates) {
-            coupon_table::write(self.db, table, updates).await?;
+            core.write_table(self.db, table, updates).await?;
         }
 
         if let Some(identity) = &batch.identity {

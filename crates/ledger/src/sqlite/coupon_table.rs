@@ -3,25 +3,102 @@
 use std::path::Path;
 
 use dibs_sql::{Dialect, TextRow, sqlite_error};
-use rusqlite::{Connection, Result, types::ValueRef};
+use rusqlite::{Connection, Result, TransactionBehavior, types::ValueRef};
 
-use super::faults::{name_of, open_error};
+use super::faults::{Fault, name_of, open_error};
 use crate::{
-    coupon_table::{CouponTable, TableComparison, TableLayout, catalog_query},
-    error::OpenError,
+    coupon_table::{
+        CouponTable, Judged, LISTS, Lookup, PLACED, ROWS_PER_STATEMENT, TableComparison, TableLayout,
+        Withdrawal, catalog_query,
+    },
+    error::{LedgerError, OpenError},
     rows::Coupon,
 };
 
-/// Checks the settings against the table.
-pub(super) fn check(path: &Path, db: &Connection, settings: &CouponTable) -> Result<TableLayout, OpenError> {
-    let catalog =
-        query_texts(db, &catalog_query(settings, Dialect::Sqlite)).map_err(|e| open_error(path, e))?;
-    let layout = TableLayout::new(settings, Dialect::Sqlite, catalog)?;
-    for probe in layout.probes() {
+/// Checks the settings against the table, as [`CouponTable::admit`] describes.
+pub(super) fn open(path: &Path, db: &Connection, settings: &CouponTable) -> Result<TableLayout, OpenError> {
+    let is_known =
+        !query_texts(db, &settings.known_query("progress")).map_err(|e| open_error(path, e))?.is_empty();
+    settings.admit(inspect(path, db, settings, None), is_known, name_of(path))
+}
+
+/// Reads the table's layout, and why it would refuse a part of the life of every coupon or of this one.
+pub(super) fn inspect(
+    path: &Path,
+    db: &Connection,
+    settings: &CouponTable,
+    coupon: Option<&Coupon>,
+) -> Result<(TableLayout, Option<String>), OpenError> {
+    let query = |sql: &str| query_texts(db, sql).map_err(|e| open_error(path, e));
+    let layout =
+        TableLayout::new(settings, Dialect::Sqlite, query(&catalog_query(settings, Dialect::Sqlite))?)?;
+    for (probe, column) in layout.probes() {
         // SQLite has no privileges, so compiling finds every error, without the write lock.
-        db.prepare(&probe).map_err(|error| layout.probe_error(name_of(path), sqlite_error(error)))?;
+        db.prepare(&probe).map_err(|error| layout.probe_error(name_of(path), column, sqlite_error(error)))?;
     }
-    Ok(layout)
+    let mut questions = layout.questions(&query(&layout.constraints_query())?).into_iter();
+    let refusal = questions.find(|question| query(&question.query).is_ok_and(|rows| !rows.is_empty()));
+    let problem = layout.overflow(coupon).or(refusal.map(|question| question.problem));
+    Ok((layout, problem))
+}
+
+pub(super) fn withdraw(
+    db: &mut Connection,
+    layout: &TableLayout,
+    coupons: &[Coupon],
+) -> Result<Vec<Withdrawal>, LedgerError> {
+    let mut outcomes = Vec::new();
+    for some in coupons.chunks(ROWS_PER_STATEMENT) {
+        match try_withdraw(db, layout, some).map_err(|fault| fault.at_offset(0)) {
+            Err(LedgerError::Permanent { reason, .. }) if some.len() == 1 => {
+                outcomes.push(Withdrawal::refused(&some[0], &reason))
+            }
+            Err(LedgerError::Permanent { .. }) => {
+                for one in some.chunks(1) {
+                    outcomes.extend(withdraw(db, layout, one)?);
+                }
+            }
+            other => outcomes.extend(other?),
+        }
+    }
+    Ok(outcomes)
+}
+
+fn try_withdraw(
+    db: &mut Connection,
+    layout: &TableLayout,
+    coupons: &[Coupon],
+) -> Result<Vec<Withdrawal>, Fault> {
+    let tx = db.transaction_with_behavior(TransactionBehavior::Immediate)?;
+    let withdrawing = layout.withdrawing(coupons, LISTS.map(String::from));
+    let (lists, rows) = withdrawing.queries();
+    let [stored, withdrawn, placed] = lists.map(|query| query_texts(&tx, &query));
+    let Judged { outcomes, unused, record } =
+        withdrawing.judge([stored?, withdrawn?, placed?], query_texts(&tx, &rows)?);
+    unused.into_iter().try_for_each(|(lookup, found)| write_rows(&tx, &lookup, found))?;
+    record.iter().try_for_each(|record| tx.execute_batch(record))?;
+    tx.commit()?;
+    Ok(outcomes)
+}
+
+/// Writes coupons to the shop's table.
+pub(super) fn write(db: &Connection, mut lookup: Lookup<'_>) -> Result<(), Fault> {
+    let found = query_texts(db, &lookup.query())?;
+    let placed = query_texts(db, &lookup.placed_query(PLACED))?;
+    if let Some(record) = lookup.place(PLACED, &found, placed) {
+        db.execute_batch(&record)?;
+    }
+    write_rows(db, &lookup, found)
+}
+
+/// `found` is the result of the lookup's query.
+fn write_rows(db: &Connection, lookup: &Lookup<'_>, found: Vec<TextRow>) -> Result<(), Fault> {
+    let writes = lookup.plan(found).map_err(Fault::Poison)?;
+    if !writes.statements.is_empty() {
+        writes.statements.iter().try_for_each(|statement| db.execute_batch(statement))?;
+        lookup.verify(&writes, query_texts(db, &lookup.query())?).map_err(Fault::Poison)?;
+    }
+    Ok(())
 }
 
 pub(super) fn compare(
@@ -31,12 +108,12 @@ pub(super) fn compare(
 ) -> Result<TableComparison> {
     let mut comparison = TableComparison::default();
     for lookup in layout.lookups_to_compare(coupons, &mut comparison) {
-        comparison.differences.extend(lookup.differences(query_texts(db, &lookup.query())?));
+        lookup.compare(query_texts(db, &lookup.query())?, &mut comparison);
     }
     Ok(comparison)
 }
 
-pub(super) fn query_texts(db: &Connection, sql: &str) -> Result<Vec<TextRow>> {
+fn query_texts(db: &Connection, sql: &str) -> Result<Vec<TextRow>> {
     let text = |value: ValueRef<'_>| match value {
         ValueRef::Null => None,
         ValueRef::Integer(number) => Some(number.to_string()),

@@ -4,7 +4,8 @@ use std::path::Path;
 
 use rusqlite::{Error, ErrorCode};
 
-use crate::error::{LedgerError, OpenError};
+use crate::error::{LedgerError, OpenError, Poison};
+use dibs_model::Offset;
 
 /// Converts an error that was not caused by a value of a record.
 pub(super) fn sql_error(error: Error) -> LedgerError {
@@ -24,4 +25,35 @@ pub(super) fn open_error(path: &Path, error: Error) -> OpenError {
         }
         _ => OpenError::Prepare { ledger: name_of(path), error: sql_error(error) },
     }
+}
+
+/// Why a change could not be written.
+pub(super) enum Fault {
+    Poison(Poison),
+    Sql(Error),
+}
+
+impl From<Error> for Fault {
+    fn from(error: Error) -> Self {
+        Fault::Sql(error)
+    }
+}
+
+impl Fault {
+    /// Converts the error of a single change.
+    pub(super) fn at_offset(self, offset: Offset) -> LedgerError {
+        match self {
+            Fault::Poison(reason) => LedgerError::Permanent { offset, reason },
+            Fault::Sql(e) if is_caused_by_a_value(&e) => {
+                LedgerError::Permanent { offset, reason: Poison::Refused(e.to_string().into()) }
+            }
+            Fault::Sql(e) => sql_error(e),
+        }
+    }
+}
+
+/// Whether a value of the row caused the error.
+pub(super) fn is_caused_by_a_value(error: &Error) -> bool {
+    matches!(error.sqlite_error_code(), Some(ErrorCode::ConstraintViolation | ErrorCode::TooBig))
+        || matches!(error, Error::ToSqlConversionFailure(_))
 }

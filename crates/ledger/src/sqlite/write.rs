@@ -2,12 +2,16 @@
 
 use dibs_model::{Offset, Partition, Timestamp};
 use rusqlite::{
-    CachedStatement, Connection, ErrorCode, OptionalExtension, Result, Statement, ToSql, Transaction,
+    CachedStatement, Connection, OptionalExtension, Result, Statement, ToSql, Transaction,
     TransactionBehavior, params,
     types::{ToSqlOutput, ValueRef},
 };
 
-use super::{coupon_table::query_texts, faults::sql_error, read};
+use super::{
+    coupon_table,
+    faults::{Fault, is_caused_by_a_value, sql_error},
+    read,
+};
 use crate::{
     audit::WINDOW_OFFSETS,
     change::{Change, Lease, LedgerBatch},
@@ -177,30 +181,7 @@ fn write_sums(tx: &Transaction<'_>, partition: Partition, sums: &Sums) -> Result
     Ok(())
 }
 
-/// Why a change could not be written.
-enum Fault {
-    Poison(Poison),
-    Sql(rusqlite::Error),
-}
-
-impl From<rusqlite::Error> for Fault {
-    fn from(error: rusqlite::Error) -> Self {
-        Fault::Sql(error)
-    }
-}
-
 impl Fault {
-    /// Converts the error of a single change.
-    fn at_offset(self, offset: Offset) -> LedgerError {
-        match self {
-            Fault::Poison(reason) => LedgerError::Permanent { offset, reason },
-            Fault::Sql(e) if is_caused_by_a_value(&e) => {
-                LedgerError::Permanent { offset, reason: Poison::Refused(e.to_string().into()) }
-            }
-            Fault::Sql(e) => sql_error(e),
-        }
-    }
-
     /// Converts the error of a multi-row insert.
     fn in_multi_row_insert(self) -> Abort {
         match self {
@@ -208,12 +189,6 @@ impl Fault {
             Fault::Sql(_) | Fault::Poison(_) => Abort::MultiRowInsert,
         }
     }
-}
-
-/// Whether a value of the row caused the error.
-fn is_caused_by_a_value(error: &rusqlite::Error) -> bool {
-    matches!(error.sqlite_error_code(), Some(ErrorCode::ConstraintViolation | ErrorCode::TooBig))
-        || matches!(error, rusqlite::Error::ToSqlConversionFailure(_))
 }
 
 /// Prepared statements for single rows and for multi-row inserts.
@@ -283,11 +258,7 @@ impl<'t> RowWriter<'t> {
     fn write_table(&mut self) -> Result<(), Fault> {
         let Some(table) = self.table else { return Ok(()) };
         for lookup in table.lookups(std::mem::take(&mut self.updates)).map_err(Fault::Poison)? {
-            let writes = lookup.plan(query_texts(self.tx, &lookup.query())?).map_err(Fault::Poison)?;
-            if !writes.statements.is_empty() {
-                writes.statements.iter().try_for_each(|statement| self.tx.execute_batch(statement))?;
-                lookup.verify(&writes, query_texts(self.tx, &lookup.query())?).map_err(Fault::Poison)?;
-            }
+            coupon_table::write(self.tx, lookup)?;
         }
         Ok(())
     }
@@ -388,7 +359,9 @@ impl<'t> RowWriter<'t> {
         let sql = format!("SELECT {} FROM coupons WHERE campaign_id = ?1 AND rank_no = ?2", read::COUPON);
         let found =
             self.tx.prepare_cached(&sql)?.query_row(params![campaign, rank], read::coupon).optional()?;
-        let before = match (found.filter(|coupon| coupon.partition == self.encoder.batch.partition), change) {
+        let found = found.filter(|coupon| coupon.partition == self.encoder.batch.partition);
+        let is_new = found.is_none();
+        let before = match (found, change) {
             (Some(coupon), _) => coupon,
             (None, Change::Rewritten { coupon, event }) => {
                 let new = Coupon {
@@ -406,8 +379,8 @@ impl<'t> RowWriter<'t> {
         };
         let mut coupon = before.clone();
         coupon.apply(change).map_err(Fault::Poison)?;
-        self.note(change, &coupon, Some(&before));
-        if coupon == before {
+        self.note(change, &coupon, (!is_new).then_some(&before));
+        if before == (Coupon { notes: before.notes.clone(), ..coupon.clone() }) {
             return Ok(());
         }
         self.tx

@@ -5,6 +5,7 @@
 mod admin;
 mod coupon_table;
 mod faults;
+mod generated_tables;
 mod load;
 mod odd_tables;
 mod proxy;

@@ -3,7 +3,7 @@
 //! Another client reads the rows back.
 
 use dibs_conformance::history::coupon;
-use dibs_ledger::{AnyLedger, Change, Coupon, Ledger, LedgerBatch, LedgerError, ServerOptions};
+use dibs_ledger::{AnyLedger, Change, Coupon, Ledger, LedgerBatch, LedgerError, Notes, ServerOptions};
 use serde_json::json;
 
 use crate::{Server, admin::Admin, setup::on_every_server};
@@ -169,7 +169,10 @@ async fn plain_shop(server: Server) -> Shop {
 }
 
 fn cancel_all() -> Vec<Change> {
-    coupons().iter().map(|coupon| Change::Cancelled { campaign: "c".into(), rank: coupon.rank }).collect()
+    coupons()
+        .iter()
+        .map(|coupon| Change::Cancelled { campaign: "c".into(), rank: coupon.rank, notes: Notes::default() })
+        .collect()
 }
 
 async fn check_oddities(server: Server) {

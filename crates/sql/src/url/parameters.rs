@@ -46,6 +46,7 @@ const SWITCHES: &[&str] = &[
 pub(super) struct Parameters {
     /// The chosen schema, or the prefix of the tables.
     pub(super) namespace: Option<String>,
+    pub(super) is_current_schema: bool,
     pub(super) tls: Tls,
     pub(super) for_driver: Vec<(String, String)>,
 }
@@ -57,7 +58,10 @@ impl Parameters {
         for (name, value) in parts.parameters() {
             let lower = name.to_ascii_lowercase();
             match lower.as_str() {
-                "schema" | "currentschema" if is_postgres => read.namespace = Some(namespace(name, value)?),
+                "schema" | "currentschema" if is_postgres => {
+                    read.namespace = Some(namespace(name, value)?);
+                    read.is_current_schema = lower == "currentschema";
+                }
                 "prefix" if !is_postgres => read.namespace = Some(namespace(name, value)?),
                 "sslmode" | "ssl-mode" => {
                     mode = Some(TlsMode::parse(&value).ok_or_else(|| {

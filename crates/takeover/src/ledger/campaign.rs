@@ -219,7 +219,8 @@ impl LostEnd<'_> {
         }
         if row.status == CouponStatus::Cancelled && win.is_none_or(|win| win.status.is_live() || !win.issued)
         {
-            commands.push(cancel(user, rank));
+            // The shop's table has withdrawn it already.
+            commands.extend([cancel(user, rank), Command::Release { rank }]);
         }
         commands
     }
@@ -240,5 +241,5 @@ impl LostEnd<'_> {
 }
 
 fn cancel(user: &str, rank: Rank) -> Command<'static> {
-    Command::Cancel { user: user.to_owned().into(), rank: Some(rank), key: "".into() }
+    Command::cancel(user.to_owned(), Some(rank), "")
 }

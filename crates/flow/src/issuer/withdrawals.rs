@@ -1,0 +1,87 @@
+//! Asks the shop's table whether cancelled and returning coupons are unused, and tells the log (docs/decisions/0039).
+//!
+//! It happens between two batches, so the table has every earlier change of a coupon, and gets no other one meanwhile.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use dibs_ledger::{Coupon, CouponStatus, Ledger, LedgerError, Notes, Withdrawal};
+use dibs_model::{Command, Rank};
+use tokio::time::Instant;
+
+use super::{IssueError, Issuer};
+use crate::{partition::Partition, rows::current_row};
+
+/// Most coupons of one call of the ledger.
+const COUPONS: usize = 1_000;
+/// Delay before a coupon without an outcome is tried again.
+const RETRY: Duration = Duration::from_secs(1);
+
+/// The coupons that had no outcome, each with the time of its next try.
+pub(super) type Postponed = BTreeMap<(Arc<str>, Rank), Instant>;
+
+impl<L: Ledger> Issuer<L> {
+    /// Completes some withdrawals. Returns false if none was due.
+    pub(super) async fn withdraw(&mut self, partition: &Partition) -> Result<bool, IssueError> {
+        self.postponed.retain(|_, at| *at > Instant::now());
+        let coupons = self.due_withdrawals(partition);
+        if coupons.is_empty() {
+            return Ok(false);
+        }
+        self.wait_for_turn(coupons.len() as u64, Some(partition)).await?;
+        let outcomes = match self.ledger.withdraw(coupons.clone()).await {
+            Ok(outcomes) => outcomes,
+            Err(error @ LedgerError::Closed) => return Err(IssueError::Ledger(error)),
+            Err(error) => {
+                self.report_retry(&error, Some(partition));
+                vec![Withdrawal::Postponed; coupons.len()]
+            }
+        };
+        let send = |(coupon, outcome): (&Coupon, Withdrawal)| {
+            let command = match outcome {
+                Withdrawal::Done => Command::Release { rank: coupon.rank },
+                Withdrawal::Kept => Command::Keep { rank: coupon.rank },
+                Withdrawal::Postponed => return None,
+            };
+            partition.send(&coupon.campaign, &command, "").ok()
+        };
+        let answers: Vec<_> = coupons.iter().zip(outcomes).map(send).collect();
+        for (coupon, answer) in coupons.into_iter().zip(answers) {
+            let is_told = match answer {
+                // A log that stops gives no answer.
+                Some(answer) => matches!(tokio::time::timeout(RETRY, answer).await, Ok(Ok(_))),
+                None => false,
+            };
+            self.postponed
+                .extend((!is_told).then(|| ((coupon.campaign, coupon.rank), Instant::now() + RETRY)));
+        }
+        Ok(true)
+    }
+
+    /// The coupons in their cancelled state. The issuer's own state may be behind, and have withdrawals that have ended since.
+    fn due_withdrawals(&self, partition: &Partition) -> Vec<Coupon> {
+        let limit = self.throttle.batch_size(COUPONS);
+        let mut due = Vec::new();
+        for campaign in partition
+            .state()
+            .withdrawing()
+            .filter(|campaign| !self.backlog.is_outdated(campaign.id().as_str()))
+        {
+            let id: Arc<str> = campaign.id().as_str().into();
+            let written = campaign.withdrawals().filter(|(_, offset)| *offset < self.lease.next_offset);
+            let coupons = written
+                .map(|(rank, _)| (id.clone(), rank))
+                .filter(|coupon| !self.postponed.contains_key(coupon));
+            due.extend(coupons.take(limit - due.len()));
+        }
+        let row = |(id, rank): (Arc<str>, Rank)| {
+            let campaign = self.state.campaign(&id)?;
+            let notes = Notes { cancelled_at: Some(campaign.cancellation(rank)?.at), ..Notes::default() };
+            Some(Coupon {
+                status: CouponStatus::Cancelled,
+                notes,
+                ..current_row(campaign, rank, self.place.number, &self.codes)?
+            })
+        };
+        due.into_iter().filter_map(row).collect()
+    }
+}

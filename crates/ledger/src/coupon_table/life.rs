@@ -1,0 +1,256 @@
+//! Finds out whether the table takes a coupon's whole life: issued, redeemed, issued again, cancelled.
+//!
+//! A trial write would use up ids and run triggers. So sizes come from the catalogue, and the database evaluates its `CHECK`
+//! constraints on rows that are only selected.
+
+use dibs_model::Timestamp;
+use dibs_sql::{Dialect, TextRow, TransientCause};
+
+use super::{
+    column::{Column, Kind, Members},
+    layout::TableLayout,
+    settings::{CouponTable, Source},
+};
+use crate::{
+    error::{LedgerError, OpenError},
+    rows::{Coupon, CouponStatus, Notes},
+};
+
+/// A query that returns a row if the table has a problem. One that fails proves nothing.
+pub(crate) struct Question {
+    pub(crate) query: String,
+    pub(crate) problem: String,
+}
+
+impl Column {
+    /// Why the type cannot store a value.
+    fn overflow(&self, value: &str) -> Option<String> {
+        let Column { name, type_name, .. } = self;
+        let base = type_name.split(['(', ' ']).next()?;
+        let mut sizes =
+            type_name.split(['(', ',', ')']).skip(1).map(|size| size.trim().parse::<usize>().ok());
+        let (size, scale) = (sizes.next().flatten(), sizes.next().flatten());
+        let fits = match self.kind {
+            _ if self.dialect == Dialect::Sqlite => true,
+            Kind::Text if base == "enum" => {
+                self.dialect == Dialect::Postgres || type_name.contains(&self.dialect.quote_text(value))
+            }
+            Kind::Text => size.is_none_or(|size| value.chars().count() <= size),
+            Kind::Int => {
+                let bits = [("tinyint", 7), ("smallint", 15), ("mediumint", 23), ("bigint", 63)]
+                    .iter()
+                    .find(|(known, _)| *known == base)
+                    .map_or(31, |(_, bits)| *bits);
+                let range =
+                    if type_name.contains("unsigned") { 0..2 << bits } else { -(1_i128 << bits)..1 << bits };
+                value.parse().is_ok_and(|number| range.contains(&number))
+            }
+            Kind::Decimal => {
+                let whole = value.trim_start_matches(['-', '0']).split('.').next()?;
+                size.is_none_or(|size| whole.len() + scale.unwrap_or(0) <= size)
+            }
+            Kind::Instant => value.get(..10) <= Some(&self.last_day().date().to_string()),
+            Kind::Bool | Kind::Uuid | Kind::BinaryUuid | Kind::Date | Kind::LocalTime => true,
+        };
+        (!fits).then(|| format!("the column {name} has the type {type_name}, which cannot store a value such as {value:?}. Widen it"))
+    }
+
+    /// Whether its value in a sample is that of every coupon, as far as a constraint can tell.
+    fn is_certain(&self, value: Option<&str>) -> bool {
+        match self.source {
+            Source::Status { .. } | Source::Constant(_) => true,
+            Source::ValidUntil => false,
+            Source::RedeemedBy | Source::Order => value.is_none(),
+            _ => self.source.is_time(),
+        }
+    }
+}
+
+impl CouponTable {
+    /// A query that returns a row if the ledger has written the table with these settings.
+    pub(crate) fn known_query(&self, progress: &str) -> String {
+        format!("SELECT 1 FROM {progress} WHERE coupon_table = {}", self.fingerprint)
+    }
+
+    /// Refuses new settings that do not fit the table. If they are known, the table has changed since, and the server must still start.
+    pub(crate) fn admit(
+        &self,
+        inspected: Result<(TableLayout, Option<String>), OpenError>,
+        is_known: bool,
+        ledger: Box<str>,
+    ) -> Result<TableLayout, OpenError> {
+        if self.has_state() && inspected.as_ref().is_ok_and(|(layout, _)| !layout.can_cancel()) {
+            tracing::warn!(
+                "no column of the coupon table shows a cancellation, so no coupon can be cancelled or return. Map cancelled or cancelled_at"
+            );
+        }
+        match inspected {
+            Ok((layout, Some(problem))) if is_known => {
+                tracing::warn!("{}", self.misfit(problem));
+                Ok(layout)
+            }
+            Ok((layout, problem)) => problem.map_or(Ok(layout), |problem| Err(self.misfit(problem))),
+            Err(error @ OpenError::CouponTable { .. }) if is_known => {
+                let error =
+                    LedgerError::Transient { cause: TransientCause::Busy, detail: error.to_string().into() };
+                Err(OpenError::Prepare { ledger, error })
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    pub(crate) fn misfit(&self, problem: String) -> OpenError {
+        OpenError::CouponTable { table: self.table.name.as_str().into(), problem: problem.into() }
+    }
+}
+
+impl TableLayout {
+    /// Why a column cannot store a value of the settings, or one of this coupon. The user is left out.
+    pub(crate) fn overflow(&self, coupon: Option<&Coupon>) -> Option<String> {
+        let coupon = coupon.filter(|coupon| self.takes(coupon));
+        let data: Members =
+            coupon.and_then(|coupon| serde_json::from_str(coupon.data.as_deref()?).ok()).unwrap_or_default();
+        let problem = |column: &Column| {
+            let mut values: Vec<_> =
+                column.source.constants().into_iter().map(|value| column.convert(value.clone())).collect();
+            match (&column.source, coupon) {
+                (Source::NewId, _) => {
+                    values.extend(column.cell(&sample(CouponStatus::Issued), &data).transpose())
+                }
+                (Source::User | Source::Sequence { .. }, _) | (_, None) => {}
+                (source, Some(coupon)) => {
+                    values.extend(column.cell(coupon, &data).transpose().or_else(|| {
+                        let is_needed =
+                            !column.is_nullable && !matches!(source, Source::Code | Source::Fact(_));
+                        is_needed
+                            .then(|| Err(format!("the campaign has no value for the column {}", column.name)))
+                    }))
+                }
+            }
+            values.into_iter().find_map(|value| value.map_or_else(Some, |value| column.overflow(&value)))
+        };
+        self.columns.iter().find_map(problem)
+    }
+
+    /// Selects texts that contain the table's `CHECK` constraints, in their last column.
+    pub(crate) fn constraints_query(&self) -> String {
+        let dialect = self.columns[0].dialect;
+        match dialect {
+            Dialect::Postgres => format!(
+                "SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE contype = 'c' AND conrelid = to_regclass({})",
+                dialect.quote_text(&self.quoted)
+            ),
+            Dialect::Mysql | Dialect::MariaDb => format!("SHOW CREATE TABLE {}", self.quoted),
+            Dialect::Sqlite => format!(
+                "SELECT sql FROM sqlite_schema WHERE type = 'table' AND name = {} COLLATE NOCASE",
+                dialect.quote_text(&self.name)
+            ),
+        }
+    }
+
+    /// `constraints` is the result of the [`TableLayout::constraints_query`].
+    pub(crate) fn questions(&self, constraints: &[TextRow]) -> Vec<Question> {
+        let clauses: Vec<&str> =
+            constraints.iter().filter_map(|row| row.last()?.as_deref()).flat_map(check_clauses).collect();
+        let sequences = self.columns.iter().filter_map(Column::sequence_question);
+        let mut questions: Vec<_> = sequences.map(|(query, problem)| Question { query, problem }).collect();
+        for status in [CouponStatus::Issued, CouponStatus::Redeemed, CouponStatus::Cancelled] {
+            let row = self.selected_row(&sample(status));
+            let way_out = if status == CouponStatus::Issued {
+                String::new()
+            } else {
+                format!(", or leave {} out", status.name())
+            };
+            questions.extend(clauses.iter().map(|clause| Question {
+                query: format!("SELECT 1 FROM (SELECT {row}) AS {} WHERE NOT {clause}", self.columns[0].dialect.quote(&self.name)),
+                problem: format!(
+                    "the constraint CHECK {clause} refuses every coupon that is {}. Change it, or map other values in [columns]{way_out}",
+                    status.name()
+                ),
+            }));
+        }
+        questions
+    }
+
+    /// The values that a constraint can judge, with the names of their columns.
+    fn selected_row(&self, coupon: &Coupon) -> String {
+        let value = |column: &Column| {
+            let cell = column
+                .cell(coupon, &Members::new())
+                .ok()
+                .filter(|cell| column.is_certain(cell.as_deref()))?;
+            let literal = column.literal(cell.as_deref());
+            Some(match column.dialect {
+                Dialect::Postgres if column.kind != Kind::Text => {
+                    format!("CAST({literal} AS {}) AS {}", column.type_name, column.quoted())
+                }
+                _ => format!("{literal} AS {}", column.quoted()),
+            })
+        };
+        ["1 AS dibs_sample".to_owned()]
+            .into_iter()
+            .chain(self.columns.iter().filter_map(value))
+            .collect::<Vec<_>>()
+            .join(", ")
+    }
+}
+
+/// A coupon that was claimed a minute ago, and gets this status in a minute.
+fn sample(status: CouponStatus) -> Coupon {
+    let now = Timestamp(dibs_clock::now_ms() + 60_000);
+    let is_redeemed = status == CouponStatus::Redeemed;
+    Coupon {
+        campaign: "sample".into(),
+        rank: 1,
+        user: "1".into(),
+        code: None,
+        status,
+        partition: 0,
+        offset: 0,
+        timestamp: Timestamp(now.0 - 120_000),
+        redeemed_by: is_redeemed.then(|| "1".into()),
+        redeemed_at: is_redeemed.then_some(now),
+        valid_until: None,
+        terms: None,
+        data: None,
+        notes: Notes {
+            order: is_redeemed.then(|| "1".into()),
+            cancelled_at: (status == CouponStatus::Cancelled).then_some(now),
+            cancelled_by: None,
+        },
+    }
+}
+
+/// The conditions after the word `CHECK` in a definition, with their parentheses.
+fn check_clauses(definition: &str) -> Vec<&str> {
+    let (mut clauses, mut quote, mut open) = (Vec::new(), None, Vec::new());
+    for (at, letter) in definition.char_indices() {
+        match (letter, quote) {
+            ('\'' | '"' | '`', None) => quote = Some(letter),
+            (_, Some(_)) => quote = quote.filter(|quote| *quote != letter),
+            ('(', None) => open.push(at),
+            (')', None) => {
+                let Some(start) = open.pop() else { break };
+                let word = definition[..start].trim_end().rsplit([' ', '\t', '\n', ',']).next();
+                // MySQL keeps such a constraint, and ignores it.
+                let is_enforced = !definition[at..].starts_with(") /*!80016 NOT ENFORCED");
+                if is_enforced && word.is_some_and(|word| word.eq_ignore_ascii_case("check")) {
+                    clauses.push(&definition[start..=at]);
+                }
+            }
+            _ => {}
+        }
+    }
+    clauses
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clauses_are_found_outside_of_quotes_only() {
+        let table = "CREATE TABLE t (a TEXT DEFAULT 'check (x)' check(a IN ('A', ')')), recheck (3), CONSTRAINT c CHECK ((b > 0)))";
+        assert_eq!(check_clauses(table), ["(a IN ('A', ')'))", "((b > 0))"]);
+    }
+}

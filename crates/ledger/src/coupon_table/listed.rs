@@ -1,0 +1,60 @@
+//! Tables of the ledger that list coupons by campaign, rank and time of the claim. After a take-over, another win can
+//! have the rank.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dibs_sql::{Dialect, TextRow};
+
+use crate::rows::Coupon;
+
+/// The result of [`Listed::query`].
+pub(super) struct Listed(BTreeSet<Vec<String>>);
+
+impl From<Vec<TextRow>> for Listed {
+    fn from(rows: Vec<TextRow>) -> Listed {
+        Listed(rows.into_iter().filter_map(|row| row.into_iter().collect()).collect())
+    }
+}
+
+impl Listed {
+    /// Selects those of the coupons that a table lists. There is at least one coupon.
+    pub(super) fn query<'c>(
+        dialect: Dialect,
+        table: &str,
+        has_time: bool,
+        coupons: impl IntoIterator<Item = &'c Coupon>,
+    ) -> String {
+        let mut ranks: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+        for coupon in coupons {
+            ranks.entry(&coupon.campaign).or_default().push(coupon.rank.to_string());
+        }
+        let of_campaign = |(id, ranks): (&str, Vec<String>)| {
+            format!("campaign_id = {} AND rank_no IN ({})", dialect.quote_text(id), ranks.join(", "))
+        };
+        let listed = Vec::from_iter(ranks.into_iter().map(of_campaign)).join(" OR ");
+        let text = if dialect.is_mysql() { "CHAR" } else { "TEXT" };
+        let time = if has_time { format!(", CAST(claimed_ms AS {text})") } else { String::new() };
+        format!("SELECT campaign_id, CAST(rank_no AS {text}){time} FROM {table} WHERE {listed}")
+    }
+
+    pub(super) fn has(&self, coupon: &Coupon) -> bool {
+        let row = [coupon.campaign.to_string(), coupon.rank.to_string(), coupon.timestamp.0.to_string()];
+        self.0.contains(&row[..]) || self.0.contains(&row[..2])
+    }
+
+    /// The statement that adds those of the coupons that the table lacks.
+    pub(super) fn add<'c>(
+        &self,
+        dialect: Dialect,
+        table: &str,
+        coupons: impl Iterator<Item = &'c Coupon>,
+    ) -> Option<String> {
+        let value = |coupon: &Coupon| {
+            format!("({}, {}, {})", dialect.quote_text(&coupon.campaign), coupon.rank, coupon.timestamp.0)
+        };
+        let values = Vec::from_iter(coupons.filter(|coupon| !self.has(coupon)).map(value));
+        (!values.is_empty()).then(|| {
+            format!("INSERT INTO {table} (campaign_id, rank_no, claimed_ms) VALUES {}", values.join(", "))
+        })
+    }
+}

@@ -1,0 +1,67 @@
+//! Ids from the sequence that the shop's application uses too.
+//!
+//! Hibernate takes one value, and uses the ids between it and the next or the previous one. So no other taker gets the value itself.
+//! MySQL and SQLite have no sequences, and Hibernate keeps the value in the column `next_val` of a table.
+
+use dibs_sql::Dialect;
+
+use super::{column::Column, settings::Source};
+
+impl Column {
+    /// The quoted name of its sequence, and how many ids the application takes at a time.
+    fn sequence(&self) -> Option<(String, usize)> {
+        let Source::Sequence { name, allocation_size } = &self.source else { return None };
+        Some((name.quoted(self.dialect), *allocation_size as usize))
+    }
+
+    fn has_sequence_table(&self) -> bool {
+        matches!(self.dialect, Dialect::Mysql | Dialect::Sqlite)
+    }
+
+    /// The statement that takes ids for new rows, if their insert does not. It leaves room for those that the application takes next.
+    pub(super) fn take_ids(&self, rows: usize) -> Option<String> {
+        let (name, size) = self.sequence().filter(|_| self.has_sequence_table())?;
+        Some(format!("UPDATE {name} SET next_val = next_val + {}", rows + size))
+    }
+
+    /// The expression for the id of one of these rows. `None` if the column has no sequence.
+    pub(super) fn next_id(&self, row: usize, rows: usize) -> Option<String> {
+        let (name, size) = self.sequence()?;
+        Some(match self.dialect {
+            Dialect::Postgres => format!("nextval({})", self.dialect.quote_text(&name)),
+            Dialect::MariaDb => format!("NEXTVAL({name})"),
+            Dialect::Mysql | Dialect::Sqlite => {
+                format!("(SELECT next_val FROM {name}) - {}", rows + size - row)
+            }
+        })
+    }
+
+    /// A statement that takes no id, and fails if the sequence cannot be used.
+    pub(super) fn sequence_probe(&self) -> Option<String> {
+        let (name, _) = self.sequence()?;
+        Some(match self.dialect {
+            Dialect::Postgres => format!("SELECT {} WHERE false", self.next_id(0, 1)?),
+            Dialect::MariaDb => format!("SELECT NEXTVAL({name}) FROM DUAL WHERE 1 = 0"),
+            Dialect::Mysql | Dialect::Sqlite => format!("UPDATE {name} SET next_val = next_val WHERE 1 = 0"),
+        })
+    }
+
+    /// A query that returns a row if the sequence gives no ids, and the remedy.
+    pub(super) fn sequence_question(&self) -> Option<(String, String)> {
+        let (name, _) = self.sequence()?;
+        match self.dialect {
+            Dialect::Postgres => Some((
+                format!(
+                    "SELECT 1 WHERE NOT has_sequence_privilege({}, 'USAGE, UPDATE')",
+                    self.dialect.quote_text(&name)
+                ),
+                format!("the user of Dibs needs: GRANT USAGE ON SEQUENCE {name}"),
+            )),
+            Dialect::MariaDb => None,
+            Dialect::Mysql | Dialect::Sqlite => Some((
+                format!("SELECT 1 FROM (SELECT count(next_val) AS n FROM {name}) AS t WHERE n <> 1"),
+                format!("the table {name} must have exactly one row, with the next id"),
+            )),
+        }
+    }
+}
