@@ -46,11 +46,33 @@ pub struct WhichWin {
     pub rank: Option<Rank>,
 }
 
+/// Confirms a reservation.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Confirm {
+    /// Without it, the latest claim is meant.
+    pub rank: Option<Rank>,
+    /// The order that pays for the win. The same order again is a retry, and another one gets `already_confirmed`.
+    #[schemars(transform = crate::schema::order_number)]
+    pub order: Option<Value>,
+}
+
+/// Gives a reservation more time.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Extend {
+    /// Without it, the latest reservation is meant.
+    pub rank: Option<Rank>,
+    /// Time from now on in which the win can be confirmed. It ends at most an hour after the first deadline. A later deadline stays.
+    #[schemars(range(min = 1, max = dibs_model::limits::HOLD_SECONDS))]
+    pub hold_seconds: u32,
+}
+
 names! {
     /// What a request has done with a win.
     WinVerdict {
         Won = "won", AlreadyWon = "already_won", Held = "held", Confirmed = "confirmed", Cancelled = "cancelled",
-        Redeemed = "redeemed", Unredeemed = "unredeemed", NotRedeemed = "not_redeemed",
+        Redeemed = "redeemed", Unredeemed = "unredeemed", NotRedeemed = "not_redeemed", Extended = "extended",
     }
 }
 
@@ -103,6 +125,8 @@ pub struct WinDetails {
     pub valid_until: Option<Time>,
     /// True if the coupon is unused and `valid_until` has passed. Its `state` stays `won`.
     pub has_ended: Option<bool>,
+    /// True if the coupon is unused, and `max_redemptions` leaves no room for it.
+    pub exceeds_redemptions: Option<bool>,
     /// The `data` of the campaign. Absent if it has none.
     pub data: Option<BTreeMap<String, Value>>,
     /// The user's line in the public list of the draw. Only present if the claim takes part.

@@ -9,7 +9,7 @@ use serde_with::skip_serializing_none;
 use crate::{
     Time,
     claims::{CancelReason, Terms, Win, WinState},
-    schema::{ONE_LINE, identifier, without_null},
+    schema::{ONE_LINE, identifier, order_number, without_null},
 };
 
 /// Where a code is searched.
@@ -36,12 +36,6 @@ pub struct AtStore {
     pub redeeming_store: Option<String>,
 }
 
-fn order_number(schema: &mut schemars::Schema) {
-    schema.insert("type".into(), serde_json::json!(["string", "integer"]));
-    schema.insert("minLength".into(), 1.into());
-    schema.insert("maxLength".into(), limits::ORDER_BYTES.into());
-}
-
 /// Uses a coupon.
 #[skip_serializing_none]
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -51,7 +45,7 @@ pub struct Redeem {
     /// Name of the till, shop or person that accepts the coupon.
     #[schemars(length(min = 1, max = limits::REDEEMER_BYTES), pattern(ONE_LINE))]
     pub by: String,
-    /// The order that uses the coupon. The same order again is a retry, and `Idempotency-Key` has no effect.
+    /// The order that uses the coupon. The same order with the same `by` and API key is a retry, and `Idempotency-Key` has no effect.
     #[schemars(transform = order_number)]
     pub order: Option<Value>,
 }
@@ -61,10 +55,11 @@ pub struct Redeem {
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
 #[schemars(transform = without_null)]
 pub struct Unredeem {
-    /// Undoes only the redemption of this order. If it has none, the answer is 200 with the verdict `not_redeemed`.
+    /// Undoes only the redemption of this order. If it has none, the answer is 200 with the verdict `not_redeemed`. A redemption
+    /// that this undo has overtaken is refused.
     #[schemars(transform = order_number)]
     pub order: Option<Value>,
-    /// Without `order`: undoes only a redemption with this `by`.
+    /// Undoes only a redemption with this `by`.
     #[schemars(length(min = 1, max = limits::REDEEMER_BYTES))]
     pub by: Option<String>,
     /// The foreign members.

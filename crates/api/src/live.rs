@@ -27,7 +27,8 @@ names! {
     /// What is checked.
     CheckName {
         Opening = "opening", Codes = "codes", Clock = "clock", Disk = "disk", Database = "database", Claimers = "claimers",
-        Log = "log", Events = "events", Page = "page", Certificate = "certificate",
+        Log = "log", Events = "events", Page = "page", Certificate = "certificate", CouponTable = "coupon_table",
+        Cancellation = "cancellation",
     }
 }
 
@@ -38,6 +39,9 @@ pub struct CampaignCheck {
     pub name: CheckName,
     /// Whether the event can open like this.
     pub ok: bool,
+    /// True if it can, but the setting is rarely what a shop wants.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub warning: bool,
     /// What was found.
     pub value: CheckValue,
 }
@@ -74,7 +78,9 @@ pub struct CheckValue {
     pub refused: Option<u64>,
     /// `events`: how long their receiver has been away.
     pub failing_seconds: Option<u64>,
-    /// Any check: why nothing was found.
+    /// `cancellation`: whether customers can always cancel their coupons.
+    pub is_unlimited: Option<bool>,
+    /// Any check: why nothing was found. `coupon_table`: what the table would refuse.
     pub error: Option<String>,
 }
 

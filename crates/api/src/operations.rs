@@ -60,6 +60,9 @@ pub struct Audit {
     pub published: u64,
     /// Number of coupons that are decided but not written to the ledger yet.
     pub not_yet_issued: u64,
+    /// Number of coupons that the shop has used in its own table, without Dibs.
+    #[serde(default)]
+    pub used_in_shop: u64,
     /// Number of checked receipts.
     pub receipts: u64,
     /// Number of differences.

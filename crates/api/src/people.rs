@@ -26,6 +26,8 @@ names! {
 pub struct Person {
     /// What the searched text is.
     pub found_by: FoundBy,
+    /// Another customer, who has an order with the searched text as its number.
+    pub user_of_order: Option<String>,
     /// The user id. For the role `till`, only its beginning.
     pub user: String,
     /// At most 20 campaigns: first those in which the user has a place, then those that opened last.

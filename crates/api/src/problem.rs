@@ -111,8 +111,16 @@ problem_types! {
     NoSuchWin("no_such_win", 409, "There is no such win")
     /// The win was not confirmed in time.
     Expired("expired", 409, "The hold has run out")
-    /// The coupon has been redeemed.
+    /// The coupon has been redeemed, or the shop's table does not have it as unused.
     InUse("in_use", 409, "The coupon has been used")
+    /// Customers cannot cancel this coupon, or no longer. See `service_cancels` and `cancel_until`.
+    NotCancellable("not_cancellable", 409, "Only the shop can cancel this coupon")
+    /// The shop's table has yet to say whether the coupon is unused. If it is, the coupon will be cancelled. Repeat the request to find out.
+    CancellationPending("cancellation_pending", 503, "The coupon is being cancelled", retry after 1)
+    /// Another order or `Idempotency-Key` has confirmed the win. Void this payment.
+    AlreadyConfirmed("already_confirmed", 409, "Another payment has confirmed the win")
+    /// The reservation cannot last that long. Nothing was changed.
+    HoldLimit("hold_limit", 409, "The hold cannot be extended that far")
     /// The win is not confirmed yet.
     Unconfirmed("unconfirmed", 409, "The win is not confirmed yet")
     /// The coupon does not exist.
@@ -125,7 +133,7 @@ problem_types! {
     AlreadyRedeemed("already_redeemed", 409, "The coupon has been used already")
     /// The customer chose the coupon for `store`, which is not the `redeeming_store`.
     WrongStore("wrong_store", 409, "The coupon is for another store")
-    /// The coupon is not redeemed. To redeem it again after an undo, use a new `Idempotency-Key`.
+    /// The coupon is not redeemed. To redeem it after an undo, use a new `Idempotency-Key` or another order.
     NotRedeemed("not_redeemed", 409, "The coupon is not in use")
     /// The coupon could be redeemed until `valid_until`.
     CouponExpired("coupon_expired", 410, "The coupon is no longer valid")

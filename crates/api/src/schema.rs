@@ -12,6 +12,13 @@ pub fn identifier(schema: &mut Schema) {
     limit_text(schema, limits::CAMPAIGN_ID_BYTES, "^[A-Za-z0-9_][A-Za-z0-9_.-]*$");
 }
 
+/// Limits a value to the name of an order.
+pub fn order_number(schema: &mut Schema) {
+    schema.insert("type".into(), serde_json::json!(["string", "integer"]));
+    schema.insert("minLength".into(), 1.into());
+    schema.insert("maxLength".into(), limits::ORDER_BYTES.into());
+}
+
 /// Limits a text to a user id.
 pub fn user_id(schema: &mut Schema) {
     limit_text(schema, limits::USER_ID_BYTES, ONE_LINE);

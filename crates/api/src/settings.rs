@@ -304,6 +304,10 @@ fn describe(setting: Setting) -> &'static str {
             "A user may claim again after a cancelled win. An expired win never prevents another one."
         }
         Setting::ServiceConfirms => "Wins can only be confirmed with an API key that has the role `service`.",
+        Setting::ServiceCancels => {
+            "Customers cannot cancel their coupons. They can still give up a reservation or a place on the waitlist."
+        }
+        Setting::CancelUntil => "Time from which customers cannot cancel their coupons any more.",
         Setting::ValidUntil => {
             "Time from which coupons cannot be redeemed any more. After the opening, it can only become later."
         }

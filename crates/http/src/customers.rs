@@ -8,4 +8,5 @@ pub(crate) mod pictures;
 pub mod presses;
 pub mod streams;
 pub mod symbols;
+pub mod wins;
 mod wishes;

@@ -187,7 +187,8 @@ impl App {
             return Ok((verdict, None));
         }
         let Answer { verdict, offset, .. } = partition.command_at(id, command, actor, revision).await?;
-        Ok((verdict, Some(offset)))
+        let is_cancel = matches!(command, Command::Cancel { .. });
+        Ok((if is_cancel { partition.finish_cancel(id, verdict).await } else { verdict }, Some(offset)))
     }
 
     /// What the page of a campaign says and shows.

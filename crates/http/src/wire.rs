@@ -5,3 +5,4 @@ pub mod names;
 pub mod problem;
 pub mod request_id;
 pub mod response;
+pub mod text;

@@ -6,7 +6,7 @@ use std::{io, sync::Arc};
 
 use dibs_api::live::RehearsalResult;
 use dibs_audit::{Audit, AuditError};
-use dibs_flow::BoxFuture;
+use dibs_flow::{BoxFuture, rows::Coupon};
 use dibs_model::{Offset, Rank, Timestamp};
 use dibs_relay::RefusedEvents;
 use dibs_saga::runtime::Sagas;
@@ -22,6 +22,10 @@ pub struct Host {
     pub ping_ledger: Box<dyn Fn() -> BoxFuture<'static, Result<(), String>> + Send + Sync>,
     /// Why the shop's coupon table would refuse every coupon with this `data`.
     pub misfit: Misfit,
+    /// Whether that table takes the whole life of a coupon. `None` without such a table.
+    pub inspect_table: OfCoupon<Option<Result<(), String>>>,
+    /// Whether that table shows a coupon otherwise than the log, or as used.
+    pub is_changed_in_shop: OfCoupon<Result<bool, String>>,
     /// Free bytes on the disk of the log.
     pub free_bytes: Box<dyn Fn() -> io::Result<u64> + Send + Sync>,
     /// Time of the latest successful backup. `None` if there was none.
@@ -64,6 +68,9 @@ impl TestClock {
 
 /// Audits the server.
 pub type Auditor = Box<dyn Fn() -> BoxFuture<'static, Result<Audit, AuditError>> + Send + Sync>;
+
+/// Asks the database about a coupon.
+type OfCoupon<T> = Box<dyn Fn(Coupon) -> BoxFuture<'static, T> + Send + Sync>;
 
 /// Takes the `data` of a campaign as JSON.
 pub type Misfit = Box<dyn Fn(&str) -> Option<String> + Send + Sync>;

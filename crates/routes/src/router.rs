@@ -91,7 +91,7 @@ async fn enter(State(entrance): State<Arc<Entrance>>, mut request: Request, next
         };
         let trace = trace_of(request.headers());
         // The path can contain a user id or a coupon code.
-        let name = trace.map(|_| format!("{} {path}", request.method()));
+        let name = trace.as_ref().map(|_| format!("{} {path}", request.method()));
         let status = |response: &Response| {
             let code = || response.status().as_u16().to_string().into();
             // For OpenTelemetry, a 4xx is a failure of the caller and not of the server.
@@ -174,6 +174,8 @@ mod tests {
             auditor: Box::new(|| unreachable!()),
             ping_ledger: Box::new(|| unreachable!()),
             misfit: Box::new(|_| unreachable!()),
+            inspect_table: Box::new(|_| unreachable!()),
+            is_changed_in_shop: Box::new(|_| unreachable!()),
             free_bytes: Box::new(|| unreachable!()),
             last_backup: Box::new(|| unreachable!()),
             refused_events: None,

@@ -6,4 +6,3 @@ pub(crate) mod guesses;
 pub(crate) mod saga_view;
 pub(crate) mod sagas;
 mod stores;
-mod text;

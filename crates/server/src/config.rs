@@ -181,17 +181,8 @@ impl ServerConfig {
         if !kafka_users.is_empty() && kafka.listeners.is_empty() {
             bail!("--kafka-add-scram needs an address where Kafka clients log in: see --kafka-config");
         }
-        let partitions = settings.partitions.expect("has a default");
-        if !(1..=1_000).contains(&partitions) {
-            bail!("--partitions must be 1 to 1000");
-        }
-        let in_flight = settings.in_flight.expect("has a default");
-        if in_flight == 0 || settings.connections == Some(0) {
-            bail!("--in-flight and --connections must be at least 1");
-        }
         let listen = ports::endpoints(&settings, &listen, !kafka.listeners.is_empty())?;
         let event_streams = ports::event_streams(&settings, listen[0].1.capacity);
-        let milliseconds = |value: Option<u64>| Duration::from_millis(value.expect("has a default"));
         let timeouts = Timeouts {
             idle: milliseconds(settings.idle_ms),
             body: milliseconds(settings.body_ms),
@@ -202,35 +193,10 @@ impl ServerConfig {
         }
         let ledger = settings.ledger.as_ref().expect("has a default").url()?;
         let events = events::config(&settings)?;
-        let mut ledger_server = ServerOptions {
-            password: ledger_password(
-                settings.ledger_password.as_ref().map(Redacted::reveal),
-                settings.ledger_password_file.as_deref(),
-            )?,
-            connections: settings.ledger_connections.expect("has a default"),
-        };
-        if ledger_server.connections == 0 {
-            bail!("--ledger-connections must be at least 1");
-        }
-        if events.is_some() {
-            // Publishing events needs a connection of its own.
-            ledger_server.connections = (ledger_server.connections - 1).max(1);
-        }
-        // Only Dibs uses an SQLite ledger, so it can be written at full speed.
-        let ledger_latency = match (&ledger, settings.ledger_latency_ms) {
-            (LedgerUrl::Sqlite(_), _) | (_, Some(0)) => None,
-            (_, latency) => Some(milliseconds(latency)),
-        };
-        let flow = FlowConfig {
-            partitions,
-            ledger_latency,
-            issue_rate: parse_issue_rate(settings.issue_rate.as_deref().expect("has a default"))?,
-            issue_delay: milliseconds(settings.issue_delay_ms),
-            in_flight,
-            gate_wait: milliseconds(settings.hold_ms),
-            has_test_clock: settings.test_clock,
-            ..FlowConfig::default()
-        };
+        let ledger_server = ledger_options(&settings, events.is_some())?;
+        let table_file = settings.coupon_table.as_deref().filter(|file| file.as_os_str() != "off");
+        let coupon_table = table_file.map(read_coupon_table).transpose()?;
+        let flow = flow_config(&settings, &ledger, coupon_table.as_ref())?;
         let origins: Result<Vec<WebOrigin>, _> =
             settings.allow_origin.iter().map(|text| text.parse()).collect();
         let allowed_origins = origins.map_err(|error| anyhow!("--allow-origin: {error}"))?;
@@ -241,7 +207,7 @@ impl ServerConfig {
         Ok(ServerConfig {
             shop: settings.event_page.as_deref().map(read_shop).transpose()?.unwrap_or_default(),
             beacon: settings.beacon.as_deref().map(beacon::client).transpose()?,
-            coupon_table: settings.coupon_table.as_deref().map(read_coupon_table).transpose()?,
+            coupon_table,
             presses: press_limits(&settings)?,
             retention: Retention::new(&settings)?,
             data: settings.data.expect("has a default"),
@@ -269,6 +235,63 @@ impl ServerConfig {
             sagas,
         })
     }
+}
+
+fn milliseconds(value: Option<u64>) -> Duration {
+    Duration::from_millis(value.expect("has a default"))
+}
+
+fn flow_config(
+    settings: &ServerSettings,
+    ledger: &LedgerUrl,
+    table: Option<&CouponTable>,
+) -> anyhow::Result<FlowConfig> {
+    let partitions = settings.partitions.expect("has a default");
+    if !(1..=1_000).contains(&partitions) {
+        bail!("--partitions must be 1 to 1000");
+    }
+    let in_flight = settings.in_flight.expect("has a default");
+    if in_flight == 0 || settings.connections == Some(0) {
+        bail!("--in-flight and --connections must be at least 1");
+    }
+    // Only Dibs uses an SQLite ledger, so it can be written at full speed.
+    let ledger_latency = match (ledger, settings.ledger_latency_ms) {
+        (LedgerUrl::Sqlite(_), _) | (_, Some(0)) => None,
+        (_, latency) => Some(milliseconds(latency)),
+    };
+    Ok(FlowConfig {
+        // A forgotten flag must not free the units that the shop has used.
+        is_checkout_in_shop: settings
+            .coupon_table
+            .is_some()
+            .then(|| table.is_some_and(CouponTable::has_state)),
+        partitions,
+        ledger_latency,
+        issue_rate: parse_issue_rate(settings.issue_rate.as_deref().expect("has a default"))?,
+        issue_delay: milliseconds(settings.issue_delay_ms),
+        in_flight,
+        gate_wait: milliseconds(settings.hold_ms),
+        has_test_clock: settings.test_clock,
+        ..FlowConfig::default()
+    })
+}
+
+fn ledger_options(settings: &ServerSettings, publishes_events: bool) -> anyhow::Result<ServerOptions> {
+    let mut options = ServerOptions {
+        password: ledger_password(
+            settings.ledger_password.as_ref().map(Redacted::reveal),
+            settings.ledger_password_file.as_deref(),
+        )?,
+        connections: settings.ledger_connections.expect("has a default"),
+    };
+    if options.connections == 0 {
+        bail!("--ledger-connections must be at least 1");
+    }
+    if publishes_events {
+        // Publishing events needs a connection of its own.
+        options.connections = (options.connections - 1).max(1);
+    }
+    Ok(options)
 }
 
 /// Returns how many presses are kept. `None` if presses are not recorded.
@@ -468,8 +491,6 @@ mod tests {
                 .contains("need --jwt-key")
         );
         assert!(error_of(ServerSettings { jwt_hmac_secret_base64: true, ..none() }).contains("secret-file"));
-        let issuers = Some("https://a.example,https://b.example".into());
-        assert!(error_of(ServerSettings { jwt_issuer: issuers, ..none() }).contains("one issuer"));
     }
 
     #[test]

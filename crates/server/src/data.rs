@@ -184,11 +184,12 @@ fn missing(folder: &Path, name: &str) -> anyhow::Error {
 }
 
 /// Records whether the server uses the default ledger of its folder, and a coupon table. After a move to another database, that file stays.
+/// Without `writes_table`, the settings do not mention a table.
 pub(crate) fn note_ledger(
     store: &Store,
     folder: &Path,
     ledger: &DatabaseUrl,
-    writes_table: bool,
+    writes_table: Option<bool>,
 ) -> anyhow::Result<()> {
     let is_unused = folder.join(LEDGER_FILE).canonicalize().is_ok_and(|own| match ledger {
         DatabaseUrl::Sqlite(file) => file.canonicalize().ok() != Some(own),
@@ -202,11 +203,13 @@ pub(crate) fn note_ledger(
             "the coupons of this log are not in {LEDGER_FILE} yet. If you use a database server, add --ledger"
         );
     }
-    if has_coupon_table(folder) && !writes_table {
+    if has_coupon_table(folder) && writes_table.is_none() {
         tracing::warn!(
-            "this folder has filled a coupon table. Without --coupon-table, that table gets no more changes"
+            "this folder has filled a coupon table. Without --coupon-table, that table gets no more changes, \
+             and cancellations that need its rows wait. To give the table up, start once with --coupon-table off"
         );
     }
+    let writes_table = writes_table.unwrap_or_else(|| has_coupon_table(folder));
     for (name, is_wanted) in [(UNUSED_LEDGER_FILE, is_unused), (COUPON_TABLE_FILE, writes_table)] {
         let noted = match (is_wanted, folder.join(name).exists()) {
             (true, false) => store.put(name, b""),
@@ -218,7 +221,10 @@ pub(crate) fn note_ledger(
     Ok(())
 }
 
-/// Whether the latest server of a folder has written a coupon table of the shop.
+/// What an audit without the settings of that table leaves out.
+pub const UNCOMPARED_TABLE: &str = "the coupon table that this folder has filled. Add --coupon-table";
+
+/// Whether a server of a folder has written a coupon table of the shop, and none has given it up.
 pub fn has_coupon_table(folder: &Path) -> bool {
     folder.join(COUPON_TABLE_FILE).exists()
 }

@@ -68,8 +68,7 @@ impl EventTopic {
 
     fn push(&self, batch: &mut BatchBuilder, traces: &Traces, key: &str, event: &OutboxRow) {
         let OutboxRow { id, kind, aggregateid, payload, .. } = event;
-        let trace =
-            (!traces.is_empty()).then(|| Trace::parse(traces.get(&record_of(id)?.1)?.as_bytes())).flatten();
+        let trace = (!traces.is_empty()).then(|| Trace::of_headers(traces.get(&record_of(id)?.1)?)).flatten();
         let envelope = Envelope { id, kind, source: &self.source, subject: aggregateid, time: None, trace };
         envelope.send(|headers| batch.push_with(Some(key.as_bytes()), Some(payload.as_bytes()), headers));
     }

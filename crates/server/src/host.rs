@@ -31,6 +31,27 @@ pub(crate) fn host_functions(
             let ledger = ledger.clone();
             move |data| ledger.misfit(data)
         }),
+        inspect_table: Box::new({
+            let ledger = ledger.clone();
+            move |coupon| {
+                let ledger = ledger.clone();
+                Box::pin(async move {
+                    let inspected = ledger.inspect_table(coupon).await.map_err(|error| error.to_string());
+                    inspected.map(|has_table| has_table.then_some(())).transpose()
+                })
+            }
+        }),
+        is_changed_in_shop: Box::new({
+            let ledger = ledger.clone();
+            move |coupon| {
+                let ledger = ledger.clone();
+                Box::pin(async move {
+                    let found =
+                        ledger.compare_table(vec![coupon]).await.map_err(|error| error.to_string())?;
+                    Ok(found.used_in_shop > 0 || !found.differences.is_empty())
+                })
+            }
+        }),
         ping_ledger: Box::new(move || {
             let ledger = ledger.clone();
             Box::pin(async move { ledger.next_offset(0).await.map(drop).map_err(|error| error.to_string()) })

@@ -12,7 +12,7 @@ use dibs_http::App;
 use dibs_keys::Secret;
 use dibs_ledger::{AnyLedger, Ledger};
 use dibs_log::Store;
-use dibs_model::{CampaignId, Command, UserId, Verdict, alias::is_alias};
+use dibs_model::{CampaignId, Canceller, Command, UserId, Verdict, alias::is_alias};
 use dibs_routes::{Auditor, ErasureQueue, Host, Metrics, Office};
 use dibs_saga::{
     Definition,
@@ -114,7 +114,7 @@ impl Services {
         let host = host_functions(
             settings,
             &config,
-            auditor(flow.clone(), ledger.clone()),
+            auditor(&config, flow.clone(), ledger.clone()),
             &ledger,
             names,
             erasures,
@@ -224,7 +224,8 @@ async fn open_folder(config: &ServerConfig) -> anyhow::Result<Arc<Store>> {
     };
     data::check_kind(&store, folder, wants_test_clock)?;
     note_time(&store);
-    data::note_ledger(&store, folder, &config.ledger, config.coupon_table.is_some())?;
+    let writes_table = config.flow.is_checkout_in_shop.map(|_| config.coupon_table.is_some());
+    data::note_ledger(&store, folder, &config.ledger, writes_table)?;
     Ok(store)
 }
 
@@ -299,22 +300,33 @@ fn cancel_coupon(flow: Arc<Flow>) -> CancelCoupon {
             });
             // With a rank, a repeated command has no further effect.
             let user = alias.unwrap_or(coupon.user).into();
-            let command = Command::Cancel { user, rank: Some(coupon.rank), key: "".into() };
-            match partition.command(&coupon.campaign, &command, SAGA_ACTOR).await {
+            let command =
+                Command::Cancel { user, rank: Some(coupon.rank), key: "".into(), by: Some(Canceller::Saga) };
+            let answer = partition.command(&coupon.campaign, &command, SAGA_ACTOR).await;
+            let Answer { verdict, .. } =
+                answer.map_err(|error| CancelError::Unavailable(error.to_string()))?;
+            match partition.finish_cancel(&coupon.campaign, verdict).await {
                 // The unit of an expired win has already gone to the next user.
-                Ok(Answer { verdict: Verdict::Cancelled | Verdict::Expired { .. }, .. }) => Ok(()),
-                Ok(answer) => Err(CancelError::Refused(format!("the coupon: {}", answer.verdict.name()))),
-                Err(error) => Err(CancelError::Unavailable(error.to_string())),
+                Verdict::Cancelled | Verdict::Expired { .. } => Ok(()),
+                Verdict::Withdrawing { .. } => {
+                    Err(CancelError::Unavailable("the coupon table does not answer".into()))
+                }
+                refusal => Err(CancelError::Refused(format!("the coupon: {}", refusal.name()))),
             }
         })
     })
 }
 
 /// Returns the function that compares the log with this ledger.
-fn auditor(flow: Arc<Flow>, ledger: Arc<AnyLedger>) -> Auditor {
+fn auditor(config: &ServerConfig, flow: Arc<Flow>, ledger: Arc<AnyLedger>) -> Auditor {
+    let lacks_table = config.flow.is_checkout_in_shop.is_none() && data::has_coupon_table(&config.data);
     Box::new(move || {
         let (flow, ledger) = (flow.clone(), ledger.clone());
-        Box::pin(async move { audit(flow.store(), &*ledger, flow.codes()).await })
+        Box::pin(async move {
+            let mut result = audit(flow.store(), &*ledger, flow.codes()).await?;
+            result.not_compared.extend(lacks_table.then(|| data::UNCOMPARED_TABLE.into()));
+            Ok(result)
+        })
     })
 }
 

@@ -69,6 +69,11 @@ impl TimedParts {
             for partition in self.flow.partitions() {
                 within("writing the log", partition.finish_due(now)).await?;
             }
+            // A unit that the shop's table gives back can begin a reservation.
+            if self.flow.partitions().iter().any(|partition| partition.state().withdrawing().next().is_some())
+            {
+                self.finish_ledger().await?;
+            }
             let Some(sagas) = &self.sagas else { break };
             // Events start sagas, and a saga that gives up its coupon causes further events.
             self.finish_ledger().await?;
@@ -91,7 +96,10 @@ impl TimedParts {
                 let waiting = self.ledger.waiting(partition.number).await?;
                 Ok::<_, LedgerError>(waiting.iter().all(|one| one.rank != Waiting::ALL))
             };
+            let is_withdrawn =
+                async || Ok::<_, LedgerError>(partition.state().withdrawing().next().is_none());
             let write = async {
+                poll(is_withdrawn).await?;
                 partition.issuance.reached(partition.high_watermark()).await;
                 poll(is_rewritten).await
             };

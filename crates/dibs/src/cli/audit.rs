@@ -88,6 +88,7 @@ fn print_report(report: &operations::Audit) {
         ("events", report.events),
         ("published", report.published),
         ("not yet issued", report.not_yet_issued),
+        ("used in shop", report.used_in_shop),
         ("receipts", report.receipts),
         ("differences", report.differences),
     ] {
@@ -129,7 +130,7 @@ fn audit_folder(command: &AuditCommand, folder: &Path) -> anyhow::Result<Audit> 
     }
     let mut result = compare(&store, &secret, command.login.open(&url, command.coupon_table.as_deref()))?;
     if command.coupon_table.is_none() && data::has_coupon_table(folder) {
-        result.not_compared.push("the coupon table that this folder has filled. Add --coupon-table".into());
+        result.not_compared.push(data::UNCOMPARED_TABLE.into());
     }
     if let Some(file) = &command.receipts {
         let text =

@@ -17,7 +17,7 @@ fn new_values(api: &Api<'_>, setting: Setting, is_draft: bool, age_days: i64) ->
     match setting {
         Setting::Title | Setting::Note | Setting::IntakeTopic => both(json!("other")),
         Setting::OpensAt => days([2, 3]),
-        Setting::ClosesAt | Setting::HoldUntil => days([8, 12]),
+        Setting::ClosesAt | Setting::HoldUntil | Setting::CancelUntil => days([8, 12]),
         Setting::ValidUntil => days([20, 90]),
         Setting::Stock
         | Setting::PerUserLimit
@@ -44,6 +44,7 @@ fn new_values(api: &Api<'_>, setting: Setting, is_draft: bool, age_days: i64) ->
         | Setting::IntakeFromStart
         | Setting::ClaimAgainAfterCancel
         | Setting::ServiceConfirms
+        | Setting::ServiceCancels
         | Setting::ValidForRound => both(json!(true)),
     }
 }

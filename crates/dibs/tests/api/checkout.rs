@@ -46,6 +46,126 @@ pub(crate) fn roll_orders_back(api: &Api<'_>) {
     redeem(json!(1)).expect_problem(409, "no_such_win");
 }
 
+pub(crate) fn pay_once(api: &Api<'_>) {
+    api.post("/v1/campaigns", &json!({ "id": "paid", "stock": 3, "hold_seconds": 600 })).expect_status(201);
+    let path = |user: &str, action: &str| format!("/v1/campaigns/paid/claims/{user}/{action}");
+    let extend =
+        |user: &str, seconds: u32| api.post(&path(user, "extend"), &json!({ "hold_seconds": seconds }));
+    for user in ["slow", "kim", "gone"] {
+        api.claim("paid", user).expect_status(201);
+    }
+    extend("slow", 4_300).expect_problem(409, "hold_limit");
+    api.post("/v1/campaigns/none/claims/kim/extend", &json!({ "hold_seconds": 1 }))
+        .expect_problem(404, "unknown_campaign");
+    extend("nobody", 900).expect_problem(409, "no_such_win");
+    assert_eq!(extend("slow", 900).expect_status(200)["verdict"], "extended");
+    let with_key = |key: &str| api.post_with_key(&path("kim", "confirm"), key, &Value::Null);
+    with_key("payment-1").expect_status(200);
+    with_key("payment-2").expect_problem(409, "already_confirmed");
+    with_key("payment-1").expect_status(200);
+    api.advance(700);
+    extend("gone", 900).expect_problem(409, "expired");
+    let with_order =
+        |key: &str, order: &str| api.post_with_key(&path("slow", "confirm"), key, &json!({ "order": order }));
+    with_order("a", "PAY-1").expect_status(200);
+    with_order("b", "PAY-2").expect_problem(409, "already_confirmed");
+    with_order("c", "PAY-1").expect_status(200);
+    let found = api.get_as_admin("/v1/people?find=PAY-1").expect_status(200);
+    assert_eq!((&found["found_by"], &found["user"]), (&json!("order"), &json!("slow")));
+
+    let twice = json!({ "id": "paid-twice", "stock": 2, "hold_seconds": 600, "per_user_limit": 2 });
+    api.post("/v1/campaigns", &twice).expect_status(201);
+    let pay = |order: &str| {
+        let path = "/v1/campaigns/paid-twice/claims/kim/confirm";
+        api.post(path, &json!({ "order": order })).expect_status(200)["rank"].take()
+    };
+    let reserve = |key: &str| {
+        api.post_with_key("/v1/campaigns/paid-twice/claims", key, &json!({ "user": "kim" }))
+            .expect_status(201)
+    };
+    reserve("1");
+    assert_eq!(pay("A"), 1);
+    reserve("2");
+    assert_eq!([pay("A"), pay("B")], [1, 2]);
+}
+
+/// Every order of two tills' redemptions and undos, with one order number and one coupon. No till is told twice that it has the
+/// coupon, and the coupon ends as used exactly if a till has it and has not rolled back.
+#[test]
+fn two_tills_with_one_order_number_never_share_a_coupon() {
+    let server = Server::start(&["--admin-key", ADMIN_KEY]);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({ "id": "c", "stock": 999 })).expect_status(201);
+    let [north, south] = ["north", "south"].map(|name| {
+        let key = api.post("/v1/api-keys", &json!({ "name": name, "role": "till" })).expect_status(201);
+        format!("Bearer {}", key["key"].as_str().unwrap())
+    });
+    let tills =
+        [[(&north, "a"), (&south, "b")], [(&north, "a"), (&north, "b")], [(&north, "a"), (&south, "a")]];
+    for (number, (tills, steps)) in
+        tills.iter().flat_map(|tills| (0..64).map(move |steps| (tills, steps))).enumerate()
+    {
+        let code = api.claim("c", &format!("u{number}")).expect_status(201)["code"].take();
+        let path = format!("/v1/coupons/{}", code.as_str().unwrap());
+        let (mut holder, mut has_tried, mut is_blocked) = (None, [false; 2], [false; 2]);
+        for (till, is_undo) in (0..3).map(|step| (steps >> (2 * step) & 1, steps >> (2 * step) & 2 > 0)) {
+            // Until it has shown an order of its own, another key with the same `by` is the same shop.
+            let meant = if is_undo && tills[0].1 == tills[1].1 && !has_tried[till] { 1 - till } else { till };
+            let (action, body) =
+                (if is_undo { "unredeem" } else { "redeem" }, json!({ "by": tills[till].1, "order": 17 }));
+            let answer = api.call(
+                "POST",
+                &format!("{path}/{action}"),
+                &[("authorization", tills[till].0)],
+                body.to_string().as_bytes(),
+            );
+            if is_undo {
+                holder = holder.filter(|holder| *holder != meant);
+                let is_first = !has_tried[till] && !has_tried[meant];
+                [till, meant].into_iter().for_each(|till| is_blocked[till] |= is_first);
+            } else {
+                holder = holder.or((!is_blocked[till]).then_some(till));
+                has_tried[till] = true;
+                assert_eq!(
+                    answer.status == 200,
+                    holder == Some(till),
+                    "{tills:?} {steps:06b}: {}",
+                    answer.text()
+                );
+            }
+            assert_eq!(
+                api.get_as_admin(&path).json()["state"] == "redeemed",
+                holder.is_some(),
+                "{tills:?} {steps:06b}"
+            );
+        }
+    }
+}
+
+#[test]
+fn no_other_choice_no_other_name_and_no_retry_gets_past_the_check_of_the_store() {
+    let server = Server::start(&["--admin-key", ADMIN_KEY]);
+    let api = Api::new(&server.address);
+    let choices = json!({ "store": ["gangnam", "판교"], "region": ["gangnam", "bundang"] });
+    api.post("/v1/campaigns", &json!({ "id": "c", "stock": 1, "choices": choices })).expect_status(201);
+    let claim = json!({ "user": "kim", "choice": { "store": "판교", "region": "gangnam" } });
+    let code = api.post("/v1/campaigns/c/claims", &claim).expect_status(201)["code"].take();
+    let redeem = |query: &str| {
+        api.post_with_key(
+            &format!("/v1/coupons/{}/redeem?{query}", code.as_str().unwrap()),
+            "1",
+            &json!({ "by": "pos" }),
+        )
+    };
+    for ignored in ["store=gangnam", "region=bundang"] {
+        redeem(ignored).expect_problem(422, "invalid_request");
+    }
+    redeem("redeeming_store=gangnam").expect_problem(409, "wrong_store");
+    // 판교, as macOS writes it.
+    redeem("redeeming_store=%E1%84%91%E1%85%A1%E1%86%AB%E1%84%80%E1%85%AD").expect_status(200);
+    redeem("redeeming_store=gangnam").expect_problem(409, "wrong_store");
+}
+
 /// Returns the code of a coupon for `pangyo`. `key` is the name of that choice.
 fn win_for_store(api: &Api<'_>, id: &str, key: &str, names: &Value) -> String {
     let choices = json!({ key: ["gangnam", "pangyo"], "item": ["mug", "bag"] });

@@ -54,6 +54,7 @@ mod scenario;
 mod secrets;
 mod server;
 mod settings;
+mod shop_checkout;
 mod take_over;
 mod target;
 mod terminal;

@@ -30,6 +30,7 @@ fn write_requests(server: &Server, campaign: &str, code: &str) -> Vec<(String, V
         (path("/pause"), Value::Null),
         (path("/resume"), Value::Null),
         (path("/claims/u/confirm"), Value::Null),
+        (path("/claims/u/extend"), json!({"hold_seconds": 1})),
         (format!("/v1/coupons/{code}/redeem"), json!({"by": "till"})),
         (format!("/v1/coupons/{code}/unredeem"), Value::Null),
         (format!("/v1/coupons/{code}/cancel"), Value::Null),

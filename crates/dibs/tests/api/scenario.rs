@@ -56,6 +56,8 @@ fn every_documented_response_occurs() {
     redeem_ambiguous_codes(&api);
     checkout::roll_orders_back(&api);
     checkout::refuse_other_stores(&api);
+    checkout::pay_once(&api);
+    crate::shop_checkout::check_answers(&coverage);
     list_coupons(&server, &api);
     call_operator_endpoints(&api);
     watch_a_campaign(&api);

@@ -160,6 +160,12 @@ impl Walk<'_> {
         }
         refuse("?dry_run=yes", &self.sample.body);
         self.send("", Some(("dry-run", "true")), &self.sample.body).expect_problem(422, "invalid_request");
+        for key in [("idempotency-key", "\"\""), ("x-idempotency-key", "k")] {
+            let headers = [("authorization", &*login), ("prefer", "handling=strict"), key];
+            self.api
+                .call(&self.method, &self.sample.path, &headers, &self.sample.body)
+                .expect_problem(422, "invalid_request");
+        }
         let strict = self.send("?merchant_uid=7", Some(("prefer", "handling=strict")), &self.sample.body);
         let id = strict.expect_problem(422, "invalid_request")["request_id"].take();
         assert!(id.is_string());
@@ -466,7 +472,7 @@ fn a_failed_erasure_is_not_in_the_journal_as_done_and_its_retry_erases() {
 }
 
 /// Waits through the pause of the server.
-fn erasure_result(server: &Server, started: &Response) -> Value {
+pub(crate) fn erasure_result(server: &Server, started: &Response) -> Value {
     let id = started.expect_status(202)["id"].take();
     let ask = format!(
         "GET /v1/erasures/{} HTTP/1.1\r\nauthorization: Bearer {ADMIN_KEY}\r\n\r\n",

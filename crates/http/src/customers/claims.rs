@@ -1,8 +1,8 @@
-//! Claims: the hot path, then reading, confirming and cancelling them.
+//! Claims: the hot path, and reading them.
 
 use dibs_api::{
     Time,
-    claims::{LeftTheLine, Waiting, WhichWin, values_of},
+    claims::{Waiting, values_of},
 };
 use std::{
     borrow::Cow,
@@ -10,15 +10,11 @@ use std::{
     sync::{Arc, LazyLock},
 };
 
-use axum::{
-    extract::State,
-    http::HeaderMap,
-    response::{IntoResponse, Response},
-};
+use axum::{extract::State, http::HeaderMap, response::Response};
 use bytes::Bytes;
-use dibs_decide::{Claim, LatestClaim};
-use dibs_flow::{Arrival, Asked, ClaimOutcome, CommandError, Form, Partition};
-use dibs_model::{CampaignId, Command, Rank, Rule, Timestamp, Verdict};
+use dibs_decide::Claim;
+use dibs_flow::{Arrival, Asked, ClaimOutcome, Form, Partition};
+use dibs_model::{CampaignId, Rank, Timestamp, Verdict};
 use dibs_presses::now_us;
 use dibs_trace::Trace;
 use hyper::{Method, StatusCode, Uri, header};
@@ -93,7 +89,7 @@ impl<'a> ClaimBody<'a> {
         body: &'a [u8],
         is_proven: bool,
     ) -> Result<(ClaimBody<'a>, Vec<String>), Problem> {
-        if uri.query().is_none() && !names::concern(headers) {
+        if uri.query().is_none() && !names::has_checked_header(headers) {
             let plain = if body.is_empty() && is_proven { Ok(ClaimBody::default()) } else { parse(body) };
             if let Ok(plain) = plain {
                 return Ok((plain, Vec::new()));
@@ -261,7 +257,7 @@ pub(crate) async fn claim(
 }
 
 /// Copies a decided win from the state.
-fn decided_win(partition: &Partition, id: &str, rank: Rank) -> WinView {
+pub(super) fn decided_win(partition: &Partition, id: &str, rank: Rank) -> WinView {
     let state = partition.state();
     let campaign = state.campaign(id).expect("a decided campaign exists");
     WinView::new(campaign, campaign.win_by_rank(rank).expect("a decided win exists"))
@@ -376,107 +372,4 @@ fn no_claim(app: &App, id: &str, user: &str) -> Problem {
             members.number = (!app.flow.is_in_cluster()).then_some(press.number);
         }
     })
-}
-
-/// Reads the optional rank from the body of a `confirm` or `cancel`.
-fn requested_rank(app: &App, id: &str, user: &str, body: &[u8]) -> Result<Option<Rank>, Problem> {
-    if body.is_empty() {
-        return Ok(None);
-    }
-    let has_several = || {
-        let state = app.flow.partition(id).state();
-        state.campaign(id).is_some_and(|campaign| {
-            campaign.wins_of(user).filter(|win| win.status.is_live()).nth(1).is_some()
-        })
-    };
-    match parse::<WhichWin>(body)?.rank.map(|rank| rank.0) {
-        Some(0) => Err(Problem::invalid("ranks count from 1")),
-        // It may be a variable that was never set.
-        None if parse::<Value>(body)?.get("rank").is_some() && has_several() => Err(Problem::invalid(
-            "rank: it is null, and the user has several wins. Send a rank, or leave it out",
-        )
-        .field("rank")),
-        rank => Ok(rank),
-    }
-}
-
-/// `POST …/confirm`
-pub async fn confirm(
-    caller: Caller,
-    State(app): State<Arc<App>>,
-    Path((id, user)): Path<(String, String)>,
-    headers: HeaderMap,
-    Body(body): Body,
-) -> Result<Response, Problem> {
-    let user = caller.user_in(&app, &id, &user)?;
-    let (rank, key) = (requested_rank(&app, &id, &user, &body)?, request_key(&headers)?);
-    let partition = app.flow.partition(&id);
-    let service_confirms = {
-        let state = partition.state();
-        state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?.spec().service_confirms
-    };
-    if service_confirms {
-        caller.must_act_for_users()?;
-    }
-    let command = Command::Confirm { user: user.into(), rank, key: key.into() };
-    match app.send(&id, &command, &caller.key, None).await?.0 {
-        verdict @ Verdict::CouponExpired { at, .. } => {
-            Err(Problem::verdict(verdict).with(|members| members.valid_until = Some(Time(at))))
-        }
-        verdict @ Verdict::Confirmed { rank } => {
-            let win = decided_win(partition, &id, rank);
-            Ok(json_response(StatusCode::OK, win.to_json(&app.flow, partition, Some(verdict))))
-        }
-        other => Err(Problem::verdict(other)),
-    }
-}
-
-/// `POST …/cancel`
-pub async fn cancel(
-    caller: Caller,
-    State(app): State<Arc<App>>,
-    Path((id, user)): Path<(String, String)>,
-    headers: HeaderMap,
-    Body(body): Body,
-) -> Result<Response, Problem> {
-    let user = caller.user_in(&app, &id, &user)?;
-    let (requested, key) = (requested_rank(&app, &id, &user, &body)?, request_key(&headers)?);
-    let partition = app.flow.partition(&id);
-    let rank = {
-        let state = partition.state();
-        let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
-        // Under rules 1, the log would give up another win for each repeated `cancel` without a rank.
-        match campaign.latest_claim(&user) {
-            _ if campaign.spec().has(Rule::LatestClaimIsMeant) || requested.is_some() => requested,
-            Some(LatestClaim::Won(win)) => Some(win.rank),
-            Some(LatestClaim::Left) => return Ok(left_waitlist(&id, &user)),
-            _ => None,
-        }
-    };
-    let command = Command::Cancel { user: user.as_str().into(), rank, key: key.into() };
-    match app.send(&id, &command, &caller.key, None).await?.0 {
-        Verdict::Cancelled => {}
-        other => return Err(Problem::verdict(other)),
-    }
-    let win = {
-        let state = partition.state();
-        let campaign = state.campaign(&id).ok_or(CommandError::Unknown)?;
-        let win = match rank {
-            Some(rank) => campaign.win_by_rank(rank),
-            None => campaign.cancelled_win(&user, key),
-        };
-        win.map(|win| WinView::new(campaign, win))
-    };
-    Ok(match win {
-        Some(win) => {
-            json_response(StatusCode::OK, win.to_json(&app.flow, partition, Some(Verdict::Cancelled)))
-        }
-        None => left_waitlist(&id, &user),
-    })
-}
-
-/// The response to a `cancel` that gave up a place on the waitlist, so that there is no win to show.
-fn left_waitlist(campaign: &str, user: &str) -> Response {
-    axum::Json(LeftTheLine { verdict: "cancelled", campaign: campaign.into(), user: user.into() })
-        .into_response()
 }

@@ -28,6 +28,7 @@ pub struct WinView {
     confirm_by: Option<Timestamp>,
     redemption: Option<Redemption>,
     valid_until: Option<Timestamp>,
+    exceeds_redemptions: bool,
     /// The `data` of the campaign as JSON, or empty.
     data: Box<str>,
     terms: Option<Terms>,
@@ -80,6 +81,7 @@ impl WinView {
             confirm_by: campaign.confirm_by(win.rank),
             redemption: campaign.redemption(win.rank).cloned(),
             valid_until: campaign.valid_until(&win),
+            exceeds_redemptions: win.status == Status::Won && campaign.exceeds_redemptions(win.rank),
             data: campaign.spec().data.clone(),
             terms: campaign.terms(&win),
             draw_entry: campaign.draw_entry_of(&win),
@@ -166,6 +168,9 @@ impl WinView {
             if self.status == Status::Won && end <= now() {
                 out.extend_from_slice(br#","has_ended":true"#);
             }
+        }
+        if self.exceeds_redemptions {
+            out.extend_from_slice(br#","exceeds_redemptions":true"#);
         }
         if !self.data.is_empty() {
             write!(out, r#","data":{}"#, self.data).expect(INFALLIBLE);

@@ -14,7 +14,6 @@ use super::problem::Problem;
 
 // A name that is given as a text would be parsed for each claim.
 static IDEMPOTENCY_KEY: header::HeaderName = header::HeaderName::from_static("idempotency-key");
-static TRACEPARENT: header::HeaderName = header::HeaderName::from_static(dibs_trace::HEADER);
 
 /// The address of the client that sent a request.
 #[derive(Clone, Copy)]
@@ -87,8 +86,8 @@ pub fn request_key(headers: &HeaderMap) -> Result<&str, Problem> {
 
 /// The trace of a request that its caller samples.
 pub fn trace_of(headers: &HeaderMap) -> Option<Trace> {
-    if !dibs_trace::is_on() {
-        return None;
-    }
-    headers.get(&TRACEPARENT).and_then(|value| Trace::parse(value.as_bytes()))
+    // Each vendor may add a `tracestate` of its own.
+    let joined =
+        |name| Vec::from_iter(headers.get_all(name).iter().map(header::HeaderValue::as_bytes)).join(&b',');
+    Trace::find(|name| Some(joined(name)))
 }

@@ -20,21 +20,27 @@ use serde::{
 };
 use serde_json::{Value, value::RawValue};
 
-use super::{extract::parse, problem::Problem, response::add_member};
+use super::{
+    extract::{parse, request_key},
+    problem::Problem,
+    response::add_member,
+};
 
 /// The OpenAPI 3.1 document, as `dibs-routes` generates it from the table of routes.
 pub const OPENAPI: &str = include_str!("../openapi.json");
 
 /// The name that asks for a trial.
 pub const DRY_RUN: &str = "dry_run";
-/// Without these, a write concerns something else or more. So `null` cannot stand for their absence, unless the document says so.
-const SELECTORS: [&str; 9] =
-    ["order", "by", "id", "topic", "saga", "state", "step", "error", "older_than_seconds"];
+/// Released programs send `null` for these, although their types have none. Every other member is refused then, because it may be a
+/// variable that was never set, and the write would concern something else.
+const NULL_IS_ABSENT: &str = "after benefit cancel_reason choice color conditions description facts language limit link logo names pay per \
+                              picture quantity restock seconds shop steps title to url user";
 /// These can be `null`, but not all of those that are sent: the request would concern every dead letter.
 const FILTERS: [&str; 5] = ["cause", "key", "headers", "since", "until"];
 /// Most foreign names of a request.
 const FOREIGN_NAMES: usize = 100;
 
+static PREFER: HeaderName = HeaderName::from_static("prefer");
 static DOCUMENT: LazyLock<Document> = LazyLock::new(Document::read);
 
 struct Document {
@@ -141,6 +147,12 @@ impl Names {
         if asks_for_trial(headers) {
             return Err(refusal(DRY_RUN, "it belongs in the query, and not in a header"));
         }
+        if is_strict(headers) && has_ignored_key(headers) {
+            return Err(refusal(
+                "Idempotency-Key",
+                "it is empty or has another name, and the request is strict",
+            ));
+        }
         let mut checked = Checked { takes_if_match: self.takes_if_match, ..Checked::default() };
         let Query(pairs) = Query::<Vec<(String, String)>>::try_from_uri(uri)
             .map_err(|error| Problem::invalid(format!("the query: {}", error.body_text())))?;
@@ -181,7 +193,9 @@ impl Names {
         for (name, value) in &all {
             match members.get(name) {
                 _ if name == DRY_RUN && self.query.contains(DRY_RUN) => checked.set_dry_run(value.get())?,
-                Some(false) if value.get() == "null" && SELECTORS.contains(&&**name) => {
+                Some(false)
+                    if value.get() == "null" && !NULL_IS_ABSENT.split(' ').any(|known| known == name) =>
+                {
                     return Err(refusal(name, "it is null. Send a value, or leave it out"));
                 }
                 Some(_) if taken.insert(name.clone(), (*value).to_owned()).is_some() => {
@@ -273,8 +287,14 @@ impl Checked {
 }
 
 /// True if [`Names::check`] may refuse a request for one of these headers.
-pub(crate) fn concern(headers: &HeaderMap) -> bool {
-    headers.contains_key(header::IF_MATCH) || asks_for_trial(headers)
+pub(crate) fn has_checked_header(headers: &HeaderMap) -> bool {
+    headers.contains_key(header::IF_MATCH) || asks_for_trial(headers) || headers.contains_key(&PREFER)
+}
+
+/// Whether a request seems to have a request key, and has none.
+fn has_ignored_key(headers: &HeaderMap) -> bool {
+    headers.keys().any(|name| name.as_str().contains("idempoten"))
+        && request_key(headers).is_ok_and(str::is_empty)
 }
 
 fn asks_for_trial(headers: &HeaderMap) -> bool {
@@ -294,7 +314,7 @@ fn refusal(name: &str, why: &str) -> Problem {
 
 /// Whether the caller wants foreign names refused too: `Prefer: handling=strict` (RFC 7240).
 fn is_strict(headers: &HeaderMap) -> bool {
-    let values = headers.get_all("prefer").into_iter().filter_map(|value| value.to_str().ok());
+    let values = headers.get_all(&PREFER).into_iter().filter_map(|value| value.to_str().ok());
     values
         .flat_map(|value| value.split([',', ';']))
         .any(|preference| skeleton(preference) == "handlingstrict")

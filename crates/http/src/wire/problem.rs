@@ -139,6 +139,12 @@ impl Problem {
             Verdict::DrawPending => {
                 problem.detail("its result must not change any more. Try again after the draw")
             }
+            Verdict::InUse => problem.detail(
+                "it is redeemed, or its row in your coupon table is used, is gone, or cannot show a cancellation",
+            ),
+            Verdict::HoldLimit { at } => {
+                problem.detail(format!("it must be confirmed by {} at the latest", dibs_api::Time(at)))
+            }
             _ => problem,
         };
         problem.with(|members| members.verdict = Some(verdict.name().into()))
@@ -184,6 +190,9 @@ pub(crate) fn type_of(verdict: Verdict) -> ProblemType {
         Verdict::Cancelled => ProblemType::Cancelled,
         Verdict::NoSuchWin => ProblemType::NoSuchWin,
         Verdict::InUse => ProblemType::InUse,
+        Verdict::NotCancellable => ProblemType::NotCancellable,
+        Verdict::Withdrawing { .. } => ProblemType::CancellationPending,
+        Verdict::HoldLimit { .. } => ProblemType::HoldLimit,
         Verdict::Unconfirmed => ProblemType::Unconfirmed,
         Verdict::NotRedeemed => ProblemType::NotRedeemed,
         Verdict::AlreadyRedeemed { .. } => ProblemType::AlreadyRedeemed,

@@ -7,39 +7,27 @@ use dibs_api::{
     Time,
     coupons::{AtStore, CancelCoupon, CouponScope, Redeem, Unredeem},
 };
-use dibs_decide::Status;
-use dibs_flow::{Outcome, Work};
-use dibs_model::{
-    CampaignId, Command, Rank, Timestamp, Verdict,
-    limits::{ORDER_BYTES, REDEEMER_BYTES},
-};
+use dibs_decide::{Campaign, Status, Till};
+use dibs_flow::{Outcome, Work, rows::noted_row};
+use dibs_model::{CampaignId, Canceller, Command, Rank, Timestamp, Verdict, limits::REDEEMER_BYTES};
 use hyper::StatusCode;
 use serde_json::Value;
 
 use super::{
     coupons::{find, refuse_misspelt, shown},
     stores,
-    text::check_text,
 };
 use crate::{
     Office,
     caller::access::Caller,
     wire::{
         extract::{Body, Path, Peer, Query, parse, request_key},
-        problem::Problem,
+        problem::{Problem, ProblemType},
         response::json_response,
+        text::{check_text, order_of},
     },
     write::{Done, Plan, Write, difference, work},
 };
-
-/// The order 4711 is the order "4711".
-fn order_of(value: Value) -> Result<String, Problem> {
-    match value {
-        Value::String(text) => check_text("order", text, ORDER_BYTES),
-        Value::Number(number) if !number.is_f64() => Ok(number.to_string()),
-        _ => Err(Problem::invalid("order must be a text or a whole number")),
-    }
-}
 
 /// `POST /v1/coupons/{code}/redeem`
 pub(crate) async fn redeem(
@@ -55,15 +43,18 @@ pub(crate) async fn redeem(
     let by = check_text("by", request.by, REDEEMER_BYTES)?.into();
     let (order, key) = (request.order.map(order_of).transpose()?, request_key(&headers)?);
     let (id, rank) = find(&app, &caller, peer, &code, &within)?;
-    stores::check(&app, &id, rank, at)?;
+    stores::check(&app, &id, rank, &at)?;
+    let sender = Some((*caller.key).into());
     let command = match order {
         // The order tells a retry. A key would refuse it after an undo.
-        Some(order) => Command::RedeemFor { rank, by, order: order.into() },
-        None => Command::Redeem { rank, by, key: key.into() },
+        Some(order) => Command::RedeemFor { rank, by, order: order.into(), sender },
+        None => Command::Redeem { rank, by, key: key.into(), sender },
     };
     let partition = app.flow.partition(id.as_str());
     match partition.command(id.as_str(), &command, &caller.key).await?.verdict {
         verdict @ Verdict::Redeemed { .. } => {
+            // Another store can repeat the request of the right one.
+            stores::check_any(&app, &id, rank, &at)?;
             Ok(json_response(StatusCode::OK, shown(&app, &id, rank, Some(verdict))))
         }
         verdict @ Verdict::AlreadyRedeemed { at, .. } => {
@@ -74,6 +65,8 @@ pub(crate) async fn redeem(
         verdict @ Verdict::CouponExpired { at, .. } => {
             Err(Problem::verdict(verdict).with(|members| members.valid_until = Some(Time(at))))
         }
+        Verdict::NotRedeemed => Err(Problem::verdict(Verdict::NotRedeemed)
+            .detail("this redemption was undone, or its undo has arrived first")),
         Verdict::SoldOut => Err(Problem::verdict(Verdict::SoldOut)
             .detail("as many coupons have been used as the campaign allows (max_redemptions)")),
         other => Err(Problem::verdict(other)),
@@ -93,7 +86,8 @@ fn already_redeemed(verdict: Verdict, at: Timestamp, current: Option<(Timestamp,
 pub(crate) async fn unredeem(write: Arc<Write>) -> Result<Plan, Problem> {
     let Unredeem { by, order, others } = write.optional_body()?;
     let order = order.map(order_of).transpose()?;
-    refuse_misspelt(others.keys(), "the body has order and by, and the query has user")?;
+    let nested = others.values().filter_map(Value::as_object).flat_map(|members| members.keys());
+    refuse_misspelt(others.keys().chain(nested), "the body has order and by, and the query has user")?;
     let by = by.map(|by| check_text("by", by, REDEEMER_BYTES)).transpose()?;
     let (id, rank) = find(&write.app, &write.caller, write.peer, &write.variable, &write.query()?)?;
     if order.is_none() && write.first.as_ref().is_some_and(|first| first.outcome == Outcome::Done) {
@@ -108,27 +102,36 @@ pub(crate) async fn unredeem(write: Arc<Write>) -> Result<Plan, Problem> {
             by: by.unwrap_or_default().into(),
             order: order.into(),
             key: "".into(),
+            sender: Some(write.caller.key.to_string().into()),
         },
-        (None, Some(by)) => Command::UnredeemFor { rank, by: by.into(), order: "".into(), key },
+        (None, Some(by)) => Command::UnredeemFor { rank, by: by.into(), order: "".into(), key, sender: None },
         (None, None) => Command::Unredeem { rank, key },
     });
     let step = |is_trial| {
-        let (write, id, command, order) = (write.clone(), id.clone(), command.clone(), order.clone());
+        let (write, id, command, order, by) =
+            (write.clone(), id.clone(), command.clone(), order.clone(), by.clone());
         async move {
             let refusal = if is_trial {
                 write.foresee(id.as_str(), &command)?
             } else {
                 write.send(id.as_str(), &command).await?
             };
-            let is_free = order.is_some()
-                && write.campaign(id.as_str(), |campaign| campaign.order(rank) != order.as_deref())?;
+            let till = Till { by: by.as_deref().unwrap_or_default(), sender: Some(&write.caller.key) };
+            let is_free = write.campaign(id.as_str(), |campaign| {
+                order.is_some_and(|order| campaign.is_free_of_order(rank, till, &order))
+            })?;
             let verdict = match refusal {
                 None => Verdict::Unredeemed { rank },
                 // The order does not have the coupon, which is what a rollback wants.
                 Some(Verdict::NotRedeemed) if is_free => Verdict::NotRedeemed,
                 Some(other) => return Err(Problem::verdict(other)),
             };
-            let answer = Done::of_json(shown(&write.app, &id, rank, (!is_trial).then_some(verdict)));
+            let answer = Done::of_json(shown(
+                &write.app,
+                &id,
+                rank,
+                Some(verdict).filter(|_| !is_trial || refusal.is_some()),
+            ));
             Ok(answer.changed(refusal.is_none() && write.has_appended()))
         }
     };
@@ -164,12 +167,22 @@ pub(crate) async fn cancel(write: Arc<Write>) -> Result<Plan, Problem> {
         campaign.win_by_rank(rank).map(|win| (win.user.to_owned(), win.status))
     })?;
     let (user, status) = win.expect("a found win exists");
-    let command = Command::Cancel { user: user.into(), rank: Some(rank), key: "".into() };
+    let command =
+        Command::Cancel { user: user.into(), rank: Some(rank), key: "".into(), by: Some(Canceller::Staff) };
     let refuse = |refusal: Option<Verdict>| refusal.map_or(Ok(()), |refusal| Err(Problem::verdict(refusal)));
-    let trial = refuse(write.foresee(id.as_str(), &command)?)
-        .map(|()| Done::of_json(shown(&write.app, &id, rank, None)));
+    let trial = {
+        let (write, id, refusal) = (write.clone(), id.clone(), write.foresee(id.as_str(), &command)?);
+        async move {
+            refuse(refusal)?;
+            refuse(
+                (status == Status::Won && is_kept_by_shop(&write.app, &id, rank).await?)
+                    .then_some(Verdict::InUse),
+            )?;
+            Ok(Done::of_json(shown(&write.app, &id, rank, None)))
+        }
+    };
     let work = work_on(&write, "cancel", &id, rank, Some(Status::Cancelled))?;
-    let plan = Plan::new(work, async { trial }, async move {
+    let plan = Plan::new(work, trial, async move {
         if let Some(reason) = reason.filter(|_| status == Status::Won) {
             let campaign = id.clone();
             write
@@ -184,6 +197,27 @@ pub(crate) async fn cancel(write: Arc<Write>) -> Result<Plan, Problem> {
             .changed(status != Status::Cancelled))
     });
     Ok(plan.forget_answer())
+}
+
+/// Whether the shop's table would refuse to withdraw a coupon.
+async fn is_kept_by_shop(app: &Office, id: &CampaignId, rank: Rank) -> Result<bool, Problem> {
+    let partition = app.flow.partition(id.as_str());
+    let written = {
+        let state = partition.state();
+        let campaign = state.campaign(id.as_str()).filter(|_| state.is_checkout_in_shop());
+        let is_written = |campaign: &&Campaign| {
+            campaign.win_by_rank(rank).is_some_and(|win| win.decided < partition.issuance.next_offset())
+        };
+        campaign
+            .filter(is_written)
+            .and_then(|campaign| noted_row(campaign, rank, partition.number, app.flow.codes()))
+    };
+    let Some(coupon) = written.filter(|_| !partition.issuance.is_refused(id.as_str(), rank)) else {
+        return Ok(false);
+    };
+    (app.host.is_changed_in_shop)(coupon)
+        .await
+        .map_err(|why| Problem::new(ProblemType::LedgerUnavailable).detail(why))
 }
 
 #[cfg(test)]

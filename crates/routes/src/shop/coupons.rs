@@ -57,7 +57,22 @@ pub(crate) fn find(
                 .retry_after(seconds)
         })?;
     }
-    found
+    let (id, rank) = found?;
+    // A caller who names a choice expects a check of it.
+    let is_choice = |name: &&String| {
+        let state = app.flow.partition(id.as_str()).state();
+        name.eq_ignore_ascii_case("store")
+            || state
+                .campaign(id.as_str())
+                .is_some_and(|campaign| campaign.spec().allotment.choices().any(|axis| axis.name() == *name))
+    };
+    match within.others.keys().find(is_choice) {
+        Some(name) => {
+            Err(Problem::invalid(format!("{name} would be ignored. Do you mean redeeming_store?"))
+                .field(name))
+        }
+        None => Ok((id, rank)),
+    }
 }
 
 /// Finds a code in the campaigns. No table is needed, because the code contains the rank.
@@ -116,7 +131,7 @@ pub(crate) async fn show(
     Query(at): Query<AtStore>,
 ) -> Result<Response, Problem> {
     let (id, rank) = find(&app, &caller, peer, &code, &within)?;
-    stores::check(&app, &id, rank, at)?;
+    stores::check(&app, &id, rank, &at)?;
     Ok(json_response(StatusCode::OK, shown(&app, &id, rank, None)))
 }
 

@@ -9,7 +9,7 @@ use dibs_api::{
     live::{CampaignCheck, CampaignChecks, CheckName, CheckValue},
 };
 use dibs_decide::Phase;
-use dibs_flow::now;
+use dibs_flow::{now, rows::largest_row};
 use dibs_model::{CodeSource, Timestamp};
 
 use super::{codes, ledger::Ping};
@@ -28,6 +28,8 @@ const CLOCK_MS: i64 = 1_000;
 const LEDGER_US: u64 = 100_000;
 /// Longest wait for the list of refused events.
 const LIST_TIMEOUT: Duration = Duration::from_secs(2);
+/// Longest wait for the inspection of the shop's table.
+const TABLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Most reasons whose refused events are counted.
 const CAUSES: usize = 1_000;
 
@@ -68,6 +70,10 @@ enum Finding {
         partitions: usize,
     },
     Events(Events),
+    /// Only with a coupon table: what it would refuse.
+    CouponTable(Result<(), String>),
+    /// Only if customers can cancel with their own login, at any time.
+    Cancellation,
 }
 
 /// Whether events reach their target.
@@ -100,7 +106,8 @@ impl Finding {
                 refused == 0 && failing_seconds == 0
             }
             Finding::Events(Events::Elsewhere { refused }) => refused == 0,
-            Finding::Claimers { .. } | Finding::Events(Events::Off) => true,
+            Finding::CouponTable(ref fit) => fit.is_ok(),
+            Finding::Cancellation | Finding::Claimers { .. } | Finding::Events(Events::Off) => true,
             Finding::Disk(Err(_)) | Finding::Database(Err(_)) | Finding::Events(Events::Unknown(_)) => false,
         }
     }
@@ -112,7 +119,12 @@ impl Finding {
             failing_seconds,
             ..CheckValue::default()
         };
+        let warning = matches!(self, Finding::Cancellation);
         let (name, value) = match self {
+            Finding::CouponTable(fit) => (CheckName::CouponTable, CheckValue { error: fit.err(), ..none }),
+            Finding::Cancellation => {
+                (CheckName::Cancellation, CheckValue { is_unlimited: Some(true), ..none })
+            }
             Finding::Opening { phase, opens_at } => {
                 let state = Some(view::campaign_state(phase));
                 (CheckName::Opening, CheckValue { state, opens_at: Some(Time(opens_at)), ..none })
@@ -150,7 +162,7 @@ impl Finding {
                 (CheckName::Events, CheckValue { error: Some(error), ..none })
             }
         };
-        CampaignCheck { name, ok, value }
+        CampaignCheck { name, ok, warning, value }
     }
 }
 
@@ -159,13 +171,17 @@ pub(crate) async fn show(
     State(app): State<Arc<Office>>,
     Path(id): Path<String>,
 ) -> Result<Json<CampaignChecks>, Problem> {
-    let (phase, opens_at, codes_needed, log_time) = {
+    let (phase, opens_at, codes_needed, log_time, largest, is_cancellable) = {
         let state = app.flow.partition(&id).state();
         let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
         let phase = campaign.display_phase_at(now().max(state.now()));
         let opens_at = campaign.spec().round_start(campaign.spec().round_to_claim(now()));
         let needs_codes = campaign.spec().codes == CodeSource::Imported;
-        (phase, opens_at, needs_codes.then(|| (campaign.id().clone(), campaign.stock())), state.now())
+        let codes_needed = needs_codes.then(|| (campaign.id().clone(), campaign.stock()));
+        let largest = largest_row(campaign, app.flow.codes(), opens_at.max(now()));
+        let is_cancellable =
+            !campaign.spec().service_cancels && campaign.spec().cancel_until == Timestamp::NEVER;
+        (phase, opens_at, codes_needed, state.now(), largest, is_cancellable)
     };
     let mut findings = vec![Finding::Opening { phase, opens_at }];
     if let Some((id, stock)) = codes_needed {
@@ -186,6 +202,11 @@ pub(crate) async fn show(
         log(&app),
         Finding::Events(events(&app).await),
     ]);
+    let inspected = tokio::time::timeout(TABLE_TIMEOUT, (app.host.inspect_table)(largest)).await;
+    let unanswered = |_| Some(Err(format!("no answer within {} s", TABLE_TIMEOUT.as_secs())));
+    findings.extend(inspected.unwrap_or_else(unanswered).map(Finding::CouponTable));
+    let has_logins = matches!(app.users, UserSource::Header(_) | UserSource::Jwt(_));
+    findings.extend((is_cancellable && has_logins).then_some(Finding::Cancellation));
     let ready = findings.iter().all(Finding::is_ok);
     Ok(Json(CampaignChecks {
         at: Time(now()),

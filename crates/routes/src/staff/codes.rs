@@ -116,11 +116,18 @@ fn half_removed(app: &Office, id: &CampaignId, file: &CodeFile) -> Vec<String> {
 /// `POST /v1/campaigns/{id}/codes`
 pub(crate) async fn import(write: Arc<Write>) -> Result<Plan, Problem> {
     let (id, app) = (CampaignId::new(&write.variable).map_err(Problem::invalid)?, write.app.clone());
+    write.check_idle(write.revision(id.as_str()))?;
     let file = Arc::new(read(&app, write.query()?, write.bytes.clone()).await?);
     // A code twice has always counted once, without a word.
     let left_out = left_out(&file).filter(|row| row.reason != "repeated").collect();
-    let answer =
-        move |imported, total| Done::new(ImportedCodes { imported, total, left_out }).count(imported);
+    let answer = {
+        let write = write.clone();
+        move |imported, total| {
+            Done::new(ImportedCodes { imported, total, left_out })
+                .count(imported)
+                .revision(write.revision(&write.variable))
+        }
+    };
     let trial = {
         let (app, id, file, answer) = (app.clone(), id.clone(), file.clone(), answer.clone());
         let count_new = move || {
@@ -186,6 +193,7 @@ pub(crate) async fn list(
 /// `POST /v1/campaigns/{id}/codes/remove`: the codes of a file, or all with `?all=true`. Codes of winners stay.
 pub(crate) async fn remove(write: Arc<Write>) -> Result<Plan, Problem> {
     let (id, app) = (CampaignId::new(&write.variable).map_err(Problem::invalid)?, write.app.clone());
+    write.check_idle(write.revision(id.as_str()))?;
     let (WhichCodes { all }, query): (_, FileOptions) = (write.query()?, write.query()?);
     let names_file = query.column.is_some() || query.sheet.is_some() || query.skip_lines.is_some();
     if all && (names_file || !matches!(write.bytes.trim_ascii(), b"" | b"{}" | b"null")) {
@@ -194,8 +202,11 @@ pub(crate) async fn remove(write: Arc<Write>) -> Result<Plan, Problem> {
     // What looks like a header may be the very code that was imported by mistake.
     let query = FileOptions { as_is: true, skip_lines: query.skip_lines.or(Some(0)), ..query };
     let file = Arc::new(if all { None } else { Some(read(&app, query, write.bytes.clone()).await?) });
-    let answer =
-        |removed: usize, used: usize| Done::new(RemovedCodes { removed, used }).count(removed as u64);
+    let answer = |write: &Write, removed: usize, used: usize| {
+        Done::new(RemovedCodes { removed, used })
+            .count(removed as u64)
+            .revision(write.revision(&write.variable))
+    };
     let trial = {
         let (write, id, file) = (write.clone(), id.clone(), file.clone());
         async move {
@@ -208,12 +219,12 @@ pub(crate) async fn remove(write: Arc<Write>) -> Result<Plan, Problem> {
             let used = with_numbers(&write.app, &id, |given| {
                 numbers.iter().filter_map(|number| given.rank(*number)).count()
             });
-            Ok(answer(numbers.len() - used, used))
+            Ok(answer(&write, numbers.len() - used, used))
         }
     };
     Ok(Plan::new(work("remove_codes", Some(id.as_str())), trial, async move {
         match app.flow.remove_codes(&id, codes_of(&file).as_deref(), &write.caller.key).await {
-            Ok(counts) => Ok(answer(counts.removed, counts.given)),
+            Ok(counts) => Ok(answer(&write, counts.removed, counts.given)),
             Err(RemoveCodesError::Command(error)) => Err(error.into()),
             Err(RemoveCodesError::Refused(verdict)) => Err(Problem::verdict(verdict)),
             Err(RemoveCodesError::Import(error)) => Err(Problem::unavailable(error)),

@@ -67,7 +67,9 @@ async fn find_person(app: Arc<Office>, search: PersonSearch) -> Result<Person, P
     let campaigns = campaigns_of(&app, &found.user, pressed.as_ref().unwrap_or(&HashMap::new()));
     let chosen = search.campaign.or(found.campaign).or_else(|| Some(campaigns.first()?.id.clone()));
     let orders = found.order.into_iter().collect();
+    let of_order = matches!(found.by, FoundBy::User).then(|| win_of_order(&app, &found.user)).flatten();
     let mut person = Person {
+        user_of_order: of_order.map(|(id, rank)| user_of(&app, &id, rank)).filter(|user| *user != found.user),
         found_by: found.by,
         user: found.user,
         presses_searched: Some(pressed.is_some()),
@@ -123,7 +125,48 @@ async fn resolve(app: &Office, text: &str) -> Result<Found, Problem> {
         return Ok(Found { by: FoundBy::Order, user: user.to_owned(), campaign, order: Some(order) });
     }
     UserId::check(text).map_err(Problem::invalid)?;
+    // Users and orders can both be numbers.
+    if let Some((id, rank)) = win_of_order(app, text).filter(|_| !has_won(app, text)) {
+        return Ok(Found {
+            by: FoundBy::Order,
+            user: user_of(app, &id, rank),
+            campaign: Some(id.to_string()),
+            order: None,
+        });
+    }
     Ok(Found { by: FoundBy::User, user: text.to_owned(), campaign: None, order: None })
+}
+
+fn has_won(app: &Office, user: &str) -> bool {
+    let user = Spelling::new(user);
+    app.flow.partitions().iter().any(|partition| {
+        partition
+            .state()
+            .campaigns()
+            .iter()
+            .filter_map(|campaign| user.load(campaign))
+            .any(|(own, user)| own.wins_of(user).next().is_some())
+    })
+}
+
+/// The latest win that an order has redeemed or confirmed, in the campaigns that are not old.
+fn win_of_order(app: &Office, order: &str) -> Option<(CampaignId, Rank)> {
+    let mut latest = None;
+    for partition in app.flow.partitions() {
+        let state = partition.state();
+        for campaign in state.current_after("", dibs_flow::now()).map(|listing| listing.load()) {
+            let used_at = |rank| {
+                campaign
+                    .redemption(rank)
+                    .map(|used| used.at)
+                    .or(campaign.win_by_rank(rank).map(|win| win.timestamp))
+            };
+            latest = latest.max(
+                campaign.ranks_of_order(order).map(|rank| (used_at(rank), campaign.id().clone(), rank)).max(),
+            );
+        }
+    }
+    latest.map(|(_, id, rank)| (id, rank))
 }
 
 fn user_of(app: &Office, id: &CampaignId, rank: Rank) -> String {

@@ -160,6 +160,7 @@ fn attachments() -> Vec<Route> {
             .query::<FileOptions>()
             .file(IMPORT_BYTES, "One code per line, a CSV file or an Excel workbook, at most 64 MiB. Headers and rows of totals are left out.")
             .answers::<ImportedCodes>()
+            .revised()
             .before_creation()
             .problems(&[OutcomeUnknown]),
         read(Key(OPERATE), "/v1/campaigns/{id}/codes", codes::list)
@@ -174,6 +175,7 @@ fn attachments() -> Vec<Route> {
             .file(IMPORT_BYTES, "One code per line, at most 64 MiB.")
             .optional()
             .answers::<RemovedCodes>()
+            .revised()
             .appends()
             .before_creation()
             .problems(&[CampaignConflict]),

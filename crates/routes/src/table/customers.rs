@@ -2,7 +2,7 @@
 
 use dibs_api::{
     campaigns::{CampaignStatus, Choices},
-    claims::{CancelledClaim, ClaimOfUser, ClaimRequest, WhichWin, Win},
+    claims::{CancelledClaim, ClaimOfUser, ClaimRequest, Confirm, Extend, WhichWin, Win},
     coupons::{AtStore, CancelCoupon, CouponScope, Coupons, Redeem, SymbolText, Symbols, Unredeem},
     live::Opening,
 };
@@ -14,7 +14,7 @@ use crate::{
         Access::{Anyone, Key, User},
         CANCEL, READ, READ_USER, REDEEM,
     },
-    customers::{self, claims, event_page, streams, symbols},
+    customers::{self, claims, event_page, streams, symbols, wins},
     route::{
         Route,
         RouteKind::{Claim, Command, Free, Question},
@@ -22,8 +22,9 @@ use crate::{
     },
     shop::{checkout, coupons},
     wire::problem::ProblemType::{
-        AdminKeyRequired, AlreadyRedeemed, Cancelled, Closed, CouponExpired, DrawPending, Expired, InUse,
-        KafkaFailed, LimitReached, NoClaim, NoSuchWin, NotEligible, NotOpen, NotRedeemed, Paused, SoldOut,
+        AdminKeyRequired, AlreadyConfirmed, AlreadyRedeemed, CancellationPending, Cancelled, Closed,
+        CouponExpired, DrawPending, Expired, HoldLimit, InUse, KafkaFailed, LedgerUnavailable, LimitReached,
+        NoClaim, NoSuchWin, NotCancellable, NotEligible, NotOpen, NotRedeemed, Paused, SoldOut,
         TooManyStreams, WrongStore,
     },
 };
@@ -76,20 +77,26 @@ fn claims() -> Vec<Route> {
             .named("claims", "showClaim", "Show a user's latest win or place on the waitlist")
             .answers::<ClaimOfUser>()
             .problems(&[NoClaim]),
-        route(Command, User(ACT_FOR_USER), POST, "/v1/campaigns/{id}/claims/{user}/confirm", claims::confirm)
+        route(Command, User(ACT_FOR_USER), POST, "/v1/campaigns/{id}/claims/{user}/confirm", wins::confirm)
             .named("claims", "confirm", "Confirm a win")
-            .body::<WhichWin>()
+            .body::<Confirm>()
             .optional()
             .answers::<Win>()
             .appends()
-            .problems(&[AdminKeyRequired, NoSuchWin, Expired, CouponExpired]),
-        route(Command, User(ACT_FOR_USER), POST, "/v1/campaigns/{id}/claims/{user}/cancel", claims::cancel)
+            .problems(&[AdminKeyRequired, NoSuchWin, Expired, CouponExpired, AlreadyConfirmed]),
+        route(Command, Key(ACT_FOR_USER), POST, "/v1/campaigns/{id}/claims/{user}/extend", wins::extend)
+            .named("claims", "extend", "Give a reservation more time, for a slow payment")
+            .body::<Extend>()
+            .answers::<Win>()
+            .appends()
+            .problems(&[NoSuchWin, Expired, HoldLimit]),
+        route(Command, User(ACT_FOR_USER), POST, "/v1/campaigns/{id}/claims/{user}/cancel", wins::cancel)
             .named("claims", "cancel", "Cancel a win or a place on the waitlist")
             .body::<WhichWin>()
             .optional()
             .answers::<CancelledClaim>()
             .appends()
-            .problems(&[NoSuchWin, DrawPending, InUse, Expired]),
+            .problems(&[NoSuchWin, DrawPending, InUse, Expired, NotCancellable, CancellationPending]),
         read(User(READ_USER), "/v1/users/{user}/coupons", coupons::of_user)
             .named("coupons", "couponsOfUser", "List a user's coupons of all campaigns")
             .query::<coupons::PageOfUser>()
@@ -114,7 +121,15 @@ fn checkout() -> Vec<Route> {
             .answers::<Win>()
             .appends()
             .problems(BY_CODE)
-            .problems(&[AlreadyRedeemed, NoSuchWin, NotRedeemed, SoldOut, CouponExpired, WrongStore]),
+            .problems(&[
+                AlreadyRedeemed,
+                NoSuchWin,
+                NotRedeemed,
+                SoldOut,
+                CouponExpired,
+                WrongStore,
+                CancellationPending,
+            ]),
         write(Key(REDEEM), POST, "/v1/coupons/{code}/unredeem", checkout::unredeem)
             .named("coupons", "unredeem", "Undo the redemption of a coupon")
             .query::<CouponScope>()
@@ -132,6 +147,6 @@ fn checkout() -> Vec<Route> {
             .answers::<Win>()
             .appends()
             .problems(BY_CODE)
-            .problems(&[InUse, DrawPending, Expired]),
+            .problems(&[InUse, DrawPending, Expired, CancellationPending, LedgerUnavailable]),
     ]
 }

@@ -88,7 +88,8 @@ pub struct ServerSettings {
     #[arg(long, env = "DIBS_LEDGER_LATENCY_MS", value_name = "MS")]
     pub ledger_latency_ms: Option<u64>,
 
-    /// File that names your own coupon table in the ledger's database and what goes into its columns, in TOML [default: none]
+    /// File that names your own coupon table in the ledger's database and what goes into its columns, in TOML. `off`
+    /// gives up a table that an earlier start had [default: none]
     #[arg(long, env = "DIBS_COUPON_TABLE", value_name = "FILE")]
     pub coupon_table: Option<PathBuf>,
 

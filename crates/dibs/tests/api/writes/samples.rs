@@ -155,7 +155,7 @@ impl World {
             "draw" => json!({"opens_at": self.api().time_in(60), "draw_seconds": 60}),
             "codes" | "codes/remove" => json!({"draft": true, "imported_codes": true}),
             "claims" => json!({"choices": {"item": ["mug", "bag"]}, "per_user_limit": 2}),
-            "claims/{user}/confirm" | "claims/{user}/cancel" => {
+            "claims/{user}/confirm" | "claims/{user}/cancel" | "claims/{user}/extend" => {
                 json!({"hold_seconds": 86_400, "per_user_limit": 2})
             }
             _ => Value::Null,
@@ -202,6 +202,13 @@ impl World {
                     claim(key).expect_status(201);
                 }
                 at(json!({"rank": 1})).or(json!({"rank": 2}))
+            }
+            "claims/{user}/extend" => {
+                for key in ["a", "b"] {
+                    claim(key).expect_status(201);
+                }
+                let sample = at(json!({"hold_seconds": 88_000})).or(json!({"hold_seconds": 88_001}));
+                sample.seen_in(&format!("{campaign}/claims/{USER}"))
             }
             "rehearsal" => Sample { probe: None, ..at(json!({"users": 10})).or(json!({"users": 11})) },
             "proof" => Sample { probe: None, ..at(Value::Null) },

@@ -27,6 +27,7 @@ pub(super) fn person(user: &str, found: PersonInCampaign) -> Person {
         // The input of a saga names the user.
         orders: Vec::new(),
         similar: None,
+        user_of_order: None,
     }
 }
 
@@ -45,6 +46,7 @@ fn claim(user: &str, PersonClaim { details: win, decided_at, .. }: PersonClaim) 
         issuance: win.issuance,
         valid_until: win.valid_until,
         has_ended: win.has_ended,
+        exceeds_redemptions: win.exceeds_redemptions,
         data: None,
         draw_entry: None,
         redeemed_by: win.redeemed_by,

@@ -1,0 +1,382 @@
+//! A shop that uses coupons in its own table, without telling Dibs. No way of giving a unit back sells a used one again.
+
+use std::{fs, time::Duration};
+
+use rusqlite::Connection as Db;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::{
+    contract::{Api, Coverage},
+    http::Response,
+    server::{ADMIN_KEY, Server, wait_until},
+};
+
+/// How a table records a use.
+struct Shape {
+    settings: &'static str,
+    /// What the checkout sets, and under which condition.
+    checkout: (&'static str, &'static str),
+}
+
+const SHAPES: [Shape; 5] = [
+    Shape {
+        settings: r#"state = { issued = "ISSUED", cancelled = "GONE" }"#,
+        checkout: ("state = 'USED'", "state = 'ISSUED'"),
+    },
+    Shape {
+        settings: r#"state = { issued = "ISSUED", redeemed = "USED", cancelled = "GONE" }"#,
+        checkout: ("state = 'USED'", "state = 'ISSUED'"),
+    },
+    Shape { settings: "used = { issued = false, cancelled = true }", checkout: ("used = 1", "used = 0") },
+    Shape {
+        settings: "state = { issued = \"ISSUED\" }\ncancelled_at = \"cancelled_at\"",
+        checkout: ("state = 'USED'", "state = 'ISSUED' AND cancelled_at IS NULL"),
+    },
+    Shape {
+        settings: "order_id = \"order\"\ncancelled_at = \"cancelled_at\"",
+        checkout: ("order_id = 5", "order_id IS NULL AND cancelled_at IS NULL"),
+    },
+];
+
+/// Everything that gives a unit back, as the event names it.
+const WAYS: [&str; 4] = ["customer", "backend", "staff", "expiry"];
+
+const HEAD: &str =
+    "table = \"wallet\"\nkey = [\"member\", \"sale\"]\n[columns]\nmember = \"user\"\nsale = \"campaign\"\n";
+
+struct Shop {
+    db: Db,
+    server: Server,
+    folder: TempDir,
+}
+
+impl Shop {
+    fn open(settings: &str) -> Shop {
+        let folder = tempfile::tempdir().unwrap();
+        let db = Db::open(folder.path().join("ledger.db")).unwrap();
+        db.busy_timeout(Duration::from_secs(60)).unwrap();
+        db.execute_batch("CREATE TABLE wallet (member TEXT, sale TEXT, state TEXT, used INT, order_id INT, cancelled_at INT, used_at INT, code TEXT)").unwrap();
+        fs::write(folder.path().join("table.toml"), format!("{HEAD}{settings}")).unwrap();
+        Shop { db, server: Shop::start(&folder), folder }
+    }
+
+    fn start(folder: &TempDir) -> Server {
+        Shop::start_with(folder, &["--coupon-table", folder.path().join("table.toml").to_str().unwrap()])
+    }
+
+    fn start_with(folder: &TempDir, table: &[&str]) -> Server {
+        let args = ["--admin-key", ADMIN_KEY, "--test-clock", "--events", "off", "--user-header", "x-user"];
+        Server::start_in(folder.path(), &[&args[..], table].concat())
+    }
+
+    fn restart_with(&mut self, settings: &str) {
+        self.server.stop();
+        fs::write(self.folder.path().join("table.toml"), settings).unwrap();
+        self.server = Shop::start(&self.folder);
+    }
+
+    fn api(&self) -> Api<'static> {
+        Api::new(&self.server.address)
+    }
+
+    /// Returns the code, once the table has the coupon.
+    fn win(&self, sale: &str, user: &str) -> String {
+        let code =
+            as_customer(&self.api(), user, &format!("{sale}/claims")).expect_status(201)["code"].take();
+        self.api().advance(0);
+        code.as_str().unwrap().to_owned()
+    }
+
+    fn check_out(&self, shape: &Shape, sale: &str, user: &str) -> bool {
+        let (set, condition) = shape.checkout;
+        self.db
+            .execute(
+                &format!("UPDATE wallet SET {set} WHERE sale = ? AND member = ? AND {condition}"),
+                [sale, user],
+            )
+            .unwrap()
+            == 1
+    }
+
+    fn events(&self, kind: &str, sale: &str) -> Vec<Value> {
+        self.api().advance(0);
+        let mut query = self
+            .db
+            .prepare("SELECT payload FROM outbox WHERE type = ? AND payload ->> 'campaign' = ?")
+            .unwrap();
+        query
+            .query_map([kind, sale], |row| row.get::<_, String>(0))
+            .unwrap()
+            .map(|text| text.unwrap().parse().unwrap())
+            .collect()
+    }
+}
+
+fn as_customer(api: &Api<'_>, user: &str, path: &str) -> Response {
+    api.call("POST", &format!("/v1/campaigns/{path}"), &[("x-user", user)], b"")
+}
+
+/// Returns the status of the answer, if there is one.
+fn give_back(api: &Api<'_>, way: &str, user: &str, code: &str) -> Option<u16> {
+    Some(match way {
+        "customer" => as_customer(api, user, "customer/claims/me/cancel").status,
+        "backend" => api.post(&format!("/v1/campaigns/backend/claims/{user}/cancel"), &Value::Null).status,
+        "staff" => {
+            let [trial, real] = ["?dry_run=true", ""]
+                .map(|query| api.post(&format!("/v1/coupons/{code}/cancel{query}"), &Value::Null).status);
+            assert_eq!(trial, real);
+            real
+        }
+        _ => {
+            api.advance(86_401);
+            return None;
+        }
+    })
+}
+
+#[test]
+fn only_an_unused_coupon_gives_its_unit_back_in_every_table_and_in_every_way() {
+    for shape in &SHAPES {
+        let shop = Shop::open(shape.settings);
+        let api = shop.api();
+        for way in WAYS {
+            let (what, mut campaign) =
+                (format!("{way} with {}", shape.settings), json!({ "id": way, "stock": 2 }));
+            if way == "expiry" {
+                (campaign["valid_days"], campaign["unused_coupons"]) = (1.into(), "return".into());
+            }
+            api.post("/v1/campaigns", &campaign).expect_status(201);
+            let [used, unused] = ["buyer", "idle"].map(|user| shop.win(way, user));
+            assert!(shop.check_out(shape, way, "buyer"));
+            assert!(give_back(&api, way, "buyer", &used).is_none_or(|status| status == 409), "{what}");
+            assert!(give_back(&api, way, "idle", &unused).is_none_or(|status| status == 200), "{what}");
+            assert!(!shop.check_out(shape, way, "idle"), "{what}");
+            let claims =
+                ["next", "late"].map(|user| as_customer(&api, user, &format!("{way}/claims")).status);
+            assert_eq!(claims, [201, 409], "{what}");
+            let cancelled = Vec::from_iter(
+                shop.events("cancelled", way)
+                    .iter()
+                    .map(|event| json!([event["user"], event["cancelled_by"]])),
+            );
+            assert_eq!(cancelled, [json!(["idle", way])], "{what}");
+        }
+        let audit = api.post("/v1/audit", &Value::Null).expect_status(200);
+        // With `redeemed`, the settings say that only Dibs redeems.
+        let counted = if shape.settings.contains("redeemed") { "differences" } else { "used_in_shop" };
+        assert_eq!(
+            (&audit[counted], audit["exact"] == true),
+            (&json!(4), counted != "differences"),
+            "{audit}"
+        );
+    }
+}
+
+/// What can happen between a use in the shop and the attempt to give its unit back.
+const UPHEAVALS: [fn(&mut Shop, &Shape); 7] = [
+    |shop, _| {
+        shop.server.stop();
+        // So the ledger writes the coupon as a new one, as after a take-over.
+        let own = ["coupons", "campaigns", "outbox", "windows", "progress", "wallet"];
+        shop.db.execute_batch(&own.map(|table| format!("DELETE FROM {table};")).concat()).unwrap();
+        shop.server = Shop::start(&shop.folder);
+        shop.api().advance(0);
+    },
+    |shop, _| {
+        shop.db.execute_batch("DELETE FROM wallet").unwrap();
+        shop.restart_with(&format!("{HEAD}{}", SHAPES[1].settings));
+    },
+    |shop, _| {
+        shop.db.execute_batch("DELETE FROM wallet").unwrap();
+        shop.api().post("/v1/campaigns/c/change", &json!({ "valid_days": 9 })).expect_status(200);
+    },
+    |shop, shape| {
+        let head = HEAD.replace(r#"["member", "sale"]"#, r#"["code"]"#);
+        shop.restart_with(&format!("{head}code = \"code\"\n{}", shape.settings));
+    },
+    |shop, shape| shop.restart_with(&format!("{HEAD}code = \"data.policy\"\n{}", shape.settings)),
+    |shop, shape| {
+        shop.db
+            .execute_batch(
+                "ALTER TABLE wallet RENAME TO old; CREATE TABLE wallet AS SELECT * FROM old LIMIT 0",
+            )
+            .unwrap();
+        shop.restart_with(&format!("{HEAD}code = \"code\"\n{}", shape.settings));
+    },
+    |shop, _| {
+        shop.server.stop();
+        shop.server = Shop::start_with(&shop.folder, &[]);
+        as_customer(&shop.api(), "kim", "c/claims/me/cancel").expect_problem(503, "cancellation_pending");
+        assert!(shop.api().post("/v1/audit", &Value::Null).text().contains("Add --coupon-table"));
+        shop.server.stop();
+        shop.server = Shop::start(&shop.folder);
+    },
+];
+
+#[test]
+fn a_coupon_that_only_the_shop_knows_as_used_stays_used_through_every_upheaval() {
+    let walk = |shape: &Shape| {
+        for (number, upheaval) in UPHEAVALS.iter().enumerate() {
+            let mut shop = Shop::open(shape.settings);
+            shop.api()
+                .post("/v1/campaigns", &json!({ "id": "c", "stock": 1, "valid_days": 5 }))
+                .expect_status(201);
+            shop.win("c", "kim");
+            assert!(shop.check_out(shape, "c", "kim"));
+            upheaval(&mut shop, shape);
+            let status = as_customer(&shop.api(), "kim", "c/claims/me/cancel").status;
+            assert_eq!(
+                (status, shop.check_out(shape, "c", "kim")),
+                (409, false),
+                "{number} with {}",
+                shape.settings
+            );
+            as_customer(&shop.api(), "lee", "c/claims").expect_problem(409, "sold_out");
+        }
+    };
+    std::thread::scope(|scope| {
+        for shape in SHAPES.iter().filter(|shape| !shape.settings.contains("redeemed")) {
+            scope.spawn(move || walk(shape));
+        }
+    });
+}
+
+#[test]
+fn a_coupon_whose_row_has_left_does_not_cancel_the_next_row_with_its_key() {
+    let shop = Shop::open(&format!("{}\nused_at = \"valid_until\"", SHAPES[0].settings));
+    shop.api().post("/v1/campaigns", &json!({ "id": "c", "stock": 1, "valid_days": 1 })).expect_status(201);
+    shop.win("c", "kim");
+    shop.db.execute_batch("DELETE FROM wallet; INSERT INTO wallet (member, sale, state, used_at) VALUES ('kim', 'c', 'ISSUED', 5)").unwrap();
+    as_customer(&shop.api(), "kim", "c/claims/me/cancel").expect_problem(409, "in_use");
+    assert!(shop.check_out(&SHAPES[0], "c", "kim"));
+}
+
+#[test]
+fn a_table_that_is_given_up_is_not_asked_and_a_new_one_gets_the_earlier_coupons() {
+    let mut shop = Shop::open(SHAPES[0].settings);
+    shop.server.stop();
+    shop.server = Shop::start_with(&shop.folder, &["--coupon-table", "off"]);
+    shop.api().post("/v1/campaigns", &json!({ "id": "c", "stock": 2 })).expect_status(201);
+    let _codes = ["kim", "lee"].map(|user| shop.win("c", user));
+    as_customer(&shop.api(), "kim", "c/claims/me/cancel").expect_status(200);
+    shop.restart_with(&format!("{HEAD}{}", SHAPES[0].settings));
+    wait_until("the table has the coupon", || shop.check_out(&SHAPES[0], "c", "lee").then_some(()));
+    assert!(!shop.check_out(&SHAPES[0], "c", "kim"));
+}
+
+#[test]
+fn a_table_that_cannot_show_a_cancellation_keeps_its_coupons() {
+    for settings in [
+        r#"state = { issued = "ISSUED", redeemed = "USED" }"#,
+        "used = { issued = false, redeemed = true, cancelled = false }",
+        r#"used_at = "redeemed_at""#,
+    ] {
+        let shop = Shop::open(settings);
+        shop.server.wait_for_log("no coupon can be cancelled");
+        shop.api().post("/v1/campaigns", &json!({ "id": "c", "stock": 1 })).expect_status(201);
+        shop.win("c", "kim");
+        as_customer(&shop.api(), "kim", "c/claims/me/cancel").expect_problem(409, "in_use");
+    }
+}
+
+#[test]
+fn an_undo_leaves_the_use_that_the_shop_has_recorded() {
+    let shop = Shop::open(&format!("{}\nused_at = \"redeemed_at\"", SHAPES[1].settings));
+    shop.api().post("/v1/campaigns", &json!({ "id": "c", "stock": 1 })).expect_status(201);
+    let code = shop.win("c", "kim");
+    shop.db.execute_batch("UPDATE wallet SET state = 'USED', used_at = 5").unwrap();
+    for action in ["redeem", "unredeem"] {
+        shop.api().post(&format!("/v1/coupons/{code}/{action}"), &json!({ "by": "till" })).expect_status(200);
+        shop.api().advance(0);
+    }
+    as_customer(&shop.api(), "kim", "c/claims/me/cancel").expect_problem(409, "in_use");
+}
+
+#[test]
+fn the_order_of_a_redemption_reaches_the_table_the_event_and_the_search_and_an_erasure_takes_it_from_the_event()
+ {
+    let shop = Shop::open(SHAPES[4].settings);
+    let api = shop.api();
+    api.post("/v1/campaigns", &json!({ "id": "c", "stock": 2 })).expect_status(201);
+    let path = format!("/v1/coupons/{}", shop.win("c", "kim"));
+    let in_table = || {
+        shop.db.query_row("SELECT max(order_id) FROM wallet", [], |row| row.get::<_, Option<i64>>(0)).unwrap()
+    };
+    api.post(&format!("{path}/redeem"), &json!({ "by": "web", "order": 1001 })).expect_status(200);
+    assert_eq!((&shop.events("redeemed", "c")[0]["order"], in_table()), (&json!("1001"), Some(1001)));
+    assert_eq!(api.get_as_admin("/v1/people?find=1001").expect_status(200)["user"], "kim");
+    shop.win("c", "1001");
+    assert_eq!(api.get_as_admin("/v1/people?find=1001").expect_status(200)["user_of_order"], "kim");
+    api.post(&format!("{path}/unredeem"), &json!({ "order": 1001 })).expect_status(200);
+    assert_eq!((shop.events("unredeemed", "c").len(), in_table()), (1, None));
+    let erasure = api.post("/v1/erasures", &json!({ "user": "kim" }));
+    assert_eq!(crate::writes::erasure_result(&shop.server, &erasure)["state"], "done");
+    assert_eq!(shop.events("redeemed", "c")[0]["order"], "erased");
+    assert_eq!(api.post("/v1/audit", &Value::Null).expect_status(200)["named"], json!([]));
+}
+
+#[test]
+fn a_row_that_was_there_before_the_win_is_no_coupon() {
+    let shop = Shop::open(SHAPES[0].settings);
+    shop.api().post("/v1/campaigns", &json!({ "id": "c", "stock": 1 })).expect_status(201);
+    shop.api().advance(0);
+    shop.db.execute_batch("INSERT INTO wallet (member, sale, state) VALUES ('kim', 'c', 'ISSUED')").unwrap();
+    let code = shop.win("c", "kim");
+    assert_eq!(shop.api().get_as_admin(&format!("/v1/coupons/{code}")).json()["issuance"]["refused"], true);
+    as_customer(&shop.api(), "kim", "c/claims/me/cancel").expect_status(200);
+    assert!(shop.check_out(&SHAPES[0], "c", "kim"), "the other coupon stays valid");
+}
+
+/// Causes the answers of a table that is away, and those of a campaign that keeps customers from cancelling.
+pub(crate) fn check_answers(coverage: &Coverage) {
+    let mut shop = Shop::open(SHAPES[2].settings);
+    let api = Api::with_coverage(&shop.server.address, coverage);
+    let check = |api: &Api<'_>, name: &str| {
+        let checks = api.get_as_admin("/v1/campaigns/c/checks").expect_status(200)["checks"].take();
+        checks.as_array().unwrap().iter().find(|check| check["name"] == name).cloned().unwrap_or_default()
+    };
+    api.post("/v1/campaigns", &json!({ "id": "c", "stock": 3 })).expect_status(201);
+    let [kim, lee] = ["kim", "lee"].map(|user| format!("/v1/coupons/{}", shop.win("c", user)));
+    assert_eq!(
+        (&check(&api, "cancellation")["warning"], &check(&api, "coupon_table")["ok"]),
+        (&json!(true), &json!(true))
+    );
+    for limit in [
+        json!({ "service_cancels": true }),
+        json!({ "service_cancels": false, "cancel_until": api.time_in(-1) }),
+    ] {
+        api.post("/v1/campaigns/c/change", &limit).expect_status(200);
+        as_customer(&api, "kim", "c/claims/me/cancel").expect_problem(409, "not_cancellable");
+    }
+    assert!(check(&api, "cancellation").is_null());
+
+    shop.db.execute_batch("ALTER TABLE wallet RENAME used TO spent").unwrap();
+    assert!(check(&api, "coupon_table")["value"]["error"].as_str().unwrap().contains("no column used"));
+    api.post(&format!("{kim}/cancel?dry_run=true"), &Value::Null).expect_problem(503, "ledger_unavailable");
+    std::thread::scope(|scope| {
+        for path in [format!("{kim}/cancel"), "/v1/campaigns/c/claims/lee/cancel".into()] {
+            let address = &shop.server.address;
+            scope.spawn(move || {
+                Api::with_coverage(address, coverage)
+                    .post(&path, &Value::Null)
+                    .expect_problem(503, "cancellation_pending")
+            });
+        }
+    });
+    api.post(&format!("{kim}/redeem"), &json!({ "by": "web" })).expect_problem(503, "cancellation_pending");
+    shop.server.stop();
+    shop.server = Shop::start(&shop.folder);
+    let api = shop.api();
+    as_customer(&api, "park", "c/claims").expect_status(201);
+    as_customer(&api, "choi", "c/claims").expect_problem(409, "sold_out");
+    shop.db
+        .execute_batch(
+            "UPDATE wallet SET spent = 1 WHERE member = 'lee'; ALTER TABLE wallet RENAME spent TO used",
+        )
+        .unwrap();
+    wait_until("the cancellation is complete", || {
+        (api.get_as_admin(&kim).json()["state"] == "cancelled").then_some(())
+    });
+    api.post(&format!("{lee}/cancel"), &Value::Null).expect_problem(409, "in_use");
+}

@@ -1,0 +1,179 @@
+//! What becomes of a win: it is confirmed, extended or cancelled.
+
+use std::sync::Arc;
+
+use axum::{
+    extract::State,
+    http::HeaderMap,
+    response::{IntoResponse, Response},
+};
+use dibs_api::{
+    Time,
+    claims::{Confirm, Extend, LeftTheLine, WhichWin},
+};
+use dibs_decide::LatestClaim;
+use dibs_flow::CommandError;
+use dibs_model::{Canceller, Command, Rank, Rule, Verdict, limits::HOLD_SECONDS};
+use hyper::StatusCode;
+use serde_json::Value;
+
+use super::claims::decided_win;
+use crate::{
+    App,
+    caller::access::Caller,
+    view::WinView,
+    wire::{
+        extract::{Body, Path, parse, request_key},
+        problem::{Problem, ProblemType},
+        response::json_response,
+        text::order_of,
+    },
+};
+
+/// Checks the optional rank that a body has named.
+fn checked_rank(
+    app: &App,
+    id: &str,
+    user: &str,
+    rank: Option<dibs_api::claims::Rank>,
+    body: &[u8],
+) -> Result<Option<Rank>, Problem> {
+    let has_several = || {
+        let state = app.flow.partition(id).state();
+        state.campaign(id).is_some_and(|campaign| {
+            campaign.wins_of(user).filter(|win| win.status.is_live()).nth(1).is_some()
+        })
+    };
+    match rank.map(|rank| rank.0) {
+        Some(0) => Err(Problem::invalid("ranks count from 1")),
+        // It may be a variable that was never set.
+        None if !body.is_empty() && parse::<Value>(body)?.get("rank").is_some() && has_several() => Err(
+            Problem::invalid("rank: it is null, and the user has several wins. Send a rank, or leave it out")
+                .field("rank"),
+        ),
+        rank => Ok(rank),
+    }
+}
+
+/// `POST …/confirm`
+pub async fn confirm(
+    caller: Caller,
+    State(app): State<Arc<App>>,
+    Path((id, user)): Path<(String, String)>,
+    headers: HeaderMap,
+    Body(body): Body,
+) -> Result<Response, Problem> {
+    let user = caller.user_in(&app, &id, &user)?;
+    let request: Confirm = if body.is_empty() { Confirm::default() } else { parse(&body)? };
+    let (rank, key) = (checked_rank(&app, &id, &user, request.rank, &body)?, request_key(&headers)?);
+    let order = request.order.map(order_of).transpose()?.unwrap_or_default();
+    let partition = app.flow.partition(&id);
+    let service_confirms = {
+        let state = partition.state();
+        state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?.spec().service_confirms
+    };
+    if service_confirms {
+        caller.must_act_for_users()?;
+    }
+    let command = Command::Confirm { user: user.into(), rank, key: key.into(), order: order.as_str().into() };
+    let is_confirmed_by_other = |rank| {
+        partition
+            .state()
+            .campaign(&id)
+            .is_some_and(|campaign| campaign.is_confirmed_by_other(rank, key, &order))
+    };
+    match app.send(&id, &command, &caller.key, None).await?.0 {
+        Verdict::Confirmed { rank } if is_confirmed_by_other(rank) => {
+            Err(Problem::new(ProblemType::AlreadyConfirmed)
+                .detail("a retry needs the order, or else the Idempotency-Key, of its first try"))
+        }
+        verdict @ Verdict::CouponExpired { at, .. } => {
+            Err(Problem::verdict(verdict).with(|members| members.valid_until = Some(Time(at))))
+        }
+        verdict @ Verdict::Confirmed { rank } => {
+            let win = decided_win(partition, &id, rank);
+            Ok(json_response(StatusCode::OK, win.to_json(&app.flow, partition, Some(verdict))))
+        }
+        other => Err(Problem::verdict(other)),
+    }
+}
+
+/// `POST …/extend`
+pub async fn extend(
+    caller: Caller,
+    State(app): State<Arc<App>>,
+    Path((id, user)): Path<(String, String)>,
+    headers: HeaderMap,
+    Body(body): Body,
+) -> Result<Response, Problem> {
+    let (user, request) = (caller.user_in(&app, &id, &user)?, parse::<Extend>(&body)?);
+    let (rank, seconds) = (checked_rank(&app, &id, &user, request.rank, &body)?, request.hold_seconds);
+    if !(1..=HOLD_SECONDS).contains(&seconds) {
+        return Err(
+            Problem::invalid(format!("hold_seconds must be 1 to {HOLD_SECONDS}")).field("hold_seconds")
+        );
+    }
+    let command = Command::Extend { user: user.into(), rank, seconds, key: request_key(&headers)?.into() };
+    match app.send(&id, &command, &caller.key, None).await?.0 {
+        verdict @ (Verdict::Extended { rank } | Verdict::Confirmed { rank }) => {
+            let partition = app.flow.partition(&id);
+            Ok(json_response(
+                StatusCode::OK,
+                decided_win(partition, &id, rank).to_json(&app.flow, partition, Some(verdict)),
+            ))
+        }
+        other => Err(Problem::verdict(other)),
+    }
+}
+
+/// `POST …/cancel`
+pub async fn cancel(
+    caller: Caller,
+    State(app): State<Arc<App>>,
+    Path((id, user)): Path<(String, String)>,
+    headers: HeaderMap,
+    Body(body): Body,
+) -> Result<Response, Problem> {
+    let user = caller.user_in(&app, &id, &user)?;
+    let named = if body.is_empty() { None } else { parse::<WhichWin>(&body)?.rank };
+    let (requested, key) = (checked_rank(&app, &id, &user, named, &body)?, request_key(&headers)?);
+    let partition = app.flow.partition(&id);
+    let rank = {
+        let state = partition.state();
+        let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
+        // Under rules 1, the log would give up another win for each repeated `cancel` without a rank.
+        match campaign.latest_claim(&user) {
+            _ if campaign.spec().has(Rule::LatestClaimIsMeant) || requested.is_some() => requested,
+            Some(LatestClaim::Won(win)) => Some(win.rank),
+            Some(LatestClaim::Left) => return Ok(left_waitlist(&id, &user)),
+            _ => None,
+        }
+    };
+    let by = Some(if caller.proven_user().is_some() { Canceller::Customer } else { Canceller::Backend });
+    let command = Command::Cancel { user: user.as_str().into(), rank, key: key.into(), by };
+    match app.send(&id, &command, &caller.key, None).await?.0 {
+        Verdict::Cancelled => {}
+        other => return Err(Problem::verdict(other)),
+    }
+    let win = {
+        let state = partition.state();
+        let campaign = state.campaign(&id).ok_or(CommandError::Unknown)?;
+        let win = match rank {
+            Some(rank) => campaign.win_by_rank(rank),
+            None => campaign.cancelled_win(&user, key),
+        };
+        win.map(|win| WinView::new(campaign, win))
+    };
+    Ok(match win {
+        Some(win) => {
+            json_response(StatusCode::OK, win.to_json(&app.flow, partition, Some(Verdict::Cancelled)))
+        }
+        None => left_waitlist(&id, &user),
+    })
+}
+
+/// The response to a `cancel` that gave up a place on the waitlist, so that there is no win to show.
+fn left_waitlist(campaign: &str, user: &str) -> Response {
+    axum::Json(LeftTheLine { verdict: "cancelled", campaign: campaign.into(), user: user.into() })
+        .into_response()
+}

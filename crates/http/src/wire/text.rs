@@ -1,0 +1,24 @@
+//! The short texts that a checkout sends.
+
+use crate::wire::problem::Problem;
+use dibs_model::limits::ORDER_BYTES;
+use serde_json::Value;
+
+/// Returns the text of a member, unless it is empty, too long, or has control characters.
+pub fn check_text(name: &str, text: String, max_bytes: usize) -> Result<String, Problem> {
+    if text.is_empty() || text.len() > max_bytes || text.chars().any(char::is_control) {
+        return Err(Problem::invalid(format!(
+            "{name} must be 1 to {max_bytes} bytes without control characters"
+        )));
+    }
+    Ok(text)
+}
+
+/// The order 4711 is the order "4711".
+pub fn order_of(value: Value) -> Result<String, Problem> {
+    match value {
+        Value::String(text) => check_text("order", text, ORDER_BYTES),
+        Value::Number(number) if !number.is_f64() => Ok(number.to_string()),
+        _ => Err(Problem::invalid("order must be a text or a whole number")),
+    }
+}
