@@ -120,7 +120,7 @@ for (const size of ['desk', 'phone']) {
 
 await test('a draft is published, paused, resumed, restocked and ended, each after one question', async () => {
   await server.api('campaigns', { id: 'dawn', title: 'Dawn', stock: 20, draft: true, labels: ['autumn'] });
-  const page = await open(at('campaigns'), { lang: 'en', theme: 'dark' });
+  const page = await open(at('campaigns'), { lang: 'en', theme: 'dark', ignore: /412/ });
   const now = () => server.api('campaigns/dawn');
   await page.getByRole('button', { name: /Publish.*Dawn/ }).click();
   await page.getByRole('dialog').waitFor();
@@ -139,6 +139,13 @@ await test('a draft is published, paused, resumed, restocked and ended, each aft
   await act(page, 'Restock', (dialog) => dialog.getByLabel('Coupons to add').fill('5'));
   equal((await now()).stock, 25);
   equal((await server.api('campaigns/dawn/page')).description.ko.match(/선착순 \d+장/)[0], '선착순 25장');
+  await press(page, 'Restock');
+  await page.getByRole('dialog').waitFor();
+  await server.api('campaigns/dawn/restock', { units: 10 });
+  await press(page.getByRole('dialog'), 'Restock');
+  await seen(page.getByRole('dialog'), 'the event was changed elsewhere');
+  await page.keyboard.press('Escape');
+  equal((await now()).stock, 35);
   await act(page, 'End event');
   equal((await now()).state, 'closed');
   await page.getByRole('button', { name: 'End event' }).waitFor({ state: 'detached' });

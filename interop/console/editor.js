@@ -365,6 +365,101 @@ await test('pressing again after lost answers makes one event with the codes of 
   await page.finish();
 });
 
+await test('after a save that has failed, the next one stores what the form shows, and overwrites no colleague', async () => {
+  const failures = {
+    unsent: [/change$/, (route) => route.abort()],
+    unanswered: [/change$/, (route) => route.fetch().then(() => route.abort())],
+    half: [/page$/, (route) => (route.request().method() === 'PUT' ? route.abort() : route.fallback())],
+  };
+  for (const [name, [path, fail]] of Object.entries(failures)) {
+    for (const hasColleague of [false, true]) {
+      const id = `${name}-${hasColleague}`;
+      await server.api('campaigns', { id, title: id, stock: 100, draft: true });
+      const page = await openEditor(server, `#campaign=${id}`);
+      await page.route(path, fail);
+      await fill(page, { 수량: 1000 });
+      await press(page, '임시 저장');
+      await shown(page.getByRole('main'), '서버의 응답을 받지 못했습니다');
+      await page.unroute(path);
+      if (hasColleague) {
+        await server.api(`campaigns/${id}/change`, { stock: 50 });
+        await press(page, '임시 저장');
+        await shown(page.getByRole('main'), '그사이 다른 곳에서 이벤트를 바꿔서');
+      } else {
+        await fill(page, { 수량: 100 });
+        await saveDraft(page);
+      }
+      equal((await stored(id)).stock, hasColleague ? 50 : 100, id);
+      await page.finish();
+    }
+  }
+});
+
+await test('no save replaces the codes of a colleague, and a removal that arrives late removes none', async () => {
+  const page = await openWithFile('two-files', 1, 'first.csv', 'A-1');
+  await saveDraft(page);
+  await server.api('campaigns/two-files/codes', 'B-1');
+  await upload(page, '파일 올리기', 'second.csv', 'C-1');
+  await shown(page, 'C-1');
+  await press(page, '임시 저장');
+  await shown(page.getByRole('main'), '그사이 다른 곳에서 이벤트를 바꿔서');
+  equal(await codesOf('two-files'), ['A-1', 'B-1']);
+  await page.finish();
+
+  const late = await openWithFile('late', 1, 'first.csv', 'D-1');
+  await late.route(/codes\/remove/, (route) => route.abort(), { times: 1 });
+  const failed = late.waitForEvent('requestfailed');
+  await press(late, '임시 저장');
+  const held = await failed;
+  await shown(late.getByRole('main'), '서버의 응답을 받지 못했습니다');
+  await finish(late);
+  await late.request.fetch(held);
+  equal(await codesOf('late'), ['D-1']);
+  await late.finish();
+});
+
+await test('after a creation without an answer, nothing that a colleague has done to the draft is adopted', async () => {
+  const deeds = [
+    ['change', { stock: 4400 }],
+    ['codes', 'JOON-1'],
+    ['page', { benefit: '동료의 혜택' }, 'PUT'],
+  ];
+  for (const [part, ...request] of deeds) {
+    const id = `adopted-${part}`;
+    const page = await openWithFile(id, 1, 'first.csv', 'E-1');
+    await page.route(/v1\/campaigns$/, (route) => route.fetch().then(() => route.abort()), { times: 1 });
+    await press(page, '임시 저장');
+    await shown(page.getByRole('main'), '서버의 응답을 받지 못했습니다');
+    await server.api(`campaigns/${id}/${part}`, ...request);
+    await confirm(page, '게시하기');
+    await shown(page.getByRole('main'), '그사이 다른 곳에서 이벤트를 바꿔서');
+    equal((await stored(id)).state, 'draft', id);
+    await page.finish();
+  }
+});
+
+await test('a term keeps its other language, or the save is refused', async () => {
+  const conditions = ['온라인 전용', '5만 원 이상 주문', '1인 1매'].map((ko, index) => ({ ko, en: `term ${index}` }));
+  await server.api('campaigns', { id: 'terms', title: 'terms', stock: 1, draft: true });
+  await server.api('campaigns/terms/page', { benefit: '혜택', conditions }, 'PUT');
+  const page = await openEditor(server, '#campaign=terms');
+  await page.locator('#conditions').evaluate((element) => element.closest('details')?.setAttribute('open', ''));
+  await shown(page, '한국어 문구를 고치고 있습니다');
+  const list = page.locator('#conditions');
+  for (const unclear of ['새 조건\n온라인 전용\n3만 원 이상 주문\n1인 1매', '5만 원 이상 주문\n1인 1매\n새 조건']) {
+    await list.fill(unclear);
+    await press(page, '임시 저장');
+    await shown(page.getByRole('main'), '다른 언어도 있는 목록');
+  }
+  const edited = { ko: '3만 원 이상 주문', en: 'term 1' };
+  for (const lines of [conditions.with(1, edited), ['새 조건', ...conditions.toReversed()], conditions.slice(1)]) {
+    await list.fill(lines.map((line) => line.ko ?? line).join('\n'));
+    await saveDraft(page);
+    equal((await stored('terms', '/page')).conditions, lines);
+  }
+  await page.finish();
+});
+
 await test('a draft that a colleague has changed or published is not overwritten', async () => {
   const page = await openWithFile('shared', 1, 'first.csv', 'A-1');
   await saveDraft(page);

@@ -249,7 +249,9 @@ await test('an answer names the usable coupons, and a refused cancellation shows
   await heading(page, '당첨되었고, 사용했습니다');
   await see(page, '주문 번호 A-1001');
   await inspect(page, 'person-order');
-  await find(page, 'A-1001', '‘A-1001’ 기록을 찾지 못했습니다');
+  await find(page, 'A-1001', '쿠폰이 취소되었습니다');
+  await see(page, '주문 번호 A-1001');
+  await find(page, 'A-1002', '‘A-1002’ 기록을 찾지 못했습니다');
   await page.getByLabel('고객 ID 또는 쿠폰 번호').waitFor();
   await inspectBoth(page, 'person-nowhere');
   await page.finish();

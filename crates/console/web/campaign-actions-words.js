@@ -77,6 +77,8 @@ const ko = {
     `쿠폰 번호가 ${stock ? `${count(stock - imported)}개 ` : ''}부족합니다. 등록된 번호는 ${count(imported)}개입니다. ` +
     '이벤트 화면에서 번호를 먼저 등록해 주세요.',
   refusals: {
+    changed_meanwhile:
+      '그사이 다른 곳에서 이벤트를 바꿔서 처리하지 않았습니다. 화면을 새로고침해 확인한 뒤 다시 시도해 주세요.',
     closes_at: '종료 시각이 이미 지났습니다. 내용 수정에서 일정을 바꾼 뒤 게시해 주세요.',
     rounds: '모든 회차가 이미 지났습니다. 내용 수정에서 일정을 바꾼 뒤 게시해 주세요.',
     valid_until: '쿠폰 사용 기한이 이미 지났습니다. 내용 수정에서 기한을 바꾼 뒤 게시해 주세요.',
@@ -166,6 +168,7 @@ const en = {
     `There are too few coupon codes: ${count(imported)}${stock ? ` of ${count(stock)}` : ''}. ` +
     'Add codes to the event first.',
   refusals: {
+    changed_meanwhile: 'Nothing was done, because the event was changed elsewhere. Reload the page, and look again.',
     closes_at: 'The end has passed. Edit the dates, then publish.',
     rounds: 'All rounds have passed. Edit the dates, then publish.',
     valid_until: 'The coupons would have expired already. Edit their last day, then publish.',

@@ -1,6 +1,6 @@
 // The dialogs that publish, pause, resume, restock and close a campaign.
 import { ask, find, say } from './actions.js';
-import { api, campaignPath, optional, randomKey, serverNow } from './api.js';
+import { api, campaignPath, optional, Problem, randomKey, revisionOf, serverNow } from './api.js';
 import { words } from './campaign-actions-words.js';
 import { lacksPayPage, nameOf, noPayPage } from './campaign-texts.js';
 import { html, Select } from './html.js';
@@ -51,7 +51,10 @@ async function updateDescription(before) {
   const path = campaignPath(before.id);
   const [campaign, page] = await Promise.all([api(path), api(`${path}/page`)]);
   if (!hasGeneratedDescription(before, page)) return;
-  await api(`${path}/page`, { method: 'PUT', body: { ...page, description: description(campaign, page) } });
+  const body = { ...page, description: description(campaign, page) };
+  await api(`${path}/page`, { method: 'PUT', body, unchangedSince: page }).catch((problem) => {
+    if (problem.name !== 'changed_meanwhile') throw problem;
+  });
 }
 
 function restock(t, campaign, page) {
@@ -94,10 +97,8 @@ export async function askTo(action, id) {
   const all = words[document.documentElement.lang];
   const path = campaignPath(id);
   // The numbers in the question must be those of now.
-  const [campaign, page] = await Promise.all([
-    api(path),
-    ['restock', 'publish'].includes(action) && optional(`${path}/page`),
-  ]);
+  const confirmsNumbers = ['restock', 'publish'].includes(action);
+  const [campaign, page] = await Promise.all([api(path), confirmsNumbers && optional(`${path}/page`)]);
   const question = action === 'resume' && 'may_be_missing' in campaign ? 'settle' : action;
   const t = all[question];
   const form = forms[question]?.(t, campaign, page);
@@ -122,7 +123,11 @@ export async function askTo(action, id) {
       find('dialog .effects').innerHTML = html`${effects.map((effect) => html`<li>${effect}</li>`)}`;
     },
     async send(fields) {
-      await api(`${path}/${action}`, { method: 'POST', key, body: form?.body(fields) ?? {} });
+      if (action === 'publish' && page && revisionOf(await api(`${path}/page`)) !== revisionOf(page)) {
+        throw new Problem(412, { type: 'changed_meanwhile' });
+      }
+      const unchangedSince = confirmsNumbers ? campaign : undefined;
+      await api(`${path}/${action}`, { method: 'POST', key, body: form?.body(fields) ?? {}, unchangedSince });
       if (action === 'restock') await updateDescription(campaign);
     },
     explain: (problem) => explain(all, campaign, problem),

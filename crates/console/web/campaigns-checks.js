@@ -37,9 +37,9 @@ function completeChecks({ checks: { ready, checks }, campaign, page }) {
 
 export function Checks(t, data) {
   const checks = completeChecks(data);
-  const Check = ({ name, ok, value }) => html`
+  const Check = ({ name, ok, warning, value }) => html`
     <li class="${!ok && 'bad'}">
-      ${Icon(ok ? 'check' : 'alert')}<span>${t.checkNames[name]}</span><span>${t.check[name](value)}</span>
+      ${Icon(ok && !warning ? 'check' : 'alert')}<span>${t.checkNames[name]}</span><span>${t.check[name](value)}</span>
     </li>`;
   return html`
     <section aria-label="${t.checks}">

@@ -1,6 +1,6 @@
 // Adds a partner's codes to an event. People see what was understood before anything is imported.
 import { ask, find, redraw } from './actions.js';
-import { api, campaignPath } from './api.js';
+import { api, campaignPath, randomKey } from './api.js';
 import { words } from './campaigns-codes-words.js';
 import { DOUBTS, previewCodes, UsedElsewhere } from './code-file.js';
 import { problemText } from './common-words.js';
@@ -97,13 +97,14 @@ export async function readCodes(button, _, page) {
   const preview = await previewCodes(query, body).catch((problem) => show(Unclear(t, problem, query)));
   button.disabled = false;
   if (!preview || !button.isConnected) return;
+  const key = randomKey();
   let answer;
   const isImported = await ask({
     title: t.question(count(preview.count)),
     yes: t.import,
     body: html`${Preview(t, preview)}${UsedElsewhere(preview, page.data.campaign.id)}`,
     async send() {
-      answer = await api(path, { method: 'POST', body });
+      answer = await api(path, { method: 'POST', body, key });
     },
   });
   if (!isImported) return button.focus();

@@ -108,10 +108,14 @@ const ko = {
     claimers: '고객 확인',
     log: '신청 기록',
     events: '외부 연동',
+    coupon_table: '쇼핑몰 쿠폰 테이블',
+    cancellation: '고객의 직접 취소',
   },
   check: {
     opening: ({ state, next }) =>
       next ? timeWords(next.at) : state === 'draft' ? '게시해야 열립니다' : stateWords(state),
+    coupon_table: ({ error }) => error ?? '정상',
+    cancellation: () => '기한 없이 가능, 환불 규정 확인 필요',
     pay: () => '없음, 결제 버튼이 나오지 않음',
     codes: ({ imported, stock }) => `${count(stock)}장에 ${count(imported)}개 등록`,
     page: ({ has_button: hasButton }) => (hasButton ? '버튼 있음' : '버튼 없음, 로그인 연동 필요'),
@@ -284,10 +288,14 @@ const en = {
     claimers: 'Who customers are',
     log: 'Log',
     events: 'Sending to other systems',
+    coupon_table: 'The shop’s coupon table',
+    cancellation: 'Cancellation by customers',
   },
   check: {
     opening: ({ state, next }) =>
       next ? timeWords(next.at) : state === 'draft' ? 'publish it first' : stateWords(state),
+    coupon_table: ({ error }) => error ?? 'good',
+    cancellation: () => 'at any time, whatever your refund rules say',
     pay: () => 'no address, so no button to pay',
     codes: ({ imported, stock }) => `${count(imported)} for a stock of ${count(stock)}`,
     page: ({ has_button: hasButton }) => (hasButton ? 'has its button' : 'no button without a login'),

@@ -24,7 +24,7 @@ import { textOf } from './campaign-texts.js';
 import { hasGeneratedDescription, isSame, unitOf } from './rules.js';
 
 const SHOP_FIELDS = ['shop', 'link', 'color', 'logo', 'language'];
-const ENDS = ['closes_at', 'hold_until', 'valid_until'];
+const ENDS = ['closes_at', 'hold_until', 'cancel_until', 'valid_until'];
 
 const text = (number) => (number ? String(number) : '');
 const span = (seconds, unit = 60) =>
@@ -183,6 +183,7 @@ export function answersOf(campaign, page, keepsKeys = false) {
     hold: span(campaign.hold_seconds),
     hold_for_round: Boolean(campaign.hold_for_round),
     service_confirms: Boolean(campaign.service_confirms),
+    service_cancels: Boolean(campaign.service_cancels),
     waitlist: text(campaign.waitlist),
     claim_again_after_cancel: Boolean(campaign.claim_again_after_cancel),
     unused_coupons: campaign.unused_coupons ?? 'keep',
@@ -207,7 +208,7 @@ export function newAnswers(kind, latest, storeName) {
     draw: { entry: span(1800), stock: '30' },
     pay: { hold: span(600) },
   };
-  const plain = answersOf({ id: '', title: '', stock: 100, per_user_limit: 1 }, shop);
+  const plain = answersOf({ id: '', title: '', stock: 100, per_user_limit: 1, service_cancels: true }, shop);
   const fresh = { kind, suffix: suffix(), urlPrefix: urlPrefixOf(latest), atOnce: false, validity: '30' };
   return { ...plain, ...fresh, ...ofKind[kind] };
 }

@@ -203,6 +203,8 @@ export function definitionOf(answers) {
     hold_until: instant(answers.hold_until),
     hold_for_round: hasRounds(answers) && answers.hold_for_round,
     service_confirms: answers.service_confirms,
+    service_cancels: answers.service_cancels,
+    cancel_until: instant(answers.cancel_until),
     waitlist: Number(answers.waitlist),
     claim_again_after_cancel: answers.claim_again_after_cancel,
     ...validityOf(answers),
@@ -243,6 +245,30 @@ export function gapOf(answers) {
   return Object.keys(gaps).find((question) => gaps[question]);
 }
 
+const isTranslated = (text) => typeof text === 'object' && Object.keys(text).length > 1;
+
+// Whether the page has texts in a language that the form does not show.
+export const hasOtherLanguage = ({ page }) =>
+  [...Object.keys(PAGE_TEXTS), ...PAGE_LISTS].flatMap((field) => page[field] ?? []).some(isTranslated);
+
+// The lines of a list, and for each the stored text that it comes from. An edited line has one only if no other line has moved.
+function linesOf(answers, field) {
+  const [old, lines] = [answers.page[field] ?? [], split(answers[field], '\n')];
+  const before = old.map((text) => textOf(text, answers.lang));
+  const staysInPlace = (line, index) =>
+    line === before[index] || !(before.includes(line) || lines.includes(before[index]));
+  const isInPlace = lines.length === old.length && lines.every(staysInPlace);
+  return { old, lines, origins: isInPlace ? old : lines.map((line) => old[before.indexOf(line)]) };
+}
+
+// A list in which nobody can tell whether a line with another language was edited or replaced.
+export function unclearList(answers) {
+  return PAGE_LISTS.find((field) => {
+    const { old, origins } = linesOf(answers, field);
+    return origins.includes(undefined) && old.some((text) => isTranslated(text) && !origins.includes(text));
+  });
+}
+
 // `answers.page` is the page that the form was filled from. A text in two languages keeps the other one.
 export function offerOf(answers) {
   const { page, lang } = answers;
@@ -260,9 +286,8 @@ export function offerOf(answers) {
   for (const [field, name] of Object.entries(PAGE_TEXTS)) offer[field] = edited(page[field], answers[name].trim());
   for (const field of PAGE_VALUES) offer[field] = answers[field].trim() || undefined;
   for (const field of PAGE_LISTS) {
-    const [old, lines] = [page[field] ?? [], split(answers[field], '\n')];
-    const kept = (line) => old.find((text) => textOf(text, lang) === line);
-    offer[field] = lines.map((line, i) => kept(line) ?? edited(old.length === lines.length ? old[i] : '', line));
+    const { lines, origins } = linesOf(answers, field);
+    offer[field] = lines.map((line, i) => (textOf(origins[i], lang) === line ? origins[i] : edited(origins[i], line)));
   }
   if (answers.urlPrefix) offer.url ??= answers.urlPrefix + idOf(answers);
   if (!gapOf(answers)) offer.description ??= description(stated(definitionOf(answers)), offer);

@@ -28,6 +28,11 @@ const ko = {
     pay: '결제 페이지 주소',
     hold_until: ['결제 마감 시각', '모두 이때까지 결제할 수 있습니다. 그 뒤의 당첨에는 결제 제한 시간을 적용합니다.'],
     hold_for_round: '회차가 끝나면 결제도 마감',
+    service_cancels: [
+      '고객의 직접 취소 막기',
+      '환불 규정을 거치지 않은 취소를 막습니다. 결제 전의 당첨은 포기할 수 있습니다.',
+    ],
+    cancel_until: ['고객 취소 마감 시각', '비워 두면 언제든 취소할 수 있습니다.'],
     service_confirms: ['결제 서버만 확정 가능', '고객이 결제 없이 확정하는 것을 막습니다.'],
     validity: '쿠폰 사용 기한',
     valid_days: '받은 뒤 사용 기간',
@@ -162,6 +167,11 @@ const en = {
     pay: 'Address of the payment page',
     hold_until: ['Deadline for payments', 'Everybody can pay until then. Later winners have the time to pay.'],
     hold_for_round: 'Payments end with the round',
+    service_cancels: [
+      'Only the shop cancels',
+      'Customers cannot get around your refund rules. They can give up an unpaid win.',
+    ],
+    cancel_until: ['Customers can cancel until', 'If it is empty, they always can.'],
     service_confirms: ['Only the payment server confirms', 'Customers cannot confirm without paying.'],
     validity: 'Coupons are valid',
     valid_days: 'Days after the win',

@@ -1,7 +1,7 @@
 // The event that is being edited, and how it gets to the server. Each step is safe to repeat.
 /** @import { Campaign, Schemas } from './api-types.js' */
-import { api, campaignPath, Problem, randomKey, revisionOf } from './api.js';
-import { definitionOf, difference, offerOf, scheduleOf, stated } from './editor-definition.js';
+import { advance, api, campaignPath, Problem, randomKey, revisionOf } from './api.js';
+import { definitionOf, difference, offerOf, scheduleOf, stated, unclearList } from './editor-definition.js';
 import { isSame } from './rules.js';
 
 /** A refusal that the editor finds itself. `name` selects its text. @param {string} field */
@@ -46,8 +46,8 @@ export class Work {
   #attempt;
   /** The page as the server last returned it. @type {Schemas['EventPage']} */
   #storedPage = {};
-  // After a save without an answer, a change on the server may be this form's own.
-  #hasLostAnswer = false;
+  /** Repeats a write that has had no answer, and takes in its result. @type {(() => Promise<void>) | undefined} */
+  #unanswered;
   /** The latest schedule that the server has seen, and its answer. @type {{ schedule: object, answer: Campaign } | undefined} */
   #plan;
 
@@ -124,15 +124,11 @@ export class Work {
   async save() {
     const answers = JSON.stringify(this.answers);
     await this.#checkUnchanged();
+    // After a part of a save, even the answers that the form began with are a change.
+    this.#savedAnswers = '';
     if (!this.campaign) await this.#create();
-    try {
-      await this.#change();
-      await this.#savePage();
-      this.#hasLostAnswer = false;
-    } catch (/** @type {any} */ problem) {
-      this.#hasLostAnswer ||= isUnanswered(problem);
-      throw problem;
-    }
+    await this.#change();
+    await this.#savePage();
     if (this.newFile) await this.#importCodes();
     this.#savedAnswers = JSON.stringify({ ...JSON.parse(answers), id: this.campaign?.id });
   }
@@ -149,18 +145,30 @@ export class Work {
   // A save has several steps. This keeps the first from happening when a later one would be refused.
   async #checkUnchanged() {
     if (!this.campaign) return;
+    const list = unclearList(this.answers);
+    if (list) throw refusal(list, 'two_languages');
+    await this.#unanswered?.();
     const [campaign, page] = await Promise.all([api(this.#path), api(`${this.#path}/page`)]);
     if (!this.isPublished && !campaign.draft) throw refusal('', 'published_meanwhile');
-    if (this.#hasLostAnswer) {
-      this.campaign = campaign;
-      this.#storedPage = page;
-      return;
-    }
     // Publishing shows the whole page. Later, colleagues can change different parts of it.
     const parts = Object.keys(this.isPublished ? this.pageChanges : offerOf(this.answers));
     const hasOtherRules = revisionOf(campaign) !== revisionOf(this.campaign);
     if (hasOtherRules || differsIn(parts, page, this.#storedPage)) throw refusal('', 'changed_meanwhile');
     this.#storedPage = page;
+  }
+
+  /** Sends a write with a key of its own, until it has an answer. So the form always knows what it has changed.
+   * @param {(key: string) => Promise<void>} send */
+  async #write(send) {
+    const key = randomKey();
+    const attempt = async () => {
+      this.#unanswered = undefined;
+      await send(key).catch((problem) => {
+        if (isUnanswered(problem)) this.#unanswered = attempt;
+        throw problem;
+      });
+    };
+    await attempt();
   }
 
   async #planSchedule() {
@@ -180,12 +188,18 @@ export class Work {
 
   async #create() {
     const definition = (this.#attempt ??= definitionOf(this.answers));
-    try {
-      this.campaign = await api('campaigns', { method: 'POST', body: { ...stated(definition), draft: true } });
-    } catch (/** @type {any} */ problem) {
+    const body = { ...stated(definition), draft: true };
+    const campaign = await api('campaigns', { method: 'POST', body }).catch((problem) => {
       if (!isUnanswered(problem)) this.#attempt = undefined;
       throw problem.name === 'campaign_conflict' ? refusal('id', 'taken') : problem;
-    }
+    });
+    this.address = `#campaign=${campaign.id}`;
+    history.replaceState(null, '', this.address);
+    // The same definition succeeds again, whatever a colleague has made of the draft since.
+    const path = campaignPath(campaign.id);
+    const [{ changes }, page] = await Promise.all([api(`${path}/changes`), api(`${path}/page`)]);
+    if (changes.length > 1 || revisionOf(page) !== '"0"') throw refusal('', 'changed_meanwhile');
+    this.campaign = campaign;
     this.#savedDefinition = definition;
     // The draft may be that of an earlier attempt, and these settings never change.
     const {
@@ -198,8 +212,6 @@ export class Work {
     const wanted = definitionOf(this.answers);
     const codes = isImported ? 'file' : 'auto';
     Object.assign(this.answers, { id, codes, code_pattern, service_confirms, claim_again_after_cancel });
-    this.address = `#campaign=${id}`;
-    history.replaceState(null, '', this.address);
     if (!isSame(wanted, definitionOf(this.answers))) throw refusal('', 'created_earlier');
   }
 
@@ -211,14 +223,13 @@ export class Work {
     if (this.answers.repeat === 'daily' && ('rounds' in changes || 'closes_at' in changes)) {
       changes.closes_at = (await this.#planSchedule()).closes_at ?? null;
     }
-    if (JSON.stringify(changes) !== '{}') {
-      this.campaign = await api(`${this.#path}/change`, {
-        method: 'POST',
-        body: changes,
-        unchangedSince: this.campaign,
-      });
-    }
-    this.#savedDefinition = definition;
+    const unchangedSince = this.campaign;
+    await this.#write(async (key) => {
+      if (Object.keys(changes).length) {
+        this.campaign = await api(`${this.#path}/change`, { method: 'POST', body: changes, key, unchangedSince });
+      }
+      this.#savedDefinition = definition;
+    });
   }
 
   async #savePage() {
@@ -227,25 +238,28 @@ export class Work {
     // The call replaces the whole page, and a colleague may have changed another part.
     const page = revisionOf(this.#storedPage) ? this.#storedPage : await api(`${this.#path}/page`);
     const body = { ...page, ...changes };
-    this.#storedPage = await api(`${this.#path}/page`, { method: 'PUT', body, unchangedSince: page });
-    this.#savedOffer = offer;
+    await this.#write(async (key) => {
+      this.#storedPage = await api(`${this.#path}/page`, { method: 'PUT', body, key, unchangedSince: page });
+      this.#savedOffer = offer;
+    });
+  }
+
+  /** @param {string} path @param {string | Blob} body @param {string} key */
+  async #sendCodes(path, body, key) {
+    const unchangedSince = this.campaign ?? {};
+    advance(unchangedSince, await api(`${this.#path}/${path}`, { method: 'POST', body, key, unchangedSince }));
+    this.storedCodes = await api(`${this.#path}/codes?limit=1`);
   }
 
   async #importCodes() {
-    const { bytes, query, found } = this.file;
-    if (!this.isPublished) {
-      // The codes of a published event must stay.
-      await this.#checkUnchanged();
-      // After an interruption, nobody knows which codes the draft has. Publishing then needs a file.
-      this.storedCodes = undefined;
-      await api(`${this.#path}/codes/remove?all=true`, { method: 'POST', body: '' });
-    }
-    const { total } = await api(`${this.#path}/codes?${String(new URLSearchParams(query))}`, {
-      method: 'POST',
-      body: bytes,
+    const { file } = this;
+    if (!this.isPublished) await this.#write((key) => this.#sendCodes('codes/remove?all=true', '', key));
+    await this.#write(async (key) => {
+      // A file that was taken back is sent again only if another one replaces it. If it has arrived, the revision tells.
+      if (this.file !== file && (this.isPublished || !this.newFile)) return;
+      await this.#sendCodes(`codes?${String(new URLSearchParams(file.query))}`, file.bytes, key);
+      if (!this.isPublished && this.storedCodes?.total !== file.found.count) throw refusal('file', 'codes_differ');
+      if (this.file === file) this.file = undefined;
     });
-    this.storedCodes = await api(`${this.#path}/codes?limit=1`);
-    if (!this.isPublished && total !== found.count) throw refusal('file', 'codes_differ');
-    this.file = undefined;
   }
 }

@@ -161,12 +161,16 @@ const ko = {
     addsCodes: (n) => `제휴사 번호 ${n}개를 추가합니다. 이미 등록된 번호는 한 번만 셉니다.`,
     atOnce: '고객에게 바로 적용됩니다.',
   },
+  oneLanguage: (lang) =>
+    `지금은 ${lang === 'ko' ? '한국어' : '영어'} 문구를 고치고 있습니다. 다른 언어의 문구는 그대로이며, 콘솔의 언어를 바꾸고 새로고침하면 고칠 수 있습니다.`,
   afterLastRound: (time) =>
     `마지막 회차가 ${time}에 끝납니다. 종료 시각을 늦춰도 회차는 늘지 않습니다. 시각을 앞당기거나 비워 주세요.`,
   refusals: {
     taken: '이미 있는 ID입니다. 다른 ID를 입력해 주세요.',
     half_typed: '끝까지 입력하거나 모두 지워 주세요.',
     codes_missing: '번호가 수량보다 적습니다. 파일을 올리거나 수량을 줄여 주세요.',
+    two_languages:
+      '다른 언어도 있는 목록입니다. 줄을 고치거나 지우는 일과 추가하는 일을 따로 저장하고, 그 사이에 새로고침해 주세요.',
     codes_differ: '등록된 번호의 수가 파일과 다릅니다. 다시 저장해 주세요.',
     published_meanwhile:
       '그사이 게시된 이벤트라서 저장을 멈췄습니다. 새로고침해 게시된 내용을 확인한 뒤 수정해 주세요.',
@@ -348,12 +352,16 @@ const en = {
     addsCodes: (n) => `Partner codes to add: ${n}. Those that are imported already count once.`,
     atOnce: 'It applies to customers at once.',
   },
+  oneLanguage: (lang) =>
+    `You are editing the ${lang === 'ko' ? 'Korean' : 'English'} texts. The others stay. To edit them, switch the console’s language and reload.`,
   afterLastRound: (time) =>
     `The last round ends on ${time}, and a later closing time adds no round. Choose an earlier time, or clear it.`,
   refusals: {
     taken: 'This ID is taken. Enter another one.',
     half_typed: 'Complete this, or clear it.',
     codes_missing: 'There are fewer codes than coupons. Upload a file, or lower the quantity.',
+    two_languages:
+      'This list has another language too. Edit, remove and add lines in separate saves, and reload in between.',
     codes_differ: 'The number of imported codes differs from the file. Save again.',
     published_meanwhile: 'Saving has stopped, because the event was published meanwhile. Reload, and edit it again.',
     changed_meanwhile: 'Saving has stopped, because the event was changed elsewhere. Reload, and edit it again.',

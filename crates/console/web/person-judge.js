@@ -41,7 +41,7 @@ export function placeOf(data, { rank, round, round_rank: roundRank, draw_entry: 
 }
 
 const ofCoupon = (data, coupon) => ({
-  verdict: couponVerdict(coupon, data.campaign),
+  verdict: couponVerdict(coupon),
   coupon,
   facts: { ...coupon, ...placeOf(data, coupon) },
 });

@@ -98,7 +98,7 @@ const isSame = (coupon, other) => coupon.campaign === other?.campaign && coupon.
 const usableOf = ({ found_by: foundBy, coupons = [], coupon: shown, campaign }) =>
   coupons
     .filter((coupon) => foundBy !== 'code' && !isSame(coupon, shown))
-    .filter((coupon) => coupon.code && couponVerdict(coupon, coupon.offer.campaign) === 'won')
+    .filter((coupon) => coupon.code && couponVerdict(coupon) === 'won')
     .map(({ code, offer }) => (offer.campaign.id === campaign.id ? code : `${code} (${titleOf(offer.campaign)})`));
 
 function Answer(t, data) {
@@ -165,7 +165,7 @@ const couponRows = (t, { coupons = [], coupon: shown, problem, text }) =>
     ]
       .filter(Boolean)
       .join(' · '),
-    state: t.states[couponVerdict(coupon, offer.campaign)],
+    state: t.states[couponVerdict(coupon)],
     isShown: isSame(coupon, shown),
   }));
 
@@ -184,11 +184,11 @@ const Erase = (t) => html`
     <button class="button quiet" data-do="erase">${t.erase}</button>
   </section>`;
 
-const Similar = (t, { similar = [] }) =>
-  Rows(
-    t.similar,
-    similar.map((other) => ({ to: { find: other }, name: other })),
-  );
+const toUser = (user) => ({ to: { find: user }, name: user });
+const Similar = (t, { similar = [], user_of_order: buyer }) => [
+  Rows(t.sameOrder, buyer ? [toUser(buyer)] : []),
+  Rows(t.similar, similar.map(toUser)),
+];
 const Restore = (t, restore) => html`<p class="hint">${Icon('alert')}${t.restore(restore)}</p>`;
 
 function Result(t, data) {

@@ -45,9 +45,9 @@ async function readCoupon(code, campaign, here) {
 /** @type {Record<string, string>} */
 const REFUSALS = { redeemed: 'used', ended: 'expired', useless: 'limit' };
 
-/** @param {Schemas['Win']} coupon @param {Schemas['Campaign']} campaign @param {string} [store] */
-function judge(coupon, campaign, store) {
-  const state = couponVerdict(coupon, campaign);
+/** @param {Schemas['Win']} coupon @param {string} [store] */
+function judge(coupon, store) {
+  const state = couponVerdict(coupon);
   if (state === 'redeemed' && isUnconfirmed(coupon.order)) return { screen: 'redeemed', wasUnanswered: true };
   if (state !== 'won') return { screen: REFUSALS[state] ?? 'cancelled' };
   return store ? { screen: 'elsewhere', store } : { screen: 'usable' };
@@ -58,7 +58,7 @@ async function find(till, code, campaign) {
   try {
     const { coupon, store } = await readCoupon(code, campaign, till.store);
     const offer = await offerOf(coupon.campaign);
-    const verdict = judge(coupon, offer.campaign, store);
+    const verdict = judge(coupon, store);
     return { code, campaign: coupon.campaign, coupon, offer, order: newOrder(), ...verdict };
   } catch (problem) {
     if (!(problem instanceof Problem)) throw problem;

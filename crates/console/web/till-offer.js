@@ -21,9 +21,9 @@ export function stateOf({ state, has_ended: hasEnded, code, issuance }) {
 }
 
 // The state of a coupon, or `useless` if its event allows no further redemption of this size.
-export function couponVerdict(coupon, { redeemed = 0, max_redemptions: most = 0 }) {
+export function couponVerdict(coupon) {
   const state = stateOf(coupon);
-  return state === 'won' && most && redeemed + (coupon.quantity ?? 1) > most ? 'useless' : state;
+  return state === 'won' && coupon.exceeds_redemptions ? 'useless' : state;
 }
 
 // The shop's order of a redemption. A till sends one too, which only tells it from other tills.
