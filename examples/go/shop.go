@@ -4,6 +4,7 @@ package main
 import (
 	"bytes"
 	"cmp"
+	"crypto/rand"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -96,15 +97,16 @@ func showEvent(w http.ResponseWriter, r *http.Request, user string) {
 	http.Redirect(w, r, dibsURL+"/e/"+url.PathEscape(r.PathValue("campaign"))+"#token="+token, http.StatusSeeOther)
 }
 
-// showPayment is the page that the event page links to while a coupon is reserved.
+// showPayment is the page that the event page links to while a coupon is reserved. Each tab has its own order, and only one can pay.
 func showPayment(w http.ResponseWriter, _ *http.Request, _ string) {
-	io.WriteString(w, `<!doctype html><title>Shop</title><form method="post"><button>Pay</button></form>`)
+	fmt.Fprintf(w, `<!doctype html><title>Shop</title>
+		<form method="post"><input type="hidden" name="order" value="%s"><button>Pay</button></form>`, rand.Text())
 }
 
 // pay confirms the coupon. Authorise the payment before, capture it afterwards, and void it after a refusal.
 func pay(w http.ResponseWriter, r *http.Request, user string) {
 	path := "campaigns/" + url.PathEscape(r.PathValue("campaign")) + "/claims/" + url.PathEscape(user) + "/confirm"
-	status, answer, err := dibs(serviceKey, path, struct{}{})
+	status, answer, err := dibs(serviceKey, path, map[string]string{"order": cmp.Or(r.PostFormValue("order"), rand.Text())})
 	switch {
 	case err != nil:
 		http.Error(w, "Press again: "+err.Error(), http.StatusBadGateway)

@@ -1,4 +1,5 @@
 // A shop whose customers get coupons from Dibs. README.md says how to start it.
+import { randomUUID } from 'node:crypto';
 import express from 'express';
 import basicAuth from 'express-basic-auth';
 import jwt from 'jsonwebtoken';
@@ -49,16 +50,18 @@ app.get('/events/:campaign', (req, res) => {
   res.redirect(`${DIBS_URL}/e/${encodeURIComponent(req.params.campaign)}#token=${token}`);
 });
 
-// The event page links to this page while a coupon is reserved.
+// The event page links to this page while a coupon is reserved. Each tab has its own order, and only one can pay.
 app.get('/pay/:campaign', (req, res) => {
-  res.send('<!doctype html><title>Shop</title><form method="post"><button>Pay</button></form>');
+  res.send(`<!doctype html><title>Shop</title>
+    <form method="post"><input type="hidden" name="order" value="${randomUUID()}"><button>Pay</button></form>`);
 });
 
-app.post('/pay/:campaign', async (req, res) => {
+app.post('/pay/:campaign', express.urlencoded(), async (req, res) => {
   const campaign = encodeURIComponent(req.params.campaign);
   const user = encodeURIComponent(req.auth.user);
   // Authorise the payment before this call. Capture it after the confirmation, and void it after a refusal.
-  const { ok, answer } = await dibs(DIBS_SERVICE_KEY, `campaigns/${campaign}/claims/${user}/confirm`);
+  const path = `campaigns/${campaign}/claims/${user}/confirm`;
+  const { ok, answer } = await dibs(DIBS_SERVICE_KEY, path, { order: req.body?.order ?? randomUUID() });
   if (!ok) return res.status(answer.status).type('text').send(`You have not paid. ${answer.title}`);
   // The event page shows the code.
   res.redirect(303, `/events/${campaign}`);

@@ -4,6 +4,7 @@ import sqlite3
 from contextlib import closing
 from datetime import datetime, timedelta, timezone
 from urllib.parse import quote
+from uuid import uuid4
 
 import jwt
 import requests
@@ -59,14 +60,16 @@ def event(campaign):
 
 @app.get("/pay/<campaign>")
 def payment(campaign):
-    """The event page links to this page while a coupon is reserved."""
-    return '<!doctype html><title>Shop</title><form method="post"><button>Pay</button></form>'
+    """The event page links to this page while a coupon is reserved. Each tab has its own order, and only one can pay."""
+    return f"""<!doctype html><title>Shop</title>
+        <form method="post"><input type="hidden" name="order" value="{uuid4()}"><button>Pay</button></form>"""
 
 
 @app.post("/pay/<campaign>")
 def pay(campaign):
     """Authorise the payment before Dibs confirms the coupon. Capture it afterwards, and void it after a refusal."""
-    is_confirmed, answer = dibs(SERVICE_KEY, f"campaigns/{quote(campaign, safe='')}/claims/{quote(g.user, safe='')}/confirm")
+    path = f"campaigns/{quote(campaign, safe='')}/claims/{quote(g.user, safe='')}/confirm"
+    is_confirmed, answer = dibs(SERVICE_KEY, path, {"order": request.form.get("order") or str(uuid4())})
     if not is_confirmed:
         return f"You have not paid. {answer['title']}", answer["status"]
     return event(campaign)  # with the code

@@ -15,13 +15,13 @@ from dibs_client.models import (
     AdvanceClock,
     Campaign,
     ClaimRequest,
+    Confirm,
     CreateCampaign,
     DrawSeed,
     ImportedCodes,
     MovedClock,
     Redeem,
     Waiting,
-    WhichWin,
     Win,
 )
 from dibs_client.types import File, Response
@@ -79,7 +79,7 @@ class PythonClient(unittest.TestCase):
         win = expect(Win, answer)
         if definition.hold_seconds:
             self.assertEqual(win.state, "held")
-            win = expect(Win, confirm.sync_detailed(id, request.user, client=dibs, body=WhichWin(rank=win.rank)))
+            win = expect(Win, confirm.sync_detailed(id, request.user, client=dibs, body=Confirm(rank=win.rank)))
         self.assertEqual(win.state, "won")
         self.assertEqual(win.to_dict().get("choice"), recipe.claim.get("choice"))
 
