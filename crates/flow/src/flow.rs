@@ -26,7 +26,7 @@ use crate::{
     config::FlowConfig,
     decider,
     error::FlowError,
-    identity::{Mismatch, compare_unnamed},
+    identity::{Mismatch, REPLACED_FILE, compare_unnamed},
     intake::CommandError,
     issuer::{IssueError, Issuer, IssuerStorage, Issuing},
     issuing::Issuers,
@@ -377,17 +377,31 @@ impl Flow {
         {
             return Err(other);
         }
-        let mut has_lost_end = false;
+        let (mut has_lost_end, mut is_compared) = (false, true);
         for partition in &self.partitions {
             match partition.compare_ledger(ledger, &self.codes.installation()).await {
                 Ok(Some(other @ Mismatch::Installation { .. })) => return Err(other),
                 Ok(Some(_)) if self.cluster.is_some() => {}
                 Ok(Some(other)) if partition.is_restored_from(&other).await => has_lost_end = true,
-                Ok(Some(other)) => return Err(other.explain(&partition.state(), self.clock.now())),
-                Ok(None) | Err(_) => {}
+                Ok(Some(other)) => {
+                    return Err(other.explain(&partition.state(), self.clock.now()).remember(&self.store));
+                }
+                Ok(None) => {}
+                Err(_) => is_compared = false,
             }
         }
+        if is_compared
+            && self.was_replaced()
+            && let Err(error) = self.store.remove(REPLACED_FILE)
+        {
+            tracing::error!(%error, "cannot remove {REPLACED_FILE} from the data folder");
+        }
         Ok(has_lost_end)
+    }
+
+    /// Whether another server has taken over, and [`Flow::check_ledger`] has accepted no ledger since.
+    pub fn was_replaced(&self) -> bool {
+        matches!(self.store.get(REPLACED_FILE), Ok(Some(_)))
     }
 
     /// The partition of a campaign.

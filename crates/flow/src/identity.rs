@@ -26,6 +26,9 @@ const NEXT_STEP: &str = "Leave the ledger as it is: it may have the only record 
 /// A restore that is this far in the future was made with a wrong clock, in days.
 const WRONG_CLOCK_DAYS: u32 = 1;
 
+/// Exists in the data folder after [`Mismatch::TakenOver`], until a ledger proves to belong to the log.
+pub(crate) const REPLACED_FILE: &str = "replaced";
+
 /// Why a ledger does not belong to a log.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Mismatch {
@@ -100,6 +103,16 @@ impl Mismatch {
             Some(at) => Mismatch::TakenOver((now.0 - at.0).max(0) / 60_000),
             None => self,
         }
+    }
+
+    /// Lets the folder remember a take-over, because the ledger may be away at the next start.
+    pub(crate) fn remember(self, store: &Store) -> Mismatch {
+        if matches!(self, Mismatch::TakenOver(_))
+            && let Err(error) = store.put(REPLACED_FILE, b"")
+        {
+            tracing::error!(%error, "cannot note that this server was replaced. Disable its service");
+        }
+        self
     }
 
     fn restored_at(&self) -> Option<Timestamp> {

@@ -170,7 +170,8 @@ impl<L: Ledger> Issuers<L> {
 
     /// Ends the process, because new winners would get the ranks and codes of others. Never returns.
     async fn fail(&self, partition: &Partition, mismatch: Mismatch) {
-        let mismatch = mismatch.explain(&partition.state(), partition.clock.now());
+        let mismatch =
+            mismatch.explain(&partition.state(), partition.clock.now()).remember(&self.storage.store);
         self.failed.send_replace(Some(mismatch.to_string()));
         std::future::pending().await
     }

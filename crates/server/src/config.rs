@@ -140,6 +140,8 @@ pub(crate) struct ServerConfig {
     /// SCRAM users to create, in the format of Kafka's `--add-scram`.
     pub(crate) kafka_users: Vec<Redacted>,
     pub(crate) ledger: LedgerUrl,
+    /// Whether no setting has named it.
+    pub(crate) has_default_ledger: bool,
     pub(crate) ledger_server: ServerOptions,
     pub(crate) coupon_table: Option<CouponTable>,
     /// Where events are published. `None` if they stay in the outbox.
@@ -216,6 +218,7 @@ impl ServerConfig {
             kafka_settings,
             kafka_users,
             ledger,
+            has_default_ledger: settings.has_default_ledger,
             ledger_server,
             events,
             api: ApiConfig {

@@ -24,11 +24,7 @@ use crate::{clock::check_clock, error::InvalidConfig, ledger::outbox_of};
 
 const SECRET_FILE: &str = "secret.key";
 /// The default ledger.
-pub(crate) const LEDGER_FILE: &str = "ledger.db";
-/// Exists if the latest server has used another ledger, although the folder has the default one.
-const UNUSED_LEDGER_FILE: &str = "ledger.unused";
-/// Exists if the latest server has written a coupon table of the shop.
-const COUPON_TABLE_FILE: &str = "coupon-table.used";
+pub const LEDGER_FILE: &str = "ledger.db";
 /// Files that need private permissions of their own, because operators copy them out of the data folder.
 const PRIVATE_FILES: [&str; 2] = [SECRET_FILE, "scram.credentials"];
 
@@ -181,58 +177,6 @@ fn with_claims(folder: &Path, store: Arc<Store>) -> anyhow::Result<Arc<Store>> {
 
 fn missing(folder: &Path, name: &str) -> anyhow::Error {
     anyhow!("{} is not a Dibs data folder: {name} is missing", folder.display())
-}
-
-/// Records whether the server uses the default ledger of its folder, and a coupon table. After a move to another database, that file stays.
-/// Without `writes_table`, the settings do not mention a table.
-pub(crate) fn note_ledger(
-    store: &Store,
-    folder: &Path,
-    ledger: &DatabaseUrl,
-    writes_table: Option<bool>,
-) -> anyhow::Result<()> {
-    let is_unused = folder.join(LEDGER_FILE).canonicalize().is_ok_and(|own| match ledger {
-        DatabaseUrl::Sqlite(file) => file.canonicalize().ok() != Some(own),
-        DatabaseUrl::Postgres(_) | DatabaseUrl::Mysql(_) => true,
-    });
-    if has_ledger_elsewhere(folder)
-        && *ledger == DatabaseUrl::Sqlite(folder.join(LEDGER_FILE))
-        && !store.topics().is_empty()
-    {
-        tracing::warn!(
-            "the coupons of this log are not in {LEDGER_FILE} yet. If you use a database server, add --ledger"
-        );
-    }
-    if has_coupon_table(folder) && writes_table.is_none() {
-        tracing::warn!(
-            "this folder has filled a coupon table. Without --coupon-table, that table gets no more changes, \
-             and cancellations that need its rows wait. To give the table up, start once with --coupon-table off"
-        );
-    }
-    let writes_table = writes_table.unwrap_or_else(|| has_coupon_table(folder));
-    for (name, is_wanted) in [(UNUSED_LEDGER_FILE, is_unused), (COUPON_TABLE_FILE, writes_table)] {
-        let noted = match (is_wanted, folder.join(name).exists()) {
-            (true, false) => store.put(name, b""),
-            (false, true) => store.remove(name),
-            _ => Ok(()),
-        };
-        noted.with_context(|| format!("cannot change {name} in {}", folder.display()))?;
-    }
-    Ok(())
-}
-
-/// What an audit without the settings of that table leaves out.
-pub const UNCOMPARED_TABLE: &str = "the coupon table that this folder has filled. Add --coupon-table";
-
-/// Whether a server of a folder has written a coupon table of the shop, and none has given it up.
-pub fn has_coupon_table(folder: &Path) -> bool {
-    folder.join(COUPON_TABLE_FILE).exists()
-}
-
-/// Whether a folder has a log whose coupons are not in its default ledger.
-pub fn has_ledger_elsewhere(folder: &Path) -> bool {
-    let has = |name| folder.join(name).exists();
-    has(TOPICS_FILE) && (!has(LEDGER_FILE) || has(UNUSED_LEDGER_FILE))
 }
 
 /// Returns what erases in a data folder and in its ledger.

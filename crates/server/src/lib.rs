@@ -23,6 +23,7 @@ mod event_relay;
 mod event_topic;
 mod host;
 mod ledger;
+pub mod memory;
 mod presses;
 mod rehearsal;
 mod reload;

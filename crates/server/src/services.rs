@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use anyhow::{Context, anyhow};
+use anyhow::{Context, anyhow, bail};
 use dibs_audit::audit;
 use dibs_broker::Broker;
 use dibs_client::ClientConfig;
@@ -32,6 +32,7 @@ use crate::{
     event_topic::publisher,
     host::host_functions,
     ledger::{check_table_for_tests, open_ledger},
+    memory,
     presses::PressThread,
     take_over::TakeOver,
     test_clock::TimedParts,
@@ -71,7 +72,7 @@ impl Services {
         let store = open_folder(&config).await?;
         let secret = data::load_secret(&store, config.secret.clone())?;
         let ledger =
-            Arc::new(open_ledger(&config.ledger, &config.ledger_server, config.coupon_table.take())?);
+            Arc::new(open_ledger(&config.ledger, &config.ledger_server, config.coupon_table.clone())?);
         let remote = config.cluster.as_ref().map(|cluster| cluster.client.clone());
         let cluster = match config.cluster.take() {
             Some(cluster) => Some(KafkaLog::connect(store.clone(), cluster).await?),
@@ -114,7 +115,7 @@ impl Services {
         let host = host_functions(
             settings,
             &config,
-            auditor(&config, flow.clone(), ledger.clone()),
+            auditor(flow.clone(), ledger.clone()),
             &ledger,
             names,
             erasures,
@@ -206,6 +207,7 @@ impl Services {
 /// Opens the data folder, unless the clock or the settings do not fit it.
 async fn open_folder(config: &ServerConfig) -> anyhow::Result<Arc<Store>> {
     let (folder, wants_test_clock) = (&config.data, config.flow.has_test_clock);
+    memory::check(config).context(InvalidConfig)?;
     check_start(folder, config.confirmed_time)?;
     // Opening a copy takes it over, which cannot be undone. The start reports a copy that cannot be read.
     if dibs_backup::is_copy(folder)
@@ -224,8 +226,6 @@ async fn open_folder(config: &ServerConfig) -> anyhow::Result<Arc<Store>> {
     };
     data::check_kind(&store, folder, wants_test_clock)?;
     note_time(&store);
-    let writes_table = config.flow.is_checkout_in_shop.map(|_| config.coupon_table.is_some());
-    data::note_ledger(&store, folder, &config.ledger, writes_table)?;
     Ok(store)
 }
 
@@ -247,6 +247,7 @@ async fn start_issuing(
     let take_over =
         TakeOver { flow: flow.clone(), ledger: ledger.clone(), missing_wins: config.missing_wins };
     let task = if is_single { take_over.start(has_lost_end, stopped).await? } else { None };
+    memory::note(flow.store(), config)?;
     flow.issue_into(ledger)?;
     Ok(task)
 }
@@ -318,15 +319,10 @@ fn cancel_coupon(flow: Arc<Flow>) -> CancelCoupon {
 }
 
 /// Returns the function that compares the log with this ledger.
-fn auditor(config: &ServerConfig, flow: Arc<Flow>, ledger: Arc<AnyLedger>) -> Auditor {
-    let lacks_table = config.flow.is_checkout_in_shop.is_none() && data::has_coupon_table(&config.data);
+fn auditor(flow: Arc<Flow>, ledger: Arc<AnyLedger>) -> Auditor {
     Box::new(move || {
         let (flow, ledger) = (flow.clone(), ledger.clone());
-        Box::pin(async move {
-            let mut result = audit(flow.store(), &*ledger, flow.codes()).await?;
-            result.not_compared.extend(lacks_table.then(|| data::UNCOMPARED_TABLE.into()));
-            Ok(result)
-        })
+        Box::pin(async move { audit(flow.store(), &*ledger, flow.codes()).await })
     })
 }
 
@@ -336,13 +332,22 @@ fn auditor(config: &ServerConfig, flow: Arc<Flow>, ledger: Arc<AnyLedger>) -> Au
 /// ledger is only unavailable, the server starts without it, because claims are decided from the log.
 async fn check_ledger(url: &LedgerUrl, ledger: &AnyLedger, flow: &Flow) -> anyhow::Result<bool> {
     let reason = match tokio::time::timeout(LEDGER_OPEN_TIMEOUT, ledger.ready()).await {
-        Ok(Ok(())) => return Ok(flow.check_ledger(ledger).await?),
+        Ok(Ok(())) => match flow.check_ledger(ledger).await? {
+            _ if flow.was_replaced() => format!("{url} cannot be read"),
+            has_lost_end => return Ok(has_lost_end),
+        },
         Ok(Err(error)) if !error.is_transient() => {
             return Err(error).context("cannot open the ledger");
         }
         Ok(Err(error)) => error.to_string(),
         Err(_) => format!("{url} is still being opened"),
     };
+    if flow.was_replaced() {
+        bail!(
+            "another server has taken over from this one, and the ledger cannot tell whether that still holds: {reason}. This one must \
+             stay stopped"
+        );
+    }
     tracing::warn!(
         "the ledger is not available: {reason}. Claims are decided without it, and their coupons are written later"
     );

@@ -14,7 +14,10 @@ use dibs_flow::load_codes;
 use dibs_keys::Secret;
 use dibs_ledger::{AnyLedger, Ledger, ServerOptions};
 use dibs_log::Store;
-use dibs_server::{data, open_ledger};
+use dibs_server::{
+    data::{self, LEDGER_FILE},
+    memory, open_ledger,
+};
 use dibs_sql::DatabaseUrl as LedgerUrl;
 use serde_json::json;
 
@@ -22,9 +25,6 @@ use super::{
     api_client::ApiClient, campaign::draw_audit, ledger::LedgerLogin, outcome::Outcome,
     process::raise_open_file_limit, secret::InstallationSecret,
 };
-
-/// The SQLite ledger in a data folder.
-const LEDGER_FILE: &str = "ledger.db";
 
 /// `dibs audit`
 #[derive(clap::Args)]
@@ -114,7 +114,7 @@ fn audit_folder(command: &AuditCommand, folder: &Path) -> anyhow::Result<Audit> 
     let (store, view) = data::open_to_read(folder)?;
     let secret = command.secret.load(&store)?;
     let own = folder.join(LEDGER_FILE);
-    let mut url = command.ledger.clone().unwrap_or_else(|| LedgerUrl::Sqlite(own.clone()));
+    let mut url = command.ledger.clone().map_or_else(|| memory::default_ledger(folder), Ok)?;
     if let LedgerUrl::Sqlite(path) = &url
         && !path.is_file()
     {
@@ -129,8 +129,8 @@ fn audit_folder(command: &AuditCommand, folder: &Path) -> anyhow::Result<Audit> 
         url = LedgerUrl::Sqlite(copy);
     }
     let mut result = compare(&store, &secret, command.login.open(&url, command.coupon_table.as_deref()))?;
-    if command.coupon_table.is_none() && data::has_coupon_table(folder) {
-        result.not_compared.push(data::UNCOMPARED_TABLE.into());
+    if command.coupon_table.is_none() && memory::has_coupon_table(folder) {
+        result.not_compared.push("the coupon table that this folder has filled. Add --coupon-table".into());
     }
     if let Some(file) = &command.receipts {
         let text =

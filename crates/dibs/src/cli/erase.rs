@@ -11,7 +11,7 @@ use dibs_cluster::COPIED_TOPICS_FILE;
 use dibs_erasure::{Erased, Eraser, Request};
 use dibs_flow::CLAIMS_TOPIC;
 use dibs_model::UserId;
-use dibs_server::{data, socket};
+use dibs_server::{data, memory, socket};
 use dibs_sql::DatabaseUrl;
 
 use super::{
@@ -146,7 +146,7 @@ impl EraseCommand {
         request.check_for_folder()?;
         let url = match &self.ledger {
             Some(url) => url.parse().map_err(|error| anyhow!("--ledger: {error}"))?,
-            None => DatabaseUrl::Sqlite(folder.join("ledger.db")),
+            None => memory::default_ledger(folder)?,
         };
         if matches!(&url, DatabaseUrl::Sqlite(file) if !file.is_file()) {
             bail!("the ledger {url} does not exist: set --ledger as for `dibs serve`");

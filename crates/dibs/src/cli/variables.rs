@@ -9,7 +9,7 @@ use clap::{Arg, ArgMatches, CommandFactory, FromArgMatches, error::ErrorKind, pa
 use dibs_cluster::COPIED_TOPICS_FILE;
 use dibs_server::{
     config::{CLUSTER_SCHEME, ServerSettings},
-    data::{has_coupon_table, has_ledger_elsewhere},
+    memory::{has_coupon_table, has_ledger_elsewhere},
 };
 
 use super::{Command, Dibs};

@@ -350,7 +350,6 @@ fn data_that_does_not_fit_the_table_and_an_empty_variable_are_refused_before_any
         expect_exit(&serve.env("DIBS_COUPON_TABLE", "").output().unwrap(), 2)
             .contains("your coupon table would get no more rows")
     );
-    Server::start_in(folder.path(), &[]).wait_for_log("that table gets no more changes");
 }
 
 #[test]

@@ -34,6 +34,7 @@ mod limits;
 mod lists;
 mod login;
 mod logs;
+mod memory;
 mod offers;
 mod old_campaigns;
 mod operate;

@@ -206,9 +206,10 @@ const UPHEAVALS: [fn(&mut Shop, &Shape); 7] = [
     },
     |shop, _| {
         shop.server.stop();
+        // As on a new node of a cluster.
+        fs::remove_file(shop.folder.path().join("coupon-table.used")).unwrap();
         shop.server = Shop::start_with(&shop.folder, &[]);
         as_customer(&shop.api(), "kim", "c/claims/me/cancel").expect_problem(503, "cancellation_pending");
-        assert!(shop.api().post("/v1/audit", &Value::Null).text().contains("Add --coupon-table"));
         shop.server.stop();
         shop.server = Shop::start(&shop.folder);
     },

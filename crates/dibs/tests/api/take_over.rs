@@ -157,7 +157,14 @@ fn a_standby_takes_back_what_a_shared_ledger_knows() {
 
     // The first server was not dead. It must neither sell on nor come back.
     assert_eq!(first.wait().code(), Some(3), "{}", first.log());
-    assert!(refusal(first.folder(), &ledger).contains("another server has taken over"));
+    let away = "postgres://dibs@127.0.0.1:1/shop";
+    for ledger in [Path::new(away), &ledger, Path::new(away)] {
+        assert!(refusal(first.folder(), ledger).contains("another server has taken over"));
+    }
+    let new = folder.path().join("new.db");
+    for ledger in [text(&new), away] {
+        Server::start_in(first.folder(), &["--ledger", ledger]).stop();
+    }
 }
 
 #[test]

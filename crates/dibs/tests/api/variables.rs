@@ -78,14 +78,15 @@ fn an_empty_ledger_is_refused_while_the_folder_is_used_with_another_one() {
     let (data, other) = (folder.path().join("data"), folder.path().join("other.db"));
     let serve = format!("serve --print-config --data {}", data.display());
     let use_other = || Server::start_in(&data, &["--ledger", other.to_str().unwrap()]).stop();
+    let use_own = || Server::start_in(&data, &["--ledger", data.join("ledger.db").to_str().unwrap()]).stop();
     use_other();
     expect_refusal(&serve, "DIBS_LEDGER");
-    Server::start_in(&data, &[]).stop();
+    use_own();
     Server::start_with_env(&data, &[], &[("DIBS_LEDGER", "")]).stop();
     // After a move, the folder still has its old ledger.
     use_other();
     expect_refusal(&serve, "DIBS_LEDGER");
     expect_refusal(&format!("erase --user kim --data {}", data.display()), "DIBS_LEDGER");
-    Server::start_in(&data, &[]).stop();
+    use_own();
     expect_exit(&run(&serve, &["DIBS_LEDGER"]), 0);
 }

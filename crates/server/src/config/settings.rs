@@ -18,263 +18,298 @@ pub const CLUSTER_SCHEME: &str = "kafka://";
 #[serde(deny_unknown_fields)]
 pub struct ServerSettings {
     /// Folder for all data: the log, snapshots, the secret and the ledger [default: dibs-data]
-    #[arg(long, env = "DIBS_DATA", value_name = "DIR")]
+    #[arg(long, env = "DIBS_DATA", value_name = "DIR", help_heading = "Data")]
     pub data: Option<PathBuf>,
 
     /// Where the log is: a folder, or a Kafka cluster as kafka://HOST:PORT,HOST:PORT,... [default: the data folder]
-    #[arg(long, env = "DIBS_LOG", value_name = "DIR|URL")]
+    #[arg(long, env = "DIBS_LOG", value_name = "DIR|URL", help_heading = "Data")]
     pub log: Option<String>,
 
     /// File with settings for the connection to the Kafka cluster, in the format of Kafka's client.properties
-    #[arg(long, env = "DIBS_LOG_CONFIG", value_name = "FILE")]
+    #[arg(long, env = "DIBS_LOG_CONFIG", value_name = "FILE", help_heading = "Data")]
     pub log_config: Option<PathBuf>,
 
     /// Address of the HTTP API. Port 0 selects a free port [default: 127.0.0.1:8080]
-    #[arg(long, env = "DIBS_LISTEN", value_name = "ADDR:PORT")]
+    #[arg(long, env = "DIBS_LISTEN", value_name = "ADDR:PORT", help_heading = "Network")]
     pub listen: Option<String>,
 
     /// Second address that serves only what customers need: event pages, the status of a campaign, and their own claims [default:
     /// none]
-    #[arg(long, env = "DIBS_PUBLIC_LISTEN", value_name = "ADDR:PORT")]
+    #[arg(long, env = "DIBS_PUBLIC_LISTEN", value_name = "ADDR:PORT", help_heading = "Network")]
     pub public_listen: Option<String>,
 
     /// Serve HTTPS with the certificate in this PEM file, followed by its chain. Read again when it changes. Beside --public-listen,
     /// a --listen on the loopback address stays HTTP [default: HTTP]
-    #[arg(long, env = "DIBS_TLS_CERT", value_name = "FILE")]
+    #[arg(long, env = "DIBS_TLS_CERT", value_name = "FILE", help_heading = "Network")]
     pub tls_cert: Option<PathBuf>,
 
     /// PEM file with the private key of --tls-cert, not encrypted
-    #[arg(long, env = "DIBS_TLS_KEY", value_name = "FILE")]
+    #[arg(long, env = "DIBS_TLS_KEY", value_name = "FILE", help_heading = "Network")]
     pub tls_key: Option<PathBuf>,
 
     /// Address for Kafka clients, such as 127.0.0.1:9092. Port 0 selects a free port [default: no Kafka clients]
-    #[arg(long, env = "DIBS_KAFKA_LISTEN", value_name = "HOST:PORT")]
+    #[arg(long, env = "DIBS_KAFKA_LISTEN", value_name = "HOST:PORT", help_heading = "Kafka clients")]
     pub kafka_listen: Option<String>,
 
     /// Broker setting for Kafka clients, named as in Apache Kafka, such as num.partitions=4. Can be repeated
-    #[arg(long, value_name = "NAME=VALUE")]
+    #[arg(long, value_name = "NAME=VALUE", help_heading = "Kafka clients")]
     #[serde(default)]
     pub kafka_set: Vec<KafkaSetting>,
 
     /// File with broker settings for Kafka clients, in the format of Kafka's server.properties
-    #[arg(long, env = "DIBS_KAFKA_CONFIG", value_name = "FILE")]
+    #[arg(long, env = "DIBS_KAFKA_CONFIG", value_name = "FILE", help_heading = "Kafka clients")]
     pub kafka_config: Option<PathBuf>,
 
     /// Create a user with a password for SCRAM logins of Kafka clients, such as
     /// SCRAM-SHA-512=[name=alice,password=secret]. Can be repeated
-    #[arg(long, value_name = "MECHANISM=[…]")]
+    #[arg(long, value_name = "MECHANISM=[…]", help_heading = "Kafka clients")]
     #[serde(default)]
     pub kafka_add_scram: Vec<Redacted>,
 
     /// Database of issued coupons: sqlite:PATH, postgres://USER@HOST/DATABASE or mysql://USER@HOST/DATABASE [default:
     /// ledger.db in the data folder]
-    #[arg(long, env = "DIBS_LEDGER", value_name = "URL", hide_env_values = true)]
+    #[arg(long, env = "DIBS_LEDGER", value_name = "URL", hide_env_values = true, help_heading = "Ledger")]
     pub ledger: Option<LedgerSetting>,
 
+    /// Whether [`ServerSettings::with_defaults`] has chosen the ledger.
+    #[arg(skip)]
+    #[serde(skip)]
+    pub has_default_ledger: bool,
+
     /// Password for the ledger. Other users of this machine can see flags, so use the variable or a file
-    #[arg(long, env = "DIBS_LEDGER_PASSWORD", value_name = "TEXT", hide_env_values = true)]
+    #[arg(
+        long,
+        env = "DIBS_LEDGER_PASSWORD",
+        value_name = "TEXT",
+        hide_env_values = true,
+        help_heading = "Ledger"
+    )]
     pub ledger_password: Option<Redacted>,
 
     /// File with the password for the ledger
-    #[arg(long, env = "DIBS_LEDGER_PASSWORD_FILE", value_name = "FILE", conflicts_with = "ledger_password")]
+    #[arg(
+        long,
+        env = "DIBS_LEDGER_PASSWORD_FILE",
+        value_name = "FILE",
+        conflicts_with = "ledger_password",
+        help_heading = "Ledger"
+    )]
     pub ledger_password_file: Option<PathBuf>,
 
     /// Maximum number of connections to a database server, whatever the number of partitions [default: 4]
-    #[arg(long, env = "DIBS_LEDGER_CONNECTIONS", value_name = "N")]
+    #[arg(long, env = "DIBS_LEDGER_CONNECTIONS", value_name = "N", help_heading = "Ledger")]
     pub ledger_connections: Option<usize>,
 
     /// How much longer than a small transaction a large one may take in a database server. Dibs writes fewer coupons at
     /// once if it takes longer. 0 uses the full speed of the server [default: 25]
-    #[arg(long, env = "DIBS_LEDGER_LATENCY_MS", value_name = "MS")]
+    #[arg(long, env = "DIBS_LEDGER_LATENCY_MS", value_name = "MS", help_heading = "Ledger")]
     pub ledger_latency_ms: Option<u64>,
 
     /// File that names your own coupon table in the ledger's database and what goes into its columns, in TOML. `off`
     /// gives up a table that an earlier start had [default: none]
-    #[arg(long, env = "DIBS_COUPON_TABLE", value_name = "FILE")]
+    #[arg(long, env = "DIBS_COUPON_TABLE", value_name = "FILE", help_heading = "Ledger")]
     pub coupon_table: Option<PathBuf>,
 
     /// Where events such as "issued" and "sold_out" go: a topic, or a webhook as https://... With "off" they stay in the
     /// ledger's outbox table, for a relay of your own [default: dibs.coupons]
-    #[arg(long, env = "DIBS_EVENTS", value_name = "TOPIC|URL|off")]
+    #[arg(long, env = "DIBS_EVENTS", value_name = "TOPIC|URL|off", help_heading = "Events and pages")]
     pub events: Option<String>,
 
     /// Record key of events: user or campaign. Events with the same key stay in order [default: user]
-    #[arg(long, env = "DIBS_EVENT_KEY", value_name = "user|campaign")]
+    #[arg(long, env = "DIBS_EVENT_KEY", value_name = "user|campaign", help_heading = "Events and pages")]
     pub event_key: Option<String>,
 
     /// File with the secret that signs webhooks: whsec_ and a key in base64 (Standard Webhooks). While you replace it, the
     /// file has both
-    #[arg(long, env = "DIBS_WEBHOOK_SECRET_FILE", value_name = "FILE")]
+    #[arg(long, env = "DIBS_WEBHOOK_SECRET_FILE", value_name = "FILE", help_heading = "Events and pages")]
     pub webhook_secret_file: Option<PathBuf>,
 
     /// File with certificates of authorities that the webhook may use, in PEM [default: those of the system]
-    #[arg(long, env = "DIBS_WEBHOOK_CA_FILE", value_name = "FILE")]
+    #[arg(long, env = "DIBS_WEBHOOK_CA_FILE", value_name = "FILE", help_heading = "Events and pages")]
     pub webhook_ca_file: Option<PathBuf>,
 
     /// Address of a drand chain, from which the server fetches the seed of each draw, and draws by itself. The public one is
     /// https://api.drand.sh/52db9ba70e0cc0f6eaf7803dd07447a1f5477735fd3f661792ba94600c84e971 [default: an operator draws]
-    #[arg(long, env = "DIBS_BEACON", value_name = "URL")]
+    #[arg(long, env = "DIBS_BEACON", value_name = "URL", help_heading = "Events and pages")]
     pub beacon: Option<String>,
 
     /// File with the definitions of sagas, in TOML. `dibs saga check FILE` validates it [default: no sagas]
-    #[arg(long, env = "DIBS_SAGAS", value_name = "FILE")]
+    #[arg(long, env = "DIBS_SAGAS", value_name = "FILE", help_heading = "Events and pages")]
     pub sagas: Option<PathBuf>,
 
     /// File with the name, logo, colour and texts of the shop on its event pages, in TOML [default: only the campaign's title]
-    #[arg(long, env = "DIBS_EVENT_PAGE", value_name = "FILE")]
+    #[arg(long, env = "DIBS_EVENT_PAGE", value_name = "FILE", help_heading = "Events and pages")]
     pub event_page: Option<PathBuf>,
 
     /// API key with all permissions: at least 16 ASCII characters without spaces. Required unless the server listens
     /// on a loopback address
-    #[arg(long, env = "DIBS_ADMIN_KEY", value_name = "KEY", hide_env_values = true)]
+    #[arg(long, env = "DIBS_ADMIN_KEY", value_name = "KEY", hide_env_values = true, help_heading = "Logins")]
     pub admin_key: Option<Redacted>,
 
     /// HTTP header that contains the user's ID. Use it only behind a gateway that sets this header
-    #[arg(long, env = "DIBS_USER_HEADER", value_name = "NAME")]
+    #[arg(long, env = "DIBS_USER_HEADER", value_name = "NAME", help_heading = "Logins")]
     pub user_header: Option<String>,
 
     /// Give each browser that opens an event page a user of its own, by a cookie. For trials on this machine: only with a
     /// loopback address
-    #[arg(long, env = "DIBS_DEMO_USERS")]
+    #[arg(long, env = "DIBS_DEMO_USERS", help_heading = "Logins")]
     #[serde(default)]
     pub demo_users: bool,
 
     /// Let tests move the time forward with POST /v1/clock/advance. Needs loopback addresses and a new data folder, which then
     /// works only with this flag
-    #[arg(long, env = "DIBS_TEST_CLOCK")]
+    #[arg(long, env = "DIBS_TEST_CLOCK", help_heading = "Data")]
     #[serde(default)]
     pub test_clock: bool,
 
     /// Let only the shop's backend claim, confirm and cancel, with an API key of the role service
-    #[arg(long, env = "DIBS_BACKEND_ONLY")]
+    #[arg(long, env = "DIBS_BACKEND_ONLY", help_heading = "Logins")]
     #[serde(default)]
     pub backend_only: bool,
 
     /// File or URL with the public keys that verify users' JWTs: a JWKS, or a PEM public key or certificate
-    #[arg(long, env = "DIBS_JWT_KEY", value_name = "FILE|URL")]
+    #[arg(long, env = "DIBS_JWT_KEY", value_name = "FILE|URL", help_heading = "Logins")]
     pub jwt_key: Option<PathBuf>,
 
     /// File with the secret (HS256, HS384, HS512) that verifies users' JWTs, at least 32 bytes. Replaces --jwt-key
-    #[arg(long, env = "DIBS_JWT_HMAC_SECRET_FILE", value_name = "FILE")]
+    #[arg(long, env = "DIBS_JWT_HMAC_SECRET_FILE", value_name = "FILE", help_heading = "Logins")]
     pub jwt_hmac_secret_file: Option<PathBuf>,
 
     /// The file of --jwt-hmac-secret-file has the secret in base64, as for Decoders.BASE64 of Java's jjwt
-    #[arg(long, env = "DIBS_JWT_HMAC_SECRET_BASE64")]
+    #[arg(long, env = "DIBS_JWT_HMAC_SECRET_BASE64", help_heading = "Logins")]
     #[serde(default)]
     pub jwt_hmac_secret_base64: bool,
 
     /// Claim of users' JWTs that contains the user's ID, such as memberId or member.id [default: sub]
-    #[arg(long, env = "DIBS_JWT_USER_CLAIM", value_name = "NAME")]
+    #[arg(long, env = "DIBS_JWT_USER_CLAIM", value_name = "NAME", help_heading = "Logins")]
     pub jwt_user_claim: Option<String>,
 
     /// Required issuer (iss) of users' JWTs, or several with commas between them. Without a key or a secret, the keys come from the
     /// OpenID discovery document of this URL [default: any]
-    #[arg(long, env = "DIBS_JWT_ISSUER", value_name = "TEXT")]
+    #[arg(long, env = "DIBS_JWT_ISSUER", value_name = "TEXT", help_heading = "Logins")]
     pub jwt_issuer: Option<String>,
 
     /// Whether an ID is the same user at all issuers. If not, users of all but the first one are ISSUER|ID [default: separate]
-    #[arg(long, env = "DIBS_JWT_ISSUER_USERS", value_name = "MODE", value_parser = ["separate", "shared"])]
+    #[arg(long, env = "DIBS_JWT_ISSUER_USERS", value_name = "MODE", value_parser = ["separate", "shared"], help_heading = "Logins")]
     pub jwt_issuer_users: Option<String>,
 
     /// Claims that make a JWT a login, such as type=access. Separate several with commas. A claim that is named twice needs one of
     /// its values [default: none]
-    #[arg(long, env = "DIBS_JWT_REQUIRE", value_name = "CLAIM=VALUE", value_delimiter = ',')]
+    #[arg(
+        long,
+        env = "DIBS_JWT_REQUIRE",
+        value_name = "CLAIM=VALUE",
+        value_delimiter = ',',
+        help_heading = "Logins"
+    )]
     #[serde(default)]
     pub jwt_require: Vec<String>,
 
     /// Required audience (aud) of users' JWTs, or several with commas, such as those of website and app [default: JWTs with an audience are refused]
-    #[arg(long, env = "DIBS_JWT_AUDIENCE", value_name = "TEXT")]
+    #[arg(long, env = "DIBS_JWT_AUDIENCE", value_name = "TEXT", help_heading = "Logins")]
     pub jwt_audience: Option<String>,
 
     /// Web pages of other sites that may use the API, such as https://shop.example.com. Separate several with commas [default:
     /// none]
-    #[arg(long, env = "DIBS_ALLOW_ORIGIN", value_name = "ORIGIN", value_delimiter = ',')]
+    #[arg(
+        long,
+        env = "DIBS_ALLOW_ORIGIN",
+        value_name = "ORIGIN",
+        value_delimiter = ',',
+        help_heading = "Network"
+    )]
     #[serde(default)]
     pub allow_origin: Vec<String>,
 
     /// Number of partitions for claims, 1 to 1000. Cannot be changed after the first start [default: 1]
-    #[arg(long, env = "DIBS_PARTITIONS", value_name = "N")]
+    #[arg(long, env = "DIBS_PARTITIONS", value_name = "N", help_heading = "Data")]
     pub partitions: Option<u32>,
 
     /// Maximum number of coupons written to the ledger per second, such as 500/s, or "unlimited" [default: unlimited]
-    #[arg(long, env = "DIBS_ISSUE_RATE", value_name = "N/s")]
+    #[arg(long, env = "DIBS_ISSUE_RATE", value_name = "N/s", help_heading = "Ledger")]
     pub issue_rate: Option<String>,
 
     /// Longest time in milliseconds for which coupons are written to the ledger later during a rush, so that claims are
     /// answered faster [default: 5000]
-    #[arg(long, env = "DIBS_ISSUE_DELAY_MS", value_name = "MS")]
+    #[arg(long, env = "DIBS_ISSUE_DELAY_MS", value_name = "MS", help_heading = "Ledger")]
     pub issue_delay_ms: Option<u64>,
 
     /// Redis that lets the nodes of a cluster share the limit of claims in flight: redis://HOST:PORT,
     /// redis-sentinel://HOST:PORT?sentinelServiceName=NAME or redis-cluster://HOST:PORT
-    #[arg(long, env = "DIBS_GATE", value_name = "URL", hide_env_values = true)]
+    #[arg(long, env = "DIBS_GATE", value_name = "URL", hide_env_values = true, help_heading = "Load")]
     pub gate: Option<Redacted>,
 
     /// Maximum number of unanswered commands per partition. Further requests get status 429 [default: 65536]
-    #[arg(long, env = "DIBS_IN_FLIGHT", value_name = "N")]
+    #[arg(long, env = "DIBS_IN_FLIGHT", value_name = "N", help_heading = "Load")]
     pub in_flight: Option<usize>,
 
     /// Milliseconds that a claim may wait for earlier claims to be decided. Then it gets status 429 [default: 3000]
-    #[arg(long, env = "DIBS_HOLD_MS", value_name = "MS")]
+    #[arg(long, env = "DIBS_HOLD_MS", value_name = "MS", help_heading = "Load")]
     pub hold_ms: Option<u64>,
 
     /// Today's date, such as 2026-07-01, or always. A server that was stopped for more than 14 days needs it, because its clock may
     /// be wrong
-    #[arg(long, env = "DIBS_CONFIRM_TIME", value_name = "DATE")]
+    #[arg(long, env = "DIBS_CONFIRM_TIME", value_name = "DATE", help_heading = "Data")]
     pub confirm_time: Option<String>,
 
     /// After a start on a copy, let campaigns continue at once. Each keeps this many coupons unsold, for wins that the copy lacks
     /// [default: campaigns wait for `dibs campaign resume --missing-wins`]
-    #[arg(long, env = "DIBS_MISSING_WINS", value_name = "N")]
+    #[arg(long, env = "DIBS_MISSING_WINS", value_name = "N", help_heading = "Data")]
     pub missing_wins: Option<u64>,
 
     /// Maximum number of open connections of each port. Further clients wait until one is closed, or has been idle for a second
     /// [default: as many as open files and memory allow]
-    #[arg(long, env = "DIBS_CONNECTIONS", value_name = "N")]
+    #[arg(long, env = "DIBS_CONNECTIONS", value_name = "N", help_heading = "Network")]
     pub connections: Option<usize>,
 
     /// Maximum number of connections that watch a campaign (event streams) [default: 3/4 of --connections, or without it
     /// up to 12288]
-    #[arg(long, env = "DIBS_EVENT_STREAMS", value_name = "N")]
+    #[arg(long, env = "DIBS_EVENT_STREAMS", value_name = "N", help_heading = "Network")]
     pub event_streams: Option<usize>,
 
     /// Milliseconds in which the first request of a connection must arrive. Later, the connection is closed after 6 times as long
     /// without a request [default: 15000]
-    #[arg(long, env = "DIBS_IDLE_MS", value_name = "MS")]
+    #[arg(long, env = "DIBS_IDLE_MS", value_name = "MS", help_heading = "Network")]
     pub idle_ms: Option<u64>,
 
     /// Milliseconds in which the body of a request must arrive [default: 10000]
-    #[arg(long, env = "DIBS_BODY_MS", value_name = "MS")]
+    #[arg(long, env = "DIBS_BODY_MS", value_name = "MS", help_heading = "Network")]
     pub body_ms: Option<u64>,
 
     /// Milliseconds in which the body of a code import must arrive [default: 300000]
-    #[arg(long, env = "DIBS_IMPORT_MS", value_name = "MS")]
+    #[arg(long, env = "DIBS_IMPORT_MS", value_name = "MS", help_heading = "Network")]
     pub import_ms: Option<u64>,
 
     /// Largest size in MB of the topic dibs.presses, which records every answered claim. 0 records none [default: 1024]
-    #[arg(long, env = "DIBS_PRESS_MB", value_name = "MB")]
+    #[arg(long, env = "DIBS_PRESS_MB", value_name = "MB", help_heading = "Retention")]
     pub press_mb: Option<u64>,
 
     /// Days after which recorded presses are deleted [default: 30]
-    #[arg(long, env = "DIBS_PRESS_DAYS", value_name = "DAYS")]
+    #[arg(long, env = "DIBS_PRESS_DAYS", value_name = "DAYS", help_heading = "Retention")]
     pub press_days: Option<u64>,
 
     /// Erase the user ids of a campaign this many days after it has closed. The server pauses for this, about once a day at most
     /// [default: never]
-    #[arg(long, env = "DIBS_ERASE_AFTER_DAYS", value_name = "DAYS")]
+    #[arg(long, env = "DIBS_ERASE_AFTER_DAYS", value_name = "DAYS", help_heading = "Retention")]
     pub erase_after_days: Option<u16>,
 
     /// Begin that pause within an hour after this time of day, such as 04:00+09:00 [default: at any quiet time]
-    #[arg(long, env = "DIBS_ERASE_AT", value_name = "TIME")]
+    #[arg(long, env = "DIBS_ERASE_AT", value_name = "TIME", help_heading = "Retention")]
     pub erase_at: Option<String>,
 
     /// Secret from which coupon codes and receipts are made, 64 hexadecimal digits [default: secret.key in the data
     /// folder, created at the first start]
-    #[arg(long, env = "DIBS_SECRET", value_name = "HEX", hide_env_values = true)]
+    #[arg(long, env = "DIBS_SECRET", value_name = "HEX", hide_env_values = true, help_heading = "Data")]
     pub secret: Option<Redacted>,
 
     /// File with the secret. All nodes of a cluster need the same one
-    #[arg(long, env = "DIBS_SECRET_FILE", value_name = "FILE", conflicts_with = "secret")]
+    #[arg(
+        long,
+        env = "DIBS_SECRET_FILE",
+        value_name = "FILE",
+        conflicts_with = "secret",
+        help_heading = "Data"
+    )]
     pub secret_file: Option<PathBuf>,
 }
 
@@ -294,6 +329,7 @@ impl ServerSettings {
             kafka_set: if self.kafka_set.is_empty() { fallback.kafka_set } else { self.kafka_set },
             kafka_add_scram: [self.kafka_add_scram, fallback.kafka_add_scram].concat(),
             ledger: self.ledger.or(fallback.ledger),
+            has_default_ledger: self.has_default_ledger,
             ledger_password: self.ledger_password.or(fallback.ledger_password),
             ledger_password_file: self.ledger_password_file.or(fallback.ledger_password_file),
             ledger_connections: self.ledger_connections.or(fallback.ledger_connections),
@@ -352,6 +388,7 @@ impl ServerSettings {
         let folder = self.log.as_deref().filter(|log| !log.starts_with(CLUSTER_SCHEME));
         let data = self.data.get_or_insert_with(|| folder.unwrap_or("dibs-data").into()).clone();
         self.listen.get_or_insert_with(|| "127.0.0.1:8080".into());
+        self.has_default_ledger |= self.ledger.is_none();
         self.ledger.get_or_insert_with(|| data.join(LEDGER_FILE).to_string_lossy().into_owned().into());
         self.ledger_connections.get_or_insert(ServerOptions::default().connections);
         self.ledger_latency_ms.get_or_insert(25);

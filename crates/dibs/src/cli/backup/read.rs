@@ -9,7 +9,7 @@ use std::{
 use anyhow::{Context, anyhow, bail, ensure};
 use dibs_backup::{BackupError, Known, Mark, Reader, Scratch, Source, Target};
 use dibs_flow::CLAIMS_TOPIC;
-use dibs_server::data;
+use dibs_server::{data, memory};
 
 use super::{BUFFER_BYTES, check_data_folder, time};
 use crate::cli::{
@@ -41,14 +41,22 @@ pub(crate) fn restore(command: &RestoreCommand) -> anyhow::Result<()> {
     let data = command.data.display();
     println!("{data} is complete up to {}: {records} records in dibs.claims", time(&mark));
     println!("Start it with: {}", serve_command(&command.data)?);
-    println!("Before that, you can compare coupons and log: dibs audit --data {data}");
+    println!(
+        "Before that, you can compare coupons and log: dibs audit --data {data}{}",
+        memory::needed_flags(&command.data)
+    );
     Ok(())
 }
 
 /// The command that starts a server on a copy.
 pub(super) fn serve_command(copy: &Path) -> anyhow::Result<String> {
     let has_test_clock = dibs_flow::read_test_clock(&data::view_copy(copy)?.0)?.is_some();
-    Ok(format!("dibs serve{} --data {}", if has_test_clock { " --test-clock" } else { "" }, copy.display()))
+    Ok(format!(
+        "dibs serve{} --data {}{}",
+        if has_test_clock { " --test-clock" } else { "" },
+        copy.display(),
+        memory::needed_flags(copy)
+    ))
 }
 
 /// Restores copies into a temporary folder, and audits it.

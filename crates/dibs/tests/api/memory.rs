@@ -1,0 +1,53 @@
+//! A data folder and its copies remember their ledger and their coupon table.
+
+use std::{fs, net::TcpListener};
+
+use serde_json::json;
+
+use crate::{
+    cli::expect_exit,
+    contract::Api,
+    server::{Server, run_dibs},
+};
+
+const TABLE: &str = "table = \"wallet\"\nkey = [\"code\"]\n[columns]\ncode = \"code\"\n";
+
+#[test]
+fn nothing_goes_on_without_the_ledger_and_the_table_until_others_are_named() {
+    let folder = tempfile::tempdir().unwrap();
+    let [data, copy, file, ledger, table] = ["data", "copy", "copy.dibs", "shop.db", "table.toml"]
+        .map(|name| folder.path().join(name).to_str().unwrap().to_owned());
+    rusqlite::Connection::open(&ledger).unwrap().execute_batch("CREATE TABLE wallet (code TEXT)").unwrap();
+    fs::write(&table, TABLE).unwrap();
+    // So the folder has a ledger of its own too, which is out of date.
+    for flags in [&[][..], &["--ledger", &ledger, "--coupon-table", &table]] {
+        let mut server = Server::start_in(data.as_ref(), flags);
+        Api::new(&server.address)
+            .post("/v1/campaigns", &json!({ "id": format!("c{}", flags.len()), "stock": 1 }))
+            .expect_status(201);
+        server.stop();
+    }
+    assert!(run_dibs(&["backup", "--data", &data, "--to", &file]).status.success());
+    let next_step = String::from_utf8(run_dibs(&["restore", &file, "--data", &copy]).stdout).unwrap();
+    assert!(
+        next_step.contains(&format!("dibs serve --data {copy} --ledger URL --coupon-table FILE")),
+        "{next_step}"
+    );
+
+    // A server that does not refuse fails at this port, and does not run for ever.
+    let taken = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = taken.local_addr().unwrap().to_string();
+    for data in [&data, &data, &copy] {
+        let serve = ["serve", "--listen", &address, "--data", data];
+        assert!(expect_exit(&run_dibs(&serve), 2).contains(&format!("are in {ledger}")));
+        let with_ledger = run_dibs(&[&serve[..], &["--ledger", &ledger]].concat());
+        assert!(expect_exit(&with_ledger, 2).contains("set --coupon-table"));
+        assert!(expect_exit(&run_dibs(&["audit", "--data", data]), 3).contains("set --ledger"));
+        let erase = run_dibs(&["erase", "--data", data, "--user", "kim", "--dry-run"]);
+        assert!(expect_exit(&erase, 2).contains("set --ledger"));
+    }
+    assert!(dibs_backup::is_copy(copy.as_ref()));
+    for flags in [&["--ledger", &format!("{data}/ledger.db"), "--coupon-table", "off"][..], &[]] {
+        Server::start_in(data.as_ref(), flags).stop();
+    }
+}

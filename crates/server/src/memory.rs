@@ -1,0 +1,88 @@
+//! What a data folder remembers of its ledger and its coupon table. Copies of the folder remember it too.
+
+use std::path::Path;
+
+use anyhow::{Context, bail};
+use dibs_log::{Store, TOPICS_FILE};
+use dibs_sql::DatabaseUrl;
+
+use crate::{config::ServerConfig, data::LEDGER_FILE};
+
+/// Exists if the latest server has used another ledger than the folder's own. It has that URL, or is empty up to format 4.
+const OTHER_LEDGER_FILE: &str = "ledger.unused";
+/// Exists if a server has written a coupon table of the shop, and none has given it up.
+const COUPON_TABLE_FILE: &str = "coupon-table.used";
+
+/// Whether the folder has a coupon table of the shop.
+pub fn has_coupon_table(folder: &Path) -> bool {
+    folder.join(COUPON_TABLE_FILE).exists()
+}
+
+/// Whether a folder has a log whose coupons are not in its default ledger.
+pub fn has_ledger_elsewhere(folder: &Path) -> bool {
+    let has = |name| folder.join(name).exists();
+    has(TOPICS_FILE) && (!has(LEDGER_FILE) || has(OTHER_LEDGER_FILE))
+}
+
+/// The ledger for a command that names none. Fails if the folder's coupons are in another one.
+pub fn default_ledger(folder: &Path) -> anyhow::Result<DatabaseUrl> {
+    let own = folder.join(LEDGER_FILE);
+    if let Ok(url) = std::fs::read_to_string(folder.join(OTHER_LEDGER_FILE)) {
+        let other = if url.is_empty() { "another ledger" } else { &url };
+        bail!(
+            "the coupons of {} are in {other}: set --ledger as for `dibs serve`. To use the folder's own ledger instead, set --ledger {}",
+            folder.display(),
+            own.display()
+        );
+    }
+    Ok(DatabaseUrl::Sqlite(own))
+}
+
+/// The flags without which no server starts on a folder, each after a space.
+pub fn needed_flags(folder: &Path) -> String {
+    let flags = [(OTHER_LEDGER_FILE, " --ledger URL"), (COUPON_TABLE_FILE, " --coupon-table FILE")];
+    flags.into_iter().filter(|(name, _)| folder.join(name).exists()).map(|(_, flag)| flag).collect()
+}
+
+/// Refuses settings that do not mention the folder's ledger or its coupon table. Changes nothing.
+pub(crate) fn check(config: &ServerConfig) -> anyhow::Result<()> {
+    if config.has_default_ledger {
+        default_ledger(&config.data)?;
+    }
+    if has_coupon_table(&config.data) && config.flow.is_checkout_in_shop.is_none() {
+        bail!(
+            "{} fills a coupon table of your shop: set --coupon-table. With --coupon-table off, that table gets no more changes, and \
+             cancellations no longer ask it",
+            config.data.display()
+        );
+    }
+    if has_own_ledger(config) && has_ledger_elsewhere(&config.data) {
+        tracing::warn!(
+            "the coupons of this log are not in {LEDGER_FILE} yet. If you use a database server, add --ledger"
+        );
+    }
+    Ok(())
+}
+
+fn has_own_ledger(config: &ServerConfig) -> bool {
+    // The file may not exist yet.
+    let resolved = |file: &Path| file.canonicalize().or_else(|_| std::path::absolute(file)).ok();
+    matches!(&config.ledger, DatabaseUrl::Sqlite(file) if resolved(file) == resolved(&config.data.join(LEDGER_FILE)))
+}
+
+/// Records the ledger and the coupon table of a server whose ledger has not been refused.
+pub(crate) fn note(store: &Store, config: &ServerConfig) -> anyhow::Result<()> {
+    let notes = [
+        (OTHER_LEDGER_FILE, (!has_own_ledger(config)).then(|| config.ledger.to_string())),
+        (COUPON_TABLE_FILE, config.coupon_table.as_ref().map(|_| String::new())),
+    ];
+    for (name, text) in notes {
+        let noted = store.get(name).and_then(|old| match text.map(String::into_bytes) {
+            new if new == old => Ok(()),
+            Some(new) => store.put(name, &new),
+            None => store.remove(name),
+        });
+        noted.with_context(|| format!("cannot change {name} in {}", config.data.display()))?;
+    }
+    Ok(())
+}
