@@ -220,7 +220,9 @@ fn the_same_id_at_two_issuers_is_two_users_unless_they_are_shared() {
     let api = Api::new(&server.address);
     assert_eq!(claim(&api, &of("shop", "1001")).expect_status(201)["user"], "1001");
     assert_eq!(claim(&api, &of("partner", "1001")).expect_status(201)["user"], "partner|1001");
-    claim(&api, &of("shop", "partner|1001")).expect_problem(401, "user_unknown");
+    for (issuer, user) in [("shop", "partner|1001"), ("partner", ""), ("partner", " 1001")] {
+        claim(&api, &of(issuer, user)).expect_problem(401, "user_unknown");
+    }
     claim(&api, &token_with("1001", &json!({ "iss": ["partner"] }))).expect_problem(401, "user_unknown");
 
     let server = start_with_args(&[&issuers[..], &["--jwt-issuer-users", "shared"]].concat());

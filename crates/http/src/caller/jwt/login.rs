@@ -65,6 +65,10 @@ impl Login {
             user.strip_prefix(issuer.as_str()).is_some_and(|rest| rest.starts_with(SEPARATOR))
         };
         match claims["iss"].as_str() {
+            // The checks of an id would only see it with its issuer.
+            Some(issuer) if issuer != first && (user.is_empty() || user.trim() != user) => {
+                Err(Reason::User.because("the JWT's user is empty, or has spaces around it"))
+            }
             Some(issuer) if issuer != first => Ok(format!("{issuer}{SEPARATOR}{user}")),
             Some(_) if !others.iter().any(|issuer| is_of(&issuer)) => Ok(user),
             Some(_) => Err(Reason::User.because("the JWT names a user of another issuer")),
