@@ -208,7 +208,7 @@ impl World {
                     claim(key).expect_status(201);
                 }
                 let sample = at(json!({"hold_seconds": 88_000})).or(json!({"hold_seconds": 88_001}));
-                sample.seen_in(&format!("{campaign}/claims/{USER}"))
+                sample.seen_in(format!("{campaign}/claims/{USER}"))
             }
             "rehearsal" => Sample { probe: None, ..at(json!({"users": 10})).or(json!({"users": 11})) },
             "proof" => Sample { probe: None, ..at(Value::Null) },
