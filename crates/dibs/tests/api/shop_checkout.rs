@@ -329,6 +329,23 @@ fn a_row_that_was_there_before_the_win_is_no_coupon() {
     assert!(shop.check_out(&SHAPES[0], "c", "kim"), "the other coupon stays valid");
 }
 
+#[test]
+fn a_rewrite_keeps_an_order_that_the_log_does_not_know() {
+    let shop = Shop::open(SHAPES[4].settings);
+    let api = shop.api();
+    api.post("/v1/campaigns", &json!({ "id": "c", "stock": 1, "valid_days": 1 })).expect_status(201);
+    api.post(&format!("/v1/coupons/{}/redeem", shop.win("c", "kim")), &json!({ "by": "web" }))
+        .expect_status(200);
+    api.advance(0);
+    shop.db.execute_batch("UPDATE wallet SET order_id = 5").unwrap();
+    api.post("/v1/campaigns/c/change", &json!({ "valid_days": 2 })).expect_status(200);
+    let is_rewritten = "SELECT valid_until - claimed_at > 100000000 FROM coupons";
+    wait_until("the rewrite", || {
+        shop.db.query_row(is_rewritten, [], |row| row.get::<_, bool>(0)).unwrap().then_some(())
+    });
+    assert_eq!(shop.db.query_row("SELECT order_id FROM wallet", [], |row| row.get(0)), Ok(5));
+}
+
 /// Causes the answers of a table that is away, and those of a campaign that keeps customers from cancelling.
 pub(crate) fn check_answers(coverage: &Coverage) {
     let mut shop = Shop::open(SHAPES[2].settings);

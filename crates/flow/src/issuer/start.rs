@@ -37,6 +37,8 @@ impl<L: Ledger> Issuer<L> {
         state: Option<State>,
         storage: Option<IssuerStorage>,
     ) -> Result<Self, IssueError> {
+        // No ledger can have written the wins that come while this one is away.
+        let known_end = log.high_watermark();
         let (lease, origin) = acquire(&*ledger, &log, storage.as_ref(), &codes.installation()).await?;
         let keeping = match storage {
             Some(storage) => Some(Keeping::open(storage, &place, &log, lease.next_offset).await?),
@@ -50,7 +52,7 @@ impl<L: Ledger> Issuer<L> {
         let backlog = Backlog::new(&ledger.waiting(place.number).await.map_err(IssueError::Ledger)?);
         let mut issuer = Issuer {
             place,
-            known_end: log.high_watermark(),
+            known_end,
             log,
             reader,
             ledger,

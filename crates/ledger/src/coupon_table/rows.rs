@@ -58,6 +58,10 @@ impl Update {
         match column.source {
             _ if is_erased_in(column, &self.coupon) => false,
             Source::Status { redeemed: None, .. } => *status == CouponStatus::Cancelled,
+            // A take-over restores a redemption without its order.
+            Source::Order if self.is_rewrite && *status == CouponStatus::Redeemed => {
+                self.coupon.notes.order.is_some()
+            }
             Source::Status { .. } | Source::RedeemedAt | Source::RedeemedBy | Source::Order => is_used_anew,
             Source::CancelledAt => self.coupon.notes.cancelled_at.is_some(),
             Source::UpdatedAt | Source::NewId | Source::Sequence { .. } => false,
