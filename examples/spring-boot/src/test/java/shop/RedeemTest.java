@@ -121,15 +121,15 @@ class RedeemTest {
 
     @Test
     @Order(LAST)
-    void the_sweep_frees_the_coupon_if_a_redeem_without_an_answer_arrives_after_its_undo() throws Exception {
+    void a_redeem_without_an_answer_that_arrives_after_its_undo_is_refused() throws Exception {
         Winner winner = Winner.add(stack, 100_000);
         CompletableFuture<Callable<Http.Answer>> lateRedeem = new CompletableFuture<>();
         HttpServer network = Proxies.holdRedeem(stack.admin, lateRedeem);
         try {
             stack.startShop("--dibs.url=http://127.0.0.1:" + network.getAddress().getPort());
             assertThat(winner.order().status()).isEqualTo(503);
-            assertThat(lateRedeem.get().call().json().get("state").asString()).isEqualTo("redeemed");
-            eventually(() -> assertThat(winner.inDibs().get("state").asString()).isEqualTo("won"));
+            assertThat(lateRedeem.get().call().status()).isEqualTo(409);
+            assertThat(winner.inDibs().get("state").asString()).isEqualTo("won");
             assertThat(winner.orders()).isEmpty();
         } finally {
             network.stop(0);
