@@ -84,7 +84,7 @@ pub trait Ledger: Send + Sync + 'static {
     fn compare_table(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, TableComparison>;
 
     /// Cancels the rows of these coupons in the shop's table, unless the shop has used them. The coupons have their cancelled state. It
-    /// can be repeated, and returns one outcome for each. Without such a table, all are [`Withdrawal::Kept`].
+    /// can be repeated, and returns one outcome for each. Without such a table, all are [`Withdrawal::Postponed`].
     fn withdraw(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, Vec<Withdrawal>>;
 
     /// Finishes the calls that are waiting and closes the database. Later calls fail with

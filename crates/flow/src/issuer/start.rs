@@ -37,7 +37,7 @@ impl<L: Ledger> Issuer<L> {
         state: Option<State>,
         storage: Option<IssuerStorage>,
     ) -> Result<Self, IssueError> {
-        // No ledger can have written the wins that come while this one is away.
+        // Read before the wait for the ledger: a win that comes during that wait cannot have a row yet.
         let known_end = log.high_watermark();
         let (lease, origin) = acquire(&*ledger, &log, storage.as_ref(), &codes.installation()).await?;
         let keeping = match storage {

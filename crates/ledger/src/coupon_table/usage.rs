@@ -90,7 +90,7 @@ impl TableLayout {
                 column @ Column { source: Source::Status { issued, redeemed, cancelled }, .. },
                 stored,
             )) => {
-                // A flag has one value for both.
+                // A flag has one value for a use and for a cancellation.
                 let is_cancelled = column.kind == Kind::Text && column.has_label(stored, cancelled.as_ref());
                 redeemed.is_none()
                     && !is_cancelled
@@ -138,7 +138,7 @@ impl TableLayout {
                 column @ Column { source: Source::Status { issued, redeemed, cancelled }, .. },
                 stored,
             )) => {
-                // Otherwise the shop may write the same value for a use.
+                // The shop may record a use with the value that stands for a cancellation.
                 let is_unambiguous = is_withdrawn || redeemed.is_some() && redeemed != cancelled;
                 column.has_label(stored, Some(issued))
                     || is_unambiguous && column.has_label(stored, cancelled.as_ref())
@@ -189,7 +189,7 @@ impl Lookup<'_> {
 }
 
 impl<'a> Withdrawing<'a> {
-    /// Select the coupons in each of [`LISTS`], and their rows, which they lock.
+    /// One query for each of [`LISTS`], and one that reads and locks the rows in the shop's table.
     pub(crate) fn queries(&self) -> ([String; 3], String) {
         let (layout, dialect) = (self.layout, self.layout.dialect());
         let lists =

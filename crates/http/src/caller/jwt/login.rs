@@ -65,7 +65,7 @@ impl Login {
             user.strip_prefix(issuer.as_str()).is_some_and(|rest| rest.starts_with(SEPARATOR))
         };
         match claims["iss"].as_str() {
-            // The checks of an id would only see it with its issuer.
+            // The later checks of an id see `ISSUER|ID`, and would miss this.
             Some(issuer) if issuer != first && (user.is_empty() || user.trim() != user) => {
                 Err(Reason::User.because("the JWT's user is empty, or has spaces around it"))
             }
