@@ -201,9 +201,6 @@ def test_all_continues_after_an_interruption(start, run, commit, tmp_path, numbe
     (tmp_path / "ready").read_text()
     process.send_signal(number)
     process.wait(120)
-    if number == signal.SIGKILL:
-        # The stage has outlived its runner.
-        (tmp_path / "ready").write_text("")
     (tmp_path / "works").touch()
     status, lines = run(table, "--all")
     assert (status, started(lines), lines[-1]) == (0, ["build", "slow", "last"], "10 passed, 0 failed, 0 skipped")
