@@ -25,7 +25,7 @@ const revisions = new WeakMap();
 /** @param {object} answer */
 export const revisionOf = (answer) => revisions.get(answer)?.replace('W/', '');
 /** Notes that a write of one's own has changed the revision. @param {object} subject @param {object} answer */
-export const advance = (subject, answer) => revisions.set(subject, revisions.get(answer) ?? null);
+export const adoptRevision = (subject, answer) => revisions.set(subject, revisions.get(answer) ?? null);
 
 /**
  * A text or a file is sent as it is, and another body as JSON. `key` makes a command safe to repeat. With `unchangedSince`, an

@@ -1,6 +1,6 @@
 // The event that is being edited, and how it gets to the server. Each step is safe to repeat.
 /** @import { Campaign, Schemas } from './api-types.js' */
-import { advance, api, campaignPath, Problem, randomKey, revisionOf } from './api.js';
+import { adoptRevision, api, campaignPath, Problem, randomKey, revisionOf } from './api.js';
 import { definitionOf, difference, offerOf, scheduleOf, stated, unclearList } from './editor-definition.js';
 import { isSame } from './rules.js';
 
@@ -247,7 +247,7 @@ export class Work {
   /** @param {string} path @param {string | Blob} body @param {string} key */
   async #sendCodes(path, body, key) {
     const unchangedSince = this.campaign ?? {};
-    advance(unchangedSince, await api(`${this.#path}/${path}`, { method: 'POST', body, key, unchangedSince }));
+    adoptRevision(unchangedSince, await api(`${this.#path}/${path}`, { method: 'POST', body, key, unchangedSince }));
     this.storedCodes = await api(`${this.#path}/codes?limit=1`);
   }
 
