@@ -234,7 +234,14 @@ impl Flow {
             ledger: ledger.clone(),
             codes: self.codes.clone(),
             throttle: self.throttle.clone(),
-            storage: IssuerStorage { store, cluster, import, clock, publish: self.publish.clone() },
+            storage: IssuerStorage {
+                store,
+                cluster,
+                import,
+                clock,
+                publish: self.publish.clone(),
+                known_end: None,
+            },
             failed: self.failed.clone(),
         }
     }

@@ -133,7 +133,7 @@ pub struct Issuer<L> {
     repeats: BTreeMap<Offset, dibs_ledger::Repeat>,
     backlog: Backlog,
     postponed: Postponed,
-    /// End of the log when this issuer started. An earlier ledger may have written the records before it.
+    /// See [`LedgerBatch::known_end`].
     known_end: Offset,
 }
 
@@ -147,6 +147,8 @@ pub struct IssuerStorage {
     pub(crate) clock: Clock,
     /// `None` if all events go through the outbox.
     pub(crate) publish: Option<Publish>,
+    /// See [`LedgerBatch::known_end`]. `None` stands for the end of the log.
+    pub(crate) known_end: Option<Offset>,
 }
 
 /// What an issuer writes into the data folder. A replay writes nothing there.
@@ -349,8 +351,8 @@ impl<L: Ledger> Issuer<L> {
         let repeats = std::mem::take(&mut self.repeats);
         // The lost end of the log has written the row of a recovered win.
         let is_recovered = |(_, change): &(Offset, Change)| matches!(change, Change::Issued(new) if self.state.campaign(&new.campaign).is_some_and(|c| c.lost_offset(new.rank).is_some()));
-        let may_be_rebuild = self.lease.next_offset < self.known_end
-            || self.state.era() > 0 && changes.iter().any(is_recovered);
+        let has_recovered = self.state.era() > 0 && changes.iter().any(is_recovered);
+        let known_end = if has_recovered { to } else { self.known_end };
         let mut batch = LedgerBatch {
             to,
             changes,
@@ -358,7 +360,7 @@ impl<L: Ledger> Issuer<L> {
             renumberings,
             identity,
             repeats,
-            may_be_rebuild,
+            known_end,
             ..empty_batch(self.lease)
         };
         let is_refused = |campaign: &Arc<str>, rank| self.backlog.is_refused(campaign, rank);

@@ -195,8 +195,12 @@ impl<L: Ledger> Issuers<L> {
         partition: &Partition,
     ) -> impl Future<Output = Result<Issuer<L>, IssueError>> + Send + use<L> {
         let (place, log, issuers) = (partition.place, partition.log.clone(), self.clone());
+        // In a cluster, another node may have written any record.
+        let known_end =
+            partition.cluster.is_none().then(|| partition.first_end.max(partition.issuance.next_offset()));
         async move {
             let Issuers { ledger, codes, throttle, storage, failed: _ } = issuers;
+            let storage = IssuerStorage { known_end, ..storage };
             let state = snapshot::load(&storage.store, place.number, &log, storage.clock.now());
             Issuer::start(place, log, ledger, codes, throttle, state, Some(storage)).await
         }

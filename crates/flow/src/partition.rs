@@ -51,6 +51,8 @@ pub struct Partition {
     pub(crate) place: Place,
     /// The log, or a copy of the cluster's.
     pub(crate) log: Arc<PartitionLog>,
+    /// The end of the log when this process opened it.
+    pub(crate) first_end: Offset,
     pub(crate) cluster: Option<Arc<dyn RemoteLog>>,
     pub(crate) tickets: Tickets,
     /// Whether this process does what only one may do: it writes coupons and ends reservations.
@@ -117,6 +119,7 @@ impl Partition {
         Partition {
             number: place.number,
             place,
+            first_end: log.high_watermark(),
             log,
             tickets: appender.tickets(),
             is_active: AtomicBool::new(cluster.is_none()),

@@ -146,7 +146,7 @@ impl<'a> BatchRows<'a> {
             (&*coupon, Some(was))
         };
         if let Some(updates) = &mut self.updates {
-            updates.add(batch, change, coupon, was);
+            updates.add(batch, (offset, change), coupon, was);
         }
         let kind = change.event_kind().filter(|_| batch.fills_outbox);
         self.events.extend(kind.map(|kind| batch.stored(offset, OutboxRow::new(offset, kind, coupon))));

@@ -52,9 +52,9 @@ pub struct LedgerBatch {
     pub rewind: Option<Rewind>,
     /// Offsets of the claims whose winners have an earlier coupon of the same campaign.
     pub repeats: BTreeMap<Offset, Repeat>,
-    /// Whether an earlier ledger may have written these changes. Otherwise a row that the shop's table has for a new coupon is that of
-    /// another win.
-    pub may_be_rebuild: bool,
+    /// An earlier ledger may have written the records below this offset. For a later one, a row that the shop's table has for a new coupon
+    /// is that of another win.
+    pub known_end: Offset,
 }
 
 /// The ids of the events of records, by offset.

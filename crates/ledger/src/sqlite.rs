@@ -133,7 +133,8 @@ impl SqliteLedger {
         let ledger = faults::name_of(&path);
         let inspect = move |db: &mut Connection| {
             let inspected = coupon_table::inspect(&path, db, &settings, Some(&coupon));
-            Ok(settings.admit(inspected, false, faults::name_of(&path)).map(|_| true))
+            Ok(inspected
+                .and_then(|(_, problem)| problem.map_or(Ok(true), |problem| Err(settings.misfit(problem)))))
         };
         self.writer.run(inspect).await.map_err(|error| OpenError::Prepare { ledger, error })?
     }

@@ -24,8 +24,8 @@ pub struct Host {
     pub misfit: Misfit,
     /// Whether that table takes the whole life of a coupon. `None` without such a table.
     pub inspect_table: OfCoupon<Option<Result<(), String>>>,
-    /// Whether that table shows a coupon otherwise than the log, or as used.
-    pub is_changed_in_shop: OfCoupon<Result<bool, String>>,
+    /// Whether that table would refuse to cancel a coupon.
+    pub is_kept_in_shop: OfCoupon<Result<bool, String>>,
     /// Free bytes on the disk of the log.
     pub free_bytes: Box<dyn Fn() -> io::Result<u64> + Send + Sync>,
     /// Time of the latest successful backup. `None` if there was none.

@@ -175,7 +175,7 @@ mod tests {
             ping_ledger: Box::new(|| unreachable!()),
             misfit: Box::new(|_| unreachable!()),
             inspect_table: Box::new(|_| unreachable!()),
-            is_changed_in_shop: Box::new(|_| unreachable!()),
+            is_kept_in_shop: Box::new(|_| unreachable!()),
             free_bytes: Box::new(|| unreachable!()),
             last_backup: Box::new(|| unreachable!()),
             refused_events: None,

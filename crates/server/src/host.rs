@@ -41,14 +41,14 @@ pub(crate) fn host_functions(
                 })
             }
         }),
-        is_changed_in_shop: Box::new({
+        is_kept_in_shop: Box::new({
             let ledger = ledger.clone();
             move |coupon| {
                 let ledger = ledger.clone();
                 Box::pin(async move {
                     let found =
                         ledger.compare_table(vec![coupon]).await.map_err(|error| error.to_string())?;
-                    Ok(found.used_in_shop > 0 || !found.differences.is_empty())
+                    Ok(found.withdrawable + found.skipped == 0)
                 })
             }
         }),

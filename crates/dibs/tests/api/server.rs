@@ -162,6 +162,12 @@ impl Server {
         self.wait()
     }
 
+    /// Ends the server as a crash does.
+    pub(crate) fn kill(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+
     /// Returns the resident memory in bytes.
     pub(crate) fn memory(&self) -> u64 {
         let pid = self.process.id();
@@ -178,7 +184,6 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
+        self.kill();
     }
 }

@@ -319,14 +319,33 @@ fn the_order_of_a_redemption_reaches_the_table_the_event_and_the_search_and_an_e
 
 #[test]
 fn a_row_that_was_there_before_the_win_is_no_coupon() {
-    let shop = Shop::open(SHAPES[0].settings);
+    // With a backlog, the issuer writes the win together with records from before the start.
+    for (shape, has_backlog) in SHAPES.iter().flat_map(|shape| [(shape, false), (shape, true)]) {
+        let mut shop = Shop::open(shape.settings);
+        shop.api().post("/v1/campaigns", &json!({ "id": "c", "stock": 1 })).expect_status(201);
+        shop.api().advance(0);
+        let row = "INSERT INTO wallet (member, sale, state, used) VALUES ('kim', 'c', 'ISSUED', 0)";
+        shop.db.execute_batch(&format!("BEGIN IMMEDIATE; {row}")).unwrap();
+        if has_backlog {
+            shop.api().post("/v1/campaigns", &json!({ "id": "other", "stock": 1 })).expect_status(201);
+            shop.server.kill();
+            shop.server = Shop::start(&shop.folder);
+        }
+        let code = as_customer(&shop.api(), "kim", "c/claims").expect_status(201)["code"].take();
+        shop.db.execute_batch("COMMIT").unwrap();
+        shop.api().advance(0);
+        let coupon = shop.api().get_as_admin(&format!("/v1/coupons/{}", code.as_str().unwrap())).json();
+        assert_eq!(coupon["issuance"]["refused"], true, "{}, backlog: {has_backlog}", shape.settings);
+        as_customer(&shop.api(), "kim", "c/claims/me/cancel").expect_status(200);
+        assert!(shop.check_out(shape, "c", "kim"), "the other coupon stays valid");
+    }
+}
+
+#[test]
+fn a_trial_foretells_that_a_table_cannot_show_a_cancellation() {
+    let shop = Shop::open(r#"state = { issued = "ISSUED" }"#);
     shop.api().post("/v1/campaigns", &json!({ "id": "c", "stock": 1 })).expect_status(201);
-    shop.api().advance(0);
-    shop.db.execute_batch("INSERT INTO wallet (member, sale, state) VALUES ('kim', 'c', 'ISSUED')").unwrap();
-    let code = shop.win("c", "kim");
-    assert_eq!(shop.api().get_as_admin(&format!("/v1/coupons/{code}")).json()["issuance"]["refused"], true);
-    as_customer(&shop.api(), "kim", "c/claims/me/cancel").expect_status(200);
-    assert!(shop.check_out(&SHAPES[0], "c", "kim"), "the other coupon stays valid");
+    assert_eq!(give_back(&shop.api(), "staff", "kim", &shop.win("c", "kim")), Some(409));
 }
 
 #[test]

@@ -37,8 +37,8 @@ impl<L: Ledger> Issuer<L> {
         state: Option<State>,
         storage: Option<IssuerStorage>,
     ) -> Result<Self, IssueError> {
-        // Read before the wait for the ledger: a win that comes during that wait cannot have a row yet.
-        let known_end = log.high_watermark();
+        let known_end =
+            storage.as_ref().and_then(|storage| storage.known_end).unwrap_or(log.high_watermark());
         let (lease, origin) = acquire(&*ledger, &log, storage.as_ref(), &codes.installation()).await?;
         let keeping = match storage {
             Some(storage) => Some(Keeping::open(storage, &place, &log, lease.next_offset).await?),
@@ -160,7 +160,7 @@ impl Keeping {
         log: &PartitionLog,
         from: Offset,
     ) -> Result<Keeping, IssueError> {
-        let IssuerStorage { store, cluster, import, clock, publish } = storage;
+        let IssuerStorage { store, cluster, import, clock, publish, .. } = storage;
         let (Place { number, partitions }, mut backoff) = (*place, Backoff::new());
         let dead = loop {
             match DeadLetters::open(

@@ -134,7 +134,7 @@ impl TableLayout {
 
     /// Selects texts that contain the table's `CHECK` constraints, in their last column.
     pub(crate) fn constraints_query(&self) -> String {
-        let dialect = self.columns[0].dialect;
+        let dialect = self.dialect();
         match dialect {
             Dialect::Postgres => format!(
                 "SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE contype = 'c' AND conrelid = to_regclass({})",
@@ -162,7 +162,7 @@ impl TableLayout {
                 format!(", or leave {} out", status.name())
             };
             questions.extend(clauses.iter().map(|clause| Question {
-                query: format!("SELECT 1 FROM (SELECT {row}) AS {} WHERE NOT {clause}", self.columns[0].dialect.quote(&self.name)),
+                query: format!("SELECT 1 FROM (SELECT {row}) AS {} WHERE NOT {clause}", self.dialect().quote(&self.name)),
                 problem: format!(
                     "the constraint CHECK {clause} refuses every coupon that is {}. Change it, or map other values in [columns]{way_out}",
                     status.name()

@@ -9,7 +9,7 @@ use std::{
 };
 
 use dibs_model::{
-    Rank, Timestamp,
+    Offset, Rank, Timestamp,
     alias::{REDEEMER, is_alias},
 };
 use dibs_sql::{Dialect, TextRow};
@@ -91,14 +91,21 @@ pub(crate) struct Updates(BTreeMap<(Arc<str>, Rank), Update>);
 
 impl Updates {
     /// Adds a change. `coupon` already contains it, and `was` is the usage before. A new coupon has none.
-    pub(crate) fn add(&mut self, batch: &LedgerBatch, change: &Change, coupon: &Coupon, was: Option<Usage>) {
+    pub(crate) fn add(
+        &mut self,
+        batch: &LedgerBatch,
+        (offset, change): (Offset, &Change),
+        coupon: &Coupon,
+        was: Option<Usage>,
+    ) {
         let key = (coupon.campaign.clone(), coupon.rank);
         let earlier = self.0.get(&key);
         let mut coupon = coupon.clone();
         if let (Change::CodeAssigned { .. }, Some(earlier)) = (change, earlier) {
             coupon.notes = earlier.coupon.notes.clone();
         }
-        let is_first_write = was.is_none() && !(batch.may_be_rebuild && matches!(change, Change::Issued(_)));
+        let is_first_write =
+            was.is_none() && !(offset < batch.known_end && matches!(change, Change::Issued(_)));
         let update = Update {
             is_first_write: earlier.map_or(is_first_write, |earlier| earlier.is_first_write),
             was: earlier.map(|update| update.was).or(was).unwrap_or((CouponStatus::Issued, None)),
@@ -117,6 +124,8 @@ pub struct TableComparison {
     pub skipped: u64,
     /// Coupons that the shop has used in its table, without Dibs.
     pub used_in_shop: u64,
+    /// Coupons whose rows a [withdrawal](crate::Ledger::withdraw) could cancel.
+    pub withdrawable: u64,
     /// A description of each coupon whose row is missing or differs.
     pub differences: Vec<String>,
 }
@@ -387,6 +396,8 @@ impl Lookup<'_> {
             };
             let is_used_in_shop = coupon.status == CouponStatus::Issued && layout.is_used_in_shop(stored);
             comparison.used_in_shop += u64::from(is_used_in_shop);
+            comparison.withdrawable +=
+                u64::from(layout.is_row_of(coupon, cells, stored) && layout.is_unused(stored, false));
             let is_compared = |column: &Column| match column.source {
                 _ if !column.source.follows_log() || is_used_in_shop && column.source.is_of_state() => false,
                 Source::Status { redeemed: None, .. } => coupon.status == CouponStatus::Cancelled,

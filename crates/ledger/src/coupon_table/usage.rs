@@ -71,7 +71,7 @@ impl Column {
 }
 
 impl TableLayout {
-    fn dialect(&self) -> Dialect {
+    pub(super) fn dialect(&self) -> Dialect {
         self.columns[0].dialect
     }
 
@@ -132,7 +132,7 @@ impl TableLayout {
     }
 
     /// Whether a row can be cancelled, or is cancelled already. `is_withdrawn` tells whether Dibs has done that before.
-    fn is_unused(&self, row: &[Cell], is_withdrawn: bool) -> bool {
+    pub(super) fn is_unused(&self, row: &[Cell], is_withdrawn: bool) -> bool {
         let is_available = match self.status(row) {
             Some((
                 column @ Column { source: Source::Status { issued, redeemed, cancelled }, .. },
@@ -149,7 +149,7 @@ impl TableLayout {
     }
 
     /// Whether a row with the key of a coupon is its own. Another coupon may have taken the key of a row that has left.
-    fn is_row_of(&self, coupon: &Coupon, cells: &[Cell], row: &[Cell]) -> bool {
+    pub(super) fn is_row_of(&self, coupon: &Coupon, cells: &[Cell], row: &[Cell]) -> bool {
         let has_same_terms =
             self.columns.iter().zip(cells.iter().zip(row)).all(|(column, (cell, stored))| {
                 cell == stored || !matches!(column.source, Source::ValidUntil | Source::Member(_))

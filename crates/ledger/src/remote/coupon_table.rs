@@ -49,7 +49,7 @@ impl Core {
         let mut session = self.session().await.map_err(|error| self.open_error(error))?;
         let inspected = self.inspect(&mut session, settings, Some(coupon)).await?;
         session.release();
-        settings.admit(Ok(inspected), false, self.url.to_string().into()).map(|_| true)
+        inspected.1.map_or(Ok(true), |problem| Err(settings.misfit(problem)))
     }
 
     /// Reads the table's layout, and why it would refuse a part of the life of every coupon or of this one.

@@ -243,7 +243,7 @@ impl<'t> RowWriter<'t> {
     }
 
     /// Notes a change for the shop's table. `before` is the coupon without it.
-    fn note(&mut self, change: &Change, coupon: &Coupon, before: Option<&Coupon>) {
+    fn note(&mut self, change: (Offset, &Change), coupon: &Coupon, before: Option<&Coupon>) {
         if self.table.is_some() {
             self.updates.add(
                 self.encoder.batch,
@@ -272,9 +272,9 @@ impl<'t> RowWriter<'t> {
         let new =
             || run.iter().filter_map(|(o, c)| if let Change::Issued(c) = c { Some((*o, c)) } else { None });
         let mut next = 1;
-        for ((_, coupon), (_, change)) in new().zip(run) {
+        for ((_, coupon), (offset, change)) in new().zip(run) {
             next = bind_coupon(&mut self.coupons, next, coupon)?;
-            self.note(change, coupon, None);
+            self.note((*offset, change), coupon, None);
             sums.add_coupon(coupon);
         }
         self.coupons.raw_execute()?;
@@ -299,7 +299,7 @@ impl<'t> RowWriter<'t> {
             Change::Issued(coupon) => {
                 self.insert_coupon(coupon)?;
                 sums.add_coupon(coupon);
-                self.note(change, coupon, None);
+                self.note((offset, change), coupon, None);
                 Ok(self.insert_event(offset, EventKind::Issued, coupon)?)
             }
             Change::Waits(waiting) => {
@@ -379,7 +379,7 @@ impl<'t> RowWriter<'t> {
         };
         let mut coupon = before.clone();
         coupon.apply(change).map_err(Fault::Poison)?;
-        self.note(change, &coupon, (!is_new).then_some(&before));
+        self.note((offset, change), &coupon, (!is_new).then_some(&before));
         if before == (Coupon { notes: before.notes.clone(), ..coupon.clone() }) {
             return Ok(());
         }

@@ -215,7 +215,7 @@ async fn is_kept_by_shop(app: &Office, id: &CampaignId, rank: Rank) -> Result<bo
     let Some(coupon) = written.filter(|_| !partition.issuance.is_refused(id.as_str(), rank)) else {
         return Ok(false);
     };
-    (app.host.is_changed_in_shop)(coupon)
+    (app.host.is_kept_in_shop)(coupon)
         .await
         .map_err(|why| Problem::new(ProblemType::LedgerUnavailable).detail(why))
 }
