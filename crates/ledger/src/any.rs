@@ -16,6 +16,7 @@ use crate::{
     remote::RemoteLedger,
     rows::{Campaign, Counts, Coupon, Identity},
     sqlite::SqliteLedger,
+    tail::{Piece, Pieces, TailChange, Track},
     waiting::Waiting,
 };
 
@@ -169,6 +170,14 @@ impl Ledger for AnyLedger {
 
     fn withdraw(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, Vec<Withdrawal>> {
         self.ledger().withdraw(coupons)
+    }
+
+    fn pieces<'a>(&'a self, track: &'a Track, which: Pieces) -> LedgerFuture<'a, Vec<Piece>> {
+        self.ledger().pieces(track, which)
+    }
+
+    fn change_tail(&self, track: Track, changes: Vec<TailChange>) -> LedgerFuture<'_, ()> {
+        self.ledger().change_tail(track, changes)
     }
 
     fn close(&self) -> BoxFuture<'_, ()> {

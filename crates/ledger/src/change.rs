@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use crate::tail::{TailChange, Track};
 use dibs_model::{Offset, Partition, Rank, Timestamp};
 
 use crate::{
@@ -55,6 +56,8 @@ pub struct LedgerBatch {
     /// An earlier ledger may have written the records below this offset. For a later one, a row that the shop's table has for a new coupon
     /// is that of another win.
     pub known_end: Offset,
+    /// Changes of the end of the log that the ledger keeps.
+    pub tail: Vec<(Track, TailChange)>,
 }
 
 /// The ids of the events of records, by offset.

@@ -12,6 +12,7 @@ use crate::{
     error::LedgerError,
     outbox::OutboxRow,
     rows::{Campaign, Counts, Coupon, Identity},
+    tail::{Piece, Pieces, TailChange, Track},
     waiting::Waiting,
 };
 
@@ -86,6 +87,12 @@ pub trait Ledger: Send + Sync + 'static {
     /// Cancels the rows of these coupons in the shop's table, unless the shop has used them. The coupons have their cancelled state. It
     /// can be repeated, and returns one outcome for each. Without such a table, all are [`Withdrawal::Postponed`].
     fn withdraw(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, Vec<Withdrawal>>;
+
+    /// Reads from the end of the log that the ledger keeps.
+    fn pieces<'a>(&'a self, track: &'a Track, which: Pieces) -> LedgerFuture<'a, Vec<Piece>>;
+
+    /// Changes that end without a lease, in one transaction.
+    fn change_tail(&self, track: Track, changes: Vec<TailChange>) -> LedgerFuture<'_, ()>;
 
     /// Finishes the calls that are waiting and closes the database. Later calls fail with
     /// [`LedgerError::Closed`].

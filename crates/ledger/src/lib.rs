@@ -44,6 +44,7 @@ mod rewind;
 pub mod rows;
 pub mod sqlite;
 mod sums;
+mod tail;
 mod waiting;
 
 pub use any::{AnyLedger, ServerOptions};
@@ -59,4 +60,5 @@ pub use rename::Renamer;
 pub use rewind::Rewind;
 pub use rows::{Campaign, CampaignState, Counts, Coupon, CouponStatus, Identity, Notes};
 pub use sqlite::SqliteLedger;
+pub use tail::{Piece, Pieces, TailChange, Track};
 pub use waiting::{Waiting, without_word};

@@ -28,6 +28,7 @@ use crate::{
     outbox::{OutboxRow, id_range},
     priority::lower_thread_priority,
     rows::{Campaign, Counts, Coupon, Identity},
+    tail::{self, Piece, Pieces, TailChange, Track},
     waiting::Waiting,
 };
 use migrate::Migration;
@@ -292,6 +293,28 @@ impl Ledger for RemoteLedger {
     fn withdraw(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, Vec<Withdrawal>> {
         let core = self.core.clone();
         self.run(Box::pin(async move { core.withdraw(&coupons).await }))
+    }
+
+    fn pieces<'a>(&'a self, track: &'a Track, which: Pieces) -> LedgerFuture<'a, Vec<Piece>> {
+        let sql = track.query(which, self.core.url.dialect(), &self.table(tail::TABLE));
+        let core = self.core.clone();
+        self.run(Box::pin(async move {
+            let mut session = core.session().await?;
+            let rows = session.query_texts(&sql).await?;
+            session.release();
+            rows.into_iter().map(Piece::of_row).collect()
+        }))
+    }
+
+    fn change_tail(&self, track: Track, changes: Vec<TailChange>) -> LedgerFuture<'_, ()> {
+        let (core, table) = (self.core.clone(), self.table(tail::TABLE));
+        self.run(Box::pin(async move {
+            let statement = |change| track.statement(change, core.url.dialect(), &table);
+            let mut session = core.session().await?;
+            session.transaction(&Vec::from_iter(changes.iter().map(statement))).await?;
+            session.release();
+            Ok(())
+        }))
     }
 
     fn close(&self) -> BoxFuture<'_, ()> {

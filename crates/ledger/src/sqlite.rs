@@ -23,6 +23,7 @@ use std::{
 };
 
 use dibs_model::{Offset, Partition};
+use dibs_sql::Dialect;
 use futures_util::future::BoxFuture;
 use rusqlite::{Connection, OpenFlags};
 use tokio::time::Instant;
@@ -35,6 +36,7 @@ use crate::{
     ledger::{Ledger, LedgerFuture},
     outbox::OutboxRow,
     rows::{Campaign, Counts, Coupon, Identity},
+    tail::{self, Piece, Pieces, TailChange, Track},
     waiting::Waiting,
 };
 use faults::{open_error, sql_error};
@@ -318,6 +320,18 @@ impl Ledger for SqliteLedger {
             Some(layout) => coupon_table::withdraw(db, layout, &coupons),
             None => Ok(vec![Withdrawal::Postponed; coupons.len()]),
         }))
+    }
+
+    fn pieces<'a>(&'a self, track: &'a Track, which: Pieces) -> LedgerFuture<'a, Vec<Piece>> {
+        let sql = track.query(which, Dialect::Sqlite, tail::TABLE);
+        let read = move |db: &mut Connection| {
+            coupon_table::query_texts(db, &sql).map_err(sql_error)?.into_iter().map(Piece::of_row).collect()
+        };
+        Box::pin(self.writer.run(read))
+    }
+
+    fn change_tail(&self, track: Track, changes: Vec<TailChange>) -> LedgerFuture<'_, ()> {
+        Box::pin(self.writer.run(move |db| write::change_tail(db, &track, &changes).map_err(sql_error)))
     }
 
     fn close(&self) -> BoxFuture<'_, ()> {

@@ -12,7 +12,8 @@ use std::{
 
 use dibs_ledger::{
     Campaign, Counts, Coupon, Identity, Lease, Ledger, LedgerBatch, LedgerError, LedgerFuture, OutboxRow,
-    SqliteLedger, TableComparison, TransientCause, Waiting, Window, Withdrawal,
+    Piece, Pieces, SqliteLedger, TableComparison, TailChange, Track, TransientCause, Waiting, Window,
+    Withdrawal,
 };
 use dibs_model::{Offset, Partition};
 use tokio::{sync::Notify, task::unconstrained};
@@ -263,6 +264,14 @@ impl Ledger for FaultyLedger {
         let outcome =
             |coupon: &Coupon| if coupon.rank.is_multiple_of(3) { Withdrawal::Kept } else { Withdrawal::Done };
         Box::pin(async move { Ok(coupons.iter().map(outcome).collect()) })
+    }
+
+    fn pieces<'a>(&'a self, track: &'a Track, which: Pieces) -> LedgerFuture<'a, Vec<Piece>> {
+        Box::pin(async move { finish(self.inner().pieces(track, which)) })
+    }
+
+    fn change_tail(&self, track: Track, changes: Vec<TailChange>) -> LedgerFuture<'_, ()> {
+        Box::pin(async move { finish(self.inner().change_tail(track, changes)) })
     }
 
     fn close(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {

@@ -13,3 +13,15 @@ CREATE TABLE IF NOT EXISTS @placed_coupons (
     claimed_ms  BIGINT NOT NULL,
     PRIMARY KEY (campaign_id, rank_no, claimed_ms)
 ) ENGINE = InnoDB;
+
+-- The end of the log, compressed and encrypted. A standby continues its copy with it.
+CREATE TABLE IF NOT EXISTS @log_tail (
+    topic         VARCHAR(64) CHARACTER SET ascii COLLATE ascii_bin NOT NULL,
+    log_partition BIGINT NOT NULL,
+    to_offset     BIGINT NOT NULL,
+    from_offset   BIGINT NOT NULL,
+    erasures      BIGINT NOT NULL,
+    written_ms    BIGINT NOT NULL,
+    content       LONGTEXT CHARACTER SET ascii NOT NULL,
+    PRIMARY KEY (topic, log_partition, to_offset)
+) ENGINE = InnoDB;

@@ -13,3 +13,15 @@ CREATE TABLE placed_coupons (
     claimed_ms  INTEGER NOT NULL,
     PRIMARY KEY (campaign_id, rank_no, claimed_ms)
 ) STRICT, WITHOUT ROWID;
+
+-- The end of the log, compressed and encrypted. A standby continues its copy with it.
+CREATE TABLE log_tail (
+    topic         TEXT    NOT NULL,
+    log_partition INTEGER NOT NULL,
+    to_offset     INTEGER NOT NULL,
+    from_offset   INTEGER NOT NULL,
+    erasures      INTEGER NOT NULL,
+    written_ms    INTEGER NOT NULL,
+    content       TEXT    NOT NULL,
+    PRIMARY KEY (topic, log_partition, to_offset)
+) STRICT;

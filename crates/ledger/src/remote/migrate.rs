@@ -6,7 +6,7 @@ use super::tables::quoted;
 use crate::error::{LedgerError, OpenError};
 
 /// The tables that the steps create.
-pub(super) const TABLES: [&str; 11] = [
+pub(super) const TABLES: [&str; 12] = [
     "campaigns",
     "campaign_counts",
     "coupons",
@@ -18,6 +18,7 @@ pub(super) const TABLES: [&str; 11] = [
     "waiting_coupons",
     "withdrawn_coupons",
     "placed_coupons",
+    "log_tail",
 ];
 
 /// Migration steps, oldest first. Each step can be repeated after a failure. `@` is before each name of a table.

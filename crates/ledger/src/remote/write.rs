@@ -24,6 +24,7 @@ use crate::{
     error::{LedgerError, Poison, Position},
     rows::Coupon,
     sums::Sums,
+    tail,
     waiting::adopt_coupon_table,
 };
 
@@ -230,6 +231,10 @@ impl Writer<'_> {
             core.write_table(self.db, table, updates).await?;
         }
 
+        for (track, change) in &batch.tail {
+            let statement = track.statement(change, self.db.dialect(), &self.table(tail::TABLE));
+            self.db.run(&statement).await.map_err(LedgerError::from)?;
+        }
         if let Some(identity) = &batch.identity {
             values.extend([
                 int(identity.partition.into())?,

@@ -113,7 +113,7 @@ pub(super) fn compare(
     Ok(comparison)
 }
 
-fn query_texts(db: &Connection, sql: &str) -> Result<Vec<TextRow>> {
+pub(super) fn query_texts(db: &Connection, sql: &str) -> Result<Vec<TextRow>> {
     let text = |value: ValueRef<'_>| match value {
         ValueRef::Null => None,
         ValueRef::Integer(number) => Some(number.to_string()),

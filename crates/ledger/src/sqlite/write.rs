@@ -1,6 +1,7 @@
 //! Write transactions.
 
 use dibs_model::{Offset, Partition, Timestamp};
+use dibs_sql::Dialect;
 use rusqlite::{
     CachedStatement, Connection, OptionalExtension, Result, Statement, ToSql, Transaction,
     TransactionBehavior, params,
@@ -20,6 +21,7 @@ use crate::{
     outbox::{EventKind, OutboxRow, add_trace, write_event_id, write_payload},
     rows::{Campaign, Coupon, CouponStatus, Identity, TermColumns},
     sums::Sums,
+    tail::{self, TailChange, Track},
     waiting::adopt_coupon_table,
 };
 
@@ -143,7 +145,18 @@ fn check_fence(tx: &Transaction<'_>, batch: &LedgerBatch) -> Result<(), LedgerEr
     batch.check_position(found)
 }
 
+pub(super) fn change_tail(db: &mut Connection, track: &Track, changes: &[TailChange]) -> Result<()> {
+    let tx = db.transaction_with_behavior(TransactionBehavior::Immediate)?;
+    for change in changes {
+        tx.execute_batch(&track.statement(change, Dialect::Sqlite, tail::TABLE))?;
+    }
+    tx.commit()
+}
+
 fn store_position(tx: &Transaction<'_>, batch: &LedgerBatch) -> Result<()> {
+    for (track, change) in &batch.tail {
+        tx.execute_batch(&track.statement(change, Dialect::Sqlite, tail::TABLE))?;
+    }
     if let Some(Identity { partition, installation, next_offset, record_at, restored_at }) = &batch.identity {
         tx.prepare_cached("INSERT OR REPLACE INTO log_identity VALUES (?1, ?2, ?3, ?4, ?5)")?
             .execute(params![partition, installation, next_offset, record_at.0, restored_at.0])?;
