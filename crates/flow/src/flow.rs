@@ -26,14 +26,16 @@ use crate::{
     config::FlowConfig,
     decider,
     error::FlowError,
+    heartbeat::Heartbeat,
     identity::{Mismatch, REPLACED_FILE, compare_unnamed},
     intake::CommandError,
-    issuer::{IssueError, Issuer, IssuerStorage, Issuing},
+    issuer::{IssueError, Issuer, IssuerStorage, Issuing, Sharing},
     issuing::Issuers,
     partition::{Partition, reach_end},
     remote::RemoteLog,
     settings::Settings,
     snapshot::{self, initial_state},
+    tail::{KEY_FILE, Tail},
     throttle::Throttle,
     topics::{CLAIMS_TOPIC, CODES_TOPIC, SETTINGS_TOPIC, create_topic, partition_of, places},
     transit::Publish,
@@ -72,6 +74,7 @@ pub struct Flow {
     cluster: Option<Arc<dyn RemoteLog>>,
     issue_grace: Duration,
     publish: Option<Publish>,
+    sharing: Option<Arc<Sharing>>,
 }
 
 impl Flow {
@@ -180,6 +183,7 @@ impl Flow {
             cluster,
             issue_grace: config.issue_grace,
             publish: None,
+            sharing: None,
         })
     }
 
@@ -188,6 +192,19 @@ impl Flow {
     #[must_use]
     pub fn with_publisher(self, publish: Option<Publish>) -> Flow {
         Flow { publish: publish.filter(|_| self.cluster.is_none()), ..self }
+    }
+
+    /// For a ledger that a standby can use too. The issuers keep the end of the log in it, and leave it to a server that is alive.
+    #[must_use]
+    pub fn with_shared_ledger(self, tail: Tail, heartbeat: Arc<Heartbeat>) -> Flow {
+        Flow { sharing: Some(Arc::new(Sharing::new(&self.store, tail, heartbeat))), ..self }
+    }
+
+    /// Lets the data folder remember whether its ledger keeps the end of the log.
+    pub fn note_tail(&self) -> std::io::Result<()> {
+        self.sharing
+            .as_ref()
+            .map_or_else(|| self.store.remove(KEY_FILE), |sharing| sharing.tail.save(&self.store))
     }
 
     /// Reports that the log cannot be read any more. The process must end.
@@ -241,6 +258,7 @@ impl Flow {
                 clock,
                 publish: self.publish.clone(),
                 known_end: None,
+                sharing: self.sharing.clone(),
             },
             failed: self.failed.clone(),
         }

@@ -24,7 +24,7 @@ const NEXT_STEP: &str = "Leave the ledger as it is: it may have the only record 
                          `dibs take-over declare` and start again. See docs/backup.md";
 
 /// A restore that is this far in the future was made with a wrong clock, in days.
-const WRONG_CLOCK_DAYS: u32 = 1;
+pub const WRONG_CLOCK_DAYS: u32 = 1;
 
 /// Exists in the data folder after [`Mismatch::TakenOver`], until a ledger proves to belong to the log.
 pub(crate) const REPLACED_FILE: &str = "replaced";
@@ -77,6 +77,12 @@ pub enum Mismatch {
          again, restore a new backup of that server into an empty folder"
     )]
     TakenOver(i64),
+    /// Another server writes its heartbeat to the ledger.
+    #[error(
+        "another server is using this ledger right now: {0}. Nothing was changed. To take over, stop that server, or add --displace. \
+         For a drill, give this one a ledger of its own. See docs/backup.md"
+    )]
+    Alive(Box<str>),
     /// A ledger without an identity has campaigns in a partition that the log does not have.
     #[error(
         "the ledger belongs to another installation: it has campaigns in partition {0}, which this log does not have. Nothing was \
@@ -120,7 +126,10 @@ impl Mismatch {
             Mismatch::LogBehind { restored_at, .. } | Mismatch::Diverged { restored_at, .. } => {
                 Some(*restored_at)
             }
-            Mismatch::Installation { .. } | Mismatch::TakenOver(_) | Mismatch::Partition(_) => None,
+            Mismatch::Installation { .. }
+            | Mismatch::TakenOver(_)
+            | Mismatch::Alive(_)
+            | Mismatch::Partition(_) => None,
         }
     }
 }

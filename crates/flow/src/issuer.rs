@@ -6,6 +6,7 @@
 
 mod events;
 mod start;
+mod tail;
 mod waiting;
 mod withdrawals;
 
@@ -21,12 +22,14 @@ use dibs_log::{
     records::{CHUNK_BYTES, Entry, Isolation, RecordError, RecordReader},
 };
 use dibs_model::{Command, Offset, Setting};
+use futures_util::future::OptionFuture;
 use tokio::{
     sync::watch,
     time::{Instant, error::Elapsed},
 };
 
-use self::{waiting::Backlog, withdrawals::Postponed};
+pub(crate) use self::tail::Sharing;
+use self::{tail::Keeper, waiting::Backlog, withdrawals::Postponed};
 use crate::{
     archive::Archiver,
     clock::Clock,
@@ -135,6 +138,8 @@ pub struct Issuer<L> {
     postponed: Postponed,
     /// See [`LedgerBatch::known_end`].
     known_end: Offset,
+    /// Only for a shared ledger.
+    keeper: Option<Keeper>,
 }
 
 /// Where an issuer writes snapshots and dead letters. A replay writes neither.
@@ -149,6 +154,8 @@ pub struct IssuerStorage {
     pub(crate) publish: Option<Publish>,
     /// See [`LedgerBatch::known_end`]. `None` stands for the end of the log.
     pub(crate) known_end: Option<Offset>,
+    /// Only for a shared ledger.
+    pub(crate) sharing: Option<Arc<Sharing>>,
 }
 
 /// What an issuer writes into the data folder. A replay writes nothing there.
@@ -178,8 +185,11 @@ impl<L: Ledger> Issuer<L> {
         self.start_issuance(&partition.issuance)?;
         partition.issuance.set_fenced(false);
         let mut paced = Instant::now();
+        let sharing =
+            self.keeper.as_ref().filter(|_| self.place.number == 0).map(|keeper| keeper.sharing.clone());
         loop {
             self.archive_if_due(&partition.clock);
+            self.tend_tail().await?;
             if *issuing.borrow() == Issuing::On && self.withdraw(partition).await? && self.reader.is_at_end()
             {
                 continue;
@@ -196,6 +206,7 @@ impl<L: Ledger> Issuer<L> {
                     while self.wait_for_records(OBSERVATION).await.is_err() {
                         self.check_position(&partition.issuance).await?;
                         self.archive_if_due(&partition.clock);
+                        self.tend_tail().await?;
                     }
                     tokio::time::sleep_until(paced).await;
                     self.wait_for_calm(partition).await;
@@ -205,7 +216,9 @@ impl<L: Ledger> Issuer<L> {
                 tokio::select! {
                     more = more => more?,
                     () = tokio::time::sleep_until(retry.unwrap_or(paced)), if retry.is_some() => continue,
+                    Some(()) = OptionFuture::from(sharing.as_deref().map(Sharing::changed)) => continue,
                     () = finish => {
+                        self.keep_others(false).await?;
                         while !self.reader.is_at_end() {
                             self.step(Some(partition)).await?;
                         }
@@ -345,6 +358,9 @@ impl<L: Ledger> Issuer<L> {
         self.wait_for_turn(coupons, partition).await?;
         // First, because the ledger must not pass a record that is in no dead-letter topic.
         self.flush_dead_letters().await?;
+        self.keep_others(false).await?;
+        let tail =
+            self.keeper.as_mut().map(|keeper| keeper.cut(&self.log, to)).transpose()?.unwrap_or_default();
         let traces = std::mem::take(&mut self.traces);
         let renumberings = std::mem::take(&mut self.renumberings);
         let identity = Some(identity_of(&self.log, &self.state, &self.codes.installation())?);
@@ -361,6 +377,7 @@ impl<L: Ledger> Issuer<L> {
             identity,
             repeats,
             known_end,
+            tail,
             ..empty_batch(self.lease)
         };
         let is_refused = |campaign: &Arc<str>, rank| self.backlog.is_refused(campaign, rank);

@@ -8,7 +8,7 @@ use dibs_log::{
     PartitionLog, Store,
     records::{RecordError, RecordReader},
 };
-use dibs_model::Timestamp;
+use dibs_model::{Offset, Timestamp};
 
 use crate::{
     archive::new_archive,
@@ -44,6 +44,13 @@ pub(crate) fn load(store: &Arc<Store>, partition: u32, log: &PartitionLog, now: 
         }
     };
     state.filter(|s| s.next_offset() <= log.high_watermark())
+}
+
+/// A state that is not past this offset: the snapshot, or the initial state.
+pub fn state_up_to(store: &Arc<Store>, log: &PartitionLog, offset: Offset, now: Timestamp) -> State {
+    load(store, log.partition(), log, now)
+        .filter(|state| state.next_offset() <= offset)
+        .unwrap_or_else(initial_state)
 }
 
 /// Decides a partition to its end, from its snapshot if there is one.

@@ -36,3 +36,25 @@ impl TransitNote {
         self.store.remove(&self.file)
     }
 }
+
+/// Names the offset before which every event of a partition is published. A standby publishes the later ones again.
+pub struct PublishedNote {
+    store: Arc<Store>,
+    file: String,
+}
+
+impl PublishedNote {
+    /// The note of a partition.
+    pub fn new(store: Arc<Store>, partition: u32) -> PublishedNote {
+        PublishedNote { store, file: format!("events-{partition}.published") }
+    }
+
+    /// `None` if no issuer has written it.
+    pub fn read(&self) -> io::Result<Option<Offset>> {
+        self.store.get(&self.file)?.map(|bytes| Ok(serde_json::from_slice(&bytes)?)).transpose()
+    }
+
+    pub(crate) fn write(&self, offset: Offset) -> io::Result<()> {
+        self.store.put(&self.file, offset.to_string().as_bytes())
+    }
+}

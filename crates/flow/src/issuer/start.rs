@@ -11,7 +11,9 @@ use dibs_log::{
 };
 use dibs_model::Offset;
 
-use super::{Backoff, IssueError, Issuer, IssuerStorage, Keeping, empty_batch, waiting::Backlog};
+use super::{
+    Backoff, IssueError, Issuer, IssuerStorage, Keeping, empty_batch, tail::Keeper, waiting::Backlog,
+};
 use crate::{
     archive::{Archiver, new_archive},
     dead_letter::DeadLetters,
@@ -20,7 +22,7 @@ use crate::{
     snapshot::initial_state,
     throttle::Throttle,
     topics::{CLAIMS_TOPIC, Place},
-    transit::TransitNote,
+    transit::{PublishedNote, TransitNote},
 };
 
 impl<L: Ledger> Issuer<L> {
@@ -40,6 +42,14 @@ impl<L: Ledger> Issuer<L> {
         let known_end =
             storage.as_ref().and_then(|storage| storage.known_end).unwrap_or(log.high_watermark());
         let (lease, origin) = acquire(&*ledger, &log, storage.as_ref(), &codes.installation()).await?;
+        let is_in_cluster = storage.as_ref().is_some_and(|storage| storage.cluster.is_some());
+        let keeper = storage.as_ref().and_then(|IssuerStorage { sharing, store, clock, .. }| {
+            Some(Keeper::new(
+                sharing.clone()?,
+                PublishedNote::new(store.clone(), place.number),
+                clock.clone(),
+            ))
+        });
         let keeping = match storage {
             Some(storage) => Some(Keeping::open(storage, &place, &log, lease.next_offset).await?),
             None => None,
@@ -53,6 +63,7 @@ impl<L: Ledger> Issuer<L> {
         let mut issuer = Issuer {
             place,
             known_end,
+            keeper: None,
             log,
             reader,
             ledger,
@@ -74,6 +85,11 @@ impl<L: Ledger> Issuer<L> {
             issuer.skip_written()?;
             let identity = Some(identity_of(&issuer.log, &issuer.state, &issuer.codes.installation())?);
             issuer.commit(&mut LedgerBatch { identity, ..empty_batch(lease) }, None).await?;
+        }
+        if let Some(keeper) = keeper {
+            issuer.start_tail(keeper).await?;
+        } else if is_in_cluster {
+            issuer.delete_tail().await?;
         }
         Ok(issuer)
     }
@@ -124,6 +140,11 @@ async fn acquire<L: Ledger>(
     let attempt = async || {
         // A foreign ledger must keep its own issuer.
         check().await?;
+        if let Some(sharing) = storage.and_then(|storage| storage.sharing.as_ref())
+            && let Some(rival) = sharing.heartbeat.find_rival(ledger).await.map_err(IssueError::Ledger)?
+        {
+            return Err(IssueError::Mismatch(rival));
+        }
         let lease = ledger.acquire(partition).await.map_err(IssueError::Ledger)?;
         // That issuer could write until now.
         Ok((lease, check().await?))

@@ -86,6 +86,10 @@ impl Backlog {
         self.outdated.contains_key(campaign)
     }
 
+    pub(super) fn has_refused(&self) -> bool {
+        !self.refused.is_empty()
+    }
+
     pub(super) fn is_due(&self) -> bool {
         !self.outdated.is_empty() || self.is_retry_due()
     }

@@ -1,0 +1,206 @@
+//! Keeps the end of the log in a shared ledger (docs/decisions/0040).
+//!
+//! Claims go into the transaction that writes their rows. Settings and codes go before it, so the ledger has what its claims refer to.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+use dibs_ledger::{Ledger, LedgerBatch, TailChange, Track, outbox::record_of};
+use dibs_log::{PartitionLog, Store};
+use dibs_model::{Offset, Timestamp};
+use futures_util::future::select_all;
+use tokio::{sync::Mutex, time::Instant};
+
+use super::{IssueError, Issuer, empty_batch};
+use crate::{
+    clock::{Clock, real_now},
+    heartbeat::Heartbeat,
+    tail::{KEPT_DAYS, Tail, erasures_track, last_piece, track_of, vital_logs},
+    throttle::OBSERVATION,
+    topics::{CLAIMS_TOPIC, CODES_TOPIC, SETTINGS_TOPIC},
+    transit::PublishedNote,
+};
+
+const DAY_MS: i64 = 86_400_000;
+/// Time between two deletions of old pieces.
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(24 * 3_600);
+
+/// What the issuers of a server with a shared ledger have in common.
+pub(crate) struct Sharing {
+    pub(crate) tail: Tail,
+    pub(crate) heartbeat: Arc<Heartbeat>,
+    /// Settings and codes, each with the offset up to which the ledger has them.
+    others: Vec<(Arc<PartitionLog>, AtomicU64)>,
+    /// Held by the issuer that writes them.
+    turn: Mutex<()>,
+}
+
+impl Sharing {
+    pub(crate) fn new(store: &Store, tail: Tail, heartbeat: Arc<Heartbeat>) -> Sharing {
+        let others = vital_logs(store).into_iter().filter(|log| log.topic() != CLAIMS_TOPIC);
+        let others = others.map(|log| (log, AtomicU64::new(0))).collect();
+        Sharing { tail, heartbeat, others, turn: Mutex::new(()) }
+    }
+
+    /// Waits until the ledger lacks a setting or a code.
+    pub(super) async fn changed(&self) {
+        select_all(
+            self.others.iter().map(|(log, kept)| Box::pin(log.committed(kept.load(Ordering::Acquire)))),
+        )
+        .await;
+    }
+}
+
+/// How far one issuer has come with the tail.
+pub(super) struct Keeper {
+    pub(super) sharing: Arc<Sharing>,
+    clock: Clock,
+    /// The next claim that the ledger needs.
+    next: Offset,
+    note: PublishedNote,
+    noted: Option<Offset>,
+    notes_at: Instant,
+    expires_at: Instant,
+}
+
+impl Keeper {
+    pub(super) fn new(sharing: Arc<Sharing>, note: PublishedNote, clock: Clock) -> Keeper {
+        let now = Instant::now();
+        Keeper { sharing, clock, next: 0, note, noted: None, notes_at: now, expires_at: now }
+    }
+
+    /// The pieces with the claims up to `to` that the ledger lacks. They count as written.
+    pub(super) fn cut(
+        &mut self,
+        log: &PartitionLog,
+        to: Offset,
+    ) -> Result<Vec<(Track, TailChange)>, IssueError> {
+        let mut pieces = Vec::new();
+        while self.next < to {
+            let piece = self.sharing.tail.cut(log, self.next..to)?;
+            self.next = piece.offsets.end;
+            pieces.push((track_of(log), TailChange::Put(piece)));
+        }
+        Ok(pieces)
+    }
+}
+
+impl<L: Ledger> Issuer<L> {
+    /// Makes the tail reach the ledger's position. A new ledger, or one of an earlier release, gets the records of the last days.
+    pub(super) async fn start_tail(&mut self, mut keeper: Keeper) -> Result<(), IssueError> {
+        let (sharing, log) = (keeper.sharing.clone(), self.log.clone());
+        keeper.next = self.keep_log(&sharing.tail, &keeper.clock, &log, self.lease.next_offset).await?;
+        self.keeper = Some(keeper);
+        // The ledger may have lost its last commits.
+        self.keep_others(true).await
+    }
+
+    /// Deletes the tail from the time before a cluster. Its erasures and its expiry would leave it as it is.
+    pub(super) async fn delete_tail(&mut self) -> Result<(), IssueError> {
+        let claims = track_of(&self.log);
+        if last_piece(&*self.ledger, &claims).await.map_err(IssueError::Ledger)?.is_none() {
+            return Ok(());
+        }
+        let others = [SETTINGS_TOPIC, CODES_TOPIC].map(|topic| Track { topic: topic.into(), partition: 0 });
+        let tracks = others.into_iter().chain([claims, erasures_track()]);
+        self.commit_tail(tracks.map(|track| (track, TailChange::DELETE_ALL)).collect()).await
+    }
+
+    /// Writes new settings and codes, and does what has become due.
+    pub(super) async fn tend_tail(&mut self) -> Result<(), IssueError> {
+        self.keep_others(false).await?;
+        self.note_published().await;
+        self.expire_pieces().await
+    }
+
+    pub(super) async fn keep_others(&mut self, doubts_ledger: bool) -> Result<(), IssueError> {
+        let Some(Keeper { sharing, clock, .. }) = &self.keeper else { return Ok(()) };
+        let (sharing, clock) = (sharing.clone(), clock.clone());
+        for (log, kept) in &sharing.others {
+            let end = log.high_watermark();
+            if doubts_ledger || end > kept.load(Ordering::Acquire) {
+                let _turn = sharing.turn.lock().await;
+                kept.store(self.keep_log(&sharing.tail, &clock, log, end).await?, Ordering::Release);
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes the records of a log up to `end`. Returns the offset at which the next piece begins.
+    async fn keep_log(
+        &mut self,
+        tail: &Tail,
+        clock: &Clock,
+        log: &PartitionLog,
+        end: Offset,
+    ) -> Result<Offset, IssueError> {
+        let track = track_of(log);
+        let mut next = match last_piece(&*self.ledger, &track).await.map_err(IssueError::Ledger)? {
+            Some(last) if tail.is_in(log, &last)? => last.offsets.end,
+            last => {
+                if last.is_some() {
+                    tracing::warn!(
+                        topic = log.topic(),
+                        "the ledger has kept records that this log lacks. They are deleted"
+                    );
+                    self.commit_tail(vec![(track.clone(), TailChange::DELETE_ALL)]).await?;
+                }
+                let since = clock.now().0 - i64::from(KEPT_DAYS) * DAY_MS;
+                // The next read reports a damaged log.
+                let first_young = log.offset_for_timestamp(since).unwrap_or_default();
+                // The last batch always stays, so that a standby notices a copy that is too old.
+                first_young.map_or(log.high_watermark().saturating_sub(1), |(offset, _)| offset)
+            }
+        };
+        while next < end {
+            let piece = tail.cut(log, next..end)?;
+            next = piece.offsets.end;
+            self.commit_tail(vec![(track.clone(), TailChange::Put(piece))]).await?;
+        }
+        Ok(next)
+    }
+
+    async fn commit_tail(&mut self, tail: Vec<(Track, TailChange)>) -> Result<(), IssueError> {
+        self.commit(&mut LedgerBatch { tail, ..empty_batch(self.lease) }, None).await
+    }
+
+    async fn expire_pieces(&mut self) -> Result<(), IssueError> {
+        let Some(keeper) = self.keeper.as_mut().filter(|keeper| keeper.expires_at <= Instant::now()) else {
+            return Ok(());
+        };
+        keeper.expires_at = Instant::now() + EXPIRY_INTERVAL;
+        let time = Timestamp(real_now().0 - i64::from(KEPT_DAYS) * DAY_MS);
+        let mut changes = vec![(track_of(&self.log), TailChange::Delete(keeper.next, time))];
+        if self.place.number == 0 {
+            for (log, kept) in &keeper.sharing.others {
+                changes.push((track_of(log), TailChange::Delete(kept.load(Ordering::Acquire), time)));
+            }
+            // An erasure must not outlast the records that it has converted.
+            changes.push((erasures_track(), TailChange::Delete(Offset::MAX, time.plus_days(1))));
+        }
+        self.commit_tail(changes).await
+    }
+
+    /// Notes how far the events are published. After an error the note stays, and a standby publishes more of them twice.
+    async fn note_published(&mut self) {
+        let position = self.lease.next_offset;
+        let is_due =
+            |keeper: &&mut Keeper| keeper.noted != Some(position) && keeper.notes_at <= Instant::now();
+        // A coupon that waits gets its event later.
+        let Some(keeper) = self.keeper.as_mut().filter(is_due).filter(|_| !self.backlog.has_refused()) else {
+            return;
+        };
+        keeper.notes_at = Instant::now() + OBSERVATION;
+        let Ok(unpublished) = self.ledger.outbox(self.place.number, "", 1).await else { return };
+        let first = unpublished.first().and_then(|row| record_of(&row.id));
+        let end = first.map_or(position, |(_, offset)| offset.min(position));
+        if keeper.noted != Some(end) && keeper.note.write(end).is_ok() {
+            keeper.noted = Some(end);
+        }
+    }
+}

@@ -1,0 +1,211 @@
+//! The end of the log as a shared ledger keeps it: pieces of whole batches, compressed and encrypted (docs/decisions/0040).
+//!
+//! The shop's database must neither read unused codes nor add a command or an API key to the log of a standby.
+
+use std::{
+    io::{self, Read, Write},
+    ops::Range,
+    sync::Arc,
+};
+
+use data_encoding::BASE64;
+use dibs_keys::Secret;
+use dibs_ledger::{Ledger, LedgerError, Piece, Pieces, Track};
+use dibs_log::{
+    PartitionLog, Store,
+    batch::{BatchHeader, Batches},
+    records::{CHUNK_BYTES, RecordError},
+};
+use dibs_model::Offset;
+use flate2::{Compression, read::DeflateDecoder, write::DeflateEncoder};
+use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+
+use crate::{
+    clock::real_now,
+    topics::{CLAIMS_TOPIC, CODES_TOPIC, SETTINGS_TOPIC},
+};
+
+/// Days after which the ledger deletes a piece. A monthly copy can still be continued.
+pub const KEPT_DAYS: u32 = 35;
+/// Exists in a data folder whose ledger keeps its tail. It has the key, because `dibs erase` may lack the secret.
+pub const KEY_FILE: &str = "tail.key";
+
+/// Makes and opens the pieces of one installation.
+pub struct Tail {
+    key: Secret,
+    cipher: LessSafeKey,
+    /// Number of erasures that the log has gone through.
+    pub erasures: u64,
+}
+
+/// The logs whose ends a ledger keeps. A record refers only to earlier logs of this list.
+pub fn vital_logs(store: &Store) -> Vec<Arc<PartitionLog>> {
+    let topics = [SETTINGS_TOPIC, CODES_TOPIC, CLAIMS_TOPIC].into_iter().filter_map(|name| store.topic(name));
+    topics.flat_map(|topic| topic.partitions().to_vec()).collect()
+}
+
+/// The track with the records of a log.
+pub fn track_of(log: &PartitionLog) -> Track {
+    Track { topic: log.topic().into(), partition: log.partition() }
+}
+
+/// The track that has one piece for each erasure. Its end is the number of the erasure.
+pub fn erasures_track() -> Track {
+    Track { topic: "erasures".into(), partition: 0 }
+}
+
+/// Reads the last piece of a track.
+pub async fn last_piece<L: Ledger>(ledger: &L, track: &Track) -> Result<Option<Piece>, LedgerError> {
+    Ok(ledger.pieces(track, Pieces::Last).await?.pop())
+}
+
+impl Tail {
+    /// The tail of the installation with this secret.
+    pub fn new(secret: &Secret, erasures: u64) -> Tail {
+        Tail::with_key(Secret::new(secret.derive("dibs log tail 1", "")), erasures)
+    }
+
+    fn with_key(key: Secret, erasures: u64) -> Tail {
+        let cipher = UnboundKey::new(&CHACHA20_POLY1305, &key.derive("cipher", "")).expect("it has 32 bytes");
+        Tail { key, cipher: LessSafeKey::new(cipher), erasures }
+    }
+
+    /// The tail of a data folder. `None` if its ledger keeps none.
+    pub fn load(store: &Store, erasures: u64) -> io::Result<Option<Tail>> {
+        let Some(text) = store.get(KEY_FILE)? else { return Ok(None) };
+        let key = Secret::from_hex(&String::from_utf8_lossy(&text));
+        let key =
+            key.ok_or_else(|| io::Error::other(format!("{KEY_FILE} is damaged. Start the server once")))?;
+        Ok(Some(Tail::with_key(key, erasures)))
+    }
+
+    /// Lets the data folder remember that its ledger keeps this tail.
+    pub fn save(&self, store: &Store) -> io::Result<()> {
+        let text = self.key.to_hex().into_bytes();
+        if store.get(KEY_FILE)?.as_ref() == Some(&text) { Ok(()) } else { store.put(KEY_FILE, &text) }
+    }
+
+    /// Recognises a user id without containing it.
+    pub fn digest(&self, user: &str) -> String {
+        data_encoding::HEXLOWER.encode(&self.key.derive("erased user", user)[..16])
+    }
+
+    /// Makes a piece of any bytes.
+    pub fn seal(&self, track: &Track, offsets: Range<Offset>, bytes: &[u8]) -> Piece {
+        let mut encoder = DeflateEncoder::new(Vec::new(), Compression::fast());
+        let mut sealed =
+            encoder.write_all(bytes).and_then(|()| encoder.finish()).expect("memory takes all bytes");
+        let mut nonce = [0; NONCE_LEN];
+        getrandom::fill(&mut nonce).expect("the operating system has random bytes");
+        let place = place_of(track, &offsets, self.erasures);
+        self.cipher
+            .seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), place, &mut sealed)
+            .expect("a piece is far below the cipher's limit");
+        sealed.extend(nonce);
+        Piece {
+            offsets,
+            erasures: self.erasures,
+            written_at: real_now(),
+            content: BASE64.encode(&sealed).into(),
+        }
+    }
+
+    /// Returns the bytes of a piece. `None` if it was changed or moved, or belongs to another installation.
+    pub fn open(&self, track: &Track, piece: &Piece) -> Option<Vec<u8>> {
+        let mut content = BASE64.decode(piece.content.as_bytes()).ok()?;
+        let (sealed, nonce) = content.split_last_chunk_mut::<NONCE_LEN>()?;
+        let place = place_of(track, &piece.offsets, piece.erasures);
+        let packed = self.cipher.open_in_place(Nonce::assume_unique_for_key(*nonce), place, sealed).ok()?;
+        let mut bytes = Vec::new();
+        DeflateDecoder::new(&*packed).read_to_end(&mut bytes).ok().map(|_| bytes)
+    }
+
+    /// Makes a piece of the first batches with these committed offsets. It has about a megabyte at most.
+    pub fn cut(&self, log: &PartitionLog, offsets: Range<Offset>) -> Result<Piece, RecordError> {
+        let mut bytes = Vec::new();
+        let covered = read(log, offsets, CHUNK_BYTES, &mut bytes)?;
+        Ok(self.seal(&track_of(log), covered, &bytes))
+    }
+
+    /// Makes one piece of all batches with these committed offsets.
+    pub fn cut_whole(&self, log: &PartitionLog, offsets: Range<Offset>) -> Result<Piece, RecordError> {
+        let mut bytes = Vec::new();
+        let mut covered = read(log, offsets.clone(), CHUNK_BYTES, &mut bytes)?;
+        while covered.end < offsets.end {
+            covered.end = read(log, covered.end..offsets.end, CHUNK_BYTES, &mut bytes)?.end;
+        }
+        Ok(self.seal(&track_of(log), covered, &bytes))
+    }
+
+    /// Whether a log has the last batch of a piece, and so everything before it.
+    pub fn is_in(&self, log: &PartitionLog, piece: &Piece) -> Result<bool, RecordError> {
+        let bytes = self.open(&track_of(log), piece).unwrap_or_default();
+        match Batches::new(&bytes).flatten().last() {
+            Some(last) => self.has_batch(log, piece, &last.header),
+            None => Ok(false),
+        }
+    }
+
+    /// Whether a log has this batch of a piece. An erasure changes its checksum.
+    pub fn has_batch(
+        &self,
+        log: &PartitionLog,
+        piece: &Piece,
+        batch: &BatchHeader,
+    ) -> Result<bool, RecordError> {
+        if batch.next_offset() > log.high_watermark() {
+            return Ok(false);
+        }
+        let mut bytes = Vec::new();
+        let offsets = read(log, batch.base_offset..batch.next_offset(), 1, &mut bytes)?;
+        let is_same = |own: BatchHeader| {
+            own.max_timestamp == batch.max_timestamp
+                && (own.crc == batch.crc || piece.erasures != self.erasures)
+        };
+        Ok(offsets == (batch.base_offset..batch.next_offset())
+            && BatchHeader::parse(&bytes).is_ok_and(is_same))
+    }
+}
+
+/// What a piece is valid for.
+fn place_of(track: &Track, offsets: &Range<Offset>, erasures: u64) -> Aad<String> {
+    Aad::from(format!("{} {} {} {} {erasures}", track.topic, track.partition, offsets.start, offsets.end))
+}
+
+/// Appends at least one batch to `bytes`, and returns the offsets of the new ones.
+fn read(
+    log: &PartitionLog,
+    Range { start, end }: Range<Offset>,
+    max_bytes: usize,
+    bytes: &mut Vec<u8>,
+) -> Result<Range<Offset>, RecordError> {
+    let (before, topic, partition) = (bytes.len(), || log.topic().to_owned(), log.partition());
+    log.read_until(start, end, max_bytes, bytes).map_err(|source| RecordError::Log {
+        topic: topic(),
+        partition,
+        offset: start,
+        source,
+    })?;
+    let damaged = |source| RecordError::Damaged { topic: topic(), partition, offset: start, source };
+    let first = BatchHeader::parse(&bytes[before..]).map_err(damaged)?;
+    let last = Batches::new(&bytes[before..]).try_fold(first, |_, batch| batch.map(|batch| batch.header));
+    Ok(first.base_offset..last.map_err(damaged)?.next_offset())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_piece_opens_only_unchanged_at_its_place_and_with_its_secret() {
+        let (tail, track) = (Tail::new(&Secret::new([1; 32]), 0), erasures_track());
+        let piece = tail.seal(&track, 3..5, b"records");
+        assert_eq!(tail.open(&track, &piece).unwrap(), b"records");
+        assert_eq!(Tail::new(&Secret::new([2; 32]), 0).open(&track, &piece), None);
+        assert_eq!(tail.open(&Track { partition: 1, ..track.clone() }, &piece), None);
+        let contents = [String::new(), "?".into(), format!("AAAA{}", piece.content)];
+        let changed = contents.map(|content| Piece { content: content.into(), ..piece.clone() });
+        let moved = [Piece { offsets: 2..5, ..piece.clone() }, Piece { erasures: 1, ..piece.clone() }];
+        assert!(changed.iter().chain(&moved).all(|other| tail.open(&track, other).is_none()));
+    }
+}
