@@ -16,13 +16,16 @@ use dibs_log::batch::{Batch, BatchHeader, HEADER_BYTES};
 use crate::{
     BackupError,
     files::{self, CONVERTED, CONVERTING, GENERATION, Kind, list, partitions},
-    history::next_generation,
+    history::{conversions, next_generation},
     staging,
     target::lock_folder,
 };
 
 /// How long a conversion waits for the running round of a copy.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// File beside the converted copies. It is committed with them.
+const ATTACHMENT: &str = "attachment";
 
 /// Gets topic, partition and batch, in the order of the log. Returns the bytes that replace the batch.
 type Convert<'a> = dyn FnMut(&str, u32, &Batch<'_>) -> io::Result<Option<Vec<u8>>> + 'a;
@@ -78,6 +81,23 @@ impl Conversion {
         sync(&copies)
     }
 
+    /// Number of conversions that the log has gone through, without one that has not ended.
+    pub fn count(&self) -> Result<u64, BackupError> {
+        Ok(conversions(&files::read_text(&self.0.join(GENERATION))?))
+    }
+
+    /// Stores a text with the prepared copies, for the steps after the commit.
+    pub fn attach(&self, text: &str) -> Result<(), BackupError> {
+        let copies = self.0.join(CONVERTING);
+        files::replace(&copies.join(ATTACHMENT), text.as_bytes(), 0o600).map_err(failed(&copies))?;
+        sync(&copies)
+    }
+
+    /// That text, after the commit. It is empty if there is none.
+    pub fn attachment(&self) -> Result<String, BackupError> {
+        files::read_text(&self.0.join(CONVERTED).join(ATTACHMENT))
+    }
+
     /// Deletes copies that are not committed.
     pub fn discard(&self) -> Result<(), BackupError> {
         let copies = self.0.join(CONVERTING);
@@ -111,10 +131,9 @@ impl Conversion {
         Ok(())
     }
 
-    /// Lets a server use the folder again.
-    pub fn end(&self) -> Result<(), BackupError> {
-        let generation = self.0.join(GENERATION);
-        let next = next_generation(&files::read_text(&generation)?);
+    /// Lets a server use the folder again. `count` is the new number of conversions.
+    pub fn end(&self, count: u64) -> Result<(), BackupError> {
+        let (generation, next) = (self.0.join(GENERATION), next_generation(count));
         files::replace(&generation, next.as_bytes(), 0o600).map_err(failed(&generation))?;
         sync(&self.0)?;
         fs::remove_dir_all(self.0.join(CONVERTED)).map_err(failed(&self.0))?;

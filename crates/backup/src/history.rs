@@ -100,13 +100,13 @@ impl Generation {
     }
 }
 
-fn conversions(text: &str) -> u64 {
+pub(crate) fn conversions(text: &str) -> u64 {
     text.split_once(' ').and_then(|(count, _)| count.parse().ok()).unwrap_or(u64::from(!text.is_empty()))
 }
 
-/// Content of [`GENERATION`] after one more conversion.
-pub(crate) fn next_generation(text: &str) -> String {
-    format!("{} {}", conversions(text) + 1, files::new_id())
+/// New content of [`GENERATION`], after this many conversions.
+pub(crate) fn next_generation(count: u64) -> String {
+    format!("{count} {}", files::new_id())
 }
 
 /// Whether the folder is that of a partition which cannot be rebuilt.

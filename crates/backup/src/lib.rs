@@ -84,6 +84,17 @@ pub fn restored(folder: &Path) -> io::Result<Option<Mark>> {
     }
 }
 
+/// Makes a folder that is no copy count as [`restored`], from an unknown time.
+pub fn declare_restored(folder: &Path) -> io::Result<()> {
+    files::replace(&folder.join(files::RESTORED), &serde_json::to_vec(&Mark::default())?, 0o600)?;
+    files::sync(folder)
+}
+
+/// Whether the folder is a copy or was restored, and its log does not know that yet.
+pub fn may_lack_end(folder: &Path) -> bool {
+    is_copy(folder) || folder.join(files::RESTORED).exists()
+}
+
 /// Tells that the log has recorded its restore.
 pub fn forget_restore(folder: &Path) -> io::Result<()> {
     files::remove(&folder.join(files::RESTORED))

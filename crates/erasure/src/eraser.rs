@@ -24,6 +24,7 @@ use crate::{
     report::{Erased, RecordCounts, Report},
     request::Request,
     survey::{Cancellation, Survey},
+    tail::{self, Converted},
     topics::Converter,
 };
 
@@ -82,7 +83,7 @@ impl Eraser {
                 );
             }
         }
-        Ok(())
+        tail::check(store, ledger).await
     }
 
     /// The file of the ledger, if it is one.
@@ -201,7 +202,15 @@ impl Eraser {
         erasure: &Erasure,
     ) -> anyhow::Result<(Report, String)> {
         let mut converter = Converter::of_folder(store, erasure)?;
-        conversion.prepare(&mut |topic, partition, batch| converter.convert(topic, partition, batch))?;
+        let mut converted = Converted::default();
+        conversion.prepare(&mut |topic, partition, batch| {
+            let new = converter.convert(topic, partition, batch)?;
+            if topic == CLAIMS_TOPIC && new.is_some() {
+                converted.add(partition, &batch.header);
+            }
+            Ok(new)
+        })?;
+        converted.attach(store, conversion, &erasure.survey.selection)?;
         files::report_others(&self.folder, self.ledger_file(), &erasure.search, &mut converter.report)?;
         if !request.dry_run {
             // Again, because the copies have taken time and room.
@@ -240,11 +249,15 @@ impl Eraser {
     async fn finish(&self, conversion: &Conversion) -> anyhow::Result<usize> {
         let finish = async {
             conversion.replace_files()?;
+            // A standby has repeated erasures that the ledger knows. It looks at their number again.
+            if dibs_backup::may_lack_end(&self.folder) {
+                return Ok(conversion.end(conversion.count()?).map(|()| 0)?);
+            }
             let ledger = self.open_ledger().await?;
             let store = (self.open_while_converted)(&self.folder)?;
-            let rows = self.update_ledger(&store, &ledger).await;
+            let rows = self.update_ledger(&store, conversion, &ledger).await;
             ledger.close().await;
-            let rows = rows.and_then(|rows| Ok(conversion.end().map(|()| rows)?));
+            let rows = rows.and_then(|rows| Ok(conversion.end(conversion.count()? + 1).map(|()| rows)?));
             store.close()?;
             rows
         };
@@ -252,8 +265,14 @@ impl Eraser {
     }
 
     /// Gives the ledger the names that the log has now.
-    async fn update_ledger(&self, store: &Store, ledger: &AnyLedger) -> anyhow::Result<usize> {
+    async fn update_ledger(
+        &self,
+        store: &Store,
+        conversion: &Conversion,
+        ledger: &AnyLedger,
+    ) -> anyhow::Result<usize> {
         self.check_ledger(store, ledger).await?;
+        tail::update(store, conversion, ledger).await?;
         // No node may continue this log from its cluster any more.
         store.remove(dibs_cluster::COPIED_TOPICS_FILE)?;
         if self.ledger_file().is_some() {

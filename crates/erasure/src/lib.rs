@@ -8,6 +8,7 @@
 //! A [`Request`] selects the users, and `survey` finds what they have in the log. `records` knows what one record becomes, and `topics`
 //! which conversion each topic needs. `search` finds the ids that are left, and `files` looks outside the topics.
 //! `verdicts` proves that the converted log means the same. `progress` remembers the erasures at the end of the retention period.
+//! `tail` erases in the records that a shared ledger keeps, and on the standby that continues with them.
 //!
 //! This crate does not know the configuration of a server, or when it can pause. Its errors are messages for the operator.
 
@@ -21,6 +22,7 @@ mod report;
 mod request;
 mod search;
 mod survey;
+mod tail;
 mod topics;
 mod verdicts;
 
@@ -29,3 +31,4 @@ pub use eraser::{Eraser, OpenLog};
 pub use progress::Progress;
 pub use report::{Erased, RecordCounts, Report};
 pub use request::{QUIET_MINUTES, Request};
+pub use tail::LostErasures;

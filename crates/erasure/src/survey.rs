@@ -61,13 +61,28 @@ struct Seen {
 impl Survey {
     /// Decides the whole log. Blocks.
     pub(crate) fn of(store: &Store, request: &Request) -> anyhow::Result<Survey> {
-        let users: HashSet<&str> = request.user.iter().map(String::as_str).collect();
         let selects_campaigns = request.after_days.is_some() || !request.campaign.is_empty();
+        Survey::with(store, &request.user, selects_campaigns, |states| request.select(states))
+    }
+
+    /// The same for a selection that another log has made.
+    pub(crate) fn of_selection(store: &Store, selection: Selection) -> anyhow::Result<Survey> {
+        let users = Vec::from_iter(selection.users.iter().cloned());
+        Survey::with(store, &users, !selection.campaigns.is_empty(), |_| Ok(selection))
+    }
+
+    fn with(
+        store: &Store,
+        users: &[String],
+        selects_campaigns: bool,
+        select: impl FnOnce(&[State]) -> anyhow::Result<Selection>,
+    ) -> anyhow::Result<Survey> {
+        let users: HashSet<&str> = users.iter().map(String::as_str).collect();
         let may_be_selected = |user: &str| selects_campaigns || users.contains(user) || is_alias(user);
         let mut seen = Seen::default();
         let states = places(store).map(|place| seen.replay(store, place, &may_be_selected));
         let states = states.collect::<anyhow::Result<Vec<State>>>()?;
-        let mut survey = Survey { selection: request.select(&states)?, ..Survey::default() };
+        let mut survey = Survey { selection: select(&states)?, ..Survey::default() };
         for (partition, state) in (0..).zip(&states) {
             for campaign in state.campaigns().iter().map(|listing| listing.load()) {
                 survey.add_owners(campaign);

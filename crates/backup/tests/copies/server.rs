@@ -108,7 +108,7 @@ impl Server {
             .unwrap();
         conversion.commit().unwrap();
         conversion.replace_files().unwrap();
-        conversion.end().unwrap();
+        conversion.end(conversion.count().unwrap() + 1).unwrap();
         Server::start(&folder)
     }
 
