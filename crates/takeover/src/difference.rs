@@ -76,20 +76,22 @@ impl Difference {
         }
         for campaign in copy.campaigns().iter().map(|campaign| campaign.load()) {
             let (id, row) = (campaign.id().as_str(), campaign_row(campaign, partition));
-            if campaigns.get(id).is_some_and(|stored| !has_same_terms(stored, &row)) {
-                let all = Waiting::all(row.id.clone(), "the log was restored");
-                difference.repairs.push((campaign.created(), Change::Waits(all)));
-            }
+            let has_other_terms = campaigns.get(id).is_some_and(|stored| !has_same_terms(stored, &row));
+            let all = Waiting::all(row.id.clone(), "the log was restored");
             if campaigns.get(id) != Some(&row) {
                 difference.repairs.push((campaign.created(), Change::Campaign(row)));
             }
-            let right = is_right.get(id);
+            let (right, repaired) = (is_right.get(id), difference.repairs.len());
             let wrong =
                 campaign.wins_after(0).filter(|win| right.is_none_or(|wins| !wins[win.ordinal as usize - 1]));
             wrong
                 .filter_map(|win| current_row(campaign, win.rank, partition, codes))
                 .filter(|row| !is_refused(row))
                 .for_each(|row| difference.repair(row));
+            // A rewind leaves the shop's table as it is.
+            if has_other_terms || difference.repairs.len() > repaired {
+                difference.repairs.push((campaign.created(), Change::Waits(all)));
+            }
         }
         for (id, campaign) in campaigns {
             let mut coupons = coupons.remove(&id).unwrap_or_default();

@@ -1,15 +1,18 @@
-//! Continues a log that was restored from a copy, and may lack its end (docs/decisions/0029).
+//! Continues a log that was restored from a copy, and may lack its end (docs/decisions/0029 and 0040).
 //!
-//! 1. [`record_restore`] tells the log. Campaigns skip the ranks and codes that the lost end can have used, and wait.
-//! 2. [`take_back_ledger`] and [`take_back_receipts`] add the lost wins that can be proved.
-//! 3. A person, or [`settle_all`], says how many wins are still missing. The campaigns then continue.
+//! 1. [`LedgerTail`] appends the lost records that a shared ledger keeps, and [`restore_events`] publishes their events again.
+//! 2. [`record_restore`] tells the log. Campaigns skip the ranks and codes that the lost end can have used, and wait.
+//! 3. [`take_back_receipts`] adds the lost wins that customers prove. [`take_back_ledger`] does that for a ledger without records.
+//! 4. A person, or [`settle_all`], says how many wins are still missing. The campaigns then continue.
 //!
-//! Each step is a series of commands to the log, and can be repeated after a crash.
+//! Each step can be repeated after a crash.
 
 mod commands;
 mod difference;
+mod events;
 mod ledger;
 mod receipts;
+mod records;
 mod restore;
 
 use dibs_flow::{
@@ -20,8 +23,10 @@ use dibs_ledger::LedgerError;
 use dibs_log::records::RecordError;
 
 pub use self::{
+    events::restore_events,
     ledger::take_back_ledger,
     receipts::{CheckedReceipt, ReceiptOutcome, take_back_receipts},
+    records::{Fit, LedgerTail},
     restore::{Unsettled, record_restore, settle_all, unsettled},
 };
 

@@ -2,10 +2,10 @@
 
 use std::{fmt::Display, sync::Arc};
 
-use dibs_decide::{Campaign, Listing, Phase, State};
+use dibs_decide::{Campaign, Listing, State};
 use dibs_flow::{ACTOR_HEADER, CLAIMS_TOPIC, CommandError, Flow, latest_state, places};
 use dibs_log::{Store, batch::Header};
-use dibs_model::{CampaignId, CodeSource, Command, LostRanks, Rank, Timestamp};
+use dibs_model::{CampaignId, CodeSource, Command, LostRanks, Rank, Timestamp, UnusedCoupons};
 
 use crate::{TakeOverError, commands::ACTOR};
 
@@ -29,7 +29,7 @@ pub struct Unsettled {
     pub missing_codes: u64,
 }
 
-/// Records in a log that it was restored from a copy that was complete up to `since`. Without that time, its last record counts.
+/// Records in a log that it was restored from a copy that was complete up to `since`, or up to its last record if that is later.
 ///
 /// Call it before anything else appends, because even an expired reservation gives out a rank. Blocks.
 pub fn record_restore(
@@ -40,10 +40,11 @@ pub fn record_restore(
     for place in places(store) {
         let log = store.partition(CLAIMS_TOPIC, place.number).expect("the topic has this partition");
         let state = latest_state(store, place, now)?;
-        let (since, now) = (since.unwrap_or(state.now()), now.max(state.now()));
+        let (since, now) = (since.map_or(state.now(), |since| since.max(state.now())), now.max(state.now()));
         let set_aside = |campaign: &Campaign| {
-            let is_won = campaign.display_phase_at(now) != Phase::Closed || campaign.reserved() > 0;
-            let wait = is_won && campaign.uncertain_units() > 0 || campaign.awaits_draw();
+            // A coupon whose redemption was lost must not return to the stock.
+            let may_return = campaign.spec().unused_coupons != UnusedCoupons::Keep && campaign.live() > 0;
+            let wait = campaign.uncertain_units() > 0 || may_return || campaign.awaits_draw();
             let to = last_lost_rank(campaign, campaign.last_used_rank(), since, now);
             (campaign.id().to_string(), Command::SetAside(LostRanks { to, wait }))
         };

@@ -1,0 +1,205 @@
+//! Appends the records that a shared ledger keeps and a copy lacks (docs/decisions/0040).
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use dibs_coupon::receipt::{ReceiptSigner, SignedWin};
+use dibs_flow::{
+    CLAIMS_TOPIC, CommandError,
+    identity::{Origin, WRONG_CLOCK_DAYS},
+    latest_state, places,
+    tail::{Tail, erasures_track, last_piece, track_of, vital_logs},
+};
+use dibs_ledger::{Ledger, Piece, Pieces, Track};
+use dibs_log::{PartitionLog, Store, batch::Batches};
+use dibs_model::{Offset, Timestamp};
+
+use crate::TakeOverError;
+
+/// Appended bytes after which the log commits.
+const COMMIT_BYTES: usize = 8 << 20;
+
+/// How a copy fits the records in a ledger. Later variants are worse.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Fit {
+    /// With these records, the copy has everything that the ledger was written from.
+    Continued,
+    /// The ledger keeps no records, or none with a right time. Only its rows can tell about the lost end.
+    NoRecords,
+    /// Records are missing between the two. The text says which.
+    Gap(String),
+    /// Each has records that the other one lacks.
+    Diverged,
+}
+
+/// The end of a log in a ledger.
+pub struct LedgerTail<'a, L> {
+    /// The ledger.
+    pub ledger: &'a L,
+    /// Has the number of erasures in the copy.
+    pub tail: &'a Tail,
+}
+
+/// What a walk through the pieces of a log has found.
+struct Walked {
+    fit: Fit,
+    /// The end of the copy with the batches that follow it.
+    end: Offset,
+    /// Most erasures in one of the pieces.
+    erasures: u64,
+}
+
+impl<L: Ledger> LedgerTail<'_, L> {
+    /// Reads all records that the copy lacks. Changes nothing. `now` is `None` for a log with a test clock.
+    pub async fn compare(&self, store: &Store, now: Option<Timestamp>) -> Result<Fit, TakeOverError> {
+        let (mut fit, mut erasures) = (Fit::Continued, self.tail.erasures);
+        for log in vital_logs(store) {
+            let origin = match log.topic() {
+                CLAIMS_TOPIC => Some(Origin::read(self.ledger, log.partition()).await?),
+                _ => None,
+            };
+            let last_time = origin.as_ref().and_then(Origin::record_at);
+            if last_time.zip(now).is_some_and(|(last, now)| last > now.plus_days(WRONG_CLOCK_DAYS)) {
+                return Ok(Fit::NoRecords);
+            }
+            let walked = self.walk(&log, |_| Ok(())).await?;
+            let is_short = origin.is_some_and(|origin| origin.next_offset > walked.end);
+            erasures = erasures.max(walked.erasures);
+            fit = fit.max(match walked.fit {
+                Fit::NoRecords if !is_short => Fit::Continued,
+                Fit::Continued if is_short => gap(&log, walked.end),
+                fit => fit,
+            });
+        }
+        Ok(match self.first_unknown_erasure(erasures).await? {
+            Some(number) => fit.max(Fit::Gap(format!("erasure {number} of the log"))),
+            None => fit,
+        })
+    }
+
+    /// The first erasure, up to the last one of the ledger and at least up to `count`, that neither the copy nor the ledger has.
+    async fn first_unknown_erasure(&self, count: u64) -> Result<Option<u64>, TakeOverError> {
+        let (track, mut known) = (erasures_track(), self.tail.erasures);
+        loop {
+            let page = self.page(&track, known).await?;
+            if page.is_empty() {
+                return Ok((known < count).then_some(known + 1));
+            }
+            for piece in page {
+                if piece.offsets.start > known || self.tail.open(&track, &piece).is_none() {
+                    return Ok(Some(known + 1));
+                }
+                known = piece.offsets.end;
+            }
+        }
+    }
+
+    /// Appends the records, and returns their number. Fence the ledger's issuers first. It can be repeated after a crash. Blocks.
+    pub async fn append(&self, store: &Store) -> Result<u64, TakeOverError> {
+        let failed = |error: &dyn std::fmt::Display| CommandError::Unavailable(error.to_string().into());
+        let mut records = 0;
+        for log in vital_logs(store) {
+            let start = log.high_watermark();
+            // The batches keep their own times.
+            let commit = || log.commit(0).map(drop).map_err(|error| failed(&error));
+            let append = |batch: &[u8]| {
+                log.append_copy(batch).map_err(|error| failed(&error))?;
+                if log.pending_bytes() < COMMIT_BYTES { Ok(()) } else { commit() }
+            };
+            if self.walk(&log, append).await?.fit > Fit::NoRecords {
+                return Err(failed(&"the ledger has changed during the take-over. Start again").into());
+            }
+            commit()?;
+            records += log.high_watermark() - start;
+        }
+        Ok(records)
+    }
+
+    async fn page(&self, track: &Track, offset: Offset) -> Result<Vec<Piece>, TakeOverError> {
+        Ok(self.ledger.pieces(track, Pieces::After { offset, min_erasures: 0 }).await?)
+    }
+
+    /// Passes on the batches that follow the end of a log.
+    async fn walk(
+        &self,
+        log: &PartitionLog,
+        mut take: impl FnMut(&[u8]) -> Result<(), CommandError>,
+    ) -> Result<Walked, TakeOverError> {
+        let (track, own_end) = (track_of(log), log.high_watermark());
+        let mut walked = Walked { fit: Fit::NoRecords, end: own_end, erasures: 0 };
+        let Some(last) = last_piece(self.ledger, &track).await? else { return Ok(walked) };
+        let mut page = match last.offsets.end <= own_end {
+            true => vec![last],
+            false => self.page(&track, own_end.saturating_sub(1)).await?,
+        };
+        while let Some(reached) = page.last().map(|last| last.offsets.end) {
+            for piece in &page {
+                walked.erasures = walked.erasures.max(piece.erasures);
+                let bytes = self.tail.open(&track, piece).filter(|_| piece.offsets.start <= walked.end);
+                let Some(bytes) = bytes else { return Ok(Walked { fit: gap(log, walked.end), ..walked }) };
+                for batch in Batches::new(&bytes).flatten() {
+                    if batch.header.base_offset == walked.end {
+                        take(batch.bytes)?;
+                        walked.end = batch.header.next_offset();
+                    } else if batch.header.base_offset < own_end
+                        && !self.tail.has_batch(log, piece, &batch.header)?
+                    {
+                        return Ok(Walked { fit: Fit::Diverged, ..walked });
+                    }
+                }
+            }
+            page = self.page(&track, reached).await?;
+        }
+        Ok(Walked { fit: Fit::Continued, ..walked })
+    }
+
+    /// Signs the wins that a copy has after it has [diverged](Fit::Diverged). The other log can take them back. Blocks.
+    pub async fn sign_own_wins(
+        &self,
+        store: &Arc<Store>,
+        signer: &ReceiptSigner,
+        now: Timestamp,
+    ) -> Result<BTreeSet<String>, TakeOverError> {
+        let mut receipts = BTreeSet::new();
+        for place in places(store) {
+            let log = store.partition(CLAIMS_TOPIC, place.number).expect("the topic has this partition");
+            let Some(fork) = self.find_fork(&log).await? else { continue };
+            for campaign in latest_state(store, place, now)?.campaigns().iter().map(|listing| listing.load())
+            {
+                let own = campaign.wins_after(0).filter(|win| win.decided >= fork && win.status.is_live());
+                receipts.extend(own.map(|win| {
+                    signer.sign(&SignedWin {
+                        campaign: campaign.id().to_string(),
+                        user: win.user.into(),
+                        partition: place.number,
+                        offset: win.offset,
+                        timestamp: win.timestamp.0,
+                        rank: win.rank,
+                        terms: campaign.terms(&win),
+                    })
+                }));
+            }
+        }
+        Ok(receipts)
+    }
+
+    /// The end of the last piece that a log has, if it lacks the next one.
+    async fn find_fork(&self, log: &PartitionLog) -> Result<Option<Offset>, TakeOverError> {
+        let (track, mut common) = (track_of(log), 0);
+        loop {
+            let page = self.page(&track, common).await?;
+            if page.is_empty() {
+                return Ok(None);
+            }
+            for piece in page {
+                if !self.tail.is_in(log, &piece)? {
+                    return Ok(Some(common));
+                }
+                common = piece.offsets.end;
+            }
+        }
+    }
+}
+
+fn gap(log: &PartitionLog, offset: Offset) -> Fit {
+    Fit::Gap(format!("offset {offset} of {}-{}", log.topic(), log.partition()))
+}
