@@ -150,6 +150,8 @@ pub(crate) struct ServerConfig {
     pub(crate) flow: FlowConfig,
     pub(crate) confirmed_time: Option<ConfirmedTime>,
     pub(crate) missing_wins: Option<u64>,
+    /// Whether the server takes its ledger from one that is alive.
+    pub(crate) displaces: bool,
     /// The Kafka cluster that has the log. `None` if the log is in the data folder.
     pub(crate) cluster: Option<KafkaLogConfig>,
     /// Shares the limit of claims in flight with the other nodes.
@@ -232,6 +234,7 @@ impl ServerConfig {
             flow,
             confirmed_time: ConfirmedTime::parse(settings.confirm_time.as_deref())?,
             missing_wins: settings.missing_wins,
+            displaces: settings.displace,
             cluster,
             gate,
             secret,

@@ -12,7 +12,7 @@ use dibs_backup::View;
 use dibs_broker::OwnedTopic;
 use dibs_cluster::COPIED_TOPICS_FILE;
 use dibs_erasure::Eraser;
-use dibs_flow::{CLAIMS_TOPIC, CODES_TOPIC, SETTINGS_TOPIC, now, read_test_clock};
+use dibs_flow::{CLAIMS_TOPIC, CODES_TOPIC, Clock, SETTINGS_TOPIC, read_test_clock, tail::KEY_FILE};
 use dibs_keys::Secret;
 use dibs_log::{
     Damage, DiskStorage, OpenError, STORE_FILES, Store, StoreConfig, TOPICS_FILE, batch::DEAD_LETTER_SUFFIX,
@@ -66,6 +66,35 @@ fn delete_copy(folder: &Path) -> std::io::Result<()> {
 }
 
 fn open_with(folder: &Path, config: StoreConfig) -> anyhow::Result<Arc<Store>> {
+    if needs_tail(folder) {
+        bail!(
+            "{} is a copy, and its ledger has the end of its log. Start `dibs serve` on it first (docs/backup.md)",
+            folder.display()
+        );
+    }
+    let store = open_unconverted(folder, config)?;
+    note_restore(folder, &store, &Clock::default()).context("cannot take over the copy")?;
+    Ok(store)
+}
+
+/// Whether only a server may take the folder over, because any other record would take the place of those in the ledger.
+pub(crate) fn needs_tail(folder: &Path) -> bool {
+    dibs_backup::may_lack_end(folder) && folder.join(KEY_FILE).exists()
+}
+
+/// Opens a data folder, and appends nothing to a copy. It accepts no further copies.
+pub(crate) fn open_as_it_is(folder: &Path) -> anyhow::Result<Arc<Store>> {
+    open_unconverted(folder, StoreConfig::default())
+}
+
+/// Takes a copy over as it is.
+pub(crate) fn record_restore(folder: &Path, clock: &Clock) -> anyhow::Result<()> {
+    let store = open_as_it_is(folder)?;
+    note_restore(folder, &store, clock).context("cannot take over the copy")?;
+    Ok(store.close()?)
+}
+
+fn open_unconverted(folder: &Path, config: StoreConfig) -> anyhow::Result<Arc<Store>> {
     let store = open_while_converted(folder, config)?;
     // Checked under the lock of the store, so that no conversion is committed afterwards.
     let conversion = dibs_backup::Conversion::of(folder);
@@ -95,7 +124,7 @@ fn open_while_converted(folder: &Path, config: StoreConfig) -> anyhow::Result<Ar
         .with_context(|| format!("cannot open the log in {}", folder.display()))?;
     let store = Arc::new(store);
     follow_test_clock(&store);
-    take_over(folder, &store).context("cannot take over the copy")?;
+    dibs_backup::take_over(folder).context("cannot take over the copy")?;
     for found in store.recovery() {
         tracing::debug!(?found, "recovered");
     }
@@ -104,12 +133,12 @@ fn open_while_converted(folder: &Path, config: StoreConfig) -> anyhow::Result<Ar
 }
 
 /// If the folder is a copy, tells its log that it may lack its end. The copy of a cluster's log gets its end from the cluster.
-fn take_over(folder: &Path, store: &Arc<Store>) -> anyhow::Result<()> {
-    dibs_backup::take_over(folder)?;
+fn note_restore(folder: &Path, store: &Arc<Store>, clock: &Clock) -> anyhow::Result<()> {
     let Some(mark) = dibs_backup::restored(folder)? else { return Ok(()) };
     if store.topic(CLAIMS_TOPIC).is_some() && !folder.join(COPIED_TOPICS_FILE).exists() {
-        // A mark has the real time.
-        dibs_takeover::record_restore(store, Some(Timestamp(mark.time + dibs_clock::ahead_ms())), now())?;
+        // A copy from a machine whose clock is ahead is only as new as its last record.
+        let since = Some(Timestamp(mark.time)).filter(|time| *time <= clock.now());
+        dibs_takeover::record_restore(store, since, clock.now())?;
         tracing::warn!(
             "this data folder is a copy, and may lack the last wins of the original. See `dibs take-over show`"
         );
@@ -120,14 +149,14 @@ fn take_over(folder: &Path, store: &Arc<Store>) -> anyhow::Result<()> {
 /// Tells the log of a stopped server that it may lack its end, unless the folder is a copy that knows this.
 pub fn declare_restored(folder: &Path) -> anyhow::Result<()> {
     check_clock(folder)?;
-    let is_copy = dibs_backup::is_copy(folder);
     if folder.join(COPIED_TOPICS_FILE).exists() {
         bail!("{} belongs to a node of a cluster, which gets every record from Kafka", folder.display());
     }
-    let store = open_existing(folder)?;
-    if !is_copy {
-        dibs_takeover::record_restore(&store, None, now())?;
+    if dibs_backup::may_lack_end(folder) {
+        return Ok(());
     }
+    let store = open_existing(folder)?;
+    dibs_backup::declare_restored(folder).with_context(|| format!("cannot write to {}", folder.display()))?;
     Ok(store.close()?)
 }
 
@@ -154,7 +183,7 @@ pub fn open_existing(folder: &Path) -> anyhow::Result<Arc<Store>> {
 
 /// Like [`open_existing`], but leaves a copy unchanged, and returns its view too. Later copies may arrive meanwhile.
 pub fn open_to_read(folder: &Path) -> anyhow::Result<(Arc<Store>, Option<Arc<View>>)> {
-    if !dibs_backup::is_copy(folder) {
+    if !dibs_backup::is_copy(folder) && !needs_tail(folder) {
         return Ok((open_existing(folder)?, None));
     }
     let (store, view) = view_copy(folder)?;

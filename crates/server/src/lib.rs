@@ -30,6 +30,7 @@ mod reload;
 mod server;
 mod services;
 pub mod socket;
+pub mod standby;
 mod take_over;
 mod test_clock;
 pub mod text_file;

@@ -64,7 +64,7 @@ pub(crate) fn check(config: &ServerConfig) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn has_own_ledger(config: &ServerConfig) -> bool {
+pub(crate) fn has_own_ledger(config: &ServerConfig) -> bool {
     // The file may not exist yet.
     let resolved = |file: &Path| file.canonicalize().or_else(|_| std::path::absolute(file)).ok();
     matches!(&config.ledger, DatabaseUrl::Sqlite(file) if resolved(file) == resolved(&config.data.join(LEDGER_FILE)))

@@ -23,14 +23,20 @@ use crate::{
     config::{Config, ConfigSource, ServerConfig, ServerSettings},
     data,
     erasures::{Erasures, Pause},
+    error::message,
     reload::ConfigReloader,
     services::Services,
+    standby::LedgerAway,
+    take_over::RETRY,
 };
+
+const ERASING: &str = "the server pauses to erase personal data; ask again";
 
 /// A server that has started and listens. It has its own async runtime, so use it outside of async code.
 #[must_use = "connections wait until `run` is called, and only `run` closes the log"]
 pub struct Server {
-    running: Running,
+    /// `None` while a copy waits for its ledger.
+    running: Option<Running>,
     lasting: Lasting,
     /// The main one is first.
     addresses: Vec<SocketAddr>,
@@ -68,7 +74,7 @@ impl Server {
         let mut lasting = Lasting { source, settings, metrics, control, erasures, listeners: Vec::new() };
         let runtime = Runtime::new()?;
         let (running, addresses) = runtime.block_on(async {
-            let running = lasting.start(config).await?;
+            let running = lasting.try_start(config, &mut String::new()).await?;
             if lasting.settings.test_clock {
                 tracing::warn!("this server has a test clock. Do not use it for real events");
             }
@@ -104,7 +110,12 @@ impl Server {
 
     /// Addresses for Kafka clients.
     pub fn kafka_addresses(&self) -> Vec<SocketAddr> {
-        self.running.services.broker.iter().flat_map(Broker::addresses).copied().collect()
+        self.running
+            .iter()
+            .flat_map(|running| &running.services.broker)
+            .flat_map(Broker::addresses)
+            .copied()
+            .collect()
     }
 
     /// Returns what stops the server and reloads its configuration.
@@ -115,7 +126,7 @@ impl Server {
     /// Answers requests until [`Control::stop`] or a fatal error. Blocks the thread.
     pub fn run(self) -> anyhow::Result<()> {
         let (address, url) = (self.address(), self.url());
-        let Server { mut runtime, mut lasting, mut running, folder, .. } = self;
+        let Server { mut runtime, mut lasting, running, folder, .. } = self;
         tracing::info!("the console is at {url}/console/");
         for (Endpoint { capacity, .. }, listener) in &lasting.listeners {
             tracing::info!("port {} takes {} connections", listener.local_addr()?.port(), capacity.open);
@@ -127,6 +138,11 @@ impl Server {
             .into_iter()
             .for_each(Tls::report);
         tracing::info!(%address, data = %folder.display(), "listening");
+        let Some(mut running) = running
+            .map_or_else(|| runtime.block_on(lasting.wait_for_ledger()), |running| Ok(Some(running)))?
+        else {
+            return Ok(());
+        };
         while let Some((pause, config)) = runtime.block_on(lasting.serve(running))? {
             // Ends all tasks and threads that could still use the old log.
             runtime = Runtime::new()?;
@@ -176,10 +192,45 @@ impl Lasting {
         Ok(Running { services, reloader, stop })
     }
 
+    /// Returns `None` if a copy must wait for its ledger. Logs the reason, unless it is the `reported` one.
+    async fn try_start(
+        &self,
+        config: ServerConfig,
+        reported: &mut String,
+    ) -> anyhow::Result<Option<Running>> {
+        match self.start(config).await {
+            Err(error) if error.is::<LedgerAway>() => {
+                if std::mem::replace(reported, message(&error)) != *reported {
+                    tracing::error!("{reported}");
+                }
+                Ok(None)
+            }
+            started => started.map(Some),
+        }
+    }
+
+    /// Starts the services as soon as the ledger answers. Returns `None` after a stop.
+    async fn wait_for_ledger(&self) -> anyhow::Result<Option<Running>> {
+        let answering = self.answer_in_pause("the server waits for its ledger to take over; ask again")?;
+        let mut reported = String::new();
+        loop {
+            tokio::select! {
+                () = tokio::time::sleep(RETRY) => {}
+                () = self.control.stop.notified() => return Ok(None),
+            }
+            if let Some(running) =
+                self.try_start(ServerConfig::new(self.settings.clone())?, &mut reported).await?
+            {
+                answering.abort();
+                return Ok(Some(running));
+            }
+        }
+    }
+
     /// Starts the services after a pause.
     async fn start_again(&self, config: ServerConfig) -> anyhow::Result<Running> {
         // A node copies the whole log again after an erasure.
-        let answering = self.answer_in_pause()?;
+        let answering = self.answer_in_pause(ERASING)?;
         let running = self.start(config).await?;
         answering.abort();
         // Callers that have waited through the pause would get 503 during the replay.
@@ -249,12 +300,13 @@ impl Lasting {
     }
 
     /// Answers on all ports that the server pauses, until the task is aborted.
-    fn answer_in_pause(&self) -> std::io::Result<JoinHandle<Vec<()>>> {
+    fn answer_in_pause(&self, reason: &'static str) -> std::io::Result<JoinHandle<Vec<()>>> {
         let mut answering = Vec::new();
         for (endpoint, listener) in &self.listeners {
             answering.push(dibs_http::serve_pause(
                 TcpListener::from_std(listener.try_clone()?)?,
                 endpoint.tls.clone(),
+                reason,
             ));
         }
         Ok(tokio::spawn(join_all(answering)))
@@ -262,7 +314,7 @@ impl Lasting {
 
     /// Erases while the services are stopped. Returns whether the server continues.
     async fn erase(&mut self, pause: Pause) -> anyhow::Result<bool> {
-        let answering = self.answer_in_pause()?;
+        let answering = self.answer_in_pause(ERASING)?;
         let continues = tokio::select! {
             () = self.erasures.run(pause) => true,
             () = self.control.stop.notified() => false,

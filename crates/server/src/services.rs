@@ -4,10 +4,11 @@ use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context, anyhow, bail};
 use dibs_audit::audit;
+use dibs_backup::Conversion;
 use dibs_broker::Broker;
 use dibs_client::ClientConfig;
 use dibs_cluster::KafkaLog;
-use dibs_flow::{Answer, Flow, IntakeTopics, LocalTopics};
+use dibs_flow::{Answer, Flow, Heartbeat, IntakeTopics, LocalTopics, tail::Tail};
 use dibs_http::App;
 use dibs_keys::Secret;
 use dibs_ledger::{AnyLedger, Ledger};
@@ -34,7 +35,7 @@ use crate::{
     ledger::{check_table_for_tests, open_ledger},
     memory,
     presses::PressThread,
-    take_over::TakeOver,
+    take_over::{TakeOver, heartbeat_of, take_over_copy},
     test_clock::TimedParts,
 };
 
@@ -58,6 +59,7 @@ pub(crate) struct Services {
     feeding: JoinHandle<()>,
     drawing: Option<JoinHandle<()>>,
     taking_over: Option<JoinHandle<()>>,
+    heartbeat: Option<Arc<Heartbeat>>,
 }
 
 impl Services {
@@ -69,7 +71,7 @@ impl Services {
         erasures: Arc<ErasureQueue>,
         stopped: watch::Receiver<bool>,
     ) -> anyhow::Result<Services> {
-        let store = open_folder(&config).await?;
+        let (store, heartbeat) = open_folder(&config).await?;
         let secret = data::load_secret(&store, config.secret.clone())?;
         let ledger =
             Arc::new(open_ledger(&config.ledger, &config.ledger_server, config.coupon_table.clone())?);
@@ -80,11 +82,11 @@ impl Services {
         };
         let flow = Arc::new(match &cluster {
             Some(cluster) => Flow::start_in_cluster(store.clone(), cluster.clone(), &secret, &config.flow)?,
-            None => start_flow(&store, &secret, &config)?,
+            None => start_flow(&store, &secret, heartbeat.clone(), &config)?,
         });
         cluster.iter().for_each(|cluster| cluster.attach(&flow));
         tokio::spawn(watch_clock(flow.clone(), stopped.clone()));
-        let taking_over = start_issuing(&flow, &ledger, &config, stopped.clone()).await?;
+        let taking_over = start_issuing(&flow, &ledger, heartbeat.clone(), &config, stopped.clone()).await?;
         let broker = match cluster {
             Some(_) => None,
             None => Some(Broker::start_beside(store, config.kafka.clone(), data::own_topics(true)).await?),
@@ -149,6 +151,7 @@ impl Services {
             feeding,
             drawing,
             taking_over,
+            heartbeat,
         })
     }
 
@@ -175,6 +178,7 @@ impl Services {
             feeding,
             drawing,
             taking_over,
+            heartbeat,
             ..
         } = self;
         press_thread.stop().await?;
@@ -199,13 +203,16 @@ impl Services {
         if let Some(cluster) = cluster {
             cluster.stop().await;
         }
+        if let Some(heartbeat) = heartbeat {
+            heartbeat.end(&*ledger).await;
+        }
         ledger.close().await;
         Ok(())
     }
 }
 
-/// Opens the data folder, unless the clock or the settings do not fit it.
-async fn open_folder(config: &ServerConfig) -> anyhow::Result<Arc<Store>> {
+/// Opens the data folder, unless the clock or the settings do not fit it. A shared ledger gets a heartbeat.
+async fn open_folder(config: &ServerConfig) -> anyhow::Result<(Arc<Store>, Option<Arc<Heartbeat>>)> {
     let (folder, wants_test_clock) = (&config.data, config.flow.has_test_clock);
     memory::check(config).context(InvalidConfig)?;
     check_start(folder, config.confirmed_time)?;
@@ -220,34 +227,56 @@ async fn open_folder(config: &ServerConfig) -> anyhow::Result<Arc<Store>> {
         check_table_for_tests(&config.ledger, password, table).await.context(InvalidConfig)?;
     }
     eraser_of(config).finish_interrupted().await?;
+    let heartbeat = if dibs_backup::may_lack_end(folder) && config.cluster.is_none() {
+        take_over_copy(config).await?
+    } else {
+        None
+    };
     let store = match config.cluster {
         Some(_) => data::open_copy(folder)?,
         None => data::open(folder, config.kafka.topic_defaults())?,
     };
     data::check_kind(&store, folder, wants_test_clock)?;
     note_time(&store);
-    Ok(store)
+    Ok((store, if heartbeat.is_some() { heartbeat } else { heartbeat_of(config)? }))
 }
 
 /// Starts the pipeline on the log in the data folder.
-fn start_flow(store: &Arc<Store>, secret: &Secret, config: &ServerConfig) -> anyhow::Result<Flow> {
-    let flow = Flow::start(store.clone(), secret, &config.flow)?;
-    Ok(flow.with_publisher(publisher(store, config.events.as_ref())))
+fn start_flow(
+    store: &Arc<Store>,
+    secret: &Secret,
+    heartbeat: Option<Arc<Heartbeat>>,
+    config: &ServerConfig,
+) -> anyhow::Result<Flow> {
+    let flow = Flow::start(store.clone(), secret, &config.flow)?
+        .with_publisher(publisher(store, config.events.as_ref()));
+    Ok(match heartbeat {
+        Some(heartbeat) => {
+            flow.with_shared_ledger(Tail::new(secret, Conversion::of(&config.data).count()?), heartbeat)
+        }
+        None => flow,
+    })
 }
 
 /// Makes sure that log and ledger belong together, and starts the issuers. Returns the task that finishes a take-over.
 async fn start_issuing(
     flow: &Arc<Flow>,
     ledger: &Arc<AnyLedger>,
+    heartbeat: Option<Arc<Heartbeat>>,
     config: &ServerConfig,
     stopped: watch::Receiver<bool>,
 ) -> anyhow::Result<Option<JoinHandle<()>>> {
     let is_single = !flow.is_in_cluster();
-    let has_lost_end = check_ledger(&config.ledger, ledger, flow).await?;
+    let has_lost_end = check_ledger(&config.ledger, ledger, heartbeat.as_deref(), flow).await?;
+    if let Some(heartbeat) = heartbeat.clone() {
+        let (ledger, stopped) = (ledger.clone(), stopped.clone());
+        tokio::spawn(async move { heartbeat.run(&*ledger, stopped).await });
+    }
     let take_over =
-        TakeOver { flow: flow.clone(), ledger: ledger.clone(), missing_wins: config.missing_wins };
+        TakeOver { flow: flow.clone(), ledger: ledger.clone(), heartbeat, missing_wins: config.missing_wins };
     let task = if is_single { take_over.start(has_lost_end, stopped).await? } else { None };
     memory::note(flow.store(), config)?;
+    flow.note_tail().context("cannot note the ledger in the data folder")?;
     flow.issue_into(ledger)?;
     Ok(task)
 }
@@ -330,11 +359,24 @@ fn auditor(flow: Arc<Flow>, ledger: Arc<AnyLedger>) -> Auditor {
 ///
 /// Examples are a file that is no database, tables of a newer version, and coupons that are not in the log. If the
 /// ledger is only unavailable, the server starts without it, because claims are decided from the log.
-async fn check_ledger(url: &LedgerUrl, ledger: &AnyLedger, flow: &Flow) -> anyhow::Result<bool> {
+async fn check_ledger(
+    url: &LedgerUrl,
+    ledger: &AnyLedger,
+    heartbeat: Option<&Heartbeat>,
+    flow: &Flow,
+) -> anyhow::Result<bool> {
     let reason = match tokio::time::timeout(LEDGER_OPEN_TIMEOUT, ledger.ready()).await {
         Ok(Ok(())) => match flow.check_ledger(ledger).await? {
             _ if flow.was_replaced() => format!("{url} cannot be read"),
-            has_lost_end => return Ok(has_lost_end),
+            has_lost_end => {
+                // The issuers look again if the ledger fails meanwhile.
+                if let Some(heartbeat) = heartbeat
+                    && let Ok(Some(rival)) = heartbeat.find_rival(ledger).await
+                {
+                    bail!(rival);
+                }
+                return Ok(has_lost_end);
+            }
         },
         Ok(Err(error)) if !error.is_transient() => {
             return Err(error).context("cannot open the ledger");

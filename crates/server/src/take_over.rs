@@ -1,21 +1,92 @@
 //! The start of a server on a copy (docs/backup.md).
 
-use std::{sync::Arc, time::Duration};
+use std::{os::unix::fs::MetadataExt, sync::Arc, time::Duration};
 
-use dibs_flow::Flow;
-use dibs_ledger::AnyLedger;
+use anyhow::Context;
+use dibs_flow::{Clock, Flow, Heartbeat};
+use dibs_ledger::{AnyLedger, Ledger, LedgerError, OpenError};
 use dibs_takeover::{TakeOverError, settle_all, take_back_ledger, unsettled};
 use tokio::{sync::watch, task::JoinHandle};
 
+use crate::{
+    config::{ServerConfig, is_webhook},
+    data,
+    ledger::open_ledger,
+    memory,
+    standby::{LedgerAway, Standby},
+};
+
+/// How long a copy waits for its ledger to open, before it reports that.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Delay before the ledger is asked again.
-const RETRY: Duration = Duration::from_secs(1);
+pub(crate) const RETRY: Duration = Duration::from_secs(1);
 /// The same after a conflict, which only a person can end.
 const RETRY_AFTER_CONFLICT: Duration = Duration::from_secs(60);
 
-/// Takes back what the ledger knows of the lost end of the log, and then answers with `--missing-wins`.
+/// The heartbeat of a server whose ledger a standby can use too. The data folder must exist.
+pub(crate) fn heartbeat_of(config: &ServerConfig) -> anyhow::Result<Option<Arc<Heartbeat>>> {
+    if config.cluster.is_some() || memory::has_own_ledger(config) {
+        return Ok(None);
+    }
+    // The lock of the folder allows one server at a time.
+    let folder = config.data.metadata().with_context(|| format!("cannot read {}", config.data.display()))?;
+    let (machine, path) = (rustix::system::uname(), std::path::absolute(&config.data)?);
+    let holder = format!("{}:{}#{}", machine.nodename().to_string_lossy(), path.display(), folder.ino());
+    Ok(Some(Arc::new(Heartbeat::new(&holder, config.displaces))))
+}
+
+/// Takes over a folder that may lack the end of its log. Returns the heartbeat, if it has shown that no other server is alive.
+pub(crate) async fn take_over_copy(config: &ServerConfig) -> anyhow::Result<Option<Arc<Heartbeat>>> {
+    let (folder, clock) = (&*config.data, Clock::default());
+    let Some(heartbeat) = heartbeat_of(config)? else {
+        return data::record_restore(folder, &clock).map(|()| None);
+    };
+    let ledger = open_ledger(&config.ledger, &config.ledger_server, config.coupon_table.clone())?;
+    let standby = Standby {
+        folder,
+        ledger: &ledger,
+        secret: config.secret.clone(),
+        heartbeat: &heartbeat,
+        has_event_topic: config.events.as_ref().is_some_and(|events| !is_webhook(&events.to)),
+        accepts_gap: config.missing_wins.is_some(),
+        clock: clock.clone(),
+    };
+    let taken = match tokio::time::timeout(OPEN_TIMEOUT, ledger.ready()).await {
+        Ok(Ok(())) => standby.take_over().await,
+        Ok(Err(error)) => Err(error).context("cannot open the ledger"),
+        Err(timeout) => Err(timeout).with_context(|| format!("{} is still being opened", config.ledger)),
+    };
+    let _ = tokio::time::timeout(RETRY, ledger.close()).await;
+    match taken {
+        Err(error) if !is_passing(&error) => Err(error),
+        Err(error) if data::needs_tail(folder) && config.missing_wins.is_none() => {
+            Err(error.context(LedgerAway))
+        }
+        Err(error) => {
+            tracing::warn!(
+                "{}. This copy continues without the records in the ledger",
+                crate::message(&error)
+            );
+            data::record_restore(folder, &clock).map(|()| None)
+        }
+        Ok(()) => Ok(Some(heartbeat)),
+    }
+}
+
+/// Whether the ledger may answer a later attempt.
+fn is_passing(error: &anyhow::Error) -> bool {
+    error.chain().any(|cause| {
+        cause.is::<tokio::time::error::Elapsed>()
+            || cause.downcast_ref().is_some_and(OpenError::is_transient)
+            || matches!(cause.downcast_ref(), Some(LedgerError::Transient { .. }))
+    })
+}
+
+/// Takes back what the rows of the ledger tell of the lost end of the log, and then answers with `--missing-wins`.
 pub(crate) struct TakeOver {
     pub(crate) flow: Arc<Flow>,
     pub(crate) ledger: Arc<AnyLedger>,
+    pub(crate) heartbeat: Option<Arc<Heartbeat>>,
     pub(crate) missing_wins: Option<u64>,
 }
 
@@ -56,6 +127,11 @@ impl TakeOver {
     }
 
     async fn take_back(&self) -> Result<(), TakeOverError> {
+        if let Some(heartbeat) = &self.heartbeat
+            && let Some(rival) = heartbeat.find_rival(&*self.ledger).await?
+        {
+            return Err(rival.into());
+        }
         let coupons = take_back_ledger(&self.flow, &*self.ledger).await?;
         if coupons > 0 {
             tracing::warn!(coupons, "the log has taken back what only the ledger knew");

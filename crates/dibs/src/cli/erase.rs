@@ -113,6 +113,9 @@ fn copy_of(folder: &Path) -> anyhow::Result<Scratch> {
     let scratch = Scratch::new()?;
     let mut target = Target::open(scratch.path())?;
     Source::new(folder, None, Known::default()).round(&mut |step| target.apply(step))?;
+    // It is not continued, so it needs no records from the ledger.
+    dibs_backup::take_over(scratch.path())?;
+    dibs_backup::forget_restore(scratch.path())?;
     Ok(scratch)
 }
 

@@ -235,6 +235,8 @@ impl Standby {
 
     fn take_over(&self, first: Server) -> Server {
         drop(first);
+        // As an earlier release leaves it. Only then a take-over writes rows again.
+        self.db.execute_batch("DELETE FROM log_tail").unwrap();
         self.start("copy")
     }
 }
@@ -278,7 +280,7 @@ fn a_coupon_that_the_ledger_refuses_in_a_take_over_waits() {
     .unwrap();
 
     let second = standby.take_over(first);
-    assert_eq!(waiting(db), 1);
+    wait_until("only the refused coupon waits", || (waiting(db) == 1).then_some(()));
     db.execute_batch("DROP TRIGGER once").unwrap();
     expect_exact(&second, db);
 }

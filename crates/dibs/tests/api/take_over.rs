@@ -1,12 +1,15 @@
 //! A server that starts on a copy, and ledgers that belong to another log.
 
-use std::{fs, path::Path};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
 
 use serde_json::{Value, json};
 
 use crate::{
     contract::{Api, Coverage},
-    server::{ADMIN_KEY, Server, dibs_command, run_dibs, wait_until},
+    server::{ADMIN_KEY, Server, dibs_command, files_with, run_dibs, wait_until},
 };
 
 fn text(path: &Path) -> &str {
@@ -137,6 +140,8 @@ fn a_standby_takes_back_what_a_shared_ledger_knows() {
         .status
         .success()
     );
+    let erased = run_dibs(&["erase", "--data", text(&copy), "--user", "early", "--ledger", text(&ledger)]);
+    assert!(String::from_utf8_lossy(&erased.stderr).contains("Start `dibs serve` on it first"));
     assert!(dibs_backup::is_copy(&copy));
     api.post("/v1/campaigns", &json!({ "id": "newer", "stock": 3 })).expect_status(201);
     let lost = ["c", "newer"].map(|campaign| api.claim(campaign, "kim").expect_status(201));
@@ -146,17 +151,23 @@ fn a_standby_takes_back_what_a_shared_ledger_knows() {
         (api.get("/v1/ledger").json()["records_behind"] == 0).then_some(())
     });
 
-    let second = Server::start_in(&copy, &["--ledger", text(&ledger), "--missing-wins", "0"]);
+    // A drill with the settings of production.
+    let before = epoch(&ledger);
+    assert!(refusal(&copy, &ledger).contains("another server is using this ledger"));
+    assert_eq!((epoch(&ledger), dibs_backup::is_copy(&copy)), (before, true));
+
+    let second = Server::start_in(&copy, &["--ledger", text(&ledger), "--missing-wins", "0", "--displace"]);
     let api = Api::new(&second.address);
     api.post(&redeem, &json!({ "by": "till 2" })).expect_problem(409, "already_redeemed");
     assert_eq!(api.claim("newer", "kim").expect_status(200)["code"], lost[1]["code"]);
-    assert_eq!(api.claim("newer", "lee").json()["verdict"], "closed");
+    api.claim("newer", "lee").expect_status(201);
     api.claim("c", "lee").expect_status(201);
     assert_eq!(api.claim("c", "park").json()["verdict"], "sold_out");
-    assert_eq!(wait_for_exact_ledger(&api)["rows"], 4);
+    assert_eq!(wait_for_exact_ledger(&api)["rows"], 5);
 
     // The first server was not dead. It must neither sell on nor come back.
     assert_eq!(first.wait().code(), Some(3), "{}", first.log());
+    drop(second);
     let away = "postgres://dibs@127.0.0.1:1/shop";
     for ledger in [Path::new(away), &ledger, Path::new(away)] {
         assert!(refusal(first.folder(), ledger).contains("another server has taken over"));
@@ -245,4 +256,161 @@ fn a_campaign_that_was_scheduled_waits_too_and_so_does_the_answer_for_a_missing_
     );
     fs::create_dir(ledger.parent().unwrap()).unwrap();
     wait_until("the ledger is compared", || (resume().status == 200).then_some(()));
+}
+
+/// A server with a shared ledger, in which `early` has won, and a copy from that time.
+struct Pair {
+    first: Server,
+    copy: PathBuf,
+    ledger: PathBuf,
+    folder: tempfile::TempDir,
+}
+
+impl Pair {
+    fn new(args: &[&str]) -> Pair {
+        let folder = tempfile::tempdir().unwrap();
+        let (copy, ledger) = (folder.path().join("copy"), folder.path().join("db/shared.db"));
+        fs::create_dir(folder.path().join("db")).unwrap();
+        let first = start_first(&[&["--ledger", text(&ledger)], args].concat(), 9);
+        wait_for_exact_ledger(&Api::new(&first.address));
+        back_up(&first, &copy);
+        Pair { first, copy, ledger, folder }
+    }
+
+    /// Lets a user win in the lost end, and stops the first server.
+    fn lose(&mut self, user: &str) -> Value {
+        let win = Api::new(&self.first.address).claim("c", user).expect_status(201);
+        self.first.stop();
+        win
+    }
+
+    fn take_over(&self, args: &[&str]) -> Server {
+        Server::start_in(&self.copy, &[&["--ledger", text(&self.ledger)], args].concat())
+    }
+
+    fn execute(&self, sql: &str) {
+        rusqlite::Connection::open(&self.ledger).unwrap().execute_batch(sql).unwrap();
+    }
+}
+
+#[test]
+fn a_user_who_was_erased_in_the_lost_end_stays_erased_in_every_file() {
+    let mut pair = Pair::new(&[]);
+    let api = Api::new(&pair.first.address);
+    api.claim("c", "forgotten-winner").expect_status(201);
+    api.post("/v1/campaigns", &json!({ "id": "later", "stock": 1, "opens_at": "2099-01-01T00:00:00Z" }))
+        .expect_status(201);
+    api.claim("later", "forgotten-loser");
+    wait_until("the press", || files_with(pair.first.folder(), "forgotten-loser").pop());
+    wait_for_exact_ledger(&api);
+    fs::remove_dir_all(&pair.copy).unwrap();
+    back_up(&pair.first, &pair.copy);
+    for user in ["forgotten-winner", "forgotten-loser"] {
+        assert!(run_dibs(&["erase", "--data", text(pair.first.folder()), "--user", user]).status.success());
+    }
+    let lost = pair.lose("kim");
+    let mut second = pair.take_over(&[]);
+    let api = Api::new(&second.address);
+    assert_eq!(api.claim("c", "kim").expect_status(200)["code"], lost["code"]);
+    assert_eq!(wait_for_exact_ledger(&api)["rows"], 3);
+    second.stop();
+    assert_eq!(files_with(pair.folder.path(), "forgotten-"), [Path::new(""); 0]);
+}
+
+#[test]
+fn a_copy_answers_nothing_until_the_ledger_with_its_end_is_available() {
+    let mut pair = Pair::new(&[]);
+    let lost = pair.lose("kim");
+    let (mounted, away) = (pair.folder.path().join("db"), pair.folder.path().join("away"));
+    fs::rename(&mounted, &away).unwrap();
+    let second = pair.take_over(&[]);
+    let api = Api::new(&second.address);
+    assert!(
+        api.claim("c", "kim").expect_problem(503, "not_ready")["detail"].as_str().unwrap().contains("ledger")
+    );
+    assert!(dibs_backup::is_copy(&pair.copy) && second.log().contains("--missing-wins"));
+    fs::rename(&away, &mounted).unwrap();
+    let known =
+        wait_until("the take-over", || Some(api.claim("c", "kim")).filter(|answer| answer.status != 503));
+    assert_eq!(known.expect_status(200)["code"], lost["code"]);
+}
+
+#[test]
+fn missing_or_changed_records_need_the_operator_and_a_ledger_without_any_gives_its_rows() {
+    let last = "to_offset = (SELECT max(to_offset) FROM log_tail WHERE topic = 'dibs.claims')";
+    for (change, is_refused) in [
+        (format!("DELETE FROM log_tail WHERE topic = 'dibs.claims' AND {last}"), true),
+        (
+            format!("UPDATE log_tail SET content = 'AAAA' || content WHERE topic = 'dibs.claims' AND {last}"),
+            true,
+        ),
+        ("DELETE FROM log_tail".to_owned(), false),
+    ] {
+        let mut pair = Pair::new(&[]);
+        let lost = pair.lose("kim");
+        pair.execute(&change);
+        if is_refused {
+            assert!(refusal(&pair.copy, &pair.ledger).contains("Restore a newer copy"), "{change}");
+            assert!(dibs_backup::is_copy(&pair.copy));
+        }
+        let second = pair.take_over(if is_refused { &["--missing-wins", "0"] } else { &[] });
+        let api = Api::new(&second.address);
+        assert_eq!(api.claim("c", "kim").expect_status(200)["code"], lost["code"]);
+        assert_eq!(wait_for_exact_ledger(&api)["rows"], 2);
+    }
+}
+
+#[test]
+fn old_records_are_deleted_and_a_ledger_without_any_gets_the_recent_ones() {
+    let mut pair = Pair::new(&[]);
+    let lost = pair.lose("kim");
+    let restart = |pair: &Pair| {
+        let mut again = Server::start_in(pair.first.folder(), &["--ledger", text(&pair.ledger)]);
+        again.stop();
+        let count = "SELECT count(*) FROM log_tail WHERE topic = 'dibs.claims'";
+        rusqlite::Connection::open(&pair.ledger)
+            .unwrap()
+            .query_row(count, [], |row| row.get::<_, u32>(0))
+            .unwrap()
+    };
+    assert!(restart(&pair) > 1);
+    pair.execute("UPDATE log_tail SET written_ms = written_ms - 36 * 86400000");
+    assert_eq!(restart(&pair), 1);
+    pair.execute("DELETE FROM log_tail");
+    restart(&pair);
+    let second = pair.take_over(&[]);
+    assert_eq!(Api::new(&second.address).claim("c", "kim").expect_status(200)["claim"], lost["claim"]);
+}
+
+#[test]
+fn a_later_copy_after_a_take_over_is_refused_and_gives_receipts_for_its_wins() {
+    let mut pair = Pair::new(&[]);
+    let (later, lock) = (pair.folder.path().join("later"), rusqlite::Connection::open(&pair.ledger).unwrap());
+    lock.busy_timeout(std::time::Duration::from_secs(60)).unwrap();
+    lock.execute_batch("BEGIN IMMEDIATE").unwrap();
+    let lost = Api::new(&pair.first.address).claim("c", "kim").expect_status(201);
+    back_up(&pair.first, &later);
+    pair.first.kill();
+    drop(lock);
+    pair.take_over(&[]).stop();
+    let refused = refusal(&later, &pair.ledger);
+    let receipts = refused.trim().rsplit(' ').next().unwrap();
+    let second = pair.take_over(&[]);
+    assert!(
+        run_dibs(&["take-over", "receipts", receipts, "--url", &second.url()]).status.success(),
+        "{refused}"
+    );
+    assert_eq!(Api::new(&second.address).claim("c", "kim").expect_status(200)["code"], lost["code"]);
+}
+
+#[test]
+fn a_sold_out_campaign_whose_coupons_can_return_waits() {
+    let (first, folder) = (Server::start(&[]), tempfile::tempdir().unwrap());
+    let (api, copy) = (Api::new(&first.address), folder.path().join("copy"));
+    api.post("/v1/campaigns", &json!({ "id": "c", "stock": 1, "valid_days": 1, "unused_coupons": "return" }))
+        .expect_status(201);
+    api.claim("c", "kim").expect_status(201);
+    back_up(&first, &copy);
+    let second = Server::start_in(&copy, &[]);
+    assert_eq!(Api::new(&second.address).get("/v1/take-over").json()["campaigns"][0]["waits"], true);
 }

@@ -20,7 +20,7 @@ const CONNECTIONS: usize = 256;
 const HEALTH: &[u8] = b"GET /healthz";
 
 /// Answers 503 to everything but `/healthz`, so that no supervisor kills the process. Runs until it is dropped.
-pub fn serve_pause(listener: TcpListener, tls: Option<Tls>) -> BoxFuture<'static, ()> {
+pub fn serve_pause(listener: TcpListener, tls: Option<Tls>, reason: &'static str) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         sleep(SHORT_PAUSE).await;
         let room = Arc::new(Semaphore::new(CONNECTIONS));
@@ -30,21 +30,21 @@ pub fn serve_pause(listener: TcpListener, tls: Option<Tls>) -> BoxFuture<'static
             let tls = tls.clone();
             tokio::spawn(async move {
                 // An error concerns the client only.
-                let _ = timeout(SHORT_PAUSE, answer(stream, tls.as_ref())).await;
+                let _ = timeout(SHORT_PAUSE, answer(stream, tls.as_ref(), reason)).await;
                 drop(permit);
             });
         }
     })
 }
 
-async fn answer(stream: TcpStream, tls: Option<&Tls>) -> std::io::Result<u64> {
+async fn answer(stream: TcpStream, tls: Option<&Tls>, reason: &str) -> std::io::Result<u64> {
     let mut stream = tls::open(stream, tls).await?;
     let mut start = [0; HEALTH.len()];
     stream.read_exact(&mut start).await?;
     let (head, body) = if start == HEALTH {
         ("200 OK\r\ncontent-type: text/plain; charset=utf-8", b"ok\n".to_vec())
     } else {
-        let problem = Problem::not_ready().detail("the server pauses to erase personal data; ask again");
+        let problem = Problem::not_ready().detail(reason);
         (
             "503 Service Unavailable\r\ncontent-type: application/problem+json\r\nretry-after: 1",
             problem.body(),

@@ -257,6 +257,11 @@ pub struct ServerSettings {
     #[arg(long, env = "DIBS_MISSING_WINS", value_name = "N", help_heading = "Data")]
     pub missing_wins: Option<u64>,
 
+    /// Take the ledger over although another server is using it. That server then stops
+    #[arg(long, help_heading = "Data")]
+    #[serde(skip)]
+    pub displace: bool,
+
     /// Maximum number of open connections of each port. Further clients wait until one is closed, or has been idle for a second
     /// [default: as many as open files and memory allow]
     #[arg(long, env = "DIBS_CONNECTIONS", value_name = "N", help_heading = "Network")]
@@ -368,6 +373,7 @@ impl ServerSettings {
             hold_ms: self.hold_ms.or(fallback.hold_ms),
             confirm_time: self.confirm_time.or(fallback.confirm_time),
             missing_wins: self.missing_wins.or(fallback.missing_wins),
+            displace: self.displace,
             connections: self.connections.or(fallback.connections),
             event_streams: self.event_streams.or(fallback.event_streams),
             idle_ms: self.idle_ms.or(fallback.idle_ms),

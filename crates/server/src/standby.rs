@@ -1,0 +1,146 @@
+//! Gives a copy the end of its log from a shared ledger, before anything else appends to it (docs/decisions/0040).
+
+use std::{fmt, path::Path, sync::Arc};
+
+use anyhow::{Context, bail};
+use dibs_backup::Conversion;
+use dibs_coupon::receipt::ReceiptSigner;
+use dibs_erasure::LostErasures;
+use dibs_flow::{
+    CLAIMS_TOPIC, Clock, Heartbeat, PublishedNote,
+    identity::{Mismatch, Origin},
+    load_codes, places, read_test_clock, state_up_to,
+    tail::{KEPT_DAYS, Tail},
+};
+use dibs_keys::Secret;
+use dibs_ledger::{AnyLedger, Ledger};
+use dibs_log::Store;
+use dibs_model::Offset;
+use dibs_takeover::{Fit, LedgerTail, TakeOverError, restore_events};
+
+use crate::data;
+
+/// Gets the receipts of a copy that is refused. A later copy leaves it alone.
+const RECEIPTS_FILE: &str = "copy.receipts";
+
+/// Context of an error after which a copy must wait for its ledger.
+#[derive(Debug)]
+pub(crate) struct LedgerAway;
+
+impl fmt::Display for LedgerAway {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(
+            "this copy answers nothing until its ledger is available, which has the end of its log. To continue without that, restart \
+             with --missing-wins N",
+        )
+    }
+}
+
+/// A data folder that may lack the end of its log, and the ledger that it shares with the original.
+pub struct Standby<'a> {
+    /// The folder.
+    pub folder: &'a Path,
+    /// The ledger.
+    pub ledger: &'a AnyLedger,
+    /// `None` if it is in the folder.
+    pub secret: Option<Secret>,
+    /// Tells whether the original is alive.
+    pub heartbeat: &'a Heartbeat,
+    /// Whether the original has published events to a topic in its own folder.
+    pub has_event_topic: bool,
+    /// Whether the operator accepts a copy that the ledger's records do not reach.
+    pub accepts_gap: bool,
+    /// The time of the log.
+    pub clock: Clock,
+}
+
+impl Standby<'_> {
+    /// Continues the log, and records the restore. A refusal leaves the log and the ledger as they are. Blocks.
+    pub async fn take_over(&self) -> anyhow::Result<()> {
+        let (copy, _) = data::view_copy(self.folder)?;
+        // The original has ended before its first record.
+        if copy.topic(CLAIMS_TOPIC).is_some() {
+            let secret = data::load_secret(&copy, self.secret.clone())?;
+            if self.check(&copy, &secret).await? {
+                self.continue_log(&secret).await?;
+            }
+        }
+        data::record_restore(self.folder, &self.clock)
+    }
+
+    /// Returns whether the records of the ledger continue the copy.
+    async fn check(&self, copy: &Arc<Store>, secret: &Secret) -> anyhow::Result<bool> {
+        let (installation, ledger) = (load_codes(copy, secret)?.installation(), self.ledger);
+        let log = copy.partition(CLAIMS_TOPIC, 0).expect("a topic has a partition");
+        let origin = Origin::read(ledger, 0).await?;
+        let compared = origin.compare(ledger, &log, &installation).await.map_err(TakeOverError::from)?;
+        if let Some(other @ Mismatch::Installation { .. }) = compared {
+            bail!(other);
+        }
+        if let Some(rival) = self.heartbeat.find_rival(ledger).await? {
+            bail!(rival);
+        }
+        let tail = Tail::new(secret, Conversion::of(self.folder).count()?);
+        let (records, now) = (LedgerTail { ledger, tail: &tail }, self.clock.now());
+        match records.compare(copy, read_test_clock(copy)?.is_none().then_some(now)).await? {
+            Fit::Continued => Ok(origin.is_named()),
+            Fit::Gap(what) if !self.accepts_gap => bail!(
+                "neither this copy nor the ledger has {what}. The ledger keeps records for {KEPT_DAYS} days. Nothing was changed. \
+                 Restore a newer copy. If there is none, start with --missing-wins N: only coupons come back then. See docs/backup.md"
+            ),
+            Fit::NoRecords | Fit::Gap(_) => {
+                tracing::warn!(
+                    "the ledger lacks the records that follow this copy, so only its coupons come back. See docs/backup.md"
+                );
+                Ok(false)
+            }
+            Fit::Diverged => {
+                let receipts = records.sign_own_wins(copy, &ReceiptSigner::new(secret), now).await?;
+                let (file, lines) =
+                    (self.folder.join(RECEIPTS_FILE), receipts.iter().map(|line| format!("{line}\n")));
+                std::fs::write(&file, String::from_iter(lines))
+                    .with_context(|| format!("cannot write {}", file.display()))?;
+                bail!(
+                    "another server has taken over from an earlier copy, and the ledger lacks the end of this one. Log and ledger are \
+                     unchanged. Start that server again, or one on its copy. Then give it the {} wins of this copy: \
+                     dibs take-over receipts {}",
+                    receipts.len(),
+                    file.display()
+                )
+            }
+        }
+    }
+
+    async fn continue_log(&self, secret: &Secret) -> anyhow::Result<()> {
+        let (conversion, ledger) = (Conversion::of(self.folder), self.ledger);
+        let mut store = data::open_as_it_is(self.folder)?;
+        let mut partitions = Vec::new();
+        for place in places(&store) {
+            let log = store.partition(CLAIMS_TOPIC, place.number).expect("the topic has this partition");
+            // An earlier release has written no note. Its snapshot was not ahead of the ledger.
+            let of_snapshot = || state_up_to(&store, &log, Offset::MAX, self.clock.now()).next_offset();
+            let published =
+                PublishedNote::new(store.clone(), place.number).read()?.unwrap_or_else(of_snapshot);
+            partitions.push(((place, published), ledger.acquire(place.number).await?));
+        }
+        let tail = Tail::new(secret, conversion.count()?);
+        if let Some(erasures) = LostErasures::read(&store, &tail, ledger).await? {
+            erasures.repeat(&store, &conversion)?;
+            tracing::warn!("this copy had user ids that were erased later. They are erased again");
+            store = data::open_as_it_is(self.folder)?;
+        }
+        let continued = async {
+            let tail = Tail::new(secret, conversion.count()?);
+            let records = LedgerTail { ledger, tail: &tail }.append(&store).await?;
+            tracing::warn!(records, "the log has taken back the records that only the ledger had");
+            let codes = load_codes(&store, secret)?;
+            for (start, lease) in partitions.into_iter().filter(|_| self.has_event_topic) {
+                restore_events(&store, start, (ledger, lease), &codes, self.clock.now()).await?;
+            }
+            anyhow::Ok(())
+        };
+        let continued = continued.await;
+        store.close()?;
+        continued
+    }
+}
