@@ -11,7 +11,7 @@ use fastrand::Rng;
 use crate::mutation::Mutation;
 
 /// Start time of every world, in milliseconds since the Unix epoch.
-pub(crate) const BEGIN: i64 = 1_700_000_000_000;
+pub const BEGIN: i64 = 1_700_000_000_000;
 pub(crate) const DAY_MS: i64 = 86_400_000;
 
 fn pick<T: Copy>(random: &mut Rng, all: &[T]) -> T {
@@ -32,7 +32,7 @@ fn json(random: &mut Rng, all: &[&str]) -> Value {
 }
 
 /// A wish that mostly fits the definition.
-pub(crate) fn random_wish(random: &mut Rng, spec: &CampaignSpec) -> Option<Box<Wish>> {
+pub fn random_wish(random: &mut Rng, spec: &CampaignSpec) -> Option<Box<Wish>> {
     let mut keys = |name: &str, all: &[&str]| (name.to_owned(), pick(random, all).to_owned());
     let choice = spec.allotment.choices().map(|axis| keys(axis.name(), &["a", "b"])).collect();
     let facts =
@@ -89,7 +89,7 @@ fn random_value(random: &mut Rng, setting: Setting) -> Value {
 }
 
 /// A valid definition. A third of them have settings of an allotment.
-pub(crate) fn random_spec(random: &mut Rng, mutation: Mutation) -> CampaignSpec {
+pub fn random_spec(random: &mut Rng, mutation: Mutation) -> CampaignSpec {
     let is_allotted = mutation != Mutation::OldRules && random.u32(..3) == 0;
     loop {
         let mut values: SettingValues = Setting::ALL.iter().map(|s| (*s, random_value(random, *s))).collect();
@@ -151,7 +151,7 @@ fn weight(kind: CommandKind) -> usize {
 }
 
 /// A command of any kind. `None` stands for a `create`, because the caller has the definition.
-pub(crate) fn random_command(random: &mut Rng, user: String) -> Option<Command<'static>> {
+pub fn random_command(random: &mut Rng, user: String) -> Option<Command<'static>> {
     let kinds = CommandKind::ALL.iter().flat_map(|kind| std::iter::repeat_n(*kind, weight(*kind)));
     let kind = pick(random, &kinds.collect::<Vec<_>>());
     let user = user.into();

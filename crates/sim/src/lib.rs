@@ -9,7 +9,7 @@
 
 mod check;
 mod clients;
-mod commands;
+pub mod commands;
 mod kafka;
 pub mod ledger;
 mod mutation;
