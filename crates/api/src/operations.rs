@@ -44,7 +44,7 @@ pub struct MovedClock {
 /// The result of an audit.
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Audit {
-    /// Whether the ledger says what the log says.
+    /// Whether the ledger says what the log says, in all that was compared. See `not_yet_issued` and `not_compared` for the rest.
     pub exact: bool,
     /// Number of records in the log.
     pub records: u64,
@@ -69,8 +69,11 @@ pub struct Audit {
     pub differences: u64,
     /// Descriptions of the first 1,000 differences.
     pub named: Vec<String>,
-    /// Parts that were not compared, because the ledger was written to during the audit.
+    /// Parts that were not compared, each with its reason.
     pub not_compared: Vec<String>,
+    /// The first 1,000 coupons that exceed a limit since a take-over has recovered wins. They are no differences.
+    #[serde(default)]
+    pub beyond_limits: Vec<String>,
 }
 
 /// How far the ledger is behind the log of this node.

@@ -1,7 +1,8 @@
 //! The audit compares the log with the ledger.
 //!
 //! It decides all records again, from the first one, and compares the result with all tables of the ledger: campaigns
-//! and their counts, coupons, outbox, windows and progress, and the shop's coupon table. It changes nothing.
+//! and their counts, coupons, outbox, windows and progress, and the shop's coupon table. It also counts the rows against
+//! every limit. It changes nothing.
 //!
 //! [`draw`] checks the seed and the order of a draw.
 
@@ -11,6 +12,7 @@ pub mod limits;
 pub mod newer_rules;
 mod outbox;
 mod replay;
+mod row_count;
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -25,7 +27,7 @@ use dibs_coupon::{Codes, receipt};
 use dibs_flow::{CLAIMS_TOPIC, places, rows::campaign_row};
 use dibs_log::records::RecordError;
 
-use self::{outbox::Outbox, replay::Replay};
+use self::{outbox::Outbox, replay::Replay, row_count::RowCount};
 
 /// Rows per page that is read from the ledger.
 const PAGE: u32 = 10_000;
@@ -59,8 +61,10 @@ pub struct Audit {
     pub differences: u64,
     /// Descriptions of the first 1000 differences.
     pub named: Vec<String>,
-    /// Descriptions of what was not compared, because the issuer wrote to the ledger in the meantime.
+    /// Descriptions of what was not compared, each with its reason.
     pub not_compared: Vec<String>,
+    /// Descriptions of the first 1000 rows that exceed a limit after a take-over. Recovered wins may do so (invariant 5).
+    pub beyond_limits: Vec<String>,
 }
 
 impl Audit {
@@ -79,6 +83,7 @@ impl Audit {
             differences,
             named,
             not_compared,
+            beyond_limits,
         } = self.clone();
         dibs_api::operations::Audit {
             exact: self.is_exact(),
@@ -94,10 +99,11 @@ impl Audit {
             differences,
             named,
             not_compared,
+            beyond_limits,
         }
     }
 
-    /// Whether the log, the ledger and the receipts agree.
+    /// Whether the log, the ledger and the receipts agree in all that was compared.
     pub fn is_exact(&self) -> bool {
         self.differences == 0
     }
@@ -320,6 +326,7 @@ async fn compare_coupons<L: Ledger>(
         campaigns.iter().enumerate().map(|(i, c)| (c.id().as_str(), i)).collect();
     let mut sums = Sums { counts: vec![Counts::default(); campaigns.len()], windows: BTreeMap::new() };
     let mut seen: Vec<Vec<bool>> = campaigns.iter().map(|c| vec![false; c.win_count() as usize]).collect();
+    let mut row_counts: Vec<_> = campaigns.iter().map(|_| RowCount::default()).collect();
     let (mut from, mut newer, mut skipped) = (0, 0, 0);
     loop {
         let page = ledger.coupons_claimed(number, from, PAGE).await?;
@@ -332,6 +339,12 @@ async fn compare_coupons<L: Ledger>(
             audit.rows += 1;
             let expected =
                 index.get(&*row.campaign).and_then(|&i| Some((i, replay.row(campaigns[i], row.rank)?)));
+            // A newer row can have the unit of a row that an earlier page has shown before its cancellation.
+            if let Some(&i) = index.get(&*row.campaign).filter(|_| expected.is_some() || !advanced) {
+                let is_restored =
+                    campaigns[i].era() < state.era() || campaigns[i].lost_offset(row.rank).is_some();
+                row_counts[i].add(campaigns[i], row, is_restored, audit);
+            }
             let Some((i, mut expected)) = expected else {
                 if !advanced {
                     audit.differ(describe::extra(row));
@@ -366,7 +379,8 @@ async fn compare_coupons<L: Ledger>(
             table.differences.into_iter().for_each(|what| audit.differ(what));
         }
     }
-    for (i, campaign) in campaigns.iter().enumerate() {
+    for (i, (campaign, row_count)) in campaigns.iter().zip(row_counts).enumerate() {
+        row_count.finish(campaign, audit);
         let unseen = campaign.wins_after(0).filter(|win| !seen[i][win.ordinal as usize - 1]);
         for row in unseen.filter_map(|win| replay.row(campaign, win.rank)) {
             audit.coupons += 1;

@@ -96,15 +96,22 @@ fn print_report(report: &operations::Audit) {
     }
     report.named.iter().for_each(|difference| println!("  {difference}"));
     report.not_compared.iter().for_each(|part| println!("not compared: {part}"));
+    report.beyond_limits.iter().for_each(|coupon| println!("since a take-over: {coupon}"));
     println!("{}", summary(report));
 }
 
 /// Returns the result of an audit in one sentence.
 pub(crate) fn summary(report: &operations::Audit) -> String {
-    if report.exact {
-        "exact: the ledger says what the log says".into()
-    } else {
+    if !report.exact {
         format!("NOT exact: {} differences", report.differences)
+    } else if !report.beyond_limits.is_empty() {
+        "no differences, but coupons exceed a limit".into()
+    } else if !report.not_compared.is_empty() {
+        "no differences, but not everything was compared".into()
+    } else if report.not_yet_issued > 0 {
+        format!("no differences, but {} coupons are not in the ledger yet", report.not_yet_issued)
+    } else {
+        "exact: the ledger says what the log says".into()
     }
 }
 
@@ -150,7 +157,11 @@ pub(super) fn audit_scratch(store: &Arc<Store>, secret: &Secret, folder: &Path) 
         ledger.ready().await.context("cannot open the copied ledger")?;
         Ok(ledger)
     })?;
-    print_report(&audit.shown());
+    let mut report = audit.shown();
+    if memory::has_coupon_table(folder) {
+        report.not_compared.push("the coupon table that this folder has filled".into());
+    }
+    print_report(&report);
     Ok(audit)
 }
 

@@ -13,7 +13,8 @@ use crate::{
     contract::Api,
     dead_letters::run_tool,
     http::Connection,
-    server::{Server, run_dibs},
+    server::{Server, run_dibs, wait_until},
+    take_over::{back_up, wait_for_exact_ledger},
 };
 
 /// Manipulations of a ledger: the SQL statement, the number of differences it causes, and texts from their descriptions.
@@ -124,6 +125,65 @@ fn audit_reports_every_change_to_the_ledger() {
         "{}",
         stdout(&output)
     );
+}
+
+/// Each statement brings the rows beyond one limit.
+const EXCESSES: [(&str, &str); 4] = [
+    ("status = 'issued' WHERE rank_no = 1", "c rank 4: its row exceeds the stock"),
+    ("user_id = 'lee' WHERE rank_no = 3", "c rank 3: its row exceeds per_user_limit"),
+    (
+        "choice = (SELECT choice FROM coupons WHERE rank_no = 2) WHERE rank_no = 4",
+        "c rank 4: its row exceeds the limit per store",
+    ),
+    ("status = 'issued' WHERE rank_no = 1", "c rank 2: its row exceeds the limit per device"),
+];
+
+#[test]
+fn audit_counts_the_rows_against_every_limit() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut server = Server::start_in(folder.path(), &[]);
+    let api = Api::new(&server.address);
+    let campaign = json!({
+        "id": "c", "stock": 3, "per_user_limit": 1, "claim_again_after_cancel": true, "choices": {"store": ["a", "b"]},
+        "limits": [{"per": ["store"], "max": 2}, {"per": ["device"], "max": 1}],
+    });
+    api.post("/v1/campaigns", &campaign).expect_status(201);
+    for (user, store, device) in [("kim", "b", "1"), ("lee", "a", "1"), ("cho", "a", "2"), ("han", "b", "3")]
+    {
+        let wish = json!({"user": user, "choice": {"store": store}, "facts": {"device": device}});
+        api.post("/v1/campaigns/c/claims", &wish).expect_status(201);
+        if user == "kim" {
+            api.post("/v1/campaigns/c/claims/kim/cancel", &json!({})).expect_status(200);
+        }
+    }
+    wait_for_exact_ledger(&api);
+    server.stop();
+    for (number, (change, named)) in EXCESSES.into_iter().enumerate() {
+        let copy = folder.path().join(format!("{number}.db")).to_str().unwrap().to_owned();
+        Db::open(folder.path().join("ledger.db")).unwrap().execute("VACUUM INTO ?1", [&copy]).unwrap();
+        Db::open(&copy).unwrap().execute(&format!("UPDATE coupons SET {change}"), []).unwrap();
+        let output = run_dibs(&["audit", "--data", folder.path().to_str().unwrap(), "--ledger", &copy]);
+        expect_exit(&output, 1);
+        assert!(stdout(&output).contains(named), "{named}: {}", stdout(&output));
+    }
+}
+
+#[test]
+fn audit_names_a_limit_that_a_recovered_win_exceeds() {
+    let (first, folder) = (Server::start(&[]), tempfile::tempdir().unwrap());
+    let (api, copy) = (Api::new(&first.address), folder.path().join("copy"));
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 5})).expect_status(201);
+    back_up(&first, &copy);
+    let lost = api.claim("c", "kim").expect_status(201);
+    let standby = Server::start_in(&copy, &["--missing-wins", "1"]);
+    let api = Api::new(&standby.address);
+    wait_until("kim wins again", || (api.claim("c", "kim").status == 201).then_some(()));
+    api.post("/v1/take-over/receipts", &json!({"receipts": [lost["receipt"]]})).expect_status(200);
+    wait_for_exact_ledger(&api);
+    let output = run_dibs(&["audit", "--url", &standby.url()]);
+    expect_exit(&output, 0);
+    let report = stdout(&output);
+    assert!(report.contains("exceeds per_user_limit") && !report.contains("exact"), "{report}");
 }
 
 /// Claims, redemptions and cancellations during an audit are not reported as differences.

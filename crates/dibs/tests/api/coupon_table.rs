@@ -85,7 +85,7 @@ fn the_table_follows_the_coupons_and_a_rebuilt_ledger_leaves_it_as_it_is() {
     assert!(report.contains("c rank 2: member_coupon: status is USED, the log says ISSUED"), "{report}");
     assert!(report.contains("NOT exact: 1 differences"), "{report}");
     let report = stdout(&run_dibs(&["audit", "--data", data]));
-    assert!(report.contains("not compared: the coupon table"), "{report}");
+    assert!(report.contains("not compared: the coupon table") && !report.contains("exact"), "{report}");
 }
 
 #[test]

@@ -88,7 +88,7 @@ class KillTest {
         assertThat(select("SELECT member_id FROM orders ORDER BY 1")).isEqualTo(buyers);
         assertThat(select("SELECT id FROM member WHERE point = 85000 ORDER BY 1")).isEqualTo(buyers);
         assertThat(stack.database.sql("SELECT order_no FROM orders").query(String.class).set()).containsAll(confirmedOrders);
-        assertThat(stack.audit()).contains("exact");
+        assertThat(stack.audit()).containsPattern("differences +0\\b");
     }
 
     /** Returns when all members have their answer. Their orders continue into the next wave. */

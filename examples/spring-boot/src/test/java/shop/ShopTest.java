@@ -83,7 +83,7 @@ class ShopTest {
         assertThat(winner.orders()).containsExactly(first.get().json().get("orderNo").asString());
         assertThat(winner.points()).isEqualTo(85_000);
         assertThat(winner.status()).isEqualTo("USED");
-        assertThat(stack.audit()).contains("exact");
+        assertThat(stack.audit()).containsPattern("differences +0\\b");
     }
 
     @Test
