@@ -28,7 +28,8 @@ names! {
     CheckName {
         Opening = "opening", Codes = "codes", Clock = "clock", Disk = "disk", Database = "database", Claimers = "claimers",
         Log = "log", Events = "events", Page = "page", Certificate = "certificate", CouponTable = "coupon_table",
-        Cancellation = "cancellation",
+        Cancellation = "cancellation", Login = "login", Beacon = "beacon", Issuing = "issuing", Backup = "backup",
+        Protections = "protections",
     }
 }
 
@@ -62,6 +63,8 @@ pub struct CheckValue {
     pub has_button: Option<bool>,
     /// `clock`: how far the time of the log is ahead of the clock.
     pub log_ahead_ms: Option<i64>,
+    /// `clock`: how far the machine's clock has jumped ahead of the server's own time. Absent without a jump.
+    pub jump_seconds: Option<u64>,
     /// `certificate`: its end.
     pub valid_until: Option<Time>,
     /// `disk`: room for the log.
@@ -74,13 +77,23 @@ pub struct CheckValue {
     pub ready: Option<usize>,
     /// `log`: number of all partitions.
     pub partitions: Option<usize>,
-    /// `events`: number of events that their receiver refuses.
+    /// `events`: number of events that their receiver refuses. `issuing`: number of coupons that the database refuses.
     pub refused: Option<u64>,
     /// `events`: how long their receiver has been away.
     pub failing_seconds: Option<u64>,
     /// `cancellation`: whether customers can always cancel their coupons.
     pub is_unlimited: Option<bool>,
-    /// Any check: why nothing was found. `coupon_table`: what the table would refuse.
+    /// `login`: whether a JWT of a customer has arrived since the start, or since its settings have changed.
+    pub is_tested: Option<bool>,
+    /// `beacon`: whether the server fetches the seed. Otherwise an operator must draw.
+    pub draws_by_itself: Option<bool>,
+    /// `backup`: time of the latest one. Absent if there was none.
+    pub backed_up_at: Option<Time>,
+    /// `protections`: those that an earlier start had and this one lacks, such as `tls` or `jwt_require type=access`.
+    pub lost: Option<Vec<String>>,
+    /// `protections`: the file to delete if the loss is intended.
+    pub file: Option<String>,
+    /// Any check: why nothing was found, or what is wrong. `coupon_table`: what the table would refuse.
     pub error: Option<String>,
 }
 

@@ -110,22 +110,44 @@ const ko = {
     events: '외부 연동',
     coupon_table: '쇼핑몰 쿠폰 테이블',
     cancellation: '고객의 직접 취소',
+    login: '고객 로그인',
+    beacon: '추첨 난수 서버',
+    issuing: '쿠폰 저장',
+    backup: '백업',
+    protections: '빠진 보호 설정',
   },
   check: {
     opening: ({ state, next }) =>
       next ? timeWords(next.at) : state === 'draft' ? '게시해야 열립니다' : stateWords(state),
     coupon_table: ({ error }) => error ?? '정상',
     cancellation: () => '기한 없이 가능, 환불 규정 확인 필요',
+    login({ is_tested: isTested, error }) {
+      if (error) return `고객이 로그인할 수 없음, 개발팀에 전달: ${error}`;
+      return isTested ? '정상' : '아직 확인 전, 고객 페이지에 한 번 로그인해 보세요';
+    },
+    beacon({ draws_by_itself: drawsByItself, error }) {
+      if (error) return `난수를 받을 수 없음, 개발팀에 전달: ${error}`;
+      return drawsByItself ? '정상' : '연결 안 됨, 담당자가 직접 추첨';
+    },
+    issuing: ({ refused, error }) => (error ? '데이터베이스에 저장되지 않음' : `${count(refused)}장 거부됨`),
+    backup: ({ backed_up_at: at }) => (at ? `${timeWords(at)}에 마지막 백업` : '백업한 적 없음'),
+    protections: ({ lost, file }) => `${lost.join(', ')}. 의도한 변경이면 ${file} 삭제`,
     pay: () => '없음, 결제 버튼이 나오지 않음',
     codes: ({ imported, stock }) => `${count(stock)}장에 ${count(imported)}개 등록`,
     page: ({ has_button: hasButton }) => (hasButton ? '버튼 있음' : '버튼 없음, 로그인 연동 필요'),
     certificate: ({ valid_until: until }) => `${until.slice(0, 10)} 만료`,
-    clock: ({ log_ahead_ms: ms }) => (ms ? `${spanText(ms)} 늦음` : '정상'),
+    clock({ log_ahead_ms: ms, jump_seconds: jump }) {
+      if (jump) return `갑자기 ${spanText(jump * 1000)} 앞서감`;
+      return ms ? `${spanText(ms)} 늦음` : '정상';
+    },
     disk: ({ free_bytes: bytes, error }) => (error ? '확인할 수 없음' : `${gigabytes(bytes)} 남음`),
     database: ({ latency_us: us, error }) => (error ? '응답 없음' : `${millis(us)} ms`),
     claimers: ({ proven_by: by }) =>
       ({ gateway: '게이트웨이가 확인', jwt: '로그인 토큰으로 확인', request: '요청에 적힌 ID를 사용' })[by],
-    log: ({ ready, partitions }) => (ready === partitions ? '정상' : `${partitions}개 중 ${ready}개 준비`),
+    log({ ready, partitions, error }) {
+      if (error) return `신청을 받을 수 없음, 개발팀에 전달: ${error}`;
+      return ready === partitions ? '정상' : `${partitions}개 중 ${ready}개 준비`;
+    },
     events({ refused, failing_seconds: seconds, error }) {
       if (error) return '확인할 수 없음';
       return refused ? `${count(refused)}건 거절됨` : seconds ? `${count(seconds)}초째 실패` : '정상';
@@ -290,22 +312,37 @@ const en = {
     events: 'Sending to other systems',
     coupon_table: 'The shop’s coupon table',
     cancellation: 'Cancellation by customers',
+    login: 'Customers’ login',
+    beacon: 'Beacon for the draw',
+    issuing: 'Writing coupons',
+    backup: 'Backup',
+    protections: 'Lost protections',
   },
   check: {
     opening: ({ state, next }) =>
       next ? timeWords(next.at) : state === 'draft' ? 'publish it first' : stateWords(state),
     coupon_table: ({ error }) => error ?? 'good',
     cancellation: () => 'at any time, whatever your refund rules say',
+    login: ({ is_tested: isTested, error }) =>
+      error ?? (isTested ? 'good' : 'not tried yet: sign in on the customer’s page once'),
+    beacon: ({ draws_by_itself: drawsByItself, error }) =>
+      error ?? (drawsByItself ? 'good' : 'none, so an operator must draw'),
+    issuing: ({ refused, error }) => error ?? `${count(refused)} refused by the database`,
+    backup: ({ backed_up_at: at }) => (at ? `latest: ${timeWords(at)}` : 'never made'),
+    protections: ({ lost, file }) => `${lost.join(', ')}. If this is intended, delete ${file}`,
     pay: () => 'no address, so no button to pay',
     codes: ({ imported, stock }) => `${count(imported)} for a stock of ${count(stock)}`,
     page: ({ has_button: hasButton }) => (hasButton ? 'has its button' : 'no button without a login'),
     certificate: ({ valid_until: until }) => `valid until ${until.slice(0, 10)}`,
-    clock: ({ log_ahead_ms: ms }) => (ms ? `${spanText(ms)} behind the log` : 'good'),
+    clock({ log_ahead_ms: ms, jump_seconds: jump }) {
+      if (jump) return `has jumped ahead by ${spanText(jump * 1000)}`;
+      return ms ? `${spanText(ms)} behind the log` : 'good';
+    },
     disk: ({ free_bytes: bytes, error }) => error ?? `${gigabytes(bytes)} free`,
     database: ({ latency_us: us, error }) => error ?? `${millis(us)} ms`,
     claimers: ({ proven_by: by }) =>
       ({ gateway: 'the gateway proves it', jwt: 'a JWT proves it', request: 'the request names them' })[by],
-    log: ({ ready, partitions }) => (ready === partitions ? 'good' : `${ready} of ${partitions} ready`),
+    log: ({ ready, partitions, error }) => error ?? (ready === partitions ? 'good' : `${ready} of ${partitions} ready`),
     events: ({ refused, failing_seconds: seconds, error }) =>
       error ?? (refused ? `${count(refused)} refused` : seconds ? `failing for ${count(seconds)} s` : 'good'),
   },

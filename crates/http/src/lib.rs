@@ -15,7 +15,7 @@ use std::{
 };
 
 pub use caller::{
-    jwt::{JwtConfig, KeySource, KeyUrl, Verifier},
+    jwt::{JwtConfig, KeySource, KeyUrl, LoginHealth, Verifier},
     origin::WebOrigin,
     port::Port,
     user::UserSource,
@@ -113,6 +113,7 @@ impl App {
     /// `stop` ends event streams when the server stops.
     pub fn new(flow: Arc<Flow>, secret: Secret, config: ApiConfig, stop: watch::Receiver<bool>) -> App {
         if let UserSource::Jwt(verifier) = &config.users {
+            verifier.register_metrics();
             if flow.settings().defaults() < 1 {
                 verifier.accept_any_audience();
             }

@@ -7,7 +7,7 @@ use std::{io, sync::Arc};
 use dibs_api::live::RehearsalResult;
 use dibs_audit::{Audit, AuditError};
 use dibs_flow::{BoxFuture, rows::Coupon};
-use dibs_model::{Offset, Rank, Timestamp};
+use dibs_model::{CampaignSpec, Offset, Rank, Timestamp};
 use dibs_relay::RefusedEvents;
 use dibs_saga::runtime::Sagas;
 use tokio::sync::Mutex;
@@ -42,8 +42,12 @@ pub struct Host {
     pub saga_names: Vec<String>,
     /// Takes the users to erase.
     pub erasures: Arc<ErasureQueue>,
-    /// Whether the server fetches the seeds of draws.
-    pub draws_by_itself: bool,
+    /// `None` if operators draw.
+    pub ask_beacon: Option<AskBeacon>,
+    /// The protections that an earlier start had, and that nobody has given up.
+    pub lost_protections: Box<dyn Fn() -> Vec<String> + Send + Sync>,
+    /// The file that an operator deletes to give them up.
+    pub lost_protections_file: String,
     /// `None` if the time is real.
     pub test_clock: Option<TestClock>,
 }
@@ -68,6 +72,9 @@ impl TestClock {
 
 /// Audits the server.
 pub type Auditor = Box<dyn Fn() -> BoxFuture<'static, Result<Audit, AuditError>> + Send + Sync>;
+
+/// Tells whether the beacon answers, and signs with the key of this campaign.
+pub type AskBeacon = Box<dyn Fn(CampaignSpec) -> BoxFuture<'static, Result<(), String>> + Send + Sync>;
 
 /// Asks the database about a coupon.
 type OfCoupon<T> = Box<dyn Fn(Coupon) -> BoxFuture<'static, T> + Send + Sync>;

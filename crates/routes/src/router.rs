@@ -184,7 +184,9 @@ mod tests {
             sagas: None,
             saga_names: Vec::new(),
             erasures: Arc::default(),
-            draws_by_itself: false,
+            ask_beacon: None,
+            lost_protections: Box::new(Vec::new),
+            lost_protections_file: String::new(),
             test_clock: None,
         }
     }

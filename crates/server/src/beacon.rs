@@ -11,9 +11,10 @@ use std::{
 use anyhow::{Context, ensure};
 use dibs_audit::draw::signed_seed;
 use dibs_flow::{Flow, now};
-use dibs_model::{CampaignId, CampaignSpec, Command, Round, Verdict};
+use dibs_model::{Beacon, CampaignId, CampaignSpec, Command, Round, Verdict};
 use dibs_outbound::{Client, Options};
-use serde::Deserialize;
+use dibs_routes::AskBeacon;
+use serde::{Deserialize, de::DeserializeOwned};
 use tokio::{
     sync::{oneshot, watch},
     time::{Instant, sleep},
@@ -94,14 +95,32 @@ async fn draw(
     spec: &CampaignSpec,
     round: u64,
 ) -> anyhow::Result<()> {
-    let (client, spec, (send, fetched)) = (client.clone(), spec.clone(), oneshot::channel());
-    // Not in tokio's pool, for which a stopping server would wait.
-    let thread = std::thread::Builder::new().name("dibs-beacon".into());
-    thread.spawn(move || drop(send.send(fetch(&client, &spec, round))))?;
-    let command = fetched.await??;
+    let (client, spec) = (client.clone(), spec.clone());
+    let command = in_thread(move || fetch(&client, &spec, round)).await?;
     let verdict = flow.partition(id.as_str()).command(id.as_str(), &command, ACTOR).await?.verdict;
     ensure!(verdict == Verdict::Done, "the log answers {}", verdict.name());
     Ok(())
+}
+
+/// Returns the function that fetches the latest round, and verifies it with the key of a campaign.
+pub(crate) fn asker(client: Client) -> AskBeacon {
+    Box::new(move |spec| {
+        let client = client.clone();
+        let ask = move || {
+            let Latest { round, signature } = get(&client, "latest")?;
+            verify(&client, spec.beacon(), round, &signature).map(drop)
+        };
+        Box::pin(async move { in_thread(ask).await.map_err(|error| format!("{error:#}")) })
+    })
+}
+
+/// Does not use tokio's pool, for which a stopping server would wait.
+async fn in_thread<T: Send + 'static>(
+    call: impl FnOnce() -> anyhow::Result<T> + Send + 'static,
+) -> anyhow::Result<T> {
+    let (send, result) = oneshot::channel();
+    std::thread::Builder::new().name("dibs-beacon".into()).spawn(move || drop(send.send(call())))?;
+    result.await?
 }
 
 /// What Dibs needs of the answer to `/public/ROUND`.
@@ -110,17 +129,34 @@ struct Published {
     signature: String,
 }
 
+/// What Dibs needs of the answer to `/public/latest`.
+#[derive(Deserialize)]
+struct Latest {
+    round: u64,
+    signature: String,
+}
+
 /// Returns the `draw` with a verified round.
 fn fetch(client: &Client, spec: &CampaignSpec, round: u64) -> anyhow::Result<Command<'static>> {
+    let Published { signature } = get(client, &round.to_string())?;
+    let seed = verify(client, spec.beacon(), round, &signature)?;
+    Ok(Command::Draw { seed: seed.into(), signature: signature.into() })
+}
+
+fn get<T: DeserializeOwned>(client: &Client, round: &str) -> anyhow::Result<T> {
     let url = client.shown_url();
     let response = client.get(&format!("/public/{round}"), &[])?;
     ensure!(response.status() == 200, "{url} answers with status {}", response.status());
-    let Published { signature } = serde_json::from_slice(&response.read(ANSWER_BYTES)?)
-        .with_context(|| format!("{url} does not answer like drand"))?;
-    let seed = signed_seed(spec.beacon(), round, &signature).with_context(|| {
+    serde_json::from_slice(&response.read(ANSWER_BYTES)?)
+        .with_context(|| format!("{url} does not answer like drand"))
+}
+
+/// Returns the seed of a round.
+fn verify(client: &Client, beacon: Beacon<'_>, round: u64, signature: &str) -> anyhow::Result<String> {
+    signed_seed(beacon, round, signature).with_context(|| {
+        let url = client.shown_url();
         format!(
             "the signature from {url} is not that of the campaign's beacon. Check the chain hash in --beacon"
         )
-    })?;
-    Ok(Command::Draw { seed: seed.into(), signature: signature.into() })
+    })
 }

@@ -7,8 +7,10 @@ use dibs_relay::RefusedEvents;
 use dibs_routes::{Auditor, ErasureQueue, Host};
 
 use crate::{
+    beacon,
     config::{ServerConfig, ServerSettings},
     ledger::outbox_of,
+    protections,
     rehearsal::rehearse,
 };
 
@@ -70,7 +72,12 @@ pub(crate) fn host_functions(
         sagas: None,
         saga_names: saga_names.to_vec(),
         erasures,
-        draws_by_itself: config.beacon.is_some(),
+        ask_beacon: config.beacon.clone().map(beacon::asker),
+        lost_protections: Box::new({
+            let folder = config.data.clone();
+            move || protections::read_lost(&folder)
+        }),
+        lost_protections_file: protections::lost_file(&config.data).display().to_string(),
         test_clock: None,
     }
 }

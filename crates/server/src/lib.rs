@@ -25,6 +25,7 @@ mod host;
 mod ledger;
 pub mod memory;
 mod presses;
+mod protections;
 mod rehearsal;
 mod reload;
 mod server;

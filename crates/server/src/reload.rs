@@ -8,7 +8,10 @@ use std::{
 use dibs_flow::Flow;
 use dibs_http::{App, UserSource, Verifier};
 
-use crate::config::{Config, ConfigSource, ServerConfig, ServerSettings};
+use crate::{
+    config::{Config, ConfigSource, ServerConfig, ServerSettings},
+    protections::{self, KafkaAccess, Setup},
+};
 
 /// Settings that a reload applies. All others need a restart.
 const RELOADABLE: [&str; 3] = ["admin_key", "issue_rate", "hold_ms"];
@@ -30,6 +33,7 @@ pub(crate) struct ConfigReloader {
     /// The settings at the start, with the changes that reloads have applied. Any other difference needs a restart.
     pub(crate) in_effect: ServerSettings,
     initial_kafka: BTreeMap<String, String>,
+    kafka_access: KafkaAccess,
     pub(crate) jwt_verifier: Option<Arc<Verifier>>,
 }
 
@@ -42,7 +46,15 @@ impl ConfigReloader {
         let jwt_verifier =
             if let UserSource::Jwt(verifier) = &config.api.users { Some(verifier.clone()) } else { None };
         let initial_kafka = config.kafka_settings.iter().cloned().collect();
-        ConfigReloader { source, in_effect: settings, initial_kafka, jwt_verifier }
+        let kafka_access = KafkaAccess::new(&config.kafka, &initial_kafka);
+        ConfigReloader { source, in_effect: settings, initial_kafka, kafka_access, jwt_verifier }
+    }
+
+    /// Compares the settings in effect with the protections that the data folder remembers.
+    pub(crate) fn note_protections(&self, flow: &Flow) {
+        let shares_users = self.jwt_verifier.as_ref().is_some_and(|verifier| verifier.shares_users());
+        let setup = Setup { settings: &self.in_effect, kafka: self.kafka_access, shares_users };
+        protections::note(flow.store(), self.in_effect.data.as_ref().expect("has a default"), &setup);
     }
 
     /// Applies the reloadable settings, and logs which changes need a restart. An invalid configuration changes
@@ -72,6 +84,7 @@ impl ConfigReloader {
             (own.jwt_issuer_users, own.jwt_require) = (settings.jwt_issuer_users, settings.jwt_require);
             reloadable.extend(RELOADABLE_WITH_JWT.map(str::to_owned));
         }
+        self.note_protections(flow);
         let applied: Vec<&str> = changed.intersection(&reloadable).map(String::as_str).collect();
         let applied = if applied.is_empty() { "no change".to_owned() } else { applied.join(", ") };
         tracing::info!("the configuration was reloaded: {applied}");

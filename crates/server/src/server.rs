@@ -186,6 +186,7 @@ impl Lasting {
         let reloader = ConfigReloader::new(self.source.clone(), self.settings.clone(), &config);
         let (metrics, erasures) = (self.metrics.clone(), self.erasures.queue.clone());
         let services = Services::start(&self.settings, config, metrics, erasures, stopped).await?;
+        reloader.note_protections(&services.flow);
         if let Some(verifier) = reloader.jwt_verifier.clone() {
             tokio::spawn(verifier.renew_keys(stop.subscribe()));
         }

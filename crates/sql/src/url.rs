@@ -9,7 +9,11 @@ use std::{fmt, path::PathBuf, str::FromStr};
 
 pub use self::parts::split_parameters;
 use self::{parameters::Parameters, parts::Parts};
-use crate::{dialect::Dialect, table::Table, tls::Tls};
+use crate::{
+    dialect::Dialect,
+    table::Table,
+    tls::{Tls, TlsMode},
+};
 
 /// Where a database is. Its texts omit the password.
 #[derive(Clone, PartialEq, Eq)]
@@ -58,6 +62,18 @@ impl DatabaseUrl {
             DatabaseUrl::Postgres(_) => Dialect::Postgres,
             DatabaseUrl::Mysql(_) => Dialect::Mysql,
         }
+    }
+
+    /// How much the URL demands of TLS: 0 for nothing, 1 for encryption, 2 for a trusted authority, 3 for the host name too.
+    /// `None` for a file.
+    pub fn tls_level(&self) -> Option<u8> {
+        let (DatabaseUrl::Postgres(address) | DatabaseUrl::Mysql(address)) = self else { return None };
+        Some(match address.tls.mode {
+            TlsMode::Disable | TlsMode::Prefer => 0,
+            TlsMode::Require => 1,
+            TlsMode::VerifyCa => 2,
+            TlsMode::VerifyFull => 3,
+        })
     }
 
     /// A table of Dibs: in the schema of the URL, or with its prefix.

@@ -12,18 +12,24 @@ use serde_json::{Value, json};
 use crate::{
     console::serve_webhooks,
     contract::Api,
-    server::{Server, wait_until},
+    draws::{OWN_BEACON, OWN_ROUND},
+    endpoint::{Endpoint, Tls},
+    server::{Server, fixture, wait_until},
+    take_over::back_up,
+    users::{hs256, secret, token, valid_claims},
 };
 
-fn create_campaign(server: &Server) {
+pub(crate) fn create_campaign(server: &Server) {
     Api::new(&server.address)
         .post("/v1/campaigns", &json!({"id": "summer", "stock": 500}))
         .expect_status(201);
 }
 
-fn check(server: &Server, name: &str) -> Value {
-    let all = Api::new(&server.address).get("/v1/campaigns/summer/checks").expect_status(200);
-    let check = all["checks"].as_array().unwrap().iter().find(|check| check["name"] == name).unwrap();
+/// One check of the campaign `summer`. `null` if the list lacks it.
+pub(crate) fn check(server: &Server, name: &str) -> Value {
+    let all = Api::new(&server.address).get_as_admin("/v1/campaigns/summer/checks").expect_status(200);
+    let found = all["checks"].as_array().unwrap().iter().find(|check| check["name"] == name);
+    let Some(check) = found else { return Value::Null };
     assert!(check["ok"] == true || all["ready"] == false, "{all}");
     check.clone()
 }
@@ -99,10 +105,8 @@ fn events_are_not_good_from_the_first_failure_of_their_target() {
     assert!(events["ok"] == false && events["value"]["failing_seconds"].as_u64() >= Some(1), "{events}");
 }
 
-#[test]
-fn a_damaged_log_is_not_good() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut server = Server::start_in(folder.path(), &[]);
+pub(crate) fn start_with_damaged_log(folder: &std::path::Path) -> Server {
+    let mut server = Server::start_in(folder, &[]);
     create_campaign(&server);
     // A start reads the last few KB of the log, and would refuse damage in them.
     for user in 0..100 {
@@ -110,10 +114,123 @@ fn a_damaged_log_is_not_good() {
     }
     assert_eq!(check(&server, "log")["ok"], true);
     assert!(server.stop().success());
-    let segment = folder.path().join("dibs.claims-0/00000000000000000000.log");
+    let segment = folder.join("dibs.claims-0/00000000000000000000.log");
     // The first record begins after the 61 bytes of the batch's header.
     File::options().write(true).open(segment).unwrap().write_all_at(b"damage", 70).unwrap();
-    let server = Server::start_in(folder.path(), &[]);
+    let server = Server::start_in(folder, &[]);
     server.wait_for_log("the log is damaged");
-    assert_eq!(check(&server, "log")["ok"], false);
+    server
+}
+
+#[test]
+fn a_damaged_log_is_not_good() {
+    let folder = tempfile::tempdir().unwrap();
+    let log = check(&start_with_damaged_log(folder.path()), "log");
+    assert!(log["ok"] == false && log["value"]["error"].to_string().contains("restore"), "{log}");
+}
+
+/// Whether a check is good, and whether it warns.
+pub(crate) fn verdict(check: &Value) -> (bool, bool) {
+    (check["ok"].as_bool().expect("the list has the check"), check["warning"] == true)
+}
+
+fn start_with_audience() -> Server {
+    let server = Server::start(&["--jwt-hmac-secret-file", &fixture("hs256.txt"), "--jwt-audience", "shop"]);
+    create_campaign(&server);
+    server
+}
+
+fn claims_for(user: &str, audience: &str) -> Value {
+    let mut claims = valid_claims(user);
+    claims["aud"] = audience.into();
+    claims
+}
+
+/// Shows a token, as the event page does before the opening.
+fn is_accepted(server: &Server, token: &str) -> bool {
+    let headers = [("authorization", &*format!("Bearer {token}"))];
+    Api::new(&server.address).call("GET", "/v1/campaigns/summer/claims/me", &headers, b"").status != 401
+}
+
+#[test]
+fn an_audience_that_refuses_every_customer_is_not_good() {
+    let server = start_with_audience();
+    let show =
+        |user: &str, audience| is_accepted(&server, &token("HS256", &claims_for(user, audience), &hs256()));
+    assert_eq!(verdict(&check(&server, "login")), (true, true), "nobody has signed in");
+    assert!(!show("kim", "app"));
+    let login = check(&server, "login");
+    assert!(login["ok"] == false && login["value"]["error"].to_string().contains("audience"), "{login}");
+    assert!(show("kim", "shop"));
+    assert_eq!(verdict(&check(&server, "login")), (true, false));
+    // The identity provider changes its audience.
+    (0..10).for_each(|user| assert!(!show(&format!("u-{user}"), "app")));
+    assert_eq!(verdict(&check(&server, "login")), (false, false));
+}
+
+#[test]
+fn forged_expired_and_repeated_tokens_leave_the_login_good() {
+    let server = start_with_audience();
+    for user in (0..20).map(|user| format!("u-{user}")) {
+        let mut expired = claims_for(&user, "app");
+        expired["exp"] = 1.into();
+        let forged = token("HS256", &claims_for(&user, "app"), &secret(&[7; 32]));
+        for junk in [forged, token("HS256", &expired, &hs256()), user] {
+            assert!(!is_accepted(&server, &junk));
+        }
+    }
+    assert_eq!(verdict(&check(&server, "login")), (true, true));
+    assert!(is_accepted(&server, &token("HS256", &claims_for("kim", "shop"), &hs256())));
+    let foreign = token("HS256", &claims_for("kim", "app"), &hs256());
+    (0..20).for_each(|_| assert!(!is_accepted(&server, &foreign)));
+    assert_eq!(verdict(&check(&server, "login")), (true, false));
+}
+
+#[test]
+fn the_login_is_not_good_without_the_keys_of_its_provider() {
+    let provider = Endpoint::start(Tls::Off, &[("500 Internal Server Error", ""); 8]);
+    let server = Server::start(&["--jwt-key", &provider.url]);
+    create_campaign(&server);
+    assert_eq!(verdict(&check(&server, "login")), (false, false));
+}
+
+#[test]
+fn a_draw_is_good_only_with_a_beacon_that_signs_with_its_key() {
+    let beacon = Endpoint::start(Tls::Off, &[("503 Busy", ""), ("200 OK", OWN_ROUND), ("200 OK", OWN_ROUND)]);
+    let start = |args: &[&str], mut campaign: Value| {
+        let server = Server::start(args);
+        let draw =
+            json!({"id": "summer", "stock": 5, "opens_at": "2099-01-01T00:00:00Z", "draw_seconds": 10});
+        campaign.as_object_mut().unwrap().extend(draw.as_object().unwrap().clone());
+        Api::new(&server.address).post("/v1/campaigns", &campaign).expect_status(201);
+        server
+    };
+    let server = start(&["--beacon", &beacon.url], json!({ "draw_beacon": OWN_BEACON }));
+    let away = check(&server, "beacon");
+    assert!(away["ok"] == false && away["value"]["error"].to_string().contains("503"), "{away}");
+    assert_eq!(verdict(&check(&server, "beacon")), (true, false));
+    let other_key = check(&start(&["--beacon", &beacon.url], json!({})), "beacon");
+    assert!(other_key["value"]["error"].to_string().contains("chain hash"), "{other_key}");
+    assert_eq!(verdict(&check(&start(&[], json!({})), "beacon")), (true, true), "an operator must draw");
+}
+
+#[test]
+fn the_checks_warn_until_the_first_backup() {
+    let (server, folder) = (Server::start(&[]), tempfile::tempdir().unwrap());
+    create_campaign(&server);
+    assert_eq!(verdict(&check(&server, "backup")), (true, true));
+    back_up(&server, &folder.path().join("copy"));
+    assert_eq!(verdict(&check(&server, "backup")), (true, false));
+}
+
+#[test]
+fn the_checks_warn_of_coupons_that_the_database_refuses() {
+    let folder =
+        folder_with("CREATE TRIGGER no BEFORE INSERT ON coupons BEGIN SELECT RAISE(ABORT, 'no'); END");
+    let server = Server::start_in(folder.path(), &[]);
+    assert!(check(&server, "issuing").is_null());
+    Api::new(&server.address).claim("summer", "kim").expect_status(201);
+    let issuing =
+        wait_until("the refusal", || Some(check(&server, "issuing")).filter(|check| !check.is_null()));
+    assert_eq!((verdict(&issuing), &issuing["value"]["refused"]), ((true, true), &json!(1)));
 }

@@ -100,7 +100,7 @@ fn watch_an_event(api: &Api<'_>) {
     let checks = api.get_as_admin("/v1/campaigns/winter/checks").expect_status(200);
     let names: Vec<&str> =
         checks["checks"].as_array().unwrap().iter().map(|c| c["name"].as_str().unwrap()).collect();
-    assert_eq!(names, ["opening", "clock", "disk", "database", "claimers", "log", "events"]);
+    assert_eq!(names, ["opening", "clock", "disk", "database", "claimers", "log", "events", "backup"]);
     api.post("/v1/campaigns/winter/pause", &Value::Null).expect_status(200);
     let paused = api.get_as_admin("/v1/campaigns/winter/checks").expect_status(200);
     assert_eq!((&paused["ready"], &paused["checks"][0]["ok"]), (&json!(false), &json!(false)));

@@ -25,7 +25,7 @@ expires_at = "valid_until"
 "#;
 
 /// Creates the shop's tables in the ledger's file. Returns the path of the settings.
-fn shop(folder: &Path) -> (Db, String) {
+pub(crate) fn shop(folder: &Path) -> (Db, String) {
     let db = Db::open(folder.join("ledger.db")).unwrap();
     db.execute_batch(
         "CREATE TABLE policy (id INTEGER PRIMARY KEY); INSERT INTO policy VALUES (17); \

@@ -44,6 +44,7 @@ mod overload;
 mod pages;
 mod plans;
 mod presses;
+mod protections;
 mod real_events;
 mod releases;
 mod results;

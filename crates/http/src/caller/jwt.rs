@@ -1,6 +1,7 @@
 //! Users' JWTs: verifies a token and returns the user that it names.
 
 mod accepted;
+mod health;
 mod jwks;
 mod key;
 mod key_file;
@@ -17,7 +18,7 @@ pub(crate) use token::claims_of;
 use std::{
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex, MutexGuard, Once, PoisonError, RwLock,
+        Arc, Mutex, MutexGuard, Once, OnceLock, PoisonError, RwLock,
         atomic::{AtomicBool, Ordering},
     },
     time::{Duration, Instant},
@@ -27,18 +28,19 @@ use anyhow::Context;
 use dibs_model::UserId;
 use futures_util::future::BoxFuture;
 use jsonwebtoken::Validation;
-use metrics::counter;
+use metrics::{Counter, counter};
 use tokio::sync::{oneshot, watch};
 
-pub use self::key_url::KeyUrl;
 use self::{
     accepted::{Accepted, Fingerprint},
+    health::Outcomes,
     key::Key,
     login::Login,
     refusal::{Reason, Refusal},
     renewal::Renewal,
     token::{Claims, Token},
 };
+pub use self::{health::LoginHealth, key_url::KeyUrl};
 use crate::wire::problem::Problem;
 
 /// Delay between two looks at the key file. A key that was added or withdrawn takes effect within this time.
@@ -110,6 +112,9 @@ pub struct Verifier {
     accepts_any_audience: AtomicBool,
     shares_users: AtomicBool,
     warned: Once,
+    outcomes: Outcomes,
+    /// Set by [`Verifier::register_metrics`].
+    accepted_total: OnceLock<Counter>,
 }
 
 /// What a token must fulfil.
@@ -159,7 +164,25 @@ impl Verifier {
             accepts_any_audience: AtomicBool::new(false),
             shares_users: AtomicBool::new(false),
             warned: Once::new(),
+            outcomes: Outcomes::default(),
+            accepted_total: OnceLock::new(),
         })
+    }
+
+    /// Lets the counters of tokens begin at 0. Prometheus sees no increase in the first value of a series.
+    pub(crate) fn register_metrics(&self) {
+        self.accepted_total.get_or_init(|| counter!("dibs_jwt_accepted_total"));
+        Reason::ALL.into_iter().for_each(|reason| reason.count_by(0));
+    }
+
+    /// Whether the settings accept the tokens of customers.
+    pub fn health(&self) -> LoginHealth {
+        self.outcomes.health()
+    }
+
+    /// Whether an id is the same user at all issuers.
+    pub fn shares_users(&self) -> bool {
+        self.trusted().shares_users.unwrap_or(self.shares_users.load(Ordering::Relaxed))
     }
 
     /// Accepts tokens for any audience while none is configured, as installations did before they had versions of their
@@ -213,6 +236,7 @@ impl Verifier {
         };
         let before = first_issuer(&source.config);
         std::mem::swap(&mut *source, &mut *new.source());
+        let is_changed = source.config != new.source().config;
         if let Some((before, after)) =
             before.zip(first_issuer(&source.config)).filter(|(before, after)| before != after)
         {
@@ -222,6 +246,9 @@ impl Verifier {
         }
         let former_keys = || self.trusted().keys.iter().map(|(key, _)| key.clone()).collect();
         self.trust(if new.has_keys() { new.trusted() } else { Trusted::of(&source.config, former_keys()) });
+        if is_changed {
+            self.outcomes.forget();
+        }
         self.warn_of_shared_users();
         self.renewal.demand();
     }
@@ -349,8 +376,18 @@ impl Verifier {
             }
             verified => verified,
         };
-        let user = user.map_err(Refusal::report)?;
-        UserId::check(&user).inspect_err(|_| Reason::User.count()).map_err(Problem::invalid)?;
+        let user = user
+            .inspect_err(|refusal| self.outcomes.note_refused(token, *refusal))
+            .map_err(Refusal::report)?;
+        if let Err(error) = UserId::check(&user) {
+            Reason::User.count_by(1);
+            self.outcomes.note_refused(token, Reason::User.because("the JWT's user is not a valid user id"));
+            return Err(Problem::invalid(error));
+        }
+        self.outcomes.note_accepted();
+        if let Some(accepted) = self.accepted_total.get() {
+            accepted.increment(1);
+        }
         Ok(user)
     }
 

@@ -10,9 +10,10 @@ use dibs_api::{
 };
 use dibs_decide::Phase;
 use dibs_flow::{now, rows::largest_row};
-use dibs_model::{CodeSource, Timestamp};
+use dibs_http::LoginHealth;
+use dibs_model::{CampaignSpec, CodeSource, Timestamp};
 
-use super::{codes, ledger::Ping};
+use super::{codes, ledger::Ping, ops::failure};
 use crate::{
     Office,
     caller::user::UserSource,
@@ -30,6 +31,10 @@ const LEDGER_US: u64 = 100_000;
 const LIST_TIMEOUT: Duration = Duration::from_secs(2);
 /// Longest wait for the inspection of the shop's table.
 const TABLE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time before the end of a certificate from which the checks warn, in days.
+const CERTIFICATE_DAYS: u32 = 7;
+/// Age from which a daily backup is overdue.
+const BACKUP_SECONDS: u32 = 26 * 3_600;
 /// Most reasons whose refused events are counted.
 const CAUSES: usize = 1_000;
 
@@ -46,6 +51,8 @@ enum Finding {
     /// Log time never decreases. After the clock was set back, the log waits for it, and campaigns open by the log.
     Clock {
         log_ahead_ms: i64,
+        /// After a jump, the server keeps its own time. If the clock is right, campaigns open late.
+        jump_seconds: u64,
     },
     /// Only with HTTPS. `lasts`: it is valid now and at the next opening.
     Certificate {
@@ -68,12 +75,29 @@ enum Finding {
         is_ready: bool,
         ready: usize,
         partitions: usize,
+        failure: Option<String>,
     },
     Events(Events),
     /// Only with a coupon table: what it would refuse.
     CouponTable(Result<(), String>),
     /// Only if customers can cancel with their own login, at any time.
     Cancellation,
+    /// Only with JWTs.
+    Login(LoginHealth),
+    /// Only before a draw: why the beacon would give no seed. `None` if an operator must draw.
+    Beacon(Option<Result<(), String>>),
+    /// Only if coupons do not reach the ledger. `failure` holds for all of them.
+    Issuing {
+        refused: u64,
+        failure: Option<&'static str>,
+    },
+    /// Only without a cluster: time of the latest backup.
+    Backup(Option<Timestamp>),
+    /// Only if some are lost.
+    Protections {
+        lost: Vec<String>,
+        file: String,
+    },
 }
 
 /// Whether events reach their target.
@@ -98,17 +122,36 @@ impl Finding {
             Finding::Codes { imported, stock } => imported >= stock,
             Finding::Page { has_button } => has_button,
             Finding::Certificate { lasts, .. } => lasts,
-            Finding::Clock { log_ahead_ms } => log_ahead_ms <= CLOCK_MS,
+            Finding::Clock { log_ahead_ms, jump_seconds } => log_ahead_ms <= CLOCK_MS && jump_seconds == 0,
             Finding::Disk(Ok(free_bytes)) => free_bytes >= FREE_BYTES,
             Finding::Database(Ok(latency)) => latency <= LEDGER_US,
-            Finding::Log { is_ready, ready, partitions } => is_ready && ready == partitions,
+            Finding::Log { is_ready, ready, partitions, .. } => is_ready && ready == partitions,
             Finding::Events(Events::Here { refused, failing_seconds }) => {
                 refused == 0 && failing_seconds == 0
             }
             Finding::Events(Events::Elsewhere { refused }) => refused == 0,
             Finding::CouponTable(ref fit) => fit.is_ok(),
+            Finding::Login(health) => !matches!(health, LoginHealth::Refusing(_)),
+            Finding::Beacon(ref answer) => !matches!(answer, Some(Err(_))),
+            Finding::Issuing { failure, .. } => failure.is_none(),
+            Finding::Backup(_) | Finding::Protections { .. } => true,
             Finding::Cancellation | Finding::Claimers { .. } | Finding::Events(Events::Off) => true,
             Finding::Disk(Err(_)) | Finding::Database(Err(_)) | Finding::Events(Events::Unknown(_)) => false,
+        }
+    }
+
+    /// Whether a person should look at a finding that allows the opening.
+    fn is_doubtful(&self) -> bool {
+        let now = dibs_flow::real_now();
+        match *self {
+            Finding::Certificate { valid_until, .. } => valid_until < now.plus_days(CERTIFICATE_DAYS),
+            Finding::Backup(at) => at.is_none_or(|at| at.plus_seconds(BACKUP_SECONDS) < now),
+            Finding::Cancellation
+            | Finding::Login(LoginHealth::Untested)
+            | Finding::Beacon(None)
+            | Finding::Issuing { .. }
+            | Finding::Protections { .. } => true,
+            _ => false,
         }
     }
 
@@ -119,7 +162,7 @@ impl Finding {
             failing_seconds,
             ..CheckValue::default()
         };
-        let warning = matches!(self, Finding::Cancellation);
+        let warning = ok && self.is_doubtful();
         let (name, value) = match self {
             Finding::CouponTable(fit) => (CheckName::CouponTable, CheckValue { error: fit.err(), ..none }),
             Finding::Cancellation => {
@@ -135,8 +178,9 @@ impl Finding {
             Finding::Page { has_button } => {
                 (CheckName::Page, CheckValue { has_button: Some(has_button), ..none })
             }
-            Finding::Clock { log_ahead_ms } => {
-                (CheckName::Clock, CheckValue { log_ahead_ms: Some(log_ahead_ms), ..none })
+            Finding::Clock { log_ahead_ms, jump_seconds } => {
+                let jump_seconds = Some(jump_seconds).filter(|seconds| *seconds > 0);
+                (CheckName::Clock, CheckValue { log_ahead_ms: Some(log_ahead_ms), jump_seconds, ..none })
             }
             Finding::Certificate { valid_until, .. } => {
                 (CheckName::Certificate, CheckValue { valid_until: Some(Time(valid_until)), ..none })
@@ -150,8 +194,30 @@ impl Finding {
             Finding::Claimers { proven_by } => {
                 (CheckName::Claimers, CheckValue { proven_by: Some(proven_by), ..none })
             }
-            Finding::Log { ready, partitions, .. } => {
-                (CheckName::Log, CheckValue { ready: Some(ready), partitions: Some(partitions), ..none })
+            Finding::Log { ready, partitions, failure: error, .. } => (
+                CheckName::Log,
+                CheckValue { ready: Some(ready), partitions: Some(partitions), error, ..none },
+            ),
+            Finding::Login(LoginHealth::Refusing(why)) => {
+                (CheckName::Login, CheckValue { error: Some(why.to_owned()), ..none })
+            }
+            Finding::Login(health) => {
+                (CheckName::Login, CheckValue { is_tested: Some(health == LoginHealth::Working), ..none })
+            }
+            Finding::Beacon(answer) => {
+                let draws_by_itself = Some(answer.is_some());
+                (
+                    CheckName::Beacon,
+                    CheckValue { draws_by_itself, error: answer.and_then(Result::err), ..none },
+                )
+            }
+            Finding::Issuing { refused, failure } => {
+                let error = failure.map(str::to_owned);
+                (CheckName::Issuing, CheckValue { refused: Some(refused), error, ..none })
+            }
+            Finding::Backup(at) => (CheckName::Backup, CheckValue { backed_up_at: at.map(Time), ..none }),
+            Finding::Protections { lost, file } => {
+                (CheckName::Protections, CheckValue { lost: Some(lost), file: Some(file), ..none })
             }
             Finding::Events(Events::Off) => (CheckName::Events, events(0, Some(0))),
             Finding::Events(Events::Here { refused, failing_seconds }) => {
@@ -171,7 +237,7 @@ pub(crate) async fn show(
     State(app): State<Arc<Office>>,
     Path(id): Path<String>,
 ) -> Result<Json<CampaignChecks>, Problem> {
-    let (phase, opens_at, codes_needed, log_time, largest, is_cancellable) = {
+    let (phase, opens_at, codes_needed, log_time, largest, is_cancellable, draw) = {
         let state = app.flow.partition(&id).state();
         let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
         let phase = campaign.display_phase_at(now().max(state.now()));
@@ -181,7 +247,10 @@ pub(crate) async fn show(
         let largest = largest_row(campaign, app.flow.codes(), opens_at.max(now()));
         let is_cancellable =
             !campaign.spec().service_cancels && campaign.spec().cancel_until == Timestamp::NEVER;
-        (phase, opens_at, codes_needed, state.now(), largest, is_cancellable)
+        let has_rounds = campaign.spec().allotment.rounds().is_some();
+        let will_draw = campaign.awaits_draw() || (has_rounds && campaign.spec().draw_seconds > 0);
+        let draw = will_draw.then(|| campaign.spec().clone());
+        (phase, opens_at, codes_needed, state.now(), largest, is_cancellable, draw)
     };
     let mut findings = vec![Finding::Opening { phase, opens_at }];
     if let Some((id, stock)) = codes_needed {
@@ -194,19 +263,23 @@ pub(crate) async fn show(
         let lasts = valid.contains(&dibs_flow::real_now()) && opens_at <= *valid.end();
         findings.push(Finding::Certificate { valid_until: *valid.end(), lasts });
     }
+    let jump_seconds = app.metrics.gauge("dibs_clock_jump_seconds").unwrap_or(0.0) as u64;
     findings.extend([
-        Finding::Clock { log_ahead_ms: (log_time.0 - now().0).max(0) },
+        Finding::Clock { log_ahead_ms: (log_time.0 - now().0).max(0), jump_seconds },
         Finding::Disk((app.host.free_bytes)().map_err(|error| error.to_string())),
         Finding::Database(app.ledger.ping(&app).await),
         claimers(&app),
         log(&app),
         Finding::Events(events(&app).await),
     ]);
-    let inspected = tokio::time::timeout(TABLE_TIMEOUT, (app.host.inspect_table)(largest)).await;
+    let inspecting = tokio::time::timeout(TABLE_TIMEOUT, (app.host.inspect_table)(largest));
+    let (inspected, beacon) = tokio::join!(inspecting, beacon(&app, draw));
     let unanswered = |_| Some(Err(format!("no answer within {} s", TABLE_TIMEOUT.as_secs())));
     findings.extend(inspected.unwrap_or_else(unanswered).map(Finding::CouponTable));
     let has_logins = matches!(app.users, UserSource::Header(_) | UserSource::Jwt(_));
     findings.extend((is_cancellable && has_logins).then_some(Finding::Cancellation));
+    let backup = (!app.flow.is_in_cluster()).then(|| Finding::Backup((app.host.last_backup)()));
+    findings.extend([login(&app), beacon, issuing(&app), backup, protections(&app)].into_iter().flatten());
     let ready = findings.iter().all(Finding::is_ok);
     Ok(Json(CampaignChecks {
         at: Time(now()),
@@ -227,7 +300,45 @@ fn claimers(app: &Office) -> Finding {
 fn log(app: &Office) -> Finding {
     let partitions = app.flow.partitions();
     let ready = partitions.iter().filter(|partition| partition.is_ready()).count();
-    Finding::Log { is_ready: app.flow.is_ready(), ready, partitions: partitions.len() }
+    let is_ready = app.flow.is_ready();
+    Finding::Log {
+        is_ready,
+        ready,
+        partitions: partitions.len(),
+        failure: failure(app).filter(|_| !is_ready),
+    }
+}
+
+fn login(app: &Office) -> Option<Finding> {
+    let UserSource::Jwt(verifier) = &app.users else { return None };
+    let no_keys = LoginHealth::Refusing("the keys of the identity provider were not fetched yet");
+    Some(Finding::Login(if verifier.has_keys() { verifier.health() } else { no_keys }))
+}
+
+/// `draw` is the definition of a campaign that has a draw to come.
+async fn beacon(app: &Office, draw: Option<CampaignSpec>) -> Option<Finding> {
+    let spec = draw?;
+    let Some(ask) = &app.host.ask_beacon else { return Some(Finding::Beacon(None)) };
+    Some(Finding::Beacon(Some(ask(spec).await)))
+}
+
+fn issuing(app: &Office) -> Option<Finding> {
+    let own = app.flow.partitions().iter().filter(|partition| app.flow.is_assigned(partition.number));
+    let (mut refused, mut failure) = (0, None);
+    for partition in own {
+        refused += partition.issuance.refused_count();
+        if partition.issuance.is_fenced() {
+            failure = Some("another process writes to the ledger");
+        } else if partition.issuance.is_stalled() {
+            failure = Some("no coupons reach the ledger: the log of this server names the cause");
+        }
+    }
+    (refused > 0 || failure.is_some()).then_some(Finding::Issuing { refused, failure })
+}
+
+fn protections(app: &Office) -> Option<Finding> {
+    let lost = (app.host.lost_protections)();
+    (!lost.is_empty()).then(|| Finding::Protections { lost, file: app.host.lost_protections_file.clone() })
 }
 
 async fn events(app: &Office) -> Events {
@@ -251,5 +362,34 @@ async fn events(app: &Office) -> Events {
         _ => Events::Unknown(
             "the outbox has not been read yet: the log of this server names the cause".to_owned(),
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Whether a finding is good, and whether it warns.
+    fn verdict(finding: Finding) -> (bool, bool) {
+        let check = finding.check();
+        (check.ok, check.warning)
+    }
+
+    #[test]
+    fn a_certificate_warns_in_its_last_week() {
+        let left =
+            |days| Finding::Certificate { valid_until: dibs_flow::real_now().plus_days(days), lasts: true };
+        assert_eq!([1, 30].map(left).map(verdict), [(true, true), (true, false)]);
+    }
+
+    #[test]
+    fn a_backup_of_last_week_warns() {
+        let at = Timestamp(dibs_flow::real_now().0 - 7 * 86_400_000);
+        assert_eq!(verdict(Finding::Backup(Some(at))), (true, true));
+    }
+
+    #[test]
+    fn a_clock_that_has_jumped_is_not_good() {
+        assert_eq!(verdict(Finding::Clock { log_ahead_ms: 0, jump_seconds: 200_000 }), (false, false));
     }
 }

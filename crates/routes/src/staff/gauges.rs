@@ -1,5 +1,8 @@
 //! The metrics that are read at the moment of a request.
 
+use dibs_http::{LoginHealth, UserSource};
+
+use super::ops::is_ready;
 use crate::Office;
 
 impl Office {
@@ -53,11 +56,42 @@ impl Office {
         };
         let waiting = dibs_takeover::unsettled(&self.flow).iter().filter(|campaign| campaign.waits).count();
         gauge("dibs_restore_waiting_campaigns", "Campaigns that are paused since a restore.", waiting as i64);
+        gauge("dibs_ready", "1 when /readyz answers 200.", is_ready(self).into());
+        gauge("dibs_log_damaged", "1 when damage was found in the log.", self.flow.damage().is_some().into());
+        gauge(
+            "dibs_log_broken",
+            "1 when the log takes no records until a restart.",
+            self.flow.is_broken().into(),
+        );
+        if let Ok(bytes) = (self.host.free_bytes)() {
+            gauge(
+                "dibs_disk_free_bytes",
+                "Room on the disk of the log.",
+                bytes.try_into().unwrap_or(i64::MAX),
+            );
+        }
+        let lost = (self.host.lost_protections)().len();
+        gauge("dibs_protections_lost", "Protections that an earlier start had.", lost as i64);
+        if let UserSource::Jwt(verifier) = &self.users {
+            let is_refusing = matches!(verifier.health(), LoginHealth::Refusing(_));
+            gauge(
+                "dibs_jwt_logins_refused",
+                "1 when tokens with a valid signature are refused.",
+                is_refusing.into(),
+            );
+        }
         if let Some(tls) = self.tls.get() {
             let left = (tls.validity().end().0 - dibs_flow::real_now().0) / 1_000;
             gauge("dibs_certificate_valid_seconds", "Time until the certificate of HTTPS expires.", left);
         }
-        if let Some(at) = (self.host.last_backup)() {
+        let last_backup = (self.host.last_backup)();
+        let is_missing = last_backup.is_none() && !self.flow.is_in_cluster();
+        gauge(
+            "dibs_backup_missing",
+            "1 when a server without a cluster has never been backed up.",
+            is_missing.into(),
+        );
+        if let Some(at) = last_backup {
             let age = (dibs_flow::real_now().0 - at.0).max(0) / 1_000;
             gauge("dibs_backup_age_seconds", "Age of the latest successful backup.", age);
         }

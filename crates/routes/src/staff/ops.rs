@@ -28,7 +28,7 @@ pub(crate) async fn health() -> &'static str {
 
 /// `GET /readyz`: whether claims can be answered.
 pub(crate) async fn ready(State(app): State<Arc<Office>>) -> Result<String, Problem> {
-    if app.flow.is_ready() && !lacks_jwt_keys(&app) {
+    if is_ready(&app) {
         let test_clock =
             app.host.test_clock.as_ref().map(|_| format!("test clock: {}\n", Time(dibs_flow::now())));
         return Ok(format!("ready\n{}", test_clock.unwrap_or_default()));
@@ -38,6 +38,10 @@ pub(crate) async fn ready(State(app): State<Arc<Office>>) -> Result<String, Prob
         Some(failure) => problem.detail(failure),
         None => problem,
     })
+}
+
+pub(crate) fn is_ready(app: &Office) -> bool {
+    app.flow.is_ready() && !lacks_jwt_keys(app)
 }
 
 /// Why this node cannot answer claims. `None` if it can, or will as soon as it has replayed the log.
@@ -95,7 +99,12 @@ pub(crate) async fn run_audit(app: &Office) -> Result<Arc<Audit>, Problem> {
     }
     let begun_at = Instant::now();
     match (app.host.auditor)().await {
-        Ok(audit) => Ok(latest.insert((begun_at, Arc::new(audit))).1.clone()),
+        Ok(mut audit) => {
+            if (app.host.lost_protections)().iter().any(|name| name == "coupon_table") {
+                audit.not_compared.push("the coupon table that an earlier start has filled".into());
+            }
+            Ok(latest.insert((begun_at, Arc::new(audit))).1.clone())
+        }
         Err(error) => Err(Problem::new(ProblemType::AuditFailed).detail(error)),
     }
 }

@@ -28,6 +28,20 @@ pub(super) enum Reason {
 }
 
 impl Reason {
+    pub(super) const ALL: [Reason; 11] = [
+        Reason::Missing,
+        Reason::Malformed,
+        Reason::UnknownKey,
+        Reason::KeysUnavailable,
+        Reason::Signature,
+        Reason::Expired,
+        Reason::NotYetValid,
+        Reason::Issuer,
+        Reason::Audience,
+        Reason::Required,
+        Reason::User,
+    ];
+
     pub(super) const fn because(self, detail: &'static str) -> Refusal {
         Refusal { reason: self, detail }
     }
@@ -48,16 +62,16 @@ impl Reason {
         }
     }
 
-    /// Counts a refusal for this reason.
-    pub(super) fn count(self) {
-        counter!("dibs_jwt_refusals_total", "reason" => self.label()).increment(1);
+    /// Counts refusals for this reason.
+    pub(super) fn count_by(self, refusals: u64) {
+        counter!("dibs_jwt_refusals_total", "reason" => self.label()).increment(refusals);
     }
 }
 
 impl Refusal {
     /// Counts the refusal, and returns its answer.
     pub(super) fn report(self) -> Problem {
-        self.reason.count();
+        self.reason.count_by(1);
         match self.reason {
             Reason::KeysUnavailable => Problem::not_ready().detail(self.detail),
             _ => Problem::unauthorized(self.detail),
