@@ -80,6 +80,15 @@ STAGES = (
         packages=("jq",),
         is_background=True,
     ),
+    Stage(
+        "alerts",
+        "promtool test rules deploy/monitoring/alerts_test.yml",
+        5 * MINUTE,
+        is_gate=True,
+        needs=("system",),
+        packages=("promtool",),
+        is_background=True,
+    ),
     Stage("format", "cargo fmt --all --check", 5 * MINUTE, is_gate=True),
     # The first command of the README. A shell of macOS allows so few open files.
     Stage("demo", "ulimit -Sn 256; cargo run --locked -- demo", 30 * MINUTE, is_gate=True),

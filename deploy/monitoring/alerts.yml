@@ -81,3 +81,58 @@ groups:
         for: 5m
         annotations:
           summary: "Sagas of {{ $labels.saga }} take longer than expected. See `dibs saga list --saga {{ $labels.saga }}`."
+      - alert: DibsNotReady
+        expr: dibs_ready == 0
+        for: 5m
+        annotations:
+          summary: "{{ $labels.instance }} answers no claims. Its /readyz names the cause."
+      - alert: DibsLogDamaged
+        expr: dibs_log_damaged == 1
+        annotations:
+          summary: "The log of {{ $labels.instance }} is damaged. Restore its data folder from a backup."
+      - alert: DibsLogBroken
+        expr: dibs_log_broken == 1
+        annotations:
+          summary: "{{ $labels.instance }} takes no more records, because a sync has failed. Check the disk, then restart."
+      - alert: DibsDiskLow
+        expr: dibs_disk_free_bytes < 2 ^ 30
+        for: 1m
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has {{ $value | humanize1024 }}B left. A full disk stops all wins."
+      - alert: DibsNoBackup
+        expr: dibs_backup_missing == 1
+        for: 1h
+        annotations:
+          summary: "{{ $labels.instance }} has never been backed up. Run `dibs backup` every day."
+      - alert: DibsCertificateExpires
+        expr: dibs_certificate_valid_seconds < 7 * 86400
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} ends within a week, or has ended. Replace the files of --tls-cert and --tls-key."
+      - alert: DibsProtectionLost
+        expr: dibs_protections_lost > 0
+        annotations:
+          summary: "{{ $labels.instance }} lacks a protection of an earlier start. The file protections.lost in its data folder names it."
+      - alert: DibsLoginsRefused
+        expr: dibs_jwt_logins_refused == 1
+        for: 1m
+        annotations:
+          summary: "{{ $labels.instance }} refuses tokens with a valid signature. The checks of a campaign name the setting."
+      # It also finds a wrong key. Everybody can cause it while few customers are signed in.
+      - alert: DibsTokensRefused
+        expr: >-
+          sum by (job) (increase(dibs_jwt_refusals_total{reason!="missing"}[5m]))
+          > 100 + 9 * sum by (job) (increase(dibs_jwt_accepted_total[5m]))
+        annotations:
+          summary: "Over 90 % of the tokens are refused. The label `reason` of dibs_jwt_refusals_total says why."
+      - alert: DibsKeysNotFetched
+        expr: >-
+          increase(dibs_jwt_key_fetches_total{result="failed"}[5m]) > 0
+          unless ignoring (result) increase(dibs_jwt_key_fetches_total{result="done"}[5m]) > 0
+        for: 15m
+        annotations:
+          summary: "{{ $labels.instance }} cannot fetch the keys of the identity provider. It will refuse tokens of new keys."
+      - alert: DibsErasureOverdue
+        expr: max by (job) (dibs_erasure_due_campaigns) > 0
+        for: 2d
+        annotations:
+          summary: "User ids are kept beyond --erase-after-days. The server's log names the cause."

@@ -1,6 +1,6 @@
 # Run with: promtool test rules alerts_test.yml
 rule_files: [alerts.yml]
-evaluation_interval: 15s
+evaluation_interval: 1m
 tests:
   - name: A healthy cluster under load raises no alert, although the idle node does not write to the ledger.
     interval: 15s
@@ -31,6 +31,30 @@ tests:
         values: 3x60
       - series: dibs_dead_letters_total{job="dibs", instance="a", partition="0"}
         values: 3x60
+      - series: dibs_ready{job="dibs", instance="a"}
+        values: 0x4 1x56
+      - series: dibs_log_damaged{job="dibs", instance="a"}
+        values: 0x60
+      - series: dibs_log_broken{job="dibs", instance="a"}
+        values: 0x60
+      - series: dibs_disk_free_bytes{job="dibs", instance="a"}
+        values: 50000000000x60
+      - series: dibs_certificate_valid_seconds{job="dibs", instance="a"}
+        values: 2592000x60
+      - series: dibs_protections_lost{job="dibs", instance="a"}
+        values: 0x60
+      - series: dibs_jwt_logins_refused{job="dibs", instance="a"}
+        values: 0x60
+      - series: dibs_jwt_accepted_total{job="dibs", instance="a"}
+        values: 0+100x60
+      - series: dibs_jwt_refusals_total{job="dibs", instance="a", reason="expired"}
+        values: 0+20x60
+      - series: dibs_jwt_refusals_total{job="dibs", instance="a", reason="missing"}
+        values: 0+5000x60
+      - series: dibs_jwt_key_fetches_total{job="dibs", instance="a", result="done"}
+        values: 0+1x60
+      - series: dibs_jwt_key_fetches_total{job="dibs", instance="a", result="failed"}
+        values: 0x50 1x10
     promql_expr_test:
       - expr: ALERTS
         eval_time: 14m
@@ -69,6 +93,8 @@ tests:
         values: 2x60
       - series: dibs_clock_jump_seconds{job="dibs", instance="a"}
         values: 31536000x60
+      - series: dibs_clock_behind_log_seconds{job="dibs", instance="b"}
+        values: 3600x60
       - series: dibs_relay_blocked{job="dibs", instance="a"}
         values: 1x60
       - series: dibs_relay_failing_seconds{job="dibs", instance="a"}
@@ -109,9 +135,81 @@ tests:
             value: 1
           - labels: '{alertname="DibsClockWrong", instance="a"}'
             value: 1
+          - labels: '{alertname="DibsClockWrong", instance="b"}'
+            value: 1
           - labels: '{alertname="DibsFenced"}'
             value: 1
           - labels: '{alertname="DibsSagaNeedsAttention"}'
             value: 1
           - labels: '{alertname="DibsSagasOverdue"}'
+            value: 1
+
+  - name: A node whose disk, log, certificate or settings would ruin an opening raises its alerts.
+    interval: 15s
+    input_series:
+      - series: dibs_ready{job="dibs", instance="a"}
+        values: 0x60
+      - series: dibs_log_damaged{job="dibs", instance="a"}
+        values: 1x60
+      - series: dibs_log_broken{job="dibs", instance="a"}
+        values: 1x60
+      - series: dibs_disk_free_bytes{job="dibs", instance="a"}
+        values: 500000000x60
+      - series: dibs_certificate_valid_seconds{job="dibs", instance="a"}
+        values: 86400-15x60
+      - series: dibs_protections_lost{job="dibs", instance="a"}
+        values: 1x60
+      - series: dibs_jwt_logins_refused{job="dibs", instance="a"}
+        values: 1x60
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 14m
+        exp_samples:
+          - labels: '{alertname="DibsNotReady", instance="a"}'
+            value: 1
+          - labels: '{alertname="DibsLogDamaged", instance="a"}'
+            value: 1
+          - labels: '{alertname="DibsLogBroken", instance="a"}'
+            value: 1
+          - labels: '{alertname="DibsDiskLow", instance="a"}'
+            value: 1
+          - labels: '{alertname="DibsCertificateExpires", instance="a"}'
+            value: 1
+          - labels: '{alertname="DibsProtectionLost", instance="a"}'
+            value: 1
+          - labels: '{alertname="DibsLoginsRefused", instance="a"}'
+            value: 1
+
+  - name: 500 of 500 tokens are refused between two scrapes.
+    interval: 15s
+    input_series:
+      - series: dibs_jwt_accepted_total{job="dibs", instance="a"}
+        values: 0x60
+      - series: dibs_jwt_refusals_total{job="dibs", instance="a", reason="signature"}
+        values: 0x40 500x20
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 11m
+        exp_samples:
+          - labels: '{alertname="DibsTokensRefused"}'
+            value: 1
+
+  - name: Slow failures raise their alerts.
+    interval: 1m
+    input_series:
+      - series: dibs_backup_missing{job="dibs", instance="a"}
+        values: 1x3000
+      - series: dibs_erasure_due_campaigns{job="dibs", instance="a"}
+        values: 1x3000
+      - series: dibs_jwt_key_fetches_total{job="dibs", instance="a", result="failed"}
+        values: 1+2x3000
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 49h
+        exp_samples:
+          - labels: '{alertname="DibsNoBackup", instance="a"}'
+            value: 1
+          - labels: '{alertname="DibsErasureOverdue"}'
+            value: 1
+          - labels: '{alertname="DibsKeysNotFetched", instance="a"}'
             value: 1

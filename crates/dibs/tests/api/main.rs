@@ -5,6 +5,7 @@
 
 #![allow(missing_docs, reason = "tests need no documentation for users")]
 
+mod alerts;
 mod apply;
 mod audit;
 mod backup;

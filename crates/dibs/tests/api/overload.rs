@@ -71,7 +71,7 @@ fn create_campaign_with_win(api: &Api<'_>, campaign: &str) -> String {
 }
 
 /// Only Linux can change the limit of another process. With its command, the tests still compile elsewhere.
-fn limit_file_size(server: &Server, bytes: &str) {
+pub(crate) fn limit_file_size(server: &Server, bytes: &str) {
     let arguments = [format!("--pid={}", server.pid().as_raw_nonzero()), format!("--fsize={bytes}:")];
     assert!(Command::new("prlimit").args(arguments).status().expect("prlimit is in util-linux").success());
 }
