@@ -102,6 +102,28 @@ fn a_key_of_one_issuer_signs_no_token_of_another() {
 }
 
 #[test]
+fn a_key_of_a_partner_signs_no_token_of_the_shop_whichever_issuers_are_configured() {
+    let key = |index: usize, issuer: &str| {
+        let mut key = published(index).1.parse::<Value>().unwrap()["keys"][0].take();
+        key["issuer"] = issuer.into();
+        key
+    };
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, json!({ "keys": [key(0, "shop"), key(1, "partner")] }).to_string()).unwrap();
+    for issuers in [&["--jwt-issuer", "shop,partner"][..], &["--jwt-issuer", "shop"], &[]] {
+        let server = start_with_args(&[&["--jwt-key", file.path().to_str().unwrap()], issuers].concat());
+        let mut claims = valid_claims("kim");
+        claims["iss"] = "shop".into();
+        let tokens = [token("RS256", &claims, &rsa()), token("EdDSA", &claims, &ed25519())];
+        assert_eq!(
+            tokens.map(|token| claim(&Api::new(&server.address), &token).status),
+            [201, 401],
+            "{issuers:?}"
+        );
+    }
+}
+
+#[test]
 fn the_keys_of_an_issuer_are_discovered() {
     let keys = Endpoint::start(Tls::Off, &[published(0)]);
     let provider = Endpoint::start_with(Tls::Off, |url| {

@@ -420,8 +420,10 @@ impl Trusted {
     /// `issuer` and `audience` are as in [`JwtConfig`]. The user is `sub`.
     fn new(keys: Vec<Key>, issuer: Option<&str>, audience: Option<&str>) -> Trusted {
         provider::install();
+        let named = Vec::from_iter(keys.iter().filter_map(|key| key.issuer.as_deref()));
+        let has_several = named.iter().any(|name| *name != named[0]);
         let with_validation = |key| {
-            let validation = token::validation(&key, issuer, audience);
+            let validation = token::validation(&key, has_several, issuer, audience);
             (key, validation)
         };
         let keys = keys.into_iter().map(with_validation).collect();

@@ -27,9 +27,16 @@ const MALFORMED: Refusal =
     Reason::Malformed.because("the JWT is malformed: expected HEADER.CLAIMS.SIGNATURE in base64url");
 const NO_KEY: Refusal = Reason::UnknownKey.because("no configured key fits the JWT's alg and kid");
 
-/// Returns what a token of this key must fulfil. A configured issuer or audience must be in the token. Among several issuers,
-/// a key that names one signs only for that one.
-pub(super) fn validation(key: &Key, issuer: Option<&str>, audience: Option<&str>) -> Validation {
+/// Returns what a token of this key must fulfil. A configured issuer or audience must be in the token.
+///
+/// Among several issuers, a key that names one signs only for that one. `is_among_others` says that another key names another one. A single
+/// provider, such as Microsoft's, can write its name in two ways.
+pub(super) fn validation(
+    key: &Key,
+    is_among_others: bool,
+    issuer: Option<&str>,
+    audience: Option<&str>,
+) -> Validation {
     let mut validation = Validation {
         algorithms: key.algorithms.clone(),
         leeway: LEEWAY,
@@ -44,8 +51,10 @@ pub(super) fn validation(key: &Key, issuer: Option<&str>, audience: Option<&str>
         *accepted = Some(names(configured).chain([configured]).map(str::to_owned).collect());
         validation.required_spec_claims.insert(claim.to_owned());
     }
-    if let (Some(own), Some(accepted)) = (&key.issuer, validation.iss.as_mut().filter(|all| all.len() > 1)) {
-        accepted.retain(|issuer| issuer == own);
+    let has_several = is_among_others || validation.iss.as_ref().is_some_and(|all| all.len() > 1);
+    if let Some(own) = key.issuer.as_ref().filter(|_| has_several) {
+        validation.iss.get_or_insert_with(|| [own.clone()].into()).retain(|issuer| issuer == own);
+        validation.required_spec_claims.insert("iss".to_owned());
     }
     validation
 }
