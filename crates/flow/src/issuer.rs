@@ -152,7 +152,7 @@ pub struct IssuerStorage {
     pub(crate) clock: Clock,
     /// `None` if all events go through the outbox.
     pub(crate) publish: Option<Publish>,
-    /// See [`LedgerBatch::known_end`]. `None` stands for the end of the log.
+    /// The [`LedgerBatch::known_end`] of an empty ledger. `None` stands for the end of the log.
     pub(crate) known_end: Option<Offset>,
     /// Only for a shared ledger.
     pub(crate) sharing: Option<Arc<Sharing>>,

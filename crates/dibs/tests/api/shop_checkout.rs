@@ -174,13 +174,22 @@ fn only_an_unused_coupon_gives_its_unit_back_in_every_table_and_in_every_way() {
 }
 
 /// What can happen between a use in the shop and the attempt to give its unit back.
-const UPHEAVALS: [fn(&mut Shop, &Shape); 7] = [
+const UPHEAVALS: [fn(&mut Shop, &Shape); 8] = [
     |shop, _| {
         shop.server.stop();
         // So the ledger writes the coupon as a new one, as after a take-over.
         let own = ["coupons", "campaigns", "outbox", "windows", "progress", "wallet"];
         shop.db.execute_batch(&own.map(|table| format!("DELETE FROM {table};")).concat()).unwrap();
         shop.server = Shop::start(&shop.folder);
+        shop.api().advance(0);
+    },
+    |shop, shape| {
+        shop.server.stop();
+        // A new ledger does not recognise the row.
+        let own = ["coupons", "campaigns", "outbox", "windows", "progress", "placed_coupons"];
+        shop.db.execute_batch(&own.map(|table| format!("DELETE FROM {table};")).concat()).unwrap();
+        shop.db.execute_batch("UPDATE wallet SET used_at = 5").unwrap();
+        shop.restart_with(&format!("{HEAD}used_at = \"claimed_at\"\n{}", shape.settings));
         shop.api().advance(0);
     },
     |shop, _| {
@@ -245,12 +254,21 @@ fn a_coupon_that_only_the_shop_knows_as_used_stays_used_through_every_upheaval()
 
 #[test]
 fn a_coupon_whose_row_has_left_does_not_cancel_the_next_row_with_its_key() {
-    let shop = Shop::open(&format!("{}\nused_at = \"valid_until\"", SHAPES[0].settings));
-    shop.api().post("/v1/campaigns", &json!({ "id": "c", "stock": 1, "valid_days": 1 })).expect_status(201);
-    shop.win("c", "kim");
-    shop.db.execute_batch("DELETE FROM wallet; INSERT INTO wallet (member, sale, state, used_at) VALUES ('kim', 'c', 'ISSUED', 5)").unwrap();
-    as_customer(&shop.api(), "kim", "c/claims/me/cancel").expect_problem(409, "in_use");
-    assert!(shop.check_out(&SHAPES[0], "c", "kim"));
+    for (column, source) in [("used_at", "valid_until"), ("used_at", "claimed_at"), ("code", "code")] {
+        for value in ["5", "NULL"] {
+            let shop = Shop::open(&format!("{}\n{column} = \"{source}\"", SHAPES[0].settings));
+            shop.api()
+                .post("/v1/campaigns", &json!({ "id": "c", "stock": 1, "valid_days": 1 }))
+                .expect_status(201);
+            shop.win("c", "kim");
+            let next = format!(
+                "INSERT INTO wallet (member, sale, state, {column}) VALUES ('kim', 'c', 'ISSUED', {value})"
+            );
+            shop.db.execute_batch(&format!("DELETE FROM wallet; {next}")).unwrap();
+            assert_eq!(as_customer(&shop.api(), "kim", "c/claims/me/cancel").status, 409, "{source} {value}");
+            assert!(shop.check_out(&SHAPES[0], "c", "kim"));
+        }
+    }
 }
 
 #[test]
@@ -319,23 +337,29 @@ fn the_order_of_a_redemption_reaches_the_table_the_event_and_the_search_and_an_e
 
 #[test]
 fn a_row_that_was_there_before_the_win_is_no_coupon() {
-    // With a backlog, the issuer writes the win together with records from before the start.
-    for (shape, has_backlog) in SHAPES.iter().flat_map(|shape| [(shape, false), (shape, true)]) {
+    for (shape, restart) in
+        SHAPES.iter().flat_map(|shape| ["never", "before", "after"].map(|when| (shape, when)))
+    {
         let mut shop = Shop::open(shape.settings);
         shop.api().post("/v1/campaigns", &json!({ "id": "c", "stock": 1 })).expect_status(201);
         shop.api().advance(0);
+        // The lock leaves a backlog, so the issuer writes the win together with records from before the start.
         let row = "INSERT INTO wallet (member, sale, state, used) VALUES ('kim', 'c', 'ISSUED', 0)";
         shop.db.execute_batch(&format!("BEGIN IMMEDIATE; {row}")).unwrap();
-        if has_backlog {
-            shop.api().post("/v1/campaigns", &json!({ "id": "other", "stock": 1 })).expect_status(201);
-            shop.server.kill();
-            shop.server = Shop::start(&shop.folder);
-        }
+        shop.api().post("/v1/campaigns", &json!({ "id": "other", "stock": 1 })).expect_status(201);
+        let restart_if = |shop: &mut Shop, when| {
+            if restart == when {
+                shop.server.kill();
+                shop.server = Shop::start(&shop.folder);
+            }
+        };
+        restart_if(&mut shop, "before");
         let code = as_customer(&shop.api(), "kim", "c/claims").expect_status(201)["code"].take();
+        restart_if(&mut shop, "after");
         shop.db.execute_batch("COMMIT").unwrap();
         shop.api().advance(0);
         let coupon = shop.api().get_as_admin(&format!("/v1/coupons/{}", code.as_str().unwrap())).json();
-        assert_eq!(coupon["issuance"]["refused"], true, "{}, backlog: {has_backlog}", shape.settings);
+        assert_eq!(coupon["issuance"]["refused"], true, "{}, restart: {restart}", shape.settings);
         as_customer(&shop.api(), "kim", "c/claims/me/cancel").expect_status(200);
         assert!(shop.check_out(shape, "c", "kim"), "the other coupon stays valid");
     }

@@ -4,12 +4,12 @@ use std::{collections::BTreeMap, ops::ControlFlow, sync::Arc};
 
 use dibs_coupon::Codes;
 use dibs_decide::State;
-use dibs_ledger::{Lease, Ledger, LedgerBatch, LedgerError, Renumberings, Traces};
+use dibs_ledger::{Lease, Ledger, LedgerBatch, LedgerError, Piece, Renumberings, TailChange, Traces, Track};
 use dibs_log::{
     PartitionLog,
     records::{CHUNK_BYTES, Isolation, RecordReader},
 };
-use dibs_model::Offset;
+use dibs_model::{Offset, Timestamp};
 
 use super::{
     Backoff, IssueError, Issuer, IssuerStorage, Keeping, empty_batch, tail::Keeper, waiting::Backlog,
@@ -20,6 +20,7 @@ use crate::{
     identity::{CompareError, Origin, compare_unnamed, identity_of},
     remote::{RemoteLog, end_offset},
     snapshot::initial_state,
+    tail::last_piece,
     throttle::Throttle,
     topics::{CLAIMS_TOPIC, Place},
     transit::{PublishedNote, TransitNote},
@@ -42,6 +43,7 @@ impl<L: Ledger> Issuer<L> {
         let known_end =
             storage.as_ref().and_then(|storage| storage.known_end).unwrap_or(log.high_watermark());
         let (lease, origin) = acquire(&*ledger, &log, storage.as_ref(), &codes.installation()).await?;
+        let known_end = end_of_rebuild(&*ledger, lease, known_end).await.map_err(IssueError::Ledger)?;
         let is_in_cluster = storage.as_ref().is_some_and(|storage| storage.cluster.is_some());
         let keeper = storage.as_ref().and_then(|IssuerStorage { sharing, store, clock, .. }| {
             Some(Keeper::new(
@@ -109,6 +111,20 @@ impl<L: Ledger> Issuer<L> {
         }
         Ok(())
     }
+}
+
+/// Returns [`LedgerBatch::known_end`]. An empty ledger notes the given one, because a restart can interrupt its rebuild.
+async fn end_of_rebuild<L: Ledger>(
+    ledger: &L,
+    lease: Lease,
+    known_end: Offset,
+) -> Result<Offset, LedgerError> {
+    let track = Track { topic: "rebuild".into(), partition: lease.partition };
+    if lease.next_offset == 0 && known_end > 0 {
+        let note = Piece { offsets: 0..known_end, erasures: 0, written_at: Timestamp(0), content: "".into() };
+        ledger.change_tail(track.clone(), vec![TailChange::Put(note)]).await?;
+    }
+    Ok(last_piece(ledger, &track).await?.map_or(0, |note| note.offsets.end))
 }
 
 /// Acquires the partition of a ledger that was written from this log. Retries while the ledger is not available.

@@ -28,7 +28,7 @@ impl<L: Ledger> Issuer<L> {
             return Ok(false);
         }
         self.wait_for_turn(coupons.len() as u64, Some(partition)).await?;
-        let outcomes = match self.ledger.withdraw(coupons.clone()).await {
+        let outcomes = match self.ask_table(&coupons).await {
             Ok(outcomes) => outcomes,
             Err(error @ LedgerError::Closed) => return Err(IssueError::Ledger(error)),
             Err(error) => {
@@ -55,6 +55,20 @@ impl<L: Ledger> Issuer<L> {
                 .extend((!is_told).then(|| ((coupon.campaign, coupon.rank), Instant::now() + RETRY)));
         }
         Ok(true)
+    }
+
+    async fn ask_table(&self, coupons: &[Coupon]) -> Result<Vec<Withdrawal>, LedgerError> {
+        let mut outcomes = self.ledger.withdraw(coupons.to_vec()).await?;
+        for (Coupon { campaign, rank, offset, .. }, outcome) in coupons.iter().zip(&mut outcomes) {
+            // This ledger has given it no row, but an earlier one may have.
+            if *offset < self.known_end && self.backlog.is_refused(campaign, *rank) {
+                let stored = self.ledger.coupons_claimed(self.place.number, *offset, 1).await?;
+                if stored.first().is_none_or(|row| row.offset != *offset) {
+                    *outcome = Withdrawal::Kept;
+                }
+            }
+        }
+        Ok(outcomes)
     }
 
     /// The coupons in their cancelled state. The issuer's own state may be behind, and have withdrawals that have ended since.

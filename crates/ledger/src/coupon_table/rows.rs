@@ -38,14 +38,16 @@ pub(super) struct Update {
     /// Its usage before the batch.
     pub(super) was: Usage,
     pub(super) is_rewrite: bool,
-    /// Whether no ledger can have written its row before.
+    /// Whether this ledger has not written its row before.
+    is_new: bool,
+    /// Whether no other ledger can have done so either.
     is_first_write: bool,
     repeat: Option<Repeat>,
 }
 
 impl Update {
     pub(super) fn of(coupon: Coupon, was: Usage) -> Update {
-        Update { coupon, was, is_rewrite: false, is_first_write: false, repeat: None }
+        Update { coupon, was, is_rewrite: false, is_new: false, is_first_write: false, repeat: None }
     }
 
     /// Whether this update writes a column of a row that exists.
@@ -107,6 +109,7 @@ impl Updates {
         let is_first_write =
             was.is_none() && !(offset < batch.known_end && matches!(change, Change::Issued(_)));
         let update = Update {
+            is_new: earlier.map_or(was.is_none(), |earlier| earlier.is_new),
             is_first_write: earlier.map_or(is_first_write, |earlier| earlier.is_first_write),
             was: earlier.map(|update| update.was).or(was).unwrap_or((CouponStatus::Issued, None)),
             is_rewrite: matches!(change, Change::Rewritten { .. }) || earlier.is_some_and(|u| u.is_rewrite),
@@ -279,6 +282,14 @@ impl TableLayout {
         self.columns.iter().zip(cells.iter().zip(stored)).find(differs).map(|(column, _)| column)
     }
 
+    /// Whether a row lacks the code of its coupon. Only an older mapping or a late import leaves a row of Dibs like that.
+    pub(super) fn lacks_code(&self, cells: &[Cell], stored: &[Cell]) -> bool {
+        let mut columns = self.columns.iter().zip(cells.iter().zip(stored));
+        columns.any(|(column, (cell, stored))| {
+            column.source == Source::Code && cell.is_some() && stored.is_none()
+        })
+    }
+
     /// Whether a row has a value that only this win can have given it.
     pub(super) fn proves_win(&self, cells: &[Cell], stored: &[Cell]) -> bool {
         let is_proof = |(column, (cell, stored)): (&Column, (&Cell, &Cell))| {
@@ -340,7 +351,8 @@ impl Lookup<'_> {
             if let Some(Column { name, .. }) = layout.column_of_another_win(&update.coupon, cells, stored) {
                 return Err(layout.refusal(&format!("a row has the key of this coupon, but another {name}")));
             }
-            if update.is_first_write && !layout.proves_win(cells, stored) {
+            let needs_proof = update.is_first_write || update.is_new && layout.lacks_code(cells, stored);
+            if needs_proof && !layout.proves_win(cells, stored) {
                 return Err(layout.refusal("a row had the key of this coupon before it was won. Remove that row, or add code to the key"));
             }
             let (is_of_shop, before) = (layout.has_state_of_shop(update, stored), written.len());

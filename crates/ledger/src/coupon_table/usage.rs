@@ -155,7 +155,7 @@ impl TableLayout {
                 cell == stored || !matches!(column.source, Source::ValidUntil | Source::Member(_))
             });
         self.column_of_another_win(coupon, cells, row).is_none()
-            && (has_same_terms || self.proves_win(cells, row))
+            && (has_same_terms && !self.lacks_code(cells, row) || self.proves_win(cells, row))
     }
 
     /// Whether a cancellation changes a row.
