@@ -387,7 +387,7 @@ async fn history(seed: u64, keeps_tail: bool, reached: &mut Reached) -> Result<(
     world.run(&flow, false).await;
     world.issue(&flow).await;
     let audit = dibs_audit::audit(flow.store(), &*world.ledger, flow.codes()).await.unwrap();
-    assert_eq!(audit.named, [""; 0]);
+    assert_eq!([audit.named, audit.beyond_limits].concat(), [""; 0]);
     flow.stop().await;
     Ok(())
 }

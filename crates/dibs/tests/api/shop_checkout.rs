@@ -184,12 +184,15 @@ const UPHEAVALS: [fn(&mut Shop, &Shape); 8] = [
         shop.api().advance(0);
     },
     |shop, shape| {
-        shop.server.stop();
-        // A new ledger does not recognise the row.
-        let own = ["coupons", "campaigns", "outbox", "windows", "progress", "placed_coupons"];
-        shop.db.execute_batch(&own.map(|table| format!("DELETE FROM {table};")).concat()).unwrap();
         shop.db.execute_batch("UPDATE wallet SET used_at = 5").unwrap();
         shop.restart_with(&format!("{HEAD}used_at = \"claimed_at\"\n{}", shape.settings));
+        // A new ledger does not recognise the row.
+        let own =
+            ["coupons", "campaigns", "outbox", "windows", "progress", "placed_coupons", "waiting_coupons"];
+        let deletions = own.map(|table| format!("DELETE FROM {table};")).concat();
+        shop.api().advance(0);
+        shop.db.execute_batch(&format!("BEGIN IMMEDIATE; {deletions} COMMIT")).unwrap();
+        shop.api().post("/v1/campaigns", &json!({ "id": "later", "stock": 1 })).expect_status(201);
         shop.api().advance(0);
     },
     |shop, _| {
