@@ -11,11 +11,16 @@ use std::{
     time::{Duration, Instant},
 };
 
-use dibs_log::batch::{Batch, BatchHeader, HEADER_BYTES};
+use dibs_log::{
+    batch::{Batch, BatchHeader, HEADER_BYTES},
+    folder::{
+        CLEAN_SHUTDOWN_FILE, CONVERTED, CONVERTING, GENERATION, PRIVATE, is_snapshot_file, replace_file,
+    },
+};
 
 use crate::{
     BackupError,
-    files::{self, CONVERTED, CONVERTING, GENERATION, Kind, list, partitions},
+    files::{self, Kind, list, partitions},
     history::{conversions, next_generation},
     staging,
     target::lock_folder,
@@ -89,8 +94,7 @@ impl Conversion {
     /// Stores a text with the prepared copies, for the steps after the commit.
     pub fn attach(&self, text: &str) -> Result<(), BackupError> {
         let copies = self.0.join(CONVERTING);
-        files::replace(&copies.join(ATTACHMENT), text.as_bytes(), 0o600).map_err(failed(&copies))?;
-        sync(&copies)
+        replace_file(&copies.join(ATTACHMENT), text.as_bytes(), PRIVATE).map_err(failed(&copies))
     }
 
     /// That text, after the commit. It is empty if there is none.
@@ -113,9 +117,7 @@ impl Conversion {
     /// Moves the copies into their places, and deletes what was made from the old files. The store must be closed.
     pub fn replace_files(&self) -> Result<(), BackupError> {
         let _lock = lock_folder(&self.0)?;
-        remove_all(&self.0, |name| {
-            name == "clean-shutdown" || (name.starts_with("decider-") && name.contains(".snapshot"))
-        })?;
+        remove_all(&self.0, |name| name == CLEAN_SHUTDOWN_FILE || is_snapshot_file(name))?;
         for folder in partitions(&self.0)? {
             let (from, to) = (self.0.join(CONVERTED).join(&folder), self.0.join(&folder));
             let copies: Vec<String> = list(&from)?.into_iter().map(|(name, _)| name).collect();
@@ -134,8 +136,7 @@ impl Conversion {
     /// Lets a server use the folder again. `count` is the new number of conversions.
     pub fn end(&self, count: u64) -> Result<(), BackupError> {
         let (generation, next) = (self.0.join(GENERATION), next_generation(count));
-        files::replace(&generation, next.as_bytes(), 0o600).map_err(failed(&generation))?;
-        sync(&self.0)?;
+        replace_file(&generation, next.as_bytes(), PRIVATE).map_err(failed(&generation))?;
         fs::remove_dir_all(self.0.join(CONVERTED)).map_err(failed(&self.0))?;
         sync(&self.0)
     }

@@ -19,7 +19,13 @@ use std::{
     time::{SystemTime, UNIX_EPOCH},
 };
 
-use dibs_log::{Offset, TOPICS_FILE};
+use dibs_log::{
+    Offset,
+    folder::{
+        CONVERTED, COPY_STATE, GAPS, LOG_STARTS, READY, RECOVERY_POINTS, RESTORED, TOPICS_FILE,
+        is_transit_file,
+    },
+};
 
 use crate::{
     BackupError, History, Mark,
@@ -33,7 +39,7 @@ use crate::{
 /// Tries before a folder that changes all the time is an error.
 const TRIES: u32 = 100;
 /// The files that tell which partitions and segments must exist: the catalog, the log starts, and the ends of compaction.
-const LAYOUT: [&str; 3] = [TOPICS_FILE, "log-start-offset-checkpoint", "gap-offset-checkpoint"];
+const LAYOUT: [&str; 3] = [TOPICS_FILE, LOG_STARTS, GAPS];
 
 /// A data folder at one moment.
 pub(crate) struct Cut {
@@ -88,10 +94,10 @@ impl Cut {
         let layout: Result<Vec<String>, BackupError> = read_layout();
         let layout = layout?;
         let is_whole = |name: &str| files::kind_in_folder(name) == Kind::Whole;
-        let mut opened = open_files(folder, "", |name| is_whole(name) && !files::is_transit_note(name))?;
-        let durable = offsets(&files::read_text(&folder.join("recovery-point-offset-checkpoint"))?);
+        let mut opened = open_files(folder, "", |name| is_whole(name) && !is_transit_file(name))?;
+        let durable = offsets(&files::read_text(&folder.join(RECOVERY_POINTS))?);
         let pinned = ledger.map(|path| Pinned::new(path)).transpose()?;
-        opened.extend(open_files(folder, "", files::is_transit_note)?);
+        opened.extend(open_files(folder, "", is_transit_file)?);
         // Otherwise the events of a note may have moved to an outbox that the copy lacks.
         if pinned.as_ref().is_some_and(|pinned| !pinned.is_current()) {
             return Ok(None);
@@ -105,7 +111,7 @@ impl Cut {
             let Some(segments) = Segment::open_all(&folder.join(&name))? else { return Ok(None) };
             logs.insert(name, segments);
         }
-        if read_layout()? != layout || folder.join(files::READY).exists() {
+        if read_layout()? != layout || folder.join(READY).exists() {
             return Ok(None);
         }
         check_partitions(folder, &layout[0], &logs)?;
@@ -137,7 +143,7 @@ fn rank(folder: &str) -> usize {
 
 /// Now. A copy of a copy is only as new as that one.
 fn time_of(folder: &Path) -> Result<i64, BackupError> {
-    for name in [files::STATE, files::RESTORED] {
+    for name in [COPY_STATE, RESTORED] {
         if let Ok(mark) = serde_json::from_str::<Mark>(&files::read_text(&folder.join(name))?) {
             return Ok(mark.time);
         }
@@ -147,7 +153,7 @@ fn time_of(folder: &Path) -> Result<i64, BackupError> {
 
 /// Old and converted files do not fit each other.
 fn check_unconverted(folder: &Path) -> Result<(), BackupError> {
-    if folder.join(files::CONVERTED).exists() {
+    if folder.join(CONVERTED).exists() {
         return Err(BackupError::Order("`dibs erase` has not finished. Make a new copy afterwards".into()));
     }
     Ok(())

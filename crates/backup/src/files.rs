@@ -2,11 +2,13 @@
 
 use std::{
     fs::{self, File},
-    io::{self, Write},
+    io,
     os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt},
     path::{Path, PathBuf},
     time::SystemTime,
 };
+
+use dibs_log::folder::{CLEAN_SHUTDOWN_FILE, GENERATION, LEDGER_FILE};
 
 use crate::BackupError;
 
@@ -28,33 +30,12 @@ pub(crate) enum Kind {
     Skipped,
 }
 
-/// The SQLite ledger. [`crate::ledger`] copies it.
-pub(crate) const LEDGER: &str = "ledger.db";
-/// What a copied folder remembers of its source.
-pub(crate) const STATE: &str = "copy.state";
-/// [`STATE`] after a take-over, until the log has recorded it.
-pub(crate) const RESTORED: &str = "copy.restored";
-/// Folder with the files of a round that is not complete.
-pub(crate) const INCOMING: &str = "copy.incoming";
-/// The same folder after the mark, until its files are in their places.
-pub(crate) const READY: &str = "copy.ready";
-/// The mark of the latest successful copy of this folder.
-pub(crate) const LAST_COPY: &str = ".last-copy";
-/// Folder of the files that a [`crate::Conversion`] is writing.
-pub(crate) const CONVERTING: &str = ".converting";
-/// The same folder when all files are complete.
-pub(crate) const CONVERTED: &str = ".converted";
-/// The number of conversions, and an id of the last one.
-pub(crate) const GENERATION: &str = ".generation";
-/// The file that is locked while a process uses the folder.
-pub(crate) const LOCK: &str = ".lock";
-
 /// Tells how to copy a file of the data folder itself.
 pub(crate) fn kind_in_folder(name: &str) -> Kind {
     // `clean-shutdown` describes the files after a stop, and the copy has others.
-    let is_skipped = name == "clean-shutdown"
+    let is_skipped = name == CLEAN_SHUTDOWN_FILE
         || name.starts_with("copy.")
-        || name.starts_with(LEDGER)
+        || name.starts_with(LEDGER_FILE)
         || (name.starts_with('.') && name != GENERATION)
         || name.ends_with(".tmp");
     if is_skipped { Kind::Skipped } else { Kind::Whole }
@@ -75,11 +56,6 @@ pub(crate) fn kind_in_partition(name: &str) -> Kind {
 pub(crate) fn partition_of(folder: &str) -> Option<(&str, u32)> {
     let (topic, number) = folder.rsplit_once('-')?;
     Some((topic, number.parse().ok()?))
-}
-
-/// Whether a file names the records whose events the ledger has left to the issuer. It belongs to one state of the ledger.
-pub(crate) fn is_transit_note(name: &str) -> bool {
-    name.ends_with(".transit")
 }
 
 /// Offset in the name of a segment's file.
@@ -105,7 +81,7 @@ pub(crate) fn is_safe(name: &str) -> bool {
         && match name.split_once('/') {
             Some((folder, _)) => partition_of(folder).is_some(),
             // Earlier releases copied `copy.known` too.
-            None => kind_in_folder(name) == Kind::Whole || [LEDGER, "copy.known"].contains(&name),
+            None => kind_in_folder(name) == Kind::Whole || [LEDGER_FILE, "copy.known"].contains(&name),
         }
 }
 
@@ -127,15 +103,6 @@ pub(crate) fn create(path: &Path) -> io::Result<File> {
 /// Makes a file or the names in a folder durable.
 pub(crate) fn sync(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
-}
-
-/// Replaces a small file atomically. Several processes may do so at once.
-pub(crate) fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
-    let mut new = path.as_os_str().to_owned();
-    new.push(format!(".{}.tmp", new_id()));
-    let mut file = File::options().write(true).create_new(true).mode(mode).open(&new)?;
-    let written = file.write_all(bytes).and_then(|()| file.sync_all()).and_then(|()| fs::rename(&new, path));
-    written.inspect_err(|_| drop(fs::remove_file(&new)))
 }
 
 /// Opens a file for reading. `None` if it does not exist.

@@ -5,12 +5,16 @@
 
 use std::{cmp::Ordering, collections::BTreeMap, path::Path};
 
-use dibs_log::{Offset, TOPICS_FILE, batch::BatchHeader};
+use dibs_log::{
+    Offset,
+    batch::BatchHeader,
+    folder::{CLUSTER_ID_FILE, GENERATION, TOPICS_FILE},
+};
 use serde::{Deserialize, Serialize};
 
 use crate::{
     BackupError,
-    files::{self, GENERATION},
+    files::{self},
     segment::{self, Invalid, Segment},
 };
 
@@ -142,7 +146,7 @@ impl History {
         let topic = catalog.lines().find_map(|line| line.strip_prefix(&prefix)?.split(' ').next());
         Ok(History {
             installation: fingerprint().unwrap_or_default(),
-            cluster: files::read_text(&folder.join("cluster.id"))?.trim().to_owned(),
+            cluster: files::read_text(&folder.join(CLUSTER_ID_FILE))?.trim().to_owned(),
             generation: Generation {
                 conversion: files::read_text(&folder.join(GENERATION))?,
                 topic: topic.unwrap_or_default().to_owned(),

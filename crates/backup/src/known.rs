@@ -2,13 +2,15 @@
 
 use std::{collections::BTreeMap, fs, io, path::Path};
 
-use dibs_log::Offset;
+use dibs_log::{
+    Offset,
+    folder::{PRIVATE, replace_file},
+};
 use serde::{Deserialize, Serialize};
 
 use crate::{
     BackupError, History, Mismatch,
     cut::Cut,
-    files,
     history::{Generation, is_vital},
 };
 
@@ -77,7 +79,7 @@ impl Known {
     /// Replaces a note.
     pub fn save(&self, note: &Path) -> Result<(), BackupError> {
         let text = serde_json::to_vec(self).expect("texts and numbers are JSON");
-        files::replace(note, &text, 0o600).map_err(BackupError::writing(note))
+        replace_file(note, &text, PRIVATE).map_err(BackupError::writing(note))
     }
 
     /// Whether the next copy is a whole one.

@@ -9,7 +9,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use dibs_log::Offset;
+use dibs_log::{Offset, folder::LEDGER_FILE};
 use rusqlite::{
     Connection, OpenFlags,
     backup::{Backup, StepResult},
@@ -63,7 +63,7 @@ impl Pinned {
     ///
     /// The file is on the disk of the ledger if that can be written, and in `TMPDIR` otherwise.
     pub(crate) fn copy(self, is_writable: bool) -> Result<Option<LedgerCopy>, BackupError> {
-        let name = format!("{}-copy-{}", files::LEDGER, files::new_id());
+        let name = format!("{}-copy-{}", LEDGER_FILE, files::new_id());
         let beside = is_writable.then(|| self.path.with_file_name(&name));
         let create = |path: PathBuf| files::create(&path).map(|file| (path, file));
         let (path, mut file) = match beside.map(create) {

@@ -40,11 +40,14 @@ pub use view::View;
 
 use std::{fs, io, path::Path};
 
+use dibs_log::folder::{
+    COPY_STATE, INCOMING, LAST_COPY, PRIVATE, READY, RESTORED, TOPICS_FILE, replace_file,
+};
 use serde::{Deserialize, Serialize};
 
 /// Whether the folder is a copy that nothing has taken over.
 pub fn is_copy(folder: &Path) -> bool {
-    [files::STATE, files::READY].iter().any(|name| folder.join(name).exists())
+    [COPY_STATE, READY].iter().any(|name| folder.join(name).exists())
 }
 
 /// Finishes a round that a crash has interrupted after its commit. Call it before you open the log of a folder.
@@ -52,7 +55,7 @@ pub fn is_copy(folder: &Path) -> bool {
 /// Refuses a folder whose first copy is not complete, because a server would take it for a new installation.
 pub fn prepare_folder(folder: &Path) -> Result<(), BackupError> {
     staging::finish(folder)?;
-    if folder.join(files::INCOMING).exists() && !folder.join(dibs_log::TOPICS_FILE).exists() {
+    if folder.join(INCOMING).exists() && !folder.join(TOPICS_FILE).exists() {
         return Err(BackupError::Order(format!(
             "the first copy into {} has not finished. Copy or restore again, or delete the folder",
             folder.display()
@@ -63,12 +66,12 @@ pub fn prepare_folder(folder: &Path) -> Result<(), BackupError> {
 
 /// Tells that the folder is written from now on, so later copies do not fit it. If it was a copy, [`restored`] tells so.
 pub fn take_over(folder: &Path) -> io::Result<()> {
-    if folder.join(files::READY).exists() {
+    if folder.join(READY).exists() {
         return Err(io::Error::other("a copy into the folder was interrupted a moment ago. Start again"));
     }
     // An erasure would not find the user ids in a round that broke off.
-    files::remove_folder(&folder.join(files::INCOMING))?;
-    match fs::rename(folder.join(files::STATE), folder.join(files::RESTORED)) {
+    files::remove_folder(&folder.join(INCOMING))?;
+    match fs::rename(folder.join(COPY_STATE), folder.join(RESTORED)) {
         Ok(()) => fs::File::open(folder)?.sync_all(),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         Err(error) => Err(error),
@@ -77,7 +80,7 @@ pub fn take_over(folder: &Path) -> io::Result<()> {
 
 /// The last mark of a copy that was taken over, until [`forget_restore`]. Its log may lack the end of the original.
 pub fn restored(folder: &Path) -> io::Result<Option<Mark>> {
-    match fs::read(folder.join(files::RESTORED)) {
+    match fs::read(folder.join(RESTORED)) {
         Ok(text) => Ok(Some(serde_json::from_slice(&text)?)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(error),
@@ -86,23 +89,22 @@ pub fn restored(folder: &Path) -> io::Result<Option<Mark>> {
 
 /// Makes a folder that is no copy count as [`restored`], from an unknown time.
 pub fn declare_restored(folder: &Path) -> io::Result<()> {
-    files::replace(&folder.join(files::RESTORED), &serde_json::to_vec(&Mark::default())?, 0o600)?;
-    files::sync(folder)
+    replace_file(&folder.join(RESTORED), &serde_json::to_vec(&Mark::default())?, PRIVATE)
 }
 
 /// Whether the folder is a copy or was restored, and its log does not know that yet.
 pub fn may_lack_end(folder: &Path) -> bool {
-    is_copy(folder) || folder.join(files::RESTORED).exists()
+    is_copy(folder) || folder.join(RESTORED).exists()
 }
 
 /// Tells that the log has recorded its restore.
 pub fn forget_restore(folder: &Path) -> io::Result<()> {
-    files::remove(&folder.join(files::RESTORED))
+    files::remove(&folder.join(RESTORED))
 }
 
 /// The mark of the latest successful copy of a data folder. `None` if there is no readable note of one.
 pub fn last_good_copy(folder: &Path) -> Option<Mark> {
-    serde_json::from_slice(&fs::read(folder.join(files::LAST_COPY)).ok()?).ok()
+    serde_json::from_slice(&fs::read(folder.join(LAST_COPY)).ok()?).ok()
 }
 
 /// Leaves the note for [`last_good_copy`]. A folder that is a copy itself stays unchanged.
@@ -111,7 +113,7 @@ pub fn note_good_copy(folder: &Path, mark: &Mark) -> io::Result<()> {
         return Ok(());
     }
     // The backup may run as root, and the server must read the note.
-    files::replace(&folder.join(files::LAST_COPY), &serde_json::to_vec(mark)?, 0o644)
+    replace_file(&folder.join(LAST_COPY), &serde_json::to_vec(mark)?, 0o644)
 }
 
 /// One step of a copy. File names are relative to the data folder and use `/`. No step has an effect before its mark.

@@ -7,12 +7,15 @@ use std::{
     time::{Duration, Instant},
 };
 
-use dibs_log::Offset;
+use dibs_log::{
+    Offset,
+    folder::{LEDGER_FILE, is_transit_file},
+};
 
 use crate::{
     BackupError, History, Known, Mark, Round, Step,
     cut::{Checkpoints, Cut, Opened},
-    files::{self, CHUNK, Kind, LEDGER},
+    files::{self, CHUNK, Kind},
     known::KnownFile,
     ledger::{BLOCK, hash_blocks},
     segment::{Invalid, Segment},
@@ -44,7 +47,7 @@ impl Source {
     /// copied.
     pub fn new(folder: impl Into<PathBuf>, ledger: Option<PathBuf>, known: Known) -> Source {
         let folder = folder.into();
-        let ledger = ledger.unwrap_or_else(|| folder.join(LEDGER));
+        let ledger = ledger.unwrap_or_else(|| folder.join(LEDGER_FILE));
         let replaced = Vec::new();
         Source { folder, ledger, known, replaced, ledger_due: None, is_first_round: true, follows: false }
     }
@@ -140,7 +143,7 @@ impl Sender<'_, '_> {
         }
         // The copy keeps its ledger, so it keeps the notes that belong to it.
         let keeps_ledger = has_ledger && cut.ledger.is_none() && !self.names_all_files;
-        let is_kept = |name: &str| keeps_ledger && files::is_transit_note(name);
+        let is_kept = |name: &str| keeps_ledger && is_transit_file(name);
         let kept = self.known.files.iter().filter(|(name, _)| is_kept(name));
         self.sent.extend(kept.map(|(name, file)| (name.clone(), *file)));
         for file in cut.files.iter().filter(|file| !is_kept(&file.name)) {
@@ -274,14 +277,14 @@ impl Sender<'_, '_> {
         let (hashes, crc) = hash_blocks(file).map_err(failed())?;
         let length = file.metadata().map_err(failed())?.len();
         (self.send)(match self.known.ledger.is_empty() {
-            true => Step::Keep { file: LEDGER, length: 0, tail: 0 },
-            false => Step::Patch { file: LEDGER, length, crc: Some(crc) },
+            true => Step::Keep { file: LEDGER_FILE, length: 0, tail: 0 },
+            false => Step::Patch { file: LEDGER_FILE, length, crc: Some(crc) },
         })?;
         for (number, hash) in hashes.iter().enumerate() {
             if self.known.ledger.get(number) != Some(hash) {
                 let at = (number * BLOCK) as u64;
                 let bytes = files::read_at(file, at, BLOCK).map_err(failed())?;
-                (self.send)(Step::Write { file: LEDGER, at, bytes: &bytes })?;
+                (self.send)(Step::Write { file: LEDGER_FILE, at, bytes: &bytes })?;
             }
         }
         Ok(hashes)

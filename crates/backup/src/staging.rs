@@ -11,11 +11,12 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use dibs_log::folder::{COPY_STATE, INCOMING, LEDGER_FILE, PRIVATE, READY, is_transit_file, replace_file};
 use serde::{Deserialize, Serialize};
 
 use crate::{
     BackupError,
-    files::{self, INCOMING, Kind, LEDGER, READY, STATE},
+    files::{self, Kind},
     ledger::hash_blocks,
 };
 
@@ -120,7 +121,7 @@ impl Staging {
         let from = at + old.len() as u64;
         if old == bytes {
             Ok(Staged::Same(end))
-        } else if from > 0 && bytes.starts_with(&old) && name != LEDGER {
+        } else if from > 0 && bytes.starts_with(&old) && name != LEDGER_FILE {
             self.create(&format!("{name}{END}"))?.write_all_at(&bytes[old.len()..], 0)?;
             Ok(Staged::Longer { from, length: end })
         } else {
@@ -176,13 +177,13 @@ impl Staging {
     /// A patch lacks a block that an overlapping copy has changed, and that has its first content again. The older ledger is
     /// valid too, with its own notes, because the server adds the missing coupons.
     fn keep_old_ledger(&mut self) -> io::Result<()> {
-        let is_kept = |name: &str| name == LEDGER || files::is_transit_note(name);
+        let is_kept = |name: &str| name == LEDGER_FILE || is_transit_file(name);
         self.removed.retain(|name| !is_kept(name));
         let kept: Vec<String> = self.files.keys().filter(|name| is_kept(name)).cloned().collect();
         kept.iter().try_for_each(|name| self.unstage(name))
     }
 
-    /// Commits the round with the new content of [`STATE`], and applies it.
+    /// Commits the round with the new content of [`COPY_STATE`], and applies it.
     pub(crate) fn commit(self, state: &[u8]) -> io::Result<()> {
         let mut plan = Plan { removed: self.removed.iter().cloned().collect(), ..Plan::default() };
         for (name, staged) in &self.files {
@@ -193,10 +194,10 @@ impl Staging {
             }
         }
         if plan.extended.is_empty() && plan.replaced.is_empty() && plan.removed.is_empty() {
-            return files::replace(&self.folder.join(STATE), state, 0o600);
+            return replace_file(&self.folder.join(COPY_STATE), state, PRIVATE);
         }
-        self.create(STATE)?.write_all_at(state, 0)?;
-        plan.replaced.push(STATE.to_owned());
+        self.create(COPY_STATE)?.write_all_at(state, 0)?;
+        plan.replaced.push(COPY_STATE.to_owned());
         self.create(PLAN)?.write_all_at(&serde_json::to_vec(&plan)?, 0)?;
         let incoming = self.folder.join(INCOMING);
         let ends = plan.extended.iter().map(|(name, _)| format!("{name}{END}"));
@@ -271,7 +272,7 @@ fn apply_plan(folder: &Path) -> io::Result<()> {
         file.sync_all()?;
     }
     let changed = [&plan.removed[..], &plan.replaced].concat();
-    if changed.iter().any(|name| name == LEDGER) {
+    if changed.iter().any(|name| name == LEDGER_FILE) {
         // They belong to the earlier ledger.
         ["ledger.db-wal", "ledger.db-shm"].iter().try_for_each(|name| files::remove(&folder.join(name)))?;
     }
@@ -312,7 +313,7 @@ mod tests {
     /// A folder in the place of a file stops the commit there, as a crash would.
     #[test]
     fn a_commit_that_is_interrupted_is_finished_later() {
-        for obstacle in ["a", "c", "t-0/removed", STATE] {
+        for obstacle in ["a", "c", "t-0/removed", COPY_STATE] {
             let folder = tempfile::tempdir().unwrap();
             let path = |name: &str| folder.path().join(name);
             files::create_folder(&path("t-0")).unwrap();
@@ -328,7 +329,7 @@ mod tests {
             fs::remove_dir(path(obstacle)).unwrap();
             crate::take_over(folder.path()).unwrap_err();
             crate::prepare_folder(folder.path()).unwrap();
-            let texts = ["t-0/log", "a", "c", STATE].map(|name| fs::read_to_string(path(name)).unwrap());
+            let texts = ["t-0/log", "a", "c", COPY_STATE].map(|name| fs::read_to_string(path(name)).unwrap());
             assert_eq!(texts, ["oldnew", "new", "new", "mark"]);
             assert!(!path(READY).exists());
         }

@@ -5,12 +5,18 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use dibs_log::{DiskStorage, Lock, Storage as _, TOPICS_FILE};
+use dibs_log::{
+    DiskStorage, Lock, Storage as _,
+    folder::{
+        CLEAN_SHUTDOWN_FILE, COPY_STATE, INCOMING, LEDGER_FILE, LOCK_FILE, PRESSES_FILE, TOPICS_FILE,
+        is_snapshot_file, is_transit_file,
+    },
+};
 use serde::{Deserialize, Serialize};
 
 use crate::{
     BackupError, History, Known, Mark, Mismatch, Round, Step,
-    files::{self, INCOMING, LEDGER, LOCK, STATE},
+    files::{self},
     history::{Generation, Logs, open_logs},
     known::KnownFile,
     ledger::{self, hash_blocks},
@@ -31,7 +37,7 @@ pub struct Target {
     _lock: Lock,
 }
 
-/// Content of [`STATE`].
+/// Content of [`COPY_STATE`].
 #[derive(Serialize, Deserialize)]
 struct State {
     #[serde(flatten)]
@@ -64,13 +70,13 @@ impl Target {
     pub fn open(folder: &Path) -> Result<Target, BackupError> {
         let lock = lock_folder(folder)?;
         staging::finish(folder)?;
-        let path = folder.join(STATE);
+        let path = folder.join(COPY_STATE);
         let unreadable = |_| BackupError::Damaged(format!("{} cannot be read", path.display()));
         let state = match path.exists() {
             true => Some(serde_json::from_str(&files::read_text(&path)?).map_err(unreadable)?),
             false => None,
         };
-        if state.is_none() && [TOPICS_FILE, LEDGER].iter().any(|name| folder.join(name).exists()) {
+        if state.is_none() && [TOPICS_FILE, LEDGER_FILE].iter().any(|name| folder.join(name).exists()) {
             return Err(BackupError::Order(format!(
                 "{} has the data of a server. Choose an empty folder, so that nothing is overwritten",
                 folder.display()
@@ -99,7 +105,7 @@ impl Target {
             let path = self.folder.join(&name);
             let Some(file) = files::open(&path)? else { continue };
             let length = file.metadata().map_err(BackupError::reading(&path))?.len();
-            if name != LEDGER {
+            if name != LEDGER_FILE {
                 let tail =
                     files::tail(&file, length).map_err(BackupError::reading(&path))?.unwrap_or_default();
                 known.files.insert(name, KnownFile { length, tail, ..KnownFile::default() });
@@ -236,10 +242,10 @@ impl Target {
         // Earlier releases kept no list. These are the files that a server removes, and those that they added.
         let is_copied = |name: &str| {
             self.state.as_ref().is_some_and(|state| state.files.contains(name))
-                || [LEDGER, "presses.state", "copy.known", "clean-shutdown"].contains(&name)
+                || [LEDGER_FILE, PRESSES_FILE, "copy.known", CLEAN_SHUTDOWN_FILE].contains(&name)
                 || name.ends_with("-offset-checkpoint")
-                || (name.starts_with("events-") && files::is_transit_note(name))
-                || (name.starts_with("decider-") && name.ends_with(".snapshot"))
+                || is_transit_file(name)
+                || is_snapshot_file(name)
         };
         let names = files::list(&self.folder)?.into_iter().map(|(name, _)| name);
         let mut copied: Vec<String> = names.filter(|name| is_copied(name)).collect();
@@ -266,7 +272,7 @@ fn missing_copy(why: &str) -> BackupError {
 pub(crate) fn lock_folder(folder: &Path) -> Result<Lock, BackupError> {
     let storage = DiskStorage::new(folder)
         .map_err(BackupError::io(format!("cannot use the folder {}", folder.display())))?;
-    let lock = storage.try_lock(LOCK);
+    let lock = storage.try_lock(LOCK_FILE);
     let lock = lock.map_err(BackupError::io(format!("cannot lock {}", folder.display())))?;
     lock.ok_or_else(|| BackupError::Locked(folder.display().to_string()))
 }

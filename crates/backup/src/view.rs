@@ -9,11 +9,14 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use dibs_log::{Entry, File, Lock, Storage};
+use dibs_log::{
+    Entry, File, Lock, Storage,
+    folder::{LEDGER_FILE, READY},
+};
 
 use crate::{
     BackupError,
-    files::{self, LEDGER},
+    files::{self},
     staging,
 };
 
@@ -42,7 +45,7 @@ impl View {
         let _unchanged = loop {
             staging::finish(folder)?;
             let lock = files::lock_shared(folder);
-            if !folder.join(files::READY).exists() {
+            if !folder.join(READY).exists() {
                 break lock;
             }
         };
@@ -65,7 +68,7 @@ impl View {
 
     /// Writes the SQLite ledger to a file, if the copy has one. SQLite changes a database that it opens.
     pub fn copy_ledger(&self, to: &Path) -> Result<(), BackupError> {
-        let Some(Some(ledger)) = self.entries().get(LEDGER).cloned() else { return Ok(()) };
+        let Some(Some(ledger)) = self.entries().get(LEDGER_FILE).cloned() else { return Ok(()) };
         let content = ledger.content();
         let copy = |mut from: &fs::File| io::copy(&mut from, &mut files::create(to)?);
         content.disk.as_ref().map(copy).transpose().map(drop).map_err(BackupError::writing(to))

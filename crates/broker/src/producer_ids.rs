@@ -5,10 +5,10 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
+use dibs_log::folder::PRODUCER_IDS_FILE;
+
 use crate::data_folder::DataFolder;
 
-/// File with the first producer id that is not reserved.
-const FILE: &str = "producer.ids";
 /// Ids that one write to the disk reserves.
 const BLOCK: i64 = 1000;
 
@@ -27,7 +27,7 @@ struct State {
 
 impl ProducerIds {
     pub(crate) fn open(data: DataFolder) -> io::Result<ProducerIds> {
-        let text = data.read(FILE)?.unwrap_or_default();
+        let text = data.read(PRODUCER_IDS_FILE)?.unwrap_or_default();
         let reserved = String::from_utf8_lossy(&text).trim().parse().unwrap_or(0);
         Ok(ProducerIds { data, state: Mutex::new(State { next: reserved, reserved }) })
     }
@@ -38,7 +38,7 @@ impl ProducerIds {
         let id = state.next;
         if id >= state.reserved {
             let reserved = id + BLOCK;
-            self.data.write(FILE, reserved.to_string().as_bytes())?;
+            self.data.write(PRODUCER_IDS_FILE, reserved.to_string().as_bytes())?;
             state.reserved = reserved;
         }
         state.next = id + 1;

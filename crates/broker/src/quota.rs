@@ -14,12 +14,10 @@ use std::{
 };
 
 use data_encoding::BASE64;
+use dibs_log::folder::QUOTAS_FILE;
 
 use crate::data_folder::DataFolder;
 
-/// File with all quotas. Each line has the fields `quota value entity…`. An entity has the form `type=name`, with the
-/// name in base64, or `type=` for the default entity.
-const FILE: &str = "quotas";
 /// Above this number of buckets, those that are full again are removed. This changes nothing, because a new bucket
 /// starts full.
 const MAX_BUCKETS: usize = 10_000;
@@ -136,7 +134,7 @@ impl Quotas {
     /// Loads the quotas from the data folder.
     pub(crate) fn open(data: &DataFolder, window_s: u64) -> io::Result<Quotas> {
         let mut rates = Rates::new();
-        for (quota, rate, entity) in data.read_lines::<_, Vec<_>>(FILE, parse_line)? {
+        for (quota, rate, entity) in data.read_lines::<_, Vec<_>>(QUOTAS_FILE, parse_line)? {
             rates.entry(entity).or_default().insert(quota, rate);
         }
         Ok(Quotas::new(rates, window_s))
@@ -226,7 +224,7 @@ impl Quotas {
         next.retain(|_, rates| !rates.is_empty());
         if next != state.rates {
             let lines = next.iter().flat_map(|(entity, rates)| rates.iter().map(move |r| to_line(entity, r)));
-            data.write(FILE, lines.collect::<String>().as_bytes())?;
+            data.write(QUOTAS_FILE, lines.collect::<String>().as_bytes())?;
             self.configured.store(!next.is_empty(), Relaxed);
             *state = State { rates: next, buckets: HashMap::new() };
         }

@@ -7,16 +7,13 @@ use std::{
 };
 
 use data_encoding::BASE64;
+use dibs_log::folder::BROKER_SETTINGS_FILE;
 
 use crate::{
     config::{BrokerConfig, ConfigError, TopicConfig, check_group},
     data_folder::DataFolder,
     topics::{Topics, check_config},
 };
-
-/// File with the changes. Each line is `broker NAME VALUE`, `brokers NAME VALUE` or `group GROUP NAME VALUE`, with the
-/// group and the value in Base64.
-const FILE: &str = "settings";
 
 /// What a changed setting applies to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -64,12 +61,14 @@ impl Settings {
     /// Reads the changes of earlier runs and applies them to the settings of this start.
     pub(crate) fn open(data: DataFolder, topics: &Topics, started: &BrokerConfig) -> io::Result<Settings> {
         let mut changes = Changes::new();
-        for (scope, name, value) in data.read_lines::<_, Vec<_>>(FILE, parse_line)? {
+        for (scope, name, value) in data.read_lines::<_, Vec<_>>(BROKER_SETTINGS_FILE, parse_line)? {
             changes.entry(scope).or_default().insert(name, value);
         }
         let current = apply(&changes, started)
             .and_then(|config| topics.set_defaults(config.topic_defaults()).map(|()| config))
-            .map_err(|e| io::Error::other(format!("the file {FILE:?} has an invalid change: {e}")))?;
+            .map_err(|e| {
+                io::Error::other(format!("the file {BROKER_SETTINGS_FILE:?} has an invalid change: {e}"))
+            })?;
         Ok(Settings { data, state: RwLock::new(State { changes, current: Arc::new(current) }) })
     }
 
@@ -119,7 +118,10 @@ impl Settings {
         if validate_only {
             return Ok(());
         }
-        self.data.write(FILE, next.changes.iter().flat_map(format_lines).collect::<String>().as_bytes())?;
+        self.data.write(
+            BROKER_SETTINGS_FILE,
+            next.changes.iter().flat_map(format_lines).collect::<String>().as_bytes(),
+        )?;
         topics.set_defaults(defaults)?;
         *state = next;
         Ok(())

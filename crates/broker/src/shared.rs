@@ -6,6 +6,8 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
+use dibs_log::folder::CLUSTER_ID_FILE;
+
 use crate::{
     api::fetch_sessions::Sessions,
     client::Client,
@@ -21,9 +23,6 @@ use crate::{
     topics::Topics,
     transaction_coordinator::TransactionCoordinator,
 };
-
-/// File with the cluster id.
-const CLUSTER_ID: &str = "cluster.id";
 
 #[derive(Debug)]
 pub(crate) struct Shared {
@@ -108,10 +107,10 @@ impl Shared {
 
 /// The cluster id never changes. As in Kafka, it is 16 random bytes in base64url.
 fn read_or_create_cluster_id(data: &DataFolder) -> io::Result<String> {
-    if let Some(id) = data.read(CLUSTER_ID)? {
+    if let Some(id) = data.read(CLUSTER_ID_FILE)? {
         return Ok(String::from_utf8_lossy(&id).trim().to_owned());
     }
     let id = base64url(random_uuid().as_bytes());
-    data.write(CLUSTER_ID, id.as_bytes())?;
+    data.write(CLUSTER_ID_FILE, id.as_bytes())?;
     Ok(id)
 }

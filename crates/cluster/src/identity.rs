@@ -2,12 +2,9 @@
 
 use dibs_client::TopicDescription;
 use dibs_flow::CLAIMS_TOPIC;
-use dibs_log::Store;
+use dibs_log::{Store, folder::COPIED_TOPICS_FILE};
 
 use crate::ClusterError;
-
-/// File in the data folder with a line `topic id` for each copied topic. Only copies have it.
-pub const COPIED_TOPICS_FILE: &str = "copied.topics";
 
 /// Creates the local topics. Refuses a folder with another log.
 pub(crate) fn prepare(store: &Store, topics: &[TopicDescription]) -> Result<(), ClusterError> {

@@ -34,7 +34,6 @@ pub use error::ClusterError;
 pub use fetch::bounds;
 pub use gate::SharedGate;
 pub use history::{Convert, HISTORY_TOPIC, HistoryWriter, Replaced};
-pub use identity::COPIED_TOPICS_FILE;
 pub use intake::KafkaTopics;
 pub use log::{KafkaLog, KafkaLogConfig};
 pub use migrate::{copy_from_cluster, copy_to_cluster};

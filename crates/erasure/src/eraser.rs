@@ -12,7 +12,10 @@ use dibs_backup::Conversion;
 use dibs_decide::State;
 use dibs_flow::{CLAIMS_TOPIC, now, places};
 use dibs_ledger::{AnyLedger, Ledger, Renamer, ServerOptions};
-use dibs_log::{OpenError, Store};
+use dibs_log::{
+    OpenError, Store,
+    folder::{COPIED_TOPICS_FILE, OLD_PAGES_FILE},
+};
 use dibs_model::alias::is_alias;
 use dibs_relay::Outbox;
 use dibs_sql::{Connection, DatabaseUrl};
@@ -30,8 +33,6 @@ use crate::{
 
 /// Begins the message of an error before the first change of a record.
 pub(crate) const UNCHANGED: &str = "nothing was erased";
-/// File in the data folder that exists while free pages or the write-ahead log of an SQLite ledger may have erased ids.
-const OLD_PAGES_FILE: &str = "erasure.old-pages";
 
 /// Opens the log in a data folder, and locks the folder.
 pub type OpenLog = fn(&Path) -> anyhow::Result<Arc<Store>>;
@@ -274,7 +275,7 @@ impl Eraser {
         self.check_ledger(store, ledger).await?;
         tail::update(store, conversion, ledger).await?;
         // No node may continue this log from its cluster any more.
-        store.remove(dibs_cluster::COPIED_TOPICS_FILE)?;
+        store.remove(COPIED_TOPICS_FILE)?;
         if self.ledger_file().is_some() {
             store.put(OLD_PAGES_FILE, b"")?;
         }

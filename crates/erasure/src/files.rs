@@ -7,6 +7,7 @@ use std::{
 };
 
 use anyhow::{Context, ensure};
+use dibs_log::folder::{CONVERTING, is_snapshot_file};
 use dibs_model::limits::USER_ID_BYTES;
 
 use crate::{
@@ -69,9 +70,7 @@ fn is_replaced(path: &Path) -> bool {
     let is_numbered = name.rsplit_once('-').is_some_and(|(_, number)| number.parse::<u32>().is_ok());
     let has_segments =
         || list(path).is_ok_and(|files| files.iter().any(|file| file.extension() == Some("log".as_ref())));
-    (is_numbered && has_segments())
-        || name == ".converting"
-        || (name.starts_with("decider-") && name.contains(".snapshot"))
+    (is_numbered && has_segments()) || name == CONVERTING || is_snapshot_file(&name)
 }
 
 fn has_id(path: &Path, search: &Search) -> io::Result<bool> {

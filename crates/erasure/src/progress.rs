@@ -3,11 +3,9 @@
 use std::{fs, path::Path};
 
 use dibs_decide::Summary;
+use dibs_log::folder::{ERASURE_FILE, PRIVATE, replace_file};
 use dibs_model::Timestamp;
 use serde::{Deserialize, Serialize};
-
-/// File in the data folder with the [`Progress`]. Without it, the server only erases once more.
-const PROGRESS_FILE: &str = "erasure.state";
 
 /// The latest erasure at the end of the retention period.
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
@@ -21,14 +19,14 @@ pub struct Progress {
 impl Progress {
     /// Reads the progress of a data folder. A missing or damaged file covers no campaign.
     pub fn load(folder: &Path) -> Progress {
-        serde_json::from_slice(&fs::read(folder.join(PROGRESS_FILE)).unwrap_or_default()).unwrap_or_default()
+        serde_json::from_slice(&fs::read(folder.join(ERASURE_FILE)).unwrap_or_default()).unwrap_or_default()
     }
 
     /// Writes the progress to a data folder. An error is only logged.
     pub fn save(self, folder: &Path) {
         let json = serde_json::to_vec(&self).expect("numbers are JSON");
-        if let Err(error) = fs::write(folder.join(PROGRESS_FILE), json) {
-            tracing::warn!(%error, "cannot write {PROGRESS_FILE}: the erasure is repeated after the next start");
+        if let Err(error) = replace_file(&folder.join(ERASURE_FILE), &json, PRIVATE) {
+            tracing::warn!(%error, "cannot write {ERASURE_FILE}: the erasure is repeated after the next start");
         }
     }
 

@@ -13,7 +13,10 @@ use std::{
 use dibs_coupon::{Codes, receipt::ReceiptSigner};
 use dibs_keys::Secret;
 use dibs_ledger::Ledger;
-use dibs_log::Store;
+use dibs_log::{
+    Store,
+    folder::{REPLACED_FILE, TAIL_KEY_FILE},
+};
 use dibs_model::{CampaignId, CodeSource, Command, Verdict};
 use futures_util::future::try_join_all;
 use metrics::gauge;
@@ -27,7 +30,7 @@ use crate::{
     decider,
     error::FlowError,
     heartbeat::Heartbeat,
-    identity::{Mismatch, REPLACED_FILE, compare_unnamed},
+    identity::{Mismatch, compare_unnamed},
     intake::CommandError,
     issuer::{IssueError, Issuer, IssuerStorage, Issuing, Sharing},
     issuing::Issuers,
@@ -35,7 +38,7 @@ use crate::{
     remote::RemoteLog,
     settings::Settings,
     snapshot::{self, initial_state},
-    tail::{KEY_FILE, Tail},
+    tail::Tail,
     throttle::Throttle,
     topics::{CLAIMS_TOPIC, CODES_TOPIC, SETTINGS_TOPIC, create_topic, partition_of, places},
     transit::Publish,
@@ -204,7 +207,7 @@ impl Flow {
     pub fn note_tail(&self) -> std::io::Result<()> {
         self.sharing
             .as_ref()
-            .map_or_else(|| self.store.remove(KEY_FILE), |sharing| sharing.tail.save(&self.store))
+            .map_or_else(|| self.store.remove(TAIL_KEY_FILE), |sharing| sharing.tail.save(&self.store))
     }
 
     /// Reports that the log cannot be read any more. The process must end.

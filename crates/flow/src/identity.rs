@@ -6,6 +6,7 @@ use dibs_decide::{Restore, State};
 use dibs_ledger::{Identity, Ledger, LedgerError};
 use dibs_log::{
     PartitionLog, Store,
+    folder::REPLACED_FILE,
     records::{CHUNK_BYTES, Entry, RecordError, RecordReader},
 };
 use dibs_model::{Offset, Timestamp};
@@ -25,9 +26,6 @@ const NEXT_STEP: &str = "Leave the ledger as it is: it may have the only record 
 
 /// A restore that is this far in the future was made with a wrong clock, in days.
 pub const WRONG_CLOCK_DAYS: u32 = 1;
-
-/// Exists in the data folder after [`Mismatch::TakenOver`], until a ledger proves to belong to the log.
-pub(crate) const REPLACED_FILE: &str = "replaced";
 
 /// Why a ledger does not belong to a log.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use dibs_decide::State;
 use dibs_log::{
     PartitionLog, Store,
+    folder::snapshot_file,
     records::{RecordError, RecordReader},
 };
 use dibs_model::{Offset, Timestamp};
@@ -14,11 +15,6 @@ use crate::{
     archive::new_archive,
     topics::{CLAIMS_TOPIC, Place, places},
 };
-
-/// Name of a partition's snapshot in the data folder.
-fn file_name(partition: u32) -> String {
-    format!("decider-{partition}.snapshot")
-}
 
 /// A seed that nobody outside can know: users must not be able to choose ids that collide in hash tables.
 fn seed(partition: u32) -> u64 {
@@ -32,7 +28,7 @@ pub fn initial_state() -> State {
 
 /// Reads a partition's snapshot. `None` if there is none that fits the log: the log is replayed then.
 pub(crate) fn load(store: &Arc<Store>, partition: u32, log: &PartitionLog, now: Timestamp) -> Option<State> {
-    let name = file_name(partition);
+    let name = snapshot_file(partition);
     let state = match store.get(&name) {
         Ok(None) => None,
         Ok(Some(bytes)) => State::restore_with(&bytes, seed(partition), Some((&new_archive(store), now)))
@@ -67,14 +63,14 @@ pub fn latest_state(store: &Arc<Store>, place: Place, now: Timestamp) -> Result<
 
 /// Removes the snapshots of all partitions.
 pub fn remove_snapshots(store: &Store) -> std::io::Result<()> {
-    places(store).try_for_each(|place| store.remove(&file_name(place.number)))
+    places(store).try_for_each(|place| store.remove(&snapshot_file(place.number)))
 }
 
 /// Replaces a partition's snapshot. An error only makes the next start slower.
 ///
 /// The state must not be ahead of the ledger, because the issuer starts from the snapshot too.
 pub(crate) fn save(store: &Store, partition: u32, state: &State) {
-    if let Err(error) = store.put(&file_name(partition), &state.snapshot()) {
+    if let Err(error) = store.put(&snapshot_file(partition), &state.snapshot()) {
         tracing::warn!(partition, %error, "the snapshot cannot be written");
     }
 }

@@ -14,6 +14,7 @@ use dibs_ledger::{Ledger, LedgerError, Piece, Pieces, Track};
 use dibs_log::{
     PartitionLog, Store,
     batch::{BatchHeader, Batches},
+    folder::TAIL_KEY_FILE,
     records::{CHUNK_BYTES, RecordError},
 };
 use dibs_model::Offset;
@@ -27,8 +28,6 @@ use crate::{
 
 /// Days after which the ledger deletes a piece. A monthly copy can still be continued.
 pub const KEPT_DAYS: u32 = 35;
-/// Exists in a data folder whose ledger keeps its tail. It has the key, because `dibs erase` may lack the secret.
-pub const KEY_FILE: &str = "tail.key";
 
 /// Makes and opens the pieces of one installation.
 pub struct Tail {
@@ -72,17 +71,21 @@ impl Tail {
 
     /// The tail of a data folder. `None` if its ledger keeps none.
     pub fn load(store: &Store, erasures: u64) -> io::Result<Option<Tail>> {
-        let Some(text) = store.get(KEY_FILE)? else { return Ok(None) };
+        let Some(text) = store.get(TAIL_KEY_FILE)? else { return Ok(None) };
         let key = Secret::from_hex(&String::from_utf8_lossy(&text));
-        let key =
-            key.ok_or_else(|| io::Error::other(format!("{KEY_FILE} is damaged. Start the server once")))?;
+        let key = key
+            .ok_or_else(|| io::Error::other(format!("{TAIL_KEY_FILE} is damaged. Start the server once")))?;
         Ok(Some(Tail::with_key(key, erasures)))
     }
 
     /// Lets the data folder remember that its ledger keeps this tail.
     pub fn save(&self, store: &Store) -> io::Result<()> {
         let text = self.key.to_hex().into_bytes();
-        if store.get(KEY_FILE)?.as_ref() == Some(&text) { Ok(()) } else { store.put(KEY_FILE, &text) }
+        if store.get(TAIL_KEY_FILE)?.as_ref() == Some(&text) {
+            Ok(())
+        } else {
+            store.put(TAIL_KEY_FILE, &text)
+        }
     }
 
     /// Recognises a user id without containing it.

@@ -6,7 +6,10 @@
 use std::{io, ops::Range, sync::Arc};
 
 use dibs_ledger::{OutboxRow, Traces};
-use dibs_log::Store;
+use dibs_log::{
+    Store,
+    folder::{published_file, transit_file},
+};
 use dibs_model::Offset;
 
 /// Publishes events durably and in their order. Returns those that it could not publish. Blocks.
@@ -20,7 +23,7 @@ pub(crate) struct TransitNote {
 
 impl TransitNote {
     pub(crate) fn new(store: Arc<Store>, partition: u32) -> TransitNote {
-        TransitNote { store, file: format!("events-{partition}.transit") }
+        TransitNote { store, file: transit_file(partition) }
     }
 
     pub(crate) fn read(&self) -> io::Result<Option<Range<Offset>>> {
@@ -46,7 +49,7 @@ pub struct PublishedNote {
 impl PublishedNote {
     /// The note of a partition.
     pub fn new(store: Arc<Store>, partition: u32) -> PublishedNote {
-        PublishedNote { store, file: format!("events-{partition}.published") }
+        PublishedNote { store, file: published_file(partition) }
     }
 
     /// `None` if no issuer has written it.

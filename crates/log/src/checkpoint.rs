@@ -12,17 +12,9 @@ use dibs_model::Offset;
 
 use crate::{
     error::Damage,
+    folder::LOG_STARTS,
     storage::{Storage, read_file, replace_file},
 };
-
-/// The recovery point of each partition. Everything below it is durable and was checked.
-pub(crate) const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
-/// The log start of each partition from which records were deleted.
-pub(crate) const LOG_STARTS: &str = "log-start-offset-checkpoint";
-/// The offset up to which each partition is compacted.
-pub(crate) const CLEANED: &str = "cleaner-offset-checkpoint";
-/// The offset below which compaction may have removed records. Never less than the one in [`CLEANED`].
-pub(crate) const GAPS: &str = "gap-offset-checkpoint";
 
 /// One checkpoint file of a data folder.
 pub(crate) struct Checkpoint {

@@ -34,6 +34,8 @@
 //! - deleting and compacting: `maintenance`, `compact`
 //! - opening and closing: [`Store`], `data_folder`, `partition`, `partition_dirs`, `recover`, `shutdown`, `verify`
 
+use crate::folder::{CLEAN_SHUTDOWN_FILE, LOG_STARTS, RECOVERY_POINTS, TOPICS_FILE};
+
 mod appender;
 pub mod batch;
 mod checkpoint;
@@ -43,6 +45,7 @@ mod config;
 mod data_folder;
 mod error;
 mod files;
+pub mod folder;
 mod index;
 mod maintenance;
 mod notifier;
@@ -83,7 +86,7 @@ pub use recover::RecoveryReport;
 pub use segment::FileRange;
 pub use storage::{Call, DiskStorage, Entry, File, Lock, MemoryStorage, Storage};
 pub use store::{Store, check_topic_name};
-pub use topics::{TOPICS_FILE, Topic, TopicId};
+pub use topics::{Topic, TopicId};
 pub use txn_index::Aborted;
 pub use validate::MAX_REPORTED_RECORDS;
 
@@ -94,8 +97,7 @@ pub use validate::MAX_REPORTED_RECORDS;
 pub const GROUP_BYTES: usize = 8 << 20;
 
 /// Names of the files that describe a store. They are beside the folders of its partitions.
-pub const STORE_FILES: [&str; 4] =
-    [TOPICS_FILE, shutdown::CLEAN_SHUTDOWN_FILE, checkpoint::RECOVERY_POINTS, checkpoint::LOG_STARTS];
+pub const STORE_FILES: [&str; 4] = [TOPICS_FILE, CLEAN_SHUTDOWN_FILE, RECOVERY_POINTS, LOG_STARTS];
 
 /// Upper limit of `max.message.bytes`: the largest batch of any topic, in bytes.
 pub const MAX_MESSAGE_BYTES: usize = 100 << 20;

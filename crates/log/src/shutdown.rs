@@ -7,14 +7,13 @@ use data_encoding::BASE64URL_NOPAD;
 use dibs_model::Offset;
 
 use crate::{
+    folder::CLEAN_SHUTDOWN_FILE,
     index::TimeEntry,
     producers::Producers,
     snapshot,
     storage::{Storage, read_file, replace_file},
 };
 
-/// Name of the file in the data folder.
-pub(crate) const CLEAN_SHUTDOWN_FILE: &str = "clean-shutdown";
 /// First line of the file.
 const VERSION: &str = "0";
 

@@ -8,23 +8,21 @@ use std::{
 
 use crate::{
     CommitError, Damage, MAX_PARTITIONS, OpenError, PartitionLog, RecoveryReport, StoreConfig, TopicError,
-    checkpoint::{CLEANED, Checkpoint, GAPS, LOG_STARTS, RECOVERY_POINTS},
+    checkpoint::Checkpoint,
     committer::Committer,
     config::{self, ConfigError},
     data_folder::DataFolder,
     files::OpenFiles,
+    folder::{CLEAN_SHUTDOWN_FILE, CLEANED, GAPS, LOCK_FILE, LOG_STARTS, RECOVERY_POINTS, TOPICS_FILE},
     maintenance::{CleanError, CleanReport},
     partition::PartitionId,
     partition_dirs::OpenContext,
     pending::Buffers,
-    shutdown::{self, CLEAN_SHUTDOWN_FILE, CleanPartitions},
+    shutdown::{self, CleanPartitions},
     storage::{Lock, Storage, read_file, replace_file},
-    topics::{Catalog, TOPICS_FILE, Topic, TopicId, TopicRecord, initial_configs},
+    topics::{Catalog, Topic, TopicId, TopicRecord, initial_configs},
     verify::Verifier,
 };
-
-/// The file that is locked while a data folder is open.
-const LOCK_FILE: &str = ".lock";
 
 /// An open data folder with topics and partitions. Only one process can open it at a time.
 ///

@@ -8,11 +8,10 @@ use crate::{
     PartitionLog,
     config::{self, TopicConfig},
     error::Damage,
+    folder::TOPICS_FILE,
     storage::{Storage, read_file, replace_file},
 };
 
-/// Name of the catalog file. Every data folder of a [`Store`](crate::Store) contains it.
-pub const TOPICS_FILE: &str = "topics";
 /// First line of the catalog.
 const VERSION: &str = "1";
 /// First line of an older catalog. At that time, partitions without records had no folder.

@@ -4,13 +4,11 @@ use std::{fs, io, path::Path, sync::Arc, time::Duration};
 
 use anyhow::{anyhow, bail};
 use dibs_flow::Flow;
-use dibs_log::Store;
+use dibs_log::{Store, folder::LAST_SEEN};
 use jiff::{Timestamp, civil::Date, tz::TimeZone};
 use metrics::gauge;
 use tokio::sync::watch;
 
-/// File with the time at which a server last used the data folder. Copies have it too.
-const LAST_SEEN: &str = "last-seen";
 const DAY_MS: i64 = 86_400_000;
 /// Longest pause between two runs that needs no confirmation. A clock with the wrong month is beyond it.
 const MAX_PAUSE_DAYS: i64 = 14;

@@ -10,23 +10,21 @@ use std::{
 use anyhow::{Context, anyhow, bail};
 use dibs_backup::View;
 use dibs_broker::OwnedTopic;
-use dibs_cluster::COPIED_TOPICS_FILE;
 use dibs_erasure::Eraser;
-use dibs_flow::{CLAIMS_TOPIC, CODES_TOPIC, Clock, SETTINGS_TOPIC, read_test_clock, tail::KEY_FILE};
+use dibs_flow::{CLAIMS_TOPIC, CODES_TOPIC, Clock, SETTINGS_TOPIC, read_test_clock};
 use dibs_keys::Secret;
 use dibs_log::{
-    Damage, DiskStorage, OpenError, STORE_FILES, Store, StoreConfig, TOPICS_FILE, batch::DEAD_LETTER_SUFFIX,
+    Damage, DiskStorage, OpenError, STORE_FILES, Store, StoreConfig,
+    batch::DEAD_LETTER_SUFFIX,
+    folder::{COPIED_TOPICS_FILE, SCRAM_FILE, SECRET_FILE, TAIL_KEY_FILE, TOPICS_FILE, is_snapshot_file},
 };
 use dibs_model::Timestamp;
 use dibs_sql::DatabaseUrl;
 
 use crate::{clock::check_clock, error::InvalidConfig, ledger::outbox_of};
 
-const SECRET_FILE: &str = "secret.key";
-/// The default ledger.
-pub const LEDGER_FILE: &str = "ledger.db";
 /// Files that need private permissions of their own, because operators copy them out of the data folder.
-const PRIVATE_FILES: [&str; 2] = [SECRET_FILE, "scram.credentials"];
+const PRIVATE_FILES: [&str; 2] = [SECRET_FILE, SCRAM_FILE];
 
 /// Opens a data folder and locks it for this process. Creates the folder if it does not exist.
 ///
@@ -58,7 +56,7 @@ fn delete_copy(folder: &Path) -> std::io::Result<()> {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         if path.is_dir() && name.starts_with("dibs.") {
             std::fs::remove_dir_all(path)?;
-        } else if STORE_FILES.contains(&&*name) || name == COPIED_TOPICS_FILE || name.ends_with(".snapshot") {
+        } else if STORE_FILES.contains(&&*name) || name == COPIED_TOPICS_FILE || is_snapshot_file(&name) {
             std::fs::remove_file(path)?;
         }
     }
@@ -79,7 +77,7 @@ fn open_with(folder: &Path, config: StoreConfig) -> anyhow::Result<Arc<Store>> {
 
 /// Whether only a server may take the folder over, because any other record would take the place of those in the ledger.
 pub(crate) fn needs_tail(folder: &Path) -> bool {
-    dibs_backup::may_lack_end(folder) && folder.join(KEY_FILE).exists()
+    dibs_backup::may_lack_end(folder) && folder.join(TAIL_KEY_FILE).exists()
 }
 
 /// Opens a data folder, and appends nothing to a copy. It accepts no further copies.

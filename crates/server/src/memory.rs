@@ -3,15 +3,13 @@
 use std::path::Path;
 
 use anyhow::{Context, bail};
-use dibs_log::{Store, TOPICS_FILE};
+use dibs_log::{
+    Store,
+    folder::{COUPON_TABLE_FILE, LEDGER_FILE, OTHER_LEDGER_FILE, TOPICS_FILE},
+};
 use dibs_sql::DatabaseUrl;
 
-use crate::{config::ServerConfig, data::LEDGER_FILE};
-
-/// Exists if the latest server has used another ledger than the folder's own. It has that URL, or is empty up to format 4.
-const OTHER_LEDGER_FILE: &str = "ledger.unused";
-/// Exists if a server has written a coupon table of the shop, and none has given it up.
-const COUPON_TABLE_FILE: &str = "coupon-table.used";
+use crate::config::ServerConfig;
 
 /// Whether the folder has a coupon table of the shop.
 pub fn has_coupon_table(folder: &Path) -> bool {

@@ -7,11 +7,9 @@ use dibs_client::ClientConfig;
 use dibs_flow::Flow;
 use dibs_http::Presses;
 use dibs_ledger::lower_thread_priority;
+use dibs_log::folder::PRESSES_FILE;
 use dibs_presses::{PressReader, TopicLimits, Writer};
 use tokio::sync::watch;
-
-/// File in the data folder with the state of the writer. It exists only after a process has recorded all presses to its end.
-const STATE_FILE: &str = "presses.state";
 
 /// How long a stopping server waits for the last presses to be written.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -27,8 +25,8 @@ impl PressThread {
         kafka: ClientConfig,
     ) -> anyhow::Result<(PressThread, Option<Presses>)> {
         let store = flow.store().clone();
-        let state = store.get(STATE_FILE).with_context(|| format!("cannot read {STATE_FILE}"))?;
-        store.remove(STATE_FILE).with_context(|| format!("cannot remove {STATE_FILE}"))?;
+        let state = store.get(PRESSES_FILE).with_context(|| format!("cannot read {PRESSES_FILE}"))?;
+        store.remove(PRESSES_FILE).with_context(|| format!("cannot remove {PRESSES_FILE}"))?;
         let Some(limits) = limits else { return Ok((PressThread(None), None)) };
         let (writer, recorder) = Writer::new(kafka.clone(), limits);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -36,9 +34,9 @@ impl PressThread {
         let write = move || {
             lower_thread_priority();
             if let Some(state) = runtime.block_on(writer.run(state, stopped))
-                && let Err(error) = store.put(STATE_FILE, &state)
+                && let Err(error) = store.put(PRESSES_FILE, &state)
             {
-                tracing::warn!(%error, "cannot write {STATE_FILE}: the last presses will count as incomplete");
+                tracing::warn!(%error, "cannot write {PRESSES_FILE}: the last presses will count as incomplete");
             }
             runtime.shutdown_background();
         };

@@ -9,14 +9,13 @@ use std::{
 };
 
 use dibs_broker::BrokerConfig;
-use dibs_log::Store;
+use dibs_log::{
+    Store,
+    folder::{LOST_PROTECTIONS_FILE, PROTECTIONS_FILE},
+};
 
 use crate::config::{ServerSettings, is_webhook};
 
-/// The protections of the latest start or reload.
-const LATEST_FILE: &str = "protections";
-/// The protections that were lost, and are not back. An operator deletes it to accept the loss.
-const LOST_FILE: &str = "protections.lost";
 /// The values of `ledger_tls`, from the weakest.
 const TLS_MODES: [&str; 3] = ["require", "verify-ca", "verify-full"];
 
@@ -253,7 +252,7 @@ fn join<'t>(lines: impl Iterator<Item = &'t str>) -> String {
     lines.flat_map(|line| [line, "\n"]).collect()
 }
 
-/// The content of [`LATEST_FILE`].
+/// The content of [`PROTECTIONS_FILE`].
 fn describe(setup: &Setup<'_>) -> String {
     let lines = Vec::from_iter(PROTECTIONS.iter().flat_map(|protection| protection.lines(setup)));
     join(lines.iter().map(String::as_str))
@@ -278,7 +277,7 @@ pub(crate) fn note(store: &Store, folder: &Path, setup: &Setup<'_>) {
 fn try_note(store: &Store, folder: &Path, setup: &Setup<'_>) -> io::Result<()> {
     let read =
         |name| io::Result::Ok(String::from_utf8_lossy(&store.get(name)?.unwrap_or_default()).into_owned());
-    let (latest, lost_before) = (read(LATEST_FILE)?, read(LOST_FILE)?);
+    let (latest, lost_before) = (read(PROTECTIONS_FILE)?, read(LOST_PROTECTIONS_FILE)?);
     let lost = compare(setup, &latest, &lost_before);
     for (line, effect) in &lost {
         tracing::error!(
@@ -288,8 +287,8 @@ fn try_note(store: &Store, folder: &Path, setup: &Setup<'_>) -> io::Result<()> {
     }
     // In this order, a crash between both writes forgets no loss.
     let files = [
-        (LOST_FILE, &lost_before, join(lost.iter().map(|(line, _)| *line))),
-        (LATEST_FILE, &latest, describe(setup)),
+        (LOST_PROTECTIONS_FILE, &lost_before, join(lost.iter().map(|(line, _)| *line))),
+        (PROTECTIONS_FILE, &latest, describe(setup)),
     ];
     for (name, _, new) in files.iter().filter(|(_, old, new)| *old != new) {
         if new.is_empty() { store.remove(name)? } else { store.put(name, new.as_bytes())? }
@@ -299,7 +298,7 @@ fn try_note(store: &Store, folder: &Path, setup: &Setup<'_>) -> io::Result<()> {
 
 /// The file that an operator deletes to accept the losses.
 pub(crate) fn lost_file(folder: &Path) -> PathBuf {
-    folder.join(LOST_FILE)
+    folder.join(LOST_PROTECTIONS_FILE)
 }
 
 /// Reads the lost protections. Deleting the file takes effect without a restart.

@@ -14,14 +14,14 @@ use dibs_flow::{
 };
 use dibs_keys::Secret;
 use dibs_ledger::{AnyLedger, Ledger};
-use dibs_log::Store;
+use dibs_log::{
+    Store,
+    folder::{PRIVATE, RECEIPTS_FILE, replace_file},
+};
 use dibs_model::Offset;
 use dibs_takeover::{Fit, LedgerTail, TakeOverError, restore_events};
 
 use crate::data;
-
-/// Gets the receipts of a copy that is refused. A later copy leaves it alone.
-const RECEIPTS_FILE: &str = "copy.receipts";
 
 /// Context of an error after which a copy must wait for its ledger.
 #[derive(Debug)]
@@ -98,7 +98,7 @@ impl Standby<'_> {
                 let receipts = records.sign_own_wins(copy, &ReceiptSigner::new(secret), now).await?;
                 let (file, lines) =
                     (self.folder.join(RECEIPTS_FILE), receipts.iter().map(|line| format!("{line}\n")));
-                std::fs::write(&file, String::from_iter(lines))
+                replace_file(&file, String::from_iter(lines).as_bytes(), PRIVATE)
                     .with_context(|| format!("cannot write {}", file.display()))?;
                 bail!(
                     "another server has taken over from an earlier copy, and the ledger lacks the end of this one. Log and ledger are \

@@ -7,12 +7,10 @@ use std::{
 };
 
 use data_encoding::BASE64;
+use dibs_log::folder::ACLS_FILE;
 
 use crate::{client::IN_PROCESS, data_folder::DataFolder};
 
-/// File with all ACLs. Each line has the fields `resource pattern operation permission name principal host`. The last
-/// three are in base64.
-const FILE: &str = "acls";
 /// Wildcard for any name or host.
 const WILDCARD: &str = "*";
 /// Name of the only cluster resource.
@@ -206,7 +204,11 @@ impl Acls {
         super_users: Vec<String>,
         allow_without_acl: bool,
     ) -> io::Result<Acls> {
-        Ok(Acls { super_users, allow_without_acl, acls: RwLock::new(data.read_lines(FILE, parse_line)?) })
+        Ok(Acls {
+            super_users,
+            allow_without_acl,
+            acls: RwLock::new(data.read_lines(ACLS_FILE, parse_line)?),
+        })
     }
 
     /// Whether a client may perform an operation on a resource.
@@ -280,7 +282,7 @@ impl Acls {
         let mut next = acls.clone();
         let done = change(&mut next);
         if next != *acls {
-            data.write(FILE, next.iter().map(to_line).collect::<String>().as_bytes())?;
+            data.write(ACLS_FILE, next.iter().map(to_line).collect::<String>().as_bytes())?;
             *acls = next;
         }
         Ok(done)

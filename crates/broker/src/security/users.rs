@@ -7,13 +7,10 @@ use std::{
 };
 
 use data_encoding::BASE64;
+use dibs_log::folder::SCRAM_FILE;
 
 use super::scram::{Credential, MAX_ITERATIONS, MIN_ITERATIONS, Scram};
 use crate::data_folder::DataFolder;
-
-/// File with the SCRAM credentials. Each line has the fields `user mechanism iterations salt stored-key server-key`.
-/// The user, the salt and the keys are in base64.
-const FILE: &str = "scram.credentials";
 
 /// SCRAM credentials, by user and mechanism.
 type ScramCredentials = BTreeMap<(String, Scram), Credential>;
@@ -27,7 +24,7 @@ pub(crate) struct Users {
 impl Users {
     /// Loads the credentials from the data folder.
     pub(crate) fn open(data: &DataFolder) -> io::Result<Users> {
-        Ok(Users { scram: Mutex::new(data.read_lines(FILE, parse_line)?) })
+        Ok(Users { scram: Mutex::new(data.read_lines(SCRAM_FILE, parse_line)?) })
     }
 
     pub(crate) fn credential(&self, user: &str, scram: Scram) -> Option<Credential> {
@@ -57,7 +54,7 @@ impl Users {
                 None => drop(next.remove(&(user, mechanism))),
             }
         }
-        data.write(FILE, next.iter().map(to_line).collect::<String>().as_bytes())?;
+        data.write(SCRAM_FILE, next.iter().map(to_line).collect::<String>().as_bytes())?;
         *scram = next;
         Ok(())
     }

@@ -13,9 +13,9 @@ use dibs_coupon::receipt::ReceiptSigner;
 use dibs_flow::load_codes;
 use dibs_keys::Secret;
 use dibs_ledger::{AnyLedger, Ledger, ServerOptions};
-use dibs_log::Store;
+use dibs_log::{Store, folder::LEDGER_FILE};
 use dibs_server::{
-    data::{self, LEDGER_FILE},
+    data::{self},
     memory, open_ledger,
 };
 use dibs_sql::DatabaseUrl as LedgerUrl;

@@ -19,6 +19,7 @@ use std::{
 
 use anyhow::{Context, anyhow, bail, ensure};
 use dibs_backup::{BackupError, Known, Mark, Source, Step, Target, Writer};
+use dibs_log::folder::TOPICS_FILE;
 
 use super::{
     process::{on_stop_signal, raise_open_file_limit},
@@ -92,7 +93,7 @@ pub(crate) fn back_up(command: &BackupCommand) -> anyhow::Result<()> {
 
 fn check_data_folder(folder: &Path) -> anyhow::Result<()> {
     dibs_backup::prepare_folder(folder)?;
-    let name = dibs_log::TOPICS_FILE;
+    let name = TOPICS_FILE;
     ensure!(folder.join(name).is_file(), "{} is not a Dibs data folder: {name} is missing", folder.display());
     Ok(())
 }

@@ -7,9 +7,9 @@ use std::{
 
 use anyhow::{Context, anyhow, bail};
 use dibs_backup::{Known, Scratch, Source, Target, is_copy};
-use dibs_cluster::COPIED_TOPICS_FILE;
 use dibs_erasure::{Erased, Eraser, Request};
 use dibs_flow::CLAIMS_TOPIC;
+use dibs_log::folder::{COPIED_TOPICS_FILE, TOPICS_FILE};
 use dibs_model::UserId;
 use dibs_server::{data, memory, socket};
 use dibs_sql::DatabaseUrl;
@@ -127,7 +127,7 @@ impl EraseCommand {
             .iter()
             .try_for_each(|user| UserId::check(user).map_err(|error| anyhow!("--user: {error}")))?;
         let folder = self.data.display();
-        let log = self.data.join(dibs_log::TOPICS_FILE).metadata();
+        let log = self.data.join(TOPICS_FILE).metadata();
         let owner =
             log.with_context(|| format!("{folder} is no data folder that you can read: set --data"))?.uid();
         if owner != rustix::process::geteuid().as_raw() {

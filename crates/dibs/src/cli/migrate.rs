@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Context, bail};
 use dibs_backup::{Known, Source, Target};
-use dibs_log::OpenError;
+use dibs_log::{OpenError, folder::SECRET_FILE};
 use dibs_server::{
     config::{CLUSTER_SCHEME, client_config},
     data,
@@ -94,7 +94,7 @@ pub(crate) fn run(command: &MigrateCommand) -> anyhow::Result<()> {
             })?;
             store.close()?;
             println!("copied {copied} records");
-            if is_stopped && !data.join("secret.key").exists() {
+            if is_stopped && !data.join(SECRET_FILE).exists() {
                 println!(
                     "The cluster has the whole log. Start the nodes with --log {} and the same secret as before",
                     command.to
@@ -104,7 +104,7 @@ pub(crate) fn run(command: &MigrateCommand) -> anyhow::Result<()> {
                     "The cluster has the whole log. Start the nodes with --log {} and the secret of this server: \
                      --secret-file with a copy of {}",
                     command.to,
-                    data.join("secret.key").display()
+                    data.join(SECRET_FILE).display()
                 );
             } else {
                 println!(

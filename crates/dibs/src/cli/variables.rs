@@ -6,7 +6,7 @@
 use std::{collections::BTreeSet, ffi::OsStr};
 
 use clap::{Arg, ArgMatches, CommandFactory, FromArgMatches, error::ErrorKind, parser::ValueSource};
-use dibs_cluster::COPIED_TOPICS_FILE;
+use dibs_log::folder::COPIED_TOPICS_FILE;
 use dibs_server::{
     config::{CLUSTER_SCHEME, ServerSettings},
     memory::{has_coupon_table, has_ledger_elsewhere},

@@ -2,6 +2,8 @@
 
 use std::{fs, process::Output};
 
+use dibs_log::folder::COPIED_TOPICS_FILE;
+
 use crate::{
     cli::{expect_exit, stdout},
     server::{ADMIN_KEY, Server, dibs_command, fixture},
@@ -50,7 +52,7 @@ fn the_configuration_file_sets_what_an_empty_variable_leaves_open() {
 #[test]
 fn an_empty_variable_is_refused_if_its_default_is_not_safe() {
     let node = tempfile::tempdir().unwrap();
-    fs::write(node.path().join(dibs_cluster::COPIED_TOPICS_FILE), "").unwrap();
+    fs::write(node.path().join(COPIED_TOPICS_FILE), "").unwrap();
     for (flags, names) in [
         ("", "DATA ADMIN_KEY CONFIG USER_HEADER JWT_KEY JWT_HMAC_SECRET_FILE JWT_ISSUER"),
         ("--jwt-key key.pem", "JWT_ISSUER JWT_AUDIENCE JWT_USER_CLAIM BACKEND_ONLY"),

@@ -9,6 +9,7 @@ use std::{
 use dibs_decide::Campaign;
 use dibs_log::{
     PartitionLog, Store, TimestampType,
+    folder::INTAKE_FILE,
     records::{Entry, Isolation, RecordReader},
 };
 use dibs_model::{CampaignId, Offset, Timestamp};
@@ -17,8 +18,6 @@ use futures_util::future::BoxFuture;
 use super::{FoundTopic, IntakePartition, IntakeReader, IntakeTopics, blocking, campaigns};
 use crate::flow::Flow;
 
-/// The small file with the positions: a line `campaign partition topic-id offset` each.
-const POSITIONS: &str = "intake.positions";
 /// Bytes of a topic read at a time.
 const CHUNK_BYTES: usize = 256 * 1024;
 
@@ -39,7 +38,7 @@ struct Positions {
 impl LocalTopics {
     /// Reads the saved positions.
     pub fn open(store: &Arc<Store>) -> LocalTopics {
-        let bytes = store.get(POSITIONS).unwrap_or_else(|error| {
+        let bytes = store.get(INTAKE_FILE).unwrap_or_else(|error| {
             tracing::warn!(%error, "the positions in intake topics cannot be read: reading from the start");
             None
         });
@@ -114,7 +113,7 @@ impl IntakeTopics for LocalTopics {
         };
         let (store, positions) = (self.store.clone(), self.positions.clone());
         Box::pin(blocking(move || {
-            if let Err(error) = store.put(POSITIONS, text.as_bytes()) {
+            if let Err(error) = store.put(INTAKE_FILE, text.as_bytes()) {
                 // Costs some claims that are sent again after a crash, and are found to be decided.
                 tracing::warn!(%error, "the positions in intake topics cannot be saved");
                 lock(&positions).changed = true;

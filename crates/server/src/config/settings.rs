@@ -5,10 +5,10 @@ use std::{collections::BTreeSet, path::PathBuf};
 use dibs_flow::FlowConfig;
 use dibs_http::Timeouts;
 use dibs_ledger::ServerOptions;
+use dibs_log::folder::LEDGER_FILE;
 use serde::{Deserialize, Serialize};
 
 use super::redacted::{KafkaSetting, LedgerSetting, Redacted};
-use crate::data::LEDGER_FILE;
 
 /// How `--log` begins if it names a Kafka cluster, and not a folder.
 pub const CLUSTER_SCHEME: &str = "kafka://";

@@ -4,11 +4,9 @@ use std::{net::SocketAddr, sync::Arc};
 
 use anyhow::{Context, bail, ensure};
 use dibs_http::{JwtConfig, KeySource, KeyUrl, Port, UserSource, Verifier};
+use dibs_log::folder::JWT_KEYS_FILE;
 
 use super::settings::ServerSettings;
-
-/// File in the data folder with the latest keys of the identity provider.
-const KEY_COPY_FILE: &str = "jwt.keys";
 
 /// Returns the part of a request that identifies its user: the body, a header, a JWT or a cookie.
 pub(super) fn source(settings: &ServerSettings, listen: &[(Port, SocketAddr)]) -> anyhow::Result<UserSource> {
@@ -90,7 +88,7 @@ fn key_source(settings: &ServerSettings) -> anyhow::Result<Option<KeySource>> {
         "--jwt-hmac-secret-base64 needs --jwt-hmac-secret-file"
     );
     let published = |url: &str, is_issuer| {
-        let copy = settings.data.as_ref().expect("has a default").join(KEY_COPY_FILE);
+        let copy = settings.data.as_ref().expect("has a default").join(JWT_KEYS_FILE);
         KeySource::Url(KeyUrl { url: url.to_owned(), is_issuer, copy })
     };
     Ok(match (&settings.jwt_key, &settings.jwt_hmac_secret_file) {

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use anyhow::Context;
+use dibs_log::folder::replace_file;
 use dibs_reconcile::Progress;
 use serde::{Deserialize, Serialize};
 
@@ -27,12 +28,6 @@ pub(super) fn read(file: &Path, compared: &str) -> anyhow::Result<Option<Progres
 /// Replaces the file at once, so that a crash leaves the old one.
 pub(super) fn write(file: &Path, compared: &str, progress: Option<&Progress>) -> anyhow::Result<()> {
     let state = State { compared: compared.to_owned(), progress: progress.cloned() };
-    let write = || -> anyhow::Result<()> {
-        let mut new = file.as_os_str().to_owned();
-        new.push(".new");
-        std::fs::write(&new, serde_json::to_vec(&state)?)?;
-        std::fs::rename(&new, file)?;
-        Ok(())
-    };
-    write().with_context(|| format!("cannot write {}", file.display()))
+    replace_file(file, &serde_json::to_vec(&state)?, 0o666)
+        .with_context(|| format!("cannot write {}", file.display()))
 }

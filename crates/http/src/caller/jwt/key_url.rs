@@ -1,14 +1,9 @@
 //! Keys that an identity provider publishes: fetches them, and keeps a copy for a start while the provider is down.
 
-use std::{
-    fs::{self, File},
-    io::{self, Write},
-    os::unix::fs::OpenOptionsExt,
-    path::PathBuf,
-    time::Duration,
-};
+use std::{fs, io, path::PathBuf, time::Duration};
 
 use anyhow::{Context, bail, ensure};
+use dibs_log::folder::{PRIVATE, replace_file};
 use dibs_outbound::{Client, Options, without_secrets};
 use jsonwebtoken::AlgorithmFamily;
 use serde::Deserialize;
@@ -78,16 +73,8 @@ impl KeyUrl {
 
     /// Replaces the copy. After a failure there is none, because the former one may have keys that were withdrawn.
     pub(super) fn write_copy(&self, keys: &[u8]) -> io::Result<()> {
-        let temporary = self.copy.with_extension("tmp");
-        let write = || {
-            let mut file =
-                File::options().write(true).create(true).truncate(true).mode(0o600).open(&temporary)?;
-            file.write_all(&[self.first_line().as_bytes(), keys].concat())?;
-            file.sync_all()?;
-            fs::rename(&temporary, &self.copy)?;
-            self.copy.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())
-        };
-        write().inspect_err(|_| drop(fs::remove_file(&self.copy)))
+        let text = [self.first_line().as_bytes(), keys].concat();
+        replace_file(&self.copy, &text, PRIVATE).inspect_err(|_| drop(fs::remove_file(&self.copy)))
     }
 
     fn first_line(&self) -> String {
