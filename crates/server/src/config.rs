@@ -4,6 +4,7 @@
 //! default. [`ServerSettings`] contains the values as given, and [`Config`] the validated ones.
 
 mod cluster;
+mod commands;
 mod coupon_table;
 mod events;
 mod file;
@@ -33,6 +34,7 @@ use dibs_saga::{Definition, parse_definitions};
 use dibs_sql::DatabaseUrl as LedgerUrl;
 
 pub use cluster::client_config;
+pub use commands::shared_flags;
 pub use coupon_table::read_coupon_table;
 pub(crate) use events::EventsConfig;
 pub use events::{is_webhook, webhook};
@@ -144,6 +146,8 @@ pub(crate) struct ServerConfig {
     pub(crate) has_default_ledger: bool,
     pub(crate) ledger_server: ServerOptions,
     pub(crate) coupon_table: Option<CouponTable>,
+    /// Absolute path of its settings.
+    pub(crate) coupon_table_file: Option<PathBuf>,
     /// Where events are published. `None` if they stay in the outbox.
     pub(crate) events: Option<EventsConfig>,
     pub(crate) api: ApiConfig,
@@ -212,6 +216,7 @@ impl ServerConfig {
             shop: settings.event_page.as_deref().map(read_shop).transpose()?.unwrap_or_default(),
             beacon: settings.beacon.as_deref().map(beacon::client).transpose()?,
             coupon_table,
+            coupon_table_file: table_file.map(std::path::absolute).transpose()?,
             presses: press_limits(&settings)?,
             retention: Retention::new(&settings)?,
             data: settings.data.expect("has a default"),

@@ -16,7 +16,9 @@ use dibs_keys::Secret;
 use dibs_log::{
     Damage, DiskStorage, OpenError, STORE_FILES, Store, StoreConfig,
     batch::DEAD_LETTER_SUFFIX,
-    folder::{COPIED_TOPICS_FILE, SCRAM_FILE, SECRET_FILE, TAIL_KEY_FILE, TOPICS_FILE, is_snapshot_file},
+    folder::{
+        COPIED_TOPICS_FILE, LOCK_FILE, SCRAM_FILE, SECRET_FILE, TAIL_KEY_FILE, TOPICS_FILE, is_snapshot_file,
+    },
 };
 use dibs_model::Timestamp;
 use dibs_sql::DatabaseUrl;
@@ -166,6 +168,12 @@ fn report_verification(damage: Option<&Damage>) {
         }
         None => tracing::debug!("the whole log was read and is intact"),
     }
+}
+
+/// Whether a process uses a data folder.
+pub fn is_in_use(folder: &Path) -> bool {
+    let lock = std::fs::File::open(folder.join(LOCK_FILE));
+    lock.is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(std::fs::TryLockError::WouldBlock)))
 }
 
 /// Opens the data folder of an existing `dibs serve` installation. Fails if there is none, and creates nothing.

@@ -36,10 +36,16 @@ pub fn default_ledger(folder: &Path) -> anyhow::Result<DatabaseUrl> {
     Ok(DatabaseUrl::Sqlite(own))
 }
 
-/// The flags without which no server starts on a folder, each after a space.
-pub fn needed_flags(folder: &Path) -> String {
-    let flags = [(OTHER_LEDGER_FILE, " --ledger URL"), (COUPON_TABLE_FILE, " --coupon-table FILE")];
-    flags.into_iter().filter(|(name, _)| folder.join(name).exists()).map(|(_, flag)| flag).collect()
+/// The flags without which no server starts on a folder, with their last values. A URL lacks its password.
+pub fn needed_flags(folder: &Path) -> Vec<(&'static str, String)> {
+    let flag = |(file, name, unknown): (&str, &'static str, &str)| {
+        let value = std::fs::read_to_string(folder.join(file)).ok()?;
+        Some((name, if value.is_empty() { unknown.to_owned() } else { value }))
+    };
+    [(OTHER_LEDGER_FILE, "ledger", "URL"), (COUPON_TABLE_FILE, "coupon-table", "FILE")]
+        .into_iter()
+        .filter_map(flag)
+        .collect()
 }
 
 /// Refuses settings that do not mention the folder's ledger or its coupon table. Changes nothing.
@@ -72,7 +78,7 @@ pub(crate) fn has_own_ledger(config: &ServerConfig) -> bool {
 pub(crate) fn note(store: &Store, config: &ServerConfig) -> anyhow::Result<()> {
     let notes = [
         (OTHER_LEDGER_FILE, (!has_own_ledger(config)).then(|| config.ledger.to_string())),
-        (COUPON_TABLE_FILE, config.coupon_table.as_ref().map(|_| String::new())),
+        (COUPON_TABLE_FILE, config.coupon_table_file.as_ref().map(|file| file.display().to_string())),
     ];
     for (name, text) in notes {
         let noted = store.get(name).and_then(|old| match text.map(String::into_bytes) {

@@ -11,7 +11,7 @@ use dibs_outbound::{CallError, Client, Headers, Options, Response};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
-use super::{local_time::local_time, outcome::Refused};
+use super::{config_file::ConfigFile, local_time::local_time, outcome::Refused};
 
 /// Client for the API of one server.
 #[derive(clap::Args, Clone)]
@@ -33,6 +33,9 @@ pub(crate) struct ApiClient {
     /// Print JSON
     #[arg(long, global = true)]
     pub(crate) json: bool,
+
+    #[command(flatten)]
+    pub(crate) _config: ConfigFile,
 }
 
 /// Largest response, in bytes. The list of a draw with ten million entries has 650 MB.

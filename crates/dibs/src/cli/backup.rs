@@ -22,6 +22,7 @@ use dibs_backup::{BackupError, Known, Mark, Source, Step, Target, Writer};
 use dibs_log::folder::TOPICS_FILE;
 
 use super::{
+    config_file::ConfigFile,
     process::{on_stop_signal, raise_open_file_limit},
     secret::InstallationSecret,
 };
@@ -60,6 +61,9 @@ pub(crate) struct BackupCommand {
     /// Make no copy. Restore a folder, files or - into a temporary folder, and audit the result
     #[arg(long, value_name = "PATH", num_args = 1.., conflicts_with_all = ["to", "since", "follow", "ledger"])]
     verify: Vec<PathBuf>,
+
+    #[command(flatten)]
+    config: ConfigFile,
 
     #[command(flatten, next_help_heading = "With --verify")]
     secret: InstallationSecret,
@@ -109,7 +113,7 @@ impl Backup<'_> {
         ensure!(self.command.since.is_none(), "a folder remembers what it has: omit --since");
         let mut target = Target::open(to)?;
         self.run(self.source(target.known()?), &mut |step| target.apply(step), &mut |_| Ok(()))?;
-        eprintln!("To use the copy: {}", read::serve_command(to)?);
+        eprintln!("To use the copy: {}", read::serve_command(to, self.command.config.path.as_deref())?);
         Ok(())
     }
 

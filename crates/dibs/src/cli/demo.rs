@@ -145,7 +145,8 @@ pub(crate) fn run(command: &DemoCommand) -> anyhow::Result<Outcome> {
 /// Starts a server, sends it the claims, audits it and prints the report. Returns the running server.
 async fn run_demo(command: &DemoCommand, folder: &Path) -> anyhow::Result<(ServerProcess, Outcome)> {
     let server = ServerProcess::start(folder, &command.serve).await?;
-    let api = ApiClient { url: server.url.clone(), admin_key: None, json: false };
+    let api =
+        ApiClient { url: server.url.clone(), admin_key: None, json: false, _config: Default::default() };
     if !command.json {
         eprintln!(
             "Watch it live: {0}/console/live\n\n\

@@ -15,6 +15,7 @@ use dibs_server::{data, memory, socket};
 use dibs_sql::DatabaseUrl;
 
 use super::{
+    config_file::ConfigFile,
     confirm::Confirm,
     ledger::LedgerLogin,
     outcome::{InvalidConfig, Outcome},
@@ -45,6 +46,9 @@ pub(crate) struct EraseCommand {
 
     #[command(flatten)]
     confirm: Confirm,
+
+    #[command(flatten)]
+    _config: ConfigFile,
 }
 
 /// Whose ids are erased.

@@ -5,6 +5,7 @@ mod audit;
 mod backup;
 mod broker;
 mod campaign;
+mod config_file;
 mod confirm;
 mod coupon;
 mod demo;

@@ -9,7 +9,9 @@ use dibs_ledger::{Ledger, Waiting};
 use dibs_server::{config::read_coupon_table, data};
 use dibs_sql::DatabaseUrl as LedgerUrl;
 
-use super::{ledger::LedgerLogin, process::raise_open_file_limit, secret::InstallationSecret};
+use super::{
+    config_file::ConfigFile, ledger::LedgerLogin, process::raise_open_file_limit, secret::InstallationSecret,
+};
 
 /// `dibs replay`
 #[derive(clap::Args)]
@@ -32,6 +34,9 @@ pub(crate) struct ReplayCommand {
 
     #[command(flatten)]
     secret: InstallationSecret,
+
+    #[command(flatten)]
+    _config: ConfigFile,
 }
 
 pub(crate) fn run(command: ReplayCommand) -> anyhow::Result<()> {

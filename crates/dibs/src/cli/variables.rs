@@ -12,7 +12,7 @@ use dibs_server::{
     memory::{has_coupon_table, has_ledger_elsewhere},
 };
 
-use super::{Command, Dibs};
+use super::{Command, Dibs, config_file};
 
 const OTHER_FOLDER: &str = "Dibs would use a data folder in the current directory";
 const OTHER_LEDGER: &str = "Dibs would use ledger.db in the data folder instead of your database";
@@ -34,8 +34,9 @@ impl EmptyVariables {
 
     /// Parses a command line as if these variables were not set.
     pub(super) fn parse(&self, args: &[impl AsRef<OsStr>]) -> Result<Dibs, clap::Error> {
-        let matches =
-            self.remove_from(Dibs::command()).try_get_matches_from(args.iter().map(AsRef::as_ref))?;
+        let command = self.remove_from(Dibs::command());
+        let args = config_file::complete(&command, args.iter().map(|arg| arg.as_ref().into()).collect())?;
+        let matches = command.try_get_matches_from(args)?;
         let dibs = Dibs::from_arg_matches(&matches)?;
         if self.0.is_empty() {
             return Ok(dibs);

@@ -64,6 +64,10 @@ impl KafkaSetting {
 pub struct LedgerSetting(String);
 
 impl LedgerSetting {
+    pub(crate) fn reveal(&self) -> &str {
+        &self.0
+    }
+
     /// Whether it has a password, in its login or as a parameter.
     pub(crate) fn has_password(&self) -> bool {
         let login = self.0.split_once("://").and_then(|(_, rest)| rest.rsplit_once('@'));

@@ -13,7 +13,8 @@ use dibs_server::{data, memory};
 
 use super::{BUFFER_BYTES, check_data_folder, time};
 use crate::cli::{
-    audit::audit_scratch, outcome::Refused, process::raise_open_file_limit, secret::InstallationSecret,
+    audit::audit_scratch, config_file::ConfigFile, outcome::Refused, process::raise_open_file_limit,
+    secret::InstallationSecret,
 };
 
 /// `dibs restore`
@@ -26,6 +27,9 @@ pub(crate) struct RestoreCommand {
     /// Data folder to create, or to continue with a later copy
     #[arg(long, env = "DIBS_DATA", value_name = "DIR", default_value = "dibs-data")]
     data: PathBuf,
+
+    #[command(flatten)]
+    config: ConfigFile,
 }
 
 pub(crate) fn restore(command: &RestoreCommand) -> anyhow::Result<()> {
@@ -40,23 +44,30 @@ pub(crate) fn restore(command: &RestoreCommand) -> anyhow::Result<()> {
     let records: u64 = logs.iter().map(|log| log.high_watermark()).sum();
     let data = command.data.display();
     println!("{data} is complete up to {}: {records} records in dibs.claims", time(&mark));
-    println!("Start it with: {}", serve_command(&command.data)?);
-    println!(
-        "Before that, you can compare coupons and log: dibs audit --data {data}{}",
-        memory::needed_flags(&command.data)
-    );
+    let config = command.config.path.as_deref();
+    println!("Start it with: {}", serve_command(&command.data, config)?);
+    println!("Before that, you can compare coupons and log: dibs audit {}", flags_for(&command.data, config));
     Ok(())
 }
 
 /// The command that starts a server on a copy.
-pub(super) fn serve_command(copy: &Path) -> anyhow::Result<String> {
+pub(super) fn serve_command(copy: &Path, config: Option<&Path>) -> anyhow::Result<String> {
     let has_test_clock = dibs_flow::read_test_clock(&data::view_copy(copy)?.0)?.is_some();
-    Ok(format!(
-        "dibs serve{} --data {}{}",
-        if has_test_clock { " --test-clock" } else { "" },
-        copy.display(),
-        memory::needed_flags(copy)
-    ))
+    Ok(format!("dibs serve{} {}", if has_test_clock { " --test-clock" } else { "" }, flags_for(copy, config)))
+}
+
+/// The flags that name a copy, its ledger and its coupon table, as a shell reads them.
+fn flags_for(copy: &Path, config: Option<&Path>) -> String {
+    let mut flags = vec![("data", copy.display().to_string())];
+    flags.extend(
+        config
+            .map_or_else(|| memory::needed_flags(copy), |file| vec![("config", file.display().to_string())]),
+    );
+    let quote = |text: &str| match text.chars().all(|c| c.is_alphanumeric() || "/.:@_-".contains(c)) {
+        true => text.to_owned(),
+        false => format!("'{}'", text.replace('\'', r"'\''")),
+    };
+    Vec::from_iter(flags.iter().map(|(name, value)| format!("--{name} {}", quote(value)))).join(" ")
 }
 
 /// Restores copies into a temporary folder, and audits it.

@@ -1,0 +1,97 @@
+//! Lets commands take their flags from the configuration file of the server. A flag or a variable overrides the file.
+
+use std::{
+    ffi::{OsStr, OsString},
+    path::{Path, PathBuf},
+};
+
+use clap::{ArgMatches, error::ErrorKind, parser::ValueSource};
+use dibs_server::{config::shared_flags, data};
+use dibs_sql::DatabaseUrl;
+
+const ID: &str = "server_config";
+
+/// The flag `--config` of every command that shares settings with the server.
+#[derive(clap::Args, Clone, Default)]
+pub(crate) struct ConfigFile {
+    /// Configuration file of the server, for the settings that no flag or variable gives
+    #[arg(id = ID, long = "config", env = "DIBS_CONFIG", value_name = "FILE", global = true)]
+    pub(super) path: Option<PathBuf>,
+}
+
+/// Returns the command line with the flags that the file supplies.
+pub(super) fn complete(
+    command: &clap::Command,
+    mut args: Vec<OsString>,
+) -> Result<Vec<OsString>, clap::Error> {
+    let Ok(all) = command.clone().ignore_errors(true).try_get_matches_from(&args) else { return Ok(args) };
+    let mut given = &all;
+    while let Some((_, inner)) = given.subcommand() {
+        given = inner;
+    }
+    let Ok(Some(path)) = given.try_get_one::<PathBuf>(ID) else { return Ok(args) };
+    let mut flags = match shared_flags(path) {
+        Ok(flags) => flags,
+        // The variable may be meant for a server that runs as another user.
+        Err(error)
+            if given.value_source(ID) == Some(ValueSource::EnvVariable) && error.is::<std::io::Error>() =>
+        {
+            eprintln!("dibs: DIBS_CONFIG is ignored: {}", dibs_server::message(&error));
+            return Ok(args);
+        }
+        Err(error) => {
+            return Err(clap::Error::raw(ErrorKind::InvalidValue, dibs_server::message(&error) + "\n"));
+        }
+    };
+    if all.subcommand_name() == Some("backup") {
+        flags = flags.into_iter().filter_map(as_backup_takes_it).collect();
+    }
+    flags
+        .retain(|(name, value)| !is_given(given, name) && applies(all.subcommand_name(), given, name, value));
+    let end = args.iter().position(|arg| arg == "--").unwrap_or(args.len());
+    let parse = |args: &[OsString]| {
+        command.clone().try_get_matches_from(args).map(drop).map_err(|error| error.kind())
+    };
+    for (name, value) in flags {
+        let (before, mut flag) = (parse(&args), OsString::from(format!("--{name}=")));
+        flag.push(value);
+        args.insert(end, flag);
+        // This command lacks the flag, or cannot take it beside the others.
+        if let Err(
+            kind @ (ErrorKind::UnknownArgument
+            | ErrorKind::ArgumentConflict
+            | ErrorKind::MissingRequiredArgument),
+        ) = parse(&args)
+            && (before != Err(kind) || kind != ErrorKind::MissingRequiredArgument)
+        {
+            args.remove(end);
+        }
+    }
+    Ok(args)
+}
+
+fn is_given(given: &ArgMatches, flag: &str) -> bool {
+    let id = flag.replace('-', "_");
+    given.ids().any(|own| *own == *id) && given.value_source(&id) != Some(ValueSource::DefaultValue)
+}
+
+fn applies(command: Option<&str>, given: &ArgMatches, flag: &str, value: &OsStr) -> bool {
+    match (command, flag) {
+        // The key must not reach another server.
+        (_, "admin-key") => !is_given(given, "url"),
+        // A running server audits itself.
+        (Some("audit"), "data") => !is_given(given, "url") && !data::is_in_use(Path::new(value)),
+        // `campaign` has a --data of its own.
+        (Some("audit" | "backup" | "restore" | "erase" | "replay" | "take-over"), _) | (_, "url") => true,
+        _ => false,
+    }
+}
+
+/// A backup copies only a ledger that is a file.
+fn as_backup_takes_it((flag, value): (&'static str, OsString)) -> Option<(&'static str, OsString)> {
+    match (flag, value.to_string_lossy().parse()) {
+        ("ledger", Ok(DatabaseUrl::Sqlite(file))) => Some((flag, file.into())),
+        ("ledger", _) => None,
+        _ => Some((flag, value)),
+    }
+}
