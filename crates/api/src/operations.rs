@@ -133,7 +133,7 @@ pub struct RefusedCoupon {
 pub struct TakeOver {
     /// When a server started on the copy.
     pub restored_at: Option<Time>,
-    /// The copy has everything up to this time.
+    /// The log has everything up to this time. Any later write may be missing.
     pub complete_until: Option<Time>,
     /// Whether the log has every win that the ledger knows.
     pub ledger_compared: Option<bool>,

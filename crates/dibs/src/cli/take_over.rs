@@ -64,7 +64,10 @@ fn describe(restore: &TakeOver) -> String {
         return "This log was never restored from a copy\n".into();
     };
     let (restored, until) = (local_time(restored), local_time(until));
-    let mut text = format!("Restored at {restored}, from a copy that was complete up to {until}\n");
+    let mut text = format!(
+        "Restored at {restored}. The log is complete up to {until}\n\
+         Anything later may be missing: wins, redemptions, cancellations, campaigns and their changes, codes, pages, API keys, erasures\n"
+    );
     text += if restore.ledger_compared == Some(true) {
         "The ledger knows no further wins. It can know lost ones only if both servers used the same database\n"
     } else {

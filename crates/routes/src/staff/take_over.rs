@@ -38,11 +38,11 @@ pub(crate) async fn show(
     let (campaigns, next) = page.take(all, |last| last.id.clone()).map_err(Problem::invalid)?;
     let restores = app.flow.partitions().iter().map(|p| Some((p, *p.state().restores().next_back()?)));
     let restores: Vec<_> = restores.flatten().collect();
-    let latest = restores.iter().map(|(_, restore)| restore).max_by_key(|restore| restore.since);
+    let shortest = restores.iter().map(|(_, restore)| restore).min_by_key(|restore| restore.since);
     Ok(Json(TakeOver {
-        restored_at: latest.map(|restore| Time(restore.at)),
-        complete_until: latest.map(|restore| Time(restore.since)),
-        ledger_compared: latest
+        restored_at: shortest.map(|restore| Time(restore.at)),
+        complete_until: shortest.map(|restore| Time(restore.since)),
+        ledger_compared: shortest
             .map(|_| restores.iter().all(|(partition, _)| partition.issuance.has_started())),
         campaigns,
         next,
