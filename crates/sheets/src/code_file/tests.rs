@@ -53,6 +53,8 @@ fn nothing_is_read_from_a_file_that_is_not_clear() {
         ("주문번호,PIN\nO-17,1.23457E+15\nO-41,1.23457E+15\n", "--column"),
         ("code,name\n\nA-1,\"kim\nA-2,lee\n", "line 3: a quotation mark is never closed"),
         ("A-1\r\r\rA 2\r", "line 4"),
+        (r#"{"codes":["A-1","A-2","A-3"]}"#, "is JSON"),
+        (" [\n\"A-1\",\n\"A-2\"]\n", "is JSON"),
         ("\u{89}PNG\r\n\u{1a}\n\0\0\0\rIHDR\0\0\u{1},\0\0\u{1},", "neither a text nor"),
         ("code\n1.23457E+15\n1.23458E+15\n", "a spreadsheet has shortened"),
     ] {

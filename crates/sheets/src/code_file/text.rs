@@ -25,6 +25,12 @@ pub(super) fn rows(bytes: &[u8]) -> Result<Vec<Row>, Unclear> {
     if text.chars().take(1_000).any(|char| ('\u{1}'..='\u{8}').contains(&char)) {
         return Err(Unclear::new("unreadable", "the file is neither a text nor an Excel workbook"));
     }
+    // Its commas would pass for separators, and the codes between two of them for a column.
+    if text.trim_start().starts_with(['{', '['])
+        && serde_json::from_str::<serde::de::IgnoredAny>(&text).is_ok()
+    {
+        return Err(Unclear::new("unreadable", "the file is JSON. Send a text with one code on each line"));
+    }
     let separator = separator(&text).unwrap_or(NO_SEPARATOR);
     let text = without_spaces_before_quotes(&text, separator);
     let mut format = csv::ReaderBuilder::new();
