@@ -162,7 +162,7 @@ const ko = {
     atOnce: '고객에게 바로 적용됩니다.',
   },
   oneLanguage: (lang) =>
-    `지금은 ${lang === 'ko' ? '한국어' : '영어'} 문구를 고치고 있습니다. 다른 언어의 문구는 그대로이며, 콘솔의 언어를 바꾸고 새로고침하면 고칠 수 있습니다.`,
+    `지금은 ${lang === 'ko' ? '한국어' : '영어'} 문구를 고치고 있습니다. 줄을 지우면 다른 언어의 그 줄도 지워집니다. 다른 언어의 문구는 콘솔의 언어를 바꾸고 새로고침하면 고칠 수 있습니다.`,
   afterLastRound: (time) =>
     `마지막 회차가 ${time}에 끝납니다. 종료 시각을 늦춰도 회차는 늘지 않습니다. 시각을 앞당기거나 비워 주세요.`,
   refusals: {
@@ -353,7 +353,7 @@ const en = {
     atOnce: 'It applies to customers at once.',
   },
   oneLanguage: (lang) =>
-    `You are editing the ${lang === 'ko' ? 'Korean' : 'English'} texts. The others stay. To edit them, switch the console’s language and reload.`,
+    `You are editing the ${lang === 'ko' ? 'Korean' : 'English'} texts. The others stay, unless you delete their line. To edit them, switch the console’s language and reload.`,
   afterLastRound: (time) =>
     `The last round ends on ${time}, and a later closing time adds no round. Choose an earlier time, or clear it.`,
   refusals: {
