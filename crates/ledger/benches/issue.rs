@@ -5,17 +5,24 @@
 //!
 //! Every coupon includes its outbox row, its window and the position of the partition. Batches are committed one after
 //! the other. For comparison, the fastest plain way of the same database inserts the same rows of coupons and outbox, in
-//! transactions of the same size, without any checks.
+//! transactions of the same size, without any checks. A third way adds the claims of each batch, as a shared ledger keeps them.
 
 mod plain;
 
 use std::{env, sync::Arc, time::Instant};
 
-use dibs_ledger::{AnyLedger, Change, Coupon, CouponStatus, Ledger, LedgerBatch, ServerOptions};
-use dibs_model::Timestamp;
+use dibs_flow::{CLAIMS_TOPIC, tail::Tail};
+use dibs_keys::Secret;
+use dibs_ledger::{
+    AnyLedger, Change, Coupon, CouponStatus, Ledger, LedgerBatch, ServerOptions, TailChange, Track,
+};
+use dibs_log::batch::BatchBuilder;
+use dibs_model::{Command, Timestamp};
 use dibs_sql::DatabaseUrl;
 
 const BATCHES: [u64; 3] = [100, 1_000, 5_000];
+/// Claims that share a batch of the log.
+const CLAIMS_PER_COMMIT: usize = 20;
 
 fn main() {
     let mut args = env::args().skip(1).filter(|arg| !arg.starts_with("--")).peekable();
@@ -27,8 +34,10 @@ fn main() {
         urls.push(format!("sqlite:{}", folder.path().join("ledger.db").display()));
     }
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-    println!("| database | coupons a transaction | Dibs, coupons/s | plain inserts, coupons/s | ratio |");
-    println!("| --- | ---: | ---: | ---: | ---: |");
+    println!(
+        "| database | coupons a transaction | Dibs, coupons/s | plain inserts, coupons/s | ratio | time with the log's end |"
+    );
+    println!("| --- | ---: | ---: | ---: | ---: | ---: |");
     for url in &urls {
         for batch in BATCHES {
             // Small transactions are slow, so fewer coupons are enough.
@@ -38,27 +47,62 @@ fn main() {
     }
 }
 
-/// Alternates between both ways, because the speed of a machine changes. Prints the medians of three runs.
+#[derive(Clone, Copy, Debug)]
+enum Way {
+    Dibs,
+    WithTail,
+    Plain,
+}
+
+/// Alternates between the ways, because the speed of a machine changes. Prints the medians of five runs.
 async fn compare(url: &str, coupons: u64, size: u64) {
-    let (mut ours, mut plain) = (Vec::new(), Vec::new());
-    for run in 0..3 {
-        for (is_plain, rates) in [(false, &mut ours), (true, &mut plain)] {
-            let place = place(url, &format!("b{size}_{run}_{is_plain}"));
-            let batches: Vec<LedgerBatch> =
+    let mut rates = [Vec::new(), Vec::new(), Vec::new()];
+    for run in 0..5 {
+        for (way, rates) in [Way::Dibs, Way::WithTail, Way::Plain].into_iter().zip(&mut rates) {
+            let place = place(url, &format!("b{size}_{run}_{}", way as u8));
+            let mut batches: Vec<LedgerBatch> =
                 (0..coupons / size).map(|n| batch(1, n * size, (n + 1) * size)).collect();
-            let seconds =
-                if is_plain { plain::insert(&place, &batches).await } else { issue(&place, &batches).await };
+            if let Way::WithTail = way {
+                batches.iter_mut().for_each(add_claims);
+            }
+            let seconds = match way {
+                Way::Plain => plain::insert(&place, &batches).await,
+                Way::Dibs | Way::WithTail => issue(&place, &batches).await,
+            };
             rates.push(coupons as f64 / seconds);
             plain::clean_up(&place).await;
         }
     }
-    let median = |rates: &mut Vec<f64>| {
+    let [ours, with_tail, plain] = rates.map(|mut rates| {
         rates.sort_by(f64::total_cmp);
         rates[rates.len() / 2]
-    };
-    let (ours, plain) = (median(&mut ours), median(&mut plain));
+    });
     let database = url.split(':').next().unwrap_or_default();
-    println!("| {database} | {size} | {ours:.0} | {plain:.0} | {:.2} |", ours / plain);
+    println!(
+        "| {database} | {size} | {ours:.0} | {plain:.0} | {:.2} | {:.2} |",
+        ours / plain,
+        ours / with_tail
+    );
+}
+
+/// Adds the records of the coupons. Each has a random request key, which does not compress.
+fn add_claims(batch: &mut LedgerBatch) {
+    let mut bytes = Vec::new();
+    for group in batch.changes.chunks(CLAIMS_PER_COMMIT) {
+        let mut records = BatchBuilder::new();
+        for (offset, change) in group {
+            let Change::Issued(coupon) = change else { continue };
+            let key = format!("{:016x}{:016x}", scramble(!offset), scramble(offset << 32));
+            records.push(
+                Some(coupon.campaign.as_bytes()),
+                Some(&Command::claim(&*coupon.user, &*key).to_json()),
+            );
+        }
+        bytes.extend(records.finish(group[0].0 as i64));
+    }
+    let track = Track { topic: CLAIMS_TOPIC.into(), partition: 0 };
+    let piece = Tail::new(&Secret::new([1; 32]), 0).seal(&track, batch.from..batch.to, &bytes);
+    batch.tail.push((track, TailChange::Put(piece)));
 }
 
 /// Returns the URL of new tables, so that every run starts empty.
