@@ -33,6 +33,8 @@ pub enum Rule {
     KeyNamesOneRequest,
     /// The event of a coupon that returns unused names its end as the canceller.
     ExpiryIsNamed,
+    /// A recovered reservation that ends keeps its unit unsold, because its confirmation may be lost too.
+    LostReservationsStay,
 }
 
 impl Rule {
@@ -46,7 +48,7 @@ impl Rule {
             Rule::SecondChance | Rule::CodeComesWithCoupon => 3,
             Rule::CouponsAreUsable | Rule::Safeguards | Rule::NumberedEntries | Rule::OwnBeacon => 5,
             Rule::Allotment => 6,
-            Rule::KeyNamesOneRequest | Rule::ExpiryIsNamed => 7,
+            Rule::KeyNamesOneRequest | Rule::ExpiryIsNamed | Rule::LostReservationsStay => 7,
         }
     }
 }

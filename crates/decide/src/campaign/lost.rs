@@ -2,7 +2,7 @@
 
 use alloc::collections::BTreeMap;
 
-use dibs_model::{CodeSource, LostRanks, LostWin, Offset, Rank, Timestamp, Verdict};
+use dibs_model::{CodeSource, LostRanks, LostWin, Offset, Rank, Rule, Timestamp, Verdict};
 
 use super::{Campaign, history::ChangeKind};
 use crate::{
@@ -114,7 +114,13 @@ impl Campaign {
         Verdict::Done
     }
 
-    /// Adds what the log lacks of a win. It takes nothing back, so it can be repeated.
+    /// Keeps the units of a recovered reservation that has ended.
+    pub(super) fn withhold_if_lost(&mut self, rank: Rank) {
+        if self.lost_offset(rank).is_some() && self.spec().has(Rule::LostReservationsStay) {
+            self.lost.withheld = (self.lost.withheld + self.units_of(rank)).min(self.uncertain_units());
+        }
+    }
+
     /// The units that the stock lacks for a lost win. `None` if the win has its coupon.
     pub(super) fn check_recovery(&self, lost: &LostWin, now: Timestamp) -> Result<Option<u64>, Verdict> {
         let rank = lost.rank;
@@ -146,6 +152,7 @@ impl Campaign {
         if self.winners.get(lost.rank).is_some() { self.units_of(lost.rank) } else { lost.quantity().into() }
     }
 
+    /// Adds what the log lacks of a win. It takes nothing back, so it can be repeated.
     pub(super) fn recover(
         &mut self,
         context: Context<'_>,

@@ -206,6 +206,9 @@ impl Campaign {
         self.uncount(rank);
         self.winners.set(rank, status, None);
         self.count(rank);
+        if !issued {
+            self.withhold_if_lost(rank);
+        }
         emit(Event::Release { rank, issued });
     }
 

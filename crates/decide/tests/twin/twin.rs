@@ -24,6 +24,7 @@ struct TwinWin {
     status: Status,
     won_at: i64,
     is_reminded: bool,
+    is_recovered: bool,
     deadline: i64,
     extended: Option<i64>,
     sender: Option<String>,
@@ -144,6 +145,7 @@ impl Twin {
             status,
             won_at,
             is_reminded: false,
+            is_recovered: false,
             deadline,
             extended: None,
             sender: None,
@@ -629,8 +631,7 @@ impl Twin {
             Status::Expired => Verdict::Expired { rank: i as u32 + 1 },
             Status::Cancelled => Verdict::Cancelled,
             Status::Reserved | Status::Won => {
-                self.wins[i].status = Status::Cancelled;
-                self.serve_waitlist();
+                self.end_win(i, Status::Cancelled);
                 Verdict::Cancelled
             }
         }
@@ -639,8 +640,7 @@ impl Twin {
     fn expire(&mut self, i: usize) -> Verdict {
         match self.wins.get(i) {
             Some(win) if self.is_overdue(win) => {
-                self.wins[i].status = Status::Expired;
-                self.serve_waitlist();
+                self.end_win(i, Status::Expired);
                 Verdict::Expired { rank: i as u32 + 1 }
             }
             _ => Verdict::NotExpired,

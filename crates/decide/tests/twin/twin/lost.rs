@@ -11,6 +11,15 @@ impl Twin {
         self.stock - self.wins.iter().filter(has_coupon).count() as u64
     }
 
+    pub(super) fn end_win(&mut self, i: usize, status: Status) {
+        let may_be_paid = self.wins[i].is_recovered && self.wins[i].status == Status::Reserved;
+        self.wins[i].status = status;
+        if may_be_paid && self.spec.as_ref().unwrap().rules >= 7 {
+            self.withheld = (self.withheld + 1).min(self.uncertain());
+        }
+        self.serve_waitlist();
+    }
+
     pub(super) fn set_aside(&mut self, spec: &CampaignSpec, LostRanks { to, wait }: LostRanks) -> Verdict {
         let ranks = (to as usize).saturating_sub(self.wins.len());
         if ranks > 0 && spec.codes == CodeSource::Imported {
@@ -81,8 +90,12 @@ impl Twin {
     fn add_lost_win(&mut self, lost: &LostWin) {
         let i = lost.rank as usize - 1;
         self.leave_waitlist(&lost.user);
-        let mut win =
-            TwinWin { status: Status::Reserved, won_at: lost.claimed_at, ..self.new_win(&lost.user, "") };
+        let mut win = TwinWin {
+            status: Status::Reserved,
+            won_at: lost.claimed_at,
+            is_recovered: true,
+            ..self.new_win(&lost.user, "")
+        };
         let later = self.wins[i..]
             .iter()
             .filter(|later| later.status == Status::Reserved && later.extended.is_none());
