@@ -24,6 +24,8 @@ pub struct Host {
     pub misfit: Misfit,
     /// Whether that table takes the whole life of a coupon. `None` without such a table.
     pub inspect_table: OfCoupon<Option<Result<(), String>>>,
+    /// Whether only the coupons of campaigns with `data` get rows there.
+    pub table_needs_data: bool,
     /// Whether that table would refuse to cancel a coupon.
     pub is_kept_in_shop: OfCoupon<Result<bool, String>>,
     /// Free bytes on the disk of the log.

@@ -304,15 +304,38 @@ fn a_table_that_cannot_show_a_cancellation_keeps_its_coupons() {
 
 #[test]
 fn an_undo_leaves_the_use_that_the_shop_has_recorded() {
-    let shop = Shop::open(&format!("{}\nused_at = \"redeemed_at\"", SHAPES[1].settings));
-    shop.api().post("/v1/campaigns", &json!({ "id": "c", "stock": 1 })).expect_status(201);
-    let code = shop.win("c", "kim");
-    shop.db.execute_batch("UPDATE wallet SET state = 'USED', used_at = 5").unwrap();
-    for action in ["redeem", "unredeem"] {
-        shop.api().post(&format!("/v1/coupons/{code}/{action}"), &json!({ "by": "till" })).expect_status(200);
-        shop.api().advance(0);
+    for time in ["5", "NULL"] {
+        let shop = Shop::open(&format!("{}\nused_at = \"redeemed_at\"", SHAPES[1].settings));
+        shop.api().post("/v1/campaigns", &json!({ "id": "c", "stock": 1 })).expect_status(201);
+        let code = shop.win("c", "kim");
+        shop.db.execute_batch(&format!("UPDATE wallet SET state = 'USED', used_at = {time}")).unwrap();
+        for action in ["redeem", "unredeem"] {
+            shop.api()
+                .post(&format!("/v1/coupons/{code}/{action}"), &json!({ "by": "till" }))
+                .expect_status(200);
+            shop.api().advance(0);
+        }
+        as_customer(&shop.api(), "kim", "c/claims/me/cancel").expect_problem(409, "in_use");
     }
-    as_customer(&shop.api(), "kim", "c/claims/me/cancel").expect_problem(409, "in_use");
+}
+
+#[test]
+fn the_checks_warn_of_a_campaign_whose_coupons_get_no_rows() {
+    let shop = Shop::open(&format!("{}\ncode = \"data.policy\"", SHAPES[0].settings));
+    let mapped = json!({ "id": "mapped", "stock": 1, "data": { "policy": 1 } });
+    for (id, campaign, warns) in
+        [("plain", json!({ "id": "plain", "stock": 1 }), true), ("mapped", mapped, false)]
+    {
+        shop.api().post("/v1/campaigns", &campaign).expect_status(201);
+        let checks = shop.api().get_as_admin(&format!("/v1/campaigns/{id}/checks")).expect_status(200);
+        let check = checks["checks"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .find(|check| check["name"] == "coupon_table")
+            .unwrap();
+        assert_eq!((&check["ok"], check["warning"] == true), (&json!(true), warns), "{check}");
+    }
 }
 
 #[test]

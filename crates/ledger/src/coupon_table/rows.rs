@@ -234,8 +234,7 @@ impl TableLayout {
 
     /// Whether a coupon belongs into the table. If a column needs `data`, campaigns without it have other purposes.
     pub(super) fn takes(&self, coupon: &Coupon) -> bool {
-        let needs_data = |column: &Column| matches!(column.source, Source::Data | Source::Member(_));
-        coupon.data.is_some() || !self.columns.iter().any(needs_data)
+        coupon.data.is_some() || !self.columns.iter().any(|column| column.source.is_of_data())
     }
 
     pub(super) fn cells(&self, coupon: &Coupon) -> Result<Vec<Cell>, String> {

@@ -85,6 +85,10 @@ const SOURCES: &str = "\"user\", \"campaign\", \"rank\", \"code\", \"status\", \
 const ALLOCATION_SIZE: u32 = 50;
 
 impl Source {
+    pub(super) fn is_of_data(&self) -> bool {
+        matches!(self, Source::Data | Source::Member(_))
+    }
+
     fn parse(given: &Json) -> Option<Source> {
         let Json::Object(members) = given else { return Source::from_name(given.as_str()?) };
         let has_only = |names: &[&str]| {
@@ -199,6 +203,11 @@ impl CouponTable {
     /// Whether the shop can record a use in a column that Dibs knows.
     pub fn has_state(&self) -> bool {
         self.columns.iter().any(|(_, source)| source.is_of_state())
+    }
+
+    /// Whether only the coupons of campaigns with `data` get rows.
+    pub fn needs_data(&self) -> bool {
+        self.columns.iter().any(|(_, source)| source.is_of_data())
     }
 }
 

@@ -108,10 +108,13 @@ impl TableLayout {
             let own = [Some(issued), cancelled.as_ref(), redeemed.as_ref().filter(|_| !was_unused)];
             stored.is_some() && !own.into_iter().any(|label| column.has_label(stored, label))
         };
+        let shows_redemption = self.status(row).is_some_and(|(column, stored)| {
+            matches!(&column.source, Source::Status { redeemed, .. } if column.has_label(stored, redeemed.as_ref()))
+        });
         let is_foreign_time = |(column, stored): (&Column, &Cell)| {
             let before = || Coupon { redeemed_at: update.was.1, ..update.coupon.clone() };
             column.source == Source::RedeemedAt
-                && stored.is_some()
+                && (stored.is_some() || shows_redemption)
                 && column.cell(&before(), &Members::default()).is_ok_and(|own| own != *stored)
         };
         self.status(row).is_some_and(is_foreign_status)

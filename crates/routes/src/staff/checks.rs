@@ -38,6 +38,8 @@ const BACKUP_SECONDS: u32 = 26 * 3_600;
 /// Most reasons whose refused events are counted.
 const CAUSES: usize = 1_000;
 
+const NO_ROWS: &str = "this campaign has no data, so its coupons get no rows in the table";
+
 /// What a check has found.
 enum Finding {
     Opening {
@@ -80,6 +82,8 @@ enum Finding {
     Events(Events),
     /// Only with a coupon table: what it would refuse.
     CouponTable(Result<(), String>),
+    /// Instead of it: the table takes only campaigns with `data`, and this one has none.
+    NoRows,
     /// Only if customers can cancel with their own login, at any time.
     Cancellation,
     /// Only with JWTs.
@@ -134,7 +138,7 @@ impl Finding {
             Finding::Login(health) => !matches!(health, LoginHealth::Refusing(_)),
             Finding::Beacon(ref answer) => !matches!(answer, Some(Err(_))),
             Finding::Issuing { failure, .. } => failure.is_none(),
-            Finding::Backup(_) | Finding::Protections { .. } => true,
+            Finding::Backup(_) | Finding::Protections { .. } | Finding::NoRows => true,
             Finding::Cancellation | Finding::Claimers { .. } | Finding::Events(Events::Off) => true,
             Finding::Disk(Err(_)) | Finding::Database(Err(_)) | Finding::Events(Events::Unknown(_)) => false,
         }
@@ -149,6 +153,7 @@ impl Finding {
             Finding::Cancellation
             | Finding::Login(LoginHealth::Untested)
             | Finding::Beacon(None)
+            | Finding::NoRows
             | Finding::Issuing { .. }
             | Finding::Protections { .. } => true,
             _ => false,
@@ -165,6 +170,7 @@ impl Finding {
         let warning = ok && self.is_doubtful();
         let (name, value) = match self {
             Finding::CouponTable(fit) => (CheckName::CouponTable, CheckValue { error: fit.err(), ..none }),
+            Finding::NoRows => (CheckName::CouponTable, CheckValue { error: Some(NO_ROWS.into()), ..none }),
             Finding::Cancellation => {
                 (CheckName::Cancellation, CheckValue { is_unlimited: Some(true), ..none })
             }
@@ -272,10 +278,14 @@ pub(crate) async fn show(
         log(&app),
         Finding::Events(events(&app).await),
     ]);
+    let has_no_rows = largest.data.is_none() && app.host.table_needs_data;
     let inspecting = tokio::time::timeout(TABLE_TIMEOUT, (app.host.inspect_table)(largest));
     let (inspected, beacon) = tokio::join!(inspecting, beacon(&app, draw));
     let unanswered = |_| Some(Err(format!("no answer within {} s", TABLE_TIMEOUT.as_secs())));
-    findings.extend(inspected.unwrap_or_else(unanswered).map(Finding::CouponTable));
+    findings.extend(inspected.unwrap_or_else(unanswered).map(|fit| match fit {
+        Ok(()) if has_no_rows => Finding::NoRows,
+        fit => Finding::CouponTable(fit),
+    }));
     let has_logins = matches!(app.users, UserSource::Header(_) | UserSource::Jwt(_));
     findings.extend((is_cancellable && has_logins).then_some(Finding::Cancellation));
     let backup = (!app.flow.is_in_cluster()).then(|| Finding::Backup((app.host.last_backup)()));
