@@ -422,6 +422,11 @@ impl Trusted {
         provider::install();
         let named = Vec::from_iter(keys.iter().filter_map(|key| key.issuer.as_deref()));
         let has_several = named.iter().any(|name| *name != named[0]);
+        if has_several && issuer.is_none() {
+            tracing::warn!(
+                "the keys of JWTs name several issuers, whose users share their ids. To keep them apart, list them in --jwt-issuer"
+            );
+        }
         let with_validation = |key| {
             let validation = token::validation(&key, has_several, issuer, audience);
             (key, validation)

@@ -68,7 +68,7 @@ fn verifying(jwk: &Value) -> anyhow::Result<Option<Key>> {
         "its algorithm does not fit its kind"
     );
     // Microsoft Entra publishes a template for the keys that all its tenants share.
-    let issuer = jwk["issuer"].as_str().filter(|issuer| !issuer.contains('{')).map(Into::into);
+    let issuer = text(jwk, "issuer")?.filter(|issuer| !issuer.contains('{')).map(Into::into);
     Ok(Some(Key { id: text(jwk, "kid")?.map(Into::into), issuer, ..Key::new(algorithm, material)? }))
 }
 

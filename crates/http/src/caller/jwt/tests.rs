@@ -338,6 +338,7 @@ fn a_refusal_names_the_claim() {
         ("exp", json!([LATER]), "the JWT has no exp, or it is not a number"),
         ("nbf", json!(LATER), "the JWT is not valid yet"),
         ("nbf", json!({"at": 1}), "the JWT's nbf is not a number"),
+        ("exp", json!(1_700_000_000_000_u64), "the JWT has expired"),
         ("iss", json!("other"), "the JWT is from another issuer (iss)"),
         ("iss", json!(null), "the JWT is from another issuer (iss)"),
         ("aud", json!(["other"]), "the JWT is for another audience (aud)"),

@@ -96,6 +96,9 @@ impl<'t> Token<'t> {
                 Err(error) if matches!(error.kind(), ErrorKind::InvalidSignature) => refusal = reason(&error),
                 // Two issuers can publish the same key.
                 Err(error) if matches!(error.kind(), ErrorKind::InvalidIssuer) => refusal = reason(&error),
+                Ok(claims) if claims.expires() + LEEWAY < jsonwebtoken::get_current_timestamp() => {
+                    return Err(reason(&ErrorKind::ExpiredSignature.into()));
+                }
                 decoded => return decoded.map_err(|error| reason(&error)),
             }
         }
@@ -199,9 +202,12 @@ impl Claims {
         insecure_decode_claims(token).map_err(|error| reason(&error))
     }
 
-    /// `exp`, rounded down.
+    /// `exp`, rounded down. JavaScript's `Date.now()` and Java's `getTime()` give ms, which would never pass as seconds.
     pub(super) fn expires(&self) -> u64 {
-        self.exp.as_f64().unwrap_or_default() as u64
+        /// The year 2001 in ms, and the year 33658 in seconds.
+        const FIRST_MS: u64 = 1_000_000_000_000;
+        let exp = self.exp.as_f64().unwrap_or_default() as u64;
+        if exp < FIRST_MS { exp } else { exp / 1_000 }
     }
 
     /// The (first) audience. `None` if the token is for everybody.
