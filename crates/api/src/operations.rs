@@ -133,14 +133,25 @@ pub struct RefusedCoupon {
 pub struct TakeOver {
     /// When a server started on the copy.
     pub restored_at: Option<Time>,
-    /// The log has everything up to this time. Any later write may be missing.
+    /// Any write from this time until the restore may be missing.
     pub complete_until: Option<Time>,
+    /// The restores before it, oldest first. Absent if there were none.
+    pub earlier: Option<Vec<EarlierRestore>>,
     /// Whether the log has every win that the ledger knows.
     pub ledger_compared: Option<bool>,
     /// The campaigns that may lack wins, ordered by ID.
     pub campaigns: Vec<UnsettledCampaign>,
     /// Use as `after` for the next page. Absent on the last page.
     pub next: Option<String>,
+}
+
+/// A restore before the latest one. Any write between its two times may be missing.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct EarlierRestore {
+    /// The beginning of the gap.
+    pub complete_until: Time,
+    /// When a server started on the copy.
+    pub restored_at: Time,
 }
 
 /// A campaign that may lack wins.

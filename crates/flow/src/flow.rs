@@ -30,7 +30,7 @@ use crate::{
     decider,
     error::FlowError,
     heartbeat::Heartbeat,
-    identity::{Mismatch, compare_unnamed},
+    identity::{CompareError, Mismatch, compare_unnamed},
     intake::CommandError,
     issuer::{IssueError, Issuer, IssuerStorage, Issuing, Sharing},
     issuing::Issuers,
@@ -198,9 +198,16 @@ impl Flow {
     }
 
     /// For a ledger that a standby can use too. The issuers keep the end of the log in it, and leave it to a server that is alive.
+    /// With `may_discard`, they delete the records that this log lacks.
     #[must_use]
-    pub fn with_shared_ledger(self, tail: Tail, heartbeat: Arc<Heartbeat>) -> Flow {
-        Flow { sharing: Some(Arc::new(Sharing::new(&self.store, tail, heartbeat))), ..self }
+    pub fn with_shared_ledger(self, tail: Tail, heartbeat: Arc<Heartbeat>, may_discard: bool) -> Flow {
+        Flow { sharing: Some(Arc::new(Sharing::new(&self.store, tail, heartbeat, may_discard))), ..self }
+    }
+
+    /// Why this server must leave a shared ledger alone: another one is alive, or it has records that this log lacks.
+    pub async fn find_obstacle<L: Ledger>(&self, ledger: &L) -> Result<Option<Mismatch>, CompareError> {
+        let Some(sharing) = &self.sharing else { return Ok(None) };
+        sharing.find_obstacle(ledger, None).await
     }
 
     /// Lets the data folder remember whether its ledger keeps the end of the log.

@@ -75,6 +75,13 @@ pub enum Mismatch {
          again, restore a new backup of that server into an empty folder"
     )]
     TakenOver(i64),
+    /// The ledger keeps records that the log lacks, and nobody has given them up.
+    #[error(
+        "the ledger keeps records of {0} that this log lacks, and the log has gone on without them, as in a drill. Nothing was \
+         changed. Restore the copy again into an empty folder, which then gets them. For an older snapshot of the disk, run \
+         `dibs take-over declare` first. See docs/backup.md"
+    )]
+    Records(Box<str>),
     /// Another server writes its heartbeat to the ledger.
     #[error(
         "another server is using this ledger right now: {0}. Nothing was changed. To take over, stop that server, or add --displace. \
@@ -126,6 +133,7 @@ impl Mismatch {
             }
             Mismatch::Installation { .. }
             | Mismatch::TakenOver(_)
+            | Mismatch::Records(_)
             | Mismatch::Alive(_)
             | Mismatch::Partition(_) => None,
         }

@@ -142,6 +142,8 @@ pub(crate) struct ServerConfig {
     /// SCRAM users to create, in the format of Kafka's `--add-scram`.
     pub(crate) kafka_users: Vec<Redacted>,
     pub(crate) ledger: LedgerUrl,
+    /// Its URL with schema and other parameters, but without a password.
+    pub(crate) ledger_name: String,
     /// Whether no setting has named it.
     pub(crate) has_default_ledger: bool,
     pub(crate) ledger_server: ServerOptions,
@@ -200,6 +202,8 @@ impl ServerConfig {
             bail!("--idle-ms, --body-ms and --import-ms must be at least 1");
         }
         let ledger = settings.ledger.as_ref().expect("has a default").url()?;
+        let ledger_name =
+            dibs_sql::without_password(settings.ledger.as_ref().expect("has a default").reveal());
         let events = events::config(&settings)?;
         let ledger_server = ledger_options(&settings, events.is_some())?;
         let table_file = settings.coupon_table.as_deref().filter(|file| file.as_os_str() != "off");
@@ -225,6 +229,7 @@ impl ServerConfig {
             kafka_settings,
             kafka_users,
             ledger,
+            ledger_name,
             has_default_ledger: settings.has_default_ledger,
             ledger_server,
             events,

@@ -108,8 +108,8 @@ fn open_unconverted(folder: &Path, config: StoreConfig) -> anyhow::Result<Arc<St
     Ok(store)
 }
 
-/// Opens a data folder, also if `dibs erase` has not finished in it.
-fn open_while_converted(folder: &Path, config: StoreConfig) -> anyhow::Result<Arc<Store>> {
+/// Creates a data folder, unless it exists.
+pub(crate) fn create_folder(folder: &Path) -> anyhow::Result<DiskStorage> {
     if folder.starts_with("~") {
         bail!(
             "{} is not your home folder: a shell replaces ~ only at the start of an argument, and files and variables \
@@ -118,8 +118,12 @@ fn open_while_converted(folder: &Path, config: StoreConfig) -> anyhow::Result<Ar
         );
     }
     dibs_backup::prepare_folder(folder)?;
-    let storage = DiskStorage::new(folder)
-        .with_context(|| format!("cannot use the data folder {}", folder.display()))?;
+    DiskStorage::new(folder).with_context(|| format!("cannot use the data folder {}", folder.display()))
+}
+
+/// Opens a data folder, also if `dibs erase` has not finished in it.
+fn open_while_converted(folder: &Path, config: StoreConfig) -> anyhow::Result<Arc<Store>> {
+    let storage = create_folder(folder)?;
     let store = Store::open(Arc::new(storage), config)
         .with_context(|| format!("cannot open the log in {}", folder.display()))?;
     let store = Arc::new(store);

@@ -68,6 +68,11 @@ pub(crate) fn check(config: &ServerConfig) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Whether the latest server on the folder has used this shared ledger.
+pub(crate) fn has_same_ledger(config: &ServerConfig) -> bool {
+    std::fs::read_to_string(config.data.join(OTHER_LEDGER_FILE)).is_ok_and(|name| name == config.ledger_name)
+}
+
 pub(crate) fn has_own_ledger(config: &ServerConfig) -> bool {
     // The file may not exist yet.
     let resolved = |file: &Path| file.canonicalize().or_else(|_| std::path::absolute(file)).ok();
@@ -77,7 +82,7 @@ pub(crate) fn has_own_ledger(config: &ServerConfig) -> bool {
 /// Records the ledger and the coupon table of a server whose ledger has not been refused.
 pub(crate) fn note(store: &Store, config: &ServerConfig) -> anyhow::Result<()> {
     let notes = [
-        (OTHER_LEDGER_FILE, (!has_own_ledger(config)).then(|| config.ledger.to_string())),
+        (OTHER_LEDGER_FILE, (!has_own_ledger(config)).then(|| config.ledger_name.clone())),
         (COUPON_TABLE_FILE, config.coupon_table_file.as_ref().map(|file| file.display().to_string())),
     ];
     for (name, text) in notes {

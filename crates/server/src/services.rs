@@ -35,7 +35,7 @@ use crate::{
     ledger::{check_table_for_tests, open_ledger},
     memory,
     presses::PressThread,
-    take_over::{TakeOver, heartbeat_of, take_over_copy},
+    take_over::{SharedLedger, TakeOver, prepare_folder},
     test_clock::TimedParts,
 };
 
@@ -71,7 +71,8 @@ impl Services {
         erasures: Arc<ErasureQueue>,
         stopped: watch::Receiver<bool>,
     ) -> anyhow::Result<Services> {
-        let (store, heartbeat) = open_folder(&config).await?;
+        let (store, shared) = open_folder(&config).await?;
+        let heartbeat = shared.as_ref().map(|shared| shared.heartbeat.clone());
         let secret = data::load_secret(&store, config.secret.clone())?;
         let ledger =
             Arc::new(open_ledger(&config.ledger, &config.ledger_server, config.coupon_table.clone())?);
@@ -82,7 +83,7 @@ impl Services {
         };
         let flow = Arc::new(match &cluster {
             Some(cluster) => Flow::start_in_cluster(store.clone(), cluster.clone(), &secret, &config.flow)?,
-            None => start_flow(&store, &secret, heartbeat.clone(), &config)?,
+            None => start_flow(&store, &secret, shared, &config)?,
         });
         cluster.iter().for_each(|cluster| cluster.attach(&flow));
         tokio::spawn(watch_clock(flow.clone(), stopped.clone()));
@@ -211,8 +212,8 @@ impl Services {
     }
 }
 
-/// Opens the data folder, unless the clock or the settings do not fit it. A shared ledger gets a heartbeat.
-async fn open_folder(config: &ServerConfig) -> anyhow::Result<(Arc<Store>, Option<Arc<Heartbeat>>)> {
+/// Opens the data folder, unless the clock or the settings do not fit it.
+async fn open_folder(config: &ServerConfig) -> anyhow::Result<(Arc<Store>, Option<SharedLedger>)> {
     let (folder, wants_test_clock) = (&config.data, config.flow.has_test_clock);
     memory::check(config).context(InvalidConfig)?;
     check_start(folder, config.confirmed_time)?;
@@ -227,35 +228,31 @@ async fn open_folder(config: &ServerConfig) -> anyhow::Result<(Arc<Store>, Optio
         check_table_for_tests(&config.ledger, password, table).await.context(InvalidConfig)?;
     }
     eraser_of(config).finish_interrupted().await?;
-    let heartbeat = if dibs_backup::may_lack_end(folder) && config.cluster.is_none() {
-        take_over_copy(config).await?
-    } else {
-        None
-    };
+    let shared = prepare_folder(config).await?;
     let store = match config.cluster {
         Some(_) => data::open_copy(folder)?,
         None => data::open(folder, config.kafka.topic_defaults())?,
     };
     data::check_kind(&store, folder, wants_test_clock)?;
     note_time(&store);
-    Ok((store, if heartbeat.is_some() { heartbeat } else { heartbeat_of(config)? }))
+    Ok((store, shared))
 }
 
 /// Starts the pipeline on the log in the data folder.
 fn start_flow(
     store: &Arc<Store>,
     secret: &Secret,
-    heartbeat: Option<Arc<Heartbeat>>,
+    shared: Option<SharedLedger>,
     config: &ServerConfig,
 ) -> anyhow::Result<Flow> {
     let flow = Flow::start(store.clone(), secret, &config.flow)?
         .with_publisher(publisher(store, config.events.as_ref()));
-    Ok(match heartbeat {
-        Some(heartbeat) => {
-            flow.with_shared_ledger(Tail::new(secret, Conversion::of(&config.data).count()?), heartbeat)
-        }
-        None => flow,
-    })
+    let Some(SharedLedger { heartbeat, may_discard }) = shared else { return Ok(flow) };
+    Ok(flow.with_shared_ledger(
+        Tail::new(secret, Conversion::of(&config.data).count()?),
+        heartbeat,
+        may_discard,
+    ))
 }
 
 /// Makes sure that log and ledger belong together, and starts the issuers. Returns the task that finishes a take-over.
@@ -267,13 +264,13 @@ async fn start_issuing(
     stopped: watch::Receiver<bool>,
 ) -> anyhow::Result<Option<JoinHandle<()>>> {
     let is_single = !flow.is_in_cluster();
-    let has_lost_end = check_ledger(&config.ledger, ledger, heartbeat.as_deref(), flow).await?;
-    if let Some(heartbeat) = heartbeat.clone() {
+    let has_lost_end = check_ledger(&config.ledger, ledger, flow).await?;
+    if let Some(heartbeat) = heartbeat {
         let (ledger, stopped) = (ledger.clone(), stopped.clone());
         tokio::spawn(async move { heartbeat.run(&*ledger, stopped).await });
     }
     let take_over =
-        TakeOver { flow: flow.clone(), ledger: ledger.clone(), heartbeat, missing_wins: config.missing_wins };
+        TakeOver { flow: flow.clone(), ledger: ledger.clone(), missing_wins: config.missing_wins };
     let task = if is_single { take_over.start(has_lost_end, stopped).await? } else { None };
     memory::note(flow.store(), config)?;
     flow.note_tail().context("cannot note the ledger in the data folder")?;
@@ -359,21 +356,14 @@ fn auditor(flow: Arc<Flow>, ledger: Arc<AnyLedger>) -> Auditor {
 ///
 /// Examples are a file that is no database, tables of a newer version, and coupons that are not in the log. If the
 /// ledger is only unavailable, the server starts without it, because claims are decided from the log.
-async fn check_ledger(
-    url: &LedgerUrl,
-    ledger: &AnyLedger,
-    heartbeat: Option<&Heartbeat>,
-    flow: &Flow,
-) -> anyhow::Result<bool> {
+async fn check_ledger(url: &LedgerUrl, ledger: &AnyLedger, flow: &Flow) -> anyhow::Result<bool> {
     let reason = match tokio::time::timeout(LEDGER_OPEN_TIMEOUT, ledger.ready()).await {
         Ok(Ok(())) => match flow.check_ledger(ledger).await? {
             _ if flow.was_replaced() => format!("{url} cannot be read"),
             has_lost_end => {
                 // The issuers look again if the ledger fails meanwhile.
-                if let Some(heartbeat) = heartbeat
-                    && let Ok(Some(rival)) = heartbeat.find_rival(ledger).await
-                {
-                    bail!(rival);
+                if let Ok(Some(obstacle)) = flow.find_obstacle(ledger).await {
+                    bail!(obstacle);
                 }
                 return Ok(has_lost_end);
             }
@@ -391,7 +381,8 @@ async fn check_ledger(
         );
     }
     tracing::warn!(
-        "the ledger is not available: {reason}. Claims are decided without it, and their coupons are written later"
+        "the ledger is not available: {reason}. Claims are decided without it, and their coupons are written later. If a \
+         standby has taken over meanwhile, stop this server"
     );
     Ok(false)
 }

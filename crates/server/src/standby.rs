@@ -30,8 +30,8 @@ pub(crate) struct LedgerAway;
 impl fmt::Display for LedgerAway {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(
-            "this copy answers nothing until its ledger is available, which has the end of its log. To continue without that, restart \
-             with --missing-wins N",
+            "this copy answers nothing until its ledger is available, which has the end of its log. A restart with --missing-wins N \
+             continues at once, and loses the changes, orders, revoked keys and erasures since the copy for good",
         )
     }
 }
@@ -85,8 +85,9 @@ impl Standby<'_> {
         match records.compare(copy, read_test_clock(copy)?.is_none().then_some(now)).await? {
             Fit::Continued => Ok(origin.is_named()),
             Fit::Gap(what) if !self.accepts_gap => bail!(
-                "neither this copy nor the ledger has {what}. The ledger keeps records for {KEPT_DAYS} days. Nothing was changed. \
-                 Restore a newer copy. If there is none, start with --missing-wins N: only coupons come back then. See docs/backup.md"
+                "neither this copy nor the ledger has {what}. The copy is older than {KEPT_DAYS} days, or the ledger was rebuilt or \
+                 restored since. Nothing was changed. Restore a newer copy. If there is none, start with --missing-wins N: only \
+                 coupons come back then. See docs/backup.md"
             ),
             Fit::NoRecords | Fit::Gap(_) => {
                 tracing::warn!(
@@ -102,7 +103,8 @@ impl Standby<'_> {
                     .with_context(|| format!("cannot write {}", file.display()))?;
                 bail!(
                     "another server has taken over from an earlier copy, and the ledger lacks the end of this one. Log and ledger are \
-                     unchanged. Start that server again, or one on its copy. Then give it the {} wins of this copy: \
+                     unchanged. Start that server again, or one on its copy. Repeat the redemptions and changes that it lacks, and \
+                     give it the {} wins of this copy: \
                      dibs take-over receipts {}",
                     receipts.len(),
                     file.display()

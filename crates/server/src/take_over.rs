@@ -23,11 +23,31 @@ pub(crate) const RETRY: Duration = Duration::from_secs(1);
 /// The same after a conflict, which only a person can end.
 const RETRY_AFTER_CONFLICT: Duration = Duration::from_secs(60);
 
-/// The heartbeat of a server whose ledger a standby can use too. The data folder must exist.
-pub(crate) fn heartbeat_of(config: &ServerConfig) -> anyhow::Result<Option<Arc<Heartbeat>>> {
+/// How a server uses a ledger that a standby can use too.
+pub(crate) struct SharedLedger {
+    pub(crate) heartbeat: Arc<Heartbeat>,
+    /// Whether the ledger may lose the records that the log lacks.
+    pub(crate) may_discard: bool,
+}
+
+/// Takes the folder over if it may lack the end of its log. Returns `None` if the ledger is not shared.
+pub(crate) async fn prepare_folder(config: &ServerConfig) -> anyhow::Result<Option<SharedLedger>> {
+    let is_restored = dibs_backup::may_lack_end(&config.data) && config.cluster.is_none();
+    let Some(heartbeat) = heartbeat_of(config)? else {
+        is_restored.then(|| data::record_restore(&config.data, &Clock::default())).transpose()?;
+        return Ok(None);
+    };
+    let is_compared = is_restored && take_over_copy(config, &heartbeat).await?;
+    // A drill has used another ledger. Its flag may be one of production.
+    let is_given_up = config.missing_wins.is_some() && (is_restored || memory::has_same_ledger(config));
+    Ok(Some(SharedLedger { heartbeat, may_discard: is_compared || is_given_up }))
+}
+
+fn heartbeat_of(config: &ServerConfig) -> anyhow::Result<Option<Arc<Heartbeat>>> {
     if config.cluster.is_some() || memory::has_own_ledger(config) {
         return Ok(None);
     }
+    data::create_folder(&config.data)?;
     // The lock of the folder allows one server at a time.
     let folder = config.data.metadata().with_context(|| format!("cannot read {}", config.data.display()))?;
     let (machine, path) = (rustix::system::uname(), std::path::absolute(&config.data)?);
@@ -35,18 +55,15 @@ pub(crate) fn heartbeat_of(config: &ServerConfig) -> anyhow::Result<Option<Arc<H
     Ok(Some(Arc::new(Heartbeat::new(&holder, config.displaces))))
 }
 
-/// Takes over a folder that may lack the end of its log. Returns the heartbeat, if it has shown that no other server is alive.
-pub(crate) async fn take_over_copy(config: &ServerConfig) -> anyhow::Result<Option<Arc<Heartbeat>>> {
+/// Returns whether the copy was compared with the ledger.
+async fn take_over_copy(config: &ServerConfig, heartbeat: &Heartbeat) -> anyhow::Result<bool> {
     let (folder, clock) = (&*config.data, Clock::default());
-    let Some(heartbeat) = heartbeat_of(config)? else {
-        return data::record_restore(folder, &clock).map(|()| None);
-    };
     let ledger = open_ledger(&config.ledger, &config.ledger_server, config.coupon_table.clone())?;
     let standby = Standby {
         folder,
         ledger: &ledger,
         secret: config.secret.clone(),
-        heartbeat: &heartbeat,
+        heartbeat,
         has_event_topic: config.events.as_ref().is_some_and(|events| !is_webhook(&events.to)),
         accepts_gap: config.missing_wins.is_some(),
         clock: clock.clone(),
@@ -67,9 +84,9 @@ pub(crate) async fn take_over_copy(config: &ServerConfig) -> anyhow::Result<Opti
                 "{}. This copy continues without the records in the ledger",
                 crate::message(&error)
             );
-            data::record_restore(folder, &clock).map(|()| None)
+            data::record_restore(folder, &clock).map(|()| false)
         }
-        Ok(()) => Ok(Some(heartbeat)),
+        Ok(()) => Ok(true),
     }
 }
 
@@ -86,7 +103,6 @@ fn is_passing(error: &anyhow::Error) -> bool {
 pub(crate) struct TakeOver {
     pub(crate) flow: Arc<Flow>,
     pub(crate) ledger: Arc<AnyLedger>,
-    pub(crate) heartbeat: Option<Arc<Heartbeat>>,
     pub(crate) missing_wins: Option<u64>,
 }
 
@@ -127,10 +143,8 @@ impl TakeOver {
     }
 
     async fn take_back(&self) -> Result<(), TakeOverError> {
-        if let Some(heartbeat) = &self.heartbeat
-            && let Some(rival) = heartbeat.find_rival(&*self.ledger).await?
-        {
-            return Err(rival.into());
+        if let Some(obstacle) = self.flow.find_obstacle(&*self.ledger).await? {
+            return Err(obstacle.into());
         }
         let coupons = take_back_ledger(&self.flow, &*self.ledger).await?;
         if coupons > 0 {

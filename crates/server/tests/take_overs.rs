@@ -150,6 +150,7 @@ impl World {
             flow = flow.with_shared_ledger(
                 Tail::new(&secret(), self.erasures()),
                 Arc::new(Heartbeat::new("one", false)),
+                false,
             );
         }
         flow.note_tail().unwrap();

@@ -25,7 +25,7 @@ pub(crate) struct ReplayCommand {
     #[arg(long, value_name = "URL")]
     into: LedgerUrl,
 
-    /// File with the settings of your coupon table, as for `dibs serve`. The table gets the rows that it lacks
+    /// File with the settings of your coupon table, as for `dibs serve`. The table gets the rows that it lacks. `off` overrides a configuration file
     #[arg(long, env = "DIBS_COUPON_TABLE", value_name = "FILE")]
     coupon_table: Option<PathBuf>,
 
@@ -39,7 +39,8 @@ pub(crate) struct ReplayCommand {
     _config: ConfigFile,
 }
 
-pub(crate) fn run(command: ReplayCommand) -> anyhow::Result<()> {
+pub(crate) fn run(mut command: ReplayCommand) -> anyhow::Result<()> {
+    command.coupon_table.take_if(|file| file.as_os_str() == "off");
     raise_open_file_limit();
     let (store, _) = data::open_to_read(&command.data)?;
     let secret = command.secret.load(&store)?;

@@ -63,11 +63,13 @@ fn describe(restore: &TakeOver) -> String {
     let (Some(restored), Some(until)) = (restore.restored_at, restore.complete_until) else {
         return "This log was never restored from a copy\n".into();
     };
-    let (restored, until) = (local_time(restored), local_time(until));
-    let mut text = format!(
-        "Restored at {restored}. The log is complete up to {until}\n\
-         Anything later may be missing: wins, redemptions, cancellations, campaigns and their changes, codes, pages, API keys, erasures\n"
-    );
+    let mut text = format!("Restored at {}\n", local_time(restored));
+    let earlier =
+        restore.earlier.iter().flatten().map(|earlier| (earlier.complete_until, earlier.restored_at));
+    for (from, to) in earlier.chain([(until, restored)]) {
+        text += &format!("The log may lack what happened from {} to {}\n", local_time(from), local_time(to));
+    }
+    text += "That can be wins, payments, redemptions, cancellations, campaigns and their changes, codes, pages, API keys and erasures\n";
     text += if restore.ledger_compared == Some(true) {
         "The ledger knows no further wins. It can know lost ones only if both servers used the same database\n"
     } else {

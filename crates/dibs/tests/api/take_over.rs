@@ -40,10 +40,16 @@ pub(crate) fn wait_for_exact_ledger(api: &Api<'_>) -> Value {
 
 /// The message of a server that refuses to start.
 fn refusal(data: &Path, ledger: &Path) -> String {
+    refusal_with(data, ledger, &[])
+}
+
+fn refusal_with(data: &Path, ledger: &Path, flags: &[&str]) -> String {
     // A server that does not refuse fails at this port, and does not run for ever.
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
-    let output = run_dibs(&["serve", "--listen", &address, "--data", text(data), "--ledger", text(ledger)]);
+    let output = run_dibs(
+        &[&["serve", "--listen", &address, "--data", text(data), "--ledger", text(ledger)], flags].concat(),
+    );
     assert_eq!(output.status.code(), Some(3));
     String::from_utf8(output.stderr).unwrap()
 }
@@ -314,7 +320,7 @@ fn a_user_who_was_erased_in_the_lost_end_stays_erased_in_every_file() {
     assert_eq!(api.claim("c", "kim").expect_status(200)["code"], lost["code"]);
     assert_eq!(wait_for_exact_ledger(&api)["rows"], 3);
     second.stop();
-    assert_eq!(files_with(pair.folder.path(), "forgotten-"), [Path::new(""); 0]);
+    assert_eq!(files_with(pair.folder.path(), "forgotten-"), Vec::<PathBuf>::new());
 }
 
 #[test]
@@ -413,4 +419,87 @@ fn a_sold_out_campaign_whose_coupons_can_return_waits() {
     back_up(&first, &copy);
     let second = Server::start_in(&copy, &[]);
     assert_eq!(Api::new(&second.address).get("/v1/take-over").json()["campaigns"][0]["waits"], true);
+}
+
+#[test]
+fn a_log_that_has_gone_on_without_the_records_deletes_them_only_on_request() {
+    for (is_drill, has_lost_win) in [(true, true), (true, false), (false, true), (false, false)] {
+        let mut pair = Pair::new(&["--admin-key", ADMIN_KEY]);
+        let create = [
+            "key",
+            "create",
+            "late",
+            "--role",
+            "admin",
+            "--admin-key",
+            ADMIN_KEY,
+            "--url",
+            &pair.first.url(),
+        ];
+        assert!(run_dibs(&create).status.success());
+        if has_lost_win {
+            pair.lose("kim");
+        } else {
+            pair.first.stop();
+        }
+        let (mounted, away) = (pair.folder.path().join("db"), pair.folder.path().join("away"));
+        fs::rename(&mounted, &away).unwrap();
+        if is_drill {
+            Server::start_in(&pair.copy, &["--ledger", text(&pair.copy.join("ledger.db"))]).stop();
+        } else {
+            pair.take_over(&["--missing-wins", "0"]).stop();
+        }
+        fs::rename(&away, &mounted).unwrap();
+        let before = epoch(&pair.ledger);
+        assert!(refusal(&pair.copy, &pair.ledger).contains("Restore the copy again"));
+        if is_drill {
+            let forced = refusal_with(&pair.copy, &pair.ledger, &["--missing-wins", "0"]);
+            assert!(forced.contains("Restore the copy again"), "{forced}");
+        }
+        assert_eq!(epoch(&pair.ledger), before);
+        if !is_drill {
+            let second = pair.take_over(&["--missing-wins", "0"]);
+            assert_eq!(
+                wait_for_exact_ledger(&Api::new(&second.address))["rows"],
+                1 + u32::from(has_lost_win)
+            );
+        }
+    }
+}
+
+#[test]
+fn a_second_take_over_names_what_the_first_one_may_lack() {
+    let mut pair = Pair::new(&[]);
+    let again = pair.folder.path().join("again");
+    back_up(&pair.first, &again);
+    pair.first.stop();
+    let shown = |mut server: Server| {
+        let api = Api::new(&server.address);
+        wait_for_exact_ledger(&api);
+        let shown = api.get("/v1/take-over").json();
+        server.stop();
+        shown
+    };
+    let first = shown(pair.take_over(&[]));
+    let second = shown(Server::start_in(&again, &["--ledger", text(&pair.ledger)]));
+    assert_eq!(
+        second["earlier"],
+        json!([{ "complete_until": first["complete_until"], "restored_at": first["restored_at"] }])
+    );
+}
+
+#[test]
+fn a_recovered_reservation_that_ends_keeps_its_unit_because_it_may_have_been_paid() {
+    let (first, folder) = (Server::start(&["--test-clock"]), tempfile::tempdir().unwrap());
+    let (api, copy) = (Api::new(&first.address), folder.path().join("copy"));
+    api.post("/v1/campaigns", &json!({ "id": "c", "stock": 1, "hold_seconds": 60 })).expect_status(201);
+    back_up(&first, &copy);
+    let receipts = [api.claim("c", "kim").expect_status(201)["receipt"].take()];
+    let second = Server::start_in(&copy, &["--test-clock", "--missing-wins", "1"]);
+    let api = Api::new(&second.address);
+    api.post("/v1/take-over/receipts", &json!({ "receipts": receipts })).expect_status(200);
+    api.advance(61);
+    api.claim("c", "lee").expect_problem(409, "sold_out");
+    api.post("/v1/campaigns/c/resume", &json!({ "missing_wins": 0 })).expect_status(200);
+    api.claim("c", "lee").expect_status(201);
 }

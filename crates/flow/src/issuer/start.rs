@@ -146,6 +146,10 @@ async fn acquire<L: Ledger>(
             }
             (compared, _) => compared,
         };
+        let compared = match (compared, storage.and_then(|storage| storage.sharing.as_ref())) {
+            (Ok(None), Some(sharing)) => sharing.find_obstacle(ledger, Some(partition)).await,
+            (compared, _) => compared,
+        };
         match compared {
             Ok(None) => Ok(origin),
             Ok(Some(mismatch)) => Err(IssueError::Mismatch(mismatch)),
@@ -156,11 +160,6 @@ async fn acquire<L: Ledger>(
     let attempt = async || {
         // A foreign ledger must keep its own issuer.
         check().await?;
-        if let Some(sharing) = storage.and_then(|storage| storage.sharing.as_ref())
-            && let Some(rival) = sharing.heartbeat.find_rival(ledger).await.map_err(IssueError::Ledger)?
-        {
-            return Err(IssueError::Mismatch(rival));
-        }
         let lease = ledger.acquire(partition).await.map_err(IssueError::Ledger)?;
         // That issuer could write until now.
         Ok((lease, check().await?))

@@ -20,6 +20,7 @@ use super::{IssueError, Issuer, empty_batch};
 use crate::{
     clock::{Clock, real_now},
     heartbeat::Heartbeat,
+    identity::{CompareError, Mismatch},
     tail::{KEPT_DAYS, Tail, erasures_track, last_piece, track_of, vital_logs},
     throttle::OBSERVATION,
     topics::{CLAIMS_TOPIC, CODES_TOPIC, SETTINGS_TOPIC},
@@ -33,7 +34,9 @@ const EXPIRY_INTERVAL: Duration = Duration::from_secs(24 * 3_600);
 /// What the issuers of a server with a shared ledger have in common.
 pub(crate) struct Sharing {
     pub(crate) tail: Tail,
-    pub(crate) heartbeat: Arc<Heartbeat>,
+    heartbeat: Arc<Heartbeat>,
+    /// The logs that must have the ledger's records. None if the operator gives up those that they lack.
+    guarded: Vec<Arc<PartitionLog>>,
     /// Settings and codes, each with the offset up to which the ledger has them.
     others: Vec<(Arc<PartitionLog>, AtomicU64)>,
     /// Held by the issuer that writes them.
@@ -41,10 +44,34 @@ pub(crate) struct Sharing {
 }
 
 impl Sharing {
-    pub(crate) fn new(store: &Store, tail: Tail, heartbeat: Arc<Heartbeat>) -> Sharing {
+    pub(crate) fn new(store: &Store, tail: Tail, heartbeat: Arc<Heartbeat>, may_discard: bool) -> Sharing {
+        let guarded = if may_discard { Vec::new() } else { vital_logs(store) };
         let others = vital_logs(store).into_iter().filter(|log| log.topic() != CLAIMS_TOPIC);
         let others = others.map(|log| (log, AtomicU64::new(0))).collect();
-        Sharing { tail, heartbeat, others, turn: Mutex::new(()) }
+        Sharing { tail, heartbeat, guarded, others, turn: Mutex::new(()) }
+    }
+
+    /// Why this server must leave the ledger alone: another one is alive, or records would be lost. With a `partition`, the claims of
+    /// the others are not compared.
+    pub(crate) async fn find_obstacle<L: Ledger>(
+        &self,
+        ledger: &L,
+        partition: Option<u32>,
+    ) -> Result<Option<Mismatch>, CompareError> {
+        if let Some(rival) = self.heartbeat.find_rival(ledger).await? {
+            return Ok(Some(rival));
+        }
+        let is_meant = |log: &&Arc<PartitionLog>| {
+            log.topic() != CLAIMS_TOPIC || partition.is_none_or(|own| own == log.partition())
+        };
+        for log in self.guarded.iter().filter(is_meant) {
+            if let Some(last) = last_piece(ledger, &track_of(log)).await?
+                && !self.tail.is_in(log, &last)?
+            {
+                return Ok(Some(Mismatch::Records(log.topic().into())));
+            }
+        }
+        Ok(None)
     }
 
     /// Waits until the ledger lacks a setting or a code.

@@ -39,7 +39,16 @@ pub(crate) async fn show(
     let restores = app.flow.partitions().iter().map(|p| Some((p, *p.state().restores().next_back()?)));
     let restores: Vec<_> = restores.flatten().collect();
     let shortest = restores.iter().map(|(_, restore)| restore).min_by_key(|restore| restore.since);
+    let earlier = |back| {
+        let all =
+            restores.iter().filter_map(|(partition, _)| partition.state().restores().nth_back(back).copied());
+        let first = all.min_by_key(|restore| restore.since)?;
+        Some(api::EarlierRestore { complete_until: Time(first.since), restored_at: Time(first.at) })
+    };
+    let mut earlier: Vec<_> = (1..).map_while(earlier).collect();
+    earlier.reverse();
     Ok(Json(TakeOver {
+        earlier: Some(earlier).filter(|earlier| !earlier.is_empty()),
         restored_at: shortest.map(|restore| Time(restore.at)),
         complete_until: shortest.map(|restore| Time(restore.since)),
         ledger_compared: shortest

@@ -46,6 +46,7 @@ pub(crate) fn restore(command: &RestoreCommand) -> anyhow::Result<()> {
     println!("{data} is complete up to {}: {records} records in dibs.claims", time(&mark));
     let config = command.config.path.as_deref();
     println!("Start it with: {}", serve_command(&command.data, config)?);
+    println!("That takes over from the original. docs/backup.md has the flags for a drill");
     println!("Before that, you can compare coupons and log: dibs audit {}", flags_for(&command.data, config));
     Ok(())
 }
