@@ -17,6 +17,7 @@ SIMULATIONS = {
     "crates/saga/tests/machine/main.rs": ["every_saga_ends_and_the_databases_agree"],
     "crates/backup/tests/copies/main.rs": ["every_copy_is_a_prefix_of_the_true_history_or_is_refused"],
     "crates/takeover/tests/histories.rs": ["a_take_over_gives_nothing_out_twice_and_keeps_what_is_proved"],
+    "crates/server/tests/take_overs.rs": ["a_standby_equals_the_original_up_to_the_position_of_the_ledger"],
     "crates/broker/src/lib.rs": [
         "one_log_explains_everything_that_clients_see",
         "no_partition_has_two_owners",
