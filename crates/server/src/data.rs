@@ -78,7 +78,7 @@ fn open_with(folder: &Path, config: StoreConfig) -> anyhow::Result<Arc<Store>> {
 }
 
 /// Whether only a server may take the folder over, because any other record would take the place of those in the ledger.
-pub(crate) fn needs_tail(folder: &Path) -> bool {
+pub fn needs_tail(folder: &Path) -> bool {
     dibs_backup::may_lack_end(folder) && folder.join(TAIL_KEY_FILE).exists()
 }
 

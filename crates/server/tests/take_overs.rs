@@ -20,7 +20,7 @@ use dibs_flow::{
 use dibs_keys::{Role, Secret};
 use dibs_ledger::{AnyLedger, Ledger, ServerOptions};
 use dibs_log::{PartitionLog, Store, records::RecordReader};
-use dibs_model::{CampaignId, CampaignSpec, Command, KeyName, Offset, Timestamp};
+use dibs_model::{CampaignId, CampaignSpec, Command, KeyName, Offset, Rule, Timestamp};
 use dibs_server::{config::read_coupon_table, data, open_ledger, standby::Standby};
 use dibs_sim::{
     Mutation,
@@ -292,11 +292,12 @@ impl World {
     }
 
     async fn take_over(&mut self, dead: Flow, reached: &mut Reached) -> Result<Flow, String> {
+        // Claims alone win more often.
         let has_only_claims = self.random.bool();
         if has_only_claims {
             self.issue(&dead).await;
-            self.run(&dead, true).await;
         }
+        self.run(&dead, has_only_claims).await;
         // As a standby that follows its server has it.
         if self.random.bool() {
             self.copy();
@@ -338,9 +339,7 @@ impl World {
         assert_eq!((self.rows(), self.erasures()), (rows, erasures));
         self.relay(flow.store());
         assert_eq!(Vec::from_iter(events.difference(&published(flow.store()))), [""; 0], "lost events");
-        if has_only_claims {
-            reached.missing_wins += self.check_missing_wins(&dead, &flow);
-        }
+        reached.missing_wins += self.check_missing_wins(&dead, &flow);
         settle_all(&flow, self.random.u64(..2)).await.unwrap();
         Ok(flow)
     }
@@ -350,8 +349,10 @@ impl World {
         let waiting = unsettled(flow);
         let lacks_win = |id: &&str| {
             let (original, own) = (dead.partition(id).state(), flow.partition(id).state());
-            let lacks = |win: dibs_decide::Win<'_>| own.campaign(id).unwrap().win_by_rank(win.rank).is_none();
-            original.campaign(id).is_some_and(|campaign| campaign.wins_after(0).any(lacks))
+            let Some((original, own)) = original.campaign(id).zip(own.campaign(id)) else { return false };
+            // Before these rules, a change could open a campaign again that had ended.
+            own.spec().has(Rule::Safeguards)
+                && original.wins_after(0).any(|win| own.win_by_rank(win.rank).is_none())
         };
         let lacking = Vec::from_iter(self.campaigns.iter().map(|(id, _)| id.as_str()).filter(lacks_win));
         for id in &lacking {

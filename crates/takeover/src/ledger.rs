@@ -7,13 +7,13 @@ mod campaign;
 
 use std::{ops::ControlFlow, sync::Arc};
 
-use dibs_decide::{Restore, State};
+use dibs_decide::{Restore, State, Status};
 use dibs_flow::{
     BoxFuture, Flow, Partition,
     identity::{Origin, identity_of},
     initial_state,
 };
-use dibs_ledger::{Change, Lease, Ledger, LedgerBatch, LedgerError, Rewind, Waiting};
+use dibs_ledger::{Change, CouponStatus, Lease, Ledger, LedgerBatch, LedgerError, Rewind, Waiting};
 use dibs_log::records::{CHUNK_BYTES, RecordError, RecordReader};
 use dibs_model::{CodeSource, Offset, Timestamp, alias::is_alias};
 
@@ -115,6 +115,12 @@ impl LostEnd<'_> {
                 if let Some(win) = campaign.win_by_rank(row.rank) {
                     if win.timestamp != row.timestamp {
                         return Err(conflict("the log has given this rank to another claim"));
+                    }
+                    if win.status == Status::Cancelled && !win.issued && row.status != CouponStatus::Cancelled
+                    {
+                        return Err(conflict(
+                            "this server has cancelled its reservation, without knowing that it was confirmed",
+                        ));
                     }
                     if is_alias(&row.user) && !is_alias(win.user) {
                         erased.push(format!("{} rank {}", row.campaign, row.rank));

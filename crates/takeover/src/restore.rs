@@ -5,7 +5,7 @@ use std::{fmt::Display, sync::Arc};
 use dibs_decide::{Campaign, Listing, State};
 use dibs_flow::{ACTOR_HEADER, CLAIMS_TOPIC, CommandError, Flow, latest_state, places};
 use dibs_log::{Store, batch::Header};
-use dibs_model::{CampaignId, CodeSource, Command, LostRanks, Rank, Timestamp, UnusedCoupons};
+use dibs_model::{CampaignId, CodeSource, Command, LostRanks, Rank, Timestamp};
 
 use crate::{TakeOverError, commands::ACTOR};
 
@@ -21,7 +21,7 @@ pub struct Unsettled {
     pub id: CampaignId,
     /// Whether it gives out nothing until somebody says how many wins are missing.
     pub waits: bool,
-    /// Most wins that can be missing, unless the lost end had a restock.
+    /// Most wins that can be missing, unless the lost end had a restock or a cancellation.
     pub may_be_missing: u64,
     /// Units that are kept for missing wins.
     pub withheld: u64,
@@ -41,12 +41,10 @@ pub fn record_restore(
         let log = store.partition(CLAIMS_TOPIC, place.number).expect("the topic has this partition");
         let state = latest_state(store, place, now)?;
         let (since, now) = (since.map_or(state.now(), |since| since.max(state.now())), now.max(state.now()));
+        // One that is sold out waits too. The lost end may have freed a unit and given it away, or used a coupon that would return.
         let set_aside = |campaign: &Campaign| {
-            // A coupon whose redemption was lost must not return to the stock.
-            let may_return = campaign.spec().unused_coupons != UnusedCoupons::Keep && campaign.live() > 0;
-            let wait = campaign.uncertain_units() > 0 || may_return || campaign.awaits_draw();
             let to = last_lost_rank(campaign, campaign.last_used_rank(), since, now);
-            (campaign.id().to_string(), Command::SetAside(LostRanks { to, wait }))
+            (campaign.id().to_string(), Command::SetAside(LostRanks { to, wait: true }))
         };
         let affected = state.campaigns().iter().filter(|c| may_have_lost_wins(c, since));
         let commands = [(String::new(), Command::Restore { since })]

@@ -73,7 +73,7 @@ fn describe(restore: &TakeOver) -> String {
     text += if restore.ledger_compared == Some(true) {
         "The ledger knows no further wins. It can know lost ones only if both servers used the same database\n"
     } else {
-        "The ledger has not been compared yet, and may know more wins. The server's log says why\n"
+        "The ledger has not been compared yet, and may know more wins. If this lasts, the server's log says why\n"
     };
     let campaigns = &restore.campaigns;
     if campaigns.is_empty() {
@@ -103,6 +103,8 @@ fn describe(restore: &TakeOver) -> String {
         );
     }
     text + "\nThe numbers do not include restocks that were lost too. Do not repeat one before you know what it has sold\n\
+            Repeat lost payments, redemptions and cancellations first. A cancellation raises its number\n\
+            Kept coupons count in the stock, but in no limit of a choice or a round. So add the receipts first too\n\
             Add the wins that customers prove:  dibs take-over receipts FILE\n\
             Continue, and keep N coupons unsold: dibs campaign resume CAMPAIGN --missing-wins N\n"
 }

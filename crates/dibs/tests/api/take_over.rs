@@ -410,15 +410,39 @@ fn a_later_copy_after_a_take_over_is_refused_and_gives_receipts_for_its_wins() {
 }
 
 #[test]
-fn a_sold_out_campaign_whose_coupons_can_return_waits() {
-    let (first, folder) = (Server::start(&[]), tempfile::tempdir().unwrap());
-    let (api, copy) = (Api::new(&first.address), folder.path().join("copy"));
-    api.post("/v1/campaigns", &json!({ "id": "c", "stock": 1, "valid_days": 1, "unused_coupons": "return" }))
-        .expect_status(201);
-    api.claim("c", "kim").expect_status(201);
+fn a_sold_out_campaign_waits_because_a_lost_cancellation_may_have_freed_a_unit() {
+    let (first, folder) = (start_first(&[], 1), tempfile::tempdir().unwrap());
+    let copy = folder.path().join("copy");
     back_up(&first, &copy);
     let second = Server::start_in(&copy, &[]);
-    assert_eq!(Api::new(&second.address).get("/v1/take-over").json()["campaigns"][0]["waits"], true);
+    let api = Api::new(&second.address);
+    api.post("/v1/campaigns/c/claims/early/cancel", &Value::Null).expect_status(200);
+    assert_eq!(api.claim("c", "late").json()["verdict"], "paused");
+    assert_eq!(api.get("/v1/take-over").json()["campaigns"][0]["may_be_missing"], 1);
+}
+
+#[test]
+fn the_row_of_a_paid_coupon_stays_although_the_standby_has_cancelled_its_reservation() {
+    let mut pair = Pair::new(&[]);
+    let api = Api::new(&pair.first.address);
+    api.post("/v1/campaigns", &json!({ "id": "held", "stock": 1, "hold_seconds": 600 })).expect_status(201);
+    api.claim("held", "kim").expect_status(201);
+    fs::remove_dir_all(&pair.copy).unwrap();
+    back_up(&pair.first, &pair.copy);
+    api.post("/v1/campaigns/held/claims/kim/confirm", &Value::Null).expect_status(200);
+    pair.first.stop();
+    let (mounted, away) = (pair.folder.path().join("db"), pair.folder.path().join("away"));
+    fs::rename(&mounted, &away).unwrap();
+    let mut second = pair.take_over(&["--missing-wins", "0"]);
+    Api::new(&second.address).post("/v1/campaigns/held/claims/kim/cancel", &Value::Null).expect_status(200);
+    second.stop();
+    fs::rename(&away, &mounted).unwrap();
+    let before = epoch(&pair.ledger);
+    assert!(
+        refusal_with(&pair.copy, &pair.ledger, &["--missing-wins", "0"])
+            .contains("has cancelled its reservation")
+    );
+    assert_eq!(epoch(&pair.ledger), before);
 }
 
 #[test]

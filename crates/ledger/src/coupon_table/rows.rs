@@ -412,6 +412,8 @@ impl Lookup<'_> {
             let is_compared = |column: &Column| match column.source {
                 _ if !column.source.follows_log() || is_used_in_shop && column.source.is_of_state() => false,
                 Source::Status { redeemed: None, .. } => coupon.status == CouponStatus::Cancelled,
+                // A take-over from rows restores a redemption without its order.
+                Source::Order if coupon.status == CouponStatus::Redeemed => coupon.notes.order.is_some(),
                 _ => true,
             };
             let columns = layout.columns.iter().zip(cells.iter().zip(stored));

@@ -47,7 +47,13 @@ pub(crate) fn restore(command: &RestoreCommand) -> anyhow::Result<()> {
     let config = command.config.path.as_deref();
     println!("Start it with: {}", serve_command(&command.data, config)?);
     println!("That takes over from the original. docs/backup.md has the flags for a drill");
-    println!("Before that, you can compare coupons and log: dibs audit {}", flags_for(&command.data, config));
+    // A shared ledger is usually ahead of a copy.
+    if !data::needs_tail(&command.data) {
+        println!(
+            "Before that, you can compare coupons and log: dibs audit {}",
+            flags_for(&command.data, config)
+        );
+    }
     Ok(())
 }
 
