@@ -304,7 +304,7 @@ await test('a page without a button is never called ready, and a viewer changes 
       .getByRole('main')
       .getByText(/^(새 이벤트|내용 수정|수량 추가|종료|리허설 시작)/)
       .count();
-  await page.getByLabel('API 키').fill(key);
+  await page.getByLabel('API 키', { exact: true }).fill(key);
   await press(page, '로그인');
   const event = page.getByRole('link', { name: '여름 쿠폰', exact: true });
   await event.waitFor();

@@ -11,7 +11,7 @@ export const lacks = async (page, text) =>
 export const inMs = (ms) => new Date(Date.now() + ms).toISOString();
 
 export async function signIn(page, key) {
-  await page.getByLabel('API 키').fill(key);
+  await page.getByLabel('API 키', { exact: true }).fill(key);
   await press(page, '로그인');
 }
 
