@@ -1,6 +1,6 @@
 //! A start that lacks a protection of the previous one says so, until somebody acknowledges it.
 
-use std::fs;
+use std::{fs, path::PathBuf};
 
 use serde_json::json;
 
@@ -24,7 +24,7 @@ fn a_lost_protection_is_reported_by_every_start_until_its_file_is_deleted() {
     create_campaign(&server);
     assert!(check(&server, "protections").is_null());
     server.stop();
-    assert_eq!(files_with(folder.path(), ADMIN_KEY), [file.as_path(); 0]);
+    assert_eq!(files_with(folder.path(), ADMIN_KEY), Vec::<PathBuf>::new());
     for _ in 0..2 {
         server = Server::start_in(folder.path(), &["--backend-only"]);
         let log = server.log();
