@@ -36,4 +36,6 @@ pub(crate) struct Context<'a> {
     pub(crate) revision: Option<u64>,
     /// See [`crate::State::is_checkout_in_shop`].
     pub(crate) is_checkout_in_shop: bool,
+    /// See [`crate::State::era`].
+    pub(crate) era: u32,
 }

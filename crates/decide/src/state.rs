@@ -101,6 +101,7 @@ impl State {
         let command = record.value.and_then(|v| Command::decode(v).ok());
         let (Some(campaign), Some(command)) = (campaign, command) else { return Verdict::Malformed };
         let context = Context {
+            era: self.era(),
             offset: record.offset,
             now: self.now,
             actor: record.actor,

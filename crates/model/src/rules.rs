@@ -33,8 +33,11 @@ pub enum Rule {
     KeyNamesOneRequest,
     /// The event of a coupon that returns unused names its end as the canceller.
     ExpiryIsNamed,
-    /// A recovered reservation that ends keeps its unit unsold, because its confirmation may be lost too.
-    LostReservationsStay,
+    /// A recovered reservation that ends keeps its unit unsold, because its confirmation may be lost too. So do the units
+    /// that were kept for an earlier restore.
+    KeptUnitsStay,
+    /// A change of the validity reminds again only of the coupons whose end it moves.
+    OneReminderPerEnd,
 }
 
 impl Rule {
@@ -48,7 +51,10 @@ impl Rule {
             Rule::SecondChance | Rule::CodeComesWithCoupon => 3,
             Rule::CouponsAreUsable | Rule::Safeguards | Rule::NumberedEntries | Rule::OwnBeacon => 5,
             Rule::Allotment => 6,
-            Rule::KeyNamesOneRequest | Rule::ExpiryIsNamed | Rule::LostReservationsStay => 7,
+            Rule::KeyNamesOneRequest
+            | Rule::ExpiryIsNamed
+            | Rule::KeptUnitsStay
+            | Rule::OneReminderPerEnd => 7,
         }
     }
 }

@@ -117,7 +117,7 @@ impl Campaign {
             self.stock = stock;
             self.forget_end_if_extended(context.now);
             if before.validity != self.spec().validity {
-                self.restart_reminders();
+                self.restart_reminders(before.validity);
                 self.restart_returns();
             }
             if change.has(Setting::Stock) {

@@ -20,13 +20,17 @@ pub(super) struct Lost {
     waits: bool,
     /// Units that are kept for wins that nobody has proved yet.
     withheld: u64,
+    /// The part of `withheld` that no `settle` gives out: for earlier restores, and for recovered reservations that have ended.
+    kept: u64,
+    /// The era in which it last began to wait.
+    waited_in: u32,
     /// Up to this rank, a lost win has the imported code with the number of its rank.
     codes_follow_ranks: Rank,
     /// Offset that the claim of each recovered win had in the lost log.
     offsets: BTreeMap<Rank, Offset>,
 }
 
-encode_fields!(Lost { era, waits, withheld, codes_follow_ranks, offsets });
+encode_fields!(Lost { era, waits, withheld, kept, waited_in, codes_follow_ranks, offsets });
 
 impl Lost {
     pub(super) fn new(era: u32) -> Lost {
@@ -92,6 +96,9 @@ impl Campaign {
         self.skip_in_round(context.now, ranks);
         if wait && !self.lost.waits {
             self.lost.waits = true;
+            if self.spec().has(Rule::KeptUnitsStay) && self.lost.waited_in != context.era {
+                (self.lost.kept, self.lost.waited_in) = (self.lost.withheld, context.era);
+            }
             self.record_change(context, ChangeKind::SetAside);
             emit(Event::Campaign);
         }
@@ -104,7 +111,7 @@ impl Campaign {
         units: u64,
         emit: &mut impl FnMut(Event),
     ) -> Verdict {
-        let units = units.min(self.uncertain_units());
+        let units = units.saturating_add(self.lost.kept).min(self.uncertain_units());
         if self.lost.waits || units != self.lost.withheld {
             (self.lost.waits, self.lost.withheld) = (false, units);
             self.record_change(context, ChangeKind::Settle { units });
@@ -116,8 +123,9 @@ impl Campaign {
 
     /// Keeps the units of a recovered reservation that has ended.
     pub(super) fn withhold_if_lost(&mut self, rank: Rank) {
-        if self.lost_offset(rank).is_some() && self.spec().has(Rule::LostReservationsStay) {
+        if self.lost_offset(rank).is_some() && self.spec().has(Rule::KeptUnitsStay) {
             self.lost.withheld = (self.lost.withheld + self.units_of(rank)).min(self.uncertain_units());
+            self.lost.kept = (self.lost.kept + self.units_of(rank)).min(self.lost.withheld);
         }
     }
 
@@ -173,6 +181,7 @@ impl Campaign {
                 self.count_recovery(context);
             }
             self.lost.withheld = self.lost.withheld.saturating_sub(self.lost_quantity(lost));
+            self.lost.kept = self.lost.kept.min(self.lost.withheld);
             match self.winners.get(rank).map(drop) {
                 None => self.add_lost_win(context, lost, emit),
                 Some(()) => self.issue_lost_coupon(context, lost, emit),

@@ -1,8 +1,8 @@
 //! When coupons end, and `remind`.
 
-use alloc::collections::BTreeMap;
+use alloc::{collections::BTreeMap, vec::Vec};
 
-use dibs_model::{Rank, Rule, Timestamp, Verdict, limits::REMINDERS};
+use dibs_model::{Rank, Rule, Timestamp, Validity, Verdict, limits::REMINDERS};
 
 use super::Campaign;
 use crate::{
@@ -18,9 +18,12 @@ pub(super) struct Ends {
     reminded: u32,
     /// Time of wins that were later than their claims, because they came from the waitlist.
     won_at: BTreeMap<Rank, Timestamp>,
+    /// Each earlier validity under which reminders were due, with its `reminded`.
+    earlier: Vec<(Validity, u32)>,
 }
 
-encode_fields!(Ends { reminded, won_at });
+encode_fields!(Ends { reminded, won_at, earlier });
+encode_fields!(Validity { until, days, remind_days });
 
 impl Campaign {
     /// When this win came about: with its claim, or later from the waitlist.
@@ -81,9 +84,11 @@ impl Campaign {
                 break;
             }
             self.ends.reminded += 1;
-            let Win { rank, status, .. } = self.winners.nth(self.ends.reminded).expect("it was due");
+            let win = self.winners.nth(self.ends.reminded).expect("it was due");
+            let Win { rank, status, .. } = win;
             // Too late after a long pause of the server.
-            if status == Status::Won && self.ended_at(rank, context.now).is_none() {
+            if status == Status::Won && self.ended_at(rank, context.now).is_none() && !self.was_reminded(&win)
+            {
                 emit(Event::Remind { rank });
             }
         }
@@ -94,8 +99,18 @@ impl Campaign {
         self.ends.won_at.insert(rank, at);
     }
 
+    /// Whether the reminder of a coupon's present end was due before a change.
+    fn was_reminded(&self, win: &Win<'_>) -> bool {
+        let end = |validity: &Validity| validity.end(self.won_at(win));
+        let mut earlier = self.ends.earlier.iter();
+        earlier.any(|(validity, last)| win.ordinal <= *last && end(validity) == end(&self.spec().validity))
+    }
+
     /// A later end needs a reminder of its own.
-    pub(super) fn restart_reminders(&mut self) {
+    pub(super) fn restart_reminders(&mut self, before: Validity) {
+        if self.ends.reminded > 0 && self.spec().has(Rule::OneReminderPerEnd) {
+            self.ends.earlier.push((before, self.ends.reminded));
+        }
         self.ends.reminded = 0;
     }
 }

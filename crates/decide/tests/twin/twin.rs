@@ -24,6 +24,8 @@ struct TwinWin {
     status: Status,
     won_at: i64,
     is_reminded: bool,
+    /// The ends whose reminder has been due.
+    reminded_of: Vec<i64>,
     is_recovered: bool,
     deadline: i64,
     extended: Option<i64>,
@@ -73,6 +75,8 @@ pub(crate) struct Twin {
     removed: Vec<u64>,
     waits: bool,
     withheld: u64,
+    kept: u64,
+    is_restored_anew: bool,
     codes_follow_ranks: u64,
     /// Rank and order of each redemption that names one.
     orders: Vec<(u32, String)>,
@@ -145,6 +149,7 @@ impl Twin {
             status,
             won_at,
             is_reminded: false,
+            reminded_of: Vec::new(),
             is_recovered: false,
             deadline,
             extended: None,
@@ -265,7 +270,10 @@ impl Twin {
             Command::Open => self.note_if(self.is_due_to_open(), |t| t.opened = true),
             Command::End => self.note_if(self.is_due_to_end(), |t| t.ended = true),
             Command::Remind => self.remind(),
-            Command::Restore { .. } => Verdict::Done,
+            Command::Restore { .. } => {
+                self.is_restored_anew = true;
+                Verdict::Done
+            }
             Command::SetAside(ranks) => self.set_aside(&spec, *ranks),
             Command::Recover(lost) => self.recover(&spec, lost),
             Command::Settle { .. } if self.is_result_fixed() && !self.waits => Verdict::DrawPending,
@@ -389,7 +397,11 @@ impl Twin {
     fn remind(&mut self) -> Verdict {
         while let Some(i) = self.next_to_remind() {
             self.wins[i].is_reminded = true;
-            if self.wins[i].status == Status::Won && self.now < self.end_of(&self.wins[i]) {
+            let end = self.end_of(&self.wins[i]);
+            let is_repeated =
+                self.spec.as_ref().unwrap().rules >= 7 && self.wins[i].reminded_of.contains(&end);
+            self.wins[i].reminded_of.push(end);
+            if self.wins[i].status == Status::Won && self.now < end && !is_repeated {
                 self.events.push(Event::Remind { rank: i as u32 + 1 });
             }
         }

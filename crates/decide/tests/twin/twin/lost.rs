@@ -16,6 +16,7 @@ impl Twin {
         self.wins[i].status = status;
         if may_be_paid && self.spec.as_ref().unwrap().rules >= 7 {
             self.withheld = (self.withheld + 1).min(self.uncertain());
+            self.kept = (self.kept + 1).min(self.withheld);
         }
         self.serve_waitlist();
     }
@@ -34,11 +35,14 @@ impl Twin {
         }
         let nobody = TwinWin { status: Status::Expired, ordinal: 0, ..self.new_win("", "") };
         self.wins.extend(std::iter::repeat_n(nobody, ranks));
+        if wait && !self.waits && spec.rules >= 7 && std::mem::take(&mut self.is_restored_anew) {
+            self.kept = self.withheld;
+        }
         self.note_if(wait && !self.waits, |twin| twin.waits = true)
     }
 
     pub(super) fn settle(&mut self, units: u64) -> Verdict {
-        let units = units.min(self.uncertain());
+        let units = units.saturating_add(self.kept).min(self.uncertain());
         if self.waits || units != self.withheld {
             (self.waits, self.withheld) = (false, units);
             self.events.push(Event::Campaign);
@@ -69,6 +73,7 @@ impl Twin {
                 self.events.push(Event::Campaign);
             }
             self.withheld = self.withheld.saturating_sub(1);
+            self.kept = self.kept.min(self.withheld);
             if win.user.is_empty() {
                 self.add_lost_win(lost);
             }
