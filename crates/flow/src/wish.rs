@@ -53,10 +53,7 @@ impl Flow {
             return Err(invalid("facts", "facts must be an object").into());
         }
         let fact = |name: &str| fact_in(asked.facts.as_ref()?, name);
-        let is_met = |condition: &Condition| {
-            let given = fact(condition.fact());
-            condition.accepts(given) || condition.accepts(given.map(composed).as_ref())
-        };
+        let is_met = |condition: &Condition| condition.accepts(fact(condition.fact()).map(readings).as_ref());
         if let Some(failed) = allotment.conditions().iter().find(|condition| !is_met(condition)) {
             return Err(unfit(failed.fact(), fact(failed.fact())));
         }
@@ -66,10 +63,9 @@ impl Flow {
         // 0 is out of range, so the message names the right one.
         let quantity =
             asked.quantity.as_ref().map_or(Some(1), |number| number.as_u64()?.try_into().ok()).unwrap_or(0);
-        let listed = allotment.axes().iter().filter(|axis| axis.is_fact()).map(|axis| {
-            let value = |given| listed_value(axis, given).or_else(|| listed_value(axis, &composed(given)));
-            (axis.name(), fact(axis.name()).and_then(value))
-        });
+        let listed = allotment.axes().iter().filter(|axis| axis.is_fact());
+        let listed =
+            listed.map(|axis| (axis.name(), fact(axis.name()).and_then(|given| listed_value(axis, given))));
         let persons = allotment.persons().iter().map(|name| &**name);
         let hashed =
             persons.map(|name| (name, fact(name).and_then(|given| self.hash_of(campaign, name, given))));
@@ -101,13 +97,31 @@ fn fact_in<'a>(facts: &'a Value, name: &str) -> Option<&'a Value> {
     facts.get(name).or_else(nested).filter(|value| !value.is_null())
 }
 
-/// Some systems send Hangul and accents as separate letters.
-fn composed(fact: &Value) -> Value {
-    match fact {
-        Value::String(text) => Spelling::new(text).canonical().into(),
-        Value::Array(items) => items.iter().map(composed).collect(),
-        other => other.clone(),
+/// A list of all that the items of a fact stand for, each item as it was given first.
+fn readings(fact: &Value) -> Value {
+    let items = fact.as_array().map_or(std::slice::from_ref(fact), Vec::as_slice);
+    items.iter().flat_map(|item| [item.clone()].into_iter().chain(other_readings(item))).collect()
+}
+
+/// Logins write Hangul and accents as separate letters, a flag as `True` or `Y`, and a number as `35000.00`.
+fn other_readings(item: &Value) -> Vec<Value> {
+    let written =
+        item.as_str().map_or_else(|| item.to_string(), |text| Spelling::new(text).canonical().into());
+    let flags: &[&str] = match written.to_ascii_lowercase().as_str() {
+        "true" | "yes" | "y" | "1" => &["true", "True", "TRUE"],
+        "false" | "no" | "n" | "0" => &["false", "False", "FALSE"],
+        _ => &[],
+    };
+    let mut others: Vec<Value> = flags.iter().copied().map(Value::from).collect();
+    if let Ok(number) = written.parse::<serde_json::Number>() {
+        let whole =
+            written.split_once('.').filter(|(_, decimals)| decimals.bytes().all(|digit| digit == b'0'));
+        others.extend([number.into()].into_iter().chain(whole.map(|(whole, _)| whole.into())));
     }
+    if item.is_string() {
+        others.insert(0, written.into());
+    }
+    others
 }
 
 fn keys_of(choice: &Value, allotment: &Allotment) -> Option<Keys> {
@@ -124,10 +138,55 @@ fn keys_of(choice: &Value, allotment: &Allotment) -> Option<Keys> {
 
 /// The value, or the first item of a list, that the definition lists.
 fn listed_value(axis: &Axis, given: &Value) -> Option<Box<str>> {
-    let items = given.as_array().map_or(std::slice::from_ref(given), Vec::as_slice);
-    items
+    readings(given)
+        .as_array()?
         .iter()
         .filter_map(text_of)
         .map(|text| Box::from(text.trim()))
         .find(|text| axis.index_of(text).is_some())
+}
+
+#[cfg(test)]
+mod tests {
+    use dibs_model::{CampaignSpec, RULES, Setting, campaign::Value as SettingValue};
+    use serde_json::json;
+
+    use super::*;
+
+    fn passes(condition: &Value, fact: &Value) -> bool {
+        let mut values = CampaignSpec::new("t", 1).values();
+        values.insert(Setting::Require, SettingValue::json(&json!({ "fact": condition })));
+        let spec = CampaignSpec::from_values(RULES, values).unwrap();
+        spec.allotment.conditions()[0].accepts(Some(&readings(fact)))
+    }
+
+    /// Each value is followed by the ways in which logins write it.
+    #[test]
+    fn every_spelling_of_a_fact_gets_the_answer_of_its_value() {
+        let groups = [
+            json!([true, "true", "True", "TRUE", " true ", "Y", "yes", 1, "1"]),
+            json!([false, "false", "False", "N", "no", 0, "0"]),
+            json!([35000, "35000", 35000.0, "35000.0", "35000.00", " 35000 "]),
+            json!([29999, "29999.00"]),
+            json!(["골드", "\u{1100}\u{1169}\u{11af}\u{1103}\u{1173}", "골드 "]),
+        ];
+        for (group, spelling) in groups.iter().flat_map(|g| g.as_array().unwrap().iter().map(move |s| (g, s)))
+        {
+            for fact in [spelling.clone(), json!(["other", spelling])] {
+                for value in groups.iter().map(|group| &group[0]) {
+                    assert_eq!(passes(value, &fact), *value == group[0], "{fact} is {value}");
+                    assert_eq!(
+                        passes(&json!({ "not": value }), &fact),
+                        *value != group[0],
+                        "{fact} is not {value}"
+                    );
+                }
+                assert_eq!(passes(&json!({"min": 30000}), &fact), group[0] == 35000, "{fact}");
+            }
+        }
+        assert!(
+            passes(&json!({"min": 30000}), &json!("30000.5")) && !passes(&json!({"max": 9}), &json!("9.5"))
+        );
+        assert!(!passes(&json!("7"), &json!("007")) && !passes(&json!({"min": 1}), &json!("inf")));
+    }
 }
