@@ -277,7 +277,18 @@ await test('each example is saved without a change, and its copy has the same ru
     ],
     require: { grade: ['a,b'], age: { min: 0, max: 9 } },
   };
-  for (const example of [...examples, odd]) {
+  const numbered = {
+    id: 'numbered',
+    stock: 50,
+    opens_at: '2030-01-01T00:00:00Z',
+    rounds: { every_seconds: 3600, count: 4 },
+    choices: { store: ['1', '2', '3'] },
+    limits: [
+      { per: ['store', 'round'], max: { by: 'store', 2: 3, '*': 5 } },
+      { per: ['store', 'round'], max: { by: 'round', 1: 2, '*': 9 } },
+    ],
+  };
+  for (const example of [...examples, odd, numbered]) {
     const { id } = example;
     const before = await server.api('campaigns', { ...example, draft: true });
     await goTo(page, `campaign=${id}`);

@@ -31,6 +31,7 @@ const span = (seconds, unit = 60) =>
   seconds ? { amount: text(seconds / unitOf(seconds)), unit: text(unitOf(seconds)) } : { amount: '', unit: text(unit) };
 const isObject = (value) => typeof value === 'object' && !Array.isArray(value);
 const isFlat = (max) => !isObject(max) || !Object.values(max).some(isObject);
+const namesKey = (max) => typeof max.by === 'string';
 const hasKeys = ({ per }, keys) => isSame(per.toSorted(), keys.toSorted());
 const today = () => localDate(serverNow());
 const suffix = () => randomKey().slice(0, 4);
@@ -68,8 +69,9 @@ function scheduleAnswers(campaign) {
   return endsByItself ? { ...answers, closes_at: '' } : answers;
 }
 
-// The choice whose values a `max` names. As on the server, it is the first key that has them all.
+// The choice whose values a `max` names. As on the server, it is the key in `by`, or the first that has them all.
 function ownerOf({ per, max }, choices) {
+  if (namesKey(max)) return max.by;
   const names = Object.keys(max).filter((name) => name !== '*');
   const has = (key, name) => (key === 'round' ? /^\d+$/.test(name) : choices[key].includes(name));
   return per.find((key) => names.every((name) => has(key, name)));
@@ -84,7 +86,7 @@ function stockAnswers(campaign, nameOf, keepsKeys) {
   const isShare = (limit) =>
     hasKeys(limit, keys) && isFlat(limit.max) && (!isObject(limit.max) || ownerOf(limit, choices) !== 'round');
   const share = limits.find(isShare);
-  const own = new Map(isObject(share?.max) ? Object.entries(share.max) : []);
+  const own = new Map(Object.entries(share?.max ?? {}).filter(([, most]) => Number.isInteger(most)));
   const owner = own.size ? ownerOf(share, choices) : undefined;
   const named = (key) => ({ name: nameOf(key) || key, key: keepsKeys || nameOf(key) ? key : undefined });
   const choiceOf = (key) => ({
@@ -99,13 +101,14 @@ function stockAnswers(campaign, nameOf, keepsKeys) {
 
 function limitRow({ per, max, counts }, answers) {
   const ids = new Map([...limitKeys(answers)].map(([id, key]) => [key, id]));
-  const own = isObject(max) && isFlat(max) ? Object.entries(max).filter(([name]) => name !== '*') : [];
+  const isTyped = isFlat(max) && !namesKey(max);
+  const own = isObject(max) && isTyped ? Object.entries(max).filter(([name]) => name !== '*') : [];
   return {
     keys: per.filter((key) => ids.has(key)).map((key) => ids.get(key)),
     facts: per.filter((key) => !ids.has(key)).join(', '),
-    max: isFlat(max) ? String((isObject(max) ? max['*'] : max) ?? '') : '',
+    max: isTyped ? String((isObject(max) ? max['*'] : max) ?? '') : '',
     own: listText(own.map(([name, most]) => ({ name, max: String(most) }))),
-    nested: isFlat(max) ? undefined : max,
+    nested: isTyped ? undefined : max,
     countsWins: counts === 'wins',
   };
 }

@@ -92,8 +92,11 @@ function shareOf(answers) {
     return per.length && answers.share !== '' ? [{ per, max: Number(answers.share) }] : [];
   }
   const others = own.length < values.length && answers.share !== '' ? [['*', Number(answers.share)]] : [];
-  // The choice comes first, because a value such as "1" could name a round too.
-  return [{ per: [...keys, ...round], max: Object.fromEntries([...own, ...others]) }];
+  // A value such as "1" could name a round or a value of another choice too.
+  const rivals = answers.choices.slice(1).flatMap(namedValues).map(valueKey);
+  const isUnclear = own.every(([name]) => rivals.includes(name) || (round.length && /^\d+$/.test(name)));
+  const by = isUnclear ? [['by', keys[0]]] : [];
+  return [{ per: [...keys, ...round], max: Object.fromEntries([...by, ...own, ...others]) }];
 }
 
 // The stock that the shares add up to. 0 if they do not tell it.

@@ -28,7 +28,8 @@ const spanWords = (seconds) => phrases().span(seconds / unitOf(seconds), unitOf(
 const nameOf = (key, page) => textOf(page?.names?.[key]) || (phrases().keys[key] ?? key);
 const drawSeconds = (campaign) => campaign.draw?.seconds ?? campaign.draw_seconds;
 const isPeriod = (key, { rounds }) => key === 'round' || Object.hasOwn(rounds?.periods ?? {}, key);
-const numbersOf = (max) => (typeof max === 'object' ? Object.values(max).flatMap(numbersOf) : [max]);
+const numbersOf = (max) =>
+  typeof max === 'object' ? Object.values(max).flatMap(numbersOf) : [max].filter(Number.isInteger);
 export const hasOneRoundADay = ({ rounds }) =>
   rounds?.every_seconds === 86_400 || dailyPattern(rounds)?.times.length === 1;
 

@@ -9,6 +9,8 @@ use serde_json::Value;
 /// Values by the names of their keys, such as `{"store":"gangnam"}`.
 pub(crate) type Keys = BTreeMap<String, String>;
 
+/// Names the key of an object in a `max`.
+const BY: &str = "by";
 /// Stands for all values that a `max` does not name.
 const OTHERS: &str = "*";
 
@@ -198,20 +200,23 @@ impl Terms {
         }
         let mut named: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for limit in limits {
-            if let Some(fact) = limit.per.iter().find(|key| self.facts.get(*key).is_some_and(Vec::is_empty)) {
-                self.collect_names(&limit.max, &limit.per, named.entry(fact.clone()).or_default());
-            }
+            self.collect_names(&limit.max, &limit.per, &mut named);
         }
         self.facts.extend(named.into_iter().map(|(fact, values)| (fact, Vec::from_iter(values))));
     }
 
-    /// Collects the names in a `max` that are no values of known keys. They list the values of a fact.
-    fn collect_names(&self, max: &Value, per: &[String], names: &mut BTreeSet<String>) {
+    /// Collects the names in a `max` that list the values of a fact: of the one in `by`, or of the first if no key knows them.
+    fn collect_names(&self, max: &Value, per: &[String], named: &mut BTreeMap<String, BTreeSet<String>>) {
         let Some(fields) = max.as_object() else { return };
-        if !fields.keys().any(|name| per.iter().any(|key| self.has_value(key, name))) {
-            names.extend(fields.keys().filter(|name| *name != OTHERS).cloned());
+        let names = || fields.iter().filter(is_value).map(|(name, _)| name);
+        let is_known = names().any(|name| per.iter().any(|key| self.has_value(key, name)));
+        let is_meant = |key: &str| max[BY].as_str().map_or(!is_known, |by| by == key);
+        if let Some(fact) =
+            per.iter().find(|key| self.facts.get(*key).is_some_and(Vec::is_empty) && is_meant(key))
+        {
+            named.entry(fact.clone()).or_default().extend(names().cloned());
         }
-        fields.values().for_each(|inner| self.collect_names(inner, per, names));
+        fields.values().for_each(|inner| self.collect_names(inner, per, named));
     }
 
     fn has_value(&self, key: &str, value: &str) -> bool {
@@ -222,16 +227,24 @@ impl Terms {
         value.parse().is_ok_and(|number: u32| (1..=last.unwrap_or(0)).contains(&number))
     }
 
-    /// An object belongs to the first key that has all its names as values. `places` are the keys that outer objects have left.
+    /// An object belongs to the key in `by`, or to the first that has all its names.
+    /// `places` are the keys that outer objects have left.
     fn parse_max(&self, max: &Value, per: &[String], places: &[usize]) -> Option<Max> {
         let Some(fields) = max.as_object() else { return max.as_u64().map(Max::Number) };
-        let fits =
-            |place: &usize| fields.keys().all(|name| name == OTHERS || self.has_value(&per[*place], name));
+        let fits = |place: &usize| {
+            max[BY].as_str().is_none_or(|by| by == per[*place])
+                && fields.iter().filter(is_value).all(|(name, _)| self.has_value(&per[*place], name))
+        };
         let place = places.iter().copied().find(fits)?;
         let rest: Vec<usize> = places.iter().copied().filter(|other| *other != place).collect();
-        let inner = fields.iter().map(|(name, max)| Some((name.clone(), self.parse_max(max, per, &rest)?)));
+        let inner = fields.iter().filter(|(_, max)| !max.is_string());
+        let inner = inner.map(|(name, max)| Some((name.clone(), self.parse_max(max, per, &rest)?)));
         Some(Max::ByValue(place, inner.collect::<Option<_>>()?))
     }
+}
+
+fn is_value((name, max): &(&String, &Value)) -> bool {
+    *name != OTHERS && !max.is_string()
 }
 
 pub(crate) fn parse_time(text: &str) -> Result<SystemTime, String> {
@@ -272,6 +285,16 @@ mod tests {
         );
         assert_eq!(terms.facts["region"], ["north", "south"]);
         assert!(!terms.limits[0].is_personal);
+    }
+
+    #[test]
+    fn a_max_can_name_its_key() {
+        let terms = terms(json!({
+            "rounds": {"every_seconds": 60, "count": 9},
+            "limits": [{"per": ["round", "store"], "max": {"by": "store", "7": 2, "8": 9}}],
+        }));
+        assert_eq!(terms.limits[0].max(&["8", "7"].map(String::from)), 2);
+        assert_eq!(terms.facts["store"], ["7", "8"]);
     }
 
     #[test]

@@ -11,7 +11,7 @@ use alloc::{
 use serde_json::{Map, Value as Json};
 
 use super::{
-    axis::{Axis, Digit},
+    axis::{Axis, Digit, some_of},
     json::{Parsed, number, object, word, words},
     require::Condition,
     rounds::{Period, Rounds},
@@ -20,6 +20,8 @@ use crate::limits;
 
 /// Stands for all values that `max` does not name.
 const OTHERS: &str = "*";
+/// With a text, it names the key whose values an object of `max` lists. With a number or an object, it is such a value.
+const BY: &str = "by";
 const MOST_KEYS: usize = 8;
 
 /// A counter for each combination of the values of some keys.
@@ -36,6 +38,8 @@ pub struct Limit {
     max: Max,
     /// The sum of all counters, if it is the same in every round.
     capacity: Option<u64>,
+    /// Two keys whose values an object of `max` could name. It counts by the first.
+    rivals: Option<[String; 2]>,
 }
 
 #[derive(Debug)]
@@ -119,6 +123,15 @@ impl Limit {
         self.capacity.unwrap_or_else(|| self.max.sum(slot, cells))
     }
 
+    /// What to do if `max` can be read in two ways.
+    pub fn ambiguity(&self) -> Option<String> {
+        let ([first, second], per) = (self.rivals.as_ref()?, self.per.join(", "));
+        Some(format!(
+            "the limit per {per}: max can name values of {first} or of {second}. \
+             Add \"{BY}\":\"{first}\" or \"{BY}\":\"{second}\" to it"
+        ))
+    }
+
     /// Whether no person can ever get so many units.
     pub(super) fn forbids(&self, quantity: u32) -> bool {
         self.is_personal() && matches!(self.max, Max::Number(max) if max < self.amount(quantity))
@@ -195,12 +208,7 @@ impl KeySet<'_> {
             }
         }
         for (per, fields) in entries {
-            let fact = per.iter().find(|key| facts.contains_key(key.as_str()));
-            if let Some((values, max)) =
-                fact.and_then(|fact| facts.get_mut(fact.as_str())).zip(fields.get("max"))
-            {
-                self.collect_values(per, max, values);
-            }
+            fields.get("max").into_iter().for_each(|max| self.collect_values(per, max, &mut facts));
         }
         for (name, values) in facts {
             values.iter().try_for_each(|value| word(value).map(drop))?;
@@ -242,13 +250,15 @@ impl KeySet<'_> {
         }
     }
 
-    /// Collects the names in `max` that belong to none of the keys with known values.
-    fn collect_values(&self, per: &[String], max: &Json, values: &mut BTreeSet<String>) {
+    /// Collects the values that `max` lists for facts. Without `by`, names that no key has belong to the first fact.
+    fn collect_values(&self, per: &[String], max: &Json, facts: &mut BTreeMap<&str, BTreeSet<String>>) {
         let Some(fields) = max.as_object() else { return };
-        if !fields.keys().any(|name| per.iter().any(|key| self.index_of(key, name).is_some())) {
-            values.extend(fields.keys().filter(|name| *name != OTHERS).cloned());
+        let is_known = names_in(fields).any(|name| per.iter().any(|key| self.index_of(key, name).is_some()));
+        let first = per.iter().map(String::as_str).find(|key| !is_known && facts.contains_key(key));
+        if let Some(values) = named_key(fields).or(first).and_then(|fact| facts.get_mut(fact)) {
+            values.extend(names_in(fields).cloned());
         }
-        fields.values().for_each(|max| self.collect_values(per, max, values));
+        fields.values().for_each(|max| self.collect_values(per, max, facts));
     }
 
     /// Index of a value of an axis, or number of a round or a period.
@@ -287,34 +297,43 @@ impl KeySet<'_> {
             return Err("give each fact that identifies a person a limit of its own".into());
         }
         let keys: Vec<&str> = per.iter().map(String::as_str).collect();
-        let max = self.parse_max(fields.get("max").ok_or("max is missing")?, &keys)?;
+        let mut rivals = None;
+        let max = self.parse_max(fields.get("max").ok_or("max is missing")?, &keys, &mut rivals)?;
         if matches!(max, Max::Number(0)) {
             return Err("with max 0, nobody could win".into());
         }
-        let mut limit = Limit { per, period, axes, names_user, persons, counts_wins, max, capacity: None };
+        let mut limit =
+            Limit { per, period, axes, names_user, persons, counts_wins, max, capacity: None, rivals };
         limit.capacity = (!limit.max.depends_on_time()).then(|| limit.capacity(0));
         Ok(limit)
     }
 
-    /// An object names the values of the first key that has all of them.
-    fn parse_max(&self, json: &Json, keys: &[&str]) -> Parsed<Max> {
+    /// An object names the values of the key in its `by`, or else of the first key that has all of them.
+    fn parse_max(&self, json: &Json, keys: &[&str], rivals: &mut Option<[String; 2]>) -> Parsed<Max> {
         let Some(fields) = json.as_object() else {
             return number(json, "max", 0..=limits::STOCK as u32).map(Max::Number);
         };
-        let names = || fields.keys().filter(|name| *name != OTHERS);
-        let matches = |key: &&&str| names().filter(|name| self.index_of(key, name).is_some()).count();
-        let key = keys.iter().rev().max_by_key(matches).filter(|_| names().next().is_some());
-        let key = *key.ok_or("max must be a number, or name the values of one of its keys")?;
+        let (names, by) = (|| names_in(fields), named_key(fields));
+        if let Some(by) = by.filter(|by| !keys.contains(by)) {
+            return Err(format!("{BY} is {by:?}, and must be one of: {}", some_of(keys.iter().copied())));
+        }
+        let possible = || keys.iter().copied().filter(|key| by.is_none_or(|by| by == *key));
+        let matches = |key: &&str| names().filter(|name| self.index_of(key, name).is_some()).count();
+        let key = possible().rev().max_by_key(matches).filter(|_| names().next().is_some());
+        let key = key.ok_or("max must be a number, or name the values of one of its keys")?;
+        if let Some(rival) = possible().find(|other| *other != key && matches(other) == names().count()) {
+            rivals.get_or_insert([key.into(), rival.into()]);
+        }
         let rest: Vec<&str> = keys.iter().copied().filter(|other| *other != key).collect();
         let mut values = BTreeMap::new();
         for name in names() {
             let index = self
                 .index_of(key, name)
                 .ok_or_else(|| format!("max names {name:?}, which is no value of {key}"))?;
-            values.insert(index, self.parse_max(&fields[name], &rest)?);
+            values.insert(index, self.parse_max(&fields[name], &rest, rivals)?);
         }
         let others = match fields.get(OTHERS) {
-            Some(others) => self.parse_max(others, &rest)?,
+            Some(others) => self.parse_max(others, &rest, rivals)?,
             None if values.len() as u32 == self.value_count(key) => Max::Number(0),
             None => {
                 return Err(format!("max must name every value of {key}, or \"{OTHERS}\" for the others"));
@@ -322,4 +341,13 @@ impl KeySet<'_> {
         };
         Ok(Max::ByValue { axis: self.axis(key).map(|(_, axis)| axis.digit()), values, others: others.into() })
     }
+}
+
+fn named_key(max: &Map<String, Json>) -> Option<&str> {
+    max.get(BY)?.as_str()
+}
+
+/// The values that an object of `max` names.
+fn names_in(max: &Map<String, Json>) -> impl Iterator<Item = &String> {
+    max.keys().filter(|name| *name != OTHERS && (*name != BY || named_key(max).is_none()))
 }

@@ -50,6 +50,8 @@ fn a_definition_that_contradicts_itself_is_refused_with_field_and_reason() {
             "limits",
             "\"c\", which is no value of store",
         ),
+        (limit(json!(["round"]), json!({"by": "store", "a": 1})), "limits", "must be one of: round"),
+        (limit(json!(["round", "store"]), json!({"by": "store", "1": 1})), "limits", "no value of store"),
         (limit(json!(["round"]), json!({"3": 1})), "limits", "no value of round"),
         (limit(json!(["user"]), json!({"kim": 1})), "limits", "no value of user"),
         (limit(json!(["card", "device"]), json!(1)), "limits", "a limit of its own"),

@@ -87,6 +87,7 @@ impl Create {
             ));
         }
         spec.check().map_err(invalid_spec)?;
+        check_meaning(&spec, existing)?;
         check_first_round(&spec).map(|()| (id, spec))
     }
 }
@@ -104,6 +105,25 @@ fn check_first_round(spec: &CampaignSpec) -> Result<(), Problem> {
         }
         _ => Ok(()),
     }
+}
+
+/// Refuses limits that can be read in two ways. A campaign that has them already keeps its reading.
+fn check_meaning(spec: &CampaignSpec, before: Option<&CampaignSpec>) -> Result<(), Problem> {
+    let is_new = before.is_none_or(|before| before.allotment != spec.allotment);
+    let ambiguity = spec.allotment.limits().iter().find_map(Limit::ambiguity).filter(|_| is_new);
+    ambiguity.map_or(Ok(()), |why| Err(invalid_field("limits", format!("limits: {why}"))))
+}
+
+/// Refuses a `closes_at` that changes nothing, because the last round ends before it.
+fn check_new_end(spec: &CampaignSpec, before: &CampaignSpec) -> Result<(), Problem> {
+    let end = spec.ends_at();
+    let is_moved = spec.closes_at != before.closes_at && spec.closes_at != Timestamp::NEVER;
+    if is_moved && end < spec.closes_at && end == before.ends_at() && spec.allotment == before.allotment {
+        let end = Time(end);
+        let why = format!("closes_at would change nothing, because the last round ends at {end}");
+        return Err(invalid_field("closes_at", format!("{why}. A longer campaign needs more rounds")));
+    }
+    Ok(())
 }
 
 fn invalid_spec(error: SpecError) -> Problem {
@@ -197,6 +217,8 @@ pub(crate) fn check_change(change: &SpecChange, spec: &CampaignSpec) -> Result<C
         let field = if error.field() == "code_pattern" { "stock" } else { error.field() };
         invalid_field(field, &error)
     })?;
+    check_meaning(&changed, Some(spec))?;
+    check_new_end(&changed, spec)?;
     check_first_round(&changed).map(|()| changed)
 }
 
