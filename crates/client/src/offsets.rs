@@ -35,7 +35,8 @@ impl OffsetSpec {
         match self {
             OffsetSpec::Earliest => -2,
             OffsetSpec::Latest => -1,
-            OffsetSpec::Time(ms) => ms,
+            // Negative numbers are no times to Kafka, and no record is older than 1970.
+            OffsetSpec::Time(ms) => ms.max(0),
         }
     }
 }

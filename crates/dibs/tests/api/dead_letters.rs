@@ -49,7 +49,9 @@ pub(crate) fn check_every_call(coverage: &Coverage) {
     let timeouts = |count: u64| (json!("java.net.SocketTimeoutException"), json!(count));
     let refused = (json!("shop.RefusedException"), json!(1));
     assert_eq!(counts(""), [timeouts(3), refused.clone()]);
-    assert_eq!(counts("&key=kim&since=2026-01-01T00:00:00Z"), [timeouts(2)]);
+    for since in ["2026-01-01T00:00:00Z", "1969-12-31T23:59:59.999Z", "0191-05-31T00:00:00Z"] {
+        assert_eq!(counts(&format!("&key=kim&since={since}")), [timeouts(2)]);
+    }
     assert_eq!(counts("&header=shop%3D7").first(), Some(&refused));
     assert_eq!(counts("&until=2026-01-01T00:00:00Z"), []);
     // The page ends before the letter that needs a second group.
