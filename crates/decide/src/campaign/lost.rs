@@ -20,7 +20,7 @@ pub(super) struct Lost {
     waits: bool,
     /// Units that are kept for wins that nobody has proved yet.
     withheld: u64,
-    /// The part of `withheld` that no `settle` gives out: for earlier restores, and for recovered reservations that have ended.
+    /// The part of `withheld` that no `settle` gives out, because it is for earlier restores.
     kept: u64,
     /// The era in which it last began to wait.
     waited_in: u32,
@@ -125,7 +125,6 @@ impl Campaign {
     pub(super) fn withhold_if_lost(&mut self, rank: Rank) {
         if self.lost_offset(rank).is_some() && self.spec().has(Rule::KeptUnitsStay) {
             self.lost.withheld = (self.lost.withheld + self.units_of(rank)).min(self.uncertain_units());
-            self.lost.kept = (self.lost.kept + self.units_of(rank)).min(self.lost.withheld);
         }
     }
 

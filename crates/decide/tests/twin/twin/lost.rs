@@ -16,7 +16,6 @@ impl Twin {
         self.wins[i].status = status;
         if may_be_paid && self.spec.as_ref().unwrap().rules >= 7 {
             self.withheld = (self.withheld + 1).min(self.uncertain());
-            self.kept = (self.kept + 1).min(self.withheld);
         }
         self.serve_waitlist();
     }
