@@ -2,6 +2,7 @@
 //!
 //! The result is a list of codes and a description of what was understood, or the reason why this is not clear.
 
+mod hidden;
 mod row;
 mod suspicion;
 #[cfg(test)]
@@ -17,8 +18,11 @@ use std::{
 
 use dibs_model::limits;
 
-use self::row::{Row, has_digit};
 pub use self::unclear::Unclear;
+use self::{
+    hidden::Hidden,
+    row::{Row, has_digit},
+};
 
 /// Words in the names of columns with codes, without capitals and signs.
 const CODE_WORDS: [&str; 14] = [
@@ -62,6 +66,8 @@ pub struct CodeFile {
     pub left_out_counts: BTreeMap<&'static str, usize>,
     /// Last line before the first code. 0 without a header.
     header_end: usize,
+    /// Number of rows whose code the workbook hides.
+    hidden: usize,
 }
 
 /// A row without a code of its own.
@@ -96,7 +102,7 @@ impl CodeFile {
     /// If it is not clear what the codes are.
     pub fn read(bytes: &[u8], options: &CodeFileOptions) -> Result<CodeFile, Unclear> {
         let no_codes = || Unclear::new("no_codes", "the file has no codes");
-        let mut rows = read_rows(bytes, options.sheet.as_deref())?;
+        let (mut rows, hidden) = read_rows(bytes, options.sheet.as_deref())?;
         let width = rows.iter().map(|row| row.cells.len()).max().ok_or_else(no_codes)?;
         let column = match &options.column {
             Some(name) => find_column(&rows, name, width)?,
@@ -113,6 +119,8 @@ impl CodeFile {
         let keeps_totals = options.as_is && width == 1;
         let totals: Vec<Row> = rows.extract_if(.., |row| !keeps_totals && row.is_total(column)).collect();
         let empty: Vec<Row> = rows.extract_if(.., |row| row.cell(column).is_empty()).collect();
+        // First of all doubts, because a confirmation of another one would include it.
+        let hidden = suspicion::count_hidden(&hidden, &rows, column, options.as_is)?;
         if let Some(row) = empty.first().filter(|_| !options.as_is) {
             let why = "the row has no code. Remove it";
             return Err(Unclear::at("empty_cell", row.line, "", why).unless_confirmed());
@@ -135,6 +143,7 @@ impl CodeFile {
             left_out: Vec::new(),
             left_out_counts: BTreeMap::new(),
             header_end,
+            hidden,
         };
         header.iter().for_each(|row| file.leave_out(row, "header"));
         totals.iter().for_each(|row| file.leave_out(row, "total"));
@@ -183,6 +192,9 @@ impl fmt::Display for CodeFile {
             (_, 0) => write!(f, ", in the column {}", self.column + 1)?,
             _ => write!(f, ", in the column {}", self.columns[self.column])?,
         }
+        if self.hidden > 0 {
+            write!(f, ". Hidden in the workbook: {}", self.hidden)?;
+        }
         let describe = |(reason, count): (&&str, &usize)| match (*reason, self.header_end) {
             ("header", 1) => "line 1 (header)".to_owned(),
             ("header", last) => format!("lines 1 to {last} (header)"),
@@ -195,14 +207,14 @@ impl fmt::Display for CodeFile {
     }
 }
 
-fn read_rows(bytes: &[u8], sheet: Option<&str>) -> Result<Vec<Row>, Unclear> {
+fn read_rows(bytes: &[u8], sheet: Option<&str>) -> Result<(Vec<Row>, Hidden), Unclear> {
     match sheet {
         _ if workbook::is_workbook(bytes) => workbook::rows(bytes, sheet),
         Some(_) => Err(Unclear::new(
             "sheet",
             "the file is no Excel workbook, so it has no sheets. Leave out --sheet",
         )),
-        None => text::rows(bytes),
+        None => Ok((text::rows(bytes)?, Hidden::default())),
     }
 }
 

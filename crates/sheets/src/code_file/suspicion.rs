@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 
 use super::{
+    hidden::Hidden,
     row::{Row, has_digit},
     unclear::Unclear,
 };
@@ -54,6 +55,37 @@ pub(super) fn find(header: &[Row], rows: &[Row], column: usize) -> Option<Unclea
     let is_short = others.len() > 1 && others.iter().all(|row| row.cells.len() > last.cells.len());
     let why = "the file ends in the middle of a row. Get the whole file";
     (is_short && last.is_unfinished).then(|| Unclear::at("cut_off", last.line, &last.cells[column], why))
+}
+
+/// Counts the codes that a workbook hides. Refuses them unless they are confirmed, because partners hide used codes.
+pub(super) fn count_hidden(
+    hidden: &Hidden,
+    rows: &[Row],
+    column: usize,
+    is_confirmed: bool,
+) -> Result<usize, Unclear> {
+    let is_column_hidden = hidden.has_column(column + 1);
+    let mut unseen = rows.iter().filter(|row| is_column_hidden || hidden.has_row(row.line));
+    let count = unseen.clone().count();
+    let Some(first) = unseen.next().filter(|_| !is_confirmed) else { return Ok(count) };
+    let (reason, why) = if is_column_hidden {
+        (
+            "hidden_column",
+            format!(
+                "the codes are in column {}, which is hidden. Show it, choose another one with --column",
+                column + 1
+            ),
+        )
+    } else {
+        let all = rows.len();
+        (
+            "hidden_rows",
+            format!(
+                "the row is hidden or filtered out ({count} of {all} codes). Copy the visible codes into a new file"
+            ),
+        )
+    };
+    Err(Unclear::at(reason, first.line, first.cell(column), why).unless_confirmed())
 }
 
 fn is_rounded(code: &str) -> bool {

@@ -189,3 +189,76 @@ fn a_row_without_a_code_is_left_out_once_that_is_confirmed() {
     let found = CodeFile::read(table.as_bytes(), &options).unwrap().to_string();
     assert!(found.starts_with("6 codes") && found.contains("rows without a code: 1"), "{found}");
 }
+
+/// A workbook whose second sheet has a header and three codes in column B. The arguments are attributes of columns and rows.
+fn workbook(columns: &str, rows: [&str; 4]) -> Vec<u8> {
+    use std::io::Write;
+    const TYPES: &str = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
+    let cell =
+        |place: String, text: &str| format!(r#"<c r="{place}" t="inlineStr"><is><t>{text}</t></is></c>"#);
+    let mut data = String::new();
+    for ((line, attributes), code) in (1..).zip(rows).zip(["code", "A-1", "A-2", "A-3"]) {
+        let cells = cell(format!("A{line}"), "a note") + &cell(format!("B{line}"), code);
+        data += &format!("<row {attributes}>{cells}</row>");
+    }
+    let link = |id: &str, kind: &str, to: &str| {
+        format!(r#"<Relationship Id="{id}" Type="{TYPES}/{kind}" Target="{to}"/>"#)
+    };
+    let sheets = r#"<sheet name="empty" sheetId="1" r:id="a"/><sheet name="R&amp;D" sheetId="2" r:id="b"/>"#;
+    let links = link("a", "worksheet", "worksheets/sheet2.xml")
+        + &link("b", "worksheet", "/xl/worksheets/sheet1.xml");
+    let parts = [
+        (
+            "_rels/.rels",
+            format!("<Relationships>{}</Relationships>", link("a", "officeDocument", "xl/workbook.xml")),
+        ),
+        ("xl/workbook.xml", format!(r#"<workbook xmlns:r="{TYPES}"><sheets>{sheets}</sheets></workbook>"#)),
+        ("xl/_rels/workbook.xml.rels", format!("<Relationships>{links}</Relationships>")),
+        (
+            "xl/worksheets/sheet1.xml",
+            format!("<worksheet><cols><col {columns}/></cols><sheetData>{data}</sheetData></worksheet>"),
+        ),
+        (
+            "xl/worksheets/sheet2.xml",
+            r#"<worksheet><sheetData><row r="2" hidden="1"/></sheetData></worksheet>"#.into(),
+        ),
+    ];
+    let mut zip = zip::ZipWriter::new(std::io::Cursor::new(Vec::new()));
+    for (path, xml) in parts {
+        zip.start_file(path, zip::write::SimpleFileOptions::default()).unwrap();
+        zip.write_all(xml.as_bytes()).unwrap();
+    }
+    zip.finish().unwrap().into_inner()
+}
+
+#[test]
+fn hidden_codes_need_a_confirmation() {
+    let rows = [r#"r="3" hidden="1""#, r#"hidden="true""#, r#"ht="0" customHeight="1""#, "ht='0.75'"];
+    let columns = [
+        r#"min="2" max="2" hidden="1""#,
+        r#"min="1" max="16384" hidden="true""#,
+        r#"min="2" max="2" width="0""#,
+    ];
+    let rows = rows.map(|row| (workbook("", ["", "", row, ""]), "hidden_rows", (3, "A-2"), 1));
+    let columns = columns.map(|column| (workbook(column, [""; 4]), "hidden_column", (2, "A-1"), 3));
+    for (bytes, reason, (line, code), count) in rows.into_iter().chain(columns) {
+        for sheet in [None, Some("r&d".to_owned())] {
+            let options = CodeFileOptions { sheet, ..CodeFileOptions::default() };
+            let unclear = CodeFile::read(&bytes, &options).unwrap_err();
+            assert!(unclear.to_string().ends_with("--as-is"), "{unclear}");
+            assert_eq!((unclear.reason, unclear.place), (reason, Some((line, code.into()))));
+            let file = CodeFile::read(&bytes, &CodeFileOptions { as_is: true, ..options }).unwrap();
+            assert_eq!(joined(&file), "A-1 A-2 A-3");
+            assert!(file.to_string().contains(&format!("Hidden in the workbook: {count}")), "{file}");
+        }
+    }
+}
+
+#[test]
+fn hidden_cells_without_a_code_are_no_doubt() {
+    let bytes = workbook(
+        r#"min="1" max="1" hidden="1""#,
+        [r#"hidden="1""#, r#"hidden="0""#, r#"ht="15""#, r#"hidden="false""#],
+    );
+    assert!(read(bytes).unwrap().starts_with("A-1 A-2 A-3 |"));
+}

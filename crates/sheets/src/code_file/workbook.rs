@@ -7,7 +7,7 @@ use std::{
 
 use calamine::{DataRef, Reader, SheetType, SheetVisible, Xlsx, XlsxError};
 
-use super::{row::Row, unclear::Unclear};
+use super::{hidden::Hidden, row::Row, unclear::Unclear};
 
 /// Excel keeps 15 digits of a number, and replaces the others by zeros.
 const FIRST_INEXACT: f64 = 1e15;
@@ -30,8 +30,8 @@ fn is_old_or_encrypted(bytes: &[u8]) -> bool {
     bytes.starts_with(b"\xd0\xcf\x11\xe0")
 }
 
-/// Returns the rows of the named sheet, or else of the only visible sheet that has any.
-pub(super) fn rows(bytes: &[u8], sheet: Option<&str>) -> Result<Vec<Row>, Unclear> {
+/// Returns the rows of the named sheet, or else of the only visible sheet that has any. Also returns what that sheet hides.
+pub(super) fn rows(bytes: &[u8], sheet: Option<&str>) -> Result<(Vec<Row>, Hidden), Unclear> {
     if is_old_or_encrypted(bytes) {
         return Err(Unclear::new(
             "unreadable",
@@ -59,7 +59,7 @@ pub(super) fn rows(bytes: &[u8], sheet: Option<&str>) -> Result<Vec<Row>, Unclea
             )
             .among(&names)
         })?;
-        return read_sheet(&mut workbook, found);
+        return Ok((read_sheet(&mut workbook, found)?, hidden_in(bytes, found)?));
     }
     let (mut names, mut rows) = (Vec::new(), Vec::new());
     for sheet in sheets.iter().filter(|sheet| sheet.visible == SheetVisible::Visible) {
@@ -84,10 +84,15 @@ pub(super) fn rows(bytes: &[u8], sheet: Option<&str>) -> Result<Vec<Row>, Unclea
         let detail = format!("the visible sheets are empty. Choose one with --sheet: {}", names.join(", "));
         return Err(Unclear::new("sheet", detail).among(&names));
     }
-    Ok(rows)
+    let hidden = names.first().map(|name| hidden_in(bytes, name)).transpose()?;
+    Ok((rows, hidden.unwrap_or_default()))
 }
 
-fn unreadable(error: XlsxError) -> Unclear {
+fn hidden_in(bytes: &[u8], sheet: &str) -> Result<Hidden, Unclear> {
+    Hidden::read(bytes, sheet).ok_or_else(|| unreadable(format!("the sheet {sheet} has no readable layout")))
+}
+
+fn unreadable(error: impl std::fmt::Display) -> Unclear {
     let detail = format!(
         "the file is damaged, or is no Excel workbook ({error}). Unpack it if it is an archive, or save it as .xlsx or CSV"
     );
