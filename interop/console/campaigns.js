@@ -84,8 +84,10 @@ for (const size of ['desk', 'phone']) {
   await test(`partner codes are shown before they are imported, and publishing needs them (${size})`, async () => {
     const id = `partner-${size}`;
     await server.api('campaigns', { id, title: '제휴 쿠폰', stock: 3, imported_codes: true, draft: true });
+    // No two events may have the same code.
+    const [one, two, three] = [1, 2, 3].map((number) => `${size}-100${number}`);
     const codes = async () => (await server.api(`campaigns/${id}/codes`)).codes;
-    const page = await open(at(`campaigns#campaign=${id}`), { size, ignore: /422|404.*coupons/ });
+    const page = await open(at(`campaigns#campaign=${id}`), { size, ignore: /422/ });
     const dialog = page.getByRole('dialog');
     await press(page, '게시');
     await press(dialog, '게시');
@@ -95,9 +97,9 @@ for (const size of ['desk', 'phone']) {
     await page.getByLabel('붙여 넣기').fill('A-1001\n1.23457E+15');
     await press(page, '번호 확인');
     await seen(page, '2행 ‘1.23457E+15’: 엑셀이 바꾼 값으로 보입니다');
-    await page.getByLabel('붙여 넣기').fill('PIN\nA-1001\nA-1002\nA-1002\nTotal');
+    await page.getByLabel('붙여 넣기').fill(`PIN\n${one}\n${two}\n${two}\nTotal`);
     await press(page, '번호 확인');
-    for (const text of ['번호 2개를 등록하시겠습니까', '1행 ‘PIN’: 제목', '4행 ‘A-1002’: 중복', '5행 ‘Total’: 합계']) {
+    for (const text of ['번호 2개를 등록하시겠습니까', '1행 ‘PIN’: 제목', `4행 ‘${two}’: 중복`, '5행 ‘Total’: 합계']) {
       await seen(dialog, text);
     }
     await inspect(page, `campaign-codes-${size}`);
@@ -105,13 +107,13 @@ for (const size of ['desk', 'phone']) {
     await press(dialog, '번호 등록');
     await seen(page, '번호 2개를 등록했습니다.');
 
-    const buffer = Buffer.from('가,나\nX-7001,A-1002\nX-7002,A-1003\n');
+    const buffer = Buffer.from(`가,나\nX-7001,${two}\nX-7002,${three}\n`);
     await page.getByLabel('번호 파일').setInputFiles({ name: '번호.csv', mimeType: 'text/csv', buffer });
     await press(page, '번호 확인');
     await press(page, '2열 나');
     await press(dialog, '번호 등록');
     await seen(page, '번호 1개를 등록했습니다. 1개는 이미 등록한 번호입니다.');
-    equal(await codes(), ['A-1001', 'A-1002', 'A-1003']);
+    equal(await codes(), [one, two, three]);
     await act(page, '게시');
     await seen(page, '지금 진행 중입니다.');
     await page.finish();

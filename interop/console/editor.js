@@ -407,14 +407,14 @@ await test('after a save that has failed, the next one stores what the form show
 });
 
 await test('no save replaces the codes of a colleague, and a removal that arrives late removes none', async () => {
-  const page = await openWithFile('two-files', 1, 'first.csv', 'A-1');
+  const page = await openWithFile('two-files', 1, 'first.csv', 'TA-1');
   await saveDraft(page);
-  await server.api('campaigns/two-files/codes', 'B-1');
+  await server.api('campaigns/two-files/codes', 'TB-1');
   await upload(page, '파일 올리기', 'second.csv', 'C-1');
   await shown(page, 'C-1');
   await press(page, '임시 저장');
   await shown(page.getByRole('main'), '그사이 다른 곳에서 이벤트를 바꿔서');
-  equal(await codesOf('two-files'), ['A-1', 'B-1']);
+  equal(await codesOf('two-files'), ['TA-1', 'TB-1']);
   await page.finish();
 
   const late = await openWithFile('late', 1, 'first.csv', 'D-1');
@@ -472,7 +472,7 @@ await test('a term keeps its other language, or the save is refused', async () =
 });
 
 await test('a draft that a colleague has changed or published is not overwritten', async () => {
-  const page = await openWithFile('shared', 1, 'first.csv', 'A-1');
+  const page = await openWithFile('shared', 1, 'first.csv', 'SA-1');
   await saveDraft(page);
   const offer = await stored('shared', '/page');
   await press(page, '게시하기');
@@ -486,13 +486,13 @@ await test('a draft that a colleague has changed or published is not overwritten
   await press(page, '임시 저장');
   await shown(page.getByRole('main'), '그사이 다른 곳에서 이벤트를 바꿔서');
   await server.api('campaigns/shared/publish', {});
-  await upload(page, '파일 올리기', 'second.csv', 'B-1');
-  await shown(page, 'B-1');
+  await upload(page, '파일 올리기', 'second.csv', 'SB-1');
+  await shown(page, 'SB-1');
   await press(page, '임시 저장');
   await shown(page.getByRole('main'), '그사이 게시된 이벤트');
   equal(
     [(await stored('shared')).stock, await stored('shared', '/page'), await codesOf('shared')],
-    [1, offer, ['A-1']],
+    [1, offer, ['SA-1']],
   );
   await page.finish();
 });
@@ -550,6 +550,13 @@ await test('rows without a code are skipped on request, and a file that another 
   const page = await openWithFile('again', 2, 'again.csv', table);
   await press(page, '번호가 없는 줄 빼기');
   await shown(page, '번호 U-1: 다른 이벤트(earlier)');
+  await press(page, '임시 저장');
+  await shown(page, '다른 이벤트에서 쓰는 번호가 있습니다');
+  const reread = page.waitForResponse(/code-files/);
+  await press(page, '같은 번호를 두 고객에게 주어도 됩니다');
+  await reread;
+  await saveDraft(page);
+  equal((await codesOf('again'))[0], 'U-1');
   await page.finish();
 });
 

@@ -195,7 +195,7 @@ await test('an expired coupon, a limit, a choice, a round and a code of two even
   });
   for (const user of ['quick', 'second']) await claim(server, 'days', user);
   for (const id of ['film', 'corn']) {
-    await server.api(`campaigns/${id}/codes`, 'PARTNER-0001\n');
+    await server.api(`campaigns/${id}/codes?allow_reuse=true`, 'PARTNER-0001\n');
     await create(server, { id, stock: 1, imported_codes: true });
     await claim(server, id, `${id}-fan`);
   }
@@ -286,7 +286,7 @@ await test('a win from the waitlist has its own time, and a refused quantity is 
 await test('a till chooses among the events of a code, and sees no whole user id', async () => {
   const keyed = await serve([], KEY);
   for (const id of ['film', 'corn']) {
-    await keyed.api(`campaigns/${id}/codes`, 'PARTNER-0001\n');
+    await keyed.api(`campaigns/${id}/codes?allow_reuse=true`, 'PARTNER-0001\n');
     await create(keyed, { id, stock: 1, imported_codes: true });
     await claim(keyed, id, `${id}-fan`);
   }

@@ -179,7 +179,7 @@ await test('a code that two events have is told apart by the cashier', async () 
     ['film', '영화 할인'],
     ['corn', '팝콘 무료'],
   ]) {
-    await server.api(`campaigns/${id}/codes`, 'PARTNER-0001\n');
+    await server.api(`campaigns/${id}/codes?allow_reuse=true`, 'PARTNER-0001\n');
     await create(server, { id, title, stock: 1, imported_codes: true });
     await claim(server, id, 'kim');
   }

@@ -13,9 +13,30 @@ pub struct FileOptions {
     pub sheet: Option<String>,
     /// Number of lines before the first code. By default, they are found by their content.
     pub skip_lines: Option<u32>,
-    /// Also takes codes that look like a mistake, such as NULL or rounded numbers.
+    /// Also takes codes that look like a mistake, such as NULL, rounded numbers or hidden rows.
     #[serde(default)]
     pub as_is: bool,
+}
+
+/// What an import does with codes of other campaigns.
+#[derive(Deserialize, JsonSchema)]
+pub struct Reuse {
+    /// Also takes codes that another campaign has given out, or can still give out. Two people can then have the same code.
+    #[serde(default)]
+    pub allow_reuse: bool,
+}
+
+/// Codes of a file that a campaign has given out, or can still give out.
+#[derive(Serialize, JsonSchema)]
+pub struct CodesInUse {
+    /// ID of that campaign.
+    pub campaign: String,
+    /// Number of codes that its winners have.
+    pub won: usize,
+    /// Number of codes that it can still give out.
+    pub unused: usize,
+    /// The first code that a winner has, or else the first unused one.
+    pub first: CodeInFile,
 }
 
 /// Selects codes without a file.
@@ -43,6 +64,9 @@ pub struct CodeFile {
     pub left_out: Vec<LeftOutRow>,
     /// Number of all rows that are left out.
     pub left_out_count: usize,
+    /// Up to 10 campaigns that use codes of the file. An import into another campaign needs `allow_reuse`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub in_use: Vec<CodesInUse>,
 }
 
 /// A code and its place.
@@ -73,6 +97,9 @@ pub struct ImportedCodes {
     pub imported: u64,
     /// Number of all imported codes.
     pub total: u64,
+    /// Number of unused codes that come from the lists of ended campaigns, and leave those lists. Absent if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub moved: Option<usize>,
     /// The first headers and rows of totals, if the file has any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<LeftOutRow>,

@@ -87,6 +87,8 @@ problem_types! {
     CampaignConflict("campaign_conflict", 409, "A campaign with this id and other content exists")
     /// The stock needs more codes than were imported. `imported` is their number.
     CodesMissing("codes_missing", 422, "There are fewer codes than coupons")
+    /// The campaign in `campaigns` has given out codes of the file, or still can. `line` and `cell` name one. Nothing was imported.
+    CodesInUse("codes_in_use", 409, "Another campaign uses these codes")
     /// The campaign has opened, so `field` cannot change.
     TooLate("too_late", 409, "It is too late for this change")
     /// The stock would exceed 1,000,000,000 coupons or the number of possible codes.
@@ -229,7 +231,7 @@ pub struct Problem {
     pub store: Option<String>,
     /// With `coupon_expired`: the end of the coupon.
     pub valid_until: Option<Time>,
-    /// With `ambiguous_code`: the campaigns that have the code.
+    /// With `ambiguous_code` or `codes_in_use`: the campaigns that have the code.
     pub campaigns: Option<Vec<String>>,
     /// With `wins_may_be_missing`: most wins that the log can lack.
     pub may_be_missing: Option<u64>,
@@ -238,15 +240,15 @@ pub struct Problem {
     /// Why the codes of a file are not clear.
     #[schemars(extend("enum" = FILE_REASONS))]
     pub reason: Option<String>,
-    /// With `reason`: the line of the file.
+    /// With `reason` or `codes_in_use`: the line of the file.
     pub line: Option<usize>,
-    /// With `reason`: the cell in that line.
+    /// With `reason` or `codes_in_use`: the cell in that line.
     pub cell: Option<String>,
     /// With `reason`: the columns or sheets of the file.
     pub choices: Option<Vec<String>>,
 }
 
-const FILE_REASONS: [&str; 14] = [
+const FILE_REASONS: [&str; 16] = [
     "no_codes",
     "unreadable",
     "too_large",
@@ -261,6 +263,8 @@ const FILE_REASONS: [&str; 14] = [
     "rounded",
     "phone_numbers",
     "cut_off",
+    "hidden_rows",
+    "hidden_column",
 ];
 
 impl From<ProblemType> for Problem {

@@ -37,6 +37,8 @@ const ko = {
     word: '제목이나 빈 값으로 보입니다. 번호가 아니면 이 행을 지워 주세요.',
     rounded: '16번째 자리부터 모두 0입니다. 엑셀이 반올림했을 수 있으니 원본 파일을 확인해 주세요.',
     phone_numbers: '모두 전화번호로 보입니다. 파일이 맞는지 확인해 주세요.',
+    hidden_rows: '숨겼거나 필터로 가린 행에 번호가 있습니다. 보이는 번호만 새 파일에 복사해 주세요.',
+    hidden_column: '번호가 숨긴 열에 있습니다. 파일에서 그 열을 확인해 주세요.',
     cut_off: '파일이 행 중간에서 끝납니다. 파일 전체를 받았는지 확인해 주세요.',
   },
 };
@@ -77,6 +79,8 @@ const en = {
     word: 'This looks like a header or a missing value. Remove the line if it is no code.',
     rounded: 'All codes have zeros after 15 digits. Excel may have rounded them, so check the original file.',
     phone_numbers: 'All codes look like phone numbers. Check that this is the right file.',
+    hidden_rows: 'Hidden or filtered rows have codes. Copy the visible codes into a new file.',
+    hidden_column: 'The codes are in a hidden column. Check that column in the file.',
     cut_off: 'The file ends in the middle of a row. Check that you have all of it.',
   },
 };

@@ -2,7 +2,7 @@
 import { ask, find, redraw } from './actions.js';
 import { api, campaignPath, randomKey } from './api.js';
 import { words } from './campaigns-codes-words.js';
-import { DOUBTS, previewCodes, UsedElsewhere } from './code-file.js';
+import { DOUBTS, previewCodes, reuseWords, UsedElsewhere, usedElsewhere } from './code-file.js';
 import { problemText } from './common-words.js';
 import { count, html, Icon } from './html.js';
 
@@ -54,16 +54,17 @@ function answersTo(t, { reason, line, choices = [] }) {
   ];
 }
 
+const Answer = (query, [label, option]) => html`
+  <button type="button" class="button quiet" data-do="readCodes"
+    value="${new URLSearchParams({ ...Object.fromEntries(query), ...option })}">${label}</button>`;
+
 function Unclear(t, problem, query) {
   const { reason, line, cell } = problem.more;
-  const Answer = ([label, option]) => html`
-    <button type="button" class="button quiet" data-do="readCodes"
-      value="${new URLSearchParams({ ...Object.fromEntries(query), ...option })}">${label}</button>`;
   return html`
     <p class="hint problem">
       ${Icon('alert')}${line && t.place(line, cell)}${t.unclear[reason] ?? problemText(problem)}
     </p>
-    <p class="row">${answersTo(t, problem.more).map(Answer)}</p>`;
+    <p class="row">${answersTo(t, problem.more).map((answer) => Answer(query, answer))}</p>`;
 }
 
 function Preview(t, { first, last, columns, column, left_out: rows, left_out_count: leftOut }) {
@@ -97,6 +98,10 @@ export async function readCodes(button, _, page) {
   const preview = await previewCodes(query, body).catch((problem) => show(Unclear(t, problem, query)));
   button.disabled = false;
   if (!preview || !button.isConnected) return;
+  if (usedElsewhere(preview, page.data.campaign.id) && !query.has('allow_reuse')) {
+    const allow = Answer(query, [reuseWords().allow, { allow_reuse: true }]);
+    return show(html`${UsedElsewhere(preview, page.data.campaign.id)}<p class="row">${allow}</p>`);
+  }
   const key = randomKey();
   let answer;
   const isImported = await ask({

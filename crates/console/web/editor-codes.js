@@ -1,5 +1,5 @@
 // A partner's file of coupon codes: what the server has understood, and what it has left out.
-import { DOUBTS, previewCodes, UsedElsewhere } from './code-file.js';
+import { DOUBTS, previewCodes, reuseWords, UsedElsewhere, usedElsewhere } from './code-file.js';
 import { problemText } from './common-words.js';
 import { Compound, Upload } from './editor-controls.js';
 import { definitionOf } from './editor-definition.js';
@@ -93,6 +93,10 @@ function File(t, { name, query, found, problem, sheets, columns }) {
 export const missingCodes = (work) =>
   work.answers.codes === 'file' ? Math.max(0, definitionOf(work.answers).stock - work.codeCount) : 0;
 
+// Whether the server would refuse the file, because another event uses its codes.
+export const reusesCodes = ({ newFile: file, answers }) =>
+  Boolean(file?.found && !file.query.allow_reuse && usedElsewhere(file.found, answers.id));
+
 export function Codes(form) {
   const { work } = form;
   const t = form.t.file;
@@ -104,6 +108,12 @@ export function Codes(form) {
     ${work.file && File(t, work.file)}
     ${work.file?.found && UsedElsewhere(work.file.found, work.answers.id)}
     <div class="row">
+      ${
+        reusesCodes(work) &&
+        html`<button type="button" class="button quiet" data-do="reread" data-name="allow_reuse" data-value="true">
+          ${reuseWords().allow}
+        </button>`
+      }
       ${Upload(form, 'file-input', '.csv,.tsv,.txt,.xlsx', work.file ? t.another : t.upload)}
       ${work.file && html`<button type="button" class="plain" data-do="removeFile">${t.remove}</button>`}
     </div>`;

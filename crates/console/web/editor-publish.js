@@ -4,7 +4,7 @@ import { Problem, serverNow } from './api.js';
 import { lacksPayPage, noPayPage } from './campaign-texts.js';
 import { problemText } from './common-words.js';
 import { timeWords } from './dates.js';
-import { missingCodes } from './editor-codes.js';
+import { missingCodes, reusesCodes } from './editor-codes.js';
 import { gapOf, offerOf } from './editor-definition.js';
 import { questionOf } from './editor-form.js';
 import { refusal } from './editor-save.js';
@@ -15,7 +15,7 @@ import { me } from './ui.js';
 
 // The server names a wrong type or a wrong id only in its text.
 function fieldOf({ name, more, message }) {
-  if (name === 'codes_missing') return 'file';
+  if (name === 'codes_missing' || name === 'codes_in_use') return 'file';
   return (
     more.field ??
     message
@@ -43,6 +43,8 @@ function checkAnswers(work) {
   if (halfTyped) throw refusal(halfTyped.id, 'half_typed');
   const gap = gapOf(work.answers);
   if (gap) throw refusal(gap);
+  // A save removes the codes of a draft before it imports the new ones.
+  if (reusesCodes(work)) throw refusal('file', 'codes_in_use');
 }
 
 // Returns whether the step has succeeded. The form rests meanwhile, so that what is saved is what is shown.

@@ -131,6 +131,8 @@ const ko = {
       rounded: '모든 번호가 16번째 자리부터 0입니다. 엑셀이 반올림했을 수 있으니 원본 파일을 올려 주세요.',
       word: '번호가 아니라 제목이나 빈 값으로 보이는 줄이 있습니다. 그 줄을 지우고 다시 올려 주세요.',
       phone_numbers: '모두 휴대전화 번호로 보입니다. 파일과 열을 확인해 주세요.',
+      hidden_rows: '숨겼거나 필터로 가린 행에 번호가 있습니다. 보이는 번호만 새 파일에 복사해 주세요.',
+      hidden_column: '번호가 숨긴 열에 있습니다. 파일에서 그 열을 확인해 주세요.',
       cut_off: '파일이 줄 중간에서 끝납니다. 파일을 다시 받아 주세요.',
       open_quote: '닫히지 않은 따옴표가 있습니다. 파일을 고쳐서 다시 올려 주세요.',
       unreadable: '읽을 수 없는 파일입니다. 암호 없이 xlsx나 CSV로 저장해서 올려 주세요.',
@@ -171,6 +173,8 @@ const ko = {
     codes_missing: '번호가 수량보다 적습니다. 파일을 올리거나 수량을 줄여 주세요.',
     two_languages:
       '다른 언어도 있는 목록입니다. 줄을 고치거나 지우는 일과 추가하는 일을 따로 저장하고, 그 사이에 새로고침해 주세요.',
+    codes_in_use:
+      '다른 이벤트에서 쓰는 번호가 있습니다. 다른 파일을 올리거나, 같은 번호를 주어도 된다고 확인해 주세요.',
     codes_differ: '등록된 번호의 수가 파일과 다릅니다. 다시 저장해 주세요.',
     published_meanwhile:
       '그사이 게시된 이벤트라서 저장을 멈췄습니다. 새로고침해 게시된 내용을 확인한 뒤 수정해 주세요.',
@@ -315,6 +319,8 @@ const en = {
       rounded: "All codes have zeros after 15 digits, as if Excel had rounded them. Upload the partner's own file.",
       word: 'A row looks like a header or a missing value. Remove it, and upload the file again.',
       phone_numbers: 'All codes look like phone numbers. Check the file and the column.',
+      hidden_rows: 'Hidden or filtered rows have codes. Copy the visible codes into a new file.',
+      hidden_column: 'The codes are in a hidden column. Check that column in the file.',
       cut_off: 'The file ends in the middle of a row. Get the whole file.',
       open_quote: 'A quotation mark is never closed. Correct the file, and upload it again.',
       unreadable: 'The file cannot be read. Save it as xlsx or CSV, without a password.',
@@ -362,6 +368,7 @@ const en = {
     codes_missing: 'There are fewer codes than coupons. Upload a file, or lower the quantity.',
     two_languages:
       'This list has another language too. Edit, remove and add lines in separate saves, and reload in between.',
+    codes_in_use: 'Another event uses codes of this file. Upload another one, or confirm that they may be given twice.',
     codes_differ: 'The number of imported codes differs from the file. Save again.',
     published_meanwhile: 'Saving has stopped, because the event was published meanwhile. Reload, and edit it again.',
     changed_meanwhile: 'Saving has stopped, because the event was changed elsewhere. Reload, and edit it again.',

@@ -5,7 +5,7 @@
 //! log when it is needed (docs/decisions/0025).
 
 use std::{
-    collections::{HashMap, hash_map::Entry},
+    collections::{HashMap, HashSet, hash_map::Entry},
     hash::{DefaultHasher, Hasher},
     ops::{ControlFlow, Range},
     sync::{
@@ -24,6 +24,8 @@ use dibs_model::{CampaignId, Offset, limits};
 pub const REMOVED: char = '!';
 /// Bytes of log that are read at a time for one list. Most old lists are short.
 const READ_BYTES: usize = 16 * 1024;
+/// Codes that a search looks up at a time. Claims wait behind a writer that waits for the lock.
+const LOOKUPS_PER_LOCK: usize = 4_096;
 
 /// The lists of all campaigns.
 #[derive(Default)]
@@ -88,7 +90,7 @@ impl CodeLists {
         let lists = self.lists();
         let stored = lists.get(campaign)?;
         stored.is_used.store(true, Ordering::Relaxed);
-        read(stored.loaded.get_or_init(|| self.load(stored)))
+        read(stored.loaded.get_or_init(|| self.load(&stored.records)))
     }
 
     /// The number of a code as people type it. See [`Imported::number`].
@@ -102,6 +104,56 @@ impl CodeLists {
     pub(crate) fn hashes(&self, campaign: &CampaignId, known: u32) -> Vec<u32> {
         let new = |stored: &Stored| stored.hashes.iter().skip(known as usize).copied().collect();
         self.lists().get(campaign).map(new).unwrap_or_default()
+    }
+
+    /// Finds the lists that have some of these codes, as people type them. Each comes with pairs of an index into `codes` and the
+    /// number of that code in the list.
+    ///
+    /// Scans the hashes of all lists. An archived list is read only if a hash matches, and does not stay in memory.
+    pub fn find_in_all<'a>(
+        &'a self,
+        codes: &'a [&str],
+    ) -> impl Iterator<Item = (CampaignId, Vec<(usize, u32)>)> + 'a {
+        let mut by_hash: Vec<(u32, usize)> = codes.iter().map(|code| hash(code)).zip(0..).collect();
+        by_hash.sort_unstable();
+        let wanted: HashSet<u32> = by_hash.iter().map(|(hash, _)| *hash).collect();
+        let campaigns: Vec<CampaignId> = self.lists().keys().cloned().collect();
+        campaigns.into_iter().filter_map(move |campaign| {
+            let mut hits = self.hashes(&campaign, 0);
+            hits.retain(|hash| wanted.contains(hash));
+            hits.sort_unstable();
+            hits.dedup();
+            let with_hash = |hit: &u32| {
+                let (hit, first) = (*hit, by_hash.partition_point(|(hash, _)| hash < hit));
+                by_hash[first..].iter().take_while(move |(hash, _)| *hash == hit).map(|(_, index)| *index)
+            };
+            let indexes: Vec<usize> = hits.iter().flat_map(with_hash).collect();
+            let found = self.numbers_without_keeping(&campaign, codes, &indexes);
+            (!found.is_empty()).then_some((campaign, found))
+        })
+    }
+
+    fn numbers_without_keeping(
+        &self,
+        campaign: &CampaignId,
+        codes: &[&str],
+        indexes: &[usize],
+    ) -> Vec<(usize, u32)> {
+        let find = |list: &Imported, indexes: &[usize]| -> Vec<(usize, u32)> {
+            indexes.iter().filter_map(|index| Some((*index, list.number(codes[*index])?))).collect()
+        };
+        if indexes.is_empty() || self.is_in_memory(campaign) {
+            let find = |some| self.with(campaign, |list| Some(find(list, some)));
+            return indexes.chunks(LOOKUPS_PER_LOCK).filter_map(find).flatten().collect();
+        }
+        let records = self.lists().get(campaign).map(|stored| stored.records.clone()).unwrap_or_default();
+        find(&self.load(&records), indexes)
+    }
+
+    /// Whether a campaign's list has each of these codes, in exactly this spelling.
+    pub fn contains_each(&self, campaign: &CampaignId, codes: &[&str]) -> Vec<bool> {
+        let contains = |code: &&str| self.with(campaign, |list| list.numbers.get(*code).copied()).is_some();
+        codes.iter().map(contains).collect()
     }
 
     /// Frees a list, unless it was read since the last call.
@@ -121,7 +173,7 @@ impl CodeLists {
 
     /// Reads a list from the log. Panics if that fails, because winners would get no codes.
     #[cold]
-    fn load(&self, stored: &Stored) -> Box<Imported> {
+    fn load(&self, records: &[Range<Offset>]) -> Box<Imported> {
         let (log, mut list) = (self.log.as_ref().expect("lists come from a log"), Box::<Imported>::default());
         let mut read = |records: &Range<Offset>| {
             let mut reader = RecordReader::new(log.clone(), records.start, Isolation::All);
@@ -138,7 +190,7 @@ impl CodeLists {
             }
             Ok::<_, RecordError>(())
         };
-        if let Err(error) = stored.records.iter().try_for_each(&mut read) {
+        if let Err(error) = records.iter().try_for_each(&mut read) {
             panic!("cannot read the codes of an old campaign: {error}");
         }
         list

@@ -42,6 +42,8 @@ pub struct Office {
     audits: Audits,
     turns: Turns,
     reading_codes: Arc<Mutex<()>>,
+    /// Held from the check of an import to its end, so that two campaigns cannot get the same codes at once.
+    importing_codes: Arc<Mutex<()>>,
     /// Only one rehearsal runs at a time.
     rehearsing: Mutex<()>,
 }
@@ -60,6 +62,7 @@ impl Office {
             audits: Audits::default(),
             turns: Turns::default(),
             reading_codes: Arc::default(),
+            importing_codes: Arc::default(),
             rehearsing: Mutex::default(),
         }
     }

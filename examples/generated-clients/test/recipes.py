@@ -58,7 +58,7 @@ def read_recipes() -> list[Recipe]:
     for file in sorted(Path(os.environ["RECIPES"]).glob("*.json")):
         definition = json.loads(file.read_text(encoding="utf-8"))
         count = definition["stock"] if definition.get("imported_codes") else 0
-        codes = "".join(f"GIFT-{number:06}\n" for number in range(count))
+        codes = "".join(f"{file.stem}-{number:06}\n" for number in range(count))
         recipes.append(Recipe(file.stem, definition, derive_claim(definition), codes))
     assert recipes, f"{os.environ['RECIPES']} has no recipes"
     return recipes

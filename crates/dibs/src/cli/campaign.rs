@@ -119,6 +119,9 @@ pub(crate) enum CampaignCommand {
         file: PathBuf,
         #[command(flatten)]
         options: codes::CodeFileArgs,
+        /// Also take codes that another campaign has given out, or can still give out
+        #[arg(long)]
+        allow_reuse: bool,
     },
     /// Show how many imported codes are used, and list those that no winner has
     Codes {
@@ -216,7 +219,9 @@ pub(crate) fn run_campaign(command: &CampaignCommand, api: &ApiClient) -> anyhow
             let answer = api.get(&path)?.read::<CampaignChanges>()?;
             return print_body(api, &answer.json, |_| answer.changes.iter().map(format_change).collect());
         }
-        CampaignCommand::ImportCodes { id, file, options } => return codes::import(api, id, file, options),
+        CampaignCommand::ImportCodes { id, file, options, allow_reuse } => {
+            return codes::import(api, id, file, options, *allow_reuse);
+        }
         CampaignCommand::Codes { id } => return codes::list(api, id),
         CampaignCommand::RemoveCodes { id, file, options, confirm, .. } => {
             return codes::remove(api, id, file.as_deref(), options, *confirm);

@@ -43,6 +43,7 @@ mod outbound;
 mod outbox;
 mod overload;
 mod pages;
+mod partner_codes;
 mod plans;
 mod presses;
 mod protections;

@@ -111,7 +111,8 @@ fn every_event_is_one_request_and_gives_out_exactly_what_its_rules_allow() {
             let path = format!("/v1/campaigns/{}", event["id"].as_str().unwrap());
             if event["imported_codes"] == true {
                 let codes: String = (0..1_000).map(|number| format!("P{number}\n")).collect();
-                api.call("POST", &format!("{path}/codes"), &[], codes.as_bytes()).expect_status(200);
+                api.call("POST", &format!("{path}/codes?allow_reuse=true"), &[], codes.as_bytes())
+                    .expect_status(200);
             }
             api.post("/v1/campaigns", &event).expect_status(201);
             assert_eq!(api.post(&format!("{path}/apply"), &event).expect_status(200)["result"], "unchanged");

@@ -490,7 +490,11 @@ fn redeem_coupons(api: &Api<'_>) {
 fn redeem_ambiguous_codes(api: &Api<'_>) {
     let admin = [("authorization", &*format!("Bearer {ADMIN_KEY}"))];
     for id in ["left", "right"] {
-        api.call("POST", &format!("/v1/campaigns/{id}/codes"), &admin, b"SAME").expect_status(200);
+        let import = |query| api.call("POST", &format!("/v1/campaigns/{id}/codes{query}"), &admin, b"SAME");
+        if id == "right" {
+            import("").expect_problem(409, "codes_in_use");
+        }
+        import("?allow_reuse=true").expect_status(200);
         api.post("/v1/campaigns", &json!({"id": id, "stock": 1, "imported_codes": true})).expect_status(201);
         assert_eq!(api.claim(id, id).expect_status(201)["code"], "SAME");
     }

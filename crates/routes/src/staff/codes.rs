@@ -1,5 +1,7 @@
 //! Imported codes of a campaign: import, list, remove.
 
+mod reuse;
+
 use std::{collections::HashSet, sync::Arc};
 
 use axum::{Json, extract::State};
@@ -7,14 +9,16 @@ use bytes::Bytes;
 use dibs_api::{
     Page,
     codes::{
-        self as api, CodeInFile, CodePage, FileOptions, ImportedCodes, LeftOutRow, RemovedCodes, WhichCodes,
+        self as api, CodeInFile, CodePage, FileOptions, ImportedCodes, LeftOutRow, RemovedCodes, Reuse,
+        WhichCodes,
     },
 };
 use dibs_decide::CodeNumbers;
 use dibs_flow::RemoveCodesError;
-use dibs_model::{CampaignId, CodeSource, Verdict};
+use dibs_model::{CampaignId, CampaignSpec, CodeSource, Verdict};
 use dibs_sheets::{CodeFile, CodeFileOptions};
 
+use self::reuse::OtherLists;
 use crate::{
     Office,
     wire::{
@@ -33,6 +37,18 @@ pub(crate) fn check_stock(app: &Office, id: &CampaignId, stock: u64) -> Result<(
     Err(Problem::new(ProblemType::CodesMissing)
         .detail(format!("{imported} codes are imported for a stock of {stock}: import the others first"))
         .with(|members| members.imported = Some(imported)))
+}
+
+/// Refuses imported codes with quantities. A campaign that has this `max_quantity` already keeps it.
+pub(crate) fn check_quantity(spec: &CampaignSpec, before: Option<&CampaignSpec>) -> Result<(), Problem> {
+    let quantity = spec.allotment.max_quantity();
+    let is_new = before.is_none_or(|before| before.allotment.max_quantity() != quantity);
+    if spec.codes == CodeSource::Imported && quantity > 1 && is_new {
+        let detail = "max_quantity must be 1 with imported_codes, because a win has one code for all its units. \
+             To give a person several codes, raise per_user_limit and claim once for each";
+        return Err(Problem::invalid(detail).field("max_quantity"));
+    }
+    Ok(())
 }
 
 /// Number of imported codes, without the removed ones.
@@ -79,7 +95,8 @@ pub(crate) async fn preview(
     Query(query): Query<FileOptions>,
     Body(body): Body,
 ) -> Result<Json<api::CodeFile>, Problem> {
-    let file = read(&app, query, body).await?;
+    let file = Arc::new(read(&app, query, body).await?);
+    let in_use = OtherLists::search(&app, None, &file).await.in_use;
     let shown = |(line, code): &(usize, String)| CodeInFile { line: *line, code: code.clone() };
     Ok(Json(api::CodeFile {
         count: file.codes.len(),
@@ -88,7 +105,8 @@ pub(crate) async fn preview(
         column: file.column + 1,
         left_out: left_out(&file).collect(),
         left_out_count: file.left_out_counts.values().sum(),
-        columns: file.columns,
+        columns: file.columns.clone(),
+        in_use,
     }))
 }
 
@@ -118,12 +136,18 @@ pub(crate) async fn import(write: Arc<Write>) -> Result<Plan, Problem> {
     let (id, app) = (CampaignId::new(&write.variable).map_err(Problem::invalid)?, write.app.clone());
     write.check_idle(write.revision(id.as_str()))?;
     let file = Arc::new(read(&app, write.query()?, write.bytes.clone()).await?);
+    let (Reuse { allow_reuse }, turn) = (write.query()?, app.importing_codes.clone().lock_owned().await);
+    let others = OtherLists::search(&app, Some(&id), &file).await;
+    if !allow_reuse {
+        others.refuse_codes_in_use()?;
+    }
+    let moved = Some(others.leftover_count()).filter(|count| *count > 0);
     // A code twice has always counted once, without a word.
     let left_out = left_out(&file).filter(|row| row.reason != "repeated").collect();
     let answer = {
         let write = write.clone();
         move |imported, total| {
-            Done::new(ImportedCodes { imported, total, left_out })
+            Done::new(ImportedCodes { imported, total, moved, left_out })
                 .count(imported)
                 .revision(write.revision(&write.variable))
         }
@@ -139,6 +163,8 @@ pub(crate) async fn import(write: Arc<Write>) -> Result<Plan, Problem> {
         async { tokio::task::spawn_blocking(count_new).await.expect("counting does not panic") }
     };
     Ok(Plan::new(work("codes", Some(id.as_str())), trial, async move {
+        let _turn = turn;
+        others.take_leftovers(&write, &file, allow_reuse).await?;
         let left = half_removed(&app, &id, &file);
         if !left.is_empty() {
             let codes = Vec::from_iter(left.iter().map(String::as_str));
@@ -234,4 +260,24 @@ pub(crate) async fn remove(write: Arc<Write>) -> Result<Plan, Problem> {
 
 fn codes_of(file: &Option<CodeFile>) -> Option<Vec<&str>> {
     file.as_ref().map(|file| file.codes().collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use dibs_model::{RULES, Setting, campaign::Value};
+
+    use super::*;
+
+    #[test]
+    fn a_campaign_of_an_earlier_release_keeps_its_quantity() {
+        let with_quantity = |quantity| {
+            let mut values =
+                CampaignSpec { codes: CodeSource::Imported, ..CampaignSpec::new("a", 9) }.values();
+            values.insert(Setting::MaxQuantity, Value::Number(quantity));
+            CampaignSpec::from_values(RULES, values).unwrap()
+        };
+        let is_accepted =
+            |quantity| check_quantity(&with_quantity(quantity), Some(&with_quantity(2))).is_ok();
+        assert_eq!([1, 2, 3].map(is_accepted), [true, true, false]);
+    }
 }

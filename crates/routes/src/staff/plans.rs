@@ -31,6 +31,7 @@ pub(crate) async fn create(write: Arc<Write>) -> Result<Plan, Problem> {
     let (request, app): (Create, _) = (write.body()?, write.app.clone());
     let existing = spec_of(&app, &request.id);
     let (id, spec) = request.spec(existing.as_ref())?;
+    codes::check_quantity(&spec, existing.as_ref())?;
     check_codes(&app, &id, &spec)?;
     if existing.is_none() {
         check_data(&app, &spec)?;
@@ -145,6 +146,7 @@ impl CheckedChange {
         let (id, stock) =
             write.campaign(&write.variable, |campaign| (campaign.id().clone(), campaign.stock()))?;
         let after = check_change(&change, &before)?;
+        codes::check_quantity(&after, Some(&before))?;
         let is_published = before.draft && !after.draft;
         if change.has(Setting::Stock) || is_published {
             check_codes(&write.app, &id, &after).map_err(|problem| problem.field("stock"))?;
@@ -224,6 +226,7 @@ pub(crate) async fn apply(write: Arc<Write>) -> Result<Plan, Problem> {
     // A publication stays, as a pause does. Otherwise the next run of a pipeline would hide the campaign again.
     wanted.draft &= existing.as_ref().is_none_or(|(spec, ..)| spec.draft);
     let Some((spec, stock, revision)) = existing else {
+        codes::check_quantity(&wanted, None)?;
         check_codes(&write.app, &id, &wanted)?;
         check_data(&write.app, &wanted)?;
         write.expect_revision(0)?;

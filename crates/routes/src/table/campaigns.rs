@@ -5,7 +5,7 @@ use dibs_api::{
         Applied, Campaign, CampaignFilter, CampaignPage, CampaignSearch, CreateCampaign, DrawSeed, OfRound,
         Overview, Picture, Restock, Resume,
     },
-    codes::{CodeFile, CodePage, FileOptions, ImportedCodes, RemovedCodes, WhichCodes},
+    codes::{CodeFile, CodePage, FileOptions, ImportedCodes, RemovedCodes, Reuse, WhichCodes},
     coupons::CouponPage,
     journal::CampaignChanges,
     keys::WallPass,
@@ -33,8 +33,8 @@ use crate::{
         results, winners,
     },
     wire::problem::ProblemType::{
-        AdminKeyRequired, AuditFailed, CampaignConflict, Closed, CodesMissing, DrawPending, KafkaFailed,
-        NoDraw, NoRehearsalNow, NotOpen, OutcomeUnknown, StockLimit, TooLate, UnknownCampaign,
+        AdminKeyRequired, AuditFailed, CampaignConflict, Closed, CodesInUse, CodesMissing, DrawPending,
+        KafkaFailed, NoDraw, NoRehearsalNow, NotOpen, OutcomeUnknown, StockLimit, TooLate, UnknownCampaign,
         WinsMayBeMissing,
     },
 };
@@ -158,11 +158,12 @@ fn attachments() -> Vec<Route> {
         write(Key(OPERATE), POST, "/v1/campaigns/{id}/codes", codes::import)
             .named("campaigns", "importCodes", "Import coupon codes from a partner")
             .query::<FileOptions>()
+            .query::<Reuse>()
             .file(IMPORT_BYTES, "One code per line, a CSV file or an Excel workbook, at most 64 MiB. Headers and rows of totals are left out.")
             .answers::<ImportedCodes>()
             .revised()
             .before_creation()
-            .problems(&[OutcomeUnknown]),
+            .problems(&[CodesInUse, OutcomeUnknown]),
         read(Key(OPERATE), "/v1/campaigns/{id}/codes", codes::list)
             .named("campaigns", "listCodes", "Count the imported codes, and list those that no winner has")
             .query::<codes::PageOfCodes>()

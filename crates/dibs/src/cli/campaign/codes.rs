@@ -18,6 +18,9 @@ use crate::cli::{
 /// Largest file with codes. A table can have more columns than the server gets.
 const MAX_FILE_BYTES: u64 = 512 << 20;
 
+/// Most empty lines between two codes that the server gets. A damaged workbook can name any row.
+const MAX_GAP: usize = 1 << 20;
+
 /// Tells the server that the codes have been read and checked.
 const AS_LIST: &str = "as_is=true&skip_lines=0";
 
@@ -36,16 +39,25 @@ pub(crate) struct CodeFileArgs {
     #[arg(long, value_name = "NAME")]
     sheet: Option<String>,
 
-    /// Also take codes that look like a mistake, such as NULL or rounded numbers
+    /// Also take codes that look like a mistake, such as NULL, rounded numbers or hidden rows
     #[arg(long)]
     as_is: bool,
 }
 
-pub(super) fn import(api: &ApiClient, id: &str, file: &Path, options: &CodeFileArgs) -> anyhow::Result<()> {
-    let path = format!("/v1/campaigns/{}/codes?{AS_LIST}", encode_segment(id));
+pub(super) fn import(
+    api: &ApiClient,
+    id: &str,
+    file: &Path,
+    options: &CodeFileArgs,
+    allow_reuse: bool,
+) -> anyhow::Result<()> {
+    let reuse = if allow_reuse { "&allow_reuse=true" } else { "" };
+    let path = format!("/v1/campaigns/{}/codes?{AS_LIST}{reuse}", encode_segment(id));
     let answer = api.post_text(&path, &read_codes(file, options)?)?.read::<ImportedCodes>()?;
     print_body(api, &answer.json, |_| {
-        format!("{} codes imported, {} in all\n", answer.imported, answer.total)
+        let moved = answer.moved.map(|moved| format!(". {moved} were moved here from ended campaigns"));
+        let moved = moved.unwrap_or_default();
+        format!("{} codes imported, {} in all{moved}\n", answer.imported, answer.total)
     })
 }
 
@@ -104,7 +116,14 @@ fn read_codes(file: &Path, options: &CodeFileArgs) -> anyhow::Result<String> {
     let CodeFileArgs { column, skip_lines, sheet, as_is } = options.clone();
     let codes = CodeFile::read(&bytes, &CodeFileOptions { column, skip_lines, sheet, as_is })
         .map_err(|why| Refused(format!("{name}: {why}. Nothing was imported")))?;
-    let lines = codes.codes().collect::<Vec<_>>().join("\n");
+    // Each code stays in its line, so that a refusal of the server names the line of the file.
+    let (mut lines, mut last) = (String::new(), 1);
+    for (line, code) in &codes.codes {
+        let breaks = line.saturating_sub(last).max(usize::from(!lines.is_empty()));
+        lines.extend(std::iter::repeat_n('\n', breaks.min(MAX_GAP)));
+        lines.push_str(code);
+        last = *line;
+    }
     let (size, limit) = (lines.len() >> 20, IMPORT_BYTES >> 20);
     ensure!(
         lines.len() <= IMPORT_BYTES,

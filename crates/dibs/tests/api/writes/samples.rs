@@ -189,7 +189,7 @@ impl World {
                 self.api().advance(600);
                 at(json!({"seed": "a seed of sixteen bytes"})).or(json!({"seed": "another seed of 16 bytes"}))
             }
-            "codes" => at(json!("A-1\nA-2\n")).seen_in(format!("{campaign}/codes")),
+            "codes" => at(json!("B-1\nB-2\n")).seen_in(format!("{campaign}/codes")),
             "codes/remove" => {
                 import().expect_status(200);
                 at(json!("A-1\n")).seen_in(format!("{campaign}/codes"))

@@ -1,0 +1,161 @@
+//! Keeps an import from giving a code to a second winner.
+//!
+//! A code is in use if a winner has it, or if its campaign can still give it out. An unused code of an ended campaign is a leftover. The
+//! import takes it out of the old list, because a later `closes_at` could open that campaign again.
+
+use std::{cmp::Reverse, collections::HashSet, sync::Arc};
+
+use dibs_api::codes::{CodeInFile, CodesInUse};
+use dibs_decide::{Campaign, CodeNumbers, Phase};
+use dibs_flow::now;
+use dibs_model::{CampaignId, CodeSource};
+use dibs_sheets::CodeFile;
+
+use super::half_removed;
+use crate::{
+    Office,
+    wire::problem::{Problem, ProblemType},
+    write::Write,
+};
+
+/// Most campaigns that an answer names.
+const NAMED: usize = 10;
+
+/// What the lists of other campaigns have of a file.
+#[derive(Default)]
+pub(super) struct OtherLists {
+    /// The campaign whose winners have the most codes comes first.
+    pub(super) in_use: Vec<CodesInUse>,
+    /// Ended campaigns, each with the indexes of its unused codes in the file.
+    leftovers: Vec<(CampaignId, Vec<usize>)>,
+}
+
+impl OtherLists {
+    /// Leaves out the codes that the campaign `own` has already, so that an import is safe to repeat.
+    pub(super) async fn search(
+        app: &Arc<Office>,
+        own: Option<&CampaignId>,
+        file: &Arc<CodeFile>,
+    ) -> OtherLists {
+        let (app, own, file) = (app.clone(), own.cloned(), file.clone());
+        let search = tokio::task::spawn_blocking(move || {
+            let indexes =
+                own.as_ref().map_or_else(|| (0..file.codes.len()).collect(), |own| new_in(&app, own, &file));
+            let codes: Vec<&str> = indexes.iter().map(|index| &*file.codes[*index].1).collect();
+            let mut others = OtherLists::default();
+            for (campaign, mut found) in app.flow.codes().lists.find_in_all(&codes) {
+                if Some(&campaign) != own.as_ref() {
+                    found.iter_mut().for_each(|(index, _)| *index = indexes[*index]);
+                    others.add(&app, &file, campaign, &found);
+                }
+            }
+            others
+        });
+        search.await.expect("searching does not panic")
+    }
+
+    /// `found` has the index of each code in the file, and its number in the list of the campaign.
+    fn add(&mut self, app: &Office, file: &CodeFile, id: CampaignId, found: &[(usize, u32)]) {
+        // A copy, because the decider waits while the state is locked.
+        let (numbers, has_ended): (CodeNumbers, bool) = {
+            let state = app.flow.partition(id.as_str()).state();
+            let campaign = state.campaign(id.as_str());
+            if campaign.is_some_and(|campaign| campaign.spec().codes != CodeSource::Imported) {
+                return;
+            }
+            (
+                state.code_numbers(id.as_str()).cloned().unwrap_or_default(),
+                campaign.is_some_and(needs_no_codes),
+            )
+        };
+        let (mut won, mut unused) = (Vec::new(), Vec::new());
+        for (index, number) in found {
+            if numbers.rank(*number).is_some() {
+                won.push(*index);
+            } else if !numbers.is_removed(*number) {
+                unused.push(*index);
+            }
+        }
+        if has_ended && !unused.is_empty() {
+            self.leftovers.push((id.clone(), std::mem::take(&mut unused)));
+        }
+        if let Some(first) = won.iter().min().or(unused.iter().min()) {
+            let (line, code) = file.codes[*first].clone();
+            let first = CodeInFile { line, code };
+            self.in_use.push(CodesInUse {
+                campaign: id.to_string(),
+                won: won.len(),
+                unused: unused.len(),
+                first,
+            });
+            self.in_use.sort_by_key(|used| (Reverse((used.won, used.unused)), used.campaign.clone()));
+            self.in_use.truncate(NAMED);
+        }
+    }
+
+    pub(super) fn leftover_count(&self) -> usize {
+        self.leftovers.iter().flat_map(|(_, indexes)| indexes).collect::<HashSet<_>>().len()
+    }
+
+    pub(super) fn refuse_codes_in_use(&self) -> Result<(), Problem> {
+        let Some(CodesInUse { campaign, won, unused, first: CodeInFile { line, code } }) =
+            self.in_use.first()
+        else {
+            return Ok(());
+        };
+        let (finding, step) = if *won > 0 {
+            (
+                format!("winners of {campaign} have {won} of these codes"),
+                format!(
+                    "Use a new file, or only the unused codes that `dibs campaign codes {campaign}` lists"
+                ),
+            )
+        } else {
+            (
+                format!("{campaign} can still give out {unused} of these codes"),
+                format!("Close it, or take them out with `dibs campaign remove-codes {campaign} FILE`"),
+            )
+        };
+        let detail = format!(
+            "{finding}, such as {code} in line {line}. {step}. \
+             To let two people have one code, add --allow-reuse (?allow_reuse=true)"
+        );
+        Err(Problem::new(ProblemType::CodesInUse).detail(detail).with(|members| {
+            members.campaigns = Some(self.in_use.iter().map(|used| used.campaign.clone()).collect());
+            members.line = Some(*line);
+            members.cell = Some(code.clone());
+        }))
+    }
+
+    /// Removes the leftovers from their old lists.
+    pub(super) async fn take_leftovers(
+        &self,
+        write: &Write,
+        file: &Arc<CodeFile>,
+        allow_reuse: bool,
+    ) -> Result<(), Problem> {
+        for (id, indexes) in &self.leftovers {
+            let codes: Vec<&str> = indexes.iter().map(|index| &*file.codes[*index].1).collect();
+            let removal = write.app.flow.remove_codes(id, Some(&codes), &write.caller.key).await;
+            // The campaign may have opened again since the search.
+            if removal.map_err(Problem::unavailable)?.given > 0 && !allow_reuse {
+                let own = CampaignId::new(&write.variable).ok();
+                OtherLists::search(&write.app, own.as_ref(), file).await.refuse_codes_in_use()?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Indexes of the codes that an import adds to a campaign's list.
+fn new_in(app: &Office, id: &CampaignId, file: &CodeFile) -> Vec<usize> {
+    let removed: HashSet<String> = half_removed(app, id, file).into_iter().collect();
+    let codes: Vec<&str> = file.codes().collect();
+    let listed = app.flow.codes().lists.contains_each(id, &codes);
+    (0..codes.len()).filter(|index| !listed[*index] || removed.contains(codes[*index])).collect()
+}
+
+/// Reservations and the waitlist can get codes after the end.
+fn needs_no_codes(campaign: &Campaign) -> bool {
+    campaign.display_phase_at(now()) == Phase::Closed && campaign.reserved() == 0 && campaign.waiting() == 0
+}
