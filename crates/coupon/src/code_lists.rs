@@ -289,7 +289,30 @@ pub(crate) fn hash(code: &str) -> u32 {
 
 #[cfg(test)]
 mod tests {
+    use dibs_log::{MemoryStorage, Store, StoreConfig};
+
     use super::*;
+
+    #[test]
+    fn a_search_finds_codes_in_archived_lists_and_leaves_them_archived() {
+        let store = Store::open(Arc::new(MemoryStorage::new(0)), StoreConfig::default()).unwrap();
+        store.create_topic("codes", 1).unwrap();
+        let log = store.partition("codes", 0).unwrap();
+        for (campaign, code) in
+            [("old", "A-1"), ("new", "B-1"), ("old", "A-2"), ("old", "!A-1"), ("other", "C-1")]
+        {
+            log.append_with(Some(campaign.as_bytes()), Some(code.as_bytes()), &[]).unwrap();
+        }
+        log.commit(1).unwrap();
+        let (lists, mut reader) =
+            (CodeLists::new(Some(log.clone())), RecordReader::new(log, 0, Isolation::All));
+        reader.pass_all(|record| lists.apply(record, &|campaign| campaign.as_str() != "new")).unwrap();
+        let mut found: Vec<_> = lists.find_in_all(&["A-1", "b1", "a2", "D-1"]).collect();
+        found.sort_by_key(|(campaign, _)| campaign.to_string());
+        let [new, old] = ["new", "old"].map(|id| CampaignId::new(id).unwrap());
+        assert_eq!(found, [(new, vec![(1, 1)]), (old.clone(), vec![(2, 2)])]);
+        assert!(!lists.is_in_memory(&old));
+    }
 
     #[test]
     fn imported_codes_are_found_as_people_type_them() {
