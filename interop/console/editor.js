@@ -174,11 +174,11 @@ const hardEvents = {
       await press(page, '고를 것 하나 더');
       await fill(page, { '고르는 것의 이름': '상품', '상품 1 이름': 'mug', '상품 2 이름': 'bag' });
       await field(page, '한도 기준').selectOption({ label: '일주일' });
-      await fill(page, { '매장·상품별 하루 수량': 20, '전체 수량': 50000, '1인 한도': 5, '한 번에 최대': 2 });
+      await fill(page, { '매장·상품별 하루 수량': 20, '전체 수량': 1120, '1인 한도': 5, '한 번에 최대': 2 });
       await addCondition(page, 'stickers', '숫자 범위', { 최소: 17 });
       await allowAgain(page);
     },
-    '매일 오전 7시에 매장·상품마다 20장, 모두 50,000장, 한 사람은 일주일에 5장, 대상은 stickers 17 이상',
+    '매일 오전 7시에 매장·상품마다 20장, 한 사람은 일주일에 5장, 대상은 stickers 17 이상',
   ],
   chicken: [
     'daily',
