@@ -42,6 +42,7 @@ pub mod live;
 pub mod operations;
 mod page;
 pub mod people;
+pub mod plan;
 pub mod problem;
 pub mod results;
 pub mod sagas;

@@ -21,6 +21,8 @@ pub struct CampaignChecks {
     pub ready: bool,
     /// One entry for each check.
     pub checks: Vec<CampaignCheck>,
+    /// The definition in plain terms. Its mistakes do not affect `ready`.
+    pub plan: crate::plan::CampaignPlan,
 }
 
 names! {

@@ -14,6 +14,7 @@ pub(crate) mod journal;
 pub(crate) mod ledger;
 pub(crate) mod live;
 pub(crate) mod ops;
+mod outline;
 pub(crate) mod overview;
 pub(crate) mod pages;
 pub(crate) mod people;

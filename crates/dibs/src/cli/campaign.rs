@@ -4,6 +4,7 @@ mod apply;
 mod codes;
 mod daily;
 pub(super) mod draw_audit;
+mod plan;
 mod settings;
 
 use std::path::PathBuf;
@@ -300,10 +301,10 @@ fn change(api: &ApiClient, ChangeCampaign { id, settings, confirm }: &ChangeCamp
 
 /// Creates or changes a campaign, and prints it.
 fn send_settings(api: &ApiClient, path: &str, body: &impl Serialize) -> anyhow::Result<()> {
+    // Only a trial has the plan. The request itself reports a refusal.
+    let trial = api.post(&format!("{path}?dry_run=true"), None, body)?.into_body().unwrap_or_default();
     let campaign = api.post(path, None, body)?.read::<Campaign>()?;
-    for doubt in settings::doubts(&campaign.settings) {
-        eprintln!("warning: {doubt}");
-    }
+    plan::warn(&campaign.id, &trial["plan"]);
     print_body(api, &campaign.json, format_fields)
 }
 

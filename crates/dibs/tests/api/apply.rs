@@ -76,7 +76,14 @@ fn every_usual_form_of_a_file_gives_the_same_campaign() {
         assert_eq!(apply(&server, &[], &[file]), (0, "a: unchanged\n".into()), "{}", file.0);
     }
     let later = json.replace("07-01", "07-02");
-    let plan = "a: would be changed\n  opens_at: 2099-07-01T21:00:00+09:00 -> 2099-07-02T21:00:00+09:00\n";
+    let plan = "a: would be changed\n  opens_at: 2099-07-01T21:00:00+09:00 -> 2099-07-02T21:00:00+09:00
+  - It opens at 2099-07-02T21:00:00+09:00.
+  - It has no closing time.
+  - Winners get at most 5 coupons.
+  - Every customer can take part.
+  - One person gets at most 1 coupon in all.
+  - A cancelled win still counts for its owner.
+  - Coupons never end.\n";
     for _ in 0..2 {
         assert_eq!(apply(&server, &["--dry-run"], &[("a.json", later.as_bytes())]), (0, plan.into()));
     }
@@ -125,4 +132,44 @@ fn a_publication_stays_and_a_new_stock_shows_the_restocks_that_it_replaces() {
         apply(&server, &[], &[("a.toml", more.as_bytes())]),
         (0, "a: changed\n  stock: 150 -> 120\n".into())
     );
+}
+
+#[test]
+fn every_trial_the_checks_and_the_commands_show_the_same_plan() {
+    let server = Server::start(&[]);
+    let api = Api::new(&server.address);
+    let mut body =
+        json!({"id": "a", "stock": 9, "opens_at": "2099-01-01T00:00:00Z", "service_confirms": true});
+    let plan = |path: &str, body: &Value| {
+        api.post(&format!("/v1/campaigns{path}?dry_run=true"), body).expect_status(200)["plan"].take()
+    };
+    let expected = plan("", &body);
+    assert_eq!(expected["mistakes"][0]["kind"], "nothing_to_confirm");
+    assert_eq!(plan("/a/apply", &body), expected);
+    body["draft"] = true.into();
+    assert!(api.post("/v1/campaigns", &body).expect_status(201)["plan"].is_null());
+    body["draft"] = false.into();
+    for _ in ["a draft", "published"] {
+        assert_eq!(plan("/a/apply", &body), expected);
+        assert_eq!(plan("/a/change", &json!({"draft": false})), expected);
+        assert_eq!(plan("/a/publish", &json!({})), expected);
+        api.post("/v1/campaigns/a/publish", &json!({})).expect_status(200);
+    }
+    assert_eq!(api.get("/v1/campaigns/a/checks").expect_status(200)["plan"], expected);
+    assert_eq!(plan("/a/change", &json!({"hold_seconds": 60}))["mistakes"], json!([]));
+
+    let (mistake, file) = (expected["mistakes"][0]["text"].as_str().unwrap(), body.to_string());
+    let (files, warning) = ([("a.json", file.as_bytes())], format!("warning: a: {mistake}\n"));
+    assert_eq!(apply(&server, &[], &files), (0, format!("a: unchanged\n{warning}")));
+    assert!(apply(&server, &["--dry-run"], &files).1.ends_with(&format!("  warning: {mistake}\n")));
+    let printed: Value = serde_json::from_str(&apply(&server, &["--dry-run", "--json"], &files).1).unwrap();
+    assert_eq!(printed[0]["plan"], expected);
+    let change =
+        dibs_command(&["campaign", "change", "a", "--note", "n", "--url", &server.url()]).output().unwrap();
+    assert_eq!(String::from_utf8_lossy(&change.stderr), warning);
+
+    api.post("/v1/campaigns/a/restock", &json!({"units": 4})).expect_status(200);
+    let restocked =
+        |plan: Value| plan["terms"].as_array().unwrap().iter().any(|term| term["kind"] == "restocked");
+    assert!(restocked(plan("/a/apply", &body)) && !restocked(plan("/a/change", &json!({"stock": 5}))));
 }

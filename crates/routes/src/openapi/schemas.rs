@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dibs_api::{journal::Trial, problem::Problem, schema::without_null};
+use dibs_api::{journal::Trial, plan::CampaignPlan, problem::Problem, schema::without_null};
 use schemars::{
     Schema, SchemaGenerator,
     generate::SchemaSettings,
@@ -66,6 +66,7 @@ impl Schemas {
     pub(super) fn finish(mut self) -> Map<String, Value> {
         self.answers.subschema_for::<Problem>();
         let trial = self.answers.subschema_for::<Trial>();
+        let plan = self.answers.subschema_for::<CampaignPlan>();
         let requests = self
             .requests
             .take_definitions(false)
@@ -77,6 +78,12 @@ impl Schemas {
             .into_iter()
             .map(|(name, schema)| (name, tidy(schema, without_null)));
         let mut all = Map::from_iter(requests.chain(answers));
+        for name in ["Campaign", "Applied"] {
+            all[name]["properties"]["plan"] = json!({
+                "description": "The definition that would result. Only present after `dry_run` of create, apply, change and publish.",
+                "$ref": plan.get("$ref"), "readOnly": true,
+            });
+        }
         for (name, has_trial) in self.written {
             let Some(members) = all[&name].get_mut("properties") else { continue };
             members["ignored"] = json!({

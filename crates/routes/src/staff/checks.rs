@@ -13,7 +13,7 @@ use dibs_flow::{now, rows::largest_row};
 use dibs_http::LoginHealth;
 use dibs_model::{CampaignSpec, CodeSource, Timestamp};
 
-use super::{codes, ledger::Ping, ops::failure};
+use super::{codes, ledger::Ping, ops::failure, outline};
 use crate::{
     Office,
     caller::user::UserSource,
@@ -295,6 +295,7 @@ pub(crate) async fn show(
         at: Time(now()),
         ready,
         checks: findings.into_iter().map(Finding::check).collect(),
+        plan: outline::of_campaign(&app, &id)?,
     }))
 }
 

@@ -19,6 +19,7 @@ use serde_json::Value;
 use super::{
     codes,
     definition::{Change, Create, check_change, closed, conflict, too_late, with_defaults, with_publication},
+    outline,
 };
 use crate::{
     Office, view,
@@ -38,6 +39,7 @@ pub(crate) async fn create(write: Arc<Write>) -> Result<Plan, Problem> {
     }
     let work = if existing.is_none() { creation(&id, &spec) } else { work("create", Some(id.as_str())) };
     let status = if existing.is_some() && !write.is_resumed() { StatusCode::OK } else { StatusCode::CREATED };
+    let outline = outline::of_write(&write, id.as_str(), &spec);
     let trial = {
         let (write, id, spec) = (write.clone(), id.to_string(), spec.clone());
         async move {
@@ -49,7 +51,8 @@ pub(crate) async fn create(write: Arc<Write>) -> Result<Plan, Problem> {
     Ok(Plan::new(work, trial, async move {
         send_create(&write, &id, spec).await?;
         Ok(write.show_campaign(id.as_str())?.status(status))
-    }))
+    })
+    .with_outline(outline))
 }
 
 fn creation(id: &CampaignId, spec: &CampaignSpec) -> Work {
@@ -100,9 +103,11 @@ pub(crate) async fn change(write: Arc<Write>) -> Result<Plan, Problem> {
     let change = write.body::<Change>()?.spec()?;
     let spec = write.campaign(&write.variable, |campaign| campaign.spec().clone())?;
     let change = CheckedChange::new(&write, with_defaults(change, &spec)?, spec)?;
+    let outline = outline::of_write(&write, &write.variable, &change.after);
     Ok(Plan::of_commands(&write, change.work(), vec![change.command.clone()], move |refusal| {
         change.explain(refusal)
-    }))
+    })
+    .with_outline(outline))
 }
 
 /// `POST /v1/campaigns/{id}/publish`
@@ -111,10 +116,12 @@ pub(crate) async fn publish(write: Arc<Write>) -> Result<Plan, Problem> {
         write.campaign(&write.variable, |campaign| (campaign.spec().clone(), campaign.revision()))?;
     if !spec.draft {
         write.check_idle(revision)?;
-        return Ok(Plan::idle(work("change", Some(&write.variable)), write.show_campaign(&write.variable)?));
+        let plan = Plan::idle(work("change", Some(&write.variable)), write.show_campaign(&write.variable)?);
+        return Ok(plan.with_outline(outline::of_write(&write, &write.variable, &spec)));
     }
     let change = SpecChange::new([(Setting::Draft, campaign::Value::Flag(false))]);
     let change = Arc::new(CheckedChange::new(&write, change, spec)?);
+    let outline = outline::of_write(&write, &write.variable, &change.after);
     let trial = {
         let (write, change) = (write.clone(), change.clone());
         async move { change.foresee(&write).and_then(|()| write.show_campaign(&write.variable)) }
@@ -128,7 +135,8 @@ pub(crate) async fn publish(write: Arc<Write>) -> Result<Plan, Problem> {
             sent?;
         }
         write.show_campaign(&write.variable)
-    }))
+    })
+    .with_outline(outline))
 }
 
 /// A change that gives a valid definition. The log can still refuse it.
@@ -137,6 +145,7 @@ struct CheckedChange {
     change: SpecChange,
     command: Command<'static>,
     before: CampaignSpec,
+    after: CampaignSpec,
     /// With restocks.
     stock: u64,
 }
@@ -156,7 +165,7 @@ impl CheckedChange {
         }
         let change = if is_published { with_publication(change, &after, now())? } else { change };
         let command = write.keyed(id.as_str(), |key| Command::Change { change: change.clone(), key });
-        Ok(CheckedChange { id, change, command, before, stock })
+        Ok(CheckedChange { id, change, command, before, after, stock })
     }
 
     /// Each of these settings, with its value before and after.
@@ -231,16 +240,19 @@ pub(crate) async fn apply(write: Arc<Write>) -> Result<Plan, Problem> {
         check_data(&write.app, &wanted)?;
         write.expect_revision(0)?;
         let answer = applied(&id, ApplyResult::Created, &[], None, &wanted);
+        let outline = outline::of_write(&write, id.as_str(), &wanted);
         return Ok(Plan::checked(creation(&id, &wanted), answer.clone().revision(0), async move {
             send_create(&write, &id, wanted).await?;
             Ok(answer.revision(write.revision(id.as_str())))
-        }));
+        })
+        .with_outline(outline));
     };
     let different = differences(&wanted, &spec, stock)?;
     if different.is_empty() {
         write.check_idle(revision)?;
         let answer = applied(&id, ApplyResult::Unchanged, &[], Some(&spec), &wanted).revision(revision);
-        return Ok(Plan::idle(work("change", Some(id.as_str())), answer));
+        let outline = outline::of_write(&write, id.as_str(), &spec);
+        return Ok(Plan::idle(work("change", Some(id.as_str())), answer).with_outline(outline));
     }
     let change = CheckedChange::new(&write, SpecChange::new(different.clone()), spec)?;
     let answer = applied(
@@ -250,11 +262,13 @@ pub(crate) async fn apply(write: Arc<Write>) -> Result<Plan, Problem> {
         Some(&change.before),
         &wanted,
     );
+    let outline = outline::of_write(&write, id.as_str(), &change.after);
     let trial = change.foresee(&write).map(|()| answer.clone().revision(revision));
     Ok(Plan::new(change.work(), async { trial }, async move {
         change.send(&write).await?;
         Ok(answer.revision(write.revision(id.as_str())))
-    }))
+    })
+    .with_outline(outline))
 }
 
 /// The answer of `apply`.

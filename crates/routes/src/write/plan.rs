@@ -1,7 +1,10 @@
 //! What a handler of a write returns, and what its effect answers.
 
 use axum::response::{IntoResponse, Response};
-use dibs_api::journal::{self as api, Trial};
+use dibs_api::{
+    journal::{self as api, Trial},
+    plan::CampaignPlan,
+};
 use dibs_flow::{Difference, Work};
 use futures_util::future::BoxFuture;
 use hyper::{
@@ -71,6 +74,18 @@ impl Plan {
     /// A write that has nothing to change.
     pub(crate) fn idle(work: Work, answer: Done) -> Plan {
         Plan { is_idle: true, ..Plan::checked(work, answer.clone(), async { Ok(answer.changed(false)) }) }
+    }
+
+    /// Adds the resulting definition in plain terms to the answer of the trial. Only a trial computes it.
+    pub(crate) fn with_outline(self, outline: impl FnOnce() -> CampaignPlan + Send + 'static) -> Plan {
+        let trial = self.trial;
+        let trial = async move {
+            let done = trial.await?;
+            let mut body = done.body.into_bytes();
+            add_member(&mut body, "plan", &json!(outline()));
+            Ok(Done { body: String::from_utf8(body).expect("JSON is UTF-8"), ..done })
+        };
+        Plan { trial: Box::pin(trial), ..self }
     }
 
     /// For routes that have a spelling of their own for a trial. Its answer stays without `trial`.

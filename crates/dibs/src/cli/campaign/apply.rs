@@ -15,6 +15,7 @@ use dibs_server::text_file;
 use serde::Deserialize;
 use serde_json::{Value, json, value::RawValue};
 
+use super::plan;
 use crate::cli::{
     api_client::{ApiClient, encode_segment},
     confirm::Confirm,
@@ -28,7 +29,7 @@ pub(crate) struct ApplyFiles {
     /// JSON or TOML with the fields of `POST /v1/campaigns`, or - for standard input. JSON can be a list of campaigns
     #[arg(value_name = "FILE", required = true)]
     files: Vec<PathBuf>,
-    /// Show what would change, and change nothing
+    /// Show what would change and the resulting plan, and change nothing
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -43,36 +44,53 @@ struct Definition<'a> {
     json: String,
 }
 
+/// What the server has answered to a definition.
+struct Step {
+    applied: Applied,
+    revision: Option<String>,
+    /// Null, unless it was a trial.
+    plan: Value,
+}
+
 impl Definition<'_> {
-    /// Returns the answer, and the revision of the campaign. With a `revision`, the server refuses a campaign that has another one.
-    fn apply(
-        &self,
-        api: &ApiClient,
-        dry_run: bool,
-        revision: Option<&str>,
-    ) -> anyhow::Result<(Applied, Option<String>)> {
+    /// With a `revision`, the server refuses a campaign that has another one.
+    fn apply(&self, api: &ApiClient, dry_run: bool, revision: Option<&str>) -> anyhow::Result<Step> {
         let path = format!("/v1/campaigns/{}/apply?dry_run={dry_run}", encode_segment(&self.id));
         let mut response =
             api.post_json(&path, revision.map(|revision| ("if-match", revision)), &self.json)?;
         let revision = response.revision.take();
-        Ok((
-            response.read().with_context(|| format!("{}: {}", self.file.display(), self.id))?.typed,
-            revision,
-        ))
+        let answer = response.read().with_context(|| format!("{}: {}", self.file.display(), self.id))?;
+        Ok(Step { plan: answer.json["plan"].clone(), applied: answer.typed, revision })
     }
+}
+
+fn print_trials(api: &ApiClient, trials: &[Step]) -> anyhow::Result<()> {
+    let with_plan = |step: &Step| {
+        let mut json = json!(step.applied);
+        json["plan"] = step.plan.clone();
+        json
+    };
+    let text =
+        |step: &Step| describe(std::slice::from_ref(&step.applied), "would be ") + &plan::format(&step.plan);
+    print_body(api, &trials.iter().map(with_plan).collect(), |_| trials.iter().map(text).collect())
 }
 
 pub(super) fn run(command: &ApplyFiles, api: &ApiClient) -> anyhow::Result<()> {
     let definitions = read_all(&command.files).context(InvalidConfig)?;
-    let (steps, revisions): (Vec<_>, Vec<_>) = plan(&definitions, api)?.into_iter().unzip();
+    let trials = try_all(&definitions, api)?;
     if command.dry_run {
-        return print_body(api, &json!(steps), |_| describe(&steps, "would be "));
+        return print_trials(api, &trials);
     }
+    trials.iter().for_each(|step| plan::warn(&step.applied.id, &step.plan));
+    let (steps, revisions): (Vec<_>, Vec<_>) =
+        trials.into_iter().map(|step| (step.applied, step.revision)).unzip();
     let question =
         || Ok(format!("{}An opening or an end cannot be undone. Go on?", describe(&steps, "will be ")));
     let is_final = steps.iter().any(|step| step.opens_now || step.ends_now);
     let confirm = command.confirm.reading(command.files.iter().map(PathBuf::as_path));
-    if is_final && confirm.ask(question)? && !plan(&definitions, api)?.iter().map(|(step, _)| step).eq(&steps)
+    if is_final
+        && confirm.ask(question)?
+        && !try_all(&definitions, api)?.iter().map(|step| &step.applied).eq(&steps)
     {
         return Err(Refused(
             "a campaign has changed since the question. Nothing was changed: run the command again".into(),
@@ -81,7 +99,7 @@ pub(super) fn run(command: &ApplyFiles, api: &ApiClient) -> anyhow::Result<()> {
     }
     let mut done = Vec::new();
     let applied = definitions.iter().zip(&revisions).try_for_each(|(definition, revision)| {
-        done.push(definition.apply(api, false, revision.as_deref())?.0);
+        done.push(definition.apply(api, false, revision.as_deref())?.applied);
         // An interrupted run must show how far it came.
         if api.json {
             Ok(())
@@ -94,7 +112,7 @@ pub(super) fn run(command: &ApplyFiles, api: &ApiClient) -> anyhow::Result<()> {
 }
 
 /// Asks what each definition would do. Reports all refusals, so that one run shows what needs to be mended.
-fn plan(definitions: &[Definition<'_>], api: &ApiClient) -> anyhow::Result<Vec<(Applied, Option<String>)>> {
+fn try_all(definitions: &[Definition<'_>], api: &ApiClient) -> anyhow::Result<Vec<Step>> {
     let mut steps = Vec::new();
     for definition in definitions {
         match definition.apply(api, true, None) {

@@ -1,7 +1,7 @@
 //! The options of `dibs campaign create` and `dibs campaign change`, made from the table of settings.
 
 use clap::{Arg, ArgAction, ArgGroup, ArgMatches, Args, Command, FromArgMatches, value_parser};
-use dibs_api::settings::{IN_CHANGE, IN_CREATION, Settings, ShownSettings};
+use dibs_api::settings::{IN_CHANGE, IN_CREATION, Settings};
 use dibs_model::{
     Setting, Timestamp,
     campaign::{Changes, Fallback, Kind, Value},
@@ -104,22 +104,6 @@ fn parse_new_opening(text: &str) -> Result<String, &'static str> {
 /// Whether a time has come.
 pub(super) fn has_passed(time: Option<Timestamp>) -> bool {
     time.is_some_and(|time| time.0 <= now().as_millisecond())
-}
-
-/// Describes settings of a campaign that the server accepts, but that hardly anybody means.
-pub(super) fn doubts(settings: &ShownSettings) -> impl Iterator<Item = &'static str> {
-    let [closing, end] = [Setting::ClosesAt, Setting::ValidUntil].map(|setting| settings.time(setting));
-    let ends_early = end.zip(closing).is_some_and(|(end, closing)| end < closing);
-    let doubts = [
-        (has_passed(closing), "--closes-at is in the past, so nobody can win"),
-        (has_passed(end), "--valid-until is in the past, so no coupon can be used"),
-        (ends_early, "--valid-until is before --closes-at, so nobody can win in between"),
-        (
-            settings.get(Setting::ServiceConfirms) == true && settings.get(Setting::HoldSeconds) == 0,
-            "--service-confirms has no effect without --hold-seconds: winners get their coupons at once",
-        ),
-    ];
-    doubts.into_iter().filter(|(applies, _)| *applies).map(|(_, doubt)| doubt)
 }
 
 fn create_option(setting: Setting) -> Arg {

@@ -1,0 +1,76 @@
+//! A definition in plain terms.
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_with::skip_serializing_none;
+
+use crate::Time;
+
+/// What Dibs has understood of a definition.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct CampaignPlan {
+    /// When it opens, how many coupons there are for whom, how often one person can win, and when coupons end.
+    pub terms: Vec<PlanStatement>,
+    /// What Dibs accepts, but hardly anybody means.
+    pub mistakes: Vec<PlanStatement>,
+}
+
+/// One sentence of a plan.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct PlanStatement {
+    /// What it is about. Later versions can add kinds.
+    pub kind: StatementKind,
+    /// The sentence in English, with times in UTC. Its wording can change.
+    pub text: String,
+    /// The values in the sentence.
+    pub value: StatementValue,
+}
+
+names! {
+    /// The kinds from `opening_passed` on are mistakes.
+    StatementKind {
+        Opens = "opens", Rounds = "rounds", Closes = "closes", Draw = "draw", Units = "units", Restocked = "restocked",
+        Limit = "limit", Audience = "audience", PerPerson = "per_person", Hold = "hold", AfterCancel = "after_cancel",
+        CouponEnd = "coupon_end", Redemptions = "redemptions",
+        OpeningPassed = "opening_passed", EndPassed = "end_passed", CouponsEndEarly = "coupons_end_early",
+        StockUnreachable = "stock_unreachable", LimitUnreachable = "limit_unreachable", CancelledWinsAgain = "cancelled_wins_again",
+        NothingToConfirm = "nothing_to_confirm", UnitsShareCode = "units_share_code",
+    }
+}
+
+/// The values of a statement. Each member begins with the kinds that have it.
+#[skip_serializing_none]
+#[derive(Debug, Default, Serialize, JsonSchema)]
+pub struct StatementValue {
+    /// `opens`: absent for at once. `rounds`: start of the last one. `closes`, `coupon_end`: absent for no fixed end. `hold`: `hold_until`.
+    /// `opening_passed`, `end_passed`: the time that has passed. `coupons_end_early`: `valid_until`.
+    pub at: Option<Time>,
+    /// `rounds`: number of those in which a claim can win. Absent if they have no end.
+    pub count: Option<u32>,
+    /// `units`, `stock_unreachable`: most units that winners can have at a time. `per_person`: the same for one person. Both are exact for
+    /// single units and one limit with choices, and otherwise upper bounds. `restocked`, `redemptions`: their number.
+    /// `limit_unreachable`: the maximum of the stricter setting.
+    pub units: Option<u64>,
+    /// `units`, `stock_unreachable`: the stock without restocks.
+    pub stock: Option<u64>,
+    /// `limit`, `limit_unreachable`: the keys of the limit.
+    pub per: Option<Vec<String>>,
+    /// `limit`, `limit_unreachable`: its maximum. Absent if that differs by value.
+    pub max: Option<u32>,
+    /// `limit`, `limit_unreachable`: whether it counts wins instead of units.
+    pub counts_wins: Option<bool>,
+    /// `limit_unreachable`: the stricter setting, which is `stock`, `per_user_limit` or `limits`. `end_passed`: the setting with the end.
+    pub field: Option<&'static str>,
+    /// `audience`: the facts in `require`. `cancelled_wins_again`: the facts that identify a person.
+    pub facts: Option<Vec<String>>,
+    /// `per_person`, `units_share_code`: most units of one claim.
+    pub max_quantity: Option<u32>,
+    /// `draw`: time to enter. `hold`: time to confirm.
+    pub seconds: Option<u32>,
+    /// `after_cancel`: whether a cancelled win no longer counts for its owner.
+    pub can_win_again: Option<bool>,
+    /// `coupon_end`: days after the win, if that comes before `at`.
+    pub days: Option<u32>,
+    /// `coupon_end`, `hold`: true if it ends with its round.
+    pub ends_with_round: Option<bool>,
+}

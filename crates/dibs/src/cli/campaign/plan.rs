@@ -1,0 +1,26 @@
+//! The plan in the answer of a trial. It is read as JSON, because a newer server can have more kinds, and an older one has no plan.
+
+use serde_json::Value;
+
+use crate::cli::local_time::local_time;
+
+/// The sentences of `terms` or `mistakes`, with local times.
+fn sentences<'a>(plan: &'a Value, list: &str) -> impl Iterator<Item = String> + use<'a> {
+    plan[list].as_array().into_iter().flatten().filter_map(|statement| {
+        let (text, at) = (statement["text"].as_str()?, statement["value"]["at"].as_str());
+        Some(at.map_or(text.to_owned(), |at| text.replace(at, &local_time(at))))
+    })
+}
+
+/// The whole plan as indented lines.
+pub(super) fn format(plan: &Value) -> String {
+    let terms = sentences(plan, "terms").map(|term| format!("  - {term}\n"));
+    terms.chain(sentences(plan, "mistakes").map(|mistake| format!("  warning: {mistake}\n"))).collect()
+}
+
+/// Prints the mistakes to standard error.
+pub(super) fn warn(id: &str, plan: &Value) {
+    for mistake in sentences(plan, "mistakes") {
+        eprintln!("warning: {id}: {mistake}");
+    }
+}

@@ -1,0 +1,241 @@
+//! A definition in plain terms, and its mistakes. Trials, the checks, the command line and the console all show [`outline`].
+
+mod bounds;
+mod mistakes;
+#[cfg(test)]
+mod tests;
+
+use dibs_api::{
+    Time,
+    plan::{CampaignPlan, PlanStatement, StatementKind as Kind, StatementValue as Value},
+};
+use dibs_flow::now;
+use dibs_model::{CampaignSpec, Rule, Timestamp, allotment::Limit, limits};
+
+use crate::{Office, wire::problem::Problem, write::Write};
+
+/// A campaign as it is before a write.
+struct Current {
+    spec: CampaignSpec,
+    /// With restocks.
+    stock: u64,
+}
+
+impl Current {
+    fn read(app: &Office, id: &str) -> Option<Current> {
+        let state = app.flow.partition(id).state();
+        state.campaign(id).map(|campaign| Current { spec: campaign.spec().clone(), stock: campaign.stock() })
+    }
+}
+
+/// The plan of an existing campaign.
+pub(super) fn of_campaign(app: &Office, id: &str) -> Result<CampaignPlan, Problem> {
+    let current = Current::read(app, id).ok_or_else(|| Problem::unknown_campaign(id))?;
+    Ok(outline(&current.spec, Some(&current), now()))
+}
+
+/// Returns a function that computes the plan of a campaign after a write has given it this definition.
+pub(super) fn of_write(
+    write: &Write,
+    id: &str,
+    spec: &CampaignSpec,
+) -> impl FnOnce() -> CampaignPlan + use<> {
+    let (spec, current) = (spec.clone(), Current::read(&write.app, id));
+    move || outline(&spec, current.as_ref(), now())
+}
+
+fn outline(spec: &CampaignSpec, current: Option<&Current>, now: Timestamp) -> CampaignPlan {
+    let units = bounds::most_units(spec);
+    // A new stock replaces the restocks.
+    let kept = current.filter(|current| current.spec.stock == spec.stock);
+    let restocked = kept.map_or(0, |current| current.stock.saturating_sub(spec.stock));
+    let mut terms = vec![opening(spec)];
+    terms.extend(rounds(spec));
+    terms.push(closing(spec));
+    terms.extend(draw(spec));
+    terms.extend(amounts(spec, units, restocked));
+    terms.extend(spec.allotment.limits().iter().map(limit));
+    terms.extend([audience(spec), per_person(spec)]);
+    terms.extend(hold(spec));
+    terms.extend([after_cancel(spec), coupon_end(spec)]);
+    terms.extend(redemptions(spec));
+    let before = current.map(|current| &current.spec);
+    let mut mistakes = mistakes::in_times(spec, before, now);
+    // Restocks can raise the stock and the limits, so the definition no longer tells what is reachable.
+    if restocked == 0 {
+        mistakes.extend(mistakes::in_amounts(spec, units));
+    }
+    mistakes.extend(mistakes::in_personal_settings(spec));
+    CampaignPlan { terms, mistakes }
+}
+
+fn state(kind: Kind, text: impl Into<String>, value: Value) -> PlanStatement {
+    PlanStatement { kind, text: text.into(), value }
+}
+
+/// `1 coupon` or `2 coupons`.
+fn counted(count: impl Into<u64>, noun: &str) -> String {
+    let count = count.into();
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+fn duration(seconds: u32) -> String {
+    let units = [(86_400, "day"), (3_600, "hour"), (60, "minute")];
+    let (size, name) =
+        units.into_iter().find(|(size, _)| seconds.is_multiple_of(*size)).unwrap_or((1, "second"));
+    counted(seconds / size, name)
+}
+
+/// Time of the first possible win. `None` for at once.
+fn first_opening(spec: &CampaignSpec) -> Option<Timestamp> {
+    Some(spec.round_start(spec.allotment.rounds().map_or(0, |_| 1))).filter(|at| *at != Timestamp(0))
+}
+
+/// Whether regular rounds have neither a count nor a closing time.
+fn has_endless_rounds(spec: &CampaignSpec) -> bool {
+    spec.closes_at == Timestamp::NEVER
+        && spec.allotment.rounds().is_some_and(|rounds| rounds.count() == limits::ROUNDS)
+}
+
+/// The end of the claims by `closes_at` and the rounds.
+fn planned_end(spec: &CampaignSpec) -> Timestamp {
+    if has_endless_rounds(spec) { Timestamp::NEVER } else { spec.ends_at() }
+}
+
+fn opening(spec: &CampaignSpec) -> PlanStatement {
+    let at = first_opening(spec).map(Time);
+    let text = match (at, spec.draft) {
+        (Some(at), false) => format!("It opens at {at}."),
+        (Some(at), true) => format!("It opens at {at}, if it is published by then."),
+        (None, false) => "It opens at once.".into(),
+        (None, true) => "It opens when it is published.".into(),
+    };
+    state(Kind::Opens, text, Value { at, ..Value::default() })
+}
+
+fn rounds(spec: &CampaignSpec) -> Option<PlanStatement> {
+    spec.allotment.rounds()?;
+    if has_endless_rounds(spec) && spec.validity.until == Timestamp::NEVER {
+        return Some(state(Kind::Rounds, "Its rounds repeat until it is closed.", Value::default()));
+    }
+    let count = *bounds::open_rounds(spec).end();
+    let at = Time::if_ever(spec.round_start(count));
+    let last = at.map_or(String::new(), |at| format!(" The last one begins at {at}."));
+    let text = format!("It has {}.{last}", counted(count, "round"));
+    Some(state(Kind::Rounds, text, Value { at, count: Some(count), ..Value::default() }))
+}
+
+fn closing(spec: &CampaignSpec) -> PlanStatement {
+    let at = Time::if_ever(planned_end(spec).min(spec.validity.until));
+    let text = at.map_or("It has no closing time.".into(), |at| format!("Nobody can win from {at} on."));
+    state(Kind::Closes, text, Value { at, ..Value::default() })
+}
+
+fn draw(spec: &CampaignSpec) -> Option<PlanStatement> {
+    let seconds = Some(spec.draw_seconds).filter(|seconds| *seconds > 0)?;
+    let text = format!("A draw orders those who claim within {} after an opening.", duration(seconds));
+    Some(state(Kind::Draw, text, Value { seconds: Some(seconds), ..Value::default() }))
+}
+
+fn amounts(spec: &CampaignSpec, units: u64, restocked: u64) -> Vec<PlanStatement> {
+    let text = format!("Winners get at most {}.", counted(units, "coupon"));
+    let mut all = vec![state(
+        Kind::Units,
+        text,
+        Value { units: Some(units), stock: Some(spec.stock), ..Value::default() },
+    )];
+    if restocked > 0 {
+        let text = format!("Restocks have added {} to the stock.", counted(restocked, "coupon"));
+        all.push(state(Kind::Restocked, text, Value { units: Some(restocked), ..Value::default() }));
+    }
+    all
+}
+
+fn counts_wins(limit: &Limit) -> bool {
+    limit.amount(2) == 1
+}
+
+fn values_of(limit: &Limit) -> Value {
+    let (per, counts_wins) = (Some(limit.per().to_vec()), Some(counts_wins(limit)));
+    Value { per, max: limit.common_max(), counts_wins, ..Value::default() }
+}
+
+/// `20 coupons per round and store`.
+fn describe(limit: &Limit) -> String {
+    let noun = if counts_wins(limit) { "win" } else { "coupon" };
+    let amount = limit.common_max().map_or(format!("a listed number of {noun}s"), |max| counted(max, noun));
+    if limit.per().is_empty() { amount } else { format!("{amount} per {}", limit.per().join(" and ")) }
+}
+
+fn limit(limit: &Limit) -> PlanStatement {
+    state(Kind::Limit, format!("A limit allows {}.", describe(limit)), values_of(limit))
+}
+
+fn audience(spec: &CampaignSpec) -> PlanStatement {
+    let facts: Vec<String> =
+        spec.allotment.conditions().iter().map(|condition| condition.fact().into()).collect();
+    let text = match &facts[..] {
+        [] => "Every customer can take part.".into(),
+        facts => format!("Only customers who meet the conditions on {} can take part.", facts.join(", ")),
+    };
+    state(Kind::Audience, text, Value { facts: Some(facts), ..Value::default() })
+}
+
+fn per_person(spec: &CampaignSpec) -> PlanStatement {
+    let (units, quantity) = (bounds::most_for_one_person(spec), spec.allotment.max_quantity());
+    let at_once = if quantity > 1 { format!(", up to {quantity} with one claim") } else { String::new() };
+    let text = format!("One person gets at most {} in all{at_once}.", counted(units, "coupon"));
+    state(
+        Kind::PerPerson,
+        text,
+        Value { units: Some(units), max_quantity: Some(quantity), ..Value::default() },
+    )
+}
+
+fn hold(spec: &CampaignSpec) -> Option<PlanStatement> {
+    let seconds = Some(spec.hold_seconds).filter(|seconds| *seconds > 0)?;
+    let at = Time::if_ever(spec.hold_until);
+    let other = match at {
+        Some(at) => format!(", or until {at} if that is later"),
+        None if spec.hold_for_round => ", and before its round ends".into(),
+        None => String::new(),
+    };
+    let value = Value {
+        at,
+        seconds: Some(seconds),
+        ends_with_round: spec.hold_for_round.then_some(true),
+        ..Value::default()
+    };
+    Some(state(Kind::Hold, format!("A win must be confirmed within {}{other}.", duration(seconds)), value))
+}
+
+fn can_win_again(spec: &CampaignSpec) -> bool {
+    spec.claim_again_after_cancel && spec.has(Rule::SecondChance)
+}
+
+fn after_cancel(spec: &CampaignSpec) -> PlanStatement {
+    let text = match can_win_again(spec) {
+        true => "A person whose win was cancelled can win again.",
+        false => "A cancelled win still counts for its owner.",
+    };
+    state(Kind::AfterCancel, text, Value { can_win_again: Some(can_win_again(spec)), ..Value::default() })
+}
+
+fn coupon_end(spec: &CampaignSpec) -> PlanStatement {
+    let (at, days) = (Time::if_ever(spec.validity.until), Some(spec.validity.days).filter(|days| *days > 0));
+    let text = match (at, days.map(|days| counted(days, "day"))) {
+        _ if spec.valid_for_round => "A coupon ends with its round.".into(),
+        (Some(at), Some(days)) => format!("A coupon ends {days} after its win, and at {at} at the latest."),
+        (Some(at), None) => format!("Coupons end at {at}."),
+        (None, Some(days)) => format!("A coupon ends {days} after its win."),
+        (None, None) => "Coupons never end.".into(),
+    };
+    let ends_with_round = spec.valid_for_round.then_some(true);
+    state(Kind::CouponEnd, text, Value { at, days, ends_with_round, ..Value::default() })
+}
+
+fn redemptions(spec: &CampaignSpec) -> Option<PlanStatement> {
+    let units = Some(spec.max_redemptions).filter(|units| *units > 0)?;
+    let text = format!("Only {} can be redeemed.", counted(units, "coupon"));
+    Some(state(Kind::Redemptions, text, Value { units: Some(units), ..Value::default() }))
+}

@@ -1,0 +1,108 @@
+//! The most units that a definition lets people win, without those that come back.
+//!
+//! Each round takes what the tightest limit has left. No other order gives more, because each counter covers consecutive rounds. The
+//! counters of a limit are added up over its choices. So the result is an upper bound if limits count by different choices.
+
+use std::ops::RangeInclusive;
+
+use dibs_model::{CampaignSpec, Timestamp, allotment::Limit, limits};
+
+use super::counts_wins;
+
+/// Most counters of a limit whose maximums are added up one by one. A larger limit with listed maximums is left out of the bound.
+const COUNTERS: u64 = 2_000_000;
+
+/// The rounds in which a claim can win. Round 0 in a campaign without rounds.
+pub(super) fn open_rounds(spec: &CampaignSpec) -> RangeInclusive<u32> {
+    let last = spec.round_at(Timestamp(spec.validity.until.0 - 1));
+    spec.allotment.rounds().map_or(0, |_| 1)..=last
+}
+
+pub(super) fn most_units(spec: &CampaignSpec) -> u64 {
+    let shared = spec.allotment.limits().iter().filter(|limit| !limit.is_personal());
+    fill_rounds(spec, spec.stock, shared, Limit::capacity)
+}
+
+pub(super) fn most_for_one_person(spec: &CampaignSpec) -> u64 {
+    let quantity = u64::from(spec.allotment.max_quantity());
+    let per_user = if spec.per_user_limit > 0 {
+        spec.per_user_limit.into()
+    } else {
+        limits::USER_WINS as u64 * quantity
+    };
+    fill_rounds(spec, per_user.min(spec.stock), spec.allotment.limits().iter(), |limit, slot| {
+        capacity_for_one_person(spec, limit, slot).saturating_mul(if counts_wins(limit) {
+            quantity
+        } else {
+            1
+        })
+    })
+}
+
+/// Number of rounds or periods that a limit counts separately.
+pub(super) fn slot_count(spec: &CampaignSpec, limit: &Limit) -> u32 {
+    limit.slot(*open_rounds(spec).end()).max(1)
+}
+
+/// Number of combinations of the choices and listed facts that a limit counts by.
+pub(super) fn cell_count(spec: &CampaignSpec, limit: &Limit) -> u64 {
+    limit.axes().map(|axis| spec.allotment.axes()[axis].parts().count() as u64).product()
+}
+
+fn fill_rounds<'a>(
+    spec: &CampaignSpec,
+    most: u64,
+    limits: impl Iterator<Item = &'a Limit>,
+    capacity: impl Fn(&Limit, u32) -> u64,
+) -> u64 {
+    let is_small = |limit: &Limit| cell_count(spec, limit) * u64::from(slot_count(spec, limit)) <= COUNTERS;
+    let limits = limits.filter(|limit| limit.common_max().is_some() || is_small(limit));
+    let mut tallies: Vec<Tally<'_>> =
+        limits.map(|limit| Tally { limit, slot: None, capacity: 0, left: 0 }).collect();
+    let mut left = most;
+    for round in open_rounds(spec) {
+        for tally in &mut tallies {
+            let slot = tally.limit.slot(round);
+            if tally.slot != Some(slot) {
+                if tally.slot.is_none() || tally.limit.common_max().is_none() {
+                    tally.capacity = capacity(tally.limit, slot);
+                }
+                (tally.slot, tally.left) = (Some(slot), tally.capacity);
+            }
+        }
+        let taken = tallies.iter().map(|tally| tally.left).fold(left, u64::min);
+        tallies.iter_mut().for_each(|tally| tally.left -= taken);
+        left -= taken;
+        if left == 0 {
+            break;
+        }
+    }
+    most - left
+}
+
+/// The sum of a limit's counters in its current round or period.
+struct Tally<'a> {
+    limit: &'a Limit,
+    slot: Option<u32>,
+    capacity: u64,
+    left: u64,
+}
+
+/// A person can take every choice, but has only one value of each fact.
+fn capacity_for_one_person(spec: &CampaignSpec, limit: &Limit, slot: u32) -> u64 {
+    let axes = |are_facts| {
+        limit.axes().map(|axis| &spec.allotment.axes()[axis]).filter(move |axis| axis.is_fact() == are_facts)
+    };
+    if let Some(max) = limit.common_max() {
+        return u64::from(max) * axes(false).map(|axis| axis.parts().count() as u64).product::<u64>();
+    }
+    let cells = |are_facts| {
+        axes(are_facts).fold(vec![0], |cells: Vec<u32>, axis| {
+            cells.iter().flat_map(|cell| axis.parts().map(move |(_, part)| cell + part)).collect()
+        })
+    };
+    let choices = cells(false);
+    let with_facts =
+        |facts: u32| choices.iter().map(|choice| u64::from(limit.max(slot, facts + choice))).sum();
+    cells(true).into_iter().map(with_facts).max().unwrap_or(0)
+}

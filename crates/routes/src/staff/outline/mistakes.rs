@@ -1,0 +1,145 @@
+//! Settings that the rules accept, but that cannot do what they say.
+
+use dibs_api::{
+    Time,
+    plan::{PlanStatement, StatementKind as Kind, StatementValue as Value},
+};
+use dibs_model::{CampaignSpec, CodeSource, Timestamp, allotment::Limit};
+
+use super::{
+    bounds, can_win_again, counted, counts_wins, describe, first_opening, has_endless_rounds, planned_end,
+    state, values_of,
+};
+
+/// An opening that is at most this old means "now", in seconds.
+const NOW_SECONDS: u32 = 60;
+
+/// A time that has passed is no mistake if the campaign has run through it as `before`.
+pub(super) fn in_times(
+    spec: &CampaignSpec,
+    before: Option<&CampaignSpec>,
+    now: Timestamp,
+) -> Vec<PlanStatement> {
+    let (end, until) = (planned_end(spec), spec.validity.until);
+    let before = before.filter(|before| before.has_begun(now));
+    let was_over = before.is_some_and(|before| planned_end(before).min(before.validity.until) <= now);
+    let at = |time| Value { at: Some(Time(time)), ..Value::default() };
+    let mut found = Vec::new();
+    if end.min(until) <= now {
+        let field = if end == spec.closes_at { "closes_at" } else { "rounds" };
+        let field = if until < end { "valid_until" } else { field };
+        let text =
+            format!("The end in {field} is in the past ({}), so nobody can win.", Time(end.min(until)));
+        found.extend(
+            (!was_over)
+                .then(|| state(Kind::EndPassed, text, Value { field: Some(field), ..at(end.min(until)) })),
+        );
+        return found;
+    }
+    if let Some(opening) =
+        first_opening(spec).filter(|at| before.is_none() && at.plus_seconds(NOW_SECONDS) < now)
+    {
+        let text = format!("The opening is in the past ({}). Check its date and zone.", Time(opening));
+        found.push(state(Kind::OpeningPassed, text, at(opening)));
+    }
+    let loses_rounds =
+        !has_endless_rounds(spec) && *bounds::open_rounds(spec).end() < spec.round_at(Timestamp::NEVER);
+    if loses_rounds || (until < end && end != Timestamp::NEVER) {
+        let lost = if loses_rounds { "the last round begins" } else { "the campaign closes" };
+        let text = format!(
+            "Coupons end at {}, before {lost}. Nobody can win after that. Set a later valid_until.",
+            Time(until)
+        );
+        found.push(state(Kind::CouponsEndEarly, text, at(until)));
+    }
+    found
+}
+
+/// `units` is the most that winners can get.
+pub(super) fn in_amounts(spec: &CampaignSpec, units: u64) -> Vec<PlanStatement> {
+    let mut found = Vec::new();
+    if units < spec.stock {
+        let text = format!(
+            "The limits let winners get only {units} of {}. Lower the stock, or raise the limits.",
+            counted(spec.stock, "coupon")
+        );
+        found.push(state(
+            Kind::StockUnreachable,
+            text,
+            Value { units: Some(units), stock: Some(spec.stock), ..Value::default() },
+        ));
+    }
+    let shared = spec.allotment.limits().iter().filter(|limit| !limit.is_personal());
+    found.extend(shared.filter_map(|limit| unreachable_limit(spec, limit)));
+    found
+}
+
+pub(super) fn in_personal_settings(spec: &CampaignSpec) -> Vec<PlanStatement> {
+    let allotment = &spec.allotment;
+    let personal = allotment.limits().iter().filter(|limit| limit.is_personal());
+    let mut found: Vec<_> = personal.filter_map(|limit| unreachable_limit(spec, limit)).collect();
+    // A limit per card or device exists against abuse. Elsewhere, a second try after a refund is usual.
+    if can_win_again(spec) && !allotment.persons().is_empty() {
+        let facts: Vec<String> = allotment.persons().iter().map(ToString::to_string).collect();
+        let text = format!(
+            "A customer who was cancelled for abuse can win again with the same {}. Create the campaign with \
+             \"claim_again_after_cancel\": false.",
+            facts.join(" and ")
+        );
+        found.push(state(Kind::CancelledWinsAgain, text, Value { facts: Some(facts), ..Value::default() }));
+    }
+    if spec.service_confirms && spec.hold_seconds == 0 {
+        let text = "service_confirms has no effect without hold_seconds. Winners get their coupons at once.";
+        found.push(state(Kind::NothingToConfirm, text, Value::default()));
+    }
+    if spec.codes == CodeSource::Imported && allotment.max_quantity() > 1 {
+        let text = "A win of several units gets only one imported code. Set max_quantity to 1.";
+        found.push(state(
+            Kind::UnitsShareCode,
+            text,
+            Value { max_quantity: Some(allotment.max_quantity()), ..Value::default() },
+        ));
+    }
+    found
+}
+
+/// Finds a setting that refuses every claim that this limit would refuse. The same limit twice is harmless.
+fn unreachable_limit(spec: &CampaignSpec, limit: &Limit) -> Option<PlanStatement> {
+    let max = u64::from(limit.common_max()?);
+    let counters =
+        |limit: &Limit| bounds::cell_count(spec, limit) * u64::from(bounds::slot_count(spec, limit));
+    let is_stricter =
+        |units: u64, its_counters: u64| units < max || (units == max && its_counters < counters(limit));
+    let (field, units) = match limit.names_user() {
+        true => ("per_user_limit", spec.per_user_limit.into()),
+        false => ("stock", if limit.is_personal() { 0 } else { spec.stock }),
+    };
+    let by_setting =
+        (units > 0 && is_stricter(units, 1)).then(|| (field, units, format!("{field} is {units}")));
+    let by_limit = |other: &Limit| {
+        let quantity =
+            if counts_wins(other) && !counts_wins(limit) { spec.allotment.max_quantity() } else { 1 };
+        let units = u64::from(other.common_max()?) * u64::from(quantity);
+        let is_cause = includes(other, limit) && is_stricter(units, counters(other));
+        is_cause.then(|| ("limits", units, format!("another limit allows {}", describe(other))))
+    };
+    let (field, units, cause) = by_setting.or_else(|| spec.allotment.limits().iter().find_map(by_limit))?;
+    let text =
+        format!("The limit of {} has no effect, because {cause}. Change one of them.", describe(limit));
+    Some(state(
+        Kind::LimitUnreachable,
+        text,
+        Value { field: Some(field), units: Some(units), ..values_of(limit) },
+    ))
+}
+
+/// Whether each counter of `inner` is a part of one counter of `outer`, for the same people.
+fn includes(outer: &Limit, inner: &Limit) -> bool {
+    let has = |key: &String| inner.per().contains(key);
+    let has_period = outer.slot(1) > 0;
+    // Every period consists of whole rounds.
+    let excused = usize::from(has_period && inner.per().iter().any(|key| key == "round"));
+    (outer.names_user(), outer.persons()) == (inner.names_user(), inner.persons())
+        && outer.axes().all(|axis| inner.axes().any(|own| own == axis))
+        && outer.per().iter().filter(|key| !has(key)).count() <= excused
+}
