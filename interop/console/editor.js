@@ -560,6 +560,31 @@ await test('rows without a code are skipped on request, and a file that another 
   await page.finish();
 });
 
+await test('the question and the checks show the plan of the server with its mistakes, in both languages', async () => {
+  const rounds = { at: ['2099-08-03T01:00:00Z', '2099-08-04T01:00:00Z'] };
+  const limits = [{ per: ['round'], max: 10 }];
+  await server.api('campaigns', { id: 'outline', title: '계획', stock: 50, rounds, limits, draft: true });
+  const page = await openEditor(server, '#campaign=outline');
+  await press(page, '게시하기');
+  await shown(page.getByRole('dialog'), '50장 중 20장만 나갈 수 있습니다');
+  await press(page, '더 수정하기');
+  await fill(page, { '전체 수량': 30 });
+  await press(page, '게시하기');
+  await shown(page.getByRole('dialog'), '30장 중 20장만 나갈 수 있습니다');
+  await page.getByText('이 설정대로 진행하면').click();
+  await shown(page.getByRole('dialog'), '한 사람이 기간 중 최대 1장을 받습니다');
+  await inspect(page, 'editor-plan');
+  await press(page, '더 수정하기');
+  await saveDraft(page);
+  await page.goto(`${server.url}/console/campaigns#campaign=outline`);
+  await press(page, 'English');
+  await shown(page, 'The limits let winners get only 20 of 30 coupons');
+  await page.getByText('What these settings mean').click();
+  await shown(page, 'It has 2 rounds');
+  await inspect(page, 'campaign-plan');
+  await page.finish();
+});
+
 await test('an event is changed: only what was edited, after one question, with the refusal at its field', async () => {
   const server = await serve(['--test-clock']);
   const times = { opens_at: '2099-08-03T01:00:00Z', closes_at: '2099-08-09T01:00:00Z' };

@@ -4,6 +4,7 @@ import { api, campaignPath } from './api.js';
 import { lacksPayPage } from './campaign-texts.js';
 import { problemText } from './common-words.js';
 import { count, Figure, html, Icon } from './html.js';
+import { Plan } from './plan.js';
 import { millis, seconds } from './times.js';
 import { me } from './ui.js';
 
@@ -45,6 +46,7 @@ export function Checks(t, data) {
     <section aria-label="${t.checks}">
       <h2>${verdict(t, checks, data.campaign.state)}</h2>
       <ul class="checks">${checks.checks.toSorted((a, b) => a.ok - b.ok).map(Check)}</ul>
+      ${Plan(data.checks.plan)}
     </section>`;
 }
 

@@ -10,6 +10,7 @@ import { questionOf } from './editor-form.js';
 import { refusal } from './editor-save.js';
 import { exitOf, reflect, showProblem } from './editor-view.js';
 import { count, html } from './html.js';
+import { Plan } from './plan.js';
 import { details, sentence } from './rules.js';
 import { me } from './ui.js';
 
@@ -80,7 +81,7 @@ function publicationEffects(t, work, campaign) {
   const opening = Date.parse(campaign.opens_at);
   return [
     opening > serverNow() ? t.effects.opens(timeWords(opening)) : t.effects.opensNow,
-    t.effects.issues(count(campaign.stock)),
+    t.effects.issues(count(work.outline?.terms.find(({ kind }) => kind === 'units').value.units ?? campaign.stock)),
     campaign.imported_codes && t.effects.codes(count(work.codeCount)),
     t.effects.fixed,
     me.users === 'body' && t.noButton,
@@ -116,7 +117,8 @@ function confirm(t, work) {
         <b>${work.answers.benefit || campaign.title}</b>${sentence(campaign, offer)}
         <small class="soft">${details(campaign, offer).join(' · ')}</small>
       </p>
-      <ul class="effects">${effects.filter(Boolean).map((effect) => html`<li>${effect}</li>`)}</ul>`,
+      <ul class="effects">${effects.filter(Boolean).map((effect) => html`<li>${effect}</li>`)}</ul>
+      ${Plan(work.outline)}`,
   });
 }
 
@@ -128,6 +130,7 @@ export async function finish(t, work) {
     checkAnswers(work);
     await work.check();
     if (!isPublished && missingCodes(work)) throw refusal('file', 'codes_missing');
+    await work.askOutline();
   };
   if (work.isBusy || !(await attempt(t, work, check))) return;
   const isUnchanged = isPublished && !work.isUnsaved;

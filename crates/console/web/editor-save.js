@@ -31,6 +31,8 @@ export class Work {
   problem;
   /** Ends when the pictures and the file that were chosen have been answered. @type {Promise<unknown>} */
   uploads = Promise.resolve();
+  /** What the server makes of the answers, as of the latest question. @type {Schemas['CampaignPlan'] | undefined} */
+  outline;
   isBusy = false;
   isJustSaved = false;
   openSections = new Set();
@@ -118,6 +120,18 @@ export class Work {
       },
     );
     if (result !== 'created') throw refusal('id', 'taken');
+  }
+
+  // A refusal leaves no plan, and the save reports it.
+  async askOutline() {
+    const [path, body] = this.campaign
+      ? [`${this.#path}/change`, await this.#changesToSend()]
+      : ['campaigns', { ...stated(definitionOf(this.answers)), draft: true }];
+    const trial = api(`${path}?dry_run=true`, { method: 'POST', body });
+    this.outline = await trial.then(
+      ({ plan }) => plan,
+      () => undefined,
+    );
   }
 
   // Codes come last, so they only ever reach a campaign that the server has accepted from this form.
@@ -215,7 +229,7 @@ export class Work {
     if (!isSame(wanted, definitionOf(this.answers))) throw refusal('', 'created_earlier');
   }
 
-  async #change() {
+  async #changesToSend() {
     const [definition, { changes }] = [definitionOf(this.answers), this];
     // The server would derive this one from the others.
     if ('limits' in changes || 'max_quantity' in changes) changes.per_user_limit = definition.per_user_limit;
@@ -223,6 +237,11 @@ export class Work {
     if (this.answers.repeat === 'daily' && ('rounds' in changes || 'closes_at' in changes)) {
       changes.closes_at = (await this.#planSchedule()).closes_at ?? null;
     }
+    return changes;
+  }
+
+  async #change() {
+    const [definition, changes] = [definitionOf(this.answers), await this.#changesToSend()];
     const unchangedSince = this.campaign;
     await this.#write(async (key) => {
       if (Object.keys(changes).length) {

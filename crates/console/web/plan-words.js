@@ -1,0 +1,131 @@
+// The sentences of a plan, by their kind.
+/** @import { Schemas } from './api-types.js' */
+import { timeWords } from './dates.js';
+import { count } from './html.js';
+
+/** @typedef {Schemas['StatementValue']} Value */
+/** @typedef {{ title: string, kinds: Record<Schemas['PlanStatement']['kind'], (value: Value) => string> }} Words */
+
+/** @type {Record<string, string>} */
+const KOREAN_KEYS = { user: '한 사람', round: '회차', week: '주', day: '하루', store: '매장', item: '상품' };
+/** @type {Record<string, string>} */
+const KOREAN_FIELDS = { stock: '전체 수량', per_user_limit: '1인 한도', limits: '다른 한도' };
+/** @type {Record<string, string>} */
+const ENGLISH_FIELDS = { stock: 'the total', per_user_limit: 'the limit per person', limits: 'another limit' };
+
+/** @param {string} locale */
+function duration(locale, seconds = 0) {
+  const [unit, size] = Object.entries({ day: 86_400, hour: 3600, minute: 60 }).find(([, n]) => seconds % n === 0) ?? [
+    'second',
+    1,
+  ];
+  return new Intl.NumberFormat(locale, { style: 'unit', unit, unitDisplay: 'long' }).format(seconds / size);
+}
+
+/** @param {number | undefined} n @param {string} noun */
+const counted = (n, noun) => `${count(n)} ${noun}${n === 1 ? '' : 's'}`;
+
+/** @param {Value} value */
+function koLimit({ per = [], max, counts_wins: countsWins }) {
+  const keys = per.map((key) => KOREAN_KEYS[key] ?? key).join('·');
+  return `${keys}마다 ${max ? `${count(max)}${countsWins ? '번' : '장'}` : '따로 정한 수량'}`;
+}
+
+/** @param {Value} value */
+function enLimit({ per = [], max, counts_wins: countsWins }) {
+  const keys = per.map((key) => (key === 'user' ? 'person' : key)).join(' and ');
+  return `${max ? counted(max, countsWins ? 'win' : 'coupon') : 'a listed number'} per ${keys}`;
+}
+
+/** @type {Words} */
+const ko = {
+  title: '이 설정대로 진행하면',
+  kinds: {
+    opens: ({ at }) => (at ? `${timeWords(at)}에 엽니다.` : '게시하면 바로 엽니다.'),
+    rounds: ({ count: n, at }) =>
+      at
+        ? `모두 ${count(n)}회차이고, 마지막 회차는 ${timeWords(at)}에 엽니다.`
+        : n === 0
+          ? '열리는 회차가 없습니다.'
+          : '종료할 때까지 회차를 반복합니다.',
+    closes: ({ at }) => (at ? `${timeWords(at)}부터는 받을 수 없습니다.` : '마감 시각이 없습니다.'),
+    draw: ({ seconds }) => `오픈 후 ${duration('ko', seconds)} 안에 신청한 고객은 추첨으로 순서를 정합니다.`,
+    units: ({ units }) => `최대 ${count(units)}장이 나갑니다.`,
+    restocked: ({ units }) => `여기에 수량 ${count(units)}장을 추가했습니다.`,
+    limit: (value) => `${koLimit(value)}까지입니다.`,
+    audience: ({ facts = [] }) =>
+      facts.length ? `${facts.join(', ')} 조건에 맞는 고객만 참여합니다.` : '누구나 참여할 수 있습니다.',
+    per_person: ({ units, max_quantity: quantity = 1 }) =>
+      `한 사람이 기간 중 최대 ${count(units)}장을 받습니다.${quantity > 1 ? ` 한 번에 ${count(quantity)}장까지입니다.` : ''}`,
+    hold: ({ seconds, at, ends_with_round: withRound }) =>
+      `당첨 후 ${duration('ko', seconds)} 안에${withRound ? ', 회차가 끝나기 전에' : ''} 확정해야 합니다.${at ? ` ${timeWords(at)}까지는 누구나 확정할 수 있습니다.` : ''}`,
+    after_cancel: ({ can_win_again: again }) =>
+      again ? '취소된 고객은 다시 받을 수 있습니다.' : '취소된 쿠폰도 1인 한도에 포함합니다.',
+    coupon_end({ at, days, ends_with_round: withRound }) {
+      if (withRound) return '쿠폰은 회차가 끝나면 만료됩니다.';
+      const ends = [days && `받은 지 ${count(days)}일 뒤`, at && timeWords(at)].filter(Boolean);
+      return ends.length ? `쿠폰은 ${ends.join(', 늦어도 ')}에 만료됩니다.` : '쿠폰은 만료되지 않습니다.';
+    },
+    redemptions: ({ units }) => `${count(units)}장까지만 사용할 수 있습니다.`,
+    opening_passed: ({ at }) => `오픈 시각(${timeWords(at)})이 이미 지났습니다. 날짜를 확인해 주세요.`,
+    end_passed: ({ at }) => `끝나는 시각(${timeWords(at)})이 이미 지나서 아무도 받을 수 없습니다.`,
+    coupons_end_early: ({ at }) =>
+      `이벤트가 끝나기 전인 ${timeWords(at)}에 쿠폰이 만료되어, 그 뒤에는 아무도 받을 수 없습니다. 사용 기한을 늦춰 주세요.`,
+    stock_unreachable: ({ units, stock }) =>
+      `한도 때문에 ${count(stock)}장 중 ${count(units)}장만 나갈 수 있습니다. 전체 수량을 줄이거나 한도를 늘려 주세요.`,
+    limit_unreachable: (value) =>
+      `‘${koLimit(value)}’ 한도는 효과가 없습니다. ${KOREAN_FIELDS[value.field ?? '']}(${count(value.units)})에 먼저 걸립니다.`,
+    cancelled_wins_again: ({ facts = [] }) =>
+      `부정 참여로 취소한 고객이 같은 정보(${facts.join(', ')})로 다시 받을 수 있습니다. 다시 받기를 끈 이벤트를 만들어 주세요.`,
+    nothing_to_confirm: () => '결제 제한 시간이 없어서 결제 서버의 확정 없이 쿠폰이 바로 나갑니다.',
+    units_share_code: () => '여러 장을 한 번에 받아도 제휴사 번호는 하나만 나갑니다.',
+  },
+};
+
+/** @type {Words} */
+const en = {
+  title: 'What these settings mean',
+  kinds: {
+    opens: ({ at }) => (at ? `It opens on ${timeWords(at)}.` : 'It opens when it is published.'),
+    rounds: ({ count: n, at }) =>
+      n === undefined
+        ? 'Its rounds repeat until it is ended.'
+        : `It has ${counted(n, 'round')}.${at ? ` The last one begins on ${timeWords(at)}.` : ''}`,
+    closes: ({ at }) => (at ? `Nobody can win from ${timeWords(at)} on.` : 'It has no closing time.'),
+    draw: ({ seconds }) => `A draw orders those who press within ${duration('en', seconds)} after an opening.`,
+    units: ({ units }) => `Winners get at most ${counted(units, 'coupon')}.`,
+    restocked: ({ units }) => `Restocks have added ${counted(units, 'coupon')}.`,
+    limit: (value) => `A limit allows ${enLimit(value)}.`,
+    audience: ({ facts = [] }) =>
+      facts.length
+        ? `Only customers who meet the conditions on ${facts.join(', ')} can take part.`
+        : 'Every customer can take part.',
+    per_person: ({ units, max_quantity: quantity = 1 }) =>
+      `One person gets at most ${counted(units, 'coupon')} in all${quantity > 1 ? `, up to ${count(quantity)} at a time` : ''}.`,
+    hold: ({ seconds, at, ends_with_round: withRound }) =>
+      `A win must be confirmed within ${duration('en', seconds)}${withRound ? ', and before its round ends' : ''}${at ? `, or until ${timeWords(at)} if that is later` : ''}.`,
+    after_cancel: ({ can_win_again: again }) =>
+      again ? 'A person whose win was cancelled can win again.' : 'A cancelled win still counts for its owner.',
+    coupon_end({ at, days, ends_with_round: withRound }) {
+      if (withRound) return 'A coupon ends with its round.';
+      const ends = [days && `${counted(days, 'day')} after its win`, at && `on ${timeWords(at)}`].filter(Boolean);
+      return ends.length ? `A coupon ends ${ends.join(', and at the latest ')}.` : 'Coupons never end.';
+    },
+    redemptions: ({ units }) => `Only ${counted(units, 'coupon')} can be used.`,
+    opening_passed: ({ at }) => `The opening (${timeWords(at)}) has passed. Check its date.`,
+    end_passed: ({ at }) => `The end (${timeWords(at)}) has passed, so nobody can win.`,
+    coupons_end_early: ({ at }) =>
+      `Coupons end on ${timeWords(at)}, before the event does. Nobody can win after that. Let them last longer.`,
+    stock_unreachable: ({ units, stock }) =>
+      `The limits let winners get only ${count(units)} of ${counted(stock, 'coupon')}. Lower the total, or raise the limits.`,
+    limit_unreachable: (value) =>
+      `The limit of ${enLimit(value)} has no effect, because ${ENGLISH_FIELDS[value.field ?? '']} is ${count(value.units)}.`,
+    cancelled_wins_again: ({ facts = [] }) =>
+      `A customer who was cancelled for abuse can win again with the same ${facts.join(' and ')}. Create an event that does not allow this.`,
+    nothing_to_confirm: () => 'Without a time to pay, winners get their coupons before your server confirms.',
+    units_share_code: () => 'A win of several coupons gets only one partner code.',
+  },
+};
+
+/** @type {Record<string, Words>} */
+export const words = { ko, en };
