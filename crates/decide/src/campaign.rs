@@ -5,16 +5,21 @@
 //! A concept that counts wins takes part in three places: `admit` asks it, `add_win` takes from it, and `release` gives back.
 
 mod admission;
+mod brakes;
 mod checks;
 mod codes;
 mod coupons;
 mod definition;
 mod draw;
+mod futility;
 mod history;
 mod leeway;
 mod limits;
 mod lost;
 mod orders;
+mod outlook;
+mod parts;
+mod recall;
 mod reservations;
 mod retries;
 mod returns;
@@ -35,18 +40,21 @@ use dibs_model::{CampaignId, CampaignSpec, Command, Timestamp, Verdict};
 pub use self::{
     admission::{Admission, Claim},
     draw::Drawn,
+    futility::Futility,
     history::{CampaignChange, ChangeKind},
     leeway::Leeway,
     orders::Till,
+    outlook::Left,
+    parts::Stop,
     schedule::Phase,
     wins::LatestClaim,
     withdrawals::Cancellation,
 };
 use self::{
     codes::ImportedCodes, coupons::Coupons, definition::Definition, draw::Draws, history::History,
-    limits::Counters, lost::Lost, orders::Orders, reservations::Reservations, returns::Returns,
-    rounds::Rounds, schedule::Schedule, stock::Restocks, terms::WinTerms, validity::Ends,
-    withdrawals::Withdrawals,
+    limits::Counters, lost::Lost, orders::Orders, outlook::Outlook, parts::Parts, recall::Recall,
+    reservations::Reservations, returns::Returns, rounds::Rounds, schedule::Schedule, stock::Restocks,
+    terms::WinTerms, validity::Ends, withdrawals::Withdrawals,
 };
 use crate::{
     code_numbers::CodeNumbers, encoding::encode_fields, event::Event, queue::Queue, record::Context,
@@ -80,6 +88,9 @@ pub struct Campaign {
     /// `requests` keeps a key.
     digests: Requests,
     lost: Lost,
+    parts: Parts,
+    recall: Recall,
+    outlook: Outlook,
 }
 
 encode_fields!(Campaign {
@@ -103,7 +114,10 @@ encode_fields!(Campaign {
     history,
     requests,
     digests,
-    lost
+    lost,
+    parts,
+    recall,
+    outlook
 } then Campaign::with_counters);
 
 impl Campaign {
@@ -138,6 +152,9 @@ impl Campaign {
             requests: Requests::default(),
             digests: Requests::default(),
             lost: Lost::new(era),
+            parts: Parts::default(),
+            recall: Recall::default(),
+            outlook: Outlook::default(),
         };
         campaign.recount();
         campaign.open_with_create(context.now);
@@ -156,6 +173,7 @@ impl Campaign {
         }
         let verdict = self.carry_out(context, command, &mut emit);
         self.remember_digest(command, verdict);
+        self.outlook = Outlook::default();
         verdict
     }
 
@@ -201,6 +219,17 @@ impl Campaign {
             Command::Change { change, key } => self.change(context, change, key, emit),
             Command::Pause { key } => self.set_phase(context, ChangeKind::Pause, key, emit),
             Command::Resume { key } => self.set_phase(context, ChangeKind::Resume, key, emit),
+            Command::Brake { brake, .. } => match self.is_retry(command) {
+                None => self.brake(context, brake, emit),
+                Some(is_same) => {
+                    if is_same {
+                        Verdict::Done
+                    } else {
+                        Verdict::KeyReused
+                    }
+                }
+            },
+            Command::Sweep => self.sweep(context, emit),
             Command::Open => self.open(context, emit),
             Command::End => self.end(context, emit),
             Command::Remind => self.remind(context, emit),
@@ -213,14 +242,21 @@ impl Campaign {
         }
     }
 
-    /// The first time at which `open`, `end`, `close`, `expire` or `remind` has something to do. [`Timestamp::NEVER`] if there is none.
+    /// The first time at which `open`, `end`, `close`, `expire`, `remind` or `sweep` has something to do. [`Timestamp::NEVER`] if there is none.
     pub(crate) fn due_at(&self) -> Timestamp {
         self.due_times().into_iter().fold(Timestamp::NEVER, Timestamp::min)
     }
 
     /// The first such time for each of these commands.
-    pub(crate) fn due_times(&self) -> [Timestamp; 5] {
+    pub(crate) fn due_times(&self) -> [Timestamp; 6] {
         let deadline = self.first_deadline().map_or(Timestamp::NEVER, |(_, time)| time);
-        [self.next_opening_or_end(), deadline, self.next_reminder(), self.next_close(), self.next_turn()]
+        [
+            self.next_opening_or_end(),
+            deadline,
+            self.next_reminder(),
+            self.next_close(),
+            self.next_turn(),
+            self.next_sweep(),
+        ]
     }
 }

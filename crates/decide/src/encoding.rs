@@ -112,6 +112,16 @@ impl Encoded for u32 {
     }
 }
 
+impl Encoded for i64 {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.cast_unsigned().put(out);
+    }
+
+    fn read(from: &mut Reader<'_>) -> Option<i64> {
+        from.read().map(u64::cast_signed)
+    }
+}
+
 impl Encoded for Timestamp {
     fn put(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.0.to_be_bytes());

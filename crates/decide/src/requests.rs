@@ -37,6 +37,7 @@ pub(crate) enum Action<'a> {
     Pause,
     Resume,
     Close,
+    Brake,
 }
 
 /// The request keys of a campaign. The lists are separate so that requests of users cannot displace those of tills and operators.
@@ -72,6 +73,7 @@ impl<'c> Request<'c> {
             Command::Pause { key } => (Action::Pause, &"", key),
             Command::Resume { key } => (Action::Resume, &"", key),
             Command::Close { key } => (Action::Close, &"", key),
+            Command::Brake { key, .. } => (Action::Brake, &"", key),
             _ => return None,
         };
         (!key.is_empty()).then(|| Request { command, action, subject: format!("{subject}"), key })
@@ -185,6 +187,7 @@ fn request_id(action: Action<'_>, subject: impl Display, key: &str) -> String {
         Action::Pause => ("pause", ""),
         Action::Resume => ("resume", ""),
         Action::Close => ("close", ""),
+        Action::Brake => ("brake", ""),
     };
     format!("{name}\0{by}\0{subject}\0{key}")
 }

@@ -9,6 +9,7 @@
 //! One value of each axis makes a *cell*, which is a number.
 
 mod axis;
+mod correction;
 mod json;
 mod limit;
 mod require;
@@ -18,7 +19,13 @@ mod tests;
 
 use alloc::{boxed::Box, format, string::String, vec::Vec};
 
-pub use self::{axis::Axis, json::text_of, limit::Limit, require::Condition, rounds::Rounds};
+pub use self::{
+    axis::Axis,
+    json::text_of,
+    limit::Limit,
+    require::{Condition, Identifier},
+    rounds::Rounds,
+};
 use crate::{Keys, SpecError, Wish, limits};
 
 /// The settings `rounds`, `choices`, `limits`, `max_quantity` and `require`, checked against each other.
@@ -72,6 +79,15 @@ pub struct WishError {
 
 /// A counter of a limit: the index of the limit, its [slot](Limit::slot) and its [cell](Limit::cell).
 pub type CounterId = (u8, u32, u32);
+
+/// What an operator can pause or end.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Part {
+    /// 0 for all rounds.
+    pub round: u32,
+    /// The index of a choice, and what its value adds to a cell. `None` for all values.
+    pub value: Option<(u8, u32)>,
+}
 
 impl Allotment {
     pub(crate) fn new(texts: [Box<str>; 4], max_quantity: u32) -> Result<Allotment, SpecError> {
@@ -206,15 +222,41 @@ impl Allotment {
         (keys(false), keys(true))
     }
 
+    /// The part that these keys name: a value of one choice, a round from `first_round` on, or both.
+    pub fn part(&self, per: &Keys, first_round: u32) -> Result<Part, String> {
+        let mut part = Part::default();
+        for (name, value) in per.iter() {
+            let choice = (0..).zip(self.choices()).find(|(_, axis)| axis.name() == name);
+            match (choice, &self.rounds) {
+                (Some((index, axis)), _) if part.value.is_none() => {
+                    part.value = Some((index, axis.part(Some(value))?))
+                }
+                (Some(_), _) => return Err("name the value of only one choice".into()),
+                (None, Some(rounds)) if name == "round" => part.round = rounds.coming(value, first_round)?,
+                (None, rounds) => {
+                    let known =
+                        axis::some_of(self.choices().map(Axis::name).chain(rounds.as_ref().map(|_| "round")));
+                    return Err(format!("the campaign has no key {name:?}. Its keys: {known}"));
+                }
+            }
+        }
+        Some(part)
+            .filter(|part| *part != Part::default())
+            .ok_or_else(|| "name a value of a choice, a round, or both".into())
+    }
+
+    /// The keys that name a part.
+    pub fn keys_of_part(&self, Part { round, value }: Part) -> Keys {
+        let value = value.map(|(axis, cell)| (&self.axes[usize::from(axis)], cell));
+        let value = value.map(|(axis, cell)| (axis.name(), axis.value_in(cell).into()));
+        value.into_iter().chain((round > 0).then(|| ("round", format!("{round}")))).collect()
+    }
+
     /// The counters that a restock raises: that of each limit without a person whose keys all have a value. `round` stands in for a
     /// round that `per` does not name.
     pub fn counters_of(&self, per: &Keys, round: u32) -> Result<Vec<CounterId>, String> {
         let round = match (per.get("round"), &self.rounds) {
-            (Some(given), Some(rounds)) => {
-                let (number, count) = (given.parse().ok(), rounds.count());
-                let open = number.filter(|number| (round..=count).contains(number));
-                open.ok_or_else(|| format!("round must be {round} to {count}. Earlier rounds have ended"))?
-            }
+            (Some(given), Some(rounds)) => rounds.coming(given, round)?,
             _ => round,
         };
         let given = self.axes.iter().filter_map(|axis| Some(axis.part(Some(per.get(axis.name())?))));

@@ -4,6 +4,7 @@
 //! and readable with any Kafka consumer: `{"type":"claim","user":"u-1"}`. Unknown fields are ignored, so
 //! newer writers can add fields. An unknown `type` is malformed.
 
+mod brake;
 mod decode;
 mod encode;
 mod lost;
@@ -13,6 +14,7 @@ mod tests;
 use alloc::{borrow::Cow, boxed::Box};
 
 pub use self::{
+    brake::Brake,
     decode::Malformed,
     encode::write_json_string,
     lost::{LostRanks, LostWin},
@@ -171,6 +173,15 @@ pub enum Command<'a> {
         /// Request key. Under rules 2, a retry does not end a later pause.
         key: Cow<'a, str>,
     },
+    /// Corrects a campaign that runs.
+    Brake {
+        /// What it does.
+        brake: Brake,
+        /// Request key. A retry changes nothing.
+        key: Cow<'a, str>,
+    },
+    /// Cancels the next coupons of a recall. Dibs sends it.
+    Sweep,
     /// Records that the opening time has come, that a round has begun or ended, or that unused coupons return. Dibs sends it, so
     /// that others learn of it. Claims do not need it.
     Open,
@@ -255,12 +266,20 @@ pub enum Canceller {
     Saga,
     /// The end of an unused coupon.
     Expiry,
+    /// The recall of the campaign.
+    Recall,
 }
 
 impl Canceller {
     /// All of them. Snapshots store the index.
-    pub const ALL: [Canceller; 5] =
-        [Canceller::Customer, Canceller::Backend, Canceller::Staff, Canceller::Saga, Canceller::Expiry];
+    pub const ALL: [Canceller; 6] = [
+        Canceller::Customer,
+        Canceller::Backend,
+        Canceller::Staff,
+        Canceller::Saga,
+        Canceller::Expiry,
+        Canceller::Recall,
+    ];
 
     /// Stable name, as the log and the events have it.
     pub fn name(self) -> &'static str {
@@ -270,6 +289,7 @@ impl Canceller {
             Canceller::Staff => "staff",
             Canceller::Saga => "saga",
             Canceller::Expiry => "expiry",
+            Canceller::Recall => "recall",
         }
     }
 }
@@ -335,4 +355,6 @@ command_kinds! {
     SetAside = "set_aside",
     Recover = "recover",
     Settle = "settle",
+    Brake = "brake",
+    Sweep = "sweep",
 }

@@ -18,13 +18,14 @@ mod rules;
 mod spec_error;
 pub mod verdict;
 mod wish;
+mod zone;
 
 pub use allotment::Allotment;
 pub use beacon::{Beacon, Round};
 pub use campaign::{
     CampaignSpec, CodeSource, IntakeFormat, IntakeTopic, Setting, SpecChange, UnusedCoupons, Validity,
 };
-pub use command::{Canceller, Command, CommandKind, LostRanks, LostWin, Malformed};
+pub use command::{Brake, Canceller, Command, CommandKind, LostRanks, LostWin, Malformed};
 pub use ids::{CampaignId, IdError, KeyName, Offset, Partition, Rank, RequestKey, Timestamp, UserId};
 pub use keys::Keys;
 pub use pattern::{Pattern, PatternError};
@@ -32,3 +33,4 @@ pub use rules::{RULES, Rule};
 pub use spec_error::SpecError;
 pub use verdict::{Counter, Shortage, Verdict};
 pub use wish::{Terms, Wish};
+pub use zone::Zone;

@@ -57,6 +57,14 @@ pub const BEACON_BYTES: usize = 208;
 pub const VALID_DAYS: u32 = 3_650;
 /// Longest note of a campaign, in bytes of UTF-8.
 pub const NOTE_BYTES: usize = 500;
+/// Longest reason of a recall.
+pub const REASON_BYTES: usize = 500;
+/// Wins that one `sweep` of a recall looks at.
+pub const SWEPT_WINS: usize = 1_000;
+/// Most paused and ended parts of a campaign.
+pub const STOPPED_PARTS: usize = 10_000;
+/// Longest [`Zone`](crate::Zone), with its changes of the clocks.
+pub const ZONE_BYTES: usize = 3_000;
 /// Longest `data` of a campaign, in bytes of JSON.
 pub const DATA_BYTES: usize = 512;
 /// Most labels of a campaign.

@@ -38,6 +38,10 @@ pub enum Rule {
     KeptUnitsStay,
     /// A change of the validity reminds again only of the coupons whose end it moves.
     OneReminderPerEnd,
+    /// Coupons can begin at a later time, and end with a local day.
+    LocalValidity,
+    /// After the opening, a `change` can add values to choices, and change limits and rounds from the next round on.
+    Corrections,
 }
 
 impl Rule {
@@ -54,7 +58,9 @@ impl Rule {
             Rule::KeyNamesOneRequest
             | Rule::ExpiryIsNamed
             | Rule::KeptUnitsStay
-            | Rule::OneReminderPerEnd => 7,
+            | Rule::OneReminderPerEnd
+            | Rule::LocalValidity
+            | Rule::Corrections => 7,
         }
     }
 }

@@ -122,6 +122,15 @@ pub enum Verdict {
         /// Its latest possible deadline.
         at: Timestamp,
     },
+    /// `redeem`: the coupon can be used from a later time on.
+    NotYetValid {
+        /// That time.
+        at: Timestamp,
+    },
+    /// `redeem`: an operator has stopped the redemptions of the campaign.
+    RedemptionsStopped,
+    /// `redeem`, `confirm`: an operator has recalled the coupons of the campaign.
+    Recalled,
     /// `redeem`, and from rules 5 `confirm`: the coupon was valid until an earlier time.
     CouponExpired {
         /// Rank of the win.
@@ -171,6 +180,13 @@ pub enum Counter {
     PerUser,
     /// The entry of `limits` with this index.
     Limit(u8),
+    /// A part that an operator has ended. It has no units.
+    Part {
+        /// Index of the choice of which it is a value.
+        axis: Option<u8>,
+        /// Whether it is within one round.
+        has_round: bool,
+    },
 }
 
 /// Defines the names and numbers in one place.
@@ -233,4 +249,7 @@ verdicts! {
     Verdict::NotCancellable => 41 "not_cancellable",
     Verdict::Extended { .. } => 42 "extended",
     Verdict::HoldLimit { .. } => 43 "hold_limit",
+    Verdict::NotYetValid { .. } => 44 "not_yet_valid",
+    Verdict::RedemptionsStopped => 45 "redemptions_stopped",
+    Verdict::Recalled => 46 "recalled",
 }

@@ -1,7 +1,7 @@
 //! Random campaigns and commands. A new setting or command does not compile until it has values here.
 
 use dibs_model::{
-    CampaignSpec, Canceller, Command, CommandKind, Keys, LostRanks, LostWin, RULES, Rule, Setting,
+    Brake, CampaignSpec, Canceller, Command, CommandKind, Keys, LostRanks, LostWin, RULES, Rule, Setting,
     SpecChange, Timestamp, Wish,
     campaign::{SettingValues, Value},
     limits::MAX_CLOCK_SKEW_MS,
@@ -70,12 +70,13 @@ fn random_value(random: &mut Rng, setting: Setting) -> Value {
         Setting::DrawBeacon if random.bool() => Value::text(format!("{}:0:1", "a".repeat(192))),
         Setting::DrawBeacon => Value::text(""),
         Setting::Rounds => json(random, ROUNDS),
-        Setting::Choices => json(random, &["{}", r#"{"store":["a","b"]}"#, r#"{"store":["a","b"]}"#]),
+        Setting::Choices => json(random, &["{}", r#"{"store":["a","b"]}"#, r#"{"store":["c","a","b"]}"#]),
         Setting::Limits => json(random, LIMITS),
         // It is checked before the log.
         Setting::Require => json(random, &["{}", r#"{"grade":["gold"]}"#]),
         Setting::MaxQuantity => Value::Number(pick(random, &[1, 1, 2])),
-        Setting::HoldUntil | Setting::CancelUntil => {
+        Setting::ValidZone => Value::text(pick(random, &["", "Asia/Seoul 0:540"])),
+        Setting::HoldUntil | Setting::CancelUntil | Setting::ValidFrom => {
             time(pick(random, &[BEGIN + 6_000, NEVER, NEVER, NEVER]))
         }
         Setting::HoldForRound | Setting::ValidForRound => Value::Flag(random.u32(..3) == 0),
@@ -133,6 +134,7 @@ fn weight(kind: CommandKind) -> usize {
         | CommandKind::Extend
         | CommandKind::Checkout
         | CommandKind::Pause
+        | CommandKind::Brake
         | CommandKind::Recover
         | CommandKind::Settle => 4,
         CommandKind::Expire | CommandKind::RemoveCodes => 3,
@@ -142,6 +144,7 @@ fn weight(kind: CommandKind) -> usize {
         | CommandKind::Open
         | CommandKind::End
         | CommandKind::Remind
+        | CommandKind::Sweep
         | CommandKind::Release
         | CommandKind::Keep
         | CommandKind::Restore
@@ -189,6 +192,8 @@ pub fn random_command(random: &mut Rng, user: String) -> Option<Command<'static>
         CommandKind::Change => Command::Change { change: random_change(random), key },
         CommandKind::Pause => Command::Pause { key },
         CommandKind::Resume => Command::Resume { key },
+        CommandKind::Brake => Command::Brake { brake: random_brake(random), key },
+        CommandKind::Sweep => Command::Sweep,
         CommandKind::Open => Command::Open,
         CommandKind::End => Command::End,
         CommandKind::Remind => Command::Remind,
@@ -201,6 +206,22 @@ pub fn random_command(random: &mut Rng, user: String) -> Option<Command<'static>
         CommandKind::Recover => Command::Recover(Box::new(lost_win(random, rank))),
         CommandKind::Settle => Command::Settle { units: pick(random, &[0, 0, 1]) },
     })
+}
+
+fn random_brake(random: &mut Rng) -> Brake {
+    let per = Keys::from_iter(pick(
+        random,
+        &[None, Some(("store", "a")), Some(("store", "a")), Some(("round", "2"))],
+    ));
+    match random.u32(..12) {
+        0 => Brake::Recall { reason: "a wrong price".into() },
+        1 => Brake::StopRedemptions,
+        2 | 3 => Brake::ResumeRedemptions,
+        4 | 5 => Brake::PausePart { per },
+        6..=8 => Brake::ResumePart { per },
+        9 => Brake::ClosePart { per },
+        _ => Brake::Reduce { units: 1, per },
+    }
 }
 
 /// A win of a user who sends no claims, so that the limit per user holds.

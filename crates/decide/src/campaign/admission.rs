@@ -89,9 +89,14 @@ impl Campaign {
         if has_strict_keys && let Some(verdict) = self.waiting_verdict(user, key, demand) {
             return Admission::Refuse(verdict);
         }
-        let refusal = match self.shortage(user, demand, round) {
+        let refusal = match self.with_stop(self.shortage(user, demand, round), round, demand.cell) {
             None if !self.awaits_draw() => return Admission::Win,
-            Some(refusal @ Verdict::LimitReached(_)) => return Admission::Refuse(refusal),
+            Some(refusal)
+                if matches!(refusal, Verdict::LimitReached(_))
+                    || self.stop_of(round, demand.cell).is_some() =>
+            {
+                return Admission::Refuse(refusal);
+            }
             refusal => refusal.unwrap_or(Verdict::SoldOut),
         };
         let shape = self.shape_of(demand);

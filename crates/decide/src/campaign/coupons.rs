@@ -18,9 +18,10 @@ pub(super) struct Coupons {
     redemptions: BTreeMap<Rank, Redemption>,
     /// Units of all redeemed coupons.
     units: u64,
+    are_redemptions_stopped: bool,
 }
 
-encode_fields!(Coupons { redemptions, units });
+encode_fields!(Coupons { redemptions, units, are_redemptions_stopped });
 encode_fields!(Redemption { by, key, at });
 
 impl Campaign {
@@ -47,6 +48,11 @@ impl Campaign {
             Some(Status::Expired) if let Some(at) = self.returned_at(rank) => {
                 Verdict::CouponExpired { rank, at }
             }
+            Some(Status::Cancelled | Status::Reserved)
+                if self.winners.get(rank).is_some_and(|win| self.is_recalled(&win)) =>
+            {
+                Verdict::Recalled
+            }
             None | Some(Status::Cancelled | Status::Expired) => Verdict::NoSuchWin,
             Some(Status::Reserved) => Verdict::Unconfirmed,
             Some(Status::Redeemed) => {
@@ -63,14 +69,8 @@ impl Campaign {
                 Verdict::NotRedeemed
             }
             Some(Status::Won) => {
-                if let Some(at) = self.ended_at(rank, context.now) {
-                    return Verdict::CouponExpired { rank, at };
-                }
-                if self.is_withdrawing_rank(rank) {
-                    return Verdict::Withdrawing { rank };
-                }
-                if self.exceeds_redemptions(rank) {
-                    return Verdict::SoldOut;
+                if let Some(refusal) = self.refuse_redemption(rank, context.now) {
+                    return refusal;
                 }
                 let redemption = Redemption { by: by.into(), key: key.into(), at: context.now };
                 self.mark_redeemed(rank, redemption, emit);
@@ -83,10 +83,30 @@ impl Campaign {
 
     /// Whether a new redemption of this coupon would succeed.
     pub fn can_redeem(&self, rank: Rank, now: Timestamp) -> bool {
-        self.is_unused_coupon(rank)
-            && self.ended_at(rank, now).is_none()
-            && !self.is_withdrawing_rank(rank)
-            && !self.exceeds_redemptions(rank)
+        self.is_unused_coupon(rank) && self.refuse_redemption(rank, now).is_none()
+    }
+
+    /// Why an unused coupon cannot be redeemed at this time.
+    pub fn refuse_redemption(&self, rank: Rank, now: Timestamp) -> Option<Verdict> {
+        let from = self.spec().valid_from;
+        match self.ended_at(rank, now) {
+            _ if self.recall_reason().is_some() => Some(Verdict::Recalled),
+            Some(at) => Some(Verdict::CouponExpired { rank, at }),
+            _ if self.is_withdrawing_rank(rank) => Some(Verdict::Withdrawing { rank }),
+            _ if self.are_redemptions_stopped() => Some(Verdict::RedemptionsStopped),
+            _ if from != Timestamp::NEVER && now < from => Some(Verdict::NotYetValid { at: from }),
+            _ => self.exceeds_redemptions(rank).then_some(Verdict::SoldOut),
+        }
+    }
+
+    /// Whether an operator has stopped the redemptions.
+    pub fn are_redemptions_stopped(&self) -> bool {
+        self.coupons.are_redemptions_stopped
+    }
+
+    /// Returns whether anything has changed.
+    pub(super) fn stop_redemptions(&mut self, is_stopped: bool) -> bool {
+        core::mem::replace(&mut self.coupons.are_redemptions_stopped, is_stopped) != is_stopped
     }
 
     /// Whether a redemption of this coupon would exceed `max_redemptions`.
@@ -133,6 +153,7 @@ impl Campaign {
             self.forget_order(rank, &used.by);
             self.coupons.units -= self.units_of(rank);
             self.return_if_ended(rank);
+            self.recall_if_swept(rank);
             self.forget_actor(rank);
             if self.spec().has(Rule::RetriesHaveNoEffect) {
                 self.requests.coupons.insert(Action::Redeem(&used.by), rank, &used.key, rank);

@@ -87,12 +87,14 @@ impl Campaign {
             return Err(Verdict::Closed);
         }
         let spec = change.apply(self.spec()).map_err(|_| Verdict::Conflict)?;
-        let is_late = self.spec().has_begun(now) && change.fixed_setting(self.spec()).is_some();
+        let has_begun = self.spec().has_begun(now);
+        let is_late = has_begun
+            && change.fixed_setting(self.spec()).or_else(|| self.spec().broken_promise(&spec, now)).is_some();
         // The records of an intake topic are read from the opening time on.
         let moves_intake = spec.intake.is_some() && spec.opens_at != self.spec().opens_at;
         // A recovered win can be there before the opening.
         let oversells = change.has(Setting::Stock) && spec.stock < self.live();
-        let redivides = spec.allotment != self.spec().allotment && self.win_count() > 0;
+        let redivides = !has_begun && spec.allotment != self.spec().allotment && self.win_count() > 0;
         if is_late || moves_intake || oversells || redivides { Err(Verdict::Conflict) } else { Ok(spec) }
     }
 
@@ -122,8 +124,9 @@ impl Campaign {
             }
             if change.has(Setting::Stock) {
                 self.forget_restocked_counters();
-            } else if before.allotment != self.spec().allotment {
-                self.move_restocks();
+            }
+            if before.allotment != self.spec().allotment {
+                self.move_to_new_cells(&before, context.now);
             }
             if (&before.allotment, before.unused_coupons)
                 != (&self.spec().allotment, self.spec().unused_coupons)
@@ -139,5 +142,17 @@ impl Campaign {
             }
         }
         Verdict::Done
+    }
+
+    /// A new allotment numbers its cells differently. After the opening, it has all values of the old one.
+    fn move_to_new_cells(&mut self, before: &CampaignSpec, now: Timestamp) {
+        self.move_parts(&before.allotment);
+        if before.has_begun(now) {
+            self.renumber_restocks(&before.allotment);
+            self.renumber_shares(&before.allotment);
+            self.renumber_waitlist(&before.allotment);
+        } else {
+            self.move_restocks();
+        }
     }
 }

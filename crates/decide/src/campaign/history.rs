@@ -25,7 +25,7 @@ pub struct CampaignChange {
     pub kind: ChangeKind,
     /// Name of the API key that made the change. Empty if unknown.
     pub actor: Box<str>,
-    /// The keys that a restock has named.
+    /// The keys that a restock or a brake has named.
     pub per: Keys,
 }
 
@@ -63,6 +63,23 @@ pub enum ChangeKind {
         /// Number of removed codes after the change.
         removed: u64,
     },
+    /// Redemptions were stopped.
+    StopRedemptions,
+    /// Redemptions were resumed.
+    ResumeRedemptions,
+    /// The unused coupons were recalled.
+    Recall,
+    /// A part was paused.
+    PausePart,
+    /// The pause of a part ended.
+    ResumePart,
+    /// A part was ended.
+    ClosePart,
+    /// The stock was lowered.
+    Reduce {
+        /// Number of units that were taken out.
+        units: u64,
+    },
     /// The log was restored, and the campaign began to wait.
     SetAside,
     /// Lost wins were taken back.
@@ -92,6 +109,13 @@ impl ChangeKind {
             ChangeKind::Close => "close",
             ChangeKind::Codes { .. } => "codes",
             ChangeKind::RemoveCodes { .. } => "remove_codes",
+            ChangeKind::StopRedemptions => "stop_redemptions",
+            ChangeKind::ResumeRedemptions => "resume_redemptions",
+            ChangeKind::Recall => "recall",
+            ChangeKind::PausePart => "pause_part",
+            ChangeKind::ResumePart => "resume_part",
+            ChangeKind::ClosePart => "close_part",
+            ChangeKind::Reduce { .. } => "reduce",
             ChangeKind::SetAside => "set_aside",
             ChangeKind::Recover { .. } => "recover",
             ChangeKind::Settle { .. } => "settle",
@@ -129,6 +153,13 @@ impl Encoded for ChangeKind {
             ChangeKind::SetAside => (11, 0),
             ChangeKind::Recover { wins } => (12, wins),
             ChangeKind::Settle { units } => (13, units),
+            ChangeKind::StopRedemptions => (14, 0),
+            ChangeKind::ResumeRedemptions => (15, 0),
+            ChangeKind::Recall => (16, 0),
+            ChangeKind::PausePart => (17, 0),
+            ChangeKind::ResumePart => (18, 0),
+            ChangeKind::ClosePart => (19, 0),
+            ChangeKind::Reduce { units } => (20, units),
         };
         numbers.put(out);
     }
@@ -150,6 +181,13 @@ impl Encoded for ChangeKind {
             11 => ChangeKind::SetAside,
             12 => ChangeKind::Recover { wins: amount },
             13 => ChangeKind::Settle { units: amount },
+            14 => ChangeKind::StopRedemptions,
+            15 => ChangeKind::ResumeRedemptions,
+            16 => ChangeKind::Recall,
+            17 => ChangeKind::PausePart,
+            18 => ChangeKind::ResumePart,
+            19 => ChangeKind::ClosePart,
+            20 => ChangeKind::Reduce { units: amount },
             _ => return None,
         })
     }
@@ -184,8 +222,11 @@ impl Campaign {
     }
 
     pub(super) fn record_change_per(&mut self, context: Context<'_>, kind: ChangeKind, per: Keys) {
-        use ChangeKind::{Change, Codes, Create, RemoveCodes, Restock};
-        if matches!(kind, Create | Change | Restock { .. } | Codes { .. } | RemoveCodes { .. }) {
+        use ChangeKind::{Change, Codes, Create, Reduce, RemoveCodes, Restock};
+        if matches!(
+            kind,
+            Create | Change | Restock { .. } | Reduce { .. } | Codes { .. } | RemoveCodes { .. }
+        ) {
             self.history.revision = context.now.next_revision(self.history.revision);
         }
         if self.history.changes.len() == CHANGES {

@@ -1,7 +1,7 @@
 //! Which settings a `change` can change now.
 
 use dibs_model::{
-    Command, Setting, SpecChange, Timestamp,
+    Command, Rule, Setting, SpecChange, Timestamp,
     campaign::{Changes, Value},
 };
 
@@ -14,6 +14,8 @@ pub enum Leeway {
     Freely,
     /// See [`Changes::OnlyLonger`].
     OnlyMore,
+    /// See [`Changes::FromNextRound`].
+    FromNextRound,
     /// The state of the campaign fixes it.
     NotNow,
     /// It is fixed from the creation on.
@@ -32,13 +34,24 @@ impl Campaign {
         let change = SpecChange::new([(setting, Value::Flag(false))]);
         let is_refused = self.is_closed() && !change.is_allowed_after_closing()
             || self.safeguard(&Command::Change { change, key: "".into() }, now).is_some();
-        let redivides =
-            matches!(setting, Rounds | Choices | Limits | MaxQuantity | Require) && self.win_count() > 0;
+        let redivides = matches!(setting, Rounds | Choices | Limits | MaxQuantity | Require)
+            && self.win_count() > 0
+            && !spec.has_begun(now);
         match info.changes {
             _ if is_refused || redivides => Leeway::NotNow,
-            Changes::UntilOpening if spec.has_begun(now) => Leeway::NotNow,
+            Changes::FromNextRound if spec.has_begun(now) && self.is_correctable(setting) => {
+                Leeway::FromNextRound
+            }
+            Changes::UntilOpening | Changes::FromNextRound if spec.has_begun(now) => Leeway::NotNow,
             Changes::OnlyLonger if spec.has_begun(now) => Leeway::OnlyMore,
             _ => Leeway::Freely,
         }
+    }
+
+    fn is_correctable(&self, setting: Setting) -> bool {
+        let allotment = &self.spec().allotment;
+        let (has_rounds, has_choices) = (allotment.rounds().is_some(), allotment.choices().next().is_some());
+        self.spec().has(Rule::Corrections)
+            && (has_rounds && setting != Setting::Choices || has_choices && setting != Setting::Rounds)
     }
 }

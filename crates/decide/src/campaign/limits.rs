@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use dibs_model::{
     Counter, Rank, Shortage, Terms, Timestamp, Verdict,
-    allotment::{Demand, Limit},
+    allotment::{CounterId, Demand, Limit},
     limits::{FACTS, LIMITS, SPENT_WINS, USER_WINS},
 };
 use foldhash::quality::FixedState;
@@ -97,34 +97,47 @@ impl Campaign {
         self.counters.live
     }
 
-    /// Number of units that can still be won in a round, by whatever choice.
+    /// The smallest remainder of the stock and of each limit in a round. Events depend on it, and views ask [`Campaign::left`].
     pub fn available(&self, round: u32) -> u64 {
         self.shared_limits().map(|limit| self.left_of(limit, round)).fold(self.free(), u64::min)
     }
 
-    fn left_of(&self, (index, limit): (u8, &Limit), round: u32) -> u64 {
+    pub(super) fn left_of(&self, (index, limit): (u8, &Limit), round: u32) -> u64 {
         let (slot, tally) = (limit.slot(round), &self.counters.tallies[usize::from(index)]);
-        let capacity = limit.capacity(slot) + self.restocked_in(index, slot);
+        let capacity = limit.capacity(slot).saturating_add_signed(self.restocked_in(index, slot));
         capacity.saturating_sub(if slot == tally.slot { tally.total } else { 0 })
     }
 
-    /// The first round after this one in which all full limits begin again. `None` if the stock or a limit stays full.
-    pub(super) fn next_round_with_room(&self, round: u32) -> Option<u32> {
+    /// The first round from this one on in which the limits that are full in it begin again. `None` if the stock or a limit stays full.
+    pub(super) fn first_round_with_room(&self, round: u32) -> Option<u32> {
         let mut full = self.shared_limits().filter(|limit| self.left_of(*limit, round) == 0);
-        let next = full.try_fold(round + 1, |next, (_, limit)| Some(next.max(limit.next_round(round)?)));
+        let next = full.try_fold(round, |next, (_, limit)| Some(next.max(limit.next_round(round)?)));
         next.filter(|_| self.free() > 0)
     }
 
+    /// The maximum of a counter, with restocks and reductions.
+    pub fn max_of(&self, counter @ (index, slot, cell): CounterId) -> u64 {
+        let limit = &self.spec().allotment.limits()[usize::from(index)];
+        u64::from(limit.max(slot, cell)).saturating_add_signed(self.restocked_for(counter))
+    }
+
+    /// What a counter without a person has left.
+    pub(super) fn left_in(&self, counter @ (index, slot, cell): CounterId) -> u64 {
+        self.max_of(counter)
+            .saturating_sub(self.counters.tallies[usize::from(index)].used(slot, (cell, NOBODY)).into())
+    }
+
     /// Number of units that a cell can still get in a round. Only limits whose axes are all known count.
-    pub fn available_in(&self, round: u32, cell: u32, is_known: impl Fn(usize) -> bool) -> u64 {
+    pub(super) fn available_in(&self, round: u32, cell: u32, is_known: impl Fn(usize) -> bool) -> u64 {
         let touched = self.shared_counters(round, cell, 1);
         let known = touched.filter(|touched| touched.limit.is_none_or(|limit| limit.axes().all(&is_known)));
         known.map(|touched| touched.left()).min().unwrap_or(0)
     }
 
-    /// Whether the stock and all limits without a person have room.
+    /// Whether the stock and all limits without a person have room, and no operator has stopped the cell.
     pub(super) fn has_shared_room(&self, round: u32, cell: u32, quantity: u32) -> bool {
         !self.shared_counters(round, cell, quantity).any(|touched| touched.is_full())
+            && self.stop_of(round, cell).is_none()
     }
 
     /// Whether a recovered win would exceed a limit without a person. Counters of earlier rounds are gone, and have room.
@@ -161,7 +174,7 @@ impl Campaign {
         Some(if full.is_personal() { Verdict::LimitReached(shortage) } else { Verdict::Full(shortage) })
     }
 
-    fn shared_limits(&self) -> impl Iterator<Item = (u8, &Limit)> {
+    pub(super) fn shared_limits(&self) -> impl Iterator<Item = (u8, &Limit)> {
         (0..).zip(self.spec().allotment.limits()).filter(|(_, limit)| !limit.is_personal())
     }
 
@@ -175,7 +188,7 @@ impl Campaign {
         };
         let of_limit = move |(index, limit): (u8, _)| {
             let (slot, cell) = (Limit::slot(limit, round), limit.cell(cell));
-            let max = u64::from(limit.max(slot, cell)) + self.restocked_for((index, slot, cell));
+            let max = self.max_of((index, slot, cell));
             let used = self.counters.tallies[usize::from(index)].used(slot, (cell, NOBODY)).into();
             Touched { counter: Counter::Limit(index), limit: Some(limit), max, used, needed }
         };

@@ -224,6 +224,7 @@ impl Campaign {
                 None => self.give_code(rank),
             }
         }
+        self.recall_if_swept(rank);
         emit(Event::Issue { rank });
     }
 }

@@ -82,6 +82,11 @@ impl Campaign {
             return Verdict::NoSuchWin;
         };
         match status {
+            Status::Reserved | Status::Cancelled
+                if self.winners.get(rank).is_some_and(|win| self.is_recalled(&win)) =>
+            {
+                Verdict::Recalled
+            }
             Status::Reserved if self.is_overdue(rank, context.now) => self.expire(context, rank, emit),
             Status::Reserved
                 if self.spec().has(Rule::CouponsAreUsable)

@@ -2,7 +2,7 @@
 
 use dibs_model::{Rule, Timestamp, UnusedCoupons, Verdict};
 
-use super::{Campaign, history::ChangeKind};
+use super::{Campaign, history::ChangeKind, outlook::Left};
 use crate::{
     encoding::encode_fields,
     event::Event,
@@ -71,7 +71,11 @@ impl Campaign {
         match self.scheduled_phase_at(now) {
             _ if self.is_worthless(now) => Phase::Closed,
             Phase::Scheduled if self.spec().round_at(now) > 0 && self.is_exhausted() => Phase::SoldOut,
-            Phase::Open if self.available(self.spec().round_at(now)) == 0 => Phase::SoldOut,
+            Phase::Open => match self.left(self.spec().round_at(now)) {
+                Left { all: 0, .. } => Phase::SoldOut,
+                Left { unpaused: 0, .. } => Phase::Paused,
+                _ => Phase::Open,
+            },
             phase => phase,
         }
     }
@@ -80,8 +84,8 @@ impl Campaign {
     pub fn awaited_opening(&self, now: Timestamp) -> Option<(u32, Timestamp)> {
         let spec = self.spec();
         let round = match self.display_phase_at(now) {
-            Phase::Scheduled => spec.round_to_claim(now),
-            Phase::SoldOut => self.next_round_with_room(spec.round_at(now))?,
+            Phase::Scheduled => self.round_to_show(now),
+            Phase::SoldOut => self.first_round_with_units(spec.round_at(now) + 1)?,
             _ => return None,
         };
         Some((round, spec.round_start(round))).filter(|(_, start)| now < *start && *start != Timestamp::NEVER)

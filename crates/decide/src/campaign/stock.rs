@@ -1,4 +1,4 @@
-//! The stock, and `restock`.
+//! The stock, `restock`, and its opposite.
 
 use alloc::{
     boxed::Box,
@@ -8,12 +8,12 @@ use alloc::{
 };
 
 use dibs_model::{
-    CodeSource, Keys, Rule, Timestamp, Verdict,
-    allotment::CounterId,
+    Allotment, CodeSource, Keys, Rule, Timestamp, Verdict,
+    allotment::{CounterId, Limit},
     limits::{RESTOCK_KEYS, STOCK},
 };
 
-use super::{Campaign, history::ChangeKind};
+use super::{Campaign, futility::Futility, history::ChangeKind};
 use crate::{encoding::encode_fields, event::Event, record::Context};
 
 #[derive(Default)]
@@ -28,8 +28,8 @@ pub(super) struct Restocks {
 
 #[derive(Default)]
 struct Added {
-    by_cell: BTreeMap<u32, u64>,
-    total: u64,
+    by_cell: BTreeMap<u32, i64>,
+    total: i64,
 }
 
 encode_fields!(Restocks { latest, of_counters, planned });
@@ -71,8 +71,23 @@ impl Campaign {
         self.spec().allotment.counters_of(per, self.spec().round_to_claim(now))
     }
 
-    /// Units that restocks have added to a counter.
-    pub fn restocked_for(&self, (limit, slot, cell): CounterId) -> u64 {
+    /// The keys of a limit that would keep all units of a restock of these counters from being won.
+    pub fn limit_against_restock(&self, raised: &[CounterId], now: Timestamp) -> Option<&[String]> {
+        let (spec, free) = (self.spec(), self.free());
+        let is_too_small = |(index, limit): &(u8, &Limit)| {
+            let first = Some(spec.round_to_claim(now));
+            let rounds = core::iter::successors(first, |round| {
+                limit.next_round(*round).filter(|next| spec.round_start(*next) != Timestamp::NEVER)
+            });
+            let mut room = rounds.map(|round| self.left_of((*index, limit), round));
+            raised.iter().all(|(own, ..)| own != index)
+                && room.try_fold(0, |sum, left| Some(sum + left).filter(|sum| *sum <= free)).is_some()
+        };
+        self.shared_limits().find(is_too_small).map(|(_, limit)| limit.per())
+    }
+
+    /// Units that restocks have added to a counter, less those that were taken out.
+    pub(super) fn restocked_for(&self, (limit, slot, cell): CounterId) -> i64 {
         self.restocks
             .of_counters
             .get(&(limit, slot))
@@ -82,7 +97,7 @@ impl Campaign {
     }
 
     /// Units that restocks have added to all counters of a limit in one slot.
-    pub(super) fn restocked_in(&self, limit: u8, slot: u32) -> u64 {
+    pub(super) fn restocked_in(&self, limit: u8, slot: u32) -> i64 {
         self.restocks.of_counters.get(&(limit, slot)).map_or(0, |added| added.total)
     }
 
@@ -95,11 +110,45 @@ impl Campaign {
     pub(super) fn move_restocks(&mut self) {
         self.restocks.of_counters.clear();
         for ((round, per), units) in self.restocks.planned.clone() {
-            self.raise(self.spec().allotment.counters_of(&per, round).unwrap_or_default(), units);
+            self.raise(self.spec().allotment.counters_of(&per, round).unwrap_or_default(), units as i64);
         }
     }
 
-    fn raise(&mut self, counters: Vec<CounterId>, units: u64) {
+    /// Gives the counters their new cells, after a change that keeps the limits and their values.
+    pub(super) fn renumber_restocks(&mut self, before: &Allotment) {
+        let allotment = &self.definition.spec.allotment;
+        for ((limit, _), added) in &mut self.restocks.of_counters {
+            let moved = |cell| allotment.cell_with(before, cell, before.limits()[usize::from(*limit)].axes());
+            added.by_cell =
+                added.by_cell.iter().filter_map(|(cell, units)| Some((moved(*cell)?, *units))).collect();
+        }
+    }
+
+    /// Returns the counters that a reduction lowers.
+    pub(super) fn check_reduction(
+        &self,
+        units: u64,
+        per: &Keys,
+        now: Timestamp,
+    ) -> Result<Vec<CounterId>, Futility> {
+        if !self.spec().has_begun(now) {
+            return Err(Futility::NotBegun);
+        }
+        let counters = self.counters_to_restock(per, now).map_err(Futility::Keys)?;
+        // No campaign has a stock of 0.
+        let left = counters
+            .iter()
+            .map(|counter| self.left_in(*counter))
+            .fold(self.free().min(self.stock - 1), u64::min);
+        if units <= left { Ok(counters) } else { Err(Futility::OnlyLeft(left)) }
+    }
+
+    pub(super) fn reduce(&mut self, units: u64, per: &Keys, now: Timestamp) {
+        self.raise(self.check_reduction(units, per, now).expect("it was checked"), -(units as i64));
+        self.stock -= units;
+    }
+
+    fn raise(&mut self, counters: Vec<CounterId>, units: i64) {
         for (limit, slot, cell) in counters {
             let added = self.restocks.of_counters.entry((limit, slot)).or_default();
             *added.by_cell.entry(cell).or_default() += units;
@@ -148,7 +197,7 @@ impl Campaign {
             let round = self.spec().round_to_claim(context.now);
             *self.restocks.planned.entry((round, per.clone())).or_default() += units;
         }
-        self.raise(counters, units);
+        self.raise(counters, units as i64);
         self.stock += units;
         if !key.is_empty() {
             self.restocks.latest.push_back((key.into(), self.stock));

@@ -2,7 +2,7 @@
 
 use alloc::{collections::BTreeMap, vec::Vec};
 
-use dibs_model::{Rank, Terms, allotment::Demand, limits::FACTS};
+use dibs_model::{Allotment, Rank, Terms, allotment::Demand, limits::FACTS};
 
 use super::Campaign;
 use crate::{
@@ -146,6 +146,16 @@ impl Campaign {
         let rounds = allotment.rounds().map_or(0..=0, |_| 1..=latest_round);
         let round = Some(terms.round.unwrap_or(0)).filter(|round| rounds.contains(round))?;
         Some((round, allotment.cell(&terms.choice, &terms.facts).ok()?))
+    }
+
+    /// Gives the wins their cells in an allotment that has replaced `before`.
+    pub(super) fn renumber_shares(&mut self, before: &Allotment) {
+        let mut moved = BTreeMap::new();
+        for share in &mut self.terms.shares {
+            let find =
+                || self.definition.spec.allotment.cell_from(before, share.cell).expect("all values stay");
+            share.cell = *moved.entry(share.cell).or_insert_with(find);
+        }
     }
 
     fn add_share(&mut self, share: Share, persons: [&str; FACTS]) {

@@ -68,7 +68,7 @@ impl Campaign {
         let next = || {
             self.winners
                 .nth(self.ends.reminded + 1)
-                .map(|win| self.spec().validity.reminder(self.won_at(&win)))
+                .map(|win| self.spec().validity.reminder(self.won_at(&win), self.spec().valid_zone.as_ref()))
         };
         if self.spec().validity.remind_days == 0 {
             Timestamp::NEVER
@@ -87,7 +87,10 @@ impl Campaign {
             let win = self.winners.nth(self.ends.reminded).expect("it was due");
             let Win { rank, status, .. } = win;
             // Too late after a long pause of the server.
-            if status == Status::Won && self.ended_at(rank, context.now).is_none() && !self.was_reminded(&win)
+            if status == Status::Won
+                && self.recall_reason().is_none()
+                && self.ended_at(rank, context.now).is_none()
+                && !self.was_reminded(&win)
             {
                 emit(Event::Remind { rank });
             }
@@ -101,7 +104,7 @@ impl Campaign {
 
     /// Whether the reminder of a coupon's present end was due before a change.
     fn was_reminded(&self, win: &Win<'_>) -> bool {
-        let end = |validity: &Validity| validity.end(self.won_at(win));
+        let end = |validity: &Validity| validity.end(self.won_at(win), self.spec().valid_zone.as_ref());
         let mut earlier = self.ends.earlier.iter();
         earlier.any(|(validity, last)| win.ordinal <= *last && end(validity) == end(&self.spec().validity))
     }

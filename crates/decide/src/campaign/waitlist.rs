@@ -3,7 +3,7 @@
 use alloc::collections::BinaryHeap;
 use core::cmp::Reverse;
 
-use dibs_model::{Rule, Timestamp, Verdict, Wish, allotment::Demand, limits::WAITLIST};
+use dibs_model::{Allotment, Rule, Timestamp, Verdict, Wish, allotment::Demand, limits::WAITLIST};
 
 use super::{Campaign, admission::Claim};
 use crate::{
@@ -163,6 +163,15 @@ impl Campaign {
                 .map(|value| (*value).into())
                 .collect(),
         })
+    }
+
+    /// Gives the waiting claims their cells in an allotment that has replaced `before`.
+    pub(super) fn renumber_waitlist(&mut self, before: &Allotment) {
+        for waiting in self.waitlist.take() {
+            let cell = self.spec().allotment.cell_from(before, waiting.shape.cell).expect("all values stay");
+            let shape = self.shape_of(&Demand { cell, quantity: waiting.shape.quantity, ..Demand::PLAIN });
+            self.waitlist.push(WaitingClaim { shape, ..waiting });
+        }
     }
 
     pub(super) fn empty_waitlist(&mut self) {

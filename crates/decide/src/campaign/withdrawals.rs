@@ -71,6 +71,10 @@ impl Campaign {
         }
     }
 
+    pub(super) fn withdrawal_count(&self) -> usize {
+        self.withdrawals.pending.len()
+    }
+
     pub(crate) fn is_withdrawing(&self) -> bool {
         !self.withdrawals.pending.is_empty()
     }

@@ -1,11 +1,12 @@
 //! Rounds, choices, limits and quantities under random schedules.
 
+mod outlook;
 mod twin;
 
 use std::collections::BTreeSet;
 
 use dibs_decide::{Admission, Claim, State};
-use dibs_model::{CampaignSpec, Command, Keys, RULES, Terms, Timestamp, Verdict, Wish};
+use dibs_model::{Brake, CampaignSpec, Command, Keys, RULES, Terms, Timestamp, Verdict, Wish};
 use proptest::{option, prelude::*, sample::select, strategy::ValueTree, test_runner::TestRunner};
 use serde_json::{Value, json};
 
@@ -19,6 +20,9 @@ fn limit() -> impl Strategy<Value = Value> {
     select(vec![
         json!({"per": ["store"], "max": {"a": 4, "b": 1}}),
         json!({"per": ["round", "store"], "max": 2}),
+        json!({"per": ["store", "item"], "max": 2}),
+        json!({"per": ["item"], "max": {"mug": 5, "bag": 1}}),
+        json!({"per": ["round"], "max": {"1": 2, "3": 0, "*": 4}}),
         json!({"per": ["week", "store", "item"], "max": {"a": 3, "*": 2}}),
         json!({"per": ["round"], "max": {"1": 2, "*": 4}}),
         json!({"per": ["region"], "max": {"north": 3, "south": 5}}),
@@ -27,6 +31,7 @@ fn limit() -> impl Strategy<Value = Value> {
         json!({"per": ["user", "store"], "max": 1, "counts": "wins"}),
         json!({"per": ["user", "device"], "max": 4}),
         json!({"per": ["device"], "max": 3}),
+        json!({"per": ["card"], "max": 2, "counts": "wins"}),
         json!({"per": ["card", "round"], "max": 1, "counts": "wins"}),
     ])
 }
@@ -46,6 +51,7 @@ fn create() -> impl Strategy<Value = Value> {
                 "max_quantity": quantity, "waitlist": waitlist, "max_redemptions": uses, "claim_again_after_cancel": again,
                 "hold_seconds": hold, "hold_for_round": hold > 0 && hold_end == 0, "hold_until": (hold > 0 && hold_end == 1).then_some(9_000),
                 "valid_for_round": coupon_end < 2, "valid_until": (coupon_end == 2).then_some(14_000),
+                "campaign_valid_from": (stock % 3 == 0).then_some(if coupon_end < 2 { 3_500 } else { 9_000 }),
                 "unused_coupons": if coupon_end < 3 { unused } else { "keep" },
             });
             Command::decode(create.to_string().as_bytes()).is_ok().then_some(create)
@@ -60,13 +66,48 @@ fn keys<const N: usize>(pairs: [(&str, &str); N]) -> Keys {
 fn wish() -> impl Strategy<Value = Wish> {
     let pick = |all: &'static [&'static str]| select(all);
     let facts = (pick(&["d1", "d2", "d3"]), pick(&["c1", "c2", "c3", "d1"]), pick(&["north", "south"]));
-    (pick(&["a", "b"]), pick(&["mug", "bag"]), select(&[1, 1, 1, 2, 2, 3][..]), facts).prop_map(
-        |(store, item, quantity, (device, card, region))| Wish {
+    (
+        pick(&["a", "a", "a", "b", "b", "b", "c"]),
+        pick(&["mug", "bag"]),
+        select(&[1, 1, 1, 2, 2, 3][..]),
+        facts,
+    )
+        .prop_map(|(store, item, quantity, (device, card, region))| Wish {
             choice: keys([("store", store), ("item", item)]),
             quantity,
             facts: keys([("device", device), ("card", card), ("region", region)]),
-        },
-    )
+        })
+}
+
+fn stop() -> impl Strategy<Value = Brake> {
+    let parts = [
+        keys([("store", "a")]),
+        keys([("item", "bag")]),
+        keys([("round", "2")]),
+        keys([("round", "2"), ("store", "a")]),
+    ];
+    (select(parts.to_vec()), 0..9).prop_map(|(per, kind)| match kind {
+        0 => Brake::ClosePart { per },
+        1..=3 => Brake::PausePart { per },
+        _ => Brake::ResumePart { per },
+    })
+}
+
+/// A change of the choices or the limits. Most of them would alter the past.
+fn correction() -> impl Strategy<Value = Command<'static>> {
+    let choices = select(vec![
+        json!({"store": ["c", "b", "a"], "item": ["bag", "cap", "mug"]}),
+        json!({"store": ["a"], "item": ["mug", "bag"]}),
+    ]);
+    let change = prop_oneof![
+        choices.prop_map(|choices| json!({"type": "change", "campaign_choices": choices})),
+        proptest::collection::vec(limit(), 1..3)
+            .prop_map(|limits| json!({"type": "change", "campaign_limits": limits})),
+    ];
+    change.prop_map(|change| match Command::decode(change.to_string().as_bytes()) {
+        Ok(Command::Change { change, .. }) => Command::Change { change, key: "".into() },
+        other => panic!("{other:?}"),
+    })
 }
 
 fn command() -> impl Strategy<Value = Command<'static>> {
@@ -79,12 +120,15 @@ fn command() -> impl Strategy<Value = Command<'static>> {
     ]);
     let key = select(&["", "", "k1", "k2", "k3"][..]);
     prop_oneof![
-        20 => (user(), key, wish()).prop_map(|(user, key, wish)| Command::Claim { user: user.into(), key: key.into(), wish: Some(wish.into()) }),
-        8 => (user(), option::of(rank())).prop_map(|(user, rank)| Command::cancel(user, rank, "")),
+        26 => (user(), key, wish()).prop_map(|(user, key, wish)| Command::Claim { user: user.into(), key: key.into(), wish: Some(wish.into()) }),
+        10 => (user(), option::of(rank())).prop_map(|(user, rank)| Command::cancel(user, rank, "")),
         4 => (user(), option::of(rank())).prop_map(|(user, rank)| Command::confirm(user, rank, "")),
         2 => rank().prop_map(|rank| Command::Expire { rank }),
         4 => rank().prop_map(|rank| Command::redeem(rank, "till", "")),
         2 => rank().prop_map(|rank| Command::Unredeem { rank, key: "".into() }),
+        1 => (1u64..3, per.clone()).prop_map(|(units, per)| Command::Brake { brake: Brake::Reduce { units, per }, key: "".into() }),
+        2 => stop().prop_map(|brake| Command::Brake { brake, key: "".into() }),
+        1 => correction(),
         1 => (1u64..4, per).prop_map(|(units, per)| Command::Restock { units, key: "".into(), per }),
         1 => Just(Command::Open),
     ]
@@ -105,6 +149,10 @@ fn compare(create: &Value, steps: Vec<(i64, Command<'static>)>, cut: usize) -> B
     let mut time = 0;
     for (offset, (pause, command)) in (1..).zip(steps) {
         time += pause;
+        // Before the opening, a change makes another campaign.
+        if time < 1_000 && matches!(command, Command::Change { .. }) {
+            continue;
+        }
         let gate = gate_refusal(&state, &command, Timestamp(time));
         let (verdict, _) = apply(&mut state, &Step { offset, time, command: command.clone() });
         twin.check(time, &command, verdict);
@@ -118,11 +166,13 @@ fn compare(create: &Value, steps: Vec<(i64, Command<'static>)>, cut: usize) -> B
         assert!(wins.into_iter().all(|win| keys.insert((win.user, win.key))), "one key has won twice");
         reached.insert(verdict.name());
         if offset as usize == cut {
+            outlook::hold_against_claims(&state);
             let bytes = state.snapshot();
             state = State::restore(&bytes, 8).unwrap();
             assert_eq!(state.snapshot(), bytes);
         }
     }
+    outlook::hold_against_claims(&state);
     reached.extend(twin.reached);
     reached
 }
@@ -140,7 +190,7 @@ fn gate_refusal(state: &State, command: &Command<'_>, now: Timestamp) -> Option<
 fn schedules_reach_every_answer_and_every_way_back() {
     let (mut runner, schedules) = (TestRunner::deterministic(), schedule());
     let mut reached = BTreeSet::new();
-    for _ in 0..200 {
+    for _ in 0..500 {
         let (create, steps) = schedules.new_tree(&mut runner).unwrap().current();
         reached.extend(compare(&create, steps, 0));
     }
@@ -161,6 +211,11 @@ fn schedules_reach_every_answer_and_every_way_back() {
         "a claim that is passed",
         "a claim that is dropped",
         "the last redemption",
+        "paused",
+        "not_yet_valid",
+        "a reduction",
+        "an ended part",
+        "a correction",
     ];
     assert_eq!(wanted.into_iter().filter(|name| !reached.contains(name)).collect::<Vec<_>>(), [""; 0]);
 }

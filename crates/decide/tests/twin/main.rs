@@ -37,6 +37,7 @@ fn with_key(mut command: Command<'static>, new: String) -> Command<'static> {
         | Command::UnredeemFor { key, .. }
         | Command::Restock { key, .. }
         | Command::Change { key, .. }
+        | Command::Brake { key, .. }
         | Command::Pause { key }
         | Command::Resume { key }
         | Command::Close { key } => *key = new.into(),
@@ -47,6 +48,7 @@ fn with_key(mut command: Command<'static>, new: String) -> Command<'static> {
         | Command::Open
         | Command::End
         | Command::Remind
+        | Command::Sweep
         | Command::RedeemFor { .. }
         | Command::Checkout { .. }
         | Command::Release { .. }
@@ -125,6 +127,7 @@ fn schedules_reach_draws_reminders_ends_and_every_change() {
                 Command::RedeemFor { .. } if verdict == Verdict::NotRedeemed => {
                     reached.extend(["a blocked order"])
                 }
+                Command::Sweep if !events.is_empty() => reached.extend(["a sweep"]),
                 Command::End if !events.is_empty() => reached.extend(["an end"]),
                 Command::Change { change, .. } if !events.is_empty() => {
                     reached.extend(change.values().keys().map(|setting| setting.name()));
@@ -148,6 +151,9 @@ fn schedules_reach_draws_reminders_ends_and_every_change() {
         "hold_limit",
         "not_cancellable",
         "a release",
+        "a sweep",
+        "recalled",
+        "redemptions_stopped",
         "a blocked order",
     ];
     let missing: Vec<_> = changes.chain(others).filter(|name| !reached.contains(name)).collect();
@@ -244,7 +250,7 @@ proptest! {
             let now = state.now().max(Timestamp(step.time));
             let foreseen = state.campaign("c").and_then(|campaign| campaign.refusal(&step.command, now));
             let (verdict, _) = apply(&mut state, step);
-            let kinds = ["restock", "change", "draw", "pause", "resume", "close", "settle", "recover", "unredeem", "unredeem_for"];
+            let kinds = ["brake", "restock", "change", "draw", "pause", "resume", "close", "settle", "recover", "unredeem", "unredeem_for"];
             if kinds.contains(&step.command.kind().name()) || matches!(step.command, Command::Cancel { rank: Some(_), .. }) {
                 let accepted = ["done", "restocked", "cancelled", "cancellation_pending", "unredeemed", "unknown_campaign"].contains(&verdict.name());
                 prop_assert_eq!(foreseen, (!accepted).then_some(verdict), "{:?}", step);
@@ -322,6 +328,7 @@ proptest! {
                 Command::RedeemFor { .. }
                     | Command::Release { .. }
                     | Command::Remind
+                    | Command::Sweep
                     | Command::End
                     | Command::SetAside(_)
                     | Command::Recover(_)

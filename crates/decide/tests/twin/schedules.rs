@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use dibs_model::{
-    CampaignSpec, Canceller, Command, CommandKind, Keys, LostRanks, LostWin, RULES, Rule, Setting,
+    Brake, CampaignSpec, Canceller, Command, CommandKind, Keys, LostRanks, LostWin, RULES, Rule, Setting,
     SpecChange, Timestamp,
     campaign::{SettingValues, Value},
 };
@@ -58,7 +58,8 @@ fn value(setting: Setting) -> BoxedStrategy<Value> {
         ]),
         Setting::Require => json(&["{}", r#"{"grade":"gold"}"#]),
         Setting::MaxQuantity => number(&[1, 1, 2]),
-        Setting::HoldUntil | Setting::CancelUntil => {
+        Setting::ValidZone => text(&["", "Asia/Seoul 0:540"]),
+        Setting::HoldUntil | Setting::CancelUntil | Setting::ValidFrom => {
             prop_oneof![3 => never(), 1 => time(1_000, 12, 30)].boxed()
         }
         Setting::HoldForRound | Setting::ValidForRound => {
@@ -230,6 +231,10 @@ fn commands_of(kind: CommandKind) -> (u32, BoxedStrategy<Command<'static>>) {
         }
         CommandKind::Pause => (8, key().prop_map(|key| Command::Pause { key }).boxed()),
         CommandKind::Resume => (23, key().prop_map(|key| Command::Resume { key }).boxed()),
+        CommandKind::Brake => {
+            (10, (brake(), key()).prop_map(|(brake, key)| Command::Brake { brake, key }).boxed())
+        }
+        CommandKind::Sweep => (8, Just(Command::Sweep).boxed()),
         CommandKind::Open => (4, Just(Command::Open).boxed()),
         CommandKind::End => (4, Just(Command::End).boxed()),
         CommandKind::Remind => (16, Just(Command::Remind).boxed()),
@@ -252,6 +257,17 @@ fn commands_of(kind: CommandKind) -> (u32, BoxedStrategy<Command<'static>>) {
             (8, select(&[0, 0, 0, 1, 9][..]).prop_map(|units| Command::Settle { units }).boxed())
         }
     }
+}
+
+fn brake() -> impl Strategy<Value = Brake> {
+    let store = || Keys::from_iter([("store", "a")]);
+    prop_oneof![
+        3 => Just(Brake::StopRedemptions),
+        4 => Just(Brake::ResumeRedemptions),
+        2 => select(&["a wrong price", "a leak"][..]).prop_map(|reason| Brake::Recall { reason: reason.into() }),
+        2 => select(vec![Brake::PausePart { per: store() }, Brake::ResumePart { per: store() }, Brake::ClosePart { per: store() }]),
+        3 => (1u64..3).prop_map(|units| Brake::Reduce { units, per: Keys::new() }),
+    ]
 }
 
 fn lost_win() -> impl Strategy<Value = LostWin> {

@@ -1,5 +1,6 @@
 //! The twin: the rules again, as simply as possible.
 
+mod brakes;
 mod ends;
 mod keys;
 mod lost;
@@ -27,6 +28,8 @@ struct TwinWin {
     /// The ends whose reminder has been due.
     reminded_of: Vec<i64>,
     is_recovered: bool,
+    /// Whether a recall has looked at it since it was last unused.
+    is_swept: bool,
     deadline: i64,
     extended: Option<i64>,
     sender: Option<String>,
@@ -87,6 +90,10 @@ pub(crate) struct Twin {
     rivals: Vec<orders::Entry>,
     is_checkout_in_shop: bool,
     pub(crate) withdrawing: BTreeSet<u32>,
+    are_redemptions_stopped: bool,
+    recall: Option<Box<str>>,
+    /// Ranks that the recall has cancelled, or has begun to.
+    recalled: BTreeSet<u32>,
     /// Accepted commands, in order.
     accepted: Vec<Command<'static>>,
 }
@@ -151,6 +158,7 @@ impl Twin {
             is_reminded: false,
             reminded_of: Vec::new(),
             is_recovered: false,
+            is_swept: false,
             deadline,
             extended: None,
             sender: None,
@@ -280,12 +288,16 @@ impl Twin {
             Command::Settle { units } => self.settle(*units),
             Command::Draw { seed, .. } => self.draw(&spec, seed),
             Command::Close { .. } if self.is_result_fixed() => Verdict::DrawPending,
-            Command::Close { key } => self.set_phase("close", key, |t| {
-                t.closed = true;
-                while let Some((user, ..)) = t.waitlist.pop() {
-                    t.set_waiting_claim(&user, ClaimState::Left);
-                }
-            }),
+            Command::Close { key } => self.set_phase("close", key, Twin::close),
+            Command::Brake { brake, .. } => self.brake(&spec, brake),
+            Command::Sweep => self.sweep(),
+        }
+    }
+
+    fn close(&mut self) {
+        self.closed = true;
+        while let Some((user, ..)) = self.waitlist.pop() {
+            self.set_waiting_claim(&user, ClaimState::Left);
         }
     }
 
@@ -401,7 +413,7 @@ impl Twin {
             let is_repeated =
                 self.spec.as_ref().unwrap().rules >= 7 && self.wins[i].reminded_of.contains(&end);
             self.wins[i].reminded_of.push(end);
-            if self.wins[i].status == Status::Won && self.now < end && !is_repeated {
+            if self.wins[i].status == Status::Won && self.recall.is_none() && self.now < end && !is_repeated {
                 self.events.push(Event::Remind { rank: i as u32 + 1 });
             }
         }
@@ -583,6 +595,7 @@ impl Twin {
         }
         let rank = i as u32 + 1;
         match self.wins[i].status {
+            _ if self.is_recalled(i) => Verdict::Recalled,
             Status::Reserved if self.is_overdue(&self.wins[i]) => self.expire(i),
             Status::Reserved if self.rules() >= 5 && self.now >= self.end_of(&self.wins[i]) => {
                 Verdict::CouponExpired { rank, at: Timestamp(self.end_of(&self.wins[i])) }
@@ -664,11 +677,16 @@ impl Twin {
         let has_other_sender = self.has_other_sender(rank, till);
         let was_undone = self.request("redeem", &format!("{rank} {by}"), key).is_some();
         let end = Timestamp(self.wins.get(i).map_or(0, |win| self.end_of(win)));
+        if self.is_recalled(i) {
+            return Verdict::Recalled;
+        }
         let Some(w) = self.wins.get_mut(i) else { return Verdict::NoSuchWin };
         match w.status {
             Status::Won if was_undone => Verdict::NotRedeemed,
+            Status::Won if self.recall.is_some() => Verdict::Recalled,
             Status::Won if now >= end.0 => Verdict::CouponExpired { rank, at: end },
             Status::Won if self.withdrawing.contains(&rank) => Verdict::Withdrawing { rank },
+            Status::Won if self.are_redemptions_stopped => Verdict::RedemptionsStopped,
             Status::Won => {
                 w.status = Status::Redeemed;
                 w.sender = till.sender.map(Into::into);
@@ -696,7 +714,7 @@ impl Twin {
         match self.wins.get_mut(rank as usize - 1) {
             Some(w) if w.status == Status::Redeemed => {
                 let (by, used, _) = w.redeemed.take().unwrap();
-                w.status = Status::Won;
+                (w.status, w.is_swept) = (Status::Won, false);
                 w.sender = None;
                 self.presented.extend(
                     self.orders
@@ -755,6 +773,8 @@ fn set(spec: &mut CampaignSpec, setting: Setting, value: &Value) -> Limit {
         | Setting::HoldUntil
         | Setting::HoldForRound
         | Setting::ValidForRound
+        | Setting::ValidZone
+        | Setting::ValidFrom
         | Setting::UnusedCoupons
         | Setting::MaxRedemptions => unreachable!("{setting:?} has a twin of its own"),
         Setting::CodePattern

@@ -21,6 +21,8 @@ pub struct Axis {
     sorted: Vec<u32>,
     /// What the next value adds to a cell: the number of cells of all earlier axes.
     stride: u32,
+    /// Its index among the axes.
+    place: usize,
 }
 
 impl Axis {
@@ -39,7 +41,7 @@ impl Axis {
                 limits::STOCK
             ));
         }
-        axes.push(Axis { name: name.into(), is_fact, values, sorted, stride });
+        axes.push(Axis { name: name.into(), is_fact, values, sorted, stride, place: axes.len() });
         Ok(())
     }
 
@@ -78,15 +80,23 @@ impl Axis {
         self.digit().index_in(cell)
     }
 
-    pub(super) fn len(&self) -> u32 {
+    /// What its value adds to a cell.
+    pub fn part_in(&self, cell: u32) -> u32 {
+        self.index_in(cell) * self.stride
+    }
+
+    /// Number of its values.
+    #[expect(clippy::len_without_is_empty, reason = "an axis has values")]
+    pub fn len(&self) -> u32 {
         self.values.len() as u32
     }
 
     pub(super) fn digit(&self) -> Digit {
-        Digit { stride: self.stride, len: self.len() }
+        Digit { stride: self.stride, len: self.len(), axis: self.place }
     }
 
-    pub(super) fn value_in(&self, cell: u32) -> &str {
+    /// Its value in a cell.
+    pub fn value_in(&self, cell: u32) -> &str {
         &self.values[self.index_in(cell) as usize]
     }
 }
@@ -96,6 +106,8 @@ impl Axis {
 pub(super) struct Digit {
     pub(super) stride: u32,
     pub(super) len: u32,
+    /// Index of the axis.
+    pub(super) axis: usize,
 }
 
 impl Digit {

@@ -19,9 +19,9 @@ use super::{
 use crate::limits;
 
 /// Stands for all values that `max` does not name.
-const OTHERS: &str = "*";
+pub(super) const OTHERS: &str = "*";
 /// With a text, it names the key whose values an object of `max` lists. With a number or an object, it is such a value.
-const BY: &str = "by";
+pub(super) const BY: &str = "by";
 const MOST_KEYS: usize = 8;
 
 /// A counter for each combination of the values of some keys.
@@ -34,8 +34,8 @@ pub struct Limit {
     names_user: bool,
     /// Indexes of its facts that identify a person. Without `user`, there is at most one.
     persons: Vec<usize>,
-    counts_wins: bool,
-    max: Max,
+    pub(super) counts_wins: bool,
+    pub(super) max: Max,
     /// The sum of all counters, if it is the same in every round.
     capacity: Option<u64>,
     /// Two keys whose values an object of `max` could name. It counts by the first.
@@ -43,7 +43,7 @@ pub struct Limit {
 }
 
 #[derive(Debug)]
-enum Max {
+pub(super) enum Max {
     Number(u32),
     /// By the index of a value, or without an axis by the slot. `others` is 0 if every value has an entry.
     ByValue {
@@ -153,7 +153,7 @@ impl Max {
         }
     }
 
-    fn depends_on_time(&self) -> bool {
+    pub(super) fn depends_on_time(&self) -> bool {
         let Max::ByValue { axis, values, others } = self else { return false };
         axis.is_none() || values.values().chain([&**others]).any(Max::depends_on_time)
     }

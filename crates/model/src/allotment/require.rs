@@ -6,7 +6,7 @@ use serde_json::Value as Json;
 
 use super::{
     axis::Axis,
-    json::{Parsed, object, text_of, word, words},
+    json::{Parsed, number, object, text_of, word, words},
 };
 use crate::limits;
 
@@ -24,6 +24,55 @@ enum Test {
     NoneOf(BTreeSet<String>),
     /// A whole number from the first to the second.
     Between(i64, i64),
+    Is(Identifier),
+}
+
+/// A kind of fact that people can spell in several ways.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Identifier {
+    /// An e-mail address.
+    Email,
+    /// A phone number. One without a calling code has this one.
+    Phone(u32),
+}
+
+impl Identifier {
+    /// The one spelling of an address or a number. `None` if the text is none. Hashes of it are in logs, so it never changes.
+    pub fn canonical(self, text: &str) -> Option<String> {
+        match self {
+            Identifier::Email => mailbox(&text.trim().to_lowercase()),
+            Identifier::Phone(country) => phone_number(text.trim(), country),
+        }
+    }
+}
+
+/// Leaves out the `+tag` (RFC 5233), and the dots that Gmail ignores.
+fn mailbox(address: &str) -> Option<String> {
+    let (local, domain) = address.split_once('@').filter(|_| !address.contains(char::is_whitespace))?;
+    let (local, domain) = (local.split('+').next()?, domain.trim_end_matches('.'));
+    match domain {
+        _ if local.is_empty() || domain.contains('@') || !domain.contains('.') => None,
+        "gmail.com" | "googlemail.com" => Some(format!("{}@gmail.com", local.replace('.', ""))),
+        _ => Some(format!("{local}@{domain}")),
+    }
+}
+
+/// The digits of E.164, without the zero that is dialled within a country.
+fn phone_number(text: &str, country: u32) -> Option<String> {
+    // A shorter number that begins like the calling code is a national one.
+    const SHORTEST_INTERNATIONAL: usize = 11;
+    let digits: String = text.replace("(0)", "").chars().filter(|char| !" +-.()".contains(*char)).collect();
+    if !(7..=17).contains(&digits.len()) || !digits.bytes().all(|digit| digit.is_ascii_digit()) {
+        return None;
+    }
+    let (country, has_plus) = (format!("{country}"), text.trim_start_matches('(').starts_with('+'));
+    let is_bare = digits.len() >= SHORTEST_INTERNATIONAL && digits.starts_with(&country);
+    let international = digits.strip_prefix("00").or((has_plus || is_bare).then_some(&digits));
+    Some(match international.map(|number| number.strip_prefix(&country).ok_or(number)) {
+        Some(Err(foreign)) => foreign.into(),
+        Some(Ok(national)) => format!("{country}{}", national.trim_start_matches('0')),
+        None => format!("{country}{}", digits.trim_start_matches('0')),
+    })
 }
 
 impl Condition {
@@ -40,6 +89,7 @@ impl Condition {
         match &self.test {
             Test::OneOf(allowed) => texts.any(|text| allowed.contains(text.trim())),
             Test::NoneOf(forbidden) => !texts.any(|text| forbidden.contains(text.trim())),
+            Test::Is(kind) => texts.any(|text| kind.canonical(&text).is_some()),
             Test::Between(min, max) => {
                 // A sum of money may come as 30000.0.
                 let number_of = |item: &Json| {
@@ -48,6 +98,11 @@ impl Condition {
                 items.iter().filter_map(number_of).any(|number| (*min as f64..=*max as f64).contains(&number))
             }
         }
+    }
+
+    /// What the fact is declared to be.
+    pub fn identifier(&self) -> Option<Identifier> {
+        if let Test::Is(kind) = self.test { Some(kind) } else { None }
     }
 
     /// The allowed values, if the condition lists them.
@@ -78,7 +133,17 @@ fn parse_test(fact: &str, json: &Json) -> Parsed<Test> {
     if !json.is_object() {
         return values(json).map(Test::OneOf);
     }
-    let fields = object(json, &["min", "max", "not"])?;
+    if json.get("is").is_some() {
+        let country = object(json, &["is", "calling_code"])?.get("calling_code");
+        return match (json["is"].as_str(), country) {
+            (Some("email"), None) => Ok(Test::Is(Identifier::Email)),
+            (Some("phone"), Some(code)) => {
+                Ok(Test::Is(Identifier::Phone(number(code, "calling_code", 1..=999)?)))
+            }
+            _ => Err(format!(r#"{fact} can be {{"is":"email"}}, or {{"is":"phone","calling_code":82}}"#)),
+        };
+    }
+    let fields = object(json, &["min", "max", "not", "is"])?;
     let bound = |name: &str, default: i64| {
         fields
             .get(name)

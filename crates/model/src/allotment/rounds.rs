@@ -36,7 +36,10 @@ pub(super) enum Period {
 
 impl Rounds {
     pub(super) fn parse(json: &Json) -> Parsed<Rounds> {
-        let fields = object(json, &["every_seconds", "count", "at", "open_seconds", "periods"])?;
+        // The last four only record how people have written `at`.
+        let known =
+            ["every_seconds", "count", "at", "open_seconds", "periods", "daily", "zone", "from", "days"];
+        let fields = object(json, &known)?;
         let field =
             |name: &str, most: u32| fields.get(name).map(|json| number(json, name, 1..=most)).transpose();
         let (count, open_seconds) = (field("count", limits::ROUNDS)?, field("open_seconds", LONGEST)?);
@@ -72,6 +75,11 @@ impl Rounds {
         if let Starts::At(times) = &self.starts { Some(times[0]) } else { None }
     }
 
+    /// Whether each round is open until the next one begins.
+    pub(crate) fn last_until_next(&self) -> bool {
+        self.open_seconds.is_none()
+    }
+
     pub(crate) fn start(&self, opens_at: Timestamp, round: u32) -> Timestamp {
         match &self.starts {
             Starts::Every { seconds, .. } => {
@@ -86,6 +94,12 @@ impl Rounds {
             Some(seconds) => self.start(opens_at, round).plus_seconds(seconds),
             None => self.start(opens_at, round + 1),
         }
+    }
+
+    /// Reads the number of a round from `first` on.
+    pub(super) fn coming(&self, text: &str, first: u32) -> Parsed<u32> {
+        let number = text.parse().ok().filter(|number| (first..=self.count()).contains(number));
+        number.ok_or_else(|| format!("round must be {first} to {}. Earlier rounds have ended", self.count()))
     }
 
     /// Number of rounds that have begun.

@@ -5,7 +5,7 @@ use super::{
     info::{Changes, Value},
     settings::{CampaignSpec, Setting, SettingValues},
 };
-use crate::SpecError;
+use crate::{Rule, SpecError, Timestamp};
 
 /// New values for some settings. The others stay.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -41,12 +41,40 @@ impl SpecChange {
         let with = |changes| self.0.iter().filter(move |(setting, _)| setting.info().changes == changes);
         let shortened =
             with(Changes::OnlyLonger).filter(|(setting, new)| is_shorter(new, &promised[setting]));
-        with(Changes::UntilOpening).chain(shortened).map(|(setting, _)| *setting).next()
+        let too_old = with(Changes::FromNextRound).filter(|_| !spec.has(Rule::Corrections));
+        with(Changes::UntilOpening).chain(too_old).chain(shortened).map(|(setting, _)| *setting).next()
     }
 
     /// Whether the change is allowed after the campaign was closed: its coupons and the way to find it live on.
     pub fn is_allowed_after_closing(&self) -> bool {
         self.0.keys().all(|setting| matches!(setting.info().changes, Changes::Always | Changes::OnlyLonger))
+    }
+}
+
+impl CampaignSpec {
+    /// The setting in which `changed` alters the conditions under which people can have pressed by this time.
+    pub fn broken_promise(&self, changed: &CampaignSpec, now: Timestamp) -> Option<Setting> {
+        let (before, after, begun) = (&self.allotment, &changed.allotment, self.round_at(now));
+        // The latest round can stay open until the next one begins, whenever that is.
+        let is_kept = |round| {
+            let ends = [self, changed].map(|spec| spec.round_end(round));
+            let lasts =
+                |spec: &CampaignSpec| spec.allotment.rounds().is_some_and(|rounds| rounds.last_until_next());
+            changed.round_start(round) == self.round_start(round)
+                && (ends[0] == ends[1] || lasts(self) && lasts(changed) && now < ends[0].min(ends[1]))
+        };
+        if before == after {
+            None
+        } else if before.rounds().is_some() != after.rounds().is_some()
+            || changed.round_at(now) != begun
+            || !(1..=begun).all(is_kept)
+        {
+            Some(Setting::Rounds)
+        } else if !after.has_choices_of(before) {
+            Some(Setting::Choices)
+        } else {
+            (!after.has_limits_of(before, begun)).then_some(Setting::Limits)
+        }
     }
 }
 

@@ -36,13 +36,14 @@ impl CampaignSpec {
         if self.validity.until <= self.opens_at {
             return Err(SpecError::Validity);
         }
-        if self.validity.remind_days > 0 && self.validity.end(Timestamp(0)) == Timestamp::NEVER {
+        if self.validity.remind_days > 0 && !self.validity.has_end() {
             return Err(SpecError::Reminder);
         }
         if let CodeSource::Pattern(pattern) = &self.codes {
             pattern.check_stock(self.stock)?;
         }
         self.check_allotment()?;
+        self.check_local_validity()?;
         if self.longest_command() > limits::COMMAND_BYTES && !self.data.is_empty() {
             let problem = "data and the other texts of the campaign are too long together";
             return Err(SpecError::Text { field: "data", problem: problem.into() });
@@ -54,8 +55,8 @@ impl CampaignSpec {
     fn check_allotment(&self) -> Result<(), SpecError> {
         let (allotment, rounds) = (&*self.allotment, self.allotment.rounds());
         let stated = self.stated_values();
-        if let Some(new) = stated.keys().find(|s| s.info().since >= Rule::Allotment.since())
-            && !self.has(Rule::Allotment)
+        if let Some(new) =
+            stated.keys().find(|s| s.info().since >= Rule::Allotment.since() && s.info().since > self.rules)
         {
             return Err(SpecError::Combination { field: new.name(), problem: "needs newer rules" });
         }
@@ -63,7 +64,7 @@ impl CampaignSpec {
             check_range("per_user_limit", self.per_user_limit.into(), 1, limits::PER_USER.into())?;
         }
         let has_round_ends = rounds.is_some_and(|rounds| self.round_end(rounds.count()) != Timestamp::NEVER);
-        let has_own_end = self.validity.end(Timestamp(0)) != Timestamp::NEVER;
+        let has_own_end = self.validity.has_end();
         let has_no_hold = self.hold_seconds == 0;
         let is_fixed = self.hold_until != Timestamp::NEVER;
         let is_draw_simple =
@@ -125,6 +126,20 @@ impl CampaignSpec {
         }
     }
 
+    /// Refuses coupons that would end before they begin.
+    fn check_local_validity(&self) -> Result<(), SpecError> {
+        let first_end = self.coupon_end(1, self.opens_at);
+        // A campaign that opens at once has no time from which to count days. The API checks it with its clock.
+        let is_known = self.opens_at > Timestamp(0) || first_end == self.validity.until;
+        if self.valid_from != Timestamp::NEVER && is_known && first_end <= self.valid_from {
+            return Err(SpecError::Combination {
+                field: "valid_from",
+                problem: "must be before the end of the first coupons",
+            });
+        }
+        Ok(())
+    }
+
     /// Whether each draw takes its presses within its round, and has its seed while the winners can still get their coupons.
     fn fit_draws(&self) -> bool {
         let Some(rounds) = self.allotment.rounds().filter(|_| self.draw_seconds > 0) else { return true };
@@ -149,7 +164,7 @@ impl CampaignSpec {
         let stated = self.stated_values();
         // Newer settings must not make an older definition too long.
         let counts = |(setting, _): &(&Setting, &Value)| match setting.info() {
-            info if info.kind == Kind::Json => false,
+            info if info.kind == Kind::Json || **setting == Setting::ValidZone => false,
             info => {
                 stated.contains_key(setting)
                     || info.since < Rule::Allotment.since() && **setting != Setting::Draft

@@ -3,7 +3,7 @@
 use alloc::{boxed::Box, sync::Arc};
 
 use super::info::Value;
-use crate::{Allotment, Pattern, SpecError, Timestamp, ids::DAY_MS, limits};
+use crate::{Allotment, Pattern, SpecError, Timestamp, Zone, ids::DAY_MS, limits};
 
 /// A field that `N` settings make.
 pub(super) trait Field<const N: usize>: Sized {
@@ -173,7 +173,7 @@ impl Field<3> for Option<IntakeTopic> {
 pub struct Validity {
     /// First time at which no coupon can be redeemed any more. [`Timestamp::NEVER`] if there is none.
     pub until: Timestamp,
-    /// Days after the win, each of 24 hours. 0 if they do not matter.
+    /// Days after the win: local days with a zone, and else of 24 hours each. 0 if they do not matter.
     pub days: u32,
     /// Days before the end of a coupon at which an event reminds of it. 0 if none does.
     pub remind_days: u32,
@@ -181,19 +181,32 @@ pub struct Validity {
 
 impl Validity {
     /// First time at which a coupon won at this time can no longer be redeemed. [`Timestamp::NEVER`] if it always can.
-    pub fn end(&self, won_at: Timestamp) -> Timestamp {
-        if self.days == 0 { self.until } else { self.until.min(won_at.plus_days(self.days)) }
+    pub fn end(&self, won_at: Timestamp, zone: Option<&Zone>) -> Timestamp {
+        match zone {
+            _ if self.days == 0 => self.until,
+            None => self.until.min(won_at.plus_days(self.days)),
+            Some(zone) => self.until.min(zone.end_of_days(won_at, self.days)),
+        }
+    }
+
+    /// Whether coupons end.
+    pub fn has_end(&self) -> bool {
+        self.days > 0 || self.until != Timestamp::NEVER
     }
 
     /// When an event reminds of a coupon won at this time. [`Timestamp::NEVER`] if none does, and if it would come with the
     /// coupon. Then no later coupon has one either.
-    pub fn reminder(&self, won_at: Timestamp) -> Timestamp {
-        let end = self.end(won_at);
-        let reminder = Timestamp(end.0 - i64::from(self.remind_days) * DAY_MS);
-        if self.remind_days == 0 || end == Timestamp::NEVER || reminder <= won_at {
+    pub fn reminder(&self, won_at: Timestamp, zone: Option<&Zone>) -> Timestamp {
+        // A local day can have 25 hours, which must not give a reminder to the first wins of that day alone.
+        if self.days > 0 && self.remind_days >= self.days {
             return Timestamp::NEVER;
         }
-        reminder
+        let end = self.end(won_at, zone);
+        let reminder = Timestamp(end.0 - i64::from(self.remind_days) * DAY_MS);
+        if self.remind_days == 0 || end == Timestamp::NEVER || reminder <= won_at && end == self.until {
+            return Timestamp::NEVER;
+        }
+        reminder.max(won_at)
     }
 }
 
@@ -205,6 +218,19 @@ impl Field<3> for Validity {
     fn to_values(&self) -> [Option<Value>; 3] {
         let Validity { until, days, remind_days } = *self;
         [Value::Time(until), Value::Number(days.into()), Value::Number(remind_days.into())].map(Some)
+    }
+}
+
+impl Field<1> for Option<Zone> {
+    fn from_values([text]: [Option<Value>; 1]) -> Result<Self, SpecError> {
+        let invalid =
+            SpecError::Combination { field: "valid_zone", problem: "must have a name and its offsets" };
+        let text = Some(plain::<Box<str>>(text)?).filter(|text| !text.is_empty());
+        text.map(|text| Zone::parse(&text).ok_or(invalid)).transpose()
+    }
+
+    fn to_values(&self) -> [Option<Value>; 1] {
+        [Some(Value::text(self.as_ref().map_or("", Zone::text)))]
     }
 }
 

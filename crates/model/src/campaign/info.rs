@@ -138,6 +138,8 @@ pub enum Changes {
     Never,
     /// Until the opening time, because the conditions under which people have pressed must stay.
     UntilOpening,
+    /// Like `UntilOpening`, but from rules 7 also afterwards, if those conditions stay ([`CampaignSpec::broken_promise`](super::CampaignSpec::broken_promise)).
+    FromNextRound,
     /// Until an operator closes the campaign.
     UntilClosed,
     /// Always, but after the opening time coupons can only get longer. As a number, 0 is the longest. An object can only get

@@ -6,7 +6,7 @@ use super::{
     fields::{CodeSource, Field, IntakeFormat, IntakeTopic, UnusedCoupons, Validity},
     info::{Audience, Changes, Fallback, Kind, SettingInfo, Value},
 };
-use crate::{Allotment, Beacon, RULES, Rule, SpecError, Timestamp, limits};
+use crate::{Allotment, Beacon, RULES, Rule, SpecError, Timestamp, Zone, limits};
 
 /// Values of some settings, in the order of the table.
 pub type SettingValues = BTreeMap<Setting, Value>;
@@ -144,7 +144,7 @@ settings! {
             help: "Times at which the campaign opens again, such as {\"every_seconds\":86400,\"count\":14}",
             kind: Kind::Json,
             default: EMPTY,
-            changes: Changes::UntilOpening,
+            changes: Changes::FromNextRound,
             since: Rule::Allotment.since(),
             audience: Audience::Public,
         }
@@ -153,7 +153,7 @@ settings! {
             help: "What customers choose from, such as {\"item\":[\"mug\",\"bag\"]}",
             kind: Kind::Json,
             default: EMPTY,
-            changes: Changes::UntilOpening,
+            changes: Changes::FromNextRound,
             since: Rule::Allotment.since(),
             audience: Audience::Public,
         }
@@ -162,7 +162,7 @@ settings! {
             help: "Units per round, choice, user or fact, such as [{\"per\":[\"round\",\"item\"],\"max\":20}]",
             kind: Kind::Json,
             default: EMPTY,
-            changes: Changes::UntilOpening,
+            changes: Changes::FromNextRound,
             since: Rule::Allotment.since(),
             audience: Audience::Public,
         }
@@ -374,6 +374,32 @@ settings! {
         }
     }
 
+    /// The zone whose days `valid_days` counts.
+    valid_zone: Option<Zone> {
+        ValidZone {
+            name: "valid_zone",
+            help: "Time zone, such as Asia/Seoul. Coupons then end at its midnight, and the day of the win is the first of --valid-days",
+            kind: Kind::Text(limits::ZONE_BYTES),
+            default: EMPTY,
+            changes: Changes::UntilOpening,
+            since: Rule::LocalValidity.since(),
+            audience: Audience::Public,
+        }
+    }
+
+    /// First time at which a coupon can be redeemed. [`Timestamp::NEVER`] if there is no such time, and it can be at once.
+    valid_from: Timestamp {
+        ValidFrom {
+            name: "valid_from",
+            help: "Time from which coupons can be used, such as 2026-07-02T00:00:00+09:00 [default: at once]",
+            kind: Kind::End,
+            default: NEVER,
+            changes: Changes::UntilOpening,
+            since: Rule::LocalValidity.since(),
+            audience: Audience::Public,
+        }
+    }
+
     /// Whether a coupon ends with its round.
     valid_for_round: bool {
         ValidForRound {
@@ -507,6 +533,8 @@ impl Setting {
             Setting::Choices => "campaign_choices",
             Setting::Limits => "campaign_limits",
             Setting::Require => "campaign_require",
+            Setting::ValidFrom => "campaign_valid_from",
+            Setting::ValidZone => "campaign_valid_zone",
             _ => self.name(),
         }
     }

@@ -60,7 +60,11 @@ impl CampaignSpec {
 
     /// First time at which a coupon can no longer be redeemed. [`Timestamp::NEVER`] if it always can.
     pub fn coupon_end(&self, round: u32, won_at: Timestamp) -> Timestamp {
-        if self.valid_for_round { self.round_end(round) } else { self.validity.end(won_at) }
+        if self.valid_for_round {
+            self.round_end(round)
+        } else {
+            self.validity.end(won_at, self.valid_zone.as_ref())
+        }
     }
 
     /// Last time at which a reservation can be confirmed.

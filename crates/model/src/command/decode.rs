@@ -8,7 +8,7 @@ use serde::{
     de::{self, DeserializeSeed, IntoDeserializer, MapAccess, Visitor, value::MapAccessDeserializer},
 };
 
-use super::{Canceller, Command, CommandKind, LostWin};
+use super::{Brake, Canceller, Command, CommandKind, LostWin};
 use crate::{
     CampaignSpec, Keys, Rank, RequestKey, Rule, Setting, SpecChange, Timestamp, UserId, Wish,
     campaign::{SettingValues, Value},
@@ -213,6 +213,8 @@ impl<'a> RawCommand<'a> {
             CommandKind::Change => Command::Change { change: SpecChange::new(settings), key: self.key()? },
             CommandKind::Pause => Command::Pause { key: self.key_or_empty() },
             CommandKind::Resume => Command::Resume { key: self.key_or_empty() },
+            CommandKind::Brake => Command::Brake { brake: brake(json)?, key: self.key()? },
+            CommandKind::Sweep => Command::Sweep,
             CommandKind::Open => Command::Open,
             CommandKind::End => Command::End,
             CommandKind::Remind => Command::Remind,
@@ -313,6 +315,10 @@ impl<'a> RawCommand<'a> {
         let spec = CampaignSpec::from_values(self.rules.unwrap_or(1), settings);
         spec.and_then(|spec| spec.check().map(|()| spec)).map_err(|e| Malformed::Field(boxed_message(e)))
     }
+}
+
+fn brake(json: &[u8]) -> Result<Brake, Malformed> {
+    Some(read_again(json)?).filter(Brake::is_valid).ok_or_else(|| missing("reason or units"))
 }
 
 /// The field `order`, if there is one.

@@ -53,7 +53,8 @@ impl Command<'_> {
             Command::RemoveCodes { from, to } => o.number("from", from).number("to", to),
             Command::Change { change, key } => write_change(o, change).key(key),
             Command::Pause { key } | Command::Resume { key } | Command::Close { key } => o.key(key),
-            Command::Open | Command::End | Command::Remind => o,
+            Command::Brake { brake, key } => o.fields_of(brake).key(key),
+            Command::Open | Command::End | Command::Remind | Command::Sweep => o,
             Command::Draw { seed, signature } if signature.is_empty() => o.text("seed", seed),
             Command::Draw { seed, signature } => o.text("seed", seed).text("beacon_signature", signature),
             Command::Restore { since } => o.number("since", since.0),
@@ -130,7 +131,7 @@ impl<'o> ObjectWriter<'o> {
         match value {
             Value::Flag(flag) => self.raw(setting.name_in_log(), if *flag { b"true" } else { b"false" }),
             Value::Number(number) => self.number(setting.name(), number),
-            Value::Time(time) => self.number(setting.name(), time.0),
+            Value::Time(time) => self.number(setting.name_in_log(), time.0),
             Value::Text(json) if setting.info().kind == Kind::Json => {
                 self.raw(setting.name_in_log(), if json.is_empty() { b"{}" } else { json.as_bytes() })
             }

@@ -111,6 +111,25 @@ fn command_json_equals_the_stored_samples() {
 }
 
 #[test]
+fn the_json_of_brakes_is_a_format() {
+    for line in [
+        r#"{"type":"brake","brake":"stop_redemptions","key":"k"}"#,
+        r#"{"type":"brake","brake":"resume_redemptions"}"#,
+        r#"{"type":"brake","brake":"recall","reason":"가격 오류"}"#,
+        r#"{"type":"brake","brake":"pause_part","per":{"store":"a"}}"#,
+        r#"{"type":"brake","brake":"resume_part","per":{"round":"2"}}"#,
+        r#"{"type":"brake","brake":"close_part","per":{"round":"2","store":"a"}}"#,
+        r#"{"type":"brake","brake":"reduce","units":5,"per":{}}"#,
+        r#"{"type":"sweep"}"#,
+    ] {
+        assert_eq!(Command::decode(line.as_bytes()).unwrap().to_json(), line.as_bytes());
+    }
+    for wrong in [r#""recall","reason":"""#, r#""reduce","units":0,"per":{}"#, r#""halt""#] {
+        assert!(Command::decode(alloc::format!(r#"{{"type":"brake","brake":{wrong}}}"#).as_bytes()).is_err());
+    }
+}
+
+#[test]
 fn decode_errors_name_the_problem() {
     let wrong = |json: &str| Command::decode(json.as_bytes()).unwrap_err().to_string();
     assert_eq!(wrong(r#"{"type":"claim"}"#), "user is missing or out of range");

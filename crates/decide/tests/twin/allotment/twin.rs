@@ -1,9 +1,11 @@
 //! The rules of an allotment again, as simply as possible: every counter is a sum over all wins.
 
+mod brakes;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use dibs_decide::{Campaign, Status};
-use dibs_model::{Command, Counter, Keys, Verdict, Wish};
+use dibs_model::{Command, Counter, Keys, Shortage, Verdict, Wish};
 use serde_json::{Value, json};
 
 /// A claim with a value for every key that a limit can name.
@@ -35,7 +37,9 @@ pub(super) struct Twin {
     /// Claims that have left the waitlist. A key is kept only if the claim left before its round ended.
     left: Vec<Asked>,
     /// Units with their keys, for the stock and every limit that has only these keys.
-    restocks: Vec<(BTreeMap<String, String>, u64)>,
+    restocks: Vec<(BTreeMap<String, String>, i64)>,
+    /// The stopped parts, and whether each has ended.
+    stops: BTreeMap<Keys, bool>,
     pub(super) reached: BTreeSet<&'static str>,
 }
 
@@ -53,6 +57,12 @@ fn keys_of(limit: &Value) -> Vec<&str> {
     limit["per"].as_array().unwrap().iter().map(|key| key.as_str().unwrap()).collect()
 }
 
+fn max_of(limit: &Value, keys: &BTreeMap<String, String>) -> u64 {
+    let named =
+        keys_of(limit).into_iter().filter(|key| *key != "week").find_map(|key| limit["max"].get(&keys[key]));
+    limit["max"].as_u64().or_else(|| named.unwrap_or(&limit["max"]["*"]).as_u64()).unwrap()
+}
+
 fn is_personal(limit: &Value) -> bool {
     keys_of(limit).iter().any(|key| ["user", "device", "card"].contains(key))
 }
@@ -63,8 +73,19 @@ fn time_keys(round: i64) -> [(String, String); 2] {
 
 impl Twin {
     pub(super) fn new(create: &Value) -> Twin {
-        let (wins, waitlist, left, restocks, reached) = Default::default();
-        Twin { create: create.clone(), now: 0, round: 0, claims: 0, wins, waitlist, left, restocks, reached }
+        let (wins, waitlist, left, restocks, stops, reached) = Default::default();
+        Twin {
+            create: create.clone(),
+            now: 0,
+            round: 0,
+            claims: 0,
+            wins,
+            waitlist,
+            left,
+            restocks,
+            stops,
+            reached,
+        }
     }
 
     fn number(&self, name: &str) -> i64 {
@@ -121,14 +142,12 @@ impl Twin {
             .filter(counts)
             .filter(|win| win.asked.has_same(asked, &per))
             .map(|win| amount(&win.asked));
-        let named =
-            per.iter().filter(|key| **key != "week").find_map(|key| limit["max"].get(&asked.keys[*key]));
-        let max = limit["max"].as_u64().or_else(|| named.unwrap_or(&limit["max"]["*"]).as_u64()).unwrap();
+        let max = max_of(limit, &asked.keys);
         let raises =
             |keys: &BTreeMap<String, String>| per.iter().all(|key| keys.get(*key) == Some(&asked.keys[*key]));
-        let restocked: u64 =
+        let restocked: i64 =
             self.restocks.iter().filter(|(keys, _)| raises(keys)).map(|(_, units)| units).sum();
-        (max + restocked, used.sum(), amount(asked))
+        (max.saturating_add_signed(restocked), used.sum(), amount(asked))
     }
 
     fn full(&self, asked: &Asked) -> Vec<(Counter, Value)> {
@@ -158,11 +177,9 @@ impl Twin {
         if self.begun() != self.round || self.now >= self.valid_until() || self.have_wins_ended() {
             return;
         }
-        while let Some(place) = self
-            .waitlist
-            .iter()
-            .position(|asked| self.full(asked).iter().all(|(_, limit)| is_personal(limit)))
-        {
+        while let Some(place) = self.waitlist.iter().position(|asked| {
+            self.stop(&asked.keys).is_none() && self.full(asked).iter().all(|(_, limit)| is_personal(limit))
+        }) {
             let asked = self.waitlist.remove(place);
             self.reached.extend((place > 0).then_some("a claim that is passed"));
             if self.full(&asked).is_empty() {
@@ -204,7 +221,9 @@ impl Twin {
             Command::Expire { rank } => self.expire(*rank as usize - 1),
             Command::Redeem { rank, .. } => self.redeem(*rank as usize - 1),
             Command::Unredeem { rank, .. } => self.unredeem(*rank as usize - 1),
-            Command::Restock { units, per, .. } => self.restock(*units, per),
+            Command::Restock { units, per, .. } => self.restock(*units as i64, per),
+            Command::Brake { brake, .. } => self.brake(brake),
+            Command::Change { change, .. } => self.correct(change),
             _ => "done",
         };
         assert_eq!(verdict.name(), expected, "{command:?} at {now}: {verdict:?}");
@@ -233,24 +252,17 @@ impl Twin {
         let is_repeated = |win: &TwinWin| {
             key.is_empty() && !is_between && is_same(&win.asked) && self.counts_for_owner(win)
         };
+        let is_listed = |(name, value): (&str, &str)| {
+            self.create["campaign_choices"][name].as_array().unwrap().contains(&json!(value))
+        };
+        if !wish.choice.iter().all(is_listed) {
+            return "invalid_wish";
+        }
         let full = self.full(&asked);
         if let Verdict::Full(shortage) | Verdict::LimitReached(shortage) = verdict {
-            let (_, limit) = full
-                .iter()
-                .find(|(counter, _)| *counter == shortage.counter)
-                .expect("the named limit is full");
-            let (max, used, _) = self.counter(limit, &asked);
-            assert_eq!((u64::from(shortage.max), u64::from(shortage.left)), (max, max - used));
-            let helps = |round: &i64| {
-                let next = Asked {
-                    keys: asked.keys.clone().into_iter().chain(time_keys(*round)).collect(),
-                    ..asked.clone()
-                };
-                full.iter().all(|(_, limit)| !next.has_same(&asked, &keys_of(limit)))
-            };
-            let next_round = (self.round + 1..=self.number("/campaign_rounds/count")).find(helps);
-            assert_eq!(i64::from(shortage.next_round), next_round.unwrap_or(0));
+            self.check_shortage(&asked, shortage);
         }
+        let stop = self.stop(&asked.keys);
         let rivals = self.waitlist.iter().filter(|other| other.has_same(&asked, &["store", "item"])).count();
         match self.waitlist.iter().find(|other| other.is_of(user)) {
             _ if wish.quantity > self.number("/max_quantity") as u32 => "invalid_wish",
@@ -263,7 +275,9 @@ impl Twin {
             _ if is_between => "not_open",
             Some(own) if has_key(own) && has_same_wish(own) => "waitlisted",
             Some(own) if has_key(own) => "idempotency_key_reused",
+            _ if stop == Some(false) => "paused",
             _ if full.iter().any(|(_, limit)| is_personal(limit)) => "limit_reached",
+            _ if stop == Some(true) => "sold_out",
             _ if full.is_empty() => {
                 assert_eq!(verdict, Verdict::Won { rank: self.win(asked) });
                 "won"
@@ -275,6 +289,30 @@ impl Twin {
             }
             _ => "sold_out",
         }
+    }
+
+    fn check_shortage(&self, asked: &Asked, shortage: Shortage) {
+        let full = self.full(asked);
+        let (max, used, _) = match full.iter().find(|(counter, _)| *counter == shortage.counter) {
+            Some((_, limit)) => self.counter(limit, asked),
+            None if matches!(shortage.counter, Counter::Part { .. })
+                && self.stop(&asked.keys) == Some(true) =>
+            {
+                (0, 0, 0)
+            }
+            None => panic!("{shortage:?} names a counter that has room"),
+        };
+        assert_eq!((u64::from(shortage.max), u64::from(shortage.left)), (max, max - used));
+        let helps = |round: &i64| {
+            let next = Asked {
+                keys: asked.keys.clone().into_iter().chain(time_keys(*round)).collect(),
+                ..asked.clone()
+            };
+            self.stop(&next.keys) != Some(true)
+                && full.iter().all(|(_, limit)| !next.has_same(asked, &keys_of(limit)))
+        };
+        let next_round = (self.round + 1..=self.number("/campaign_rounds/count")).find(helps);
+        assert_eq!(i64::from(shortage.next_round), next_round.unwrap_or(0));
     }
 
     fn latest_win(&self, user: &str) -> Option<usize> {
@@ -347,10 +385,11 @@ impl Twin {
     fn redeem(&mut self, index: usize) -> &'static str {
         let used: u64 =
             self.wins.iter().filter(|win| win.status == Status::Redeemed).map(|win| win.asked.quantity).sum();
-        let most = self.number("/max_redemptions") as u64;
+        let (most, from) = (self.number("/max_redemptions") as u64, self.number("/campaign_valid_from"));
         let Some(win) = self.wins.get_mut(index) else { return "no_such_win" };
         match win.status {
             Status::Won | Status::Expired if win.is_issued && win.end <= self.now => "coupon_expired",
+            Status::Won if self.now < from => "not_yet_valid",
             Status::Won if most > 0 && used + win.asked.quantity > most => {
                 self.reached.insert("the last redemption");
                 "sold_out"
@@ -376,9 +415,8 @@ impl Twin {
         }
     }
 
-    fn restock(&mut self, units: u64, per: &Keys) -> &'static str {
-        let is_between = self.begun() == 0 || self.now >= self.round_end(self.begun());
-        let next = self.begun() + i64::from(is_between && self.number("/campaign_rounds/count") > 0);
+    fn restock(&mut self, units: i64, per: &Keys) -> &'static str {
+        let next = self.round_to_claim();
         let round = per.get("round").map_or(next, |round| round.parse().unwrap());
         let given = per.iter().map(|(name, value)| (name.to_string(), value.to_string()));
         let keys: BTreeMap<_, _> =
@@ -395,8 +433,14 @@ impl Twin {
         if self.is_over() {
             return "closed";
         }
+        if units < 0 && self.now < 1_000 {
+            return "conflict";
+        }
         if round < next || !per.names().all(is_used) {
             return "invalid_wish";
+        }
+        if units < 0 && !self.can_lose(units.unsigned_abs(), &keys) {
+            return "conflict";
         }
         self.restocks.push((keys, units));
         self.serve();

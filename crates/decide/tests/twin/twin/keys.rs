@@ -13,7 +13,9 @@ fn scope<'c>(command: &'c Command<'_>) -> Option<(String, &'c str)> {
         Command::Unredeem { rank, key } | Command::UnredeemFor { rank, key, .. } => {
             (format!("undo {rank}"), key)
         }
-        Command::Restock { key, .. } | Command::Change { key, .. } => (command.kind().name().into(), key),
+        Command::Restock { key, .. } | Command::Change { key, .. } | Command::Brake { key, .. } => {
+            (command.kind().name().into(), key)
+        }
         _ => return None,
     };
     (!key.is_empty()).then_some((scope, key))
@@ -35,8 +37,16 @@ impl Twin {
         self.now = self.now.max(ts);
         let first =
             self.accepted.iter().find(|earlier| scope(command).is_some() && scope(earlier) == scope(command));
-        if first.is_some_and(|first| without_sender(first) != without_sender(command)) && self.rules() >= 7 {
-            return Verdict::KeyReused;
+        let is_brake = matches!(command, Command::Brake { .. });
+        match first.map(|first| without_sender(first) == without_sender(command)) {
+            Some(false) if is_brake || self.rules() >= 7 => return Verdict::KeyReused,
+            Some(true) if is_brake => return Verdict::Done,
+            _ => {}
+        }
+        if let Command::Keep { rank } = command
+            && self.withdrawing.contains(rank)
+        {
+            self.recalled.remove(rank);
         }
         let verdict = self.carry_out(command);
         if ["cancelled", "cancellation_pending", "extended", "confirmed", "done", "restocked", "unredeemed"]

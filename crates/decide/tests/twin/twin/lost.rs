@@ -85,6 +85,7 @@ impl Twin {
         }
         if let Some((by, at)) = lost.redemption().filter(|_| self.wins[i].status == Status::Won) {
             self.withdrawing.remove(&lost.rank);
+            self.recalled.remove(&lost.rank);
             (self.wins[i].status, self.wins[i].redeemed) =
                 (Status::Redeemed, Some((by.into(), String::new(), at.0)));
         }
@@ -110,7 +111,7 @@ impl Twin {
 
     fn issue_lost_coupon(&mut self, spec: &CampaignSpec, lost: &LostWin) {
         let rank = lost.rank as usize;
-        self.wins[rank - 1].status = Status::Won;
+        (self.wins[rank - 1].status, self.wins[rank - 1].is_swept) = (Status::Won, false);
         if spec.codes != CodeSource::Imported || self.given.iter().any(|(_, owner)| *owner == rank) {
             return;
         }

@@ -1,0 +1,65 @@
+//! `brake`: what an operator can correct while a campaign runs. It is a command of its own, so campaigns of all rules have it.
+
+use dibs_model::{Brake, Keys, Timestamp, Verdict};
+
+use super::{Campaign, futility::Futility, history::ChangeKind, parts::Stop};
+use crate::{event::Event, record::Context};
+
+impl Campaign {
+    /// Checks a brake at this time.
+    pub fn check_brake(&self, brake: &Brake, now: Timestamp) -> Result<(), Futility> {
+        match brake {
+            Brake::ResumeRedemptions if self.recall_reason().is_some() => Err(Futility::Recalled),
+            Brake::StopRedemptions | Brake::ResumeRedemptions => Ok(()),
+            Brake::Recall { reason } if self.recall_reason().is_some_and(|own| own != &**reason) => {
+                Err(Futility::Recalled)
+            }
+            _ if self.is_list_fixed(now) => Err(Futility::DrawPending),
+            Brake::Recall { .. } => Ok(()),
+            _ if self.is_closed() || now >= self.closes_at() => Err(Futility::Ended),
+            Brake::PausePart { per } => self.check_stop(per, Some(Stop::Paused), now).map(drop),
+            Brake::ResumePart { per } => self.check_stop(per, None, now).map(drop),
+            Brake::ClosePart { per } => self.check_stop(per, Some(Stop::Closed), now).map(drop),
+            Brake::Reduce { units, per } => self.check_reduction(*units, per, now).map(drop),
+        }
+    }
+
+    pub(super) fn brake(
+        &mut self,
+        context: Context<'_>,
+        brake: &Brake,
+        emit: &mut impl FnMut(Event),
+    ) -> Verdict {
+        let now = context.now;
+        if let Err(futility) = self.check_brake(brake, now) {
+            return futility.verdict();
+        }
+        let whole = &Keys::new();
+        let (is_changed, kind, per) = match brake {
+            Brake::StopRedemptions => (self.stop_redemptions(true), ChangeKind::StopRedemptions, whole),
+            Brake::ResumeRedemptions => (self.stop_redemptions(false), ChangeKind::ResumeRedemptions, whole),
+            Brake::Recall { reason } => {
+                // A record has one event of the campaign.
+                self.set_phase(context, ChangeKind::Close, "", &mut |_| {});
+                (self.begin_recall(reason, context.offset), ChangeKind::Recall, whole)
+            }
+            Brake::PausePart { per } => {
+                (self.set_stop(per, Some(Stop::Paused), now), ChangeKind::PausePart, per)
+            }
+            Brake::ResumePart { per } => (self.set_stop(per, None, now), ChangeKind::ResumePart, per),
+            Brake::ClosePart { per } => {
+                (self.set_stop(per, Some(Stop::Closed), now), ChangeKind::ClosePart, per)
+            }
+            Brake::Reduce { units, per } => {
+                self.reduce(*units, per, now);
+                (true, ChangeKind::Reduce { units: *units }, per)
+            }
+        };
+        if is_changed {
+            self.record_change_per(context, kind, per.clone());
+            emit(Event::Campaign);
+            self.serve_waitlist(context, emit);
+        }
+        Verdict::Done
+    }
+}

@@ -1,0 +1,132 @@
+//! What could be won, how many units, and when next. The status, the choices and the refusals all ask here.
+//!
+//! A number is 0 exactly if no claim could win a unit. It is exact if the limits nest, as those per store and per store and item do.
+//! Where they cross, fewer units may be possible.
+
+use alloc::vec::Vec;
+
+use dibs_model::{Timestamp, allotment::Part};
+use once_cell::sync::OnceCell;
+
+use super::{Campaign, parts::Stop};
+use crate::encoding::{Encoded, Reader};
+
+/// Most cells that one question looks at. With more, only the limits of the fixed choices count.
+const CELLS: u64 = 250_000;
+/// Most rounds in which the next chance is searched.
+const ROUNDS: u64 = 1_000;
+
+/// The first answers since the last command, each with its round. Everybody asks the same while a rush is refused.
+#[derive(Default)]
+pub(super) struct Outlook {
+    left: OnceCell<(u32, Left)>,
+    next: OnceCell<(u32, Option<u32>)>,
+}
+
+impl Encoded for Outlook {
+    fn put(&self, _: &mut Vec<u8>) {}
+
+    fn read(_: &mut Reader<'_>) -> Option<Outlook> {
+        Some(Outlook::default())
+    }
+}
+
+/// Units that can still be won.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Left {
+    /// Also those of paused parts.
+    pub all: u64,
+    /// Without them.
+    pub unpaused: u64,
+}
+
+impl Left {
+    fn at_most(self, units: u64) -> Left {
+        Left { all: self.all.min(units), unpaused: self.unpaused.min(units) }
+    }
+}
+
+fn remembered<T: Copy>(cell: &OnceCell<(u32, T)>, round: u32, find: impl Fn() -> T) -> T {
+    let (own, answer) = *cell.get_or_init(|| (round, find()));
+    if own == round { answer } else { find() }
+}
+
+impl Campaign {
+    /// What can still be won in a round, by whatever choice.
+    pub fn left(&self, round: u32) -> Left {
+        remembered(&self.outlook.left, round, || self.left_with(round, 0, 0))
+    }
+
+    /// What can still be won in a round with the values that `cell` has in some axes. `fixed` has a bit for each of them.
+    pub fn left_with(&self, round: u32, cell: u32, fixed: u32) -> Left {
+        let mut open = self.open_axes(fixed);
+        // The caller may ask for each value of an axis.
+        if self.cells(&self.open_axes(0)) > CELLS {
+            open.clear();
+        }
+        self.add_up(round, cell, fixed, &open, self.available(round))
+    }
+
+    /// The axes that a limit without a person or a stop names, apart from the fixed ones. Those of wider limits come first.
+    fn open_axes(&self, fixed: u32) -> Vec<usize> {
+        let allotment = &self.spec().allotment;
+        let width = |axis: usize| {
+            let limits = self.shared_limits().filter(|(_, limit)| limit.axes().any(|own| own == axis));
+            let is_stopped = self.has_stops() && !allotment.axes()[axis].is_fact();
+            limits.map(|(_, limit)| limit.axes().count()).chain(is_stopped.then_some(usize::MAX)).min()
+        };
+        let mut open: Vec<usize> = (0..allotment.axes().len())
+            .filter(|axis| fixed & 1 << axis == 0 && width(*axis).is_some())
+            .collect();
+        open.sort_by_key(|axis| width(*axis));
+        open
+    }
+
+    fn cells(&self, axes: &[usize]) -> u64 {
+        axes.iter().map(|axis| u64::from(self.spec().allotment.axes()[*axis].len())).product()
+    }
+
+    fn add_up(&self, round: u32, cell: u32, fixed: u32, open: &[usize], most: u64) -> Left {
+        let axes = self.spec().allotment.axes();
+        let is_fixed = |axis: usize| fixed & 1 << axis != 0;
+        let most = most.min(self.available_in(round, cell, is_fixed));
+        let values = (0..axes.len())
+            .filter(|axis| self.has_stops() && is_fixed(*axis))
+            .map(|axis| Some((axis as u8, axes[axis].part_in(cell))));
+        let stop =
+            values.chain([None]).filter_map(|value| Some(self.stop_of_part(Part { round, value })?.0)).max();
+        let mut sum = Left { all: most, unpaused: most };
+        if let Some((axis, rest)) = open.split_first().filter(|_| stop != Some(Stop::Closed)) {
+            sum = Left::default();
+            for (_, part) in axes[*axis].parts() {
+                if sum.unpaused >= most || stop.is_some() && sum.all >= most {
+                    break;
+                }
+                let left = self.add_up(round, cell + part, fixed | 1 << axis, rest, most);
+                sum = Left { all: sum.all + left.all, unpaused: sum.unpaused + left.unpaused };
+            }
+        }
+        match stop {
+            Some(Stop::Closed) => Left::default(),
+            Some(Stop::Paused) => Left { unpaused: 0, ..sum }.at_most(most),
+            None => sum.at_most(most),
+        }
+    }
+
+    /// The first round from this one on that has units, as things are.
+    pub fn first_round_with_units(&self, from: u32) -> Option<u32> {
+        remembered(&self.outlook.next, from, || {
+            let tries = (CELLS / self.cells(&self.open_axes(0))).clamp(8, ROUNDS) as usize;
+            let rounds = (self.first_round_with_room(from)?..)
+                .take_while(|round| self.spec().round_start(*round) != Timestamp::NEVER);
+            rounds.take(tries).find(|round| self.left_with(*round, 0, 0).all > 0)
+        })
+    }
+
+    /// The round for which customers press or wait at this time. Between rounds, it passes over those without units.
+    pub fn round_to_show(&self, now: Timestamp) -> u32 {
+        let round = self.spec().round_to_claim(now);
+        let is_coming = round > self.spec().round_at(now);
+        is_coming.then(|| self.first_round_with_units(round)).flatten().unwrap_or(round)
+    }
+}

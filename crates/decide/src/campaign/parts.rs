@@ -1,0 +1,174 @@
+//! Stores and rounds that an operator has paused or ended.
+
+use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
+
+use dibs_model::{
+    Allotment, Counter, Keys, Shortage, Timestamp, Verdict, allotment::Part, limits::STOPPED_PARTS,
+};
+
+use super::{Campaign, futility::Futility};
+use crate::{
+    encoding::{Encoded, Reader, encode_fields},
+    queue::WaitingClaim,
+};
+
+/// What holds a part. An end is stronger than a pause.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Stop {
+    /// Its claims are refused, and its waitlist waits.
+    Paused,
+    /// It has no units any more.
+    Closed,
+}
+
+#[derive(Default)]
+pub(super) struct Parts {
+    stops: BTreeMap<Part, Stop>,
+}
+
+encode_fields!(Parts { stops });
+
+impl Encoded for Part {
+    fn put(&self, out: &mut Vec<u8>) {
+        (self.round, self.value.unwrap_or((u8::MAX, 0))).put(out);
+    }
+
+    fn read(from: &mut Reader<'_>) -> Option<Part> {
+        let (round, value): (u32, (u8, u32)) = from.read()?;
+        Some(Part { round, value: Some(value).filter(|(axis, _)| *axis != u8::MAX) })
+    }
+}
+
+impl Encoded for Stop {
+    fn put(&self, out: &mut Vec<u8>) {
+        (*self == Stop::Closed).put(out);
+    }
+
+    fn read(from: &mut Reader<'_>) -> Option<Stop> {
+        Some(if from.read()? { Stop::Closed } else { Stop::Paused })
+    }
+}
+
+impl Campaign {
+    /// The parts that are paused or have ended.
+    pub fn stopped_parts(&self) -> impl Iterator<Item = (Part, Stop)> {
+        self.parts.stops.iter().map(|(part, stop)| (*part, *stop))
+    }
+
+    pub(super) fn has_stops(&self) -> bool {
+        !self.parts.stops.is_empty()
+    }
+
+    /// Number of people who wait for a part.
+    pub fn waiting_for(&self, part: Part) -> u64 {
+        self.waiting_in(part).count() as u64
+    }
+
+    fn waiting_in(&self, part: Part) -> impl Iterator<Item = &WaitingClaim> {
+        let is_current = part.round == 0 || part.round == self.round();
+        self.waitlist.iter().filter(move |claim| {
+            is_current && part.value.is_none_or(|value| value == self.value_in(value.0, claim.shape.cell))
+        })
+    }
+
+    /// The value that a cell has in an axis, as a [`Part`] names it.
+    fn value_in(&self, axis: u8, cell: u32) -> (u8, u32) {
+        (axis, self.spec().allotment.axes()[usize::from(axis)].part_in(cell))
+    }
+
+    /// The strongest stop of a part, by itself or by a wider one. Of equal ones, it is that of all rounds.
+    pub(super) fn stop_of_part(&self, part: Part) -> Option<(Stop, Part)> {
+        let wider = [part, Part { value: None, ..part }, Part { round: 0, ..part }];
+        wider
+            .into_iter()
+            .filter_map(|part| Some((*self.parts.stops.get(&part)?, part)))
+            .max_by_key(|(stop, _)| *stop)
+    }
+
+    /// The strongest stop that a claim meets.
+    pub(super) fn stop_of(&self, round: u32, cell: u32) -> Option<(Stop, Part)> {
+        if !self.has_stops() {
+            return None;
+        }
+        let values =
+            (0..).zip(self.spec().allotment.choices()).map(|(axis, _)| Some(self.value_in(axis, cell)));
+        let stops = values.chain([None]).filter_map(|value| self.stop_of_part(Part { round, value }));
+        stops.max_by_key(|(stop, part)| (*stop, part.round == 0))
+    }
+
+    /// The refusal of a claim by its part, or else `shortage`. It names no next round that has ended for the claim.
+    pub(super) fn with_stop(&self, shortage: Option<Verdict>, round: u32, cell: u32) -> Option<Verdict> {
+        let skip_closed = |shortage: Shortage, from: u32| {
+            let mut next = shortage.next_round.max(from);
+            while let Some((Stop::Closed, part)) = self.stop_of(next, cell).filter(|_| next > 0) {
+                next = if part.round == 0 { 0 } else { next + 1 };
+            }
+            let is_coming = shortage.next_round > 0 && self.spec().round_start(next) != Timestamp::NEVER;
+            Shortage { next_round: if is_coming { next } else { 0 }, ..shortage }
+        };
+        match (self.stop_of(round, cell), shortage) {
+            (Some((Stop::Paused, _)), _) => Some(Verdict::Paused),
+            (_, Some(Verdict::LimitReached(full))) => Some(Verdict::LimitReached(skip_closed(full, 0))),
+            (Some((Stop::Closed, part)), shortage) => {
+                let next_round =
+                    if let Some(Verdict::Full(full)) = shortage { full.next_round } else { round + 1 };
+                let counter =
+                    Counter::Part { axis: part.value.map(|(axis, _)| axis), has_round: part.round > 0 };
+                Some(Verdict::Full(skip_closed(Shortage { counter, max: 0, left: 0, next_round }, round + 1)))
+            }
+            (None, Some(Verdict::Full(full))) => Some(Verdict::Full(skip_closed(full, 0))),
+            (None, shortage) => shortage,
+        }
+    }
+
+    /// The part that these keys name at this time.
+    pub fn part(&self, per: &Keys, now: Timestamp) -> Result<Part, Futility> {
+        self.spec().allotment.part(per, self.spec().round_to_claim(now)).map_err(Futility::Keys)
+    }
+
+    pub(super) fn check_stop(
+        &self,
+        per: &Keys,
+        stop: Option<Stop>,
+        now: Timestamp,
+    ) -> Result<Part, Futility> {
+        let part = self.part(per, now)?;
+        let is_full = self.parts.stops.len() >= STOPPED_PARTS && !self.parts.stops.contains_key(&part);
+        match (stop, self.stop_of_part(part)) {
+            (None | Some(Stop::Paused), Some((Stop::Closed, _))) => Err(Futility::Ended),
+            (None, Some((_, wider))) if wider != part => Err(Futility::StillPaused),
+            (Some(_), _)
+                if self.spec().draw_seconds > 0
+                    && self.spec().has_begun(now)
+                    && part.round <= self.spec().round_at(now) =>
+            {
+                Err(Futility::DrawHasBegun)
+            }
+            (Some(_), _) if is_full => Err(Futility::TooManyParts),
+            _ => Ok(part),
+        }
+    }
+
+    /// Returns whether anything has changed.
+    pub(super) fn set_stop(&mut self, per: &Keys, stop: Option<Stop>, now: Timestamp) -> bool {
+        let part = self.part(per, now).expect("it was checked");
+        if stop == Some(Stop::Closed) {
+            let users: Vec<Box<str>> = self.waiting_in(part).map(|claim| claim.user.clone()).collect();
+            for user in users {
+                self.leave_waitlist(&user);
+            }
+        }
+        stop != match stop {
+            Some(stop) => self.parts.stops.insert(part, stop),
+            None => self.parts.stops.remove(&part),
+        }
+    }
+
+    /// Finds the parts again in a new allotment. Those that it lacks are gone.
+    pub(super) fn move_parts(&mut self, before: &Allotment) {
+        let stops = core::mem::take(&mut self.parts.stops).into_iter();
+        let moved =
+            |(part, stop)| Some((self.spec().allotment.part(&before.keys_of_part(part), 1).ok()?, stop));
+        self.parts.stops = stops.filter_map(moved).collect();
+    }
+}

@@ -1,0 +1,112 @@
+//! The recall of all unused coupons. Tills refuse them at once, and each `sweep` cancels a few of them.
+
+use alloc::{boxed::Box, vec::Vec};
+
+use dibs_model::{Canceller, Offset, Rank, Timestamp, Verdict, limits::SWEPT_WINS};
+
+use super::Campaign;
+use crate::{
+    encoding::encode_fields,
+    event::Event,
+    record::Context,
+    winners::{Status, Win},
+};
+
+#[derive(Default)]
+pub(super) struct Recall {
+    /// Empty without a recall.
+    reason: Box<str>,
+    /// [Ordinal](Win::ordinal) of the last win that a `sweep` has looked at.
+    swept: u32,
+    /// Earlier wins that became unused afterwards.
+    again: Vec<Rank>,
+    /// The record of the recall, or of its latest `sweep`.
+    offset: Offset,
+}
+
+encode_fields!(Recall { reason, swept, again, offset });
+
+impl Win<'_> {
+    /// Whether it is an unused coupon or a reservation.
+    pub fn is_unused(&self) -> bool {
+        matches!(self.status, Status::Won | Status::Reserved)
+    }
+}
+
+impl Campaign {
+    /// Why the coupons were recalled. `None` if they were not.
+    pub fn recall_reason(&self) -> Option<&str> {
+        Some(&*self.recall.reason).filter(|reason| !reason.is_empty())
+    }
+
+    /// Whether the recall has cancelled this win, or will. One that the shop's table has as used stays.
+    pub fn is_recalled(&self, win: &Win<'_>) -> bool {
+        let is_coming = || win.ordinal > self.recall.swept || self.recall.again.contains(&win.rank);
+        self.recall_reason().is_some()
+            && (self
+                .cancellation(win.rank)
+                .is_some_and(|cancellation| cancellation.by == Some(Canceller::Recall))
+                || win.is_unused() && is_coming())
+    }
+
+    /// Number of people from whom a recall would take only a place on the waitlist.
+    pub fn waiting_without_unused_win(&self) -> u64 {
+        self.waiting_users().filter(|user| !self.wins_of(user).any(|win| win.is_unused())).count() as u64
+    }
+
+    /// Number of wins that the recall has yet to look at, or that the shop's table has yet to withdraw.
+    pub fn wins_to_recall(&self) -> u64 {
+        self.recall_reason().map_or(0, |_| self.unswept() + self.withdrawal_count() as u64)
+    }
+
+    /// Whether Dibs must append a `sweep`. The ledger has all records before `issued`. Other campaigns share its issuer, so each
+    /// `sweep` waits until the last one is written.
+    pub fn is_due_to_sweep(&self, issued: Offset) -> bool {
+        self.next_sweep() != Timestamp::NEVER
+            && self.recall.offset < issued
+            && self.withdrawal_count() < SWEPT_WINS
+    }
+
+    /// Nothing is cancelled before a `settle`, because a `redeem` may be lost.
+    pub(super) fn next_sweep(&self) -> Timestamp {
+        let is_due = self.recall_reason().is_some() && self.unswept() > 0 && !self.awaits_settlement();
+        if is_due { Timestamp(0) } else { Timestamp::NEVER }
+    }
+
+    fn unswept(&self) -> u64 {
+        u64::from(self.win_count() - self.recall.swept) + self.recall.again.len() as u64
+    }
+
+    /// Returns whether the recall is new.
+    pub(super) fn begin_recall(&mut self, reason: &str, offset: Offset) -> bool {
+        let is_new = self.recall_reason().is_none();
+        if is_new {
+            self.recall = Recall { reason: reason.into(), offset, ..Recall::default() };
+        }
+        is_new
+    }
+
+    pub(super) fn sweep(&mut self, context: Context<'_>, emit: &mut impl FnMut(Event)) -> Verdict {
+        for _ in 0..SWEPT_WINS {
+            if self.next_sweep() == Timestamp::NEVER {
+                break;
+            }
+            self.recall.offset = context.offset;
+            let rank = self.recall.again.pop().unwrap_or_else(|| {
+                self.recall.swept += 1;
+                self.winners.nth(self.recall.swept).expect("it was due").rank
+            });
+            if self.winners.get(rank).is_some_and(|win| win.is_unused()) {
+                self.withdraw(context, rank, (Status::Cancelled, Some(Canceller::Recall)), emit);
+            }
+        }
+        Verdict::Done
+    }
+
+    /// Notes that a coupon is unused again.
+    pub(super) fn recall_if_swept(&mut self, rank: Rank) {
+        if self.winners.get(rank).is_some_and(|win| win.ordinal <= self.recall.swept) {
+            self.recall.again.push(rank);
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! Parts, reductions and corrections in the twin. It knows cells only by their names.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dibs_model::{Brake, Command, Keys, Setting, SpecChange, campaign::Value as SettingValue};
+use serde_json::{Value, json};
+
+use super::{Asked, Twin, keys_of, max_of, time_keys};
+
+type Values = BTreeMap<String, String>;
+
+fn is_within(part: &Keys, values: &Values) -> bool {
+    part.iter().all(|(name, value)| values.get(name).is_some_and(|own| own == value))
+}
+
+impl Twin {
+    /// Whether the parts that have these values have ended. `None` if none of them is stopped.
+    pub(super) fn stop(&self, values: &Values) -> Option<bool> {
+        self.stops.iter().filter(|(part, _)| is_within(part, values)).map(|(_, has_ended)| *has_ended).max()
+    }
+
+    pub(super) fn round_to_claim(&self) -> i64 {
+        let is_between = self.begun() == 0 || self.now >= self.round_end(self.begun());
+        self.begun() + i64::from(is_between && self.number("/campaign_rounds/count") > 0)
+    }
+
+    pub(super) fn brake(&mut self, brake: &Brake) -> &'static str {
+        let (per, has_ended) = match brake {
+            Brake::Reduce { units, per } => {
+                let verdict = self.restock(-(*units as i64), per);
+                self.reached.extend((verdict == "restocked").then_some("a reduction"));
+                return if verdict == "restocked" { "done" } else { verdict };
+            }
+            Brake::PausePart { per } => (per, Some(false)),
+            Brake::ClosePart { per } => (per, Some(true)),
+            Brake::ResumePart { per } => (per, None),
+            _ => unreachable!("the other twin has it"),
+        };
+        let rounds = self.round_to_claim().max(1)..=self.number("/campaign_rounds/count");
+        let values: Values = per.iter().map(|(name, value)| (name.into(), value.into())).collect();
+        match has_ended {
+            _ if self.is_over() => return "closed",
+            _ if per.get("round").is_some_and(|round| !rounds.contains(&round.parse().unwrap())) => {
+                return "invalid_wish";
+            }
+            None | Some(false) if self.stop(&values) == Some(true) => return "closed",
+            None if self.stops.keys().any(|part| part != per && is_within(part, &values)) => {
+                return "conflict";
+            }
+            None => _ = self.stops.remove(per),
+            Some(has_ended) => _ = self.stops.insert(per.clone(), has_ended),
+        }
+        if has_ended == Some(true) {
+            self.reached.insert("an ended part");
+            for asked in self.waitlist.extract_if(.., |asked| is_within(per, &asked.keys)) {
+                self.left.push(asked);
+            }
+        }
+        self.serve();
+        "done"
+    }
+
+    /// Whether the stock and each limit that has only these keys have so many free units.
+    pub(super) fn can_lose(&self, units: u64, keys: &Values) -> bool {
+        let asked = Asked { keys: keys.clone(), key: String::new(), quantity: units, number: 0 };
+        let limits = self.limits();
+        let mut lowered =
+            limits.iter().filter(|(_, limit)| keys_of(limit).iter().all(|key| keys.contains_key(*key)));
+        lowered.all(|(_, limit)| {
+            let (max, used, _) = self.counter(limit, &asked);
+            used + units <= max && (units < max || !keys_of(limit).is_empty())
+        })
+    }
+
+    pub(super) fn correct(&mut self, change: &SpecChange) -> &'static str {
+        let mut changed = self.create.clone();
+        for (setting, value) in change.values() {
+            let SettingValue::Text(json) = value else { unreachable!("it is JSON") };
+            changed[if *setting == Setting::Choices { "campaign_choices" } else { "campaign_limits" }] =
+                json.parse().unwrap();
+        }
+        if self.is_over() {
+            return "closed";
+        }
+        if Command::decode(changed.to_string().as_bytes()).is_err() || !self.keeps_the_past(&changed) {
+            return "conflict";
+        }
+        self.reached.extend((changed != self.create && !self.wins.is_empty()).then_some("a correction"));
+        self.create = changed;
+        self.serve();
+        "done"
+    }
+
+    fn keeps_the_past(&self, changed: &Value) -> bool {
+        let list = |json: &Value| json.as_array().unwrap().clone();
+        let (old, new) = (list(&self.create["campaign_limits"]), list(&changed["campaign_limits"]));
+        let facts = |limits: &[Value]| {
+            BTreeSet::from_iter(
+                limits
+                    .iter()
+                    .flat_map(keys_of)
+                    .filter(|key| ["device", "card", "region"].contains(key))
+                    .map(String::from),
+            )
+        };
+        let values = |name: &str| list(&self.create["campaign_choices"][name]);
+        let mut claims = Vec::new();
+        for round in self.begun().min(1)..=self.begun() {
+            for (store, item) in values("store")
+                .iter()
+                .flat_map(|store| values("item").into_iter().map(move |item| (store, item)))
+            {
+                for region in [json!("north"), json!("south")] {
+                    let chosen = [
+                        ("store", store),
+                        ("item", &item),
+                        ("region", &region),
+                        ("user", &region),
+                        ("device", &region),
+                        ("card", &region),
+                    ];
+                    claims.push(Values::from_iter(
+                        chosen
+                            .map(|(name, value)| (name.into(), value.as_str().unwrap().into()))
+                            .into_iter()
+                            .chain(time_keys(round)),
+                    ));
+                }
+            }
+        }
+        let is_kept = |(old, new): (&Value, &Value)| {
+            (keys_of(old), &old["counts"]) == (keys_of(new), &new["counts"])
+                && claims.iter().all(|claim| max_of(old, claim) == max_of(new, claim))
+        };
+        ["store", "item"].iter().all(|name| {
+            values(name).iter().all(|value| list(&changed["campaign_choices"][name]).contains(value))
+        }) && (old.len(), facts(&old)) == (new.len(), facts(&new))
+            && old.iter().zip(&new).all(is_kept)
+    }
+}

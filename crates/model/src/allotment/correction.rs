@@ -1,0 +1,174 @@
+//! Compares an allotment with the one that it replaces after the opening, and writes limits that keep the past.
+
+use alloc::{string::ToString, vec::Vec};
+
+use serde_json::{Map, Value as Json, json};
+
+use super::{
+    Allotment, Axis, Limit,
+    limit::{BY, Max, OTHERS},
+};
+use crate::limits;
+
+/// Most steps of the comparison of two limits. Beyond it, they count as different.
+const STEPS: u32 = 2_000_000;
+
+impl Allotment {
+    /// The cell with the values that a cell has in `before`. `None` if one of them is missing here.
+    pub fn cell_from(&self, before: &Allotment, cell: u32) -> Option<u32> {
+        self.cell_with(before, cell, 0..before.axes.len())
+    }
+
+    /// Like [`Allotment::cell_from`], for these axes of `before` only.
+    pub fn cell_with(&self, before: &Allotment, cell: u32, axes: impl Iterator<Item = usize>) -> Option<u32> {
+        let part = |old: &Axis| {
+            self.axes.iter().find(|axis| axis.name() == old.name())?.part(Some(old.value_in(cell))).ok()
+        };
+        axes.map(|index| part(&before.axes[index])).sum()
+    }
+
+    /// Whether it has the same choices, with at least the same values.
+    pub(crate) fn has_choices_of(&self, before: &Allotment) -> bool {
+        self.choices().count() == before.choices().count()
+            && self.choices().zip(before.choices()).all(includes)
+    }
+
+    /// Whether each claim that was possible in the first `begun` rounds meets the same limits.
+    pub(crate) fn has_limits_of(&self, before: &Allotment, begun: u32) -> bool {
+        self.has_keys_of(before)
+            && self.is_plain() == before.is_plain()
+            && self.limits.len() >= before.limits.len()
+            && (0..self.limits.len()).all(|index| self.keeps_limit(before, index, begun))
+    }
+
+    fn has_keys_of(&self, before: &Allotment) -> bool {
+        self.persons == before.persons
+            && self.axes.len() == before.axes.len()
+            && self.axes.iter().zip(&before.axes).all(includes)
+    }
+
+    fn keeps_limit(&self, before: &Allotment, index: usize, begun: u32) -> bool {
+        let (new, old) = (&self.limits[index], before.limits.get(index));
+        let counts_alike = |old: &Limit| {
+            (old.per(), old.counts_wins) == (new.per(), new.counts_wins)
+                && (1..=begun).all(|round| old.slot(round) == new.slot(round))
+        };
+        let unlimited = Max::Number(limits::STOCK as u32);
+        let mut comparison = Comparison {
+            sides: [before, self],
+            slots: new.slot(begun),
+            slot: None,
+            values: before.axes.iter().map(|_| None).collect(),
+            steps: 0,
+        };
+        old.is_none_or(counts_alike) && comparison.is_same([old.map_or(&unlimited, |old| &old.max), &new.max])
+    }
+
+    /// Its limits as JSON, in which the first `begun` rounds have the maximums of `before`. A limit that counts by no round or period
+    /// stays as it is. `None` if the keys differ, or if no limit has a later round or period in which to change.
+    pub fn limits_from_next_round(&self, before: &Allotment, begun: u32) -> Option<Json> {
+        let mut all: Json = serde_json::from_str(&self.texts[2]).ok().filter(|_| self.has_keys_of(before))?;
+        let rounds = self.rounds.as_ref()?;
+        for (index, limit) in
+            self.limits.iter().enumerate().filter(|(index, _)| !self.keeps_limit(before, *index, begun))
+        {
+            let period = limit.per().iter().find(|key| rounds.period(key).is_some())?;
+            let (past, last) = (limit.slot(begun), limit.slot(rounds.count()));
+            let old = |slot| {
+                before.limits.get(index).map_or(json!(limits::STOCK), |old| written(&old.max, before, slot))
+            };
+            let others = Some(written(&limit.max, self, last)).filter(|_| past < last)?;
+            let (mut max, mut bytes) = (Map::new(), 0);
+            for slot in 1..=if limit.max.depends_on_time() { last } else { past } {
+                let own = if slot <= past { old(slot) } else { written(&limit.max, self, slot) };
+                if own != others {
+                    bytes = Some(bytes + own.to_string().len())
+                        .filter(|bytes| *bytes <= limits::ALLOTMENT_BYTES)?;
+                    max.insert(slot.to_string(), own);
+                }
+            }
+            max.extend([(BY.into(), json!(period)), (OTHERS.into(), others)]);
+            all[index]["max"] = max.into();
+        }
+        Some(all)
+    }
+}
+
+fn includes((new, old): (&Axis, &Axis)) -> bool {
+    (new.name(), new.is_fact()) == (old.name(), old.is_fact())
+        && old.parts().all(|(value, _)| new.index_of(value).is_some())
+}
+
+/// The maximums of one slot as JSON.
+fn written(max: &Max, allotment: &Allotment, slot: u32) -> Json {
+    match max {
+        Max::Number(number) => json!(number),
+        Max::ByValue { axis: None, values, others } => {
+            written(values.get(&slot).unwrap_or(others), allotment, slot)
+        }
+        Max::ByValue { axis: Some(digit), values, others } => {
+            let axis = &allotment.axes[digit.axis];
+            let named = values.iter().map(|(index, max)| (axis.value_in(index * digit.stride), max));
+            let entries =
+                named.chain([(OTHERS, &**others)]).map(|(name, max)| (name, written(max, allotment, slot)));
+            entries.chain([(BY, json!(axis.name()))]).collect()
+        }
+    }
+}
+
+/// Compares two maximums for the slots that have begun and the values that were there. It tries each value of a key only where a
+/// maximum depends on it.
+struct Comparison<'a> {
+    /// Before and after. Their axes have the same order.
+    sides: [&'a Allotment; 2],
+    slots: u32,
+    slot: Option<u32>,
+    /// The value that is being tried for each axis.
+    values: Vec<Option<&'a str>>,
+    steps: u32,
+}
+
+/// How far the values that are being tried determine a maximum.
+enum Lookup {
+    Found(u32),
+    NeedsSlot,
+    NeedsAxis(usize),
+}
+
+impl Comparison<'_> {
+    fn is_same(&mut self, maxes: [&Max; 2]) -> bool {
+        self.steps += 1;
+        match [0, 1].map(|side| self.look_up(maxes[side], self.sides[side])) {
+            _ if self.steps > STEPS => false,
+            [Lookup::Found(before), Lookup::Found(after)] => before == after,
+            [Lookup::NeedsAxis(axis), _] | [_, Lookup::NeedsAxis(axis)] => {
+                let is_same = self.sides[0].axes[axis].parts().all(|(value, _)| {
+                    self.values[axis] = Some(value);
+                    self.is_same(maxes)
+                });
+                self.values[axis] = None;
+                is_same
+            }
+            _ => {
+                let is_same = (1..=self.slots).all(|slot| {
+                    self.slot = Some(slot);
+                    self.is_same(maxes)
+                });
+                self.slot = None;
+                is_same
+            }
+        }
+    }
+
+    fn look_up(&self, max: &Max, allotment: &Allotment) -> Lookup {
+        let (axis, values, others) = match max {
+            Max::Number(number) => return Lookup::Found(*number),
+            Max::ByValue { axis, values, others } => (axis, values, others),
+        };
+        let axis = axis.map(|digit| digit.axis);
+        match axis.map_or(self.slot, |axis| allotment.axes[axis].index_of(self.values[axis]?)) {
+            Some(index) => self.look_up(values.get(&index).unwrap_or(others), allotment),
+            None => axis.map_or(Lookup::NeedsSlot, Lookup::NeedsAxis),
+        }
+    }
+}

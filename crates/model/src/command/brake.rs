@@ -1,0 +1,57 @@
+//! The ways to correct a campaign that runs (docs/decisions/0041).
+
+use alloc::boxed::Box;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Keys, ids::check_text, limits};
+
+/// What a `brake` does. Its JSON is a format of the log.
+///
+/// A *part* is one value of a choice, one round, or that value in that round.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "brake", rename_all = "snake_case")]
+pub enum Brake {
+    /// Refuses new redemptions.
+    StopRedemptions,
+    /// Accepts them again.
+    ResumeRedemptions,
+    /// Closes the campaign, and cancels all unused coupons and reservations.
+    Recall {
+        /// What customers and tills are told.
+        reason: Box<str>,
+    },
+    /// Refuses the claims for a part until it is resumed.
+    PausePart {
+        /// The part.
+        per: Keys,
+    },
+    /// Ends the pause of a part.
+    ResumePart {
+        /// The part.
+        per: Keys,
+    },
+    /// Ends a part for good. Its coupons stay.
+    ClosePart {
+        /// The part.
+        per: Keys,
+    },
+    /// Takes free units out of the stock. It is the opposite of a `restock`.
+    Reduce {
+        /// At least 1.
+        units: u64,
+        /// As in `restock`.
+        per: Keys,
+    },
+}
+
+impl Brake {
+    /// Whether its values are within their limits.
+    pub fn is_valid(&self) -> bool {
+        match self {
+            Brake::Recall { reason } => check_text("reason", reason, limits::REASON_BYTES).is_ok(),
+            Brake::Reduce { units, .. } => (1..=limits::STOCK).contains(units),
+            _ => true,
+        }
+    }
+}
