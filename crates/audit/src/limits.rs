@@ -34,7 +34,7 @@ impl Recount {
         // A recovered win can have terms that the definition does not know.
         let Ok(cell) = allotment.cell(&terms.choice, &terms.facts) else { return beyond };
         for (index, limit) in (0..).zip(allotment.limits()) {
-            let counter @ (_, slot, cell) = (index, limit.slot(campaign.round_of(win)), limit.cell(cell));
+            let counter = (index, limit.slot(campaign.round_of(win)), limit.cell(cell));
             let persons: Option<Vec<u32>> =
                 limit.persons().iter().map(|fact| campaign.person_of(win, *fact)).collect();
             let Some(persons) = persons else { continue };
@@ -44,9 +44,7 @@ impl Recount {
                 limit.amount(terms.quantity).into(),
             );
             *used += amount;
-            let excess = used
-                .saturating_sub(u64::from(limit.max(slot, cell)) + campaign.restocked_for(counter))
-                .min(amount);
+            let excess = used.saturating_sub(campaign.max_of(counter)).min(amount);
             if limit.is_personal() {
                 beyond.personal |= excess > 0;
             } else {

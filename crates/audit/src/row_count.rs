@@ -80,9 +80,9 @@ impl RowCount {
                 lacks_person = true;
                 continue;
             };
-            let counter @ (_, slot, cell) = (index, limit.slot(terms.round.unwrap_or(0)), limit.cell(cell));
+            let counter = (index, limit.slot(terms.round.unwrap_or(0)), limit.cell(cell));
             let key = CounterKey { counter, user: limit.names_user().then(|| row.user.clone()), persons };
-            let max = u64::from(limit.max(slot, cell)) + campaign.restocked_for(counter);
+            let max = campaign.max_of(counter);
             if exceeds(self.of_limits.entry(key).or_default(), limit.amount(terms.quantity), max) {
                 exceeded.push(format!("the limit per {}", limit.per().join(" and ")));
             }

@@ -110,6 +110,7 @@ impl Erasure {
             }
             Command::Restock { key, .. }
             | Command::Change { key, .. }
+            | Command::Brake { key, .. }
             | Command::Pause { key }
             | Command::Resume { key }
             | Command::Close { key } => {

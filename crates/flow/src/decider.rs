@@ -251,7 +251,7 @@ impl Decider {
         self.checked = now;
         self.declare_checkout();
         let state = self.partition.state();
-        for (id, command) in due_commands(&state, now) {
+        for (id, command) in due_commands(&state, now, self.partition.issuance.next_offset()) {
             // A failed append is repeated at the next check.
             if self.partition.intake().send(id.as_str(), &command).is_ok() {
                 self.sent = Some((id.clone(), command, Instant::now()));
@@ -312,6 +312,7 @@ impl Decider {
             }
             Command::End => !campaign.has_ended(),
             Command::Close { .. } => !campaign.is_closed(),
+            Command::Sweep => campaign.is_due_to_sweep(self.partition.issuance.next_offset()),
             Command::Remind => campaign.is_due_to_remind(self.checked),
             _ => campaign.is_due_to_open(self.checked) || campaign.is_behind(self.checked),
         };

@@ -1,7 +1,7 @@
-//! The commands that time makes due: `open`, `end`, `close`, `remind` and `expire`.
+//! The commands that time makes due: `open`, `end`, `close`, `remind`, `sweep` and `expire`.
 
 use dibs_decide::State;
-use dibs_model::{CampaignId, Command, Timestamp};
+use dibs_model::{CampaignId, Command, Offset, Timestamp};
 
 /// Most campaigns that get due commands at once. After a long pause of the server, there can be many.
 const CAMPAIGNS: usize = 1_000;
@@ -9,9 +9,11 @@ const CAMPAIGNS: usize = 1_000;
 const RESERVATIONS: usize = 1_000;
 
 /// The commands that are due at this time, in the order in which they must be appended. The log's time decides their effect.
+/// The ledger has all records before `issued`.
 pub(crate) fn due_commands(
     state: &State,
     now: Timestamp,
+    issued: Offset,
 ) -> impl Iterator<Item = (&CampaignId, Command<'static>)> {
     state.due(now).take(CAMPAIGNS).flat_map(move |campaign| {
         let changes = [
@@ -20,6 +22,7 @@ pub(crate) fn due_commands(
             // Before `expire`, which would give the unit to the waitlist.
             (campaign.is_due_to_close(now), Command::Close { key: "".into() }),
             (campaign.is_due_to_remind(now), Command::Remind),
+            (campaign.is_due_to_sweep(issued), Command::Sweep),
         ];
         let changes = changes.into_iter().filter(|(is_due, _)| *is_due).map(|(_, command)| command);
         let expired =

@@ -489,7 +489,7 @@ impl Partition {
     /// Sends the commands that are due at this time, until none is left. The decider does the same, but only now and then.
     pub async fn finish_due(&self, now: Timestamp) -> Result<(), CommandError> {
         loop {
-            let due: Vec<_> = due_commands(&self.state(), now)
+            let due: Vec<_> = due_commands(&self.state(), now, self.issuance.next_offset())
                 .take(DUE_IN_FLIGHT)
                 .map(|(id, command)| (id.clone(), command))
                 .collect();

@@ -232,6 +232,11 @@ fn campaign_events(campaign: &Campaign) -> impl Iterator<Item = EventKind> {
             (campaign.available(campaign.round()) == 0).then_some(EventKind::SoldOut),
         ),
         Some(ChangeKind::Close) => (Some(EventKind::Closed), None),
+        Some(ChangeKind::Recall) => {
+            let closes = campaign.changes().rev().nth(1).map(|close| close.offset)
+                == change.map(|recall| recall.offset);
+            (Some(if closes { EventKind::Closed } else { EventKind::Changed }), None)
+        }
         Some(ChangeKind::End) => {
             // Older versions did not record ends. After an upgrade, those of last year are no news.
             let is_news = change.is_some_and(|c| c.at < campaign.spec().ends_at().plus_days(NEWS_DAYS));

@@ -67,8 +67,12 @@ impl Flow {
         let listed =
             listed.map(|axis| (axis.name(), fact(axis.name()).and_then(|given| listed_value(axis, given))));
         let persons = allotment.persons().iter().map(|name| &**name);
-        let hashed =
-            persons.map(|name| (name, fact(name).and_then(|given| self.hash_of(campaign, name, given))));
+        let hashed = persons.map(|name| {
+            (
+                name,
+                fact(name).and_then(|given| self.hash_of(campaign, name, &person(allotment, name, given)?)),
+            )
+        });
         let facts = listed
             .chain(hashed)
             .map(|(name, value)| Ok((name, value.ok_or_else(|| unfit(name, fact(name)))?)));
@@ -78,13 +82,17 @@ impl Flow {
     }
 
     /// Differs between campaigns, so that nobody can follow a person through the log. `None` for an empty value.
-    fn hash_of(&self, campaign: &str, name: &str, value: &Value) -> Option<Box<str>> {
-        let text = text_of(value)?;
-        let spelling = Spelling::new(&text);
-        let subject =
-            [campaign, name, Some(spelling.canonical()).filter(|text| !text.is_empty())?].join("\0");
+    fn hash_of(&self, campaign: &str, name: &str, value: &str) -> Option<Box<str>> {
+        let subject = [campaign, name, Some(value).filter(|text| !text.is_empty())?].join("\0");
         Some(BASE64URL_NOPAD.encode(&self.secret.derive("dibs fact 1", &subject)[..HASH_BYTES]).into())
     }
+}
+
+/// The one spelling of a fact that identifies a person.
+fn person(allotment: &Allotment, name: &str, value: &Value) -> Option<String> {
+    let text = Spelling::new(&text_of(value)?).canonical().to_owned();
+    let declared = allotment.conditions().iter().find(|condition| condition.fact() == name);
+    declared.and_then(Condition::identifier).map_or(Some(text.clone()), |kind| kind.canonical(&text))
 }
 
 fn unfit(fact: &str, value: Option<&Value>) -> Unfit {
@@ -153,11 +161,58 @@ mod tests {
 
     use super::*;
 
-    fn passes(condition: &Value, fact: &Value) -> bool {
+    fn requiring(condition: &Value) -> CampaignSpec {
         let mut values = CampaignSpec::new("t", 1).values();
         values.insert(Setting::Require, SettingValue::json(&json!({ "fact": condition })));
-        let spec = CampaignSpec::from_values(RULES, values).unwrap();
-        spec.allotment.conditions()[0].accepts(Some(&readings(fact)))
+        CampaignSpec::from_values(RULES, values).unwrap()
+    }
+
+    fn passes(condition: &Value, fact: &Value) -> bool {
+        requiring(condition).allotment.conditions()[0].accepts(Some(&readings(fact)))
+    }
+
+    #[test]
+    fn the_spellings_of_an_address_or_a_number_are_one_person() {
+        let emails = json!([
+            ["kim.lee@gmail.com", "KimLee@Gmail.com ", "k.i.m.lee+2@googlemail.com", "kimlee@gmail.com."],
+            ["kim.lee@naver.com", "Kim.Lee+event@NAVER.com"],
+            ["kimlee@naver.com"],
+        ]);
+        let phones = json!([
+            [
+                "010-1234-5678",
+                "01012345678",
+                "+82 10-1234-5678",
+                "+82 (0)10 1234 5678",
+                "+82-010-1234-5678",
+                "0082 10 1234 5678",
+                "821012345678",
+                1_012_345_678,
+                "(+82) 10.1234.5678"
+            ],
+            ["010-1234-5679"],
+            ["+1 (101) 234-5678", "001 101 234 5678"],
+        ]);
+        for (kind, people) in
+            [(json!({"is": "email"}), emails), (json!({"is": "phone", "calling_code": 82}), phones)]
+        {
+            let spec = requiring(&kind);
+            let mut seen = Vec::new();
+            for spellings in people.as_array().unwrap().iter().map(|all| all.as_array().unwrap()) {
+                let one = person(&spec.allotment, "fact", &spellings[0]);
+                for spelling in spellings {
+                    assert!(
+                        passes(&kind, spelling) && person(&spec.allotment, "fact", spelling) == one,
+                        "{spelling}"
+                    );
+                }
+                assert!(one.is_some() && !seen.contains(&one), "{one:?}");
+                seen.push(one);
+            }
+            for wrong in ["", "kim", "@naver.com", "kim@", "a@b@c.com", "010-1234-56xx", "119"] {
+                assert!(!passes(&kind, &json!(wrong)), "{wrong}");
+            }
+        }
     }
 
     /// Each value is followed by the ways in which logins write it.
