@@ -10,6 +10,7 @@ use serde_with::skip_serializing_none;
 
 use crate::{
     Time,
+    brakes::{Recalled, StoppedPart},
     journal::Difference,
     schema::identifier,
     settings::{NewSettings, ShownSettings},
@@ -63,8 +64,15 @@ pub struct Campaign {
     pub next_opening: Option<NextOpening>,
     /// True if the campaign is sold out as a whole, or has closed with all coupons won. Otherwise absent.
     pub all_taken: Option<bool>,
+    /// True while staff have stopped the redemptions. Otherwise absent.
+    pub redemptions_stopped: Option<bool>,
+    /// Only after a recall.
+    pub recall: Option<Recalled>,
+    /// The values of choices and the rounds that are paused or have ended. Absent if there are none.
+    pub stopped_parts: Option<Vec<StoppedPart>>,
     /// Only for staff: how each setting can change now. `only_more`: an end can become later, a number larger, and `data` can get more
-    /// fields. `not_now`: the state of the campaign fixes it. `never`: it is fixed from the creation on.
+    /// fields. `from_next_round`: choices can get more values, and rounds and limits can change from the next round on.
+    /// `not_now`: the state of the campaign fixes it. `never`: it is fixed from the creation on.
     pub can_change: Option<BTreeMap<String, Leeway>>,
     /// Only in a campaign with a draw.
     pub draw: Option<Draw>,
@@ -79,7 +87,7 @@ pub struct Campaign {
 
 names! {
     /// How a setting can change.
-    Leeway { Freely = "freely", OnlyMore = "only_more", NotNow = "not_now", Never = "never" }
+    Leeway { Freely = "freely", OnlyMore = "only_more", FromNextRound = "from_next_round", NotNow = "not_now", Never = "never" }
 }
 
 /// A time from which claims can win again.
@@ -331,6 +339,9 @@ pub struct Choices {
     pub choices: BTreeMap<String, Vec<String>>,
     /// Those values that have no unit left, whatever else is chosen.
     pub sold_out: BTreeMap<String, Vec<String>>,
+    /// Those of `sold_out` that are only paused. Absent if there are none.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub paused: BTreeMap<String, Vec<String>>,
     /// For each choice, the units that each value can still get, in the order of `choices`.
     pub remaining: BTreeMap<String, Vec<u64>>,
     /// The names of all choices, in the order in which a page asks for them.

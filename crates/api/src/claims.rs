@@ -125,6 +125,14 @@ pub struct WinDetails {
     pub valid_until: Option<Time>,
     /// True if the coupon is unused and `valid_until` has passed. Its `state` stays `won`.
     pub has_ended: Option<bool>,
+    /// Time from which the coupon can be redeemed. Absent if it can be at once.
+    pub valid_from: Option<Time>,
+    /// True if the coupon is unused, and `valid_from` has yet to come.
+    pub not_yet_valid: Option<bool>,
+    /// True if the coupon is unused, and staff have stopped the redemptions.
+    pub redemptions_stopped: Option<bool>,
+    /// Present if the win is recalled. It cannot be used, even if its `state` is not `cancelled` yet.
+    pub recall_reason: Option<String>,
     /// True if the coupon is unused, and `max_redemptions` leaves no room for it.
     pub exceeds_redemptions: Option<bool>,
     /// The `data` of the campaign. Absent if it has none.

@@ -22,7 +22,7 @@ pub struct Difference {
 
 /// What a write does.
 #[skip_serializing_none]
-#[derive(Serialize, JsonSchema)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Trial {
     /// Such as `restock`, `page` or `revoke_key`. Later versions can add names.
     pub action: String,
@@ -32,6 +32,8 @@ pub struct Trial {
     pub subject: Option<String>,
     /// Number of units, codes, records, sagas or wins.
     pub count: Option<u64>,
+    /// For a brake: number of people who have a coupon or a place on the waitlist that it concerns.
+    pub people: Option<u64>,
     /// The fields that get another value.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<Difference>,
@@ -108,9 +110,9 @@ pub struct CampaignChange {
     /// Who made it.
     #[serde(flatten)]
     pub signature: Signature,
-    /// For `restock`: number of added coupons. For `recover`: number of wins. For `settle`: coupons that stay unsold.
+    /// For `restock`: number of added coupons. For `reduce`: of removed ones. For `recover`: number of wins. For `settle`: coupons that stay unsold.
     pub units: Option<u64>,
-    /// For `restock`: the keys that it has named.
+    /// For `restock`, `reduce` and a part: the keys that it has named.
     pub per: Option<BTreeMap<String, String>>,
     /// For `codes`: number of imported codes after this change.
     pub imported: Option<u64>,
@@ -140,7 +142,7 @@ impl CampaignChange {
     }
 }
 
-const CHANGES: [&str; 18] = [
+const CHANGES: [&str; 25] = [
     "create",
     "open",
     "sold_out",
@@ -156,6 +158,13 @@ const CHANGES: [&str; 18] = [
     "set_aside",
     "recover",
     "settle",
+    "stop_redemptions",
+    "resume_redemptions",
+    "recall",
+    "pause_part",
+    "resume_part",
+    "close_part",
+    "reduce",
     "page",
     "unredeem",
     "cancel",
@@ -197,6 +206,13 @@ const ACTIONS: &[&str] = &[
     "set_aside",
     "recover",
     "settle",
+    "stop_redemptions",
+    "resume_redemptions",
+    "recall",
+    "pause_part",
+    "resume_part",
+    "close_part",
+    "reduce",
     "change",
     "draw",
     "retry_events",

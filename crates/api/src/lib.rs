@@ -31,6 +31,7 @@ macro_rules! names {
     };
 }
 
+pub mod brakes;
 pub mod campaigns;
 pub mod claims;
 pub mod codes;
@@ -51,4 +52,4 @@ pub mod settings;
 mod time;
 
 pub use page::Page;
-pub use time::Time;
+pub use time::{Time, zone};

@@ -71,6 +71,10 @@ pub struct StatementValue {
     pub can_win_again: Option<bool>,
     /// `coupon_end`: days after the win, if that comes before `at`.
     pub days: Option<u32>,
+    /// `coupon_end`: the zone whose days `days` counts, with the day of the win as the first.
+    pub valid_zone: Option<String>,
+    /// `coupon_end`: the time before which no coupon can be used.
+    pub valid_from: Option<Time>,
     /// `coupon_end`, `hold`: true if it ends with its round.
     pub ends_with_round: Option<bool>,
 }

@@ -139,6 +139,14 @@ problem_types! {
     NotRedeemed("not_redeemed", 409, "The coupon is not in use")
     /// The coupon could be redeemed until `valid_until`.
     CouponExpired("coupon_expired", 410, "The coupon is no longer valid")
+    /// The coupon can be redeemed from `valid_from` on.
+    NotYetValid("not_yet_valid", 409, "The coupon cannot be used yet")
+    /// Staff have stopped the redemptions of the campaign. The coupon stays valid.
+    RedemptionsStopped("redemptions_stopped", 423, "Coupons of this campaign cannot be used at the moment")
+    /// Staff have recalled the coupons of the campaign. `recall_reason` says why.
+    Recalled("recalled", 410, "The coupon was recalled")
+    /// The request cannot have its effect in the state of the campaign. `detail` says what can.
+    NoEffect("no_effect", 409, "This would not have its effect")
     /// The campaign has no `draw_seconds`, or another seed was drawn already.
     NoDraw("no_draw", 409, "There is nothing to draw")
     /// A draw is due, and its result must not change any more.
@@ -231,6 +239,10 @@ pub struct Problem {
     pub store: Option<String>,
     /// With `coupon_expired`: the end of the coupon.
     pub valid_until: Option<Time>,
+    /// With `not_yet_valid`: the time from which the coupon can be used.
+    pub valid_from: Option<Time>,
+    /// With `recalled`: why.
+    pub recall_reason: Option<String>,
     /// With `ambiguous_code` or `codes_in_use`: the campaigns that have the code.
     pub campaigns: Option<Vec<String>>,
     /// With `wins_may_be_missing`: most wins that the log can lack.

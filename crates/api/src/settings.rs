@@ -3,7 +3,7 @@
 use std::{borrow::Cow, collections::BTreeMap};
 
 use dibs_model::{
-    Setting, Timestamp,
+    Setting, Timestamp, Zone,
     campaign::{self, Fallback, Kind},
     limits,
 };
@@ -139,6 +139,7 @@ pub fn json_of(setting: Setting, value: campaign::Value) -> Value {
     match value {
         campaign::Value::Time(Timestamp::NEVER) => Value::Null,
         campaign::Value::Text(text) if text.is_empty() => Value::Null,
+        campaign::Value::Text(text) if setting == Setting::ValidZone => Zone::name_in(&text).into(),
         campaign::Value::Flag(flag) => flag.into(),
         campaign::Value::Number(number) => number.into(),
         campaign::Value::Time(at) => json!(Time(at)),
@@ -188,7 +189,7 @@ struct Rounds {
     count: Option<u32>,
     /// The start of each round.
     at: Option<Vec<Time>>,
-    /// Local times of each day, such as `10:00`. Answers have them as `at`.
+    /// Local times of each day, such as `10:00`. Answers have `at` too.
     daily: Option<Vec<String>>,
     /// With `daily`: the time zone, such as `Asia/Seoul`.
     zone: Option<String>,
@@ -216,7 +217,7 @@ enum Condition {
     Range(Range),
 }
 
-/// Bounds of a fact, or the values that it must not have.
+/// Bounds of a fact, the values that it must not have, or its kind.
 #[skip_serializing_none]
 #[derive(Serialize, JsonSchema)]
 #[schemars(deny_unknown_fields, transform = schema::without_null)]
@@ -227,6 +228,11 @@ struct Range {
     max: Option<i64>,
     /// A value, or a list of values.
     not: Option<Value>,
+    /// Its spellings count as one person.
+    #[schemars(extend("enum" = ["email", "phone"]))]
+    is: Option<String>,
+    /// With `phone`: the country of a number that names none, such as 82.
+    calling_code: Option<u32>,
 }
 
 fn schema_of(setting: Setting, generator: &mut SchemaGenerator) -> Value {
@@ -281,7 +287,7 @@ fn describe(setting: Setting) -> &'static str {
         Setting::Limits => "A claim wins only if all of these have room.",
         Setting::MaxQuantity => "Most units of one claim.",
         Setting::Require => {
-            "For each fact: a value, a list of values, `min` and `max`, or `not`. Only staff see it."
+            "For each fact: a value, a list of values, `min` and `max`, `not`, or `is`. Only staff see it."
         }
         Setting::CodePattern => {
             "Format of the codes. Each `#` becomes an unpredictable character. Absent with `imported_codes`."
@@ -312,12 +318,16 @@ fn describe(setting: Setting) -> &'static str {
             "Time from which coupons cannot be redeemed any more. After the opening, it can only become later."
         }
         Setting::ValidDays => {
-            "Days of 24 hours after the win in which a coupon can be redeemed. 0 means no limit. With `valid_until`, the earlier end \
+            "Days after the win in which a coupon can be redeemed, of 24 hours each unless there is a `valid_zone`. 0 means no limit. With `valid_until`, the earlier end \
              counts. After the opening, the number can only grow."
         }
         Setting::RemindDays => {
             "Days between the event `expiring` of an unused coupon and its end. 0 means no event. The default is 3."
         }
+        Setting::ValidZone => {
+            "A time zone, such as `Asia/Seoul`. Coupons end at its midnight, and the day of the win is the first of `valid_days`."
+        }
+        Setting::ValidFrom => "Time from which coupons can be redeemed. Without it, they can be at once.",
         Setting::ValidForRound => "Coupons end with their round.",
         Setting::UnusedCoupons => {
             "Whether a coupon that ends unused can be won again. With `forfeit`, it still counts for its owner."

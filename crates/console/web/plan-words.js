@@ -61,10 +61,13 @@ const ko = {
       `당첨 후 ${duration('ko', seconds)} 안에${withRound ? ', 회차가 끝나기 전에' : ''} 확정해야 합니다.${at ? ` ${timeWords(at)}까지는 누구나 확정할 수 있습니다.` : ''}`,
     after_cancel: ({ can_win_again: again }) =>
       again ? '취소된 고객은 다시 받을 수 있습니다.' : '취소된 쿠폰도 1인 한도에 포함합니다.',
-    coupon_end({ at, days, ends_with_round: withRound }) {
-      if (withRound) return '쿠폰은 회차가 끝나면 만료됩니다.';
-      const ends = [days && `받은 지 ${count(days)}일 뒤`, at && timeWords(at)].filter(Boolean);
-      return ends.length ? `쿠폰은 ${ends.join(', 늦어도 ')}에 만료됩니다.` : '쿠폰은 만료되지 않습니다.';
+    coupon_end({ at, days, ends_with_round: withRound, valid_zone: zone, valid_from: from }) {
+      const start = from ? ` ${timeWords(from)}부터 쓸 수 있습니다.` : '';
+      if (withRound) return `쿠폰은 회차가 끝나면 만료됩니다.${start}`;
+      const lastDay = days === 1 ? '받은 날' : `받은 날부터 ${count(days ?? 0)}일째`;
+      const byDays = days && (zone ? `${lastDay} 자정(${zone})` : `받은 지 ${count(days)}일 뒤`);
+      const ends = [byDays, at && timeWords(at)].filter(Boolean);
+      return (ends.length ? `쿠폰은 ${ends.join(', 늦어도 ')}에 만료됩니다.` : '쿠폰은 만료되지 않습니다.') + start;
     },
     redemptions: ({ units }) => `${count(units)}장까지만 사용할 수 있습니다.`,
     opening_passed: ({ at }) => `오픈 시각(${timeWords(at)})이 이미 지났습니다. 날짜를 확인해 주세요.`,
@@ -106,10 +109,13 @@ const en = {
       `A win must be confirmed within ${duration('en', seconds)}${withRound ? ', and before its round ends' : ''}${at ? `, or until ${timeWords(at)} if that is later` : ''}.`,
     after_cancel: ({ can_win_again: again }) =>
       again ? 'A person whose win was cancelled can win again.' : 'A cancelled win still counts for its owner.',
-    coupon_end({ at, days, ends_with_round: withRound }) {
-      if (withRound) return 'A coupon ends with its round.';
-      const ends = [days && `${counted(days, 'day')} after its win`, at && `on ${timeWords(at)}`].filter(Boolean);
-      return ends.length ? `A coupon ends ${ends.join(', and at the latest ')}.` : 'Coupons never end.';
+    coupon_end({ at, days, ends_with_round: withRound, valid_zone: zone, valid_from: from }) {
+      const start = from ? ` None can be used before ${timeWords(from)}.` : '';
+      if (withRound) return `A coupon ends with its round.${start}`;
+      const lastDay = days === 1 ? 'the day of its win' : `day ${count(days ?? 0)}, counted from the day of its win`;
+      const byDays = days && (zone ? `with ${lastDay} (${zone})` : `${counted(days, 'day')} after its win`);
+      const ends = [byDays, at && `on ${timeWords(at)}`].filter(Boolean);
+      return (ends.length ? `A coupon ends ${ends.join(', and at the latest ')}.` : 'Coupons never end.') + start;
     },
     redemptions: ({ units }) => `Only ${counted(units, 'coupon')} can be used.`,
     opening_passed: ({ at }) => `The opening (${timeWords(at)}) has passed. Check its date.`,

@@ -5,12 +5,14 @@ mod win;
 
 use dibs_api::{
     Time,
+    brakes::{PartState, Recalled, StoppedPart},
     campaigns::{self as api, CampaignState, DrawState, Issuing, NextOpening, Round},
+    claims::values_of,
     settings::{ShownSettings, json_of},
 };
-use dibs_decide::{Campaign, Leeway, Phase, Record, State};
+use dibs_decide::{Campaign, Leeway, Phase, Record, State, Stop};
 use dibs_flow::now;
-use dibs_model::{CampaignSpec, Command, Setting, Timestamp, campaign::Audience};
+use dibs_model::{CampaignSpec, Command, Setting, Timestamp, Verdict, campaign::Audience};
 pub use win::{WinView, cancellation, win_state};
 
 use crate::{App, wire::problem::Problem};
@@ -70,6 +72,10 @@ fn described(
     let settings =
         settings.filter(|(setting, _)| ShownSettings::has(*setting) && setting.info().audience <= audience);
     let leeway_of = |setting: &Setting| (setting.name().into(), leeway(campaign.leeway(*setting, now)));
+    let stopped = |(part, stop)| StoppedPart {
+        per: values_of(&spec.allotment.keys_of_part(part)).unwrap_or_default(),
+        state: if stop == Stop::Closed { PartState::Closed } else { PartState::Paused },
+    };
     api::Campaign {
         id: campaign.id().to_string(),
         state: campaign_state(campaign.display_phase_at(now)),
@@ -83,8 +89,8 @@ fn described(
         may_be_missing: waits.then(|| campaign.uncertain_units()),
         withheld: Some(campaign.withheld()).filter(|units| *units > 0),
         redeemed: (spec.max_redemptions > 0).then(|| campaign.redeemed()),
-        round: round(spec, spec.round_to_claim(now)).map(|round| Round {
-            remaining: Some(campaign.available(round.number)),
+        round: round(spec, campaign.round_to_show(now)).map(|round| Round {
+            remaining: Some(campaign.left(round.number).all),
             next_opens_at: round.next_opens_at.filter(|_| !campaign.is_closed()),
             ..round
         }),
@@ -94,6 +100,12 @@ fn described(
             .awaited_opening(now)
             .map(|(round, at)| NextOpening { at: Time(at), round: (round > 0).then_some(round) }),
         all_taken: campaign.is_all_taken(now).then_some(true),
+        redemptions_stopped: campaign.are_redemptions_stopped().then_some(true),
+        recall: campaign
+            .recall_reason()
+            .map(|reason| Recalled { reason: reason.into(), pending: campaign.wins_to_recall() }),
+        stopped_parts: Some(Vec::from_iter(campaign.stopped_parts().map(stopped)))
+            .filter(|parts| !parts.is_empty()),
         can_change: (audience == Audience::Staff).then(|| Setting::ALL.iter().map(leeway_of).collect()),
         draw: draw::shown(campaign, draw_of.unwrap_or(campaign.draw_number())),
         partition,
@@ -106,6 +118,7 @@ fn leeway(leeway: Leeway) -> api::Leeway {
     match leeway {
         Leeway::Freely => api::Leeway::Freely,
         Leeway::OnlyMore => api::Leeway::OnlyMore,
+        Leeway::FromNextRound => api::Leeway::FromNextRound,
         Leeway::NotNow => api::Leeway::NotNow,
         Leeway::Never => api::Leeway::Never,
     }
@@ -132,6 +145,17 @@ pub(crate) fn round(spec: &CampaignSpec, number: u32) -> Option<Round> {
         next_opens_at: Time::if_ever(spec.round_start(number + 1)),
         remaining: None,
     })
+}
+
+/// The refusal of a win that is recalled.
+pub fn recalled(app: &App, id: &str) -> Problem {
+    let reason = app
+        .flow
+        .partition(id)
+        .state()
+        .campaign(id)
+        .and_then(|campaign| campaign.recall_reason().map(String::from));
+    Problem::verdict(Verdict::Recalled).with(|members| members.recall_reason = reason)
 }
 
 /// When the latest win was claimed.

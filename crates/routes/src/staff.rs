@@ -1,6 +1,7 @@
 //! What staff call, with the console, the command line or their monitoring.
 
 pub(crate) mod api_keys;
+pub(crate) mod brakes;
 pub(crate) mod campaigns;
 pub(crate) mod checks;
 pub(crate) mod clock;

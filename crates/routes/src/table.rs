@@ -1,5 +1,6 @@
 //! The table of routes. The router, the check of names and the OpenAPI document all come from it.
 
+mod brakes;
 mod campaigns;
 mod customers;
 mod operations;
@@ -24,7 +25,7 @@ const BY_CODE: &[ProblemType] =
 type Object = serde_json::Map<String, serde_json::Value>;
 
 pub(crate) fn routes() -> impl Iterator<Item = Route> {
-    campaigns::routes().chain(customers::routes()).chain(operations::routes())
+    campaigns::routes().chain(brakes::routes()).chain(customers::routes()).chain(operations::routes())
 }
 
 /// Method, path and kind of every route. Tests walk it.

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use axum::{extract::State, response::Response};
 use dibs_api::campaigns::Choices;
+use dibs_decide::Left;
 use dibs_flow::now;
 
 use crate::{
@@ -23,13 +24,12 @@ pub async fn show(
 ) -> Result<Response, Problem> {
     let state = app.flow.partition(&id).state();
     let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
-    let (allotment, round) =
-        (&campaign.spec().allotment, campaign.spec().round_to_claim(now().max(state.now())));
+    let (allotment, round) = (&campaign.spec().allotment, campaign.round_to_show(now().max(state.now())));
     let axes = allotment.axes();
     let is_given = |axis: usize| !axes[axis].is_fact() && given.contains_key(axes[axis].name());
     let parts = allotment.choices().filter_map(|axis| Some(axis.part(Some(given.get(axis.name())?))));
     let cell = parts.sum::<Result<u32, String>>().map_err(Problem::invalid)?;
-    let in_round = campaign.available(round);
+    let fixed: u32 = (0..axes.len()).filter(|axis| is_given(*axis)).map(|axis| 1 << axis).sum();
     let mut shown = Choices {
         order: allotment.choices().map(|axis| axis.name().into()).collect(),
         max_quantity: allotment.max_quantity(),
@@ -38,15 +38,19 @@ pub async fn show(
     };
     for (index, axis) in axes.iter().enumerate().filter(|(index, axis)| !axis.is_fact() && !is_given(*index))
     {
-        let is_known = |other| other == index || is_given(other);
-        let left = |part: u32| campaign.available_in(round, cell + part, is_known).min(in_round);
-        let (values, left): (Vec<String>, Vec<u64>) =
-            axis.parts().map(|(value, part)| (value.into(), left(part))).unzip();
-        let sold_out =
-            values.iter().zip(&left).filter(|(_, units)| **units == 0).map(|(value, _)| value.clone());
-        shown.sold_out.insert(axis.name().into(), sold_out.collect());
-        shown.choices.insert(axis.name().into(), values);
-        shown.remaining.insert(axis.name().into(), left);
+        let (name, left) =
+            (axis.name(), |part: u32| campaign.left_with(round, cell + part, fixed | 1 << index));
+        let left: Vec<(&str, Left)> = axis.parts().map(|(value, part)| (value, left(part))).collect();
+        let values = |is_listed: fn(&Left) -> bool| {
+            Vec::from_iter(
+                left.iter().filter(|(_, left)| is_listed(left)).map(|(value, _)| value.to_string()),
+            )
+        };
+        let paused = values(|left| left.unpaused == 0 && left.all > 0);
+        shown.paused.extend((!paused.is_empty()).then(|| (name.into(), paused)));
+        shown.sold_out.insert(name.into(), values(|left| left.unpaused == 0));
+        shown.choices.insert(name.into(), values(|_| true));
+        shown.remaining.insert(name.into(), left.iter().map(|(_, left)| left.unpaused).collect());
     }
     drop(state);
     Ok(cacheable_json(&shown))

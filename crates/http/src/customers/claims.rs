@@ -287,10 +287,10 @@ fn refused(
         }
         Verdict::NotOpen => {
             let state = partition().state();
-            let spec = state.campaign(id).expect(EXISTS).spec();
-            let round = spec.round_to_claim(decided.unwrap_or_else(|| dibs_flow::now().max(state.now())));
+            let campaign = state.campaign(id).expect(EXISTS);
+            let round = campaign.round_to_show(decided.unwrap_or_else(|| dibs_flow::now().max(state.now())));
             Err(Problem::verdict(verdict).with(|members| {
-                members.opens_at = Some(Time(spec.round_start(round)));
+                members.opens_at = Some(Time(campaign.spec().round_start(round)));
                 members.next_round = (round > 0).then_some(round);
             }))
         }

@@ -58,17 +58,20 @@ pub async fn status(State(app): State<Arc<App>>, Path(id): Path<String>) -> Resu
 
 fn status_of(campaign: &Campaign, now: Timestamp, users: Users) -> CampaignStatus {
     let (spec, phase) = (campaign.spec(), campaign.display_phase_at(now));
-    let number = if phase == Phase::SoldOut { spec.round_at(now) } else { spec.round_to_claim(now) };
+    let number = if phase == Phase::SoldOut { spec.round_at(now) } else { campaign.round_to_show(now) };
     let mut round = view::round(spec, number);
     // No page must count down to a round that has nothing to give.
     if let Some(round) = round.as_mut().filter(|_| campaign.is_exhausted()) {
         (round.closes_at, round.next_opens_at) = (None, None);
     }
+    if let (Some(round), Phase::SoldOut, Some((_, at))) = (&mut round, phase, campaign.awaited_opening(now)) {
+        round.next_opens_at = Some(Time(at));
+    }
     CampaignStatus {
         now: Time(now),
         state: view::campaign_state(phase),
         opens_at: Time(spec.round_start(number)),
-        remaining: (phase != Phase::Closed).then(|| campaign.available(number)),
+        remaining: (phase != Phase::Closed).then(|| campaign.left(number).all),
         redeemable: (spec.max_redemptions > 0)
             .then(|| spec.max_redemptions.saturating_sub(campaign.redeemed())),
         waitlist: campaign.has_waitlist_room(),
@@ -224,6 +227,7 @@ fn rules(campaign: &Campaign) -> Value {
         "max_quantity": spec.allotment.max_quantity(), "draw_seconds": spec.draw_seconds, "hold_seconds": spec.hold_seconds,
         "valid_until": time(spec.validity.until), "valid_days": spec.validity.days, "valid_for_round": spec.valid_for_round,
         "claim_again_after_cancel": spec.claim_again_after_cancel, "max_redemptions": spec.max_redemptions,
+        "valid_from": time(spec.valid_from), "valid_zone": spec.valid_zone.as_ref().map(dibs_model::Zone::name),
         "hold_until": time(spec.hold_until),
     })
 }

@@ -87,6 +87,7 @@ pub async fn confirm(
             Err(Problem::new(ProblemType::AlreadyConfirmed)
                 .detail("a retry needs the order, or else the Idempotency-Key, of its first try"))
         }
+        Verdict::Recalled => Err(crate::view::recalled(&app, &id)),
         verdict @ Verdict::CouponExpired { at, .. } => {
             Err(Problem::verdict(verdict).with(|members| members.valid_until = Some(Time(at))))
         }

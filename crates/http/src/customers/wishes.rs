@@ -88,13 +88,15 @@ pub(super) fn shortage_body(campaign: &Campaign, verdict: Verdict, shortage: Sho
     match shortage.counter {
         Counter::Stock => {}
         Counter::PerUser => out.extend_from_slice(br#""user""#),
+        Counter::Part { axis, has_round } => {
+            let choice = axis.map(|axis| campaign.spec().allotment.axes()[usize::from(axis)].name());
+            write_names(has_round.then_some("round").into_iter().chain(choice), &mut out);
+        }
         Counter::Limit(index) => {
-            for (place, key) in
-                campaign.spec().allotment.limits()[usize::from(index)].per().iter().enumerate()
-            {
-                out.extend((place > 0).then_some(b','));
-                write_json_string(key, &mut out);
-            }
+            write_names(
+                campaign.spec().allotment.limits()[usize::from(index)].per().iter().map(String::as_str),
+                &mut out,
+            );
         }
     }
     write!(out, r#"],"max":{},"remaining":{}}}"#, shortage.max, shortage.left).expect(INFALLIBLE);
@@ -104,4 +106,11 @@ pub(super) fn shortage_body(campaign: &Campaign, verdict: Verdict, shortage: Sho
     }
     out.push(b'}');
     out
+}
+
+fn write_names<'a>(names: impl Iterator<Item = &'a str>, out: &mut Vec<u8>) {
+    for (place, name) in names.enumerate() {
+        out.extend((place > 0).then_some(b','));
+        write_json_string(name, out);
+    }
 }

@@ -28,6 +28,9 @@ pub struct WinView {
     confirm_by: Option<Timestamp>,
     redemption: Option<Redemption>,
     valid_until: Option<Timestamp>,
+    valid_from: Option<Time>,
+    are_redemptions_stopped: bool,
+    recall_reason: Option<Box<str>>,
     exceeds_redemptions: bool,
     /// The `data` of the campaign as JSON, or empty.
     data: Box<str>,
@@ -81,6 +84,9 @@ impl WinView {
             confirm_by: campaign.confirm_by(win.rank),
             redemption: campaign.redemption(win.rank).cloned(),
             valid_until: campaign.valid_until(&win),
+            valid_from: Time::if_ever(campaign.spec().valid_from),
+            are_redemptions_stopped: win.status == Status::Won && campaign.are_redemptions_stopped(),
+            recall_reason: campaign.recall_reason().filter(|_| campaign.is_recalled(&win)).map(Into::into),
             exceeds_redemptions: win.status == Status::Won && campaign.exceeds_redemptions(win.rank),
             data: campaign.spec().data.clone(),
             terms: campaign.terms(&win),
@@ -163,15 +169,7 @@ impl WinView {
         if self.issued {
             self.write_issuance(flow, partition, &mut out);
         }
-        if let Some(end) = self.valid_until {
-            write!(out, r#","valid_until":"{}""#, Time(end)).expect(INFALLIBLE);
-            if self.status == Status::Won && end <= now() {
-                out.extend_from_slice(br#","has_ended":true"#);
-            }
-        }
-        if self.exceeds_redemptions {
-            out.extend_from_slice(br#","exceeds_redemptions":true"#);
-        }
+        self.write_validity(&mut out);
         if !self.data.is_empty() {
             write!(out, r#","data":{}"#, self.data).expect(INFALLIBLE);
         }
@@ -192,6 +190,34 @@ impl WinView {
         out.extend_from_slice(receipt.as_bytes());
         out.extend_from_slice(br#""}"#);
         out
+    }
+
+    /// Writes when the coupon can be used, and what keeps it from that.
+    fn write_validity(&self, out: &mut Vec<u8>) {
+        use std::io::Write;
+        const INFALLIBLE: &str = "writing into memory";
+        if let Some(from) = self.valid_from {
+            write!(out, r#","valid_from":"{from}""#).expect(INFALLIBLE);
+            if self.status == Status::Won && now() < from.0 {
+                out.extend_from_slice(br#","not_yet_valid":true"#);
+            }
+        }
+        if let Some(end) = self.valid_until {
+            write!(out, r#","valid_until":"{}""#, Time(end)).expect(INFALLIBLE);
+            if self.status == Status::Won && end <= now() {
+                out.extend_from_slice(br#","has_ended":true"#);
+            }
+        }
+        if self.exceeds_redemptions {
+            out.extend_from_slice(br#","exceeds_redemptions":true"#);
+        }
+        if self.are_redemptions_stopped {
+            out.extend_from_slice(br#","redemptions_stopped":true"#);
+        }
+        if let Some(reason) = &self.recall_reason {
+            out.extend_from_slice(br#","recall_reason":"#);
+            write_json_string(reason, out);
+        }
     }
 
     fn write_for_staff(&self, out: &mut Vec<u8>) {

@@ -199,6 +199,9 @@ pub(crate) fn type_of(verdict: Verdict) -> ProblemType {
         Verdict::DrawPending => ProblemType::DrawPending,
         Verdict::CouponExpired { .. } => ProblemType::CouponExpired,
         Verdict::Expired { .. } => ProblemType::Expired,
+        Verdict::NotYetValid { .. } => ProblemType::NotYetValid,
+        Verdict::RedemptionsStopped => ProblemType::RedemptionsStopped,
+        Verdict::Recalled => ProblemType::Recalled,
         Verdict::StockLimit => ProblemType::StockLimit,
         _ => ProblemType::InvalidRequest,
     }

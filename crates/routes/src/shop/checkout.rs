@@ -20,6 +20,7 @@ use super::{
 use crate::{
     Office,
     caller::access::Caller,
+    view,
     wire::{
         extract::{Body, Path, Peer, Query, parse, request_key},
         problem::{Problem, ProblemType},
@@ -61,6 +62,10 @@ pub(crate) async fn redeem(
             let state = partition.state();
             let current = state.campaign(id.as_str()).and_then(|c| c.redemption(rank));
             Err(already_redeemed(verdict, at, current.map(|r| (r.at, &*r.by))))
+        }
+        Verdict::Recalled => Err(view::recalled(&app, id.as_str())),
+        verdict @ Verdict::NotYetValid { at } => {
+            Err(Problem::verdict(verdict).with(|members| members.valid_from = Some(Time(at))))
         }
         verdict @ Verdict::CouponExpired { at, .. } => {
             Err(Problem::verdict(verdict).with(|members| members.valid_until = Some(Time(at))))

@@ -1,15 +1,18 @@
 //! Campaigns: list and show them, restock, pause and close them.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use axum::{Json, extract::State, http::HeaderMap, response::IntoResponse};
 use dibs_api::{
     Page,
     campaigns::{CampaignFilter, CampaignPage, OfRound, Restock, Resume},
 };
-use dibs_decide::Campaign;
+use dibs_decide::{Campaign, Phase};
 use dibs_flow::Work;
-use dibs_model::{CampaignId, CodeSource, Command, Keys, Verdict, allotment::text_of, campaign::Audience};
+use dibs_model::{
+    CampaignId, CodeSource, Command, Keys, Verdict, allotment::text_of, campaign::Audience, limits::STOCK,
+};
+use serde_json::Value;
 
 use super::{
     codes,
@@ -20,7 +23,7 @@ use crate::{
     view::{self, shown, with_note},
     wire::{
         extract::{Path, Query},
-        problem::Problem,
+        problem::{Problem, ProblemType},
     },
     write::{Plan, Write, difference, etag, work},
 };
@@ -83,11 +86,8 @@ pub(crate) async fn show(
 /// `POST /v1/campaigns/{id}/restock`
 pub(crate) async fn restock(write: Arc<Write>) -> Result<Plan, Problem> {
     let (Restock { units, per }, id) = (write.body()?, &write.variable);
-    if !(1..=dibs_model::limits::STOCK).contains(&units) {
-        return Err(Problem::invalid(format!("units must be 1 to {}", dibs_model::limits::STOCK)));
-    }
-    let per: Option<Keys> = per.iter().map(|(name, value)| Some((name, text_of(value)?))).collect();
-    let per = per.ok_or_else(|| wrong_keys("each value must be a text or a whole number"))?;
+    check_units(units)?;
+    let per = keys_of(&per)?;
     let command = write.keyed(id, |key| Command::Restock { units, key, per: per.clone() });
     // A retry adds nothing, so it needs no codes.
     if write.campaign(id, |campaign| campaign.is_retry(&command).is_none())? {
@@ -99,14 +99,37 @@ pub(crate) async fn restock(write: Arc<Write>) -> Result<Plan, Problem> {
     Ok(Plan::of_commands(&write, work, vec![command], Problem::verdict))
 }
 
-fn wrong_keys(detail: &str) -> Problem {
+pub(super) fn check_units(units: u64) -> Result<(), Problem> {
+    let problem = || Problem::invalid(format!("units must be 1 to {STOCK}"));
+    (1..=STOCK).contains(&units).then_some(()).ok_or_else(problem)
+}
+
+pub(super) fn keys_of(per: &BTreeMap<String, Value>) -> Result<Keys, Problem> {
+    let per: Option<Keys> = per.iter().map(|(name, value)| Some((name, text_of(value)?))).collect();
+    per.ok_or_else(|| wrong_keys("each value must be a text or a whole number"))
+}
+
+pub(super) fn no_effect(why: impl ToString) -> Problem {
+    Problem::new(ProblemType::NoEffect).detail(why)
+}
+
+pub(super) fn wrong_keys(detail: &str) -> Problem {
     Problem::invalid(format!("per: {detail}")).field("per")
 }
 
-/// Refuses keys that no limit has, and units without codes.
+/// Refuses keys that no limit has, and units that nobody could win or that have no codes.
 fn check_restock(write: &Write, units: u64, per: &Keys) -> Result<(), Problem> {
     let codes_needed = write.campaign(&write.variable, |campaign| {
-        campaign.counters_to_restock(per, dibs_flow::now()).map_err(|why| wrong_keys(&why))?;
+        let now = dibs_flow::now();
+        let raised = campaign.counters_to_restock(per, now).map_err(|why| wrong_keys(&why))?;
+        let runs = campaign.spec().has_begun(now) && campaign.display_phase_at(now) != Phase::Closed;
+        if let Some(keys) = campaign.limit_against_restock(&raised, now).filter(|_| runs) {
+            let keys = keys.join(", ");
+            return Err(no_effect(format!(
+                "the limit per {keys} leaves no room for more units. Name its keys in per"
+            ))
+            .field("per"));
+        }
         if !campaign.has_codes_for(units) {
             return Err(Problem::verdict(Verdict::StockLimit).detail(
                 "the codes of so many coupons could be guessed: create a campaign with a longer code pattern",

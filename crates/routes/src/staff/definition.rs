@@ -1,14 +1,18 @@
 //! The definition of a campaign and its changes, as people write them. The members are those of the table of settings.
 
-pub(super) mod rounds;
+mod effects;
+mod past;
+mod rounds;
 #[cfg(test)]
 mod tests;
 
 use std::{collections::BTreeMap, fmt, sync::LazyLock};
 
 use dibs_api::{Time, settings::NOT_NULL};
+use dibs_flow::now;
 use dibs_model::{
-    Allotment, CampaignId, CampaignSpec, RULES, Setting, SpecChange, SpecError, Timestamp, Verdict,
+    Allotment, CampaignId, CampaignSpec, RULES, Rule, Setting, SpecChange, SpecError, Timestamp, Verdict,
+    Zone,
     allotment::Limit,
     campaign::{Changes, Fallback, Kind, SettingValues, Value},
 };
@@ -17,6 +21,7 @@ use serde::{
     de::{Error, MapAccess, Visitor},
 };
 
+use self::effects::{check_meaning, check_new_ends};
 use crate::wire::problem::{Problem, ProblemType};
 
 /// Days before the end of a coupon at which an event reminds of it, unless the definition says otherwise.
@@ -61,6 +66,7 @@ impl Create {
         if has_end(&values) {
             values.entry(Setting::RemindDays).or_insert(Value::Number(REMIND_DAYS));
         }
+        existing.into_iter().for_each(|stored| past::keep(&mut values, stored, now()));
         let given: Vec<Setting> = values.keys().copied().collect();
         let mut spec = CampaignSpec::from_values(RULES, values).map_err(invalid_spec)?;
         let rounds = spec.allotment.rounds();
@@ -68,7 +74,7 @@ impl Create {
             given.contains(&Setting::OpensAt) || rounds.is_some_and(|rounds| rounds.first_listed().is_some());
         if let Some(rounds) = rounds.filter(|_| !given.contains(&Setting::OpensAt)) {
             let earlier = existing.map(|spec| spec.opens_at).filter(|at| *at != Timestamp(0));
-            let at_once = || earlier.or_else(|| (!spec.draft).then(dibs_flow::now));
+            let at_once = || earlier.or_else(|| (!spec.draft).then(now));
             spec.opens_at = rounds.first_listed().or_else(at_once).unwrap_or(spec.opens_at);
         }
         if !given.contains(&Setting::PerUserLimit) {
@@ -87,7 +93,7 @@ impl Create {
             ));
         }
         spec.check().map_err(invalid_spec)?;
-        check_meaning(&spec, existing)?;
+        check_meaning(&spec, existing, now())?;
         check_first_round(&spec).map(|()| (id, spec))
     }
 }
@@ -105,25 +111,6 @@ fn check_first_round(spec: &CampaignSpec) -> Result<(), Problem> {
         }
         _ => Ok(()),
     }
-}
-
-/// Refuses limits that can be read in two ways. A campaign that has them already keeps its reading.
-fn check_meaning(spec: &CampaignSpec, before: Option<&CampaignSpec>) -> Result<(), Problem> {
-    let is_new = before.is_none_or(|before| before.allotment != spec.allotment);
-    let ambiguity = spec.allotment.limits().iter().find_map(Limit::ambiguity).filter(|_| is_new);
-    ambiguity.map_or(Ok(()), |why| Err(invalid_field("limits", format!("limits: {why}"))))
-}
-
-/// Refuses a `closes_at` that changes nothing, because the last round ends before it.
-fn check_new_end(spec: &CampaignSpec, before: &CampaignSpec) -> Result<(), Problem> {
-    let end = spec.ends_at();
-    let is_moved = spec.closes_at != before.closes_at && spec.closes_at != Timestamp::NEVER;
-    if is_moved && end < spec.closes_at && end == before.ends_at() && spec.allotment == before.allotment {
-        let end = Time(end);
-        let why = format!("closes_at would change nothing, because the last round ends at {end}");
-        return Err(invalid_field("closes_at", format!("{why}. A longer campaign needs more rounds")));
-    }
-    Ok(())
 }
 
 fn invalid_spec(error: SpecError) -> Problem {
@@ -151,12 +138,16 @@ impl Change {
 
 /// Adds what a new campaign would get from the new settings: a reminder, the opening time and the limit per user.
 pub(crate) fn with_defaults(change: SpecChange, spec: &CampaignSpec) -> Result<SpecChange, Problem> {
-    let change = with_reminder(change, spec);
+    let mut given = with_reminder(change, spec).values().clone();
+    past::keep(&mut given, spec, now());
+    let change = SpecChange::new(given);
     let mut values = spec.values();
     values.extend(change.values().clone());
     let allotment = CampaignSpec::from_values(spec.rules, values).map_err(invalid_spec)?.allotment;
-    let first =
-        allotment.rounds().and_then(|rounds| rounds.first_listed()).filter(|_| change.has(Setting::Rounds));
+    let first = allotment
+        .rounds()
+        .and_then(|rounds| rounds.first_listed())
+        .filter(|_| change.has(Setting::Rounds) && !spec.has_begun(now()));
     let (before, after) = (default_per_user(&spec.allotment), default_per_user(&allotment));
     let per_user = (spec.per_user_limit == before && before != after).then_some(Value::Number(after.into()));
     let defaults = [(Setting::OpensAt, first.map(Value::Time)), (Setting::PerUserLimit, per_user)];
@@ -217,19 +208,30 @@ pub(crate) fn check_change(change: &SpecChange, spec: &CampaignSpec) -> Result<C
         let field = if error.field() == "code_pattern" { "stock" } else { error.field() };
         invalid_field(field, &error)
     })?;
-    check_meaning(&changed, Some(spec))?;
-    check_new_end(&changed, spec)?;
+    check_meaning(&changed, Some(spec), now())?;
+    check_new_ends(&changed, spec, now())?;
     check_first_round(&changed).map(|()| changed)
 }
 
 /// The answer to a change of a setting that is fixed by now.
-pub(crate) fn too_late(setting: Setting, is_fixed_by_intake: bool) -> Problem {
+pub(crate) fn too_late(setting: Setting, spec: &CampaignSpec, is_fixed_by_intake: bool) -> Problem {
     let why = match (setting, setting.info().changes) {
         _ if is_fixed_by_intake => "cannot change, because the campaign has an intake topic",
-        (Setting::Stock, _) => "cannot change after the opening. Add coupons with a restock",
+        (Setting::Stock, _) => {
+            "cannot change after the opening. Add coupons with a restock, or take some out with reduce"
+        }
         (Setting::MaxRedemptions, _) => "can only grow after the opening",
         (Setting::Draft, _) => "cannot change after the opening. To stop claims, pause the campaign",
         (Setting::Data, _) => "can only get more fields after the opening, because coupons carry it",
+        (Setting::Choices, _) if spec.has(Rule::Corrections) => {
+            "can only get more values after the opening. To stop a value, close that part"
+        }
+        (Setting::Rounds, _) if spec.has(Rule::Corrections) => {
+            "cannot change for rounds that have begun, and so open_seconds stays. Change count, or list the times to come in at or daily"
+        }
+        (Setting::Limits, _) if spec.has(Rule::Corrections) => {
+            "can only change from the next round or period on. Keep each limit and its keys, and use a restock or reduce for the others"
+        }
         (_, Changes::OnlyLonger) => "can only make coupons valid for longer after the opening",
         _ => "cannot change after the opening, because people have pressed under these conditions",
     };
@@ -335,6 +337,9 @@ fn values(members: Members, for_null: fn(Kind) -> Option<Value>) -> Result<Setti
     for (setting, member) in members {
         let value = match member {
             None => for_null(setting.info().kind),
+            Some(Member::Plain(Value::Text(name))) if setting == Setting::ValidZone && !name.is_empty() => {
+                Some(zone(&name)?)
+            }
             Some(Member::Plain(value)) => Some(value),
             Some(Member::Time(text)) => Some(Value::Time(time(setting.name(), &text)?)),
             Some(Member::Json(json)) if setting == Setting::Rounds => {
@@ -358,6 +363,19 @@ fn values(members: Members, for_null: fn(Kind) -> Option<Value>) -> Result<Setti
 fn object(members: &BTreeMap<String, serde_json::Value>) -> Value {
     let json = serde_json::to_string(members).expect("it was read from JSON");
     Value::text(if members.is_empty() { "" } else { &json })
+}
+
+/// A zone as the log has it, with its offsets from 2020 to 2070. The last one holds for ever.
+fn zone(name: &str) -> Result<Value, Problem> {
+    const YEARS: [jiff::Timestamp; 2] =
+        [jiff::Timestamp::constant(1_577_836_800, 0), jiff::Timestamp::constant(3_155_760_000, 0)];
+    let zone =
+        dibs_api::zone(name).map_err(|why| invalid_field("valid_zone", format!("valid_zone: {why}")))?;
+    let changes = zone.following(YEARS[0]).take_while(|change| change.timestamp() < YEARS[1]);
+    let changes =
+        changes.map(|change| (Timestamp(change.timestamp().as_millisecond()), change.offset().seconds()));
+    let offsets = [(Timestamp(0), zone.to_offset(YEARS[0]).seconds())].into_iter().chain(changes);
+    Ok(Value::text(Zone::text_of(zone.iana_name().unwrap_or(name), offsets)))
 }
 
 /// Labels as the log has them.

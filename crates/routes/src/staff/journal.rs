@@ -30,8 +30,25 @@ const ACTIONS: usize = 100;
 /// Actions are shown for a day, in ms.
 const DAY: i64 = 86_400_000;
 /// The actions that the log of a campaign has too.
-const IN_LOG: [&str; 10] =
-    ["create", "change", "restock", "pause", "resume", "close", "draw", "codes", "remove_codes", "recover"];
+const IN_LOG: [&str; 17] = [
+    "create",
+    "change",
+    "restock",
+    "pause",
+    "resume",
+    "close",
+    "draw",
+    "codes",
+    "remove_codes",
+    "recover",
+    "stop_redemptions",
+    "resume_redemptions",
+    "recall",
+    "pause_part",
+    "resume_part",
+    "close_part",
+    "reduce",
+];
 
 async fn read(
     app: &Office,
@@ -98,7 +115,14 @@ pub(crate) async fn changes(
     let of_log = logged.iter().map(|change| {
         let entry =
             entries().find(|entry| entry.offsets.as_ref().is_some_and(|own| own.contains(&change.offset)));
-        let changes = entry.filter(|entry| entry.work.action != "create").map(fields).unwrap_or_default();
+        // A recall closes the campaign too.
+        let changes = entry
+            .filter(|entry| {
+                entry.work.action != "create"
+                    && (entry.work.action != "recall" || change.kind == ChangeKind::Recall)
+            })
+            .map(fields)
+            .unwrap_or_default();
         CampaignChange { changes, ..shown_change(change) }
     });
     let of_journal = entries().filter(|entry| is_only_here(entry) && entry.work.action != "rehearse");
@@ -118,7 +142,9 @@ pub(crate) async fn changes(
 fn shown_change(change: &dibs_decide::CampaignChange) -> CampaignChange {
     let mut shown = CampaignChange::new(change.kind.name(), signature(change.at, &change.actor));
     match change.kind {
-        ChangeKind::Restock { units } | ChangeKind::Settle { units } => shown.units = Some(units),
+        ChangeKind::Restock { units } | ChangeKind::Reduce { units } | ChangeKind::Settle { units } => {
+            shown.units = Some(units)
+        }
         ChangeKind::Recover { wins } => shown.units = Some(wins),
         ChangeKind::Codes { imported } => shown.imported = Some(imported),
         ChangeKind::RemoveCodes { removed } => shown.removed = Some(removed),
@@ -157,9 +183,9 @@ pub(crate) async fn actions(State(app): State<Arc<Office>>) -> Result<Json<Actio
                 signature: signature(change.at, &change.actor),
                 subject: Some(campaign.id().to_string()),
                 count: match change.kind {
-                    ChangeKind::Restock { units: count } | ChangeKind::Codes { imported: count } => {
-                        Some(count)
-                    }
+                    ChangeKind::Restock { units: count }
+                    | ChangeKind::Reduce { units: count }
+                    | ChangeKind::Codes { imported: count } => Some(count),
                     _ => None,
                 },
             }));

@@ -223,15 +223,27 @@ fn after_cancel(spec: &CampaignSpec) -> PlanStatement {
 
 fn coupon_end(spec: &CampaignSpec) -> PlanStatement {
     let (at, days) = (Time::if_ever(spec.validity.until), Some(spec.validity.days).filter(|days| *days > 0));
-    let text = match (at, days.map(|days| counted(days, "day"))) {
+    let (from, zone) =
+        (Time::if_ever(spec.valid_from), spec.valid_zone.as_ref().map(|zone| zone.name().to_owned()));
+    let by_days = days.map(|days| match &zone {
+        Some(zone) if days == 1 => format!("with the day of its win in {zone}"),
+        Some(zone) => format!("after {days} days in {zone}, of which the day of its win is the first"),
+        None => format!("{} after its win", counted(days, "day")),
+    });
+    let mut text = match (at, by_days) {
         _ if spec.valid_for_round => "A coupon ends with its round.".into(),
-        (Some(at), Some(days)) => format!("A coupon ends {days} after its win, and at {at} at the latest."),
+        (Some(at), Some(days)) => format!("A coupon ends {days}, and at {at} at the latest."),
         (Some(at), None) => format!("Coupons end at {at}."),
-        (None, Some(days)) => format!("A coupon ends {days} after its win."),
+        (None, Some(days)) => format!("A coupon ends {days}."),
         (None, None) => "Coupons never end.".into(),
     };
+    text.extend(from.map(|from| format!(" None can be used before {from}.")));
     let ends_with_round = spec.valid_for_round.then_some(true);
-    state(Kind::CouponEnd, text, Value { at, days, ends_with_round, ..Value::default() })
+    state(
+        Kind::CouponEnd,
+        text,
+        Value { at, days, ends_with_round, valid_from: from, valid_zone: zone, ..Value::default() },
+    )
 }
 
 fn redemptions(spec: &CampaignSpec) -> Option<PlanStatement> {

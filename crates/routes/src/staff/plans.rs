@@ -180,7 +180,14 @@ impl CheckedChange {
     fn work(&self) -> Work {
         let changed = self.compare(self.change.values()).filter(|field| field.from != field.to);
         let changes = changed.map(|Difference { field, from, to }| difference(&field, from, to)).collect();
-        Work { changes, ..work("change", Some(self.id.as_str())) }
+        // The conditions under which people have pressed stay.
+        let corrects = self
+            .change
+            .values()
+            .keys()
+            .any(|setting| setting.info().changes == campaign::Changes::FromNextRound);
+        let people = (corrects && self.before.has_begun(now())).then_some(0);
+        Work { changes, people, ..work("change", Some(self.id.as_str())) }
     }
 
     async fn send(&self, write: &Write) -> Result<(), Problem> {
@@ -208,9 +215,10 @@ impl CheckedChange {
                     .filter(|(setting, _)| *setting != Setting::PerUserLimit);
                 let fixed = SpecChange::new(others)
                     .fixed_setting(spec)
+                    .or_else(|| spec.broken_promise(&change.apply(spec).ok()?, now()))
                     .or(change.fixed_setting(spec))
                     .filter(|_| !is_fixed_by_intake);
-                too_late(fixed.unwrap_or(Setting::OpensAt), is_fixed_by_intake)
+                too_late(fixed.unwrap_or(Setting::OpensAt), spec, is_fixed_by_intake)
             }
             Verdict::Closed => closed(change),
             Verdict::DrawPending => Problem::verdict(refusal).field(Setting::Waitlist.name()),

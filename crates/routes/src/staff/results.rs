@@ -129,7 +129,7 @@ fn capacity(campaign: &Campaign, round: u32, value: Option<(usize, u32)>) -> Opt
     };
     let (index, limit) = (0..).zip(campaign.spec().allotment.limits()).find(|(_, limit)| counts_so(limit))?;
     let (slot, cell) = (limit.slot(round), value.map_or(0, |(_, part)| part));
-    Some(u64::from(limit.max(slot, cell)) + campaign.restocked_for((index, slot, cell)))
+    Some(campaign.max_of((index, slot, cell)))
 }
 
 /// `GET /v1/campaigns/{id}/results`

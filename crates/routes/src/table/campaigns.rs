@@ -34,8 +34,8 @@ use crate::{
     },
     wire::problem::ProblemType::{
         AdminKeyRequired, AuditFailed, CampaignConflict, Closed, CodesInUse, CodesMissing, DrawPending,
-        KafkaFailed, NoDraw, NoRehearsalNow, NotOpen, OutcomeUnknown, StockLimit, TooLate, UnknownCampaign,
-        WinsMayBeMissing,
+        KafkaFailed, NoDraw, NoEffect, NoRehearsalNow, NotOpen, OutcomeUnknown, StockLimit, TooLate,
+        UnknownCampaign, WinsMayBeMissing,
     },
 };
 
@@ -122,7 +122,7 @@ fn running() -> Vec<Route> {
             .answers::<Campaign>()
             .revised()
             .appends()
-            .problems(&[DrawPending, Closed, CodesMissing, StockLimit]),
+            .problems(&[DrawPending, Closed, CodesMissing, StockLimit, NoEffect]),
         write(Key(OPERATE), POST, "/v1/campaigns/{id}/pause", campaigns::pause)
             .named("campaigns", "pause", "Pause a campaign. Claims are refused until it is resumed")
             .answers::<Campaign>()

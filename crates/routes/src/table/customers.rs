@@ -24,8 +24,8 @@ use crate::{
     wire::problem::ProblemType::{
         AdminKeyRequired, AlreadyConfirmed, AlreadyRedeemed, CancellationPending, Cancelled, Closed,
         CouponExpired, DrawPending, Expired, HoldLimit, InUse, KafkaFailed, LedgerUnavailable, LimitReached,
-        NoClaim, NoSuchWin, NotCancellable, NotEligible, NotOpen, NotRedeemed, Paused, SoldOut,
-        TooManyStreams, WrongStore,
+        NoClaim, NoSuchWin, NotCancellable, NotEligible, NotOpen, NotRedeemed, NotYetValid, Paused, Recalled,
+        RedemptionsStopped, SoldOut, TooManyStreams, WrongStore,
     },
 };
 
@@ -83,7 +83,7 @@ fn claims() -> Vec<Route> {
             .optional()
             .answers::<Win>()
             .appends()
-            .problems(&[AdminKeyRequired, NoSuchWin, Expired, CouponExpired, AlreadyConfirmed]),
+            .problems(&[AdminKeyRequired, NoSuchWin, Expired, CouponExpired, Recalled, AlreadyConfirmed]),
         route(Command, Key(ACT_FOR_USER), POST, "/v1/campaigns/{id}/claims/{user}/extend", wins::extend)
             .named("claims", "extend", "Give a reservation more time, for a slow payment")
             .body::<Extend>()
@@ -127,6 +127,9 @@ fn checkout() -> Vec<Route> {
                 NotRedeemed,
                 SoldOut,
                 CouponExpired,
+                NotYetValid,
+                RedemptionsStopped,
+                Recalled,
                 WrongStore,
                 CancellationPending,
             ]),

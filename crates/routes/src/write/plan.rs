@@ -164,6 +164,7 @@ impl Done {
     /// Adds what the write would do. A retry would do nothing.
     pub(super) fn into_trial(self, mut work: Work, is_retry: bool) -> Done {
         work.count = self.count.or(work.count).map(|count| if is_retry { 0 } else { count });
+        work.people = work.people.map(|people| if is_retry { 0 } else { people });
         work.changes.retain(|_| !is_retry);
         let mut body = self.body.into_bytes();
         add_member(&mut body, "trial", &json!(shown_work(work)));
@@ -202,8 +203,8 @@ pub(crate) fn difference(field: &str, from: impl Into<Value>, to: impl Into<Valu
 }
 
 /// Work as the API shows it. The journal stores a format of its own.
-pub(crate) fn shown_work(Work { action, campaign, subject, count, changes }: Work) -> Trial {
+pub(crate) fn shown_work(Work { action, campaign, subject, count, people, changes }: Work) -> Trial {
     let changes =
         changes.into_iter().map(|Difference { field, from, to }| api::Difference { field, from, to });
-    Trial { action, campaign, subject, count, changes: changes.collect() }
+    Trial { action, campaign, subject, count, people, changes: changes.collect() }
 }

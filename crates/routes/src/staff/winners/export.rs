@@ -30,7 +30,6 @@ use tokio::sync::mpsc;
 use super::{matcher, winner};
 use crate::{
     Office,
-    staff::definition::rounds,
     wire::{
         extract::{Path, Query},
         problem::Problem,
@@ -60,7 +59,7 @@ pub(crate) async fn export(
     let zone = options.zone.as_deref().unwrap_or("UTC");
     let format = Format {
         language: options.lang.unwrap_or(Language::En),
-        zone: rounds::zone(zone).map_err(Problem::invalid)?,
+        zone: dibs_api::zone(zone).map_err(Problem::invalid)?,
     };
     let (columns, last) = {
         let state = app.flow.partition(&id).state();

@@ -1,0 +1,177 @@
+//! Corrections of a campaign that runs: stop its redemptions, recall its coupons, stop a part of it, and lower what is left.
+
+use std::sync::Arc;
+
+use dibs_api::brakes::{Part, Recall, Reduce};
+use dibs_decide::{Campaign, Futility, Status, Win};
+use dibs_flow::{Work, now};
+use dibs_model::{Brake, Command, Keys, Verdict, limits};
+use serde_json::Value;
+
+use super::campaigns::{check_units, keys_of, no_effect, wrong_keys};
+use crate::{
+    wire::{problem::Problem, text::check_text},
+    write::{Plan, Write, difference, work},
+};
+
+/// Wins that are counted while the decider waits.
+const COUNTED_WINS: usize = 5_000;
+
+/// `POST /v1/campaigns/{id}/redemptions/stop`
+pub(crate) async fn stop_redemptions(write: Arc<Write>) -> Result<Plan, Problem> {
+    write.campaign(&write.variable, |_| ())?;
+    if write.app.flow.partition(&write.variable).state().is_checkout_in_shop() {
+        return Err(no_effect(
+            "your checkout uses coupons in its own table, where Dibs cannot stop it. Stop them there, or recall them",
+        ));
+    }
+    switch_redemptions(&write, "stop_redemptions", Brake::StopRedemptions).await
+}
+
+/// `POST /v1/campaigns/{id}/redemptions/resume`
+pub(crate) async fn resume_redemptions(write: Arc<Write>) -> Result<Plan, Problem> {
+    switch_redemptions(&write, "resume_redemptions", Brake::ResumeRedemptions).await
+}
+
+async fn switch_redemptions(write: &Arc<Write>, action: &str, brake: Brake) -> Result<Plan, Problem> {
+    let (id, stops) = (&write.variable, brake == Brake::StopRedemptions);
+    let mut work = Work { people: Some(0), ..work(action, Some(id)) };
+    if write.campaign(id, Campaign::are_redemptions_stopped)? != stops {
+        let is_usable = |campaign: &Campaign, win: &Win<'_>| {
+            win.status == Status::Won && campaign.valid_until(win).is_none_or(|end| now() < end)
+        };
+        let (wins, people) = count(write, is_usable).await?;
+        (work.count, work.people) = (Some(wins), Some(people));
+        work.changes.push(difference("redemptions_stopped", !stops, stops));
+    }
+    Ok(plan(write, work, brake))
+}
+
+/// `POST /v1/campaigns/{id}/recall`
+pub(crate) async fn recall(write: Arc<Write>) -> Result<Plan, Problem> {
+    let (Recall { recall_reason }, id) = (write.body()?, &write.variable);
+    let reason = check_text("recall_reason", recall_reason.trim().to_owned(), limits::REASON_BYTES)?;
+    let (is_closed, is_recalled) =
+        write.campaign(id, |campaign| (campaign.is_closed(), campaign.recall_reason().is_some()))?;
+    let mut work = Work { count: Some(0), people: Some(0), ..work("recall", Some(id)) };
+    if !is_recalled {
+        let (wins, holders) = count(&write, |_, win| win.is_unused()).await?;
+        (work.count, work.people) =
+            (Some(wins), Some(holders + write.campaign(id, Campaign::waiting_without_unused_win)?));
+        work.changes.push(difference("recall_reason", Value::Null, &*reason));
+        work.changes.extend((!is_closed).then(|| difference("closed", false, true)));
+    }
+    Ok(plan(&write, work, Brake::Recall { reason: reason.into() }))
+}
+
+/// Counts some wins, and their owners.
+async fn count(write: &Write, is_meant: impl Fn(&Campaign, &Win<'_>) -> bool) -> Result<(u64, u64), Problem> {
+    let (mut wins, mut people, mut after) = (0, 0, Some(0));
+    while let Some(rank) = after.take() {
+        write.campaign(&write.variable, |campaign| {
+            for win in campaign.wins_after(rank).take(COUNTED_WINS) {
+                after = Some(win.rank);
+                if is_meant(campaign, &win) {
+                    let latest = campaign.wins_of(win.user).find(|own| is_meant(campaign, own));
+                    wins += 1;
+                    people += u64::from(latest.is_some_and(|latest| latest.rank == win.rank));
+                }
+            }
+        })?;
+        tokio::task::yield_now().await;
+    }
+    Ok((wins, people))
+}
+
+/// `POST /v1/campaigns/{id}/parts/pause`
+pub(crate) async fn pause_part(write: Arc<Write>) -> Result<Plan, Problem> {
+    stop_part(&write, "pause_part", |per| Brake::PausePart { per })
+}
+
+/// `POST /v1/campaigns/{id}/parts/resume`
+pub(crate) async fn resume_part(write: Arc<Write>) -> Result<Plan, Problem> {
+    stop_part(&write, "resume_part", |per| Brake::ResumePart { per })
+}
+
+/// `POST /v1/campaigns/{id}/parts/close`
+pub(crate) async fn close_part(write: Arc<Write>) -> Result<Plan, Problem> {
+    stop_part(&write, "close_part", |per| Brake::ClosePart { per })
+}
+
+fn stop_part(write: &Arc<Write>, action: &str, brake: fn(Keys) -> Brake) -> Result<Plan, Problem> {
+    let (per, id) = (keys_of(&write.body::<Part>()?.per)?, &write.variable);
+    let people = write
+        .campaign(id, |campaign| campaign.part(&per, now()).map_or(0, |part| campaign.waiting_for(part)))?;
+    let work = Work { subject: subject(&per), people: Some(people), ..work(action, Some(id)) };
+    Ok(plan(write, work, brake(per)))
+}
+
+fn subject(per: &Keys) -> Option<String> {
+    (!per.is_empty())
+        .then(|| Vec::from_iter(per.iter().map(|(name, value)| format!("{name}={value}"))).join(", "))
+}
+
+/// `POST /v1/campaigns/{id}/reduce`
+pub(crate) async fn reduce(write: Arc<Write>) -> Result<Plan, Problem> {
+    let (Reduce { units, per }, id) = (write.body()?, &write.variable);
+    check_units(units)?;
+    let (per, stock) = (keys_of(&per)?, write.campaign(id, Campaign::stock)?);
+    let changes = vec![difference("stock", stock, stock.saturating_sub(units))];
+    // Only free units go, so nobody loses a coupon or a place.
+    let work = Work {
+        subject: subject(&per),
+        count: Some(units),
+        people: Some(0),
+        changes,
+        ..work("reduce", Some(id))
+    };
+    Ok(plan(&write, work, Brake::Reduce { units, per }))
+}
+
+fn plan(write: &Arc<Write>, work: Work, brake: Brake) -> Plan {
+    let command = write.keyed(&write.variable, |key| Command::Brake { brake: brake.clone(), key });
+    let asking = write.clone();
+    Plan::of_commands(write, work, vec![command], move |refusal| {
+        match (refusal, asking.campaign(&asking.variable, |campaign| campaign.check_brake(&brake, now()))) {
+            (
+                Verdict::Conflict | Verdict::InvalidWish | Verdict::Closed | Verdict::Recalled,
+                Ok(Err(futility)),
+            ) => explain(futility),
+            (Verdict::Conflict | Verdict::InvalidWish, _) => {
+                no_effect("the campaign has changed meanwhile. Look at it, and ask again")
+            }
+            _ => Problem::verdict(refusal),
+        }
+    })
+}
+
+fn explain(futility: Futility) -> Problem {
+    match futility {
+        Futility::Ended => {
+            Problem::verdict(Verdict::Closed).detail("the campaign or this part of it has ended for good")
+        }
+        Futility::Recalled => {
+            no_effect("the coupons of this campaign are recalled already. Create a new campaign")
+        }
+        Futility::DrawPending => Problem::verdict(Verdict::DrawPending),
+        Futility::Keys(why) => wrong_keys(&why),
+        Futility::StillPaused => no_effect("the whole round or the whole value is paused. Resume that"),
+        Futility::DrawHasBegun => {
+            no_effect("people have entered the draw of this round. Pause the campaign instead")
+        }
+        Futility::TooManyParts => no_effect(format!(
+            "a campaign can have {} stopped parts. Resume some, or close the campaign",
+            limits::STOPPED_PARTS
+        )),
+        Futility::NotBegun => {
+            no_effect("the campaign has not opened. Change its stock or its limits instead")
+        }
+        Futility::OnlyLeft(0) => {
+            no_effect("no free unit can be taken out. To stop claims, close the campaign or the part")
+                .field("units")
+        }
+        Futility::OnlyLeft(units) => {
+            no_effect(format!("at most {units} free units can be taken out")).field("units")
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! Writes new values so that they keep what a campaign has stored, and the rounds that have begun.
+
+use dibs_model::{
+    CampaignSpec, Rule, Setting, Timestamp, Zone,
+    campaign::{SettingValues, Value},
+};
+use serde_json::{Map, Value as Json};
+
+use super::rounds::FIELDS as DAILY;
+
+/// `values` has all settings of a definition, or those of a change. What cannot keep the past stays as it is, and the log refuses it.
+pub(super) fn keep(values: &mut SettingValues, stored: &CampaignSpec, now: Timestamp) {
+    let before = stored.values();
+    // A later database of zones must not make an unchanged file differ.
+    if text(values, Setting::ValidZone).map(Zone::name_in)
+        == text(&before, Setting::ValidZone).map(Zone::name_in)
+    {
+        values.insert(Setting::ValidZone, before[&Setting::ValidZone].clone());
+    }
+    let begun = if stored.has_begun(now) && stored.has(Rule::Corrections) { stored.round_at(now) } else { 0 };
+    if let (Some(new), Some(old)) = (rounds(values), rounds(&before)) {
+        let kept = if has_same_times(&new, &old) {
+            Json::from(old)
+        } else {
+            after_begun(new, stored, begun, now).into()
+        };
+        values.insert(Setting::Rounds, Value::json(&kept));
+    }
+    if begun > 0 && values.get(&Setting::Limits).is_some_and(|limits| *limits != before[&Setting::Limits]) {
+        let changed =
+            CampaignSpec::from_values(stored.rules, before.into_iter().chain(values.clone()).collect());
+        let limits = changed
+            .ok()
+            .and_then(|changed| changed.allotment.limits_from_next_round(&stored.allotment, begun));
+        values.extend(limits.map(|limits| (Setting::Limits, Value::json(&limits))));
+    }
+}
+
+fn text(values: &SettingValues, setting: Setting) -> Option<&str> {
+    if let Value::Text(text) = values.get(&setting)? { Some(text) } else { None }
+}
+
+fn rounds(values: &SettingValues) -> Option<Map<String, Json>> {
+    serde_json::from_str(text(values, Setting::Rounds)?).ok()
+}
+
+/// Whether two settings have the same list, or were written alike.
+fn has_same_times(new: &Map<String, Json>, old: &Map<String, Json>) -> bool {
+    let is_same_without = |names: &[&str]| {
+        new.keys()
+            .chain(old.keys())
+            .all(|name| names.contains(&name.as_str()) || new.get(name) == old.get(name))
+    };
+    is_same_without(&DAILY) || new.contains_key("daily") && is_same_without(&["at"])
+}
+
+/// A list of the rounds that have begun, and then the new times that are to come.
+fn after_begun(
+    mut new: Map<String, Json>,
+    stored: &CampaignSpec,
+    begun: u32,
+    now: Timestamp,
+) -> Map<String, Json> {
+    let given =
+        Vec::from_iter(new.get("at").and_then(Json::as_array).into_iter().flatten().filter_map(Json::as_i64));
+    let past = Vec::from_iter((1..=begun).map(|round| stored.round_start(round).0));
+    let Some(latest) = past.last().filter(|_| !given.is_empty()) else { return new };
+    let passed = match start_of_day(&new, *latest) {
+        // A day that has had its round at 10:00 gets no other one at 11:00.
+        Some(day) => given.partition_point(|at| *at < day) + past.iter().filter(|at| **at >= day).count(),
+        None if given.iter().any(|at| *at <= now.0 && past.binary_search(at).is_err()) => return new,
+        None => 0,
+    };
+    let times =
+        Vec::from_iter(past.iter().chain(given.iter().skip(passed).filter(|at| **at > now.0)).copied());
+    if times != given {
+        new.retain(|name, _| name != "count" && !DAILY.contains(&name.as_str()));
+        new.insert("at".into(), times.into());
+    }
+    new
+}
+
+/// The start of the local day of a time, in ms. `None` unless the rounds are daily.
+fn start_of_day(rounds: &Map<String, Json>, at: i64) -> Option<i64> {
+    let local = jiff::Timestamp::from_millisecond(at)
+        .ok()?
+        .to_zoned(dibs_api::zone(rounds.get("zone")?.as_str()?).ok()?);
+    Some(local.start_of_day().ok()?.timestamp().as_millisecond())
+}
