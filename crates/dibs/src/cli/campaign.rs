@@ -1,6 +1,7 @@
 //! `dibs campaign`: the campaigns of the HTTP API as commands.
 
 mod apply;
+mod brakes;
 mod codes;
 mod daily;
 pub(super) mod draw_audit;
@@ -107,6 +108,8 @@ pub(crate) enum CampaignCommand {
         #[command(flatten)]
         confirm: Confirm,
     },
+    #[command(flatten)]
+    Brake(brakes::BrakeCommand),
     /// List the changes to a campaign, with the time and the API key of each
     Changes {
         /// ID of the campaign
@@ -215,6 +218,7 @@ pub(crate) fn run_campaign(command: &CampaignCommand, api: &ApiClient) -> anyhow
             ask(confirm, id, "Close", "It cannot be opened again.")?;
             post_action(id, "close")?
         }
+        CampaignCommand::Brake(command) => return brakes::run(command, api),
         CampaignCommand::Changes { id } => {
             let path = format!("/v1/campaigns/{}/changes", encode_segment(id));
             let answer = api.get(&path)?.read::<CampaignChanges>()?;
@@ -344,7 +348,7 @@ fn format_change(change: &CampaignChange) -> String {
     let number = change.units.or(change.imported).or(change.removed).or(change.rank.map(u64::from));
     let mut details = number.map_or(String::new(), |number| format!(" {number}"));
     details.extend(change.per.iter().flatten().map(|(name, value)| format!(", {name}={value}")));
-    if matches!(&*change.change, "change" | "page") {
+    if matches!(&*change.change, "change" | "page" | "recall") {
         details.extend(
             change.changes.iter().map(|Difference { field, from, to }| format!(", {field}: {from} -> {to}")),
         );

@@ -57,7 +57,8 @@ fn format_nested(body: &Value, prefix: &str) -> String {
 
 /// Formats the value of the field with this name.
 pub(super) fn format_value(name: &str, value: &Value) -> String {
-    let is_time = ["_at", "until", "confirm_by"].iter().any(|end| name.ends_with(end)) || name == "at";
+    let is_time =
+        ["_at", "until", "valid_from", "confirm_by"].iter().any(|end| name.ends_with(end)) || name == "at";
     match value {
         // Without an opening time, it is the beginning of all times.
         Value::String(time) if name == "opens_at" && time.starts_with("1970-01-01T00:00:00") => {

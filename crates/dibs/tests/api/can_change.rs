@@ -19,6 +19,8 @@ fn new_values(api: &Api<'_>, setting: Setting, is_draft: bool, age_days: i64) ->
         Setting::OpensAt => days([2, 3]),
         Setting::ClosesAt | Setting::HoldUntil | Setting::CancelUntil => days([8, 12]),
         Setting::ValidUntil => days([20, 90]),
+        Setting::ValidFrom => days([4, 5]),
+        Setting::ValidZone => both(json!("Asia/Seoul")),
         Setting::Stock
         | Setting::PerUserLimit
         | Setting::MaxQuantity
@@ -28,9 +30,12 @@ fn new_values(api: &Api<'_>, setting: Setting, is_draft: bool, age_days: i64) ->
         | Setting::RemindDays
         | Setting::MaxRedemptions
         | Setting::DrawSeconds => [json!(4), json!(6)],
-        Setting::Rounds => both(json!({ "every_seconds": DAY, "count": 20 })),
+        Setting::Rounds => [
+            json!({ "every_seconds": DAY, "open_seconds": DAY / 2 }),
+            json!({ "every_seconds": DAY, "count": 20 }),
+        ],
         Setting::Choices => both(json!({ "item": ["mug"] })),
-        Setting::Limits => both(json!([{ "per": ["round"], "max": 1 }])),
+        Setting::Limits => ["user", "round"].map(|key| json!([{ "per": [key], "max": 1 }])),
         Setting::Require => both(json!({ "grade": "gold" })),
         Setting::CodePattern => both(json!("X-########")),
         Setting::IntakeFormat => both(json!("json")),
@@ -58,7 +63,7 @@ fn definition(api: &Api<'_>, id: &str, setting: Setting, kind: &str) -> Value {
     });
     // It excludes the other ends of a coupon.
     if setting != Setting::ValidForRound {
-        campaign["valid_days"] = 5.into();
+        campaign["valid_days"] = if setting == Setting::ValidUntil { 35 } else { 5 }.into();
         campaign["valid_until"] = api.time_in(40 * DAY).into();
     }
     campaign
@@ -93,6 +98,7 @@ fn can_change_foretells_each_change_in_each_state() {
                 .map(|value| api.post(&format!("{}/change", path(setting)), &json!({ name: value })).status);
             let found = match statuses {
                 [200, 200] => "freely",
+                [409, 200] if matches!(setting, Setting::Rounds | Setting::Limits) => "from_next_round",
                 [409, 200] => "only_more",
                 [409, 409] | [410, 410] => "not_now",
                 [422, 422] => "never",

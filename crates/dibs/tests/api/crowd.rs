@@ -199,7 +199,7 @@ fn a_rush_sends_a_crowd_and_reports_its_order() {
     assert_eq!((&own["pages"]["failed"], &own["notes"]), (&json!(0), &json!([])), "{own}");
     let shared = rush("shared", &["--connections", "7"]);
     assert_eq!((&shared["pressed"], &shared["pages"]["opened"]), (&json!(300), &json!(7)), "{shared}");
-    assert!(shared["notes"][0].as_str().unwrap().starts_with("only 7 people had a connection"), "{shared}");
+    assert!(shared["notes"].to_string().contains("only 7 people had a connection"), "{shared}");
 }
 
 #[test]

@@ -89,6 +89,11 @@ pub(crate) fn check_fixed_result(coverage: &Coverage) {
         post("restock", json!({"units": 1})).expect_problem(409, "draw_pending");
         post("change", json!({"waitlist": 9})).expect_problem(409, "draw_pending");
         post("close", Value::Null).expect_problem(409, "draw_pending");
+        post("recall", json!({"recall_reason": "Sorry"})).expect_problem(409, "draw_pending");
+        post("reduce", json!({"units": 1})).expect_problem(409, "draw_pending");
+        for route in ["parts/pause", "parts/resume", "parts/close"] {
+            post(route, json!({"per": {"round": 1}})).expect_problem(409, "draw_pending");
+        }
         post("claims/ann/cancel", Value::Null).expect_problem(409, "draw_pending");
         let (entered, late) =
             (api.claim(id, "ann").expect_status(202), api.claim(id, "late").expect_status(202));

@@ -282,7 +282,8 @@ fn daily_rounds_keep_their_local_time_when_the_clocks_change() {
     let campaign = run_json(&line.split(' ').collect::<Vec<_>>());
     assert_eq!(
         campaign["rounds"],
-        json!({"at": ["2031-03-29T08:00:00.000Z", "2031-03-30T07:00:00.000Z"], "open_seconds": 7_200})
+        json!({"at": ["2031-03-29T08:00:00.000Z", "2031-03-30T07:00:00.000Z"], "open_seconds": 7_200,
+            "daily": ["9:00"], "days": 2, "from": "2031-03-29", "zone": "Europe/Berlin"})
     );
     assert_eq!(campaign["opens_at"], campaign["rounds"]["at"][0]);
 

@@ -9,6 +9,7 @@ mod alerts;
 mod apply;
 mod audit;
 mod backup;
+mod brakes;
 mod can_change;
 mod checkout;
 mod checks;

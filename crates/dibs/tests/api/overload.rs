@@ -36,7 +36,14 @@ fn write_requests(server: &Server, campaign: &str, code: &str) -> Vec<(String, V
         (format!("/v1/coupons/{code}/cancel"), Value::Null),
         (path("/claims/u/cancel"), Value::Null),
         (path("/codes/remove?all=true"), Value::Null),
+        (path("/redemptions/stop"), Value::Null),
+        (path("/redemptions/resume"), Value::Null),
+        (path("/parts/pause"), json!({"per": {"store": "a"}})),
+        (path("/parts/resume"), json!({"per": {"store": "a"}})),
+        (path("/parts/close"), json!({"per": {"store": "a"}})),
+        (path("/reduce"), json!({"units": 1})),
         (path("/close"), Value::Null),
+        (path("/recall"), json!({"recall_reason": "A wrong price"})),
         ("/v1/take-over/receipts".into(), json!({"receipts": [unknown_receipt(server, campaign)]})),
     ]
 }

@@ -36,6 +36,7 @@ fn every_documented_response_occurs() {
     apply::check_answers(&api);
     drafts::check_publication(&api);
     limits::check_answers(&api);
+    crate::brakes::check_refusals(&api);
     plans::check_validity(&api);
     plans::find_by_label(&api);
     plans::prepare_draws(&api);

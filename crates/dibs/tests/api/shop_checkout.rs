@@ -437,6 +437,7 @@ pub(crate) fn check_answers(coverage: &Coverage) {
         as_customer(&api, "kim", "c/claims/me/cancel").expect_problem(409, "not_cancellable");
     }
     assert!(check(&api, "cancellation").is_null());
+    api.post("/v1/campaigns/c/redemptions/stop", &Value::Null).expect_problem(409, "no_effect");
 
     shop.db.execute_batch("ALTER TABLE wallet RENAME used TO spent").unwrap();
     assert!(check(&api, "coupon_table")["value"]["error"].as_str().unwrap().contains("no column used"));

@@ -50,7 +50,8 @@ impl DailyRounds {
 
     /// Today, or tomorrow if one of the times has passed. Ignores invalid times, because the server refuses them.
     fn next_whole_day(&self, zone: &str) -> anyhow::Result<String> {
-        let now: Zoned = now().in_tz(zone).context("--zone must be a name such as Asia/Seoul")?;
+        let now: Zoned =
+            now().to_zoned(dibs_api::zone(zone).ok().context("--zone must be a name such as Asia/Seoul")?);
         let has_passed =
             |text: &String| format!("{text:0>5}").parse::<Time>().is_ok_and(|time| time <= now.time());
         Ok(if self.daily.iter().any(has_passed) { now.date().tomorrow()? } else { now.date() }.to_string())

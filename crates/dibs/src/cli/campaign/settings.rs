@@ -81,6 +81,8 @@ fn change_option(setting: Setting) -> Arg {
     };
     let limit = match info.changes {
         Changes::UntilOpening => " [until the opening]",
+        Changes::FromNextRound if setting == Setting::Choices => " [after the opening: only more values]",
+        Changes::FromNextRound => " [after the opening: from the next round on]",
         Changes::UntilClosed => " [until you close the campaign]",
         Changes::OnlyLonger if info.kind == Kind::Object => " [after the opening: only more fields]",
         Changes::OnlyLonger if setting == Setting::MaxRedemptions => " [after the opening: only more]",

@@ -46,7 +46,8 @@ pub(super) fn use_a_server(shell: &Shell) {
 }
 
 fn manage_a_campaign(shell: &Shell, at: &str) {
-    shell.write("summer.toml", "id = 'summer'\nstock = 2\ndraft = true");
+    shell.write("summer.toml", "id = 'summer'\nstock = 2\ndraft = true\nchoices.store = ['a', 'b']");
+    let part = |state| serde_json::json!([{"per": {"store": "a"}, "state": state}]);
     for (command, member, expected) in [
         ("create summer --stock 1 --draft", "state", Value::from("draft")),
         ("apply summer.toml", "stock", 2.into()),
@@ -55,7 +56,15 @@ fn manage_a_campaign(shell: &Shell, at: &str) {
         ("restock summer 3", "stock", 5.into()),
         ("pause summer", "state", "paused".into()),
         ("resume summer", "state", "open".into()),
+        ("reduce summer 1 --dry-run", "stock", 5.into()),
+        ("reduce summer 1", "stock", 4.into()),
+        ("pause-part summer --per store=a", "stopped_parts", part("paused")),
+        ("resume-part summer --per store=a", "stopped_parts", Value::Null),
+        ("close-part summer --per store=a", "stopped_parts", part("closed")),
+        ("stop-redemptions summer", "redemptions_stopped", true.into()),
+        ("resume-redemptions summer", "redemptions_stopped", Value::Null),
         ("close summer", "state", "closed".into()),
+        ("recall summer --reason Sorry", "recall", serde_json::json!({"reason": "Sorry", "pending": 0})),
     ] {
         shell.run(&format!("campaign {command} {at}"));
         assert_eq!(shell.json(&format!("campaign show summer {at}"))[member], expected, "{command}");

@@ -154,6 +154,7 @@ impl World {
             "publish" => json!({"draft": true}),
             "draw" => json!({"opens_at": self.api().time_in(60), "draw_seconds": 60}),
             "codes" | "codes/remove" => json!({"draft": true, "imported_codes": true}),
+            "parts/pause" | "parts/resume" | "parts/close" => json!({"choices": {"item": ["mug", "bag"]}}),
             "claims" => json!({"choices": {"item": ["mug", "bag"]}, "per_user_limit": 2}),
             "claims/{user}/confirm" | "claims/{user}/cancel" | "claims/{user}/extend" => {
                 json!({"hold_seconds": 86_400, "per_user_limit": 2})
@@ -212,6 +213,25 @@ impl World {
             }
             "rehearsal" => Sample { probe: None, ..at(json!({"users": 10})).or(json!({"users": 11})) },
             "proof" => Sample { probe: None, ..at(Value::Null) },
+            _ => self.sample_of_brake(&campaign, rest, at),
+        }
+    }
+
+    fn sample_of_brake(&self, campaign: &str, rest: &str, at: impl Fn(Value) -> Sample) -> Sample {
+        let part = |item| json!({"per": {"item": item}});
+        match rest {
+            "redemptions/stop" => at(Value::Null),
+            "redemptions/resume" => {
+                self.post(&format!("{campaign}/redemptions/stop"), &Value::Null);
+                at(Value::Null)
+            }
+            "recall" => at(json!({"recall_reason": "A wrong price"})).or(json!({"recall_reason": "A leak"})),
+            "reduce" => at(json!({"units": 1})).or(json!({"units": 2})),
+            "parts/pause" | "parts/close" => at(part("mug")).or(part("bag")),
+            "parts/resume" => {
+                self.post(&format!("{campaign}/parts/pause"), &part("mug"));
+                at(part("mug")).or(part("bag"))
+            }
             _ => panic!("{rest} has no sample"),
         }
     }

@@ -1,0 +1,164 @@
+//! The commands that correct a campaign while it runs.
+
+use clap::Subcommand;
+use dibs_api::{
+    brakes::{Part, Recall, Reduce},
+    journal::Trial,
+};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::{describe, fetch};
+use crate::cli::{
+    api_client::{ApiClient, encode_segment},
+    confirm::Confirm,
+    fields::{by_name, format_fields, parse_pair, print_body},
+};
+
+/// A part of `dibs campaign …`.
+#[derive(Subcommand)]
+pub(crate) enum BrakeCommand {
+    /// Refuse redemptions until they are resumed. Claims go on
+    StopRedemptions(Target),
+    /// Accept redemptions again
+    ResumeRedemptions(Target),
+    /// Close a campaign, and cancel all its unused coupons and reservations
+    Recall {
+        #[command(flatten)]
+        target: Target,
+        /// What customers and tills are told
+        #[arg(long, value_name = "TEXT")]
+        reason: String,
+    },
+    /// Refuse the claims for one store or one round until it is resumed
+    PausePart(OfPart),
+    /// Accept the claims for a paused store or round again
+    ResumePart(OfPart),
+    /// End one store or one round. Its coupons stay
+    ClosePart(OfPart),
+    /// Take free coupons out of the stock
+    Reduce {
+        #[command(flatten)]
+        target: Target,
+        /// Number of coupons to take out
+        units: u64,
+        /// Also lower the limits of this choice or round, such as store=gangnam. Repeat the option for more keys
+        #[arg(long, value_name = "KEY=VALUE", value_parser = parse_pair)]
+        per: Vec<(String, String)>,
+        /// Any text that identifies this reduction. A retry with the same key takes nothing out
+        #[arg(long)]
+        key: Option<String>,
+    },
+}
+
+/// What all brakes take.
+#[derive(clap::Args)]
+pub(crate) struct Target {
+    /// ID of the campaign
+    id: String,
+    /// Show how many people it would affect, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    confirm: Confirm,
+}
+
+/// A store or a round.
+#[derive(clap::Args)]
+pub(crate) struct OfPart {
+    #[command(flatten)]
+    target: Target,
+    /// A value of a choice or a round, such as store=gangnam or round=3. Give both for one store in one round
+    #[arg(long, value_name = "KEY=VALUE", value_parser = parse_pair, required = true)]
+    per: Vec<(String, String)>,
+}
+
+/// A request, and how to describe it.
+struct Request<'a> {
+    target: &'a Target,
+    route: &'static str,
+    body: Value,
+    key: Option<&'a str>,
+    /// What it does, before the name of the campaign.
+    deed: String,
+    /// Whether it cannot be undone, and so asks first.
+    is_final: bool,
+}
+
+impl BrakeCommand {
+    fn request<'a>(&'a self) -> anyhow::Result<Request<'a>> {
+        let request = |target, route, body, deed: &str, is_final| Request {
+            target,
+            route,
+            body,
+            key: None,
+            deed: deed.into(),
+            is_final,
+        };
+        let of_part = |part: &'a OfPart, route, verb: &str, is_final| {
+            let OfPart { target, per } = part;
+            let names = Vec::from_iter(per.iter().map(|(name, value)| format!("{name}={value}"))).join(", ");
+            Ok(request(
+                target,
+                route,
+                json!(Part { per: by_name(per)? }),
+                &format!("{verb} {names} in"),
+                is_final,
+            ))
+        };
+        match self {
+            BrakeCommand::StopRedemptions(target) => {
+                Ok(request(target, "redemptions/stop", json!({}), "stop the redemptions of", false))
+            }
+            BrakeCommand::ResumeRedemptions(target) => {
+                Ok(request(target, "redemptions/resume", json!({}), "resume the redemptions of", false))
+            }
+            BrakeCommand::Recall { target, reason } => Ok(request(
+                target,
+                "recall",
+                json!(Recall { recall_reason: reason.clone() }),
+                "close and recall",
+                true,
+            )),
+            BrakeCommand::PausePart(part) => of_part(part, "parts/pause", "pause", false),
+            BrakeCommand::ResumePart(part) => of_part(part, "parts/resume", "resume", false),
+            BrakeCommand::ClosePart(part) => of_part(part, "parts/close", "end", true),
+            BrakeCommand::Reduce { target, units, per, key } => {
+                let body = json!(Reduce { units: *units, per: by_name(per)? });
+                Ok(Request {
+                    key: key.as_deref(),
+                    ..request(target, "reduce", body, &format!("take {units} coupons out of"), false)
+                })
+            }
+        }
+    }
+}
+
+pub(super) fn run(command: &BrakeCommand, api: &ApiClient) -> anyhow::Result<()> {
+    #[derive(Deserialize)]
+    struct Tried {
+        trial: Trial,
+    }
+    let Request { target, route, body, key, deed, is_final } = command.request()?;
+    let path = format!("/v1/campaigns/{}/{route}", encode_segment(&target.id));
+    let foresee = || {
+        let trial = api.post(&format!("{path}?dry_run=true"), key, &body)?.read::<Tried>()?.typed.trial;
+        let coupons = trial
+            .count
+            .filter(|_| trial.action != "reduce")
+            .map_or(String::new(), |count| format!(" Unused coupons: {count}."));
+        let (campaign, people) = (describe(&fetch(api, &target.id)?.typed), trial.people.unwrap_or(0));
+        anyhow::Ok((
+            json!(trial),
+            format!("This would {deed} {campaign}. People affected: {people}.{coupons}"),
+        ))
+    };
+    if target.dry_run {
+        let (trial, text) = foresee()?;
+        return print_body(api, &trial, |_| format!("{text}\n"));
+    }
+    if is_final {
+        target.confirm.ask(|| Ok(format!("{} It cannot be undone. Go on?", foresee()?.1)))?;
+    }
+    print_body(api, &api.post(&path, key, &body)?.into_body()?, format_fields)
+}
