@@ -241,6 +241,10 @@ impl World {
     }
 
     async fn erase(&mut self, flow: Flow) -> Flow {
+        // The first erasure lets years pass, after which the ledger would rightly keep none of the earlier records.
+        if self.clock.now().plus_days(1) < dibs_flow::now() {
+            self.issue(&flow).await;
+        }
         flow.stop().await;
         let request =
             Request { user: vec![format!("customer-{}", self.random.u32(..12))], ..Request::default() };
@@ -350,8 +354,12 @@ impl World {
         let lacks_win = |id: &&str| {
             let (original, own) = (dead.partition(id).state(), flow.partition(id).state());
             let Some((original, own)) = original.campaign(id).zip(own.campaign(id)) else { return false };
+            // A copy is stamped with the real time, which counts once the clock of this world has reached it.
+            let has_ended = own.is_closed()
+                || (own.summary().closes_at..=self.clock.now().plus_days(1)).contains(&dibs_flow::now());
             // Before these rules, a change could open a campaign again that had ended.
             own.spec().has(Rule::Safeguards)
+                && !has_ended
                 && original.wins_after(0).any(|win| own.win_by_rank(win.rank).is_none())
         };
         let lacking = Vec::from_iter(self.campaigns.iter().map(|(id, _)| id.as_str()).filter(lacks_win));
