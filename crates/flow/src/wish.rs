@@ -187,6 +187,7 @@ mod tests {
                 "+82-010-1234-5678",
                 "0082 10 1234 5678",
                 "821012345678",
+                "+082 10 1234 5678",
                 1_012_345_678,
                 "(+82) 10.1234.5678"
             ],
@@ -209,7 +210,18 @@ mod tests {
                 assert!(one.is_some() && !seen.contains(&one), "{one:?}");
                 seen.push(one);
             }
-            for wrong in ["", "kim", "@naver.com", "kim@", "a@b@c.com", "010-1234-56xx", "119"] {
+            for wrong in [
+                "",
+                "kim",
+                "@naver.com",
+                "kim@",
+                "a@b@c.com",
+                "k\u{200b}m@a.com",
+                "ｋ@a.com",
+                "\"k\"@a.com",
+                "010-1234-56xx",
+                "119",
+            ] {
                 assert!(!passes(&kind, &json!(wrong)), "{wrong}");
             }
         }

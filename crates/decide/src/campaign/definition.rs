@@ -89,13 +89,23 @@ impl Campaign {
         let spec = change.apply(self.spec()).map_err(|_| Verdict::Conflict)?;
         let has_begun = self.spec().has_begun(now);
         let is_late = has_begun
-            && change.fixed_setting(self.spec()).or_else(|| self.spec().broken_promise(&spec, now)).is_some();
+            && change.fixed_setting(self.spec()).or_else(|| self.broken_promise(&spec, now)).is_some();
         // The records of an intake topic are read from the opening time on.
         let moves_intake = spec.intake.is_some() && spec.opens_at != self.spec().opens_at;
         // A recovered win can be there before the opening.
         let oversells = change.has(Setting::Stock) && spec.stock < self.live();
         let redivides = !has_begun && spec.allotment != self.spec().allotment && self.win_count() > 0;
         if is_late || moves_intake || oversells || redivides { Err(Verdict::Conflict) } else { Ok(spec) }
+    }
+
+    /// Like [`CampaignSpec::broken_promise`]. A round that was stopped, restocked or reduced must also keep its number.
+    pub fn broken_promise(&self, changed: &CampaignSpec, now: Timestamp) -> Option<Setting> {
+        let spec = self.spec();
+        let mut marked =
+            self.stopped_parts().map(|(part, _)| part.round).chain(self.restocked_rounds(spec.round_at(now)));
+        let is_moved = spec.allotment != changed.allotment
+            && marked.any(|round| round > 0 && !spec.keeps_round(changed, round));
+        spec.broken_promise(changed, now).or(is_moved.then_some(Setting::Rounds))
     }
 
     pub(super) fn change(

@@ -126,6 +126,22 @@ impl Campaign {
         self.spec().allotment.part(per, self.spec().round_to_claim(now)).map_err(Futility::Keys)
     }
 
+    /// Whether the keys of a restock name a part that has ended.
+    pub fn has_ended_for(&self, per: &Keys, now: Timestamp) -> bool {
+        let round =
+            per.get("round").and_then(|round| round.parse().ok()).unwrap_or(self.spec().round_to_claim(now));
+        let values = per.iter().filter_map(|pair| self.part(&Keys::from_iter([pair]), now).ok());
+        // A limit without a round keeps the units for later rounds.
+        let round = if self.shared_limits().any(|(_, limit)| limit.per().iter().any(|key| key == "round")) {
+            round
+        } else {
+            0
+        };
+        values
+            .filter_map(|part| self.stop_of_part(Part { round, ..part }))
+            .any(|(stop, _)| stop == Stop::Closed)
+    }
+
     pub(super) fn check_stop(
         &self,
         per: &Keys,

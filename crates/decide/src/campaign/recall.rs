@@ -67,9 +67,9 @@ impl Campaign {
             && self.withdrawal_count() < SWEPT_WINS
     }
 
-    /// Nothing is cancelled before a `settle`, because a `redeem` may be lost.
+    /// It does not wait for a `settle`, because a closed campaign gives no unit to anybody else.
     pub(super) fn next_sweep(&self) -> Timestamp {
-        let is_due = self.recall_reason().is_some() && self.unswept() > 0 && !self.awaits_settlement();
+        let is_due = self.recall_reason().is_some() && self.unswept() > 0;
         if is_due { Timestamp(0) } else { Timestamp::NEVER }
     }
 
@@ -77,12 +77,10 @@ impl Campaign {
         u64::from(self.win_count() - self.recall.swept) + self.recall.again.len() as u64
     }
 
-    /// Returns whether the recall is new.
+    /// Returns whether the recall is new. A repeated one looks at all wins again, because the shop can undo a use in its own table.
     pub(super) fn begin_recall(&mut self, reason: &str, offset: Offset) -> bool {
         let is_new = self.recall_reason().is_none();
-        if is_new {
-            self.recall = Recall { reason: reason.into(), offset, ..Recall::default() };
-        }
+        self.recall = Recall { reason: reason.into(), offset, ..Recall::default() };
         is_new
     }
 

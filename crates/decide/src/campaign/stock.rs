@@ -101,6 +101,22 @@ impl Campaign {
         self.restocks.of_counters.get(&(limit, slot)).map_or(0, |added| added.total)
     }
 
+    /// The first round of each later round or period that a restock or a reduction has named.
+    pub(super) fn restocked_rounds(&self, after: u32) -> impl Iterator<Item = u32> {
+        self.shared_limits().flat_map(move |(index, limit)| {
+            let last = self
+                .restocks
+                .of_counters
+                .range((index, 0)..=(index, u32::MAX))
+                .next_back()
+                .map_or(0, |((_, slot), _)| *slot);
+            let rounds = core::iter::successors(limit.next_round(after), |round| limit.next_round(*round));
+            rounds
+                .take_while(move |round| limit.slot(*round) <= last)
+                .filter(move |round| self.restocks.of_counters.contains_key(&(index, limit.slot(*round))))
+        })
+    }
+
     pub(super) fn forget_restocked_counters(&mut self) {
         self.restocks.of_counters.clear();
         self.restocks.planned.clear();

@@ -1,6 +1,7 @@
 //! Compares an allotment with the one that it replaces after the opening, and writes limits that keep the past.
 
 use alloc::{string::ToString, vec::Vec};
+use core::cmp::Ordering;
 
 use serde_json::{Map, Value as Json, json};
 
@@ -68,19 +69,25 @@ impl Allotment {
     /// stays as it is. `None` if the keys differ, or if no limit has a later round or period in which to change.
     pub fn limits_from_next_round(&self, before: &Allotment, begun: u32) -> Option<Json> {
         let mut all: Json = serde_json::from_str(&self.texts[2]).ok().filter(|_| self.has_keys_of(before))?;
-        let rounds = self.rounds.as_ref()?;
+        let (rounds, unlimited) = (self.rounds.as_ref()?, Max::Number(limits::STOCK as u32));
+        let grown = (0..self.axes.len()).filter(|axis| self.axes[*axis].len() > before.axes[*axis].len());
+        if grown.map(|axis| self.axes[axis].len()).product::<u32>() > STEPS / 10 {
+            return None;
+        }
         for (index, limit) in
             self.limits.iter().enumerate().filter(|(index, _)| !self.keeps_limit(before, *index, begun))
         {
             let period = limit.per().iter().find(|key| rounds.period(key).is_some())?;
             let (past, last) = (limit.slot(begun), limit.slot(rounds.count()));
-            let old = |slot| {
-                before.limits.get(index).map_or(json!(limits::STOCK), |old| written(&old.max, before, slot))
-            };
-            let others = Some(written(&limit.max, self, last)).filter(|_| past < last)?;
+            let old = before.limits.get(index).map_or(&unlimited, |old| &old.max);
+            let others = Some(written(&limit.max, self, last, &[])).filter(|_| past < last)?;
             let (mut max, mut bytes) = (Map::new(), 0);
             for slot in 1..=if limit.max.depends_on_time() { last } else { past } {
-                let own = if slot <= past { old(slot) } else { written(&limit.max, self, slot) };
+                let own = match slot.cmp(&past) {
+                    Ordering::Less => written(old, before, slot, &[]),
+                    Ordering::Equal => self.merged((old, before), limit, slot, &mut Vec::new()),
+                    Ordering::Greater => written(&limit.max, self, slot, &[]),
+                };
                 if own != others {
                     bytes = Some(bytes + own.to_string().len())
                         .filter(|bytes| *bytes <= limits::ALLOTMENT_BYTES)?;
@@ -92,6 +99,38 @@ impl Allotment {
         }
         Some(all)
     }
+
+    /// The maximums of the running slot as JSON. Values that are new have no past, and get those of `limit` at once.
+    fn merged<'a>(
+        &'a self,
+        (old, before): (&Max, &Allotment),
+        limit: &Limit,
+        slot: u32,
+        fixed: &mut Vec<(usize, &'a str)>,
+    ) -> Json {
+        let has_grown = |axis: &usize| {
+            self.axes[*axis].len() > before.axes[*axis].len() && fixed.iter().all(|(own, _)| own != axis)
+        };
+        let Some(axis) = limit.axes().find(has_grown) else { return written(old, before, slot, fixed) };
+        let (mut entries, mut others) = (Map::new(), None);
+        for (value, _) in self.axes[axis].parts() {
+            fixed.push((axis, value));
+            let max = match before.axes[axis].index_of(value) {
+                Some(_) => self.merged((old, before), limit, slot, fixed),
+                None => written(&limit.max, self, slot, fixed),
+            };
+            fixed.pop();
+            if *others.get_or_insert_with(|| max.clone()) != max {
+                entries.insert(value.into(), max);
+            }
+        }
+        let others = others.expect("an axis has values");
+        if entries.is_empty() {
+            return others;
+        }
+        entries.extend([(BY.into(), json!(self.axes[axis].name())), (OTHERS.into(), others)]);
+        entries.into()
+    }
 }
 
 fn includes((new, old): (&Axis, &Axis)) -> bool {
@@ -99,18 +138,19 @@ fn includes((new, old): (&Axis, &Axis)) -> bool {
         && old.parts().all(|(value, _)| new.index_of(value).is_some())
 }
 
-/// The maximums of one slot as JSON.
-fn written(max: &Max, allotment: &Allotment, slot: u32) -> Json {
+/// The maximums of one slot as JSON, with these values of some axes.
+fn written(max: &Max, allotment: &Allotment, slot: u32, fixed: &[(usize, &str)]) -> Json {
+    let write = |max| written(max, allotment, slot, fixed);
     match max {
         Max::Number(number) => json!(number),
-        Max::ByValue { axis: None, values, others } => {
-            written(values.get(&slot).unwrap_or(others), allotment, slot)
-        }
+        Max::ByValue { axis: None, values, others } => write(values.get(&slot).unwrap_or(others)),
         Max::ByValue { axis: Some(digit), values, others } => {
             let axis = &allotment.axes[digit.axis];
+            if let Some((_, value)) = fixed.iter().find(|(own, _)| *own == digit.axis) {
+                return write(axis.index_of(value).and_then(|index| values.get(&index)).unwrap_or(others));
+            }
             let named = values.iter().map(|(index, max)| (axis.value_in(index * digit.stride), max));
-            let entries =
-                named.chain([(OTHERS, &**others)]).map(|(name, max)| (name, written(max, allotment, slot)));
+            let entries = named.chain([(OTHERS, &**others)]).map(|(name, max)| (name, write(max)));
             entries.chain([(BY, json!(axis.name()))]).collect()
         }
     }

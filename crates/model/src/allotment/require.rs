@@ -48,7 +48,11 @@ impl Identifier {
 
 /// Leaves out the `+tag` (RFC 5233), and the dots that Gmail ignores.
 fn mailbox(address: &str) -> Option<String> {
-    let (local, domain) = address.split_once('@').filter(|_| !address.contains(char::is_whitespace))?;
+    let (local, domain) = address.split_once('@')?;
+    // Quotes, wide letters and invisible ones would make many spellings of one mailbox.
+    if !address.bytes().all(|byte| byte.is_ascii_graphic() && !br#""()\"#.contains(&byte)) {
+        return None;
+    }
     let (local, domain) = (local.split('+').next()?, domain.trim_end_matches('.'));
     match domain {
         _ if local.is_empty() || domain.contains('@') || !domain.contains('.') => None,
@@ -67,7 +71,8 @@ fn phone_number(text: &str, country: u32) -> Option<String> {
     }
     let (country, has_plus) = (format!("{country}"), text.trim_start_matches('(').starts_with('+'));
     let is_bare = digits.len() >= SHORTEST_INTERNATIONAL && digits.starts_with(&country);
-    let international = digits.strip_prefix("00").or((has_plus || is_bare).then_some(&digits));
+    let international =
+        digits.strip_prefix("00").or((has_plus || is_bare).then_some(digits.trim_start_matches('0')));
     Some(match international.map(|number| number.strip_prefix(&country).ok_or(number)) {
         Some(Err(foreign)) => foreign.into(),
         Some(Ok(national)) => format!("{country}{}", national.trim_start_matches('0')),

@@ -5,7 +5,7 @@ use super::{
     info::{Changes, Value},
     settings::{CampaignSpec, Setting, SettingValues},
 };
-use crate::{Rule, SpecError, Timestamp};
+use crate::{Rule, SpecError, Timestamp, allotment::Limit};
 
 /// New values for some settings. The others stay.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -52,6 +52,13 @@ impl SpecChange {
 }
 
 impl CampaignSpec {
+    /// Whether the round with this number is still the same one: in `changed`, no other round begins as near to its time.
+    pub fn keeps_round(&self, changed: &CampaignSpec, round: u32) -> bool {
+        let distance = |other: u32| changed.round_start(other).0.abs_diff(self.round_start(round).0);
+        distance(round) == 0
+            || [round - 1, round + 1].into_iter().all(|other| distance(round) < distance(other))
+    }
+
     /// The setting in which `changed` alters the conditions under which people can have pressed by this time.
     pub fn broken_promise(&self, changed: &CampaignSpec, now: Timestamp) -> Option<Setting> {
         let (before, after, begun) = (&self.allotment, &changed.allotment, self.round_at(now));
@@ -63,11 +70,24 @@ impl CampaignSpec {
             changed.round_start(round) == self.round_start(round)
                 && (ends[0] == ends[1] || lasts(self) && lasts(changed) && now < ends[0].min(ends[1]))
         };
+        // More rounds a day would shorten a week of 7 rounds.
+        let is_period_kept = |(old, new): (&Limit, &Limit)| {
+            let last =
+                old.next_round(begun).map_or(u32::MAX, |next| next - 1).min(self.round_at(Timestamp::NEVER));
+            last <= begun
+                || new.next_round(begun).is_none_or(|next| changed.round_start(next) > self.round_start(last))
+        };
         if before == after {
             None
         } else if before.rounds().is_some() != after.rounds().is_some()
             || changed.round_at(now) != begun
             || !(1..=begun).all(is_kept)
+            || !before
+                .limits()
+                .iter()
+                .zip(after.limits())
+                .filter(|(old, new)| old.per() == new.per())
+                .all(is_period_kept)
         {
             Some(Setting::Rounds)
         } else if !after.has_choices_of(before) {

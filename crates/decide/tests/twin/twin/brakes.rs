@@ -24,6 +24,7 @@ impl Twin {
             Brake::Recall { reason } => {
                 self.close();
                 self.recall = Some(reason.clone());
+                self.wins.iter_mut().for_each(|win| win.is_swept = false);
             }
             _ if self.closed || self.is_after_closing_time() => return Verdict::Closed,
             Brake::Reduce { units, .. }
@@ -44,12 +45,7 @@ impl Twin {
 
     /// A schedule has fewer wins than one `sweep` takes.
     pub(super) fn sweep(&mut self) -> Verdict {
-        for i in self
-            .in_order(None)
-            .into_iter()
-            .filter(|_| self.recall.is_some() && !self.waits)
-            .collect::<Vec<_>>()
-        {
+        for i in self.in_order(None).into_iter().filter(|_| self.recall.is_some()).collect::<Vec<_>>() {
             let rank = i as u32 + 1;
             if std::mem::replace(&mut self.wins[i].is_swept, true) || self.withdrawing.contains(&rank) {
                 continue;
