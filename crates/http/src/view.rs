@@ -90,7 +90,7 @@ fn described(
         withheld: Some(campaign.withheld()).filter(|units| *units > 0),
         redeemed: (spec.max_redemptions > 0).then(|| campaign.redeemed()),
         round: round(spec, campaign.round_to_show(now)).map(|round| Round {
-            remaining: Some(campaign.left(round.number).all),
+            remaining: Some(campaign.left(round.number).unpaused),
             next_opens_at: round.next_opens_at.filter(|_| !campaign.is_closed()),
             ..round
         }),

@@ -1,5 +1,7 @@
 //! A running event is corrected. The twins of `decide` walk the verdicts, and these tests follow them to the answers and the rows.
 
+use std::sync::LazyLock;
+
 use jiff::{Timestamp, tz::TimeZone};
 use serde_json::{Value, json};
 
@@ -11,6 +13,9 @@ use crate::{
 };
 
 const DAY: i64 = 86_400;
+
+static DAY_AFTER_TOMORROW: LazyLock<String> =
+    LazyLock::new(|| (Timestamp::now() + jiff::SignedDuration::from_hours(48)).to_string()[..10].to_owned());
 
 fn post(api: &Api<'_>, route: &str, body: &Value) -> Value {
     api.post(&format!("/v1/campaigns/c/{route}"), body).expect_status(200)
@@ -186,4 +191,100 @@ fn a_coupon_is_valid_from_its_first_time_to_the_end_of_its_last_local_day() {
         }
         api.advance(5 * DAY + 7 * 3_600);
     }
+}
+
+/// Creates `id` with two stores, and a round at 10:00 on each of ten days.
+fn create_daily(api: &Api<'_>, id: &str, limits: &Value) {
+    let definition = json!({"id": id, "stock": 999, "choices": {"store": ["a", "b"]}, "limits": limits, "rounds": daily(&["10:00"], 10)});
+    api.post("/v1/campaigns", &definition).expect_status(201);
+}
+
+fn daily(times: &[&str], days: u32) -> Value {
+    json!({"daily": times, "zone": "UTC", "from": DAY_AFTER_TOMORROW.as_str(), "days": days, "open_seconds": 3_600, "periods": {"week": 7}})
+}
+
+/// Moves the clock into the first round.
+fn open(api: &Api<'_>, id: &str) {
+    let seconds = |time: &str| time.parse::<Timestamp>().unwrap().as_second();
+    let opening = api.get(&format!("/v1/campaigns/{id}")).json()["opens_at"].take();
+    api.advance(seconds(opening.as_str().unwrap()) - seconds(&api.time_in(0)) + 60);
+}
+
+/// Old stores keep their maximum in the running round. A new one has its own at once, and all have the new ones afterwards.
+#[test]
+fn each_store_gets_what_its_limit_says_after_any_correction() {
+    let server = Server::start(&["--test-clock"]);
+    let api = Api::new(&server.address);
+    let before = [(json!(3), [3, 3]), (json!({"a": 2, "b": 4}), [2, 4]), (json!({"a": 1, "*": 3}), [1, 3])];
+    let after = [
+        (json!(2), [2, 2, 2]),
+        (json!({"a": 2, "b": 4, "c": 1}), [2, 4, 1]),
+        (json!({"c": 5, "*": 1}), [1, 1, 5]),
+    ];
+    let cases =
+        Vec::from_iter(before.iter().flat_map(|old| after.iter().map(move |new| (old, new))).enumerate());
+    let limits = |max: &Value| json!([{"per": ["round", "store"], "max": max}]);
+    for (number, (old, _)) in &cases {
+        create_daily(&api, &format!("c{number}"), &limits(&old.0));
+    }
+    open(&api, "c0");
+    for day in 0..2 {
+        for (number, (old, new)) in &cases {
+            let (path, change) = (
+                format!("/v1/campaigns/c{number}"),
+                json!({"choices": {"store": ["c", "a", "b"]}, "limits": limits(&new.0)}),
+            );
+            let stored = api.post(&format!("{path}/change"), &change).expect_status(200)["limits"].take();
+            assert_eq!(api.post(&format!("{path}/change"), &change).expect_status(200)["limits"], stored);
+            let wins = ["a", "b", "c"].map(|store| {
+                let claim = |n: &i32| json!({"user": format!("{day}{store}{n}"), "choice": {"store": store}});
+                (0..6).filter(|n| api.post(&format!("{path}/claims"), &claim(n)).status == 201).count()
+            });
+            assert_eq!(wins, if day == 0 { [old.1[0], old.1[1], new.1[2]] } else { new.1 }, "{stored}");
+        }
+        api.advance(DAY);
+    }
+}
+
+#[test]
+fn new_times_keep_the_rounds_and_periods_that_something_refers_to() {
+    let server = Server::start(&["--test-clock"]);
+    let api = Api::new(&server.address);
+    let marks = [
+        ("parts/close", json!({"per": {"round": 3}})),
+        ("reduce", json!({"units": 1, "per": {"round": 3}})),
+        ("restock", json!({"units": 1, "per": {"round": 3}})),
+    ];
+    for id in ["c0", "c1", "c2", "free"] {
+        create_daily(&api, id, &json!([{"per": ["round"], "max": 5}]));
+    }
+    create_daily(&api, "weekly", &json!([{"per": ["user", "week"], "max": 1}]));
+    open(&api, "free");
+    let change = |id: &str, times, days| {
+        api.post(&format!("/v1/campaigns/{id}/change"), &json!({"rounds": daily(times, days)}))
+    };
+    for (id, (route, body)) in ["c0", "c1", "c2"].into_iter().zip(marks) {
+        api.post(&format!("/v1/campaigns/{id}/{route}"), &body).expect_status(200);
+        change(id, &["10:00"], 2).expect_problem(409, "too_late");
+    }
+    for id in ["c0", "c1", "c2", "weekly"] {
+        change(id, &["10:00", "15:00"], 10).expect_problem(409, "too_late");
+        change(id, &["11:00"], 12).expect_status(200);
+    }
+    change("free", &["10:00", "15:00"], 10).expect_status(200);
+    api.post("/v1/campaigns/c0/restock", &json!({"units": 1, "per": {"round": 3}}))
+        .expect_problem(409, "no_effect");
+}
+
+#[test]
+fn a_campaign_does_not_get_a_code_again_in_another_spelling() {
+    let server = Server::start(&[]);
+    let api = Api::new(&server.address);
+    let import = |query: &str, file: &str| {
+        api.call("POST", &format!("/v1/campaigns/c/codes{query}"), &[], file.as_bytes())
+    };
+    import("", "GIFT-0001\nGIFT-0002\n").expect_status(200);
+    import("", "GIFT-0002\nGIFT-0003\n").expect_status(200);
+    import("", "gift0001\ngift0009\n").expect_problem(409, "codes_in_use");
+    assert_eq!(import("?allow_reuse=true", "gift0001\ngift0009\n").expect_status(200)["total"], 5);
 }

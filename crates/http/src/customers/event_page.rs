@@ -71,7 +71,7 @@ fn status_of(campaign: &Campaign, now: Timestamp, users: Users) -> CampaignStatu
         now: Time(now),
         state: view::campaign_state(phase),
         opens_at: Time(spec.round_start(number)),
-        remaining: (phase != Phase::Closed).then(|| campaign.left(number).all),
+        remaining: (phase != Phase::Closed).then(|| campaign.left(number).unpaused),
         redeemable: (spec.max_redemptions > 0)
             .then(|| spec.max_redemptions.saturating_sub(campaign.redeemed())),
         waitlist: campaign.has_waitlist_room(),

@@ -53,11 +53,10 @@ pub(crate) async fn recall(write: Arc<Write>) -> Result<Plan, Problem> {
     let reason = check_text("recall_reason", recall_reason.trim().to_owned(), limits::REASON_BYTES)?;
     let (is_closed, is_recalled) =
         write.campaign(id, |campaign| (campaign.is_closed(), campaign.recall_reason().is_some()))?;
-    let mut work = Work { count: Some(0), people: Some(0), ..work("recall", Some(id)) };
+    let (wins, holders) = count(&write, |_, win| win.is_unused()).await?;
+    let people = holders + write.campaign(id, Campaign::waiting_without_unused_win)?;
+    let mut work = Work { count: Some(wins), people: Some(people), ..work("recall", Some(id)) };
     if !is_recalled {
-        let (wins, holders) = count(&write, |_, win| win.is_unused()).await?;
-        (work.count, work.people) =
-            (Some(wins), Some(holders + write.campaign(id, Campaign::waiting_without_unused_win)?));
         work.changes.push(difference("recall_reason", Value::Null, &*reason));
         work.changes.extend((!is_closed).then(|| difference("closed", false, true)));
     }

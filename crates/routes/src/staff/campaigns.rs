@@ -123,6 +123,9 @@ fn check_restock(write: &Write, units: u64, per: &Keys) -> Result<(), Problem> {
         let now = dibs_flow::now();
         let raised = campaign.counters_to_restock(per, now).map_err(|why| wrong_keys(&why))?;
         let runs = campaign.spec().has_begun(now) && campaign.display_phase_at(now) != Phase::Closed;
+        if runs && campaign.has_ended_for(per, now) {
+            return Err(no_effect("this part of the campaign has ended for good").field("per"));
+        }
         if let Some(keys) = campaign.limit_against_restock(&raised, now).filter(|_| runs) {
             let keys = keys.join(", ");
             return Err(no_effect(format!(

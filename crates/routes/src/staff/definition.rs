@@ -149,7 +149,8 @@ pub(crate) fn with_defaults(change: SpecChange, spec: &CampaignSpec) -> Result<S
         .and_then(|rounds| rounds.first_listed())
         .filter(|_| change.has(Setting::Rounds) && !spec.has_begun(now()));
     let (before, after) = (default_per_user(&spec.allotment), default_per_user(&allotment));
-    let per_user = (spec.per_user_limit == before && before != after).then_some(Value::Number(after.into()));
+    let per_user = (spec.per_user_limit == before && before != after && !spec.has_begun(now()))
+        .then_some(Value::Number(after.into()));
     let defaults = [(Setting::OpensAt, first.map(Value::Time)), (Setting::PerUserLimit, per_user)];
     let defaults = defaults.into_iter().filter_map(|(setting, value)| Some((setting, value?)));
     // A given value comes later, and replaces a default.
@@ -227,10 +228,12 @@ pub(crate) fn too_late(setting: Setting, spec: &CampaignSpec, is_fixed_by_intake
             "can only get more values after the opening. To stop a value, close that part"
         }
         (Setting::Rounds, _) if spec.has(Rule::Corrections) => {
-            "cannot change for rounds that have begun, and so open_seconds stays. Change count, or list the times to come in at or daily"
+            "cannot change like this. Rounds that have begun stay, and so does open_seconds. A period must keep its length in time, and a round \
+             that was stopped, restocked or reduced must keep its number"
         }
         (Setting::Limits, _) if spec.has(Rule::Corrections) => {
-            "can only change from the next round or period on. Keep each limit and its keys, and use a restock or reduce for the others"
+            "can only change from the next round or period on, if there is one. Each limit and its keys must stay. For the others, use a \
+             restock or reduce"
         }
         (_, Changes::OnlyLonger) => "can only make coupons valid for longer after the opening",
         _ => "cannot change after the opening, because people have pressed under these conditions",

@@ -53,7 +53,8 @@ fn outline(spec: &CampaignSpec, current: Option<&Current>, now: Timestamp) -> Ca
     terms.extend(rounds(spec));
     terms.push(closing(spec));
     terms.extend(draw(spec));
-    terms.extend(amounts(spec, units, restocked));
+    let reduced = kept.map(|current| current.stock).filter(|stock| *stock < spec.stock);
+    terms.extend(amounts(spec, reduced.map_or(units, |stock| stock.min(units)), restocked));
     terms.extend(spec.allotment.limits().iter().map(limit));
     terms.extend([audience(spec), per_person(spec)]);
     terms.extend(hold(spec));
@@ -61,8 +62,8 @@ fn outline(spec: &CampaignSpec, current: Option<&Current>, now: Timestamp) -> Ca
     terms.extend(redemptions(spec));
     let before = current.map(|current| &current.spec);
     let mut mistakes = mistakes::in_times(spec, before, now);
-    // Restocks can raise the stock and the limits, so the definition no longer tells what is reachable.
-    if restocked == 0 {
+    // Restocks and reductions move the stock and the limits, so the definition no longer tells what is reachable.
+    if restocked == 0 && reduced.is_none() {
         mistakes.extend(mistakes::in_amounts(spec, units));
     }
     mistakes.extend(mistakes::in_personal_settings(spec));

@@ -148,6 +148,8 @@ struct CheckedChange {
     after: CampaignSpec,
     /// With restocks.
     stock: u64,
+    /// Why the log would refuse it after the opening.
+    broken_promise: Option<Setting>,
 }
 
 impl CheckedChange {
@@ -156,6 +158,16 @@ impl CheckedChange {
             write.campaign(&write.variable, |campaign| (campaign.id().clone(), campaign.stock()))?;
         let after = check_change(&change, &before)?;
         codes::check_quantity(&after, Some(&before))?;
+        let (broken_promise, is_over) = write.campaign(id.as_str(), |campaign| {
+            (
+                campaign.broken_promise(&after, now()),
+                !campaign.is_closed() && campaign.have_coupons_ended(now()),
+            )
+        })?;
+        // Its unused codes may have moved to another campaign.
+        if is_over && now() < after.validity.until.min(after.ends_at()) {
+            check_codes(&write.app, &id, &CampaignSpec { stock, ..after.clone() })?;
+        }
         let is_published = before.draft && !after.draft;
         if change.has(Setting::Stock) || is_published {
             check_codes(&write.app, &id, &after).map_err(|problem| problem.field("stock"))?;
@@ -165,7 +177,7 @@ impl CheckedChange {
         }
         let change = if is_published { with_publication(change, &after, now())? } else { change };
         let command = write.keyed(id.as_str(), |key| Command::Change { change: change.clone(), key });
-        Ok(CheckedChange { id, change, command, before, after, stock })
+        Ok(CheckedChange { id, change, command, before, after, stock, broken_promise })
     }
 
     /// Each of these settings, with its value before and after.
@@ -215,7 +227,7 @@ impl CheckedChange {
                     .filter(|(setting, _)| *setting != Setting::PerUserLimit);
                 let fixed = SpecChange::new(others)
                     .fixed_setting(spec)
-                    .or_else(|| spec.broken_promise(&change.apply(spec).ok()?, now()))
+                    .or(self.broken_promise)
                     .or(change.fixed_setting(spec))
                     .filter(|_| !is_fixed_by_intake);
                 too_late(fixed.unwrap_or(Setting::OpensAt), spec, is_fixed_by_intake)

@@ -11,7 +11,7 @@ use dibs_flow::now;
 use dibs_model::{CampaignId, CodeSource};
 use dibs_sheets::CodeFile;
 
-use super::half_removed;
+use super::{half_removed, with_numbers};
 use crate::{
     Office,
     wire::problem::{Problem, ProblemType},
@@ -26,6 +26,8 @@ const NAMED: usize = 10;
 pub(super) struct OtherLists {
     /// The campaign whose winners have the most codes comes first.
     pub(super) in_use: Vec<CodesInUse>,
+    /// Line and text of the first code that the campaign itself has with other capitals or hyphens.
+    respelt: Option<(usize, String)>,
     /// Ended campaigns, each with the indexes of its unused codes in the file.
     leftovers: Vec<(CampaignId, Vec<usize>)>,
 }
@@ -44,8 +46,14 @@ impl OtherLists {
             let codes: Vec<&str> = indexes.iter().map(|index| &*file.codes[*index].1).collect();
             let mut others = OtherLists::default();
             for (campaign, mut found) in app.flow.codes().lists.find_in_all(&codes) {
-                if Some(&campaign) != own.as_ref() {
-                    found.iter_mut().for_each(|(index, _)| *index = indexes[*index]);
+                found.iter_mut().for_each(|(index, _)| *index = indexes[*index]);
+                if Some(&campaign) == own.as_ref() {
+                    with_numbers(&app, &campaign, |numbers| {
+                        found.retain(|(_, number)| !numbers.is_removed(*number))
+                    });
+                    others.respelt =
+                        found.iter().map(|(index, _)| *index).min().map(|index| file.codes[index].clone());
+                } else {
                     others.add(&app, &file, campaign, &found);
                 }
             }
@@ -98,6 +106,15 @@ impl OtherLists {
     }
 
     pub(super) fn refuse_codes_in_use(&self) -> Result<(), Problem> {
+        if let Some((line, code)) = &self.respelt {
+            let detail = format!(
+                "the campaign has {code} of line {line} already, with other capitals or hyphens. \
+                 If your partner tells them apart, add --allow-reuse (?allow_reuse=true)"
+            );
+            return Err(Problem::new(ProblemType::CodesInUse)
+                .detail(detail)
+                .with(|members| (members.line, members.cell) = (Some(*line), Some(code.clone()))));
+        }
         let Some(CodesInUse { campaign, won, unused, first: CodeInFile { line, code } }) =
             self.in_use.first()
         else {

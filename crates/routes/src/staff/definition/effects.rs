@@ -1,7 +1,10 @@
 //! Refuses a valid definition or change that would not do what it says.
 
 use dibs_api::Time;
-use dibs_model::{CampaignSpec, Timestamp, allotment::Limit};
+use dibs_model::{
+    CampaignSpec, Timestamp,
+    allotment::{Limit, Rounds},
+};
 
 use super::invalid_field;
 use crate::wire::problem::Problem;
@@ -49,6 +52,16 @@ pub(super) fn check_new_ends(
             false => format!("the coupons end at {}. Change valid_until too", Time(end)),
         };
         return Err(invalid_field("closes_at", format!("closes_at would change nothing, because {why}")));
+    }
+    let [rounds, earlier] = [spec, before].map(|spec| spec.allotment.rounds().map_or(0, Rounds::count));
+    let opens_no_more =
+        spec.round_at(Timestamp::NEVER) == before.round_at(Timestamp::NEVER) && end == last_win(before);
+    if rounds > earlier
+        && opens_no_more
+        && before.has_begun(now)
+        && before.broken_promise(spec, now).is_none()
+    {
+        return Err(invalid_field("rounds", "the new rounds would begin after closes_at. Change it too"));
     }
     let (new, old) = (spec.validity, before.validity);
     // Later wins end later, so the first and the last one tell whether any end moves.
