@@ -55,12 +55,11 @@ const ko = {
     counter: '늘릴 한도',
     round: '회차',
     nthRound: (n) => `${n}회차`,
-    effects: (c, { units, hasLimits, counter, hasOpened }) => [
+    effects: (c, { units, hasLimits, counter }) => [
       `총수량이 ${count(c.stock)}장에서 ${count(c.stock + units)}장으로 늘어납니다.`,
       counter && `${counter} 한도가 ${count(units)}장 늘어납니다. 1인 한도는 그대로입니다.`,
       hasLimits && !counter && '한도는 그대로입니다. 한도가 찬 곳에서는 추가한 수량을 받을 수 없습니다.',
       c.waitlisted && `대기 중인 고객 ${count(c.waitlisted)}명 가운데 조건이 맞는 고객이 순서대로 먼저 받습니다.`,
-      hasOpened && '추가한 수량은 다시 줄일 수 없습니다.',
     ],
   },
   close: {
@@ -84,6 +83,7 @@ const ko = {
     valid_until: '쿠폰 사용 기한이 이미 지났습니다. 내용 수정에서 기한을 바꾼 뒤 게시해 주세요.',
     opens_at: '오픈 시각이 이미 지났습니다. 내용 수정에서 일정을 바꾼 뒤 게시해 주세요.',
     per: '이 한도는 늘릴 수 없습니다. 이미 끝난 회차가 아닌지 확인해 주세요.',
+    no_effect: '한도가 차 있어 수량을 추가해도 받을 수 있는 고객이 없습니다. 함께 늘릴 한도를 골라 주세요.',
     closed: '이미 종료된 이벤트입니다.',
     stock_limit: '이 이벤트에는 그만큼 추가할 수 없습니다. 수량을 줄이거나 새 이벤트를 만들어 주세요.',
     wins_may_be_missing: '복원한 당첨 내역을 아직 데이터베이스와 비교하지 못했습니다. 잠시 뒤에 다시 시도해 주세요.',
@@ -146,12 +146,11 @@ const en = {
     counter: 'Limit to raise',
     round: 'Round',
     nthRound: (n) => `round ${n}`,
-    effects: (c, { units, hasLimits, counter, hasOpened }) => [
+    effects: (c, { units, hasLimits, counter }) => [
       `The stock grows from ${count(c.stock)} to ${count(c.stock + units)}.`,
       counter && `The limit of ${counter} grows by ${count(units)}. Limits per person stay.`,
       hasLimits && !counter && 'No limit grows. Where a limit is full, nobody can get the new coupons.',
       c.waitlisted && `People on the waitlist (${count(c.waitlisted)}) come first, if their claims fit.`,
-      hasOpened && 'The stock cannot be reduced later.',
     ],
   },
   close: {
@@ -174,6 +173,7 @@ const en = {
     valid_until: 'The coupons would have expired already. Edit their last day, then publish.',
     opens_at: 'The opening time has passed. Edit the dates, then publish.',
     per: 'This limit cannot grow. Check that the round has not ended.',
+    no_effect: 'A limit is full, so nobody could get the new coupons. Choose the limit to raise.',
     closed: 'This event has ended already.',
     stock_limit: 'This event cannot have so many coupons. Add fewer, or create a new event.',
     wins_may_be_missing: 'The restored wins have not been compared with the database yet. Try again in a moment.',

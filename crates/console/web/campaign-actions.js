@@ -8,7 +8,7 @@ import { description, hasGeneratedDescription } from './rules.js';
 
 const MAX_UNITS = 1_000_000_000;
 
-const NumberField = (name, label, value, min, max = MAX_UNITS) => html`
+export const NumberField = (name, label, value, min, max = MAX_UNITS) => html`
   <div class="field">
     <label for="${name}">${label}</label>
     <input id="${name}" name="${name}" type="number" min="${min}" max="${max}" value="${value}" required>
@@ -47,7 +47,7 @@ function Counter(t, campaign, page, key) {
 }
 
 // A description that was made from the rules names the stock.
-async function updateDescription(before) {
+export async function updateDescription(before) {
   const path = campaignPath(before.id);
   const [campaign, page] = await Promise.all([api(path), api(`${path}/page`)]);
   if (!hasGeneratedDescription(before, page)) return;
@@ -57,7 +57,8 @@ async function updateDescription(before) {
   });
 }
 
-function restock(t, campaign, page) {
+// The fields that add units or take them out, with the limits that follow.
+export function unitsForm(t, campaign, page, units = Math.max(1, Math.round(campaign.stock / 10))) {
   const keys = keysToRestock(campaign);
   const perOf = (fields) => (fields.has('raises') ? keys.map((key) => [key, fields.get(`per-${key}`)]) : []);
   const counterName = (fields) =>
@@ -69,7 +70,7 @@ function restock(t, campaign, page) {
     <fieldset class="form" aria-label="${t.counter}">${keys.map((key) => Counter(t, campaign, page, key))}</fieldset>`;
   return {
     fields: html`
-      ${NumberField('units', t.units, Math.max(1, Math.round(campaign.stock / 10)), 1)}
+      ${NumberField('units', t.units, units, 1)}
       ${keys.length > 0 && Counters()}`,
     body: (fields) => ({ units: Number(fields.get('units')), per: Object.fromEntries(perOf(fields)) }),
     facts: (fields) => ({ hasLimits: keys.length > 0, counter: counterName(fields) }),
@@ -82,7 +83,7 @@ const settle = (t, campaign) => ({
 });
 
 // The questions that need more than a yes.
-const forms = { restock, settle };
+const forms = { restock: unitsForm, settle };
 
 function explain(t, campaign, { status, name, more }) {
   if (name === 'codes_missing') return t.codesMissing(more.imported, campaign.draft && campaign.stock);

@@ -38,8 +38,11 @@ const ko = {
   limit: '1인 한도',
   couponUnit: '장',
   peopleUnit: '명',
-  valid: (until, days) =>
-    `쿠폰 사용 기한: ${[until && `${endWords(until)}까지`, days && `받은 뒤 ${count(days)}일`].filter(Boolean).join(', ')}`,
+  valid({ valid_from: from, valid_until: until, valid_days: days, valid_zone: zone }) {
+    const span = !zone ? `받은 뒤 ${days}일` : days === 1 ? '받은 당일' : `받은 날 포함 ${days}일`;
+    const parts = [from && `${timeWords(from)}부터`, until && `${endWords(until)}까지`, days && span];
+    return `쿠폰 사용 기한: ${parts.filter(Boolean).join(', ')}`;
+  },
   history: '변경 내역',
   key: (name) => `API 키 ${name}`,
   byRestore: '백업 복원',
@@ -59,6 +62,13 @@ const ko = {
     set_aside: '복원 후 일시정지',
     recover: '당첨 복구',
     settle: '복원 후 다시 열기',
+    stop_redemptions: '쿠폰 사용 중지',
+    resume_redemptions: '쿠폰 사용 재개',
+    recall: '쿠폰 회수',
+    pause_part: '일부 일시정지',
+    resume_part: '일부 다시 열기',
+    close_part: '일부 종료',
+    reduce: '수량 줄이기',
     page: '페이지 변경',
     unredeem: '쿠폰 사용 취소',
     cancel: '쿠폰 취소',
@@ -238,8 +248,10 @@ const en = {
   limit: 'Per person',
   couponUnit: '',
   peopleUnit: '',
-  valid(until, days) {
-    const ends = [until && `until ${endWords(until)}`, days && `for ${count(days)} days after the win`];
+  valid({ valid_from: from, valid_until: until, valid_days: days, valid_zone: zone }) {
+    const calendar = days === 1 ? 'on the day of the win' : `for ${days} days, counting the day of the win`;
+    const span = zone ? calendar : `for ${days} days after the win`;
+    const ends = [from && `from ${timeWords(from)}`, until && `until ${endWords(until)}`, days && span];
     return `Coupons can be used ${ends.filter(Boolean).join(', ')}.`;
   },
   history: 'History',
@@ -261,6 +273,13 @@ const en = {
     set_aside: 'Paused by a restore',
     recover: 'Wins taken back',
     settle: 'Resumed after a restore',
+    stop_redemptions: 'Redemptions stopped',
+    resume_redemptions: 'Redemptions resumed',
+    recall: 'Coupons recalled',
+    pause_part: 'Part paused',
+    resume_part: 'Part resumed',
+    close_part: 'Part ended',
+    reduce: 'Stock reduced',
     page: 'Page changed',
     unredeem: 'Use of a coupon undone',
     cancel: 'Coupon cancelled',

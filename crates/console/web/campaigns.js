@@ -2,6 +2,7 @@
 import { find } from './actions.js';
 import { api, campaignPath, params } from './api.js';
 import { askTo } from './campaign-actions.js';
+import { askToBrake, Braked, Brakes, followRecall } from './campaign-brakes.js';
 import { linkTo, nameOf, stateWords, textOf } from './campaign-texts.js';
 import { Checks, NoButton, Rehearsal, rehearse } from './campaigns-checks.js';
 import { Codes, forgetCodes, readCodes } from './campaigns-codes.js';
@@ -174,7 +175,7 @@ const Figures = (t, c) => html`
     ${c.waitlist > 0 && Figure({ label: t.waitlisted, value: count(c.waitlisted), unit: t.peopleUnit })}
     ${c.per_user_limit > 0 && Figure({ label: t.limit, value: count(c.per_user_limit), unit: t.couponUnit })}
   </dl>
-  ${Boolean(c.valid_until || c.valid_days) && html`<p>${t.valid(c.valid_until, c.valid_days)}</p>`}`;
+  ${Boolean(c.valid_from || c.valid_until || c.valid_days) && html`<p>${t.valid(c)}</p>`}`;
 
 const NoLink = (t) => html`<section><h2>${t.link}</h2><p class="soft">${t.noLink}</p></section>`;
 
@@ -186,12 +187,14 @@ function One(t, data) {
     ${Heading(t, data)}
     <div class="split">
       <div>
+        ${Braked(data)}
         ${Figures(t, c)}
         ${canOperate() && !isOver && html`<p class="row actions">${ACTIONS[stateOf(c)].map(Action)}</p>`}
         ${!isOver && NoButton(t)}
         ${c.draw && !c.draft && Draw(t, c)}
         ${share ? Share(t, data) : !isOver && NoLink(t)}
         ${canOperate() && c.imported_codes && !isOver && Codes(t, data)}
+        ${Brakes(data)}
         ${History(t, data)}
       </div>
       <div>
@@ -210,6 +213,13 @@ async function act({ value: action, dataset: { id } }, t, page) {
   }
   await page.load();
   (find(`[data-id="${CSS.escape(id)}"]`) ?? find('h1')).focus();
+}
+
+async function brake({ value, dataset }, t, page) {
+  if (!(await askToBrake(value, page.data.campaign.id, JSON.parse(dataset.part)))) return;
+  await page.load();
+  // The result is at the top of the page.
+  find('h1').focus();
 }
 
 async function more(button, t, page) {
@@ -236,6 +246,7 @@ mount({
   words,
   load,
   view: (t, data) => html`<main id="main" class="page">${data.screen(t, data)}</main>`,
+  run: (_, t, data) => followRecall(data.campaign),
   on: {
     submit(event, t, page) {
       event.preventDefault();
@@ -243,5 +254,5 @@ mount({
     },
     input: ({ target }) => target.form?.matches('.codes') && forgetCodes(target),
   },
-  actions: { act, more, rehearse, copyLink, saveQr, readCodes, filter: ({ value }) => narrow({ state: value }) },
+  actions: { act, brake, more, rehearse, copyLink, saveQr, readCodes, filter: ({ value }) => narrow({ state: value }) },
 });

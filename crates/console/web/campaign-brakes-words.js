@@ -1,0 +1,289 @@
+// Texts of the brakes of an event.
+/** @import { Campaign } from './api-types.js' */
+import { count } from './html.js';
+
+/** What a trial run has counted, and the name of the part or limit. @typedef {{ units: number, people: number, name: string }} Facts */
+/** @typedef {{ title: string, yes: string, done: string, effects: (campaign: Campaign, facts: Facts) => unknown[] }} Question */
+/** @typedef {(text: string) => string} Phrase */
+/**
+ * @typedef {Record<'title' | 'lead' | 'no' | 'some' | 'or' | 'addOption' | 'reason' | 'reasonHint' | 'round' | 'wholeRound'
+ *   | 'choice' | 'name' | 'incomplete' | 'counting' | 'recalled' | 'stopped', string>
+ *   & Record<'pauseOne' | 'closeOne' | 'addOne' | 'nthRound' | 'limitOf' | 'because' | 'noEffect', Phrase>
+ *   & Record<'roundHint' | 'pending', (n: number) => string>
+ *   & Record<'lower' | 'refusals', Record<string, string>>
+ *   & { keys: Map<string, string>, parts: Record<string, Phrase>, brakes: Record<string, Question> }} Words
+ */
+
+/** The Korean for each `detail` of `no_effect`. @type {[RegExp, string][]} */
+const KO_DETAILS = [
+  [/^at most (\d+) free units.*/, '지금은 최대 $1장까지 줄일 수 있습니다.'],
+  [/^no free unit.*/, '줄일 수 있는 수량이 없습니다. 신청을 막으려면 이벤트나 해당 매장·회차를 종료해 주세요.'],
+  [/^the campaign has not opened.*/, '아직 오픈 전입니다. 내용 수정에서 수량과 한도를 바꿔 주세요.'],
+  [/^the whole round.*/, '회차나 매장 전체가 일시정지 중입니다. 그쪽을 먼저 다시 열어 주세요.'],
+  [/^people have entered the draw.*/, '이미 응모가 시작된 회차입니다. 이벤트 전체를 일시정지해 주세요.'],
+  [
+    /^a campaign can have (\d+) stopped.*/,
+    '최대 $1곳까지 멈출 수 있습니다. 일부를 다시 열거나 이벤트를 종료해 주세요.',
+  ],
+  [/.*are recalled already.*/, '이미 쿠폰을 회수한 이벤트입니다. 새 이벤트를 만들어 주세요.'],
+  [/^the campaign has changed.*/, '그사이 이벤트가 바뀌었습니다. 화면을 새로고침해 확인한 뒤 다시 시도해 주세요.'],
+  [
+    /^your checkout.*/,
+    '쇼핑몰이 자체 테이블에서 쿠폰을 사용 처리하고 있습니다. 쇼핑몰에서 사용을 막거나 쿠폰을 회수해 주세요.',
+  ],
+];
+
+/** @type {Words} */
+const ko = {
+  title: '운영 중 조치',
+  lead: '실행하기 전에 영향을 받는 고객 수를 먼저 보여 드립니다.',
+  no: '돌아가기',
+  keys: new Map(
+    Object.entries({ store: '매장', item: '상품', round: '회차', user: '한 사람', day: '하루', week: '일주일' }),
+  ),
+  some: '일부',
+  or: '·',
+  pauseOne: (name) => `${name} 일시정지`,
+  closeOne: (name) => `${name} 종료`,
+  addOne: (name) => `${name} 추가`,
+  addOption: '선택 항목 추가',
+  reason: '회수 사유',
+  reasonHint: '고객 화면과 계산대에 그대로 표시됩니다. 나중에 바꿀 수 없습니다.',
+  round: '회차',
+  roundHint: (n) => `비워 두면 모든 회차에 적용합니다. ${n}회차부터 고를 수 있습니다.`,
+  wholeRound: '회차 전체',
+  nthRound: (n) => `${n}회차`,
+  choice: '추가할 곳',
+  name: '이름',
+  limitOf: (keys) => `한도 (${keys})`,
+  lower: { units: '줄일 수량', raises: '아래에서 고른 한도도 함께 줄입니다', counter: '줄일 한도' },
+  incomplete: '빈칸을 올바르게 채우면 예상 결과가 나옵니다.',
+  counting: '영향을 확인하고 있습니다.',
+  recalled: '사용하지 않은 쿠폰을 회수했습니다',
+  because: (reason) => `사유: ${reason}`,
+  pending: (n) =>
+    n ? `취소 처리가 ${count(n)}건 남았습니다. 계산대에서는 이미 거절합니다.` : '취소 처리를 모두 마쳤습니다.',
+  stopped: '쿠폰 사용 중지 중',
+  parts: { paused: (name) => `${name} 일시정지 중`, closed: (name) => `${name} 종료됨` },
+  brakes: {
+    stop_redemptions: {
+      title: '쿠폰 사용을 중지하시겠습니까?',
+      yes: '쿠폰 사용 중지',
+      done: '쿠폰 사용을 중지했습니다',
+      effects: (c, { units, people }) => [
+        `고객 ${count(people)}명의 쿠폰 ${count(units)}건을 재개할 때까지 쓸 수 없습니다.`,
+        '쿠폰은 취소되지 않습니다. 사용 기한은 늘어나지 않습니다.',
+        c.state !== 'closed' && '신청은 막지 않습니다. 발급도 멈추려면 이벤트를 일시정지해 주세요.',
+      ],
+    },
+    resume_redemptions: {
+      title: '쿠폰 사용을 재개하시겠습니까?',
+      yes: '쿠폰 사용 재개',
+      done: '쿠폰 사용을 재개했습니다',
+      effects: (_, { units, people }) => [`고객 ${count(people)}명의 쿠폰 ${count(units)}건을 다시 쓸 수 있습니다.`],
+    },
+    recall: {
+      title: '사용하지 않은 쿠폰을 모두 회수하시겠습니까?',
+      yes: '쿠폰 회수',
+      done: '쿠폰을 회수했습니다',
+      effects: (c, { units, people }) => [
+        `사용하지 않은 당첨 ${count(units)}건을 취소합니다. 고객 ${count(people)}명이 쿠폰이나 대기 순서를 잃습니다.`,
+        '계산대에서는 즉시 거절합니다. 이미 사용한 쿠폰은 그대로입니다.',
+        c.state === 'closed' ? '되돌릴 수 없습니다.' : '이벤트도 함께 종료되며, 되돌릴 수 없습니다.',
+      ],
+    },
+    pause_part: {
+      title: '일부만 일시정지하시겠습니까?',
+      yes: '일시정지',
+      done: '일시정지했습니다',
+      effects: (_, { name, people }) => [
+        `다시 열 때까지 ${name} 신청을 받지 않습니다. 나머지는 그대로 진행합니다.`,
+        people ? `대기 중인 고객 ${count(people)}명은 순서를 유지한 채 기다립니다.` : '대기 중인 고객은 없습니다.',
+        '이미 받은 쿠폰에는 영향이 없습니다.',
+      ],
+    },
+    resume_part: {
+      title: '다시 여시겠습니까?',
+      yes: '다시 열기',
+      done: '다시 열었습니다',
+      effects: (_, { name, people }) => [
+        `${name} 일시정지를 해제합니다.`,
+        people ? `대기 중인 고객 ${count(people)}명이 순서대로 먼저 받습니다.` : '대기 중인 고객은 없습니다.',
+      ],
+    },
+    close_part: {
+      title: '일부만 종료하시겠습니까?',
+      yes: '종료',
+      done: '종료했습니다',
+      effects: (_, { name, people }) => [
+        `${name} 신청을 더는 받지 않습니다. 다시 열 수 없습니다.`,
+        people ? `대기 중인 고객 ${count(people)}명은 쿠폰을 받지 못합니다.` : '대기 중인 고객은 없습니다.',
+        '이미 받은 쿠폰에는 영향이 없습니다.',
+      ],
+    },
+    reduce: {
+      title: '남은 수량을 줄이시겠습니까?',
+      yes: '수량 줄이기',
+      done: '수량을 줄였습니다',
+      effects: (c, { units, name }) => [
+        `총수량이 ${count(c.stock)}장에서 ${count(c.stock - units)}장으로 줄어듭니다.`,
+        name && `${name} 한도가 ${count(units)}장 줄어듭니다.`,
+        '남은 수량에서만 빼므로 쿠폰이나 대기 순서를 잃는 고객은 없습니다.',
+      ],
+    },
+    add_value: {
+      title: '고객이 고를 항목을 추가하시겠습니까?',
+      yes: '추가',
+      done: '추가했습니다',
+      effects: (c, { name }) => [
+        `지금부터 고객이 ‘${name}’ 항목을 고를 수 있습니다. 추가한 항목은 지울 수 없습니다.`,
+        `총수량은 ${count(c.stock)}장 그대로입니다. 모자라면 수량을 추가해 주세요.`,
+        '이미 받은 쿠폰과 대기 순서에는 영향이 없습니다.',
+      ],
+    },
+  },
+  noEffect(detail) {
+    const known = KO_DETAILS.find(([pattern]) => pattern.test(detail));
+    return known ? detail.replace(...known) : `지금은 실행해도 효과가 없습니다: ${detail}`;
+  },
+  refusals: {
+    no_part: '회차를 입력해 주세요.',
+    known_value: '이미 있는 이름입니다.',
+    choices: '이 이름은 쓸 수 없습니다. 한글 21자 이내로 입력해 주세요.',
+    recall_reason: '사유를 한 줄로, 160자 이내로 입력해 주세요.',
+    per: '이 대상에는 적용할 수 없습니다. 이미 끝난 회차가 아닌지 확인해 주세요.',
+    closed: '이벤트나 고른 대상이 이미 종료되었습니다.',
+    too_late: '지금은 이 이벤트에 항목을 추가할 수 없습니다.',
+    draw_pending: '추첨을 앞두고 있어 지금은 바꿀 수 없습니다. 추첨이 끝난 뒤에 다시 시도해 주세요.',
+    changed_meanwhile: '그사이 다른 곳에서 이벤트를 바꿔서 처리하지 않았습니다. 창을 닫고 다시 시도해 주세요.',
+    idempotency_key_reused: '앞서 누른 요청이 이미 처리되었습니다. 창을 닫고 새로고침해 확인해 주세요.',
+    lost: '서버의 응답을 받지 못해 처리되었는지 알 수 없습니다. 한 번 더 눌러 주세요. 두 번 처리되지 않습니다.',
+  },
+};
+
+/** @type {Words} */
+const en = {
+  title: 'Corrections',
+  lead: 'Each one first shows how many people it affects.',
+  no: 'Go back',
+  keys: new Map(),
+  some: 'part',
+  or: ' or ',
+  pauseOne: (name) => `Pause one ${name}`,
+  closeOne: (name) => `End one ${name}`,
+  addOne: (name) => `Add one ${name}`,
+  addOption: 'Add an option',
+  reason: 'Reason',
+  reasonHint: 'Customers and tills see this text. You cannot change it later.',
+  round: 'Round',
+  roundHint: (n) => `Leave it empty for all rounds. You can name round ${n} or a later one.`,
+  wholeRound: 'The whole round',
+  nthRound: (n) => `round ${n}`,
+  choice: 'Add to',
+  name: 'Name',
+  limitOf: (keys) => `Its limit (${keys})`,
+  lower: { units: 'Coupons to take out', raises: 'Also lower the limit chosen below', counter: 'Limit to lower' },
+  incomplete: 'Complete the fields to see the effects.',
+  counting: 'Checking the effects.',
+  recalled: 'The unused coupons are recalled',
+  because: (reason) => `Reason: ${reason}`,
+  pending: (n) => (n ? `Still to cancel: ${count(n)}. Tills refuse them already.` : 'All of them are cancelled.'),
+  stopped: 'Redemptions are stopped',
+  parts: { paused: (name) => `Paused: ${name}`, closed: (name) => `Ended: ${name}` },
+  brakes: {
+    stop_redemptions: {
+      title: 'Stop redemptions?',
+      yes: 'Stop redemptions',
+      done: 'Redemptions are stopped',
+      effects: (c, { units, people }) => [
+        `Unused coupons (${count(units)}) are refused until you resume. People affected: ${count(people)}.`,
+        'No coupon is cancelled, and none gets a later end.',
+        c.state !== 'closed' && 'This does not stop claims. To stop them too, pause the event.',
+      ],
+    },
+    resume_redemptions: {
+      title: 'Resume redemptions?',
+      yes: 'Resume redemptions',
+      done: 'Redemptions are resumed',
+      effects: (_, { units, people }) => [
+        `Unused coupons (${count(units)}) work again. People affected: ${count(people)}.`,
+      ],
+    },
+    recall: {
+      title: 'Recall all unused coupons?',
+      yes: 'Recall coupons',
+      done: 'The coupons are recalled',
+      effects: (c, { units, people }) => [
+        `Unused wins (${count(units)}) are cancelled. People who lose a coupon or a place: ${count(people)}.`,
+        'Tills refuse them at once. Used coupons stay as they are.',
+        c.state === 'closed' ? 'This cannot be undone.' : 'The event ends too. This cannot be undone.',
+      ],
+    },
+    pause_part: {
+      title: 'Pause a part of this event?',
+      yes: 'Pause',
+      done: 'Paused',
+      effects: (_, { name, people }) => [
+        `Claims for ${name} are refused until you resume. The rest goes on.`,
+        people ? `People on its waitlist (${count(people)}) keep their places.` : 'Nobody waits for it.',
+        'Coupons that customers have are not affected.',
+      ],
+    },
+    resume_part: {
+      title: 'Resume this part?',
+      yes: 'Resume',
+      done: 'Resumed',
+      effects: (_, { name, people }) => [
+        `The pause of ${name} ends.`,
+        people ? `People on its waitlist (${count(people)}) come first.` : 'Nobody waits for it.',
+      ],
+    },
+    close_part: {
+      title: 'End a part of this event?',
+      yes: 'End it',
+      done: 'The part has ended',
+      effects: (_, { name, people }) => [
+        `Nobody can claim for ${name} any more. It cannot be opened again.`,
+        people ? `People on its waitlist (${count(people)}) get nothing.` : 'Nobody waits for it.',
+        'Coupons that customers have are not affected.',
+      ],
+    },
+    reduce: {
+      title: 'Lower what is left?',
+      yes: 'Reduce stock',
+      done: 'The stock is reduced',
+      effects: (c, { units, name }) => [
+        `The stock shrinks from ${count(c.stock)} to ${count(c.stock - units)}.`,
+        name && `The limit of ${name} shrinks by ${count(units)}.`,
+        'Only free coupons go, so nobody loses a coupon or a place.',
+      ],
+    },
+    add_value: {
+      title: 'Add an option for customers?',
+      yes: 'Add',
+      done: 'Added',
+      effects: (c, { name }) => [
+        `Customers can choose “${name}” from now on. It cannot be removed.`,
+        `The stock stays at ${count(c.stock)}. Restock if you need more.`,
+        'Nobody loses a coupon or a place.',
+      ],
+    },
+  },
+  noEffect: (detail) => `This would have no effect: ${detail}.`,
+  refusals: {
+    no_part: 'Enter a round.',
+    known_value: 'This name exists already.',
+    choices: 'This name is not possible. Use up to 64 characters.',
+    recall_reason: 'Write the reason in one line of up to 160 characters.',
+    per: 'This part cannot change. Check that the round has not ended.',
+    closed: 'The event, or this part of it, has ended already.',
+    too_late: 'This event cannot get another option now.',
+    draw_pending: 'The draw is about to take place. Try again after it.',
+    changed_meanwhile: 'Nothing was done, because the event was changed elsewhere. Go back, and try again.',
+    idempotency_key_reused: 'Your earlier request has worked. Go back, and reload.',
+    lost: 'The server has not answered, so this may not be done. Press again: it counts only once.',
+  },
+};
+
+/** @type {Record<string, Words>} */
+export const words = { ko, en };

@@ -1,0 +1,341 @@
+// The brakes of an event that runs: what they hold now, their buttons, and their dialogs. Each dialog shows a trial run.
+/** @import { Campaign, Schemas } from './api-types.js' */
+/** @import { Facts, Words } from './campaign-brakes-words.js' */
+import { ask, find, say } from './actions.js';
+import { api, campaignPath, optional, Problem, randomKey, repeat } from './api.js';
+import { NumberField, unitsForm, updateDescription } from './campaign-actions.js';
+import { words } from './campaign-brakes-words.js';
+import { nameOf } from './campaign-texts.js';
+import { problemText } from './common-words.js';
+import { html, Icon, Select } from './html.js';
+import { canOperate } from './ui.js';
+
+/** @typedef {keyof typeof ROUTES} Brake */
+/** @typedef {Schemas['EventPage'] | undefined} Page */
+/** @typedef {Record<string, string>} Part */
+/** @typedef {number | string | { [name: string]: Max }} Max */
+/**
+ * @typedef {object} Form
+ * @property {unknown} [fields]
+ * @property {(fields: FormData) => object} body throws a `Problem` if the fields make no request
+ * @property {object} [trialBody] stands for all bodies, if they have the same trial run
+ * @property {(fields: FormData) => Partial<Facts>} [facts]
+ * @property {(element: HTMLFormElement) => void} [update] switches off the fields that do not apply
+ */
+/** @typedef {(t: Words, campaign: Campaign, page: Page, part: Part) => Form} FormOf */
+
+const ROUTES = {
+  stop_redemptions: 'redemptions/stop',
+  resume_redemptions: 'redemptions/resume',
+  recall: 'recall',
+  pause_part: 'parts/pause',
+  resume_part: 'parts/resume',
+  close_part: 'parts/close',
+  reduce: 'reduce',
+  add_value: 'change',
+};
+// The server takes 500 bytes, and a Hangul syllable has 3.
+const REASON_CHARS = 160;
+
+const own = () => words[document.documentElement.lang];
+
+/** @param {Campaign} campaign @returns {Record<string, string[]>} */
+const choicesOf = ({ choices = {} }) =>
+  Object.fromEntries(Object.entries(choices).map(([key, values]) => [key, values.map(String)]));
+
+/** @type {(t: Words, page: Page, key: string) => string} */
+const choiceName = (t, page, key) => (nameOf(page, key) === key ? (t.keys.get(key) ?? key) : nameOf(page, key));
+
+/** @type {(t: Words, page: Page, part: Part) => string} */
+const partName = (t, page, part) =>
+  Object.entries(part)
+    .map(([key, value]) => (key === 'round' ? t.nthRound(value) : nameOf(page, value)))
+    .join(' · ');
+
+/** @type {(name: string, label: string, options: string[][]) => unknown} */
+const Menu = (name, label, options) =>
+  html`<div class="field"><span class="label">${label}</span>${Select(name, label, options)}</div>`;
+
+/** @type {FormOf} */
+const recall = (t) => ({
+  fields: html`
+    <div class="field">
+      <label for="reason">${t.reason}</label>
+      <input id="reason" name="reason" maxlength="${REASON_CHARS}" pattern=".*\\S.*" autocomplete="off" required
+        aria-describedby="reason-hint">
+      <p class="hint" id="reason-hint">${t.reasonHint}</p>
+    </div>`,
+  body: (fields) => ({ recall_reason: fields.get('reason') }),
+  trialBody: { recall_reason: '?' },
+});
+
+/** @type {FormOf} */
+function choosePart(t, campaign, page) {
+  const choices = Object.entries(choicesOf(campaign));
+  /** @type {(key: string, value: string) => string[]} */
+  const option = (key, value) => [
+    JSON.stringify({ [key]: value }),
+    choices.length > 1 ? `${choiceName(t, page, key)}: ${nameOf(page, value)}` : nameOf(page, value),
+  ];
+  const values = choices.flatMap(([key, all]) => all.map((value) => option(key, value)));
+  const current = campaign.round?.number ?? 1;
+  const Round = html`
+    <div class="field">
+      <label for="round">${t.round}</label>
+      <input id="round" name="round" type="number" min="${current}" max="${campaign.round_count}"
+        value="${values.length ? '' : current}" aria-describedby="round-hint">
+      <p class="hint" id="round-hint">${values.length > 0 && t.roundHint(current)}</p>
+    </div>`;
+  /** @type {(fields: FormData) => Part} */
+  const partOf = (fields) => ({
+    ...JSON.parse(String(fields.get('value') ?? '{}')),
+    ...(fields.get('round') && { round: String(Number(fields.get('round'))) }),
+  });
+  const label = choices.map(([key]) => choiceName(t, page, key)).join(' · ');
+  return {
+    fields: [
+      values.length > 0 && Menu('value', label, campaign.rounds ? [...values, ['{}', t.wholeRound]] : values),
+      campaign.rounds && Round,
+    ],
+    body(fields) {
+      if (!Object.keys(partOf(fields)).length) throw new Problem(422, { type: 'no_part' });
+      return { per: partOf(fields) };
+    },
+    facts: (fields) => ({ name: partName(t, page, partOf(fields)) }),
+  };
+}
+
+/** @type {FormOf} */
+const givenPart = (t, _, page, per) => ({ body: () => ({ per }), facts: () => ({ name: partName(t, page, per) }) });
+
+/** @type {FormOf} */
+function reduce(t, campaign, page) {
+  const { fields, body, facts } = unitsForm({ ...t.lower, round: t.round, nthRound: t.nthRound }, campaign, page, 1);
+  return {
+    fields,
+    body,
+    facts: (given) => ({ name: facts(given).counter }),
+    update: (element) => element.querySelector('fieldset')?.toggleAttribute('disabled', !element.raises.checked),
+  };
+}
+
+/**
+ * Gives a new value a number in each part of a `max` that names all values of its choice, and has none for others.
+ * @param {Max} max @param {{ key: string, values: string[], name: string, most: number }} added @returns {Max}
+ */
+function withValue(max, added) {
+  if (typeof max !== 'object') return max;
+  const { key, values, name, most } = added;
+  const namesAll = (max.by ?? key) === key && !('*' in max) && values.every((value) => Object.hasOwn(max, value));
+  const inner = Object.entries(max).map(([value, part]) => [value, withValue(part, added)]);
+  return Object.fromEntries(namesAll ? [...inner, [name, most]] : inner);
+}
+
+/** @type {FormOf} */
+function addValue(t, campaign, page) {
+  const choices = choicesOf(campaign);
+  const keys = Object.keys(choices);
+  const limits = /** @type {{ per: string[], max: Max }[]} */ (campaign.limits ?? []);
+  /** @type {(limit: (typeof limits)[0], key: string) => boolean} */
+  const needsNumber = ({ per, max }, key) =>
+    per.includes(key) &&
+    JSON.stringify(withValue(max, { key, values: choices[key], name: '', most: 1 })) !== JSON.stringify(max);
+  /** @type {(key: string) => unknown} */
+  const Numbers = (key) =>
+    limits.map((limit, i) => {
+      const label = t.limitOf(limit.per.map((one) => choiceName(t, page, one)).join(' · '));
+      const Field = NumberField(`max-${keys.indexOf(key)}-${i}`, label, '', 1);
+      return needsNumber(limit, key) && html`<fieldset data-key="${key}">${Field}</fieldset>`;
+    });
+  /** @type {(fields: FormData) => { key: string, name: string }} */
+  const read = (fields) => ({ key: String(fields.get('key') ?? keys[0]), name: String(fields.get('name')).trim() });
+  const options = keys.map((key) => [key, choiceName(t, page, key)]);
+  return {
+    fields: html`
+      ${keys.length > 1 && Menu('key', t.choice, options)}
+      <div class="field">
+        <label for="name">${t.name}</label>
+        <input id="name" name="name" pattern=".*\\S.*" autocomplete="off" required>
+      </div>
+      ${keys.map(Numbers)}`,
+    update(element) {
+      const { key } = read(new FormData(element));
+      for (const set of element.querySelectorAll('fieldset')) {
+        set.disabled = set.dataset.key !== key;
+        set.hidden = set.disabled;
+      }
+    },
+    body(fields) {
+      const { key, name } = read(fields);
+      const values = choices[key];
+      const isKnown = values.some((value) => [value, nameOf(page, value)].includes(name));
+      if (isKnown) throw new Problem(422, { type: 'known_value' });
+      const grown = limits.map((limit, i) => {
+        const most = Number(fields.get(`max-${keys.indexOf(key)}-${i}`));
+        return most ? { ...limit, max: withValue(limit.max, { key, values, name, most }) } : limit;
+      });
+      const hasNumbers = limits.some((limit) => needsNumber(limit, key));
+      return { choices: { ...choices, [key]: [...values, name] }, ...(hasNumbers && { limits: grown }) };
+    },
+    facts: (fields) => ({ name: read(fields).name }),
+  };
+}
+
+/** The questions that need more than a yes. @type {Partial<Record<Brake, FormOf>>} */
+const forms = {
+  recall,
+  pause_part: choosePart,
+  close_part: choosePart,
+  resume_part: givenPart,
+  reduce,
+  add_value: addValue,
+};
+
+/** The server tells the kinds of `no_effect` apart only in its English text. @param {Words} t @param {Problem} problem */
+function explain(t, problem) {
+  const { status, name, more, message } = problem;
+  if (name === 'no_effect') return t.noEffect(message);
+  return (
+    t.refusals[status === 0 ? 'lost' : name === 'invalid_request' ? String(more.field) : name] ?? problemText(problem)
+  );
+}
+
+/**
+ * Returns a function that shows the trial run for the fields of a dialog.
+ * @param {Brake} brake @param {Campaign} campaign @param {Form} form @returns {(element: HTMLFormElement) => Promise<void>}
+ */
+function trialRunner(brake, campaign, form) {
+  const t = own();
+  const path = `${campaignPath(campaign.id)}/${ROUTES[brake]}?dry_run=true`;
+  let latest = 0;
+  return async (element) => {
+    if (form.trialBody && latest > 0) return;
+    const number = ++latest;
+    /** @type {(effects: unknown[], why?: string) => void} */
+    const show = (effects, why = '') => {
+      if (number !== latest || !element.isConnected) return;
+      const list = /** @type {Element} */ (element.querySelector('.effects'));
+      list.innerHTML = html`${effects.map((effect) => effect && html`<li>${effect}</li>`)}`;
+      /** @type {Element} */ (element.querySelector('#why')).textContent = why;
+    };
+    // A disabled field has no value, so this comes first.
+    form.update?.(element);
+    if (!form.trialBody && !element.checkValidity()) return show([t.incomplete]);
+    const fields = new FormData(element);
+    if (number === 1) show([t.counting]);
+    try {
+      const { trial } = await api(path, { method: 'POST', body: form.trialBody ?? form.body(fields) });
+      const facts = { name: '', units: trial.count ?? 0, people: trial.people ?? 0, ...form.facts?.(fields) };
+      return show(t.brakes[brake].effects(campaign, facts));
+    } catch (problem) {
+      if (!(problem instanceof Problem)) throw problem;
+      return show([], problem.status === 0 ? problemText(problem) : explain(t, problem));
+    }
+  };
+}
+
+/**
+ * Shows what a brake will do, asks once, and returns whether it was done.
+ * @param {Brake} brake @param {string} id @param {Part} part the one to resume
+ */
+export async function askToBrake(brake, id, part = {}) {
+  const t = own();
+  const path = campaignPath(id);
+  const [campaign, page] = await Promise.all([api(path), optional(`${path}/page`)]);
+  /** @type {Form} */
+  const form = forms[brake]?.(t, campaign, page, part) ?? { body: () => ({}) };
+  const changesRules = brake === 'reduce' || brake === 'add_value';
+  // A repeated command has the same key, so it happens once.
+  const key = randomKey();
+  const isDone = await ask({
+    title: t.brakes[brake].title,
+    yes: t.brakes[brake].yes,
+    no: t.no,
+    body: html`<p class="quote"><b>${campaign.title}</b></p>${form.fields}<ul class="effects" aria-live="polite"></ul>`,
+    onInput: trialRunner(brake, campaign, form),
+    async send(fields) {
+      const unchangedSince = changesRules ? campaign : undefined;
+      await api(`${path}/${ROUTES[brake]}`, { method: 'POST', key, body: form.body(fields), unchangedSince });
+      if (changesRules) await updateDescription(campaign);
+    },
+    explain: (problem) => explain(t, problem),
+  });
+  if (isDone) say(t.brakes[brake].done);
+  return isDone;
+}
+
+/** @type {(brake: Brake, label?: unknown, part?: Part) => unknown} */
+const Button = (brake, label = own().brakes[brake].yes, part = {}) =>
+  canOperate() &&
+  html`<button class="button quiet" data-do="brake" value="${brake}" data-part="${JSON.stringify(part)}">${label}</button>`;
+
+/** What the brakes hold now. @param {{ campaign: Campaign, page: Page }} data */
+export function Braked({ campaign, page }) {
+  const t = own();
+  const { recall: recalled, redemptions_stopped: isStopped, stopped_parts: parts = [] } = campaign;
+  if (recalled) {
+    return html`
+      <div class="warning">
+        <b>${Icon('alert')}${t.recalled}</b>
+        <p>${t.because(recalled.reason)}</p>
+        <p id="recall-pending">${t.pending(recalled.pending)}</p>
+      </div>`;
+  }
+  /** @param {Schemas['StoppedPart']} part */
+  const Row = ({ per, state }) => {
+    const name = partName(t, page, per);
+    const label = html`${t.brakes.resume_part.yes}<span class="hidden">: ${name}</span>`;
+    return html`
+      <p class="row braked">
+        <b>${Icon(state)}${t.parts[state](name)}</b>${state === 'paused' && Button('resume_part', label, per)}
+      </p>`;
+  };
+  const rows = [
+    isStopped && html`<p class="row braked"><b>${Icon('paused')}${t.stopped}</b>${Button('resume_redemptions')}</p>`,
+    ...(campaign.state === 'closed' ? [] : parts.map(Row)),
+  ].filter(Boolean);
+  return rows.length > 0 && html`<div class="warning">${rows}</div>`;
+}
+
+/** The buttons of the brakes that can have an effect. @param {{ campaign: Campaign, page: Page }} data */
+export function Brakes({ campaign, page }) {
+  if (!canOperate() || campaign.draft || campaign.recall) return '';
+  const t = own();
+  const keys = Object.keys(choicesOf(campaign));
+  const runs = campaign.state !== 'closed';
+  // Until then, the editor changes everything.
+  const hasBegun = campaign.can_change?.stock !== 'freely';
+  const parts = [...keys, ...(campaign.rounds ? ['round'] : [])].map((key) => choiceName(t, page, key));
+  const names = parts.length > 2 ? t.some : parts.join(t.or);
+  const buttons = [
+    runs && parts.length > 0 && [Button('pause_part', t.pauseOne(names)), Button('close_part', t.closeOne(names))],
+    runs && hasBegun && Button('reduce'),
+    campaign.can_change?.choices === 'from_next_round' &&
+      keys.length > 0 &&
+      Button('add_value', keys.length > 1 ? t.addOption : t.addOne(parts[0])),
+    hasBegun && [!campaign.redemptions_stopped && Button('stop_redemptions'), Button('recall')],
+  ];
+  return (
+    buttons.some(Boolean) &&
+    html`<section><h2>${t.title}</h2><p class="soft">${t.lead}</p><p class="row actions brakes">${buttons}</p></section>`
+  );
+}
+
+/** Counts a recall down in place. Returns what stops that. @param {Campaign} [campaign] */
+export function followRecall(campaign) {
+  const recalled = campaign?.recall;
+  if (!campaign || !recalled?.pending) return undefined;
+  const place = find('#recall-pending');
+  const stop = repeat(async () => {
+    const now = await api(campaignPath(campaign.id)).catch(() => undefined);
+    recalled.pending = now?.recall?.pending ?? recalled.pending;
+    if (!place?.isConnected) return 1000;
+    place.textContent = own().pending(recalled.pending);
+    if (!recalled.pending) {
+      stop();
+      say(place.textContent);
+    }
+    return 1000;
+  });
+  return stop;
+}
