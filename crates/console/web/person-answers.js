@@ -57,6 +57,21 @@ const answers = {
       `다만 ${koCoupon(p)}의 사용 기한${p.valid_until ? `(${koTime(lastMoment(p))})` : ''}이 지나 지금은 사용하실 수 없습니다.`,
     ],
     useless: (p) => [koWon(p), '다만 선착순으로 사용할 수 있는 수량이 소진되어 지금은 사용하실 수 없습니다.'],
+    recalled: (p) => [
+      koWon(p),
+      `다만 ${koCoupon(p)}이 회수되어 사용하실 수 없습니다(사유: ${p.recall_reason}).`,
+      '불편을 드려 죄송합니다.',
+    ],
+    stopped: (p) => [
+      koWon(p),
+      `다만 지금은 이 이벤트의 쿠폰 사용이 중지되어 있습니다. ${koCoupon(p)}이 취소된 것은 아닙니다.`,
+      '불편을 드려 죄송합니다.',
+    ],
+    early: (p) => [
+      koWon(p),
+      `${koCoupon(p)}은 ${koTime(p.valid_from)}부터 사용하실 수 있습니다.`,
+      p.valid_until && `사용 기한은 ${koTime(lastMoment(p))}까지입니다.`,
+    ],
     held: (p) => [koWon(p), `${koTime(p.confirm_by)}까지 결제해 주시면 쿠폰을 받으실 수 있습니다.`],
     expired: (p) => [koWon(p), '다만 제한 시간 안에 결제가 확인되지 않아 당첨이 취소되었습니다.'],
     cancelled: (p) => [
@@ -126,6 +141,21 @@ const answers = {
       `${enCoupon(p)} expired${p.valid_until ? ` at ${enTime(lastMoment(p))}` : ''}, and can no longer be used.`,
     ],
     useless: (p) => [enWon(p), 'Only a limited number of coupons could be used, and that number has been reached.'],
+    recalled: (p) => [
+      enWon(p),
+      `${enCoupon(p)} was recalled, and can no longer be used (reason: ${p.recall_reason}).`,
+      'We are sorry for the trouble.',
+    ],
+    stopped: (p) => [
+      enWon(p),
+      `Coupons of this event cannot be used at the moment. ${enCoupon(p)} is not cancelled.`,
+      'We are sorry for the trouble.',
+    ],
+    early: (p) => [
+      enWon(p),
+      `${enCoupon(p)} can be used from ${enTime(p.valid_from)}.`,
+      p.valid_until && `It is valid until ${enTime(lastMoment(p))}.`,
+    ],
     held: (p) => [enWon(p), `A coupon is reserved for you. Please pay by ${enTime(p.confirm_by)}.`],
     expired: (p) => [enWon(p), 'No payment was confirmed in time, so the reservation has ended.'],
     cancelled: (p) => [

@@ -57,6 +57,20 @@ function winSteps(s, data, claim) {
   ];
 }
 
+function cancelStep(s, claim, actor) {
+  const { code, cancelled_at: at } = claim;
+  if (at) return step(at, s.cancelled, [code, reasonWords(claim.cancel_reason), actor], 'minus');
+  const lastKnown = claim.decided_at ?? claim.claim.timestamp;
+  return claim.state === 'cancelled' && untimed(lastKnown, s.cancelled, [code, actor], 'minus');
+}
+
+// A recall has no time until it has reached the coupon.
+function recallStep(s, claim) {
+  const at = claim.cancelled_at;
+  const lastKnown = claim.decided_at ?? claim.claim.timestamp;
+  return (at ? step : untimed)(at ?? lastKnown, s.recalled, [claim.code, claim.recall_reason], 'minus');
+}
+
 function claimSteps(s, data, claim) {
   const { code, api_key: key } = claim;
   const order = shopOrderOf(claim);
@@ -70,9 +84,7 @@ function claimSteps(s, data, claim) {
     state === 'expired' && untimed(lastKnown, s.expired, [hold && !holdUntil && !isForRound && s.hold(hold)], 'clock'),
     state === 'ended' && step(claim.valid_until, s.ended, [code], 'clock'),
     step(claim.redeemed_at, s.redeemed, [claim.redeemed_by, order && s.order(order), actor]),
-    claim.cancelled_at
-      ? step(claim.cancelled_at, s.cancelled, [code, reasonWords(claim.cancel_reason), actor], 'minus')
-      : state === 'cancelled' && untimed(lastKnown, s.cancelled, [code, actor], 'minus'),
+    claim.recall_reason ? recallStep(s, claim) : cancelStep(s, claim, actor),
   ];
 }
 

@@ -133,12 +133,15 @@ const termsOf = (t, page, coupon) =>
 
 function Coupon(t, data) {
   const { coupon, verdict, page } = data;
-  const mayCancel = ['won', 'useless'].includes(verdict) && coupon.code && (canOperate() || can('backend', 'service'));
+  const mayCancel =
+    ['won', 'useless', 'stopped', 'early'].includes(verdict) &&
+    coupon.code &&
+    (canOperate() || can('backend', 'service'));
   return html`
     <div class="coupon">
       <p><b>${benefitOf(data)}</b><span>${termsOf(t, page, coupon)}</span></p>
       ${shopOrderOf(coupon) && html`<p>${t.steps.order(coupon.order)}</p>`}
-      ${coupon.cancel_reason && html`<p>${t.reason(reasonWords(coupon.cancel_reason))}</p>`}
+      ${coupon.cancel_reason && !coupon.recall_reason && html`<p>${t.reason(reasonWords(coupon.cancel_reason))}</p>`}
       ${mayCancel && html`<button class="button quiet" data-do="cancel">${t.cancel}</button>`}
     </div>`;
 }

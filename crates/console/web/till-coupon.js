@@ -43,7 +43,14 @@ async function readCoupon(code, campaign, here) {
 }
 
 /** @type {Record<string, string>} */
-const REFUSALS = { redeemed: 'used', ended: 'expired', useless: 'limit' };
+const REFUSALS = {
+  redeemed: 'used',
+  ended: 'expired',
+  useless: 'limit',
+  recalled: 'recalled',
+  stopped: 'stopped',
+  early: 'early',
+};
 
 /** @param {Schemas['Win']} coupon @param {string} [store] */
 function judge(coupon, store) {
@@ -104,7 +111,7 @@ async function command(till, shown, name, { order, done, unanswered }) {
     if (!(problem instanceof Problem)) throw problem;
     if (isUnanswered(problem)) return { ...shown, screen: unanswered };
     if (problem.name === 'sold_out') return { ...shown, screen: 'limit' };
-    if (![409, 410].includes(problem.status)) throw problem;
+    if (![409, 410, 423].includes(problem.status)) throw problem;
     return lookUpRefused(till, shown, name);
   }
 }

@@ -20,10 +20,15 @@ export function stateOf({ state, has_ended: hasEnded, code, issuance }) {
   return hasEnded || (state === 'expired' && wasIssued) ? 'ended' : state;
 }
 
-// The state of a coupon, or `useless` if its event allows no further redemption of this size.
+// The state of a coupon, or why an unused one is refused. `useless` means that its event allows no further redemption
+// of this size. A recalled coupon stays `won` until the recall reaches it.
 export function couponVerdict(coupon) {
+  if (coupon.recall_reason) return 'recalled';
   const state = stateOf(coupon);
-  return state === 'won' && coupon.exceeds_redemptions ? 'useless' : state;
+  if (state !== 'won') return state;
+  if (coupon.redemptions_stopped) return 'stopped';
+  if (coupon.not_yet_valid) return 'early';
+  return coupon.exceeds_redemptions ? 'useless' : state;
 }
 
 // The shop's order of a redemption. A till sends one too, which only tells it from other tills.

@@ -75,6 +75,19 @@ const verdicts = {
     lead: when(t, shown.coupon.cancelled_at),
     facts: about(t, shown),
   }),
+  recalled: (t, shown) => ({
+    tone: 'no',
+    icon: 'minus',
+    text: t.recalledFor(shown.coupon.recall_reason),
+    facts: about(t, shown),
+  }),
+  stopped: (t, shown) => ({ tone: 'no', icon: 'paused', facts: [...about(t, shown), [t.end, until(t, shown.coupon)]] }),
+  early: (t, shown) => ({
+    tone: 'no',
+    icon: 'calendar',
+    lead: t.from(when(t, shown.coupon.valid_from)),
+    facts: [...about(t, shown), [t.end, until(t, shown.coupon)]],
+  }),
   elsewhere: (t, shown, till) => ({
     tone: 'no',
     icon: 'place',

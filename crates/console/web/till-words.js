@@ -47,6 +47,8 @@ export const words = {
     today: '오늘',
     units: (n) => `${count(n)}장`,
     until: (end) => `${end}까지`,
+    from: (time) => `${time}부터`,
+    recalledFor: (reason) => `사유: ${reason}\n고객센터로 안내해 주세요.`,
     usedHere: '이 계산대에서 처리한 쿠폰입니다.',
     usedByNamesake: '이름이 같은 다른 계산대에서 처리한 쿠폰입니다.',
     stillOwed:
@@ -65,6 +67,13 @@ export const words = {
       used: { title: '이미 사용', text: '한 번 사용한 쿠폰은 다시 쓸 수 없습니다.' },
       expired: { title: '기한 만료', text: '사용 기한이 지났습니다.' },
       cancelled: { title: '취소됨', text: '취소된 쿠폰입니다.\n고객센터로 안내해 주세요.' },
+      recalled: { title: '회수됨', lead: '회수된 쿠폰입니다' },
+      stopped: {
+        title: '사용 중지',
+        lead: '지금은 사용할 수 없습니다',
+        text: '이 이벤트의 쿠폰 사용이 중지되었습니다.\n쿠폰이 취소된 것은 아닙니다.',
+      },
+      early: { title: '기간 전', text: '아직 사용 기간이 아닙니다.' },
       elsewhere: { title: '다른 매장' },
       limit: {
         title: '한도 소진',
@@ -134,6 +143,8 @@ export const words = {
     today: 'Today',
     units: count,
     until: (end) => `Until ${end}`,
+    from: (time) => `Valid from: ${time}`,
+    recalledFor: (reason) => `Reason: ${reason}\nRefer the customer to support.`,
     usedHere: 'This till has redeemed it.',
     usedByNamesake: 'Another till with the same name has redeemed it.',
     stillOwed: 'This till’s unanswered attempt succeeded. Give the benefit now, unless you already have.',
@@ -151,6 +162,13 @@ export const words = {
       used: { title: 'Already used', text: 'A coupon can be used only once.' },
       expired: { title: 'Expired', text: 'The time for this coupon is over.' },
       cancelled: { title: 'Cancelled', text: 'Refer the customer to support.' },
+      recalled: { title: 'Recalled', lead: 'This coupon was taken back' },
+      stopped: {
+        title: 'Stopped',
+        lead: 'Not usable now',
+        text: 'Redemptions of this event are stopped.\nThe coupon is not cancelled.',
+      },
+      early: { title: 'Too early', text: 'This coupon cannot be used yet.' },
       elsewhere: { title: 'Other store' },
       limit: { title: 'Limit reached', lead: 'No uses left', text: 'This event allows no further redemptions.' },
       unknown: {
