@@ -98,6 +98,10 @@ async function serveFromFolder(route) {
 function serveEventFile(route) {
   const name = route.request().url().split('/').pop();
   if (name === 'dibs.css') return route.fallback();
+  if (name.startsWith('dibs-words')) {
+    const body = `export default ${readFileSync(join(WEB, '../event/dibs-words.json'), 'utf8')}`;
+    return route.fulfill({ contentType: 'text/javascript', body });
+  }
   return route.fulfill({ path: join(WEB, '../event', name.replace(/\.\w{16}\./, '.')) });
 }
 
@@ -111,7 +115,7 @@ export async function open(url, { size = 'desk', lang = 'ko', theme = 'light', c
     reducedMotion: 'reduce',
   });
   if (WEB) await context.route(/\/console\/[\w./-]*(\?.*)?$/, serveFromFolder);
-  if (WEB) await context.route(/\/dibs(-button|-scenes|-page)?(\.\w{16})?\.(js|css)$/, serveEventFile);
+  if (WEB) await context.route(/\/dibs(-button|-scenes|-words|-page)?(\.\w{16})?\.(js|css)$/, serveEventFile);
   const page = await context.newPage(),
     errors = [];
   page.setDefaultTimeout(60_000);

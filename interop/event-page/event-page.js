@@ -125,6 +125,63 @@ await test('a winner whose answers are lost gets the coupon, and only one', asyn
   await page.finish();
 });
 
+await test('a coupon says from when it works and that redemptions are stopped, and a recall takes its code', async () => {
+  const validity = { valid_from: '2099-08-06T01:00:00Z', valid_days: 1, valid_zone: 'Asia/Seoul' };
+  const see = (page, text) => page.getByText(text).first().waitFor();
+  await create({ id: 'same-day', stock: 1, opens_at: '2099-08-06T00:00:00Z', ...validity });
+  const early = await visit('early', 'same-day');
+  await see(early, '오전 10시부터, 받은 당일');
+  await early.finish();
+
+  await create({ id: 'recalled', stock: 5, valid_from: validity.valid_from });
+  const page = await visit('recalled', 'recalled');
+  await press(page);
+  await see(page, '오전 10시부터 쓸 수 있어요.');
+  await inspect(page, 'not-yet-valid');
+  const own = await code(page);
+  await server.api('campaigns/recalled/redemptions/stop', {});
+  await comeBack(page);
+  await page.getByRole('heading', { name: '지금은 쿠폰을 쓸 수 없어요' }).waitFor();
+  await inspect(page, 'stopped');
+  await server.api('campaigns/recalled/recall', { recall_reason: '가격 <오류>' });
+  // As before the recall has reached the coupon.
+  await page.route('**/claims/me', async (route) =>
+    route.fulfill({ json: { ...(await (await route.fetch()).json()), state: 'won' } }),
+  );
+  await comeBack(page);
+  await state(page, 'cancelled');
+  await see(page, '사유: 가격 <오류>');
+  equal([await page.getByText(own).count(), await page.locator('.qr').count()], [0, 0], 'codes on the page');
+  await inspect(page, 'recalled');
+  await page.finish();
+});
+
+await test('a customer whose store is paused or has ended can choose another one', async () => {
+  await create({ id: 'parts', stock: 9, choices: { store: ['성수점', '연남점', '망원점'] } });
+  const page = await visit('parts', 'parts');
+  const pressFor = async (store, brake) => {
+    await page.getByRole('radio', { name: store }).check();
+    await state(page, 'open');
+    // The brake comes while the press is on its way, so the page cannot know of it.
+    const overtake = async (route) => {
+      await server.api(`campaigns/parts/parts/${brake}`, { per: { store } });
+      await route.fallback();
+    };
+    if (brake) await page.route('**/claims', overtake, { times: 1 });
+    await press(page, `${store} 쿠폰 받기`);
+  };
+  await pressFor('성수점', 'pause');
+  await page.getByRole('heading', { name: '고른 쿠폰은 잠시 멈췄어요' }).waitFor();
+  await page.getByRole('radio', { name: '성수점 잠시 멈춤', disabled: true }).waitFor();
+  await inspect(page, 'choice-paused');
+  await pressFor('연남점', 'close');
+  await page.getByRole('heading', { name: '고른 쿠폰이 모두 나갔어요' }).waitFor();
+  await press(page, '다시 고르기');
+  await pressFor('망원점');
+  await state(page, 'won');
+  await page.finish();
+});
+
 await test('a reload continues a press without an answer', async () => {
   const page = await visit('tunnel', 'summer');
   front.claims.length = 0;

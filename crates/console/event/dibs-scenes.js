@@ -123,8 +123,10 @@ function terms(view) {
     rules = offer?.rules;
   if (!rules) return '';
   const [from, to] = [rules.opens_at && when(view, rules.opens_at), rules.closes_at && last(view, rules.closes_at)];
+  const days = !rules.valid_zone ? t.days : rules.valid_days === 1 ? t.sameDay : t.wholeDays;
   const use = [
-    rules.valid_days && fill(t.days, { n: rules.valid_days }),
+    rules.valid_from && fill(t.from, { time: when(view, rules.valid_from) }),
+    rules.valid_days && fill(days, { n: rules.valid_days }),
     rules.valid_until && fill(t.upTo, { time: last(view, rules.valid_until) }),
     rules.valid_for_round && t.inRound,
     rules.max_redemptions && fill(t.firstUsed, { n: rules.max_redemptions }),
@@ -143,6 +145,13 @@ function terms(view) {
   return tag('dl', Object.entries(rows).map(row), 'class="facts"');
 }
 
+const isPaused = ({ pick }, name, value) => own(pick.options?.paused, name)?.includes(value);
+// A pause of the whole campaign lists all values too, and leaves nothing else to choose.
+const hasPausedChoice = (view) =>
+  Object.entries(view.pick.choice).some(
+    ([name, value]) => isPaused(view, name, value) && view.pick.options.remaining[name].some(Boolean),
+  );
+
 function choices(view, name) {
   const {
       t,
@@ -154,8 +163,9 @@ function choices(view, name) {
     const left = options.remaining[name][index],
       state = `${choice[name] === value ? 'checked' : ''} ${left ? '' : 'disabled'}`;
     const input = `<input type="radio" id="${escape(name)}-${index}" name="${escape(name)}" value="${escape(value)}" ${state}>`;
+    const none = isPaused(view, name, value) ? t.onHold : t.gone;
     // Without a limit of its own, each value would show the whole stock.
-    const amount = left ? left < (view.campaign?.remaining ?? Infinity) && fill(t.left, { n: left }) : t.gone;
+    const amount = left ? left < (view.campaign?.remaining ?? Infinity) && fill(t.left, { n: left }) : none;
     return tag('label', [input, text('b', nameOf(view, value)), amount && text('small', amount)], 'class="choice"');
   };
   const hint = escape(fill(t.search, label));
@@ -285,6 +295,22 @@ function spent(view, name, line) {
   ]);
 }
 
+// A recalled coupon has no code, so that nobody takes it to a till.
+function recalled(view) {
+  const { t, answer: win } = view;
+  const card = ticket(view, win, 'spent', text('p', t.stamps.recalled, 'class="stamp"'));
+  return coupon(view, [t.recalled[0], fill(t.recalled[1], win)], card, toShop(view));
+}
+
+// The heading of a coupon, and when it can be used.
+function usage(view, isEarly) {
+  const { t, answer: win } = view;
+  if (win.redemptions_stopped) return t.stopped;
+  const from = isEarly && fill(t.usableFrom, { time: when(view, win.valid_from) });
+  const until = win.valid_until && fill(t.until, { time: last(view, win.valid_until) });
+  return [t.won[0], join([from, until], ' ') || fill(t.won[1], win)];
+}
+
 // The end of the line, with a dot for each person: the last winners, the others, and this customer.
 function dots(number, stock) {
   const [columns, most] = [12, 48];
@@ -332,7 +358,8 @@ const scenes = {
     const { t, campaign } = view;
     if (campaign.redeemable === 0) return after(view, [t.used_up[0]], '', toShop(view));
     if (campaign.draw === 'due') return after(view, t.draw_closed, '', toShop(view));
-    if (campaign.draw !== 'open') return before(view, t.open, leftNow(view), press(view));
+    if (campaign.draw !== 'open')
+      return before(view, hasPausedChoice(view) ? t.choice_paused : t.open, leftNow(view), press(view));
     return before(
       view,
       t.draw_open,
@@ -345,12 +372,14 @@ const scenes = {
   asking: (view) => before(view, view.t.asking, '', waiting(view.t.asking[0], 'busy')),
   retrying: (view) => before(view, view.t.retrying, '', waiting(view.t.asking[0], 'busy')),
   offline: (view) => before(view, view.t.offline, '', waiting(view.t.offline[0])),
-  paused: (view) => before(view, view.t.paused, '', waiting(view.t.paused[0])),
+  paused: (view) =>
+    before(view, hasPausedChoice(view) ? view.t.choice_paused : view.t.paused, '', waiting(view.t.paused[0])),
   waitlist: (view) => before(view, view.t.waitlist, '', press(view, view.t.join)),
   won(view) {
     const { t, answer: win, symbols, offer } = view;
     if (view.campaign?.redeemable < (win.quantity ?? 1)) return spent(view, 'used_up');
-    const line = win.valid_until ? fill(t.until, { time: last(view, win.valid_until) }) : fill(t.won[1], win);
+    const isEarly = view.now < Date.parse(win.valid_from);
+    const hint = !isEarly && !win.redemptions_stopped && note(t.showAtTill);
     const marks = ['qr', 'barcode'].map((kind) => symbols?.[kind] && symbol(t[kind], kind, symbols[kind]));
     const steps = offer?.steps?.length && [
       text('b', t.steps),
@@ -363,8 +392,8 @@ const scenes = {
       ticket(view, win, 'valid', [marks, text('b', win.code, 'class="code"')]),
       tag('div', steps, 'class="steps"'),
     ];
-    const dock = [view.mayHaveMore ? button(t.more, 'startOver', 'text') : note(t.showAtTill), button(t.copy, 'copy')];
-    return coupon(view, [t.won[0], line], [card, '<slot name="steps"></slot>'], dock);
+    const dock = [view.mayHaveMore ? button(t.more, 'startOver', 'text') : hint, button(t.copy, 'copy')];
+    return coupon(view, usage(view, isEarly), [card, '<slot name="steps"></slot>'], dock);
   },
   held(view) {
     const { t, answer: win, links } = view;
@@ -379,7 +408,7 @@ const scenes = {
       view.answer.valid_until && fill(view.t.endedAt, { time: last(view, view.answer.valid_until) }),
     ),
   expired: (view) => (view.answer.code ? scenes.ended(view) : spent(view, 'expired')),
-  cancelled: (view) => spent(view, 'cancelled'),
+  cancelled: (view) => (view.answer.recall_reason ? recalled(view) : spent(view, 'cancelled')),
   entered(view) {
     const { t, answer: own } = view;
     if (Date.parse(own.draw.seed_at) <= view.now) return after(view, t.draw_awaited, entry(view), toShop(view));

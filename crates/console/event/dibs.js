@@ -105,7 +105,7 @@ export class Dibs extends EventTarget {
     if (answer?.type === 'urn:dibs:problem:unknown_campaign') return 'unknown_campaign';
     if (answer?.draw) return 'entered';
     if (isWaiting(answer) && !this.#isRoundOver) return 'waitlisted';
-    if (answer?.state === 'held') return 'held';
+    if (answer?.state === 'held') return this.stateOf(answer);
     if (answer?.state && !this.#isOutdated) return this.stateOf(answer);
     if (this.#refusal) return this.#refusal;
     if (!campaign || this.#isUnsure) return 'loading';
@@ -116,8 +116,9 @@ export class Dibs extends EventTarget {
     return this.#isOpen && campaign.needs_choice && !this.#wish?.includes('"choice"') ? 'choice_needed' : this.#phase;
   }
 
-  // The state of a win. A coupon can end while the page is open.
+  // The state of a win. A coupon can end while the page is open. A recall counts before it has reached the win.
   stateOf(win) {
+    if (win.recall_reason) return 'cancelled';
     return win.state === 'won' && (win.has_ended || Date.parse(win.valid_until) <= this.now()) ? 'ended' : win.state;
   }
 
@@ -262,7 +263,9 @@ export class Dibs extends EventTarget {
     this.#wish = wish;
     this.#hasChosenAgain = true;
     this.#changed();
-    if (this.campaign) this.#plan();
+    // A refusal does not say whether the pause is that of one choice or of the whole campaign.
+    if (this.#isStarted && this.state === 'paused' && this.answer?.verdict === 'paused') this.#look();
+    else if (this.campaign) this.#plan();
   }
 
   // Presses the button. Asks until the server has decided, and returns its answer. Another call in the meantime is the

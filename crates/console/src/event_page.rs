@@ -219,7 +219,8 @@ impl<'a> Page<'a> {
         if self.event.users == Users::Jwt {
             html += &format!("<noscript><p>{}</p></noscript>", self.word("noscript"));
         }
-        if let Some(code) = answer["code"].as_str().filter(|_| state == "won") {
+        let has_coupon = matches!(state, "won" | "stopped" | "not_yet_valid");
+        if let Some(code) = answer["code"].as_str().filter(|_| has_coupon) {
             html += &format!(
                 r#"<p class="panel"><span>{}</span><b class="code">{}</b></p>"#,
                 self.word("code"),
@@ -307,6 +308,16 @@ mod tests {
             assert!(!page.contains(tag), "{tag} in {page}");
         }
         assert!(page.contains("7번째로 받으셨어요."));
+    }
+
+    #[test]
+    fn a_recalled_coupon_has_its_reason_and_no_code() {
+        let shop = Shop::default();
+        let answer = json!({"code": "7K2M", "recall_reason": "<b>price"});
+        let page = |state| text(shop.answer(&event(&shop, Users::Header), None, state, &answer));
+        assert!(page("recalled").contains("&lt;b&gt;price"));
+        assert!(!page("recalled").contains("7K2M"));
+        assert!(page("stopped").contains("7K2M"));
     }
 
     #[test]

@@ -48,6 +48,8 @@ export interface Wish {
 export interface Choices {
   choices: Record<string, string[]>;
   sold_out: Record<string, string[]>;
+  /** Those of `sold_out` that are only paused. */
+  paused?: Record<string, string[]>;
   /** Units that each value can still get, in the order of `choices`. */
   remaining: Record<string, number[]>;
   /** The names of all choices. */
@@ -70,6 +72,14 @@ export interface Win extends Wish {
   /** Missing until the win is confirmed. */
   code?: string;
   confirm_by?: string;
+  /** Time from which the coupon can be redeemed. */
+  valid_from?: string;
+  /** The coupon is unused, and `valid_from` has yet to come. */
+  not_yet_valid?: boolean;
+  /** The coupon is unused, and staff have stopped the redemptions. */
+  redemptions_stopped?: boolean;
+  /** Why the win was recalled. The client then says `cancelled`, whatever `state` says. */
+  recall_reason?: string;
   /** First time at which the coupon can no longer be redeemed. */
   valid_until?: string;
   /** The coupon is unused, and `valid_until` has passed. */

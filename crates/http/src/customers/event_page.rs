@@ -162,6 +162,9 @@ pub async fn press(
     if let Some(opens_at) = answer["opens_at"].as_str().and_then(|text| Time::parse(text).ok()) {
         answer["minutes"] = minutes_until(opens_at).into();
     }
+    if let Some(from) = answer["valid_from"].as_str().and_then(|text| Time::parse(text).ok()) {
+        answer["hours"] = ((minutes_until(from) + 59) / 60).into();
+    }
     show(state(status, &answer), &answer)
 }
 
@@ -173,7 +176,10 @@ fn minutes_until(time: Timestamp) -> i64 {
 fn state(status: StatusCode, answer: &Value) -> &str {
     match (answer["state"].as_str(), answer["verdict"].as_str()) {
         _ if answer["draw"].is_object() => "entered",
+        _ if answer["recall_reason"].is_string() => "recalled",
         _ if answer["has_ended"] == true => "ended",
+        (Some("won"), _) if answer["redemptions_stopped"] == true => "stopped",
+        (Some("won"), _) if answer["not_yet_valid"] == true => "not_yet_valid",
         (Some("expired"), _) if answer["code"].is_string() => "ended",
         (Some(state), _) => state,
         (_, Some("sold_out")) if is_partly_sold_out(&answer["limit"]) => "partly_sold_out",
