@@ -11,6 +11,7 @@ export interface Rounds {
   count?: number;
   at?: string[];
   daily?: string[];
+  zone?: string;
   from?: string;
   days?: number;
 }

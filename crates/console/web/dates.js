@@ -27,8 +27,8 @@ export const endWords = (end) =>
   new Date(end).toTimeString().startsWith('00:00') ? dayWords(new Date(end).getTime() - 1) : timeWords(end);
 
 // `한국 표준시`, and not `Asia/Seoul`.
-export const zoneWords = () =>
-  new Intl.DateTimeFormat(locale(), { timeZoneName: 'longGeneric' })
+export const zoneWords = (timeZone) =>
+  new Intl.DateTimeFormat(locale(), { timeZone, timeZoneName: 'longGeneric' })
     .formatToParts()
     .find(({ type }) => type === 'timeZoneName')?.value;
 export const zone = () => Intl.DateTimeFormat().resolvedOptions().timeZone;

@@ -17,6 +17,7 @@ import {
   daysBetween,
   localDate,
   localTime,
+  moveByDays,
   opensAtOnce,
   periodOfDays,
 } from './rules-rounds.js';
@@ -24,7 +25,7 @@ import { textOf } from './campaign-texts.js';
 import { hasGeneratedDescription, isSame, unitOf } from './rules.js';
 
 const SHOP_FIELDS = ['shop', 'link', 'color', 'logo', 'language'];
-const ENDS = ['closes_at', 'hold_until', 'cancel_until', 'valid_until'];
+const MOMENTS = ['closes_at', 'hold_until', 'cancel_until', 'valid_from', 'valid_until'];
 
 const text = (number) => (number ? String(number) : '');
 const span = (seconds, unit = 60) =>
@@ -39,7 +40,7 @@ const suffix = () => randomKey().slice(0, 4);
 export const newValue = () => ({ name: '', max: '' });
 export const newChoice = (name = '') => ({ id: randomKey(), name, values: [newValue(), newValue()] });
 export const newLimit = () => ({ keys: [], facts: '', max: '1', own: '', countsWins: false });
-export const newCondition = () => ({ fact: '', test: 'oneOf', values: '', min: '', max: '' });
+export const newCondition = () => ({ fact: '', test: 'oneOf', values: '', min: '', max: '', callingCode: '82' });
 
 function scheduleAnswers(campaign) {
   const { rounds } = campaign;
@@ -63,7 +64,7 @@ function scheduleAnswers(campaign) {
     openFor: span(rounds?.open_seconds, 3600),
     periods: Object.fromEntries(Object.entries(rounds?.periods ?? {}).filter(isOwn)),
   };
-  for (const end of ENDS) answers[end] = campaign[end] ? localTime(campaign[end]) : '';
+  for (const name of MOMENTS) answers[name] = campaign[name] ? localTime(campaign[name]) : '';
   // The end of the last daily round moves with the last day.
   const endsByItself = pattern && !rounds.open_seconds && answers['closes_at'] === dayAfter(pattern);
   return endsByItself ? { ...answers, closes_at: '' } : answers;
@@ -77,9 +78,20 @@ function ownerOf({ per, max }, choices) {
   return per.find((key) => names.every((name) => has(key, name)));
 }
 
+// The limits of the rounds to come. After a change, a `max` also has the numbers of the rounds that had begun, and the
+// server keeps those by itself.
+function limitsAhead({ limits = [], round, can_change: canChange }) {
+  if (canChange?.limits !== 'from_next_round' || !round) return limits;
+  const begun = round.number - (Date.parse(round.opens_at) > serverNow() ? 1 : 0);
+  const isHistory = (max) =>
+    max.by === 'round' && '*' in max && Object.keys(max).every((name) => !(Number(name) > begun));
+  return limits.map((limit) => (isHistory(limit.max) ? { ...limit, max: limit.max['*'] } : limit));
+}
+
 // `keepsKeys` makes a new name a text of the page, and no change of the rules.
 function stockAnswers(campaign, nameOf, keepsKeys) {
-  const { rounds, limits = [] } = campaign;
+  const { rounds } = campaign;
+  const limits = keepsKeys ? limitsAhead(campaign) : (campaign.limits ?? []);
   const lists = Object.entries(campaign.choices ?? {}).map(([key, values]) => [key, values.map(String)]);
   const choices = Object.fromEntries(lists);
   const keys = [...(rounds ? ['round'] : []), ...Object.keys(choices)];
@@ -128,6 +140,7 @@ function limitAnswers(campaign, limits, answers) {
 function conditionRow([fact, test]) {
   const row = { ...newCondition(), fact };
   if (!isObject(test)) return { ...row, values: valuesText(test), stored: test };
+  if ('is' in test) return { ...row, test: test.is, callingCode: text(test.calling_code) };
   if ('not' in test) return { ...row, test: 'not', values: valuesText(test.not), stored: test.not };
   return { ...row, test: 'range', min: String(test.min ?? ''), max: String(test.max ?? '') };
 }
@@ -175,11 +188,13 @@ export function answersOf(campaign, page, keepsKeys = false) {
     ...limitAnswers(campaign, rest, frame),
     ...audienceAnswers(campaign),
     ...validityAnswers(campaign),
+    wholeDays: Boolean(campaign.valid_zone),
+    valid_zone: campaign.valid_zone,
     ...pageAnswers(campaign, page, lang),
     kind: kindOf(campaign),
     id: campaign.id,
     title: campaign.title,
-    stock: campaign.stock === sumOfShares(frame) ? '' : text(campaign.stock),
+    stock: !keepsKeys && campaign.stock === sumOfShares(frame) ? '' : text(campaign.stock),
     max_quantity: text(campaign.max_quantity ?? 1),
     entry: span(campaign.draw?.seconds),
     draw_beacon: campaign.draw_beacon,
@@ -219,9 +234,10 @@ export function newAnswers(kind, latest, storeName) {
 // Moves all dates by whole weeks, until the first one is in the future.
 export function copiedAnswers(campaign, page) {
   const answers = answersOf(campaign, { ...page, description: undefined, url: undefined });
-  const dates = [!answers.atOnce && answers.start, ...ENDS.map((end) => answers[end])].filter(Boolean).sort();
+  const dates = [!answers.atOnce && answers.start, ...MOMENTS.map((name) => answers[name])].filter(Boolean).sort();
   const weeks = dates.length ? Math.max(1, Math.floor(daysBetween(dates[0].slice(0, 10), today()) / 7) + 1) : 0;
-  const moved = (local) => local && addDays(local.slice(0, 10), weeks * 7) + local.slice(10);
-  for (const name of ['start', 'end', ...ENDS]) answers[name] = moved(answers[name]);
+  const moved = (local) => local && moveByDays(local, weeks * 7, campaign.rounds?.zone ?? campaign.valid_zone);
+  for (const name of MOMENTS) answers[name] = moved(answers[name]);
+  for (const name of ['start', 'end']) answers[name] = addDays(answers[name], weeks * 7);
   return { ...answers, listed: answers.listed.map(moved), id: '', suffix: suffix(), urlPrefix: urlPrefixOf(page) };
 }

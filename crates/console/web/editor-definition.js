@@ -1,6 +1,7 @@
 // Turns the answers of the form into the definition and the page that the API takes. The server checks the rules.
-import { daysBetween, namedCount, periodOfDays } from './rules-rounds.js';
+import { daysBetween, namedCount, periodOfDays, timeIn } from './rules-rounds.js';
 import { textOf } from './campaign-texts.js';
+import { zone as browserZone } from './dates.js';
 import { description, isSame, sum } from './rules.js';
 
 const AT_ONCE = new Date(0).toISOString();
@@ -16,7 +17,7 @@ const split = (text, separator) =>
     .split(separator)
     .map((part) => part.trim())
     .filter(Boolean);
-const instant = (local) => (Number.isNaN(Date.parse(local)) ? null : new Date(local).toISOString());
+const instant = (local, zone) => (Number.isNaN(Date.parse(local)) ? null : new Date(timeIn(local, zone)).toISOString());
 const seconds = ({ amount, unit }) => Math.round(amount * unit);
 const isEmpty = (value) => value == null || (typeof value === 'object' && !Object.keys(value).length);
 const withoutEmpty = (object) => Object.fromEntries(Object.entries(object).filter(([, value]) => !isEmpty(value)));
@@ -72,13 +73,20 @@ export function scheduleOf(answers) {
     return { opens_at: first, closes_at: closing, rounds: { ...every, open_seconds: open } };
   }
   if (repeat === 'listed') {
-    const at = answers.listed.map(instant).filter(Boolean).sort();
+    const at = answers.listed
+      .map((local) => instant(local))
+      .filter(Boolean)
+      .sort();
     return { opens_at: at[0] ?? null, closes_at: closing, rounds: { at, open_seconds: open } };
   }
-  const [daily, zone] = [times.filter(Boolean).sort(), Intl.DateTimeFormat().resolvedOptions().timeZone];
+  const [daily, zone] = [times.filter(Boolean).sort(), answers.zone ?? browserZone()];
   const rounds = { daily, zone, from: start, days: dayCount(answers), open_seconds: open };
   // Without a closing time, the server chooses the end of the last day.
-  return { opens_at: instant(`${start}T${daily[0]}`), closes_at: closing ?? (open ? null : undefined), rounds };
+  return {
+    opens_at: instant(`${start}T${daily[0]}`, answers.zone),
+    closes_at: closing ?? (open ? null : undefined),
+    rounds,
+  };
 }
 
 // The limit that divides the stock among rounds and choices.
@@ -137,7 +145,9 @@ function periodsOf(answers, schedule, limits) {
 
 export const valuesText = (values) => [values].flat().join(', ');
 
-function testOf({ test, values, min, max, stored }) {
+function testOf({ test, values, min, max, stored, callingCode }) {
+  if (test === 'email') return { is: test };
+  if (test === 'phone') return withoutEmpty({ is: test, calling_code: Number(callingCode) || null });
   const bound = (text) => (text === '' ? null : Number(text));
   if (test === 'range') return withoutEmpty({ min: bound(min), max: bound(max) });
   const list = split(values, ',').map((text) => (['true', 'false'].includes(text) ? text === 'true' : text));
@@ -159,6 +169,8 @@ function validityOf(answers) {
   return {
     valid_days: days,
     valid_until: until,
+    valid_from: instant(answers.valid_from),
+    valid_zone: days && answers.wholeDays ? (answers.valid_zone ?? answers.zone ?? browserZone()) : null,
     valid_for_round: validity === 'round',
     remind_days: (days || until) && answers.remind_days !== '' ? Number(answers.remind_days) : undefined,
     unused_coupons: answers.unused_coupons,
@@ -231,7 +243,8 @@ export function gapOf(answers) {
   const { repeat, times } = answers;
   const hasDate = repeat !== 'listed' && !(repeat === 'once' && answers.atOnce);
   const hasTwice = (keys) => new Set(keys).size < keys.length;
-  const isBlank = ({ fact, test, values, min, max }) => !fact.trim() || !(test === 'range' ? min + max : values).trim();
+  const isBlank = ({ fact, test, values, min, max }) =>
+    !fact.trim() || !({ range: min + max, email: test, phone: test }[test] ?? values).trim();
   const isUnclear = (row) => !limitOf(row, limitKeys(answers)).per.length || !parseList(row.own).every(hasQuantity);
   const gaps = {
     title: !answers.title.trim() && !answers.benefit.trim(),

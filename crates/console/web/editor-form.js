@@ -30,7 +30,7 @@ import {
   stated,
   sumOfShares,
 } from './editor-definition.js';
-import { isFixed } from './editor-locks.js';
+import { changesAhead, isFixed } from './editor-locks.js';
 import { Choices, Conditions, Limits, personPeriods, roundWord, Times } from './editor-rows.js';
 import { count, html, Icon } from './html.js';
 import { me } from './ui.js';
@@ -39,6 +39,8 @@ import { me } from './ui.js';
 const NO_COLOR = '#007a4b';
 
 const Warning = (text) => html`<p class="warning">${Icon('alert')}${text}</p>`;
+
+const NextRound = ({ t }) => html`<p class="hint">${t.fromNextRound}</p>`;
 
 const Group = ({ t }, name, ...content) => html`
   <section class="group" id="group-${name}" aria-labelledby="group-${name}-title">
@@ -107,6 +109,7 @@ function Validity(form) {
     Options(form, 'validity', offersRound ? ['round', ...others] : others),
     answers.validity === 'other' &&
       Pair(Amount(form, 'valid_days', t.units.days), When(form, 'valid_until', 'datetime-local')),
+    definitionOf(answers).valid_days > 0 && Check(form, 'wholeDays'),
   ];
 }
 
@@ -122,6 +125,7 @@ function Schedule(form) {
     'schedule',
     Options(form, 'repeat'),
     Opening(form),
+    changesAhead(form, 'rounds') && NextRound(form),
     isPast && Warning(t.isPast),
     answers.kind === 'draw' && Draw,
     answers.kind === 'pay' && Payment,
@@ -135,6 +139,7 @@ function Schedule(form) {
       Check(form, 'service_confirms'),
       Check(form, 'service_cancels'),
       !answers.service_cancels && When(form, 'cancel_until', 'datetime-local'),
+      When(form, 'valid_from', 'datetime-local'),
       Menu(form, 'unused_coupons'),
       Amount(form, 'remind_days', t.units.days),
     ]),
@@ -170,10 +175,11 @@ function Quantities(form) {
     'limits',
     !isDraw && Choose,
     Stock(form),
+    changesAhead(form, 'share') && NextRound(form),
     !isDraw && Person,
     More(form, 'limits', [
       isDraw && [Choose, Person],
-      first && Add(form, 'choices', t.add.choices),
+      first && !changesAhead(form, 'choices') && Add(form, 'choices', t.add.choices),
       personPeriod(answers) !== 'event' && Amount(form, 'limitInAll', t.units.coupons),
       Pair(Amount(form, 'waitlist', t.units.people), Amount(form, 'max_redemptions', t.units.coupons)),
       Check(form, 'claim_again_after_cancel'),
@@ -233,6 +239,7 @@ export function questionOf(field, answers) {
     valid_for_round: 'validity',
     valid_days: isOther ? 'valid_days' : 'validity',
     valid_until: isOther ? 'valid_until' : 'validity',
+    valid_zone: 'wholeDays',
     imported_codes: 'codes',
   };
   return questions[field] ?? field;

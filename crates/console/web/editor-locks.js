@@ -1,6 +1,6 @@
 // Which questions of the form are locked. The server says which settings can change.
 /** @import { Campaign, Schemas } from './api-types.js' */
-/** @typedef {{ canChange: Campaign['can_change'], work: { campaign?: Campaign } }} Form */
+/** @typedef {{ canChange: Campaign['can_change'], work: { campaign?: Campaign }, answers?: { repeat?: string } }} Form */
 
 /** The setting that an answer goes into, if their names differ. @type {Record<string, keyof Schemas['CreateCampaign']>} */
 const SETTINGS = {
@@ -23,14 +23,24 @@ const SETTINGS = {
   audience: 'require',
   grade: 'require',
   codes: 'imported_codes',
+  wholeDays: 'valid_zone',
 };
+// The answers that say what kind of event it is.
+const SHAPE = ['repeat', 'choose', 'limitPer'];
 
 /** @param {Form} form @param {string} path */
-function leewayOf({ canChange }, path) {
+function leewayOf({ canChange, answers, work }, path) {
   const [name] = path.split('.');
   // The id is no setting.
-  return name === 'id' ? 'never' : canChange?.[SETTINGS[name] ?? name];
+  if (name === 'id') return 'never';
+  const leeway = canChange?.[name === 'times' && answers?.repeat === 'daily' ? 'rounds' : (SETTINGS[name] ?? name)];
+  // Without rounds, no next round could get another share.
+  const staysToTheEnd = SHAPE.includes(name) || (name === 'share' && !work.campaign?.rounds);
+  return leeway === 'from_next_round' && staysToTheEnd ? 'not_now' : leeway;
 }
+
+/** Whether the event has opened, and this can still change for the time to come. @param {Form} form @param {string} path */
+export const changesAhead = (form, path) => leewayOf(form, path) === 'from_next_round';
 
 /** @param {Form} form @param {string} path */
 export const isFixedByCreation = (form, path) => leewayOf(form, path) === 'never';

@@ -1,7 +1,7 @@
 // The questions with any number of rows: times, choices, further limits and conditions.
 import { zoneWords } from './dates.js';
 import { Add, Amount, Check, Compound, Lines, Menu, Pair, Remove, Text, When } from './editor-controls.js';
-import { isFixed } from './editor-locks.js';
+import { changesAhead, isFixed } from './editor-locks.js';
 import { choiceKey, limitKeys } from './editor-definition.js';
 import { count, flag, html, Icon } from './html.js';
 
@@ -11,7 +11,7 @@ const MOST_ROWS = 12;
 export function Times(form, name, type) {
   const { t, answers } = form;
   const Row = (_, i) => {
-    const label = name === 'times' && i === 0 ? t.opensAt(zoneWords()) : t.nthOpening(i + 1);
+    const label = name === 'times' && i === 0 ? t.opensAt(zoneWords(answers.zone)) : t.nthOpening(i + 1);
     return html`<div class="time-row">
       ${When(form, `${name}.${i}`, type, { label })}${answers[name].length > 1 && Remove(form, `${name}.${i}`, label)}
     </div>`;
@@ -24,6 +24,8 @@ function ValueRow(form, index, i) {
   const { name, values } = answers.choices[index];
   const path = `choices.${index}.values.${i}`;
   const label = `${name} ${i + 1}`;
+  const isStored = changesAhead(form, path) && values[i].key !== undefined;
+  const hasFixedMax = isFixed(form, path) || (isStored && isFixed(form, 'share'));
   // The name of a value is a text of the page, so it can always change.
   return html`
     <div class="choice-row">
@@ -33,11 +35,11 @@ function ValueRow(form, index, i) {
         index === 0 &&
         html`<span class="unit">
           <input id="${path}.max" name="${path}.max" type="number" value="${values[i].max}"
-            placeholder="${answers.share}" aria-label="${t.amountOf(label)}" ${flag('disabled', isFixed(form, path))}>
+            placeholder="${answers.share}" aria-label="${t.amountOf(label)}" ${flag('disabled', hasFixedMax)}>
           <span>${t.units.coupons}</span>
         </span>`
       }
-      ${values.length > 1 && Remove(form, path, label)}
+      ${values.length > 1 && !isStored && Remove(form, path, label)}
     </div>`;
 }
 
@@ -50,7 +52,7 @@ function Choice(form, index) {
   const isLong = values.length > MOST_ROWS;
   const hasOwnName = index > 0 || !['store', 'item'].includes(choiceKey(choice));
   const Name = html`<div class="time-row">
-    ${Text({ ...form, canChange: {} }, `${path}.name`)}${index > 0 && Remove(form, path, name)}
+    ${Text({ ...form, canChange: {} }, `${path}.name`)}${index > 0 && !changesAhead(form, path) && Remove(form, path, name)}
   </div>`;
   return html`
     <div class="field">
@@ -75,7 +77,12 @@ function Choice(form, index) {
 
 export function Choices(form) {
   const rows = form.answers.choices.map((_, index) => Choice(form, index));
-  return Compound(form, 'choices', html`<div class="fields">${rows}</div>`);
+  return Compound(
+    form,
+    'choices',
+    html`<div class="fields">${rows}</div>`,
+    changesAhead(form, 'choices') ? { hint: form.t.onlyMoreValues } : {},
+  );
 }
 
 // What people call a round of this event.
@@ -119,12 +126,16 @@ export function Limits(form) {
 
 function Condition(form, row, i) {
   const [path, title] = [`require.${i}`, form.t.nthCondition(i + 1)];
-  const Range = () => Pair(Amount(form, `${path}.min`, ''), Amount(form, `${path}.max`, ''));
+  const Fields = {
+    range: () => Pair(Amount(form, `${path}.min`, ''), Amount(form, `${path}.max`, '')),
+    email: () => '',
+    phone: () => Amount(form, `${path}.callingCode`, ''),
+  }[row.test];
   return html`
     <div class="card" role="group" aria-label="${title}">
       <div class="card-title"><b>${title}</b>${Remove(form, path, title)}</div>
       ${Pair(Text(form, `${path}.fact`), Menu(form, `${path}.test`))}
-      ${row.test === 'range' ? Range() : Text(form, `${path}.values`)}
+      ${Fields ? Fields() : Text(form, `${path}.values`)}
     </div>`;
 }
 

@@ -87,7 +87,10 @@ export class Work {
   }
 
   get changes() {
-    return difference(this.#savedDefinition ?? {}, definitionOf(this.answers));
+    const changes = difference(this.#savedDefinition ?? {}, definitionOf(this.answers));
+    // The first round has begun, so other times do not move the opening.
+    if (this.canChange.rounds === 'from_next_round') delete changes.opens_at;
+    return changes;
   }
 
   get pageChanges() {
@@ -231,8 +234,9 @@ export class Work {
 
   async #changesToSend() {
     const [definition, { changes }] = [definitionOf(this.answers), this];
-    // The server would derive this one from the others.
-    if ('limits' in changes || 'max_quantity' in changes) changes.per_user_limit = definition.per_user_limit;
+    // The server would derive this one from the others. After the opening, it refuses it.
+    const isDerived = 'limits' in changes || 'max_quantity' in changes;
+    if (isDerived && this.canChange.per_user_limit !== 'not_now') changes.per_user_limit = definition.per_user_limit;
     // Daily rounds would replace the closing time, and only the server knows the end of their last day.
     if (this.answers.repeat === 'daily' && ('rounds' in changes || 'closes_at' in changes)) {
       changes.closes_at = (await this.#planSchedule()).closes_at ?? null;

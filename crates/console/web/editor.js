@@ -34,6 +34,7 @@ async function startWork(answers, campaign) {
   // What an earlier event has set there must not go unseen.
   if (answers.limits.length) work.openSections.add('more-limits');
   if (answers.require.length) work.openSections.add('more-audience');
+  if (answers.valid_from) work.openSections.add('more-schedule');
   return work;
 }
 

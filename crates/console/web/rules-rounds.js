@@ -1,4 +1,4 @@
-// Reads rounds in the time zone of the browser. The form writes `daily`, and the server stores a plain list of times.
+// Reads rounds. Daily ones have a time zone of their own, and a plain list of times is read in that of the browser.
 /** @import { Rounds } from './api-types.js' */
 import { inputTime } from './times.js';
 
@@ -13,15 +13,44 @@ export const addDays = (date, days) => new Date(Date.parse(date) + days * DAY_MS
 /** @type {(first: string, last: string) => number} */
 export const daysBetween = (first, last) => Math.round((Date.parse(last) - Date.parse(first)) / DAY_MS);
 
+/** What the clocks of a zone show at a time, as if it were UTC. @param {number} time @param {string} timeZone */
+function clockIn(time, timeZone) {
+  const format = new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' });
+  const [, sign = '+', hours = 0, minutes = 0] = /([+-])(\d\d):(\d\d)/.exec(format.format(time)) ?? [];
+  return time + Number(`${sign}1`) * (Number(hours) * 60 + Number(minutes)) * 60_000;
+}
+
+/**
+ * The time in ms at which the clocks of a zone show `2030-05-01T10:00`. Without a zone, it is that of the browser.
+ * As on the server, a repeated hour is the first one, and a skipped one is an hour later.
+ * @param {string} local @param {string} [zone]
+ */
+export function timeIn(local, zone) {
+  const clock = Date.parse(`${local}Z`);
+  if (!zone || Number.isNaN(Date.parse(local) + clock)) return Date.parse(local);
+  const candidates = [clock - DAY_MS, clock + DAY_MS].map((near) => clock - (clockIn(near, zone) - near));
+  return candidates.find((time) => clockIn(time, zone) === clock) ?? candidates[0];
+}
+
+/** Moves a time of the browser by days, so that it keeps its hour in a zone. @type {(local: string, days: number, zone?: string) => string} */
+export function moveByDays(local, days, zone) {
+  if (!zone) return addDays(local.slice(0, 10), days) + local.slice(10);
+  const moved = new Date(clockIn(Date.parse(local), zone) + days * DAY_MS);
+  return localTime(timeIn(moved.toISOString().slice(0, 19), zone));
+}
+
 /** The server writes "at once" as the start of 1970. @param {{ opens_at?: string }} campaign */
 export const opensAtOnce = ({ opens_at: time }) => !time || Date.parse(time) === 0;
 
-/** The times that rounds name: their list, or those of their first day. @param {Rounds} [rounds] */
-export const namedTimes = (rounds) => rounds?.at ?? rounds?.daily?.map((time) => `${rounds.from}T${time}`);
+/** The times that rounds name: those of the first of several days, or their list. @param {Rounds} [rounds] */
+export function namedTimes({ at, daily, from, days = 0 } = {}) {
+  const first = daily?.map((time) => `${from}T${time}`);
+  return days > 1 ? first : (at ?? first);
+}
 
 /** The first day, the last day and the times of rounds that are the same on several days. @param {Rounds} [rounds] */
-export function dailyPattern({ at, daily, from = '', days = 0 } = {}) {
-  if (daily && days > 1) return { start: from, end: addDays(from, days - 1), times: daily };
+export function dailyPattern({ at, daily, zone, from = '', days = 0 } = {}) {
+  if (daily && days > 1) return { start: from, end: addDays(from, days - 1), times: daily, zone };
   if (!at?.length) return undefined;
   const local = at.map(localTime);
   const [start, end] = [local[0], local[local.length - 1]].map((time) => time.slice(0, 10));
@@ -32,8 +61,9 @@ export function dailyPattern({ at, daily, from = '', days = 0 } = {}) {
   return isDaily ? { start, end, times } : undefined;
 }
 
-/** The same time as the first round, on the day after a pattern. @param {{ end: string, times: string[] }} pattern */
-export const dayAfter = ({ end, times }) => `${addDays(end, 1)}T${times[0]}`;
+/** The hour of the first round on the day after a pattern, as a time of the browser.
+ * @param {{ end: string, times: string[], zone?: string }} pattern */
+export const dayAfter = ({ end, times, zone }) => localTime(timeIn(`${addDays(end, 1)}T${times[0]}`, zone));
 
 /** The number of rounds that a definition names, if it names one. @param {Rounds} rounds */
 export const namedCount = ({ at, count, daily, days = 0 }) => (daily ? daily.length * days : (at?.length ?? count));

@@ -1,6 +1,6 @@
 // The rules of an event as one sentence. `campaign` is an answer of the API, or a definition.
 import { textOf } from './campaign-texts.js';
-import { dayWords, endWords, hourWords, timeWords } from './dates.js';
+import { dayWords, endWords, hourWords, timeWords, zoneWords } from './dates.js';
 import { count } from './html.js';
 import {
   dailyPattern,
@@ -106,6 +106,7 @@ function conditionWords([key, test], page, t) {
   if (typeof test !== 'object' || Array.isArray(test)) {
     return key === 'grade' ? t.grades(listed(test)) : t.oneOf(fact, listed(test));
   }
+  if ('is' in test) return t.hasKind(fact, test.is);
   if ('not' in test) return t.noneOf(fact, listed(test.not));
   const bounds = ['min' in test && t.atLeast(fact, count(test.min)), 'max' in test && t.atMost(fact, count(test.max))];
   return bounds.filter(Boolean).join(', ') || fact;
@@ -156,6 +157,7 @@ export function details(campaign, page) {
   const pattern = dailyPattern(rounds);
   return [
     pattern && t.days(dayWords(`${pattern.start}T12:00`), daysBetween(pattern.start, pattern.end) + 1),
+    pattern?.zone && zoneWords(pattern.zone) !== zoneWords() && t.inZone(zoneWords(pattern.zone)),
     rounds?.count && t.rounds(rounds.count),
     rounds?.open_seconds && t.openFor(spanWords(rounds.open_seconds)),
     endingWords(campaign, pattern, t),
@@ -163,7 +165,8 @@ export function details(campaign, page) {
     t.total(campaign.stock),
     campaign.max_quantity > 1 && t.atOneTime(campaign.max_quantity),
     campaign.waitlist && t.waitlist(campaign.waitlist),
-    days && t.validDays(days),
+    campaign.valid_from && t.validFrom(timeWords(campaign.valid_from)),
+    days && (campaign.valid_zone ? t.validWholeDays : t.validDays)(days),
     until && t.validUntil(endWords(until)),
     campaign.valid_for_round && t.validForRound,
     ['return', 'forfeit'].includes(campaign.unused_coupons) && t.returns,
