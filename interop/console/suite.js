@@ -1,7 +1,18 @@
 // The console as people use it. Each file has the tests of some screens.
 import { browser, finish } from './kit.js';
 
-const SUITES = ['editor', 'campaigns', 'results', 'person', 'till', 'access', 'live', 'attention', 'test-clock'];
+const SUITES = [
+  'editor',
+  'campaigns',
+  'brakes',
+  'results',
+  'person',
+  'till',
+  'access',
+  'live',
+  'attention',
+  'test-clock',
+];
 
 for (const name of process.env.SUITE?.split(',') ?? SUITES) await import(`./${name}.js`);
 await browser.close();

@@ -1,0 +1,248 @@
+// An event that runs is corrected: its brakes, what tills and support then see, and changes from the next round on.
+import { field, fill, finish, openEditor, saveDraft, showMore } from './editor-kit.js';
+import { browser, equal, inspect, open, serve, sizes, test } from './kit.js';
+import { amend, claim, create, heading, inspectBoth, lacks, press, see } from './staff-kit.js';
+
+const DAY = 86_400_000;
+const NAMES = { names: { store: '매장', seongsu: '성수점', yeonnam: '연남점' } };
+const STORES = { store: ['seongsu', 'yeonnam'] };
+
+const server = await serve();
+const at = (address, options) => open(`${server.url}/console/${address}`, { ignore: /status of 4/, ...options });
+const stored = (id) => server.api(`campaigns/${id}`);
+const inStore = (id, user, store) => claim(server, id, user, { choice: { store } });
+const redeem = (code) => server.api(`coupons/${code}/redeem`, { by: 'till' });
+const dateIn = (days) => new Date(Date.now() + days * DAY).toISOString().slice(0, 10);
+
+async function openDialog(page, button) {
+  await press(page, button);
+  await page.getByRole('dialog').waitFor();
+  return page.getByRole('dialog');
+}
+
+// Confirms, and waits until the page shows the result.
+async function confirm(dialog, button) {
+  const before = await dialog.page().$('main');
+  await press(dialog, button);
+  await before.waitForElementState('hidden');
+}
+
+for (const size of ['desk', 'phone']) {
+  await test(`redemptions are stopped and resumed, and coupons recalled, also after the end (${size})`, async () => {
+    const id = `wrong-${size}`;
+    await create(server, { id, title: '가격이 틀린 쿠폰', stock: 9 });
+    const wins = await Promise.all(['a', 'b', 'c'].map((user) => claim(server, id, user)));
+    if (size === 'phone') await server.api(`campaigns/${id}/close`, {});
+    const page = await at(`campaigns#campaign=${id}`, { size });
+    let dialog = await openDialog(page, '쿠폰 사용 중지');
+    await see(dialog, '고객 3명의 쿠폰 3건을');
+    equal((await stored(id)).redemptions_stopped, undefined, 'a trial run');
+    await confirm(dialog, '쿠폰 사용 중지');
+    await see(page, '쿠폰 사용 중지 중');
+    equal((await redeem(wins[0].code)).status, 423);
+    await confirm(await openDialog(page, '쿠폰 사용 재개'), '쿠폰 사용 재개');
+    equal((await redeem(wins[0].code)).state, 'redeemed');
+
+    dialog = await openDialog(page, '쿠폰 회수');
+    await see(dialog, '당첨 2건을 취소합니다. 고객 2명이');
+    await field(dialog, '회수 사유').fill('할인 금액 <오류>');
+    await inspect(page, `brakes-recall-${size}`);
+    await amend(page, `**/v1/campaigns/${id}`, { recall: { reason: '할인 금액 <오류>', pending: 1200 } });
+    await confirm(dialog, '쿠폰 회수');
+    await see(page, '사유: 할인 금액 <오류>');
+    await see(page, '취소 처리가 1,200건 남았습니다');
+    await page.unrouteAll({ behavior: 'wait' });
+    await see(page, '취소 처리를 모두 마쳤습니다');
+    equal([(await stored(id)).state, (await redeem(wins[1].code)).recall_reason], ['closed', '할인 금액 <오류>']);
+    await lacks(page, '운영 중 조치');
+    await inspectBoth(page, `brakes-recalled-${size}`);
+    await page.goto(`${server.url}/console/attention`);
+    for (const action of ['쿠폰 사용 중지', '쿠폰 사용 재개', '쿠폰 회수']) await see(page, `${action}: ${id}`);
+    await page.finish();
+  });
+
+  await test(`a store is paused, resumed, reduced and ended, and another one added (${size})`, async () => {
+    const id = `stores-${size}`;
+    const limits = [{ per: ['store'], max: { seongsu: 1, yeonnam: 5 } }];
+    await create(server, { id, title: '매장 쿠폰', stock: 20, choices: STORES, limits, waitlist: 5 }, NAMES);
+    for (const user of ['a', 'b']) await inStore(id, user, 'seongsu');
+    const page = await at(`campaigns#campaign=${id}`, { size });
+    let dialog = await openDialog(page, '매장 일시정지');
+    await see(dialog, '대기 중인 고객 1명은 순서를 유지한 채');
+    await confirm(dialog, '일시정지');
+    equal((await inStore(id, 'c', 'seongsu')).verdict, 'paused');
+    await see(page, '성수점 일시정지 중');
+    await inspectBoth(page, `brakes-paused-${size}`);
+    await confirm(await openDialog(page, '다시 열기 : 성수점'), '다시 열기');
+    equal((await stored(id)).stopped_parts, undefined);
+
+    dialog = await openDialog(page, '수량 줄이기');
+    await see(dialog, '줄일 수 있는 수량이 없습니다');
+    await dialog.getByRole('combobox').selectOption({ label: '연남점' });
+    await field(dialog, '줄일 수량').fill('6');
+    await see(dialog, '최대 5장까지 줄일 수 있습니다');
+    await field(dialog, '줄일 수량').fill('2');
+    await see(dialog, '연남점 한도가 2장 줄어듭니다');
+    await inspect(page, `brakes-reduce-${size}`);
+    await confirm(dialog, '수량 줄이기');
+
+    dialog = await openDialog(page, '매장 추가');
+    await fill(dialog, { 이름: '연남점', '한도 (매장)': 4 });
+    await see(dialog, '이미 있는 이름입니다');
+    await fill(dialog, { 이름: '망원점' });
+    await see(dialog, '‘망원점’ 항목을 고를 수 있습니다');
+    await inspect(page, `brakes-add-${size}`);
+    await confirm(dialog, '추가');
+    equal((await server.api(`campaigns/${id}/choices`)).remaining.store, [0, 3, 4]);
+
+    dialog = await openDialog(page, '매장 종료');
+    await see(dialog, '대기 중인 고객 1명은 쿠폰을 받지 못합니다');
+    await confirm(dialog, '종료');
+    for (const text of ['성수점 종료됨', '일부 종료 · 성수점', '수량 줄이기 · 연남점 · 2']) await see(page, text);
+    await see(await openDialog(page, '매장 일시정지'), '이미 종료되었습니다');
+    await page.finish();
+  });
+}
+
+await test('a round ends for one store or for all, and a restock without room is refused', async () => {
+  const rounds = { every_seconds: 3600, count: 4 };
+  const limits = [{ per: ['round', 'store'], max: 1 }];
+  await create(
+    server,
+    { id: 'hours', stock: 8, opens_at: new Date().toISOString(), rounds, choices: STORES, limits },
+    NAMES,
+  );
+  const page = await at('campaigns#campaign=hours');
+  for (const [label, round] of [
+    ['연남점', '2'],
+    ['회차 전체', '3'],
+  ]) {
+    const dialog = await openDialog(page, '매장·회차 종료');
+    await dialog.getByRole('combobox').selectOption({ label });
+    await field(dialog, '회차').fill(round);
+    await see(dialog, `${round}회차 신청을 더는 받지 않습니다`);
+    await inspect(page, 'brakes-round');
+    await confirm(dialog, '종료');
+  }
+  equal(
+    (await stored('hours')).stopped_parts.map(({ per }) => per),
+    [{ round: '2', store: 'yeonnam' }, { round: '3' }],
+  );
+  let dialog = await openDialog(page, '매장 추가');
+  await fill(dialog, { 이름: '망원점' });
+  await confirm(dialog, '추가');
+  equal((await inStore('hours', 'a', '망원점')).verdict, 'won');
+
+  await create(server, { id: 'full', stock: 2, choices: STORES, limits: [{ per: ['store'], max: 1 }] });
+  await page.goto(`${server.url}/console/campaigns#campaign=full`);
+  await heading(page, 'full');
+  dialog = await openDialog(page, '수량 추가');
+  await dialog.getByRole('checkbox').uncheck();
+  await press(dialog, '수량 추가');
+  await see(dialog, '수량을 추가해도 받을 수 있는 고객이 없습니다');
+  await page.finish();
+});
+
+await test('a till and support refuse coupons that are early, stopped or recalled', async () => {
+  await create(server, { id: 'early', title: '목요일 쿠폰', stock: 1, valid_from: '2099-08-06T01:00:00Z' });
+  await create(server, { id: 'held-up', title: '라떼 쿠폰', stock: 1 });
+  const [early, { code }] = [await claim(server, 'early', 'kim'), await claim(server, 'held-up', 'lee')];
+  const [till, support] = [await at('till', { size: 'phone' }), await at('person')];
+  await till.getByLabel('계산대 이름').fill('1번 계산대');
+  await press(till, '저장하고 시작');
+  await heading(till, '쿠폰을 비춰 주세요');
+  const check = async (scanned, name, [atTill, atSupport], text) => {
+    await till.keyboard.type(`${scanned}\n`);
+    await heading(till, atTill);
+    await see(till, text);
+    equal(await till.getByRole('button', { name: '사용 처리' }).count(), 0, 'buttons that redeem');
+    await inspect(till, `till-${name}`);
+    await support.getByRole('searchbox').fill(scanned);
+    await press(support, '찾기');
+    await heading(support, atSupport);
+    await lacks(support, '지금 바로 사용');
+    await inspectBoth(support, `person-${name}`);
+  };
+  await check(early.code, 'early', ['기간 전', '아직 사용 기간이 아닙니다'], '8월 6일(목) 오전 10시부터');
+
+  await till.keyboard.type(`${code}\n`);
+  await heading(till, '사용 가능');
+  await server.api('campaigns/held-up/redemptions/stop', {});
+  await press(till, '사용 처리');
+  await see(till, '방금 누른 사용 처리는 되지 않았습니다');
+  await check(code, 'stopped', ['사용 중지', '쿠폰 사용이 중지되어 있습니다'], '취소된 것은 아닙니다');
+
+  await server.api('campaigns/held-up/recall', { recall_reason: '가격 오류' });
+  // As before the recall has reached the coupon.
+  await amend(till, '**/v1/coupons/*', { state: 'won' });
+  await support.goto(`${server.url}/console/person`);
+  await check(code, 'recalled', ['회수됨', '쿠폰이 회수되었습니다'], '사유: 가격 오류');
+  await see(support, '사용하실 수 없습니다(사유: 가격 오류)');
+  await Promise.all([till.finish(), support.finish()]);
+});
+
+await test('the editor asks from when coupons are valid, and whether until the end of the day', async () => {
+  const page = await openEditor(server, '#kind=once');
+  await page.locator('#benefit').fill('목요일 쿠폰');
+  await showMore(page);
+  await field(page, '마지막 날 자정까지 사용').check();
+  await field(page, '사용 시작 시각').fill(`${dateIn(5)}T10:00`);
+  await inspect(page, 'editor-validity');
+  const id = await finish(page);
+  const { valid_from: from, valid_zone: zone, valid_days: days } = await stored(id);
+  equal([from, zone, days], [`${dateIn(5)}T01:00:00.000Z`, 'Asia/Seoul', 30]);
+  await page.finish();
+});
+
+await test('a copy made abroad, across a change of the clocks, keeps hours, zones and kinds of facts', async () => {
+  // New York's clocks change on 8 March 2099, and Berlin's on 29 March.
+  const rounds = { daily: ['10:00'], zone: 'America/New_York', from: '2099-03-02', days: 3 };
+  const require = { mail: { is: 'email' }, tel: { calling_code: 44, is: 'phone' } };
+  const validity = { valid_days: 2, valid_zone: 'America/Chicago', valid_from: '2099-03-02T17:00:00Z' };
+  await create(server, { id: 'abroad', stock: 9, rounds, require, ...validity }, { benefit: '커피' });
+  const context = await browser.newContext({ viewport: sizes.desk, locale: 'ko', timezoneId: 'Europe/Berlin' });
+  const page = await openEditor(server, '#copy=abroad', { context });
+  equal(await page.getByLabel(/^오픈 시각 \(/).inputValue(), '10:00');
+  await saveDraft(page);
+  const copy = await stored(new URLSearchParams(new URL(page.url()).hash.slice(1)).get('campaign'));
+  equal(
+    [copy.rounds.zone, copy.rounds.at[0], copy.closes_at, copy.valid_from, copy.valid_zone, copy.require],
+    [
+      rounds.zone,
+      '2099-03-09T14:00:00.000Z',
+      '2099-03-12T14:00:00.000Z',
+      '2099-03-09T16:00:00.000Z',
+      'America/Chicago',
+      require,
+    ],
+  );
+  await page.finish();
+});
+
+await test('after the opening, the editor changes hours and limits from the next round on, again and again', async () => {
+  const rounds = { daily: ['00:00'], zone: 'UTC', from: dateIn(0), days: 4 };
+  const limits = [{ per: ['round', 'store'], max: 2 }];
+  await create(server, { id: 'ahead', stock: 16, rounds, choices: STORES, limits }, NAMES);
+  for (const [hour, most] of [
+    ['00:00', 1],
+    ['12:00', 3],
+  ]) {
+    const page = await openEditor(server, '#campaign=ahead');
+    await see(page, '다음 회차부터 적용됩니다');
+    equal(await page.getByRole('button', { name: /^매장 1 .*(삭제|빼기)/ }).count(), 0, 'buttons that remove a store');
+    await page.getByLabel(/^오픈 시각/).fill(hour);
+    await page.locator('#share').fill(String(most));
+    await inspect(page, 'editor-ahead');
+    await finish(page, '저장하기');
+    const {
+      rounds: changed,
+      limits: [{ max }],
+      stock,
+    } = await stored('ahead');
+    equal(changed.at.slice(0, 2), [`${dateIn(0)}T00:00:00.000Z`, `${dateIn(1)}T${hour}:00.000Z`]);
+    equal([max[1], max['*'], stock], [2, most, 16]);
+    await page.finish();
+  }
+});
+
+await server.stop();
