@@ -149,8 +149,9 @@ pub(crate) fn with_defaults(change: SpecChange, spec: &CampaignSpec) -> Result<S
         .and_then(|rounds| rounds.first_listed())
         .filter(|_| change.has(Setting::Rounds) && !spec.has_begun(now()));
     let (before, after) = (default_per_user(&spec.allotment), default_per_user(&allotment));
-    let per_user = (spec.per_user_limit == before && before != after && !spec.has_begun(now()))
-        .then_some(Value::Number(after.into()));
+    // After the opening it stays, unless the definition would be invalid and hide why it is refused.
+    let follows = spec.per_user_limit == before && before != after && (before == 0 || !spec.has_begun(now()));
+    let per_user = follows.then_some(Value::Number(after.into()));
     let defaults = [(Setting::OpensAt, first.map(Value::Time)), (Setting::PerUserLimit, per_user)];
     let defaults = defaults.into_iter().filter_map(|(setting, value)| Some((setting, value?)));
     // A given value comes later, and replaces a default.
