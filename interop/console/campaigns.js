@@ -173,7 +173,8 @@ await test('a restock raises the limit of one store in one round, or none', asyn
   await server.api('campaigns', {
     id: 'stores',
     title: '매장별 쿠폰',
-    stock: 28,
+    // The limits have room for 28.
+    stock: 20,
     rounds: { every_seconds: 86_400, count: 7 },
     choices: { store: ['seongsu', 'pangyo'] },
     limits: [
@@ -200,7 +201,7 @@ await test('a restock raises the limit of one store in one round, or none', asyn
     await dialog.getByRole('checkbox').uncheck();
     await seen(dialog, '한도가 찬 곳에서는 추가한 수량을 받을 수 없습니다');
   });
-  equal([await limits(), (await server.api('campaigns/stores')).stock], [[2, 7], 36]);
+  equal([await limits(), (await server.api('campaigns/stores')).stock], [[2, 7], 28]);
   equal((await server.api('campaigns/stores/page')).description, '직접 쓴 설명');
   await page.finish();
 });

@@ -187,6 +187,9 @@ const hardEvents = {
       await fill(page, { 시작일: '2030-05-01', 종료일: '2030-05-05', [HOUR]: '17:00', '2번째 오픈': '19:00' });
       await fill(page, { '회차마다 여는 시간': 1, '회차당 수량': 5000 });
       await field(page, '한도 기준').selectOption({ label: '기간 전체' });
+      await pick(page, '직접 입력');
+      await fill(page, { '받은 뒤 사용 기간': 1 });
+      await field(page, '마지막 날 자정까지 사용').check();
     },
     '매일 오후 5시·오후 7시에 회차당 선착순 5,000장, 한 사람은 기간 중 1장',
   ],
@@ -300,7 +303,9 @@ await test('each example is saved without a change, and its copy has the same ru
     await saveDraft(page);
     const copy = await stored(page.url().split('=').at(-1));
     const back = (time) => new Date(Date.parse(time) && Date.parse(time) - 7 * 86_400_000).toISOString();
-    equal(rulesOf(JSON.parse(JSON.stringify(copy).replace(/\d{4}-[\d-]+T[\d:.]+Z/g, back))), rulesOf(before), id);
+    const moved = JSON.parse(JSON.stringify(copy).replace(/\d{4}-[\d-]+T[\d:.]+Z/g, back));
+    if (moved.rounds?.from) moved.rounds.from = back(moved.rounds.from).slice(0, 10);
+    equal(rulesOf(moved), rulesOf(before), id);
   }
   await page.finish();
 });
