@@ -73,6 +73,13 @@ impl TopicReader {
         })
     }
 
+    /// Leaves out the records from this offset on, in each partition.
+    pub fn before(mut self, end: i64) -> TopicReader {
+        self.ranges.iter_mut().for_each(|range| range.end = range.end.min(end));
+        self.ranges.retain(|range| range.start < range.end);
+        self
+    }
+
     /// Passes the next records to `each`, about a megabyte as stored. Returns false if there are no more.
     ///
     /// It is safe to drop this future: the next call continues where it was.

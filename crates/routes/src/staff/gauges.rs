@@ -47,6 +47,10 @@ impl Office {
             },
         );
         self.render_server_metrics(&mut text);
+        let (name, requests) = ("dibs_kafka_requests_total", dibs_client::requests_sent());
+        text.push_str(&format!(
+            "# HELP {name} Requests to Kafka.\n# TYPE {name} counter\n{name} {requests}\n"
+        ));
         text
     }
 
