@@ -28,7 +28,8 @@ pub struct RushArgs {
     #[arg(long, env = "DIBS_URL", value_name = "URL", default_value = "http://127.0.0.1:8080")]
     pub url: String,
 
-    /// Address for the pages and presses, if customers have one of their own, such as that of --public-listen [default: --url]
+    /// Address for the pages and presses, if customers have one of their own, such as that of --public-listen. Several, with commas
+    /// between them, share the connections [default: --url]
     #[arg(long, value_name = "URL")]
     pub public_url: Option<String>,
 

@@ -92,7 +92,7 @@ async fn use_connection(
 /// Sends what a browser sends until the button waits for the opening. It stops at the first request without an answer.
 async fn open_page(rush: &Rush, tally: &Mutex<Tally>, worker: &mut Worker, press: Press, identity: &str) {
     let (paths, browser) =
-        (Paths::new(&rush.plan, press.user), rush.plan.customers.browser_headers() + COMPRESSED);
+        (Paths::new(&rush.plan, press.user), worker.client.target().browser_headers() + COMPRESSED);
     let files = FILES.iter().filter(|_| rush.plan.pages).map(|file| format!("/{file}"));
     let anonymous = [paths.page].into_iter().chain(files).chain([paths.status]).map(|path| (path, ""));
     let began = Instant::now();

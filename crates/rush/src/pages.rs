@@ -20,7 +20,7 @@ pub(crate) const FILES: [&str; 7] = [
     "dibs.js",
     "dibs-scenes.js",
     "dibs-words.js",
-    "console/icon.svg",
+    "dibs-icon.svg",
 ];
 /// Average time from a refused press to the next look at the status.
 const AFTER_PRESS: Duration = Duration::from_secs(3);
@@ -95,7 +95,7 @@ impl Pages {
         let due = users
             .map(|user| Reverse((schedule.start + until_opening.mul_f64(rng.f64()), user as u32, Step::Load)))
             .collect();
-        Pages { client: HttpClient::new(&rush.plan.customers), rush, tally, rng, due }
+        Pages { client: HttpClient::new(rush.plan.customers_at(number)), rush, tally, rng, due }
     }
 
     /// Runs until every user has a coupon, or has given up.

@@ -135,7 +135,7 @@ fn read_definition(file: &Path, round_seconds: u32) -> Result<Value, String> {
 pub struct RushPlan {
     pub(crate) target: Target,
     /// Where pages and presses go.
-    pub(crate) customers: Target,
+    pub(crate) customers: Vec<Target>,
     pub(crate) campaign: CampaignId,
     pub(crate) create: Option<Create>,
     /// People, and the accounts of scripts.
@@ -165,6 +165,11 @@ pub struct RushPlan {
 }
 
 impl RushPlan {
+    /// Where the connection with this number goes.
+    pub(crate) fn customers_at(&self, connection: usize) -> &Target {
+        &self.customers[connection % self.customers.len()]
+    }
+
     pub(crate) fn is_crowd(&self) -> bool {
         matches!(self.pace, Pace::Crowd { .. })
     }
@@ -201,8 +206,10 @@ impl TryFrom<RushArgs> for RushPlan {
     fn try_from(args: RushArgs) -> Result<Self, PlanError> {
         let target = Target::parse(&args.url, args.admin_key.as_deref())?;
         let customers = match &args.public_url {
-            Some(url) => Target::parse(url, None)?,
-            None => target.clone(),
+            Some(urls) => {
+                urls.split(',').map(|url| Target::parse(url.trim(), None)).collect::<Result<_, _>>()?
+            }
+            None => vec![target.clone()],
         };
         let campaign = CampaignId::new(&args.campaign).map_err(PlanError::Campaign)?;
         let people = checked_count("users", args.users, MAX_USERS)?;

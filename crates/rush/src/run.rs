@@ -124,7 +124,7 @@ pub fn run(plan: RushPlan, progress: &dyn Progress) -> BoxFuture<'_, Result<Repo
 
 /// Connects to the server, creates the campaign if requested, and reads it.
 async fn prepare(plan: &RushPlan) -> Result<CampaignJson, RushError> {
-    for target in [&plan.target, &plan.customers] {
+    for target in plan.customers.iter().chain([&plan.target]) {
         if let Err(error) = Api::new(target, plan.patience).connect().await {
             return Err(RushError::NoServer { url: target.to_string(), why: error.to_string() });
         }

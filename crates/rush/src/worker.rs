@@ -52,17 +52,16 @@ pub(crate) struct Worker {
 
 impl Worker {
     pub(crate) fn new(rush: Arc<Rush>, tally: Arc<Mutex<Tally>>, number: u64) -> Worker {
-        let plan = &rush.plan;
-        let mut requests =
-            ClaimRequests::new(&plan.customers, &plan.campaign, &plan.user_prefix, rush.key_count);
+        let (plan, target) = (&rush.plan, rush.plan.customers_at(number as usize));
+        let mut requests = ClaimRequests::new(target, &plan.campaign, &plan.user_prefix, rush.key_count);
         if rush.wishes.is_some() {
             requests.seed_keys(plan.seed);
         }
         if plan.is_crowd() {
-            requests.add_headers(&plan.customers.browser_headers());
+            requests.add_headers(&target.browser_headers());
         }
         Worker {
-            client: HttpClient::new(&plan.customers),
+            client: HttpClient::new(target),
             requests,
             rng: fastrand::Rng::with_seed(
                 plan.seed ^ number.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15),
