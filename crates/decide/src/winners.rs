@@ -101,7 +101,7 @@ const LEFT_WAITLIST: u8 = 2;
 
 const _: () = assert!(size_of::<Slot>() <= 40);
 
-/// LatestWin win of a user. Contains the hash so that lookups and table growth rarely read user ids from
+/// Latest win of a user. Contains the hash so that lookups and table growth rarely read user ids from
 /// memory.
 #[derive(Clone, Copy)]
 struct LatestWin {
@@ -120,8 +120,10 @@ pub(crate) struct Winners {
     /// Highest rank that a win has or that is set aside.
     last_used: Rank,
     arena: Vec<u8>,
-    /// LatestWin win of each user. Never iterated, because the order depends on the seed.
+    /// Latest win of each user. Never iterated, because the order depends on the seed.
     by_user: HashTable<LatestWin>,
+    /// Number of wins of each user who has several, by the index of the latest one.
+    counts: BTreeMap<u32, u32>,
     hasher: foldhash::quality::FixedState,
     /// Number of wins that use a unit.
     live: u64,
@@ -138,6 +140,7 @@ impl Winners {
             last_used: 0,
             arena: Vec::new(),
             by_user: HashTable::new(),
+            counts: BTreeMap::new(),
             hasher: foldhash::quality::FixedState::with_seed(seed),
             live: 0,
             issued: 0,
@@ -215,8 +218,25 @@ impl Winners {
 
     /// Wins of a user, latest first.
     pub(crate) fn wins_of<'a>(&'a self, user: &str) -> impl Iterator<Item = Win<'a>> + use<'a> {
-        let previous = |i: &u32| self.slots[*i as usize].previous.checked_sub(1);
-        core::iter::successors(self.latest(user), previous).map(|i| self.win(i))
+        self.indexes_of(user).map(|index| self.win(index))
+    }
+
+    fn indexes_of<'a>(&'a self, user: &str) -> impl Iterator<Item = u32> + use<'a> {
+        core::iter::successors(self.latest(user), |index| self.slots[*index as usize].previous.checked_sub(1))
+    }
+
+    pub(crate) fn count_of(&self, user: &str) -> usize {
+        self.latest(user).map_or(0, |index| self.counts.get(&index).map_or(1, |count| *count as usize))
+    }
+
+    /// The latest win of a user with this request key.
+    pub(crate) fn win_with_key(&self, user: &str, key: &str) -> Option<Win<'_>> {
+        let has_key = |index: &u32| {
+            let slot = &self.slots[*index as usize];
+            let start = slot.text as usize + usize::from(slot.user_len);
+            self.arena[start..][..usize::from(slot.key_len)] == *key.as_bytes()
+        };
+        self.indexes_of(user).find(has_key).map(|index| self.win(index))
     }
 
     /// Index of the user's latest win.
@@ -270,6 +290,10 @@ impl Winners {
                 0
             }
         };
+        if let Some(earlier) = previous.checked_sub(1) {
+            let count = self.counts.remove(&earlier).unwrap_or(1) + 1;
+            self.counts.insert(index, count);
+        }
         self.live += u64::from(status.is_live());
         self.issued += u64::from(status == Status::Won);
         self.slots.push(Slot {

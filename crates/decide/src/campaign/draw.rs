@@ -3,9 +3,9 @@
 use alloc::{boxed::Box, collections::BTreeMap, string::String, vec::Vec};
 use core::mem::take;
 
-use dibs_model::{Allotment, Keys, Rank, Rule, Timestamp, Verdict, limits::DRAWN_CLAIMS};
+use dibs_model::{Allotment, Keys, Rank, Round, Rule, Timestamp, Verdict, limits::DRAWN_CLAIMS};
 
-use super::{Campaign, history::ChangeKind};
+use super::{Campaign, history::ChangeKind, serving::Parking};
 use crate::{
     draw::{Entry, EntryList, entry, numbered_entry, score, seed_of},
     encoding::encode_fields,
@@ -32,6 +32,12 @@ pub(super) struct Draws {
     earlier: BTreeMap<u32, (Drawn, Vec<Entry>)>,
     /// The number of each win of those rounds that had an entry.
     numbers_of_wins: BTreeMap<Rank, u64>,
+    /// Number of entries that have asked for each cell. The public list has the rooms of these cells.
+    cells: BTreeMap<u32, u64>,
+    /// Earlier wins that have given their units back since the list is fixed. The draw does not have these units.
+    returned: Vec<Rank>,
+    /// When the entries of a round began, if it had to wait for the draw of an earlier one.
+    late_starts: BTreeMap<u32, Timestamp>,
 }
 
 /// A draw that has happened.
@@ -49,7 +55,17 @@ pub struct Drawn {
     rooms: BTreeMap<Keys, u64>,
 }
 
-encode_fields!(Draws { result, is_drawing, entries, last_number, earlier, numbers_of_wins });
+encode_fields!(Draws {
+    result,
+    is_drawing,
+    entries,
+    last_number,
+    earlier,
+    numbers_of_wins,
+    cells,
+    returned,
+    late_starts
+});
 encode_fields!(Drawn { seed, signature, winners, earlier_wins, rooms });
 
 impl Campaign {
@@ -70,7 +86,19 @@ impl Campaign {
 
     /// First time after which a press cannot take part in the current draw. `None` if nothing is drawn.
     pub fn draw_end(&self) -> Option<Timestamp> {
-        self.spec().draw_end(self.draw_number())
+        self.draw_end_of(self.draw_number())
+    }
+
+    /// Like [`Campaign::draw_end`], for any round.
+    pub fn draw_end_of(&self, round: u32) -> Option<Timestamp> {
+        let late =
+            self.draws.late_starts.get(&round).map(|start| start.plus_seconds(self.spec().draw_seconds));
+        late.or_else(|| self.spec().draw_end(round))
+    }
+
+    /// The round of the beacon that is the seed of a round's draw.
+    pub fn seed_round(&self, round: u32) -> Option<Round> {
+        self.draw_end_of(round).map(|end| self.spec().beacon().round_after(end))
     }
 
     /// The draw of a round, once it has happened.
@@ -98,6 +126,7 @@ impl Campaign {
         self.draws.numbers_of_wins.extend(numbers);
         let (result, entries) = (take(&mut self.draws.result), take(&mut self.draws.entries));
         self.draws.result.earlier_wins = self.win_count();
+        self.draws.cells.clear();
         if !result.seed.is_empty() {
             self.draws.earlier.insert(number, (result, entries.into_values().collect()));
         }
@@ -139,7 +168,7 @@ impl Campaign {
         let current = self.draws.entries.iter().take_while(|_| round == self.draw_number());
         let current = current.map(|(user, entry)| (*entry, needs_users.then(|| user.clone())));
         let earlier = self.draws.earlier.get(&round).into_iter().flat_map(|(_, entries)| entries);
-        let coming = || if round == self.draw_number() { self.rooms() } else { BTreeMap::new() };
+        let coming = || if round == self.draw_number() { self.fixed_rooms() } else { BTreeMap::new() };
         EntryList {
             campaign: self.id().clone(),
             allotment: self.spec().allotment.clone(),
@@ -148,7 +177,19 @@ impl Campaign {
         }
     }
 
-    /// What the stock has left, and each counter that a waiting claim touches. Empty if all claims ask for the same.
+    fn fixed_rooms(&self) -> BTreeMap<Keys, u64> {
+        if self.draws.returned.is_empty() { self.rooms() } else { self.draws.result.rooms.clone() }
+    }
+
+    /// Keeps the units of a win out of a fixed list. Call it before they return.
+    pub(super) fn keep_out_of_draw(&mut self, rank: Rank, now: Timestamp) {
+        if self.spec().has(Rule::WholeDraws) && self.is_list_fixed(now) {
+            self.draws.result.rooms = self.fixed_rooms();
+            self.draws.returned.push(rank);
+        }
+    }
+
+    /// What the stock has left, and each counter that an entry touches. Empty if all claims ask for the same.
     fn rooms(&self) -> BTreeMap<Keys, u64> {
         let (allotment, round) = (&self.spec().allotment, self.draw_number());
         if self.spec().draw_seconds == 0 || allotment.axes().is_empty() && allotment.max_quantity() == 1 {
@@ -156,10 +197,10 @@ impl Campaign {
         }
         let mut rooms = BTreeMap::from([(Keys::new(), self.free())]);
         for (index, limit) in self.shared_limits() {
-            for shape in self.waitlist.shapes() {
+            for cell in self.draws.cells.keys() {
                 let axes = limit.axes().map(|axis| &allotment.axes()[axis]);
-                let keys = axes.map(|axis| (axis.name(), axis.value_in(shape.cell))).collect();
-                let left = self.left_in((index, limit.slot(round), limit.cell(shape.cell)));
+                let keys = axes.map(|axis| (axis.name(), axis.value_in(*cell))).collect();
+                let left = self.left_in((index, limit.slot(round), limit.cell(*cell)));
                 rooms.entry(keys).and_modify(|units| *units = left.min(*units)).or_insert(left);
             }
         }
@@ -170,7 +211,10 @@ impl Campaign {
     pub(super) fn renumber_entries(&mut self, before: &Allotment) {
         let earlier = self.draws.earlier.values_mut().flat_map(|(_, entries)| entries);
         let cells = self.draws.entries.values_mut().chain(earlier).map(|entry| &mut entry.cell);
-        self.definition.spec.allotment.renumber(before, cells);
+        let allotment = &self.definition.spec.allotment;
+        allotment.renumber(before, cells);
+        let moved = |(cell, count)| (allotment.cell_from(before, cell).expect("all values stay"), count);
+        self.draws.cells = take(&mut self.draws.cells).into_iter().map(moved).collect();
     }
 
     /// The end of the presses, while the draw waits for its seed. Otherwise [`Timestamp::NEVER`].
@@ -183,6 +227,7 @@ impl Campaign {
     pub(super) fn enter_draw(&mut self, user: &str, Shape { cell, quantity, .. }: Shape, now: Timestamp) {
         if self.awaits_draw() && self.draw_end().is_some_and(|end| now < end) {
             self.draws.last_number += 1;
+            *self.draws.cells.entry(cell).or_default() += 1;
             self.draws.entries.insert(user.into(), Entry { number: self.draws.last_number, cell, quantity });
         }
     }
@@ -251,7 +296,31 @@ impl Campaign {
         self.waitlist = waitlist;
         if !self.is_drawing() {
             self.forget_entered();
+            let returned = take(&mut self.draws.returned);
+            returned.iter().for_each(|rank| self.occupy(*rank));
             self.serve_draw(context, emit);
+            if !returned.is_empty() {
+                returned.iter().for_each(|rank| self.vacate(*rank));
+                self.parking = Parking::default();
+                self.serve_in_order(context, emit);
+            }
+            self.start_held_round(context.now);
+        }
+    }
+
+    /// A round that has waited for this draw takes entries for as long as any other, or none. Otherwise the fastest would have it.
+    fn start_held_round(&mut self, now: Timestamp) {
+        let (spec, round) = (self.spec(), self.spec().round_at(now));
+        let end = spec.round_end(round).min(spec.closes_at);
+        if round <= self.draw_number() || now >= end {
+            return;
+        }
+        let last_press = now.plus_seconds(spec.draw_seconds);
+        let ends_with_round = spec.valid_for_round || spec.hold_for_round;
+        if last_press <= end && (!ends_with_round || spec.beacon().round_after(last_press).at < end) {
+            self.draws.late_starts.insert(round, now);
+        } else {
+            self.close_round(round);
         }
     }
 

@@ -6,9 +6,9 @@
 use alloc::vec::Vec;
 
 use dibs_model::{
-    Counter, Rank, Shortage, Terms, Timestamp, Verdict,
+    Counter, Keys, Rank, Shortage, Terms, Timestamp, Verdict,
     allotment::{CounterId, Demand, Limit},
-    limits::{FACTS, LIMITS, SPENT_WINS, USER_WINS},
+    limits::{FACTS, LIMITS, MAX_CLOCK_SKEW_MS, SPENT_WINS, USER_WINS},
 };
 use foldhash::quality::FixedState;
 use hashbrown::HashMap;
@@ -240,9 +240,14 @@ impl Campaign {
 
     /// What the wins of a user take from the counters that a claim touches.
     fn add_up_wins(&self, user: &str, round: u32, cell: u32, persons: [Person; FACTS]) -> OwnWins {
-        let mut own = OwnWins::default();
-        for win in self.winners.wins_of(user) {
-            own.wins += 1;
+        let mut own = OwnWins { wins: self.winners.count_of(user), ..OwnWins::default() };
+        let of_user = || self.spec().allotment.limits().iter().filter(|limit| limit.names_user());
+        let can_count = |won_in: u32| {
+            self.spec().per_user_limit > 0
+                || won_in == round
+                || of_user().any(|limit| limit.slot(won_in) == limit.slot(round))
+        };
+        for win in self.recent_wins_of(user, can_count) {
             if !self.counts_for_owner(&win) {
                 own.spent += usize::from(self.round_of(&win) == round);
                 continue;
@@ -262,17 +267,33 @@ impl Campaign {
 
     /// Adds what a win takes in its present state.
     pub(super) fn count(&mut self, rank: Rank) {
-        self.adjust(rank, u64::wrapping_add, u32::saturating_add);
+        self.adjust(rank, false, u64::wrapping_add, u32::saturating_add);
     }
 
     /// Takes back [`Campaign::count`], before the state of the win changes.
     pub(super) fn uncount(&mut self, rank: Rank) {
-        self.adjust(rank, u64::wrapping_sub, u32::saturating_sub);
+        self.adjust(rank, false, u64::wrapping_sub, u32::saturating_sub);
     }
 
-    fn adjust(&mut self, rank: Rank, change_live: fn(u64, u64) -> u64, change: fn(u32, u32) -> u32) {
+    /// Takes the units of a win that has given them back from the stock and the limits without a person, until [`Campaign::vacate`].
+    pub(super) fn occupy(&mut self, rank: Rank) {
+        self.adjust(rank, true, u64::wrapping_add, u32::saturating_add);
+    }
+
+    pub(super) fn vacate(&mut self, rank: Rank) {
+        self.adjust(rank, true, u64::wrapping_sub, u32::saturating_sub);
+    }
+
+    fn adjust(
+        &mut self,
+        rank: Rank,
+        is_returned: bool,
+        change_live: fn(u64, u64) -> u64,
+        change: fn(u32, u32) -> u32,
+    ) {
         let win: Win<'_> = self.winners.get(rank).expect("the win exists");
-        let (is_live, counts_for_owner) = (win.status.is_live(), self.counts_for_owner(&win));
+        let (is_live, counts_for_owner) =
+            if is_returned { (true, false) } else { (win.status.is_live(), self.counts_for_owner(&win)) };
         let units = if is_live { self.quantity(&win) } else { 0 };
         let taken = self.share(&win).map(|share| (share, self.persons_of(&win)));
         self.counters.live = change_live(self.counters.live, units.into());
@@ -317,6 +338,27 @@ impl Campaign {
             self.counts_for_owner(&win) && limit.slot(self.round_of(&win)) == limit.slot(round)
         };
         !limit.names_user() && !limit.persons().is_empty() && !self.winners.wins_of(user).any(counts)
+    }
+
+    /// The time of the last win before a press that took from the same counter. `limit` is the full one, or else it is the stock.
+    pub fn filled_at(&self, limit: Option<u8>, choice: &Keys, pressed_at: Timestamp) -> Option<Timestamp> {
+        let allotment = &self.spec().allotment;
+        let limit = limit.and_then(|index| allotment.limits().get(usize::from(index)));
+        let axes = limit.into_iter().flat_map(Limit::axes).map(|axis| &allotment.axes()[axis]);
+        let values =
+            Vec::from_iter(axes.filter_map(|axis| Some((axis, axis.index_of(choice.get(axis.name())?)?))));
+        let slot = |round| limit.map_or(0, |limit| limit.slot(round));
+        let (own_slot, latest) =
+            (slot(self.spec().round_at(pressed_at)), Timestamp(pressed_at.0 + MAX_CLOCK_SKEW_MS));
+        let wins = (1..=self.win_count()).rev().filter_map(|ordinal| self.winners.nth(ordinal));
+        let mut shares = wins
+            .filter_map(|win| Some((self.won_at(&win), self.share(&win)?)))
+            .skip_while(|(at, _)| *at > latest);
+        let found = shares.find(|(_, share)| {
+            slot(share.round) < own_slot
+                || values.iter().all(|(axis, value)| axis.index_in(share.cell) == *value)
+        });
+        found.filter(|(_, share)| slot(share.round) == own_slot).map(|(at, _)| at.min(pressed_at))
     }
 
     fn empty_tallies(&self) -> Vec<Tally> {

@@ -75,6 +75,10 @@ impl Campaign {
         self.lost.offsets.get(&rank).copied()
     }
 
+    pub(super) fn has_recovered_wins(&self) -> bool {
+        !self.lost.offsets.is_empty()
+    }
+
     pub(super) fn set_aside(
         &mut self,
         context: Context<'_>,

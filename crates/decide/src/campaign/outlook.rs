@@ -57,6 +57,15 @@ impl Campaign {
         remembered(&self.outlook.left, round, || self.left_with(round, 0, 0))
     }
 
+    /// Like [`Campaign::left_with`], for customers at this time. After the end, nothing is left for them.
+    pub fn offered(&self, now: Timestamp, round: u32, cell: u32, fixed: u32) -> Left {
+        match fixed {
+            _ if self.is_over(now) => Left::default(),
+            0 => self.left(round),
+            _ => self.left_with(round, cell, fixed),
+        }
+    }
+
     /// What can still be won in a round with the values that `cell` has in some axes. `fixed` has a bit for each of them.
     pub fn left_with(&self, round: u32, cell: u32, fixed: u32) -> Left {
         let mut open = self.open_axes(fixed);

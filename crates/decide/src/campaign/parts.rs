@@ -180,6 +180,11 @@ impl Campaign {
         }
     }
 
+    /// Ends a round that nobody waits for.
+    pub(super) fn close_round(&mut self, round: u32) {
+        self.parts.stops.insert(Part { round, value: None }, Stop::Closed);
+    }
+
     /// Finds the parts again in a new allotment. Those that it lacks are gone.
     pub(super) fn move_parts(&mut self, before: &Allotment) {
         let stops = core::mem::take(&mut self.parts.stops).into_iter();

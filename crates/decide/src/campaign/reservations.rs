@@ -186,7 +186,7 @@ impl Campaign {
     /// Ends all reservations that are overdue, so that a new round has their units.
     pub(super) fn expire_overdue(&mut self, now: Timestamp, emit: &mut impl FnMut(Event)) {
         while let Some((rank, _)) = self.first_deadline().filter(|(_, deadline)| *deadline < now) {
-            self.give_back(rank, Status::Expired, emit);
+            self.give_back(rank, Status::Expired, now, emit);
         }
     }
 

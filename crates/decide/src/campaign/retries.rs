@@ -23,7 +23,7 @@ impl Campaign {
     /// if the user has reached `per_user_limit` in a plain campaign.
     pub fn win_for_claim(&self, user: &str, key: &str) -> Option<Win<'_>> {
         if !self.spec().allotment.is_plain() {
-            return (!key.is_empty()).then(|| self.winners.wins_of(user).find(|win| win.key == key))?;
+            return (!key.is_empty()).then(|| self.winners.win_with_key(user, key))?;
         }
         let (mut counted, mut spent) = (0, 0);
         let (mut latest_counted, mut latest_spent) = (None, None);
@@ -81,7 +81,19 @@ impl Campaign {
             self.share(win)
                 .is_some_and(|share| (share.round, allotment.choice_in(share.cell), share.quantity) == wanted)
         };
-        self.winners.wins_of(user).find(|win| is_same(win) && self.counts_for_owner(win))
+        self.recent_wins_of(user, |round| round >= wanted.0)
+            .find(|win| is_same(win) && self.counts_for_owner(win))
+    }
+
+    /// The wins of a user, latest first, while their rounds are recent. Recovered wins have no order of rounds, so then it has all.
+    pub(super) fn recent_wins_of(
+        &self,
+        user: &str,
+        is_recent: impl Fn(u32) -> bool,
+    ) -> impl Iterator<Item = Win<'_>> {
+        self.winners
+            .wins_of(user)
+            .take_while(move |win| self.has_recovered_wins() || is_recent(self.round_of(win)))
     }
 
     /// Whether a win counts towards `per_user_limit` and the limits that name a person.

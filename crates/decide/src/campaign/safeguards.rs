@@ -35,10 +35,7 @@ impl Campaign {
             Command::Draw { seed, .. }
                 if self.awaits_draw() && !self.is_closed() && !self.was_drawn_with(seed) =>
             {
-                self.spec()
-                    .draw_round(self.draw_number())
-                    .filter(|round| now < round.at)
-                    .map(|_| Verdict::NotOpen)
+                self.seed_round(self.draw_number()).filter(|round| now < round.at).map(|_| Verdict::NotOpen)
             }
             _ => None,
         }

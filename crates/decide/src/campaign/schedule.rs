@@ -109,6 +109,11 @@ impl Campaign {
             && spec.unused_coupons == UnusedCoupons::Keep
     }
 
+    /// Whether the campaign is displayed as closed at this time.
+    pub fn is_over(&self, now: Timestamp) -> bool {
+        self.schedule.closed || now >= self.closes_at() || self.is_worthless(now)
+    }
+
     /// Whether a coupon that is won now could never be used.
     fn is_worthless(&self, now: Timestamp) -> bool {
         self.have_coupons_ended(now) && !self.spec().draft

@@ -3,7 +3,7 @@
 use alloc::{
     boxed::Box,
     collections::{BTreeMap, VecDeque},
-    string::String,
+    string::{String, ToString},
     vec::Vec,
 };
 
@@ -29,6 +29,7 @@ pub(super) struct Restocks {
 #[derive(Default)]
 struct Added {
     by_cell: BTreeMap<u32, i64>,
+    /// Their effect on the sum of the maximums. A reduction takes at most the maximum of its counter.
     total: i64,
 }
 
@@ -43,7 +44,7 @@ impl Campaign {
 
     /// Number of units that can still be won. Under rules 2 it is 0 when the code pattern has no more codes.
     pub fn free(&self) -> u64 {
-        (self.stock - self.live()).saturating_sub(self.withheld()).min(self.unused_ranks())
+        self.stock.saturating_sub(self.live()).saturating_sub(self.withheld()).min(self.unused_ranks())
     }
 
     /// Number of ranks that are left for new wins.
@@ -138,18 +139,33 @@ impl Campaign {
         }
     }
 
-    /// Gives the counters their new cells, after a change that keeps the limits and their values. A reduction takes at most the new maximum.
+    /// Gives the counters their new cells, after a change that keeps the limits and their values.
     pub(super) fn renumber_restocks(&mut self, before: &Allotment) {
         let allotment = &self.definition.spec.allotment;
         for ((index, slot), added) in &mut self.restocks.of_counters {
             let limit = &allotment.limits()[usize::from(*index)];
             let moved = |(cell, units): (&u32, &i64)| {
-                let cell = allotment.cell_with(before, *cell, limit.axes())?;
-                Some((cell, (*units).max(-i64::from(limit.max(*slot, cell)))))
+                Some((allotment.cell_with(before, *cell, limit.axes())?, *units))
             };
             added.by_cell = added.by_cell.iter().filter_map(moved).collect();
-            added.total = added.by_cell.values().sum();
+            added.total =
+                added.by_cell.iter().map(|(cell, units)| effect(limit, (*slot, *cell), *units)).sum();
         }
+    }
+
+    /// The keys of a counter from which reductions have taken more than its maximum in a new allotment, and the units that they took.
+    pub fn overdrawn_by(&self, new: &Allotment) -> Option<(Keys, u64)> {
+        let before = &self.spec().allotment;
+        self.adjusted_counters().find_map(|((index, slot, cell), units)| {
+            let (old, limit) = (&before.limits()[usize::from(index)], new.limits().get(usize::from(index))?);
+            let moved = new.cell_with(before, cell, old.axes()).filter(|_| old.per() == limit.per())?;
+            let value = |key: &String| match before.axes().iter().find(|axis| axis.name() == key) {
+                Some(axis) => axis.value_in(cell).to_string(),
+                None => slot.to_string(),
+            };
+            (effect(limit, (slot, moved), units) != units)
+                .then(|| (old.per().iter().map(|key| (key, value(key))).collect(), units.unsigned_abs()))
+        })
     }
 
     /// Returns the counters that a reduction lowers.
@@ -177,10 +193,12 @@ impl Campaign {
     }
 
     fn raise(&mut self, counters: Vec<CounterId>, units: i64) {
-        for (limit, slot, cell) in counters {
-            let added = self.restocks.of_counters.entry((limit, slot)).or_default();
-            *added.by_cell.entry(cell).or_default() += units;
-            added.total += units;
+        for (index, slot, cell) in counters {
+            let limit = &self.definition.spec.allotment.limits()[usize::from(index)];
+            let Added { by_cell, total } = self.restocks.of_counters.entry((index, slot)).or_default();
+            let added = by_cell.entry(cell).or_default();
+            *total += effect(limit, (slot, cell), *added + units) - effect(limit, (slot, cell), *added);
+            *added += units;
         }
     }
 
@@ -238,6 +256,11 @@ impl Campaign {
         self.serve_waitlist(context, emit);
         Verdict::Restocked { stock: self.stock }
     }
+}
+
+/// By how much these added units change the maximum of a counter.
+fn effect(limit: &Limit, (slot, cell): (u32, u32), units: i64) -> i64 {
+    units.max(-i64::from(limit.max(slot, cell)))
 }
 
 #[cfg(test)]

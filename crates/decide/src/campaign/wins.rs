@@ -196,12 +196,19 @@ impl Campaign {
         status: Status,
         emit: &mut impl FnMut(Event),
     ) {
-        self.give_back(rank, status, emit);
+        self.give_back(rank, status, context.now, emit);
         self.serve_waitlist(context, emit);
     }
 
     /// Takes the units back from a win.
-    pub(super) fn give_back(&mut self, rank: Rank, status: Status, emit: &mut impl FnMut(Event)) {
+    pub(super) fn give_back(
+        &mut self,
+        rank: Rank,
+        status: Status,
+        now: Timestamp,
+        emit: &mut impl FnMut(Event),
+    ) {
+        self.keep_out_of_draw(rank, now);
         let issued = !self.end_reservation(rank);
         self.uncount(rank);
         self.winners.set(rank, status, None);

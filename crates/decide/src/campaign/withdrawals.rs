@@ -94,7 +94,7 @@ impl Campaign {
         if context.is_checkout_in_shop && self.is_unused_coupon(rank) {
             self.withdrawals.pending.insert(rank, (context.offset, status == Status::Expired));
         } else {
-            self.give_back(rank, status, emit);
+            self.give_back(rank, status, context.now, emit);
         }
     }
 

@@ -100,6 +100,7 @@ pub(crate) fn check_fixed_result(coverage: &Coverage) {
         assert_eq!(entered["draw"]["round"], 1000);
         assert_eq!((late.get("draw"), late.get("draw_entry")), (None, None));
 
+        post("draw", json!({"seed": SIGNATURE})).expect_problem(422, "invalid_request");
         post("draw", json!({"signature": OTHER_ROUND})).expect_problem(422, "invalid_request");
         post("draw", json!({"signature": SIGNATURE, "seed": "0123456789abcdef"}))
             .expect_problem(422, "invalid_request");
@@ -212,6 +213,15 @@ fn the_audit_accepts_cancels_and_new_claims_after_the_draw() {
     cancel("rank", 2);
     assert_eq!(api.claim("c", "late").expect_status(201)["rank"], 4);
     assert!(audit(&server, "c", 0).contains("coupons          3"));
+}
+
+#[test]
+fn the_audit_checks_a_draw_whose_winners_have_not_paid_yet() {
+    let folder = folder_with(&[("c", json!({"hold_seconds": 3_600}))]);
+    let server = Server::start_in(folder.path(), &[]);
+    Api::new(&server.address).post("/v1/campaigns/c/draw", &json!({"seed": RANDOMNESS})).expect_status(200);
+    let report = audit(&server, "c", 0);
+    assert!(report.lines().any(|line| line.starts_with("reservations") && line.ends_with(" 2")), "{report}");
 }
 
 #[test]

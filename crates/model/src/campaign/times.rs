@@ -1,7 +1,7 @@
 //! The times that follow from a definition. Rounds count from 1. A campaign without rounds has the one round 0.
 
 use super::settings::CampaignSpec;
-use crate::{Round, Timestamp};
+use crate::Timestamp;
 
 impl CampaignSpec {
     /// Whether people can have pressed by this time.
@@ -82,10 +82,5 @@ impl CampaignSpec {
             None => self.opens_at,
         };
         (self.draw_seconds > 0).then(|| start.plus_seconds(self.draw_seconds))
-    }
-
-    /// The round of the beacon that is the seed of that draw.
-    pub fn draw_round(&self, round: u32) -> Option<Round> {
-        self.draw_end(round).map(|end| self.beacon().round_after(end))
     }
 }

@@ -105,7 +105,7 @@ fn stop_part(write: &Arc<Write>, action: &str, brake: fn(Keys) -> Brake) -> Resu
     Ok(plan(write, work, brake(per)))
 }
 
-fn subject(per: &Keys) -> Option<String> {
+pub(super) fn subject(per: &Keys) -> Option<String> {
     (!per.is_empty())
         .then(|| Vec::from_iter(per.iter().map(|(name, value)| format!("{name}={value}"))).join(", "))
 }

@@ -14,8 +14,8 @@ use dibs_api::{
     campaigns::{DrawSeed, DrawState, OfRound},
 };
 use dibs_audit::draw::signed_seed;
-use dibs_decide::Campaign;
-use dibs_model::{CampaignSpec, Command, Verdict, limits::SEED_BYTES};
+use dibs_decide::{Campaign, draw::signature_bytes};
+use dibs_model::{CampaignSpec, Command, Round, Verdict, limits::SEED_BYTES};
 use hyper::header;
 use tokio::time::{Instant, sleep};
 
@@ -43,8 +43,15 @@ pub(crate) async fn draw(write: Arc<Write>) -> Result<Plan, Problem> {
             "send the beacon's signature, or its randomness as a seed of 16 to 128 bytes",
         ));
     }
-    let (spec, number) = write.campaign(id, |campaign| (campaign.spec().clone(), campaign.draw_number()))?;
-    let signed = signature.as_deref().map(|signature| verify(&spec, number, signature)).transpose()?;
+    if seed.as_deref().and_then(signature_bytes).is_some() {
+        let why =
+            "seed looks like the beacon's signature, and would give other winners. Send it as signature";
+        return Err(Problem::invalid(why).field("seed"));
+    }
+    let (spec, number, round) = write.campaign(id, |campaign| {
+        (campaign.spec().clone(), campaign.draw_number(), campaign.seed_round(campaign.draw_number()))
+    })?;
+    let signed = signature.as_deref().map(|signature| verify(&spec, round, signature)).transpose()?;
     if seed.is_some() && signed.is_some() && seed != signed {
         return Err(Problem::invalid(
             "seed is not the randomness of this signature. Send only the signature",
@@ -61,7 +68,7 @@ pub(crate) async fn draw(write: Arc<Write>) -> Result<Plan, Problem> {
             .detail(format!("an earlier round was drawn with this seed. Round {number} needs its own")));
     }
     let command = Command::Draw { seed: seed.into(), signature: signature.unwrap_or_default().into() };
-    let explain = move |refusal| match (refusal, spec.draw_round(number)) {
+    let explain = move |refusal| match (refusal, round) {
         (Verdict::Conflict, _) | (Verdict::NotOpen, None) => no_draw(),
         (Verdict::NotOpen, Some(round)) => Problem::verdict(refusal)
             .detail(format!("the beacon publishes the seed at {}. Draw after that", Time(round.at))),
@@ -80,8 +87,8 @@ async fn when_drawn(write: Arc<Write>) -> Result<Done, Problem> {
 }
 
 /// Returns the seed of a valid signature.
-fn verify(spec: &CampaignSpec, number: u32, signature: &str) -> Result<String, Problem> {
-    let round = spec.draw_round(number).ok_or_else(no_draw)?.number;
+fn verify(spec: &CampaignSpec, round: Option<Round>, signature: &str) -> Result<String, Problem> {
+    let round = round.ok_or_else(no_draw)?.number;
     signed_seed(spec.beacon(), round, signature).ok_or_else(|| {
         Problem::invalid(format!("the campaign's beacon has not made this signature for round {round}"))
     })
@@ -99,7 +106,7 @@ pub(crate) async fn entries(
     Query(OfRound { round }): Query<OfRound>,
 ) -> Result<Response, Problem> {
     // The list can have millions of lines.
-    let write = tokio::task::spawn_blocking(move || {
+    let write = app.scan(move |app| {
         let list = app
             .flow
             .partition(&id)
@@ -109,6 +116,6 @@ pub(crate) async fn entries(
         let lines = list.ok_or_else(|| Problem::unknown_campaign(&id))?.into_lines();
         Ok::<String, Problem>(lines.map(|line| line + "\n").collect())
     });
-    let text = write.await.expect("writing the list does not panic")?;
+    let text = write.await?;
     Ok(([(header::CONTENT_TYPE, "text/plain; charset=utf-8")], text).into_response())
 }

@@ -7,6 +7,7 @@ use dibs_api::{
     journal::Difference,
     settings::json_of,
 };
+use dibs_decide::Campaign;
 use dibs_flow::{Work, now};
 use dibs_model::{
     CampaignId, CampaignSpec, CodeSource, Command, Setting, SpecChange, Timestamp, Verdict,
@@ -17,6 +18,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::{
+    brakes::subject,
     codes,
     definition::{Change, Create, check_change, closed, conflict, too_late, with_defaults, with_publication},
     outline,
@@ -164,6 +166,9 @@ impl CheckedChange {
                 !campaign.is_closed() && campaign.have_coupons_ended(now()),
             )
         })?;
+        if change.has(Setting::Limits) && broken_promise.is_none() {
+            write.campaign(id.as_str(), |campaign| check_reductions(campaign, &after))??;
+        }
         // Its unused codes may have moved to another campaign.
         if is_over && now() < after.validity.until.min(after.ends_at()) {
             check_codes(&write.app, &id, &CampaignSpec { stock, ..after.clone() })?;
@@ -237,6 +242,17 @@ impl CheckedChange {
             other => Problem::verdict(other),
         }
     }
+}
+
+/// A restock would first have to make up for a reduction that is larger than its maximum.
+fn check_reductions(campaign: &Campaign, after: &CampaignSpec) -> Result<(), Problem> {
+    let Some((keys, units)) = campaign.overdrawn_by(&after.allotment) else { return Ok(()) };
+    let keys = subject(&keys).unwrap_or_default();
+    let detail = format!(
+        "limits: reduce has taken {units} units from {keys}, which is more than its new max. Give it a max of at least {units}, or \
+         restock it first"
+    );
+    Err(Problem::invalid(detail).field("limits"))
 }
 
 /// `apply` has always refused every parameter but `dry_run`.

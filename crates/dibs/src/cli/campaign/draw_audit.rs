@@ -1,9 +1,9 @@
-//! `dibs audit --draw`: verifies the seed of a draw, and compares its order with the coupons.
+//! `dibs audit --draw`: verifies the seed of a draw, and compares its order with the wins.
 
 use anyhow::{Context, bail};
 use dibs_api::{
     campaigns::{BeaconKind, Campaign, Draw, Verification},
-    coupons::CouponPage,
+    results::{WinnerPage, WinnerState},
 };
 use dibs_audit::draw::{OrderCheck, verify_seed};
 use dibs_model::{Beacon, Setting};
@@ -28,22 +28,29 @@ pub(crate) fn run(api: &ApiClient, id: &str, round: Option<u32>) -> anyhow::Resu
     let list = api.get(&format!("{path}/draw/entries{}", query(draw.campaign_round)))?.into_body()?;
     let list = list.as_str().context("the server has sent no list")?;
     let mut order = OrderCheck::new(seed, list.lines(), winners);
-    let (mut coupons, mut differences, mut after) = (0, u64::from(is_forged), skipped);
+    let (mut coupons, mut reservations) = (0, 0);
+    let (mut differences, mut after) = (u64::from(is_forged), skipped);
     if order.winners() != winners {
         differences += 1;
         println!("the list has {} winners, and the server names {winners}", order.winners());
     }
     loop {
-        let page = api.get(&format!("{path}/coupons?limit=1000&after={after}"))?.read::<CouponPage>()?;
-        for coupon in page.coupons.iter().filter(|coupon| coupon.terms.round == draw.campaign_round) {
-            coupons += u64::from(coupon.draw_entry.is_some());
-            if !order.accept(coupon.rank.saturating_sub(skipped).into(), coupon.draw_entry.as_deref()) {
+        let page = api.get(&format!("{path}/winners?limit=1000&after={after}"))?.read::<WinnerPage>()?;
+        for win in page.winners.iter().filter(|win| win.terms.round == draw.campaign_round) {
+            let is_reservation = matches!(win.state, WinnerState::Held | WinnerState::Lapsed);
+            *if is_reservation { &mut reservations } else { &mut coupons } +=
+                u64::from(win.draw_entry.is_some());
+            if !order.accept(win.rank.saturating_sub(skipped).into(), win.draw_entry.as_deref()) {
                 differences += 1;
-                println!("rank {} belongs to another entry than {}", coupon.rank, coupon.user);
+                println!("rank {} belongs to another entry than {}", win.rank, win.user);
             }
         }
         let Some(next) = page.next else { break };
         after = next;
+    }
+    if coupons + reservations < winners {
+        differences += 1;
+        println!("the draw has {winners} winners, and only {} have a win", coupons + reservations);
     }
     let origin = match verification {
         Verification::Verified => "verified: drand has signed the seed",
@@ -60,6 +67,7 @@ pub(crate) fn run(api: &ApiClient, id: &str, round: Option<u32>) -> anyhow::Resu
     println!("signature        {origin}");
     println!("entries          {}", order.entries());
     println!("coupons          {coupons}");
+    println!("reservations     {reservations}");
     println!("differences      {differences}");
     Ok(if differences == 0 { Outcome::Success } else { Outcome::Failure })
 }

@@ -111,11 +111,12 @@ proptest! {
         (late, returns, seed) in (0..8_usize, vec(0..99_usize, 0..6), "[0-9a-f]{16}"),
     ) {
         let mut event = Event::new(sneakers(stock, maxes));
-        let mut waiting: Vec<(String, u8)> = Vec::new();
+        let (mut waiting, mut published) = (Vec::<(String, u8)>::new(), None);
         for (index, (user, size, quantity, card, grade, leaves)) in presses.iter().copied().enumerate() {
             let (user, is_late) = (format!("u{user}"), index + late >= presses.len());
             if is_late {
                 event.end_entries();
+                published.get_or_insert_with(|| event.list());
             }
             let is_free = waiting.iter().all(|(own, used)| *own != user && *used != card);
             let before = event.campaign().waiting();
@@ -128,7 +129,7 @@ proptest! {
                 event.restart();
             }
         }
-        let published = event.list();
+        let published = published.unwrap_or_else(|| event.list());
         event.draw(&seed);
         prop_assert_eq!(event.list(), published);
         prop_assert_eq!(event.campaign().waiting() + u64::from(event.campaign().win_count()), waiting.len() as u64);
@@ -168,6 +169,55 @@ fn a_long_list_is_drawn_in_steps_through_restarts_and_late_claims() {
 }
 
 /// 2,000 people, and 100 scripts with ten accounts and one card each. The scripts press first, and again after each return.
+/// Three rounds of an hour, with two pairs of each size in the whole event.
+fn three_rounds() -> Event {
+    let rounds = json!({"every_seconds": 3_600, "count": 3});
+    Event::new(
+        json!({"stock": 6, "choices": {"size": SIZES}, "rounds": rounds, "limits": [{"per": ["size"], "max": 2}]}),
+    )
+}
+
+fn size(index: usize) -> Wish {
+    Wish { choice: Keys::from_iter([("size", SIZES[index])]), quantity: 1, facts: Keys::new() }
+}
+
+#[test]
+fn a_coupon_of_an_earlier_round_that_comes_back_does_not_change_a_fixed_list() {
+    let mut event = three_rounds();
+    event.claim("first", size(0));
+    event.draw("0123456789abcdef");
+    event.now = event.campaign().spec().opens_at.plus_seconds(3_600);
+    for user in ["ann", "bob", "cho"] {
+        event.claim(user, size(0));
+    }
+    event.now = event.now.plus_seconds(60);
+    let published = event.list();
+    event.cancel("first");
+    event.restart();
+    assert_eq!(event.list(), published);
+    event.apply(&Command::Draw { seed: "fedcba9876543210".into(), signature: "".into() });
+    assert_eq!((event.list(), event.campaign().drawn(2).unwrap().winners), (published, 1));
+    assert_eq!(event.holders().len(), 2, "the next in the drawn order gets the returned pair");
+}
+
+#[test]
+fn a_round_that_waits_for_an_earlier_draw_is_never_won_by_speed() {
+    for late in [3_599, 3_600, 3_605, 3_610, 5_000, 7_189, 7_195, 7_200, 7_300] {
+        let mut event = three_rounds();
+        event.claim("first", size(0));
+        event.now = event.now.plus_seconds(late);
+        event.apply(&Command::Draw { seed: "0123456789abcdef".into(), signature: "".into() });
+        event.restart();
+        event.now = event.now.max(event.campaign().spec().opens_at.plus_seconds(3_600));
+        let (fastest, start) = (event.claim("script", size(1)), event.now);
+        event.now = start.plus_seconds(9);
+        let slow = event.claim("person", size(1));
+        assert_eq!(event.holders(), ["first"], "{late}");
+        let has_entries = event.list().iter().filter(|line| line.contains('#')).count();
+        assert_eq!(has_entries, if late == 7_195 { 1 } else { 2 }, "{late}: {fastest:?} {slow:?}");
+    }
+}
+
 #[test]
 fn scripts_with_ten_accounts_get_their_fair_share() {
     let (mut of_scripts, mut all) = (0, 0);
