@@ -58,7 +58,12 @@ pub fn judge(
     if !campaign.spec().has(Rule::CouponsAreUsable) && campaign.have_coupons_ended(latest) {
         return Gate::Refuse(Verdict::Closed);
     }
-    if in_flight() < campaign.room().saturating_add(SLACK) { Gate::Admit } else { Gate::Wait }
+    if in_flight() < most_in_flight(campaign) { Gate::Admit } else { Gate::Wait }
+}
+
+/// Number of claims in flight from which the others wait.
+pub(crate) fn most_in_flight(campaign: &Campaign) -> u64 {
+    campaign.room().saturating_add(SLACK)
 }
 
 #[cfg(test)]

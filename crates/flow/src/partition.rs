@@ -97,6 +97,22 @@ pub enum Form {
     Of(Arc<Allotment>),
 }
 
+/// What the decided records say about a claim.
+#[derive(Clone, Copy)]
+enum Judgement {
+    Replaying,
+    Refused(Verdict),
+    Possible(Room),
+}
+
+#[derive(Clone, Copy)]
+struct Room {
+    /// Most claims in flight.
+    claims: u64,
+    /// The judgement holds until the record at this offset is decided.
+    as_of: Offset,
+}
+
 /// Outcome of a claim.
 pub enum ClaimOutcome {
     /// The gate refused it. It is not in the log.
@@ -283,18 +299,33 @@ impl Partition {
     /// The gate's answer to a claim at this moment. Appends nothing. While the log is replayed every claim waits,
     /// because the state is out of date.
     pub fn peek(&self, campaign: &str, claim: Claim<'_>) -> Gate {
-        // The other nodes have about as many claims in flight.
-        self.judge(campaign, claim, || self.intake().in_flight(campaign) * self.nodes.load(Ordering::Relaxed))
+        match self.judge(campaign, claim) {
+            Judgement::Refused(verdict) => Gate::Refuse(verdict),
+            Judgement::Possible(room) if self.has_room(&self.intake(), campaign, room) => Gate::Admit,
+            _ => Gate::Wait,
+        }
     }
 
-    /// Like [`Partition::peek`], with this number of claims in flight.
-    fn judge(&self, campaign: &str, claim: Claim<'_>, in_flight: impl FnOnce() -> u64) -> Gate {
+    /// Judges a claim without regard to those in flight.
+    fn judge(&self, campaign: &str, claim: Claim<'_>) -> Judgement {
         if !self.is_ready() {
-            return Gate::Wait;
+            return Judgement::Replaying;
         }
         let state = self.state();
-        let Some(found) = state.campaign(campaign) else { return Gate::Refuse(Verdict::UnknownCampaign) };
-        gate::judge(found, claim, self.clock.now(), state.now(), in_flight)
+        let Some(found) = state.campaign(campaign) else {
+            return Judgement::Refused(Verdict::UnknownCampaign);
+        };
+        match gate::judge(found, claim, self.clock.now(), state.now(), || 0) {
+            Gate::Refuse(verdict) => Judgement::Refused(verdict),
+            _ => {
+                Judgement::Possible(Room { claims: gate::most_in_flight(found), as_of: state.next_offset() })
+            }
+        }
+    }
+
+    fn has_room(&self, intake: &Intake, campaign: &str, room: Room) -> bool {
+        // The other nodes have about as many claims in flight.
+        intake.in_flight(campaign) * self.nodes.load(Ordering::Relaxed) < room.claims
     }
 
     /// What a claim must name in a campaign. A claim to an unknown campaign counts as refused, and must not be submitted: the campaign
@@ -392,14 +423,21 @@ impl Partition {
         actor: &str,
     ) -> Passed {
         // A refusal takes nothing from earlier claims, so it needs no turn.
-        if let Gate::Refuse(verdict) = self.judge(campaign, claim, || 0) {
+        let judged = self.judge(campaign, claim);
+        if let Judgement::Refused(verdict) = judged {
             return Ok(Submitted::Refused(verdict));
         }
         let mut deadline = Instant::now() + Duration::from_millis(self.gate_wait_ms.load(Ordering::Relaxed));
         let (queued, mut passed) = Queued::new(campaign, claim, actor, deadline);
         let partition = self.clone();
         arrival.in_turn(move || {
-            if partition.queues.join(queued, |queued| partition.try_pass(queued)) {
+            let try_pass = |queued: &Queued| match judged {
+                Judgement::Possible(room) if room.as_of == partition.state().next_offset() => {
+                    partition.try_append(queued, room)
+                }
+                _ => partition.try_pass(queued),
+            };
+            if partition.queues.join(queued, try_pass) {
                 partition.counters.waits.increment(1);
             }
         });
@@ -415,15 +453,19 @@ impl Partition {
 
     /// Appends or refuses a claim. `None` if it must wait.
     fn try_pass(&self, queued: &Queued) -> Option<Passed> {
-        match self.peek(&queued.campaign, queued.claim()) {
-            Gate::Wait => None,
-            Gate::Refuse(verdict) => Some(Ok(Submitted::Refused(verdict))),
-            Gate::Admit => Some(SCRATCH.with_borrow_mut(|scratch| {
-                self.intake()
-                    .claim(scratch, &queued.campaign, queued.claim(), queued.sender())
-                    .map(Submitted::Appended)
-            })),
+        match self.judge(&queued.campaign, queued.claim()) {
+            Judgement::Replaying => None,
+            Judgement::Refused(verdict) => Some(Ok(Submitted::Refused(verdict))),
+            Judgement::Possible(room) => self.try_append(queued, room),
         }
+    }
+
+    fn try_append(&self, queued: &Queued, room: Room) -> Option<Passed> {
+        let mut intake = self.intake();
+        let has_room = self.has_room(&intake, &queued.campaign, room);
+        let append =
+            |scratch: &mut _| intake.claim(scratch, &queued.campaign, queued.claim(), queued.sender());
+        has_room.then(|| SCRATCH.with_borrow_mut(append).map(Submitted::Appended))
     }
 
     /// Lets waiting claims pass, and wakes all that wait for decided records. Call it whenever the gate may answer differently.
