@@ -118,10 +118,14 @@ pub struct PressOfUser {
     pub last_at: Time,
     /// Place in the line. Absent if the press was not in line, for example before the opening.
     pub number: Option<u64>,
-    /// Their answer.
+    /// Their answer. `token_expired`, `link_ended` and `link_withdrawn` are refusals of the customer's token, also before a press.
     pub verdict: String,
     /// With `limit_reached`: the facts, such as a card, with which somebody else had won or entered the draw.
     pub used_by_other: Option<Vec<String>>,
+    /// What the first of them chose.
+    pub choice: Option<std::collections::BTreeMap<String, String>>,
+    /// With `sold_out` and a choice, for the first 20 entries of a page: when the last unit for that choice went.
+    pub sold_out_at: Option<Time>,
     /// Number of presses.
     pub count: u64,
 }

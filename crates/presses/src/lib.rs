@@ -8,6 +8,7 @@
 //! No verdict depends on the topic, and no answer waits for it. If the writer is too slow, presses are left out. A record says
 //! so, because "never pressed" must not be claimed for that time.
 
+mod index;
 mod late;
 mod line;
 mod opening;
@@ -20,7 +21,7 @@ mod writer;
 pub use late::LatePress;
 pub use opening::{FirstPress, LastCoupon, Opening, STEP_MS};
 pub use reader::{Crowd, PressReader, UserPresses};
-pub use record::{PRESSES_TOPIC, PressRecord};
+pub use record::{PRESSES_TOPIC, PressRecord, TokenRefusal};
 pub use recorder::{PressAnswer, PressCounts, Recorder, now_us};
 pub use topic::TopicLimits;
 pub use writer::Writer;

@@ -45,28 +45,15 @@ impl Line {
     /// Adds a press. Returns its record, unless the user has had this answer already. Two presses can get the same win: the second
     /// one arrives before the first one is answered.
     pub(crate) fn add<'p>(&mut self, press: &'p Press) -> Option<PressRecord<'p>> {
-        let hash = self.hasher.hash_one((
-            &press.campaign,
-            &press.user,
-            press.verdict,
-            press.rank,
-            press.limit_of_others,
-        ));
+        // A script that tries each store must not fill the disk, so the choice is that of the first press.
+        let hash = self.hasher.hash_one((&press.campaign, &press.user, press.answer));
         if self.is_repeated(hash, press) {
             return None;
         }
-        let number = IN_LINE.contains(&press.verdict).then(|| self.next_number(&press.campaign));
+        let number = IN_LINE.contains(&press.answer.verdict).then(|| self.next_number(&press.campaign));
         let answer = Answer { at_us: press.at_us, number, count: 1, last_at_us: press.at_us };
         self.answers.insert(hash, answer);
-        Some(PressRecord {
-            user: (&*press.user).into(),
-            verdict: press.verdict.into(),
-            at_us: press.at_us,
-            number,
-            count: 1,
-            last_at_us: None,
-            limit_of_others: press.limit_of_others,
-        })
+        Some(press.record(number))
     }
 
     fn next_number(&mut self, campaign: &str) -> u64 {
@@ -100,15 +87,8 @@ impl Line {
         let answers = &self.answers;
         let record = |(hash, press): (u64, Press)| {
             let answer = answers[&hash];
-            let record = PressRecord {
-                user: String::from(press.user).into(),
-                verdict: press.verdict.into(),
-                at_us: answer.at_us,
-                number: answer.number,
-                count: answer.count,
-                last_at_us: Some(answer.last_at_us),
-                limit_of_others: press.limit_of_others,
-            };
+            let first = PressRecord { at_us: answer.at_us, ..press.record(answer.number).into_owned() };
+            let record = PressRecord { count: answer.count, last_at_us: Some(answer.last_at_us), ..first };
             (press.campaign, record)
         };
         let repeated = self.repeated.drain().map(record).collect();
@@ -127,10 +107,14 @@ impl Line {
 
 #[cfg(test)]
 mod tests {
+    use dibs_model::Keys;
+
     use super::*;
+    use crate::PressAnswer;
 
     fn press(user: &str, at_us: i64, verdict: &'static str) -> Press {
-        Press { at_us, verdict, rank: 0, limit_of_others: None, campaign: "c".into(), user: user.into() }
+        let answer = PressAnswer { verdict, ..PressAnswer::default() };
+        Press { at_us, answer, campaign: "c".into(), user: user.into(), choice: Keys::new() }
     }
 
     /// Returns the records of repeated presses.
@@ -148,7 +132,8 @@ mod tests {
             assert_eq!(line.add(&press("bob", at, "sold_out")), None);
         }
         // Each win counts once, and another verdict is another entry.
-        let second = Press { rank: 2, ..press("ann", 1_000, "won") };
+        let mut second = press("ann", 1_000, "won");
+        second.answer.rank = 2;
         assert_eq!(line.add(&second).unwrap().number, Some(44));
         assert_eq!(line.add(&second), None);
         assert_eq!(line.add(&press("bob", 1_001, "closed")).unwrap().number, None);
@@ -157,9 +142,9 @@ mod tests {
             verdict: "sold_out".into(),
             at_us: 3,
             number: Some(43),
-            limit_of_others: None,
             count,
             last_at_us: Some(last_at_us),
+            ..PressRecord::default()
         };
         let found = repeated(&mut line);
         assert_eq!(found.len(), 2);

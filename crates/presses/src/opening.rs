@@ -148,6 +148,8 @@ mod tests {
     fn press(number: u64, after_us: i64, verdict: &'static str) -> PressRecord<'static> {
         PressRecord {
             limit_of_others: None,
+            choice: dibs_model::Keys::new(),
+            full_limit: None,
             user: number.to_string().into(),
             verdict: verdict.into(),
             at_us: OPENED + after_us,

@@ -3,11 +3,14 @@
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
     hash::BuildHasher,
+    ops::Range,
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
 
-use dibs_client::{ClientConfig, ClientError, ClientFuture, Cluster};
+use dibs_client::{
+    ClientConfig, ClientError, ClientFuture, Cluster, OffsetSpec, TopicDescription, batch::Record,
+};
 use foldhash::quality::RandomState;
 use tokio::{
     sync::{Mutex as AsyncMutex, OnceCell},
@@ -15,9 +18,10 @@ use tokio::{
 };
 
 use crate::{
+    index::{BLOCK_RECORDS, Contents},
     line::IN_LINE,
     opening::Opening,
-    record::{PRESSES_TOPIC, PressRecord},
+    record::{Gap, PRESSES_TOPIC, PressRecord, TokenRefusal},
     recorder::Recorder,
     topic::{self, Found, Position},
 };
@@ -36,7 +40,7 @@ pub struct PressReader {
     /// Connects on first use.
     cluster: OnceCell<Cluster>,
     openings: Mutex<HashMap<Box<str>, Arc<AsyncMutex<Followed>>>>,
-    /// One user is looked up at a time, because it reads much of the topic.
+    /// One question is answered at a time, because it can read much of the topic.
     look_up: AsyncMutex<()>,
 }
 
@@ -148,11 +152,10 @@ impl PressReader {
     pub fn campaigns_of<'a>(&'a self, user: [&'a str; 2]) -> ClientFuture<'a, HashMap<String, i64>> {
         Box::pin(async move {
             let mut campaigns = HashMap::new();
-            self.read_all(None, None, |found| match found {
-                Found::Press(id, press) if user.contains(&&*press.user) => {
-                    _ = campaigns.insert(id.to_owned(), press.at_us)
+            self.search(&user, None, |found| {
+                if let Found::Press(id, press) = found {
+                    campaigns.insert(id.to_owned(), press.at_us);
                 }
-                _ => {}
             })
             .await?;
             Ok(campaigns)
@@ -172,7 +175,8 @@ impl PressReader {
         Box::pin(async move {
             let (hasher, mut seen) = (RandomState::default(), HashSet::with_hasher(RandomState::default()));
             let mut crowd = Crowd { people: BTreeMap::new(), complete_since_us: since_us };
-            self.read_all(Some(campaign), Some(since_us / 1_000), |found| match found {
+            self.read_campaign(campaign, since_us, |found| match found {
+                Found::Press(_, press) if TokenRefusal::has_name(&press.verdict) => {}
                 Found::Press(_, press) => {
                     for round in [0, round_at(press.at_us)] {
                         let is_new = seen.insert(hasher.hash_one((&press.user, round)));
@@ -188,16 +192,82 @@ impl PressReader {
         })
     }
 
-    async fn read_all(
+    async fn read_campaign(
         &self,
-        campaign: Option<&str>,
-        since_ms: Option<i64>,
+        campaign: &str,
+        since_us: i64,
         each: impl FnMut(Found<'_>),
     ) -> Result<(), ClientError> {
         let _turn = self.look_up.lock().await;
         let cluster = self.cluster().await?;
         let Some(topic) = cluster.find_topic(PRESSES_TOPIC).await? else { return Ok(()) };
-        topic::read(cluster, topic, campaign, since_ms, &mut Position::default(), each).await
+        topic::read(cluster, topic, Some(campaign), Some(since_us / 1_000), &mut Position::default(), each)
+            .await
+    }
+
+    /// Finds the presses of these users, and all gaps. Returns false if there is no topic.
+    async fn search(
+        &self,
+        users: &[&str],
+        campaign: Option<&str>,
+        mut each: impl FnMut(Found<'_>),
+    ) -> Result<bool, ClientError> {
+        let _turn = self.look_up.lock().await;
+        let cluster = self.cluster().await?;
+        let Some(topic) = cluster.find_topic(PRESSES_TOPIC).await? else { return Ok(false) };
+        let kept = topic::offset(cluster, OffsetSpec::Earliest).await?
+            ..topic::offset(cluster, OffsetSpec::Latest).await?;
+        self.complete_index(cluster, &topic, kept.clone()).await?;
+        if kept.start > 0 {
+            // Earlier records were deleted because of their age, or because there were too many.
+            let deleted = |record: &Record<'_>| {
+                each(Found::Gap(Gap { missing_from_us: 0, missing_until_us: record.timestamp * 1_000 }))
+            };
+            topic::read_range(cluster, &topic, kept.start..kept.start + 1, deleted).await?;
+        }
+        let parts = self.recorder.index().candidates(kept.clone(), users);
+        for part in parts {
+            topic::read_range(cluster, &topic, part, |record| {
+                match topic::decode(record, campaign).filter(|_| !record.is_second_copy(kept.start as u64)) {
+                    Some(Found::Press(_, press)) if !users.contains(&&*press.user) => {}
+                    found => found.into_iter().for_each(&mut each),
+                }
+            })
+            .await?;
+        }
+        Ok(true)
+    }
+
+    /// Each block is added at once, so a caller who gives up leaves less work to the next one.
+    async fn complete_index(
+        &self,
+        cluster: &Cluster,
+        topic: &TopicDescription,
+        kept: Range<i64>,
+    ) -> Result<(), ClientError> {
+        let (missing, hasher) = {
+            let mut index = self.recorder.index();
+            index.forget_before(kept.start);
+            (index.missing(kept), index.hasher())
+        };
+        for part in missing {
+            let (mut start, mut contents) = (part.start, Contents::default());
+            topic::read_range(cluster, topic, part.clone(), |record| {
+                let offset = record.offset as i64;
+                if offset - start >= BLOCK_RECORDS {
+                    self.recorder.index().add(start..offset, &std::mem::take(&mut contents));
+                    start = offset;
+                }
+                match topic::decode(record, None) {
+                    Some(Found::Press(_, press)) => contents.users.push(hasher.hash_one(&*press.user)),
+                    Some(Found::Gap(_)) => contents.has_gap = true,
+                    None => {}
+                }
+            })
+            .await?;
+            self.recorder.index().add(start..part.end, &contents);
+        }
+        Ok(())
     }
 
     /// Returns the presses of a user since a time, in µs since the epoch.
@@ -211,38 +281,26 @@ impl PressReader {
         since_us: i64,
     ) -> ClientFuture<'a, UserPresses> {
         Box::pin(async move {
-            let _turn = self.look_up.lock().await;
-            let cluster = self.cluster().await?;
-            let Some(topic) = cluster.find_topic(PRESSES_TOPIC).await? else {
-                return Ok(UserPresses::default());
-            };
-            let since_ms = Some(since_us / 1_000);
             let (mut presses, mut complete_since_us) = (BTreeMap::new(), since_us);
-            topic::read(
-                cluster,
-                topic.clone(),
-                Some(campaign),
-                since_ms,
-                &mut Position::default(),
-                |found| match found {
-                    Found::Press(_, press) if press.user == user => {
-                        // A repetition has a higher count. An erasure can move the earlier record behind it.
-                        let key = (press.at_us, press.verdict.to_string());
-                        if presses.get(&key).is_none_or(|known: &PressRecord<'_>| known.count <= press.count)
-                        {
-                            presses.insert(key, press.into_owned());
-                        }
+            let collect = |found: Found<'_>| match found {
+                Found::Press(_, press) if press.at_us >= since_us => {
+                    // A repetition has a higher count. An erasure can move the earlier record behind it.
+                    let key = (press.at_us, press.verdict.to_string());
+                    if presses.get(&key).is_none_or(|known: &PressRecord<'_>| known.count <= press.count) {
+                        presses.insert(key, press.into_owned());
                     }
-                    Found::Press(..) => {}
-                    Found::Gap(gap) => complete_since_us = complete_since_us.max(gap.missing_until_us),
-                },
-            )
-            .await?;
+                }
+                Found::Press(..) => {}
+                Found::Gap(gap) => complete_since_us = complete_since_us.max(gap.missing_until_us),
+            };
+            if !self.search(&[user], Some(campaign), collect).await? {
+                return Ok(UserPresses::default());
+            }
             let mut presses: Vec<_> = presses.into_values().collect();
             if self.is_shared && presses.iter().any(|press| press.number.is_some()) {
                 // Each node has numbered its own presses, so count those of all.
                 presses.iter_mut().filter_map(|press| press.number.as_mut()).for_each(|number| *number = 1);
-                topic::read(cluster, topic, Some(campaign), since_ms, &mut Position::default(), |found| {
+                self.read_campaign(campaign, since_us, |found| {
                     let Found::Press(_, other) = found else { return };
                     if other.count == 1 && IN_LINE.contains(&&*other.verdict) {
                         let later = presses.iter_mut().filter(|press| press.at_us > other.at_us);

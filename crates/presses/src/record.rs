@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use dibs_model::Keys;
 use serde::{Deserialize, Serialize};
 
 /// Topic of all answered presses. The key of a record is the campaign's id.
@@ -10,7 +11,7 @@ pub const PRESSES_TOPIC: &str = "dibs.presses";
 pub(crate) const TOO_LATE: &str = "sold_out";
 
 /// A press, or several presses of one user with the same answer. The JSON is a format.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PressRecord<'a> {
     /// The user.
     #[serde(borrow)]
@@ -33,6 +34,41 @@ pub struct PressRecord<'a> {
     /// Index of the limit per fact that other users had filled, if that refused the press.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit_of_others: Option<u8>,
+    /// What the user chose.
+    #[serde(default, skip_serializing_if = "Keys::is_empty")]
+    pub choice: Keys,
+    /// Index of the limit without a person that had no room for the press.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub full_limit: Option<u8>,
+}
+
+/// Why a token that once proved its user is refused. Its record is no press, and tells support why there is none.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TokenRefusal {
+    /// The JWT has expired.
+    Expired,
+    /// The campaign of a personal link is over, and the coupons of its user have ended.
+    LinkEnded,
+    /// Staff have withdrawn the personal link.
+    LinkWithdrawn,
+}
+
+impl TokenRefusal {
+    const ALL: [TokenRefusal; 3] =
+        [TokenRefusal::Expired, TokenRefusal::LinkEnded, TokenRefusal::LinkWithdrawn];
+
+    /// The verdict of its record.
+    pub fn name(self) -> &'static str {
+        match self {
+            TokenRefusal::Expired => "token_expired",
+            TokenRefusal::LinkEnded => "link_ended",
+            TokenRefusal::LinkWithdrawn => "link_withdrawn",
+        }
+    }
+
+    pub(crate) fn has_name(verdict: &str) -> bool {
+        TokenRefusal::ALL.iter().any(|refusal| refusal.name() == verdict)
+    }
 }
 
 impl PressRecord<'_> {
@@ -46,6 +82,8 @@ impl PressRecord<'_> {
             count: self.count,
             last_at_us: self.last_at_us,
             limit_of_others: self.limit_of_others,
+            choice: self.choice,
+            full_limit: self.full_limit,
         }
     }
 }
@@ -79,8 +117,7 @@ mod tests {
             at_us: 1_782_907_200_000_123,
             number: Some(7),
             count: 1,
-            last_at_us: None,
-            limit_of_others: None,
+            ..PressRecord::default()
         };
         let text = r#"{"user":"김","verdict":"sold_out","at_us":1782907200000123,"number":7}"#;
         assert_eq!(serde_json::to_string(&first).unwrap(), text);

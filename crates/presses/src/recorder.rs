@@ -10,11 +10,13 @@ use std::{
 };
 
 pub use dibs_clock::now_us;
+use dibs_model::Keys;
 use tokio::sync::{Notify, watch};
 
 use crate::{
+    index::Index,
     late::{LatePress, LatePresses},
-    record::{PressRecord, TOO_LATE},
+    record::{PressRecord, TOO_LATE, TokenRefusal},
 };
 
 /// How long the writer waits for the answers to earlier presses, in µs. A win is answered later than a refusal, because it must be
@@ -35,6 +37,7 @@ pub struct Recorder {
     /// The writer counts the presses of each campaign, so that the threads that answer have no work with it.
     counts: Mutex<HashMap<Box<str>, PressCounts>>,
     late: Mutex<LatePresses>,
+    index: Mutex<Index>,
     recorded_until_us: watch::Sender<i64>,
     /// Ends the pause of the writer.
     pub(crate) wake: Notify,
@@ -59,40 +62,58 @@ struct OpenChunk(Mutex<Chunk>);
 #[derive(Default)]
 pub(crate) struct Chunk {
     presses: Vec<ChunkEntry>,
-    /// Campaign and user of each press.
+    /// Campaign, user and choice of each press. A NUL ends each name and value of the choice.
     texts: String,
 }
 
 struct ChunkEntry {
     at_us: i64,
-    verdict: &'static str,
-    rank: u32,
-    limit_of_others: Option<u8>,
+    answer: PressAnswer,
     campaign_bytes: u8,
     user_bytes: u8,
+    choice_bytes: u16,
 }
 
 /// The recorded outcome of a press.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct PressAnswer {
     /// Name of the verdict.
     pub verdict: &'static str,
-    /// The rank of a win, and else the round or 0.
+    /// Tells a new answer from a repeated one: the rank of a win, and else the round or 0.
     pub rank: u32,
     /// See [`PressRecord::limit_of_others`].
     pub limit_of_others: Option<u8>,
+    /// See [`PressRecord::full_limit`].
+    pub full_limit: Option<u8>,
 }
 
 /// A press that was answered.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Press {
     pub(crate) at_us: i64,
-    pub(crate) verdict: &'static str,
-    /// Tells a new answer from a repeated one: the rank of a win, and for other verdicts the round or 0.
-    pub(crate) rank: u32,
-    pub(crate) limit_of_others: Option<u8>,
+    pub(crate) answer: PressAnswer,
     pub(crate) campaign: Box<str>,
     pub(crate) user: Box<str>,
+    pub(crate) choice: Keys,
+}
+
+impl Press {
+    /// Its record as a single press.
+    pub(crate) fn record(&self, number: Option<u64>) -> PressRecord<'_> {
+        let PressAnswer { verdict, limit_of_others, full_limit, .. } = self.answer;
+        let (user, choice) = ((&*self.user).into(), self.choice.clone());
+        PressRecord {
+            user,
+            verdict: verdict.into(),
+            at_us: self.at_us,
+            number,
+            count: 1,
+            last_at_us: None,
+            limit_of_others,
+            choice,
+            full_limit,
+        }
+    }
 }
 
 impl Recorder {
@@ -107,11 +128,16 @@ impl Recorder {
             lost: AtomicU64::new(0),
             counts: Mutex::default(),
             late: Mutex::default(),
+            index: Mutex::default(),
             recorded_until_us: watch::Sender::new(0),
             wake: Notify::new(),
             started_us: now_us(),
         };
         (recorder, chunks)
+    }
+
+    pub(crate) fn index(&self) -> std::sync::MutexGuard<'_, Index> {
+        self.index.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Since when presses are taken, in µs since the epoch.
@@ -130,16 +156,18 @@ impl Recorder {
         let mut counts = self.counts.lock().unwrap_or_else(PoisonError::into_inner);
         for same in presses.chunk_by(|a, b| a.0.campaign == b.0.campaign) {
             let of_campaign = counts.entry(same[0].0.campaign.clone()).or_default();
-            for (press, record) in same {
-                if record.is_none() || press.verdict == "already_won" {
+            for (press, record) in
+                same.iter().filter(|(press, _)| !TokenRefusal::has_name(press.answer.verdict))
+            {
+                if record.is_none() || press.answer.verdict == "already_won" {
                     of_campaign.repeated += 1;
                 } else {
-                    *of_campaign.people.entry(press.verdict).or_default() += 1;
+                    *of_campaign.people.entry(press.answer.verdict).or_default() += 1;
                 }
             }
         }
         let mut late = self.late.lock().unwrap_or_else(PoisonError::into_inner);
-        for (press, record) in presses.iter().filter(|(press, _)| press.verdict == TOO_LATE) {
+        for (press, record) in presses.iter().filter(|(press, _)| press.answer.verdict == TOO_LATE) {
             if let Some(number) = record.as_ref().and_then(|record| record.number) {
                 late.add(&press.campaign, &press.user, LatePress { at_us: press.at_us, number });
             }
@@ -169,9 +197,15 @@ impl Recorder {
     }
 
     /// Records a press that arrived at this time. Campaign and user must be valid ids.
-    pub fn record(&self, campaign: &str, user: &str, at_us: i64, answer: PressAnswer) {
+    pub fn record(
+        &self,
+        campaign: &str,
+        (user, choice): (&str, Option<&Keys>),
+        at_us: i64,
+        answer: PressAnswer,
+    ) {
         let mut chunk = self.open[THREAD.with(|number| *number) % self.open.len()].lock();
-        chunk.push(campaign, user, at_us, answer);
+        chunk.push(campaign, (user, choice), at_us, answer);
         if chunk.presses.len() >= CHUNK {
             let full = std::mem::take(&mut *chunk);
             drop(chunk);
@@ -205,13 +239,21 @@ impl OpenChunk {
 }
 
 impl Chunk {
-    fn push(&mut self, campaign: &str, user: &str, at_us: i64, answer: PressAnswer) {
+    fn push(
+        &mut self,
+        campaign: &str,
+        (user, choice): (&str, Option<&Keys>),
+        at_us: i64,
+        answer: PressAnswer,
+    ) {
+        self.texts.extend([campaign, user]);
+        let before = self.texts.len();
+        self.texts.extend(
+            choice.into_iter().flat_map(Keys::iter).flat_map(|(name, value)| [name, "\0", value, "\0"]),
+        );
         let (campaign_bytes, user_bytes) = (campaign.len() as u8, user.len() as u8);
-        let PressAnswer { verdict, rank, limit_of_others } = answer;
-        let entry = ChunkEntry { at_us, verdict, rank, limit_of_others, campaign_bytes, user_bytes };
-        self.presses.push(entry);
-        self.texts.push_str(campaign);
-        self.texts.push_str(user);
+        let choice_bytes = (self.texts.len() - before) as u16;
+        self.presses.push(ChunkEntry { at_us, answer, campaign_bytes, user_bytes, choice_bytes });
     }
 
     pub(crate) fn presses(&self) -> impl Iterator<Item = Press> {
@@ -219,10 +261,17 @@ impl Chunk {
         self.presses.iter().map(move |entry| {
             let (campaign, after) = rest.split_at(entry.campaign_bytes.into());
             let (user, after) = after.split_at(entry.user_bytes.into());
+            let (choice, after) = after.split_at(entry.choice_bytes.into());
             rest = after;
-            let (campaign, user) = (campaign.into(), user.into());
-            let ChunkEntry { at_us, verdict, rank, limit_of_others, .. } = *entry;
-            Press { at_us, verdict, rank, limit_of_others, campaign, user }
+            let mut words = choice.split_terminator('\0');
+            let choice = std::iter::from_fn(|| words.next().zip(words.next())).collect();
+            Press {
+                at_us: entry.at_us,
+                answer: entry.answer,
+                campaign: campaign.into(),
+                user: user.into(),
+                choice,
+            }
         })
     }
 }
@@ -241,28 +290,18 @@ mod tests {
     #[test]
     fn presses_beyond_the_limit_are_counted_and_do_not_wait() {
         let (recorder, chunks) = Recorder::new();
-        let room = CHUNK * WAITING_CHUNKS;
+        let (room, choice) = (CHUNK * WAITING_CHUNKS, Keys::from_iter([("item", "컵"), ("store", "a")]));
+        let answer = PressAnswer { verdict: "sold_out", ..PressAnswer::default() };
         for number in 0..room + CHUNK + 1 {
-            recorder.record(
-                "c",
-                "김",
-                number as i64,
-                PressAnswer { verdict: "sold_out", ..PressAnswer::default() },
-            );
+            recorder.record("c", ("김", Some(&choice)), number as i64, answer);
         }
         assert_eq!((recorder.take_lost(), recorder.take_lost()), (CHUNK as u64, 0));
         let mut taken: Vec<Press> =
             chunks.try_iter().flat_map(|chunk| chunk.presses().collect::<Vec<_>>()).collect();
         assert_eq!(taken.len(), room);
         taken.extend(recorder.take_open().flat_map(|chunk| chunk.presses().collect::<Vec<_>>()));
-        let last = Press {
-            at_us: (room + CHUNK) as i64,
-            verdict: "sold_out",
-            rank: 0,
-            limit_of_others: None,
-            campaign: "c".into(),
-            user: "김".into(),
-        };
+        let last =
+            Press { at_us: (room + CHUNK) as i64, answer, campaign: "c".into(), user: "김".into(), choice };
         assert_eq!(taken.last(), Some(&last));
     }
 }

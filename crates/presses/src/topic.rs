@@ -1,8 +1,10 @@
 //! Creates the topic, and reads its records.
 
+use std::ops::Range;
+
 use dibs_client::{
     ClientError, Cluster, ConfigChange, Isolation, NewTopic, OffsetSpec, ResponseError, TopicDescription,
-    TopicPartition, TopicReader,
+    TopicPartition, TopicReader, batch::Record,
 };
 
 use crate::record::{Gap, PRESSES_TOPIC, PressRecord};
@@ -82,10 +84,7 @@ pub(crate) async fn read(
     position: &mut Position,
     mut each: impl FnMut(Found<'_>),
 ) -> Result<(), ClientError> {
-    let partition = TopicPartition::new(PRESSES_TOPIC, 0);
-    let earliest = [(partition.clone(), OffsetSpec::Earliest)];
-    let earliest = cluster.offsets(&earliest, Isolation::ReadCommitted).await?;
-    let first_kept = earliest.get(&partition).copied().flatten().map_or(0, |found| found.offset);
+    let first_kept = offset(cluster, OffsetSpec::Earliest).await?;
     let start = *position.start.get_or_insert(first_kept as u64);
     let topics = [topic];
     let mut reader = TopicReader::open(cluster, &topics, since_ms, position.last.as_ref()).await?;
@@ -102,14 +101,7 @@ pub(crate) async fn read(
                     // Earlier records were deleted because of their age, or because there were too many.
                     each(Found::Gap(Gap { missing_from_us: 0, missing_until_us: record.timestamp * 1_000 }));
                 }
-                let Some(value) = record.value else { return };
-                match record.key.map(std::str::from_utf8) {
-                    None => drop(serde_json::from_slice(value).map(|gap| each(Found::Gap(gap)))),
-                    Some(Ok(key)) if campaign.is_none_or(|campaign| campaign == key) => {
-                        drop(serde_json::from_slice(value).map(|press| each(Found::Press(key, press))));
-                    }
-                    Some(_) => {}
-                }
+                decode(record, campaign).into_iter().for_each(&mut each);
             })
             .await?
         {
@@ -123,4 +115,35 @@ pub(crate) async fn read(
         position.last = Some((TopicPartition::new(PRESSES_TOPIC, partition), offset));
     }
     read
+}
+
+/// Leaves out what is no press, and the presses of other campaigns if `campaign` names one.
+pub(crate) fn decode<'r>(record: &'r Record<'_>, campaign: Option<&str>) -> Option<Found<'r>> {
+    let Some(key) = record.key else { return serde_json::from_slice(record.value?).ok().map(Found::Gap) };
+    let key = std::str::from_utf8(key).ok().filter(|key| campaign.is_none_or(|campaign| campaign == *key))?;
+    Some(Found::Press(key, serde_json::from_slice(record.value?).ok()?))
+}
+
+pub(crate) async fn offset(cluster: &Cluster, spec: OffsetSpec) -> Result<i64, ClientError> {
+    let partition = TopicPartition::new(PRESSES_TOPIC, 0);
+    let found = cluster.offsets(&[(partition.clone(), spec)], Isolation::ReadCommitted).await?;
+    Ok(found.get(&partition).copied().flatten().map_or(0, |found| found.offset))
+}
+
+/// Reads the records at these offsets.
+pub(crate) async fn read_range(
+    cluster: &Cluster,
+    topic: &TopicDescription,
+    offsets: Range<i64>,
+    mut each: impl FnMut(&Record<'_>),
+) -> Result<(), ClientError> {
+    let after = (TopicPartition::new(PRESSES_TOPIC, 0), offsets.start - 1);
+    let mut reader = TopicReader::open(cluster, std::slice::from_ref(topic), None, Some(&after))
+        .await?
+        .before(offsets.end);
+    while reader.read_next(|_, record| each(record)).await? {
+        // Claims go first.
+        tokio::task::yield_now().await;
+    }
+    Ok(())
 }

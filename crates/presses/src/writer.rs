@@ -2,16 +2,19 @@
 
 use std::{
     collections::HashMap,
+    hash::BuildHasher,
     sync::{Arc, mpsc::Receiver},
     time::Duration,
 };
 
 use dibs_client::{ClientConfig, ClientError, Cluster, TopicPartition, batch::BatchBuilder};
+use foldhash::quality::RandomState;
 use futures_util::future::BoxFuture;
 use metrics::counter;
 use tokio::{sync::watch, time::sleep};
 
 use crate::{
+    index::Contents,
     line::Line,
     record::{Gap, PRESSES_TOPIC, PressRecord},
     recorder::{Chunk, LATE_ANSWERS_US, Press, Recorder, now_us},
@@ -30,6 +33,8 @@ const REPEATED_EVERY_US: i64 = 10_000_000;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Size of a batch, in bytes.
 const BATCH_BYTES: usize = 256 * 1024;
+/// Fewest bytes of a record.
+const SHORTEST_RECORD: u64 = 50;
 
 /// Writes what a [`Recorder`] takes.
 pub struct Writer {
@@ -59,7 +64,7 @@ impl Writer {
         Box::pin(async move {
             let numbers = last_end.and_then(|end| serde_json::from_slice(&end).ok());
             let mut output = tokio::select! {
-                output = Output::open(self.client.clone(), self.limits) => output,
+                output = Output::open(self.client.clone(), self.limits, self.recorder.clone()) => output,
                 _ = stop.wait_for(|s| *s) => return None,
             };
             let numbers = match numbers {
@@ -130,8 +135,12 @@ struct Output {
     cluster: Cluster,
     partition: TopicPartition,
     batch: BatchBuilder,
-    /// Number of presses in the batch.
-    presses: u64,
+    /// What the batch has.
+    contents: Contents,
+    hasher: RandomState,
+    recorder: Arc<Recorder>,
+    /// Most records that the topic can keep. The index needs no older ones.
+    most_records: i64,
     /// When presses may be missing, if the topic does not say so yet.
     gap: Option<Gap>,
     /// Until when all presses are in the topic or in a gap.
@@ -140,8 +149,8 @@ struct Output {
 
 impl Output {
     /// Connects and creates the topic. Tries again until it succeeds.
-    async fn open(client: ClientConfig, limits: TopicLimits) -> Output {
-        let mut is_reported = false;
+    async fn open(client: ClientConfig, limits: TopicLimits, recorder: Arc<Recorder>) -> Output {
+        let (mut is_reported, hasher) = (false, recorder.index().hasher());
         loop {
             let opened = async {
                 let cluster = Cluster::connect(client.clone()).await?;
@@ -155,7 +164,10 @@ impl Output {
                         cluster,
                         partition,
                         batch: BatchBuilder::new(),
-                        presses: 0,
+                        contents: Contents::default(),
+                        hasher,
+                        recorder,
+                        most_records: (limits.bytes / SHORTEST_RECORD) as i64,
                         gap: None,
                         written_until_us: now_us(),
                     };
@@ -196,7 +208,7 @@ impl Output {
     async fn push(&mut self, campaign: &str, record: &PressRecord<'_>) {
         let value = serde_json::to_vec(record).expect("a press is JSON");
         self.batch.push_at(record.at_us / 1_000, Some(campaign.as_bytes()), Some(&value));
-        self.presses += 1;
+        self.contents.users.push(self.hasher.hash_one(&*record.user));
         if self.batch.size() >= BATCH_BYTES {
             self.write().await;
         }
@@ -229,9 +241,13 @@ impl Output {
             return true;
         }
         let batch = std::mem::take(&mut self.batch).finish(now / 1_000);
-        let presses = std::mem::take(&mut self.presses);
+        let contents = Contents { has_gap: self.gap.is_some(), ..std::mem::take(&mut self.contents) };
+        let presses = contents.users.len() as u64;
         match self.cluster.write_batch(&self.partition, batch.into()).await {
-            Ok(_) => {
+            Ok(offset) => {
+                let mut index = self.recorder.index();
+                index.add(offset..offset + presses as i64 + i64::from(contents.has_gap), &contents);
+                index.forget_before(offset - self.most_records);
                 counter!("dibs_presses_recorded_total").increment(presses);
                 (self.gap, self.written_until_us) = (None, now - LATE_ANSWERS_US);
                 true

@@ -8,6 +8,7 @@ use std::{sync::Arc, time::Duration};
 
 use axum::{Json, extract::State};
 use dibs_client::ClientError;
+use dibs_decide::Claim;
 use dibs_flow::{Answer, ClaimOutcome, Partition};
 use dibs_model::{Counter, Shortage, Timestamp, Verdict};
 use dibs_presses::{FirstPress, PressAnswer, PressCounts, PressReader, Recorder, STEP_MS};
@@ -34,7 +35,7 @@ impl Presses {
     pub(crate) fn record(
         &self,
         partition: &Partition,
-        (id, user): (&str, &str),
+        (id, Claim { user, wish, .. }): (&str, Claim<'_>),
         arrived_us: i64,
         outcome: &ClaimOutcome,
         has_rounds: bool,
@@ -57,12 +58,12 @@ impl Presses {
             }
             _ => None,
         };
-        self.recorder.record(
-            id,
-            user,
-            arrived_us,
-            PressAnswer { verdict: verdict.name(), rank, limit_of_others },
-        );
+        let full_limit = match verdict {
+            Verdict::Full(Shortage { counter: Counter::Limit(index), .. }) => Some(*index),
+            _ => None,
+        };
+        let answer = PressAnswer { verdict: verdict.name(), rank, limit_of_others, full_limit };
+        self.recorder.record(id, (user, wish.map(|wish| &wish.choice)), arrived_us, answer);
     }
 
     /// Counts of a campaign. `None` if it opened before this process, which does not know the earlier presses.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::{Json, extract::State};
 use dibs_api::{
     Page, Time,
+    claims::values_of,
     people::{OfUser, PressOfUser, PressesOfUser},
 };
 use dibs_model::Timestamp;
@@ -17,6 +18,9 @@ use crate::{
         problem::Problem,
     },
 };
+
+/// Presses of a page whose `sold_out_at` is searched among the wins.
+const EXPLAINED: usize = 20;
 
 /// The cursor is the number of earlier entries.
 pub(crate) type PageOfPresses = Page<u32, 0>;
@@ -45,12 +49,24 @@ pub(crate) async fn of_user(
         let facts = allotment.limits().get(usize::from(index))?.persons().iter();
         Some(facts.map(|fact| allotment.persons()[*fact].to_string()).collect())
     };
-    let presses = presses.into_iter().map(|(_, press)| PressOfUser {
+    let sold_out_at = |press: &dibs_presses::PressRecord<'_>| {
+        let state = app.flow.partition(&id).state();
+        let campaign =
+            state.campaign(&id).filter(|_| press.verdict == "sold_out" && !press.choice.is_empty())?;
+        // Neither a limit nor the stock has refused a press for a part that staff have ended.
+        let is_filled = press.full_limit.is_some() || campaign.free() == 0;
+        is_filled
+            .then(|| campaign.filled_at(press.full_limit, &press.choice, Timestamp(press.at_us / 1_000)))?
+            .map(Time)
+    };
+    let presses = presses.into_iter().enumerate().map(|(index, (_, press))| PressOfUser {
         at: Time::from_us(press.at_us),
         last_at: Time::from_us(press.last_at_us.unwrap_or(press.at_us)),
         number: press.number,
         verdict: press.verdict.to_string(),
         used_by_other: press.limit_of_others.and_then(facts_of),
+        choice: values_of(&press.choice),
+        sold_out_at: (index < EXPLAINED).then(|| sold_out_at(press)).flatten(),
         count: press.count,
     });
     Ok(Json(PressesOfUser {
