@@ -4,6 +4,7 @@
 
 mod bounds;
 mod column;
+mod customers;
 mod formats;
 mod layout;
 mod lines;
@@ -21,7 +22,7 @@ mod workbook;
 use std::{collections::BTreeMap, fmt};
 
 use self::{column::Column, layout::Layout, row::Row, workbook::Workbook};
-pub use self::{column::LeftOut, unclear::Unclear};
+pub use self::{column::LeftOut, customers::CustomerList, unclear::Unclear};
 
 /// Most rows in which the column and the header are searched.
 const SAMPLE_ROWS: usize = 10_000;
@@ -68,18 +69,7 @@ impl CodeFile {
     /// If it is not clear what the codes are, or the file is past a limit.
     pub fn read(bytes: &[u8], options: &CodeFileOptions) -> Result<CodeFile, Unclear> {
         let mut table = Table { options, sample: Vec::new(), sample_bytes: 0, rows: 0, column: None };
-        let mut hidden_columns = [false; bounds::COLUMNS];
-        if workbook::is_workbook(bytes) {
-            let mut workbook = Workbook::open(bytes)?;
-            if let Some(sheet) = workbook.choose(options.sheet.as_deref())? {
-                hidden_columns = workbook.read(sheet, &mut |row| table.add(row).map(|()| true))?;
-            }
-        } else if options.sheet.is_some() {
-            let why = "the file is no Excel workbook, so it has no sheets. Leave out --sheet";
-            return Err(Unclear::new("sheet", why));
-        } else {
-            text::read(bytes, &mut |row| table.add(row))?;
-        }
+        let hidden_columns = read_rows(bytes, options.sheet.as_deref(), &mut |row| table.add(row))?;
         table.choose_column()?;
         let mut column = table.column.ok_or_else(column::no_codes)?;
         let hidden = column.check(hidden_columns[column.layout.column], options.column.is_some())?;
@@ -119,6 +109,28 @@ impl fmt::Display for CodeFile {
         let left_out: Vec<String> = self.left_out_counts.iter().map(describe).collect();
         if left_out.is_empty() { Ok(()) } else { write!(f, ". Left out: {}", left_out.join(", ")) }
     }
+}
+
+/// Passes on the rows of a text or of a sheet. Returns which columns are hidden.
+fn read_rows(
+    bytes: &[u8],
+    sheet: Option<&str>,
+    each: &mut dyn FnMut(Row) -> Result<(), Unclear>,
+) -> Result<[bool; bounds::COLUMNS], Unclear> {
+    if workbook::is_workbook(bytes) {
+        let mut workbook = Workbook::open(bytes)?;
+        if let Some(sheet) = workbook.choose(sheet)? {
+            return workbook.read(sheet, &mut |row| each(row).map(|()| true));
+        }
+    } else if sheet.is_some() {
+        return Err(Unclear::new(
+            "sheet",
+            "the file is no Excel workbook, so it has no sheets. Leave out --sheet",
+        ));
+    } else {
+        text::read(bytes, each)?;
+    }
+    Ok([false; bounds::COLUMNS])
 }
 
 /// Keeps the first rows until they tell the column, and then passes each row on.

@@ -1,10 +1,10 @@
 //! Tables that people exchange. [`CodeFile`] finds the codes in a partner's file, for the console, the API and the command line.
-//! [`Workbook`] writes a list for Excel. Both know neither campaigns nor HTTP.
+//! [`CustomerList`] reads the customers that get personal links, and [`Workbook`] writes a list for Excel. They know neither campaigns nor HTTP.
 
 mod code_file;
 mod text_file;
 mod workbook;
 
-pub use code_file::{CodeFile, CodeFileOptions, LeftOut, Unclear};
+pub use code_file::{CodeFile, CodeFileOptions, CustomerList, LeftOut, Unclear};
 pub use text_file::decode_text;
 pub use workbook::{Cell, Workbook};

@@ -69,7 +69,7 @@ fn names_codes(cell: &str) -> bool {
 }
 
 /// Finds a column by its name or number.
-fn find_column(rows: &[Row], name: &str, width: usize) -> Result<usize, Unclear> {
+pub(super) fn find_column(rows: &[Row], name: &str, width: usize) -> Result<usize, Unclear> {
     // The number comes first, because a column that counts the rows has it as a text.
     if let Some(number) = name.trim().parse::<usize>().ok().filter(|number| (1..=width).contains(number)) {
         return Ok(number - 1);
