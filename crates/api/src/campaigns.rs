@@ -171,6 +171,21 @@ pub struct OfRound {
     pub round: Option<u32>,
 }
 
+/// Selects the round of the choices.
+#[derive(Deserialize, JsonSchema)]
+pub struct LaterRound {
+    /// Describes this later round. For an earlier one, the answer describes the latest that has begun.
+    pub round: Option<u32>,
+}
+
+/// Selects how much of a campaign is sent.
+#[derive(Deserialize, JsonSchema)]
+pub struct Lean {
+    /// Leaves out what grows with the definition: `choices`, `limits`, `rounds`, `require`, `stopped_parts` and `can_change`.
+    #[serde(default)]
+    pub lean: bool,
+}
+
 /// Selects campaigns.
 #[derive(Deserialize, JsonSchema)]
 pub struct CampaignFilter {

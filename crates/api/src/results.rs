@@ -98,7 +98,7 @@ pub struct WinnerFilter {
 
 /// A page of winners.
 #[skip_serializing_none]
-#[derive(Serialize, JsonSchema)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 pub struct WinnerPage {
     /// Ordered by rank.
     pub winners: Vec<Winner>,
@@ -110,7 +110,7 @@ pub struct WinnerPage {
 
 /// A win as staff see it.
 #[skip_serializing_none]
-#[derive(Serialize, JsonSchema)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Winner {
     /// Identifies the win in its campaign.
     pub rank: u32,
@@ -123,6 +123,8 @@ pub struct Winner {
     /// What was won.
     #[serde(flatten)]
     pub terms: Terms,
+    /// The user's line in the public list of the draw. Only present if the claim takes part.
+    pub draw_entry: Option<String>,
     /// Time of the win.
     pub won_at: Time,
     /// Time from which the coupon cannot be redeemed any more.

@@ -17,32 +17,47 @@ pub use win::{WinView, cancellation, win_state};
 
 use crate::{App, wire::problem::Problem};
 
+/// The settings that a lean campaign lacks.
+const LARGE_SETTINGS: [Setting; 4] = [Setting::Choices, Setting::Limits, Setting::Rounds, Setting::Require];
+
+/// What of a campaign is shown.
+#[derive(Clone, Copy)]
+pub struct Detail {
+    /// Who reads it.
+    pub audience: Audience,
+    /// Selects the draw of another round than the current one.
+    pub draw_of: Option<u32>,
+    /// Whether it lacks what grows with the definition.
+    pub is_lean: bool,
+}
+
+impl Detail {
+    /// All that everybody may see.
+    pub const PUBLIC: Detail = Detail { audience: Audience::Public, draw_of: None, is_lean: false };
+    const STAFF: Detail = Detail { audience: Audience::Staff, ..Detail::PUBLIC };
+}
+
 /// A campaign as everybody may see it.
 pub fn shown(app: &App, id: &str) -> Result<api::Campaign, Problem> {
-    campaign(app, id, Audience::Public, None)
+    campaign(app, id, Detail::PUBLIC)
 }
 
 /// A campaign for staff, with its note.
 pub fn with_note(app: &App, id: &str) -> Result<api::Campaign, Problem> {
-    campaign(app, id, Audience::Staff, None)
+    campaign(app, id, Detail::STAFF)
 }
 
-/// `draw_of` selects the draw of another round than the current one.
-pub fn campaign(
-    app: &App,
-    id: &str,
-    audience: Audience,
-    draw_of: Option<u32>,
-) -> Result<api::Campaign, Problem> {
+/// A campaign as it is now.
+pub fn campaign(app: &App, id: &str, detail: Detail) -> Result<api::Campaign, Problem> {
     let partition = app.flow.partition(id);
     let issuing = (partition.issuance.issued(id), partition.issuance.is_stalled());
     let mut shown = {
         let state = partition.state();
         let campaign = state.campaign(id).ok_or_else(|| Problem::unknown_campaign(id))?;
-        described(campaign, partition.number, issuing, now().max(state.now()), audience, draw_of)
+        described(campaign, partition.number, issuing, now().max(state.now()), detail)
     };
     if let Some(draw) = shown.draw.as_mut().filter(|draw| draw.state == DrawState::Drawn) {
-        draw.verification = app.verifications.verify(partition, id, draw_of);
+        draw.verification = app.verifications.verify(partition, id, detail.draw_of);
     }
     Ok(shown)
 }
@@ -55,7 +70,7 @@ pub fn planned(app: &App, id: &str, spec: &CampaignSpec) -> api::Campaign {
         Record::new(partition.high_watermark(), now(), id.as_bytes(), &create),
         &mut Vec::new(),
     );
-    described(state.at(0), partition.number, (0, false), now(), Audience::Staff, None)
+    described(state.at(0), partition.number, (0, false), now(), Detail::STAFF)
 }
 
 fn described(
@@ -63,14 +78,16 @@ fn described(
     partition: u32,
     (issued, is_stalled): (u64, bool),
     now: Timestamp,
-    audience: Audience,
-    draw_of: Option<u32>,
+    Detail { audience, draw_of, is_lean }: Detail,
 ) -> api::Campaign {
     let spec = campaign.spec();
     let waits = audience == Audience::Staff && campaign.awaits_settlement() && !campaign.is_closed();
     let settings = spec.stated_values().into_iter();
-    let settings =
-        settings.filter(|(setting, _)| ShownSettings::has(*setting) && setting.info().audience <= audience);
+    let settings = settings.filter(|(setting, _)| {
+        ShownSettings::has(*setting)
+            && setting.info().audience <= audience
+            && !(is_lean && LARGE_SETTINGS.contains(setting))
+    });
     let leeway_of = |setting: &Setting| (setting.name().into(), leeway(campaign.leeway(*setting, now)));
     let stopped = |(part, stop)| StoppedPart {
         per: values_of(&spec.allotment.keys_of_part(part)).unwrap_or_default(),
@@ -90,7 +107,7 @@ fn described(
         withheld: Some(campaign.withheld()).filter(|units| *units > 0),
         redeemed: (spec.max_redemptions > 0).then(|| campaign.redeemed()),
         round: round(spec, campaign.round_to_show(now)).map(|round| Round {
-            remaining: Some(campaign.left(round.number).unpaused),
+            remaining: Some(campaign.offered(now, round.number, 0, 0).unpaused),
             next_opens_at: round.next_opens_at.filter(|_| !campaign.is_closed()),
             ..round
         }),
@@ -104,9 +121,11 @@ fn described(
         recall: campaign
             .recall_reason()
             .map(|reason| Recalled { reason: reason.into(), pending: campaign.wins_to_recall() }),
-        stopped_parts: Some(Vec::from_iter(campaign.stopped_parts().map(stopped)))
+        stopped_parts: (!is_lean)
+            .then(|| Vec::from_iter(campaign.stopped_parts().map(stopped)))
             .filter(|parts| !parts.is_empty()),
-        can_change: (audience == Audience::Staff).then(|| Setting::ALL.iter().map(leeway_of).collect()),
+        can_change: (audience == Audience::Staff && !is_lean)
+            .then(|| Setting::ALL.iter().map(leeway_of).collect()),
         draw: draw::shown(campaign, draw_of.unwrap_or(campaign.draw_number())),
         partition,
         created_offset: campaign.created(),

@@ -31,6 +31,10 @@ use write::Turns;
 
 /// Largest body of a code import, in bytes.
 pub const IMPORT_BYTES: usize = 64 * 1024 * 1024;
+/// Most requests that go through all wins or entries of a campaign at the same time.
+const SCANS: usize = 2;
+/// Most workbooks that are being sent.
+const EXPORTS: usize = 4;
 
 /// State of the back office: the handlers of staff and shop. They also use everything of [`App`].
 pub struct Office {
@@ -48,6 +52,8 @@ pub struct Office {
     reading_codes: Arc<Mutex<()>>,
     /// Held from the check of an import to its end, so that two campaigns cannot get the same codes at once.
     importing_codes: Arc<Mutex<()>>,
+    scans: Arc<Semaphore>,
+    exports: Arc<Semaphore>,
     /// Only one rehearsal runs at a time.
     rehearsing: Mutex<()>,
 }
@@ -68,8 +74,23 @@ impl Office {
             upload_bytes: Semaphore::new(2 * IMPORT_BYTES),
             reading_codes: Arc::default(),
             importing_codes: Arc::default(),
+            scans: Arc::new(Semaphore::new(SCANS)),
+            exports: Arc::new(Semaphore::new(EXPORTS)),
             rehearsing: Mutex::default(),
         }
+    }
+
+    /// Does work that grows with a campaign on another thread, after the work that waits already.
+    async fn scan<T: Send + 'static>(
+        self: &Arc<Office>,
+        work: impl FnOnce(&Office) -> T + Send + 'static,
+    ) -> T {
+        let (turn, app) = (self.scans.clone().acquire_owned().await, self.clone());
+        let scan = move || {
+            let _turn = turn;
+            work(&app)
+        };
+        tokio::task::spawn_blocking(scan).await.expect("a scan does not panic")
     }
 }
 

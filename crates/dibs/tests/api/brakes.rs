@@ -246,6 +246,60 @@ fn each_store_gets_what_its_limit_says_after_any_correction() {
     }
 }
 
+/// After any reduction and any new maximum that is accepted, a restock gives its units.
+#[test]
+fn a_new_maximum_never_swallows_a_later_restock() {
+    let server = Server::start(&["--test-clock"]);
+    let api = Api::new(&server.address);
+    let cases = [(1, 2), (4, 2), (4, 4), (5, 1), (5, 9)];
+    let limits = |max| json!([{"per": ["round", "store"], "max": max}]);
+    (0..cases.len()).for_each(|number| create_daily(&api, &format!("c{number}"), &limits(5)));
+    open(&api, "c0");
+    let post = |number: usize, route: &str, body: Value| {
+        api.post(&format!("/v1/campaigns/c{number}/{route}"), &body)
+    };
+    let part = json!({"round": 2, "store": "a"});
+    for (number, (taken, max)) in cases.into_iter().enumerate() {
+        post(number, "reduce", json!({"units": taken, "per": part})).expect_status(200);
+        let changed = post(number, "change", json!({"limits": limits(max)}));
+        assert_eq!(changed.status, if taken > max { 422 } else { 200 }, "{}", changed.text());
+        post(number, "restock", json!({"units": 2, "per": part})).expect_status(200);
+    }
+    api.advance(DAY);
+    for (number, (taken, max)) in cases.into_iter().enumerate() {
+        let claim =
+            |n: &i32| post(number, "claims", json!({"user": format!("u{n}"), "choice": {"store": "a"}}));
+        let wins = (0..12).filter(|n| claim(n).status == 201).count();
+        assert_eq!(wins, if taken > max { 5 } else { max } + 2 - taken, "{taken} {max}");
+    }
+}
+
+#[test]
+fn a_closed_campaign_offers_no_choice() {
+    let server = Server::start(&["--test-clock"]);
+    let api = Api::new(&server.address);
+    create_daily(&api, "c", &json!([{"per": ["round", "store"], "max": 3}]));
+    open(&api, "c");
+    let left = || api.get("/v1/campaigns/c").expect_status(200)["round"]["remaining"].take();
+    let choices = || api.get("/v1/campaigns/c/choices").expect_status(200)["remaining"]["store"].take();
+    assert_eq!((left(), choices()), (json!(6), json!([3, 3])));
+    post(&api, "close", &Value::Null);
+    assert_eq!((left(), choices()), (json!(0), json!([0, 0])));
+}
+
+#[test]
+fn a_lean_campaign_lacks_only_what_grows_with_its_definition() {
+    let server = Server::start(&["--test-clock"]);
+    let api = Api::new(&server.address);
+    create_daily(&api, "c", &json!([{"per": ["round", "store"], "max": 3}]));
+    let mut whole = api.get("/v1/campaigns/c").expect_status(200);
+    for member in ["choices", "limits", "rounds", "can_change"] {
+        assert!(whole.as_object_mut().unwrap().remove(member).is_some(), "{member}");
+    }
+    assert_eq!(api.get("/v1/campaigns/c?lean=true").expect_status(200), whole);
+    assert_eq!(api.get("/v1/campaigns/c/live?lean=true").expect_status(200)["campaign"], whole);
+}
+
 #[test]
 fn new_times_keep_the_rounds_and_periods_that_something_refers_to() {
     let server = Server::start(&["--test-clock"]);

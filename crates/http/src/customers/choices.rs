@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use axum::{extract::State, response::Response};
-use dibs_api::campaigns::Choices;
+use dibs_api::campaigns::{Choices, LaterRound};
 use dibs_decide::Left;
 use dibs_flow::now;
 
@@ -20,11 +20,19 @@ use crate::{
 pub async fn show(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
+    Query(LaterRound { round }): Query<LaterRound>,
     Query(given): Query<BTreeMap<String, String>>,
 ) -> Result<Response, Problem> {
     let state = app.flow.partition(&id).state();
     let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
-    let (allotment, round) = (&campaign.spec().allotment, campaign.round_to_show(now().max(state.now())));
+    let (allotment, now) = (&campaign.spec().allotment, now().max(state.now()));
+    let round = match (round, allotment.rounds()) {
+        (Some(round), Some(rounds)) if (1..=rounds.count()).contains(&round) => {
+            round.max(campaign.spec().round_at(now))
+        }
+        (Some(_), _) => return Err(Problem::invalid("the campaign has no such round").field("round")),
+        (None, _) => campaign.round_to_show(now),
+    };
     let axes = allotment.axes();
     let is_given = |axis: usize| !axes[axis].is_fact() && given.contains_key(axes[axis].name());
     let parts = allotment.choices().filter_map(|axis| Some(axis.part(Some(given.get(axis.name())?))));
@@ -39,7 +47,7 @@ pub async fn show(
     for (index, axis) in axes.iter().enumerate().filter(|(index, axis)| !axis.is_fact() && !is_given(*index))
     {
         let (name, left) =
-            (axis.name(), |part: u32| campaign.left_with(round, cell + part, fixed | 1 << index));
+            (axis.name(), |part: u32| campaign.offered(now, round, cell + part, fixed | 1 << index));
         let left: Vec<(&str, Left)> = axis.parts().map(|(value, part)| (value, left(part))).collect();
         let values = |is_listed: fn(&Left) -> bool| {
             Vec::from_iter(

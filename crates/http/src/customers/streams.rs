@@ -17,6 +17,7 @@ use axum::{
         sse::{Event, KeepAlive, Sse},
     },
 };
+use dibs_api::campaigns::Lean;
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
     time::{Instant, sleep},
@@ -24,9 +25,9 @@ use tokio::{
 
 use crate::{
     App,
-    view::shown,
+    view::{self, Detail},
     wire::{
-        extract::Path,
+        extract::{Path, Query},
         problem::{Problem, ProblemType},
     },
 };
@@ -47,8 +48,8 @@ pub struct Streams {
     watched: Mutex<HashMap<Box<str>, Arc<Watched>>>,
 }
 
-/// The latest text for a campaign, and its time.
-type Watched = Mutex<Option<(Instant, Arc<str>)>>;
+/// The latest text for a campaign and its time: the whole one, and the lean one.
+type Watched = [Mutex<Option<(Instant, Arc<str>)>>; 2];
 
 impl Streams {
     /// `limit` is the largest number of open streams.
@@ -73,7 +74,11 @@ impl Streams {
 }
 
 /// `GET /v1/campaigns/{id}/events`: sends the campaign as a server-sent event whenever it changes.
-pub async fn events(State(app): State<Arc<App>>, Path(id): Path<String>) -> Result<Response, Problem> {
+pub async fn events(
+    State(app): State<Arc<App>>,
+    Path(id): Path<String>,
+    Query(Lean { lean }): Query<Lean>,
+) -> Result<Response, Problem> {
     if app.flow.partition(&id).state().campaign(&id).is_none() {
         return Err(Problem::unknown_campaign(&id));
     }
@@ -82,7 +87,7 @@ pub async fn events(State(app): State<Arc<App>>, Path(id): Path<String>) -> Resu
             .detail("read the campaign with GET instead, or try again later")
     })?;
     let campaign = app.streams.watched().entry(id.as_str().into()).or_default().clone();
-    let stream = EventStream { app, id, campaign, last: None, _permit: permit };
+    let stream = EventStream { app, id, is_lean: lean, campaign, last: None, _permit: permit };
     let events = futures_util::stream::unfold(stream, EventStream::next);
     // nginx would hold the events back until it has some KB.
     Ok(([("x-accel-buffering", "no")], Sse::new(events).keep_alive(KeepAlive::default())).into_response())
@@ -91,6 +96,7 @@ pub async fn events(State(app): State<Arc<App>>, Path(id): Path<String>) -> Resu
 struct EventStream {
     app: Arc<App>,
     id: String,
+    is_lean: bool,
     campaign: Arc<Watched>,
     /// The text of the last event.
     last: Option<Arc<str>>,
@@ -118,14 +124,15 @@ impl EventStream {
 
     /// The campaign as JSON. The first event of a stream is up to date, because its client may have changed something.
     fn latest(&self) -> Option<Arc<str>> {
-        let mut shared = self.campaign.lock().expect("no panic while locked");
+        let mut shared = self.campaign[usize::from(self.is_lean)].lock().expect("no panic while locked");
         if self.last.is_some()
             && let Some((at, text)) = &*shared
             && at.elapsed() < SHARED
         {
             return Some(text.clone());
         }
-        let text: Arc<str> = serde_json::to_string(&shown(&self.app, &self.id).ok()?).ok()?.into();
+        let shown = view::campaign(&self.app, &self.id, Detail { is_lean: self.is_lean, ..Detail::PUBLIC });
+        let text: Arc<str> = serde_json::to_string(&shown.ok()?).ok()?.into();
         *shared = Some((Instant::now(), text.clone()));
         Some(text)
     }

@@ -30,7 +30,7 @@ pub(crate) fn shown(campaign: &Campaign, number: u32) -> Option<Draw> {
     } else {
         drawn.map(|_| DrawState::Drawn)?
     };
-    let (end, round) = (spec.draw_end(number)?, spec.draw_round(number)?);
+    let (end, round) = (campaign.draw_end_of(number)?, campaign.seed_round(number)?);
     // The definition has no address for another beacon.
     let (beacon, url) = if spec.beacon() == Beacon::DRAND {
         (BeaconKind::Drand, Beacon::DRAND_URL)
@@ -70,7 +70,7 @@ impl Verifications {
         id: &str,
         number: Option<u32>,
     ) -> Option<Verification> {
-        let (key, spec, seed, signature) = {
+        let (key, round, spec, seed, signature) = {
             let state = partition.state();
             let campaign = state.campaign(id)?;
             let key = (campaign.id().clone(), number.unwrap_or(campaign.draw_number()));
@@ -82,9 +82,9 @@ impl Verifications {
             if let Some(known) = self.0.try_read().ok().and_then(|known| known.get(&key).copied()) {
                 return Some(known);
             }
-            (key, campaign.spec().clone(), drawn.seed.clone(), drawn.signature.clone())
+            let round = campaign.seed_round(key.1)?.number;
+            (key, round, campaign.spec().clone(), drawn.seed.clone(), drawn.signature.clone())
         };
-        let round = spec.draw_round(key.1)?.number;
         // Held meanwhile, so that all the pages that wait for the result cause one verification.
         let mut known = self.0.write().expect("no panic while locked");
         Some(*known.entry(key).or_insert_with(|| verify_seed(spec.beacon(), round, &seed, &signature)))

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use axum::{Json, extract::State, http::HeaderMap, response::IntoResponse};
 use dibs_api::{
     Page,
-    campaigns::{CampaignFilter, CampaignPage, OfRound, Restock, Resume},
+    campaigns::{CampaignFilter, CampaignPage, Lean, OfRound, Restock, Resume},
 };
 use dibs_decide::{Campaign, Phase};
 use dibs_flow::Work;
@@ -15,12 +15,13 @@ use dibs_model::{
 use serde_json::Value;
 
 use super::{
+    brakes::subject,
     codes,
     take_over::{check_ledger_is_compared, wins_may_be_missing},
 };
 use crate::{
     Office,
-    view::{self, shown, with_note},
+    view::{self, Detail, shown, with_note},
     wire::{
         extract::{Path, Query},
         problem::{Problem, ProblemType},
@@ -76,11 +77,12 @@ pub(crate) async fn show(
     headers: HeaderMap,
     Path(id): Path<String>,
     Query(OfRound { round }): Query<OfRound>,
+    Query(Lean { lean }): Query<Lean>,
 ) -> Result<impl IntoResponse, Problem> {
     let audience = if app.is_staff(&headers).await { Audience::Staff } else { Audience::Public };
     // The revision comes first, so that it is never newer than what the caller sees.
     let revision = app.flow.partition(&id).state().campaign(&id).map_or(0, Campaign::revision);
-    Ok((etag(revision), Json(view::campaign(&app, &id, audience, round)?)))
+    Ok((etag(revision), Json(view::campaign(&app, &id, Detail { audience, draw_of: round, is_lean: lean })?)))
 }
 
 /// `POST /v1/campaigns/{id}/restock`
@@ -95,7 +97,7 @@ pub(crate) async fn restock(write: Arc<Write>) -> Result<Plan, Problem> {
     }
     let stock = write.campaign(id, Campaign::stock)?;
     let changes = vec![difference("stock", stock, stock + units)];
-    let work = Work { count: Some(units), changes, ..work("restock", Some(id)) };
+    let work = Work { subject: subject(&per), count: Some(units), changes, ..work("restock", Some(id)) };
     Ok(Plan::of_commands(&write, work, vec![command], Problem::verdict))
 }
 

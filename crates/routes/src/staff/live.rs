@@ -9,6 +9,7 @@ use std::{
 use axum::{Json, extract::State};
 use dibs_api::{
     Time,
+    campaigns::Lean,
     live::{Live, LiveAnswers, LiveLedger, LivePresses, Proof},
 };
 use dibs_audit::{
@@ -22,8 +23,11 @@ use dibs_model::Rank;
 use super::ops;
 use crate::{
     Office,
-    view::{last_win_at, shown},
-    wire::{extract::Path, problem::Problem},
+    view::{self, Detail, last_win_at},
+    wire::{
+        extract::{Path, Query},
+        problem::Problem,
+    },
 };
 
 /// Ranks that are read at once. The decider waits meanwhile.
@@ -33,8 +37,10 @@ const RANKS: Rank = 10_000;
 pub(crate) async fn show(
     State(app): State<Arc<Office>>,
     Path(id): Path<String>,
+    Query(Lean { lean }): Query<Lean>,
 ) -> Result<Json<Live>, Problem> {
-    let (now, campaign, partition) = (now(), shown(&app, &id)?, app.flow.partition(&id));
+    let campaign = view::campaign(&app, &id, Detail { is_lean: lean, ..Detail::PUBLIC })?;
+    let (now, partition) = (now(), app.flow.partition(&id));
     let (issued, issued_at) = (partition.issuance.issued(&id), partition.issuance.latest_issued_at(&id));
     let (started_at, last_win_at, waiting) = {
         let state = partition.state();
@@ -90,9 +96,8 @@ pub(crate) async fn prove(
         return Err(Problem::unknown_campaign(&id));
     }
     let audit = ops::run_audit(&app).await?;
-    let counting = (app.clone(), id.clone());
-    let counted = tokio::task::spawn_blocking(move || count(&counting.0, &counting.1, &audit));
-    let proof = counted.await.expect("counting does not panic")?;
+    let counted = id.clone();
+    let proof = app.scan(move |app| count(app, &counted, &audit)).await?;
     app.proofs.0.lock().expect("no panic while locked").insert(id, proof.clone());
     Ok(Json(proof))
 }

@@ -19,6 +19,8 @@ use crate::{
 
 /// Largest picture. A record of a Kafka cluster has at most 1 MB, and everybody loads the picture at the opening.
 pub(crate) const PICTURE_BYTES: usize = 512 * 1024;
+/// Most pictures. The log keeps each of them for ever.
+const PICTURES: usize = 10_000;
 /// Bytes of the hash that names a picture.
 const ID_BYTES: usize = 16;
 
@@ -76,9 +78,13 @@ pub(crate) async fn add_picture(write: Arc<Write>) -> Result<Plan, Problem> {
     media_of_picture(&write.bytes)
         .ok_or_else(|| Problem::invalid("the body must be a picture in PNG, JPEG or WebP"))?;
     let id = HEXLOWER.encode(&digest(&SHA256, &write.bytes).as_ref()[..ID_BYTES]);
-    let answer = Done::new(Picture { id: id.clone() })
-        .status(StatusCode::CREATED)
-        .changed(!write.app.flow.settings().has_picture(&id));
+    let is_new = !write.app.flow.settings().has_picture(&id);
+    if is_new && write.app.flow.settings().picture_count() >= PICTURES {
+        return Err(Problem::invalid(format!(
+            "the log has {PICTURES} pictures, and takes no more. Use one of them"
+        )));
+    }
+    let answer = Done::new(Picture { id: id.clone() }).status(StatusCode::CREATED).changed(is_new);
     let work = Work { subject: Some(id.clone()), ..work("picture", None) };
     Ok(Plan::checked(work, answer.clone(), async move {
         let content = write.bytes.clone();

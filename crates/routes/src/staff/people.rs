@@ -93,8 +93,7 @@ async fn find_person(app: Arc<Office>, search: PersonSearch) -> Result<Person, P
     }
     if claims.claims.is_empty() {
         let user = person.user.clone();
-        let similar = tokio::task::spawn_blocking(move || similar_users(&app, &id, &user));
-        person.similar = Some(similar.await.expect("comparing does not panic"));
+        person.similar = Some(app.scan(move |app| similar_users(app, &id, &user)).await);
     }
     person.in_campaign = Some(claims);
     Ok(person)

@@ -152,9 +152,9 @@ pub(crate) async fn show(
         return Err(Problem::invalid("by must be the name of a choice of the campaign"));
     }
     let crowd = crowd(&app, &id, &spec, app.flow.partition(&id).time_of(created)).await;
-    let count = move || {
+    let count = move |app: &Office| {
         let (now, mut report) = (now(), Report::default());
-        read_wins(&app, &id, |campaign, wins| {
+        read_wins(app, &id, |campaign, wins| {
             wins.for_each(|win| report.add(campaign, &win, axis, now));
             false
         })?;
@@ -162,7 +162,7 @@ pub(crate) async fn show(
         let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
         Ok(Json(report.shown(campaign, axis, crowd.as_ref(), now)))
     };
-    tokio::task::spawn_blocking(count).await.expect("counting does not panic")
+    app.scan(count).await
 }
 
 /// The people who have pressed. `None` unless every press since the opening is recorded.

@@ -61,6 +61,7 @@ fn winner(app: &Office, campaign: &Campaign, win: &Win<'_>, now: Timestamp) -> W
         code: win.issued.then(|| app.flow.codes().code(campaign, win.rank)).flatten(),
         state: state_of(campaign, win, now),
         terms: campaign.terms(win).into(),
+        draw_entry: campaign.draw_entry_of(win),
         won_at: Time(campaign.won_at(win)),
         valid_until: campaign.valid_until(win).filter(|_| win.issued).map(Time),
         redeemed_at: redemption.map(|used| Time(used.at)),
@@ -88,14 +89,14 @@ pub(crate) async fn list(
         let winners = wins.iter().map(|win| winner(&app, campaign, win, now())).collect();
         return Ok(Json(WinnerPage { winners, matching: campaign.win_count().into(), next }));
     }
-    let search = move || {
+    let search = move |app: &Office| {
         let (now, mut winners, mut matching, mut has_more) = (now(), Vec::new(), 0_u64, false);
-        read_wins(&app, &id, |campaign, wins| {
-            for win in wins.filter(matcher(&filter, &app, campaign, now)) {
+        read_wins(app, &id, |campaign, wins| {
+            for win in wins.filter(matcher(&filter, app, campaign, now)) {
                 matching += 1;
                 has_more |= winners.len() == limit;
                 if win.rank > after && !has_more {
-                    winners.push(winner(&app, campaign, &win, now));
+                    winners.push(winner(app, campaign, &win, now));
                 }
             }
             false
@@ -103,5 +104,5 @@ pub(crate) async fn list(
         let next = winners.last().filter(|_| has_more).map(|last| last.rank);
         Ok(Json(WinnerPage { winners, matching, next }))
     };
-    tokio::task::spawn_blocking(search).await.expect("searching does not panic")
+    app.scan(search).await
 }

@@ -1,7 +1,7 @@
 //! The routes of customers, and of the checkout that takes their coupons.
 
 use dibs_api::{
-    campaigns::{CampaignStatus, Choices},
+    campaigns::{CampaignStatus, Choices, LaterRound, Lean},
     claims::{CancelledClaim, ClaimOfUser, ClaimRequest, Confirm, Extend, WhichWin, Win},
     coupons::{AtStore, CancelCoupon, CouponScope, Coupons, Redeem, SymbolText, Symbols, Unredeem},
     live::Opening,
@@ -41,6 +41,7 @@ fn pages() -> Vec<Route> {
         read(Anyone, "/v1/campaigns/{id}/choices", customers::choices::show)
             .named("campaigns", "listChoices", "List what customers can choose, and what is sold out in the open or the next round")
             .note("A parameter with the name of a choice, such as `?store=gangnam`, fixes that choice. Caches may keep the answer for a second.")
+            .query::<LaterRound>()
             .answers::<Choices>(),
         route(Free, Anyone, GET, "/e/{id}", event_page::show),
         route(Free, Anyone, POST, "/e/{id}", event_page::press),
@@ -50,6 +51,7 @@ fn pages() -> Vec<Route> {
             .problems(&[KafkaFailed]),
         read(Anyone, "/v1/campaigns/{id}/events", streams::events)
             .named("campaigns", "watchCampaign", "Watch the progress of a campaign")
+            .query::<Lean>()
             .sends("text/event-stream", "Server-sent events. Each `progress` event contains the campaign as JSON in `data`. The first event is sent at once, \
                  and the next ones after changes, at most four per second.")
             .problems(&[TooManyStreams]),

@@ -3,6 +3,7 @@
 use std::{
     io::{self, BufWriter, Write},
     sync::Arc,
+    time::Duration,
 };
 
 use axum::{
@@ -25,7 +26,7 @@ use hyper::header;
 use jiff::tz::TimeZone;
 use schemars::JsonSchema;
 use serde::Deserialize;
-use tokio::sync::mpsc;
+use tokio::{runtime::Handle, sync::mpsc};
 
 use super::{matcher, winner};
 use crate::{
@@ -38,6 +39,8 @@ use crate::{
 
 /// Wins that are copied at once. The decider waits meanwhile.
 const WINS: usize = 500;
+/// Longest wait for a caller who does not read. Other exports may wait for its turn.
+const STALL: Duration = Duration::from_secs(30);
 const CHUNK_BYTES: usize = 64 * 1024;
 pub(crate) const WORKBOOK: &str = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet";
 
@@ -67,10 +70,13 @@ pub(crate) async fn export(
         (columns_of(campaign), campaign.ranks())
     };
     let file = format!("attachment; filename=\"{id}-winners.xlsx\"");
+    let turn = app.exports.clone().acquire_owned().await;
     let export = Export { offer: app.offer(&id), app, id, filter, last, columns, format };
     let (chunks, mut written) = mpsc::channel(4);
     tokio::task::spawn_blocking(move || {
-        if let Err(error) = export.write(BufWriter::with_capacity(CHUNK_BYTES, Chunks(chunks.clone()))) {
+        let written = export.write(BufWriter::with_capacity(CHUNK_BYTES, Chunks(chunks.clone())));
+        drop(turn);
+        if let Err(error) = written {
             // It cuts the connection, so that nobody takes the part for the whole. The caller may have gone already.
             let _ = chunks.blocking_send(Err(error));
         }
@@ -83,7 +89,7 @@ struct Chunks(mpsc::Sender<io::Result<Bytes>>);
 
 impl Write for Chunks {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let sent = self.0.blocking_send(Ok(Bytes::copy_from_slice(bytes)));
+        let sent = Handle::current().block_on(self.0.send_timeout(Ok(Bytes::copy_from_slice(bytes)), STALL));
         sent.map(|()| bytes.len()).map_err(|_| io::ErrorKind::BrokenPipe.into())
     }
 
