@@ -39,6 +39,7 @@ pub mod coupons;
 pub mod events;
 pub mod journal;
 pub mod keys;
+pub mod links;
 pub mod live;
 pub mod operations;
 mod page;

@@ -31,7 +31,7 @@ names! {
         Opening = "opening", Codes = "codes", Clock = "clock", Disk = "disk", Database = "database", Claimers = "claimers",
         Log = "log", Events = "events", Page = "page", Certificate = "certificate", CouponTable = "coupon_table",
         Cancellation = "cancellation", Login = "login", Beacon = "beacon", Issuing = "issuing", Backup = "backup",
-        Protections = "protections",
+        Protections = "protections", Link = "link", SignIn = "sign_in", Confirmation = "confirmation",
     }
 }
 
@@ -63,6 +63,8 @@ pub struct CheckValue {
     pub stock: Option<u64>,
     /// `page`: whether the event page knows its users.
     pub has_button: Option<bool>,
+    /// `link`: the address of the page for customers. Absent if it is unknown.
+    pub url: Option<String>,
     /// `clock`: how far the time of the log is ahead of the clock.
     pub log_ahead_ms: Option<i64>,
     /// `clock`: how far the machine's clock has jumped ahead of the server's own time. Absent without a jump.
@@ -73,7 +75,7 @@ pub struct CheckValue {
     pub free_bytes: Option<u64>,
     /// `database`: how long it takes for a small question.
     pub latency_us: Option<u64>,
-    /// `claimers`: `gateway`, `jwt` or `request`.
+    /// `claimers`: `gateway`, `jwt`, `link` or `request`.
     pub proven_by: Option<&'static str>,
     /// `log`: number of partitions that answer.
     pub ready: Option<usize>,

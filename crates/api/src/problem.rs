@@ -220,6 +220,9 @@ pub struct Problem {
     pub opens_at: Option<Time>,
     /// The round that begins at `opens_at`. With a full limit, only present if that round helps.
     pub next_round: Option<u32>,
+    /// With `user_unknown`: why a token that was valid once is refused.
+    #[schemars(extend("enum" = ["token_expired", "link_ended", "link_withdrawn"]))]
+    pub refused_token: Option<String>,
     /// With `not_eligible`: the fact that is missing or not allowed.
     pub fact: Option<String>,
     /// With `no_claim`: the line of a user who took part in the draw.
@@ -249,7 +252,7 @@ pub struct Problem {
     pub may_be_missing: Option<u64>,
     /// With `codes_missing`: number of imported codes.
     pub imported: Option<u64>,
-    /// Why the codes of a file are not clear.
+    /// Why the codes or the customers of a file are not clear.
     #[schemars(extend("enum" = FILE_REASONS))]
     pub reason: Option<String>,
     /// With `reason` or `codes_in_use`: the line of the file.
@@ -260,7 +263,7 @@ pub struct Problem {
     pub choices: Option<Vec<String>>,
 }
 
-const FILE_REASONS: [&str; 16] = [
+const FILE_REASONS: [&str; 18] = [
     "no_codes",
     "unreadable",
     "too_large",
@@ -277,6 +280,8 @@ const FILE_REASONS: [&str; 16] = [
     "cut_off",
     "hidden_rows",
     "hidden_column",
+    "not_a_user",
+    "same_person",
 ];
 
 impl From<ProblemType> for Problem {

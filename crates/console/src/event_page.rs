@@ -11,8 +11,11 @@ use crate::{
     files::{Content, HTML, send, tag},
     language::Language,
     offer::{Offer, Text},
-    shop::{COLOR_FILE, PICTURE_FILE, POLICY, Shop},
+    shop::{COLOR_FILE, PAGE_STYLE, PICTURE_FILE, POLICY, Shop},
 };
+
+/// The script that loads all others.
+const BUTTON: &str = "dibs-button.js";
 
 /// What the page shows of a campaign.
 pub struct Event<'a> {
@@ -29,6 +32,11 @@ pub struct Event<'a> {
 }
 
 impl Shop {
+    /// A text that only the page of this campaign has, also while it is a draft.
+    pub fn mark_of_page(id: &str) -> String {
+        format!(r#"<dibs-button campaign="{}""#, escape(id))
+    }
+
     /// Answers a request for the page. Without a language, it has that of the offer.
     pub fn page(
         &self,
@@ -38,8 +46,8 @@ impl Shop {
     ) -> Response<Full<Bytes>> {
         let state = match event.users {
             Users::Header => "form",
-            Users::Jwt => "loading",
-            Users::Body => "not_configured",
+            // A personal link works on a server without a login too.
+            Users::Jwt | Users::Body => "loading",
         };
         let page = Page::new(self, event, language);
         respond(page.render(&page.link_preview(request), state, &Value::Null), "public, max-age=60", request)
@@ -128,14 +136,18 @@ impl<'a> Page<'a> {
 
     fn render(&self, link_preview: &str, state: &str, answer: &Value) -> String {
         let offer = self.offer;
-        let [link, pay] = [&offer.link, &offer.pay].map(|link| escape(link.as_deref().unwrap_or_default()));
+        let [link, pay, sign_in] = [&offer.link, &offer.pay, &offer.sign_in_page]
+            .map(|link| escape(link.as_deref().unwrap_or_default()));
         let (code, other, other_name) =
             (self.language.code(), self.language.other().code(), self.word("other"));
         let (id, title, brand) = (escape(self.event.id), escape(self.title()), self.brand(&link));
         let (for_script, content) =
             (escape(&self.for_script().to_string()), self.offer() + &self.answer(state, answer));
-        let [client, button, scenes, words, button_style, page_style, _] =
-            Shop::FILES.map(|file| self.shop.name(file));
+        let [button, button_style, page_style, icon] =
+            [BUTTON, "dibs-button.css", PAGE_STYLE, "dibs-icon.svg"].map(|file| self.shop.name(file));
+        let preload = |file| format!("<link rel=\"modulepreload\" href=\"../{}\">\n", self.shop.name(file));
+        let preloads: String = self.shop.scripts().filter(|file| *file != BUTTON).map(preload).collect();
+        let old_browser = self.word("old_browser");
         let color = offer.color.as_deref().and_then(|color| color.strip_prefix('#'));
         let color = color.map(|digits| {
             format!("<link rel=\"stylesheet\" href=\"../{COLOR_FILE}{}.css\">\n", escape(digits))
@@ -148,18 +160,16 @@ impl<'a> Page<'a> {
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <title>{title}</title>
-{link_preview}<link rel="icon" href="../console/icon.svg">
+{link_preview}<link rel="icon" href="../{icon}">
 <link rel="stylesheet" href="../{page_style}">
 <link rel="stylesheet" href="../{button_style}">
-{color}<link rel="modulepreload" href="../{client}">
-<link rel="modulepreload" href="../{scenes}">
-<link rel="modulepreload" href="../{words}">
-<script type="module" src="../{button}"></script>
+{color}{preloads}<script type="module" src="../{button}"></script>
 </head>
 <body class="page">
 <header>{brand}<a href="?lang={other}" lang="{other}">{other_name}</a></header>
+<p class="old-browser">{old_browser}</p>
 <main>
-<dibs-button campaign="{id}" pay="{pay}" shop="{link}" offer="{for_script}">
+<dibs-button campaign="{id}" pay="{pay}" shop="{link}" sign-in="{sign_in}" offer="{for_script}">
 <div class="scene">{content}</div>
 </dibs-button>
 </main>
@@ -216,9 +226,12 @@ impl<'a> Page<'a> {
         let line =
             |index: usize| fill(self.language.words()[state][index].as_str().unwrap_or_default(), answer);
         let mut html = format!(r#"<div class="answer"><h2>{}</h2><p>{}</p></div>"#, line(0), line(1));
-        if self.event.users == Users::Jwt {
-            html += &format!("<noscript><p>{}</p></noscript>", self.word("noscript"));
-        }
+        let without_script = match self.event.users {
+            Users::Jwt => Some(self.word("noscript")),
+            Users::Body if state == "loading" => self.language.words()["not_configured"][1].as_str(),
+            _ => None,
+        };
+        html.extend(without_script.map(|text| format!("<noscript><p>{text}</p></noscript>")));
         let has_coupon = matches!(state, "won" | "stopped" | "not_yet_valid");
         if let Some(code) = answer["code"].as_str().filter(|_| has_coupon) {
             html += &format!(
@@ -333,7 +346,11 @@ mod tests {
     fn the_page_needs_less_than_30_kb_on_the_wire() {
         let shop = Shop::default();
         let request = HeaderMap::from_iter([(header::ACCEPT_ENCODING, "gzip".parse().unwrap())]);
-        let files = Shop::FILES.iter().filter_map(|name| shop.file(name, &request));
+        let files = crate::shop::FILES
+            .iter()
+            .map(|(name, ..)| *name)
+            .chain(["dibs-words.js"])
+            .filter_map(|name| shop.file(name, &request));
         let all = files.chain([shop.page(&event(&shop, Users::Header), None, &request)]);
         let bytes: u64 = all.map(|response| hyper::body::Body::size_hint(response.body()).lower()).sum();
         assert!(bytes < 30_000, "{bytes} bytes");

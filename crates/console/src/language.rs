@@ -23,6 +23,12 @@ pub enum Language {
 }
 
 impl Language {
+    /// The language of a locale such as `ko-KR`. `None` if the page lacks it.
+    pub fn of_locale(locale: &str) -> Option<Language> {
+        let code = locale.trim().split(['-', '_']).next()?;
+        [Language::Ko, Language::En].into_iter().find(|language| language.code().eq_ignore_ascii_case(code))
+    }
+
     pub(crate) fn code(self) -> &'static str {
         if self == Language::Ko { "ko" } else { "en" }
     }

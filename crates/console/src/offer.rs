@@ -40,20 +40,23 @@ pub struct Offer {
     pub(crate) names: BTreeMap<String, Text>,
     /// Name of the shop.
     pub(crate) shop: Option<Text>,
-    /// Where customers sign in.
+    /// The shop's site.
     #[schemars(length(max = LINK_BYTES), pattern("^https?://.+"))]
     pub(crate) link: Option<String>,
+    /// Where the shop signs a customer in, and then sends them to the address in its parameter `return_to`.
+    #[schemars(length(max = LINK_BYTES), pattern("^https?://.+"))]
+    pub sign_in_page: Option<String>,
     /// Where customers pay for a reservation.
     #[schemars(length(max = LINK_BYTES), pattern("^https?://.+"))]
     pub(crate) pay: Option<String>,
-    /// The address of this page for customers. A gateway can hide it from the server.
+    /// The address of this page for customers. By default, it follows from `--public-url`.
     #[schemars(length(max = LINK_BYTES), pattern("^https?://.+"))]
-    pub(crate) url: Option<String>,
+    pub url: Option<String>,
     /// Brand colour as `#rrggbb`.
     #[schemars(pattern("^#[0-9a-fA-F]{6}$"))]
     pub(crate) color: Option<String>,
     /// Language of addresses without `?lang=`.
-    pub(crate) language: Option<Language>,
+    pub language: Option<Language>,
     /// An id from `POST /v1/pictures`.
     pub(crate) picture: Option<String>,
     /// An id from `POST /v1/pictures`.
@@ -117,7 +120,12 @@ impl Offer {
                 ));
             }
         }
-        for (field, link) in [("link", &self.link), ("pay", &self.pay), ("url", &self.url)] {
+        for (field, link) in [
+            ("link", &self.link),
+            ("sign_in_page", &self.sign_in_page),
+            ("pay", &self.pay),
+            ("url", &self.url),
+        ] {
             link.as_deref().map_or(Ok(()), check_link).map_err(|why| (field, why))?;
         }
         self.color.as_deref().map(Color::parse).transpose().map_err(|why| ("color", why))?;
@@ -145,6 +153,8 @@ impl Offer {
             steps: lines(self.steps, other.steps),
             shop: self.shop.or(other.shop),
             link: self.link.or(other.link),
+            sign_in_page: self.sign_in_page.or(other.sign_in_page),
+            url: self.url.or(other.url),
             pay: self.pay.or(other.pay),
             color: self.color.or(other.color),
             language: self.language.or(other.language),

@@ -21,6 +21,11 @@ use crate::{
 pub(crate) const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
                                  form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
+/// Name, media type and content of each file in `event/`, apart from the words.
+pub(crate) const FILES: &[(&str, &str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/event_files.rs"));
+/// The stylesheet that gets the colour of the shop.
+pub(crate) const PAGE_STYLE: &str = "dibs-page.css";
+
 /// Largest logo in bytes.
 const LOGO_BYTES: usize = 20_000;
 
@@ -36,6 +41,7 @@ const IMMUTABLE: &str = "public, max-age=31536000, immutable";
 struct Settings {
     name: Option<Text>,
     link: Option<String>,
+    sign_in_page: Option<String>,
     /// An image, relative to the file with the settings.
     logo: Option<String>,
     color: Option<String>,
@@ -67,6 +73,8 @@ struct File {
 pub struct Shop {
     settings: Settings,
     files: Vec<File>,
+    /// The address at which customers reach the server, without a last slash.
+    public_url: Option<String>,
     /// Changes with any file.
     version: String,
 }
@@ -85,20 +93,53 @@ impl Shop {
     pub fn parse(text: &str, folder: &Path) -> Result<Shop, String> {
         let settings: Settings = toml::from_str(text).map_err(|error| error.to_string())?;
         let pays = settings.campaign.values().filter_map(|texts| texts.pay.as_ref());
-        settings.link.iter().chain(pays).try_for_each(|link| check_link(link))?;
+        settings
+            .link
+            .iter()
+            .chain(&settings.sign_in_page)
+            .chain(pays)
+            .try_for_each(|link| check_link(link))?;
         settings.color.as_deref().map(Color::parse).transpose()?;
         let logo = settings.logo.as_ref().map(|name| read_logo(&folder.join(name))).transpose()?;
         Ok(Shop::new(settings, logo))
     }
 
+    /// Gives each page an address below this one.
+    ///
+    /// # Errors
+    /// Says how to write the address.
+    pub fn at(self, url: &str) -> Result<Shop, String> {
+        check_link(url)?;
+        if url.contains(['?', '#', ' ']) || url.contains("/e/") {
+            return Err(format!(
+                "{url:?} must be the address before /e/, such as https://events.example.com"
+            ));
+        }
+        Ok(Shop { public_url: Some(url.trim_end_matches('/').into()), ..self })
+    }
+
     /// The offer of a campaign: the JSON that the log has for it, and for the rest the file.
     pub fn offer(&self, campaign: &str, stored: Option<&[u8]>) -> Offer {
-        let Settings { name, link, color, language, .. } = &self.settings;
+        let Settings { name, link, sign_in_page, color, language, .. } = &self.settings;
         let Texts { title, benefit, conditions, steps, pay } =
             self.settings.campaign.get(campaign).cloned().unwrap_or_default();
         let (shop, link, color, language) = (name.clone(), link.clone(), color.clone(), *language);
-        let of_file =
-            Offer { title, benefit, conditions, steps, pay, shop, link, color, language, ..Offer::default() };
+        let (sign_in_page, url) =
+            (sign_in_page.clone(), self.public_url.as_ref().map(|root| format!("{root}/e/{campaign}")));
+        let of_file = Offer {
+            title,
+            benefit,
+            conditions,
+            steps,
+            pay,
+            shop,
+            link,
+            sign_in_page,
+            url,
+            color,
+            language,
+            ..Offer::default()
+        };
         stored.and_then(|json| serde_json::from_slice::<Offer>(json).ok()).unwrap_or_default().or(of_file)
     }
 
@@ -109,19 +150,18 @@ impl Shop {
 
     fn new(settings: Settings, logo: Option<(&'static str, Vec<u8>)>) -> Shop {
         let color = settings.color.as_deref().and_then(|color| Color::parse(color).ok());
-        let page_style = color.map(Color::style).unwrap_or_default() + include_str!("../event/dibs-page.css");
-        let mut files = vec![
-            ("dibs.js", SCRIPT, compact(include_str!("../event/dibs.js"))),
-            ("dibs-button.js", SCRIPT, compact(include_str!("../event/dibs-button.js"))),
-            ("dibs-scenes.js", SCRIPT, compact(include_str!("../event/dibs-scenes.js"))),
-            ("dibs-words.js", SCRIPT, format!("export default {}", *WORDS).into()),
-            ("dibs-button.css", STYLE, compact(include_str!("../event/dibs-button.css"))),
-            ("dibs-page.css", STYLE, compact(&page_style)),
-        ];
+        let color = color.map(Color::style).unwrap_or_default();
+        let read = |&(name, media, content): &(&'static str, &'static str, &[u8])| {
+            let own_style = if name == PAGE_STYLE { &*color } else { "" };
+            (name, media, compact(&format!("{own_style}{}", String::from_utf8_lossy(content))))
+        };
+        let mut files = Vec::from_iter(FILES.iter().map(read));
+        files.push(("dibs-words.js", SCRIPT, format!("export default {}", *WORDS).into()));
         files.extend(logo.map(|(media, content)| ("dibs-logo", media, content.into())));
         let version = hash(files.iter().map(|(_, _, content)| &**content));
+        let names = Vec::from_iter(files.iter().map(|(name, ..)| *name));
         let with_versions = |media: &str, content: &Bytes| match std::str::from_utf8(content) {
-            Ok(text) if media == SCRIPT => Self::FILES
+            Ok(text) if media == SCRIPT => names
                 .iter()
                 .fold(text.to_owned(), |text, name| text.replace(name, &with_version(name, &version)))
                 .into(),
@@ -134,7 +174,7 @@ impl Shop {
             versioned: Content::new(with_versions(media, &content)),
             content: Content::new(content),
         };
-        Shop { settings, files: files.into_iter().map(file).collect(), version }
+        Shop { settings, files: files.into_iter().map(file).collect(), public_url: None, version }
     }
 
     /// The name that the page uses for a file. Browsers and CDNs keep this file, because its content never changes.
@@ -142,16 +182,10 @@ impl Shop {
         with_version(file, &self.version)
     }
 
-    /// Names of the files that [`Shop::file`] can send.
-    pub const FILES: [&str; 7] = [
-        "dibs.js",
-        "dibs-button.js",
-        "dibs-scenes.js",
-        "dibs-words.js",
-        "dibs-button.css",
-        "dibs-page.css",
-        "dibs-logo",
-    ];
+    /// Names of the scripts.
+    pub(crate) fn scripts(&self) -> impl Iterator<Item = &'static str> {
+        self.files.iter().filter(|file| file.media == SCRIPT).map(|file| file.name)
+    }
 
     /// Answers a request for a file of the page, with or without a version in its name. `None` if there is no such file.
     pub fn file(&self, name: &str, request: &HeaderMap) -> Option<Response<Full<Bytes>>> {
@@ -271,7 +305,7 @@ mod tests {
         for file in fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/event")).unwrap() {
             let name = file.unwrap().file_name().into_string().unwrap();
             let name = name.replace(".json", ".js").replace(".d.ts", ".js");
-            assert!(Shop::FILES.contains(&&*name) && shop.file(&name, &HeaderMap::new()).is_some(), "{name}");
+            assert!(shop.file(&name, &HeaderMap::new()).is_some(), "{name}");
         }
     }
 }

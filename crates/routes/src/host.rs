@@ -46,6 +46,8 @@ pub struct Host {
     pub erasures: Arc<ErasureQueue>,
     /// `None` if operators draw.
     pub ask_beacon: Option<AskBeacon>,
+    /// Tells why an address does not give a page with a text.
+    pub follow_link: fn(String, String) -> BoxFuture<'static, Result<(), String>>,
     /// The protections that an earlier start had, and that nobody has given up.
     pub lost_protections: Box<dyn Fn() -> Vec<String> + Send + Sync>,
     /// The file that an operator deletes to give them up.

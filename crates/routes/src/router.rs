@@ -61,7 +61,7 @@ pub fn router(app: &Arc<Office>, port: Port) -> Router {
     }
     let console_paths: &[&str] = match port {
         Port::Main => &["/console", "/console/", "/console/{*file}"],
-        // The event page has the same icon.
+        // Event pages of earlier releases load it, and caches may still have them.
         Port::Public => &["/console/icon.svg"],
     };
     for path in console_paths {
@@ -197,6 +197,7 @@ mod tests {
             saga_names: Vec::new(),
             erasures: Arc::default(),
             ask_beacon: None,
+            follow_link: |_, _| unreachable!(),
             lost_protections: Box::new(Vec::new),
             lost_protections_file: String::new(),
             test_clock: None,

@@ -13,6 +13,7 @@ pub(crate) mod erasures;
 mod gauges;
 pub(crate) mod journal;
 pub(crate) mod ledger;
+pub(crate) mod links;
 pub(crate) mod live;
 pub(crate) mod ops;
 mod outline;

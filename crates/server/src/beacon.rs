@@ -22,6 +22,7 @@ use tokio::{
 
 /// Who draws. The log records it like the name of an API key.
 const ACTOR: &str = "beacon";
+const THREAD: &str = "dibs-beacon";
 /// Time between two looks for due draws.
 const INTERVAL: Duration = Duration::from_millis(200);
 /// Delay after the first failure. A beacon needs a moment to publish a round. Each further failure doubles it.
@@ -96,7 +97,7 @@ async fn draw(
     round: u64,
 ) -> anyhow::Result<()> {
     let (client, spec) = (client.clone(), spec.clone());
-    let command = in_thread(move || fetch(&client, &spec, round)).await?;
+    let command = in_thread(THREAD, move || fetch(&client, &spec, round)).await?;
     let verdict = flow.partition(id.as_str()).command(id.as_str(), &command, ACTOR).await?.verdict;
     ensure!(verdict == Verdict::Done, "the log answers {}", verdict.name());
     Ok(())
@@ -110,16 +111,17 @@ pub(crate) fn asker(client: Client) -> AskBeacon {
             let Latest { round, signature } = get(&client, "latest")?;
             verify(&client, spec.beacon(), round, &signature).map(drop)
         };
-        Box::pin(async move { in_thread(ask).await.map_err(|error| format!("{error:#}")) })
+        Box::pin(async move { in_thread(THREAD, ask).await.map_err(|error| format!("{error:#}")) })
     })
 }
 
 /// Does not use tokio's pool, for which a stopping server would wait.
-async fn in_thread<T: Send + 'static>(
+pub(crate) async fn in_thread<T: Send + 'static>(
+    name: &str,
     call: impl FnOnce() -> anyhow::Result<T> + Send + 'static,
 ) -> anyhow::Result<T> {
     let (send, result) = oneshot::channel();
-    std::thread::Builder::new().name("dibs-beacon".into()).spawn(move || drop(send.send(call())))?;
+    std::thread::Builder::new().name(name.into()).spawn(move || drop(send.send(call())))?;
     result.await?
 }
 

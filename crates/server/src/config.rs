@@ -217,7 +217,7 @@ impl ServerConfig {
         let gate = cluster::gate(&settings)?;
         let sagas = settings.sagas.as_deref().map(read_sagas).transpose()?.unwrap_or_default();
         Ok(ServerConfig {
-            shop: settings.event_page.as_deref().map(read_shop).transpose()?.unwrap_or_default(),
+            shop: shop(&settings)?,
             beacon: settings.beacon.as_deref().map(beacon::client).transpose()?,
             coupon_table,
             coupon_table_file: table_file.map(std::path::absolute).transpose()?,
@@ -327,6 +327,12 @@ pub fn read_sagas(file: &Path) -> anyhow::Result<Vec<Definition>> {
 }
 
 /// Reads and validates the settings of the event page.
+fn shop(settings: &ServerSettings) -> anyhow::Result<Shop> {
+    let shop = settings.event_page.as_deref().map(read_shop).transpose()?.unwrap_or_default();
+    let Some(url) = &settings.public_url else { return Ok(shop) };
+    shop.at(url).map_err(|error| anyhow!("--public-url: {error}"))
+}
+
 fn read_shop(file: &Path) -> anyhow::Result<Shop> {
     let shop = Shop::parse(&text_file::read(file)?, file.parent().unwrap_or(Path::new("")));
     shop.map_err(|error| anyhow!("{} is not valid: {error}", file.display()))

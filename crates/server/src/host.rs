@@ -74,6 +74,7 @@ pub(crate) fn host_functions(
         saga_names: saga_names.to_vec(),
         erasures,
         ask_beacon: config.beacon.clone().map(beacon::asker),
+        follow_link: crate::own_page::follow_link,
         lost_protections: Box::new({
             let folder = config.data.clone();
             move || protections::read_lost(&folder)

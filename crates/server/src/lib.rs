@@ -24,6 +24,7 @@ mod event_topic;
 mod host;
 mod ledger;
 pub mod memory;
+mod own_page;
 mod presses;
 mod protections;
 mod rehearsal;

@@ -60,7 +60,7 @@ struct Protection {
     is_replaced: fn(&str, &Setup<'_>) -> bool,
 }
 
-const PROTECTIONS: [Protection; 18] = [
+const PROTECTIONS: [Protection; 19] = [
     Protection {
         name: "tls",
         effect: "without --tls-cert, keys, tokens and codes travel unencrypted",
@@ -96,6 +96,14 @@ const PROTECTIONS: [Protection; 18] = [
         effect: "without --backend-only, a claim needs no API key",
         read: |setup| line_if(setup.settings.backend_only),
         is_replaced: never,
+    },
+    Protection {
+        name: "links_only",
+        effect: "without --links-only, a claim needs no personal link",
+        read: |setup| line_if(setup.settings.links_only),
+        is_replaced: |_, setup| {
+            has_jwts(setup) || setup.settings.user_header.is_some() || setup.settings.backend_only
+        },
     },
     Protection {
         name: "jwt_require",
@@ -311,13 +319,14 @@ mod tests {
     use super::*;
 
     /// For each protection: settings that have it, settings that lose it, and other settings that keep it.
-    const CASES: [(&str, &str, &str, &str); 18] = [
+    const CASES: [(&str, &str, &str, &str); 19] = [
         ("tls", "tls_cert = 'a.pem'", "", "tls_cert = 'b.pem'"),
         ("admin_key", "admin_key = 'SECRET-1'", "", "admin_key = 'SECRET-2'"),
         ("public_listen", "public_listen = '[::1]:1'", "", "public_listen = '[::1]:2'"),
         ("jwt", "jwt_key = 'https://SECRET@keys'", "user_header = 'x'", "jwt_hmac_secret_file = 'a'"),
         ("user_header", "user_header = 'X-User'", "user_header = 'X-Id'", "jwt_key = 'a'"),
         ("backend_only", "backend_only = true", "", "backend_only = true\njwt_key = 'a'"),
+        ("links_only", "links_only = true", "", "jwt_key = 'a'"),
         (
             "jwt_require",
             "jwt_require = ['a=1,a=2', 'b=1']",

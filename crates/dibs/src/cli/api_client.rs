@@ -117,6 +117,12 @@ impl ApiClient {
         }
     }
 
+    /// The address of the server, with its scheme and without a last slash.
+    pub(crate) fn root(&self) -> String {
+        let scheme = if self.url.contains("://") { "" } else { "http://" };
+        format!("{scheme}{}", self.url.trim_end_matches('/'))
+    }
+
     /// Adds the API key to `headers`, lets `send` make the request, and reads the response.
     fn call(
         &self,
@@ -124,9 +130,7 @@ impl ApiClient {
         headers: Headers<'_>,
         send: impl FnOnce(&Client, Headers<'_>) -> Result<Response, CallError>,
     ) -> anyhow::Result<ApiResponse> {
-        let scheme = if self.url.contains("://") { "" } else { "http://" };
-        let url = format!("{scheme}{}", self.url.trim_end_matches('/'));
-        let client = Client::new(&url, Options { timeout, ..Options::default() })?;
+        let client = Client::new(&self.root(), Options { timeout, ..Options::default() })?;
         let login = self.admin_key.as_ref().map(|key| format!("Bearer {key}"));
         let mut headers = [headers, &[("prefer", "handling=strict")]].concat();
         headers.extend(login.as_deref().map(|login| ("authorization", login)));

@@ -5,6 +5,7 @@ mod brakes;
 mod codes;
 mod daily;
 pub(super) mod draw_audit;
+mod links;
 mod plan;
 mod settings;
 
@@ -110,6 +111,8 @@ pub(crate) enum CampaignCommand {
     },
     #[command(flatten)]
     Brake(brakes::BrakeCommand),
+    #[command(flatten)]
+    Link(links::LinkCommand),
     /// List the changes to a campaign, with the time and the API key of each
     Changes {
         /// ID of the campaign
@@ -226,6 +229,7 @@ pub(crate) fn run_campaign(command: &CampaignCommand, api: &ApiClient) -> anyhow
             post_action(id, "close")?
         }
         CampaignCommand::Brake(command) => return brakes::run(command, api),
+        CampaignCommand::Link(command) => return links::run(command, api),
         CampaignCommand::Changes { id } => {
             let path = format!("/v1/campaigns/{}/changes", encode_segment(id));
             let answer = api.get(&path)?.read::<CampaignChanges>()?;

@@ -33,6 +33,7 @@ mod http;
 mod https;
 mod invalid_requests;
 mod limits;
+mod links;
 mod lists;
 mod login;
 mod logs;

@@ -77,6 +77,7 @@ fn every_documented_response_occurs() {
     event_page::check_status(&coverage);
     take_over::check_standby(&coverage);
     test_clock::check_answers(&coverage);
+    crate::links::check_answers(&coverage);
     writes::try_every_route(&coverage);
     call_with_too_many_streams(&coverage);
     call_with_invalid_paths(&coverage);
@@ -628,9 +629,10 @@ fn call_with_invalid_requests(api: &Api<'_>) {
     let admin = [("authorization", &*format!("Bearer {ADMIN_KEY}"))];
     for (method, path) in writes::with_body() {
         let kib = match path.rsplit('/').next().unwrap() {
-            "codes" | "remove" | "code-files" => 64 * 1024,
+            "codes" | "remove" | "code-files" | "sheet" => 64 * 1024,
             "campaigns" | "change" | "apply" => 1024,
             "pictures" => 512,
+            "links" | "withdraw" => 256,
             _ => 64,
         };
         api.call(method.as_str(), &path, &admin, &vec![b' '; kib * 1024 + 1])

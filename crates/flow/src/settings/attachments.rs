@@ -1,4 +1,4 @@
-//! What staff attach to campaigns and coupons: pages, pictures, and the reasons for cancellations. No verdict depends on them, and none
+//! What staff attach to campaigns and coupons: pages, pictures, withdrawn links, and the reasons for cancellations. No verdict depends on them, and none
 //! of them may have personal data, because an erasure does not change this topic.
 
 use std::{borrow::Cow, collections::HashMap, sync::Arc};
@@ -20,6 +20,7 @@ use crate::{
 const PAGE: &str = "page/";
 const PICTURE: &str = "picture/";
 const CANCELLATION: &str = "cancellation/";
+const LINK: &str = "link/";
 
 /// Why staff have cancelled a coupon.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,6 +39,8 @@ pub(super) struct Attachments {
     pictures: HashMap<Box<str>, Offset>,
     /// By campaign and rank, as in the key of the record.
     cancellations: HashMap<Box<str>, Cancellation>,
+    /// How often the personal links with a mark were withdrawn.
+    withdrawals: HashMap<Box<str>, u32>,
 }
 
 impl Attachments {
@@ -50,6 +53,10 @@ impl Attachments {
             }
         } else if let Some(id) = key.strip_prefix(PICTURE) {
             self.pictures.insert(id.into(), record.offset);
+        } else if let (Some(mark), Ok(count)) = (key.strip_prefix(LINK), serde_json::from_slice::<u32>(value))
+        {
+            let known = self.withdrawals.entry(mark.into()).or_default();
+            *known = count.max(*known);
         } else if let (Some(coupon), Ok(read)) =
             (key.strip_prefix(CANCELLATION), serde_json::from_slice(value))
         {
@@ -65,7 +72,7 @@ impl Settings {
         if key.starts_with(journal::PREFIX.as_bytes()) {
             return journal::typed_text(value).map(Cow::Owned);
         }
-        (![PICTURE, CANCELLATION].iter().any(|prefix| key.starts_with(prefix.as_bytes())))
+        (![PICTURE, CANCELLATION, LINK].iter().any(|prefix| key.starts_with(prefix.as_bytes())))
             .then_some(value.into())
     }
 
@@ -95,6 +102,27 @@ impl Settings {
     /// Whether the log has this picture.
     pub fn has_picture(&self, id: &str) -> bool {
         self.current().attachments.pictures.contains_key(id)
+    }
+
+    /// Number of pictures in the log.
+    pub fn picture_count(&self) -> usize {
+        self.current().attachments.pictures.len()
+    }
+
+    /// How often the personal links with this mark were withdrawn.
+    pub fn link_withdrawals(&self, mark: &str) -> u32 {
+        self.current().attachments.withdrawals.get(mark).copied().unwrap_or(0)
+    }
+
+    /// Withdraws the personal links with these marks. A mark must not show its user.
+    pub fn withdraw_links(&self, marks: &[String]) -> Result<(), String> {
+        let _change = self.change.lock().expect("no panic while locked");
+        let mut records = BatchBuilder::new();
+        for mark in marks {
+            let count = (self.link_withdrawals(mark) + 1).to_string();
+            records.push(Some(format!("{LINK}{mark}").as_bytes()), Some(count.as_bytes()));
+        }
+        self.append(records)
     }
 
     /// Reads a picture from the disk.

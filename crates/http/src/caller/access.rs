@@ -9,9 +9,11 @@ use axum::{
 use dibs_api::campaigns::Users;
 use dibs_flow::Spelling;
 use dibs_keys::{Role, TokenHash};
+use dibs_presses::{PressAnswer, now_us};
 use hyper::{HeaderMap, http::request::Parts};
 
 use super::{
+    link::{self, Link},
     own_page::is_from_own_page,
     user::{UserSource, bearer, user_in_header},
     wall_pass::has_wall_pass,
@@ -58,8 +60,10 @@ pub struct Caller {
     pub key: Box<str>,
     /// Role of the API key. `None` without a key. While no key is configured, everybody is an admin.
     role: Option<Role>,
-    /// User that a header or a JWT names.
+    /// User that a header, a JWT or a personal link names.
     user: Option<String>,
+    /// The campaign of a personal link.
+    only_campaign: Option<String>,
 }
 
 impl Caller {
@@ -70,10 +74,29 @@ impl Caller {
 
     /// The id that [`Caller::user`] has in a campaign.
     pub(crate) fn user_in(&self, app: &App, campaign: &str, named: &str) -> Result<String, Problem> {
+        self.check_campaign(campaign)?;
         match &self.user {
             Some(user) => app.proven_user(campaign, user).map(str::to_owned),
             None => app.named_user(campaign, named).map(Cow::into_owned),
         }
+    }
+
+    /// Whether the caller may see what the user has in this campaign. A personal link opens only its own.
+    pub fn may_enter(&self, campaign: &str) -> bool {
+        self.only_campaign.as_deref().is_none_or(|own| own == campaign)
+    }
+
+    pub(crate) fn check_campaign(&self, campaign: &str) -> Result<(), Problem> {
+        if self.may_enter(campaign) {
+            Ok(())
+        } else {
+            Err(Problem::unauthorized("this link is for another event"))
+        }
+    }
+
+    /// Whether a JWT names the user, if this server takes JWTs.
+    pub(crate) fn has_login(&self) -> bool {
+        self.user.is_some() && self.only_campaign.is_none()
     }
 
     /// How [`Caller::user`] is looked up in several campaigns.
@@ -113,6 +136,23 @@ impl Caller {
 }
 
 impl App {
+    /// Like [`App::admit`], for a route of a campaign. Records a customer whose token was valid once, so that support can tell why.
+    pub(crate) async fn admit_to(
+        &self,
+        campaign: &str,
+        access: Access,
+        headers: &HeaderMap,
+    ) -> Result<Caller, Problem> {
+        self.admit(access, headers).await.inspect_err(|problem| {
+            if let (Some((why, user)), Some(presses)) = (problem.refused_user.as_deref(), &self.presses)
+                && self.flow.partition(campaign).state().campaign(campaign).is_some()
+            {
+                let answer = PressAnswer { verdict: why.name(), ..PressAnswer::default() };
+                presses.recorder.record(campaign, (user, None), now_us(), answer);
+            }
+        })
+    }
+
     /// Admits a request to a route, or returns the reason for the refusal.
     pub async fn admit(&self, access: Access, headers: &HeaderMap) -> Result<Caller, Problem> {
         if matches!(access, Access::Always) {
@@ -142,6 +182,13 @@ impl App {
                 let caller = self.key_holder(headers).ok_or_else(Problem::key_required)?;
                 caller.must_be(permitted)
             }
+            Access::User(_) | Access::Customer(_)
+                if !self.is_backend_only
+                    && let Some(token) = link::in_request(headers) =>
+            {
+                let Link { campaign, user } = self.verify_link(token)?;
+                Ok(Caller { user: Some(user), only_campaign: Some(campaign), ..Caller::default() })
+            }
             Access::User(permitted) => {
                 match self.key_holder(headers).filter(|_| !self.is_staff_as_customer(headers)) {
                     Some(caller) => {
@@ -151,9 +198,9 @@ impl App {
                     None => {
                         let role = if self.has_keys() { None } else { Some(Role::Admin) };
                         Ok(Caller {
-                            key: Box::default(),
                             role,
                             user: self.user_without_key(permitted, headers).await?,
+                            ..Caller::default()
                         })
                     }
                 }
@@ -210,10 +257,10 @@ impl App {
     fn key_holder(&self, headers: &HeaderMap) -> Option<Caller> {
         let hash = TokenHash::of(&token(headers)?);
         if self.admin_key() == Some(hash) {
-            return Some(Caller { key: ADMIN_KEY.into(), role: Some(Role::Admin), user: None });
+            return Some(Caller { key: ADMIN_KEY.into(), role: Some(Role::Admin), ..Caller::default() });
         }
         let key = self.flow.settings().key_of(hash)?;
-        Some(Caller { key: key.name.as_str().into(), role: Some(key.role), user: None })
+        Some(Caller { key: key.name.as_str().into(), role: Some(key.role), ..Caller::default() })
     }
 }
 
@@ -286,7 +333,8 @@ fn has_pass(app: &App, request: &Request) -> bool {
 /// Admits or refuses a request to a route. The request is borrowed mutably, because its body cannot be shared between threads.
 pub async fn authorize(app: &App, access: Access, request: &mut Request) -> Result<Caller, Problem> {
     let access = if has_pass(app, request) { Access::Anyone } else { access };
-    let caller = app.admit(access, request.headers()).await?;
+    let campaign = campaign_of(request.uri().path()).unwrap_or_default();
+    let caller = app.admit_to(campaign, access, request.headers()).await?;
     if !matches!(access, Access::Always) {
         // Another node may have answered a command that this one has not decided yet.
         app.flow.catch_up(campaign_of(request.uri().path())).await?;

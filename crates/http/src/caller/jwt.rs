@@ -26,6 +26,7 @@ use std::{
 
 use anyhow::Context;
 use dibs_model::UserId;
+use dibs_presses::TokenRefusal;
 use futures_util::future::BoxFuture;
 use jsonwebtoken::Validation;
 use metrics::{Counter, counter};
@@ -378,7 +379,7 @@ impl Verifier {
         };
         let user = user
             .inspect_err(|refusal| self.outcomes.note_refused(token, *refusal))
-            .map_err(Refusal::report)?;
+            .map_err(|refusal| self.explain(token, refusal))?;
         if let Err(error) = UserId::check(&user) {
             Reason::User.count_by(1);
             self.outcomes.note_refused(token, Reason::User.because("the JWT's user is not a valid user id"));
@@ -391,9 +392,24 @@ impl Verifier {
         Ok(user)
     }
 
+    /// An expired token has a valid signature, so support may be told whose it was.
+    fn explain(&self, token: &str, refusal: Refusal) -> Problem {
+        let (problem, trusted) = (refusal.report(), self.trusted());
+        let named = || token::user_in_claim(token, trusted.user_claim.as_deref().unwrap_or("sub"));
+        let user = (refusal.reason == Reason::Expired).then(|| self.as_login(&trusted, token, named()?));
+        match user.and_then(Result::ok).filter(|user| UserId::check(user).is_ok()) {
+            Some(user) => Problem::refused_token(TokenRefusal::Expired, &user, refusal.detail),
+            None => problem,
+        }
+    }
+
     fn verify(&self, token: &str) -> Result<String, Refusal> {
         let trusted = self.trusted();
-        let user = trusted.subject(token, |audience| self.judge_audience(audience))?;
+        self.as_login(&trusted, token, trusted.subject(token, |audience| self.judge_audience(audience))?)
+    }
+
+    /// The id of the user that a verified token names, if the token is a login.
+    fn as_login(&self, trusted: &Trusted, token: &str, user: String) -> Result<String, Refusal> {
         if trusted.login.is_plain() {
             return Ok(user);
         }

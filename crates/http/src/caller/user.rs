@@ -18,6 +18,8 @@ pub enum UserSource {
     Header(header::HeaderName),
     /// A claim of a JWT in `Authorization: Bearer`.
     Jwt(Arc<Verifier>),
+    /// A personal link, and nothing else.
+    Link,
     /// A cookie that the event page gives to each browser, so that it works without a shop. Requests without it name the user in
     /// the body. For trials only, because everybody can change a cookie.
     Demo,
@@ -30,6 +32,9 @@ impl UserSource {
             UserSource::Body => Ok(None),
             UserSource::Header(name) => user_in_header(name, headers).map(Some),
             UserSource::Jwt(verifier) => verifier.user(bearer(headers)).await.map(Some),
+            UserSource::Link => {
+                Err(Problem::unauthorized("send the token of a personal link as Authorization: Bearer TOKEN"))
+            }
             UserSource::Demo => {
                 let user = cookie::demo_user(headers);
                 user.map_or(Ok(()), UserId::check).map_err(Problem::invalid)?;
@@ -65,8 +70,13 @@ impl App {
             UserSource::Body => Users::Body,
             // A form can send the cookie of a demo, too.
             UserSource::Header(_) | UserSource::Demo => Users::Header,
-            UserSource::Jwt(_) => Users::Jwt,
+            UserSource::Jwt(_) | UserSource::Link => Users::Jwt,
         }
+    }
+
+    /// Whether only an API key can claim, confirm and cancel.
+    pub fn is_backend_only(&self) -> bool {
+        self.is_backend_only
     }
 
     /// Validates a user id that a body, a path or a query names. Returns the id of this user in a campaign.

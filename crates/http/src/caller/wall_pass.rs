@@ -36,7 +36,7 @@ pub(crate) fn has_wall_pass<B>(secret: &Secret, request: &Request<B>) -> bool {
     let given = request.headers().get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
     let given = given.and_then(|value| BASE64URL_NOPAD.decode(value.strip_prefix("Wall ")?.as_bytes()).ok());
     let path = request.uri().path().strip_prefix("/v1/campaigns/").and_then(|path| path.split_once('/'));
-    let (Some((campaign, "live" | "opening")), Some((end, signature))) =
+    let (Some((campaign, "live" | "opening" | "page")), Some((end, signature))) =
         (path, given.as_deref().and_then(|pass| pass.split_first_chunk()))
     else {
         return false;

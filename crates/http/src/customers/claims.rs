@@ -172,6 +172,7 @@ impl<'a> ClaimRequest<'a> {
         body: &'a [u8],
     ) -> Result<ClaimRequest<'a>, Problem> {
         CampaignId::check(id).map_err(Problem::invalid)?;
+        caller.check_campaign(id)?;
         let (ClaimBody { user, choice, quantity, facts }, ignored) =
             ClaimBody::read(uri, headers, body, caller.proven_user().is_some())?;
         let user = match (caller.proven_user(), user) {
@@ -238,7 +239,7 @@ pub(crate) async fn claim(
     });
     let outcome = claimed.await?;
     if let (Some(presses), Some(arrived)) = (&app.presses, arrived) {
-        presses.record(partition, (id, &user), arrived, &outcome, has_rounds);
+        presses.record(partition, (id, claim), arrived, &outcome, has_rounds);
     }
     let answer = match outcome {
         ClaimOutcome::Refused(verdict) => {

@@ -3,6 +3,7 @@
 use dibs_api::{
     Time,
     campaigns::{CampaignStatus, DrawState, Users},
+    settings::json_of,
 };
 use std::sync::Arc;
 
@@ -17,7 +18,7 @@ use data_encoding::HEXLOWER;
 use dibs_console::{Event, Language, PICTURE_FILE, Shop, cookie};
 use dibs_decide::{Campaign, Phase};
 use dibs_flow::now;
-use dibs_model::Timestamp;
+use dibs_model::{Setting, Timestamp};
 use hyper::{
     Method, StatusCode,
     header::{self, HeaderValue},
@@ -84,7 +85,7 @@ fn status_of(campaign: &Campaign, now: Timestamp, users: Users) -> CampaignStatu
             DrawState::Drawn if number > campaign.draw_number() => DrawState::Open,
             draw => draw,
         }),
-        draw_until: spec.draw_end(number).filter(|end| now < *end).map(Time),
+        draw_until: campaign.draw_end_of(number).filter(|end| now < *end).map(Time),
         draw_verification: None,
         last_win_at: last_win_at(campaign).filter(|_| phase == Phase::SoldOut),
     }
@@ -108,17 +109,28 @@ pub async fn file(
 
 /// The query of the page.
 #[derive(Deserialize)]
-pub struct Options {
-    lang: Option<Language>,
+#[serde(transparent)]
+pub struct Options(Vec<(String, String)>);
+
+impl Options {
+    /// Shops add their own locale, perhaps twice. One that the page lacks gives its default.
+    fn language(&self) -> Option<Language> {
+        self.0
+            .iter()
+            .rev()
+            .filter(|(name, _)| name == "lang")
+            .find_map(|(_, locale)| Language::of_locale(locale))
+    }
 }
 
 /// `GET /e/{id}`
 pub async fn show(
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
-    Query(Options { lang }): Query<Options>,
+    Query(options): Query<Options>,
     headers: HeaderMap,
 ) -> Response {
+    let lang = options.language();
     with_event(&app, &id, lang, |event| {
         let mut page = app.shop.page(event, lang, &headers).map(Body::new);
         if matches!(app.users, UserSource::Demo) && cookie::demo_user(&headers).is_none() {
@@ -143,9 +155,10 @@ pub async fn press(
     Extension(bell): Extension<Arc<Bell>>,
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
-    Query(Options { lang }): Query<Options>,
+    Query(options): Query<Options>,
     headers: HeaderMap,
 ) -> Response {
+    let lang = options.language();
     let show = |state: &str, answer: &Value| {
         with_event(&app, &id, lang, |event| app.shop.answer(event, lang, state, answer).map(Body::new))
     };
@@ -155,7 +168,7 @@ pub async fn press(
     // Checked here and not by the table of routes, so that people do not get a refusal in JSON.
     let reply = async {
         let mut arrival = bell.take_place();
-        let caller = arrival.through(app.admit(port.restrict(claims::ACCESS), &headers)).await?;
+        let caller = arrival.through(app.admit_to(&id, port.restrict(claims::ACCESS), &headers)).await?;
         claim(&app, arrival, ClaimRequest::read(&app, &id, &caller, (&Uri::default(), &headers), b"{}")?)
             .await
     };
@@ -236,7 +249,9 @@ fn rules(campaign: &Campaign) -> Value {
         "valid_until": time(spec.validity.until), "valid_days": spec.validity.days, "valid_for_round": spec.valid_for_round,
         "claim_again_after_cancel": spec.claim_again_after_cancel, "max_redemptions": spec.max_redemptions,
         "valid_from": time(spec.valid_from), "valid_zone": spec.valid_zone.as_ref().map(dibs_model::Zone::name),
-        "hold_until": time(spec.hold_until),
+        "hold_until": time(spec.hold_until), "unused_coupons": json_of(Setting::UnusedCoupons, spec.values()[&Setting::UnusedCoupons].clone()),
+        "service_confirms": spec.service_confirms, "service_cancels": spec.service_cancels, "cancel_until": time(spec.cancel_until),
+        "waitlist": spec.waitlist,
     })
 }
 

@@ -56,7 +56,7 @@ impl WishSource<'_> {
                     "a customer cannot send facts. They come from the token, or with a key of the role service",
                 ));
             }
-            if matches!(app.users, UserSource::Jwt(_)) && self.caller.proven_user().is_some() {
+            if matches!(app.users, UserSource::Jwt(_)) && self.caller.has_login() {
                 asked.facts = bearer(self.headers).and_then(jwt::claims_of);
             }
         }

@@ -95,7 +95,8 @@ impl Connection {
     async fn claim(&self, mut arrival: Arrival, request: &Request<Bytes>) -> Result<Reply, Problem> {
         let Site { app, port, .. } = &*self.site;
         let id = claim_path(request).expect("the caller checked the path");
-        let caller = arrival.through(app.admit(port.restrict(claims::ACCESS), request.headers())).await?;
+        let caller =
+            arrival.through(app.admit_to(id, port.restrict(claims::ACCESS), request.headers())).await?;
         let claim = ClaimRequest::read(app, id, &caller, (request.uri(), request.headers()), request.body())?;
         claims::claim(app, arrival, claim).await
     }

@@ -135,7 +135,7 @@ async fn claim(connection: &Connection, request: Request<Incoming>) -> Result<Re
     let (app, (parts, body)) = (&site.app, request.into_parts());
     let head = Request::from_parts(parts, ());
     let id = claim_path(&head).expect("the caller checked the path");
-    let caller = app.admit(site.port.restrict(claims::ACCESS), head.headers()).await?;
+    let caller = app.admit_to(id, site.port.restrict(claims::ACCESS), head.headers()).await?;
     let mut body = pin!(Limited::new(body, BODY_BYTES).collect());
     // Most bodies are there already, and need no timer.
     let body = match poll_fn(|cx| Poll::Ready(body.as_mut().poll(cx))).await {

@@ -7,6 +7,7 @@ use bytes::Bytes;
 pub use dibs_api::problem::ProblemType;
 use dibs_flow::CommandError;
 use dibs_model::Verdict;
+use dibs_presses::TokenRefusal;
 use http_body_util::Full;
 use hyper::{Response, StatusCode, header};
 
@@ -19,12 +20,19 @@ pub struct Problem {
     /// Value of `Retry-After` in seconds, or 0.
     retry_after: u32,
     members: Box<dibs_api::problem::Problem>,
+    /// The user of a token that was valid once. The answer does not have it.
+    pub(crate) refused_user: Option<Box<(TokenRefusal, String)>>,
 }
 
 impl Problem {
     /// A problem without details.
     pub fn new(kind: ProblemType) -> Problem {
-        Problem { kind, retry_after: kind.info().retry_after, members: Box::new(kind.into()) }
+        Problem {
+            kind,
+            retry_after: kind.info().retry_after,
+            members: Box::new(kind.into()),
+            refused_user: None,
+        }
     }
 
     /// Explains the case.
@@ -88,6 +96,13 @@ impl Problem {
     /// The request does not identify its user, or the JWT is not valid.
     pub(crate) fn unauthorized(detail: impl ToString) -> Problem {
         Problem::new(ProblemType::UserUnknown).detail(detail)
+    }
+
+    /// A token of this user was valid once.
+    pub(crate) fn refused_token(why: TokenRefusal, user: &str, detail: &str) -> Problem {
+        let problem =
+            Problem::unauthorized(detail).with(|members| members.refused_token = Some(why.name().into()));
+        Problem { refused_user: Some(Box::new((why, user.into()))), ..problem }
     }
 
     /// No API key, or one that is unknown, revoked or expired.

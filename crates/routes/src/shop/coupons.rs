@@ -150,7 +150,13 @@ pub(crate) async fn of_user(
     let user = caller.spelling(&user);
     let mut wins = Vec::new();
     for partition in app.flow.partitions() {
-        for (campaign, user) in partition.state().campaigns().iter().filter_map(|c| user.load(c)) {
+        for (campaign, user) in partition
+            .state()
+            .campaigns()
+            .iter()
+            .filter(|c| caller.may_enter(c.id().as_str()))
+            .filter_map(|c| user.load(c))
+        {
             let from = wins.len();
             let own = campaign.wins_of(user).map(|win| {
                 let is_listed = win.issued || win.status == Status::Reserved;

@@ -10,7 +10,7 @@ use dibs_api::{
 };
 use dibs_decide::Phase;
 use dibs_flow::{now, rows::largest_row};
-use dibs_http::LoginHealth;
+use dibs_http::{LoginHealth, Shop};
 use dibs_model::{CampaignSpec, CodeSource, Timestamp};
 
 use super::{codes, ledger::Ping, ops::failure, outline};
@@ -86,6 +86,12 @@ enum Finding {
     NoRows,
     /// Only if customers can cancel with their own login, at any time.
     Cancellation,
+    /// Only if customers can confirm a reservation with their own login, and so without paying.
+    Confirmation,
+    /// Only for a page in use: its address for customers, and why that does not give the page.
+    Link(Option<(String, Result<(), String>)>),
+    /// Only if the page needs a JWT, and cannot send customers to get one.
+    SignIn,
     /// Only with JWTs.
     Login(LoginHealth),
     /// Only before a draw: why the beacon would give no seed. `None` if an operator must draw.
@@ -139,6 +145,8 @@ impl Finding {
             Finding::Beacon(ref answer) => !matches!(answer, Some(Err(_))),
             Finding::Issuing { failure, .. } => failure.is_none(),
             Finding::Backup(_) | Finding::Protections { .. } | Finding::NoRows => true,
+            // A server need not be able to reach its own gateway.
+            Finding::Link(_) | Finding::SignIn | Finding::Confirmation => true,
             Finding::Cancellation | Finding::Claimers { .. } | Finding::Events(Events::Off) => true,
             Finding::Disk(Err(_)) | Finding::Database(Err(_)) | Finding::Events(Events::Unknown(_)) => false,
         }
@@ -151,6 +159,9 @@ impl Finding {
             Finding::Certificate { valid_until, .. } => valid_until < now.plus_days(CERTIFICATE_DAYS),
             Finding::Backup(at) => at.is_none_or(|at| at.plus_seconds(BACKUP_SECONDS) < now),
             Finding::Cancellation
+            | Finding::Confirmation
+            | Finding::SignIn
+            | Finding::Link(None | Some((_, Err(_))))
             | Finding::Login(LoginHealth::Untested)
             | Finding::Beacon(None)
             | Finding::NoRows
@@ -173,6 +184,12 @@ impl Finding {
             Finding::NoRows => (CheckName::CouponTable, CheckValue { error: Some(NO_ROWS.into()), ..none }),
             Finding::Cancellation => {
                 (CheckName::Cancellation, CheckValue { is_unlimited: Some(true), ..none })
+            }
+            Finding::Confirmation => (CheckName::Confirmation, none),
+            Finding::SignIn => (CheckName::SignIn, none),
+            Finding::Link(followed) => {
+                let (url, page) = followed.unzip();
+                (CheckName::Link, CheckValue { url, error: page.and_then(Result::err), ..none })
             }
             Finding::Opening { phase, opens_at } => {
                 let state = Some(view::campaign_state(phase));
@@ -243,7 +260,7 @@ pub(crate) async fn show(
     State(app): State<Arc<Office>>,
     Path(id): Path<String>,
 ) -> Result<Json<CampaignChecks>, Problem> {
-    let (phase, opens_at, codes_needed, log_time, largest, is_cancellable, draw) = {
+    let (phase, opens_at, codes_needed, log_time, largest, by_customers, draw) = {
         let state = app.flow.partition(&id).state();
         let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
         let phase = campaign.display_phase_at(now().max(state.now()));
@@ -251,12 +268,10 @@ pub(crate) async fn show(
         let needs_codes = campaign.spec().codes == CodeSource::Imported;
         let codes_needed = needs_codes.then(|| (campaign.id().clone(), campaign.stock()));
         let largest = largest_row(campaign, app.flow.codes(), opens_at.max(now()));
-        let is_cancellable =
-            !campaign.spec().service_cancels && campaign.spec().cancel_until == Timestamp::NEVER;
         let has_rounds = campaign.spec().allotment.rounds().is_some();
         let will_draw = campaign.awaits_draw() || (has_rounds && campaign.spec().draw_seconds > 0);
         let draw = will_draw.then(|| campaign.spec().clone());
-        (phase, opens_at, codes_needed, state.now(), largest, is_cancellable, draw)
+        (phase, opens_at, codes_needed, state.now(), largest, left_to_customers(campaign.spec()), draw)
     };
     let mut findings = vec![Finding::Opening { phase, opens_at }];
     if let Some((id, stock)) = codes_needed {
@@ -280,14 +295,14 @@ pub(crate) async fn show(
     ]);
     let has_no_rows = largest.data.is_none() && app.host.table_needs_data;
     let inspecting = tokio::time::timeout(TABLE_TIMEOUT, (app.host.inspect_table)(largest));
-    let (inspected, beacon) = tokio::join!(inspecting, beacon(&app, draw));
+    let (inspected, beacon, link) = tokio::join!(inspecting, beacon(&app, draw), link(&app, &id));
     let unanswered = |_| Some(Err(format!("no answer within {} s", TABLE_TIMEOUT.as_secs())));
     findings.extend(inspected.unwrap_or_else(unanswered).map(|fit| match fit {
         Ok(()) if has_no_rows => Finding::NoRows,
         fit => Finding::CouponTable(fit),
     }));
-    let has_logins = matches!(app.users, UserSource::Header(_) | UserSource::Jwt(_));
-    findings.extend((is_cancellable && has_logins).then_some(Finding::Cancellation));
+    let has_logins = matches!(app.users, UserSource::Header(_) | UserSource::Jwt(_) | UserSource::Link);
+    findings.extend(by_customers.into_iter().flatten().filter(|_| has_logins).chain(link));
     let backup = (!app.flow.is_in_cluster()).then(|| Finding::Backup((app.host.last_backup)()));
     findings.extend([login(&app), beacon, issuing(&app), backup, protections(&app)].into_iter().flatten());
     let ready = findings.iter().all(Finding::is_ok);
@@ -299,10 +314,36 @@ pub(crate) async fn show(
     }))
 }
 
+/// What customers can do with their own login, although most shops do not want it.
+fn left_to_customers(spec: &CampaignSpec) -> [Option<Finding>; 2] {
+    [
+        (!spec.service_cancels && spec.cancel_until == Timestamp::NEVER).then_some(Finding::Cancellation),
+        (spec.hold_seconds > 0 && !spec.service_confirms).then_some(Finding::Confirmation),
+    ]
+}
+
+/// Follows the link that customers get.
+async fn link(app: &Office, id: &str) -> Vec<Finding> {
+    let offer = app.offer(id);
+    if offer.url.is_none() && app.flow.settings().page(id).1.is_none() {
+        return Vec::new();
+    }
+    let followed = match offer.url {
+        Some(url) => {
+            let page = (app.host.follow_link)(url.clone(), Shop::mark_of_page(id)).await;
+            Some((url, page))
+        }
+        None => None,
+    };
+    let lacks_sign_in = matches!(app.users, UserSource::Jwt(_)) && offer.sign_in_page.is_none();
+    [Finding::Link(followed)].into_iter().chain(lacks_sign_in.then_some(Finding::SignIn)).collect()
+}
+
 fn claimers(app: &Office) -> Finding {
     let proven_by = match app.users {
         UserSource::Header(_) => "gateway",
         UserSource::Jwt(_) => "jwt",
+        UserSource::Link => "link",
         UserSource::Body | UserSource::Demo => "request",
     };
     Finding::Claimers { proven_by }

@@ -16,7 +16,7 @@ use dibs_api::{
 use dibs_decide::CodeNumbers;
 use dibs_flow::{RemoveCodesError, lower_thread_priority};
 use dibs_model::{CampaignId, CampaignSpec, CodeSource, Verdict};
-use dibs_sheets::{CodeFile, CodeFileOptions};
+use dibs_sheets::{CodeFile, CodeFileOptions, Unclear};
 use tokio::sync::oneshot;
 
 use self::reuse::OtherLists;
@@ -62,19 +62,28 @@ fn with_numbers<T>(app: &Office, id: &CampaignId, read: impl FnOnce(&CodeNumbers
     read(state.code_numbers(id.as_str()).unwrap_or(&CodeNumbers::default()))
 }
 
-/// Finds the codes in a body. One file is read at a time, because one can need 256 MB. Claims get the processor first.
 async fn read(app: &Office, query: FileOptions, body: Bytes) -> Result<CodeFile, Problem> {
+    read_file(app, query, body, CodeFile::read).await
+}
+
+/// Reads a body. One file is read at a time, because one can need 256 MB. Claims get the processor first.
+pub(super) async fn read_file<T: Send + 'static>(
+    app: &Office,
+    query: FileOptions,
+    body: Bytes,
+    read: fn(&[u8], &CodeFileOptions) -> Result<T, Unclear>,
+) -> Result<T, Problem> {
     let FileOptions { column, sheet, skip_lines, as_is } = query;
     let skip_lines = skip_lines.map(|lines| lines as usize);
     let turn = app.reading_codes.clone().lock_owned().await;
-    let (answer, read) = oneshot::channel();
+    let (answer, result) = oneshot::channel();
     let reader = thread::Builder::new().name("dibs-file".into()).spawn(move || {
         let _turn = turn;
         lower_thread_priority();
-        drop(answer.send(CodeFile::read(&body, &CodeFileOptions { column, skip_lines, sheet, as_is })));
+        drop(answer.send(read(&body, &CodeFileOptions { column, skip_lines, sheet, as_is })));
     });
     reader.map_err(Problem::unavailable)?;
-    read.await.expect("reading does not panic").map_err(|unclear| {
+    result.await.expect("reading does not panic").map_err(|unclear| {
         // The options are parameters of the query here.
         let detail = [
             ("--as-is", "?as_is=true"),

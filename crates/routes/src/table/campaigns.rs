@@ -2,13 +2,14 @@
 
 use dibs_api::{
     campaigns::{
-        Applied, Campaign, CampaignFilter, CampaignPage, CampaignSearch, CreateCampaign, DrawSeed, OfRound,
-        Overview, Picture, Restock, Resume,
+        Applied, Campaign, CampaignFilter, CampaignPage, CampaignSearch, CreateCampaign, DrawSeed, Lean,
+        OfRound, Overview, Picture, Restock, Resume,
     },
     codes::{CodeFile, CodePage, FileOptions, ImportedCodes, RemovedCodes, Reuse, WhichCodes},
     coupons::CouponPage,
     journal::CampaignChanges,
     keys::WallPass,
+    links::{LinkSheet, Links, MakeLinks, WithdrawLinks, WithdrawnLinks},
     live::{CampaignChecks, Live, Proof, Rehearsal, Rehearse},
     people::{OfUser, Person, PersonSearch, PressesOfUser},
     results::{Results, ResultsBy, WinnerFilter, WinnerPage},
@@ -29,8 +30,8 @@ use crate::{
     route::{Route, RouteKind::Question, read, route, write},
     shop::coupons,
     staff::{
-        self, campaigns, checks, codes, draw, journal, live, overview, pages, people, plans, rehearsal,
-        results, winners,
+        self, campaigns, checks, codes, draw, journal, links, live, overview, pages, people, plans,
+        rehearsal, results, winners,
     },
     wire::problem::ProblemType::{
         AdminKeyRequired, AuditFailed, CampaignConflict, Closed, CodesInUse, CodesMissing, DrawPending,
@@ -43,7 +44,7 @@ use crate::{
 const DEFINITION_BYTES: usize = 1024 * 1024;
 
 pub(super) fn routes() -> impl Iterator<Item = Route> {
-    [definitions(), running(), attachments(), reports()].into_iter().flatten()
+    [definitions(), running(), attachments(), personal_links(), reports()].into_iter().flatten()
 }
 
 fn definitions() -> Vec<Route> {
@@ -66,6 +67,7 @@ fn definitions() -> Vec<Route> {
         read(Anyone, "/v1/campaigns/{id}", campaigns::show)
             .named("campaigns", "showCampaign", "Show a campaign")
             .query::<OfRound>()
+            .query::<Lean>()
             .answers::<Campaign>()
             .revised(),
         write(Key(OPERATE), POST, "/v1/campaigns/{id}/change", plans::change)
@@ -203,6 +205,29 @@ fn attachments() -> Vec<Route> {
     ]
 }
 
+fn personal_links() -> Vec<Route> {
+    vec![
+        write(Key(OPERATE), POST, "/v1/campaigns/{id}/links", links::make)
+            .up_to(links::USERS_BYTES)
+            .named("campaigns", "makeLinks", "Make personal links, with which customers take part without a login")
+            .body::<MakeLinks>()
+            .answers::<Links>()
+            .problems(&[NoEffect]),
+        write(Key(OPERATE), POST, "/v1/campaigns/{id}/links/sheet", links::make_sheet)
+            .named("campaigns", "makeLinkSheet", "Add a personal link to each row of a list of customers")
+            .note("`column` names the user ids. `as_is` also takes hidden rows, and leaves out rows without an id.")
+            .query::<FileOptions>()
+            .file(IMPORT_BYTES, "One user id per line, a CSV file or an Excel workbook, with at most 100,000 customers.")
+            .answers::<LinkSheet>()
+            .problems(&[NoEffect]),
+        write(Key(OPERATE), POST, "/v1/campaigns/{id}/links/withdraw", links::withdraw)
+            .up_to(links::USERS_BYTES)
+            .named("campaigns", "withdrawLinks", "Withdraw personal links. Coupons stay, and a link that is made afterwards is a new one")
+            .body::<WithdrawLinks>()
+            .answers::<WithdrawnLinks>(),
+    ]
+}
+
 fn reports() -> Vec<Route> {
     vec![
         read(Key(READ_USER), "/v1/campaigns/{id}/changes", journal::changes)
@@ -228,6 +253,7 @@ fn reports() -> Vec<Route> {
                 "showLive",
                 "Show a campaign with its answer times, the state of the ledger and the latest proof",
             )
+            .query::<Lean>()
             .answers::<Live>(),
         route(Question, Key(OPERATE), POST, "/v1/campaigns/{id}/proof", live::prove)
             .named("campaigns", "proveCampaign", "Audit the server, and count the coupons of a campaign")

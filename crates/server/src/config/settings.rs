@@ -38,6 +38,11 @@ pub struct ServerSettings {
     #[arg(long, env = "DIBS_PUBLIC_LISTEN", value_name = "ADDR:PORT", help_heading = "Network")]
     pub public_listen: Option<String>,
 
+    /// Address at which customers reach this server, such as `https://events.example.com`. Shared and personal links begin with it
+    /// [default: the url of each page]
+    #[arg(long, env = "DIBS_PUBLIC_URL", value_name = "URL", help_heading = "Network")]
+    pub public_url: Option<String>,
+
     /// Serve HTTPS with the certificate in this PEM file, followed by its chain. Read again when it changes. Beside --public-listen,
     /// a --listen on the loopback address stays HTTP [default: HTTP]
     #[arg(long, env = "DIBS_TLS_CERT", value_name = "FILE", help_heading = "Network")]
@@ -155,6 +160,11 @@ pub struct ServerSettings {
     #[arg(long, env = "DIBS_DEMO_USERS", help_heading = "Logins")]
     #[serde(default)]
     pub demo_users: bool,
+
+    /// Know customers only by their personal links, for a shop without a login
+    #[arg(long, env = "DIBS_LINKS_ONLY", help_heading = "Logins")]
+    #[serde(default)]
+    pub links_only: bool,
 
     /// Let tests move the time forward with POST /v1/clock/advance. Needs loopback addresses and a new data folder, which then
     /// works only with this flag
@@ -327,6 +337,7 @@ impl ServerSettings {
             log_config: self.log_config.or(fallback.log_config),
             listen: self.listen.or(fallback.listen),
             public_listen: self.public_listen.or(fallback.public_listen),
+            public_url: self.public_url.or(fallback.public_url),
             tls_cert: self.tls_cert.or(fallback.tls_cert),
             tls_key: self.tls_key.or(fallback.tls_key),
             kafka_listen: self.kafka_listen.or(fallback.kafka_listen),
@@ -350,6 +361,7 @@ impl ServerSettings {
             admin_key: self.admin_key.or(fallback.admin_key),
             user_header: self.user_header.or(fallback.user_header),
             demo_users: self.demo_users || fallback.demo_users,
+            links_only: self.links_only || fallback.links_only,
             test_clock: self.test_clock || fallback.test_clock,
             backend_only: self.backend_only || fallback.backend_only,
             jwt_key: self.jwt_key.or(fallback.jwt_key),

@@ -11,6 +11,12 @@ use super::settings::ServerSettings;
 /// Returns the part of a request that identifies its user: the body, a header, a JWT or a cookie.
 pub(super) fn source(settings: &ServerSettings, listen: &[(Port, SocketAddr)]) -> anyhow::Result<UserSource> {
     let key = key_source(settings)?;
+    let has_other =
+        settings.demo_users || settings.backend_only || settings.user_header.is_some() || key.is_some();
+    ensure!(
+        !(settings.links_only && has_other),
+        "--links-only excludes --user-header, JWTs, --demo-users and --backend-only. Beside a login, personal links work without it"
+    );
     if settings.demo_users {
         return demo_users(listen, settings.user_header.is_some() || key.is_some());
     }
@@ -49,9 +55,10 @@ pub(super) fn source(settings: &ServerSettings, listen: &[(Port, SocketAddr)]) -
         (Some(name), None) => Ok(UserSource::Header(
             name.parse().with_context(|| format!("--user-header {name:?} is not a valid header name"))?,
         )),
+        (None, None) if settings.links_only => Ok(UserSource::Link),
         (None, None) if is_public && !settings.backend_only => bail!(
             "--public-listen must know who its users are: set --user-header, --jwt-key, --jwt-issuer or \
-             --jwt-hmac-secret-file. If only your backend claims, set --backend-only"
+             --jwt-hmac-secret-file. If only your backend claims, set --backend-only. For personal links, set --links-only"
         ),
         (None, None) => Ok(UserSource::Body),
     }

@@ -76,6 +76,10 @@ fn manage_a_campaign(shell: &Shell, at: &str) {
 
 fn use_a_coupon(shell: &Shell, api: &Api<'_>, at: &str) {
     shell.run(&format!("campaign create winter --stock 1 {at}"));
+    let link = || shell.run(&format!("campaign link winter jiwoo {at}"));
+    let first = link();
+    shell.run(&format!("campaign withdraw-links winter jiwoo {at}"));
+    assert!(first.contains("/e/winter#token=dl_") && link() != first, "{first}");
     let win = shell.json(&format!("claim winter jiwoo {at}"));
     let (code, receipt) = (win["code"].as_str().unwrap(), win["receipt"].as_str().unwrap());
     let state = || shell.json(&format!("coupon show {code} {at}"))["state"].clone();

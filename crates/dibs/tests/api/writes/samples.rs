@@ -82,9 +82,12 @@ impl World {
         api.post("/v1/campaigns", &json!({"id": "lost", "stock": 1})).expect_status(201);
         back_up(&first, &folder.path().join("data"));
         let receipt = api.claim("lost", USER).expect_status(201)["receipt"].take();
+        let public = first.url();
         let args =
             ["--test-clock", "--admin-key", ADMIN_KEY, "--kafka-listen", "127.0.0.1:0", "--sagas", &sagas];
-        let args = [&args[..], &["--events", &url, "--webhook-secret-file", &secret]].concat();
+        let args =
+            [&args[..], &["--events", &url, "--webhook-secret-file", &secret, "--public-url", &public]]
+                .concat();
         let mut server = Server::start_in(&folder.path().join("data"), &args);
         create_letters(&server.kafka_address());
         let world = World { server, receipt, args: args.into_iter().map(str::to_owned).collect(), folder };
@@ -212,6 +215,10 @@ impl World {
                 sample.seen_in(format!("{campaign}/claims/{USER}"))
             }
             "rehearsal" => Sample { probe: None, ..at(json!({"users": 10})).or(json!({"users": 11})) },
+            "links" | "links/withdraw" => {
+                Sample { probe: None, ..at(json!({"link_users": [USER]})).or(json!({"link_users": ["lee"]})) }
+            }
+            "links/sheet" => Sample { probe: None, ..at(json!(format!("{USER}\nlee\n"))) },
             "proof" => Sample { probe: None, ..at(Value::Null) },
             _ => self.sample_of_brake(&campaign, rest, at),
         }

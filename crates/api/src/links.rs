@@ -1,0 +1,88 @@
+//! Personal links: each lets one customer take part in one campaign, without a login.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
+
+/// Most users of one request.
+pub const USERS: usize = 1_000;
+
+/// The customers who get links.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct MakeLinks {
+    /// Their user ids.
+    #[schemars(length(min = 1, max = USERS))]
+    pub link_users: Vec<String>,
+}
+
+/// Personal links. A trial has none.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Links {
+    /// In the order of the request.
+    pub links: Vec<Link>,
+}
+
+/// The link of one customer.
+#[skip_serializing_none]
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Link {
+    /// ID of the user.
+    pub user: String,
+    /// The same for this user and campaign, until it is withdrawn. It follows `#token=` in the address of the event page.
+    pub token: String,
+    /// The whole link. Absent unless the page has a `url`, or the server `--public-url`.
+    pub url: Option<String>,
+}
+
+/// A list of customers with their links.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+pub struct LinkSheet {
+    /// Number of different customers.
+    pub count: usize,
+    /// The name of each column. Empty if the file has no header.
+    pub columns: Vec<String>,
+    /// The column with the user ids, from 1.
+    pub column: usize,
+    /// The first three customers.
+    pub first: Vec<CustomerInFile>,
+    /// The first 20 rows whose user id an earlier row has. They get the same link.
+    pub repeated: Vec<CustomerInFile>,
+    /// Number of all such rows.
+    pub repeated_count: usize,
+    /// An Excel workbook in base64: the list as texts, and a last column with the links. A trial has none.
+    pub workbook: Option<String>,
+}
+
+/// A customer and their place.
+#[derive(Clone, Serialize, JsonSchema)]
+pub struct CustomerInFile {
+    /// From 1.
+    pub line: usize,
+    /// ID of the user.
+    pub user: String,
+}
+
+/// Has either `link_users` or `all`.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct WithdrawLinks {
+    /// Withdraws the links of these users.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = USERS))]
+    pub link_users: Vec<String>,
+    /// Withdraws all links of the campaign.
+    #[serde(default)]
+    pub all: bool,
+}
+
+/// Links that no longer work.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+pub struct WithdrawnLinks {
+    /// ID of the campaign.
+    pub campaign: String,
+    /// Number of different users. Absent with `all`. Dibs does not know whether they had links.
+    pub users: Option<usize>,
+}

@@ -1,0 +1,72 @@
+//! The commands for personal links.
+
+use clap::Subcommand;
+use dibs_api::links::{Link, Links, MakeLinks, WithdrawLinks};
+
+use super::{describe, fetch};
+use crate::cli::{
+    api_client::{ApiClient, encode_segment},
+    confirm::Confirm,
+    fields::print_body,
+};
+
+/// A part of `dibs campaign …`.
+#[derive(Subcommand)]
+pub(crate) enum LinkCommand {
+    /// Print a personal link for each user. With it, the user takes part without a login
+    Link {
+        /// ID of the campaign
+        id: String,
+        /// IDs of the users
+        #[arg(required = true)]
+        users: Vec<String>,
+    },
+    /// Withdraw personal links. Coupons stay, and a link that is made afterwards is a new one
+    WithdrawLinks {
+        /// ID of the campaign
+        id: String,
+        /// IDs of the users
+        #[arg(required_unless_present = "all")]
+        users: Vec<String>,
+        /// Withdraw all links of the campaign
+        #[arg(long, conflicts_with = "users")]
+        all: bool,
+        #[command(flatten)]
+        confirm: Confirm,
+    },
+}
+
+pub(super) fn run(command: &LinkCommand, api: &ApiClient) -> anyhow::Result<()> {
+    match command {
+        LinkCommand::Link { id, users } => make(api, id, users),
+        LinkCommand::WithdrawLinks { id, users, all, confirm } => {
+            if *all {
+                confirm.ask(|| {
+                    Ok(format!(
+                        "Withdraw all links of {}? Everybody then needs a new one.",
+                        describe(&fetch(api, id)?.typed)
+                    ))
+                })?;
+            }
+            let path = format!("/v1/campaigns/{}/links/withdraw", encode_segment(id));
+            let answer = api
+                .post(&path, None, &WithdrawLinks { link_users: users.clone(), all: *all })?
+                .into_body()?;
+            let whose = if *all { "all users".into() } else { users.join(", ") };
+            print_body(api, &answer, |_| format!("{id}: earlier links of {whose} no longer work\n"))
+        }
+    }
+}
+
+fn make(api: &ApiClient, id: &str, users: &[String]) -> anyhow::Result<()> {
+    let path = format!("/v1/campaigns/{}/links", encode_segment(id));
+    let answer = api.post(&path, None, &MakeLinks { link_users: users.to_vec() })?.read::<Links>()?;
+    if answer.links.iter().any(|link| link.url.is_none()) {
+        eprintln!(
+            "warning: the links have the address of --url. If customers have another one, start the server with --public-url"
+        );
+    }
+    let own = |token: &str| format!("{}/e/{}#token={token}", api.root(), encode_segment(id));
+    let line = |link: &Link| link.url.clone().unwrap_or_else(|| own(&link.token)) + "\n";
+    print_body(api, &answer.json, |_| answer.links.iter().map(line).collect())
+}

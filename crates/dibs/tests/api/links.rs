@@ -1,0 +1,251 @@
+//! A customer gets from a link to the till: personal links, the shared link, and what support sees of a refusal.
+
+use std::collections::BTreeSet;
+
+use data_encoding::{BASE64, BASE64URL_NOPAD};
+use dibs_routes::route_table;
+use serde_json::{Value, json};
+
+use crate::{
+    checks::{check, verdict},
+    cli::stderr,
+    contract::{Api, Coverage},
+    http::{Connection, Response},
+    server::{ADMIN_KEY, Server, fixture, run_dibs, wait_until},
+    users::{hs256, token, valid_claims},
+};
+
+fn start(args: &[&str]) -> Server {
+    Server::start(&[args, &["--admin-key", ADMIN_KEY, "--test-clock"]].concat())
+}
+
+fn link(api: &Api<'_>, campaign: &str, user: &str) -> String {
+    let made = api.post(&format!("/v1/campaigns/{campaign}/links"), &json!({"link_users": [user]}));
+    made.expect_status(200)["links"][0]["token"].as_str().unwrap().into()
+}
+
+fn call(api: &Api<'_>, token: &str, method: &str, path: &str) -> Response {
+    api.call(method, path, &[("authorization", &format!("Bearer {token}"))], b"")
+}
+
+fn press(api: &Api<'_>, token: &str) -> Response {
+    call(api, token, "POST", "/v1/campaigns/c/claims")
+}
+
+fn sheet(api: &Api<'_>, path: &str, file: &[u8]) -> Response {
+    api.call("POST", path, &[("authorization", &format!("Bearer {ADMIN_KEY}"))], file)
+}
+
+/// Waits for the latest entry of a user's presses to have this verdict.
+fn recorded(api: &Api<'_>, user: &str, verdict: &str) -> Value {
+    wait_until("support sees the answer", || {
+        let found = api.get_as_admin(&format!("/v1/campaigns/c/presses?user={user}")).expect_status(200);
+        found["presses"].as_array().unwrap().iter().find(|press| press["verdict"] == verdict).cloned()
+    })
+}
+
+/// Gets each answer of the routes for links.
+pub(crate) fn check_answers(coverage: &Coverage) {
+    let server = start(&["--public-url", "https://events.example.com/"]);
+    let api = Api::with_coverage(&server.address, coverage);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 1})).expect_status(201);
+    api.post("/v1/campaigns", &json!({"id": "gold", "stock": 1, "require": {"grade": ["gold"]}}))
+        .expect_status(201);
+    let users = json!({"link_users": ["kim"]});
+    let made = api.post("/v1/campaigns/c/links", &users).expect_status(200)["links"][0].take();
+    assert_eq!(
+        made["url"],
+        format!("https://events.example.com/e/c#token={}", made["token"].as_str().unwrap())
+    );
+    let list = "이름,회원번호\n김,kim\n이,lee\n김,kim\n".as_bytes();
+    let answer = sheet(&api, "/v1/campaigns/c/links/sheet?column=2", list).expect_status(200);
+    assert_eq!((&answer["count"], &answer["repeated"]), (&json!(2), &json!([{"line": 4, "user": "kim"}])));
+    // The workbook is a list again, and its last column has the links.
+    let workbook = BASE64.decode(answer["workbook"].as_str().unwrap().as_bytes()).unwrap();
+    let again =
+        sheet(&api, "/v1/campaigns/c/links/sheet?column=3&dry_run=true", &workbook).expect_status(200);
+    assert_eq!((&again["first"][0]["user"], &again["workbook"]), (&made["url"], &Value::Null));
+    api.post("/v1/campaigns/c/links/withdraw", &users).expect_status(200);
+    for (id, status, problem) in [("none", 404, "unknown_campaign"), ("gold", 409, "no_effect")] {
+        api.post(&format!("/v1/campaigns/{id}/links"), &users).expect_problem(status, problem);
+        sheet(&api, &format!("/v1/campaigns/{id}/links/sheet"), b"kim\n").expect_problem(status, problem);
+    }
+    api.post("/v1/campaigns/none/links/withdraw", &users).expect_problem(404, "unknown_campaign");
+}
+
+#[test]
+fn on_every_route_a_link_opens_only_the_coupons_of_its_person_in_its_event() {
+    let secret = fixture("hs256.txt");
+    let logins =
+        [&["--links-only"][..], &["--user-header", "x-user"], &["--jwt-hmac-secret-file", &secret], &[]];
+    for login in logins {
+        let server = start(login);
+        let api = Api::new(&server.address);
+        for id in ["c", "d"] {
+            api.post("/v1/campaigns", &json!({"id": id, "stock": 9})).expect_status(201);
+        }
+        let code = |id: &str, user: &str| {
+            let won = api.post(&format!("/v1/campaigns/{id}/claims"), &json!({"user": user}));
+            won.expect_status(201)["code"].as_str().unwrap().to_owned()
+        };
+        let (own, foreign) = (code("c", "kim"), [code("c", "lee"), code("d", "kim"), code("d", "lee")]);
+        let login = format!("Bearer {}", link(&api, "c", "kim"));
+        let mut with_code = BTreeSet::new();
+        for (method, route, _) in
+            route_table().into_iter().filter(|(_, route, _)| !route.ends_with("/events"))
+        {
+            for (id, user, code) in [
+                ("c", "lee", &foreign[0]),
+                ("d", "kim", &foreign[1]),
+                ("d", "me", &foreign[2]),
+                ("c", "me", &own),
+            ] {
+                let path = route.replace("{id}", id).replace("{user}", user).replace("{code}", code);
+                let path = path.replace(['{', '}', '*'], "");
+                let body = if method == "GET" { String::new() } else { json!({"user": user}).to_string() };
+                for body in [&*body, ""] {
+                    let answer = Connection::open(&server.address).request(
+                        method.as_str(),
+                        &path,
+                        &[("authorization", &login)],
+                        body.as_bytes(),
+                    );
+                    let text = String::from_utf8_lossy(&answer.bytes);
+                    let is_refused = answer.status >= 400;
+                    assert!(is_refused || !foreign.iter().any(|code| text.contains(code)), "{method} {path}");
+                    with_code
+                        .extend((!is_refused && text.contains(&own)).then(|| format!("{method} {route}")));
+                }
+            }
+        }
+        assert!(with_code.contains("GET /v1/campaigns/{id}/claims/{user}"), "{with_code:?}");
+        for code in &foreign {
+            assert_eq!(api.get_as_admin(&format!("/v1/coupons/{code}")).expect_status(200)["state"], "won");
+        }
+        let won = ["c", "d"].map(|id| api.get_as_admin(&format!("/v1/campaigns/{id}")).json()["won"].take());
+        assert_eq!(won, [2, 2]);
+    }
+}
+
+#[test]
+fn nobody_gets_a_link_without_the_shop() {
+    let (mut server, other) = (start(&["--links-only", "--public-listen", "127.0.0.1:0"]), start(&[]));
+    let public = server.public_address();
+    let (api, public, other) = (Api::new(&server.address), Api::new(&public), Api::new(&other.address));
+    for api in [&api, &other] {
+        api.post("/v1/campaigns", &json!({"id": "c", "stock": 9})).expect_status(201);
+    }
+    let own = link(&api, "c", "kim");
+    let bytes = BASE64URL_NOPAD.decode(&own.as_bytes()[3..]).unwrap();
+    for index in 0..bytes.len() {
+        let mut changed = bytes.clone();
+        changed[index] ^= 1;
+        for forged in [format!("dl_{}", BASE64URL_NOPAD.encode(&changed)), own[..index + 3].into()] {
+            press(&public, &forged).expect_problem(401, "user_unknown");
+        }
+    }
+    press(&public, &link(&other, "c", "kim")).expect_problem(401, "user_unknown");
+    public.claim("c", "kim").expect_problem(401, "user_unknown");
+    assert_eq!(press(&public, &own).expect_status(201)["user"], "kim");
+
+    let refused = run_dibs(&["serve", "--links-only", "--user-header", "x-user", "--listen", "127.0.0.1:0"]);
+    assert!(stderr(&refused).contains("--links-only excludes"), "{}", stderr(&refused));
+}
+
+#[test]
+fn a_withdrawn_link_stays_withdrawn_and_a_new_one_finds_the_coupon() {
+    let mut server = start(&["--links-only"]);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 9})).expect_status(201);
+    let (kim, lee) = (link(&api, "c", "kim"), link(&api, "c", "lee"));
+    assert_eq!(link(&api, "c", "kim"), kim);
+    let code = press(&api, &kim).expect_status(201)["code"].take();
+    api.post("/v1/campaigns/c/links/withdraw", &json!({"link_users": ["kim"]})).expect_status(200);
+    assert_eq!(press(&api, &kim).expect_problem(401, "user_unknown")["refused_token"], "link_withdrawn");
+    recorded(&api, "kim", "link_withdrawn");
+    press(&api, &lee).expect_status(201);
+    let second = link(&api, "c", "kim");
+    assert_eq!(press(&api, &second).expect_status(200)["code"], code);
+    api.post("/v1/campaigns/c/links/withdraw", &json!({"all": true})).expect_status(200);
+
+    server.kill();
+    let server =
+        Server::start_in(server.folder(), &["--links-only", "--admin-key", ADMIN_KEY, "--test-clock"]);
+    let api = Api::new(&server.address);
+    for old in [kim, lee, second] {
+        press(&api, &old).expect_problem(401, "user_unknown");
+    }
+    assert_eq!(press(&api, &link(&api, "c", "kim")).expect_status(200)["code"], code);
+}
+
+#[test]
+fn a_link_ends_with_its_coupon() {
+    let server = start(&["--links-only"]);
+    let api = Api::new(&server.address);
+    let event = json!({"id": "c", "stock": 1, "closes_at": api.time_in(3_600), "valid_until": api.time_in(30 * 86_400)});
+    api.post("/v1/campaigns", &event).expect_status(201);
+    let (kim, lee) = (link(&api, "c", "kim"), link(&api, "c", "lee"));
+    let code = press(&api, &kim).expect_status(201)["code"].take();
+    let show = |token: &str| call(&api, token, "GET", "/v1/campaigns/c/claims/me");
+    api.advance(7 * 86_400);
+    assert_eq!(show(&kim).expect_status(200)["code"], code);
+    assert_eq!(show(&lee).expect_problem(401, "user_unknown")["refused_token"], "link_ended");
+    api.advance(24 * 86_400);
+    assert_eq!(show(&kim).expect_problem(401, "user_unknown")["refused_token"], "link_ended");
+}
+
+#[test]
+fn support_sees_an_expired_login_and_when_the_chosen_store_sold_out() {
+    let server = start(&["--jwt-hmac-secret-file", &fixture("hs256.txt")]);
+    let api = Api::new(&server.address);
+    let event = json!({"id": "c", "stock": 9, "choices": {"store": ["a", "b"]}, "limits": [{"per": ["store"], "max": 1}]});
+    api.post("/v1/campaigns", &event).expect_status(201);
+    let mut claims = valid_claims("kim");
+    claims["exp"] = 1_000.into();
+    let refused = press(&api, &token("HS256", &claims, &hs256())).expect_problem(401, "user_unknown");
+    assert_eq!(refused["refused_token"], "token_expired");
+    recorded(&api, "kim", "token_expired");
+
+    let claim = |user| api.post("/v1/campaigns/c/claims", &json!({"user": user, "choice": {"store": "a"}}));
+    let won = claim("lee").expect_status(201);
+    api.advance(60);
+    claim("cho").expect_status(409);
+    let lost = recorded(&api, "cho", "sold_out");
+    assert_eq!((&lost["choice"], &lost["sold_out_at"]), (&json!({"store": "a"}), &won["claim"]["timestamp"]));
+}
+
+#[test]
+fn the_checks_follow_the_shared_link_and_warn_of_a_confirmation_without_payment() {
+    let server = start(&["--jwt-hmac-secret-file", &fixture("hs256.txt")]);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "summer", "stock": 5, "hold_seconds": 60})).expect_status(201);
+    api.post("/v1/campaigns", &json!({"id": "other", "stock": 5})).expect_status(201);
+    assert_eq!(verdict(&check(&server, "confirmation")), (true, true));
+    let set = |page: Value| {
+        let login = [("authorization", &*format!("Bearer {ADMIN_KEY}"))];
+        api.call("PUT", "/v1/campaigns/summer/page", &login, page.to_string().as_bytes()).expect_status(200);
+    };
+    set(json!({"benefit": "10% off"}));
+    for name in ["link", "sign_in"] {
+        assert_eq!(verdict(&check(&server, name)), (true, true), "{name}");
+    }
+    for (path, warns) in [("/e/summer", false), ("/e/other", true), ("/console/", true), ("/e/none", true)] {
+        set(json!({"url": server.url() + path, "sign_in_page": server.url() + "/login"}));
+        assert_eq!(verdict(&check(&server, "link")), (true, warns), "{path}");
+    }
+    assert_eq!(check(&server, "sign_in"), Value::Null);
+}
+
+#[test]
+fn any_locale_gets_the_page_and_the_page_needs_nothing_of_the_console() {
+    let server = Server::start(&[]);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 1})).expect_status(201);
+    for (locale, language) in
+        [("ko-KR", "ko"), ("ko_KR", "ko"), ("EN", "en"), ("en-US", "en"), ("ja", ""), ("", "")]
+    {
+        let page = Connection::open(&server.address).request("GET", &format!("/e/c?lang={locale}"), &[], b"");
+        assert!(page.text().contains(&format!("<html lang=\"{language}")), "{locale}: {}", page.text());
+        assert!(!page.text().contains("console/"), "{}", page.text());
+    }
+}

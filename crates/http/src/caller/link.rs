@@ -1,0 +1,98 @@
+//! Personal links: a token that stands for one user in one campaign (docs/decisions/0043).
+//!
+//! A token is the prefix and, in base64url, a signature and `CAMPAIGN NUL USER NUL WITHDRAWALS`. It is a format, because customers keep it.
+
+use data_encoding::{BASE64URL_NOPAD, HEXLOWER};
+use dibs_decide::Campaign;
+use dibs_flow::now;
+use dibs_presses::TokenRefusal;
+use hyper::HeaderMap;
+
+use super::user::bearer;
+use crate::{App, wire::problem::Problem};
+
+const PREFIX: &str = "dl_";
+/// A text message has little room, and each guess needs a request.
+const SIGNATURE_BYTES: usize = 12;
+
+/// What a valid token says.
+pub(super) struct Link {
+    pub(super) campaign: String,
+    pub(super) user: String,
+}
+
+/// The token of a personal link in a request, without its prefix.
+pub(super) fn in_request(headers: &HeaderMap) -> Option<&str> {
+    bearer(headers)?.strip_prefix(PREFIX)
+}
+
+impl App {
+    /// The token of a user's link. It is the same until it is withdrawn.
+    pub fn link_token(&self, campaign: &str, user: &str) -> String {
+        let text = format!("{campaign}\0{user}\0{}", self.link_withdrawals(campaign, user));
+        format!("{PREFIX}{}", BASE64URL_NOPAD.encode(&[&self.sign_link(&text), text.as_bytes()].concat()))
+    }
+
+    /// Stands for the link of a user in the settings, or without a user for all links of the campaign.
+    pub fn link_mark(&self, campaign: &str, user: Option<&str>) -> String {
+        HEXLOWER.encode(
+            &self.secret.derive("link marks", &format!("{campaign}\0{}", user.unwrap_or_default()))[..16],
+        )
+    }
+
+    fn link_withdrawals(&self, campaign: &str, user: &str) -> u32 {
+        [Some(user), None]
+            .iter()
+            .map(|user| self.flow.settings().link_withdrawals(&self.link_mark(campaign, *user)))
+            .sum()
+    }
+
+    fn sign_link(&self, text: &str) -> [u8; SIGNATURE_BYTES] {
+        *self.secret.derive("links", text).first_chunk().expect("a key is longer")
+    }
+
+    pub(super) fn verify_link(&self, token: &str) -> Result<Link, Problem> {
+        let bytes = BASE64URL_NOPAD.decode(token.as_bytes()).unwrap_or_default();
+        let read = || {
+            let (signature, text) = bytes.split_first_chunk::<SIGNATURE_BYTES>()?;
+            let text = std::str::from_utf8(text).ok()?;
+            // The time of this comparison does not tell where they differ.
+            let difference =
+                signature.iter().zip(self.sign_link(text)).fold(0, |all, (given, own)| all | (given ^ own));
+            let (campaign, rest) = text.split_once('\0').filter(|_| difference == 0)?;
+            let (user, withdrawals) = rest.rsplit_once('\0')?;
+            Some((campaign, user, withdrawals.parse::<u32>().ok()?))
+        };
+        let (campaign, user, withdrawals) = read().ok_or_else(|| {
+            Problem::unauthorized("this is no link of this server. It may have been cut off")
+        })?;
+        if withdrawals < self.link_withdrawals(campaign, user) {
+            return Err(Problem::refused_token(
+                TokenRefusal::LinkWithdrawn,
+                user,
+                "the shop has withdrawn this link",
+            ));
+        }
+        if self
+            .flow
+            .partition(campaign)
+            .state()
+            .campaign(campaign)
+            .is_some_and(|found| has_ended_for(found, user))
+        {
+            return Err(Problem::refused_token(
+                TokenRefusal::LinkEnded,
+                user,
+                "the event is over, and this link has ended with it",
+            ));
+        }
+        Ok(Link { campaign: campaign.into(), user: user.into() })
+    }
+}
+
+/// Until its end, a coupon that was used or recalled still tells so.
+fn has_ended_for(campaign: &Campaign, user: &str) -> bool {
+    campaign.is_over(now())
+        && (campaign.position_of(user).is_none() || campaign.have_coupons_ended(now()))
+        && campaign.wins_of(user).all(|win| campaign.valid_until(&win).is_some_and(|end| end <= now()))
+}
