@@ -1,4 +1,4 @@
-//! Minimal HTTP/1.1 client: one connection, one request at a time, JSON bodies.
+//! Minimal HTTP/1.1 client: one connection, JSON bodies, pipelining and chunks.
 
 use std::{
     io::{self, BufRead, BufReader, Read, Write},
@@ -22,6 +22,22 @@ pub(crate) struct Reply {
     /// Whether the response has a `Retry-After` header.
     pub(crate) retry_after: bool,
     pub(crate) body: Value,
+}
+
+/// The status and the headers of a response.
+pub(crate) struct Head {
+    pub(crate) status: u16,
+    retry_after: bool,
+    /// `None` if the body comes in chunks.
+    length: Option<usize>,
+}
+
+/// Returns the bytes of a request, for [`Connection::send`].
+pub(crate) fn request(method: &str, path: &str, content_type: &str, body: &str) -> String {
+    format!(
+        "{method} {path} HTTP/1.1\r\nhost: dibs\r\ncontent-type: {content_type}\r\ncontent-length: {}\r\n\r\n{body}",
+        body.len()
+    )
 }
 
 impl Connection {
@@ -80,20 +96,72 @@ impl Connection {
 
     /// Returns status, whether there is a `Retry-After` header, and body.
     fn read_response(&mut self) -> io::Result<(u16, bool, Vec<u8>)> {
-        let invalid = || io::Error::from(io::ErrorKind::InvalidData);
+        let head = self.read_head()?;
+        Ok((head.status, head.retry_after, self.read_body(&head)?))
+    }
+
+    /// Sends one or more requests, and does not wait for their responses.
+    pub(crate) fn send(&mut self, requests: &str) -> io::Result<()> {
+        self.stream.get_mut().write_all(requests.as_bytes())
+    }
+
+    /// Gives all later responses as much time as an audit.
+    pub(crate) fn wait_longer(&mut self) -> io::Result<()> {
+        self.stream.get_ref().set_read_timeout(Some(AUDIT_TIMEOUT))
+    }
+
+    pub(crate) fn read_head(&mut self) -> io::Result<Head> {
         let status = self.read_line()?.split(' ').nth(1).and_then(|s| s.parse().ok()).ok_or_else(invalid)?;
-        let (mut length, mut retry_after) = (0, false);
+        let mut head = Head { status, retry_after: false, length: Some(0) };
         loop {
             let line = self.read_line()?;
             match line.split_once(':') {
-                None if line.is_empty() => break,
-                Some(("content-length", value)) => length = value.trim().parse().map_err(|_| invalid())?,
-                Some(("retry-after", _)) => retry_after = true,
+                None if line.is_empty() => return Ok(head),
+                Some(("content-length", value)) => {
+                    head.length = Some(value.trim().parse().map_err(|_| invalid())?)
+                }
+                Some(("transfer-encoding", _)) => head.length = None,
+                Some(("retry-after", _)) => head.retry_after = true,
                 _ => {}
             }
         }
-        let mut body = vec![0; length];
-        self.stream.read_exact(&mut body)?;
-        Ok((status, retry_after, body))
     }
+
+    pub(crate) fn read_body(&mut self, head: &Head) -> io::Result<Vec<u8>> {
+        if let Some(length) = head.length {
+            return self.read_bytes(length);
+        }
+        let mut body = Vec::new();
+        while let Some(chunk) = self.read_chunk()? {
+            body.extend(chunk);
+        }
+        Ok(body)
+    }
+
+    /// Reads the body of an event stream up to its next event with data, and returns that part.
+    pub(crate) fn read_event(&mut self) -> io::Result<String> {
+        let mut event = String::new();
+        while !(event.contains("data:") && event.ends_with("\n\n")) {
+            event += &String::from_utf8_lossy(&self.read_chunk()?.ok_or(io::ErrorKind::UnexpectedEof)?);
+        }
+        Ok(event)
+    }
+
+    /// Returns `None` at the end of the body.
+    fn read_chunk(&mut self) -> io::Result<Option<Vec<u8>>> {
+        let length = usize::from_str_radix(&self.read_line()?, 16).map_err(|_| invalid())?;
+        let chunk = self.read_bytes(length)?;
+        self.read_line()?;
+        Ok((length > 0).then_some(chunk))
+    }
+
+    fn read_bytes(&mut self, length: usize) -> io::Result<Vec<u8>> {
+        let mut bytes = vec![0; length];
+        self.stream.read_exact(&mut bytes)?;
+        Ok(bytes)
+    }
+}
+
+fn invalid() -> io::Error {
+    io::ErrorKind::InvalidData.into()
 }

@@ -71,8 +71,13 @@ enum Command {
 enum Bench {
     /// Measure claims over HTTP, next to servers with a constant response
     Http(bench::http::Args),
-    /// Measure waiting times and order for a crowd: directly, with TLS and behind nginx, next to the bound
+    /// Measure waiting times and order for a crowd: directly, with TLS, behind nginx or in a cluster, next to the bound
     Crowd(bench::crowd::Args),
+    /// A node of the bound of `crowd --cluster`
+    #[command(hide = true)]
+    BoundNode(bench::bound_node::Args),
+    /// Measure how the cost of each route grows at ten times the campaigns, stores, rounds, winners, waiting people and presses
+    Routes(bench::routes::Args),
     /// Measure issuing coupons in SQLite, PostgreSQL and MariaDB, next to plain inserts
     Ledger(bench::ledger::Args),
     /// Measure claims with one to three nodes, next to the embedded log and to Kafka itself
@@ -132,6 +137,8 @@ fn main() -> anyhow::Result<()> {
         Command::Package(args) => package::run(&args),
         Command::Bench(Bench::Http(args)) => bench::http::run(&args),
         Command::Bench(Bench::Crowd(args)) => bench::crowd::run(&args),
+        Command::Bench(Bench::BoundNode(args)) => bench::bound_node::run(&args),
+        Command::Bench(Bench::Routes(args)) => bench::routes::run(&args),
         Command::Bench(Bench::Ledger(args)) => bench::ledger::run(&args),
         Command::Bench(Bench::Cluster(args)) => bench::cluster::run(&args),
         Command::Bench(Bench::Extras(args)) => bench::extras::run(&args),

@@ -5,7 +5,7 @@ use std::{
     marker::PhantomData,
     sync::{
         Arc, OnceLock,
-        atomic::{AtomicBool, AtomicI32, Ordering},
+        atomic::{AtomicBool, AtomicI32, AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -29,6 +29,13 @@ use crate::{
     error::OpenError,
     versions::{Api, BrokerVersions},
 };
+
+static REQUESTS_SENT: AtomicU64 = AtomicU64::new(0);
+
+/// Returns the number of requests that this process has sent to Kafka brokers, on all connections.
+pub fn requests_sent() -> u64 {
+    REQUESTS_SENT.load(Ordering::Relaxed)
+}
 
 /// Largest accepted response in bytes. It detects servers that do not speak Kafka: "HTTP" read as a length is
 /// 1.2 GB.
@@ -230,6 +237,7 @@ impl Connection {
         request.encode(&mut frame, version).map_err(|e| malformed(&e))?;
         let length = (frame.len() - 4) as u32;
         frame[..4].copy_from_slice(&length.to_be_bytes());
+        REQUESTS_SENT.fetch_add(1, Ordering::Relaxed);
         self.outgoing
             .send(OutgoingRequest { frame, expects: expects(correlation) })
             .map_err(|_| ClientError::Disconnected { address: self.address.clone() })

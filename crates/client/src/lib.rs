@@ -45,6 +45,7 @@ mod versions;
 pub use admin::{ConfigChange, ConfigEntry, NewTopic};
 pub use cluster::Cluster;
 pub use config::{Acks, ClientConfig, Codec, Isolation, ProducerConfig};
+pub use connection::requests_sent;
 pub use dibs_log::{batch, partition_for_key};
 pub use error::{ClientError, ClientFuture, KafkaError};
 pub use fetched::FetchedBatches;

@@ -68,14 +68,21 @@ fn serve(mut poll: Poll, listener: &TcpListener, stock: u64) -> io::Result<()> {
 }
 
 fn response(request: &[u8], rank: u64, stock: u64) -> String {
-    let (status, body) = if request[0] != b'P' {
-        (200, CAMPAIGN.to_owned())
-    } else if rank > stock {
+    if request[0] == b'P' { verdict(request, rank, stock) } else { with_head(200, CAMPAIGN) }
+}
+
+/// Returns the response to the press with this rank.
+pub(super) fn verdict(request: &[u8], rank: u64, stock: u64) -> String {
+    let (status, body) = if rank > stock {
         (409, r#"{"verdict":"sold_out"}"#.to_owned())
     } else {
         // The body of the request is an object with the user.
         let user = String::from_utf8_lossy(request.rsplit(|byte| *byte == b'{').next().unwrap_or_default());
         (201, format!(r#"{{"verdict":"won","rank":{rank},"claim":{{"offset":{rank}}},{user}"#))
     };
+    with_head(status, &body)
+}
+
+pub(super) fn with_head(status: u16, body: &str) -> String {
     format!("HTTP/1.1 {status} \r\ncontent-length: {}\r\n\r\n{body}", body.len())
 }

@@ -12,19 +12,19 @@ use anyhow::{Context, ensure};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::Value;
 
-use super::{bound::Bound, process, subject::output};
+use super::{bound::Bound, crowd_cluster, process, subject::output};
 use crate::{
     nginx::Nginx,
     server::{self, Server},
 };
 
-const STOCK: u64 = 1_000;
+pub(super) const STOCK: u64 = 1_000;
 /// Time for the pages to load.
 const OPENS_IN: Duration = Duration::from_secs(5);
 const ADMIN_KEY: &str = "key-of-the-crowd-benchmark";
 /// Test files of this repository, from its root.
 const CERTIFICATES: &str = "crates/cluster/testdata";
-const TOKEN_KEYS: &str = "crates/dibs/tests/data";
+pub(super) const TOKEN_KEYS: &str = "crates/dibs/tests/data";
 
 /// `cargo xtask bench crowd`
 #[derive(clap::Args)]
@@ -41,6 +41,12 @@ pub(crate) struct Args {
     /// Also measure this earlier program, without nginx
     #[arg(long, value_name = "PATH")]
     before: Option<PathBuf>,
+    /// Measure 1, 2 and 3 nodes on three Kafka brokers instead, each next to its bound
+    #[arg(long, conflicts_with_all = ["only", "before"])]
+    cluster: bool,
+    /// With --cluster: number of people, who press within 1 s
+    #[arg(long, value_name = "N", default_value_t = 15_000, requires = "cluster")]
+    people: u32,
 }
 
 /// What the crowd connects to.
@@ -122,6 +128,9 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
         Some(path) => server::binary(Some(path))?,
         None => server::build("dibs", "dibs", &["--release", "--bin", "dibs"])?,
     };
+    if args.cluster {
+        return crowd_cluster::run(dibs, args.rounds, args.people);
+    }
     let before = args.before.as_deref().map(|path| server::binary(Some(path))).transpose()?;
     let with_earlier = |row @ (way, token, people, within): Row| {
         // Earlier programs may take only 16,384 connections.
@@ -166,7 +175,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
 }
 
 /// The median, and the range unless it is a single value.
-fn spread(values: impl Iterator<Item = f64>, digits: usize) -> String {
+pub(super) fn spread(values: impl Iterator<Item = f64>, digits: usize) -> String {
     let mut values: Vec<f64> = values.collect();
     values.sort_by(f64::total_cmp);
     let Some(last) = values.len().checked_sub(1) else { return String::new() };
@@ -174,7 +183,7 @@ fn spread(values: impl Iterator<Item = f64>, digits: usize) -> String {
     if low == high { median } else { format!("{median} ({low} to {high})") }
 }
 
-fn file(folder: &str, name: &str) -> PathBuf {
+pub(super) fn file(folder: &str, name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(folder).join(name)
 }
 

@@ -2,9 +2,11 @@
 //! machines.
 
 mod bound;
+pub(crate) mod bound_node;
 pub(crate) mod broker;
 pub(crate) mod cluster;
 pub(crate) mod crowd;
+mod crowd_cluster;
 pub(crate) mod extras;
 pub(crate) mod growth;
 pub(crate) mod http;
@@ -13,5 +15,6 @@ mod limits;
 pub(crate) mod process;
 pub(crate) mod reconcile;
 pub(crate) mod relay;
+pub(crate) mod routes;
 pub(crate) mod subject;
 mod wrk;

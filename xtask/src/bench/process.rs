@@ -1,8 +1,8 @@
 //! CPU time and memory of a process, from `/proc`.
 
-use std::{fs, time::Duration};
+use std::{collections::HashMap, ffi::OsString, fs, time::Duration};
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 
 /// Returns the CPU time of a process so far, user and system, with that of its ended children. The resolution is 10 ms.
 pub(crate) fn cpu(pid: u32) -> anyhow::Result<Duration> {
@@ -11,6 +11,38 @@ pub(crate) fn cpu(pid: u32) -> anyhow::Result<Duration> {
     let fields: Vec<&str> = stat.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
     let ticks = |i: usize| fields.get(i).and_then(|f| f.parse::<u64>().ok()).unwrap_or(0);
     Ok(Duration::from_millis((11..=14).map(ticks).sum::<u64>() * 10))
+}
+
+/// A reading of the CPU time of a process, precise enough for single requests. The default is the start of the process.
+#[derive(Default)]
+pub(super) struct CpuReading {
+    /// Nanoseconds of each living thread.
+    threads: HashMap<OsString, u64>,
+    /// Includes ended threads, but is coarse.
+    total: Duration,
+}
+
+impl CpuReading {
+    pub(super) fn take(pid: u32) -> anyhow::Result<CpuReading> {
+        let mut threads = HashMap::new();
+        for thread in fs::read_dir(format!("/proc/{pid}/task")).context("the process has exited")? {
+            let thread = thread?;
+            // Fails if the thread has just ended.
+            let Ok(stat) = fs::read_to_string(thread.path().join("schedstat")) else { continue };
+            threads.insert(thread.file_name(), stat.split(' ').next().unwrap_or_default().parse()?);
+        }
+        ensure!(!threads.is_empty(), "this kernel has no /proc/PID/task/*/schedstat");
+        Ok(CpuReading { threads, total: cpu(pid)? })
+    }
+
+    /// Returns the CPU time since an earlier reading. Up to 40 ms of threads that ended meanwhile can be missing.
+    pub(super) fn since(&self, earlier: &CpuReading) -> Duration {
+        /// User and system time are each rounded down to 10 ms.
+        const ROUNDING: Duration = Duration::from_millis(20);
+        let before = |thread| earlier.threads.get(thread).copied().unwrap_or(0);
+        let living = self.threads.iter().map(|(thread, now)| now.saturating_sub(before(thread))).sum();
+        Duration::from_nanos(living).max(self.total.saturating_sub(earlier.total + ROUNDING))
+    }
 }
 
 /// Returns the resident memory of a process in MiB.

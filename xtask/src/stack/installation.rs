@@ -25,6 +25,8 @@ pub(crate) struct Installation {
     pub(crate) binary: PathBuf,
     /// File with the secret of all nodes.
     pub(crate) secret: PathBuf,
+    /// Further flags of the nodes that start from now on.
+    pub(crate) node_flags: Vec<String>,
     folder: PathBuf,
     /// Runs the clients of the Kafka cluster.
     pub(crate) runtime: Runtime,
@@ -47,6 +49,7 @@ impl Installation {
             redis: Service::redis(folder.join("redis"))?,
             binary,
             secret,
+            node_flags: Vec::new(),
             folder: folder.to_owned(),
             runtime: Runtime::new()?,
         })
@@ -68,6 +71,7 @@ impl Installation {
         let (log, secret) = (self.log_url(number)?, self.secret.display().to_string());
         let mut flags = vec!["--log", &log, "--ledger", &self.database.url, "--secret-file", &secret];
         flags.extend(["--partitions", "4", "--gate", &self.redis.url]);
+        flags.extend(self.node_flags.iter().map(String::as_str));
         let server = Server::start_at(&self.binary, &path(""), &path(".log"), &address, &flags)
             .with_context(|| fs::read_to_string(path(".log")).unwrap_or_default())?;
         fs::write(path(".address"), server.address.to_string())?;
