@@ -28,8 +28,6 @@ const WITHIN: Duration = Duration::from_secs(1);
 const MARGIN: Duration = Duration::from_millis(50);
 /// Delay between two looks at whether all presses have their answer.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
-/// Records that go through Kafka one by one, so that the JVM compiles the path of a request.
-const WARM_UP_RECORDS: &str = "10000";
 const SECRET_FLAG: &str = "--jwt-hmac-secret-file";
 
 /// The figures of one run.
@@ -85,12 +83,13 @@ struct Bench<'a> {
 }
 
 impl Bench<'_> {
+    /// Sends records through Kafka one by one, and then a crowd, so that the JVM compiles the path of a request.
     fn warm_up(&mut self) -> anyhow::Result<()> {
         let Installation { kafka, runtime, binary, .. } = &self.installation;
         runtime.block_on(kafka.create_topic(bound_node::TOPIC, 1))?;
         let mut perf = Command::new(binary);
         perf.args(["perf", "latency", "--topic", bound_node::TOPIC, "--bootstrap-server", &kafka.bootstrap]);
-        output(perf.args(["--num-records", WARM_UP_RECORDS, "--record-size", "150"]))?;
+        output(perf.args(["--num-records", &self.people.div_ceil(2).to_string(), "--record-size", "150"]))?;
         self.measure_dibs(1).map(drop)
     }
 

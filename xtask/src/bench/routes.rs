@@ -131,7 +131,7 @@ fn walk(args: &Args, binary: &Path, table: &Table, dimension: Dimension) -> anyh
     for route in routes {
         let costs =
             both(worlds.each_mut(), |world| cost::of_route(world, route)).with_context(|| route.name())?;
-        let has_goal = !route.is_lean && GOALS.contains(&(route.operation.as_str(), dimension));
+        let has_goal = !route.is_variant && GOALS.contains(&(route.operation.as_str(), dimension));
         rows.push(Row { work: route.name(), dimension, costs, has_goal });
     }
     for route in watchers {

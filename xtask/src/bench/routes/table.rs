@@ -8,7 +8,11 @@ use crate::http;
 
 /// Operations that are no `GET` and have no `dry_run`, but change nothing.
 const READS: [&str; 4] = ["audit", "proveCampaign", "makeSymbols", "readCodeFile"];
+/// Optional parameters with which an operation is measured once more.
+const VARIANTS: [(&str, &str); 2] = [("lean", "true"), ("find", USER)];
 const CLAIM: &str = "claim";
+/// Takes the whole definition, which differs between the worlds.
+const APPLY: &str = "applyCampaign";
 const JSON: &str = "application/json";
 
 /// One way to call an operation.
@@ -16,7 +20,8 @@ const JSON: &str = "application/json";
 pub(super) struct Route {
     /// The `operationId`.
     pub(super) operation: String,
-    pub(super) is_lean: bool,
+    /// Whether it has an optional parameter that changes the work.
+    pub(super) is_variant: bool,
     pub(super) is_stream: bool,
     method: String,
     /// Path and query, with the placeholders of the path.
@@ -42,8 +47,8 @@ impl Table {
                 let method = method.to_uppercase();
                 match Route::new(&method, path, operation) {
                     Ok(route) => {
-                        let lean = parameter(operation, "lean").map(|_| route.lean());
-                        table.routes.extend([route].into_iter().chain(lean));
+                        let variants = VARIANTS.map(|variant| route.variant(operation, variant));
+                        table.routes.extend([route].into_iter().chain(variants.into_iter().flatten()));
                     }
                     Err(reason) => table.left_out.push((format!("`{method} {path}`"), reason)),
                 }
@@ -80,7 +85,7 @@ impl Route {
         let (content_type, body) = body(path, operation).ok_or("No body is known")?;
         Ok(Route {
             operation: id.to_owned(),
-            is_lean: false,
+            is_variant: false,
             is_stream: operation["responses"]["200"]["content"].get("text/event-stream").is_some(),
             method: method.to_owned(),
             target,
@@ -89,8 +94,14 @@ impl Route {
         })
     }
 
-    fn lean(&self) -> Route {
-        Route { is_lean: true, target: with_query(&self.target, "lean=true"), ..self.clone() }
+    /// Returns the route with one of [`VARIANTS`], if the operation has this optional parameter.
+    fn variant(&self, operation: &Value, (name, value): (&str, &str)) -> Option<Route> {
+        parameter(operation, name).filter(|parameter| parameter["required"] != true)?;
+        Some(Route {
+            is_variant: true,
+            target: with_query(&self.target, &format!("{name}={value}")),
+            ..self.clone()
+        })
     }
 
     pub(super) fn is_claim(&self) -> bool {
@@ -105,12 +116,8 @@ impl Route {
         if self.is_claim() {
             return world.new_claim();
         }
-        http::request(
-            &self.method,
-            &self.target.replace("{code}", &world.code),
-            &self.content_type,
-            &self.body,
-        )
+        let body = if self.operation == APPLY { &world.definition } else { &self.body };
+        http::request(&self.method, &self.target.replace("{code}", &world.code), &self.content_type, body)
     }
 }
 
@@ -136,13 +143,13 @@ fn body(path: &str, operation: &Value) -> Option<(String, String)> {
     let body = match path.strip_prefix("/v1/campaigns").map_or(path, |rest| rest.trim_start_matches("/{id}"))
     {
         "" => json!({"id": "new", "stock": 10}),
-        "/apply" => json!({"id": CAMPAIGN, "stock": 200_000_000}),
         "/change" => json!({"title": "New"}),
         "/links" | "/links/withdraw" => json!({"link_users": [USER]}),
         "/parts/close" | "/parts/pause" | "/parts/resume" => json!({"per": {"store": "s0"}}),
         "/recall" => json!({"recall_reason": "A mistake"}),
         "/reduce" => json!({"units": 1}),
         "/resume" | "/v1/coupons/{code}/unredeem" => json!({}),
+        "/v1/api-keys" => json!({"name": "new", "role": "admin"}),
         "/v1/erasures" => json!({"user": USER}),
         _ => content.get("example")?.clone(),
     };

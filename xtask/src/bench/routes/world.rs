@@ -101,7 +101,9 @@ pub(super) struct World {
     pub(super) server: Server,
     binary: PathBuf,
     /// Whether claims need a store and an item.
-    pub(super) has_choices: bool,
+    has_choices: bool,
+    /// The definition of [`CAMPAIGN`], with another title.
+    pub(super) definition: String,
     /// The coupon code of [`USER`].
     pub(super) code: String,
     /// Number of users that [`World::new_claim`] has made up.
@@ -117,6 +119,7 @@ impl World {
             server,
             binary: binary.to_owned(),
             has_choices: false,
+            definition: String::new(),
             code: String::new(),
             new_users: 0,
             folder,
@@ -126,7 +129,10 @@ impl World {
     pub(super) fn build(binary: &Path, dimension: Dimension, size: usize) -> anyhow::Result<World> {
         let mut world = World::empty(binary)?;
         world.has_choices = dimension == Dimension::Stores;
-        world.call("POST", "/v1/campaigns", Some(&dimension.definition(size)))?;
+        let mut definition = dimension.definition(size);
+        world.call("POST", "/v1/campaigns", Some(&definition))?;
+        definition["title"] = "New".into();
+        world.definition = definition.to_string();
         let claims = format!("/v1/campaigns/{CAMPAIGN}/claims");
         let win = world.call("POST", &claims, Some(&serde_json::from_str(&world.claim_body(USER))?))?;
         world.code = win["code"].as_str().context("the first claim has no code")?.to_owned();
