@@ -25,7 +25,7 @@ const MOST_NODES: usize = 3;
 const OPENS_IN: Duration = Duration::from_secs(10);
 const WITHIN: Duration = Duration::from_secs(1);
 /// The counters are read this long before the opening, so that the reading delays no press.
-const MARGIN: Duration = Duration::from_millis(50);
+const MARGIN: Duration = Duration::from_millis(100);
 /// Delay between two looks at whether all presses have their answer.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 const SECRET_FLAG: &str = "--jwt-hmac-secret-file";
@@ -130,10 +130,11 @@ impl Bench<'_> {
         rush.args(["rush", "--json", "--mode", "crowd", "--within", &format!("{}s", WITHIN.as_secs())]);
         rush.args(["--users", &self.people.to_string(), "--url", &urls[0], "--public-url", &urls.join(",")]);
         rush.args(flags).arg(SECRET_FLAG).arg(secret());
+        let all_answers = Counters::read(nodes)?.answers + f64::from(self.people);
         let before = read_cpu(nodes)?;
         let (report, watched) = thread::scope(|scope| {
             let rush = scope.spawn(|| output(&mut rush));
-            let watched = watch(nodes, opening, self.people, || rush.is_finished());
+            let watched = watch(nodes, opening, all_answers, || rush.is_finished());
             (rush.join().expect("running a command does not panic"), watched)
         });
         let report = serde_json::from_str(&report?)?;
@@ -149,11 +150,11 @@ fn create(node: &Server, definition: &Value) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Measures the nodes from the opening to the last answer. Also returns their processor time at that answer.
+/// Measures the nodes from the opening until their metrics count `all_answers`. Also returns their processor time at that moment.
 fn watch(
     nodes: &[&Server],
     opening: SystemTime,
-    people: u32,
+    all_answers: f64,
     has_ended: impl Fn() -> bool,
 ) -> anyhow::Result<(Work, Vec<CpuReading>)> {
     thread::sleep((opening - MARGIN).duration_since(SystemTime::now()).unwrap_or_default());
@@ -165,7 +166,13 @@ fn watch(
         thread::sleep(POLL_INTERVAL);
         let after = read_cpu(nodes)?;
         let last = Counters::read(nodes)?;
-        if last.answers - first.answers >= f64::from(people) || has_ended() {
+        if last.answers >= all_answers || has_ended() {
+            if last.answers < all_answers {
+                eprintln!(
+                    "the metrics lack {} answers, so the nodes were measured until the load ended",
+                    all_answers - last.answers
+                );
+            }
             let kafka_requests =
                 last.kafka_requests.zip(first.kafka_requests).map(|(last, first)| last - first);
             return Ok((
