@@ -30,7 +30,7 @@ use tokio::{
 
 use super::{
     bound::{verdict, with_head},
-    crowd::STOCK,
+    crowd_setup::STOCK,
 };
 
 /// A topic with one partition, which the caller creates.

@@ -12,19 +12,21 @@ use anyhow::{Context, ensure};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::Value;
 
-use super::{bound::Bound, crowd_cluster, process, subject::output};
+use super::{
+    bound::Bound,
+    crowd_cluster,
+    crowd_setup::{CERTIFICATES, STOCK, TOKEN_KEYS, file, spread},
+    process,
+    subject::output,
+};
 use crate::{
     nginx::Nginx,
     server::{self, Server},
 };
 
-pub(super) const STOCK: u64 = 1_000;
 /// Time for the pages to load.
 const OPENS_IN: Duration = Duration::from_secs(5);
 const ADMIN_KEY: &str = "key-of-the-crowd-benchmark";
-/// Test files of this repository, from its root.
-const CERTIFICATES: &str = "crates/cluster/testdata";
-pub(super) const TOKEN_KEYS: &str = "crates/dibs/tests/data";
 
 /// `cargo xtask bench crowd`
 #[derive(clap::Args)]
@@ -172,19 +174,6 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
         println!("| {} | {} |", name(row), cells.join(" | "));
     }
     Ok(())
-}
-
-/// The median, and the range unless it is a single value.
-pub(super) fn spread(values: impl Iterator<Item = f64>, digits: usize) -> String {
-    let mut values: Vec<f64> = values.collect();
-    values.sort_by(f64::total_cmp);
-    let Some(last) = values.len().checked_sub(1) else { return String::new() };
-    let [low, median, high] = [0, values.len() / 2, last].map(|index| format!("{:.digits$}", values[index]));
-    if low == high { median } else { format!("{median} ({low} to {high})") }
-}
-
-pub(super) fn file(folder: &str, name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(folder).join(name)
 }
 
 fn measure((way, token, people, within): Row, dibs: &Path, serving: &Path) -> anyhow::Result<Measured> {

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::{
     bound_node,
-    crowd::{STOCK, TOKEN_KEYS, file, spread},
+    crowd_setup::{STOCK, TOKEN_KEYS, file, spread},
     process::{self, CpuReading},
     subject::output,
 };

@@ -7,6 +7,7 @@ pub(crate) mod broker;
 pub(crate) mod cluster;
 pub(crate) mod crowd;
 mod crowd_cluster;
+mod crowd_setup;
 pub(crate) mod extras;
 pub(crate) mod growth;
 pub(crate) mod http;
