@@ -39,6 +39,16 @@ struct Measured {
     rush: Work,
 }
 
+impl Measured {
+    /// Returns `None` if pages still loaded after the opening. The presses then began later, and the work includes pages.
+    fn presses_only(&self) -> Option<&Work> {
+        let number = |pointer| self.report.pointer(pointer).and_then(Value::as_u64);
+        let pressing = Duration::from_millis(number("/crowd/pressed_within_ms")?);
+        let longest_wait = Duration::from_micros(number("/latency/max_us")?);
+        (self.rush.time < pressing + longest_wait + 4 * MARGIN).then_some(&self.rush)
+    }
+}
+
 struct Work {
     time: Duration,
     cpu: Duration,
@@ -223,6 +233,10 @@ fn print(rows: &[[Vec<Measured>; 2]], rounds: usize, people: u32) {
     println!(
         "The last two columns count from the opening to the last answer, which is the time in the column before."
     );
+    let late = rows.iter().flatten().flatten().filter(|run| run.presses_only().is_none()).count();
+    if late > 0 {
+        println!("They leave out {late} runs in which pages still loaded after the opening.");
+    }
     if cfg!(debug_assertions) {
         println!(
             "The bound is not optimised. For that, run `cargo run --release -p xtask -- bench crowd --cluster`."
@@ -242,6 +256,7 @@ fn print(rows: &[[Vec<Measured>; 2]], rounds: usize, people: u32) {
                     digits,
                 )
             };
+            let works = || runs.iter().filter_map(Measured::presses_only);
             let cells = [
                 of("/latency/p50_us", 1_000.0, 1),
                 of("/latency/p99_us", 1_000.0, 1),
@@ -249,8 +264,8 @@ fn print(rows: &[[Vec<Measured>; 2]], rounds: usize, people: u32) {
                 of("/crowd/passed_by_us", 1_000.0, 1),
                 spread(runs.iter().map(|run| run.person_us), 0),
                 spread(runs.iter().map(|run| run.rush.time.as_secs_f64() * 1e3), 0),
-                spread(runs.iter().map(|run| run.rush.cpu.as_secs_f64() * 1e6 / people), 0),
-                spread(runs.iter().filter_map(|run| Some(run.rush.kafka_requests? * 1e3 / people)), 0),
+                spread(works().map(|work| work.cpu.as_secs_f64() * 1e6 / people), 0),
+                spread(works().filter_map(|work| Some(work.kafka_requests? * 1e3 / people)), 0),
             ];
             println!("| {count}: {name} | {} |", cells.join(" | "));
         }

@@ -145,6 +145,7 @@ fn body(path: &str, operation: &Value) -> Option<(String, String)> {
         "" => json!({"id": "new", "stock": 10}),
         "/change" => json!({"title": "New"}),
         "/links" | "/links/withdraw" => json!({"link_users": [USER]}),
+        "/links/sheet" => json!(USER),
         "/parts/close" | "/parts/pause" | "/parts/resume" => json!({"per": {"store": "s0"}}),
         "/recall" => json!({"recall_reason": "A mistake"}),
         "/reduce" => json!({"units": 1}),
