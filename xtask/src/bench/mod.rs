@@ -2,9 +2,12 @@
 //! machines.
 
 mod bound;
+pub(crate) mod bound_node;
 pub(crate) mod broker;
 pub(crate) mod cluster;
 pub(crate) mod crowd;
+mod crowd_cluster;
+mod crowd_setup;
 pub(crate) mod extras;
 pub(crate) mod growth;
 pub(crate) mod http;
@@ -13,5 +16,6 @@ mod limits;
 pub(crate) mod process;
 pub(crate) mod reconcile;
 pub(crate) mod relay;
+pub(crate) mod routes;
 pub(crate) mod subject;
 mod wrk;
