@@ -123,7 +123,7 @@ fn on_every_route_a_link_opens_only_the_coupons_of_its_person_in_its_event() {
             assert_eq!(api.get_as_admin(&format!("/v1/coupons/{code}")).expect_status(200)["state"], "won");
         }
         let won = ["c", "d"].map(|id| api.get_as_admin(&format!("/v1/campaigns/{id}")).json()["won"].take());
-        assert_eq!(won, [2, 2]);
+        assert_eq!(won, [1, 2], "the walk has cancelled only the coupon of the link");
     }
 }
 

@@ -142,7 +142,9 @@ pub(super) fn take_over(shell: &Shell) {
     let url = server.address();
     shell.write("receipts.txt", &format!("\u{feff}{}\r\n\r\n", win["receipt"]));
     shell.expect(&format!("take-over receipts receipts.txt --url {url}"), "1 wins taken back");
-    shell.expect(&format!("take-over show --url {url}"), "summer    waits     2 ");
+    let show = format!("take-over show --url {url}");
+    wait_until("the ledger is compared", || (shell.json(&show)["ledger_compared"] == true).then_some(()));
+    shell.expect(&show, "summer    waits     2 ");
     assert_eq!(shell.json(&format!("campaign resume summer --missing-wins 1 --url {url}"))["remaining"], 1);
     server.stop();
 }
