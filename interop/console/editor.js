@@ -610,18 +610,19 @@ await test('an event is changed: only what was edited, after one question, with 
   };
   const editable = (labels) => Promise.all(labels.map((label) => field(page, label).isEnabled()));
   equal([await field(page, '오픈일').inputValue(), await field(page, HOUR).inputValue()], ['2099-08-03', '10:00']);
-  await fill(page, { 오픈일: '2099-08-10' });
+  await fill(page, { 오픈일: '2099-08-05' });
   await press(page, '저장하기');
   await shown(page.getByRole('dialog'), '바뀌는 것: 일정');
   await page.keyboard.press('Escape');
   equal(sent, [], 'the answer was no');
-  await confirm(page, '저장하기');
+  await fill(page, { 오픈일: '2099-08-10' });
+  await press(page, '저장하기');
   await refusedAt(page, '종료 시각', '종료 시각은 오픈과');
   await inspect(page, 'editor-refused');
   await fill(page, { 오픈일: '2099-08-04', '종료 시각': '', '고객이 받는 것': '무료' });
   await server.api('campaigns/plan/page', { ...offer, shop: '동료가 쓴 이름' }, 'PUT');
   await finish(page, '저장하기');
-  equal(sent[1], { opens_at: '2099-08-04T01:00:00.000Z', closes_at: null });
+  equal(sent[0], { opens_at: '2099-08-04T01:00:00.000Z', closes_at: null });
   equal(await server.api('campaigns/plan/page'), {
     ...offer,
     benefit: { ko: '무료', en: 'Half' },
@@ -631,7 +632,7 @@ await test('an event is changed: only what was edited, after one question, with 
   await reopen();
   await fill(page, { 수량: 700 });
   await server.api('clock/advance', { to: '2099-08-04T01:00:00Z' });
-  await confirm(page, '저장하기');
+  await press(page, '저장하기');
   await refusedAt(page, '수량', '이미 오픈해서 바꿀 수 없습니다');
   await fill(page, { 수량: 500 });
   await page.goto('about:blank');
@@ -697,7 +698,7 @@ await test('the question names the real end, a missing payment page, and only wh
   await fill(page, { '하루 수량': 7 });
   await press(page, '저장하기');
   await dialog.waitFor();
-  equal((await dialog.getByRole('listitem').allInnerTexts()).slice(0, -1), ['바뀌는 것: 수량, 수량과 한도']);
+  equal(await dialog.getByRole('listitem').allInnerTexts(), ['바로 바뀌는 것: 수량, 수량과 한도']);
   await page.finish();
 });
 

@@ -5,6 +5,7 @@ const SUITES = [
   'editor',
   'campaigns',
   'brakes',
+  'corrections',
   'results',
   'person',
   'till',

@@ -2,8 +2,10 @@
 import { ask, find, say } from './actions.js';
 import { api, campaignPath, optional, Problem, randomKey, revisionOf, serverNow } from './api.js';
 import { words } from './campaign-actions-words.js';
+import { readAdjusted } from './campaign-adjusted.js';
 import { lacksPayPage, nameOf, noPayPage } from './campaign-texts.js';
 import { html, Select } from './html.js';
+import { listedIn } from './rules-limits.js';
 import { description, hasGeneratedDescription } from './rules.js';
 
 const MAX_UNITS = 1_000_000_000;
@@ -14,17 +16,11 @@ export const NumberField = (name, label, value, min, max = MAX_UNITS) => html`
     <input id="${name}" name="${name}" type="number" min="${min}" max="${max}" value="${value}" required>
   </div>`;
 
-// The values that a `max` lists at one level of its nested objects.
-function listedIn(max, depth) {
-  if (typeof max !== 'object') return [];
-  if (depth > 0) return Object.values(max).flatMap((inner) => listedIn(inner, depth - 1));
-  return Object.keys(max).filter((value) => value !== '*');
-}
-
 // The values of a choice, or of a fact that names a group. A key without values identifies a person.
-function valuesOf({ choices, require, limits }, key) {
+function valuesOf(campaign, key) {
+  const { choices, require, limits } = campaign;
   const listed = [choices?.[key], require?.[key]].find(Array.isArray);
-  const inLimits = () => limits.flatMap(({ per, max }) => (per.includes(key) ? listedIn(max, per.indexOf(key)) : []));
+  const inLimits = () => limits.flatMap((limit) => listedIn(limit, campaign, key));
   return key === 'user' ? [] : [...new Set(listed ?? inLimits())].map(String);
 }
 
@@ -46,12 +42,12 @@ function Counter(t, campaign, page, key) {
   return html`<div class="field"><span class="label">${name}</span>${Select(`per-${key}`, name, options)}</div>`;
 }
 
-// A description that was made from the rules names the stock.
+// A description that was made from the rules names the stock and the limits. `before` has its lasting adjustments.
 export async function updateDescription(before) {
   const path = campaignPath(before.id);
   const [campaign, page] = await Promise.all([api(path), api(`${path}/page`)]);
   if (!hasGeneratedDescription(before, page)) return;
-  const body = { ...page, description: description(campaign, page) };
+  const body = { ...page, description: description(await readAdjusted(campaign, true), page) };
   await api(`${path}/page`, { method: 'PUT', body, unchangedSince: page }).catch((problem) => {
     if (problem.name !== 'changed_meanwhile') throw problem;
   });
@@ -103,6 +99,7 @@ export async function askTo(action, id) {
   const question = action === 'resume' && 'may_be_missing' in campaign ? 'settle' : action;
   const t = all[question];
   const form = forms[question]?.(t, campaign, page);
+  const before = action === 'restock' && (await readAdjusted(campaign, true));
   const hasOpened = !(Date.parse(campaign.opens_at) > serverNow());
   // A repeated command has the same key, so it happens once.
   const key = randomKey();
@@ -129,7 +126,7 @@ export async function askTo(action, id) {
       }
       const unchangedSince = confirmsNumbers ? campaign : undefined;
       await api(`${path}/${action}`, { method: 'POST', key, body: form?.body(fields) ?? {}, unchangedSince });
-      if (action === 'restock') await updateDescription(campaign);
+      if (before) await updateDescription(before);
     },
     explain: (problem) => explain(all, campaign, problem),
   });

@@ -1,19 +1,21 @@
 // The brakes of an event that runs: what they hold now, their buttons, and their dialogs. Each dialog shows a trial run.
 /** @import { Campaign, Schemas } from './api-types.js' */
 /** @import { Facts, Words } from './campaign-brakes-words.js' */
+/** @import { Limit, Rules } from './rules-limits.js' */
 import { ask, find, say } from './actions.js';
 import { api, campaignPath, optional, Problem, randomKey, repeat } from './api.js';
 import { NumberField, unitsForm, updateDescription } from './campaign-actions.js';
+import { readAdjusted } from './campaign-adjusted.js';
 import { words } from './campaign-brakes-words.js';
 import { nameOf } from './campaign-texts.js';
 import { problemText } from './common-words.js';
 import { html, Icon, Select } from './html.js';
+import { withNumber } from './rules-limits.js';
 import { canOperate } from './ui.js';
 
 /** @typedef {keyof typeof ROUTES} Brake */
 /** @typedef {Schemas['EventPage'] | undefined} Page */
 /** @typedef {Record<string, string>} Part */
-/** @typedef {number | string | { [name: string]: Max }} Max */
 /**
  * @typedef {object} Form
  * @property {unknown} [fields]
@@ -119,27 +121,14 @@ function reduce(t, campaign, page) {
   };
 }
 
-/**
- * Gives a new value a number in each part of a `max` that names all values of its choice, and has none for others.
- * @param {Max} max @param {{ key: string, values: string[], name: string, most: number }} added @returns {Max}
- */
-function withValue(max, added) {
-  if (typeof max !== 'object') return max;
-  const { key, values, name, most } = added;
-  const namesAll = (max.by ?? key) === key && !('*' in max) && values.every((value) => Object.hasOwn(max, value));
-  const inner = Object.entries(max).map(([value, part]) => [value, withValue(part, added)]);
-  return Object.fromEntries(namesAll ? [...inner, [name, most]] : inner);
-}
-
 /** @type {FormOf} */
 function addValue(t, campaign, page) {
   const choices = choicesOf(campaign);
   const keys = Object.keys(choices);
-  const limits = /** @type {{ per: string[], max: Max }[]} */ (campaign.limits ?? []);
-  /** @type {(limit: (typeof limits)[0], key: string) => boolean} */
-  const needsNumber = ({ per, max }, key) =>
-    per.includes(key) &&
-    JSON.stringify(withValue(max, { key, values: choices[key], name: '', most: 1 })) !== JSON.stringify(max);
+  const rules = /** @type {Rules} */ (campaign);
+  const limits = rules.limits ?? [];
+  /** A `"*"` is no answer, because the server also writes it to keep the past. @type {(limit: Limit, key: string) => boolean} */
+  const needsNumber = ({ per, max }, key) => per.includes(key) && typeof max === 'object';
   /** @type {(key: string) => unknown} */
   const Numbers = (key) =>
     limits.map((limit, i) => {
@@ -172,7 +161,7 @@ function addValue(t, campaign, page) {
       if (isKnown) throw new Problem(422, { type: 'known_value' });
       const grown = limits.map((limit, i) => {
         const most = Number(fields.get(`max-${keys.indexOf(key)}-${i}`));
-        return most ? { ...limit, max: withValue(limit.max, { key, values, name, most }) } : limit;
+        return most ? withNumber(limit, rules, { [key]: name }, most) : limit;
       });
       const hasNumbers = limits.some((limit) => needsNumber(limit, key));
       return { choices: { ...choices, [key]: [...values, name] }, ...(hasNumbers && { limits: grown }) };
@@ -245,6 +234,7 @@ export async function askToBrake(brake, id, part = {}) {
   /** @type {Form} */
   const form = forms[brake]?.(t, campaign, page, part) ?? { body: () => ({}) };
   const changesRules = brake === 'reduce' || brake === 'add_value';
+  const before = changesRules && (await readAdjusted(campaign, true));
   // A repeated command has the same key, so it happens once.
   const key = randomKey();
   const isDone = await ask({
@@ -256,7 +246,7 @@ export async function askToBrake(brake, id, part = {}) {
     async send(fields) {
       const unchangedSince = changesRules ? campaign : undefined;
       await api(`${path}/${ROUTES[brake]}`, { method: 'POST', key, body: form.body(fields), unchangedSince });
-      if (changesRules) await updateDescription(campaign);
+      if (before) await updateDescription(before);
     },
     explain: (problem) => explain(t, problem),
   });

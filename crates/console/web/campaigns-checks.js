@@ -47,7 +47,7 @@ export function Checks(t, data) {
     <section aria-label="${t.checks}">
       <h2>${verdict(t, checks, data.campaign.state)}</h2>
       <ul class="checks">${checks.checks.toSorted((a, b) => a.ok - b.ok).map(Check)}</ul>
-      ${Plan(data.checks.plan)}
+      ${Plan(data.checks.plan, data.page)}
     </section>`;
 }
 

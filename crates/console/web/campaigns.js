@@ -2,6 +2,7 @@
 import { find } from './actions.js';
 import { api, campaignPath, params } from './api.js';
 import { askTo } from './campaign-actions.js';
+import { adjusted } from './campaign-adjusted.js';
 import { askToBrake, Braked, Brakes, followRecall } from './campaign-brakes.js';
 import { linkTo, nameOf, stateWords, textOf } from './campaign-texts.js';
 import { Checks, NoButton, Rehearsal, rehearse } from './campaigns-checks.js';
@@ -11,6 +12,7 @@ import { copyLink, Messenger, Published, readShare, saveQr, Share } from './camp
 import { words } from './campaigns-words.js';
 import { timeWords } from './dates.js';
 import { count, Figure, html, Icon } from './html.js';
+import { limitsAfter } from './rules-limits.js';
 import { sentence } from './rules.js';
 import { clockTime, day } from './times.js';
 import { canOperate, mount } from './ui.js';
@@ -147,7 +149,10 @@ function History(t, { changes, page }) {
   return html`<section><h2>${t.history}</h2><ul class="log">${changes.toReversed().map(Change)}</ul></section>`;
 }
 
-function Heading(t, { campaign: c, page }) {
+function Heading(t, { campaign: c, page, checks }) {
+  const rules = adjusted(c, checks.plan);
+  // Rounds that are over have their numbers in the results.
+  const limits = limitsAfter(rules, c.state === 'closed' ? 0 : (c.round?.number ?? 1) - 1);
   const Link = (href, text) => html`<a class="button quiet" href="${href}">${text}</a>`;
   const Label = (label) => html`<a class="tag" href="#${new URLSearchParams({ find: label })}">${label}</a>`;
   return html`
@@ -155,7 +160,7 @@ function Heading(t, { campaign: c, page }) {
     <div class="title">
       <div>
         <h1 tabindex="-1">${c.title}</h1>
-        <p class="under">${page.benefit && html`<b>${textOf(page.benefit)}</b> · `}${sentence(c, page)}</p>
+        <p class="under">${page.benefit && html`<b>${textOf(page.benefit)}</b> · `}${sentence({ ...rules, limits }, page)}</p>
       </div>
       <div class="row">
         ${!c.draft && [Link(linkTo('live', c.id), t.live), Link(linkTo('results', c.id), t.results)]}

@@ -10,6 +10,7 @@ import {
   sumOfShares,
   valuesText,
 } from './editor-definition.js';
+import { hasKeys, limitsAfter, ownerOf } from './rules-limits.js';
 import {
   addDays,
   dailyPattern,
@@ -33,7 +34,6 @@ const span = (seconds, unit = 60) =>
 const isObject = (value) => typeof value === 'object' && !Array.isArray(value);
 const isFlat = (max) => !isObject(max) || !Object.values(max).some(isObject);
 const namesKey = (max) => typeof max.by === 'string';
-const hasKeys = ({ per }, keys) => isSame(per.toSorted(), keys.toSorted());
 const today = () => localDate(serverNow());
 const suffix = () => randomKey().slice(0, 4);
 
@@ -70,36 +70,22 @@ function scheduleAnswers(campaign) {
   return endsByItself ? { ...answers, closes_at: '' } : answers;
 }
 
-// The choice whose values a `max` names. As on the server, it is the key in `by`, or the first that has them all.
-function ownerOf({ per, max }, choices) {
-  if (namesKey(max)) return max.by;
-  const names = Object.keys(max).filter((name) => name !== '*');
-  const has = (key, name) => (key === 'round' ? /^\d+$/.test(name) : choices[key].includes(name));
-  return per.find((key) => names.every((name) => has(key, name)));
-}
-
-// The limits of the rounds to come. After a change, a `max` also has the numbers of the rounds that had begun, and the
-// server keeps those by itself.
-function limitsAhead({ limits = [], round, can_change: canChange }) {
-  if (canChange?.limits !== 'from_next_round' || !round) return limits;
-  const begun = round.number - (Date.parse(round.opens_at) > serverNow() ? 1 : 0);
-  const isHistory = (max) =>
-    max.by === 'round' && '*' in max && Object.keys(max).every((name) => !(Number(name) > begun));
-  return limits.map((limit) => (isHistory(limit.max) ? { ...limit, max: limit.max['*'] } : limit));
-}
-
 // `keepsKeys` makes a new name a text of the page, and no change of the rules.
 function stockAnswers(campaign, nameOf, keepsKeys) {
   const { rounds } = campaign;
-  const limits = keepsKeys ? limitsAhead(campaign) : (campaign.limits ?? []);
+  const limits = keepsKeys ? limitsAfter(campaign) : (campaign.limits ?? []);
   const lists = Object.entries(campaign.choices ?? {}).map(([key, values]) => [key, values.map(String)]);
   const choices = Object.fromEntries(lists);
   const keys = [...(rounds ? ['round'] : []), ...Object.keys(choices)];
   const isShare = (limit) =>
-    hasKeys(limit, keys) && isFlat(limit.max) && (!isObject(limit.max) || ownerOf(limit, choices) !== 'round');
+    hasKeys(limit, keys) &&
+    isFlat(limit.max) &&
+    (!isObject(limit.max) || ownerOf(limit.max, limit.per, campaign) !== 'round');
   const share = limits.find(isShare);
   const own = new Map(Object.entries(share?.max ?? {}).filter(([, most]) => Number.isInteger(most)));
-  const owner = own.size ? ownerOf(share, choices) : undefined;
+  const owner = own.size ? ownerOf(share.max, share.per, campaign) : undefined;
+  // The server writes `"*":0` if each value has a number of its own.
+  if (owner && own.get('*') === 0 && choices[owner].every((value) => own.has(value))) own.delete('*');
   const named = (key) => ({ name: nameOf(key) || key, key: keepsKeys || nameOf(key) ? key : undefined });
   const choiceOf = (key) => ({
     id: randomKey(),

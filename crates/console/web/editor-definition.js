@@ -46,6 +46,7 @@ export function parseTable(text) {
 export const listText = (rows) =>
   rows.map(({ name, max }) => (name.includes(',') ? `${name}\t${max}` : max ? `${name}, ${max}` : name)).join('\n');
 
+/** @param {{ key?: string, name: string }} choice */
 export const choiceKey = ({ key, name }) => key ?? CHOICE_KEYS.get(name.trim()) ?? name.trim();
 const valueKey = ({ key, name }) => key ?? name.trim();
 const namedValues = ({ values }) => values.filter(valueKey);

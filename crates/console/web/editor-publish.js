@@ -1,6 +1,7 @@
 // Saving and publishing: one question, and a refusal at the answer that it is about.
 import { ask, find, say } from './actions.js';
 import { Problem, serverNow } from './api.js';
+import { CORRECTED, correctionWords } from './campaign-changes.js';
 import { lacksPayPage, noPayPage } from './campaign-texts.js';
 import { problemText } from './common-words.js';
 import { timeWords } from './dates.js';
@@ -89,24 +90,26 @@ function publicationEffects(t, work, campaign) {
   ];
 }
 
-function changeEffects(t, work) {
-  const changed = Object.entries(work.changes).filter(([field, value]) => value !== undefined || field === 'closes_at');
-  const questions = changed.map(([field]) => questionOf(field, work.answers).split('.')[0]);
-  const labels = questions.map((name) => t.changed[name] ?? [t.questions[name]].flat()[0]);
-  const all = [
-    ...new Set(labels),
-    Object.keys(work.pageChanges).some((field) => field !== 'description') && t.pageTexts,
-  ];
-  return [
-    all.some(Boolean) && t.effects.changes(all.filter(Boolean).join(', ')),
+function changeEffects(t, work, offer) {
+  const { campaign, trialChanges: changes } = work;
+  const hasOpened = work.canChange.stock === 'not_now';
+  const fields = changes.map(({ field }) => field).filter((field) => !(hasOpened && CORRECTED.includes(field)));
+  const labelOf = (field) => t.changed[field] ?? [t.questions[questionOf(field, work.answers).split('.')[0]]].flat()[0];
+  const changesPage = Object.keys(work.pageChanges).some(
+    (field) => field !== 'description' || work.answers.description,
+  );
+  const names = [...new Set(fields.map(labelOf)), changesPage && t.pageTexts].filter(Boolean);
+  const effects = [
+    ...(hasOpened ? correctionWords(campaign, changes, offer) : []),
+    names.length > 0 && t.effects.changes(names.join(', ')),
     work.newFile && t.effects.addsCodes(count(work.newFile.found.count)),
-    t.effects.atOnce,
-  ];
+  ].filter(Boolean);
+  return effects.length ? effects : [t.effects.nothing];
 }
 
 function confirm(t, work) {
   const [campaign, offer] = [work.preliminary, offerOf(work.answers)];
-  const effects = work.isPublished ? changeEffects(t, work) : publicationEffects(t, work, campaign);
+  const effects = work.isPublished ? changeEffects(t, work, offer) : publicationEffects(t, work, campaign);
   if (lacksPayPage(campaign, offer)) effects.push(noPayPage());
   return ask({
     title: work.isPublished ? t.askSave : t.askPublish,
@@ -118,7 +121,7 @@ function confirm(t, work) {
         <small class="soft">${details(campaign, offer).join(' · ')}</small>
       </p>
       <ul class="effects">${effects.filter(Boolean).map((effect) => html`<li>${effect}</li>`)}</ul>
-      ${Plan(work.outline)}`,
+      ${Plan(work.outline, offer)}`,
   });
 }
 

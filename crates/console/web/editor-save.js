@@ -1,11 +1,16 @@
 // The event that is being edited, and how it gets to the server. Each step is safe to repeat.
 /** @import { Campaign, Schemas } from './api-types.js' */
 import { adoptRevision, api, campaignPath, Problem, randomKey, revisionOf } from './api.js';
+import { readAdjusted } from './campaign-adjusted.js';
 import { definitionOf, difference, offerOf, scheduleOf, stated, unclearList } from './editor-definition.js';
-import { isSame } from './rules.js';
+import { correctedLimits } from './editor-limits.js';
+import { description, isSame } from './rules.js';
 
 /** A refusal that the editor finds itself. `name` selects its text. @param {string} field */
 export const refusal = (field, name = 'invalid', more = {}) => new Problem(422, { type: name, field, ...more });
+
+// Before the opening, a change of these takes the restocks out of the limits.
+const ALLOTMENT = ['stock', 'choices', 'rounds', 'require', 'max_quantity'];
 
 /** @param {Problem} problem */
 const isUnanswered = ({ status }) => status === 0 || status >= 500;
@@ -33,6 +38,10 @@ export class Work {
   uploads = Promise.resolve();
   /** What the server makes of the answers, as of the latest question. @type {Schemas['CampaignPlan'] | undefined} */
   outline;
+  /** What a save would change, as of the latest question. @type {NonNullable<Schemas['Trial']['changes']>} */
+  trialChanges = [];
+  // Whether the form shows limits with their restocks and reductions.
+  isAdjusted = false;
   isBusy = false;
   isJustSaved = false;
   openSections = new Set();
@@ -41,7 +50,7 @@ export class Work {
   /** @type {{ state: string, dark?: boolean }} */
   preview = { state: 'open', dark: undefined };
   #savedAnswers;
-  /** @type {object | undefined} */
+  /** @type {ReturnType<typeof definitionOf> | undefined} */
   #savedDefinition;
   #savedOffer = {};
   /** A creation without an answer. The draft may exist. @type {ReturnType<typeof definitionOf> | undefined} */
@@ -125,16 +134,16 @@ export class Work {
     if (result !== 'created') throw refusal('id', 'taken');
   }
 
-  // A refusal leaves no plan, and the save reports it.
+  // The question before a change names what the trial run says, so its refusal comes first. For a draft, the save reports it.
   async askOutline() {
     const [path, body] = this.campaign
       ? [`${this.#path}/change`, await this.#changesToSend()]
       : ['campaigns', { ...stated(definitionOf(this.answers)), draft: true }];
-    const trial = api(`${path}?dry_run=true`, { method: 'POST', body });
-    this.outline = await trial.then(
-      ({ plan }) => plan,
-      () => undefined,
-    );
+    const answer = await api(`${path}?dry_run=true`, { method: 'POST', body }).catch((problem) => {
+      if (this.isPublished && Object.keys(body).length) throw problem;
+    });
+    this.outline = answer?.plan;
+    this.trialChanges = answer?.trial.changes ?? [];
   }
 
   // Codes come last, so they only ever reach a campaign that the server has accepted from this form.
@@ -234,6 +243,13 @@ export class Work {
 
   async #changesToSend() {
     const [definition, { changes }] = [definitionOf(this.answers), this];
+    if (this.canChange.choices === 'from_next_round' && ('limits' in changes || 'choices' in changes)) {
+      const stored = /** @type {any} */ (this.campaign);
+      changes.limits = correctedLimits(this.answers, stored, this.#savedDefinition?.limits ?? []);
+      if (isSame(changes.limits, stored.limits ?? [])) delete changes.limits;
+    } else if (this.isAdjusted && this.canChange.stock === 'freely' && ALLOTMENT.some((field) => field in changes)) {
+      changes.limits = definition.limits;
+    }
     // The server would derive this one from the others. After the opening, it refuses it.
     const isDerived = 'limits' in changes || 'max_quantity' in changes;
     if (isDerived && this.canChange.per_user_limit !== 'not_now') changes.per_user_limit = definition.per_user_limit;
@@ -256,7 +272,12 @@ export class Work {
   }
 
   async #savePage() {
-    const [offer, changes] = [offerOf(this.answers), this.pageChanges];
+    const offer = offerOf(this.answers);
+    // The server has rewritten the rules, and only a description of its form is known as generated later.
+    if (this.canChange.stock === 'not_now' && !this.answers.description.trim()) {
+      offer.description = description(await readAdjusted(this.campaign, true), offer);
+    }
+    const changes = difference(this.#savedOffer, offer);
     if (!Object.keys(changes).length) return;
     // The call replaces the whole page, and a colleague may have changed another part.
     const page = revisionOf(this.#storedPage) ? this.#storedPage : await api(`${this.#path}/page`);

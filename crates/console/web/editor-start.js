@@ -1,5 +1,6 @@
 // The screens before the form: the kinds of events, and the earlier events to copy.
 import { api, campaignPath, optional } from './api.js';
+import { readAdjusted } from './campaign-adjusted.js';
 import { html, Icon } from './html.js';
 import { details, sentence } from './rules.js';
 import { Bar } from './ui.js';
@@ -19,7 +20,7 @@ const DOTS = { x: ['full', 7], o: ['ring', 6], '.': ['full', 3] };
 export async function loadEvents(query) {
   const { campaigns, matching } = await api(`overview?${new URLSearchParams(query)}`);
   const withPage = async (campaign) => ({
-    campaign,
+    campaign: await readAdjusted(campaign),
     page: (await optional(`${campaignPath(campaign.id)}/page`)) ?? {},
   });
   return { events: await Promise.all(campaigns.map(withPage)), matching };

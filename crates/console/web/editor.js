@@ -1,6 +1,7 @@
 // Making an event: choose a kind, answer a few questions, keep a draft, publish. Also changes and copies one.
 import { ask, find, say } from './actions.js';
 import { api, campaignPath, optional, Problem } from './api.js';
+import { readAdjusted, readForCopy } from './campaign-adjusted.js';
 import { answersOf, copiedAnswers, newAnswers, newChoice, newCondition, newLimit, newValue } from './editor-answers.js';
 import { readFile } from './editor-codes.js';
 import { read, write } from './editor-controls.js';
@@ -50,8 +51,10 @@ async function startWork(answers, campaign) {
 async function loadStored(id, isCopy) {
   const path = campaignPath(id);
   const [campaign, page] = await Promise.all([api(path), api(`${path}/page`)]);
-  if (isCopy) return startWork(copiedAnswers(campaign, page));
-  const work = await startWork(answersOf(campaign, page, campaign.can_change?.choices !== 'freely'), campaign);
+  if (isCopy) return startWork(copiedAnswers(await readForCopy(campaign), page));
+  const shown = await readAdjusted(campaign, true);
+  const work = await startWork(answersOf(shown, page, campaign.can_change?.choices !== 'freely'), campaign);
+  work.isAdjusted = shown !== campaign;
   if (campaign.imported_codes) work.storedCodes = await optional(`${path}/codes?limit=1`);
   return work;
 }

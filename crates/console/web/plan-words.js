@@ -44,7 +44,7 @@ function enLimit({ per = [], max, counts_wins: countsWins }) {
  */
 const named = (keys, round) =>
   Object.entries(keys)
-    .map(([key, value]) => (key === 'round' ? round(value) : `${key} ${value}`))
+    .map(([key, value]) => (key === 'round' ? round(value) : value))
     .join(', ');
 
 /** @type {Words} */

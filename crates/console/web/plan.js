@@ -1,26 +1,30 @@
 // What the server has understood of an event, and its mistakes.
 /** @import { Schemas } from './api-types.js' */
+import { nameOf } from './campaign-texts.js';
 import { html, Icon } from './html.js';
 import { words } from './plan-words.js';
 
 const own = () => words[document.documentElement.lang];
 
 /** A kind of a newer server keeps its English sentence.
- * @param {Schemas['PlanStatement']} statement */
-const sentence = ({ kind, value, text }) => own().kinds[kind]?.(value) ?? text;
+ * @param {Schemas['PlanStatement']} statement @param {unknown} page has the names of choices and values */
+function sentence({ kind, value, text }, page) {
+  const keys = Object.entries(value.keys ?? {}).map(([key, one]) => [key, key === 'round' ? one : nameOf(page, one)]);
+  return own().kinds[kind]?.({ ...value, keys: Object.fromEntries(keys) }) ?? text;
+}
 
-/** @param {Schemas['CampaignPlan']} plan */
-const Mistakes = (plan) =>
-  plan.mistakes.map((mistake) => html`<p class="hint problem">${Icon('alert')}${sentence(mistake)}</p>`);
+/** @param {Schemas['CampaignPlan']} plan @param {unknown} page */
+const Mistakes = (plan, page) =>
+  plan.mistakes.map((mistake) => html`<p class="hint problem">${Icon('alert')}${sentence(mistake, page)}</p>`);
 
-/** @param {Schemas['CampaignPlan'] | undefined} plan */
-export const Plan = (plan) =>
+/** @param {Schemas['CampaignPlan'] | undefined} plan @param {unknown} page */
+export const Plan = (plan, page) =>
   plan &&
   html`
     <div class="outline">
-    ${Mistakes(plan)}
+    ${Mistakes(plan, page)}
     <details>
       <summary>${own().title}</summary>
-      <ul class="effects">${plan.terms.map((term) => html`<li>${sentence(term)}</li>`)}</ul>
+      <ul class="effects">${plan.terms.map((term) => html`<li>${sentence(term, page)}</li>`)}</ul>
     </details>
     </div>`;

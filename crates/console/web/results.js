@@ -1,6 +1,7 @@
 // The report of an event: how many pressed, won and used; where and when; and who.
 import { find, redraw, say } from './actions.js';
 import { api, campaignPath, Problem } from './api.js';
+import { readAdjusted } from './campaign-adjusted.js';
 import { linkTo, stateWords, textOf } from './campaign-texts.js';
 import { problemText } from './common-words.js';
 import { askToCancel } from './coupon-cancel.js';
@@ -40,7 +41,11 @@ async function load(asked) {
   const path = campaignPath(id);
   // `cursors` has the rank after which each page begins, up to the current one.
   const list = { filter: { find: '', state: '', round: '' }, cursors: [0] };
-  const [campaign, page, winners] = await Promise.all([api(path), api(`${path}/page`), readWinners(id, list)]);
+  const [campaign, page, winners] = await Promise.all([
+    api(path).then(readAdjusted),
+    api(`${path}/page`),
+    readWinners(id, list),
+  ]);
   const results = await readResults(id, limitedChoice(campaign));
   const trend = { kind: results.total.used ? 'used' : 'won', scale: 'hour' };
   return { campaign, page, results, winners, list, trend, matrix: { columns: 0, rows: 0, find: '' } };

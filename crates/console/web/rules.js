@@ -2,6 +2,7 @@
 import { textOf } from './campaign-texts.js';
 import { dayWords, endWords, hourWords, timeWords, zoneWords } from './dates.js';
 import { count } from './html.js';
+import { isPeriod, limitsAfter, numbersOf } from './rules-limits.js';
 import {
   dailyPattern,
   dayAfter,
@@ -25,14 +26,11 @@ export const sum = (numbers) => numbers.reduce((total, n) => total + n, 0);
 export const unitOf = (seconds) => [86_400, 3600, 60].find((unit) => seconds % unit === 0) ?? 1;
 
 export const spanWords = (seconds) => phrases().span(seconds / unitOf(seconds), unitOf(seconds));
-const nameOf = (key, page) => textOf(page?.names?.[key]) || (phrases().keys[key] ?? key);
+export const keyName = (key, page) => textOf(page?.names?.[key]) || (phrases().keys[key] ?? key);
 const drawSeconds = (campaign) => campaign.draw?.seconds ?? campaign.draw_seconds;
-const isPeriod = (key, { rounds }) => key === 'round' || Object.hasOwn(rounds?.periods ?? {}, key);
 // Whether a limit with these keys divides the stock.
 const isShare = (per, campaign) =>
   per.every((key) => isPeriod(key, campaign) || Object.hasOwn(campaign.choices ?? {}, key));
-const numbersOf = (max) =>
-  typeof max === 'object' ? Object.values(max).flatMap(numbersOf) : [max].filter(Number.isInteger);
 export const hasOneRoundADay = ({ rounds }) =>
   rounds?.every_seconds === 86_400 || dailyPattern(rounds)?.times.length === 1;
 
@@ -60,11 +58,27 @@ function periodWords(key, campaign, t) {
   return Array.isArray(period) ? t.perPeriod(key) : t.perRounds(period);
 }
 
-function limitWords({ per, max, counts }, campaign, page, t) {
-  const numbers = numbersOf(max).sort((a, b) => a - b);
-  const range = [...new Set([numbers[0], numbers.at(-1)])].map(count).join('~');
-  const amount = counts === 'wins' ? t.wins(range) : t.units(range);
-  const keys = per.filter((key) => key !== 'user' && !isPeriod(key, campaign)).map((key) => nameOf(key, page));
+// A store or a round without coupons is no part of a range.
+export function amountWords(numbers, limit) {
+  const t = phrases();
+  const sorted = numbers.toSorted((a, b) => a - b);
+  const [least = 0, most = 0] = [sorted[0], sorted.at(-1)];
+  const unit = limit.counts === 'wins' ? t.wins : t.units;
+  if (least === most) return unit(count(most));
+  return least ? unit(t.range(count(least), count(most))) : t.upTo(unit(count(most)));
+}
+
+// What a limit counts by, such as `매장·회차`.
+export function limitName({ per }, campaign, page) {
+  const t = phrases();
+  const name = (key) => t.counters[key === 'round' && hasOneRoundADay(campaign) ? 'day' : key] ?? keyName(key, page);
+  return per.map(name).join(t.and);
+}
+
+function limitWords(limit, campaign, page, t) {
+  const { per } = limit;
+  const amount = amountWords(numbersOf(limit, campaign), limit);
+  const keys = per.filter((key) => key !== 'user' && !isPeriod(key, campaign)).map((key) => keyName(key, page));
   const period = per.find((key) => isPeriod(key, campaign));
   // "Every day" has been said already.
   const isSaid =
@@ -101,7 +115,7 @@ function personClauses(campaign, page, t) {
 }
 
 function conditionWords([key, test], page, t) {
-  const fact = nameOf(key, page);
+  const fact = keyName(key, page);
   const listed = (values) => {
     const all = [values].flat();
     return all.slice(0, LISTED).join('·') + (all.length > LISTED ? t.others(all.length - LISTED) : '');
@@ -164,7 +178,7 @@ export function details(campaign, page) {
     rounds?.count && t.rounds(rounds.count),
     rounds?.open_seconds && t.openFor(spanWords(rounds.open_seconds)),
     endingWords(campaign, pattern, t),
-    ...Object.entries(choices).map(([key, values]) => t.choice(key, nameOf(key, page), values.length)),
+    ...Object.entries(choices).map(([key, values]) => t.choice(key, keyName(key, page), values.length)),
     t.total(campaign.stock),
     campaign.max_quantity > 1 && t.atOneTime(campaign.max_quantity),
     campaign.waitlist && t.waitlist(campaign.waitlist),
@@ -177,12 +191,14 @@ export function details(campaign, page) {
 }
 
 // The sentence for customers, in both languages. A long one loses whole clauses, so that the rest stays true.
+// It leaves out the numbers of rounds that have begun, because it stays after them.
 export function description(campaign, page) {
   const shown = root.lang;
+  const ahead = { ...campaign, limits: limitsAfter(campaign) };
   const inLanguage = (lang) => {
     // Dates take their language from the document.
     root.lang = lang;
-    const texts = clauses(campaign, page, true).map(plain);
+    const texts = clauses(ahead, page, true).map(plain);
     while (texts.length > 1 && texts.join(', ').length > DESCRIPTION_CHARS) texts.pop();
     return [...texts.join(', ')].slice(0, DESCRIPTION_CHARS).join('');
   };
@@ -197,6 +213,6 @@ export function description(campaign, page) {
 export function hasGeneratedDescription(campaign, page) {
   const withoutYears = (text) => textOf(text, 'ko').replace(/\d{4}년 /g, '');
   // Publishing turns "at once" into a time.
-  const versions = [campaign, { ...campaign, opens_at: undefined }];
+  const versions = [campaign, { ...campaign, state: 'draft' }].flatMap((one) => [one, { ...one, opens_at: undefined }]);
   return versions.some((version) => withoutYears(page.description) === withoutYears(description(version, page)));
 }

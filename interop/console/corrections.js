@@ -1,0 +1,133 @@
+// The numbers of an event that was corrected: what the editor asks and sends, its sentence, and its copy.
+import { field, fill, goTo, openEditor, saveDraft } from './editor-kit.js';
+import { equal, inspect, serve, test } from './kit.js';
+import { create, lacks, press, see } from './staff-kit.js';
+
+const NAMES = { names: { store: '매장', seongsu: '성수점', yeonnam: '연남점' } };
+const choices = { store: ['seongsu', 'yeonnam'] };
+const rounds = { daily: ['10:00'], zone: 'Asia/Seoul', from: '2099-08-03', days: 4 };
+
+const server = await serve(['--test-clock']);
+await server.api('clock/advance', { to: '2099-08-03T10:30:00+09:00' });
+const page = await openEditor(server, '');
+const dialog = page.getByRole('dialog');
+const stored = (id, part = '') => server.api(`campaigns/${id}${part}`);
+const left = async (id) => (await stored(id, '/choices')).remaining.store;
+
+async function visit(screen, address) {
+  await page.goto('about:blank');
+  await page.goto(`${server.url}/console/${screen}#${address}`);
+  await page.getByRole('heading', { level: 1 }).first().waitFor();
+}
+
+async function addStore(number, name, most = '') {
+  await press(page, '매장 추가');
+  await fill(page, { [`매장 ${number} 이름`]: name, [`매장 ${number} 수량`]: most });
+}
+
+// Returns what the question has said.
+async function save() {
+  await press(page, '저장하기');
+  await dialog.waitFor();
+  const effects = await dialog.locator('form > .effects li').allInnerTexts();
+  await press(dialog, '저장하기');
+  await page.waitForURL(/campaigns#campaign=/);
+  return effects;
+}
+
+const opened = (name, most, stock) => [
+  `매장 추가: ${name}. 저장하는 즉시 고를 수 있습니다.`,
+  `한도(하루·매장): ${name} ${most}장. 지금부터 적용됩니다.`,
+  `총수량은 ${stock}장 그대로입니다. 모자라면 수량을 추가해 주세요.`,
+];
+
+await test('a running event is edited again and again: each question and each number is true', async () => {
+  const limits = [
+    { per: ['user', 'round'], max: 1 },
+    { per: ['round', 'store'], max: { seongsu: 2, yeonnam: 4 } },
+  ];
+  await create(server, { id: 'daily', stock: 90, rounds, choices, limits }, NAMES);
+  await visit('editor', 'campaign=daily');
+  await fill(page, { '매장 1 수량': 3 });
+  await addStore(3, '망원점', 5);
+  equal(await save(), [
+    ...opened('망원점', 5, 90),
+    '한도(하루·매장): 성수점 2장 → 3장. 2회차(2099년 8월 4일(화) 오전 10시)부터 적용됩니다.',
+  ]);
+  equal(await left('daily'), [2, 4, 5]);
+  await see(page, '매장마다 2~5장');
+
+  await visit('editor', 'campaign=daily');
+  equal([await field(page, '매장 1 수량').inputValue(), await page.locator('#share').inputValue()], ['3', '']);
+  await page.locator('#share').fill('7');
+  await addStore(4, '합정점');
+  equal(await save(), opened('합정점', 7, 90));
+
+  await press(page, '매장 추가');
+  await fill(dialog, { 이름: '공덕점', '한도 (회차 · 매장)': 6 });
+  await press(dialog, '추가');
+  await dialog.waitFor({ state: 'detached' });
+  equal(await left('daily'), [2, 4, 5, 7, 6]);
+
+  await visit('editor', 'campaign=daily');
+  await page.getByLabel(/^오픈 시각/).fill('12:00');
+  await press(page, '저장하기');
+  await inspect(page, 'editor-correction');
+  await press(dialog, '더 수정하기');
+  equal(await save(), [
+    '2회차부터 오픈 시각이 바뀝니다: 2099년 8월 4일(화) 오전 10시 → 2099년 8월 4일(화) 낮 12시',
+    '바로 바뀌는 것: 종료 시각',
+  ]);
+  await visit('editor', 'campaign=daily');
+  equal(await page.locator('#description').inputValue(), '', 'the description still follows the rules');
+  await goTo(page, 'copy=daily');
+  equal(await field(page, '매장 1 수량').inputValue(), '3', 'a copy has the latest numbers');
+});
+
+await test('a store without a number gets the one that the editor shows, also in the last round', async () => {
+  const limits = [{ per: ['round', 'store'], max: 2 }];
+  await create(server, { id: 'even', stock: 90, rounds, choices, limits }, NAMES);
+  await server.api('campaigns/even/change', { limits: [{ ...limits[0], max: 3 }] });
+  await visit('editor', 'campaign=even');
+  await addStore(3, '망원점');
+  equal(await save(), opened('망원점', 3, 90));
+  equal(await left('even'), [2, 2, 3]);
+  await server.api('clock/advance', { to: '2099-08-06T10:30:00+09:00' });
+  await visit('editor', 'campaign=even');
+  await addStore(4, '합정점', 8);
+  equal(await save(), opened('합정점', 8, 90));
+  equal(await left('even'), [3, 3, 3, 8]);
+});
+
+await test('the sentence, the editor and a copy have the numbers after a restock, and no range from 0', async () => {
+  await create(server, { id: 'more', stock: 10, choices, limits: [{ per: ['store'], max: 5 }] }, NAMES);
+  await server.api('campaigns/more/restock', { units: 3, per: { store: 'seongsu' } });
+  await visit('campaigns', 'campaign=more');
+  await see(page, '매장마다 5~8장, 모두 13장');
+  await visit('editor', 'campaign=more');
+  equal(await field(page, '매장 1 수량').inputValue(), '8');
+  await addStore(3, '망원점', 2);
+  await save();
+  equal(await left('more'), [8, 5, 2]);
+  await server.api('campaigns/more/reduce', { units: 5, per: { store: 'yeonnam' } });
+  await visit('results', 'campaign=more');
+  await see(page, '매장마다 최대 8장');
+  await lacks(page, '0~');
+  await visit('editor', 'copy=more');
+  await saveDraft(page);
+  const { limits, stock } = await stored(page.url().split('=').at(-1));
+  equal([['seongsu', 'yeonnam', '망원점'].map((store) => limits[0].max[store]), stock], [[8, 0, 2], 8]);
+});
+
+await test('an edit before the opening keeps the restock of a store', async () => {
+  const limits = [{ per: ['store'], max: 5 }];
+  await create(server, { id: 'soon', stock: 10, opens_at: '2099-12-01T01:00:00Z', choices, limits }, NAMES);
+  await server.api('campaigns/soon/restock', { units: 3, per: { store: 'seongsu' } });
+  await visit('editor', 'campaign=soon');
+  await addStore(3, '망원점');
+  await save();
+  equal([await left('soon'), (await stored('soon')).stock], [[8, 5, 5], 18]);
+});
+
+await page.finish();
+await server.stop();
