@@ -47,7 +47,9 @@ for (const size of ['desk', 'phone']) {
     await see(dialog, '당첨 2건을 취소합니다. 고객 2명이');
     await field(dialog, '회수 사유').fill('할인 금액 <오류>');
     await inspect(page, `brakes-recall-${size}`);
-    await amend(page, `**/v1/campaigns/${id}`, { recall: { reason: '할인 금액 <오류>', pending: 1200 } });
+    await amend(page, new RegExp(`/v1/campaigns/${id}(\\?lean=true)?$`), {
+      recall: { reason: '할인 금액 <오류>', pending: 1200 },
+    });
     await confirm(dialog, '쿠폰 회수');
     await see(page, '사유: 할인 금액 <오류>');
     await see(page, '취소 처리가 1,200건 남았습니다');
@@ -130,13 +132,18 @@ await test('a round ends for one store or for all, and a restock without room is
   );
   let dialog = await openDialog(page, '매장 추가');
   await fill(dialog, { 이름: '망원점' });
+  await see(dialog, '망원점 1장. 지금부터');
   await confirm(dialog, '추가');
+  await see(page, '변경 · 고를 항목');
+  await see(await openDialog(page, '일시정지'), '1회차의 남은 3장은');
+  await page.keyboard.press('Escape');
   equal((await inStore('hours', 'a', '망원점')).verdict, 'won');
 
   await create(server, { id: 'full', stock: 2, choices: STORES, limits: [{ per: ['store'], max: 1 }] });
   await page.goto(`${server.url}/console/campaigns#campaign=full`);
   await heading(page, 'full');
   dialog = await openDialog(page, '수량 추가');
+  await dialog.getByRole('combobox', { name: '매장' }).waitFor();
   await dialog.getByRole('checkbox').uncheck();
   await press(dialog, '수량 추가');
   await see(dialog, '수량을 추가해도 받을 수 있는 고객이 없습니다');
@@ -177,7 +184,7 @@ await test('a till and support refuse coupons that are early, stopped or recalle
   await amend(till, '**/v1/coupons/*', { state: 'won' });
   await support.goto(`${server.url}/console/person`);
   await check(code, 'recalled', ['회수됨', '쿠폰이 회수되었습니다'], '사유: 가격 오류');
-  await see(support, '사용하실 수 없습니다(사유: 가격 오류)');
+  await see(support, '사용하실 수 없어요(사유: 가격 오류)');
   await Promise.all([till.finish(), support.finish()]);
 });
 

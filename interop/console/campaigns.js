@@ -35,7 +35,7 @@ async function addPicture(page) {
 for (const size of ['desk', 'phone']) {
   await test(`a draft is published, and its link is copied and scanned (${size})`, async () => {
     const id = `latte-${size}`;
-    const link = size === 'desk' ? `https://event.example/e/${id}` : `${server.url}/e/${id}`;
+    const link = `${server.url}${size === 'desk' ? '/shop' : ''}/e/${id}`;
     await server.api('campaigns', { id, title: `딸기 <b>위크</b> ${size}`, stock: 500, opens_at: LATER, draft: true });
     const page = await open(at('campaigns'), { size, theme: size === 'desk' ? 'light' : 'dark' });
     await page.context().grantPermissions(['clipboard-read', 'clipboard-write']);
@@ -47,6 +47,14 @@ for (const size of ['desk', 'phone']) {
     await seen(page, '아직 열리는 링크가 없습니다');
     await act(page, '게시', (dialog) => seen(dialog, '2099년 8월 3일(월) 오전 10시에 열립니다.'));
     await page.getByRole('heading', { name: '게시했습니다' }).waitFor();
+    if (size === 'phone') {
+      await seen(page, '이벤트 링크가 아직 없습니다');
+      await inspect(page, 'campaign-no-address');
+      await press(page, '주소 입력');
+      await page.getByLabel('이벤트 페이지 주소').fill(server.url);
+      await press(page, '주소 저장');
+      await seen(page, '콘솔과 같은 주소입니다');
+    }
     await inspect(page, `campaign-published-${size}`);
 
     await press(page, '링크 복사');
@@ -370,7 +378,7 @@ await test('a page without a button is never called ready, and a viewer changes 
   equal([await page.getByText('오픈할 준비가 되었습니다').count(), await changes()], [0, 0]);
   await guarded.api('campaigns/summer/page', { benefit: '10% 할인' }, 'PUT');
   await page.reload();
-  await seen(page, '버튼 없음, 로그인 연동 필요');
+  await seen(page, '버튼 없음, 로그인 연동 필요. 개인 링크만 쓴다면 --links-only');
   await inspect(page, 'campaign-no-button');
   await page.finish();
   await guarded.stop();

@@ -120,7 +120,7 @@ for (const size of ['desk', 'phone']) {
 
 await test('unsaved work survives another language and theme, and is not left without a question', async () => {
   await server.api('campaigns', { id: 'look', stock: 1 });
-  const look = { shop: '모퉁이커피', color: '#1f5c4a', url: 'https://shop.example/gifts/e/look' };
+  const look = { shop: '모퉁이커피', color: '#1f5c4a', url: `${server.url}/gifts/e/look` };
   await server.api('campaigns/look/page', look, 'PUT');
   const page = await openEditor(server, '#kind=pay');
   await field(page, '고객이 받는 것').pressSequentially('Half price');
@@ -132,7 +132,7 @@ await test('unsaved work survives another language and theme, and is not left wi
   equal(await field(page, 'What customers get').inputValue(), 'Half price');
   equal(await field(page, 'Brand colour').inputValue(), look.color, 'the look of the latest event');
   const address = await field(page, 'Address of the event page').getAttribute('placeholder');
-  equal(address.startsWith('https://shop.example/gifts/e/pay-'), true, address);
+  equal(address.startsWith(`${server.url}/gifts/e/pay-`), true, address);
   equal((await page.locator('#form').innerText()).match(/[가-힣]|undefined/), null);
   await inspect(page, 'editor-english-dark');
   await page.getByRole('link', { name: 'Kinds of events' }).click();
@@ -747,7 +747,7 @@ await test("last week's event is copied with new dates, without winners and code
   const rounds = { daily: ['10:00'], zone: 'Asia/Seoul', from: day(-4), days: 7 };
   await server.api('campaigns/last/codes', 'L-1\nL-2');
   await server.api('campaigns', { id: 'last', title: '지난주 쿠폰', stock: 2, rounds, imported_codes: true });
-  await server.api('campaigns/last/page', { benefit: '반값', url: 'https://shop.example/e/last' }, 'PUT');
+  await server.api('campaigns/last/page', { benefit: '반값', url: `${server.url}/shop/e/last` }, 'PUT');
   equal((await server.api('campaigns/last/claims', { user: 'kim' })).code, 'L-1');
   const page = await openEditor(server, '', { size: 'phone' });
   await page.getByRole('link', { name: '지난 이벤트 복사' }).click();
@@ -761,7 +761,7 @@ await test("last week's event is copied with new dates, without winners and code
   const id = await finish(page);
   const [copy, { benefit, url }] = [await stored(id), await stored(id, '/page')];
   equal([copy.opens_at, copy.closes_at, copy.won], [`${day(3)}T01:00:00.000Z`, `${day(10)}T01:00:00.000Z`, 0]);
-  equal([benefit, url, await codesOf(id)], ['반값', `https://shop.example/e/${id}`, ['N-1', 'N-2']]);
+  equal([benefit, url, await codesOf(id)], ['반값', `${server.url}/shop/e/${id}`, ['N-1', 'N-2']]);
   await page.finish();
 });
 

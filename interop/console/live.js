@@ -80,6 +80,22 @@ await test('with rounds, the screen shows what is left in this one, and counts d
   await page.finish();
 });
 
+await test('each store shows what it has left, and the polls leave the definition out', async () => {
+  const rules = { choices: { item: ['mug'], store: ['a', 'b', 'c'] }, limits: [{ per: ['store'], max: 2 }] };
+  await create(server, { id: 'stores', stock: 6, ...rules }, { names: { a: '성수점', b: '<i>연남점' } });
+  await server.api('campaigns/stores/parts/pause', { per: { store: 'c' } });
+  const page = await live('stores');
+  const rows = page.getByRole('list', { name: '매장별 남은 쿠폰' }).getByRole('listitem');
+  await rows.getByText('일시정지').waitFor();
+  const poll = page.waitForResponse(/\/stores\/live/);
+  for (const user of ['ann', 'bob']) await claim(server, 'stores', user, { choice: { item: 'mug', store: 'a' } });
+  await rows.getByText('소진').waitFor();
+  equal(await rows.allTextContents(), ['성수점 소진', '<i>연남점 2', 'c 일시정지']);
+  equal((await (await poll).json()).campaign.limits, undefined, 'the limits in a poll');
+  await inspectBoth(page, 'live-stores');
+  await page.finish();
+});
+
 await test('a rush ends on the Live screen with the numbers of the audit', async () => {
   const page = await live('rush', { ignore: /404/ });
   const rushing = rush('rush', '300', '5000', '--early', '0.1', '--connections', '32');

@@ -203,9 +203,9 @@ await test('an expired coupon, a limit, a choice, a round and a code of two even
   await until(async () => (await server.api(`coupons/${endedCode}`)).has_ended);
   const page = await openPerson();
   await find(page, endedCode, '쿠폰의 기한이 지났습니다');
-  for (const text of ['사용하실 수 있습니다', '쿠폰 취소']) await lacks(page, text);
+  for (const text of ['사용하실 수 있어요', '쿠폰 취소']) await lacks(page, text);
   await find(page, 'bob', '수량이 소진된 뒤에 눌렀습니다');
-  includes(await answerOf(page), '고르신 항목');
+  includes(await answerOf(page), 'mug 쿠폰은');
   await find(page, 'twin', '다른 고객이 같은 기기 정보로 참여했습니다');
   await find(page, 'second', '3회차 수량이 소진된 뒤에 눌렀습니다');
   await find(page, 'PARTNER-0001', '여러 이벤트에 같은 번호가 있습니다');
@@ -322,7 +322,7 @@ await test('after a restore, no answer claims to know what the backup lacks', as
   await see(page, '백업에서 복원했습니다');
   await page.goto(`${restored.url}/console/person#find=lost&campaign=saved`);
   await heading(page, '당첨 여부를 알 수 없습니다');
-  includes(await answerOf(page), '당첨 기록이 빠졌을 수 있습니다');
+  includes(await answerOf(page), '당첨 기록이 빠졌을 수 있어요');
   await inspectBoth(page, 'person-restored');
   // Only a shared ledger gives a redemption back.
   await restored.api(`coupons/${proven.code}/redeem`, { by: 'web' });

@@ -6,6 +6,7 @@ const SUITES = [
   'campaigns',
   'brakes',
   'corrections',
+  'links',
   'results',
   'person',
   'till',

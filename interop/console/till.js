@@ -31,7 +31,7 @@ async function openTill(options = {}, ownKey = key) {
   const page = await open(`${server.url}/console/till`, { size: 'phone', ignore: /status of 4|net::ERR/, ...options });
   await signIn(page, ownKey);
   await page.getByLabel('계산대 이름').fill('1번 계산대');
-  await page.getByLabel('매장').fill('성수점');
+  await page.getByLabel('매장', { exact: true }).selectOption('성수점');
   await press(page, '저장하고 시작');
   await heading(page, '쿠폰을 비춰 주세요');
   return page;
@@ -95,6 +95,26 @@ await test('a scanner needs no tap, and each coupon that cannot be used gets its
   await until(async () => (await couponOf(shortCode)).has_ended);
   await scan(page, shortCode, '기한 만료');
   await lacks(page, '사용 처리');
+  await page.finish();
+});
+
+await test('a till without a store asks for it before it accepts the coupon of a store', async () => {
+  const code = await win('yeonnam');
+  const page = await openTill();
+  const list = page.getByLabel('매장', { exact: true });
+  await page.evaluate(() => localStorage.removeItem('dibs.till.store'));
+  await page.keyboard.type(`${code}\n`);
+  await see(page, '매장이 정해진 쿠폰입니다');
+  equal(await list.locator('option').allInnerTexts(), ['골라 주세요', '성수점', '연남점', '목록에 없는 매장']);
+  await list.selectOption('목록에 없는 매장');
+  await page.getByLabel('매장 이름').fill('본점');
+  await inspect(page, 'till-stores');
+  await press(page, '저장하고 시작');
+  await see(page, '본점에서는 사용할 수 없습니다');
+  await press(page, '메뉴');
+  await list.selectOption('연남점');
+  await press(page, '저장하고 시작');
+  await scan(page, code, '사용 가능');
   await page.finish();
 });
 

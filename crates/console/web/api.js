@@ -29,13 +29,13 @@ export const adoptRevision = (subject, answer) => revisions.set(subject, revisio
 
 /**
  * A text or a file is sent as it is, and another body as JSON. `key` makes a command safe to repeat. With `unchangedSince`, an
- * earlier answer, the server refuses the command if somebody has changed its subject since.
+ * earlier answer, the server refuses the command if somebody has changed its subject since. `isFresh` skips the browser's cache.
  * @template {string} Path
  * @template {Method} [M='GET']
- * @param {Path} path @param {{ method?: M, body?: any, key?: string, unchangedSince?: object }} [options]
+ * @param {Path} path @param {{ method?: M, body?: any, key?: string, unchangedSince?: object, isFresh?: boolean }} [options]
  * @returns {Promise<Answer<Path, M>>}
  */
-export async function api(path, { method, body, key, unchangedSince } = {}) {
+export async function api(path, { method, body, key, unchangedSince, isFresh } = {}) {
   const [pass, revision] = [params().get('pass'), unchangedSince && revisionOf(unchangedSince)];
   const headers = {
     prefer: 'handling=strict',
@@ -44,7 +44,12 @@ export async function api(path, { method, body, key, unchangedSince } = {}) {
     ...(revision && { 'if-match': revision }),
   };
   const isJson = body !== undefined && typeof body !== 'string' && !(body instanceof Blob);
-  const request = fetch(apiUrl(path), { method, headers, body: isJson ? JSON.stringify(body) : body });
+  const request = fetch(apiUrl(path), {
+    method,
+    headers,
+    cache: isFresh ? 'no-cache' : 'default',
+    body: isJson ? JSON.stringify(body) : body,
+  });
   const response = await request.catch(() => undefined);
   const answer = await response?.json().catch(() => undefined);
   // A hotel's network answers 200 with a page of its own.

@@ -2,6 +2,12 @@
 import { timeWords } from './dates.js';
 import { count } from './html.js';
 
+// The stock also has what earlier rounds have left, and a limit can keep that from everybody.
+const koLeft = ({ round, remaining }) =>
+  round ? `${round.number}회차의 남은 ${count(round.remaining)}장` : `남은 ${count(remaining)}장`;
+const enLeft = ({ round, remaining }) =>
+  round ? `${count(round.remaining)} in round ${round.number}` : count(remaining);
+
 const ko = {
   no: '돌아가기',
   publish: {
@@ -22,7 +28,7 @@ const ko = {
     effects: (c) => [
       '새 신청을 받지 않습니다. 고객에게는 일시정지 중이라고 안내합니다.',
       c.won > c.held && `이미 받은 쿠폰 ${count(c.won - c.held)}장에는 영향이 없습니다.`,
-      `남은 ${count(c.remaining)}장은 다시 열 때까지 발급하지 않습니다.`,
+      `${koLeft(c)}은 다시 열 때까지 발급하지 않습니다.`,
       c.rounds && '일시정지 중에도 회차 시간은 흐릅니다.',
     ],
   },
@@ -33,7 +39,7 @@ const ko = {
     effects: (c, { hasOpened }) => [
       !hasOpened && `예정대로 ${timeWords(c.opens_at)}에 열립니다.`,
       hasOpened && (c.rounds ? '회차 일정에 따라 다시 신청을 받습니다.' : '지금부터 다시 신청을 받습니다.'),
-      `남은 수량은 모두 ${count(c.remaining)}장입니다.`,
+      `${koLeft(c)}을 발급합니다.`,
     ],
   },
   settle: {
@@ -112,7 +118,7 @@ const en = {
     effects: (c) => [
       'New claims are refused. Customers are told about the pause.',
       c.won > c.held && `Coupons that customers have (${count(c.won - c.held)}) are not affected.`,
-      `The rest (${count(c.remaining)}) is kept until you resume.`,
+      `The rest (${enLeft(c)}) is kept until you resume.`,
       c.rounds && 'Rounds begin and end during the pause too.',
     ],
   },
@@ -124,7 +130,7 @@ const en = {
       !hasOpened && `It opens as planned, on ${timeWords(c.opens_at)}.`,
       hasOpened &&
         (c.rounds ? 'Customers can claim again while a round is open.' : 'Customers can claim again at once.'),
-      `Coupons left in all: ${count(c.remaining)}.`,
+      `Coupons left: ${enLeft(c)}.`,
     ],
   },
   settle: {

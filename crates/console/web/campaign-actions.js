@@ -6,7 +6,7 @@ import { readAdjusted } from './campaign-adjusted.js';
 import { lacksPayPage, nameOf, noPayPage } from './campaign-texts.js';
 import { html, Select } from './html.js';
 import { listedIn } from './rules-limits.js';
-import { description, hasGeneratedDescription } from './rules.js';
+import { description, hasGeneratedDescription, keyName } from './rules.js';
 
 const MAX_UNITS = 1_000_000_000;
 
@@ -38,7 +38,7 @@ function Counter(t, campaign, page, key) {
     return NumberField('per-round', t.round, number, number, campaign.round_count);
   }
   const options = valuesOf(campaign, key).map((value) => [value, nameOf(page, value)]);
-  const name = nameOf(page, key);
+  const name = keyName(key, page);
   return html`<div class="field"><span class="label">${name}</span>${Select(`per-${key}`, name, options)}</div>`;
 }
 

@@ -7,6 +7,7 @@ import { api, campaignPath, optional, Problem, randomKey, repeat } from './api.j
 import { NumberField, unitsForm, updateDescription } from './campaign-actions.js';
 import { readAdjusted } from './campaign-adjusted.js';
 import { words } from './campaign-brakes-words.js';
+import { newLimitWords } from './campaign-changes.js';
 import { nameOf } from './campaign-texts.js';
 import { problemText } from './common-words.js';
 import { html, Icon, Select } from './html.js';
@@ -22,6 +23,7 @@ import { canOperate } from './ui.js';
  * @property {(fields: FormData) => object} body throws a `Problem` if the fields make no request
  * @property {object} [trialBody] stands for all bodies, if they have the same trial run
  * @property {(fields: FormData) => Partial<Facts>} [facts]
+ * @property {(trial: Schemas['Trial']) => string[]} [moreEffects]
  * @property {(element: HTMLFormElement) => void} [update] switches off the fields that do not apply
  */
 /** @typedef {(t: Words, campaign: Campaign, page: Page, part: Part) => Form} FormOf */
@@ -167,6 +169,7 @@ function addValue(t, campaign, page) {
       return { choices: { ...choices, [key]: [...values, name] }, ...(hasNumbers && { limits: grown }) };
     },
     facts: (fields) => ({ name: read(fields).name }),
+    moreEffects: ({ changes = [] }) => newLimitWords(campaign, changes, page),
   };
 }
 
@@ -215,7 +218,7 @@ function trialRunner(brake, campaign, form) {
     try {
       const { trial } = await api(path, { method: 'POST', body: form.trialBody ?? form.body(fields) });
       const facts = { name: '', units: trial.count ?? 0, people: trial.people ?? 0, ...form.facts?.(fields) };
-      return show(t.brakes[brake].effects(campaign, facts));
+      return show([...t.brakes[brake].effects(campaign, facts), ...(form.moreEffects?.(trial) ?? [])]);
     } catch (problem) {
       if (!(problem instanceof Problem)) throw problem;
       return show([], problem.status === 0 ? problemText(problem) : explain(t, problem));
@@ -317,7 +320,7 @@ export function followRecall(campaign) {
   if (!campaign || !recalled?.pending) return undefined;
   const place = find('#recall-pending');
   const stop = repeat(async () => {
-    const now = await api(campaignPath(campaign.id)).catch(() => undefined);
+    const now = await api(`${campaignPath(campaign.id)}?lean=true`).catch(() => undefined);
     recalled.pending = now?.recall?.pending ?? recalled.pending;
     if (!place?.isConnected) return 1000;
     place.textContent = own().pending(recalled.pending);

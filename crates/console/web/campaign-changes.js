@@ -56,27 +56,35 @@ function startWords({ rounds, opens_at: opening }, round) {
 /** @type {(limit: Limit | undefined, rules: Rules, given: Record<string, string>) => string} */
 const amountAt = (limit, rules, given) => (limit ? amountWords(numbersOf(limit, rules, given), limit) : own().none());
 
-/** @param {any} before @param {any} after @param {unknown} page */
-function addedValues(before, after, page) {
-  const t = own();
-  const round = before.round?.number ?? 1;
-  const lines = Object.entries(after.choices ?? {}).flatMap(([key, values]) => {
-    const known = new Set(before.choices[key].map(String));
-    /** @type {string[]} */
-    const added = values.map(String).filter((/** @type {string} */ value) => !known.has(value));
-    /** @param {Limit} limit */
-    const gets = (limit) => {
-      const period = periodOf(limit, after);
-      const now = period ? { [period]: String(slotOf(period, round, after)) } : {};
-      const amounts = added.map(
-        (value) => `${nameOf(page, value)} ${amountAt(limit, after, { ...now, [key]: value })}`,
-      );
-      return limit.per.includes(key) ? [t.gets(limitName(limit, after, page), listed(amounts))] : [];
-    };
-    const names = listed(added.map((value) => nameOf(page, value)));
-    return added.length ? [t.added(keyName(key, page), names), ...(after.limits ?? []).flatMap(gets)] : [];
+/** @param {any} campaign @param {Change[]} changes */
+const changed = (campaign, changes) => ({
+  ...campaign,
+  ...Object.fromEntries(changes.map(({ field, to }) => [field, to])),
+});
+
+/** The new values of each choice that has some. @param {Rules} before @param {Rules} after */
+function addedValues(before, after) {
+  const lists = Object.entries(after.choices ?? {}).map(([key, values]) => {
+    const known = new Set(before.choices?.[key].map(String));
+    return { key, values: values.map(String).filter((value) => !known.has(value)) };
   });
-  return lines.length ? [...lines, t.stock(count(before.stock))] : [];
+  return lists.filter(({ values }) => values.length > 0);
+}
+
+/** What each limit gives the new values now. @param {any} campaign @param {Change[]} changes @param {unknown} page */
+export function newLimitWords(campaign, changes, page) {
+  /** @type {Rules} */
+  const after = changed(campaign, changes);
+  /** @type {(limit: Limit, key: string, values: string[]) => string} */
+  const gets = (limit, key, values) => {
+    const period = periodOf(limit, after);
+    const now = period ? { [period]: String(slotOf(period, after.round?.number ?? 1, after)) } : {};
+    const amounts = values.map((value) => `${nameOf(page, value)} ${amountAt(limit, after, { ...now, [key]: value })}`);
+    return own().gets(limitName(limit, after, page), listed(amounts));
+  };
+  return addedValues(campaign, after).flatMap(({ key, values }) =>
+    (after.limits ?? []).filter(({ per }) => per.includes(key)).map((limit) => gets(limit, key, values)),
+  );
 }
 
 /** Only a limit with a round or period can change for the values that were there.
@@ -118,9 +126,12 @@ function changedRounds(before, after) {
 
 /** @param {any} campaign @param {Change[]} changes of its trial run @param {unknown} page @returns {string[]} */
 export function correctionWords(campaign, changes, page) {
-  const after = { ...campaign, ...Object.fromEntries(changes.map(({ field, to }) => [field, to])) };
+  const [t, after] = [own(), changed(campaign, changes)];
+  const added = addedValues(campaign, after);
   return [
-    ...addedValues(campaign, after, page),
+    ...added.map(({ key, values }) => t.added(keyName(key, page), listed(values.map((value) => nameOf(page, value))))),
+    ...newLimitWords(campaign, changes, page),
+    ...(added.length ? [t.stock(count(campaign.stock))] : []),
     ...[...(after.limits ?? []).keys()].flatMap((index) => changedLimit(campaign, after, page, index)),
     ...(after.rounds ? changedRounds(campaign, after) : []),
   ];

@@ -20,7 +20,7 @@ export const NoButton = (t) =>
   <div class="warning">
     <b>${Icon('alert')}${t.noButton}</b>
     <p>${t.noButtonWhy}</p>
-    <p>${t.noButtonAsk} <code>--user-header</code>, <code>--jwt-issuer</code> (docs/event-page.md)</p>
+    <p>${t.noButtonAsk} <code>--links-only</code>, <code>--user-header</code>, <code>--jwt-issuer</code> (docs/event-page.md)</p>
   </div>`;
 
 function verdict(t, { ready, checks }, state) {

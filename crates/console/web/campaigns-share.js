@@ -10,8 +10,8 @@ import { canOperate, canRedeem } from './ui.js';
 // Pixels of a module in the download. The smallest QR code is then about 8 cm wide at 300 dpi.
 const MODULE_PIXELS = 32;
 
-export async function readShare(id, page) {
-  const link = page.url ?? new URL(`../e/${encodeURIComponent(id)}`, location.href).href;
+export async function readShare({ url: link }) {
+  if (!link) return {};
   // A very long link has no QR code. The rest of the screen works without it.
   const symbols = await api('symbols', { method: 'POST', body: { text: link } }).catch(() => undefined);
   return { link, qr: symbols?.qr };
@@ -28,19 +28,35 @@ const Qr = (t, { width, path }) => html`
     </div>
   </div>`;
 
-export const Share = (t, { share: { link, qr }, page }) => html`
-  <section class="share">
-    <div class="field">
-      <label for="link">${t.link}</label>
-      <div class="joined">
-        <input id="link" readonly value="${link}">
-        <button class="button" data-do="copyLink">${Icon('copy')}<span>${t.copyLink}</span></button>
-      </div>
-      ${!page.url && html`<p class="hint">${t.guessedLink}</p>`}
+// A server that knows its customers only by personal links gives no coupon through the shared one.
+const hasOnlyLinks = ({ checks }) =>
+  checks.some(({ name, value }) => name === 'claimers' && value.proven_by === 'link');
+
+const Link = (t, { link, qr }) => html`
+  <div class="field">
+    <label for="link">${t.link}</label>
+    <div class="joined">
+      <input id="link" readonly value="${link}">
+      <button class="button" data-do="copyLink">${Icon('copy')}<span>${t.copyLink}</span></button>
     </div>
-    ${qr ? Qr(t, qr) : html`<p class="hint">${t.noQr}</p>`}
+    ${link.startsWith(`${location.origin}/`) && html`<p class="hint">${t.staffLink}</p>`}
+  </div>
+  ${qr ? Qr(t, qr) : html`<p class="hint">${t.noQr}</p>`}`;
+
+const NoAddress = (t) => html`
+  <div class="warning">
+    <b>${Icon('alert')}${t.noAddress}</b>
+    <p>${t.noAddressWhy}</p>
+    ${canOperate() && html`<p class="row"><button class="button" data-do="address">${t.enterAddress}</button></p>`}
+  </div>`;
+
+export const Share = (t, { share, campaign, checks }) => html`
+  <section class="share">
+    ${share.link ? Link(t, share) : NoAddress(t)}
+    ${hasOnlyLinks(checks) && html`<p class="hint">${t.onlyLinks}</p>`}
     <p class="row links">
-      <a href="${link}" target="_blank" rel="noreferrer">${t.openPage}</a>
+      <a href="${share.link ?? `../e/${encodeURIComponent(campaign.id)}`}" target="_blank"
+        rel="noreferrer">${share.link ? t.openPage : t.previewPage}</a>
       ${canRedeem() && html`<a href="till">${t.openTill}</a>`}
     </p>
   </section>`;
@@ -88,7 +104,7 @@ export function Published(t, data) {
           ${canOperate() && html`<a href="${linkTo('editor', campaign.id)}">${t.edit}</a>`}
         </p>
       </div>
-      ${Messenger(t, data)}
+      ${data.share.link && Messenger(t, data)}
     </div>`;
 }
 

@@ -46,6 +46,7 @@ const ko = {
   history: '변경 내역',
   key: (name) => `API 키 ${name}`,
   byRestore: '백업 복원',
+  settings: { choices: '고를 항목', limits: '한도', rounds: '회차', closes_at: '종료 시각' },
   changes: {
     create: '생성',
     change: '변경',
@@ -72,6 +73,8 @@ const ko = {
     page: '페이지 변경',
     unredeem: '쿠폰 사용 취소',
     cancel: '쿠폰 취소',
+    make_links: '개인 링크 생성',
+    withdraw_links: '개인 링크 회수',
   },
 
   published: '게시했습니다',
@@ -85,7 +88,12 @@ const ko = {
   },
   link: '이벤트 링크',
   noLink: '임시 저장한 이벤트에는 아직 열리는 링크가 없습니다. 게시하면 링크와 QR 코드가 여기에 나옵니다.',
-  guessedLink: '콘솔의 주소로 만든 링크입니다. 고객도 이 주소에 접속할 수 있는지 확인해 주세요.',
+  staffLink: '콘솔과 같은 주소입니다. 고객도 이 주소에 접속할 수 있는지 확인해 주세요.',
+  noAddress: '이벤트 링크가 아직 없습니다',
+  noAddressWhy: '고객이 접속하는 주소를 모릅니다. 주소를 입력하면 링크와 QR 코드가 나옵니다.',
+  enterAddress: '주소 입력',
+  previewPage: '직원용 주소로 미리 보기',
+  onlyLinks: '이 서버에서는 개인 링크로만 쿠폰을 받을 수 있습니다. 이벤트 링크에서는 안내만 보입니다.',
   copyLink: '링크 복사',
   qr: 'QR 코드',
   qrOfLink: '이벤트 링크의 QR 코드',
@@ -98,8 +106,10 @@ const ko = {
   messenger: '메신저에서는 이렇게 보입니다',
   noPicture: '사진을 넣으면 카드에도 보입니다.',
   noButton: '고객 페이지에 쿠폰 받기 버튼이 없습니다',
-  noButtonWhy: '서버가 페이지를 연 고객이 누구인지 알 수 없어서, 지금은 쇼핑몰 서버를 거친 신청만 받습니다.',
-  noButtonAsk: '링크를 알리기 전에 개발팀에 쇼핑몰 로그인 연동을 요청해 주세요. 다음 중 하나를 설정하면 됩니다:',
+  noButtonWhy:
+    '서버가 페이지를 연 고객이 누구인지 알 수 없어서, 이벤트 링크로는 쿠폰을 받을 수 없습니다. 개인 링크나 쇼핑몰 서버를 거쳐야 합니다.',
+  noButtonAsk:
+    '링크를 알리기 전에 개발팀에 쇼핑몰 로그인 연동을 요청해 주세요. 로그인 없이 개인 링크만 써도 됩니다. 다음 중 하나를 설정합니다:',
 
   checks: '오픈 전 점검',
   ready: '오픈할 준비가 되었습니다',
@@ -110,6 +120,9 @@ const ko = {
     opening: '오픈 시각',
     codes: '쿠폰 번호',
     page: '고객 페이지',
+    link: '링크 접속',
+    sign_in: '로그인 페이지',
+    confirmation: '결제 없는 확정',
     pay: '결제 페이지 주소',
     certificate: 'HTTPS 인증서',
     clock: '서버 시계',
@@ -142,9 +155,16 @@ const ko = {
     issuing: ({ refused, error }) => (error ? '데이터베이스에 저장되지 않음' : `${count(refused)}장 거부됨`),
     backup: ({ backed_up_at: at }) => (at ? `${timeWords(at)}에 마지막 백업` : '백업한 적 없음'),
     protections: ({ lost, file }) => `${lost.join(', ')}. 의도한 변경이면 ${file} 삭제`,
+    link({ url, error }) {
+      if (!url) return '고객이 접속하는 주소를 모름, 주소 입력 필요';
+      return error ? `링크가 이 이벤트로 연결되지 않음, 주소 확인 필요: ${error}` : '정상';
+    },
+    sign_in: () => '없음, 로그인하러 간 고객이 돌아오지 못함. 내용 수정에서 주소 입력 필요',
+    confirmation: () => '고객이 직접 확정할 수 있음. 이벤트를 복사해 ‘결제 서버만 확정 가능’을 켜 주세요',
     pay: () => '없음, 결제 버튼이 나오지 않음',
     codes: ({ imported, stock }) => `${count(stock)}장에 ${count(imported)}개 등록`,
-    page: ({ has_button: hasButton }) => (hasButton ? '버튼 있음' : '버튼 없음, 로그인 연동 필요'),
+    page: ({ has_button: hasButton }) =>
+      hasButton ? '버튼 있음' : '버튼 없음, 로그인 연동 필요. 개인 링크만 쓴다면 --links-only',
     certificate: ({ valid_until: until }) => `${until.slice(0, 10)} 만료`,
     clock({ log_ahead_ms: ms, jump_seconds: jump }) {
       if (jump) return `갑자기 ${spanText(jump * 1000)} 앞서감`;
@@ -153,7 +173,12 @@ const ko = {
     disk: ({ free_bytes: bytes, error }) => (error ? '확인할 수 없음' : `${gigabytes(bytes)} 남음`),
     database: ({ latency_us: us, error }) => (error ? '응답 없음' : `${millis(us)} ms`),
     claimers: ({ proven_by: by }) =>
-      ({ gateway: '게이트웨이가 확인', jwt: '로그인 토큰으로 확인', request: '요청에 적힌 ID를 사용' })[by],
+      ({
+        gateway: '게이트웨이가 확인',
+        jwt: '로그인 토큰으로 확인',
+        link: '개인 링크로 확인',
+        request: '요청에 적힌 ID를 사용',
+      })[by],
     log({ ready, partitions, error }) {
       if (error) return `신청을 받을 수 없음, 개발팀에 전달: ${error}`;
       return ready === partitions ? '정상' : `${partitions}개 중 ${ready}개 준비`;
@@ -279,6 +304,7 @@ const en = {
   history: 'History',
   key: (name) => `API key ${name}`,
   byRestore: 'Restore from a backup',
+  settings: { choices: 'Choices', limits: 'Limits', rounds: 'Rounds', closes_at: 'Closing time' },
   changes: {
     create: 'Created',
     change: 'Changed',
@@ -305,6 +331,8 @@ const en = {
     page: 'Page changed',
     unredeem: 'Use of a coupon undone',
     cancel: 'Coupon cancelled',
+    make_links: 'Personal links made',
+    withdraw_links: 'Personal links withdrawn',
   },
 
   published: 'Published',
@@ -318,7 +346,12 @@ const en = {
   },
   link: 'Link to the event',
   noLink: 'A draft has no working link yet. Publish it to get the link and its QR code.',
-  guessedLink: 'This link is made from the address of the console. Check that customers can reach it.',
+  staffLink: 'This is the address of the console. Check that customers can reach it.',
+  noAddress: 'The event has no link yet',
+  noAddressWhy: 'The address at which customers open it is unknown. Enter it to get the link and its QR code.',
+  enterAddress: 'Enter the address',
+  previewPage: 'Preview at the staff’s address',
+  onlyLinks: 'On this server, only personal links give coupons. The link to the event only shows the offer.',
   copyLink: 'Copy link',
   qr: 'QR code',
   qrOfLink: 'QR code of the link',
@@ -331,8 +364,9 @@ const en = {
   messenger: 'How it looks in a messenger',
   noPicture: 'Add a picture, and the card shows it too.',
   noButton: 'The customer’s page has no button',
-  noButtonWhy: 'The server cannot tell who opens the page. For now, only your shop’s backend can claim for customers.',
-  noButtonAsk: 'Before you share the link, ask your developers to connect the shop’s login. They need one of these:',
+  noButtonWhy: 'The server cannot tell who opens the page. Customers need a personal link, or your shop’s backend.',
+  noButtonAsk:
+    'Before you share the link, ask your developers to connect the shop’s login, or use only personal links. The server needs one of these:',
 
   checks: 'Checks before opening',
   ready: 'Ready to open',
@@ -343,6 +377,9 @@ const en = {
     opening: 'Opening time',
     codes: 'Coupon codes',
     page: 'Customer’s page',
+    link: 'Shared link',
+    sign_in: 'Sign-in page',
+    confirmation: 'Confirming without paying',
     pay: 'Payment page',
     certificate: 'HTTPS certificate',
     clock: 'Server clock',
@@ -371,9 +408,16 @@ const en = {
     issuing: ({ refused, error }) => error ?? `${count(refused)} refused by the database`,
     backup: ({ backed_up_at: at }) => (at ? `latest: ${timeWords(at)}` : 'never made'),
     protections: ({ lost, file }) => `${lost.join(', ')}. If this is intended, delete ${file}`,
+    link({ url, error }) {
+      if (!url) return 'the customers’ address is unknown, so enter it';
+      return error ? `does not lead to this event, so check the address: ${error}` : 'good';
+    },
+    sign_in: () => 'none, so customers who sign in do not come back. Enter it under Edit',
+    confirmation: () => 'customers can confirm by themselves. Copy the event, and let only the payment server confirm',
     pay: () => 'no address, so no button to pay',
     codes: ({ imported, stock }) => `${count(imported)} for a stock of ${count(stock)}`,
-    page: ({ has_button: hasButton }) => (hasButton ? 'has its button' : 'no button without a login'),
+    page: ({ has_button: hasButton }) =>
+      hasButton ? 'has its button' : 'no button without a login, or --links-only for personal links',
     certificate: ({ valid_until: until }) => `valid until ${until.slice(0, 10)}`,
     clock({ log_ahead_ms: ms, jump_seconds: jump }) {
       if (jump) return `has jumped ahead by ${spanText(jump * 1000)}`;
@@ -382,7 +426,12 @@ const en = {
     disk: ({ free_bytes: bytes, error }) => error ?? `${gigabytes(bytes)} free`,
     database: ({ latency_us: us, error }) => error ?? `${millis(us)} ms`,
     claimers: ({ proven_by: by }) =>
-      ({ gateway: 'the gateway proves it', jwt: 'a JWT proves it', request: 'the request names them' })[by],
+      ({
+        gateway: 'the gateway proves it',
+        jwt: 'a JWT proves it',
+        link: 'a personal link proves it',
+        request: 'the request names them',
+      })[by],
     log: ({ ready, partitions, error }) => error ?? (ready === partitions ? 'good' : `${ready} of ${partitions} ready`),
     events: ({ refused, failing_seconds: seconds, error }) =>
       error ?? (refused ? `${count(refused)} refused` : seconds ? `failing for ${count(seconds)} s` : 'good'),

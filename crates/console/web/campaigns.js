@@ -5,9 +5,11 @@ import { askTo } from './campaign-actions.js';
 import { adjusted } from './campaign-adjusted.js';
 import { askToBrake, Braked, Brakes, followRecall } from './campaign-brakes.js';
 import { linkTo, nameOf, stateWords, textOf } from './campaign-texts.js';
+import { askForAddress } from './campaigns-address.js';
 import { Checks, NoButton, Rehearsal, rehearse } from './campaigns-checks.js';
 import { Codes, forgetCodes, readCodes } from './campaigns-codes.js';
 import { Draw, drawUnverified, sendSignature } from './campaigns-draw.js';
+import { changeLinks, linkActions, Links, readLinks } from './campaigns-links.js';
 import { copyLink, Messenger, Published, readShare, saveQr, Share } from './campaigns-share.js';
 import { words } from './campaigns-words.js';
 import { timeWords } from './dates.js';
@@ -41,7 +43,7 @@ async function load(asked) {
   if (!id) return { screen: List, ...(await readList(asked)) };
   const read = (part) => api(`${campaignPath(id)}${part}`);
   const [campaign, page, checks, { changes }] = await Promise.all(['', '/page', '/checks', '/changes'].map(read));
-  const share = campaign.draft ? undefined : await readShare(id, page);
+  const share = campaign.draft ? undefined : await readShare(page);
   return { screen: share && asked.has('published') ? Published : One, campaign, page, checks, changes, share };
 }
 
@@ -134,12 +136,15 @@ function List(t, { campaigns, matching, states, older }) {
 }
 
 function History(t, { changes, page }) {
-  const Change = ({ at, change, units, imported, removed, per = {}, api_key: key }) => {
+  const Change = ({ at, change, units, imported, removed, per = {}, changes: fields = [], api_key: key }) => {
     const amount = units ?? imported ?? removed;
     const counter = Object.entries(per).map(([name, value]) =>
       name === 'round' ? t.nthRound(value) : nameOf(page, value),
     );
-    const text = [t.changes[change], ...counter, amount !== undefined && count(amount)].filter(Boolean).join(' · ');
+    const settings = change === 'change' ? fields.map(({ field }) => t.settings[field]) : [];
+    const text = [t.changes[change], ...settings, ...counter, amount !== undefined && count(amount)]
+      .filter(Boolean)
+      .join(' · ');
     const actor = key === RESTORE_ACTOR ? t.byRestore : key && t.key(key);
     return html`
       <li>
@@ -197,7 +202,8 @@ function One(t, data) {
         ${canOperate() && !isOver && html`<p class="row actions">${ACTIONS[stateOf(c)].map(Action)}</p>`}
         ${!isOver && NoButton(t)}
         ${c.draw && !c.draft && Draw(t, c)}
-        ${share ? Share(t, data) : !isOver && NoLink(t)}
+        ${share ? (share.link || !isOver) && Share(t, data) : !isOver && NoLink(t)}
+        ${canOperate() && share && Links(data)}
         ${canOperate() && c.imported_codes && !isOver && Codes(t, data)}
         ${Brakes(data)}
         ${History(t, data)}
@@ -205,7 +211,7 @@ function One(t, data) {
       <div>
         ${!isOver && Checks(t, data)}
         ${canOperate() && ['draft', 'scheduled'].includes(c.state) && Rehearsal(t, data.rehearsal)}
-        ${share && Messenger(t, data)}
+        ${share?.link && Messenger(t, data)}
       </div>
     </div>`;
 }
@@ -227,6 +233,12 @@ async function brake({ value, dataset }, t, page) {
   find('h1').focus();
 }
 
+async function address(button, t, page) {
+  if (!(await askForAddress(page.data.campaign.id))) return;
+  await page.load();
+  find('#link')?.focus();
+}
+
 async function more(button, t, page) {
   button.disabled = true;
   const { campaigns } = page.data;
@@ -244,6 +256,7 @@ function narrow(change) {
 const forms = {
   search: (form) => narrow({ find: form.find.value.trim() }),
   signature: sendSignature,
+  links: readLinks,
   codes: (form, t, page) => readCodes(form.querySelector('.button'), t, page),
 };
 
@@ -257,10 +270,15 @@ mount({
       event.preventDefault();
       forms[event.target.getAttribute('name')](event.target, t, page);
     },
-    input: ({ target }) => target.form?.matches('.codes') && forgetCodes(target),
+    input({ target }, t, page) {
+      if (target.closest('.personal')) changeLinks(target, page);
+      else if (target.form?.matches('.codes')) forgetCodes(target);
+    },
   },
   actions: {
+    ...linkActions,
     act,
+    address,
     brake,
     drawUnverified,
     more,

@@ -25,7 +25,7 @@ import {
 import { textOf } from './campaign-texts.js';
 import { hasGeneratedDescription, isSame, unitOf } from './rules.js';
 
-const SHOP_FIELDS = ['shop', 'link', 'color', 'logo', 'language'];
+const SHOP_FIELDS = ['shop', 'link', 'sign_in_page', 'color', 'logo'];
 const MOMENTS = ['closes_at', 'hold_until', 'cancel_until', 'valid_from', 'valid_until'];
 
 const text = (number) => (number ? String(number) : '');
@@ -200,17 +200,18 @@ export function answersOf(campaign, page, keepsKeys = false) {
   };
 }
 
-// The public address of an event, without its id.
-const urlPrefixOf = ({ url }) => url?.match(/^(.*\/e\/)[^/]+$/)?.[1] ?? new URL('../e/', location.href).href;
+// The public address of an event, without its id. That of the console is no substitute.
+const urlPrefixOf = ({ url }) => url?.match(/^(.*\/e\/)[^/]+$/)?.[1] ?? '';
 
 // `latest` is the page of the latest event, which has the look of the shop.
 export function newAnswers(kind, latest, storeName) {
-  const shop = Object.fromEntries(SHOP_FIELDS.map((field) => [field, latest[field]]));
+  const look = Object.fromEntries(SHOP_FIELDS.map((field) => [field, latest[field]]));
+  const shop = { ...look, language: document.documentElement.lang };
   const ofKind = {
     daily: { repeat: 'daily', share: '100', stock: '', limitPer: 'round', validity: '7' },
     choice: { choices: [newChoice(storeName)], share: '20', stock: '' },
     draw: { entry: span(1800), stock: '30' },
-    pay: { hold: span(600) },
+    pay: { hold: span(600), service_confirms: true },
   };
   const plain = answersOf({ id: '', title: '', stock: 100, per_user_limit: 1, service_cancels: true }, shop);
   const fresh = { kind, suffix: suffix(), urlPrefix: urlPrefixOf(latest), atOnce: false, validity: '30' };

@@ -10,7 +10,7 @@ export const PERIOD_DAYS = { day: 1, week: 7 };
 export const PERSON_FACTS = ['device', 'card', 'address'];
 export const PAGE_TEXTS = { benefit: 'benefit', title: 'pageTitle', shop: 'shop', description: 'description' };
 export const PAGE_LISTS = ['conditions', 'steps'];
-export const PAGE_VALUES = ['link', 'pay', 'url', 'color', 'language', 'picture', 'logo'];
+export const PAGE_VALUES = ['link', 'sign_in_page', 'pay', 'url', 'color', 'language', 'picture', 'logo'];
 
 const split = (text, separator) =>
   text

@@ -80,6 +80,7 @@ function Benefit(form) {
     More(form, 'benefit', [
       Lines(form, 'steps'),
       Pair(Text(form, 'shop'), Text(form, 'link', { type: 'url' })),
+      Text(form, 'sign_in_page', { type: 'url' }),
       Picture(form, 'logo'),
       Text(form, 'url', { type: 'url', placeholder: answers.urlPrefix && answers.urlPrefix + idOf(answers) }),
       Text(form, 'description'),
@@ -128,7 +129,13 @@ function Schedule(form) {
   const opening = Date.parse(stated(definitionOf(answers)).opens_at);
   const isPast = !isFixed(form, 'opens_at') && opening < serverNow();
   const lacksPayPage = Number(answers.hold.amount) > 0 && !answers.pay.trim();
-  const Payment = [Span(form, 'hold'), Text(form, 'pay', { type: 'url' }), lacksPayPage && Warning(noPayPage())];
+  const Payment = [
+    Span(form, 'hold'),
+    Check(form, 'service_confirms'),
+    Number(answers.hold.amount) > 0 && !answers.service_confirms && Warning(t.confirmsUnpaid),
+    Text(form, 'pay', { type: 'url' }),
+    lacksPayPage && Warning(noPayPage()),
+  ];
   return Group(
     form,
     'schedule',
@@ -146,7 +153,6 @@ function Schedule(form) {
       answers.kind !== 'pay' && Payment,
       When(form, 'hold_until', 'datetime-local'),
       hasRounds(answers) && Check(form, 'hold_for_round'),
-      Check(form, 'service_confirms'),
       Check(form, 'service_cancels'),
       !answers.service_cancels && When(form, 'cancel_until', 'datetime-local'),
       When(form, 'valid_from', 'datetime-local'),

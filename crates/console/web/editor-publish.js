@@ -85,6 +85,7 @@ function publicationEffects(t, work, campaign) {
     t.effects.issues(count(work.outline?.terms.find(({ kind }) => kind === 'units').value.units ?? campaign.stock)),
     campaign.imported_codes && t.effects.codes(count(work.codeCount)),
     t.effects.fixed,
+    campaign.hold_seconds && !campaign.service_confirms && t.confirmsUnpaid,
     me.users === 'body' && t.noButton,
     campaign.draw_seconds && !me.draws_by_itself && t.manualDraw,
   ];

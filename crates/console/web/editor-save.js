@@ -42,6 +42,8 @@ export class Work {
   trialChanges = [];
   // Whether the form shows limits with their restocks and reductions.
   isAdjusted = false;
+  // Whether the page is in the language of the console, because nobody has chosen one.
+  followsLanguage = false;
   isBusy = false;
   isJustSaved = false;
   openSections = new Set();
@@ -52,6 +54,7 @@ export class Work {
   #savedAnswers;
   /** @type {ReturnType<typeof definitionOf> | undefined} */
   #savedDefinition;
+  /** @type {Schemas['EventPage']} */
   #savedOffer = {};
   /** A creation without an answer. The draft may exist. @type {ReturnType<typeof definitionOf> | undefined} */
   #attempt;
@@ -113,6 +116,17 @@ export class Work {
       ...stated(definitionOf(this.answers)),
       ...(known && { closes_at: known.closes_at, ends_at: known.ends_at }),
     };
+  }
+
+  /** Until the first save. @param {string} lang @param {(lang: string) => Record<string, string>} choiceNames */
+  followLanguage(lang, choiceNames) {
+    const { answers, isUnsaved } = this;
+    if (!this.followsLanguage || this.campaign || answers.lang === lang) return;
+    const [first] = answers.choices;
+    const key = ['store', 'item'].find((one) => first?.name === choiceNames(answers.lang)[one]);
+    if (key) first.name = choiceNames(lang)[key];
+    Object.assign(answers, { lang, language: lang });
+    if (!isUnsaved) this.#savedAnswers = JSON.stringify(answers);
   }
 
   // Asks the server about the event, and changes nothing.
@@ -282,6 +296,8 @@ export class Work {
     // The call replaces the whole page, and a colleague may have changed another part.
     const page = revisionOf(this.#storedPage) ? this.#storedPage : await api(`${this.#path}/page`);
     const body = { ...page, ...changes };
+    // The server's public address counts more than that of an earlier event.
+    if (this.answers.urlPrefix && !this.answers.url.trim() && !this.#savedOffer.url && page.url) body.url = page.url;
     await this.#write(async (key) => {
       this.#storedPage = await api(`${this.#path}/page`, { method: 'PUT', body, key, unchangedSince: page });
       this.#savedOffer = offer;

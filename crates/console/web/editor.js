@@ -62,7 +62,8 @@ async function loadStored(id, isCopy) {
 async function loadNew(kind, t) {
   const pages = (await loadEvents({ limit: 5 })).events.map(({ page }) => page);
   const latest = pages.find(({ shop, url }) => shop && url) ?? pages.find(({ shop, url }) => shop || url) ?? {};
-  return startWork(newAnswers(kind, latest, t.options.choose.store));
+  const work = await startWork(newAnswers(kind, latest, t.options.choose.store));
+  return Object.assign(work, { followsLanguage: true });
 }
 
 async function load(asked) {
@@ -83,11 +84,15 @@ async function load(asked) {
   return { text: asked.get('past'), ...(await loadEvents({ find: asked.get('past'), limit: 20 })) };
 }
 
+const needsPayment = ({ hold }) => Number(hold.amount) > 0;
+
 // Applies a change of the answers, and keeps the others in step with it.
 function change(t, work, apply) {
   const { answers } = work;
   const before = { start: answers.start, isDivided: isDivided(answers), total: sumOfShares(answers) };
+  const neededPayment = needsPayment(answers);
   apply(answers);
+  if (!work.campaign && needsPayment(answers) !== neededPayment) answers.service_confirms = !neededPayment;
   if (isDivided(answers) && !before.isDivided) Object.assign(answers, { share: answers.stock, stock: '' });
   if (!isDivided(answers) && before.isDivided) answers.stock ||= answers.share || String(before.total);
   if (isDrawn(answers) && work.canChange.opens_at === 'freely') answers.atOnce = false;
@@ -161,6 +166,7 @@ function takeFile(control, page) {
 function input({ target }, t, page) {
   const work = page.data;
   const { name, value } = target;
+  if (name === 'language') work.followsLanguage = false;
   if (target.closest('.preview')) {
     work.preview[name] = name === 'dark' ? target.checked : value;
     reflect(t, work);
@@ -237,6 +243,7 @@ const actions = {
 
 function run(_, t, work) {
   if (!(work instanceof Work)) return;
+  work.followLanguage(document.documentElement.lang, (lang) => words[lang].options.choose);
   reflect(t, work);
   const remember = ({ target }) => work.openSections[target.open ? 'add' : 'delete'](target.id);
   find('#form').addEventListener('toggle', remember, true);

@@ -60,9 +60,9 @@ export const Icon = (name) =>
   html`<svg class="icon" viewBox="0 0 16 16" aria-hidden="true">${new Markup(shapes[name])}</svg>`;
 
 // `options` are pairs of value and text.
-export const Select = (id, label, options, chosen) => html`
+export const Select = (id, label, options, chosen, attributes = '') => html`
   <span class="select">
-    <select id="${id}" name="${id}" aria-label="${label}">
+    <select id="${id}" name="${id}" aria-label="${label}" ${attributes}>
       ${options.map(([value, text]) => html`<option value="${value}" ${flag('selected', value === chosen)}>${text}</option>`)}
     </select>
     ${Icon('down')}

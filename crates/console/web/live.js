@@ -7,6 +7,7 @@ import { html, Icon, Select } from './html.js';
 import { figures, moments } from './live-figures.js';
 import { put, putHero, scenes, turnTo } from './live-scenes.js';
 import { isOver, isRace, sceneOf } from './live-state.js';
+import { readStores, StoreList, StoreSection, storesTitle } from './live-stores.js';
 import { words } from './live-words.js';
 import { crowdOf, filmOf, isComplete } from './opening.js';
 import { clockTime, day } from './times.js';
@@ -29,7 +30,7 @@ async function load(asked) {
 // Reads what has changed. The record of the opening is large, so it is not read before the last coupon has gone.
 async function refresh(data) {
   const sent = Date.now();
-  data.live = await api(path(data, 'live'));
+  data.live = await api(path(data, 'live?lean=true'));
   const { campaign, now, last_win_at: lastWin } = data.live;
   setClock(now, sent, Date.now());
   if (campaign.next_opening) {
@@ -40,8 +41,11 @@ async function refresh(data) {
     data.film = hasWins ? filmOf(data.opening) : undefined;
     data.crowd = hasWins ? crowdOf(data.opening, campaign.won) : undefined;
   }
+  data.stores = await readStores(campaign, data.stores);
   data.scene = sceneOf(data);
 }
+
+const showsStores = ({ stores, scene }) => stores?.left.order.length > 0 && ['countdown', 'opening'].includes(scene);
 
 const Lead = ([first, second] = ['', '']) =>
   (first || second) &&
@@ -121,6 +125,7 @@ function view(t, data) {
         ${isFilm ? html`<p class="head"><b id="clock"></b><span id="number"></span></p>` : Lead(lead)}
       </div>
       <figure><canvas id="chart" role="img" aria-label="${chart}"></canvas></figure>
+      ${showsStores(data) && StoreSection(t, data.stores)}
       ${isFilm && Player(t, film)}
       ${isOver(scene) && !isWall && Verify(t, data)}
       <dl class="figures">${figures[scene](t, data)}</dl>
@@ -146,7 +151,7 @@ function pauseOf(data) {
 }
 
 // If this changes, the page is drawn again. Otherwise only its numbers change, so that a film goes on.
-function frameOf({ scene, live: { campaign }, film, crowd }) {
+function frameOf({ scene, live: { campaign }, film, crowd, stores }) {
   const { state, stock, round, draw } = campaign;
   return [
     scene,
@@ -157,6 +162,7 @@ function frameOf({ scene, live: { campaign }, film, crowd }) {
     campaign.next_opening?.at,
     film?.presses.length,
     !crowd,
+    stores?.left.order,
   ].join();
 }
 
@@ -166,6 +172,9 @@ function showNumbers(t, data) {
   find('#chart').setAttribute('aria-label', chart);
   find('.figures').innerHTML = html`${figures[data.scene](t, data)}`;
   put('verified', proofText(t, data.live));
+  if (!showsStores(data)) return;
+  put('stores-title', storesTitle(t, data.stores));
+  find('#stores').innerHTML = html`${StoreList(data.stores)}`;
 }
 
 const waitForEvent = (page) =>

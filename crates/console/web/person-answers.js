@@ -1,4 +1,5 @@
 // The answers that support sends to customers. Both languages are there, whatever the language of the console.
+// The Korean ones are in 해요체, as the customer's page is.
 import { textOf } from './campaign-texts.js';
 import { count } from './html.js';
 import { words as ruleWords } from './rules-words.js';
@@ -33,18 +34,28 @@ const usedNames = (lang, { used }) =>
 export const koUsed = (p) => usedNames('ko', p).join('·');
 export const enUsed = (p) => usedNames('en', p).join(' and ');
 
+// What a press has chosen, such as a store.
+const chosenNames = (lang, { chosen = [] }) => chosen.map(({ key, name }) => textOf(name, lang) || key).join(' · ');
+export const koChosen = (p) => chosenNames('ko', p);
+export const enChosen = (p) => chosenNames('en', p);
+const second = (time) => clockTime(time, 0);
+
 const koCoupon = ({ code }) => (code ? `쿠폰(${code})` : '쿠폰');
 const enCoupon = ({ code }) => (code ? `The coupon ${code}` : 'The coupon');
 const koPressed = ({ pressedAt: at, number }) =>
   `고객님은 ${day(at, 'ko-KR')} ${clockTime(at)}에 ${number ? `${koNth(number)}로 ` : ''}버튼을 누르셨어요.`;
 const enPressed = ({ pressedAt: at, number }) =>
   `You pressed on ${day(at, 'en-GB')} at ${clockTime(at)}${number ? `, as number ${count(number)} in the line` : ''}.`;
+const koWish = (p) => (koChosen(p) ? `${koChosen(p)} 쿠폰` : p.hasChoices ? '고르신 항목' : '쿠폰');
+const enWish = (p) => enChosen(p) || `what you ${p.hasChoices ? 'chose' : 'asked for'}`;
+const koCame = ({ pressedAt: at }) => `${day(at, 'ko-KR')} ${second(at)}에 접속하셨을 때는`;
+const enCame = ({ pressedAt: at }) => `When you came on ${day(at, 'en-GB')} at ${second(at)},`;
 const koWon = (p) => `고객님은 ${koPlace(p)}당첨되셨어요.`;
 const enWon = (p) => `You won${enPlace(p)}.`;
 
-const KO_SORRY = '아쉽게 놓치셔서 저희도 안타깝습니다.';
+const KO_SORRY = '아쉽게 놓치셔서 저희도 안타까워요.';
 const EN_SORRY = 'We are sorry that you missed it.';
-const KO_ACCOUNT = '혹시 다른 아이디로 참여하셨다면 그 아이디를 알려 주세요. 다시 확인해 드리겠습니다.';
+const KO_ACCOUNT = '혹시 다른 아이디로 참여하셨다면 그 아이디를 알려 주세요. 다시 확인해 드릴게요.';
 const EN_ACCOUNT = 'If you took part with another account, please tell us which one and we will look again.';
 
 // Each answer is a list of sentences.
@@ -57,83 +68,88 @@ const answers = {
     ],
     won: (p) => [
       koWon(p),
-      p.code && `쿠폰 번호는 ${p.code}입니다.`,
-      p.valid_until ? `${koTime(lastMoment(p))}까지 사용하실 수 있습니다.` : '지금 바로 사용하실 수 있습니다.',
+      p.code && `쿠폰 번호는 다음과 같아요: ${p.code}.`,
+      p.valid_until ? `${koTime(lastMoment(p))}까지 사용하실 수 있어요.` : '지금 바로 사용하실 수 있어요.',
     ],
     ended: (p) => [
       koWon(p),
-      `다만 ${koCoupon(p)}의 사용 기한${p.valid_until ? `(${koTime(lastMoment(p))})` : ''}이 지나 지금은 사용하실 수 없습니다.`,
+      `다만 ${koCoupon(p)}의 사용 기한${p.valid_until ? `(${koTime(lastMoment(p))})` : ''}이 지나 지금은 사용하실 수 없어요.`,
     ],
-    useless: (p) => [koWon(p), '다만 선착순으로 사용할 수 있는 수량이 소진되어 지금은 사용하실 수 없습니다.'],
+    useless: (p) => [koWon(p), '다만 선착순으로 사용할 수 있는 수량이 소진되어 지금은 사용하실 수 없어요.'],
     recalled: (p) => [
       koWon(p),
-      `다만 ${koCoupon(p)}이 회수되어 사용하실 수 없습니다(사유: ${p.recall_reason}).`,
-      '불편을 드려 죄송합니다.',
+      `다만 ${koCoupon(p)}이 회수되어 사용하실 수 없어요(사유: ${p.recall_reason}).`,
+      '불편을 드려 죄송해요.',
     ],
     stopped: (p) => [
       koWon(p),
-      `다만 지금은 이 이벤트의 쿠폰 사용이 중지되어 있습니다. ${koCoupon(p)}이 취소된 것은 아닙니다.`,
-      '불편을 드려 죄송합니다.',
+      `다만 지금은 이 이벤트의 쿠폰 사용이 중지되어 있어요. ${koCoupon(p)}이 취소된 것은 아니에요.`,
+      '불편을 드려 죄송해요.',
     ],
     early: (p) => [
       koWon(p),
-      `${koCoupon(p)}은 ${koTime(p.valid_from)}부터 사용하실 수 있습니다.`,
-      p.valid_until && `사용 기한은 ${koTime(lastMoment(p))}까지입니다.`,
+      `${koCoupon(p)}은 ${koTime(p.valid_from)}부터 사용하실 수 있어요.`,
+      p.valid_until && `사용 기한은 ${koTime(lastMoment(p))}까지예요.`,
     ],
-    held: (p) => [koWon(p), `${koTime(p.confirm_by)}까지 결제해 주시면 쿠폰을 받으실 수 있습니다.`],
-    expired: (p) => [koWon(p), '다만 제한 시간 안에 결제가 확인되지 않아 당첨이 취소되었습니다.'],
+    held: (p) => [koWon(p), `${koTime(p.confirm_by)}까지 결제해 주시면 쿠폰을 받으실 수 있어요.`],
+    expired: (p) => [koWon(p), '다만 제한 시간 안에 결제가 확인되지 않아 당첨이 취소되었어요.'],
     cancelled: (p) => [
       koWon(p),
-      `이후에 ${koCoupon(p)}이 취소되어 이 쿠폰은 사용하실 수 없습니다.`,
-      !p.cancel_reason && '직접 취소하지 않으셨다면 알려 주세요. 확인해 드리겠습니다.',
+      `이후에 ${koCoupon(p)}이 취소되어 이 쿠폰은 사용하실 수 없어요.`,
+      !p.cancel_reason && '직접 취소하지 않으셨다면 알려 주세요. 확인해 드릴게요.',
     ],
     entered: (p) => [
       `${koRound(p)}응모가 접수되었어요.`,
-      `추첨은 ${koTime(p.drawAt)} 이후에 진행되고, 결과는 이벤트 페이지에서 보실 수 있습니다.`,
+      `추첨은 ${koTime(p.drawAt)} 이후에 진행되고, 결과는 이벤트 페이지에서 보실 수 있어요.`,
     ],
     lost: (p) => [
       `${koRound(p)}추첨에 응모해 주셨지만 아쉽게도 당첨되지 않으셨어요.`,
-      p.position && `현재 대기 ${count(p.position)}번이고, 쿠폰이 남으면 순서대로 드립니다.`,
+      p.position && `현재 대기 ${count(p.position)}번이고, 쿠폰이 남으면 순서대로 드려요.`,
     ],
-    undrawn: () => ['응모는 접수되었지만, 추첨 전에 이벤트가 종료되었어요. 죄송합니다.'],
-    after_draw: (p) => [koPressed(p), `${koRound(p)}응모가 마감된 뒤였고, 남은 쿠폰도 없었습니다.`, KO_SORRY],
-    waiting: (p) => [`고객님은 현재 대기 ${count(p.position)}번이에요. 쿠폰이 남으면 순서대로 드리겠습니다.`],
-    left: (p) => [koPressed(p), '신청은 접수되었지만 쿠폰은 발급되지 않았고, 지금은 대기 중이 아닙니다.'],
+    undrawn: () => ['응모는 접수되었지만, 추첨 전에 이벤트가 종료되었어요. 죄송해요.'],
+    after_draw: (p) => [koPressed(p), `${koRound(p)}응모가 마감된 뒤였고, 남은 쿠폰도 없었어요.`, KO_SORRY],
+    waiting: (p) => [`고객님은 현재 대기 ${count(p.position)}번이에요. 쿠폰이 남으면 순서대로 드릴게요.`],
+    left: (p) => [koPressed(p), '신청은 접수되었지만 쿠폰은 발급되지 않았고, 지금은 대기 중이 아니에요.'],
     late: (p) => [
       koPressed(p),
-      `준비한 쿠폰은 그보다 ${spanText(p.late, 'ko')} 앞서 모두 나갔습니다.`,
+      `준비한 쿠폰은 그보다 ${spanText(p.late, 'ko')} 앞서 모두 나갔어요.`,
       '순서는 서버에 도착한 시각으로만 정해져요.',
       KO_SORRY,
     ],
     sold_out: (p) => [
       koPressed(p),
-      '쿠폰은 서버에 기록된 순서대로 나갔고, 고객님 차례에는 남은 쿠폰이 없었습니다.',
+      '쿠폰은 서버에 기록된 순서대로 나갔고, 고객님 차례에는 남은 쿠폰이 없었어요.',
       KO_SORRY,
     ],
     none_left: (p) => [
       koPressed(p),
-      `그때는 ${koRound(p)}${p.hasChoices ? '고르신 항목' : '쿠폰'}이 ${p.hasQuantity ? '신청하신 수량만큼 ' : ''}남아 있지 않았습니다.`,
+      p.soldOutAt
+        ? `${koRound(p)}${koWish(p)}은 ${day(p.soldOutAt, 'ko-KR')} ${clockTime(p.soldOutAt)}에 모두 나갔어요.`
+        : `그때는 ${koRound(p)}${koWish(p)}이 ${p.hasQuantity ? '신청하신 수량만큼 ' : ''}남아 있지 않았어요.`,
       KO_SORRY,
     ],
-    withheld: (p) => [koPressed(p), '그때는 발급할 수 있는 쿠폰이 없었습니다.'],
-    restored: () => ['지금 남아 있는 기록으로는 당첨 여부를 확인할 수 없습니다.'],
-    limit_reached: (p) => [koPressed(p), '한 분이 받을 수 있는 한도를 넘어 쿠폰이 발급되지 않았습니다.'],
+    withheld: (p) => [koPressed(p), '그때는 발급할 수 있는 쿠폰이 없었어요.'],
+    restored: () => ['지금 남아 있는 기록으로는 당첨 여부를 확인할 수 없어요.'],
+    limit_reached: (p) => [koPressed(p), '한 분이 받을 수 있는 한도를 넘어 쿠폰이 발급되지 않았어요.'],
     used_by_other: (p) => [
       koPressed(p),
-      `다른 아이디가 같은 ${koUsed(p)} 정보로 먼저 참여해 한도를 넘었고, 그래서 접수되지 않았습니다.`,
+      `다른 아이디가 같은 ${koUsed(p)} 정보로 먼저 참여해 한도를 넘었고, 그래서 접수되지 않았어요.`,
       KO_ACCOUNT,
     ],
-    not_open: (p) => [koPressed(p), '이벤트가 열리기 전이었고, 열린 뒤에 누르신 기록은 찾지 못했습니다.'],
-    between: (p) => [koPressed(p), '그때는 열려 있는 회차가 없었습니다.'],
-    paused: (p) => [koPressed(p), '그때는 이벤트가 잠시 중단되어 있었습니다. 불편을 드려 죄송합니다.'],
-    closed: (p) => [koPressed(p), '그때는 이벤트가 이미 종료된 뒤였습니다.'],
-    other: (p) => [koPressed(p), '다만 이 이벤트에서 받으신 쿠폰은 확인되지 않습니다.'],
+    token_expired: (p) => [`${koCame(p)} 로그인이 만료되어 요청이 접수되지 않았어요.`],
+    link_ended: (p) => [`${koCame(p)} 이벤트와 쿠폰의 기간이 끝나 링크가 열리지 않았어요.`],
+    link_withdrawn: (p) => [`${koCame(p)} 저희가 링크를 회수한 뒤라 열리지 않았어요.`],
+    not_open: (p) => [koPressed(p), '이벤트가 열리기 전이었고, 열린 뒤에 누르신 기록은 찾지 못했어요.'],
+    between: (p) => [koPressed(p), '그때는 열려 있는 회차가 없었어요.'],
+    paused: (p) => [koPressed(p), '그때는 이벤트가 잠시 중단되어 있었어요. 불편을 드려 죄송해요.'],
+    closed: (p) => [koPressed(p), '그때는 이벤트가 이미 종료된 뒤였어요.'],
+    other: (p) => [koPressed(p), '다만 이 이벤트에서 받으신 쿠폰은 확인되지 않아요.'],
     never: () => [
       '이 이벤트에 접수된 요청을 모두 확인했지만, 고객님의 아이디로 버튼을 누른 기록은 없었어요.',
       KO_ACCOUNT,
     ],
     not_accepted: () => [
-      '고객님의 아이디로 접수된 기록은 없었어요. 참여 조건에 맞지 않으면 접수되지 않습니다.',
+      '고객님의 아이디로 접수된 기록은 없었어요. 참여 조건에 맞지 않으면 접수되지 않아요.',
       KO_ACCOUNT,
     ],
     none: () => ['고객님의 아이디로 당첨된 기록은 없었어요.', KO_ACCOUNT],
@@ -203,7 +219,9 @@ const answers = {
     ],
     none_left: (p) => [
       enPressed(p),
-      `Not enough was left of what you ${p.hasChoices ? 'chose' : 'asked for'}${enRound(p)}.`,
+      p.soldOutAt
+        ? `The last coupon for ${enWish(p)}${enRound(p)} went on ${day(p.soldOutAt, 'en-GB')} at ${clockTime(p.soldOutAt)}.`
+        : `Not enough was left of ${enWish(p)}${enRound(p)}.`,
       EN_SORRY,
     ],
     withheld: (p) => [enPressed(p), 'No coupon could be issued at that time.'],
@@ -214,6 +232,9 @@ const answers = {
       `Another account had taken part with the same ${enUsed(p)}, so your request was over the limit.`,
       EN_ACCOUNT,
     ],
+    token_expired: (p) => [`${enCame(p)} your login had expired, so we could not accept your request.`],
+    link_ended: (p) => [`${enCame(p)} the event and its coupons were over, so your link no longer opened.`],
+    link_withdrawn: (p) => [`${enCame(p)} we had withdrawn your link, so it no longer opened.`],
     not_open: (p) => [enPressed(p), 'The event had not opened yet, and we found no press after the opening.'],
     between: (p) => [enPressed(p), 'No round was open at that time.'],
     paused: (p) => [enPressed(p), 'The event was paused at that time. We are sorry for the trouble.'],
@@ -231,10 +252,10 @@ const answers = {
 // The sentences around an answer.
 const frames = {
   ko: {
-    greeting: (event) => `안녕하세요, 고객님. ‘${event}’ 기록을 확인했습니다.`,
+    greeting: (event) => `안녕하세요, 고객님. ‘${event}’ 기록을 확인했어요.`,
     restored:
-      '시스템을 복구하면서 일부 당첨 기록이 빠졌을 수 있습니다. 당첨 안내를 받으셨다면 그 화면이나 쿠폰 번호를 보내 주세요.',
-    usable: (list) => `지금 사용하실 수 있는 다른 쿠폰은 ${list}입니다.`,
+      '시스템을 복구하면서 일부 당첨 기록이 빠졌을 수 있어요. 당첨 안내를 받으셨다면 그 화면이나 쿠폰 번호를 보내 주세요.',
+    usable: (list) => `지금 사용하실 수 있는 다른 쿠폰도 있어요: ${list}.`,
   },
   en: {
     greeting: (event) => `Hello. We have checked the records of “${event}”.`,
@@ -245,10 +266,12 @@ const frames = {
 };
 
 // `usable` names the customer's other coupons. `mayBeLost` says that a restore may have lost a win.
-export const answerOf = (lang, event, { verdict, facts, usable, mayBeLost }) =>
+// `refusal` is that of a login or a link, beside another verdict.
+export const answerOf = (lang, event, { verdict, facts, usable, mayBeLost, refusal }) =>
   [
     frames[lang].greeting(event),
     ...answers[lang][verdict](facts),
+    ...(refusal ? answers[lang][refusal.verdict](refusal) : []),
     mayBeLost && frames[lang].restored,
     usable.length > 0 && frames[lang].usable(usable.join(', ')),
   ]

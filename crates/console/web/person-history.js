@@ -2,7 +2,7 @@
 import { reasonWords } from './coupon-cancel.js';
 import { html, Icon } from './html.js';
 import { Line } from './line.js';
-import { hasOneLine, isInDraw, placeOf, restoredAt, roundAt, usedByOther } from './person-judge.js';
+import { chosenIn, hasOneLine, isInDraw, placeOf, REFUSED, restoredAt, roundAt, usedByOther } from './person-judge.js';
 import { shopOrderOf, stateOf } from './till-offer.js';
 import { clockTime, day } from './times.js';
 
@@ -18,13 +18,26 @@ const untimed = (after, what, details, icon) => ({ ...step(after, what, details,
 
 function pressSteps(s, data, press) {
   const { at, verdict, number, count, last_at: lastAt } = press;
+  if (REFUSED.includes(verdict)) {
+    return [
+      step(at, s.refused, [s.refusals[verdict]], 'alert'),
+      count > 1 && step(lastAt, s.refusedAgain(count - 1), [], 'alert'),
+    ];
+  }
+  const chosen = s.chosen({ chosen: chosenIn(data, press) });
   const round = verdict !== 'not_open' && roundAt(data, at).number;
   const isEntry = verdict === 'waitlisted' && isInDraw(data, press);
   const isShort = verdict === 'sold_out' && data.campaign.max_quantity > 1;
   const answer = s.answered[isEntry ? 'entered' : isShort ? 'too_few' : verdict];
   const isInLine = number && hasOneLine(data.campaign) && !restoredAt(data);
   const used = usedByOther(data, press);
-  const details = [round && s.round(round), isInLine && s.nth(number), answer, used.length > 0 && s.used({ used })];
+  const details = [
+    round && s.round(round),
+    chosen,
+    isInLine && s.nth(number),
+    answer,
+    used.length > 0 && s.used({ used }),
+  ];
   return [
     step(at, s.pressed, details, verdict === 'sold_out' ? 'late' : 'open'),
     count > 1 && step(lastAt, s.again(count - 1), [s.sameAnswer]),
@@ -102,6 +115,7 @@ function stepsOf(s, data) {
     ...(record?.presses ?? []).flatMap((press) => pressSteps(s, data, press)),
     ...(asked ? [asked] : claims).flatMap((claim) => claimSteps(s, data, claim)),
     ...orders.flatMap((order) => orderSteps(s, order)),
+    step(data.facts.soldOutAt, s.soldOut, [data.facts.soldOutAt && s.chosen(data.facts)], 'sold_out'),
     wasLate && step(opening?.last_coupon?.at ?? lastWin, s.last, [], 'sold_out'),
   ]
     .filter((one) => one?.at)

@@ -4,6 +4,9 @@ import { couponVerdict } from './till-offer.js';
 // Answers to a press that was in time for a round.
 const IN_TIME = ['sold_out', 'limit_reached', 'waitlisted', 'cancelled'];
 
+// Refusals of a login or a link. Opening the page gets them too, so they need not be presses.
+export const REFUSED = ['token_expired', 'link_ended', 'link_withdrawn'];
+
 // Whether all people stood in one line for the same coupons.
 export const hasOneLine = ({ rounds, choices, limits, draw, max_quantity: most = 1 }) =>
   !(rounds || choices || limits || draw || most > 1);
@@ -28,6 +31,10 @@ export const isInDraw = (data, { at }) =>
 // The facts of a refused press that somebody else had used, with the names that the event's page has for them.
 export const usedByOther = ({ page }, { used_by_other: keys = [] }) =>
   keys.map((key) => ({ key, name: page?.names?.[key] }));
+
+// What a press has chosen, with the names that the event's page has for it.
+export const chosenIn = ({ page }, { choice = {} }) =>
+  Object.values(choice).map((key) => ({ key, name: page?.names?.[key] }));
 
 // When a restore first interrupted the event, if one has. The event may lack wins from before this time.
 export const restoredAt = ({ changes = [] }) => changes.find(({ change }) => change === 'set_aside')?.at;
@@ -62,7 +69,9 @@ function ofEntry({ campaign: { draw }, claims, draw_entry: entry, waitlist_posit
 function tellingPress(data) {
   const presses = data.record?.presses ?? [];
   const last = presses.findLast(({ verdict }) => IN_TIME.includes(verdict));
-  if (!last) return presses.at(-1);
+  // Somebody who was refused while the event ran has a better reason than its end.
+  const isLate = presses.at(-1)?.verdict === 'closed';
+  if (!last) return (isLate && presses.findLast(({ verdict }) => REFUSED.includes(verdict))) || presses.at(-1);
   const { number } = roundAt(data, last.at);
   return presses.find(({ verdict, at }) => verdict === 'sold_out' && roundAt(data, at).number === number) ?? last;
 }
@@ -73,7 +82,12 @@ function ofSoldOut(data, press, facts) {
   if (campaign.withheld && isAfterRestore(data, press.at))
     return { verdict: 'withheld', facts: { ...facts, withheld: campaign.withheld } };
   if (!hasOneLine(campaign)) {
-    const wish = { hasChoices: Boolean(campaign.choices), hasQuantity: campaign.max_quantity > 1 };
+    const wish = {
+      hasChoices: Boolean(campaign.choices),
+      hasQuantity: campaign.max_quantity > 1,
+      chosen: chosenIn(data, press),
+      soldOutAt: press.sold_out_at,
+    };
     return { verdict: 'none_left', facts: { ...facts, ...wish } };
   }
   // The last win of a restored log need not be the last one that happened.
@@ -99,7 +113,7 @@ function ofPress(data, press) {
       return { verdict: rounds ? 'between' : 'not_open', facts };
     default:
       return {
-        verdict: ['limit_reached', 'paused', 'closed'].includes(press.verdict) ? press.verdict : 'other',
+        verdict: ['limit_reached', 'paused', 'closed', ...REFUSED].includes(press.verdict) ? press.verdict : 'other',
         facts,
       };
   }
@@ -126,6 +140,14 @@ export const hasTrace = ({ found_by: foundBy, campaigns, claims, coupons = [], r
   foundBy !== 'user' ||
   campaigns.some((place) => place.has_place || place.has_pressed) ||
   [claims, coupons, record?.presses ?? []].some((list) => list.length > 0);
+
+// The latest refusal of a login or a link, unless it is the verdict. A winner needs only one that came after the win.
+export function refusalOf({ record, verdict, coupon }) {
+  const refusal = record?.presses.findLast((press) => REFUSED.includes(press.verdict));
+  const isPast = coupon && Date.parse(refusal?.last_at ?? refusal?.at) < Date.parse(coupon.claim.timestamp);
+  if (!refusal || isPast || REFUSED.includes(verdict)) return undefined;
+  return { verdict: refusal.verdict, pressedAt: coupon ? (refusal.last_at ?? refusal.at) : refusal.at };
+}
 
 // The coupon that was asked for comes first, and otherwise what happened last.
 export function judge(data) {

@@ -1,10 +1,12 @@
 // Texts of the Person screen. A verdict is a heading and a sentence.
 import { count } from './html.js';
 import {
+  enChosen,
   enPlace,
   enRound,
   enTime,
   enUsed,
+  koChosen,
   koNth,
   koPlace,
   koRound,
@@ -17,6 +19,8 @@ import { spanText } from './times.js';
 // Not every press has a number in the line.
 const koNumber = ({ number }) => (number ? `${koNth(number)}로 눌렀고, ` : '');
 const enNumber = ({ number }) => (number ? `Number ${count(number)} in the line. ` : '');
+const koWish = (p) => (koChosen(p) ? `${koChosen(p)} 쿠폰` : p.hasChoices ? '고객이 고른 항목' : '쿠폰');
+const enWish = (p) => enChosen(p) || `what they ${p.hasChoices ? 'chose' : 'asked for'}`;
 const koWon = (p) => `${koPlace(p)}당첨되었습니다.`;
 const enWon = (p) => `Won${enPlace(p)}.`;
 
@@ -131,7 +135,7 @@ export const words = {
         (p) =>
           `${koRound(p)}${p.hasQuantity ? '신청한 수량만큼 남아 있지 않았습니다' : '수량이 소진된 뒤에 눌렀습니다'}`,
         (p) =>
-          `${koTime(p.pressedAt)}에는 ${p.hasChoices ? '고객이 고른 항목' : '쿠폰'}이 ${p.hasQuantity ? '모자랐습니다' : '남아 있지 않았습니다'}.`,
+          `${koTime(p.pressedAt)}에는 ${koWish(p)}이 ${p.hasQuantity ? '모자랐습니다' : '남아 있지 않았습니다'}.${p.soldOutAt ? ` ${koTime(p.soldOutAt)}에 소진되었습니다.` : ''}`,
       ],
       withheld: [
         '발급할 수 있는 쿠폰이 없었습니다',
@@ -149,6 +153,18 @@ export const words = {
         (p) => `다른 고객이 같은 ${koUsed(p)} 정보로 참여했습니다`,
         (p) =>
           `${koRound(p)}신청이 한도를 넘어 거절되었습니다. 이 이벤트는 ${koUsed(p)} 정보가 같으면 한 사람으로 셉니다.`,
+      ],
+      token_expired: [
+        '로그인이 만료되어 거절되었습니다',
+        (p) => `${koTime(p.pressedAt)}에 만료된 로그인으로 접속했습니다.`,
+      ],
+      link_ended: [
+        '기간이 끝난 링크로 접속했습니다',
+        (p) => `${koTime(p.pressedAt)}에는 이벤트와 쿠폰의 기간이 모두 끝나 있었습니다.`,
+      ],
+      link_withdrawn: [
+        '회수된 링크로 접속했습니다',
+        (p) => `${koTime(p.pressedAt)}에 거절되었습니다. 참여하려면 새 링크가 필요합니다.`,
       ],
       not_open: ['오픈 전에만 눌렀습니다', '오픈한 뒤에는 이 고객이 누른 기록이 없습니다.'],
       between: ['회차가 열려 있지 않을 때 눌렀습니다', '회차가 열린 동안에는 이 고객이 누른 기록이 없습니다.'],
@@ -172,6 +188,11 @@ export const words = {
     steps: {
       last: '마지막 쿠폰 발급',
       pressed: '이 고객이 버튼을 누름',
+      chosen: koChosen,
+      soldOut: '소진',
+      refused: '접속 거절',
+      refusedAgain: (n) => `${n === 1 ? '한 ' : count(n)}번 더 거절`,
+      refusals: { token_expired: '로그인 만료', link_ended: '기간이 끝난 링크', link_withdrawn: '회수된 링크' },
       round: (n) => `${n}회차`,
       nth: koNth,
       used: (p) => `다른 고객이 쓴 ${koUsed(p)}`,
@@ -327,7 +348,8 @@ export const words = {
       ],
       none_left: [
         (p) => `${p.hasQuantity ? 'Fewer were left than asked for' : 'Too late'}${enRound(p)}`,
-        (p) => `At ${enTime(p.pressedAt)}, not enough was left of what they ${p.hasChoices ? 'chose' : 'asked for'}.`,
+        (p) =>
+          `At ${enTime(p.pressedAt)}, not enough was left of ${enWish(p)}.${p.soldOutAt ? ` It sold out at ${enTime(p.soldOutAt)}.` : ''}`,
       ],
       withheld: [
         'No coupon could be issued',
@@ -344,6 +366,15 @@ export const words = {
       used_by_other: [
         (p) => `Somebody else has used this ${enUsed(p)}`,
         (p) => `Was refused${enRound(p)}. This event counts all accounts with the same ${enUsed(p)} as one person.`,
+      ],
+      token_expired: ['Refused: the login had expired', (p) => `Came with an expired login at ${enTime(p.pressedAt)}.`],
+      link_ended: [
+        'Refused: the link had ended',
+        (p) => `At ${enTime(p.pressedAt)}, the event and its coupons were over.`,
+      ],
+      link_withdrawn: [
+        'Refused: the link was withdrawn',
+        (p) => `Was refused at ${enTime(p.pressedAt)}, and needs a new link to take part.`,
       ],
       not_open: ['Pressed only before the opening', 'No later press of this person is recorded.'],
       between: ['Pressed while no round was open', 'No press of this person is recorded during a round.'],
@@ -367,6 +398,11 @@ export const words = {
     steps: {
       last: 'The last coupon went',
       pressed: 'This person pressed',
+      chosen: enChosen,
+      soldOut: 'Sold out',
+      refused: 'Was refused',
+      refusedAgain: (n) => (n === 1 ? 'Was refused once more' : `Was refused ${count(n)} more times`),
+      refusals: { token_expired: 'Login expired', link_ended: 'Link ended', link_withdrawn: 'Link withdrawn' },
       round: (n) => `Round ${n}`,
       nth: (n) => `Number ${count(n)}`,
       used: (p) => `Somebody else had used this ${enUsed(p)}`,

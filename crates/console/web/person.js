@@ -3,10 +3,12 @@ import { copy, find, say } from './actions.js';
 import { api, campaignPath, optional, Problem } from './api.js';
 import { askToCancel, isErased, reasonWords, userWords } from './coupon-cancel.js';
 import { flag, html, Icon, Select } from './html.js';
+import { askToWithdraw } from './link-withdraw.js';
+import { linkWords } from './link-words.js';
 import { answerOf } from './person-answers.js';
 import { askToErase, Erasure, followErasure } from './person-erase.js';
 import { History } from './person-history.js';
-import { hasTrace, judge, restoredAt } from './person-judge.js';
+import { hasTrace, judge, refusalOf, restoredAt } from './person-judge.js';
 import { words } from './person-words.js';
 import { benefitOf, choicesOf, couponVerdict, offerOf, shopOrderOf } from './till-offer.js';
 import { can, canOperate, me, mount } from './ui.js';
@@ -104,7 +106,12 @@ const usableOf = ({ found_by: foundBy, coupons = [], coupon: shown, campaign }) 
 function Answer(t, data) {
   const Tab = ([lang, name]) => html`
     <button data-do="language" value="${lang}" lang="${lang}" aria-pressed="${String(lang === 'ko')}">${name}</button>`;
-  const answer = { ...data, usable: usableOf(data), mayBeLost: !data.coupon && restoredAt(data) };
+  const answer = {
+    ...data,
+    usable: usableOf(data),
+    refusal: refusalOf(data),
+    mayBeLost: !data.coupon && restoredAt(data),
+  };
   const Text = (lang) =>
     html`<p lang="${lang}" ${flag('hidden', lang !== 'ko')}>${answerOf(lang, titleOf(data.campaign), answer)}</p>`;
   const Receipt = html`
@@ -187,6 +194,15 @@ const Erase = (t) => html`
     <button class="button quiet" data-do="erase">${t.erase}</button>
   </section>`;
 
+function Link({ withdrawn }) {
+  const t = linkWords();
+  return html`
+    <section class="erase">
+      <div><h2>${t.title}</h2><p class="${!withdrawn && 'soft'}">${withdrawn ?? t.ofPerson}</p></div>
+      <button class="button quiet" data-do="withdraw">${t.withdraw}</button>
+    </section>`;
+}
+
 const toUser = (user) => ({ to: { find: user }, name: user });
 const Similar = (t, { similar = [], user_of_order: buyer }) => [
   Rows(t.sameOrder, buyer ? [toUser(buyer)] : []),
@@ -216,7 +232,7 @@ function Result(t, data) {
     ${Rows(t.coupons, couponRows(t, data))}
     ${Rows(data.presses_searched ? t.events : t.knownEvents, eventRows(data))}
     ${Similar(t, data)}
-    ${canOperate() && !isErased(user) && Erase(t)}`;
+    ${canOperate() && !isErased(user) && [Link(data), Erase(t)]}`;
 }
 
 function Nowhere(t, data) {
@@ -312,6 +328,15 @@ mount({
       if (await askToCancel({ id: campaign, user, code, benefit }, () => page.load()))
         go(page, { find: text, campaign, rank });
       else if (document.activeElement === document.body) find('h1').focus();
+    },
+    async withdraw(button, t, page) {
+      const { data } = page;
+      const result = await askToWithdraw(data.campaign, { user: data.user });
+      if (!result || page.data !== data) return;
+      data.withdrawn = result;
+      page.draw();
+      say(result);
+      find('[data-do=withdraw]').focus();
     },
     erase: askToErase,
   },

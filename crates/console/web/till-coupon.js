@@ -26,8 +26,8 @@ const couponPath = (code) => /** @type {'coupons/{code}'} */ (`coupons/${encodeU
 const queryOf = (campaign, store = '') =>
   String(new URLSearchParams({ ...(campaign && { campaign }), ...(store && { redeeming_store: store }) }));
 
-/** The `by` of this till's commands. @param {Till} till */
-export const placeOf = ({ store, name }) => `${store} ${name}`.trim();
+/** The `by` of this till's commands, which has room for 128 bytes. @param {Till} till */
+export const placeOf = ({ store, name }) => `${[...store].slice(0, 20).join('')} ${name}`.trim();
 
 /**
  * The coupon, and its store if the server refuses it in this one.

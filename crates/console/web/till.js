@@ -3,19 +3,23 @@ import { find, say } from './actions.js';
 import { api, Problem } from './api.js';
 import { problemText } from './common-words.js';
 import { hourWords } from './dates.js';
-import { html, Icon } from './html.js';
+import { html, Icon, Select } from './html.js';
 import { lookUp, redeem, undo } from './till-coupon.js';
 import { markConfirmed, store, stored } from './till-device.js';
 import { benefitOf } from './till-offer.js';
 import { hasCamera, readPhoto, watchCamera, watchKeys } from './till-scan.js';
+import { readStores, storesOf } from './till-stores.js';
 import { Button, Verdict } from './till-verdicts.js';
 import { words } from './till-words.js';
-import { Bar, mount, notice } from './ui.js';
+import { Bar, canRedeem, mount, notice } from './ui.js';
 
 // The customer who was just served may still hold the phone in front of the camera.
 const SAME_CODE_MS = 3000;
 // The main button of each screen is in the same place, so the second tap of a double tap would skip a verdict.
 const DOUBLE_TAP_MS = 600;
+
+// The value of the option for a store that no event lists. It names no store, because `max` keeps it for all others.
+const UNLISTED = '*';
 
 const till = () => ({ name: stored('name'), store: stored('store') });
 
@@ -38,6 +42,10 @@ async function showAnswer(page, request, ifSignedOut = '') {
   show(page, { screen: 'waiting' });
   try {
     const shown = await request;
+    // Without its store, the till would accept the coupons of all stores.
+    if (shown.screen === 'usable' && !stored('store') && canRedeem() && storesOf(shown.offer).length > 0) {
+      return show(page, { ...shown, screen: 'setup', stores: storesOf(shown.offer) });
+    }
     if (shown.screen === 'redeemed') {
       markConfirmed(shown.coupon.order);
       recent = shown;
@@ -87,6 +95,23 @@ const Field = (id, label, hint, value, attributes) => html`
     <p id="${id}-hint" class="hint">${hint}</p>
   </div>`;
 
+function StoreField(t, { stores, coupon }) {
+  const Typed = (label, attributes) => Field('store', label, t.storeHint, '', html`maxlength="20" ${attributes}`);
+  const names = [...new Set([...stores, stored('store')])].filter(Boolean).sort((a, b) => a.localeCompare(b));
+  if (!names.length) return Typed(t.optionalStore, '');
+  const options = [['', t.chooseStore], ...names.map((name) => [name, name]), [UNLISTED, t.unlisted]];
+  return html`
+    <div class="field">
+      <label for="listed">${t.store}</label>
+      ${Select('listed', t.store, options, stored('store'), html`required`)}
+      <p class="hint">${coupon ? t.storeNeeded : t.listHint}</p>
+    </div>
+    <fieldset id="unlisted" hidden disabled>${Typed(t.storeName, html`required pattern=".*\\S.*"`)}</fieldset>`;
+}
+
+// A till that cannot read the list keeps its store, or names it.
+const setup = async () => ({ screen: 'setup', stores: await readStores().catch(() => []) });
+
 const screens = {
   scan: (t, shown) => ({
     body: html`
@@ -113,12 +138,12 @@ const screens = {
     actions: [Button('scan', t.toCamera, 'text'), html`<button class="button" form="lookup">${t.check}</button>`],
   }),
   // The server takes 128 bytes for both names together.
-  setup: (t) => ({
+  setup: (t, shown) => ({
     body: html`
       <h1 tabindex="-1">${t.setup}</h1>
       <form id="setup" class="form">
         ${Field('name', t.name, t.nameHint, stored('name'), html`required pattern=".*\\S.*" maxlength="20"`)}
-        ${Field('store', t.store, t.storeHint, stored('store'), html`maxlength="20"`)}
+        ${StoreField(t, shown)}
       </form>`,
     actions: [
       stored('name') && Button('scan', t.back, 'text'),
@@ -186,11 +211,18 @@ function submit(event, t, page) {
       .value.replace(/\p{Cc}/gu, ' ')
       .trim();
   if (event.target.id === 'lookup') return check(page, text('code'));
-  for (const id of ['name', 'store']) store(id, text(id));
-  return show(page, { screen: 'scan' });
+  const listed = find('#listed')?.value ?? UNLISTED;
+  store('name', text('name'));
+  store('store', listed === UNLISTED ? text('store') : listed);
+  const { coupon, code, campaign } = page.data;
+  return coupon ? check(page, code, campaign) : show(page, { screen: 'scan' });
 }
 
 async function change({ target }, t, page) {
+  if (target.id === 'listed') {
+    const isListed = target.value !== UNLISTED;
+    Object.assign(find('#unlisted'), { hidden: isListed, disabled: isListed });
+  }
   const file = target.files?.[0];
   if (!file) return;
   show(page, { screen: 'waiting' });
@@ -208,12 +240,12 @@ mount({
   hasOwnBar: true,
   async load() {
     if (!(await api('session')).signed_in) throw new Problem(401);
-    return { screen: stored('name') ? 'scan' : 'setup' };
+    return stored('name') ? { screen: 'scan' } : setup();
   },
   on: { submit, change },
   actions: {
     scan: (button, t, page) => show(page, { screen: 'scan', code: page.data.code }),
-    setup: (button, t, page) => show(page, { screen: 'setup' }),
+    setup: async (button, t, page) => show(page, await setup()),
     recent: (button, t, page) => show(page, recent),
     type: (button, t, page) => type(page, ''),
     retype: (button, t, page) => type(page, page.data.code),

@@ -1,0 +1,175 @@
+// Personal links: a list of customers goes in, and a workbook with a link for each comes back.
+/** @import { Campaign } from './api-types.js' */
+import { download, find, redraw } from './actions.js';
+import { api, campaignPath, Problem } from './api.js';
+import { askForAddress } from './campaigns-address.js';
+import { problemText } from './common-words.js';
+import { html, Icon, Select } from './html.js';
+import { askToWithdraw } from './link-withdraw.js';
+import { linkWords } from './link-words.js';
+
+/** @typedef {{ line: number, user: string }} Row */
+/** @typedef {{ count: number, columns: string[], column: number, first: Row[], repeated: Row[], repeated_count: number }} Sheet */
+/** @typedef {Record<string, string>} Query */
+/** @typedef {{ data: { campaign: Campaign }, load: () => Promise<void> }} Page */
+
+const WORKBOOK = 'application/vnd.openxmlformats-officedocument.spreadsheetml.sheet';
+const SHOWN_ROWS = 5;
+
+/** The list that is being looked at, and the answers to the questions about it. @type {{ body: Blob | string, name: string, query: Query } | undefined} */
+let list;
+
+function Form() {
+  const t = linkWords();
+  return html`
+    <form class="form codes" name="links">
+      <div class="field">
+        <label for="customers-file">${t.file}</label>
+        <input id="customers-file" name="file" type="file" accept=".csv,.tsv,.txt,.xlsx">
+      </div>
+      <div class="field">
+        <label for="customers">${t.list}</label>
+        <textarea id="customers" name="list" rows="3" spellcheck="false"></textarea>
+      </div>
+      <div class="row"><button class="button quiet">${t.read}</button></div>
+    </form>`;
+}
+
+/** The links of an event that has ended still open its coupons, so they can be withdrawn. @param {{ campaign: Campaign }} data */
+export function Links({ campaign }) {
+  const t = linkWords();
+  return html`
+    <section class="personal" aria-labelledby="links-title">
+      <h2 id="links-title">${t.title}</h2>
+      <p class="soft">${campaign.state === 'closed' ? t.obstacles.state : t.lead}</p>
+      ${campaign.state !== 'closed' && Form()}
+      <div id="links-answer" role="status" tabindex="-1"></div>
+      <p class="row withdraw">
+        <button class="plain" data-do="withdrawLinks" value="one">${t.withdrawOne}</button>
+        <button class="plain" data-do="withdrawLinks" value="all">${t.withdrawAll}</button>
+      </p>
+    </section>`;
+}
+
+/** @param {unknown} markup */
+function show(markup) {
+  if (!find('#links-answer')) return;
+  redraw('#links-answer', markup);
+  find('#links-answer').focus();
+}
+
+/** @type {(icon: string, text: unknown) => unknown} */
+const Result = (icon, text) => html`<p class="hint problem">${Icon(icon)}${text}</p>`;
+/** @type {(label: string, answer: Query) => unknown} */
+const Answer = (label, answer) =>
+  html`<button class="button quiet" data-do="answerLinks" value="${JSON.stringify(answer)}">${label}</button>`;
+
+/** @param {Problem} problem */
+function Refusal(problem) {
+  const t = linkWords();
+  const { reason = problem.name, field = '', line, cell, choices = [] } = problem.more;
+  const place = line ? `${t.line(line)}${cell ? ` ‘${cell}’` : ''}: ` : '';
+  const text = (problem.name === 'no_effect' ? t.obstacles[field] : t.reasons[reason]) ?? problemText(problem);
+  const answers = choices.map((name, i) =>
+    reason === 'sheet' ? Answer(name, { sheet: name }) : Answer(t.nthColumn(i + 1, name), { column: String(i + 1) }),
+  );
+  if (t.overrule[reason]) answers.push(Answer(t.overrule[reason], { as_is: 'true' }));
+  return html`${Result('alert', place + text)}${answers.length > 0 && html`<p class="row">${answers}</p>`}`;
+}
+
+/** @param {Sheet} sheet */
+function Preview({ count, columns, column, first, repeated, repeated_count: repeatedCount }) {
+  const t = linkWords();
+  /** @param {Row[]} rows */
+  const Rows = (rows) => html`
+    <dl class="quote preview">
+      ${rows.slice(0, SHOWN_ROWS).map(({ line, user }) => html`<div><dt>${t.line(line)}</dt><dd>${user}</dd></div>`)}
+    </dl>`;
+  const options = columns.map((name, i) => [String(i + 1), t.nthColumn(i + 1, name)]);
+  const Columns = html`
+    <div class="field">
+      <label for="link-column">${t.column}</label>${Select('link-column', t.column, options, String(column))}
+    </div>`;
+  return html`
+    <h3>${t.people(count)}</h3>
+    ${columns.length > 1 && Columns}
+    ${Rows(first)}
+    ${repeatedCount > 0 && html`<p>${t.repeated(repeatedCount)}</p>${Rows(repeated)}`}
+    <p class="soft">${t.effect}</p>
+    <p class="row">
+      <button class="button" data-do="downloadLinks">${Icon('download')}${t.download}</button>
+      ${first[0]?.line === 1 && count > 1 && Answer(t.isHeader, { skip_lines: '1' })}
+    </p>`;
+}
+
+/**
+ * Sends the list, and returns the answer. It shows a refusal, or asks for the address that is missing.
+ * @param {Page} page @param {boolean} isTrial @returns {Promise<any>}
+ */
+async function send(page, isTrial) {
+  const [sent, { id }] = [list, page.data.campaign];
+  if (!sent) return undefined;
+  const query = new URLSearchParams({ ...sent.query, ...(isTrial && { dry_run: 'true' }) });
+  // Somebody may have given another list, or gone to another event, meanwhile.
+  const isCurrent = () => list === sent && page.data?.campaign?.id === id;
+  try {
+    const sheet = await api(`${campaignPath(id)}/links/sheet?${String(query)}`, { method: 'POST', body: sent.body });
+    return isCurrent() ? sheet : undefined;
+  } catch (problem) {
+    if (!(problem instanceof Problem)) throw problem;
+    if (!isCurrent()) return undefined;
+    if (problem.more.field !== 'url' || !(await askForAddress(id))) return show(Refusal(problem));
+    await page.load();
+    return send(page, isTrial);
+  }
+}
+
+/** @param {Page} page @param {Query} answer */
+async function preview(page, answer) {
+  // What was confirmed for one column or sheet does not hold for another.
+  const kept = { ...list?.query };
+  delete kept.as_is;
+  list &&= { ...list, query: { ...kept, ...answer } };
+  redraw('#links-answer', '');
+  const sheet = await send(page, true);
+  if (sheet) show(Preview(sheet));
+}
+
+/** @param {HTMLFormElement} form @param {unknown} _ @param {Page} page */
+export async function readLinks(form, _, page) {
+  /** @type {File | undefined} */
+  const file = form.file.files[0];
+  // A copy of the bytes makes sure that the links are those of the preview.
+  const bytes = await file?.arrayBuffer().catch(() => undefined);
+  if (file && !bytes) return show(Result('alert', linkWords().reasons.unreadable));
+  const name = file?.name.replace(/\.\w+$/, '') ?? page.data.campaign.id;
+  list = { body: bytes ? new Blob([bytes]) : form.list.value, name, query: {} };
+  return preview(page, {});
+}
+
+/** The list comes from the file or from the text, whichever was given last. @param {HTMLInputElement} control @param {Page} page */
+export function changeLinks({ id, name, value, form }, page) {
+  if (id === 'link-column') return preview(page, { column: value });
+  if (form) form[name === 'file' ? 'list' : 'file'].value = '';
+  list = undefined;
+  return redraw('#links-answer', '');
+}
+
+/** @type {Record<string, (button: HTMLButtonElement, t: unknown, page: Page) => Promise<void>>} */
+export const linkActions = {
+  answerLinks: ({ value }, _, page) => preview(page, JSON.parse(value)),
+  async downloadLinks(button, _, page) {
+    button.disabled = true;
+    const sheet = await send(page, false);
+    if (!sheet) return;
+    const bytes = Uint8Array.from(atob(sheet.workbook), (character) => character.charCodeAt(0));
+    download(`${list?.name}-links.xlsx`, new Blob([bytes], { type: WORKBOOK }));
+    show(Result('check', linkWords().done(sheet.count)));
+  },
+  async withdrawLinks({ value }, _, page) {
+    const result = await askToWithdraw(page.data.campaign, { all: value === 'all' });
+    if (!result) return;
+    await page.load();
+    show(Result('check', result));
+  },
+};

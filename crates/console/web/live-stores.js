@@ -1,0 +1,50 @@
+// What each store has left, on the Live screen. An event without stores shows its first choice.
+/** @import { Campaign, Schemas } from './api-types.js' */
+import { api, campaignPath, optional } from './api.js';
+import { nameOf, stateWords } from './campaign-texts.js';
+import { count, html, Icon } from './html.js';
+import { keyName } from './rules.js';
+import { storeChoice } from './stores.js';
+
+/** @typedef {{ left: Schemas['Choices'], page?: Schemas['EventPage'], stamp: string, at: number }} Stores */
+
+// The answer grows with the stores, so it is read seldom unless the campaign has changed.
+const BUSY_MS = 1000;
+const IDLE_MS = 10_000;
+
+/** @param {Campaign} campaign @param {Stores} [known] @returns {Promise<Stores | undefined>} */
+export async function readStores({ id, state, won, stock, round }, known) {
+  if (state === 'closed' || state === 'draft') return undefined;
+  const stamp = [state, won, stock, round?.number, round?.remaining].join();
+  const isBusy = known?.stamp !== stamp && known?.left.order.length;
+  if (known && Date.now() - known.at < (isBusy ? BUSY_MS : IDLE_MS)) return known;
+  const left = await api(`${campaignPath(id)}/choices`, { isFresh: true });
+  const hasSameValues = JSON.stringify(left.choices) === JSON.stringify(known?.left.choices ?? {});
+  const page = hasSameValues ? known?.page : await optional(`${campaignPath(id)}/page`);
+  return { left, page, stamp, at: Date.now() };
+}
+
+/** @param {Stores} stores */
+const keyOf = ({ left: { order }, page }) => storeChoice(order, page) ?? order[0];
+
+/** @param {any} t @param {Stores} stores */
+export const storesTitle = (t, stores) => t.leftBy(keyName(keyOf(stores), stores.page), stores.left.round);
+
+/** @param {Stores} stores */
+export function StoreList(stores) {
+  const [{ left, page }, key] = [stores, keyOf(stores)];
+  const paused = new Set(left.paused?.[key]);
+  return left.choices[key].map((value, i) => {
+    const units = left.remaining[key][i];
+    const state = paused.has(value) ? 'paused' : 'sold_out';
+    const Amount = units ? count(units) : html`${Icon(state)}${stateWords(state)}`;
+    return html`<li class="${!units && 'soft'}"><span>${nameOf(page, value)}</span> <b>${Amount}</b></li>`;
+  });
+}
+
+/** A long list scrolls, so a keyboard must reach it. @param {any} t @param {Stores} stores */
+export const StoreSection = (t, stores) => html`
+  <section class="stores">
+    <h2 id="stores-title">${storesTitle(t, stores)}</h2>
+    <ul id="stores" tabindex="0" aria-labelledby="stores-title">${StoreList(stores)}</ul>
+  </section>`;

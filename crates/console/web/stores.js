@@ -1,0 +1,16 @@
+// Which choice of an event is that of its stores. docs/api.md has the rule, which the server applies to coupons.
+/** @import { Schemas } from './api-types.js' */
+
+const STORE_NAMES = ['store', 'shop', 'branch', '매장', '지점', '점포'];
+
+/** @param {string[]} keys the names of the choices @param {Schemas['EventPage'] | undefined} page */
+export function storeChoice(keys, page) {
+  /** @param {string} key @returns {unknown[]} */
+  const spellings = (key) => {
+    const name = page?.names?.[key] ?? key;
+    return [key, ...(typeof name === 'object' ? Object.values(name) : [name])];
+  };
+  return keys.find((key) =>
+    spellings(key).some((text) => STORE_NAMES.includes(String(text).toLowerCase().replace(/\s/g, ''))),
+  );
+}

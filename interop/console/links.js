@@ -1,0 +1,176 @@
+// From the link to the till: the customers' address, personal links, safe defaults, and what support says.
+import { execFileSync } from 'node:child_process';
+import { createHmac } from 'node:crypto';
+import { writeFileSync } from 'node:fs';
+import { field, fill, goTo, openEditor, saveDraft, showMore, upload } from './editor-kit.js';
+import { equal, inspect, open, secretFile, serve, test } from './kit.js';
+import { create, heading, inspectBoth, lacks, press, see, until } from './staff-kit.js';
+
+const server = await serve(['--links-only']);
+const at = (address, options) => open(`${server.url}/console/${address}`, { ignore: /status of 4/, ...options });
+const tokenOf = async (id, user) => (await server.api(`campaigns/${id}/links`, { link_users: [user] })).links[0].token;
+const claimWith = (token, id, body = {}, { url } = server) =>
+  fetch(`${url}/v1/campaigns/${id}/claims`, {
+    method: 'POST',
+    headers: { authorization: `Bearer ${token}` },
+    body: JSON.stringify(body),
+  }).then((response) => response.json());
+const recorded = (id, user, verdict, { api } = server) =>
+  until(async () => (await api(`campaigns/${id}/presses?user=${user}`)).presses.find((one) => one.verdict === verdict));
+const answersOf = (page) => page.locator('.texts p').allTextContents();
+const includes = (text, part) => equal(text.includes(part), true, `${part} in ${text}`);
+const savedId = (page) => page.url().split('=').at(-1);
+
+const UNZIP =
+  'import sys, zipfile; z = zipfile.ZipFile(sys.argv[1]); print(*(z.read(n).decode() for n in z.namelist()))';
+
+await test('a list of customers comes back with links that win, and links are withdrawn', async () => {
+  await create(server, { id: 'gift', title: '단골 쿠폰', stock: 9 });
+  const page = await at('campaigns#campaign=gift');
+  const dialog = page.getByRole('dialog');
+  for (const text of ['이벤트 링크가 아직 없습니다', '개인 링크로 확인', '개인 링크로만']) await see(page, text);
+  equal(await page.locator('.qr').count(), 0, 'QR codes with the address of the staff');
+
+  await page.getByLabel('한 줄에 하나씩').fill('010-1111-2222\n01011112222');
+  await press(page, '명단 확인');
+  await field(dialog, '이벤트 페이지 주소').fill('events');
+  await press(dialog, '주소 저장');
+  await see(dialog, 'https://로 시작하는');
+  await field(dialog, '이벤트 페이지 주소').fill(server.url);
+  await press(dialog, '주소 저장');
+  await see(page, '같은 전화번호가 다른 형식으로');
+  equal(await field(page, '이벤트 링크').inputValue(), `${server.url}/e/gift`);
+
+  const rows = [
+    '이름,회원,전화번호',
+    '<b>김</b>,m1,010-1111-2222',
+    '이,m2,010-3333-4444',
+    '박,m3,',
+    '김,m4,010-1111-2222',
+  ];
+  await upload(page, '고객 명단', '단골.csv', `${rows.join('\n')}\n`);
+  await press(page, '명단 확인');
+  await press(page, '2열 회원');
+  await see(page, '고객 4명의 링크를 만듭니다');
+  await field(page, '고객을 구별할 열').selectOption('3열 전화번호');
+  await see(page, '4행: 고객 칸이 비어 있습니다');
+  await press(page, '빈 행은 빼기');
+  for (const text of ['고객 2명의 링크를 만듭니다', '같은 행 1개']) await see(page, text);
+  await inspect(page, 'links-preview');
+  const [file] = await Promise.all([page.waitForEvent('download'), press(page, '링크 파일 내려받기')]);
+  await see(page, '고객 2명의 링크를 내려받았습니다');
+  const cells = execFileSync('python3', ['-c', UNZIP, await file.path()], { encoding: 'utf8' });
+  const [kim, lee] = new Set(cells.match(/(?<=\/e\/gift#token=)dl_[\w.-]+/g));
+  equal([file.suggestedFilename(), (await claimWith(kim, 'gift')).user], ['단골-links.xlsx', '010-1111-2222']);
+
+  await press(page, '한 사람 링크 회수');
+  await field(dialog, '전화번호나 고객 ID').fill(' 010-1111-2222 ');
+  await press(dialog, '링크 회수');
+  await see(page.getByRole('main'), '010-1111-2222 고객의 링크를 회수했습니다');
+  equal(
+    [(await claimWith(kim, 'gift')).refused_token, (await claimWith(lee, 'gift')).verdict],
+    ['link_withdrawn', 'won'],
+  );
+  await press(page, '모든 링크 회수');
+  await press(dialog, '모든 링크 회수');
+  await see(page.getByRole('main'), '모든 링크를 회수했습니다');
+  equal((await claimWith(lee, 'gift')).refused_token, 'link_withdrawn');
+  await lacks(page, 'undefined');
+  await inspectBoth(page, 'links');
+  await page.goto(`${server.url}/console/attention`);
+  for (const text of ['개인 링크 생성', '개인 링크 회수']) await see(page, text);
+  await page.finish();
+});
+
+await test('an event that needs facts says why it has no links', async () => {
+  await create(server, { id: 'gold', stock: 1, require: { grade: ['gold'] } }, { url: `${server.url}/e/gift` });
+  const page = await at('campaigns#campaign=gold', { lang: 'en', size: 'phone' });
+  await see(page, 'does not lead to this event');
+  await page.getByLabel('paste one phone number').fill('kim');
+  await press(page, 'Check list');
+  await see(page, 'which a link cannot carry');
+  await page.finish();
+});
+
+await test('support names the store and when it sold out, and withdraws a link', async () => {
+  const names = { store: '매장', seongsu: { ko: '성수점', en: 'Seongsu' } };
+  const rules = { choices: { store: ['seongsu', 'yeonnam'] }, limits: [{ per: ['store'], max: 1 }] };
+  await create(server, { id: 'latte', title: '라떼', stock: 2, ...rules }, { names });
+  const [ann, bob, eve] = await Promise.all(['ann', 'bob', 'eve'].map((user) => tokenOf('latte', user)));
+  for (const token of [ann, bob]) await claimWith(token, 'latte', { choice: { store: 'seongsu' } });
+  const soldOut = new Date((await recorded('latte', 'bob', 'sold_out')).sold_out_at);
+  const time = soldOut.toLocaleTimeString('en-GB', { timeZone: 'Asia/Seoul' });
+  const page = await at('person#find=bob');
+  await heading(page, '수량이 소진된 뒤에 눌렀습니다');
+  const [korean, english] = await answersOf(page);
+  equal(new RegExp(`성수점 쿠폰은 .* ${time}\\.\\d+에 모두 나갔어요`).test(korean), true, korean);
+  equal(new RegExp(`for Seongsu went on .* at ${time}`).test(english), true, english);
+  equal(korean.match(/니다/), null, 'another style of speech');
+  await inspect(page, 'person-store');
+
+  await page.goto(`${server.url}/console/person#find=eve&campaign=latte`);
+  await see(page, 'eve · 라떼');
+  await press(page, '링크 회수');
+  await press(page.getByRole('dialog'), '링크 회수');
+  await see(page.getByRole('main'), 'eve 고객의 링크를 회수했습니다');
+  await claimWith(eve, 'latte', { choice: { store: 'yeonnam' } });
+  await recorded('latte', 'eve', 'link_withdrawn');
+  await page.reload();
+  await heading(page, '회수된 링크로 접속했습니다');
+  includes((await answersOf(page))[0], '저희가 링크를 회수한 뒤라');
+  await page.finish();
+});
+
+await test('an expired login is in the checks and in the reply, and a new event has the public address', async () => {
+  const [secret, file] = ['a secret that is long enough for a login', secretFile()];
+  writeFileSync(file, secret);
+  // The page of this address is the first server's, which has no such event.
+  const shop = await serve(['--jwt-hmac-secret-file', file, '--public-url', server.url]);
+  const jwt = (seconds) => {
+    const parts = [{ alg: 'HS256' }, { sub: 'kim', exp: Math.floor(Date.now() / 1000) + seconds }];
+    const signed = parts.map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.');
+    return `${signed}.${createHmac('sha256', secret).update(signed).digest('base64url')}`;
+  };
+  await create(shop, { id: 'pay', title: '특가', stock: 1, hold_seconds: 600 }, { url: `${shop.url}/old/e/pay` });
+  await claimWith(jwt(-600), 'pay', {}, shop);
+  await recorded('pay', 'kim', 'token_expired', shop);
+  const page = await open(`${shop.url}/console/person#find=kim`);
+  await heading(page, '로그인이 만료되어 거절되었습니다');
+  includes((await answersOf(page))[1], 'your login had expired');
+  await page.goto(`${shop.url}/console/campaigns#campaign=pay`);
+  for (const text of ['로그인하러 간 고객이 돌아오지 못함', '고객이 직접 확정할 수 있음']) await see(page, text);
+  await page.goto(`${shop.url}/console/editor#copy=pay`);
+  await see(page, '고객이 결제하지 않고도');
+  await showMore(page);
+  await fill(page, { '로그인 페이지 주소': `${shop.url}/sign-in` });
+  await saveDraft(page);
+  const { url, sign_in_page: signIn } = await shop.api(`campaigns/${savedId(page)}/page`);
+  equal([url, signIn], [`${server.url}/e/${savedId(page)}`, `${shop.url}/sign-in`]);
+  await page.finish();
+  await shop.stop();
+});
+
+await test('a new event needs the payment server to confirm, and has the language of its maker', async () => {
+  const plain = await serve();
+  const page = await openEditor(plain, '#kind=pay');
+  equal(await field(page, '결제 서버만 확정 가능').isVisible(), true);
+  await fill(page, { '고객이 받는 것': '특가' });
+  await saveDraft(page);
+  const read = (part = '') => plain.api(`campaigns/${savedId(page)}${part}`);
+  const { language, url } = await read('/page');
+  equal([(await read()).service_confirms, language, url], [true, 'ko', undefined]);
+
+  await goTo(page, 'kind=choice');
+  await showMore(page);
+  await fill(page, { '결제 제한 시간': 5, '매장 1 이름': 'Soho' });
+  await press(page, 'English');
+  await fill(page, { 'What customers get': 'Half price' });
+  await press(page, 'Save draft');
+  await see(page, 'Saved just now');
+  const english = await read('/page');
+  equal([(await read()).service_confirms, english.language, english.names], [true, 'en', { store: 'Store' }]);
+  await page.finish();
+  await plain.stop();
+});
+
+await server.stop();
