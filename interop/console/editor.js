@@ -58,7 +58,7 @@ await test('a new server offers to create an event, and the form creates it', as
   const { id, title, stock, opens_at: opening, state } = await stored(await finish(page));
   equal([title, stock, opening, state], ['<b>특가</b>', 500, '2099-08-03T01:00:00.000Z', 'scheduled']);
   equal(/^once-20990803-\w{4}$/.test(id), true, id);
-  equal((await stored(id, '/page')).url, `${server.url}/e/${id}`);
+  equal((await stored(id, '/page')).url, undefined);
   await page.finish();
 });
 

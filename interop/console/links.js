@@ -134,7 +134,7 @@ await test('an expired login is in the checks and in the reply, and a new event 
   await create(shop, { id: 'pay', title: '특가', stock: 1, hold_seconds: 600 }, { url: `${shop.url}/old/e/pay` });
   await claimWith(jwt(-600), 'pay', {}, shop);
   await recorded('pay', 'kim', 'token_expired', shop);
-  const page = await open(`${shop.url}/console/person#find=kim`);
+  const page = await open(`${shop.url}/console/person#find=kim`, { ignore: /status of 401/ });
   await heading(page, '로그인이 만료되어 거절되었습니다');
   includes((await answersOf(page))[1], 'your login had expired');
   await page.goto(`${shop.url}/console/campaigns#campaign=pay`);

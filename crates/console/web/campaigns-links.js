@@ -1,5 +1,5 @@
 // Personal links: a list of customers goes in, and a workbook with a link for each comes back.
-/** @import { Campaign } from './api-types.js' */
+/** @import { Campaign, Schemas } from './api-types.js' */
 import { download, find, redraw } from './actions.js';
 import { api, campaignPath, Problem } from './api.js';
 import { askForAddress } from './campaigns-address.js';
@@ -8,8 +8,6 @@ import { html, Icon, Select } from './html.js';
 import { askToWithdraw } from './link-withdraw.js';
 import { linkWords } from './link-words.js';
 
-/** @typedef {{ line: number, user: string }} Row */
-/** @typedef {{ count: number, columns: string[], column: number, first: Row[], repeated: Row[], repeated_count: number }} Sheet */
 /** @typedef {Record<string, string>} Query */
 /** @typedef {{ data: { campaign: Campaign }, load: () => Promise<void> }} Page */
 
@@ -77,10 +75,10 @@ function Refusal(problem) {
   return html`${Result('alert', place + text)}${answers.length > 0 && html`<p class="row">${answers}</p>`}`;
 }
 
-/** @param {Sheet} sheet */
+/** @param {Schemas['LinkSheet']} sheet */
 function Preview({ count, columns, column, first, repeated, repeated_count: repeatedCount }) {
   const t = linkWords();
-  /** @param {Row[]} rows */
+  /** @param {Schemas['CustomerInFile'][]} rows */
   const Rows = (rows) => html`
     <dl class="quote preview">
       ${rows.slice(0, SHOWN_ROWS).map(({ line, user }) => html`<div><dt>${t.line(line)}</dt><dd>${user}</dd></div>`)}
