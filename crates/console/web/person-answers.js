@@ -48,6 +48,8 @@ const enPressed = ({ pressedAt: at, number }) =>
   `You pressed on ${day(at, 'en-GB')} at ${clockTime(at)}${number ? `, as number ${count(number)} in the line` : ''}.`;
 const koWish = (p) => (koChosen(p) ? `${koChosen(p)} 쿠폰` : p.hasChoices ? '고르신 항목' : '쿠폰');
 const enWish = (p) => enChosen(p) || `what you ${p.hasChoices ? 'chose' : 'asked for'}`;
+// Of presses in the same moment, one that arrived a little earlier can come second.
+const isOvertaken = (p) => Date.parse(p.soldOutAt) >= Date.parse(p.pressedAt);
 const koCame = ({ pressedAt: at }) => `${day(at, 'ko-KR')} ${second(at)}에 접속하셨을 때는`;
 const enCame = ({ pressedAt: at }) => `When you came on ${day(at, 'en-GB')} at ${second(at)},`;
 const koWon = (p) => `고객님은 ${koPlace(p)}당첨되셨어요.`;
@@ -126,6 +128,7 @@ const answers = {
       p.soldOutAt
         ? `${koRound(p)}${koWish(p)}은 ${day(p.soldOutAt, 'ko-KR')} ${clockTime(p.soldOutAt)}에 모두 나갔어요.`
         : `그때는 ${koRound(p)}${koWish(p)}이 ${p.hasQuantity ? '신청하신 수량만큼 ' : ''}남아 있지 않았어요.`,
+      isOvertaken(p) && '쿠폰은 서버에 기록된 순서대로 나가요.',
       KO_SORRY,
     ],
     withheld: (p) => [koPressed(p), '그때는 발급할 수 있는 쿠폰이 없었어요.'],
@@ -222,6 +225,7 @@ const answers = {
       p.soldOutAt
         ? `The last coupon for ${enWish(p)}${enRound(p)} went on ${day(p.soldOutAt, 'en-GB')} at ${clockTime(p.soldOutAt)}.`
         : `Not enough was left of ${enWish(p)}${enRound(p)}.`,
+      isOvertaken(p) && 'Coupons go in the order in which our server records the presses.',
       EN_SORRY,
     ],
     withheld: (p) => [enPressed(p), 'No coupon could be issued at that time.'],

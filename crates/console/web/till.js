@@ -103,7 +103,7 @@ function StoreField(t, { stores, coupon }) {
   return html`
     <div class="field">
       <label for="listed">${t.store}</label>
-      ${Select('listed', t.store, options, stored('store'), html`required`)}
+      ${Select('listed', t.store, options, stored('store'), coupon && html`required`)}
       <p class="hint">${coupon ? t.storeNeeded : t.listHint}</p>
     </div>
     <fieldset id="unlisted" hidden disabled>${Typed(t.storeName, html`required pattern=".*\\S.*"`)}</fieldset>`;
