@@ -127,6 +127,12 @@ await test('an edit before the opening keeps the restock of a store', async () =
   await addStore(3, '망원점');
   await save();
   equal([await left('soon'), (await stored('soon')).stock], [[8, 5, 5], 18]);
+  await server.api('campaigns/soon/change', { stock: 30 });
+  await server.api('campaigns/soon/restock', { units: 2, per: { store: 'seongsu' } });
+  await visit('editor', 'campaign=soon');
+  await fill(page, { '매장 2 수량': 6 });
+  await save();
+  equal([await left('soon'), (await stored('soon')).stock], [[10, 6, 5], 32]);
 });
 
 await page.finish();

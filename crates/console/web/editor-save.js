@@ -9,9 +9,6 @@ import { description, isSame } from './rules.js';
 /** A refusal that the editor finds itself. `name` selects its text. @param {string} field */
 export const refusal = (field, name = 'invalid', more = {}) => new Problem(422, { type: name, field, ...more });
 
-// Before the opening, a change of these takes the restocks out of the limits.
-const ALLOTMENT = ['stock', 'choices', 'rounds', 'require', 'max_quantity'];
-
 /** @param {Problem} problem */
 const isUnanswered = ({ status }) => status === 0 || status >= 500;
 /** @type {(fields: string[], a: Record<string, unknown>, b: Record<string, unknown>) => boolean} */
@@ -261,8 +258,9 @@ export class Work {
       const stored = /** @type {any} */ (this.campaign);
       changes.limits = correctedLimits(this.answers, stored, this.#savedDefinition?.limits ?? []);
       if (isSame(changes.limits, stored.limits ?? [])) delete changes.limits;
-    } else if (this.isAdjusted && this.canChange.stock === 'freely' && ALLOTMENT.some((field) => field in changes)) {
-      changes.limits = definition.limits;
+    } else if (this.isAdjusted && this.canChange.stock === 'freely' && ('limits' in changes || 'stock' in changes)) {
+      // The form's numbers include the restocks. Only a new stock replaces these, so both go together.
+      Object.assign(changes, { limits: definition.limits, stock: definition.stock });
     }
     // The server would derive this one from the others. After the opening, it refuses it.
     const isDerived = 'limits' in changes || 'max_quantity' in changes;
