@@ -58,7 +58,7 @@ await test('a new server offers to create an event, and the form creates it', as
   const { id, title, stock, opens_at: opening, state } = await stored(await finish(page));
   equal([title, stock, opening, state], ['<b>특가</b>', 500, '2099-08-03T01:00:00.000Z', 'scheduled']);
   equal(/^once-20990803-\w{4}$/.test(id), true, id);
-  equal((await stored(id, '/page')).url, `${server.url}/e/${id}`);
+  equal((await stored(id, '/page')).url, undefined);
   await page.finish();
 });
 
@@ -120,7 +120,7 @@ for (const size of ['desk', 'phone']) {
 
 await test('unsaved work survives another language and theme, and is not left without a question', async () => {
   await server.api('campaigns', { id: 'look', stock: 1 });
-  const look = { shop: '모퉁이커피', color: '#1f5c4a', url: 'https://shop.example/gifts/e/look' };
+  const look = { shop: '모퉁이커피', color: '#1f5c4a', url: `${server.url}/gifts/e/look` };
   await server.api('campaigns/look/page', look, 'PUT');
   const page = await openEditor(server, '#kind=pay');
   await field(page, '고객이 받는 것').pressSequentially('Half price');
@@ -132,7 +132,7 @@ await test('unsaved work survives another language and theme, and is not left wi
   equal(await field(page, 'What customers get').inputValue(), 'Half price');
   equal(await field(page, 'Brand colour').inputValue(), look.color, 'the look of the latest event');
   const address = await field(page, 'Address of the event page').getAttribute('placeholder');
-  equal(address.startsWith('https://shop.example/gifts/e/pay-'), true, address);
+  equal(address.startsWith(`${server.url}/gifts/e/pay-`), true, address);
   equal((await page.locator('#form').innerText()).match(/[가-힣]|undefined/), null);
   await inspect(page, 'editor-english-dark');
   await page.getByRole('link', { name: 'Kinds of events' }).click();
@@ -610,18 +610,19 @@ await test('an event is changed: only what was edited, after one question, with 
   };
   const editable = (labels) => Promise.all(labels.map((label) => field(page, label).isEnabled()));
   equal([await field(page, '오픈일').inputValue(), await field(page, HOUR).inputValue()], ['2099-08-03', '10:00']);
-  await fill(page, { 오픈일: '2099-08-10' });
+  await fill(page, { 오픈일: '2099-08-05' });
   await press(page, '저장하기');
   await shown(page.getByRole('dialog'), '바뀌는 것: 일정');
   await page.keyboard.press('Escape');
   equal(sent, [], 'the answer was no');
-  await confirm(page, '저장하기');
+  await fill(page, { 오픈일: '2099-08-10' });
+  await press(page, '저장하기');
   await refusedAt(page, '종료 시각', '종료 시각은 오픈과');
   await inspect(page, 'editor-refused');
   await fill(page, { 오픈일: '2099-08-04', '종료 시각': '', '고객이 받는 것': '무료' });
   await server.api('campaigns/plan/page', { ...offer, shop: '동료가 쓴 이름' }, 'PUT');
   await finish(page, '저장하기');
-  equal(sent[1], { opens_at: '2099-08-04T01:00:00.000Z', closes_at: null });
+  equal(sent[0], { opens_at: '2099-08-04T01:00:00.000Z', closes_at: null });
   equal(await server.api('campaigns/plan/page'), {
     ...offer,
     benefit: { ko: '무료', en: 'Half' },
@@ -631,7 +632,7 @@ await test('an event is changed: only what was edited, after one question, with 
   await reopen();
   await fill(page, { 수량: 700 });
   await server.api('clock/advance', { to: '2099-08-04T01:00:00Z' });
-  await confirm(page, '저장하기');
+  await press(page, '저장하기');
   await refusedAt(page, '수량', '이미 오픈해서 바꿀 수 없습니다');
   await fill(page, { 수량: 500 });
   await page.goto('about:blank');
@@ -697,7 +698,7 @@ await test('the question names the real end, a missing payment page, and only wh
   await fill(page, { '하루 수량': 7 });
   await press(page, '저장하기');
   await dialog.waitFor();
-  equal((await dialog.getByRole('listitem').allInnerTexts()).slice(0, -1), ['바뀌는 것: 수량, 수량과 한도']);
+  equal(await dialog.getByRole('listitem').allInnerTexts(), ['바로 바뀌는 것: 수량, 수량과 한도']);
   await page.finish();
 });
 
@@ -746,7 +747,7 @@ await test("last week's event is copied with new dates, without winners and code
   const rounds = { daily: ['10:00'], zone: 'Asia/Seoul', from: day(-4), days: 7 };
   await server.api('campaigns/last/codes', 'L-1\nL-2');
   await server.api('campaigns', { id: 'last', title: '지난주 쿠폰', stock: 2, rounds, imported_codes: true });
-  await server.api('campaigns/last/page', { benefit: '반값', url: 'https://shop.example/e/last' }, 'PUT');
+  await server.api('campaigns/last/page', { benefit: '반값', url: `${server.url}/shop/e/last` }, 'PUT');
   equal((await server.api('campaigns/last/claims', { user: 'kim' })).code, 'L-1');
   const page = await openEditor(server, '', { size: 'phone' });
   await page.getByRole('link', { name: '지난 이벤트 복사' }).click();
@@ -760,7 +761,7 @@ await test("last week's event is copied with new dates, without winners and code
   const id = await finish(page);
   const [copy, { benefit, url }] = [await stored(id), await stored(id, '/page')];
   equal([copy.opens_at, copy.closes_at, copy.won], [`${day(3)}T01:00:00.000Z`, `${day(10)}T01:00:00.000Z`, 0]);
-  equal([benefit, url, await codesOf(id)], ['반값', `https://shop.example/e/${id}`, ['N-1', 'N-2']]);
+  equal([benefit, url, await codesOf(id)], ['반값', `${server.url}/shop/e/${id}`, ['N-1', 'N-2']]);
   await page.finish();
 });
 

@@ -5,6 +5,8 @@ const SUITES = [
   'editor',
   'campaigns',
   'brakes',
+  'corrections',
+  'links',
   'results',
   'person',
   'till',

@@ -20,7 +20,7 @@ export const NoButton = (t) =>
   <div class="warning">
     <b>${Icon('alert')}${t.noButton}</b>
     <p>${t.noButtonWhy}</p>
-    <p>${t.noButtonAsk} <code>--user-header</code>, <code>--jwt-issuer</code> (docs/event-page.md)</p>
+    <p>${t.noButtonAsk} <code>--links-only</code>, <code>--user-header</code>, <code>--jwt-issuer</code> (docs/event-page.md)</p>
   </div>`;
 
 function verdict(t, { ready, checks }, state) {
@@ -47,7 +47,7 @@ export function Checks(t, data) {
     <section aria-label="${t.checks}">
       <h2>${verdict(t, checks, data.campaign.state)}</h2>
       <ul class="checks">${checks.checks.toSorted((a, b) => a.ok - b.ok).map(Check)}</ul>
-      ${Plan(data.checks.plan)}
+      ${Plan(data.checks.plan, data.page)}
     </section>`;
 }
 

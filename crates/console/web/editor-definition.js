@@ -10,7 +10,7 @@ export const PERIOD_DAYS = { day: 1, week: 7 };
 export const PERSON_FACTS = ['device', 'card', 'address'];
 export const PAGE_TEXTS = { benefit: 'benefit', title: 'pageTitle', shop: 'shop', description: 'description' };
 export const PAGE_LISTS = ['conditions', 'steps'];
-export const PAGE_VALUES = ['link', 'pay', 'url', 'color', 'language', 'picture', 'logo'];
+export const PAGE_VALUES = ['link', 'sign_in_page', 'pay', 'url', 'color', 'language', 'picture', 'logo'];
 
 const split = (text, separator) =>
   text
@@ -46,6 +46,7 @@ export function parseTable(text) {
 export const listText = (rows) =>
   rows.map(({ name, max }) => (name.includes(',') ? `${name}\t${max}` : max ? `${name}, ${max}` : name)).join('\n');
 
+/** @param {{ key?: string, name: string }} choice */
 export const choiceKey = ({ key, name }) => key ?? CHOICE_KEYS.get(name.trim()) ?? name.trim();
 const valueKey = ({ key, name }) => key ?? name.trim();
 const namedValues = ({ values }) => values.filter(valueKey);
