@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"regexp"
 	"sync"
 	"time"
 
@@ -83,8 +84,25 @@ func onlyTill(show page) page {
 	}
 }
 
-// showEvent sends a customer to the event page. The token is valid while the customer waits for the opening.
+// showEvent sends a customer to the event page.
 func showEvent(w http.ResponseWriter, r *http.Request, user string) {
+	redirectWithToken(w, r, dibsURL+"/e/"+url.PathEscape(r.PathValue("campaign")), user)
+}
+
+var eventPage = regexp.MustCompile("^" + regexp.QuoteMeta(dibsURL) + `/e/\w[\w.-]*(\?[^#\s]*)?$`)
+
+// returnToEvent is where the event page sends customers to sign in. Any other address than an event page of Dibs would steal the token.
+func returnToEvent(w http.ResponseWriter, r *http.Request, user string) {
+	address := r.URL.Query().Get("return_to")
+	if !eventPage.MatchString(address) {
+		http.Error(w, "return_to must be an event page", http.StatusBadRequest)
+		return
+	}
+	redirectWithToken(w, r, address, user)
+}
+
+// redirectWithToken says who the customer is. The event page comes back for a new token if this one ends too early.
+func redirectWithToken(w http.ResponseWriter, r *http.Request, address, user string) {
 	token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{
 		"sub": user,
 		"aud": "dibs",
@@ -94,7 +112,7 @@ func showEvent(w http.ResponseWriter, r *http.Request, user string) {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
-	http.Redirect(w, r, dibsURL+"/e/"+url.PathEscape(r.PathValue("campaign"))+"#token="+token, http.StatusSeeOther)
+	http.Redirect(w, r, address+"#token="+token, http.StatusSeeOther)
 }
 
 // showPayment is the page that the event page links to while a coupon is reserved. Each tab has its own order, and only one can pay.
@@ -198,6 +216,7 @@ func main() {
 	routes.HandleFunc("POST /webhooks/dibs", coupons.receive)
 	routes.HandleFunc("GET /coupons", signedIn(coupons.list))
 	routes.HandleFunc("GET /events/{campaign}", signedIn(showEvent))
+	routes.HandleFunc("GET /sign-in", signedIn(returnToEvent))
 	routes.HandleFunc("GET /pay/{campaign}", signedIn(showPayment))
 	routes.HandleFunc("POST /pay/{campaign}", signedIn(pay))
 	routes.HandleFunc("GET /till", signedIn(onlyTill(showTill)))

@@ -44,10 +44,20 @@ app.use((req, res, next) => {
   return isForeign && req.method === 'POST' ? res.sendStatus(403) : next();
 });
 
-// Sends a customer to the event page. The token says who it is, and is valid while the customer waits for the opening.
+// The token says who the customer is. The event page comes back for a new one if it ends too early.
+const withToken = (page, user) => `${page}#token=${jwt.sign({ sub: user, aud: 'dibs' }, DIBS_JWT_SECRET, { expiresIn: '1h' })}`;
+
+// Sends a customer to the event page.
 app.get('/events/:campaign', (req, res) => {
-  const token = jwt.sign({ sub: req.auth.user, aud: 'dibs' }, DIBS_JWT_SECRET, { expiresIn: '1h' });
-  res.redirect(`${DIBS_URL}/e/${encodeURIComponent(req.params.campaign)}#token=${token}`);
+  res.redirect(withToken(`${DIBS_URL}/e/${encodeURIComponent(req.params.campaign)}`, req.auth.user));
+});
+
+// The event page sends customers here to sign in. Any other address than an event page of Dibs would steal the token.
+app.get('/sign-in', (req, res) => {
+  const [page, events] = [String(req.query.return_to), `${DIBS_URL}/e/`];
+  const isEventPage = page.startsWith(events) && /^\w[\w.-]*(\?[^#\s]*)?$/.test(page.slice(events.length));
+  if (!isEventPage) return res.status(400).type('text').send('return_to must be an event page');
+  res.redirect(withToken(page, req.auth.user));
 });
 
 // The event page links to this page while a coupon is reserved. Each tab has its own order, and only one can pay.

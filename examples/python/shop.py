@@ -1,5 +1,6 @@
 """A shop whose customers get coupons from Dibs. README.md says how to start it."""
 import os
+import re
 import sqlite3
 from contextlib import closing
 from datetime import datetime, timedelta, timezone
@@ -50,12 +51,26 @@ def sign_in():
     g.user = login.username
 
 
-@app.get("/events/<campaign>")
-def event(campaign):
-    """Sends a customer to the event page. The token is valid while the customer waits for the opening."""
+def redirect_with_token(page):
+    """The token says who the customer is. The event page comes back for a new one if it ends too early."""
     expires_at = datetime.now(timezone.utc) + timedelta(hours=1)
     token = jwt.encode({"sub": g.user, "aud": "dibs", "exp": expires_at}, JWT_SECRET, algorithm="HS256")
-    return redirect(f"{DIBS_URL}/e/{quote(campaign, safe='')}#token={token}")
+    return redirect(f"{page}#token={token}")
+
+
+@app.get("/events/<campaign>")
+def event(campaign):
+    """Sends a customer to the event page."""
+    return redirect_with_token(f"{DIBS_URL}/e/{quote(campaign, safe='')}")
+
+
+@app.get("/sign-in")
+def return_to_event():
+    """The event page sends customers here to sign in. Any other address than an event page of Dibs would steal the token."""
+    page = request.args.get("return_to", "")
+    if not re.fullmatch(re.escape(DIBS_URL) + r"/e/\w[\w.-]*(\?[^#\s]*)?", page):
+        return "return_to must be an event page", 400
+    return redirect_with_token(page)
 
 
 @app.get("/pay/<campaign>")

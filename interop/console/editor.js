@@ -725,7 +725,7 @@ await test('the editor offers a draw against scripts, also with choices, quantit
   await field(page, '처음 10초 동안은 언제 눌러도 같은 기회').check();
   await shown(page, '10초 동안 응모받아 매장마다 추첨으로 20장');
   await pick(page, '미당첨');
-  await shown(page, '대기 순서는 그대로 남아요');
+  await shown(page, '예비 순번대로 드려요');
   await inspect(page, 'editor-draw-ko');
   await press(page, 'English');
   await field(page, 'Presses in the first 10 seconds count the same').uncheck();

@@ -115,7 +115,7 @@ export async function open(url, { size = 'desk', lang = 'ko', theme = 'light', c
     reducedMotion: 'reduce',
   });
   if (WEB) await context.route(/\/console\/[\w./-]*(\?.*)?$/, serveFromFolder);
-  if (WEB) await context.route(/\/dibs(-button|-scenes|-words|-page)?(\.\w{16})?\.(js|css)$/, serveEventFile);
+  if (WEB) await context.route(/\/dibs(-[a-z]+)?(\.\w{16})?\.(js|css)$/, serveEventFile);
   const page = await context.newPage(),
     errors = [];
   page.setDefaultTimeout(60_000);

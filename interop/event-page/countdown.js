@@ -6,6 +6,7 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { clientScript } from './customer-kit.js';
 import { equal, open, serve, test } from './kit.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'dibs-countdown-'));
@@ -49,7 +50,7 @@ async function startNginx() {
 
 const { nginx, url } = await startNginx();
 const later = (seconds) => new Date(Date.now() + seconds * 1_000).toISOString();
-const script = await (await fetch(`${server.url}/dibs.js`)).text();
+const script = await clientScript(server);
 writeFileSync(join(folder, 'dibs.mjs'), script);
 const { Dibs } = await import(pathToFileURL(join(folder, 'dibs.mjs')));
 

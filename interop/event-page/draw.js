@@ -79,8 +79,8 @@ await test('a draw tells everybody the result, and a loser gets a coupon that co
   await server.api(`campaigns/fair/claims/${winner.user}/cancel`, {});
   await next.page.clock.fastForward(30_000);
   await state(next.page, 'won');
-  await press(last.page, '대기 취소');
-  await last.page.getByRole('button', { name: '대기 취소' }).waitFor({ state: 'detached' });
+  await press(last.page, '예비 순번 포기');
+  await last.page.getByRole('button', { name: '예비 순번 포기' }).waitFor({ state: 'detached' });
   equal((await claimOf('fair', last.user)).status, 404);
   for (const { page } of people) await page.finish();
 });
@@ -97,6 +97,22 @@ await test('in a draw, an entrant can change the choice, and a second tab finds 
   await see(second, /^270$/);
   await page.finish();
   await second.finish();
+});
+
+await test('an entrant who wins a reservation sees it on a second device, and after a reload', async () => {
+  await createDraw({ id: 'pay', stock: 5, hold_seconds: 600 });
+  const [phone, tablet, closed] = [await visit('two', 'pay'), await visit('two', 'pay'), await visit('two', 'pay')];
+  for (const page of [tablet, closed]) await state(page, 'open');
+  await closed.goto('about:blank');
+  await press(phone, '응모하기');
+  await state(phone, 'entered');
+  await closeEntries();
+  await draw('pay');
+  await Promise.all([phone.reload(), comeBack(tablet), closed.goto(phone.url())]);
+  for (const page of [phone, tablet, closed]) await state(page, 'held');
+  await tablet.reload();
+  await state(tablet, 'held');
+  for (const page of [phone, tablet, closed]) await page.finish();
 });
 
 await test('the pages of a large draw ask for their users only after it, and seldom from far back', async () => {
@@ -132,7 +148,7 @@ await test('the pages of a large draw ask for their users only after it, and sel
     equal(pause, seconds * 1_000, `the mean pause at place ${position}`);
   }
   await page.unroute('**/claims/me');
-  await press(page, '대기 취소');
+  await press(page, '예비 순번 포기');
   await state(page, 'not_drawn');
   await page.finish();
 });

@@ -1,16 +1,16 @@
 // The event page as customers use it: with wrong clocks, lost answers, several tabs, small screens, and without scripts.
 import { execFileSync } from 'node:child_process';
-import { createHmac, randomUUID } from 'node:crypto';
+import { randomUUID } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { browser, equal, finish, inspect, open, serve, sizes, test } from './kit.js';
+import { clientScript, jwt, SECRET } from './customer-kit.js';
 import { gateway } from './gateway.js';
 
-const KEY = '0123456789abcdef',
-  SECRET = 'a secret of the shop with 32 bytes or more';
+const KEY = '0123456789abcdef';
 const folder = mkdtempSync(join(tmpdir(), 'dibs-event-page-'));
 const file = (name, content) => {
   writeFileSync(join(folder, name), content);
@@ -182,7 +182,7 @@ await test('a customer whose store is paused or has ended can choose another one
   await page.finish();
 });
 
-await test('a reload continues a press without an answer', async () => {
+await test('a reload finds the result of a press without an answer', async () => {
   const page = await visit('tunnel', 'summer');
   front.claims.length = 0;
   // After a lost answer, a browser may try again by itself.
@@ -351,15 +351,18 @@ await test('an open page follows the rounds, and a winner can press again in the
 
 await test('a refusal ends with its round, and the page ends with the campaign', async () => {
   const page = await beginRounds({ id: 'once', stock: 9, rounds: { every_seconds: 2 } });
-  await server.api('campaigns/once/claims', { user: 'once' });
+  const { code: won } = await server.api('campaigns/once/claims', { user: 'once' });
   equal((await pressWhenOpen(page)).answer.verdict, 'limit_reached');
-  await state(page, 'open');
+  // The coupon from elsewhere fills the limit in all rounds, so the page shows it instead of a button.
+  await state(page, 'won');
+  equal(await code(page), won);
+  await server.api(`coupons/${won}/cancel`, {});
   await until(
     'the end is accepted',
     async () => (await server.api('campaigns/once/change', { closes_at: later(1) })).id,
   );
   await comeBack(page);
-  await state(page, 'closed');
+  await until('the end', () => page.locator('dibs-button').evaluate(({ client }) => client.campaign.state === 'closed'));
   await page.finish();
 });
 
@@ -395,7 +398,8 @@ await test('a choice that is sold out leaves the others open', async () => {
     if (expected === 'partly_sold_out') {
       await page.getByRole('button', { name: '먼저 골라 주세요' }).waitFor();
       await call(page, 'claim');
-    } else await press(page);
+    } else if (expected === 'limit_reached') await call(page, 'claim');
+    else await press(page);
     await state(page, expected);
     equal(await page.locator('dibs-button').evaluate(({ client }) => client.campaign.state), 'open');
   }
@@ -415,7 +419,7 @@ await test('a press keeps its choice across a reload, and confirm names its rank
   await press(page);
   await state(page, 'retrying');
   await page.reload();
-  await choose(page, { choice: { item: 'bag' } });
+  await state(page, 'held');
   front.faults.length = 0;
   const first = await call(page, 'claim');
   equal([first.choice, new Set(front.claims).size], [{ item: 'mug' }, 1]);
@@ -672,11 +676,6 @@ await test('the page has less than 30 KB on the wire, and loads nothing from els
   await context.close();
 });
 
-const jwt = (sub) => {
-  const part = (value) => Buffer.from(JSON.stringify(value)).toString('base64url');
-  const text = `${part({ alg: 'HS256', typ: 'JWT' })}.${part({ sub, exp: Math.floor(Date.now() / 1_000) + 3_600 })}`;
-  return `${text}.${createHmac('sha256', SECRET).update(text).digest('base64url')}`;
-};
 const shopPage = createServer((_, response) => {
   response.writeHead(200, { 'Content-Type': 'text/html' })
     .end(`<!doctype html><html lang="en"><title>Shop</title><main><h1>Shop</h1>
@@ -795,9 +794,11 @@ await test('a server that cannot know its users offers no button', async () => {
 });
 
 await import('./draw.js');
+await import('./login.js');
+await import('./walk.js');
 
 // The client needs no browser.
-const { Dibs } = await import(pathToFileURL(file('dibs.mjs', await (await fetch(`${signed.url}/dibs.js`)).text())));
+const { Dibs } = await import(pathToFileURL(file('dibs.mjs', await clientScript(signed))));
 
 await test('of 200 customers who press at once, as many get a coupon as there are', async () => {
   await signed.api('campaigns', { id: 'rush', stock: 50 });

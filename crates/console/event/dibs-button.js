@@ -1,30 +1,17 @@
 // <dibs-button campaign="summer">: the button, and what becomes of it.
 //
-// Attributes: `campaign`; `token`, the user's JWT, which can also be `#token=…` in the address of the page; `lang`;
-// `pay` and `shop`, links; `url`, the address of Dibs, if this script comes from elsewhere; `choice`, such as
-// `store=a&item=b`; `quantity`. What has `slot="coupon"` is shown with a coupon. With `offer`, which the event page
-// sets, the element shows the offer and lets the customer choose.
+// Attributes: `campaign`; `token`, the user's JWT or link token, which can also be `#token=…` in the address of the
+// page; `lang`; `sign-in`, `pay` and `shop`, links; `url`, the address of Dibs, if this script comes from elsewhere;
+// `choice`, such as `store=a&item=b`; `quantity`. What has `slot="coupon"` is shown with a coupon. With `offer`, which
+// the event page sets, the element shows the offer, lets the customer choose, and keeps a copy of the coupons.
 import { Dibs } from './dibs.js';
-import { countdown, draw, fitSymbols, inOrder } from './dibs-scenes.js';
+import { countdown, draw, fitScene, inOrder } from './dibs-scenes.js';
+import { allowsSeveral, viewOf } from './dibs-view.js';
+import { Visitor } from './dibs-visitor.js';
 import words from './dibs-words.js';
 
 // The choices and what is left of them are read again after this time.
 const CHOICES_MS = 10_000;
-
-// A token in the address is in no log of a server. It is removed at once, so that nobody shares it with the link.
-function tokenOfPage() {
-  const found = new URLSearchParams(location.hash.slice(1)).get('token');
-  try {
-    if (found) {
-      sessionStorage.setItem('dibs-token', found);
-      history.replaceState(history.state, '', location.pathname + location.search);
-    }
-    return found ?? sessionStorage.getItem('dibs-token') ?? undefined;
-  } catch {
-    // Without storage, the token stays in the address for the next reload.
-    return found ?? undefined;
-  }
-}
 
 // Frameworks also load this module on their server, which has no elements.
 class DibsButton extends (globalThis.HTMLElement ?? Object) {
@@ -40,6 +27,10 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
   // The coupons of the user, and the rank of the one that the user has opened.
   #wins = [];
   #aside;
+  #visitor;
+  // Whether the user has left an answer to press again, and the time of the last answer to a press.
+  #isChoosing = false;
+  #answeredAt;
   #symbols = new Map();
   // What each kind of data was last read for.
   #loaded = {};
@@ -73,8 +64,9 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
 
   attributeChangedCallback(name) {
     if (!this.client) return;
-    if (name === 'token') this.client.token = this.token;
-    else this.client.choose(this);
+    if (name === 'token') return this.#followToken();
+    if (this.#offer) this.#visitor.keepWish({ choice: this.choice, quantity: this.quantity });
+    this.client.choose(this);
   }
 
   connectedCallback() {
@@ -91,7 +83,12 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     // The event page has this for browsers without scripts.
     this.querySelector(':scope > .scene')?.remove();
     this.#root ??= this.#attach(new URL('dibs-button.css', url));
-    this.client = new Dibs(String(this.getAttribute('campaign')), { token: this.token ?? tokenOfPage(), url });
+    const campaign = String(this.getAttribute('campaign'));
+    this.client = undefined;
+    this.#visitor = new Visitor(new URL(`e/${campaign}`, url).href);
+    const token = this.#visitor.arrive(this.getAttribute('token'));
+    if (this.#offer) Object.assign(this, this.#visitor.takeWish());
+    this.client = new Dibs(campaign, { token, url });
     this.client.choose(this);
     this.client.addEventListener('change', () => this.#draw());
     this.#planTick();
@@ -102,7 +99,12 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
 
   // A link that differs only in its token does not load the page again.
   #followToken = () => {
-    this.client.token = this.token ?? tokenOfPage();
+    const { user } = this.#visitor.login;
+    const token = this.#visitor.arrive(this.getAttribute('token'));
+    const isOther = user !== this.#visitor.login.user;
+    if (isOther) [this.#wins, this.#aside, this.#isChoosing, this.#loaded] = [[], undefined, false, {}];
+    this.client.token = token;
+    if (isOther && this.#offer) Object.assign(this, this.#visitor.takeWish());
   };
 
   disconnectedCallback() {
@@ -116,7 +118,9 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     root.innerHTML = `<link rel="stylesheet" href="${style}"><div id="view"></div><p id="say" role="status"></p>`;
     root.addEventListener('click', (/** @type {any} */ event) => this.#act(event.target.closest('[data-do]')));
     root.addEventListener('input', (event) => this.#input(event.target));
-    new ResizeObserver(() => fitSymbols(root)).observe(/** @type {any} */ (root.getElementById('view')));
+    // Fitting changes the size, which an observer must not do itself.
+    const sizes = new ResizeObserver(() => requestAnimationFrame(() => fitScene(root, Boolean(this.#offer))));
+    sizes.observe(/** @type {any} */ (root.getElementById('view')));
     return root;
   }
 
@@ -124,13 +128,18 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     const { client } = this;
     const show = (rank) => {
       this.#aside = rank;
+      this.#isChoosing = false;
       this.#loaded.wins = undefined;
       this.#draw();
     };
     const actions = {
       claim: () => client.claim(),
       leave: () => client.leave(),
-      startOver: () => client.startOver(),
+      startOver: () => {
+        [this.#isChoosing, this.#aside] = [true, undefined];
+        client.startOver();
+      },
+      choose: () => this.#showChoice(),
       copy: () => this.#copy(button),
       less: () => this.#setQuantity((this.quantity ?? 1) - 1),
       plus: () => this.#setQuantity((this.quantity ?? 1) + 1),
@@ -138,6 +147,13 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
       back: () => show(undefined),
     };
     actions[button?.dataset.do]?.();
+  }
+
+  // With large text, a choice can be below the fold.
+  #showChoice() {
+    const open = this.#root.querySelector('fieldset:not(:has(:checked:enabled))');
+    open?.scrollIntoView({ block: 'center' });
+    open?.querySelector('input:enabled')?.focus({ preventScroll: true });
   }
 
   #input(field) {
@@ -153,52 +169,41 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     this.quantity = Math.max(1, Math.min(quantity, this.#offer.rules.max_quantity));
   }
 
-  // Whether a person can have several coupons.
-  get #allowsSeveral() {
-    const { per_user_limit: most, limits = [] } = this.#offer?.rules ?? {};
-    return most !== 1 && !limits.some(({ per, max }) => String(per) === 'user' && max === 1);
-  }
-
-  // Whether another press in this round is worth a try. The server decides.
-  get #mayHaveMore() {
-    const { campaign, win } = this.client,
-      rules = this.#offer?.rules;
-    if (!rules || !win || campaign?.state !== 'open' || campaign.draw || !this.#allowsSeveral) return false;
-    const counts = ({ state }) => state !== 'cancelled' || !rules.claim_again_after_cancel;
-    const wins = [win, ...this.#wins.filter(({ rank }) => rank !== win.rank)].filter(counts);
-    const isFull = ({ per, max, counts_wins: countsWins }) => {
-      const counted = wins.filter(({ round }) => !per.includes('round') || round === win.round);
-      const used = counted.reduce((sum, { quantity = 1 }) => sum + (countsWins ? 1 : quantity), 0);
-      return per.includes('user') && per.every((key) => key === 'user' || key === 'round') && max > 0 && used >= max;
-    };
-    return ![...rules.limits, { per: ['user'], max: rules.per_user_limit }].some(isFull);
+  // The coupons of the user, the latest first.
+  get #ownWins() {
+    const { win } = this.client;
+    const newer = (own) => (own.rank === this.#aside && this.#wins.find(({ rank }) => rank === own.rank)) || own;
+    return win ? [newer(win), ...this.#wins.filter(({ rank }) => rank !== win.rank)] : [];
   }
 
   get #view() {
     const { client } = this,
-      { win, campaign } = client;
-    const wins = win ? [win, ...this.#wins.filter(({ rank }) => rank !== win.rank)] : [];
-    const aside =
-      win && (this.#wins.find(({ rank }) => rank === this.#aside) ?? wins.find(({ rank }) => rank === this.#aside));
-    const [state, answer] = aside ? [client.stateOf(aside), aside] : [this.state, client.answer];
-    const isOther = (other) =>
-      /won|held/.test(client.stateOf(other)) && !(other.rank === answer?.rank && /won|held/.test(state));
+      { campaign, answer, nextRoundAt } = client;
+    const [offer, visitor] = [this.#offer, this.#visitor];
+    const now = campaign ? client.now() : Date.now();
+    const wish = { choice: this.choice ?? {}, quantity: this.quantity ?? 1 };
+    const signIn = visitor.signInAddress(this.getAttribute('sign-in'), offer && { ...wish, lang: this.#words.locale });
+    const person = {
+      state: this.state,
+      answer,
+      nextRoundAt,
+      wish,
+      wins: this.#ownWins,
+      copy: offer && visitor.copy,
+      opened: this.#aside,
+      isChoosing: this.#isChoosing,
+      answeredAt: this.#answeredAt,
+      // A shop that sets the token in its own page also renews it.
+      login: offer || signIn ? visitor.login : undefined,
+    };
+    const view = viewOf({ campaign, rules: offer?.rules, options: this.#options }, person, now);
     return {
+      ...view,
       t: this.#words,
       id: this.getAttribute('campaign'),
-      offer: this.#offer,
-      state,
-      answer,
-      campaign,
-      now: campaign ? client.now() : Date.now(),
-      canClaim: !aside && client.canClaim,
-      mayHaveMore: !aside && this.#mayHaveMore,
-      nextRoundAt: client.nextRoundAt,
-      links: { pay: this.getAttribute('pay'), shop: this.getAttribute('shop') },
-      pick: { options: this.#options, choice: this.choice ?? {}, quantity: this.quantity ?? 1 },
-      symbols: this.#symbols.get(answer?.code),
-      others: wins.filter(isOther),
-      isAside: Boolean(aside),
+      offer,
+      links: { pay: this.getAttribute('pay'), shop: this.getAttribute('shop'), signIn },
+      symbols: this.#symbols.get(view.answer?.code),
     };
   }
 
@@ -210,39 +215,61 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     if (this.isConnected) this.#draw();
   }
 
-  #loadFor({ state, answer, campaign, offer }) {
+  #loadFor({ state, answer, campaign, offer, next }) {
     const { client } = this,
       { win } = client;
-    this.#load('symbols', state === 'won' && answer.code, async () => {
+    this.#load('symbols', /^(won|saved)$/.test(state) && answer.code, async () => {
       const symbols = await client.symbols(answer.code);
       return symbols && this.#symbols.set(answer.code, symbols);
     });
     if (!win) this.#wins = [];
-    this.#load('wins', win && offer && this.#allowsSeveral && `${win.user} ${win.rank}`, async () => {
-      const wins = await client.wins();
-      if (wins && client.win?.user === win.user) this.#wins = wins;
-      return wins;
-    });
+    this.#load(
+      'wins',
+      win && offer && allowsSeveral(offer.rules) && `${win.user} ${win.rank} ${next.round}`,
+      async () => {
+        const wins = await client.wins();
+        if (wins && client.win?.user === win.user) [this.#wins, this.#loaded.copied] = [wins, undefined];
+        return wins;
+      },
+    );
     if (!offer || !campaign?.needs_choice || state === 'asking') return;
     const age = Math.floor(Date.parse(campaign.now) / CHOICES_MS);
     const given = this.#options?.order.length > 1 && this.getAttribute('choice');
-    this.#load('choices', `${age} ${given} ${state}`, () => this.#readChoices());
+    this.#load('choices', `${age} ${given} ${state} ${next.round}`, () => this.#readChoices(next));
   }
 
   // What is left of the last choice depends on the others.
-  async #readChoices() {
-    const all = await this.client.choices();
+  async #readChoices({ round, isLaterRound }) {
+    const later = isLaterRound && { round };
+    const all = await this.client.choices({ ...later });
     if (!all?.order) return false;
     all.order = inOrder(all.order, all.choices);
     const earlier = all.order.slice(0, -1).map((name) => [name, this.choice?.[name]]);
     if (earlier.length && earlier.every(([, value]) => value)) {
-      Object.assign(all.remaining, (await this.client.choices(Object.fromEntries(earlier)))?.remaining);
+      Object.assign(
+        all.remaining,
+        (await this.client.choices({ ...Object.fromEntries(earlier), ...later }))?.remaining,
+      );
     }
     this.#options = all;
     return true;
   }
 
+  // Notes what the next views and the next visit need.
+  #remember() {
+    const { client } = this,
+      { state, answer } = client;
+    if (state === 'asking') [this.#isChoosing, this.#answeredAt] = [false, Infinity];
+    else if (this.#answeredAt === Infinity) this.#answeredAt = client.now();
+    if (client.campaign) this.#visitor.noteTime(client.now());
+    if (!this.#offer || !answer || answer === this.#loaded.copied) return;
+    if (state !== 'user_unknown') this.#visitor.keepCopy(this.#ownWins, client.now());
+    else if (/^link_/.test(answer.refused_token)) this.#visitor.keepCopy([], client.now());
+    this.#loaded.copied = answer;
+  }
+
   #draw() {
+    this.#remember();
     const view = this.#view,
       { markup, speech } = draw(view),
       root = this.#root;
@@ -256,6 +283,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
         new CustomEvent('dibs', { bubbles: true, detail: { state: view.state, answer: view.answer } }),
       );
     }
+    if (view.next.mayRenew && view.links.signIn) this.#visitor.renew(view.links.signIn);
     this.#loadFor(view);
     this.#showTime();
   }
@@ -276,7 +304,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
       if (part) part.scrollTop = scrollTop;
     }
     if (focused) (root.getElementById(focused.id) ?? root.querySelector('h2')).focus({ preventScroll: true });
-    fitSymbols(root);
+    fitScene(root, Boolean(this.#offer));
   }
 
   // Ticks follow the server's clock, so that the seconds change at the same moment on all pages.
@@ -288,7 +316,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
   #tick() {
     this.#planTick();
     const second = Math.floor(performance.now() / 1_000);
-    if (this.#loaded.second !== second && /scheduled|won|entered/.test(this.state)) this.#draw();
+    if (this.#loaded.second !== second) this.#draw();
     this.#loaded.second = second;
     this.#showTime();
   }

@@ -1,7 +1,8 @@
 // What the button shows in each state. The preview of the console draws the same scenes.
 //
 // Before the press, the offer comes first, and after it the answer. The main button is always last, and has the brand
-// colour only if it leads to a coupon. Every function takes a view: see `#view` in dibs-button.js.
+// colour only if it leads to a coupon. Every function takes a view: see dibs-view.js. The view of the preview has no
+// `has` and no `next`. A scene's parts with the class `key` must be visible without scrolling.
 
 const DAY = 86_400_000;
 // More values than this get a field to search them.
@@ -63,7 +64,8 @@ const waiting = (label, kind = '') =>
 const link = (address, label, kind = '') =>
   /^https?:/.test(address) && text('a', label, `class="button ${kind}" href="${escape(address)}"`);
 const note = (content) => text('p', content, 'class="note"');
-const answer = ([title, line]) => tag('div', [text('h2', title, 'tabindex="-1"'), text('p', line)], 'class="answer"');
+const answer = (words) =>
+  tag('div', [text('h2', words[0], 'tabindex="-1"'), text('p', words[1])], 'class="answer key"');
 const picture = ({ offer }, kind = '') =>
   offer?.picture && `<img class="${kind}" src="${escape(offer.picture)}" alt="">`;
 const conditions = ({ offer }) => (offer?.conditions ?? []).map((line) => text('p', line));
@@ -118,7 +120,8 @@ function limitWords(view, isPersonal) {
   });
 }
 
-function terms(view) {
+// How to pay and use a coupon is only shown to people who can still get one.
+function terms(view, names = ['period', 'stock', 'limit', 'pay', 'use']) {
   const { t, offer } = view,
     rules = offer?.rules;
   if (!rules) return '';
@@ -141,7 +144,8 @@ function terms(view) {
       : rules.hold_seconds && fill(t.payWithin, { time: duration(t, rules.hold_seconds) }),
     use: join(use, ', '),
   };
-  const row = ([name, value]) => value && tag('div', [text('dt', t.terms[name]), text('dd', value)]);
+  const row = ([name, value]) =>
+    names.includes(name) && value && tag('div', [text('dt', t.terms[name]), text('dd', value)]);
   return tag('dl', Object.entries(rows).map(row), 'class="facts"');
 }
 
@@ -152,6 +156,14 @@ const hasPausedChoice = (view) =>
     ([name, value]) => isPaused(view, name, value) && view.pick.options.remaining[name].some(Boolean),
   );
 
+// Without a limit of its own, each value would show the whole stock. The status has none for a later round.
+const wholeOf = ({ campaign, offer, next, pick }) =>
+  next?.isLaterRound
+    ? offer.rules.limits.some(({ per }) => per.some((key) => pick.options.order.includes(key))) && Infinity
+    : (campaign?.remaining ?? Infinity);
+// Each choice has its own waitlist.
+const canWaitFor = (view, name, value) => view.next?.hasWaitlist && !isPaused(view, name, value);
+
 function choices(view, name) {
   const {
       t,
@@ -161,11 +173,12 @@ function choices(view, name) {
     label = { name: nameOf(view, name) };
   const option = (value, index) => {
     const left = options.remaining[name][index],
-      state = `${choice[name] === value ? 'checked' : ''} ${left ? '' : 'disabled'}`;
+      state = `${choice[name] === value ? 'checked' : ''} ${left || canWaitFor(view, name, value) ? '' : 'disabled'}`;
     const input = `<input type="radio" id="${escape(name)}-${index}" name="${escape(name)}" value="${escape(value)}" ${state}>`;
-    const none = isPaused(view, name, value) ? t.onHold : t.gone;
-    // Without a limit of its own, each value would show the whole stock.
-    const amount = left ? left < (view.campaign?.remaining ?? Infinity) && fill(t.left, { n: left }) : none;
+    const none = isPaused(view, name, value) ? t.onHold : canWaitFor(view, name, value) ? t.canWait : t.gone;
+    const amount = left
+      ? left < wholeOf(view) && fill(view.state === 'scheduled' ? t.ready : t.left, { n: left })
+      : none;
     return tag('label', [input, text('b', nameOf(view, value)), amount && text('small', amount)], 'class="choice"');
   };
   const hint = escape(fill(t.search, label));
@@ -173,7 +186,7 @@ function choices(view, name) {
     values.length > FEW_CHOICES &&
     `<input type="search" id="find-${escape(name)}" aria-label="${hint}" placeholder="${hint}">`;
   const list = tag('div', values.map(option), `class="choices" id="list-${escape(name)}"`);
-  return tag('fieldset', [text('legend', fill(t.legend, label)), search, list]);
+  return tag('fieldset', [text('legend', fill(t.legend, label)), search, list], 'class="key"');
 }
 
 function quantity({ t, offer, pick }) {
@@ -195,28 +208,53 @@ const picked = (view, choice) =>
     .map((value) => nameOf(view, value))
     .join(' ');
 
+const isShort = ({ pick: { options, choice, quantity: n } }, least = n) =>
+  options?.order.some((name) => options.remaining[name][options.choices[name].indexOf(choice[name])] < least);
+const joinsWaitlist = (view) => view.next?.hasWaitlist && isShort(view) && !hasPausedChoice(view);
+
 function press(view, label) {
   const {
     t,
     pick: { options, choice, quantity: n },
   } = view;
-  const isGone = (name) => options.remaining[name][options.choices[name].indexOf(choice[name])] === 0;
-  if (options?.order.some((name) => !choice[name] || isGone(name))) return waiting(t.chooseFirst);
+  const isOpen = options?.order.some((name) => !options.choices[name].includes(choice[name]));
+  if (isOpen || (isShort(view, 1) && !joinsWaitlist(view))) return button(t.chooseFirst, 'choose', 'waiting');
   const values = { choice: picked(view, choice), n };
+  if (joinsWaitlist(view)) return button(fill(t.joinFor, values), 'claim');
   const words =
     n > 1 ? fill(t.pressMany, values).replace(/ ×$/, '') : values.choice ? fill(t.pressFor, values) : t.press;
   return button(label ?? words, 'claim');
 }
 
+// Leads to the shop's login, and back if the shop has a page for that.
+const signIn = ({ t, links }, label, kind) => link(links.signIn, label, kind) || link(links.shop, t.login, kind);
+
+// Offers another press beside an answer.
+function again(view, kind = 'text') {
+  const { t, next, offer, pick, state } = view;
+  if (!next?.canPress || view.isAside) return '';
+  const isWaitlist = view.campaign.state === 'sold_out';
+  // In a shop's own page, the shop has the choice and knows the limits.
+  if (!offer) return next.isOffered && button(isWaitlist ? t.join : t.again, 'claim', kind);
+  if (state === 'waitlisted') return pick.options && !isWaitlist && button(t.chooseOther, 'startOver', kind);
+  const isRetry = /expired|not_drawn/.test(state);
+  const label = isWaitlist ? t.join : isRetry ? t.again : t.more;
+  return button(label, isRetry && !pick.options ? 'claim' : 'startOver', kind);
+}
+
 // Until the answer, every state has the same parts, so that the choices and the button stay where they are.
 function before(view, words, status, action) {
-  const next = view.state !== 'scheduled' && view.nextRoundAt && `${view.t.nextRound}: ${when(view, view.nextRoundAt)}`;
+  const next =
+    view.state !== 'scheduled' &&
+    view.state !== 'loading' &&
+    view.nextRoundAt &&
+    `${view.t.nextRound}: ${when(view, view.nextRoundAt)}`;
   const title = tag('div', [text('h2', words[0], 'tabindex="-1"'), next && text('small', next)]);
-  const top = tag('div', [title, status], 'class="status"');
+  const top = tag('div', [title, status], 'class="status key"');
   const pickers = view.pick.options?.order.map((name) => choices(view, name));
   return {
     words,
-    body: [hero(view), top, pickers, terms(view)],
+    body: [hero(view), top, pickers, terms(view, view.state === 'waitlist' ? ['period', 'stock', 'limit'] : undefined)],
     dock: [quantity(view), note(words[1]), action],
   };
 }
@@ -268,7 +306,7 @@ function ticket(view, win, kind, stub) {
   const { offer } = view;
   const detail = wishOf(view, win) || (offer?.benefit && offer.title);
   const top = [picture(view), text('p', detail), text('h1', offer?.benefit ?? offer?.title), conditions(view)];
-  return `<div class="ticket ${kind}"><div>${join(top)}<slot name="coupon"></slot></div>${tag('div', stub)}</div>`;
+  return `<div class="ticket ${kind}"><div>${join(top)}<slot name="coupon"></slot></div>${tag('div', stub, kind === 'spent' ? '' : 'class="key"')}</div>`;
 }
 
 // Decoders need bars of whole pixels. The element sets the size when it knows its own.
@@ -294,10 +332,10 @@ const coupon = (view, words, card, dock) => ({
 function spent(view, name, line) {
   const { t, answer: win } = view;
   const stub = [text('p', t.stamps[name], `class="stamp ${name}"`), text('span', win.code, 'class="code"')];
-  const again = view.canClaim ? button(t.again, 'claim') : view.mayHaveMore && button(t.more, 'startOver');
+  const action = again(view, 'main');
   return coupon(view, [t[name][0], line ?? t[name][1]], ticket(view, win, 'spent', stub), [
-    toShop(view, again && 'text'),
-    again,
+    toShop(view, action && 'text'),
+    action,
   ]);
 }
 
@@ -347,25 +385,54 @@ function soldOut(view) {
   return after(view, near || (view.nextRoundAt ? t.round_sold_out : t.sold_out), place, toShop(view));
 }
 
+// A coupon that can be used.
+function valid(view, words, dock) {
+  const { t, answer: win, symbols, offer } = view;
+  const marks = ['qr', 'barcode'].map((kind) => symbols?.[kind] && symbol(t[kind], kind, symbols[kind]));
+  const list = tag(
+    'ol',
+    offer?.steps?.map((step) => text('li', step)),
+  );
+  const steps = list && tag('div', [text('b', t.steps), list], 'class="steps"');
+  const card = ticket(view, win, 'valid', [marks, text('b', win.code, 'class="code"')]);
+  return coupon(view, words, [card, steps, '<slot name="steps"></slot>'], [dock, button(t.copy, 'copy')]);
+}
+
+// No countdown runs, because the press at its end would be refused.
+function signedOut(view) {
+  const { t, answer: refusal, next, links } = view;
+  const ofLink = /^link_/.test(refusal.refused_token) && t[refusal.refused_token];
+  if (ofLink) return after(view, ofLink, '', toShop(view));
+  const isOver = !next.canPress && !next.opensAt && /closed|sold_out/.test(view.campaign?.state);
+  const title = isOver ? t[view.campaign.state][0] : refusal.refused_token ? t.signInAgain : t.user_unknown[0];
+  const opening = !next.canPress && next.opensAt && fill(t.opensOn, { time: when(view, next.opensAt) });
+  const how = links.signIn ? t.comesBack : links.shop || !view.offer ? t.user_unknown[1] : t.openLink;
+  const words = [title, isOver ? t.signInToSee : join([opening, how], ' ')];
+  return { words, body: [hero(view), answer(words), !isOver && terms(view)], dock: signIn(view, t.signIn, '') };
+}
+
 const scenes = {
   scheduled(view) {
-    const {
-      t,
-      campaign: { opens_at: at },
-      now,
-    } = view;
-    if (Date.parse(at) - now < 600_000)
-      return before(view, t.scheduled, timer('', at), waiting(fill(t.opensAt, { time: hour(view, at) })));
+    const { t, now, next } = view;
+    const at = next?.opensAt ?? view.campaign.opens_at;
+    if (Date.parse(at) - now <= 600_000) {
+      const action = next?.mustRenew && signIn(view, t.renew, '');
+      const words = next?.mustRenew ? [t.scheduled[0], t.endsBefore] : t.scheduled;
+      return before(view, words, timer('', at), action || waiting(fill(t.opensAt, { time: hour(view, at) })));
+    }
     const words = [fill(t.opensIn, { time: when(view, at) }), t.scheduled[1]];
-    const status = tag('div', [text('h2', words[0], 'tabindex="-1"'), timer('', at)], 'class="status far"');
+    const status = tag('div', [text('h2', words[0], 'tabindex="-1"'), timer('', at)], 'class="status far key"');
     return { words, body: [hero(view), status, terms(view)], dock: [note(words[1]), calendar(view, at, '')] };
   },
   open(view) {
     const { t, campaign } = view;
     if (campaign.redeemable === 0) return after(view, [t.used_up[0]], '', toShop(view));
-    if (campaign.draw === 'due') return after(view, t.draw_closed, '', toShop(view));
-    if (campaign.draw !== 'open')
-      return before(view, hasPausedChoice(view) ? t.choice_paused : t.open, leftNow(view), press(view));
+    if (campaign.draw === 'due' || (campaign.draw === 'open' && view.now >= Date.parse(campaign.draw_until))) {
+      if (!campaign.waitlist) return after(view, t.draw_closed, '', toShop(view));
+      return before(view, [t.draw_closed[0], t.behindEntries], '', press(view, t.join));
+    }
+    const words = hasPausedChoice(view) ? t.choice_paused : joinsWaitlist(view) ? t.choice_waitlist : t.open;
+    if (campaign.draw !== 'open') return before(view, words, words === t.open && leftNow(view), press(view));
     return before(
       view,
       t.draw_open,
@@ -382,28 +449,21 @@ const scenes = {
     before(view, hasPausedChoice(view) ? view.t.choice_paused : view.t.paused, '', waiting(view.t.paused[0])),
   waitlist: (view) => before(view, view.t.waitlist, '', press(view, view.t.join)),
   won(view) {
-    const { t, answer: win, symbols, offer } = view;
+    const { t, answer: win } = view;
     if (view.campaign?.redeemable < (win.quantity ?? 1)) return spent(view, 'used_up');
     const isEarly = view.now < Date.parse(win.valid_from);
     const hint = !isEarly && !win.redemptions_stopped && note(t.showAtTill);
-    const marks = ['qr', 'barcode'].map((kind) => symbols?.[kind] && symbol(t[kind], kind, symbols[kind]));
-    const steps = offer?.steps?.length && [
-      text('b', t.steps),
-      tag(
-        'ol',
-        offer.steps.map((step) => text('li', step)),
-      ),
-    ];
-    const card = [
-      ticket(view, win, 'valid', [marks, text('b', win.code, 'class="code"')]),
-      tag('div', steps, 'class="steps"'),
-    ];
-    const dock = [view.mayHaveMore ? button(t.more, 'startOver', 'text') : hint, button(t.copy, 'copy')];
-    return coupon(view, usage(view, isEarly), [card, '<slot name="steps"></slot>'], dock);
+    return valid(view, usage(view, isEarly), again(view) || hint);
+  },
+  saved(view) {
+    const { t, answer: win } = view;
+    const until = win.valid_until && fill(t.until, { time: last(view, win.valid_until) });
+    const line = join([fill(t.saved[1], { time: when(view, view.has.savedAt) }), until], ' ');
+    return valid(view, [t.saved[0], line], signIn(view, view.next.canPress ? t.signInForMore : t.refresh, 'text'));
   },
   held(view) {
     const { t, answer: win, links } = view;
-    const dock = [view.canClaim && button(t.press, 'claim', 'text'), link(links.pay, t.pay, 'main') || toShop(view)];
+    const dock = [again(view), link(links.pay, t.pay, 'main') || toShop(view)];
     return coupon(view, t.held, ticket(view, win, 'held', timer(t.payIn, win.confirm_by)), dock);
   },
   redeemed: (view) => spent(view, 'redeemed', fill(view.t.usedAt, { time: when(view, view.answer.redeemed_at) })),
@@ -425,58 +485,65 @@ const scenes = {
       calendar(view, resultAt, ''),
     ]);
   },
-  not_drawn: (view) => after(view, view.t.not_drawn, entry(view), toShop(view)),
+  not_drawn: (view) => after(view, view.t.not_drawn, entry(view), [again(view), toShop(view)]),
   waitlisted(view) {
     const { t, answer: own } = view;
-    const place = big(t.place, text('b', fill(t.nth, { n: own.waitlist_position ?? own.position })));
-    // A winner who waits for another coupon has an entry too.
-    const hasLost = own.draw_entry && !own.rank;
+    const { label, place, leave, hasLost } = placeWords(view, own);
     const words = hasLost ? [t.not_drawn[0], t.keepsPlace] : t.waitlisted;
-    const body = [place, entry(view, hasLost && wishOf(view, own))];
-    return after(view, words, body, [button(t.leave, 'leave', 'text'), toShop(view)]);
+    const wish = !own.rank && wishOf(view, own);
+    const body = [big(label, text('b', place)), entry(view, hasLost && wish) || note(wish)];
+    return after(view, words, body, [button(leave, 'leave', 'text'), again(view, '') || toShop(view)]);
   },
   sold_out: soldOut,
-  draw_pending: (view) => after(view, view.t.draw_pending, '', view.canClaim && button(view.t.again, 'claim')),
-  user_unknown: (view) => ({
-    words: view.t.user_unknown,
-    body: [hero(view), answer(view.t.user_unknown), terms(view)],
-    dock: link(view.links.shop, view.t.login),
-  }),
+  draw_pending: (view) => after(view, view.t.draw_pending, '', view.next.canPress && button(view.t.again, 'claim')),
+  user_unknown: signedOut,
 };
+
+// The loser of a draw has not asked for a waitlist. A winner who waits for another coupon has an entry too.
+function placeWords({ t }, own) {
+  const hasLost = own.draw_entry && !own.rank;
+  const place = fill(t.nth, { n: own.waitlist_position ?? own.position });
+  return { hasLost, place, label: hasLost ? t.reserve : t.place, leave: hasLost ? t.giveUp : t.leave };
+}
 
 // A refusal of this choice or quantity. On its own page, the customer can change them.
 function refusal(view) {
   const { t, state, pick, offer } = view;
   const canChange = /partly|invalid|limit/.test(state) && (pick.options || offer?.rules?.max_quantity > 1);
-  const action = canChange ? button(t.chooseOther, 'startOver') : view.canClaim && button(t.again, 'claim');
-  const isOnlyChoice = state === 'partly_sold_out' && offer?.rules?.max_quantity === 1;
-  return after(view, isOnlyChoice ? t.choice_sold_out : t[state], state === 'limit_reached' && terms(view), [
+  const { canPress, isOffered } = view.next ?? {};
+  const action = canPress && (canChange ? button(t.chooseOther, 'startOver') : isOffered && button(t.again, 'claim'));
+  const isOnlyChoice = state === 'partly_sold_out' && offer && (pick.quantity === 1 || !view.answer.limit?.remaining);
+  const words = !isOnlyChoice ? t[state] : pick.options ? t.choice_sold_out : t.group_sold_out;
+  return after(view, words, state === 'limit_reached' && terms(view, ['limit']), [
     toShop(view, action && 'text'),
     action,
   ]);
 }
 
-// The coupons that the scene does not show stay within reach.
+// The coupons and the place that the scene does not show stay within reach.
 function others(view) {
+  const { t, has, links } = view;
+  const line = (label, value, action) =>
+    tag('p', [tag('span', [text('small', label), text('b', value)]), action], 'class="line own"');
   const row = (win) => {
-    const words = tag('span', [
-      text('small', join([view.t.mine, picked(view, win.choice)], ' · ')),
-      text('b', win.code),
-    ]);
-    return tag(
-      'p',
-      [words, text('button', view.t.show, `class="button quiet" data-do="show" value="${win.rank}"`)],
-      'class="line"',
-    );
+    const isHeld = win.state === 'held';
+    const show = text('button', t.show, `class="button quiet" data-do="show" value="${win.rank}"`);
+    const value = isHeld ? fill(t.upTo, { time: when(view, win.confirm_by) }) : win.code;
+    const label = join([isHeld ? t.mineHeld : t.mine, picked(view, win.choice)], ' · ');
+    return line(label, value, (isHeld && link(links.pay, t.pay, 'quiet')) || show);
   };
-  return view.others.map(row);
+  const place = has?.place && view.state !== 'waitlisted' && placeWords(view, has.place);
+  return [view.others.map(row), place && line(place.label, place.place, button(place.leave, 'leave', 'quiet'))];
 }
 
 // Returns the markup of a view, and what a screen reader says about it.
 export function draw(view) {
   const { words, body, dock } = (scenes[view.state] ?? refusal)(view);
   const back = view.isAside && button(view.t.back, 'back', 'text');
-  const markup = tag('div', [body, others(view), tag('div', [back, dock], 'class="dock"')], 'class="scene"');
+  // Above an offer, one row is seen at once. More of them would push the choices away.
+  const rows = others(view).flat().filter(Boolean);
+  const above = view.showsWin ? [] : rows.splice(0, 1);
+  const markup = tag('div', [above, body, rows, tag('div', [back, dock], 'class="dock"')], 'class="scene"');
   return { markup, speech: join(words, ' ') };
 }
 
@@ -484,8 +551,21 @@ export function draw(view) {
 export function fitSymbols(root) {
   for (const svg of root.querySelectorAll('.qr, .barcode')) {
     const modules = svg.viewBox.baseVal.width,
-      room = svg.matches('.qr') ? 176 : svg.parentElement.clientWidth - 8;
+      room = svg.matches('.qr') ? (svg.closest('.fit2') ? 148 : 176) : svg.parentElement.clientWidth - 8;
     const pixels = Math.floor((room * devicePixelRatio) / modules);
     svg.style.width = `${(pixels * modules) / devicePixelRatio}px`;
+  }
+}
+
+// On its own page, a scene gets denser until its key parts end above the dock. Media queries cannot do this, because
+// it depends on the texts, the number of choices and the size of the font.
+export function fitScene(root, isPage) {
+  const view = root.getElementById('view');
+  const bottom = (part) => part.getBoundingClientRect().bottom + scrollY;
+  for (const density of ['', 'fit1', 'fit1 fit2', 'fit1 fit2 fit3', 'fit1 fit2 fit3 fit4']) {
+    view.className = density;
+    fitSymbols(root);
+    const room = document.documentElement.clientHeight - (root.querySelector('.dock')?.offsetHeight ?? 0);
+    if (!isPage || [...root.querySelectorAll('.key')].every((part) => bottom(part) <= room - 8)) return;
   }
 }

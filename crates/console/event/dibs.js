@@ -25,21 +25,34 @@ const isWaiting = (answer) => answer?.waitlist_position || answer?.verdict === '
 const isPartlySoldOut = ({ verdict, limit }) =>
   verdict === 'sold_out' && (limit?.remaining > 0 || limit?.per.some((key) => key !== 'round'));
 
-// What stays the same when a JWT is renewed.
-function userOf(token) {
+// Returns a digest of what stays the same when a token is renewed, and the end of a JWT. No token is the user ''.
+export function readToken(token) {
+  let name = token || '',
+    endsAt;
   try {
     const claims = JSON.parse(atob(token.split('.')[1].replace(/-/g, '+').replace(/_/g, '/')));
-    return JSON.stringify(claims.sub ?? { ...claims, exp: 0, iat: 0, nbf: 0, jti: 0 });
+    name = JSON.stringify([claims.iss, claims.sub ?? { ...claims, exp: 0, iat: 0, nbf: 0, jti: 0 }]);
+    endsAt = claims.exp < 1e12 ? claims.exp * 1_000 : claims.exp;
   } catch {
-    return token;
+    /* not a JWT */
   }
+  const hash = (prime) => [...String(name)].reduce((sum, c) => Math.imul(sum ^ c.charCodeAt(0), prime), 1) >>> 0;
+  return { user: name && `${hash(16_777_619)}-${hash(1_540_483_477)}`, endsAt, isLink: /^dl_/.test(name) };
+}
+
+// The state of a win. A coupon can end while the page is open. A recall counts before it has reached the win.
+export function stateAt(win, now) {
+  if (win.recall_reason) return 'cancelled';
+  return win.state === 'won' && (win.has_ended || Date.parse(win.valid_until) <= now) ? 'ended' : win.state;
 }
 
 export class Dibs extends EventTarget {
   #id;
   #url;
   #token;
+  #hasLink;
   #tokenShownFor;
+  #askedInDraw;
   #memory;
   #claiming;
   #timer;
@@ -65,8 +78,8 @@ export class Dibs extends EventTarget {
   lost = 0;
   retryAt;
 
-  // `token` is the user's JWT, or a function that returns one. `url` is the address of Dibs. Only scripts that Dibs
-  // sends know it.
+  // `token` is the user's JWT or link token, or a function that returns one. `url` is the address of Dibs. Only
+  // scripts that Dibs sends know it.
   /** @param {string} campaign @param {{ token?: any, url?: string | URL }} [options] */
   constructor(campaign, { token, url = import.meta.url } = {}) {
     super();
@@ -74,22 +87,46 @@ export class Dibs extends EventTarget {
     this.#id = campaign;
     this.#token = token;
     this.#memory = new Memory(`dibs:${this.#url}`);
+    this.#identify(token);
     this.#clock = new Clock(new Memory(`dibs-clock:${this.#url}`));
   }
 
-  // Another user must neither see the coupon of the one before, nor continue that press.
   set token(token) {
     if (token === this.#token) return;
-    if (this.#token && userOf(token) !== userOf(this.#token)) {
-      this.#turn++;
-      this.#claiming = this.answer = this.win = undefined;
-      this.#memory.write(null);
-    }
     this.#token = token;
+    this.#identify(token);
     this.#lookupEpoch++;
     this.#tokenShownFor = undefined;
     if (this.#isStarted) this.start();
     this.#changed();
+  }
+
+  // Another user must neither see the coupon of the one before, nor continue that press. A new press belongs to
+  // the user who has the token now. The user of a function is unknown until it is called.
+  #identify(token, isNewPress = false) {
+    const { user, isLink } = typeof token === 'function' ? { user: undefined, isLink: false } : readToken(token);
+    const before = this.#memory.user;
+    this.#memory.user = user;
+    this.#hasLink = isLink;
+    if (before === undefined || before === user) return;
+    this.#lookupEpoch++;
+    this.answer = this.win = this.#askedInDraw = undefined;
+    if (isNewPress) return;
+    this.#turn++;
+    this.#claiming = undefined;
+  }
+
+  async #fetchToken(isNewPress = false) {
+    const source = this.#token;
+    if (typeof source !== 'function') return source;
+    const token = await source();
+    if (source === this.#token) this.#identify(token, isNewPress);
+    return token;
+  }
+
+  // A personal link also works on a server without a login.
+  get #hasLogin() {
+    return this.campaign?.users !== 'body' || this.#hasLink;
   }
 
   // The server's time in milliseconds.
@@ -101,7 +138,7 @@ export class Dibs extends EventTarget {
   get state() {
     const { answer, campaign } = this;
     if (this.#claiming) return 'asking';
-    if (campaign?.users === 'body') return 'not_configured';
+    if (!this.#hasLogin) return 'not_configured';
     if (answer?.type === 'urn:dibs:problem:user_unknown') return 'user_unknown';
     if (answer?.type === 'urn:dibs:problem:unknown_campaign') return 'unknown_campaign';
     if (answer?.draw) return 'entered';
@@ -111,16 +148,14 @@ export class Dibs extends EventTarget {
     if (this.#refusal) return this.#refusal;
     if (!campaign || this.#isUnsure) return 'loading';
     if (campaign.draw === 'drawn' && campaign.state === 'sold_out') {
-      const known = this.#memory.read();
+      const known = this.#memory.user && this.#memory.read();
       if (answer?.draw_entry || (known?.hasPressed && known.round === this.#round)) return 'not_drawn';
     }
     return this.#isOpen && campaign.needs_choice && !this.#wish?.includes('"choice"') ? 'choice_needed' : this.#phase;
   }
 
-  // The state of a win. A coupon can end while the page is open. A recall counts before it has reached the win.
   stateOf(win) {
-    if (win.recall_reason) return 'cancelled';
-    return win.state === 'won' && (win.has_ended || Date.parse(win.valid_until) <= this.now()) ? 'ended' : win.state;
+    return stateAt(win, this.now());
   }
 
   get #phase() {
@@ -187,8 +222,14 @@ export class Dibs extends EventTarget {
   start() {
     this.#isStarted = true;
     globalThis.document?.addEventListener('visibilitychange', this.#wake);
-    if (isPending(this.#memory.read())) this.claim();
+    this.#resume();
     return this.#look();
+  }
+
+  // Behind a gateway, the page cannot tell whether the same user is back. It only looks for the result then.
+  async #resume() {
+    if (typeof this.#token === 'function') await this.#fetchToken().catch(() => undefined);
+    if (this.#memory.user && isPending(this.#memory.read())) this.claim();
   }
 
   stop() {
@@ -207,7 +248,7 @@ export class Dibs extends EventTarget {
       this.#answerRound ??= this.#round;
       const mustShowToken = this.#markTokenIfDue();
       if (!this.#claiming && this.#mayHaveNews()) await this.#askForUser();
-      else if (mustShowToken || this.#needsClock()) await this.#ask('claims/me');
+      else if (mustShowToken || this.#needsClock()) await this.#checkLogin();
     } else if (isFinal(shared)) {
       this.answer = shared.body;
     }
@@ -286,16 +327,20 @@ export class Dibs extends EventTarget {
   }
 
   async #press(turn) {
+    let token = await this.#fetchToken(true).catch(() => undefined);
+    if (turn !== this.#turn) return undefined;
     // The same key is the same press, so a lost answer never costs a second coupon. An answered press is over, and the
     // next one gets a new key. With the old key, a user would get an expired reservation again and again.
     const kept = this.#memory.read();
-    const isSame = isPending(kept) || (kept?.key && kept.body === this.#wish && !(kept.round < this.#round));
+    const isSameWish = kept?.key && kept.body === this.#wish && (isPending(kept) || !(kept.round < this.#round));
+    const isSame = isSameWish || (this.#memory.user && isPending(kept));
     const { key, body, round } = isSame
       ? kept
       : { key: crypto.getRandomValues(new Uint32Array(4)).join('-'), body: this.#wish, round: this.#round };
     this.#memory.write({ key, body, round, at: Date.now() });
     while (turn === this.#turn) {
-      const reply = await this.#ask('claims', { method: 'POST', body, headers: { 'Idempotency-Key': key } });
+      const reply = await this.#ask('claims', { method: 'POST', body, headers: { 'Idempotency-Key': key } }, token);
+      token = undefined;
       // The clocks of two servers can differ a little.
       const isEarly = reply.status === 425 && Date.parse(reply.body?.opens_at) - this.now() < 2_000;
       if (isFinal(reply) && !isEarly) return this.#accept(reply);
@@ -324,16 +369,17 @@ export class Dibs extends EventTarget {
     }
     if (state === 'sold_out' && this.#isStarted && !body.limit) this.#askForNumber();
     this.#setAnswer(body);
-    if (body.verdict === 'limit_reached' && this.#isStarted && this.campaign?.draw) this.#askForEntry();
+    if (body.verdict === 'limit_reached' && this.#isStarted) this.#askForOwn();
     return body;
   }
 
-  // The user's own entry from another tab can fill the limit. Then this page follows that entry.
-  async #askForEntry() {
+  // The user's own entry or coupon from another device can fill the limit. Then this page shows it.
+  async #askForOwn() {
     const epoch = this.#lookupEpoch;
     const { body } = await this.#ask('claims/me');
-    if (!body?.draw || epoch !== this.#lookupEpoch) return;
-    this.#setAnswer(body);
+    if (epoch !== this.#lookupEpoch) return;
+    if (body?.draw) this.#setAnswer(body);
+    else if (body?.rank) this.win = body;
     this.#changed();
     this.#plan();
   }
@@ -378,56 +424,74 @@ export class Dibs extends EventTarget {
   // A million open pages must not ask for a million users. So each browser asks once, and again only while something
   // can change.
   #mayHaveNews() {
-    if (this.campaign.users === 'body') return false;
+    if (!this.#hasLogin) return false;
     // The shared status tells when the draw is over.
     if (this.answer?.draw && this.campaign.draw === 'due' && !this.#isRoundOver) return false;
+    // The user may have entered on another device.
+    if (this.#askedInDraw !== this.#drawStage) return true;
     if (isWaiting(this.answer) || (this.win?.quantity && this.win.state === 'held')) return true;
     if (this.answer) return ['won', 'redeemed', 'held', 'entered', 'user_unknown'].includes(this.state);
     const known = this.#memory.read();
-    return !known || known.hasPressed || !['scheduled', 'open'].includes(this.campaign.state);
+    return !known || known.hasPressed || known.key || !['scheduled', 'open'].includes(this.campaign.state);
+  }
+
+  get #drawStage() {
+    return this.campaign?.draw && `${this.#round} ${this.campaign.draw === 'drawn'}`;
+  }
+
+  get #opensAt() {
+    return Date.parse(this.campaign.state === 'scheduled' ? this.campaign.opens_at : this.nextRoundAt);
   }
 
   // The server remembers a token that it has seen, and then needs less time for the press. So a page shows its token
   // once in the minute before each opening.
   #markTokenIfDue() {
-    const { users, state, opens_at } = this.campaign;
-    const isSoon = state === 'scheduled' && Date.parse(opens_at) - this.now() < 60_000;
-    if (users !== 'jwt' || !this.#token || !isSoon || this.#tokenShownFor === opens_at) return false;
-    this.#tokenShownFor = opens_at;
+    const opensAt = this.#opensAt;
+    const usesToken = this.#token && (this.campaign.users === 'jwt' || this.#hasLink);
+    if (!usesToken || !(opensAt - this.now() < 60_000) || this.#tokenShownFor === opensAt) return false;
+    this.#tokenShownFor = opensAt;
     return true;
   }
 
   // A cached status is up to two seconds old, and a button that opens so late loses. `claims/me` is never cached.
   #needsClock() {
-    const { users, state, opens_at } = this.campaign;
-    const opensAt = Date.parse(state === 'scheduled' ? opens_at : this.nextRoundAt);
+    const opensAt = this.#opensAt;
     const isSoon = this.now() < opensAt && opensAt - this.now() < CLOCK_VALID;
-    return users !== 'body' && isSoon && !this.#clock.isSetSince(opensAt - CLOCK_VALID);
+    return this.#hasLogin && isSoon && !this.#clock.isSetSince(opensAt - CLOCK_VALID);
+  }
+
+  // Sets the clock and shows the token. A page must not count down to a press that will be refused.
+  async #checkLogin() {
+    const epoch = this.#lookupEpoch;
+    const { status, body } = await this.#ask('claims/me');
+    if (status === 401 && body && !this.#claiming && epoch === this.#lookupEpoch) this.#setAnswer(body);
   }
 
   async #askForUser() {
-    const epoch = ++this.#lookupEpoch;
+    const epoch = ++this.#lookupEpoch,
+      stage = this.#drawStage;
     const reply = await this.#ask('claims/me');
     if (this.#claiming || epoch !== this.#lookupEpoch) return reply.body;
     // Without an answer, "sold out" could be wrong for a winner.
     this.#isUnsure = !this.answer && !isFinal(reply);
     if (!isFinal(reply)) return undefined;
+    this.#askedInDraw = stage;
     this.#setAnswer(reply.body);
-    if (reply.status !== 401 && !this.#memory.read()) this.#memory.write({});
+    const found = reply.status === 200 && { hasPressed: true };
+    if (reply.status !== 401) this.#memory.write({ ...this.#memory.read(), ...found });
     return reply.body;
   }
 
   // Sends a request. There is a `body` only if Dibs has answered: proxies and hotel networks have answers of their own.
-  /** @param {string} path @param {RequestInit} [request] @returns {Promise<any>} */
-  async #ask(path, { headers, ...options } = {}) {
+  /** @param {string} path @param {RequestInit} [request] @param {string} [fetched] @returns {Promise<any>} */
+  async #ask(path, { headers, ...options } = {}, fetched = undefined) {
     const turn = this.#turn;
     const abort = new AbortController(),
       timer = setTimeout(() => abort.abort(), TIMEOUT);
     let retryAfter = 0;
     try {
-      const token =
-        !/^(status|choices|.*symbols)/.test(path) &&
-        (typeof this.#token === 'function' ? await this.#token() : this.#token);
+      const token = !/^(status|choices|.*symbols)/.test(path) && (fetched ?? (await this.#fetchToken()));
+      if (turn !== this.#turn) return { retryAfter };
       const sent = running();
       const response = await fetch(new URL(path, this.#url), {
         ...options,
@@ -552,20 +616,24 @@ class Clock {
 class Memory {
   #name;
   #value;
+  // What another user has written is not read.
+  user;
   constructor(name) {
     this.#name = name;
   }
   read() {
+    let value = this.#value;
     try {
-      return JSON.parse(localStorage.getItem(this.#name) ?? 'null') ?? this.#value;
+      value = JSON.parse(localStorage.getItem(this.#name) ?? 'null') ?? value;
     } catch {
-      return this.#value;
+      /* no storage */
     }
+    return value?.user === this.user ? value : undefined;
   }
   write(value) {
-    this.#value = value;
+    this.#value = { ...value, user: this.user };
     try {
-      localStorage.setItem(this.#name, JSON.stringify(value));
+      localStorage.setItem(this.#name, JSON.stringify(this.#value));
     } catch {
       /* no storage */
     }

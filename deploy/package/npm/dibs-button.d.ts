@@ -7,7 +7,7 @@ export interface DibsButton extends HTMLElement {
   /** As an attribute: `choice="store=gangnam&item=mug"`. */
   choice?: Choice;
   quantity?: number;
-  /** The JWT of the user. */
+  /** The JWT of the user, or the token of a personal link. */
   token?: string;
   /** `retrying` and `offline`: an answer is lost, and the button asks again. */
   readonly state: State | 'retrying' | 'offline';

@@ -14,7 +14,7 @@ export interface Campaign {
   opens_at: string;
   /** Whether the waitlist has room. */
   waitlist: boolean;
-  /** How the server knows who the user is. With `body`, nobody can press. */
+  /** How the server knows who the user is. With `body`, only a personal link can press. */
   users: 'header' | 'jwt' | 'body';
   /** State of the draw, if the campaign has one. */
   draw?: 'open' | 'due' | 'drawn';
@@ -117,6 +117,8 @@ export interface Problem {
   limit?: { per: string[]; max: number; remaining: number };
   /** The fact that has failed, with `not_eligible`. */
   fact?: string;
+  /** Why a token was refused, with 401. */
+  refused_token?: 'token_expired' | 'link_ended' | 'link_withdrawn';
   /** The wrong part of the request, with 422. */
   field?: string;
 }
@@ -132,7 +134,7 @@ export interface CodeSymbol {
 export interface Options {
   /** The address of Dibs, such as `https://dibs.example.com`. One with a path ends with `/`. */
   url: string | URL;
-  /** The user's JWT, or a function that returns one. Not needed if a gateway identifies the users. */
+  /** The user's JWT or the token of a personal link, or a function that returns one. Not needed if a gateway identifies the users. */
   token?: string | (() => string | undefined | Promise<string | undefined>);
 }
 
@@ -160,7 +162,7 @@ export class Dibs extends EventTarget {
   get nextRoundAt(): string | undefined;
   /** The server's time in milliseconds. */
   now(): number;
-  /** Keeps `state` current until `stop()`. Continues a press whose answer was lost, also after a reload. */
+  /** Keeps `state` current until `stop()`. Continues a press whose answer was lost, after a reload only with the same user's token. */
   start(): Promise<void>;
   stop(): void;
   /** Asks the server once. */
@@ -169,7 +171,7 @@ export class Dibs extends EventTarget {
   choose(wish: Wish): void;
   /** Presses the button. Asks until the server has decided. Another call in the meantime is the same press. */
   claim(wish?: Wish): Promise<Answer>;
-  /** Reads the choices that `given` leaves open. Like the calls below, it asks once, and returns `undefined` if the answer is lost. */
+  /** Reads the choices that `given` leaves open. Its `round` selects a later round. Like the calls below, it asks once, and returns `undefined` if the answer is lost. */
   choices(given?: Choice): Promise<Choices | Problem | undefined>;
   /** Reads all coupons of this user in the campaign. Also `undefined` if the user is unknown. */
   wins(): Promise<Win[] | undefined>;

@@ -1,0 +1,99 @@
+// What must hold in every scene of the walk. `truth` is what the server says about the campaign and the person.
+
+// Runs in the page. Waits until it has all answers, and then reads it with normal and with large text.
+export async function readScene() {
+  const element = document.querySelector('dibs-button');
+  const root = element.shadowRoot;
+  const frame = () => new Promise(requestAnimationFrame);
+  do await frame();
+  while (globalThis.pending || !root.querySelector('link').sheet || /loading|asking/.test(element.state));
+  const all = (selector) => [...root.querySelectorAll(selector)];
+  const isSeen = (part) => {
+    const { left, right, top, bottom } = part.getBoundingClientRect();
+    return [top + 2, bottom - 2].every((y) => part.contains(root.elementFromPoint((left + right) / 2, y)));
+  };
+  const hiddenAt = async (fontSize, selector) => {
+    document.documentElement.style.fontSize = fontSize;
+    for (let frames = 0; frames < 3; frames++) await frame();
+    const hidden = all(selector).filter((part) => !isSeen(part));
+    const isWide = document.documentElement.scrollWidth > document.documentElement.clientWidth;
+    return [...hidden.map((part) => part.textContent || part.getAttribute('class')), ...(isWide ? ['the right edge'] : [])];
+  };
+  const always = 'h2, .dock > .button:last-child, .qr, .valid .code, #time, fieldset:first-of-type .choice:first-child';
+  const hiddenLarge = await hiddenAt('200%', always);
+  const hidden = await hiddenAt('', `${always}, .choice, .barcode, .dock .button`);
+  const main = root.querySelector('.dock > .button:last-child');
+  return {
+    state: element.dataset.state,
+    heading: root.querySelector('h2').textContent,
+    text: all('.scene *:not(:has(*))')
+      .map((part) => part.textContent)
+      .join('\n'),
+    actions: all('[data-do]').map((part) => part.dataset.do),
+    links: all('a').map((part) => part.href),
+    choices: all('.choice').map(({ firstChild: { name, value, checked, disabled } }) => ({ name, value, checked, disabled })),
+    until: Number(root.getElementById('time')?.dataset.until),
+    hasQr: all('.qr').length > 0,
+    main: main && { tag: main.tagName, bottom: Math.round(main.getBoundingClientRect().bottom) },
+    hidden,
+    hiddenLarge,
+  };
+}
+
+const has = (state) => (truth) => truth.wins.some((win) => win.state === state && !win.has_ended);
+const is = (pattern) => (truth) => pattern.test(truth.status.state);
+const isLoser = ({ own }) => own.draw_entry && !own.rank && !own.draw;
+const isSignedOut = ({ user }) => !user;
+
+// Each heading needs a line here. The other lines are sentences that people have read at the wrong time.
+const SENTENCES = [
+  [/오픈까지|곧 열려요/, ({ opensAt }, { until }) => until === opensAt],
+  [/에 열려요/, ({ opensAt }) => opensAt],
+  [/지금 열렸어요/, (truth) => is(/open/)(truth) && !/open|due/.test(truth.status.draw)],
+  [/지금 응모할 수 있어요/, ({ status }) => status.draw === 'open' && status.state === 'open'],
+  [/^응모했어요/m, ({ own }) => own.draw],
+  [/추첨을 기다리고|응모가 마감/, ({ status }) => status.draw === 'due'],
+  [/당첨되지 않았어요|예비 순번/, isLoser],
+  [/대기 신청했어요|내 대기 순서|대기 취소/, (truth) => truth.hasPlace && !isLoser(truth)],
+  [/쿠폰을 받았어요|쓸 수 있어요|이 화면을 보여 주세요/, has('won')],
+  [/찜해 (뒀어요|둔 쿠폰$)/m, has('held')],
+  [/결제 시간이 지났어요/, has('expired')],
+  [/사용한 쿠폰이에요/, has('redeemed')],
+  [/사용 기한이 지났어요/, ({ wins }) => wins.some((win) => win.has_ended || (win.state === 'expired' && win.code))],
+  [/^(아쉽지만 |이번 회차 )?쿠폰이 모두 나갔어요|차이로 놓쳤어요/m, is(/sold_out/)],
+  [/고른 쿠폰이 (모두 나갔어요|모자라요)/, ({ soldOut }, { choices }) => choices.every((one) => !one.checked) || choices.some((one) => one.checked && soldOut[one.name].includes(one.value))],
+  [/받을 수 있는 쿠폰이 모두 나갔어요/, ({ isGroupFull }) => isGroupFull],
+  [/대기 신청(을 하면|하기)|대기 가능/, ({ status }) => status.waitlist],
+  [/다음 오픈/, ({ opensAt }) => opensAt],
+  [/^잠시 멈췄어요/m, is(/paused/)],
+  [/이벤트가 끝났어요/, is(/closed/)],
+  [/로그인/, isSignedOut],
+];
+
+// Returns the sentences that are not true.
+export function untrue(scene, truth) {
+  const known = SENTENCES.some(([pattern]) => pattern.test(scene.heading));
+  const wrong = SENTENCES.filter(([pattern, holds]) => pattern.test(scene.text) && !holds(truth, scene));
+  return [...wrong.map(([pattern]) => `untrue: ${scene.text.match(pattern)[0]}`), ...(known ? [] : ['unknown heading'])];
+}
+
+// Returns what the person has, or could do, and the page does not offer. `accepts` sends a request for the person. It
+// is only called if the page offers none, so a correct page changes nothing.
+export async function missing(scene, truth, accepts) {
+  const offers = (...actions) => actions.some((action) => scene.actions.includes(action));
+  const links = (part) => scene.links.some((link) => link.includes(part));
+  if (!truth.user) return links('/sign-in?return_to=') ? [] : ['no sign-in'];
+  // Within a minute of an opening, its button takes the place of a press for what is left.
+  const isOpening = scene.state === 'scheduled' && truth.opensAt - truth.now <= 60_000;
+  const coupons = truth.wins.filter((win) => win.state === 'won' && !win.has_ended);
+  const faults = {
+    'no press': !offers('claim', 'choose', 'startOver') && !isOpening && !truth.hasPlace && (await accepts('claims')),
+    'no way to leave': truth.hasPlace && !offers('leave') && (await accepts('claims/me/cancel')),
+    'no way to pay': has('held')(truth) && !links('/pay'),
+    'a coupon is out of reach': coupons.some(({ code }) => !scene.text.includes(code)),
+    'no QR code': scene.state === 'won' && !scene.hasQr,
+    'a choice with a waitlist is disabled':
+      truth.status.waitlist && /open|waitlist|choice/.test(scene.state) && scene.choices.some((one) => one.disabled),
+  };
+  return Object.keys(faults).filter((name) => faults[name]);
+}
