@@ -1,27 +1,12 @@
 // What must hold in every scene of the walk. `truth` is what the server says about the campaign and the person.
 
-// Runs in the page. Waits until it has all answers, and then reads it with normal and with large text.
+// Runs in the page. Waits until it has all answers, and reads it.
 export async function readScene() {
   const element = document.querySelector('dibs-button');
   const root = element.shadowRoot;
-  const frame = () => new Promise(requestAnimationFrame);
-  do await frame();
+  do await new Promise((resolve) => setTimeout(resolve, 10));
   while (globalThis.pending || !root.querySelector('link').sheet || /loading|asking/.test(element.state));
   const all = (selector) => [...root.querySelectorAll(selector)];
-  const isSeen = (part) => {
-    const { left, right, top, bottom } = part.getBoundingClientRect();
-    return [top + 2, bottom - 2].every((y) => part.contains(root.elementFromPoint((left + right) / 2, y)));
-  };
-  const hiddenAt = async (fontSize, selector) => {
-    document.documentElement.style.fontSize = fontSize;
-    for (let frames = 0; frames < 3; frames++) await frame();
-    const hidden = all(selector).filter((part) => !isSeen(part));
-    const isWide = document.documentElement.scrollWidth > document.documentElement.clientWidth;
-    return [...hidden.map((part) => part.textContent || part.getAttribute('class')), ...(isWide ? ['the right edge'] : [])];
-  };
-  const always = 'h2, .dock > .button:last-child, .qr, .valid .code, #time, fieldset:first-of-type .choice:first-child';
-  const hiddenLarge = await hiddenAt('200%', always);
-  const hidden = await hiddenAt('', `${always}, .choice, .barcode, .dock .button`);
   const main = root.querySelector('.dock > .button:last-child');
   return {
     state: element.dataset.state,
@@ -33,11 +18,33 @@ export async function readScene() {
     links: all('a').map((part) => part.href),
     choices: all('.choice').map(({ firstChild: { name, value, checked, disabled } }) => ({ name, value, checked, disabled })),
     until: Number(root.getElementById('time')?.dataset.until),
+    hasPicture: all('img').length > 0,
     hasQr: all('.qr').length > 0,
     main: main && { tag: main.tagName, bottom: Math.round(main.getBoundingClientRect().bottom) },
-    hidden,
-    hiddenLarge,
   };
+}
+
+// Runs in the page. Returns the parts that need scrolling, with normal and with large text.
+export async function findHidden() {
+  const root = document.querySelector('dibs-button').shadowRoot;
+  const page = document.documentElement;
+  const isSeen = (part) => {
+    const { left, right, top, bottom } = part.getBoundingClientRect();
+    const cover = part.closest('.dock') ? null : root.querySelector('.fit4 .dock > .button:last-child') ?? root.querySelector('.dock');
+    const isInside = top >= 0 && bottom <= Math.min(page.clientHeight, cover?.getBoundingClientRect().top || Infinity);
+    return isInside && part.contains(root.elementFromPoint((left + right) / 2, (top + bottom) / 2));
+  };
+  const hiddenAt = async (fontSize, selector) => {
+    page.style.fontSize = fontSize;
+    for (let frames = 0; frames < 3; frames++) await new Promise(requestAnimationFrame);
+    const hidden = [...root.querySelectorAll(selector)].filter((part) => !isSeen(part));
+    const names = hidden.map((part) => part.textContent || part.getAttribute('class'));
+    if (page.scrollWidth > page.clientWidth) names.push('the right edge');
+    return names.map((name) => `not visible at ${fontSize}: ${name}`);
+  };
+  const always = 'h2, .dock > .button:last-child, .qr, .valid .code, #time, fieldset:first-of-type .choice:first-child';
+  const large = await hiddenAt('200%', always);
+  return [...large, ...(await hiddenAt('100%', `${always}, .choice, .barcode, .dock .button`))];
 }
 
 const has = (state) => (truth) => truth.wins.some((win) => win.state === state && !win.has_ended);

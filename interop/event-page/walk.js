@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { jwt, PHONE, serveWithLogin } from './customer-kit.js';
 import { browser, equal, test } from './kit.js';
 import { create, until } from './staff-kit.js';
-import { missing, readScene, untrue } from './walk-checks.js';
+import { findHidden, missing, readScene, untrue } from './walk-checks.js';
 import { chromiumPhone } from './walk-phones.js';
 
 const { EXAMPLES, SHOTS, RECIPE = '' } = process.env;
@@ -75,7 +75,6 @@ function countRequests() {
   };
   // The first element has sent requests that were not counted.
   const element = document.querySelector('dibs-button');
-  element.removeAttribute('choice');
   element.replaceWith(element.cloneNode());
 }
 const comeBack = () => document.querySelector('dibs-button').client.status();
@@ -155,8 +154,7 @@ class Walk {
       const faults = [
         ...untrue(scene, truth),
         ...(await missing(scene, truth, (action) => this.accepts(person, action))),
-        ...scene.hidden.map((part) => `not visible: ${part}`),
-        ...scene.hiddenLarge.map((part) => `not visible with large text: ${part}`),
+        ...(this.sheet.isNewLayout(scene) ? await person.phone.run(findHidden) : []),
       ];
       person.scene = scene;
       for (const fault of faults) this.expect(false, `${fault} in "${scene.heading}"`, phase, person);
@@ -192,12 +190,13 @@ class Walk {
   // The last minute, and the opening. The button stays where it is, and nothing else lies there.
   async opening(name, opensAt, isExpected) {
     await this.moveTo(opensAt - 55_000);
-    await this.visit();
+    // Many people reload now. That must keep their choices and coupons.
+    if (this.recipe.choices || this.winner.hasWon) await this.visit();
     await this.look(`before ${name}`);
     const counting = this.customers.filter(isExpected).map((person) => [person, person.scene]);
-    for (const [person, { state, main, choices }] of counting) {
-      this.expect(state === 'scheduled' && main.tag === 'BUTTON', `no countdown, but ${state}`, name, person);
-      const isReady = choices.some((one) => one.checked) && choices.every((one) => !one.disabled);
+    for (const [person, { state, until: end, main, choices }] of counting) {
+      this.expect(end === opensAt && main.tag === 'BUTTON', `no countdown, but ${state}`, name, person);
+      const isReady = choices.some((one) => one.checked) && (state !== 'scheduled' || choices.every((one) => !one.disabled));
       this.expect(isReady || !this.recipe.choices, 'the choices are not ready', name, person);
     }
     await this.moveTo(opensAt);
@@ -266,7 +265,14 @@ class Walk {
 // One picture of each kind of scene, also with large text.
 class ContactSheet {
   #shots = new Map();
+  #layouts = new Set();
   count = 0;
+
+  // Scenes that differ only in their digits and codes have the same layout.
+  isNewLayout({ text, hasPicture }) {
+    const layout = hasPicture + text.replace(/[A-Z\d]/g, '0');
+    return !this.#layouts.has(layout) && this.#layouts.add(layout);
+  }
 
   async add(label, { heading, actions, choices, text }, phone) {
     this.count++;

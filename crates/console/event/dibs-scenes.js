@@ -432,7 +432,8 @@ const scenes = {
       return before(view, [t.draw_closed[0], t.behindEntries], '', press(view, t.join));
     }
     const words = hasPausedChoice(view) ? t.choice_paused : joinsWaitlist(view) ? t.choice_waitlist : t.open;
-    if (campaign.draw !== 'open') return before(view, words, words === t.open && leftNow(view), press(view));
+    const status = view.next?.isSoon ? timer('', view.next.opensAt) : words === t.open && leftNow(view);
+    if (campaign.draw !== 'open') return before(view, words, status, press(view));
     return before(
       view,
       t.draw_open,

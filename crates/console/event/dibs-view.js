@@ -130,7 +130,8 @@ function sceneOf(event, person, has, next, now) {
     return has.usable[0] && !(next.opensIn <= OPENING) ? coupon(has.usable[0]) : { state, answer };
   if (FIXED.test(state)) return { state, answer };
   if (isOpening(event, person, next, now)) return { state: 'scheduled', answer };
-  if (next.canPress && OFFERS.test(state)) return { state, answer };
+  if (next.canPress && OFFERS.test(state))
+    return { state: event.rules && next.phase === 'sold_out' ? 'waitlist' : state, answer };
   if (next.canPress && event.rules && (person.isChoosing || (state === 'held' && isOver(answer, next.round))))
     return { state: next.phase === 'open' ? 'open' : 'waitlist', answer };
   const isRefusal = answer?.type && answer.verdict === state;
@@ -176,6 +177,7 @@ export function viewOf(event, person, now) {
     next: {
       ...next,
       ...renewalOf(person, next, scene.state, now),
+      isSoon: next.opensIn <= OPENING,
       // The round of the choices, and whether the status describes an earlier one.
       round,
       isLaterRound: isAhead && next.phase !== 'scheduled',
