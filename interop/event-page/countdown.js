@@ -2,11 +2,10 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { clientScript } from './customer-kit.js';
+import { clientScript, freePort } from './customer-kit.js';
 import { equal, open, serve, test } from './kit.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'dibs-countdown-'));
@@ -14,14 +13,6 @@ const server = await serve(
   ['--user-header', 'x-user', '--allow-origin', 'https://shop.example'],
   '0123456789abcdef0123456789abcdef',
 );
-
-async function freePort() {
-  const listener = createServer().listen(0, '127.0.0.1');
-  await once(listener, 'listening');
-  const { port } = listener.address();
-  await once(listener.close(), 'close');
-  return port;
-}
 
 async function startNginx() {
   const [rules] = /location ~ \^\/coupons\/[^}]+}/.exec(readFileSync(process.env.NGINX_CONF, 'utf8'));

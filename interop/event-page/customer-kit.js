@@ -1,6 +1,8 @@
 // What the tests of the event page share: the shop's tokens, and a customer's phone.
 import { createHmac } from 'node:crypto';
+import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { browser, serve } from './kit.js';
@@ -26,6 +28,14 @@ export async function serveWithLogin(args = []) {
   writeFileSync(join(folder, 'secret'), SECRET, { mode: 0o600 });
   process.on('exit', () => rmSync(folder, { recursive: true }));
   return serve(['--jwt-hmac-secret-file', join(folder, 'secret'), ...args], KEY);
+}
+
+export async function freePort() {
+  const listener = createServer().listen(0, '127.0.0.1');
+  await once(listener, 'listening');
+  const { port } = listener.address();
+  await once(listener.close(), 'close');
+  return port;
 }
 
 export const newPhone = () =>

@@ -362,7 +362,9 @@ await test('a refusal ends with its round, and the page ends with the campaign',
     async () => (await server.api('campaigns/once/change', { closes_at: later(1) })).id,
   );
   await comeBack(page);
-  await until('the end', () => page.locator('dibs-button').evaluate(({ client }) => client.campaign.state === 'closed'));
+  await until('the end', () =>
+    page.locator('dibs-button').evaluate(({ client }) => client.campaign.state === 'closed'),
+  );
   await page.finish();
 });
 

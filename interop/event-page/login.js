@@ -18,6 +18,7 @@ const PAGE = { benefit: '라떼 1잔', sign_in_page: `http://127.0.0.1:${login.a
 
 const server = await serveWithLogin();
 const STORES = { choices: { store: ['성수점', '연남점'] } };
+await create(server, { id: 'other', stock: 9, ...STORES }, PAGE);
 const code = (page) => page.locator('.code').innerText();
 const look = (page) => page.evaluate(() => document.querySelector('dibs-button').client.status());
 const link = (page, name) => page.getByRole('link', { name, exact: true });
@@ -69,6 +70,14 @@ await test('the login returns a customer to the same event, choice and language'
   await page.finish();
 });
 
+await test('an address with a wrong choice or quantity still leads to a coupon', async () => {
+  await create(server, { id: 'plain', stock: 9 });
+  const page = await visit(`plain?choice=store%3Dnone&quantity=7#token=${jwt('kim')}`);
+  await press(page, '쿠폰 받기');
+  await state(page, 'won');
+  await page.finish();
+});
+
 await test('a token that ends before the opening is renewed in good time, and only once', async () => {
   await create(server, { id: 'renew', stock: 9, opens_at: inMs(85_000) }, PAGE);
   for (const [seconds, expected] of [
@@ -93,7 +102,7 @@ await test('nobody is sent away in the last seconds, or with a token that never 
   await page.clock.runFor(2_000);
   equal([shop.trips, await page.locator('.dock a').count()], [[], 0], 'trips and links');
   await page.finish();
-  const refused = await visit(`trip#token=${jwt('lee', -3_600)}`, await phoneWithClock());
+  const refused = await visit(`other#token=${jwt('lee', -3_600)}`, await phoneWithClock());
   await state(refused, 'user_unknown');
   await refused.clock.runFor(2_000);
   equal(shop.trips, []);
@@ -106,13 +115,14 @@ await test('a 401 stops the countdown, and a token that has ended is renewed', a
   const page = await visit(`stopped#token=${token}`, await phoneWithClock());
   await state(page, 'scheduled');
   await expire(page, token);
-  await server.api('campaigns/stopped/change', { opens_at: inMs(590_000) });
+  await server.api('campaigns/stopped/change', { opens_at: inMs(59_000) });
   await look(page);
   await state(page, 'user_unknown');
   equal([await page.locator('#time').count(), shop.trips], [0, []], 'countdowns and trips');
   shop.token = () => jwt('kim');
   await page.clock.fastForward(310_000);
-  await state(page, 'scheduled');
+  await page.waitForURL(/lang=ko$/);
+  await page.locator('#claim').waitFor();
   equal(shop.trips.length, 1);
   await page.finish();
 });
@@ -168,7 +178,7 @@ await test('a new tab shows a saved copy of the coupon, until another account si
     await inspect(later, 'saved');
     await later.finish();
   }
-  const other = await visit(`trip#token=${jwt('lee')}`, page.context());
+  const other = await visit(`other#token=${jwt('lee')}`, page.context());
   await state(other, 'choice_needed');
   await other.finish();
   const after = await visit('week', page.context());
@@ -209,7 +219,7 @@ await test('a personal link works without a login, is remembered, and says when 
 });
 
 await test('only an old browser is told that it is old', async () => {
-  const page = await visit('trip');
+  const page = await visit('other');
   const notice = page.getByText('Safari 15.4');
   await notice.waitFor({ state: 'attached' });
   equal(await notice.isVisible(), false);

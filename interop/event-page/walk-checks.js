@@ -16,8 +16,14 @@ export async function readScene() {
       .join('\n'),
     actions: all('[data-do]').map((part) => part.dataset.do),
     links: all('a').map((part) => part.href),
-    choices: all('.choice').map(({ firstChild: { name, value, checked, disabled } }) => ({ name, value, checked, disabled })),
+    choices: all('.choice').map(({ firstChild: { name, value, checked, disabled } }) => ({
+      name,
+      value,
+      checked,
+      disabled,
+    })),
     until: Number(root.getElementById('time')?.dataset.until),
+    choicesTop: Math.round(root.querySelector('.choice')?.getBoundingClientRect().top ?? 0),
     hasPicture: all('img').length > 0,
     hasQr: all('.qr').length > 0,
     main: main && { tag: main.tagName, bottom: Math.round(main.getBoundingClientRect().bottom) },
@@ -30,7 +36,9 @@ export async function findHidden() {
   const page = document.documentElement;
   const isSeen = (part) => {
     const { left, right, top, bottom } = part.getBoundingClientRect();
-    const cover = part.closest('.dock') ? null : root.querySelector('.fit4 .dock > .button:last-child') ?? root.querySelector('.dock');
+    const cover = part.closest('.dock')
+      ? null
+      : (root.querySelector('.fit4 .dock > .button:last-child') ?? root.querySelector('.dock'));
     const isInside = top >= 0 && bottom <= Math.min(page.clientHeight, cover?.getBoundingClientRect().top || Infinity);
     return isInside && part.contains(root.elementFromPoint((left + right) / 2, (top + bottom) / 2));
   };
@@ -68,9 +76,15 @@ const SENTENCES = [
   [/사용한 쿠폰이에요/, has('redeemed')],
   [/사용 기한이 지났어요/, ({ wins }) => wins.some((win) => win.has_ended || (win.state === 'expired' && win.code))],
   [/^(아쉽지만 |이번 회차 )?쿠폰이 모두 나갔어요|차이로 놓쳤어요/m, is(/sold_out/)],
-  [/고른 쿠폰이 (모두 나갔어요|모자라요)/, ({ soldOut }, { choices }) => choices.every((one) => !one.checked) || choices.some((one) => one.checked && soldOut[one.name].includes(one.value))],
+  [
+    /고른 쿠폰이 (모두 나갔어요|모자라요)/,
+    ({ soldOut }, { choices }) =>
+      choices.every((one) => !one.checked) ||
+      choices.some((one) => one.checked && soldOut[one.name].includes(one.value)),
+  ],
   [/받을 수 있는 쿠폰이 모두 나갔어요/, ({ isGroupFull }) => isGroupFull],
   [/대기 신청(을 하면|하기)|대기 가능/, ({ status }) => status.waitlist],
+  [/^사용$/m, (truth) => truth.opensAt || !is(/sold_out|closed/)(truth) || isSignedOut(truth)],
   [/다음 오픈/, ({ opensAt }) => opensAt],
   [/^잠시 멈췄어요/m, is(/paused/)],
   [/이벤트가 끝났어요/, is(/closed/)],
@@ -81,7 +95,10 @@ const SENTENCES = [
 export function untrue(scene, truth) {
   const known = SENTENCES.some(([pattern]) => pattern.test(scene.heading));
   const wrong = SENTENCES.filter(([pattern, holds]) => pattern.test(scene.text) && !holds(truth, scene));
-  return [...wrong.map(([pattern]) => `untrue: ${scene.text.match(pattern)[0]}`), ...(known ? [] : ['unknown heading'])];
+  return [
+    ...wrong.map(([pattern]) => `untrue: ${scene.text.match(pattern)[0]}`),
+    ...(known ? [] : ['unknown heading']),
+  ];
 }
 
 // Returns what the person has, or could do, and the page does not offer. `accepts` sends a request for the person. It

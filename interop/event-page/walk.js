@@ -6,9 +6,9 @@ import { jwt, PHONE, serveWithLogin } from './customer-kit.js';
 import { browser, equal, test } from './kit.js';
 import { create, until } from './staff-kit.js';
 import { findHidden, missing, readScene, untrue } from './walk-checks.js';
-import { chromiumPhone } from './walk-phones.js';
+import { chromiumPhone, webkitPhone } from './walk-phones.js';
 
-const { EXAMPLES, SHOTS, RECIPE = '' } = process.env;
+const { EXAMPLES, SHOTS, WEBKIT, RECIPE = '' } = process.env;
 const CENTURY = 100 * 365 * 86_400;
 const PERSONAL_KEYS = ['user', 'card', 'address', 'device', 'household'];
 
@@ -53,7 +53,10 @@ function shrink(recipe, year) {
 
 // Facts that meet every condition, with a value for each fact that a limit counts.
 function factsOf({ require = {}, limits = [] }, user) {
-  const met = Object.entries(require).map(([name, value]) => [name, value.not ? false : (value.min ?? value[0] ?? value)]);
+  const met = Object.entries(require).map(([name, value]) => [
+    name,
+    value.not ? false : (value.min ?? value[0] ?? value),
+  ]);
   const counted = limits.flatMap(({ per }) => per).filter((key) => key !== 'user' && PERSONAL_KEYS.includes(key));
   const region = limits.some(({ per }) => per.includes('region')) && { region: 'seoul' };
   return { ...Object.fromEntries([...met, ...counted.map((key) => [key, user])]), ...region };
@@ -131,7 +134,8 @@ class Walk {
 
   async truthOf(person, status) {
     const own = person.user ? await this.send(person, `${this.path}/claims/me`) : {};
-    const coupons = person.user && this.hasWon(person, own) ? (await this.send(person, 'users/me/coupons')).coupons : [];
+    const coupons =
+      person.user && this.hasWon(person, own) ? (await this.send(person, 'users/me/coupons')).coupons : [];
     const opensAt = Date.parse(status.state === 'scheduled' ? status.opens_at : status.round?.next_opens_at);
     const wins = [own, ...coupons].filter(({ campaign, rank }) => rank && campaign === this.recipe.id);
     const hasPlace = Boolean(own.position || own.waitlist_position);
@@ -196,14 +200,20 @@ class Walk {
     const counting = this.customers.filter(isExpected).map((person) => [person, person.scene]);
     for (const [person, { state, until: end, main, choices }] of counting) {
       this.expect(end === opensAt && main.tag === 'BUTTON', `no countdown, but ${state}`, name, person);
-      const isReady = choices.some((one) => one.checked) && (state !== 'scheduled' || choices.every((one) => !one.disabled));
+      const isReady =
+        choices.some((one) => one.checked) && (state !== 'scheduled' || choices.every((one) => !one.disabled));
       this.expect(isReady || !this.recipe.choices, 'the choices are not ready', name, person);
     }
+    // A place ends with its round, and so does its row.
+    for (const [person, { actions }] of counting) person.hadPlace = actions.includes('leave');
     await this.moveTo(opensAt);
     this.isGroupFull = false;
     await this.look(name);
-    for (const [person, { main }] of counting)
+    for (const [person, { main, choicesTop }] of counting) {
       this.expect(person.scene.main?.bottom === main?.bottom, 'the button has moved', name, person);
+      const hasMoved = person.scene.choicesTop !== choicesTop && !person.hadPlace;
+      this.expect(!hasMoved, 'the choices have moved', name, person);
+    }
   }
 
   async race() {
@@ -220,7 +230,8 @@ class Walk {
     if (choices.length === 1 && !this.recipe.waitlist) return;
     await this.sellOut(choices.slice(1));
     await this.look('sold out');
-    if (this.recipe.waitlist) this.expect(this.waiting.scene.state === 'waitlisted', 'no place', 'sold out', this.waiting);
+    if (this.recipe.waitlist)
+      this.expect(this.waiting.scene.state === 'waitlisted', 'no place', 'sold out', this.waiting);
   }
 
   async draw() {
@@ -293,7 +304,8 @@ class ContactSheet {
     if (!SHOTS) return;
     const figures = (index) =>
       [...this.#shots.values()].map(
-        ({ label, pictures }) => `<div>${label}<br><img width=260 src="data:image/png;base64,${pictures[index]}"></div>`,
+        ({ label, pictures }) =>
+          `<div>${label}<br><img width=260 src="data:image/png;base64,${pictures[index]}"></div>`,
       );
     const page = await browser.newPage({ viewport: { width: 2_200, height: PHONE.height } });
     const style = 'display:grid;grid-template-columns:repeat(8,1fr);gap:12px;background:#dde2e0;font:12px sans-serif';
@@ -318,13 +330,23 @@ async function walkAll(newPhone, name) {
   const [picture, sheet, faults] = [await uploadPicture(server), new ContactSheet(), []];
   const shop = 'http://127.0.0.1:9';
   const links = { link: shop, pay: `${shop}/pay`, sign_in_page: `${shop}/sign-in` };
-  const texts = { title: '봄맞이 딸기 위크', benefit: '딸기 라떼 1잔 무료', conditions: ['매장 주문 시, 레귤러 사이즈'] };
+  const texts = {
+    title: '봄맞이 딸기 위크',
+    benefit: '딸기 라떼 1잔 무료',
+    conditions: ['매장 주문 시, 레귤러 사이즈'],
+  };
   for (const [index, recipe] of RECIPES.entries()) {
     const small = shrink(recipe, new Date().getFullYear() + 2 + index);
     const codes = Array.from({ length: small.stock }, (_, n) => `${small.id}-${n}`.toUpperCase());
     if (small.imported_codes) await server.api(`campaigns/${small.id}/codes`, codes.join('\n'));
     const hasPicture = small.choices || index % 2;
-    await create(server, small, { ...texts, ...links, shop: '모퉁이커피', color: '#d6284b', ...(hasPicture && { picture }) });
+    await create(server, small, {
+      ...texts,
+      ...links,
+      shop: '모퉁이커피',
+      color: '#d6284b',
+      ...(hasPicture && { picture }),
+    });
     const walk = new Walk(server, small, phones, sheet);
     await walk.run();
     faults.push(...walk.faults);
@@ -337,4 +359,4 @@ async function walkAll(newPhone, name) {
 }
 
 await test('every recipe is true, complete and visible in every phase, for four people', () =>
-  walkAll(chromiumPhone, 'contact-sheet'));
+  WEBKIT ? walkAll(webkitPhone, 'contact-sheet-webkit') : walkAll(chromiumPhone, 'contact-sheet'));

@@ -87,7 +87,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     this.client = undefined;
     this.#visitor = new Visitor(new URL(`e/${campaign}`, url).href);
     const token = this.#visitor.arrive(this.getAttribute('token'));
-    if (this.#offer) Object.assign(this, this.#visitor.takeWish());
+    this.#restoreWish();
     this.client = new Dibs(campaign, { token, url });
     this.client.choose(this);
     this.client.addEventListener('change', () => this.#draw());
@@ -97,6 +97,22 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     this.client.start();
   }
 
+  #restoreWish() {
+    if (!this.#offer?.rules) return;
+    const { choice, quantity = 1 } = this.#visitor.takeWish();
+    const most = Math.min(quantity, this.#offer.rules.max_quantity);
+    Object.assign(this, { choice, quantity: most > 1 ? most : undefined });
+  }
+
+  // A choice from an address or an earlier visit can have a name that the event lacks. Every press would be refused.
+  #dropUnknownChoices() {
+    const { campaign } = this.client;
+    const names = campaign?.needs_choice ? this.#options?.order : campaign && [];
+    const all = Object.entries(this.choice ?? {});
+    const known = all.filter(([name]) => names?.includes(name) ?? true);
+    if (known.length < all.length) this.choice = Object.fromEntries(known);
+  }
+
   // A link that differs only in its token does not load the page again.
   #followToken = () => {
     const { user } = this.#visitor.login;
@@ -104,7 +120,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     const isOther = user !== this.#visitor.login.user;
     if (isOther) [this.#wins, this.#aside, this.#isChoosing, this.#loaded] = [[], undefined, false, {}];
     this.client.token = token;
-    if (isOther && this.#offer) Object.assign(this, this.#visitor.takeWish());
+    if (isOther) this.#restoreWish();
   };
 
   disconnectedCallback() {
@@ -269,6 +285,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
   }
 
   #draw() {
+    if (this.#offer) this.#dropUnknownChoices();
     this.#remember();
     const view = this.#view,
       { markup, speech } = draw(view),

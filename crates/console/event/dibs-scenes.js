@@ -157,10 +157,10 @@ const hasPausedChoice = (view) =>
   );
 
 // Without a limit of its own, each value would show the whole stock. The status has none for a later round.
-const wholeOf = ({ campaign, offer, next, pick }) =>
-  next?.isLaterRound
-    ? offer.rules.limits.some(({ per }) => per.some((key) => pick.options.order.includes(key))) && Infinity
-    : (campaign?.remaining ?? Infinity);
+function wholeOf({ campaign, offer, next }, name) {
+  if (offer.rules.limits.some(({ per }) => per.includes(name) && !per.includes('user'))) return Infinity;
+  return next?.isLaterRound ? 0 : (campaign?.remaining ?? Infinity);
+}
 // Each choice has its own waitlist.
 const canWaitFor = (view, name, value) => view.next?.hasWaitlist && !isPaused(view, name, value);
 
@@ -177,7 +177,7 @@ function choices(view, name) {
     const input = `<input type="radio" id="${escape(name)}-${index}" name="${escape(name)}" value="${escape(value)}" ${state}>`;
     const none = isPaused(view, name, value) ? t.onHold : canWaitFor(view, name, value) ? t.canWait : t.gone;
     const amount = left
-      ? left < wholeOf(view) && fill(view.state === 'scheduled' ? t.ready : t.left, { n: left })
+      ? left < wholeOf(view, name) && fill(view.state === 'scheduled' ? t.ready : t.left, { n: left })
       : none;
     return tag('label', [input, text('b', nameOf(view, value)), amount && text('small', amount)], 'class="choice"');
   };
@@ -203,9 +203,10 @@ function quantity({ t, offer, pick }) {
   return most > 1 && tag('div', parts, 'class="quantity"');
 }
 
-const picked = (view, choice) =>
-  Object.values(choice ?? {})
-    .map((value) => nameOf(view, value))
+const picked = (view, choice = {}) =>
+  [...new Set([...(view.pick.options?.order ?? []), ...Object.keys(choice)])]
+    .filter((name) => choice[name])
+    .map((name) => nameOf(view, choice[name]))
     .join(' ');
 
 const isShort = ({ pick: { options, choice, quantity: n } }, least = n) =>
@@ -236,7 +237,7 @@ function again(view, kind = 'text') {
   const isWaitlist = view.campaign.state === 'sold_out';
   // In a shop's own page, the shop has the choice and knows the limits.
   if (!offer) return next.isOffered && button(isWaitlist ? t.join : t.again, 'claim', kind);
-  if (state === 'waitlisted') return pick.options && !isWaitlist && button(t.chooseOther, 'startOver', kind);
+  if (state === 'waitlisted') return pick.options && !isWaitlist && button(t.chooseLeft, 'startOver', kind);
   const isRetry = /expired|not_drawn/.test(state);
   const label = isWaitlist ? t.join : isRetry ? t.again : t.more;
   return button(label, isRetry && !pick.options ? 'claim' : 'startOver', kind);
@@ -251,10 +252,11 @@ function before(view, words, status, action) {
     `${view.t.nextRound}: ${when(view, view.nextRoundAt)}`;
   const title = tag('div', [text('h2', words[0], 'tabindex="-1"'), next && text('small', next)]);
   const top = tag('div', [title, status], 'class="status key"');
+  const canOnlyWait = view.state === 'waitlist' || view.campaign?.draw === 'due';
   const pickers = view.pick.options?.order.map((name) => choices(view, name));
   return {
     words,
-    body: [hero(view), top, pickers, terms(view, view.state === 'waitlist' ? ['period', 'stock', 'limit'] : undefined)],
+    body: [hero(view), top, pickers, terms(view, canOnlyWait ? ['period', 'stock', 'limit'] : undefined)],
     dock: [quantity(view), note(words[1]), action],
   };
 }
@@ -352,7 +354,7 @@ function usage(view, isEarly) {
   if (win.redemptions_stopped) return t.stopped;
   const from = isEarly && fill(t.usableFrom, { time: when(view, win.valid_from) });
   const until = win.valid_until && fill(t.until, { time: last(view, win.valid_until) });
-  return [t.won[0], join([from, until], ' ') || fill(t.won[1], win)];
+  return [t.won[0], join([from, until], ' ') || (win.rank === 1 && t.first) || fill(t.won[1], win)];
 }
 
 // The end of the line, with a dot for each person: the last winners, the others, and this customer.
@@ -383,6 +385,13 @@ function soldOut(view) {
   ];
   const place = tag('div', arrived, 'class="panel"');
   return after(view, near || (view.nextRoundAt ? t.round_sold_out : t.sold_out), place, toShop(view));
+}
+
+function openWords(view) {
+  const { t } = view;
+  if (hasPausedChoice(view)) return t.choice_paused;
+  const words = isShort(view, 1) ? t.choice_sold_out : isShort(view) ? t.partly_sold_out : t.open;
+  return joinsWaitlist(view) ? [words[0], t.waitlist[1]] : words;
 }
 
 // A coupon that can be used.
@@ -431,7 +440,7 @@ const scenes = {
       if (!campaign.waitlist) return after(view, t.draw_closed, '', toShop(view));
       return before(view, [t.draw_closed[0], t.behindEntries], '', press(view, t.join));
     }
-    const words = hasPausedChoice(view) ? t.choice_paused : joinsWaitlist(view) ? t.choice_waitlist : t.open;
+    const words = openWords(view);
     const status = view.next?.isSoon ? timer('', view.next.opensAt) : words === t.open && leftNow(view);
     if (campaign.draw !== 'open') return before(view, words, status, press(view));
     return before(
@@ -492,7 +501,7 @@ const scenes = {
     const { label, place, leave, hasLost } = placeWords(view, own);
     const words = hasLost ? [t.not_drawn[0], t.keepsPlace] : t.waitlisted;
     const wish = !own.rank && wishOf(view, own);
-    const body = [big(label, text('b', place)), entry(view, hasLost && wish) || note(wish)];
+    const body = [big(join([label, !hasLost && wish], ' · '), text('b', place)), entry(view, hasLost && wish)];
     return after(view, words, body, [button(leave, 'leave', 'text'), again(view, '') || toShop(view)]);
   },
   sold_out: soldOut,
@@ -510,11 +519,14 @@ function placeWords({ t }, own) {
 // A refusal of this choice or quantity. On its own page, the customer can change them.
 function refusal(view) {
   const { t, state, pick, offer } = view;
-  const canChange = /partly|invalid|limit/.test(state) && (pick.options || offer?.rules?.max_quantity > 1);
+  const isGone = state === 'partly_sold_out' && offer && (pick.quantity === 1 || !view.answer.limit?.remaining);
   const { canPress, isOffered } = view.next ?? {};
+  // The limit of a group, such as a region, is full. No choice helps, only a coupon that comes back.
+  if (isGone && !pick.options)
+    return after(view, t.group_sold_out, '', [canPress && button(t.again, 'claim', 'text'), toShop(view)]);
+  const canChange = /partly|invalid|limit/.test(state) && (pick.options || offer?.rules?.max_quantity > 1);
   const action = canPress && (canChange ? button(t.chooseOther, 'startOver') : isOffered && button(t.again, 'claim'));
-  const isOnlyChoice = state === 'partly_sold_out' && offer && (pick.quantity === 1 || !view.answer.limit?.remaining);
-  const words = !isOnlyChoice ? t[state] : pick.options ? t.choice_sold_out : t.group_sold_out;
+  const words = isGone ? t.choice_sold_out : t[state];
   return after(view, words, state === 'limit_reached' && terms(view, ['limit']), [
     toShop(view, action && 'text'),
     action,
