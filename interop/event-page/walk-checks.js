@@ -59,6 +59,8 @@ const has = (state) => (truth) => truth.wins.some((win) => win.state === state &
 const is = (pattern) => (truth) => pattern.test(truth.status.state);
 const isLoser = ({ own }) => own.draw_entry && !own.rank && !own.draw;
 const isSignedOut = ({ user }) => !user;
+const isChosenGone = ({ gone }, { choices }) =>
+  gone.some((choice) => choices.every(({ checked, name, value }) => !checked || choice[name] === value));
 
 // Each heading needs a line here. The other lines are sentences that people have read at the wrong time.
 const SENTENCES = [
@@ -76,13 +78,8 @@ const SENTENCES = [
   [/사용한 쿠폰이에요/, has('redeemed')],
   [/사용 기한이 지났어요/, ({ wins }) => wins.some((win) => win.has_ended || (win.state === 'expired' && win.code))],
   [/^(아쉽지만 |이번 회차 )?쿠폰이 모두 나갔어요|차이로 놓쳤어요/m, is(/sold_out/)],
-  [
-    /고른 쿠폰이 (모두 나갔어요|모자라요)/,
-    ({ soldOut }, { choices }) =>
-      choices.every((one) => !one.checked) ||
-      choices.some((one) => one.checked && soldOut[one.name].includes(one.value)),
-  ],
-  [/받을 수 있는 쿠폰이 모두 나갔어요/, ({ isGroupFull }) => isGroupFull],
+  [/고른 쿠폰이 (모두 나갔어요|모자라요)/, isChosenGone],
+  [/받을 수 있는 쿠폰이 모두 나갔어요/, ({ gone }) => gone.length > 0],
   [/대기 신청(을 하면|하기)|대기 가능/, ({ status }) => status.waitlist],
   [/^사용$/m, (truth) => truth.opensAt || !is(/sold_out|closed/)(truth) || isSignedOut(truth)],
   [/다음 오픈/, ({ opensAt }) => opensAt],

@@ -93,7 +93,8 @@ function tap(selector) {
 // One recipe, and the people who look at it.
 class Walk {
   faults = [];
-  isGroupFull = false;
+  // The choices that are sold out in this round.
+  gone = [];
 
   constructor(server, recipe, phones, sheet) {
     Object.assign(this, { server, recipe, sheet, path: `campaigns/${recipe.id}` });
@@ -139,7 +140,7 @@ class Walk {
     const opensAt = Date.parse(status.state === 'scheduled' ? status.opens_at : status.round?.next_opens_at);
     const wins = [own, ...coupons].filter(({ campaign, rank }) => rank && campaign === this.recipe.id);
     const hasPlace = Boolean(own.position || own.waitlist_position);
-    return { ...this.shared, user: person.user, own, wins, hasPlace, opensAt, now: Date.parse(status.now), status };
+    return { gone: this.gone, user: person.user, own, wins, hasPlace, opensAt, now: Date.parse(status.now), status };
   }
 
   hasWon(person, own) {
@@ -151,7 +152,6 @@ class Walk {
     // A page reads what is left of the choices once in 10 s.
     if (this.recipe.choices) await this.server.api('clock/advance', { seconds: 10 });
     const status = await this.staff('status');
-    this.shared = { soldOut: (await this.staff('choices')).sold_out, isGroupFull: this.isGroupFull };
     const check = async (person) => {
       await person.phone.run(comeBack);
       const [scene, truth] = await Promise.all([person.phone.run(readScene), this.truthOf(person, status)]);
@@ -188,7 +188,7 @@ class Walk {
         if (!answer.rank) quantity = Math.min(quantity - 1, answer.limit?.remaining ?? quantity);
       }
     }
-    this.isGroupFull = true;
+    this.gone.push(...choices);
   }
 
   // The last minute, and the opening. The button stays where it is, and nothing else lies there.
@@ -207,7 +207,7 @@ class Walk {
     // A place ends with its round, and so does its row.
     for (const [person, { actions }] of counting) person.hadPlace = actions.includes('leave');
     await this.moveTo(opensAt);
-    this.isGroupFull = false;
+    this.gone = [];
     await this.look(name);
     for (const [person, { main, choicesTop }] of counting) {
       this.expect(person.scene.main?.bottom === main?.bottom, 'the button has moved', name, person);
@@ -245,6 +245,13 @@ class Walk {
     await this.look('drawn');
   }
 
+  // An entry must not hide the coupon of an earlier round.
+  async enterAgain() {
+    for (const person of [this.winner, this.loser]) await this.press(person, 'round 2');
+    await this.visit();
+    await this.look('entered again');
+  }
+
   async run() {
     const { opens_at: opensAt } = await this.staff('status');
     await this.moveTo(Date.parse(opensAt) - 26 * 3_600_000);
@@ -264,12 +271,12 @@ class Walk {
     }
     const { round } = await this.staff('status');
     if (round?.next_opens_at) await this.opening('round 2', Date.parse(round.next_opens_at), ({ hasWon }) => !hasWon);
+    if (round && this.recipe.draw_seconds) await this.enterAgain();
     await this.staff('pause', {});
     await this.look('paused');
     const { code } = await this.staff('claims/winner');
     if (code) await this.server.api(`coupons/${code}/redeem`, { by: 'till' });
-    await this.staff('close', {});
-    await this.look('closed');
+    if ((await this.staff('close', {})).verdict !== 'draw_pending') await this.look('closed');
   }
 }
 

@@ -64,7 +64,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
 
   attributeChangedCallback(name) {
     if (!this.client) return;
-    if (name === 'token') return this.#followToken();
+    if (name === 'token') return this.#setToken(this.token ?? '');
     if (this.#offer) this.#visitor.keepWish({ choice: this.choice, quantity: this.quantity });
     this.client.choose(this);
   }
@@ -86,7 +86,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     const campaign = String(this.getAttribute('campaign'));
     this.client = undefined;
     this.#visitor = new Visitor(new URL(`e/${campaign}`, url).href);
-    const token = this.#visitor.arrive(this.getAttribute('token'));
+    const token = this.#visitor.arrive(this.token);
     this.#restoreWish();
     this.client = new Dibs(campaign, { token, url });
     this.client.choose(this);
@@ -114,14 +114,16 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
   }
 
   // A link that differs only in its token does not load the page again.
-  #followToken = () => {
+  #followToken = () => this.#setToken(this.token);
+
+  #setToken(given) {
     const { user } = this.#visitor.login;
-    const token = this.#visitor.arrive(this.getAttribute('token'));
+    const token = this.#visitor.arrive(given);
     const isOther = user !== this.#visitor.login.user;
     if (isOther) [this.#wins, this.#aside, this.#isChoosing, this.#loaded] = [[], undefined, false, {}];
     this.client.token = token;
     if (isOther) this.#restoreWish();
-  };
+  }
 
   disconnectedCallback() {
     clearTimeout(this.#timer);
@@ -185,11 +187,18 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     this.quantity = Math.max(1, Math.min(quantity, this.#offer.rules.max_quantity));
   }
 
-  // The coupons of the user, the latest first.
+  // The user, who may have coupons. A place in a later round hides those of earlier rounds from the client.
+  get #owner() {
+    const { win, answer } = this.client;
+    return win?.user ?? (answer?.round > 1 ? answer.user : undefined);
+  }
+
+  // The coupons of the user, the latest first. One that the user has opened is read again with the list.
   get #ownWins() {
     const { win } = this.client;
-    const newer = (own) => (own.rank === this.#aside && this.#wins.find(({ rank }) => rank === own.rank)) || own;
-    return win ? [newer(win), ...this.#wins.filter(({ rank }) => rank !== win.rank)] : [];
+    const listed = this.#wins.filter(({ user }) => user === this.#owner);
+    const latest = (win?.rank === this.#aside && listed.find(({ rank }) => rank === win?.rank)) || win;
+    return latest ? [latest, ...listed.filter(({ rank }) => rank !== latest.rank)] : listed;
   }
 
   get #view() {
@@ -232,22 +241,18 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
   }
 
   #loadFor({ state, answer, campaign, offer, next }) {
-    const { client } = this,
-      { win } = client;
+    const { client } = this;
     this.#load('symbols', /^(won|saved)$/.test(state) && answer.code, async () => {
       const symbols = await client.symbols(answer.code);
       return symbols && this.#symbols.set(answer.code, symbols);
     });
-    if (!win) this.#wins = [];
-    this.#load(
-      'wins',
-      win && offer && allowsSeveral(offer.rules) && `${win.user} ${win.rank} ${next.round}`,
-      async () => {
-        const wins = await client.wins();
-        if (wins && client.win?.user === win.user) [this.#wins, this.#loaded.copied] = [wins, undefined];
-        return wins;
-      },
-    );
+    const owner = this.#owner;
+    const mayHaveOthers = owner && offer && allowsSeveral(offer.rules);
+    this.#load('wins', mayHaveOthers && `${owner} ${client.win?.rank} ${next.round}`, async () => {
+      const wins = await client.wins();
+      if (wins && this.#owner === owner) [this.#wins, this.#loaded.copied] = [wins, undefined];
+      return wins;
+    });
     if (!offer || !campaign?.needs_choice || state === 'asking') return;
     const age = Math.floor(Date.parse(campaign.now) / CHOICES_MS);
     const given = this.#options?.order.length > 1 && this.getAttribute('choice');
@@ -278,10 +283,11 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     if (state === 'asking') [this.#isChoosing, this.#answeredAt] = [false, Infinity];
     else if (this.#answeredAt === Infinity) this.#answeredAt = client.now();
     if (client.campaign) this.#visitor.noteTime(client.now());
-    if (!this.#offer || !answer || answer === this.#loaded.copied) return;
+    const seen = [answer, client.win];
+    if (!this.#offer || !answer || seen.every((part, index) => part === this.#loaded.copied?.[index])) return;
     if (state !== 'user_unknown') this.#visitor.keepCopy(this.#ownWins, client.now());
     else if (/^link_/.test(answer.refused_token)) this.#visitor.keepCopy([], client.now());
-    this.#loaded.copied = answer;
+    this.#loaded.copied = seen;
   }
 
   #draw() {
@@ -341,7 +347,8 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
   // Running numbers change in place, and are not announced.
   #showTime() {
     const time = this.#root.getElementById('time');
-    if (time) time.innerHTML = countdown(this.#words, time.dataset.until - this.client.now());
+    const left = time && countdown(this.#words, time.dataset.until - this.client.now());
+    if (time && time.innerHTML !== left) time.innerHTML = left;
   }
 
   async #copy(button) {

@@ -81,16 +81,16 @@ export class Visitor {
 
   /**
    * Finds the visitor's token, and forgets what belongs to another user.
-   * @param {string | null} given The attribute `token`.
+   * @param {string} [given] The token that the shop's page has set. An empty one signs the user out.
    */
   arrive(given) {
-    const found = given ? undefined : new URLSearchParams(location.hash.slice(1)).get('token');
+    const found = given !== undefined ? undefined : new URLSearchParams(location.hash.slice(1)).get('token');
     const ofTab = attempt(() => {
       const token = sessionStorage.getItem(TOKEN);
       const account = localStorage.getItem(ACCOUNT);
       return !account || account === readToken(token).user ? token : undefined;
     });
-    const token = given || found || ofTab || this.#read().link || undefined;
+    const token = (given ?? (found || ofTab || this.#read().link)) || undefined;
     const { user, endsAt, isLink } = readToken(token);
     if (token && !isLink) attempt(() => switchAccount(user));
     const stored = this.#read();
