@@ -411,7 +411,7 @@ function valid(view, words, dock) {
 function signedOut(view) {
   const { t, answer: refusal, next, links } = view;
   const ofLink = /^link_/.test(refusal.refused_token) && t[refusal.refused_token];
-  if (ofLink) return after(view, ofLink, '', toShop(view));
+  if (ofLink) return after(view, ofLink, '', link(links.signIn, t.signIn) || toShop(view));
   const isOver = !next.canPress && !next.opensAt && /closed|sold_out/.test(view.campaign?.state);
   const title = isOver ? t[view.campaign.state][0] : refusal.refused_token ? t.signInAgain : t.user_unknown[0];
   const opening = !next.canPress && next.opensAt && fill(t.opensOn, { time: when(view, next.opensAt) });
