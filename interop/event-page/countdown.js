@@ -2,10 +2,10 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { clientScript, freePort } from './customer-kit.js';
 import { equal, open, serve, test } from './kit.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'dibs-countdown-'));
@@ -13,14 +13,6 @@ const server = await serve(
   ['--user-header', 'x-user', '--allow-origin', 'https://shop.example'],
   '0123456789abcdef0123456789abcdef',
 );
-
-async function freePort() {
-  const listener = createServer().listen(0, '127.0.0.1');
-  await once(listener, 'listening');
-  const { port } = listener.address();
-  await once(listener.close(), 'close');
-  return port;
-}
 
 async function startNginx() {
   const [rules] = /location ~ \^\/coupons\/[^}]+}/.exec(readFileSync(process.env.NGINX_CONF, 'utf8'));
@@ -49,7 +41,7 @@ async function startNginx() {
 
 const { nginx, url } = await startNginx();
 const later = (seconds) => new Date(Date.now() + seconds * 1_000).toISOString();
-const script = await (await fetch(`${server.url}/dibs.js`)).text();
+const script = await clientScript(server);
 writeFileSync(join(folder, 'dibs.mjs'), script);
 const { Dibs } = await import(pathToFileURL(join(folder, 'dibs.mjs')));
 
