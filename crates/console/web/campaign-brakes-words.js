@@ -62,7 +62,7 @@ const ko = {
   recalled: '사용하지 않은 쿠폰을 회수했습니다',
   because: (reason) => `사유: ${reason}`,
   pending: (n) =>
-    n ? `취소 처리가 ${count(n)}건 남았습니다. 계산대에서는 이미 거절합니다.` : '취소 처리를 모두 마쳤습니다.',
+    n ? `처리할 쿠폰이 ${count(n)}장 남았습니다. 계산대에서는 이미 거절합니다.` : '취소 처리를 모두 마쳤습니다.',
   stopped: '쿠폰 사용 중지 중',
   parts: { paused: (name) => `${name} 일시정지 중`, closed: (name) => `${name} 종료됨` },
   brakes: {
@@ -187,7 +187,7 @@ const en = {
   counting: 'Checking the effects.',
   recalled: 'The unused coupons are recalled',
   because: (reason) => `Reason: ${reason}`,
-  pending: (n) => (n ? `Still to cancel: ${count(n)}. Tills refuse them already.` : 'All of them are cancelled.'),
+  pending: (n) => (n ? `Coupons still to go through: ${count(n)}. Tills refuse them already.` : 'All of them are cancelled.'),
   stopped: 'Redemptions are stopped',
   parts: { paused: (name) => `Paused: ${name}`, closed: (name) => `Ended: ${name}` },
   brakes: {

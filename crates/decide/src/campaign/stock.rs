@@ -95,6 +95,11 @@ impl Campaign {
         })
     }
 
+    /// The round, the keys and the units of the restocks before the opening.
+    pub fn planned_restocks(&self) -> impl Iterator<Item = (u32, Keys, u64)> {
+        self.restocks.planned.iter().map(|((round, per), units)| (*round, per.clone(), *units))
+    }
+
     /// Units that restocks have added to a counter, less those that were taken out.
     pub(super) fn restocked_for(&self, (limit, slot, cell): CounterId) -> i64 {
         self.restocks

@@ -275,6 +275,24 @@ fn a_new_maximum_never_swallows_a_later_restock() {
 }
 
 #[test]
+fn a_plan_names_every_restocked_store_with_what_it_can_win_after_a_change() {
+    let server = Server::start(&["--test-clock"]);
+    let api = Api::new(&server.address);
+    let (stores, limits) =
+        (Vec::from_iter((0..30).map(|n| format!("s{n}"))), |max| json!([{"per": ["store"], "max": max}]));
+    let event = json!({"id": "c", "stock": 999, "opens_at": api.time_in(DAY), "choices": {"store": stores}, "limits": limits(5)});
+    api.post("/v1/campaigns", &event).expect_status(201);
+    for store in &stores {
+        post(&api, "restock", &json!({"units": 3, "per": {"store": store}}));
+    }
+    let trial = post(&api, "change?dry_run=true", &json!({"limits": limits(8)}));
+    assert_eq!(trial.to_string().matches("can have 11 coupons").count(), stores.len(), "{trial}");
+    post(&api, "change", &json!({"limits": limits(8)}));
+    open(&api, "c");
+    assert_eq!((0..15).filter(|n| claim(&api, &format!("u{n}"), "s0").status == 201).count(), 11);
+}
+
+#[test]
 fn a_closed_campaign_offers_no_choice() {
     let server = Server::start(&["--test-clock"]);
     let api = Api::new(&server.address);

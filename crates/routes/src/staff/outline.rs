@@ -5,20 +5,22 @@ mod mistakes;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
+
 use dibs_api::{
     Time,
     plan::{CampaignPlan, PlanStatement, StatementKind as Kind, StatementValue as Value},
 };
 use dibs_flow::now;
 use dibs_model::{
-    CampaignSpec, Rule, Timestamp,
+    CampaignSpec, Keys, Rule, Timestamp,
     allotment::{CounterId, Limit},
     limits,
 };
 
 use crate::{Office, wire::problem::Problem, write::Write};
 
-/// Most restocked or reduced counters that a plan names.
+/// Most restocked or reduced counters of past rounds that a plan names.
 const ADJUSTED: usize = 20;
 
 /// What a plan needs to know beside the definition.
@@ -35,6 +37,8 @@ struct Current {
     stock: u64,
     /// What restocks and reductions have added to the counters of limits.
     adjusted: Vec<(CounterId, i64)>,
+    /// The round, the keys and the units of the restocks before the opening.
+    planned: Vec<(u32, Keys, u64)>,
 }
 
 impl Setup {
@@ -44,22 +48,31 @@ impl Setup {
             spec: campaign.spec().clone(),
             stock: campaign.stock(),
             adjusted: campaign.adjusted_counters().collect(),
+            planned: campaign.planned_restocks().collect(),
         });
         Setup { is_checkout_in_shop: state.is_checkout_in_shop(), current }
     }
 }
 
 impl Current {
-    /// The adjusted counters with their cells in a new definition. Before the opening, new limits have other counters.
+    /// The adjusted counters with their cells in a new definition. Before the opening, restocks find their counters by their keys.
     fn adjusted_in(&self, spec: &CampaignSpec, now: Timestamp) -> Vec<(CounterId, i64)> {
         let (new, old) = (&spec.allotment, &self.spec.allotment);
+        if new != old && !self.spec.has_begun(now) {
+            let mut added = BTreeMap::new();
+            for (round, per, units) in &self.planned {
+                for counter in new.counters_of(per, *round).unwrap_or_default() {
+                    *added.entry(counter).or_default() += *units as i64;
+                }
+            }
+            return added.into_iter().collect();
+        }
         let moved = |((index, slot, cell), units): &(CounterId, i64)| {
             let limit = new.limits().get(usize::from(*index))?;
             let cell = new.cell_with(old, *cell, limit.axes())?;
             Some(((*index, *slot, cell), (*units).max(-i64::from(limit.max(*slot, cell)))))
         };
-        let are_kept =
-            new == old || self.spec.has_begun(now) && self.spec.broken_promise(spec, now).is_none();
+        let are_kept = new == old || self.spec.broken_promise(spec, now).is_none();
         self.adjusted.iter().filter(|_| are_kept).filter_map(moved).collect()
     }
 }
@@ -94,7 +107,11 @@ fn outline(spec: &CampaignSpec, setup: &Setup, now: Timestamp) -> CampaignPlan {
     terms.extend(draw(spec));
     terms.extend(amounts(spec, units, stock.saturating_sub(spec.stock)));
     terms.extend(spec.allotment.limits().iter().map(limit));
-    terms.extend(adjusted.iter().rev().take(ADJUSTED).rev().map(|counter| adjustment(spec, *counter)));
+    let (past, coming): (Vec<_>, Vec<_>) = adjusted.iter().copied().partition(|((index, slot, _), _)| {
+        *slot < spec.allotment.limits()[usize::from(*index)].slot(spec.round_at(now))
+    });
+    let named = past.into_iter().rev().take(ADJUSTED).rev().chain(coming);
+    terms.extend(named.map(|counter| adjustment(spec, counter)));
     terms.extend([audience(spec), per_person(spec)]);
     terms.extend(hold(spec));
     terms.extend([after_cancel(spec), coupon_end(spec)]);
