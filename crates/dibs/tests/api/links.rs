@@ -11,6 +11,7 @@ use crate::{
     cli::stderr,
     contract::{Api, Coverage},
     http::{Connection, Response},
+    offers::put_page,
     server::{ADMIN_KEY, Server, fixture, run_dibs, wait_until},
     users::{hs256, token, valid_claims},
 };
@@ -221,10 +222,7 @@ fn the_checks_follow_the_shared_link_and_warn_of_a_confirmation_without_payment(
     api.post("/v1/campaigns", &json!({"id": "summer", "stock": 5, "hold_seconds": 60})).expect_status(201);
     api.post("/v1/campaigns", &json!({"id": "other", "stock": 5})).expect_status(201);
     assert_eq!(verdict(&check(&server, "confirmation")), (true, true));
-    let set = |page: Value| {
-        let login = [("authorization", &*format!("Bearer {ADMIN_KEY}"))];
-        api.call("PUT", "/v1/campaigns/summer/page", &login, page.to_string().as_bytes()).expect_status(200);
-    };
+    let set = |page: Value| put_page(&api, "summer", &page).expect_status(200);
     set(json!({"benefit": "10% off"}));
     for name in ["link", "sign_in"] {
         assert_eq!(verdict(&check(&server, name)), (true, true), "{name}");
@@ -234,6 +232,21 @@ fn the_checks_follow_the_shared_link_and_warn_of_a_confirmation_without_payment(
         assert_eq!(verdict(&check(&server, "link")), (true, warns), "{path}");
     }
     assert_eq!(check(&server, "sign_in"), Value::Null);
+}
+
+#[test]
+fn a_page_that_was_saved_follows_a_new_public_url() {
+    let mut server = start(&["--public-url", "https://old.example.com"]);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 1})).expect_status(201);
+    put_page(&api, "c", &api.get_as_admin("/v1/campaigns/c/page").json()).expect_status(200);
+    server.kill();
+    let server =
+        Server::start_in(server.folder(), &["--test-clock", "--public-url", "https://new.example.com"]);
+    assert_eq!(
+        Api::new(&server.address).get("/v1/campaigns/c/page").json()["url"],
+        "https://new.example.com/e/c"
+    );
 }
 
 #[test]

@@ -36,10 +36,12 @@ pub(crate) async fn show(
 
 /// `PUT /v1/campaigns/{id}/page`
 pub(crate) async fn replace(write: Arc<Write>) -> Result<Plan, Problem> {
-    let (offer, app, id): (Offer, _, _) = (write.body()?, write.app.clone(), write.variable.clone());
+    let (mut offer, app, id): (Offer, _, _) = (write.body()?, write.app.clone(), write.variable.clone());
     refresh(&app, &id).await?;
     let checked = offer.check(|picture| app.flow.settings().has_picture(picture));
     checked.map_err(|(field, why)| Problem::invalid(why).field(field))?;
+    // A caller sends back what it has read, and the page must go on following `--public-url`.
+    offer.url.take_if(|url| app.shop.offer(&id, None).url.as_ref() == Some(url));
     let (json, (revision, stored)) =
         (serde_json::to_vec(&offer).expect("an offer is JSON"), app.flow.settings().page(&id));
     let answer = Done::new(app.shop.offer(&id, Some(&json)));
