@@ -152,6 +152,8 @@ fn npm(out: &Path) -> anyhow::Result<PathBuf> {
         ("dibs-button.js", include_str!("../../crates/console/event/dibs-button.js")),
         ("dibs-button.d.ts", include_str!("../../deploy/package/npm/dibs-button.d.ts")),
         ("dibs-scenes.js", include_str!("../../crates/console/event/dibs-scenes.js")),
+        ("dibs-view.js", include_str!("../../crates/console/event/dibs-view.js")),
+        ("dibs-visitor.js", include_str!("../../crates/console/event/dibs-visitor.js")),
         (
             "dibs-words.js",
             concat!("export default ", include_str!("../../crates/console/event/dibs-words.json")),

@@ -13,12 +13,14 @@ use crate::tally::{Tally, lock};
 use crate::wire::encode_segment;
 
 /// What a browser loads with the page.
-pub(crate) const FILES: [&str; 7] = [
+pub(crate) const FILES: [&str; 9] = [
     "dibs-page.css",
     "dibs-button.css",
     "dibs-button.js",
     "dibs.js",
     "dibs-scenes.js",
+    "dibs-view.js",
+    "dibs-visitor.js",
     "dibs-words.js",
     "dibs-icon.svg",
 ];
