@@ -64,6 +64,9 @@ pub struct Campaign {
     pub next_opening: Option<NextOpening>,
     /// True if the campaign is sold out as a whole, or has closed with all coupons won. Otherwise absent.
     pub all_taken: Option<bool>,
+    /// True if the `state` is `paused` only because all that is left belongs to paused parts. The next round or a returned unit ends
+    /// that. Otherwise absent.
+    pub only_parts_paused: Option<bool>,
     /// True while staff have stopped the redemptions. Otherwise absent.
     pub redemptions_stopped: Option<bool>,
     /// Only after a recall.
@@ -160,6 +163,8 @@ pub struct Draw {
     pub first_rank: Option<u32>,
     /// Number of entries that won with the draw. They have the first ranks.
     pub winners: Option<u64>,
+    /// True if the coupons or the reservations of this draw had ended before it, so that nobody has won. Otherwise absent.
+    pub too_late: Option<bool>,
     /// The round of the campaign that is drawn. Only in a campaign with rounds.
     pub campaign_round: Option<u32>,
 }

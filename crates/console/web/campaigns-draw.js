@@ -33,6 +33,7 @@ export const Draw = (t, { draw }) => html`
   <section id="draw">
     <h2>${t.draw}</h2>
     <p>${t.draws[draw.state](draw, me.draws_by_itself)}</p>
+    ${draw.too_late && html`<p class="hint problem">${t.drawnTooLate}</p>`}
     ${draw.seed && html`<p class="hint">${t.usedSeed} ${draw.seed}</p>`}
     ${draw.beacon === 'drand' && html`<p class="hint">${t.aboutDrand}</p>`}
     ${draw.beacon === 'other' && html`<p>${t.otherBeacon}</p>`}

@@ -53,6 +53,8 @@ pub struct Drawn {
     pub earlier_wins: u32,
     /// The units that the draw had, for the public list.
     rooms: BTreeMap<Keys, u64>,
+    /// Whether nobody could win any more, because the coupons or the reservations had ended.
+    pub is_too_late: bool,
 }
 
 encode_fields!(Draws {
@@ -66,7 +68,7 @@ encode_fields!(Draws {
     returned,
     late_starts
 });
-encode_fields!(Drawn { seed, signature, winners, earlier_wins, rooms });
+encode_fields!(Drawn { seed, signature, winners, earlier_wins, rooms, is_too_late });
 
 impl Campaign {
     /// Whether claims wait for a draw.
@@ -344,9 +346,7 @@ impl Campaign {
 
     fn serve_draw(&mut self, context: Context<'_>, emit: &mut impl FnMut(Event)) {
         self.draws.result.rooms = self.rooms();
-        if !self.can_serve(context.now) {
-            self.draws.result.rooms.values_mut().for_each(|units| *units = 0);
-        }
+        self.draws.result.is_too_late = !self.can_serve(context.now) && !self.draws.entries.is_empty();
         self.serve_in_order(context, emit);
         let wins = self.draws.result.earlier_wins + 1..=self.win_count();
         // With choices, a later claim can get a unit that no entry wants.

@@ -225,6 +225,18 @@ fn the_audit_checks_a_draw_whose_winners_have_not_paid_yet() {
 }
 
 #[test]
+fn a_draw_after_the_end_of_its_coupons_keeps_its_list_and_is_no_success() {
+    let ended = json!({"rules": dibs_model::RULES, "valid_until": OPENING + 60_000, "max_quantity": 2, "per_user_limit": 2});
+    let folder = folder_with(&[("c", ended)]);
+    let server = Server::start_in(folder.path(), &[]);
+    let list = || Api::new(&server.address).get("/v1/campaigns/c/draw/entries").text().to_owned();
+    let published = list();
+    expect_exit(&run_dibs(&["campaign", "draw", "c", "--seed", RANDOMNESS, "--url", &server.url()]), 1);
+    assert!(published.starts_with("room 2\n") && list() == published, "{published}");
+    assert!(audit(&server, "c", 1).contains("nobody has won"));
+}
+
+#[test]
 fn the_server_draws_with_the_first_valid_answer_of_its_beacon() {
     let beacon = Endpoint::start(Tls::Off, &[("425 Too Early", ""), ("200 OK", OWN_ROUND)]);
     let folder = folder_with(&[("c", json!({"draw_beacon": OWN_BEACON}))]);

@@ -51,6 +51,7 @@ pub(crate) fn shown(campaign: &Campaign, number: u32) -> Option<Draw> {
         verification: None,
         first_rank: first_win.map(|win| win.rank).filter(|rank| *rank > 1),
         winners: drawn.map(|drawn| drawn.winners),
+        too_late: drawn.is_some_and(|drawn| drawn.is_too_late).then_some(true),
         campaign_round: (number > 0).then_some(number),
     })
 }

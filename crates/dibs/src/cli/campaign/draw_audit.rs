@@ -13,7 +13,10 @@ use crate::cli::{
     outcome::Outcome,
 };
 
-/// Fails for a wrong signature or a wrong order. A draw without a signature passes, and is called not verified.
+pub(super) const TOO_LATE: &str =
+    "the draw came after the end of its coupons or reservations, so nobody has won with it";
+
+/// Fails for a wrong signature, a wrong order, or a draw that was too late. A draw without a signature passes, and is called not verified.
 pub(crate) fn run(api: &ApiClient, id: &str, round: Option<u32>) -> anyhow::Result<Outcome> {
     let path = format!("/v1/campaigns/{}", encode_segment(id));
     let query = |round: Option<u32>| round.map_or(String::new(), |round| format!("?round={round}"));
@@ -30,6 +33,10 @@ pub(crate) fn run(api: &ApiClient, id: &str, round: Option<u32>) -> anyhow::Resu
     let mut order = OrderCheck::new(seed, list.lines(), winners);
     let (mut coupons, mut reservations) = (0, 0);
     let (mut differences, mut after) = (u64::from(is_forged), skipped);
+    if draw.too_late.is_some() {
+        differences += 1;
+        println!("{TOO_LATE}");
+    }
     if order.winners() != winners {
         differences += 1;
         println!("the list has {} winners, and the server names {winners}", order.winners());
