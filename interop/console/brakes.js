@@ -150,6 +150,15 @@ await test('a round ends for one store or for all, and a restock without room is
   await page.finish();
 });
 
+await test('an event whose rest is in a paused store is not shown as paused, and can be paused', async () => {
+  await create(server, { id: 'rest', stock: 2, choices: STORES, limits: [{ per: ['store'], max: 1 }] }, NAMES);
+  await inStore('rest', 'kim', 'seongsu');
+  await server.api('campaigns/rest/parts/pause', { per: { store: 'yeonnam' } });
+  const page = await at('campaigns#campaign=rest');
+  await see(page, '남은 수량만 일시정지');
+  await page.locator('[data-do=act][value=pause]').waitFor();
+});
+
 await test('a till and support refuse coupons that are early, stopped or recalled', async () => {
   await create(server, { id: 'early', title: '목요일 쿠폰', stock: 1, valid_from: '2099-08-06T01:00:00Z' });
   await create(server, { id: 'held-up', title: '라떼 쿠폰', stock: 1 });

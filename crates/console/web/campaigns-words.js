@@ -25,6 +25,8 @@ const ko = {
   whenPublished: '게시하면 즉시 오픈',
   nthRound: (n) => `${n}회차`,
   roundSoldOut: (n) => `${n}회차 소진`,
+  restIsPaused: '남은 수량만 일시정지',
+  drawnTooLate: '쿠폰이나 결제 기한이 끝난 뒤에 추첨해서 당첨자가 없습니다.',
   roundOpens: ({ round, at }) => `${round}회차 ${timeWords(at)}`,
 
   back: '이벤트 목록',
@@ -282,6 +284,8 @@ const en = {
   whenPublished: 'When published',
   nthRound: (n) => `Round ${n}`,
   roundSoldOut: (n) => `Round ${n} sold out`,
+  restIsPaused: 'Only the rest is paused',
+  drawnTooLate: 'Nobody has won, because the coupons or the time to pay had ended before the draw.',
   roundOpens: ({ round, at }) => `Round ${round} ${timeWords(at)}`,
 
   back: 'All events',

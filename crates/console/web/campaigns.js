@@ -47,12 +47,14 @@ async function load(asked) {
   return { screen: share && asked.has('published') ? Published : One, campaign, page, checks, changes, share };
 }
 
-// The API says `sold_out` also if only the current round is. Such an event goes on.
-const stateOf = (campaign) => (campaign.state === 'sold_out' && campaign.next_opening ? 'open' : campaign.state);
+// The API says `sold_out` also if only the current round is, and `paused` if only the rest is. Such an event goes on.
+const stateOf = ({ state, next_opening: next, only_parts_paused: goesOn }) =>
+  (state === 'sold_out' && next) || goesOn ? 'open' : state;
 
 function State(t, campaign) {
   const state = stateOf(campaign);
-  const text = state === campaign.state ? stateWords(state) : t.roundSoldOut(campaign.round.number);
+  const detail = () => (campaign.only_parts_paused ? t.restIsPaused : t.roundSoldOut(campaign.round.number));
+  const text = state === campaign.state ? stateWords(state) : detail();
   return html`<span class="state ${state}">${Icon(state)}${text}</span>`;
 }
 

@@ -11,7 +11,8 @@ const between = (from, to) => Math.max(0, Date.parse(to) - Date.parse(from));
 const unlessZero = (number) => (number ? count(number) : undefined);
 const checkIf = (isGood) => (isGood ? 'check' : 'alert');
 
-function stateText(t, { state, round, draw }) {
+function stateText(t, { state, round, draw, only_parts_paused: goesOn }) {
+  if (goesOn) return t.restIsPaused;
   if (state === 'sold_out') return t.roundGone(round.number);
   return (state === 'open' && t.draws[draw?.state]) || t.states[state];
 }

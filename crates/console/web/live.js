@@ -74,7 +74,8 @@ function Verify(t, { live, film, crowd, scene }) {
 }
 
 function Pause(t, campaign) {
-  const [action, icon] = campaign.state === 'paused' ? ['resume', 'play'] : ['pause', 'paused'];
+  const isPaused = campaign.state === 'paused' && !campaign.only_parts_paused;
+  const [action, icon] = isPaused ? ['resume', 'play'] : ['pause', 'paused'];
   const isRunning = ['open', 'paused'].includes(campaign.state) || campaign.next_opening;
   return (
     isRunning && html`<button class="button quiet" data-do="ask" value="${action}">${Icon(icon)}${t[action]}</button>`

@@ -117,6 +117,8 @@ fn described(
             .awaited_opening(now)
             .map(|(round, at)| NextOpening { at: Time(at), round: (round > 0).then_some(round) }),
         all_taken: campaign.is_all_taken(now).then_some(true),
+        only_parts_paused: (campaign.display_phase_at(now) == Phase::Paused && !campaign.is_paused())
+            .then_some(true),
         redemptions_stopped: campaign.are_redemptions_stopped().then_some(true),
         recall: campaign
             .recall_reason()

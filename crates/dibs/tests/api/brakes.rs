@@ -293,6 +293,20 @@ fn a_plan_names_every_restocked_store_with_what_it_can_win_after_a_change() {
 }
 
 #[test]
+fn a_campaign_tells_whether_its_pause_ends_by_itself() {
+    let server = Server::start(&["--test-clock"]);
+    let api = Api::new(&server.address);
+    create_daily(&api, "c", &json!([{"per": ["round", "store"], "max": 1}]));
+    open(&api, "c");
+    claim(&api, "kim", "a").expect_status(201);
+    let paused = post(&api, "parts/pause", &json!({"per": {"store": "b"}}));
+    assert_eq!((&paused["state"], &paused["only_parts_paused"]), (&json!("paused"), &json!(true)));
+    assert_eq!(post(&api, "pause", &Value::Null).get("only_parts_paused"), None);
+    api.advance(DAY);
+    claim(&api, "lee", "a").expect_problem(423, "paused");
+}
+
+#[test]
 fn a_closed_campaign_offers_no_choice() {
     let server = Server::start(&["--test-clock"]);
     let api = Api::new(&server.address);
