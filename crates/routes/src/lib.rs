@@ -3,6 +3,7 @@
 //! The handlers are in `staff` and `shop`, and those of customers in `dibs-http`. `write` carries out what staff change. Each module
 //! uses only those after it in this order: `openapi`, `router`, `table`, `route`, `staff`, `shop`, `write`, `host`.
 
+mod download;
 mod host;
 mod openapi;
 mod route;
@@ -54,6 +55,8 @@ pub struct Office {
     importing_codes: Arc<Mutex<()>>,
     scans: Arc<Semaphore>,
     exports: Arc<Semaphore>,
+    /// Held from reading a list of customers until its workbook is sent.
+    link_sheet: Arc<Mutex<()>>,
     /// Only one rehearsal runs at a time.
     rehearsing: Mutex<()>,
 }
@@ -76,6 +79,7 @@ impl Office {
             importing_codes: Arc::default(),
             scans: Arc::new(Semaphore::new(SCANS)),
             exports: Arc::new(Semaphore::new(EXPORTS)),
+            link_sheet: Arc::default(),
             rehearsing: Mutex::default(),
         }
     }

@@ -1,5 +1,7 @@
 //! What a handler of a write returns, and what its effect answers.
 
+use std::sync::Arc;
+
 use axum::response::{IntoResponse, Response};
 use dibs_api::{
     journal::{self as api, Trial},
@@ -13,6 +15,7 @@ use hyper::{
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use tokio::sync::OwnedMutexGuard;
 
 use crate::wire::{
     problem::Problem,
@@ -136,6 +139,8 @@ pub(crate) struct Done {
     pub(super) count: Option<u64>,
     #[serde(skip)]
     pub(super) is_changed: bool,
+    #[serde(skip)]
+    turn: Option<Arc<OwnedMutexGuard<()>>>,
 }
 
 impl Done {
@@ -152,6 +157,7 @@ impl Done {
             is_personal: false,
             count: None,
             is_changed: true,
+            turn: None,
         }
     }
 
@@ -162,6 +168,11 @@ impl Done {
     /// Marks an answer that can name a customer.
     pub(crate) fn personal(self) -> Done {
         Done { is_personal: true, ..self }
+    }
+
+    /// For a large answer. The turn ends when it is sent, or when its caller has stopped reading.
+    pub(crate) fn sent_in(self, turn: OwnedMutexGuard<()>) -> Done {
+        Done { turn: Some(turn.into()), ..self }
     }
 
     /// Gives the answer an `ETag`.
@@ -192,6 +203,10 @@ impl Done {
 impl IntoResponse for Done {
     fn into_response(self) -> Response {
         let status = StatusCode::from_u16(self.status).expect("it was a status");
+        if let Some(turn) = self.turn {
+            let body = crate::download::send(turn, move |out| out.write_all(self.body.as_bytes()));
+            return (status, [(header::CONTENT_TYPE, "application/json")], body).into_response();
+        }
         (self.revision.map(etag), json_response(status, self.body.into())).into_response()
     }
 }

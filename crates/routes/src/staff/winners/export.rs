@@ -1,17 +1,14 @@
 //! The list of winners as a workbook. It is sent while it is written, so a million rows need no more memory than a thousand.
 
 use std::{
-    io::{self, BufWriter, Write},
+    io::{self, Write},
     sync::Arc,
-    time::Duration,
 };
 
 use axum::{
-    body::Body,
     extract::State,
     response::{IntoResponse, Response},
 };
-use bytes::Bytes;
 use dibs_api::{
     Time,
     claims::CancelReason,
@@ -26,11 +23,10 @@ use hyper::header;
 use jiff::tz::TimeZone;
 use schemars::JsonSchema;
 use serde::Deserialize;
-use tokio::{runtime::Handle, sync::mpsc};
 
 use super::{matcher, winner};
 use crate::{
-    Office,
+    Office, download,
     wire::{
         extract::{Path, Query},
         problem::Problem,
@@ -39,9 +35,6 @@ use crate::{
 
 /// Wins that are copied at once. The decider waits meanwhile.
 const WINS: usize = 500;
-/// Longest wait for a caller who does not read. Other exports may wait for its turn.
-const STALL: Duration = Duration::from_secs(30);
-const CHUNK_BYTES: usize = 64 * 1024;
 pub(crate) const WORKBOOK: &str = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet";
 
 #[derive(Deserialize, JsonSchema)]
@@ -72,30 +65,8 @@ pub(crate) async fn export(
     let file = format!("attachment; filename=\"{id}-winners.xlsx\"");
     let turn = app.exports.clone().acquire_owned().await;
     let export = Export { offer: app.offer(&id), app, id, filter, last, columns, format };
-    let (chunks, mut written) = mpsc::channel(4);
-    tokio::task::spawn_blocking(move || {
-        let written = export.write(BufWriter::with_capacity(CHUNK_BYTES, Chunks(chunks.clone())));
-        drop(turn);
-        if let Err(error) = written {
-            // It cuts the connection, so that nobody takes the part for the whole. The caller may have gone already.
-            let _ = chunks.blocking_send(Err(error));
-        }
-    });
-    let body = Body::from_stream(futures_util::stream::poll_fn(move |context| written.poll_recv(context)));
+    let body = download::send(turn, move |out| export.write(out));
     Ok(([(header::CONTENT_TYPE, WORKBOOK), (header::CONTENT_DISPOSITION, &file)], body).into_response())
-}
-
-struct Chunks(mpsc::Sender<io::Result<Bytes>>);
-
-impl Write for Chunks {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let sent = Handle::current().block_on(self.0.send_timeout(Ok(Bytes::copy_from_slice(bytes)), STALL));
-        sent.map(|()| bytes.len()).map_err(|_| io::ErrorKind::BrokenPipe.into())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
 }
 
 enum Column {
