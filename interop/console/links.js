@@ -53,8 +53,8 @@ await test('a list of customers comes back with links that win, and links are wi
   await press(page, '2열 회원');
   await see(page, '고객 4명의 링크를 만듭니다');
   await field(page, '고객을 구별할 열').selectOption('3열 전화번호');
-  await see(page, '4행: 고객 칸이 비어 있습니다');
-  await press(page, '빈 행은 빼기');
+  await see(page, '4행: 고객 칸이 비어 있거나');
+  await press(page, '이런 행은 빼기');
   for (const text of ['고객 2명의 링크를 만듭니다', '같은 행 1개']) await see(page, text);
   await inspect(page, 'links-preview');
   const [file] = await Promise.all([page.waitForEvent('download'), press(page, '링크 파일 내려받기')]);
@@ -64,9 +64,12 @@ await test('a list of customers comes back with links that win, and links are wi
   equal([file.suggestedFilename(), (await claimWith(kim, 'gift')).user], ['단골-links.xlsx', '010-1111-2222']);
 
   await press(page, '한 사람 링크 회수');
-  await field(dialog, '전화번호나 고객 ID').fill(' 010-1111-2222 ');
+  await field(dialog, '전화번호나 고객 ID').fill('김민지');
   await press(dialog, '링크 회수');
-  await see(page.getByRole('main'), '010-1111-2222 고객의 링크를 회수했습니다');
+  await see(dialog, '아무것도 회수하지 않았습니다');
+  await field(dialog, '전화번호나 고객 ID').fill(' 01011112222 ');
+  await press(dialog, '링크 회수');
+  await see(page.getByRole('main'), '01011112222 고객의 링크를 회수했습니다');
   equal(
     [(await claimWith(kim, 'gift')).refused_token, (await claimWith(lee, 'gift')).verdict],
     ['link_withdrawn', 'won'],

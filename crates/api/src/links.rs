@@ -51,6 +51,8 @@ pub struct LinkSheet {
     pub repeated: Vec<CustomerInFile>,
     /// Number of all such rows.
     pub repeated_count: usize,
+    /// Number of cells with more than 200 bytes. The workbook has only their beginning.
+    pub shortened_cells: usize,
     /// An Excel workbook in base64: the list as texts, and a last column with the links. A trial has none.
     pub workbook: Option<String>,
 }
@@ -83,6 +85,6 @@ pub struct WithdrawLinks {
 pub struct WithdrawnLinks {
     /// ID of the campaign.
     pub campaign: String,
-    /// Number of different users. Absent with `all`. Dibs does not know whether they had links.
+    /// Number of different users. Absent with `all`.
     pub users: Option<usize>,
 }

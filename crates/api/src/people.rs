@@ -50,6 +50,8 @@ pub struct CampaignOfPerson {
     pub id: String,
     /// Its title.
     pub title: String,
+    /// Its first opening. A copy can have the same title.
+    pub opens_at: Time,
     /// Whether the user has a win or a place on the waitlist.
     pub has_place: bool,
     /// Whether a press of the user is recorded.

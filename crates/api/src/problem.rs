@@ -263,7 +263,7 @@ pub struct Problem {
     pub choices: Option<Vec<String>>,
 }
 
-const FILE_REASONS: [&str; 18] = [
+const FILE_REASONS: [&str; 19] = [
     "no_codes",
     "unreadable",
     "too_large",
@@ -282,6 +282,7 @@ const FILE_REASONS: [&str; 18] = [
     "hidden_column",
     "not_a_user",
     "same_person",
+    "other_spelling",
 ];
 
 impl From<ProblemType> for Problem {

@@ -76,7 +76,7 @@ function Refusal(problem) {
 }
 
 /** @param {Schemas['LinkSheet']} sheet */
-function Preview({ count, columns, column, first, repeated, repeated_count: repeatedCount }) {
+function Preview({ count, columns, column, first, repeated, repeated_count: repeatedCount, shortened_cells: cut }) {
   const t = linkWords();
   /** @param {Schemas['CustomerInFile'][]} rows */
   const Rows = (rows) => html`
@@ -93,6 +93,7 @@ function Preview({ count, columns, column, first, repeated, repeated_count: repe
     ${columns.length > 1 && Columns}
     ${Rows(first)}
     ${repeatedCount > 0 && html`<p>${t.repeated(repeatedCount)}</p>${Rows(repeated)}`}
+    ${cut > 0 && html`<p>${t.shortened(cut)}</p>`}
     <p class="soft">${t.effect}</p>
     <p class="row">
       <button class="button" data-do="downloadLinks">${Icon('download')}${t.download}</button>

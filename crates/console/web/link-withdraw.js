@@ -42,7 +42,7 @@ export async function askToWithdraw({ id, title, state }, { user, all = false })
     explain: ({ status, more }) => (status === 0 ? t.lost : status === 422 ? t.badUser : t.obstacles[more.field]),
   });
   if (!isDone) return undefined;
-  const result = all ? t.allWithdrawn : t.withdrawn(named);
+  const result = (all ? t.allWithdrawn : t.withdrawn(named)) + (state === 'closed' ? ` ${t.ofEnded}` : '');
   say(result);
   return result;
 }

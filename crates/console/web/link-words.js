@@ -15,21 +15,24 @@ const ko = {
   line: (/** @type {number} */ line) => `${count(line)}행`,
   people: (/** @type {number} */ n) => `고객 ${count(n)}명의 링크를 만듭니다`,
   repeated: (/** @type {number} */ n) => `앞의 행과 고객이 같은 행 ${count(n)}개에는 같은 링크를 넣습니다.`,
+  shortened: (/** @type {number} */ n) => `내용이 긴 칸 ${count(n)}개는 앞부분(한글 65자)만 담깁니다.`,
   effect: '명단의 마지막 열에 링크를 붙인 엑셀 파일을 드립니다. 메시지는 보내지 않습니다.',
   isHeader: '첫 행은 제목입니다',
   download: '링크 파일 내려받기',
   done: (/** @type {number} */ n) =>
     `고객 ${count(n)}명의 링크를 내려받았습니다. 개인정보가 있으니 메시지를 보낸 뒤에는 파일을 지워 주세요.`,
   /** @type {Record<string, string>} */
-  overrule: { hidden_rows: '숨긴 행도 포함하기', empty_cell: '빈 행은 빼기' },
+  overrule: { hidden_rows: '숨긴 행도 포함하기', empty_cell: '이런 행은 빼기' },
   /** @type {Record<string, string>} */
   reasons: {
     column: '고객을 구별할 열을 골라 주세요. 전화번호나 고객 ID가 좋습니다.',
     sheet: '명단이 있는 시트를 골라 주세요.',
     hidden_rows: '숨겼거나 필터로 가린 행이 있습니다. 보이는 고객만 보내려면 새 파일에 복사해 주세요.',
-    empty_cell: '고객 칸이 비어 있습니다.',
-    changed_by_excel: '엑셀이 바꾼 값으로 보입니다. 열의 서식을 텍스트로 바꾸고 원래 값을 다시 넣어 주세요.',
+    empty_cell: '고객 칸이 비어 있거나 고객을 구별할 수 없는 값입니다.',
+    changed_by_excel: '엑셀이 바꾼 값으로 보입니다. 화면의 값이 맞다면 CSV로 저장해 올려 주세요. 아니라면 열의 서식을 텍스트로 바꾸고 원래 값을 다시 넣어 주세요.',
     same_person: '같은 전화번호가 다른 형식으로 또 있습니다. 한 사람이 링크를 두 개 받지 않도록 형식을 맞춰 주세요.',
+    other_spelling:
+      '이 전화번호는 다른 형식으로 이미 링크를 받았습니다. 한 사람이 링크를 두 개 받지 않도록 하이픈과 앞의 0을 이전 명단과 맞춰 주세요.',
     not_a_user: '고객 ID로 쓸 수 없는 값입니다. 이 행을 고치거나 지워 주세요.',
     no_codes: '명단에 고객이 없습니다. 파일을 고르거나 명단을 붙여 넣어 주세요.',
     unreadable: '파일을 읽을 수 없습니다. 암호 없이 xlsx나 CSV로 다시 저장해 주세요.',
@@ -41,6 +44,7 @@ const ko = {
     url: '고객이 접속하는 주소를 몰라 링크를 만들 수 없습니다. 이벤트 링크에서 주소를 먼저 입력해 주세요.',
     require:
       '등급이나 기기 같은 고객 정보가 필요한 이벤트에는 개인 링크를 쓸 수 없습니다. 그 조건과 한도가 없는 이벤트를 만들고, 대상 고객만 명단에 넣어 주세요.',
+    link_users: '이 고객에게 만든 링크가 없어 아무것도 회수하지 않았습니다. 이벤트와 고객을 다시 확인해 주세요.',
     state: '종료된 이벤트에는 링크를 만들 수 없습니다.',
     backend_only:
       '이 서버는 쇼핑몰 서버를 거친 신청만 받습니다. 개발팀에 --backend-only 설정을 확인해 달라고 요청해 주세요.',
@@ -52,7 +56,7 @@ const ko = {
   askOne: '이 고객의 링크를 회수하시겠습니까?',
   askAll: '모든 개인 링크를 회수하시겠습니까?',
   user: '전화번호나 고객 ID',
-  userHint: '명단에 적힌 그대로 입력해 주세요. 하이픈 하나만 달라도 다른 고객으로 봅니다.',
+  userHint: '명단에서 고객을 구별한 값을 입력해 주세요. 전화번호의 하이픈은 없어도 됩니다.',
   effects: [
     '이미 보낸 링크는 즉시 열리지 않습니다. 되돌릴 수 없습니다.',
     '이미 받은 쿠폰은 취소되지 않습니다. 고객이 쿠폰을 보려면 새 링크가 필요합니다.',
@@ -60,6 +64,7 @@ const ko = {
   canRenew: '명단을 다시 올리면 새 링크가 나옵니다.',
   cannotRenew: '종료된 이벤트라서 새 링크는 만들 수 없습니다.',
   withdrawn: (/** @type {string} */ user) => `${user} 고객의 링크를 회수했습니다.`,
+  ofEnded: '종료된 이벤트의 링크입니다. 진행 중인 이벤트의 링크는 그대로 열립니다.',
   allWithdrawn: '모든 링크를 회수했습니다.',
   badUser: '고객 ID로 쓸 수 없는 값입니다. 다시 확인해 주세요.',
   lost: '서버의 응답을 받지 못해 회수되었는지 알 수 없습니다. 한 번 더 눌러 주세요.',
@@ -77,20 +82,24 @@ const en = {
   line: (line) => `Row ${count(line)}`,
   people: (n) => `Links for ${counted(n, 'customer')}`,
   repeated: (n) => `Rows that repeat a customer get the same link: ${count(n)}.`,
+  shortened: (n) => `The workbook has only the first 200 bytes of ${counted(n, 'long cell')}.`,
   effect: 'You get your list as a workbook, with the links in a last column. No message is sent.',
   isHeader: 'The first row is a header',
   download: 'Download the links',
   done: (n) =>
     `The links of ${counted(n, 'customer')} are downloaded. The file has personal data, so delete it after sending.`,
-  overrule: { hidden_rows: 'Include the hidden rows', empty_cell: 'Skip empty rows' },
+  overrule: { hidden_rows: 'Include the hidden rows', empty_cell: 'Skip such rows' },
   reasons: {
     column: 'Choose the column that names the customer, such as a phone number or an id.',
     sheet: 'Choose the sheet with the list.',
     hidden_rows: 'Some rows are hidden or filtered. For the visible customers only, copy them into a new file.',
     empty_cell: 'This row names no customer.',
-    changed_by_excel: 'Excel seems to have changed this value. Format the column as text, and enter the values again.',
+    changed_by_excel:
+      'Excel seems to have changed this value. If it looks right, save the file as CSV. Otherwise enter it again as text.',
     same_person:
       'Another row has this phone number in another spelling. Write both alike, or one person gets two links.',
+    other_spelling:
+      'This phone number has a link in another spelling. Write it as the earlier list does, or one person gets two links.',
     not_a_user: 'This cannot be a customer’s id. Correct or remove the row.',
     no_codes: 'The list has no customers. Choose a file, or paste them.',
     unreadable: 'The file cannot be read. Save it as xlsx or CSV, without a password.',
@@ -101,6 +110,7 @@ const en = {
     url: 'Links need the address at which customers open the event. Enter it under “Link to the event”.',
     require:
       'This event needs facts such as a grade or a device, which a link cannot carry. Make one without them, and list only eligible customers.',
+    link_users: 'This customer has no link, so nothing was withdrawn. Check the event and the customer.',
     state: 'The event has ended, so it gets no new links.',
     backend_only: 'This server takes claims only from your shop’s backend. Ask your developers about --backend-only.',
   },
@@ -111,7 +121,7 @@ const en = {
   askOne: 'Withdraw this customer’s link?',
   askAll: 'Withdraw all personal links?',
   user: 'Phone number or customer id',
-  userHint: 'Write it as your list does. With one hyphen more, it is another customer.',
+  userHint: 'Type what names the customer in your list. A phone number needs no hyphens.',
   effects: [
     'What you have sent stops working at once. This cannot be undone.',
     'Coupons stay valid. A customer needs a new link to see one.',
@@ -119,6 +129,7 @@ const en = {
   canRenew: 'Upload the list again to get new links.',
   cannotRenew: 'The event has ended, so you cannot make new links.',
   withdrawn: (user) => `The link of ${user} is withdrawn.`,
+  ofEnded: 'This event has ended. Links to running events still work.',
   allWithdrawn: 'All links are withdrawn.',
   badUser: 'This cannot be a customer’s id. Check it.',
   lost: 'The server has not answered, so the link may still work. Press again.',

@@ -2,6 +2,7 @@
 import { copy, find, say } from './actions.js';
 import { api, campaignPath, optional, Problem } from './api.js';
 import { askToCancel, isErased, reasonWords, userWords } from './coupon-cancel.js';
+import { timeWords } from './dates.js';
 import { flag, html, Icon, Select } from './html.js';
 import { askToWithdraw } from './link-withdraw.js';
 import { linkWords } from './link-words.js';
@@ -261,7 +262,9 @@ function Nothing(t, data) {
 // The list of the server ends with the latest events, in which the person has done nothing.
 function Events(t, { campaign, campaigns = [], isNowhere }) {
   const all = campaigns.some(({ id }) => id === campaign.id) ? campaigns : [campaign, ...campaigns];
-  const options = all.map((place) => [place.id, titleOf(place)]);
+  const isTwice = (place) => all.some((other) => other.id !== place.id && titleOf(other) === titleOf(place));
+  const opening = ({ id, opens_at: at }) => (Date.parse(at) > 0 ? timeWords(at) : id);
+  const options = all.map((place) => [place.id, titleOf(place) + (isTwice(place) ? ` (${opening(place)})` : '')]);
   if (isNowhere) options.unshift(['', t.choose]);
   const chosen = isNowhere ? '' : campaign.id;
   return options.length > 1 && html`<p class="within">${Select('campaign', t.campaign, options, chosen)}</p>`;

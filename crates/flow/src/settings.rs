@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use self::{attachments::Attachments, journal::Journal};
 pub use self::{
-    attachments::Cancellation,
+    attachments::{Cancellation, LinkHolder},
     journal::{Difference, Journaled, Outcome, RequestMark, Work},
 };
 use crate::{

@@ -67,6 +67,8 @@ pub(crate) fn check_answers(coverage: &Coverage) {
         sheet(&api, "/v1/campaigns/c/links/sheet?column=3&dry_run=true", &workbook).expect_status(200);
     assert_eq!((&again["first"][0]["user"], &again["workbook"]), (&made["url"], &Value::Null));
     api.post("/v1/campaigns/c/links/withdraw", &users).expect_status(200);
+    api.post("/v1/campaigns/c/links/withdraw", &json!({"link_users": ["cho"]}))
+        .expect_problem(409, "no_effect");
     for (id, status, problem) in [("none", 404, "unknown_campaign"), ("gold", 409, "no_effect")] {
         api.post(&format!("/v1/campaigns/{id}/links"), &users).expect_problem(status, problem);
         sheet(&api, &format!("/v1/campaigns/{id}/links/sheet"), b"kim\n").expect_problem(status, problem);
@@ -177,6 +179,34 @@ fn a_withdrawn_link_stays_withdrawn_and_a_new_one_finds_the_coupon() {
         press(&api, &old).expect_problem(401, "user_unknown");
     }
     assert_eq!(press(&api, &link(&api, "c", "kim")).expect_status(200)["code"], code);
+}
+
+#[test]
+fn a_phone_number_is_one_customer_in_all_its_spellings() {
+    let spellings = ["010-1111-2222", "01011112222", "1011112222", "010 1111 2222", "+82 10-1111-2222"];
+    for (first, second) in spellings.into_iter().zip(spellings.into_iter().cycle().skip(1)) {
+        let mut server = start(&["--links-only"]);
+        let api = Api::new(&server.address);
+        api.post("/v1/campaigns", &json!({"id": "c", "stock": 9})).expect_status(201);
+        let refusal = |api: &Api<'_>, users: &[&str]| {
+            api.post("/v1/campaigns/c/links", &json!({"link_users": users})).expect_status(422)["reason"]
+                .take()
+        };
+        assert_eq!(refusal(&api, &[first, second]), "same_person");
+        let token = link(&api, "c", first);
+        press(&api, &token).expect_status(201);
+        server.kill();
+        let flags =
+            ["--links-only", "--admin-key", ADMIN_KEY, "--test-clock", "--public-url", "https://example.com"];
+        let server = Server::start_in(server.folder(), &flags);
+        let api = Api::new(&server.address);
+        assert_eq!(refusal(&api, &[second]), "other_spelling");
+        let listed =
+            sheet(&api, "/v1/campaigns/c/links/sheet", format!("010-3333-4444\n{second}\n").as_bytes());
+        assert_eq!(listed.expect_status(422)["line"], 2);
+        api.post("/v1/campaigns/c/links/withdraw", &json!({"link_users": [second]})).expect_status(200);
+        press(&api, &token).expect_problem(401, "user_unknown");
+    }
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! What staff attach to campaigns and coupons: pages, pictures, withdrawn links, and the reasons for cancellations. No verdict depends on them, and none
+//! What staff attach to campaigns and coupons: pages, pictures, marks of links, and the reasons for cancellations. No verdict depends on them, and none
 //! of them may have personal data, because an erasure does not change this topic.
 
 use std::{borrow::Cow, collections::HashMap, sync::Arc};
@@ -21,6 +21,12 @@ const PAGE: &str = "page/";
 const PICTURE: &str = "picture/";
 const CANCELLATION: &str = "cancellation/";
 const LINK: &str = "link/";
+const HOLDERS: &str = "link-holders/";
+/// Most holders of a record. A record of a Kafka cluster has at most 1 MB.
+const RECORD_HOLDERS: usize = 50_000;
+
+/// Somebody who has a personal link: 8 bytes for the person in the campaign, and 4 for the spelling of their id. Both are keyed hashes.
+pub type LinkHolder = ([u8; 8], [u8; 4]);
 
 /// Why staff have cancelled a coupon.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,6 +47,7 @@ pub(super) struct Attachments {
     cancellations: HashMap<Box<str>, Cancellation>,
     /// How often the personal links with a mark were withdrawn.
     withdrawals: HashMap<Box<str>, u32>,
+    holders: HashMap<[u8; 8], [u8; 4]>,
 }
 
 impl Attachments {
@@ -57,6 +64,10 @@ impl Attachments {
         {
             let known = self.withdrawals.entry(mark.into()).or_default();
             *known = count.max(*known);
+        } else if key.starts_with(HOLDERS) {
+            for &[ref person @ .., a, b, c, d] in value.as_chunks::<12>().0 {
+                self.holders.entry(*person).or_insert([a, b, c, d]);
+            }
         } else if let (Some(coupon), Ok(read)) =
             (key.strip_prefix(CANCELLATION), serde_json::from_slice(value))
         {
@@ -72,7 +83,7 @@ impl Settings {
         if key.starts_with(journal::PREFIX.as_bytes()) {
             return journal::typed_text(value).map(Cow::Owned);
         }
-        (![PICTURE, CANCELLATION, LINK].iter().any(|prefix| key.starts_with(prefix.as_bytes())))
+        (![PICTURE, CANCELLATION, LINK, HOLDERS].iter().any(|prefix| key.starts_with(prefix.as_bytes())))
             .then_some(value.into())
     }
 
@@ -107,6 +118,22 @@ impl Settings {
     /// Number of pictures in the log.
     pub fn picture_count(&self) -> usize {
         self.current().attachments.pictures.len()
+    }
+
+    /// The spelling under which this person has got a link first.
+    pub fn link_spelling(&self, person: [u8; 8]) -> Option<[u8; 4]> {
+        self.current().attachments.holders.get(&person).copied()
+    }
+
+    /// Stores those of the holders that are new.
+    pub fn add_link_holders(&self, holders: &[LinkHolder]) -> Result<(), String> {
+        let new = Vec::from_iter(holders.iter().filter(|(person, _)| self.link_spelling(*person).is_none()));
+        new.chunks(RECORD_HOLDERS).try_for_each(|chunk| {
+            let value = Vec::from_iter(
+                chunk.iter().flat_map(|(person, spelling)| person.iter().chain(spelling)).copied(),
+            );
+            self.write_bytes(&format!("{HOLDERS}{:x}", u64::from_be_bytes(chunk[0].0)), Some(&value))
+        })
     }
 
     /// How often the personal links with this mark were withdrawn.

@@ -2,9 +2,12 @@
 //!
 //! A token is the prefix and, in base64url, a signature and `CAMPAIGN NUL USER NUL WITHDRAWALS`. It is a format, because customers keep it.
 
+use std::borrow::Cow;
+
 use data_encoding::{BASE64URL_NOPAD, HEXLOWER};
 use dibs_decide::Campaign;
-use dibs_flow::now;
+use dibs_flow::{LinkHolder, now};
+use dibs_model::allotment::Identifier;
 use dibs_presses::TokenRefusal;
 use hyper::HeaderMap;
 
@@ -14,6 +17,16 @@ use crate::{App, wire::problem::Problem};
 const PREFIX: &str = "dl_";
 /// A text message has little room, and each guess needs a request.
 const SIGNATURE_BYTES: usize = 12;
+/// Fewest digits of a phone number.
+const PHONE_DIGITS: usize = 9;
+const KOREA: u32 = 82;
+
+/// The same for all spellings of a phone number. Any other id stays as it is.
+pub fn person_of(user: &str) -> Cow<'_, str> {
+    let is_long = user.bytes().filter(u8::is_ascii_digit).count() >= PHONE_DIGITS;
+    let number = is_long.then(|| Identifier::Phone(KOREA).canonical(user)).flatten();
+    number.map_or(user.into(), |number| format!("+{number}").into())
+}
 
 /// What a valid token says.
 pub(super) struct Link {
@@ -36,8 +49,17 @@ impl App {
     /// Stands for the link of a user in the settings, or without a user for all links of the campaign.
     pub fn link_mark(&self, campaign: &str, user: Option<&str>) -> String {
         HEXLOWER.encode(
-            &self.secret.derive("link marks", &format!("{campaign}\0{}", user.unwrap_or_default()))[..16],
+            &self
+                .secret
+                .derive("link marks", &format!("{campaign}\0{}", person_of(user.unwrap_or_default())))[..16],
         )
+    }
+
+    /// Stands for a user who has a link in the settings.
+    pub fn link_holder(&self, campaign: &str, user: &str) -> LinkHolder {
+        let hash = |purpose, id: &str| self.secret.derive(purpose, &format!("{campaign}\0{id}"));
+        let (person, spelling) = (hash("link holders", &person_of(user)), hash("link spellings", user));
+        (*person.first_chunk().expect("a key is longer"), *spelling.first_chunk().expect("a key is longer"))
     }
 
     fn link_withdrawals(&self, campaign: &str, user: &str) -> u32 {

@@ -1,17 +1,21 @@
 //! Personal links: make them for some users or for a list, and withdraw them.
 
-use std::{collections::HashSet, sync::Arc};
+use std::{
+    collections::{HashMap, HashSet},
+    sync::Arc,
+};
 
 use data_encoding::BASE64;
 use dibs_api::links::{
     CustomerInFile, Link, LinkSheet, Links, MakeLinks, USERS, WithdrawLinks, WithdrawnLinks,
 };
 use dibs_console::Language;
-use dibs_flow::{Work, now};
+use dibs_flow::{LinkHolder, Work, now};
 use dibs_sheets::CustomerList;
 
 use super::{campaigns::no_effect, codes::read_file};
 use crate::{
+    Office,
     wire::problem::Problem,
     write::{Done, Plan, Write, work},
 };
@@ -54,6 +58,41 @@ fn user_ids(write: &Write, users: &[String]) -> Result<Vec<String>, Problem> {
     users.iter().map(|user| Ok(write.app.named_user(&write.variable, user)?.into_owned())).collect()
 }
 
+/// The holders of the links of these users, who come with their lines. Refuses a phone number that has a link in another spelling, because
+/// that person would be two customers.
+fn holders(app: &Office, id: &str, users: &[(usize, String)]) -> Result<Vec<LinkHolder>, Problem> {
+    let mut listed = HashMap::new();
+    for (line, user) in users {
+        let (person, spelling) = app.link_holder(id, user);
+        let (first, first_line) = *listed.entry(person).or_insert((spelling, line));
+        let (reason, place) = if first != spelling {
+            ("same_person", format!("line {first_line}"))
+        } else if app.flow.settings().link_spelling(person).is_some_and(|earlier| earlier != spelling) {
+            ("other_spelling", "an earlier link".into())
+        } else {
+            continue;
+        };
+        let why =
+            format!("line {line}: {place} has the phone number {user} in another spelling. Write both alike");
+        return Err(Problem::invalid(why).with(|members| {
+            (members.reason, members.line, members.cell) =
+                (Some(reason.into()), Some(*line), Some(user.clone()));
+        }));
+    }
+    Ok(listed.into_iter().map(|(person, (spelling, _))| (person, spelling)).collect())
+}
+
+/// Stores who gets a link.
+async fn remember(write: &Arc<Write>, holders: Vec<LinkHolder>) -> Result<(), Problem> {
+    let store = move |settings: &dibs_flow::Settings| {
+        settings.add_link_holders(&holders)?;
+        Ok(holders.iter().all(|(person, spelling)| settings.link_spelling(*person) == Some(*spelling)))
+    };
+    let meanwhile =
+        || no_effect("somebody has just made links with other spellings of these phone numbers. Try again");
+    write.app.with_settings(store).await?.then_some(()).ok_or_else(meanwhile)
+}
+
 fn address(page: &str, token: &str) -> String {
     format!("{}#token={token}", page.split('#').next().unwrap_or(page))
 }
@@ -66,7 +105,9 @@ fn making(write: &Write, people: usize) -> Work {
 pub(crate) async fn make(write: Arc<Write>) -> Result<Plan, Problem> {
     let users = user_ids(&write, &write.body::<MakeLinks>()?.link_users)?;
     check_usable(&write).await?;
+    let holders = holders(&write.app, &write.variable, &Vec::from_iter((1..).zip(users.clone())))?;
     Ok(Plan::checked(making(&write, users.len()), Done::new(Links { links: Vec::new() }), async move {
+        remember(&write, holders).await?;
         let page = write.app.offer(&write.variable).url;
         let link = |user: String| {
             let token = write.app.link_token(&write.variable, &user);
@@ -88,11 +129,13 @@ pub(crate) async fn make_sheet(write: Arc<Write>) -> Result<Plan, Problem> {
     };
     let page = offer.url.ok_or_else(|| unknown().field("url"))?;
     let title = if offer.language.unwrap_or_default() == Language::Ko { "참여 링크" } else { "Link" };
+    let turn = write.app.link_sheet.clone().lock_owned().await;
     let list = read_file(&write.app, write.query()?, write.bytes.clone(), CustomerList::read).await?;
     let describing = write.clone();
-    let (list, sheet) =
+    let (list, (sheet, holders)) =
         write.app.scan(move |_| describe(&describing, &list).map(|sheet| (list, sheet))).await?;
     Ok(Plan::checked(making(&write, sheet.count), Done::new(&sheet), async move {
+        remember(&write, holders).await?;
         let id = write.variable.clone();
         let workbook = write.app.scan(move |app| {
             list.with_column(title, |given| {
@@ -100,30 +143,34 @@ pub(crate) async fn make_sheet(write: Arc<Write>) -> Result<Plan, Problem> {
             })
         });
         let workbook = BASE64.encode(&workbook.await.map_err(Problem::unavailable)?);
-        Ok(Done::new(LinkSheet { workbook: Some(workbook), ..sheet }).personal())
+        Ok(Done::new(LinkSheet { workbook: Some(workbook), ..sheet }).personal().sent_in(turn))
     })
     .safe_to_repeat())
 }
 
-fn describe(write: &Write, list: &CustomerList) -> Result<LinkSheet, Problem> {
+fn describe(write: &Write, list: &CustomerList) -> Result<(LinkSheet, Vec<LinkHolder>), Problem> {
     let (mut seen, mut first, mut repeated) = (HashSet::new(), Vec::new(), Vec::new());
     for (line, given) in list.users() {
         let user = write.app.named_user(&write.variable, given)?;
         let rows = if seen.insert(user.clone()) { &mut first } else { &mut repeated };
         rows.push(CustomerInFile { line, user: user.into_owned() });
     }
+    let users = Vec::from_iter(first.iter().map(|customer| (customer.line, customer.user.clone())));
+    let holders = holders(&write.app, &write.variable, &users)?;
     let (count, repeated_count) = (first.len(), repeated.len());
     first.truncate(3);
     repeated.truncate(LISTED);
-    Ok(LinkSheet {
+    let sheet = LinkSheet {
         count,
         columns: list.columns.clone(),
         column: list.column + 1,
         first,
         repeated,
         repeated_count,
+        shortened_cells: list.shortened_cells(),
         workbook: None,
-    })
+    };
+    Ok((sheet, holders))
 }
 
 /// `POST /v1/campaigns/{id}/links/withdraw`
@@ -135,6 +182,15 @@ pub(crate) async fn withdraw(write: Arc<Write>) -> Result<Plan, Problem> {
     }
     let users: Vec<_> =
         if all { vec![None] } else { user_ids(&write, &link_users)?.into_iter().map(Some).collect() };
+    write.app.flow.refresh_settings().await?;
+    let has_none =
+        |user: &&String| write.app.flow.settings().link_spelling(write.app.link_holder(id, user).0).is_none();
+    if let Some(user) = users.iter().flatten().find(has_none) {
+        let why = format!(
+            "{user} has no link to {id}, so nothing was withdrawn. If a restore has lost the link, make it again first"
+        );
+        return Err(no_effect(&why).field("link_users"));
+    }
     let marks = Vec::from_iter(HashSet::<_>::from_iter(
         users.iter().map(|user| write.app.link_mark(id, user.as_deref())),
     ));

@@ -20,6 +20,7 @@ use super::{live::read_wins, sagas};
 use crate::{
     Office,
     caller::access::Caller,
+    caller::link::person_of,
     customers::presses::within,
     shop::coupons,
     view::{WinView, last_win_at, shown},
@@ -199,7 +200,13 @@ fn campaigns_of(app: &Office, user: &str, pressed: &HashMap<String, i64>) -> Vec
                 (campaign.id().to_string(), campaign.spec().title.to_string(), pressed.is_some());
             found.push((
                 Reverse((has_place || has_pressed, at)),
-                CampaignOfPerson { id, title, has_place, has_pressed },
+                CampaignOfPerson {
+                    id,
+                    title,
+                    opens_at: Time(campaign.spec().opens_at),
+                    has_place,
+                    has_pressed,
+                },
             ));
         }
         // Only the first ones are needed, and there can be thousands.
@@ -244,12 +251,15 @@ fn claims_of(app: &Office, id: &str, user: &str) -> Result<(PersonInCampaign, Ve
     Ok((found, events))
 }
 
-/// Winners of a campaign whose ids differ from this one by a character.
+/// Winners of a campaign whose ids differ from this one by a character. For a phone number, its other spellings.
 fn similar_users(app: &Office, id: &str, user: &str) -> Vec<String> {
-    let mut similar = Vec::new();
+    let (mut similar, person) = (Vec::new(), person_of(user));
+    let is_alike = |other: &str| {
+        if person == user { is_similar(other, user) } else { other != user && person_of(other) == person }
+    };
     // Without the campaign, nobody is in it.
     let _ = read_wins(app, id, |_, wins| {
-        let alike = wins.filter(|win| is_similar(win.user, user)).map(|win| win.user.to_owned());
+        let alike = wins.filter(|win| is_alike(win.user)).map(|win| win.user.to_owned());
         similar.extend(alike.take(SIMILAR - similar.len()));
         similar.len() == SIMILAR
     });

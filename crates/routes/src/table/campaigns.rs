@@ -224,7 +224,8 @@ fn personal_links() -> Vec<Route> {
             .up_to(links::USERS_BYTES)
             .named("campaigns", "withdrawLinks", "Withdraw personal links. Coupons stay, and a link that is made afterwards is a new one")
             .body::<WithdrawLinks>()
-            .answers::<WithdrawnLinks>(),
+            .answers::<WithdrawnLinks>()
+            .problems(&[NoEffect]),
     ]
 }
 

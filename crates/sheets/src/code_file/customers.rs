@@ -1,14 +1,14 @@
 //! Reads a list of customers with all its columns, and writes it again with one more.
 
-use std::{collections::HashMap, io};
+use std::io;
 
-use dibs_model::{UserId, allotment::Identifier};
+use dibs_model::UserId;
 
 use super::{
     CodeFileOptions,
     layout::find_column,
     read_rows,
-    row::{Row, has_digit},
+    row::{Row, has_digit, is_cut},
     unclear::Unclear,
 };
 use crate::{Cell, Workbook};
@@ -38,7 +38,6 @@ const NAME_WORDS: [&str; 14] = [
 ];
 /// Fewest digits of a phone number.
 const PHONE_DIGITS: usize = 9;
-const KOREA: u32 = 82;
 
 /// The rows of a file that each name a customer.
 pub struct CustomerList {
@@ -94,9 +93,14 @@ impl CustomerList {
             None => header_rows(&rows, (first_full.unwrap_or(0), column), options.column.as_deref()),
         };
         let columns = rows.drain(..header).next_back().map_or(Vec::new(), |row| row.cells);
-        rows.retain(|row| {
-            !(row.is_total(column) && width > 1 || options.as_is && row.cell(column).is_empty())
-        });
+        let has_phones = rows.iter().filter(|row| is_phone(row.cell(column))).count() * 2 > rows.len();
+        let is_nobody =
+            |row: &Row| is_placeholder(row.cell(column), has_phones) && row.doubt(column).is_none();
+        rows.retain(|row| !(row.is_total(column) && width > 1 || options.as_is && is_nobody(row)));
+        if let Some(row) = rows.iter().find(|row| is_nobody(row)) {
+            let why = "the row names no customer. Remove it, or leave such rows out with --as-is";
+            return Err(Unclear::at("empty_cell", row.line, row.cell(column), why));
+        }
         let list = CustomerList { columns, column, rows };
         list.check(options.as_is).map(|()| list)
     }
@@ -106,19 +110,18 @@ impl CustomerList {
         self.rows.iter().map(|row| (row.line, row.cell(self.column)))
     }
 
+    /// Number of cells of which only the beginning was read.
+    pub fn shortened_cells(&self) -> usize {
+        self.rows.iter().flat_map(|row| &row.cells).filter(|cell| is_cut(cell)).count()
+    }
+
     fn check(&self, is_confirmed: bool) -> Result<(), Unclear> {
-        let mut phones = HashMap::new();
         for (row, (line, user)) in self.rows.iter().zip(self.users()) {
             let refuse = |reason, why: &str| Err(Unclear::at(reason, line, user, why));
             if row.is_hidden && !is_confirmed {
                 return refuse(
                     "hidden_rows",
                     "the row is hidden or filtered out. Copy the visible rows into a new file, or confirm it with --as-is",
-                );
-            } else if user.is_empty() {
-                return refuse(
-                    "empty_cell",
-                    "the row names no customer. Remove it, or leave such rows out with --as-is",
                 );
             } else if let Some(why) = row.doubt(self.column).filter(|why| !is_confirmed || why.contains("E+"))
             {
@@ -127,18 +130,6 @@ impl CustomerList {
                 return refuse(
                     "not_a_user",
                     "the cell must have a text of up to 128 bytes in one line, and no date or formula",
-                );
-            }
-            let is_phone = user.bytes().filter(u8::is_ascii_digit).count() >= PHONE_DIGITS;
-            let number = Identifier::Phone(KOREA).canonical(user).filter(|_| is_phone);
-            let (first_line, first) =
-                number.map_or((line, user), |number| *phones.entry(number).or_insert((line, user)));
-            if first != user {
-                return refuse(
-                    "same_person",
-                    &format!(
-                        "line {first_line} has this phone number as {first}. Write both alike, or remove one"
-                    ),
                 );
             }
         }
@@ -156,6 +147,20 @@ impl CustomerList {
         }
         book.finish()
     }
+}
+
+fn is_phone(cell: &str) -> bool {
+    cell.bytes().filter(u8::is_ascii_digit).count() >= PHONE_DIGITS
+        && cell.chars().all(|char| char.is_ascii_digit() || " +-.()".contains(char))
+}
+
+/// Whether many people can have this cell, such as `-`, `#N/A` or a masked number. They would share one coupon.
+fn is_placeholder(cell: &str, is_among_phones: bool) -> bool {
+    let is_word = !cell.contains(char::is_alphanumeric) || ["없음", "#N/A", "N/A", "NULL"].contains(&cell);
+    let is_filled_in = || cell.replace([' ', '-', '.'], "").ends_with("00000000");
+    is_word
+        || cell.contains("**")
+        || is_among_phones && (!has_digit(cell) && !cell.contains('@') || is_filled_in())
 }
 
 fn no_customers() -> Unclear {
@@ -225,7 +230,10 @@ mod tests {
         for (text, column, reason) in [
             ("kim,1\nlee,2\n", None, "column"),
             ("kim,1\nlee,\n", Some("2"), "empty_cell"),
-            ("010-1111-2222\n1011112222\n", None, "same_person"),
+            ("kim\n-\n", None, "empty_cell"),
+            ("010-****-0001\n", None, "empty_cell"),
+            ("010-1111-2222\n010-0000-0000\n", None, "empty_cell"),
+            ("010-1111-2222\n모름\n010-3333-4444\n", None, "empty_cell"),
             ("1.01111E+15\n", None, "changed_by_excel"),
             (&"x".repeat(129), None, "not_a_user"),
             ("phone\n", None, "no_codes"),

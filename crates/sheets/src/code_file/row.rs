@@ -81,6 +81,11 @@ pub(super) fn clean(cell: &str) -> String {
     }
 }
 
+/// Whether [`clean`] has cut the cell.
+pub(super) fn is_cut(cell: &str) -> bool {
+    cell.len() > CELL_BYTES - char::MAX_LEN_UTF8 && cell.ends_with('…')
+}
+
 /// Whether the cell is a number such as `1.23457E+15`.
 fn is_shortened(cell: &str) -> bool {
     cell.contains("E+") && cell.starts_with(|char: char| char.is_ascii_digit())

@@ -216,6 +216,7 @@ impl World {
             }
             "rehearsal" => Sample { probe: None, ..at(json!({"users": 10})).or(json!({"users": 11})) },
             "links" | "links/withdraw" => {
+                self.post(&format!("{campaign}/links"), &json!({"link_users": [USER, "lee"]}));
                 Sample { probe: None, ..at(json!({"link_users": [USER]})).or(json!({"link_users": ["lee"]})) }
             }
             "links/sheet" => Sample { probe: None, ..at(json!(format!("{USER}\nlee\n"))) },
