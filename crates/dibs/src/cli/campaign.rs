@@ -218,11 +218,9 @@ pub(crate) fn run_campaign(command: &CampaignCommand, api: &ApiClient) -> anyhow
             ask(confirm, id, "Draw the winners of", warning)?;
             let body = DrawSeed { seed: seed.clone(), signature: signature.clone() };
             let drawn = api.post(&format!("/v1/campaigns/{}/draw", encode_segment(id)), None, &body)?;
-            anyhow::ensure!(
-                drawn.body["draw"]["too_late"] != true,
-                "{id} is drawn, but {}",
-                draw_audit::TOO_LATE
-            );
+            if drawn.body["draw"]["too_late"] == true {
+                return Err(super::outcome::Refused(format!("{id}: {}", draw_audit::TOO_LATE)).into());
+            }
             drawn
         }
         CampaignCommand::Pause { id } => post_action(id, "pause")?,

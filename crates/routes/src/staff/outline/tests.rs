@@ -90,8 +90,12 @@ fn times_that_a_campaign_has_run_through_are_no_mistakes() {
     let spec = spec_of(&json!({"closes_at": "2030-06-01T00:00:00Z"})).unwrap();
     for (days, of_draft) in [(1, "opening_passed"), (40, "end_passed")] {
         for (draft, expected) in [(false, ""), (true, of_draft)] {
-            let current =
-                Current { spec: CampaignSpec { draft, ..spec.clone() }, stock: 100, adjusted: Vec::new() };
+            let current = Current {
+                spec: CampaignSpec { draft, ..spec.clone() },
+                stock: 100,
+                adjusted: Vec::new(),
+                planned: Vec::new(),
+            };
             assert_eq!(mistakes_in(&spec, Some(current), spec.opens_at.plus_days(days)), expected);
         }
     }
@@ -199,7 +203,8 @@ fn a_plan_has_the_amounts_after_a_restock_of_one_store() {
         &json!({"stock": 20, "choices": {"store": ["a", "b"]}, "limits": [{"per": ["store"], "max": 10}]}),
     )
     .unwrap();
-    let current = Some(Current { spec: spec.clone(), stock: 25, adjusted: vec![((0, 0, 1), 5)] });
+    let current =
+        Some(Current { spec: spec.clone(), stock: 25, adjusted: vec![((0, 0, 1), 5)], planned: Vec::new() });
     let plan = outline(&spec, &Setup { current, ..Setup::default() }, new_year());
     let text = |kind| &plan.terms.iter().find(|term| term.kind == kind).unwrap().text;
     assert_eq!(text(Kind::Units), "Winners get at most 25 coupons.");
