@@ -180,7 +180,7 @@ fn days_of(time: DateTime) -> f64 {
 fn push_text(xml: &mut String, style: u8, text: &str) {
     _ = write!(xml, r#"<c s="{style}" t="inlineStr"><is><t xml:space="preserve">"#);
     for (at, char) in text.char_indices() {
-        let is_escape = || matches!(text.as_bytes()[at..], [b'_', b'x', _, _, _, _, b'_', ..]);
+        let is_escape = || matches!(text.as_bytes()[at..], [b'_', b'x', a, b, c, d, b'_', ..] if [a, b, c, d].iter().all(u8::is_ascii_hexdigit));
         match char {
             '&' => xml.push_str("&amp;"),
             '<' => xml.push_str("&lt;"),
@@ -213,7 +213,8 @@ mod tests {
 
     #[test]
     fn every_text_stays_the_same_text() {
-        let texts = ["김지우", "00123456789012345678", "=1+1", " <a>&amp; ", "_x0041_", "a_b", "a\u{1}b"];
+        let texts =
+            ["김지우", "00123456789012345678", "=1+1", " <a>&amp; ", "_x0041_", "a_xiIX0_", "a\u{1}b"];
         let mut book = Workbook::new(Vec::new(), vec![("회원".into(), 20), ("n".into(), 5)]).unwrap();
         for text in texts {
             book.push([
@@ -231,7 +232,7 @@ mod tests {
             "=1+1",
             " &lt;a&gt;&amp;amp; ",
             "_x005F_x0041_",
-            "a_b",
+            "a_xiIX0_",
             "a_x0001_b",
         ];
         assert!(written.iter().all(|text| sheet.contains(&format!(">{text}</t>"))), "{sheet}");
