@@ -21,7 +21,7 @@ export const words = {
     rest: (n) => `나머지 ${count(n)}건 보내기`,
     failed: (why) => `다시 실패했습니다: ${why}`,
     slow: '아직 응답이 없습니다. 잠시 뒤 다시 확인해 주세요.',
-    restored: '그 뒤의 사용 처리, 쿠폰 취소, 권한 회수를 확인하고, 빠진 것은 다시 처리해 주세요.',
+    restored: '그 뒤의 사용 처리, 쿠폰 취소, 링크와 권한 회수를 확인하고, 빠진 것은 다시 처리해 주세요.',
     paused: {
       title: (name) => `‘${name}’ 이벤트가 복원 후 멈춰 있습니다`,
       cause:
@@ -147,7 +147,8 @@ export const words = {
     rest: (n) => `Send the other ${count(n)}`,
     failed: (why) => `Failed again: ${why}`,
     slow: 'No answer yet. Please look again in a moment.',
-    restored: 'Check the redemptions, cancellations and revoked keys since then. Repeat those that are missing.',
+    restored:
+      'Check the redemptions, cancellations, withdrawn links and revoked keys since then. Repeat those that are missing.',
     paused: {
       title: (name) => `“${name}” is paused after a restore`,
       cause: 'Decide how many coupons to keep for winners that the backup lacks, and resume. Until then, nobody wins.',

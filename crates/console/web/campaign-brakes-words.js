@@ -187,7 +187,8 @@ const en = {
   counting: 'Checking the effects.',
   recalled: 'The unused coupons are recalled',
   because: (reason) => `Reason: ${reason}`,
-  pending: (n) => (n ? `Coupons still to go through: ${count(n)}. Tills refuse them already.` : 'All of them are cancelled.'),
+  pending: (n) =>
+    n ? `Coupons still to go through: ${count(n)}. Tills refuse them already.` : 'All of them are cancelled.',
   stopped: 'Redemptions are stopped',
   parts: { paused: (name) => `Paused: ${name}`, closed: (name) => `Ended: ${name}` },
   brakes: {

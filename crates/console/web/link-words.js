@@ -29,10 +29,12 @@ const ko = {
     sheet: '명단이 있는 시트를 골라 주세요.',
     hidden_rows: '숨겼거나 필터로 가린 행이 있습니다. 보이는 고객만 보내려면 새 파일에 복사해 주세요.',
     empty_cell: '고객 칸이 비어 있거나 고객을 구별할 수 없는 값입니다.',
-    changed_by_excel: '엑셀이 바꾼 값으로 보입니다. 화면의 값이 맞다면 CSV로 저장해 올려 주세요. 아니라면 열의 서식을 텍스트로 바꾸고 원래 값을 다시 넣어 주세요.',
-    same_person: '같은 전화번호가 다른 형식으로 또 있습니다. 한 사람이 링크를 두 개 받지 않도록 형식을 맞춰 주세요.',
+    changed_by_excel:
+      '엑셀이 바꾼 값으로 보입니다. 화면의 값이 맞다면 CSV로 저장해 올려 주세요. 아니라면 열의 서식을 텍스트로 바꾸고 원래 값을 다시 넣어 주세요.',
+    same_person:
+      '같은 전화번호나 이메일이 다른 형식으로 또 있습니다. 한 사람이 링크를 두 개 받지 않도록 형식을 맞춰 주세요.',
     other_spelling:
-      '이 전화번호는 다른 형식으로 이미 링크를 받았습니다. 한 사람이 링크를 두 개 받지 않도록 하이픈과 앞의 0을 이전 명단과 맞춰 주세요.',
+      '이 고객은 다른 표기로 이미 링크를 받았습니다. 한 사람이 링크를 두 개 받지 않도록 표기를 이전 명단과 맞춰 주세요.',
     not_a_user: '고객 ID로 쓸 수 없는 값입니다. 이 행을 고치거나 지워 주세요.',
     no_codes: '명단에 고객이 없습니다. 파일을 고르거나 명단을 붙여 넣어 주세요.',
     unreadable: '파일을 읽을 수 없습니다. 암호 없이 xlsx나 CSV로 다시 저장해 주세요.',
@@ -44,7 +46,8 @@ const ko = {
     url: '고객이 접속하는 주소를 몰라 링크를 만들 수 없습니다. 이벤트 링크에서 주소를 먼저 입력해 주세요.',
     require:
       '등급이나 기기 같은 고객 정보가 필요한 이벤트에는 개인 링크를 쓸 수 없습니다. 그 조건과 한도가 없는 이벤트를 만들고, 대상 고객만 명단에 넣어 주세요.',
-    link_users: '이 고객에게 만든 링크가 없어 아무것도 회수하지 않았습니다. 이벤트와 고객을 다시 확인해 주세요.',
+    link_users:
+      '이 고객에게 만든 링크가 없어 아무것도 회수하지 않았습니다. 이벤트와 고객을 확인해 주세요. 백업에서 복원한 뒤라면 명단을 다시 올린 다음 회수해 주세요.',
     state: '종료된 이벤트에는 링크를 만들 수 없습니다.',
     backend_only:
       '이 서버는 쇼핑몰 서버를 거친 신청만 받습니다. 개발팀에 --backend-only 설정을 확인해 달라고 요청해 주세요.',
@@ -97,9 +100,9 @@ const en = {
     changed_by_excel:
       'Excel seems to have changed this value. If it looks right, save the file as CSV. Otherwise enter it again as text.',
     same_person:
-      'Another row has this phone number in another spelling. Write both alike, or one person gets two links.',
+      'Another row has this phone number or address in another spelling. Write both alike, or one person gets two links.',
     other_spelling:
-      'This phone number has a link in another spelling. Write it as the earlier list does, or one person gets two links.',
+      'This customer has a link in another spelling. Write it as the earlier list does, or one person gets two links.',
     not_a_user: 'This cannot be a customer’s id. Correct or remove the row.',
     no_codes: 'The list has no customers. Choose a file, or paste them.',
     unreadable: 'The file cannot be read. Save it as xlsx or CSV, without a password.',
@@ -110,7 +113,8 @@ const en = {
     url: 'Links need the address at which customers open the event. Enter it under “Link to the event”.',
     require:
       'This event needs facts such as a grade or a device, which a link cannot carry. Make one without them, and list only eligible customers.',
-    link_users: 'This customer has no link, so nothing was withdrawn. Check the event and the customer.',
+    link_users:
+      'This customer has no link, so nothing was withdrawn. Check the event and the customer. After a restore, upload the list again first.',
     state: 'The event has ended, so it gets no new links.',
     backend_only: 'This server takes claims only from your shop’s backend. Ask your developers about --backend-only.',
   },

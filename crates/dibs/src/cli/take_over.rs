@@ -69,7 +69,7 @@ fn describe(restore: &TakeOver) -> String {
     for (from, to) in earlier.chain([(until, restored)]) {
         text += &format!("The log may lack what happened from {} to {}\n", local_time(from), local_time(to));
     }
-    text += "That can be wins, payments, redemptions, cancellations, campaigns and their changes, codes, pages, API keys and erasures\n";
+    text += "That can be wins, payments, redemptions, cancellations, campaigns and their changes, codes, pages, links and their withdrawals, API keys and erasures\n";
     text += "If the first server was running, it may have answered later too. Its data folder then has the file copy.receipts\n";
     text += if restore.ledger_compared == Some(true) {
         "The ledger knows no further wins. It can know lost ones only if both servers used the same database\n"

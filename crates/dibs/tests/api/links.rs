@@ -13,6 +13,7 @@ use crate::{
     http::{Connection, Response},
     offers::put_page,
     server::{ADMIN_KEY, Server, fixture, run_dibs, wait_until},
+    take_over::back_up,
     users::{hs256, token, valid_claims},
 };
 
@@ -206,6 +207,32 @@ fn a_phone_number_is_one_customer_in_all_its_spellings() {
         assert_eq!(listed.expect_status(422)["line"], 2);
         api.post("/v1/campaigns/c/links/withdraw", &json!({"link_users": [second]})).expect_status(200);
         press(&api, &token).expect_problem(401, "user_unknown");
+    }
+}
+
+#[test]
+fn after_a_restore_a_withdrawal_ends_the_links_of_the_lost_end_too() {
+    for whose in [json!({"link_users": ["kim"]}), json!({"all": true})] {
+        let (first, copy) = (start(&["--links-only"]), tempfile::tempdir().unwrap());
+        let api = Api::new(&first.address);
+        api.post("/v1/campaigns", &json!({"id": "c", "stock": 9})).expect_status(201);
+        let mut links = vec![link(&api, "c", "kim")];
+        back_up(&first, &copy.path().join("data"));
+        for _ in 0..2 {
+            api.post("/v1/campaigns/c/links/withdraw", &json!({"link_users": ["kim"]})).expect_status(200);
+            links.push(link(&api, "c", "kim"));
+        }
+        drop(first);
+        let second = Server::start_in(
+            &copy.path().join("data"),
+            &["--links-only", "--admin-key", ADMIN_KEY, "--test-clock"],
+        );
+        let api = Api::new(&second.address);
+        api.post("/v1/campaigns/c/links/withdraw", &whose).expect_status(200);
+        assert!(!links.contains(&link(&api, "c", "kim")));
+        for old in links {
+            press(&api, &old).expect_problem(401, "user_unknown");
+        }
     }
 }
 

@@ -45,8 +45,9 @@ pub(super) struct Attachments {
     pictures: HashMap<Box<str>, Offset>,
     /// By campaign and rank, as in the key of the record.
     cancellations: HashMap<Box<str>, Cancellation>,
-    /// How often the personal links with a mark were withdrawn.
-    withdrawals: HashMap<Box<str>, u32>,
+    /// When the personal links with a mark were last withdrawn, in ms since the epoch.
+    withdrawals: HashMap<Box<str>, i64>,
+    latest_withdrawal: i64,
     holders: HashMap<[u8; 8], [u8; 4]>,
 }
 
@@ -60,10 +61,9 @@ impl Attachments {
             }
         } else if let Some(id) = key.strip_prefix(PICTURE) {
             self.pictures.insert(id.into(), record.offset);
-        } else if let (Some(mark), Ok(count)) = (key.strip_prefix(LINK), serde_json::from_slice::<u32>(value))
-        {
+        } else if let (Some(mark), Ok(at)) = (key.strip_prefix(LINK), serde_json::from_slice::<i64>(value)) {
             let known = self.withdrawals.entry(mark.into()).or_default();
-            *known = count.max(*known);
+            (*known, self.latest_withdrawal) = (at.max(*known), at.max(self.latest_withdrawal));
         } else if key.starts_with(HOLDERS) {
             for &[ref person @ .., a, b, c, d] in value.as_chunks::<12>().0 {
                 self.holders.entry(*person).or_insert([a, b, c, d]);
@@ -136,18 +136,19 @@ impl Settings {
         })
     }
 
-    /// How often the personal links with this mark were withdrawn.
-    pub fn link_withdrawals(&self, mark: &str) -> u32 {
+    /// When the personal links with this mark were last withdrawn, or 0. Each withdrawal has a later time than all before it, also
+    /// than those that a restore has lost.
+    pub fn links_withdrawn_at(&self, mark: &str) -> i64 {
         self.current().attachments.withdrawals.get(mark).copied().unwrap_or(0)
     }
 
     /// Withdraws the personal links with these marks. A mark must not show its user.
     pub fn withdraw_links(&self, marks: &[String]) -> Result<(), String> {
         let _change = self.change.lock().expect("no panic while locked");
+        let at = self.clock.now().0.max(self.current().attachments.latest_withdrawal + 1).to_string();
         let mut records = BatchBuilder::new();
         for mark in marks {
-            let count = (self.link_withdrawals(mark) + 1).to_string();
-            records.push(Some(format!("{LINK}{mark}").as_bytes()), Some(count.as_bytes()));
+            records.push(Some(format!("{LINK}{mark}").as_bytes()), Some(at.as_bytes()));
         }
         self.append(records)
     }

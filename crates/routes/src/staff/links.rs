@@ -58,7 +58,7 @@ fn user_ids(write: &Write, users: &[String]) -> Result<Vec<String>, Problem> {
     users.iter().map(|user| Ok(write.app.named_user(&write.variable, user)?.into_owned())).collect()
 }
 
-/// The holders of the links of these users, who come with their lines. Refuses a phone number that has a link in another spelling, because
+/// The holders of the links of these users, who come with their lines. Refuses a person who has a link in another spelling, because
 /// that person would be two customers.
 fn holders(app: &Office, id: &str, users: &[(usize, String)]) -> Result<Vec<LinkHolder>, Problem> {
     let mut listed = HashMap::new();
@@ -72,8 +72,7 @@ fn holders(app: &Office, id: &str, users: &[(usize, String)]) -> Result<Vec<Link
         } else {
             continue;
         };
-        let why =
-            format!("line {line}: {place} has the phone number {user} in another spelling. Write both alike");
+        let why = format!("line {line}: {place} has {user} in another spelling. Write both alike");
         return Err(Problem::invalid(why).with(|members| {
             (members.reason, members.line, members.cell) =
                 (Some(reason.into()), Some(*line), Some(user.clone()));
@@ -89,7 +88,7 @@ async fn remember(write: &Arc<Write>, holders: Vec<LinkHolder>) -> Result<(), Pr
         Ok(holders.iter().all(|(person, spelling)| settings.link_spelling(*person) == Some(*spelling)))
     };
     let meanwhile =
-        || no_effect("somebody has just made links with other spellings of these phone numbers. Try again");
+        || no_effect("somebody has just made links with other spellings of these customers. Try again");
     write.app.with_settings(store).await?.then_some(()).ok_or_else(meanwhile)
 }
 
@@ -129,7 +128,8 @@ pub(crate) async fn make_sheet(write: Arc<Write>) -> Result<Plan, Problem> {
     };
     let page = offer.url.ok_or_else(|| unknown().field("url"))?;
     let title = if offer.language.unwrap_or_default() == Language::Ko { "참여 링크" } else { "Link" };
-    let turn = write.app.link_sheet.clone().lock_owned().await;
+    let is_trial = write.dry_run == Some(true);
+    let turn = if is_trial { None } else { Some(write.app.link_sheet.clone().lock_owned().await) };
     let list = read_file(&write.app, write.query()?, write.bytes.clone(), CustomerList::read).await?;
     let describing = write.clone();
     let (list, (sheet, holders)) =

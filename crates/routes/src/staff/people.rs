@@ -251,11 +251,11 @@ fn claims_of(app: &Office, id: &str, user: &str) -> Result<(PersonInCampaign, Ve
     Ok((found, events))
 }
 
-/// Winners of a campaign whose ids differ from this one by a character. For a phone number, its other spellings.
+/// Winners of a campaign whose ids differ from this one by a character, or spell the same person. Similar phone numbers are other people.
 fn similar_users(app: &Office, id: &str, user: &str) -> Vec<String> {
     let (mut similar, person) = (Vec::new(), person_of(user));
     let is_alike = |other: &str| {
-        if person == user { is_similar(other, user) } else { other != user && person_of(other) == person }
+        other != user && person_of(other) == person || !person.starts_with('+') && is_similar(other, user)
     };
     // Without the campaign, nobody is in it.
     let _ = read_wins(app, id, |_, wins| {

@@ -171,8 +171,8 @@ impl Done {
     }
 
     /// For a large answer. The turn ends when it is sent, or when its caller has stopped reading.
-    pub(crate) fn sent_in(self, turn: OwnedMutexGuard<()>) -> Done {
-        Done { turn: Some(turn.into()), ..self }
+    pub(crate) fn sent_in(self, turn: Option<OwnedMutexGuard<()>>) -> Done {
+        Done { turn: turn.map(Arc::new), ..self }
     }
 
     /// Gives the answer an `ETag`.

@@ -189,9 +189,12 @@ fn header_rows(rows: &[Row], (first_full, column): (usize, usize), name: Option<
         };
         NAME_WORDS.iter().any(is_word)
     };
-    let cells = &rows[first_full].cells;
-    let has_no_value = cells.iter().all(|cell| !has_digit(cell) && !cell.contains('@'));
-    if has_no_value && cells.iter().any(is_title) { first_full + 1 } else { 0 }
+    let is_header = |index: &usize| {
+        let cells = &rows[*index].cells;
+        cells.iter().all(|cell| !has_digit(cell) && !cell.contains('@')) && cells.iter().any(is_title)
+    };
+    // A column may lack its name.
+    [first_full, 0].into_iter().find(is_header).map_or(0, |index| index + 1)
 }
 
 #[cfg(test)]
@@ -212,6 +215,7 @@ mod tests {
             ("\u{feff}전화번호\r\n010-1111-2222\r\n\r\n 010-3333-4444 \r\n", None),
             ("이름,연락처\n김,010-1111-2222\n이,010-3333-4444\n합계,2\n", Some("연락처")),
             ("VIP;\nName;Phone\nKim;010-1111-2222\nLee;010-3333-4444\n", Some("2")),
+            ("이름,전화\n김,010-1111-2222,VIP\n이,010-3333-4444,VIP\n", Some("2")),
             ("kim\t010-1111-2222\nlee\t010-3333-4444\n", Some("2")),
         ] {
             assert_eq!(read(text.as_bytes(), column), phones, "{text}");
