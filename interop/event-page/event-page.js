@@ -797,6 +797,7 @@ await test('a server that cannot know its users offers no button', async () => {
 
 await import('./draw.js');
 await import('./login.js');
+await import('./people.js');
 await import('./walk.js');
 
 // The client needs no browser.

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { jwt, newPhone, REFUSALS, serveWithLogin, state } from './customer-kit.js';
 import { equal, inspect, open, serve, test } from './kit.js';
-import { create, inMs, KEY, lacks, press, see } from './staff-kit.js';
+import { create, inMs, KEY, press, see } from './staff-kit.js';
 
 // The shop's login. It notes each `return_to`, and returns the customer with the next token.
 const shop = { trips: [], token: () => jwt('kim') };
@@ -183,7 +183,7 @@ await test('a new tab shows a saved copy of the coupon, until another account si
   await other.finish();
   const after = await visit('week', page.context());
   await state(after, 'user_unknown');
-  await lacks(after, won);
+  equal(await after.getByText(won).count(), 0, 'coupons of the first account');
   equal((await after.evaluate(() => JSON.stringify(localStorage))).includes(won), false, 'the storage has the code');
   await after.finish();
 });

@@ -6,12 +6,16 @@
 // the event page sets, the element shows the offer, lets the customer choose, and keeps a copy of the coupons.
 import { Dibs } from './dibs.js';
 import { countdown, draw, fitScene, inOrder } from './dibs-scenes.js';
-import { allowsSeveral, viewOf } from './dibs-view.js';
+import { allowsSeveral, LAST_SECONDS, viewOf } from './dibs-view.js';
 import { Visitor } from './dibs-visitor.js';
 import words from './dibs-words.js';
 
 // The choices and what is left of them are read again after this time.
 const CHOICES_MS = 10_000;
+// A coupon is read again after this time, on average. That is the pace of the client.
+const COUPONS_MS = 60_000;
+// A coupon that the server has not confirmed for this time is a copy. Two of the longest pauses are shorter.
+const CONFIRMED_MS = 200_000;
 
 // Frameworks also load this module on their server, which has no elements.
 class DibsButton extends (globalThis.HTMLElement ?? Object) {
@@ -27,6 +31,12 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
   // The coupons of the user, and the rank of the one that the user has opened.
   #wins = [];
   #aside;
+  // The coupon of the client when the list was read, and the time from which the list is read again.
+  #winBeforeList;
+  #listDue = 0;
+  #listReads = 0;
+  // When each coupon came from the server, by its clock and by that of the device, which also runs during sleep.
+  #confirmed = new WeakMap();
   #visitor;
   // Whether the user has left an answer to press again, and the time of the last answer to a press.
   #isChoosing = false;
@@ -85,14 +95,16 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     this.#root ??= this.#attach(new URL('dibs-button.css', url));
     const campaign = String(this.getAttribute('campaign'));
     this.client = undefined;
-    this.#visitor = new Visitor(new URL(`e/${campaign}`, url).href);
+    this.#visitor = new Visitor(new URL(`e/${campaign}`, url).href, Boolean(this.#offer));
     const token = this.#visitor.arrive(this.token);
     this.#restoreWish();
     this.client = new Dibs(campaign, { token, url });
+    this.client.mustAsk = this.#visitor.hasNewLink;
     this.client.choose(this);
     this.client.addEventListener('change', () => this.#draw());
     this.#planTick();
     addEventListener('hashchange', this.#followToken);
+    document.addEventListener('visibilitychange', this.#wake);
     this.#draw();
     this.client.start();
   }
@@ -116,18 +128,23 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
   // A link that differs only in its token does not load the page again.
   #followToken = () => this.#setToken(this.token);
 
+  #wake = () => (this.#listDue = 1);
+
   #setToken(given) {
     const { user } = this.#visitor.login;
     const token = this.#visitor.arrive(given);
     const isOther = user !== this.#visitor.login.user;
     if (isOther) [this.#wins, this.#aside, this.#isChoosing, this.#loaded] = [[], undefined, false, {}];
+    this.client.mustAsk = this.#visitor.hasNewLink;
     this.client.token = token;
     if (isOther) this.#restoreWish();
+    this.#draw();
   }
 
   disconnectedCallback() {
     clearTimeout(this.#timer);
     removeEventListener('hashchange', this.#followToken);
+    document.removeEventListener('visibilitychange', this.#wake);
     this.client.stop();
   }
 
@@ -143,6 +160,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
   }
 
   #act(button) {
+    if (this.#visitor.isReplaced) return this.#followToken();
     const { client } = this;
     const show = (rank) => {
       this.#aside = rank;
@@ -193,12 +211,18 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     return win?.user ?? (answer?.round > 1 ? answer.user : undefined);
   }
 
-  // The coupons of the user, the latest first. One that the user has opened is read again with the list.
+  // The coupons of the user, the latest first, each from the later answer. A shop's own page has only the latest one.
   get #ownWins() {
     const { win } = this.client;
     const listed = this.#wins.filter(({ user }) => user === this.#owner);
-    const latest = (win?.rank === this.#aside && listed.find(({ rank }) => rank === win?.rank)) || win;
-    return latest ? [latest, ...listed.filter(({ rank }) => rank !== latest.rank)] : listed;
+    const latest = (win && win === this.#winBeforeList && listed.find(({ rank }) => rank === win.rank)) || win;
+    return latest ? [latest, ...listed.filter(({ rank }) => this.#offer && rank !== latest.rank)] : listed;
+  }
+
+  // The oldest confirmation among the coupons that can be used.
+  get #confirmation() {
+    const usable = this.#ownWins.filter((win) => this.client.stateOf(win) === 'won');
+    return usable.map((win) => this.#confirmed.get(win)).sort((one, other) => one.local - other.local)[0];
   }
 
   get #view() {
@@ -208,6 +232,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     const now = campaign ? client.now() : Date.now();
     const wish = { choice: this.choice ?? {}, quantity: this.quantity ?? 1 };
     const signIn = visitor.signInAddress(this.getAttribute('sign-in'), offer && { ...wish, lang: this.#words.locale });
+    const confirmation = this.#confirmation;
     const person = {
       state: this.state,
       answer,
@@ -215,6 +240,8 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
       wish,
       wins: this.#ownWins,
       copy: offer && visitor.copy,
+      unconfirmedSince: (!navigator.onLine || Date.now() - confirmation?.local > CONFIRMED_MS) && confirmation?.at,
+      isLink: visitor.login.isLink,
       opened: this.#aside,
       isChoosing: this.#isChoosing,
       answeredAt: this.#answeredAt,
@@ -240,6 +267,16 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     if (this.isConnected) this.#draw();
   }
 
+  // The client only watches the coupon of its state. The others are read at random times, but not when an opening is near.
+  #planList({ has, next, isAside = false }) {
+    const { state, answer } = this.client;
+    if (document.hidden || Date.now() < this.#listDue) return;
+    const isWatched = ({ rank }) => rank === answer?.rank && /^(won|held)$/.test(state);
+    const isQuiet = next.opensIn <= LAST_SECONDS || /asking|user_unknown/.test(state);
+    if (this.#listDue && !isQuiet && (isAside || !has.usable.every(isWatched))) this.#listReads++;
+    this.#listDue = Date.now() + (0.5 + Math.random()) * COUPONS_MS;
+  }
+
   #loadFor({ state, answer, campaign, offer, next }) {
     const { client } = this;
     this.#load('symbols', /^(won|saved)$/.test(state) && answer.code, async () => {
@@ -247,10 +284,12 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
       return symbols && this.#symbols.set(answer.code, symbols);
     });
     const owner = this.#owner;
-    const mayHaveOthers = owner && offer && allowsSeveral(offer.rules);
-    this.#load('wins', mayHaveOthers && `${owner} ${client.win?.rank} ${next.round}`, async () => {
+    const mayList = owner && (this.#listReads || (offer && allowsSeveral(offer.rules)));
+    this.#load('wins', mayList && `${owner} ${client.win?.rank} ${next.round} ${this.#listReads}`, async () => {
+      const { win } = client;
       const wins = await client.wins();
-      if (wins && this.#owner === owner) [this.#wins, this.#loaded.copied] = [wins, undefined];
+      if (wins && this.#owner === owner)
+        [this.#wins, this.#winBeforeList, this.#loaded.copied] = [wins, win, undefined];
       return wins;
     });
     if (!offer || !campaign?.needs_choice || state === 'asking') return;
@@ -283,9 +322,12 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     if (state === 'asking') [this.#isChoosing, this.#answeredAt] = [false, Infinity];
     else if (this.#answeredAt === Infinity) this.#answeredAt = client.now();
     if (client.campaign) this.#visitor.noteTime(client.now());
+    for (const win of [client.win, ...this.#wins])
+      if (win && !this.#confirmed.has(win)) this.#confirmed.set(win, { at: client.now(), local: Date.now() });
+    if (answer && answer.status !== 401 && client.campaign) this.#visitor.accept();
     const seen = [answer, client.win];
     if (!this.#offer || !answer || seen.every((part, index) => part === this.#loaded.copied?.[index])) return;
-    if (state !== 'user_unknown') this.#visitor.keepCopy(this.#ownWins, client.now());
+    if (state !== 'user_unknown') this.#visitor.keepCopy(this.#ownWins, this.#confirmation?.at);
     else if (/^link_/.test(answer.refused_token)) this.#visitor.keepCopy([], client.now());
     this.#loaded.copied = seen;
   }
@@ -307,6 +349,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
       );
     }
     if (view.next.mayRenew && view.links.signIn) this.#visitor.renew(view.links.signIn);
+    this.#planList(view);
     this.#loadFor(view);
     this.#showTime();
   }
@@ -338,6 +381,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
   // Some scenes follow from the time alone, such as the last minutes before the opening and the end of a coupon.
   #tick() {
     this.#planTick();
+    if (this.#visitor.isReplaced) this.#followToken();
     const second = Math.floor(performance.now() / 1_000);
     if (this.#loaded.second !== second) this.#draw();
     this.#loaded.second = second;

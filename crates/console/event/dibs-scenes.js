@@ -218,6 +218,8 @@ function press(view, label) {
     t,
     pick: { options, choice, quantity: n },
   } = view;
+  const renewal = view.next?.mustRenew && signIn(view, t.renew, '');
+  if (renewal) return renewal;
   const isOpen = options?.order.some((name) => !options.choices[name].includes(choice[name]));
   if (isOpen || (isShort(view, 1) && !joinsWaitlist(view))) return button(t.chooseFirst, 'choose', 'waiting');
   const values = { choice: picked(view, choice), n };
@@ -253,11 +255,12 @@ function before(view, words, status, action) {
   const title = tag('div', [text('h2', words[0], 'tabindex="-1"'), next && text('small', next)]);
   const top = tag('div', [title, status], 'class="status key"');
   const canOnlyWait = view.state === 'waitlist' || view.campaign?.draw === 'due';
+  const hasEnded = view.next?.mustRenew && view.state !== 'scheduled';
   const pickers = view.pick.options?.order.map((name) => choices(view, name));
   return {
     words,
     body: [hero(view), top, pickers, terms(view, canOnlyWait ? ['period', 'stock', 'limit'] : undefined)],
-    dock: [quantity(view), note(words[1]), action],
+    dock: [quantity(view), note(hasEnded ? view.t.signInAgain : words[1]), action],
   };
 }
 
@@ -354,7 +357,9 @@ function usage(view, isEarly) {
   if (win.redemptions_stopped) return t.stopped;
   const from = isEarly && fill(t.usableFrom, { time: when(view, win.valid_from) });
   const until = win.valid_until && fill(t.until, { time: last(view, win.valid_until) });
-  return [t.won[0], join([from, until], ' ') || (win.rank === 1 && t.first) || fill(t.won[1], win)];
+  // The rank is no order of arrival after a draw, or when coupons have come back.
+  const isInOrder = !view.campaign?.draw && !win.draw_entry && win.rank <= view.offer?.rules?.stock;
+  return [t.won[0], join([from, until], ' ') || (isInOrder && ((win.rank === 1 && t.first) || fill(t.won[1], win)))];
 }
 
 // The end of the line, with a dot for each person: the last winners, the others, and this customer.
@@ -410,13 +415,15 @@ function valid(view, words, dock) {
 // No countdown runs, because the press at its end would be refused.
 function signedOut(view) {
   const { t, answer: refusal, next, links } = view;
-  const ofLink = /^link_/.test(refusal.refused_token) && t[refusal.refused_token];
+  const ofLink = view.isLink || /^link_/.test(refusal.refused_token) ? t[refusal.refused_token ?? 'link_damaged'] : '';
   if (ofLink) return after(view, ofLink, '', link(links.signIn, t.signIn) || toShop(view));
   const isOver = !next.canPress && !next.opensAt && /closed|sold_out/.test(view.campaign?.state);
-  const title = isOver ? t[view.campaign.state][0] : refusal.refused_token ? t.signInAgain : t.user_unknown[0];
+  // "Sold out" could be wrong for this person, who may have a coupon or a reservation.
+  const asks = refusal.refused_token ? t.signInAgain : t.user_unknown[0];
+  const title = view.campaign?.state === 'closed' ? t.closed[0] : asks;
   const opening = !next.canPress && next.opensAt && fill(t.opensOn, { time: when(view, next.opensAt) });
   const how = links.signIn ? t.comesBack : links.shop || !view.offer ? t.user_unknown[1] : t.openLink;
-  const words = [title, isOver ? t.signInToSee : join([opening, how], ' ')];
+  const words = [title, join(isOver ? [t.signInToSee, !links.signIn && how] : [opening, how], ' ')];
   return { words, body: [hero(view), answer(words), !isOver && terms(view)], dock: signIn(view, t.signIn, '') };
 }
 
@@ -465,11 +472,18 @@ const scenes = {
     const hint = !isEarly && !win.redemptions_stopped && note(t.showAtTill);
     return valid(view, usage(view, isEarly), again(view) || hint);
   },
+  // A copy states facts, and makes no promise.
   saved(view) {
-    const { t, answer: win } = view;
-    const until = win.valid_until && fill(t.until, { time: last(view, win.valid_until) });
-    const line = join([fill(t.saved[1], { time: when(view, view.has.savedAt) }), until], ' ');
-    return valid(view, [t.saved[0], line], signIn(view, view.next.canPress ? t.signInForMore : t.refresh, 'text'));
+    const { t, answer: win, has } = view;
+    if (view.campaign?.redeemable < (win.quantity ?? 1)) return spent(view, 'used_up');
+    const line = [
+      fill(t.saved[1], { time: when(view, has.savedAt) }),
+      win.redemptions_stopped && t.wasStopped,
+      view.now < Date.parse(win.valid_from) && fill(t.begins, { time: when(view, win.valid_from) }),
+      win.valid_until && fill(t.ends, { time: last(view, win.valid_until) }),
+    ];
+    const action = has.isSaved ? signIn(view, view.next.canPress ? t.signInForMore : t.refresh, 'text') : again(view);
+    return valid(view, [t.saved[0], join(line, ' ')], action);
   },
   held(view) {
     const { t, answer: win, links } = view;
@@ -542,7 +556,7 @@ function others(view) {
     const isHeld = win.state === 'held';
     const show = text('button', t.show, `class="button quiet" data-do="show" value="${win.rank}"`);
     const value = isHeld ? fill(t.upTo, { time: when(view, win.confirm_by) }) : win.code;
-    const label = join([isHeld ? t.mineHeld : t.mine, picked(view, win.choice)], ' · ');
+    const label = join([isHeld ? t.mineHeld : has.savedAt ? t.mineSaved : t.mine, picked(view, win.choice)], ' · ');
     return line(label, value, (isHeld && link(links.pay, t.pay, 'quiet')) || show);
   };
   const place = has?.place && view.state !== 'waitlisted' && placeWords(view, has.place);

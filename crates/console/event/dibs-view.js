@@ -7,32 +7,20 @@ import { stateAt } from './dibs.js';
 /** @typedef {import('dibs-openapi').components['schemas']} Schemas */
 /** @typedef {Schemas['Win']} Win */
 /** @typedef {{ per: string[], max: number, counts_wins?: boolean }} Limit */
-/**
- * @typedef {object} Rules
- * @property {Limit[]} limits
- * @property {number} per_user_limit
- * @property {boolean} [claim_again_after_cancel]
- * @property {string} [unused_coupons]
- */
-/**
- * @typedef {object} Event
- * @property {Schemas['CampaignStatus']} [campaign]
- * @property {Rules} [rules] Only the event page knows them.
- * @property {Schemas['Choices']} [options]
- */
-/**
- * @typedef {object} Person
- * @property {string} state The state of the client.
- * @property {Record<string, any>} [answer] The latest answer.
- * @property {string} [nextRoundAt] The next round that a refusal leaves open.
- * @property {Win[]} wins The latest first.
- * @property {{ wins: Win[], at: number }} [copy] The coupons that this browser has saved.
- * @property {{ choice: Record<string, string>, quantity: number }} wish
- * @property {number} [opened] Rank of the coupon that the person has opened.
- * @property {boolean} isChoosing Whether the person has left an answer to press again.
- * @property {number} [answeredAt] When a press in this page was answered.
- * @property {{ endsAt?: number, lead: number }} [login] End of the token, and how long before an opening it is renewed.
- */
+// The server sends no comment that has a line of its own, so none of these spans lines.
+/** @typedef {{ limits: Limit[], per_user_limit: number, claim_again_after_cancel?: boolean, unused_coupons?: string }} Rules */
+// Only the event page knows the rules.
+/** @typedef {{ campaign?: Schemas['CampaignStatus'], rules?: Rules, options?: Schemas['Choices'] }} Event */
+// The state of the client, its latest answer, and the next round that a refusal leaves open.
+/** @typedef {{ state: string, answer?: Record<string, any>, nextRoundAt?: string }} Client */
+// The coupons, the latest first; those that this browser has saved; and their last confirmation, if it is too old.
+/** @typedef {{ wins: Win[], copy?: { wins: Win[], at: number }, unconfirmedSince?: number | false }} Coupons */
+// The rank of the coupon that the person has opened, whether the person has left an answer to press again, and when a
+// press in this page was answered.
+/** @typedef {{ opened?: number, isChoosing: boolean, answeredAt?: number }} Steps */
+// Whether the person came by a link; the end of the token, and how long before an opening it is renewed.
+/** @typedef {{ isLink?: boolean, login?: { endsAt?: number, lead: number } }} Login */
+/** @typedef {Client & Coupons & Steps & Login & { wish: { choice: Record<string, string>, quantity: number } }} Person */
 /** @typedef {ReturnType<typeof hasOf>} Has */
 /** @typedef {ReturnType<typeof nextOf>} Next */
 
@@ -40,7 +28,7 @@ const MINUTE = 60_000;
 // The countdown and the choices lead the page for this time before an opening.
 const OPENING = 10 * MINUTE;
 // No customer is sent away within this time before an opening. A token should also last this long after it.
-const LAST_SECONDS = 30_000;
+export const LAST_SECONDS = 30_000;
 // The server accepts a token for a minute after its end. The press needs a part of that.
 const LEEWAY = 50_000;
 // States that no opening and no coupon replaces.
@@ -53,10 +41,8 @@ const GENERAL = /^(open|waitlist|choice_needed|scheduled|sold_out|paused|closed|
 export const allowsSeveral = ({ per_user_limit: most, limits }) =>
   most !== 1 && !limits.some(({ per, max }) => String(per) === 'user' && max === 1);
 
-/**
- * Whether the limits of a person leave room at a time. The server decides those that the page cannot count.
- * @param {Rules | undefined} rules @param {Win[]} wins @param {number | undefined} round @param {number} at
- */
+// Whether the limits of a person leave room at a time. The server decides those that the page cannot count.
+/** @param {Rules | undefined} rules @param {Win[]} wins @param {number | undefined} round @param {number} at */
 function hasRoom(rules, wins, round, at) {
   if (!rules) return true;
   const taken = wins.filter((win) => {
@@ -75,11 +61,12 @@ function hasRoom(rules, wins, round, at) {
 }
 
 /** What the person has. Without a login, that is the saved copy. @param {Person} person @param {number} now */
-function hasOf({ state, answer, wins, copy }, now) {
+function hasOf({ state, answer, wins, copy, unconfirmedSince }, now) {
   const isSaved = state === 'user_unknown';
   const all = isSaved ? (copy?.wins ?? []) : wins;
   const usable = all.filter((win) => (isSaved ? /^won$/ : /^(won|held)$/).test(stateAt(win, now)));
-  return { wins: all, usable, place: state === 'waitlisted' ? answer : undefined, savedAt: isSaved && copy?.at };
+  const savedAt = isSaved ? copy?.at : unconfirmedSince;
+  return { wins: all, usable, place: state === 'waitlisted' ? answer : undefined, isSaved, savedAt };
 }
 
 /** What the person can do now, and at the next opening. @param {Event} event @param {Person} person @param {Has} has @param {number} now */
@@ -115,16 +102,14 @@ function isOpening(event, person, next, now) {
   return next.opensIn <= (next.canPress || state === 'held' ? MINUTE : OPENING);
 }
 
-/**
- * Selects what leads: a state, and the answer that it shows.
- * @param {Event} event @param {Person} person @param {Has} has @param {Next} next @param {number} now
- * @returns {{ state: string, answer: Person['answer'], isAside?: boolean }}
- */
+/** @typedef {{ state: string, answer: Person['answer'], isAside?: boolean }} Scene */
+// Selects what leads: a state, and the answer that it shows.
+/** @param {Event} event @param {Person} person @param {Has} has @param {Next} next @param {number} now @returns {Scene} */
 function sceneOf(event, person, has, next, now) {
   const { state, answer } = person;
   /** @param {Win} win */
-  const coupon = (win) => ({ state: has.savedAt ? 'saved' : stateAt(win, now), answer: win });
-  const opened = (has.savedAt ? has.usable : has.wins).find(({ rank }) => rank === person.opened);
+  const coupon = (win) => ({ state: stateAt(win, now), answer: win });
+  const opened = (has.isSaved ? has.usable : has.wins).find(({ rank }) => rank === person.opened);
   if (opened) return { ...coupon(opened), isAside: true };
   if (state === 'user_unknown')
     return has.usable[0] && !(next.opensIn <= OPENING) ? coupon(has.usable[0]) : { state, answer };
@@ -140,16 +125,15 @@ function sceneOf(event, person, has, next, now) {
   return own && GENERAL.test(state) && !isRefusal ? coupon(own) : { state, answer };
 }
 
-/**
- * `mustRenew`: the token ends too early for the opening. `mayRenew`: the page may leave for the login by itself.
- * @param {Person} person @param {Next} next @param {string} scene @param {number} now
- */
+// `mustRenew`: the token ends too early for the next press. `mayRenew`: the page may leave for the login by itself.
+/** @param {Person} person @param {Next} next @param {string} scene @param {number} now */
 function renewalOf({ login }, { opensIn }, scene, now) {
   const left = (login?.endsAt ?? Infinity) - now;
   const isLate = opensIn <= LAST_SECONDS;
   const isShort = left < opensIn + (isLate ? -LEEWAY : LAST_SECONDS);
-  const mustRenew = scene === 'scheduled' && opensIn <= (login?.lead ?? 0) && isShort;
-  return { mustRenew, mayRenew: !isLate && (mustRenew || (scene === 'user_unknown' && left < 0)) };
+  const isEarly = scene === 'scheduled' && opensIn <= (login?.lead ?? 0) && isShort;
+  const mustRenew = isEarly || (OFFERS.test(scene) && left < -LEEWAY);
+  return { mustRenew, mayRenew: !isLate && (isEarly || (scene === 'user_unknown' && left < 0)) };
 }
 
 /** What is left in an earlier round says nothing about this one. @param {Event['options']} options @param {number} [round] */
@@ -165,6 +149,7 @@ export function viewOf(event, person, now) {
   const has = hasOf(person, now);
   const next = nextOf(event, person, has, now);
   const scene = sceneOf(event, person, has, next, now);
+  if (scene.state === 'won' && has.savedAt) scene.state = 'saved';
   const isAhead = scene.state === 'scheduled';
   const round = next.round === undefined ? undefined : next.round + Number(isAhead);
   const showsWin = /^(won|held|saved|redeemed|ended|expired|cancelled)$/.test(scene.state);
@@ -174,6 +159,7 @@ export function viewOf(event, person, now) {
     now,
     has,
     showsWin,
+    isLink: person.isLink,
     next: {
       ...next,
       ...renewalOf(person, next, scene.state, now),

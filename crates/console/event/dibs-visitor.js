@@ -1,25 +1,27 @@
 // Who visits an event in this browser, what the browser remembers for that user, and the trip to the shop's login.
 //
-// A JWT stays in its tab. A personal link, the choice and a copy of the coupons stay in the browser, until another
-// user comes.
+// A tab keeps the person whom it was opened for. The browser keeps the choice, a copy of the coupons and the personal
+// link of the latest person in each event. Only a new tab without a token takes its person from there.
 import { readToken } from './dibs.js';
 
 /** @typedef {import('./dibs-view.js').Win} Win */
 /** @typedef {{ choice?: Record<string, string>, quantity?: number }} Wish */
 /** @typedef {{ user?: string, link?: string, wish?: Wish, copy?: { wins: Win[], at: number } }} Kept */
+// What a tab keeps for an event. `token` is a link, which `isNew` until the server has accepted it.
+/** @typedef {{ user?: string, token?: string, isNew?: boolean, wish?: Wish }} Tab */
 
 const KEPT = 'dibs-kept:';
 // The latest user with a JWT. Such a user is the same in all events.
 const ACCOUNT = 'dibs-account';
 const TOKEN = 'dibs-token';
+// Stands for a link that is cut off before its token. The server refuses it.
+const CUT = 'dl_';
 const TRIP = 'dibs-trip';
 // Shortest time between two trips that the page starts by itself.
 const TRIP_PAUSE = 60_000;
 
-/**
- * Some browsers inside apps have no storage, and throw when it is used.
- * @template T @param {() => T} use
- */
+// Some browsers inside apps have no storage, and throw when it is used.
+/** @template T @param {() => T} use */
 function attempt(use) {
   try {
     return use();
@@ -35,30 +37,49 @@ function changeAddress(change) {
   history.replaceState(history.state, '', address);
 }
 
+/** Removes what a storage has for all events. @param {Storage} storage */
+function forget(storage) {
+  for (const name of Object.keys(storage)) if (name.startsWith(KEPT)) storage.removeItem(name);
+}
+
+/** Whether another account has signed in since this one. @param {string} [user] */
+const isSignedOut = (user) => (attempt(() => localStorage.getItem(ACCOUNT)) ?? user) !== user;
+
 /** Another account must find nothing of the one before, in any event. @param {string} user */
 function switchAccount(user) {
-  const before = localStorage.getItem(ACCOUNT);
-  const names = before && before !== user ? Object.keys(localStorage) : [];
-  for (const name of names.filter((name) => name.startsWith(KEPT))) localStorage.removeItem(name);
+  if (isSignedOut(user)) forget(localStorage);
   localStorage.setItem(ACCOUNT, user);
+}
+
+// Messengers take the text after a link for a part of it. In a shop's own page, a short fragment can be an anchor.
+/** @param {boolean} isEventPage */
+function tokenInAddress(isEventPage) {
+  const fragment = location.href.split('#')[1];
+  const text = new URLSearchParams(fragment).get('token');
+  const token = text?.match(/^dl_[\w-]*|^[\w-]+(\.[\w-]+){0,2}/)?.[0];
+  return token ?? (text || (isEventPage && 'token='.startsWith(fragment)) ? CUT : undefined);
 }
 
 export class Visitor {
   #name;
+  #isEventPage;
+  /** @type {Tab} */
+  #tab = {};
+  // Whether the token is a JWT that this tab holds.
+  #hasAccount = false;
   /** @type {Kept} */
   #kept = {};
   /** @type {string | undefined} */
   #token;
   #wasValid = false;
-  /**
-   * `lead` is how long before an opening a token is renewed. It is random, so that the shop's login gets no rush.
-   * @type {{ user: string, endsAt?: number, lead: number }}
-   */
+  // `lead` is how long before an opening a token is renewed. It is random, so that the shop's login gets no rush.
+  /** @type {{ user: string, endsAt?: number, lead: number, isLink?: boolean }} */
   login = { user: '', lead: 90_000 + Math.random() * 90_000 };
 
-  /** @param {string} event The address of the event. */
-  constructor(event) {
+  /** @param {string} event The address of the event. @param {boolean} isEventPage */
+  constructor(event, isEventPage) {
     this.#name = KEPT + event;
+    this.#isEventPage = isEventPage;
   }
 
   /** @returns {Kept} */
@@ -69,43 +90,83 @@ export class Visitor {
   /** A tab of an earlier user must not write into the memory of the next one. @param {Kept} change */
   #keep(change) {
     const stored = this.#read();
-    if (stored.user !== this.#kept.user) return;
-    this.#write({ ...stored, ...change });
+    if (stored.user === this.#kept.user) this.#write({ ...stored, ...change });
+    else this.#kept = { ...this.#kept, ...change };
   }
 
-  /** Returns whether the browser has stored it. @param {Kept} kept */
+  /** @param {Kept} kept */
   #write(kept) {
     this.#kept = kept;
-    return attempt(() => (localStorage.setItem(this.#name, JSON.stringify(kept)), true));
+    attempt(() => localStorage.setItem(this.#name, JSON.stringify(kept)));
   }
 
-  /**
-   * Finds the visitor's token, and forgets what belongs to another user.
-   * @param {string} [given] The token that the shop's page has set. An empty one signs the user out.
-   */
-  arrive(given) {
-    const found = given !== undefined ? undefined : new URLSearchParams(location.hash.slice(1)).get('token');
-    const ofTab = attempt(() => {
-      const token = sessionStorage.getItem(TOKEN);
-      const account = localStorage.getItem(ACCOUNT);
-      return !account || account === readToken(token).user ? token : undefined;
+  /** Returns whether the tab has stored it. @param {Tab} tab */
+  #writeTab(tab) {
+    this.#tab = tab;
+    return attempt(() => (sessionStorage.setItem(this.#name, JSON.stringify(tab)), true));
+  }
+
+  /** Gives this tab to the person of a token from the address. @param {string} token */
+  #open(token) {
+    const { user, isJwt } = readToken(token);
+    attempt(() => {
+      if (!isJwt) return sessionStorage.removeItem(TOKEN);
+      switchAccount(user);
+      forget(sessionStorage);
+      sessionStorage.setItem(TOKEN, token);
     });
-    const token = (given ?? (found || ofTab || this.#read().link)) || undefined;
-    const { user, endsAt, isLink } = readToken(token);
-    if (token && !isLink) attempt(() => switchAccount(user));
-    const stored = this.#read();
-    const kept = !token || stored.user === user ? stored : { user };
-    const isStored = this.#write(isLink && !given ? { ...kept, link: token } : kept);
     // A token in the address is in no log of a server. It is removed at once, so that nobody shares it with the link.
     // Without storage, it stays there for the next reload.
-    if (found && isStored) {
-      attempt(() => (isLink ? sessionStorage.removeItem(TOKEN) : sessionStorage.setItem(TOKEN, found)));
+    if (this.#writeTab(isJwt ? { user } : { user, token, isNew: token !== this.#read().link }))
       changeAddress((address) => (address.hash = ''));
-    }
+  }
+
+  /** Returns the token of this tab's person. */
+  #find() {
+    const found = tokenInAddress(this.#isEventPage);
+    if (found) this.#open(found);
+    const tab = (this.#tab = attempt(() => JSON.parse(sessionStorage.getItem(this.#name) ?? '')) ?? this.#tab);
+    const { user, link } = this.#read();
+    const shared = !tab.user || tab.user === user ? link : undefined;
+    return found ?? tab.token ?? attempt(() => sessionStorage.getItem(TOKEN)) ?? shared;
+  }
+
+  // Returns the visitor's token, and takes only what belongs to that user from the browser.
+  /** @param {string} [given] The token that the shop's page has set. An empty one signs the user out. */
+  arrive(given) {
+    const own = given ?? this.#find();
+    const { user: owner, isJwt, isLink } = readToken(own);
+    if (given && !isLink) attempt(() => switchAccount(owner));
+    const token = (isJwt && isSignedOut(owner) ? '' : own) || undefined;
+    const stored = this.#read();
+    const user = owner || this.#tab.user || stored.user;
+    const tab = this.#tab.user === user ? this.#tab : {};
+    this.#kept = stored.user === user ? stored : { user, wish: tab.wish };
+    if (token && isJwt) this.#write(this.#kept);
+    if (given === undefined) this.#writeTab({ ...tab, user, token: isJwt ? undefined : token });
     if (token !== this.#token) this.#wasValid = false;
     this.#token = token;
-    this.login = { ...this.login, user, endsAt };
+    this.#hasAccount = Boolean(token && isJwt && !given);
+    this.login = { ...this.login, ...readToken(token), isLink: Boolean(token && !isJwt && !given) };
     return token;
+  }
+
+  // Whether the server has yet to accept the link.
+  get hasNewLink() {
+    return this.login.isLink && this.#tab.isNew;
+  }
+
+  // The server knows the visitor. Only now a link replaces what the browser has of the person before.
+  accept() {
+    if (!this.hasNewLink) return;
+    this.#writeTab({ ...this.#tab, isNew: false });
+    this.#write({ ...this.#kept, link: readToken(this.#token).isLink ? this.#token : undefined });
+  }
+
+  // Whether another person has come in another tab, so that this one loses its account or its copy.
+  get isReplaced() {
+    const { user, copy } = this.#kept;
+    return this.#hasAccount ? isSignedOut(user) : !this.#token && copy && this.#read().user !== user;
   }
 
   /** Returns the choice and quantity that came back from the login, or else the user's last ones. @returns {Wish} */
@@ -124,22 +185,21 @@ export class Visitor {
   /** @param {Wish} wish */
   keepWish(wish) {
     this.#keep({ wish });
+    this.#writeTab({ ...this.#tab, wish });
   }
 
   get copy() {
     return this.#kept.copy;
   }
 
-  /** @param {Win[]} wins @param {number} now */
+  /** @param {Win[]} wins @param {number} now When the server has confirmed them. */
   keepCopy(wins, now) {
     const at = Number.isFinite(now) ? now : Date.now();
     this.#keep({ copy: wins.length ? { wins: wins.map((win) => ({ ...win, receipt: '' })), at } : undefined });
   }
 
-  /**
-   * Returns the shop's login page, with this page as `return_to`.
-   * @param {string | null} page @param {Required<Wish> & { lang: string } | null} [shown] What the event page shows.
-   */
+  // Returns the shop's login page, with this page as `return_to`.
+  /** @param {string | null} page @param {Required<Wish> & { lang: string } | null} [shown] What the event page shows. */
   signInAddress(page, shown) {
     const address = page && attempt(() => new URL(page, location.href));
     if (!address || !/^https?:$/.test(address.protocol)) return undefined;
@@ -165,10 +225,8 @@ export class Visitor {
     attempt(() => sessionStorage.setItem(TRIP, JSON.stringify({ ...this.#trip, valid: endsAt })));
   }
 
-  /**
-   * Leaves for the login, unless that could be a loop: each token leaves once, and only if it has been valid here.
-   * @param {string} address
-   */
+  // Leaves for the login, unless that could be a loop: each token leaves once, and only if it has been valid here.
+  /** @param {string} address */
   renew(address) {
     const { valid, left, at = 0 } = this.#trip;
     const { endsAt } = this.login;

@@ -28,16 +28,18 @@ const isPartlySoldOut = ({ verdict, limit }) =>
 // Returns a digest of what stays the same when a token is renewed, and the end of a JWT. No token is the user ''.
 export function readToken(token) {
   let name = token || '',
+    isJwt = false,
     endsAt;
   try {
     const claims = JSON.parse(atob(token.split('.')[1].replace(/-/g, '+').replace(/_/g, '/')));
     name = JSON.stringify([claims.iss, claims.sub ?? { ...claims, exp: 0, iat: 0, nbf: 0, jti: 0 }]);
     endsAt = claims.exp < 1e12 ? claims.exp * 1_000 : claims.exp;
+    isJwt = true;
   } catch {
     /* not a JWT */
   }
   const hash = (prime) => [...String(name)].reduce((sum, c) => Math.imul(sum ^ c.charCodeAt(0), prime), 1) >>> 0;
-  return { user: name && `${hash(16_777_619)}-${hash(1_540_483_477)}`, endsAt, isLink: /^dl_/.test(name) };
+  return { user: name && `${hash(16_777_619)}-${hash(1_540_483_477)}`, endsAt, isJwt, isLink: /^dl_/.test(name) };
 }
 
 // The state of a win. A coupon can end while the page is open. A recall counts before it has reached the win.
@@ -77,6 +79,8 @@ export class Dibs extends EventTarget {
   // Number of lost answers to the current press, and the time of its next try as `performance.now()`.
   lost = 0;
   retryAt;
+  // Whether to ask for the user although this browser has done so before.
+  mustAsk = false;
 
   // `token` is the user's JWT or link token, or a function that returns one. `url` is the address of Dibs. Only
   // scripts that Dibs sends know it.
@@ -432,7 +436,9 @@ export class Dibs extends EventTarget {
     if (isWaiting(this.answer) || (this.win?.quantity && this.win.state === 'held')) return true;
     if (this.answer) return ['won', 'redeemed', 'held', 'entered', 'user_unknown'].includes(this.state);
     const known = this.#memory.read();
-    return !known || known.hasPressed || known.key || !['scheduled', 'open'].includes(this.campaign.state);
+    return (
+      this.mustAsk || !known || known.hasPressed || known.key || !['scheduled', 'open'].includes(this.campaign.state)
+    );
   }
 
   get #drawStage() {

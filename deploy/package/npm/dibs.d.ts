@@ -151,6 +151,8 @@ export class Dibs extends EventTarget {
   lost: number;
   /** Time of the next try, as `performance.now()`. */
   retryAt?: number;
+  /** Whether to ask for the user although this browser has done so before. */
+  mustAsk: boolean;
   /** Replaces the token. Another user sees nothing of the one before. */
   set token(token: Options['token']);
   get state(): State;
