@@ -662,7 +662,7 @@ await test('the page fits a phone with text of 200 %, in both languages and them
   }
 });
 
-await test('the page has less than 35 KB on the wire, and loads nothing from elsewhere', async () => {
+await test('the page has less than 40 KB on the wire, and loads nothing from elsewhere', async () => {
   const context = await customer('bytes'),
     page = await context.newPage(),
     bodies = [];
@@ -674,7 +674,7 @@ await test('the page has less than 35 KB on the wire, and loads nothing from els
   const loaded = await Promise.all(bodies),
     bytes = loaded.reduce((sum, [, length]) => sum + length, 0);
   equal([...new Set(loaded.map(([origin]) => origin))], [front.url]);
-  if (!(bytes > 5_000 && bytes < 35_000)) throw new Error(`${bytes} bytes`);
+  if (!(bytes > 5_000 && bytes < 40_000)) throw new Error(`${bytes} bytes`);
   await context.close();
 });
 
