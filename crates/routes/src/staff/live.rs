@@ -125,12 +125,17 @@ pub(crate) fn read_wins(
 fn count(app: &Office, id: &str, audit: &Audit) -> Result<Proof, Problem> {
     let (mut won, mut over, mut twice, mut stock) = (0_u64, 0_u64, 0_u64, 0);
     let mut recount = Recount::default();
+    // Only users with several wins need memory.
+    let mut units_of_users = HashMap::<Box<str>, u32>::new();
     read_wins(app, id, |campaign, wins| {
         for win in wins.filter(|win| win.status.is_live()) {
             won += u64::from(campaign.quantity(&win));
-            let earlier =
-                campaign.wins_of(win.user).filter(|other| other.status.is_live() && other.rank < win.rank);
-            let units: u32 = earlier.chain([win]).map(|own| campaign.quantity(&own)).sum();
+            let mut units = campaign.quantity(&win);
+            if campaign.wins_of(win.user).nth(1).is_some() {
+                let sum = units_of_users.entry(win.user.into()).or_default();
+                *sum += units;
+                units = *sum;
+            }
             let is_beyond = (1..units).contains(&campaign.spec().per_user_limit);
             match campaign.terms(&win).map(|terms| recount.add(campaign, &win, &terms)) {
                 Some(Beyond { shared, personal }) => {
