@@ -5,6 +5,7 @@ pub(crate) mod jwt;
 pub mod link;
 pub(crate) mod origin;
 mod own_page;
+pub mod person;
 pub mod port;
 pub mod user;
 pub mod wall_pass;

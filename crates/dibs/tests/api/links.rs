@@ -248,6 +248,7 @@ fn a_link_ends_with_its_coupon() {
     api.advance(7 * 86_400);
     assert_eq!(show(&kim).expect_status(200)["code"], code);
     assert_eq!(show(&lee).expect_problem(401, "user_unknown")["refused_token"], "link_ended");
+    api.post("/v1/campaigns/c/links", &json!({"link_users": ["lee"]})).expect_problem(409, "no_effect");
     api.advance(24 * 86_400);
     assert_eq!(show(&kim).expect_problem(401, "user_unknown")["refused_token"], "link_ended");
 }

@@ -3,45 +3,18 @@
 //! A token is the prefix and, in base64url, a signature and `CAMPAIGN NUL USER NUL TIME`. The time is that of the latest withdrawal
 //! before it, or 0. It is a format, because customers keep it.
 
-use std::borrow::Cow;
-
 use data_encoding::{BASE64URL_NOPAD, HEXLOWER};
 use dibs_decide::Campaign;
 use dibs_flow::{LinkHolder, now};
-use dibs_model::allotment::Identifier;
 use dibs_presses::TokenRefusal;
 use hyper::HeaderMap;
 
-use super::user::bearer;
+use super::{person::person_of, user::bearer};
 use crate::{App, wire::problem::Problem};
 
 const PREFIX: &str = "dl_";
 /// A text message has little room, and each guess needs a request.
 const SIGNATURE_BYTES: usize = 12;
-/// Fewest digits of a phone number.
-const PHONE_DIGITS: usize = 9;
-const KOREA: u32 = 82;
-
-/// The same for all spellings of an e-mail address, and of a phone number, which then begins with `+`. Any other id stays as it is.
-pub fn person_of(user: &str) -> Cow<'_, str> {
-    if user.contains('@') {
-        return Identifier::Email.canonical(user).map_or(user.into(), Cow::from);
-    }
-    // A spreadsheet can add `.0`, and Korean keyboards have wide digits and a letter that looks like a hyphen.
-    let narrow =
-        |char: char| ('０'..='９').zip('0'..='9').find(|(wide, _)| *wide == char).map(|(_, digit)| digit);
-    let chars = user.strip_suffix(".0").unwrap_or(user).chars().map(|char| narrow(char).unwrap_or(char));
-    let digits =
-        String::from_iter(chars.clone().filter(|char| char.is_ascii_digit() || "+()".contains(*char)));
-    let has_words = chars.clone().any(|char| char.is_alphabetic() && char != 'ㅡ');
-    let is_long = digits.bytes().filter(u8::is_ascii_digit).count() >= PHONE_DIGITS;
-    match Identifier::Phone(KOREA).canonical(&digits).filter(|_| is_long) {
-        Some(number) if !has_words || digits.trim_start_matches('(').starts_with("010") => {
-            format!("+{number}").into()
-        }
-        _ => user.into(),
-    }
-}
 
 /// What a valid token says.
 pub(super) struct Link {
@@ -82,6 +55,15 @@ impl App {
         of(Some(user)).max(of(None))
     }
 
+    /// Whether the campaign is over, and this user has nothing to show in it.
+    pub fn has_link_ended(&self, campaign: &str, user: &str) -> bool {
+        self.flow
+            .partition(campaign)
+            .state()
+            .campaign(campaign)
+            .is_some_and(|found| has_ended_for(found, user))
+    }
+
     fn sign_link(&self, text: &str) -> [u8; SIGNATURE_BYTES] {
         *self.secret.derive("links", text).first_chunk().expect("a key is longer")
     }
@@ -108,13 +90,7 @@ impl App {
                 "the shop has withdrawn this link",
             ));
         }
-        if self
-            .flow
-            .partition(campaign)
-            .state()
-            .campaign(campaign)
-            .is_some_and(|found| has_ended_for(found, user))
-        {
+        if self.has_link_ended(campaign, user) {
             return Err(Problem::refused_token(
                 TokenRefusal::LinkEnded,
                 user,
@@ -130,28 +106,4 @@ fn has_ended_for(campaign: &Campaign, user: &str) -> bool {
     campaign.is_over(now())
         && (campaign.position_of(user).is_none() || campaign.have_coupons_ended(now()))
         && campaign.wins_of(user).all(|win| campaign.valid_until(&win).is_some_and(|end| end <= now()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_person_is_the_same_however_their_number_or_address_is_typed() {
-        for separator in ["", "-", " ", ".", "/", "_", "\u{a0}", "–", "ㅡ"] {
-            for (before, after) in
-                [("", ""), ("'", ""), ("\u{202d}", "\u{202c}"), ("tel:", ""), ("김철수 ", "(본인)")]
-            {
-                let typed = format!("{before}{}{after}", ["010", "1234", "5678"].join(separator));
-                assert_eq!(person_of(&typed), "+821012345678", "{typed}");
-            }
-        }
-        for typed in ["０１０-１２３４-５６７８", "1012345678.0", "+82 (0)10 1234 5678"] {
-            assert_eq!(person_of(typed), "+821012345678", "{typed}");
-        }
-        assert_eq!(person_of("Kim@Naver.com"), "kim@naver.com");
-        for id in ["A001", "00123", "M2026000123", "550e8400-e29b-41d4"] {
-            assert_eq!(person_of(id), id);
-        }
-    }
 }

@@ -16,6 +16,7 @@ use dibs_sheets::CustomerList;
 use super::{campaigns::no_effect, codes::read_file};
 use crate::{
     Office,
+    caller::person::is_phone_number,
     wire::problem::Problem,
     write::{Done, Plan, Write, work},
 };
@@ -63,6 +64,11 @@ fn user_ids(write: &Write, users: &[String]) -> Result<Vec<String>, Problem> {
 fn holders(app: &Office, id: &str, users: &[(usize, String)]) -> Result<Vec<LinkHolder>, Problem> {
     let mut listed = HashMap::new();
     for (line, user) in users {
+        if app.has_link_ended(id, user) {
+            return Err(
+                no_effect(&format!("the campaign is over, and {user} has no coupon to show")).field("state")
+            );
+        }
         let (person, spelling) = app.link_holder(id, user);
         let (first, first_line) = *listed.entry(person).or_insert((spelling, line));
         let (reason, place) = if first != spelling {
@@ -130,7 +136,8 @@ pub(crate) async fn make_sheet(write: Arc<Write>) -> Result<Plan, Problem> {
     let title = if offer.language.unwrap_or_default() == Language::Ko { "참여 링크" } else { "Link" };
     let is_trial = write.dry_run == Some(true);
     let turn = if is_trial { None } else { Some(write.app.link_sheet.clone().lock_owned().await) };
-    let list = read_file(&write.app, write.query()?, write.bytes.clone(), CustomerList::read).await?;
+    let read = |bytes: &[u8], options: &_| CustomerList::read(bytes, options, is_phone_number);
+    let list = read_file(&write.app, write.query()?, write.bytes.clone(), read).await?;
     let describing = write.clone();
     let (list, (sheet, holders)) =
         write.app.scan(move |_| describe(&describing, &list).map(|sheet| (list, sheet))).await?;

@@ -20,7 +20,7 @@ use super::{live::read_wins, sagas};
 use crate::{
     Office,
     caller::access::Caller,
-    caller::link::person_of,
+    caller::person::person_of,
     customers::presses::within,
     shop::coupons,
     view::{WinView, last_win_at, shown},

@@ -36,8 +36,8 @@ const NAME_WORDS: [&str; 14] = [
     "전화",
     "연락처",
 ];
-/// Fewest digits of a phone number.
-const PHONE_DIGITS: usize = 9;
+/// What people write for an id that they lack, in upper case.
+const FILLERS: [&str; 9] = ["없음", "미입력", "미기재", "미등록", "비회원", "모름", "#N/A", "N/A", "NULL"];
 
 /// The rows of a file that each name a customer.
 pub struct CustomerList {
@@ -53,7 +53,11 @@ impl CustomerList {
     ///
     /// # Errors
     /// If it is not clear who the customers are, or the file is past a limit.
-    pub fn read(bytes: &[u8], options: &CodeFileOptions) -> Result<CustomerList, Unclear> {
+    pub fn read(
+        bytes: &[u8],
+        options: &CodeFileOptions,
+        is_phone: fn(&str) -> bool,
+    ) -> Result<CustomerList, Unclear> {
         let (mut rows, mut size) = (Vec::new(), 0);
         read_rows(bytes, options.sheet.as_deref(), &mut |row| {
             size += row.bytes();
@@ -93,14 +97,7 @@ impl CustomerList {
             None => header_rows(&rows, (first_full.unwrap_or(0), column), options.column.as_deref()),
         };
         let columns = rows.drain(..header).next_back().map_or(Vec::new(), |row| row.cells);
-        let has_phones = rows.iter().filter(|row| is_phone(row.cell(column))).count() * 2 > rows.len();
-        let is_nobody =
-            |row: &Row| is_placeholder(row.cell(column), has_phones) && row.doubt(column).is_none();
-        rows.retain(|row| !(row.is_total(column) && width > 1 || options.as_is && is_nobody(row)));
-        if let Some(row) = rows.iter().find(|row| is_nobody(row)) {
-            let why = "the row names no customer. Remove it, or leave such rows out with --as-is";
-            return Err(Unclear::at("empty_cell", row.line, row.cell(column), why));
-        }
+        keep_customers(&mut rows, column, options.as_is, is_phone)?;
         let list = CustomerList { columns, column, rows };
         list.check(options.as_is).map(|()| list)
     }
@@ -149,18 +146,50 @@ impl CustomerList {
     }
 }
 
-fn is_phone(cell: &str) -> bool {
-    cell.bytes().filter(u8::is_ascii_digit).count() >= PHONE_DIGITS
-        && cell.chars().all(|char| char.is_ascii_digit() || " +-.()".contains(char))
+/// Removes rows of sums. A row without a customer is refused, or with `as_is` removed.
+fn keep_customers(
+    rows: &mut Vec<Row>,
+    column: usize,
+    as_is: bool,
+    is_phone: fn(&str) -> bool,
+) -> Result<(), Unclear> {
+    rows.retain(|row| !(row.cells.len() > 1 && row.is_total(column)));
+    let has_phones = rows.iter().filter(|row| is_phone(row.cell(column))).count() * 3 > rows.len();
+    let is_nobody = |row: &Row| {
+        let cell = row.cell(column);
+        (is_filler(cell) || has_phones && !is_phone(cell) && !cell.contains('@'))
+            && row.doubt(column).is_none()
+    };
+    // A later quotation mark closes a forgotten one, and the rows between them become one cell.
+    let has_rows = |cell: &String| {
+        cell.lines().skip(1).any(|line| line.split([',', ';', '\t']).nth(column).is_some_and(is_phone))
+    };
+    rows.retain(|row| !(as_is && is_nobody(row)));
+    rows.iter().try_for_each(|row| {
+        if is_nobody(row) {
+            let why = "the row names no customer. Correct it, or leave such rows out with --as-is";
+            Err(Unclear::at("empty_cell", row.line, row.cell(column), why))
+        } else if has_phones && !as_is && row.cells.iter().any(has_rows) {
+            Err(Unclear::at(
+                "open_quote",
+                row.line,
+                "",
+                "a cell has the rows after it. Close its quotation mark",
+            ))
+        } else {
+            Ok(())
+        }
+    })
 }
 
 /// Whether many people can have this cell, such as `-`, `#N/A` or a masked number. They would share one coupon.
-fn is_placeholder(cell: &str, is_among_phones: bool) -> bool {
-    let is_word = !cell.contains(char::is_alphanumeric) || ["없음", "#N/A", "N/A", "NULL"].contains(&cell);
-    let is_filled_in = || cell.replace([' ', '-', '.'], "").ends_with("00000000");
-    is_word
+fn is_filler(cell: &str) -> bool {
+    let digits = cell.replace([' ', '-', '.'], "");
+    !cell.contains(|char: char| char.is_alphanumeric() && char != '0')
+        || FILLERS.contains(&&*cell.to_uppercase())
         || cell.contains("**")
-        || is_among_phones && (!has_digit(cell) && !cell.contains('@') || is_filled_in())
+        || cell.starts_with('@') && cell.contains('.')
+        || digits.starts_with("01") && digits.ends_with("00000000")
 }
 
 fn no_customers() -> Unclear {
@@ -201,9 +230,13 @@ fn header_rows(rows: &[Row], (first_full, column): (usize, usize), name: Option<
 mod tests {
     use super::*;
 
+    fn is_phone(cell: &str) -> bool {
+        cell.starts_with("010-") && cell.len() == 13
+    }
+
     fn read(bytes: &[u8], column: Option<&str>) -> Result<Vec<String>, &'static str> {
         let options = CodeFileOptions { column: column.map(Into::into), ..CodeFileOptions::default() };
-        let list = CustomerList::read(bytes, &options).map_err(|unclear| unclear.reason)?;
+        let list = CustomerList::read(bytes, &options, is_phone).map_err(|unclear| unclear.reason)?;
         Ok(list.users().map(|(_, user)| user.into()).collect())
     }
 
@@ -220,7 +253,7 @@ mod tests {
         ] {
             assert_eq!(read(text.as_bytes(), column), phones, "{text}");
             let options = CodeFileOptions { column: column.map(Into::into), ..CodeFileOptions::default() };
-            let book = CustomerList::read(text.as_bytes(), &options)
+            let book = CustomerList::read(text.as_bytes(), &options, is_phone)
                 .unwrap()
                 .with_column("Link", str::to_owned)
                 .unwrap();
@@ -235,6 +268,10 @@ mod tests {
             ("kim,1\nlee,2\n", None, "column"),
             ("kim,1\nlee,\n", Some("2"), "empty_cell"),
             ("kim\n-\n", None, "empty_cell"),
+            ("M1\n비회원\n", None, "empty_cell"),
+            ("a@b.kr\n@naver.com\n", None, "empty_cell"),
+            ("a,x,010-1111-2222\nb,x, 101,010-3333-4444\n", Some("3"), "empty_cell"),
+            ("a,010-1111-2222,\"VIP\nb,010-3333-4444,\"x\"\n", Some("2"), "open_quote"),
             ("010-****-0001\n", None, "empty_cell"),
             ("010-1111-2222\n010-0000-0000\n", None, "empty_cell"),
             ("010-1111-2222\n모름\n010-3333-4444\n", None, "empty_cell"),
