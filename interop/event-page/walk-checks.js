@@ -86,6 +86,7 @@ const SENTENCES = [
   [/^잠시 멈췄어요/m, is(/paused/)],
   [/이벤트가 끝났어요/, is(/closed/)],
   [/로그인/, isSignedOut],
+  [/false|undefined|null|NaN|\[object|Invalid Date/, () => false],
 ];
 
 // Returns the sentences that are not true.

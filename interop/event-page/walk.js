@@ -28,6 +28,7 @@ const RECIPES = [
     draw_seconds: 900,
     valid_days: 7,
   },
+  { id: 'endless-draw', title: 'A draw whose coupons have no end', stock: 1, draw_seconds: 900, waitlist: 5 },
 ].filter(({ id }) => id.includes(RECIPE));
 
 const combinations = ({ choices = {} }) =>

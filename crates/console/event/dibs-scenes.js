@@ -9,8 +9,10 @@ const DAY = 86_400_000;
 const FEW_CHOICES = 6;
 
 const entities = { '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&quot;' };
-const escape = (value) => String(value ?? '').replace(/[&<>"]/g, (character) => entities[character]);
-const shown = (value) => (typeof value === 'number' ? value.toLocaleString('en-US') : (value ?? ''));
+// A condition that does not hold has no text.
+const present = (value) => (value === false || Number.isNaN(value) ? '' : (value ?? ''));
+const escape = (value) => String(present(value)).replace(/[&<>"]/g, (character) => entities[character]);
+const shown = (value) => (Number.isFinite(value) ? value.toLocaleString('en-US') : present(value));
 const fill = (text, values) => text.replace(/\{(\w+)\}/g, (_, name) => shown(values[name])).trim();
 const join = (parts, separator = '') => parts.flat(Infinity).filter(Boolean).join(separator);
 const tag = (name, content, attributes = '') =>
