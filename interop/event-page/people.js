@@ -131,6 +131,24 @@ await test('a page claims no order, no arrival and no loss that it does not know
   await page.finish();
 });
 
+await test('an entry of the history keeps its person', async () => {
+  for (const [id, between] of Object.entries({ away: 'about:blank', near: '', account: 'about:blank' })) {
+    await create(server, { id, stock: 9 }, PAGE);
+    const of = async (user) => at(id, `#token=${id === 'account' ? jwt(user) : await linkOf(id, user)}`);
+    const page = await visit(await of('kim'), await newPhone());
+    await state(page, 'open');
+    if (between) await page.goto(between);
+    await page.goto(await of('lee'));
+    const lee = await win(page);
+    if (between) await page.goBack();
+    await page.goBack();
+    if (id === 'account') await state(page, 'user_unknown');
+    else equal(await win(page), (await server.api(`campaigns/${id}/claims/kim`)).code);
+    await lacks(page, lee);
+    await page.finish();
+  }
+});
+
 // It moves the server's clock, so it is the last one.
 await test('coupons of earlier rounds are read again while they are shown', async () => {
   const rounds = { opens_at: inMs(-1_000), rounds: { every_seconds: 86_400 } };

@@ -16,6 +16,8 @@ const CHOICES_MS = 10_000;
 const COUPONS_MS = 60_000;
 // A coupon that the server has not confirmed for this time is a copy. Two of the longest pauses are shorter.
 const CONFIRMED_MS = 200_000;
+// After these, the page can be at another entry of the history without having loaded again.
+const MOVES = ['hashchange', 'popstate', 'pageshow'];
 
 // Frameworks also load this module on their server, which has no elements.
 class DibsButton extends (globalThis.HTMLElement ?? Object) {
@@ -103,7 +105,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     this.client.choose(this);
     this.client.addEventListener('change', () => this.#draw());
     this.#planTick();
-    addEventListener('hashchange', this.#followToken);
+    for (const name of MOVES) addEventListener(name, this.#followToken);
     document.addEventListener('visibilitychange', this.#wake);
     this.#draw();
     this.client.start();
@@ -126,7 +128,8 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
   }
 
   // A link that differs only in its token does not load the page again.
-  #followToken = () => this.#setToken(this.token);
+  /** @param {any} [event] */
+  #followToken = (event) => event?.persisted === false || this.#setToken(this.token);
 
   #wake = () => (this.#listDue = 1);
 
@@ -143,7 +146,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
 
   disconnectedCallback() {
     clearTimeout(this.#timer);
-    removeEventListener('hashchange', this.#followToken);
+    for (const name of MOVES) removeEventListener(name, this.#followToken);
     document.removeEventListener('visibilitychange', this.#wake);
     this.client.stop();
   }

@@ -1,6 +1,7 @@
 // Who visits an event in this browser, what the browser remembers for that user, and the trip to the shop's login.
 //
-// A tab keeps the person whom it was opened for. The browser keeps the choice, a copy of the coupons and the personal
+// A tab and each entry of its history keep the person whom they were opened for.
+// The browser keeps the choice, a copy of the coupons and the personal
 // link of the latest person in each event. Only a new tab without a token takes its person from there.
 import { readToken } from './dibs.js';
 
@@ -125,10 +126,24 @@ export class Visitor {
   #find() {
     const found = tokenInAddress(this.#isEventPage);
     if (found) this.#open(found);
-    const tab = (this.#tab = attempt(() => JSON.parse(sessionStorage.getItem(this.#name) ?? '')) ?? this.#tab);
+    this.#tab = attempt(() => JSON.parse(sessionStorage.getItem(this.#name) ?? '')) ?? this.#tab;
+    /** @type {Tab | undefined} */
+    const entry = found ? undefined : history.state?.[this.#name];
+    if (entry?.user && entry.user !== this.#tab.user) this.#tab = { ...entry, isNew: true };
+    const tab = this.#tab;
+    const account = attempt(() => sessionStorage.getItem(TOKEN));
+    const isOwn = !entry?.user || entry.user === readToken(account).user;
     const { user, link } = this.#read();
     const shared = !tab.user || tab.user === user ? link : undefined;
-    return found ?? tab.token ?? attempt(() => sessionStorage.getItem(TOKEN)) ?? shared;
+    return found ?? tab.token ?? (isOwn ? account : undefined) ?? shared;
+  }
+
+  // Back and Forward return to the person of an entry. A state of a shop's router is kept.
+  #markEntry() {
+    const { user, token } = this.#tab;
+    const { state } = history;
+    if (!user || (state !== null && Object.getPrototypeOf(state) !== Object.prototype)) return;
+    attempt(() => history.replaceState({ ...state, [this.#name]: { user, token } }, ''));
   }
 
   // Returns the visitor's token, and takes only what belongs to that user from the browser.
@@ -144,6 +159,7 @@ export class Visitor {
     this.#kept = stored.user === user ? stored : { user, wish: tab.wish };
     if (token && isJwt) this.#write(this.#kept);
     if (given === undefined) this.#writeTab({ ...tab, user, token: isJwt ? undefined : token });
+    if (given === undefined && (token || this.#isEventPage)) this.#markEntry();
     if (token !== this.#token) this.#wasValid = false;
     this.#token = token;
     this.#hasAccount = Boolean(token && isJwt && !given);
