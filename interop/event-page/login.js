@@ -90,9 +90,26 @@ await test('a token that ends before the opening is renewed in good time, and on
     await page.locator('.dock .button', { hasText: expected }).waitFor();
     await page.clock.runFor(3_000);
     equal(shop.trips, [`${server.url}/e/renew?lang=ko`], `trips with tokens for ${seconds} s`);
+    equal(await page.locator('.warning').count(), 0, 'warnings for the same account');
     await inspect(page, `renewed-${seconds}`);
     await page.finish();
   }
+});
+
+await test('a trip that brings another account says so until the press', async () => {
+  await create(server, { id: 'swap', stock: 9, opens_at: inMs(85_000) }, PAGE);
+  shop.token = () => jwt('lee');
+  const page = await visit(`swap#token=${jwt('kim', 40)}`, await phoneWithClock());
+  await see(page, '다른 계정으로');
+  await server.api('campaigns/swap/change', { opens_at: inMs(500) });
+  await page.reload();
+  await state(page, 'open');
+  await page.locator('.dock .warning').waitFor();
+  await inspect(page, 'other-account');
+  await press(page, '쿠폰 받기');
+  await state(page, 'won');
+  equal(await page.getByText('다른 계정으로').count(), 0);
+  await page.finish();
 });
 
 await test('nobody is sent away in the last seconds, or with a token that never worked', async () => {

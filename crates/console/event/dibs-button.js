@@ -255,6 +255,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     return {
       ...view,
       t: this.#words,
+      hasOtherAccount: visitor.hasOtherAccount,
       id: this.getAttribute('campaign'),
       offer,
       links: { pay: this.getAttribute('pay'), shop: this.getAttribute('shop'), signIn },
@@ -322,6 +323,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
   #remember() {
     const { client } = this,
       { state, answer } = client;
+    if (this.#answeredAt === Infinity && !/asking|user_unknown/.test(state)) this.#visitor.settleAccount();
     if (state === 'asking') [this.#isChoosing, this.#answeredAt] = [false, Infinity];
     else if (this.#answeredAt === Infinity) this.#answeredAt = client.now();
     if (client.campaign) this.#visitor.noteTime(client.now());

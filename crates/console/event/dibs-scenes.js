@@ -572,8 +572,9 @@ export function draw(view) {
   // Above an offer, one row is seen at once. More of them would push the choices away.
   const rows = others(view).flat().filter(Boolean);
   const above = view.showsWin ? [] : rows.splice(0, 1);
-  const markup = tag('div', [above, body, rows, tag('div', [back, dock], 'class="dock"')], 'class="scene"');
-  return { markup, speech: join(words, ' ') };
+  const warning = view.hasOtherAccount && view.t.otherAccount;
+  const actions = tag('div', [text('p', warning, 'class="warning"'), back, dock], 'class="dock"');
+  return { markup: tag('div', [above, body, rows, actions], 'class="scene"'), speech: join([warning, words], ' ') };
 }
 
 // Gives each module of a symbol the same number of the screen's pixels.

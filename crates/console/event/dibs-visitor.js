@@ -164,6 +164,8 @@ export class Visitor {
     this.#token = token;
     this.#hasAccount = Boolean(token && isJwt && !given);
     this.login = { ...this.login, ...readToken(token), isLink: Boolean(token && !isJwt && !given) };
+    const { from, left } = this.#trip;
+    if (from === this.login.user && left !== this.login.endsAt) this.settleAccount();
     return token;
   }
 
@@ -228,9 +230,20 @@ export class Visitor {
     return address.href;
   }
 
-  /** @returns {{ valid?: number, left?: number, at?: number }} The ends of the last valid token and of the last one that left. */
+  // The ends of the last valid token and of the last one that left, and the user who left.
+  /** @returns {{ valid?: number, left?: number, at?: number, from?: string }} */
   get #trip() {
     return attempt(() => JSON.parse(sessionStorage.getItem(TRIP) ?? '{}')) ?? {};
+  }
+
+  // Whether a trip that the page started has brought another account, which has not pressed yet.
+  get hasOtherAccount() {
+    const { from } = this.#trip;
+    return Boolean(from && this.login.endsAt && from !== this.login.user);
+  }
+
+  settleAccount() {
+    attempt(() => sessionStorage.setItem(TRIP, JSON.stringify({ ...this.#trip, from: undefined })));
   }
 
   /** Notes that this tab has had the token before its end. @param {number} now The server's time. */
@@ -244,11 +257,11 @@ export class Visitor {
   // Leaves for the login, unless that could be a loop: each token leaves once, and only if it has been valid here.
   /** @param {string} address */
   renew(address) {
-    const { valid, left, at = 0 } = this.#trip;
+    const { valid, left, at = 0, from = this.login.user } = this.#trip;
     const { endsAt } = this.login;
     if (!valid || valid !== endsAt || left === endsAt || Date.now() - at < TRIP_PAUSE) return;
     attempt(() => {
-      sessionStorage.setItem(TRIP, JSON.stringify({ valid, left: endsAt, at: Date.now() }));
+      sessionStorage.setItem(TRIP, JSON.stringify({ valid, left: endsAt, at: Date.now(), from }));
       location.assign(address);
     });
   }
