@@ -170,4 +170,14 @@ await test('coupons of earlier rounds are read again while they are shown', asyn
   }
 });
 
+await test('a token that the server accepts has its button, however far the test clock is ahead', async () => {
+  await server.api('clock/advance', { seconds: 3_600 });
+  await create(server, { id: 'ahead', stock: 9 }, PAGE);
+  const page = await visit(at('ahead', `#token=${jwt('kim', 300)}`), await newPhone());
+  await page.getByRole('button', { name: '쿠폰 받기' }).waitFor();
+  await page.reload();
+  await win(page);
+  await page.finish();
+});
+
 await server.stop();

@@ -249,7 +249,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
       isChoosing: this.#isChoosing,
       answeredAt: this.#answeredAt,
       // A shop that sets the token in its own page also renews it.
-      login: offer || signIn ? visitor.login : undefined,
+      login: (offer || signIn) && !visitor.holds(client.timelessToken) ? visitor.login : undefined,
     };
     const view = viewOf({ campaign, rules: offer?.rules, options: this.#options }, person, now);
     return {

@@ -169,6 +169,11 @@ export class Visitor {
     return token;
   }
 
+  /** @param {string} [token] */
+  holds(token) {
+    return Boolean(token) && token === this.#token;
+  }
+
   // Whether the server has yet to accept the link.
   get hasNewLink() {
     return this.login.isLink && this.#tab.isNew;

@@ -11,6 +11,8 @@ const LONGEST_PAUSE = 20_000;
 const PRESS_VALID = 10 * 60_000;
 // The clock is set within this time before an opening. It covers the longest pause between two looks.
 const CLOCK_VALID = 10 * 60_000;
+// The server accepts a token for this time after its end.
+const LEEWAY = 60_000;
 // Every answer of Dibs that is no problem has one of these fields.
 const MARKS = ['now', 'verdict', 'choices', 'coupons', 'qr'];
 
@@ -54,6 +56,8 @@ export class Dibs extends EventTarget {
   #token;
   #hasLink;
   #tokenShownFor;
+  // The token at the last look.
+  #lastToken;
   #askedInDraw;
   #memory;
   #claiming;
@@ -81,6 +85,8 @@ export class Dibs extends EventTarget {
   retryAt;
   // Whether to ask for the user although this browser has done so before.
   mustAsk = false;
+  // A token that the server has accepted long after its end. Tokens do not follow a test clock.
+  timelessToken;
 
   // `token` is the user's JWT or link token, or a function that returns one. `url` is the address of Dibs. Only
   // scripts that Dibs sends know it.
@@ -250,7 +256,8 @@ export class Dibs extends EventTarget {
       this.campaign = shared.body;
       this.#longestInterval = Infinity;
       this.#answerRound ??= this.#round;
-      const mustShowToken = this.#markTokenIfDue();
+      const mustShowToken = this.#markTokenIfDue() || this.#hasDoubtfulToken;
+      this.#lastToken = this.#token;
       if (!this.#claiming && this.#mayHaveNews()) await this.#askForUser();
       else if (mustShowToken || this.#needsClock()) await this.#checkLogin();
     } else if (isFinal(shared)) {
@@ -459,6 +466,15 @@ export class Dibs extends EventTarget {
     return true;
   }
 
+  // Only the server can say whether a new token has really ended.
+  get #hasDoubtfulToken() {
+    return this.#token !== this.#lastToken && this.#hasLogin && this.#hasEnded(this.#token);
+  }
+
+  #hasEnded(token) {
+    return readToken(token).endsAt + LEEWAY < this.now();
+  }
+
   // A cached status is up to two seconds old, and a button that opens so late loses. `claims/me` is never cached.
   #needsClock() {
     const opensAt = this.#opensAt;
@@ -509,6 +525,8 @@ export class Dibs extends EventTarget {
       retryAfter = Math.min(60, Number(response.headers.get('Retry-After')) || 0) * 1_000;
       const body = await response.json();
       const isFromDibs = MARKS.some((name) => body[name]) || body.type?.startsWith('urn:dibs:problem:');
+      if (isFromDibs && path === 'claims/me' && [200, 401, 404].includes(response.status))
+        this.timelessToken = response.status !== 401 && this.#hasEnded(token) ? token : undefined;
       return { status: response.status, body: isFromDibs && turn === this.#turn ? body : undefined, retryAfter };
     } catch {
       return { retryAfter };
