@@ -75,6 +75,8 @@ const SENTENCES = [
   [/쿠폰을 받았어요|쓸 수 있어요|이 화면을 보여 주세요/, has('won')],
   [/찜해 (뒀어요|둔 쿠폰$)/m, has('held')],
   [/결제 시간이 지났어요/, has('expired')],
+  // A page cannot know who gets a released coupon.
+  [/다음 분께/, () => false],
   [/사용한 쿠폰이에요/, has('redeemed')],
   [/사용 기한이 지났어요/, ({ wins }) => wins.some((win) => win.has_ended || (win.state === 'expired' && win.code))],
   [/^(아쉽지만 |이번 회차 )?쿠폰이 모두 나갔어요|차이로 놓쳤어요/m, is(/sold_out/)],
