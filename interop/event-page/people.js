@@ -149,7 +149,17 @@ await test('an entry of the history keeps its person', async () => {
   }
 });
 
-// It moves the server's clock, so it is the last one.
+await test('a usable coupon comes before a used one', async () => {
+  await create(server, { id: 'two', stock: 9, per_user_limit: 2 });
+  const [page, first] = await winner('two');
+  await press(page, '더 받기');
+  await server.api(`coupons/${await win(page)}/redeem`, { by: 'till' });
+  await page.reload();
+  await page.locator('.valid .code', { hasText: first }).waitFor();
+  await page.finish();
+});
+
+// The last tests move the server's clock.
 await test('coupons of earlier rounds are read again while they are shown', async () => {
   const rounds = { opens_at: inMs(-1_000), rounds: { every_seconds: 86_400 } };
   const limits = [{ per: ['round'], max: 5 }];

@@ -119,6 +119,7 @@ function sceneOf(event, person, has, next, now) {
     return { state: event.rules && next.phase === 'sold_out' ? 'waitlist' : state, answer };
   if (next.canPress && event.rules && (person.isChoosing || (state === 'held' && isOver(answer, next.round))))
     return { state: next.phase === 'open' ? 'open' : 'waitlist', answer };
+  if (/^(redeemed|ended)$/.test(state) && has.usable[0]) return coupon(has.usable[0]);
   const isRefusal = answer?.type && answer.verdict === state;
   const hasNothingAhead = OFFERS.test(state) || (state === 'scheduled' && !next.opensAt);
   const own = has.usable[0] ?? (hasNothingAhead ? has.wins[0] : undefined);
