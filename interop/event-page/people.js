@@ -131,7 +131,35 @@ await test('a page claims no order, no arrival and no loss that it does not know
   await page.finish();
 });
 
-// It moves the server's clock, so it is the last one.
+await test('an entry of the history keeps its person', async () => {
+  for (const [id, between] of Object.entries({ away: 'about:blank', near: '', account: 'about:blank' })) {
+    await create(server, { id, stock: 9 }, PAGE);
+    const of = async (user) => at(id, `#token=${id === 'account' ? jwt(user) : await linkOf(id, user)}`);
+    const page = await visit(await of('kim'), await newPhone());
+    await state(page, 'open');
+    if (between) await page.goto(between);
+    await page.goto(await of('lee'));
+    const lee = await win(page);
+    if (between) await page.goBack();
+    await page.goBack();
+    if (id === 'account') await state(page, 'user_unknown');
+    else equal(await win(page), (await server.api(`campaigns/${id}/claims/kim`)).code);
+    await lacks(page, lee);
+    await page.finish();
+  }
+});
+
+await test('a usable coupon comes before a used one', async () => {
+  await create(server, { id: 'two', stock: 9, per_user_limit: 2 });
+  const [page, first] = await winner('two');
+  await press(page, '더 받기');
+  await server.api(`coupons/${await win(page)}/redeem`, { by: 'till' });
+  await page.reload();
+  await page.locator('.valid .code', { hasText: first }).waitFor();
+  await page.finish();
+});
+
+// The last tests move the server's clock.
 await test('coupons of earlier rounds are read again while they are shown', async () => {
   const rounds = { opens_at: inMs(-1_000), rounds: { every_seconds: 86_400 } };
   const limits = [{ per: ['round'], max: 5 }];
@@ -150,6 +178,16 @@ await test('coupons of earlier rounds are read again while they are shown', asyn
     await (isUsed ? state(page, 'redeemed') : page.getByText(own).waitFor({ state: 'detached' }));
     await page.finish();
   }
+});
+
+await test('a token that the server accepts has its button, however far the test clock is ahead', async () => {
+  await server.api('clock/advance', { seconds: 3_600 });
+  await create(server, { id: 'ahead', stock: 9 }, PAGE);
+  const page = await visit(at('ahead', `#token=${jwt('kim', 300)}`), await newPhone());
+  await page.getByRole('button', { name: '쿠폰 받기' }).waitFor();
+  await page.reload();
+  await win(page);
+  await page.finish();
 });
 
 await server.stop();

@@ -16,6 +16,8 @@ const CHOICES_MS = 10_000;
 const COUPONS_MS = 60_000;
 // A coupon that the server has not confirmed for this time is a copy. Two of the longest pauses are shorter.
 const CONFIRMED_MS = 200_000;
+// After these, the page can be at another entry of the history without having loaded again.
+const MOVES = ['hashchange', 'popstate', 'pageshow'];
 
 // Frameworks also load this module on their server, which has no elements.
 class DibsButton extends (globalThis.HTMLElement ?? Object) {
@@ -103,7 +105,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     this.client.choose(this);
     this.client.addEventListener('change', () => this.#draw());
     this.#planTick();
-    addEventListener('hashchange', this.#followToken);
+    for (const name of MOVES) addEventListener(name, this.#followToken);
     document.addEventListener('visibilitychange', this.#wake);
     this.#draw();
     this.client.start();
@@ -126,7 +128,8 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
   }
 
   // A link that differs only in its token does not load the page again.
-  #followToken = () => this.#setToken(this.token);
+  /** @param {any} [event] */
+  #followToken = (event) => event?.persisted === false || this.#setToken(this.token);
 
   #wake = () => (this.#listDue = 1);
 
@@ -143,7 +146,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
 
   disconnectedCallback() {
     clearTimeout(this.#timer);
-    removeEventListener('hashchange', this.#followToken);
+    for (const name of MOVES) removeEventListener(name, this.#followToken);
     document.removeEventListener('visibilitychange', this.#wake);
     this.client.stop();
   }
@@ -246,12 +249,13 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
       isChoosing: this.#isChoosing,
       answeredAt: this.#answeredAt,
       // A shop that sets the token in its own page also renews it.
-      login: offer || signIn ? visitor.login : undefined,
+      login: (offer || signIn) && !visitor.holds(client.timelessToken) ? visitor.login : undefined,
     };
     const view = viewOf({ campaign, rules: offer?.rules, options: this.#options }, person, now);
     return {
       ...view,
       t: this.#words,
+      hasOtherAccount: visitor.hasOtherAccount,
       id: this.getAttribute('campaign'),
       offer,
       links: { pay: this.getAttribute('pay'), shop: this.getAttribute('shop'), signIn },
@@ -319,6 +323,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
   #remember() {
     const { client } = this,
       { state, answer } = client;
+    if (this.#answeredAt === Infinity && !/asking|user_unknown/.test(state)) this.#visitor.settleAccount();
     if (state === 'asking') [this.#isChoosing, this.#answeredAt] = [false, Infinity];
     else if (this.#answeredAt === Infinity) this.#answeredAt = client.now();
     if (client.campaign) this.#visitor.noteTime(client.now());

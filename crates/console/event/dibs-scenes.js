@@ -9,8 +9,10 @@ const DAY = 86_400_000;
 const FEW_CHOICES = 6;
 
 const entities = { '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&quot;' };
-const escape = (value) => String(value ?? '').replace(/[&<>"]/g, (character) => entities[character]);
-const shown = (value) => (typeof value === 'number' ? value.toLocaleString('en-US') : (value ?? ''));
+// A condition that does not hold has no text.
+const present = (value) => (value === false || Number.isNaN(value) ? '' : (value ?? ''));
+const escape = (value) => String(present(value)).replace(/[&<>"]/g, (character) => entities[character]);
+const shown = (value) => (Number.isFinite(value) ? value.toLocaleString('en-US') : present(value));
 const fill = (text, values) => text.replace(/\{(\w+)\}/g, (_, name) => shown(values[name])).trim();
 const join = (parts, separator = '') => parts.flat(Infinity).filter(Boolean).join(separator);
 const tag = (name, content, attributes = '') =>
@@ -570,8 +572,9 @@ export function draw(view) {
   // Above an offer, one row is seen at once. More of them would push the choices away.
   const rows = others(view).flat().filter(Boolean);
   const above = view.showsWin ? [] : rows.splice(0, 1);
-  const markup = tag('div', [above, body, rows, tag('div', [back, dock], 'class="dock"')], 'class="scene"');
-  return { markup, speech: join(words, ' ') };
+  const warning = view.hasOtherAccount && view.t.otherAccount;
+  const actions = tag('div', [text('p', warning, 'class="warning"'), back, dock], 'class="dock"');
+  return { markup: tag('div', [above, body, rows, actions], 'class="scene"'), speech: join([warning, words], ' ') };
 }
 
 // Gives each module of a symbol the same number of the screen's pixels.
