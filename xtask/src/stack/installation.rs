@@ -133,6 +133,8 @@ impl Installation {
         for (number, node) in self.nodes.drain(..).enumerate() {
             node.map(Server::stop).transpose()?;
             fs::remove_dir_all(self.folder.join(format!("node-{number}")))?;
+            // A connection of the load may take the port meanwhile.
+            fs::remove_file(self.folder.join(format!("node-{number}.address")))?;
         }
         Ok(())
     }
