@@ -66,7 +66,7 @@ fn holders(app: &Office, id: &str, users: &[(usize, String)]) -> Result<Vec<Link
     for (line, user) in users {
         if app.has_link_ended(id, user) {
             return Err(
-                no_effect(&format!("the campaign is over, and {user} has no coupon to show")).field("state")
+                no_effect(format!("the campaign is over, and {user} has no coupon to show")).field("state")
             );
         }
         let (person, spelling) = app.link_holder(id, user);
@@ -196,7 +196,7 @@ pub(crate) async fn withdraw(write: Arc<Write>) -> Result<Plan, Problem> {
         let why = format!(
             "{user} has no link to {id}, so nothing was withdrawn. If a restore has lost the link, make it again first"
         );
-        return Err(no_effect(&why).field("link_users"));
+        return Err(no_effect(why).field("link_users"));
     }
     let marks = Vec::from_iter(HashSet::<_>::from_iter(
         users.iter().map(|user| write.app.link_mark(id, user.as_deref())),
