@@ -102,6 +102,21 @@ await test('a coupon that cannot be confirmed is a copy, which keeps a stop and 
   await Promise.all([page.finish(), tab.finish()]);
 });
 
+await test('a coupon stays a copy when the network returns, until the server confirms it', async () => {
+  await create(server, { id: 'back', stock: 9 }, PAGE);
+  const [page] = await winner('back');
+  await page.route('**/v1/campaigns/**', (route) => route.abort());
+  for (const isOffline of [true, false]) {
+    await page.context().setOffline(isOffline);
+    await page.clock.runFor(2_000);
+    await state(page, 'saved');
+  }
+  await page.unroute('**/v1/campaigns/**');
+  await comeBack(page);
+  await state(page, 'won');
+  await page.finish();
+});
+
 await test('a token that is too old for a press gets the sign-in in place of the button', async () => {
   await create(server, { id: 'leeway', stock: 9 }, PAGE);
   const context = await newPhone();

@@ -39,6 +39,8 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
   #listReads = 0;
   // When each coupon came from the server, by its clock and by that of the device, which also runs during sleep.
   #confirmed = new WeakMap();
+  // A confirmation from before the network was last away no longer counts.
+  #offlineAt = 0;
   #visitor;
   // Whether the user has left an answer to press again, and the time of the last answer to a press.
   #isChoosing = false;
@@ -236,6 +238,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     const wish = { choice: this.choice ?? {}, quantity: this.quantity ?? 1 };
     const signIn = visitor.signInAddress(this.getAttribute('sign-in'), offer && { ...wish, lang: this.#words.locale });
     const confirmation = this.#confirmation;
+    if (!navigator.onLine) this.#offlineAt = Date.now();
     const person = {
       state: this.state,
       answer,
@@ -243,7 +246,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
       wish,
       wins: this.#ownWins,
       copy: offer && visitor.copy,
-      unconfirmedSince: (!navigator.onLine || Date.now() - confirmation?.local > CONFIRMED_MS) && confirmation?.at,
+      unconfirmedSince: confirmation?.local <= Math.max(this.#offlineAt, Date.now() - CONFIRMED_MS) && confirmation.at,
       isLink: visitor.login.isLink,
       opened: this.#aside,
       isChoosing: this.#isChoosing,
