@@ -8,7 +8,7 @@ use dibs_flow::{Work, now};
 use dibs_model::{Brake, Command, Keys, Verdict, limits};
 use serde_json::Value;
 
-use super::campaigns::{check_units, keys_of, no_effect, wrong_keys};
+use super::campaigns::{check_units, keys_of, no_effect, subject, wrong_keys};
 use crate::{
     wire::{problem::Problem, text::check_text},
     write::{Plan, Write, difference, work},
@@ -103,11 +103,6 @@ fn stop_part(write: &Arc<Write>, action: &str, brake: fn(Keys) -> Brake) -> Resu
         .campaign(id, |campaign| campaign.part(&per, now()).map_or(0, |part| campaign.waiting_for(part)))?;
     let work = Work { subject: subject(&per), people: Some(people), ..work(action, Some(id)) };
     Ok(plan(write, work, brake(per)))
-}
-
-pub(super) fn subject(per: &Keys) -> Option<String> {
-    (!per.is_empty())
-        .then(|| Vec::from_iter(per.iter().map(|(name, value)| format!("{name}={value}"))).join(", "))
 }
 
 /// `POST /v1/campaigns/{id}/reduce`

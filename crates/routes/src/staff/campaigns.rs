@@ -15,7 +15,6 @@ use dibs_model::{
 use serde_json::Value;
 
 use super::{
-    brakes::subject,
     codes,
     take_over::{check_ledger_is_compared, wins_may_be_missing},
 };
@@ -200,4 +199,10 @@ fn switch(
         .find_map(|command| if let Command::Settle { units } = command { Some(*units) } else { None });
     let work = Work { count, changes: changes.into_iter().collect(), ..work(action, Some(&write.variable)) };
     Ok(Plan::of_commands(write, work, commands, Problem::verdict))
+}
+
+/// The keys of a part, as the journal names them.
+pub(super) fn subject(per: &Keys) -> Option<String> {
+    (!per.is_empty())
+        .then(|| Vec::from_iter(per.iter().map(|(name, value)| format!("{name}={value}"))).join(", "))
 }

@@ -18,7 +18,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::{
-    brakes::subject,
+    campaigns::subject,
     codes,
     definition::{Change, Create, check_change, closed, conflict, too_late, with_defaults, with_publication},
     outline,
