@@ -59,8 +59,8 @@ fn user_ids(write: &Write, users: &[String]) -> Result<Vec<String>, Problem> {
     users.iter().map(|user| Ok(write.app.named_user(&write.variable, user)?.into_owned())).collect()
 }
 
-/// The holders of the links of these users, who come with their lines. Refuses a person who has a link in another spelling, because
-/// that person would be two customers.
+/// Returns a holder for each person. `users` has lines and ids. Refuses a link that has ended already, and a second spelling of a
+/// person, who would be two customers.
 fn holders(app: &Office, id: &str, users: &[(usize, String)]) -> Result<Vec<LinkHolder>, Problem> {
     let mut listed = HashMap::new();
     for (line, user) in users {
@@ -87,7 +87,7 @@ fn holders(app: &Office, id: &str, users: &[(usize, String)]) -> Result<Vec<Link
     Ok(listed.into_iter().map(|(person, (spelling, _))| (person, spelling)).collect())
 }
 
-/// Stores who gets a link.
+/// Stores the holders. Fails if another request has stored another spelling meanwhile.
 async fn remember(write: &Arc<Write>, holders: Vec<LinkHolder>) -> Result<(), Problem> {
     let store = move |settings: &dibs_flow::Settings| {
         settings.add_link_holders(&holders)?;
