@@ -32,9 +32,6 @@ jobs:
           init-shell: none
       - name: Install the compiler of rust-toolchain.toml
         run: rustup toolchain install
-      - name: Install a nightly compiler for fuzzing
-        if: env.STAGES == '--all'
-        run: rustup toolchain install nightly --profile minimal
       # Namespaces and loop devices need root. Without it, their checks are skipped.
       - name: Run the stages
         run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run ${STAGES:+"$STAGES"}
