@@ -6,8 +6,17 @@
 //! | `hyper` | hyper alone |
 //! | `per-core` | hyper, with a runtime and a listener for each core |
 //! | `loop` | answers each read without looking at it. No server on tokio can be faster |
+//! | `durable` | like `loop`, but syncs a record for each read first, and answers with as many bytes as a win has |
 
-use std::{convert::Infallible, io, net::SocketAddr};
+use std::{
+    convert::Infallible,
+    fs::File,
+    io,
+    net::SocketAddr,
+    os::unix::fs::FileExt,
+    sync::mpsc,
+    time::{Duration, Instant},
+};
 
 use axum::{Router, routing::post};
 use bytes::Bytes;
@@ -18,14 +27,23 @@ use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpListener, TcpSocket, TcpStream},
     runtime::Builder,
+    sync::oneshot,
 };
 
 const BODY: &str = r#"{"type":"urn:dibs:problem:sold_out","title":"Sold out","status":409}"#;
+/// Size of the record of a claim, in bytes.
+const RECORD_BYTES: usize = 64;
+/// Size of the body of a win with its receipt, in bytes.
+const WIN_BYTES: usize = 800;
+/// Size of the file of `durable`. It is written before, so that a sync changes no metadata.
+const FILE_BYTES: usize = 16 << 20;
+/// Time between two syncs. More frequent ones take the processor from the requests.
+const PACE: Duration = Duration::from_millis(1);
 
 fn main() -> io::Result<()> {
     let args: Vec<String> = std::env::args().collect();
     let [_, kind, address] = args.as_slice() else {
-        panic!("usage: constant axum|hyper|per-core|loop ADDR:PORT");
+        panic!("usage: constant axum|hyper|per-core|loop|durable ADDR:PORT");
     };
     let mut runtime =
         if kind == "per-core" { Builder::new_current_thread() } else { Builder::new_multi_thread() };
@@ -40,6 +58,10 @@ fn main() -> io::Result<()> {
                 axum::serve(listener, app).await
             }
             "loop" => accept(listener, with_loop).await,
+            "durable" => {
+                let log = start_log()?;
+                accept(listener, |stream| with_sync(stream, log.clone())).await
+            }
             "per-core" => {
                 for _ in 1..std::thread::available_parallelism()?.get() {
                     let runtime = Builder::new_current_thread().enable_all().build()?;
@@ -63,7 +85,7 @@ fn listen(address: SocketAddr) -> io::Result<TcpListener> {
 
 async fn accept<F: Future<Output = ()> + Send + 'static>(
     listener: TcpListener,
-    serve: fn(TcpStream) -> F,
+    serve: impl Fn(TcpStream) -> F,
 ) -> io::Result<()> {
     loop {
         let (stream, _) = listener.accept().await?;
@@ -86,4 +108,47 @@ async fn with_loop(mut stream: TcpStream) {
     while matches!(stream.read(&mut request).await, Ok(1..))
         && stream.write_all(response.as_bytes()).await.is_ok()
     {}
+}
+
+/// Takes the callers that wait for the next sync.
+type Log = mpsc::Sender<oneshot::Sender<()>>;
+
+/// Starts a thread that syncs the records of all waiting callers together, in the current folder.
+fn start_log() -> io::Result<Log> {
+    let (file, bytes) = (File::create("records")?, vec![1; FILE_BYTES]);
+    for (page, at) in bytes.chunks(4_096).zip((0..).step_by(4_096)) {
+        file.write_all_at(page, at)?;
+    }
+    file.sync_all()?;
+    let (log, callers): (Log, _) = mpsc::channel();
+    let runtime = tokio::runtime::Handle::current();
+    std::thread::spawn(move || {
+        let mut position = 0;
+        while let Ok(first) = callers.recv() {
+            let begun = Instant::now();
+            let group: Vec<_> = [first].into_iter().chain(callers.try_iter()).collect();
+            let records = &bytes[..group.len() * RECORD_BYTES];
+            file.write_all_at(records, position as u64)
+                .and_then(|()| file.sync_data())
+                .expect("the disk works");
+            position = (position + records.len()) % FILE_BYTES;
+            runtime.spawn(async { group.into_iter().for_each(|caller| _ = caller.send(())) });
+            std::thread::sleep(PACE.saturating_sub(begun.elapsed()));
+        }
+    });
+    Ok(log)
+}
+
+async fn with_sync(mut stream: TcpStream, log: Log) {
+    let response = format!("HTTP/1.1 201 Created\r\ncontent-length: {WIN_BYTES}\r\n\r\n{BODY:WIN_BYTES$}");
+    let mut request = [0; 1_024];
+    while matches!(stream.read(&mut request).await, Ok(1..)) {
+        let (caller, synced) = oneshot::channel();
+        if log.send(caller).is_err()
+            || synced.await.is_err()
+            || stream.write_all(response.as_bytes()).await.is_err()
+        {
+            return;
+        }
+    }
 }

@@ -69,9 +69,10 @@ const AXUM: usize = 0;
 const HYPER: usize = 1;
 const PER_CORE: usize = 2;
 const LOOP: usize = 3;
-const DIBS: usize = 4;
+const DURABLE: usize = 4;
+const DIBS: usize = 5;
 
-const SUBJECTS: [Subject; 8] = [
+const SUBJECTS: [Subject; 9] = [
     Subject { name: "constant answer, axum", server: AXUM, choose: "return 'sold-out', u" },
     Subject { name: "constant answer, hyper", server: HYPER, choose: "return 'sold-out', u" },
     Subject {
@@ -80,6 +81,7 @@ const SUBJECTS: [Subject; 8] = [
         choose: "return 'sold-out', u",
     },
     Subject { name: "constant answer, nothing parsed", server: LOOP, choose: "return 'sold-out', u" },
+    Subject { name: "constant answer, nothing parsed, synced", server: DURABLE, choose: "return 'large', u" },
     Subject { name: "Dibs, sold out", server: DIBS, choose: "return 'sold-out', u" },
     Subject { name: "Dibs, every claim wins", server: DIBS, choose: "return 'large', u" },
     Subject { name: "Dibs, already won", server: DIBS, choose: "return 'large', n % 1000" },
@@ -119,7 +121,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let log = folder.path().join("log");
     let constant_server = |kind: &str| {
         let mut command = Command::new(&constant);
-        command.args([kind, "127.0.0.1:0"]);
+        command.args([kind, "127.0.0.1:0"]).current_dir(folder.path());
         Server::spawn(command, &log)
     };
     let servers = [
@@ -127,6 +129,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
         constant_server("hyper")?,
         constant_server("per-core")?,
         constant_server("loop")?,
+        constant_server("durable")?,
         Server::start(&dibs, &folder.path().join("data"), &log)?,
     ];
     prepare(&servers[DIBS])?;
