@@ -9,8 +9,8 @@ use axum::body::Body;
 use bytes::Bytes;
 use tokio::{runtime::Handle, sync::mpsc};
 
-/// Longest wait for a caller who does not read. Others may wait for its turn.
-const STALL: Duration = Duration::from_secs(30);
+/// Longest wait for a caller who neither reads nor sends. Others may wait for its turn.
+pub(crate) const STALL: Duration = Duration::from_secs(30);
 const CHUNK_BYTES: usize = 64 * 1024;
 
 /// Calls `write` on another thread, and drops `turn` when it has ended.

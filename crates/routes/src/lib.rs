@@ -11,6 +11,7 @@ mod router;
 mod shop;
 mod staff;
 mod table;
+mod upload;
 mod write;
 
 use std::{ops::Deref, sync::Arc};
@@ -28,6 +29,7 @@ pub use staff::prometheus::Metrics;
 use staff::{dead_letters::DeadLetters, ledger::LedgerPing, live::Proofs, ops::Audits};
 pub use table::route_table;
 use tokio::sync::{Mutex, Semaphore};
+use upload::Uploads;
 use write::Turns;
 
 /// Largest body of a code import, in bytes.
@@ -36,6 +38,8 @@ pub const IMPORT_BYTES: usize = 64 * 1024 * 1024;
 const SCANS: usize = 2;
 /// Most workbooks that are being sent.
 const EXPORTS: usize = 4;
+/// Most bytes of the workbooks of links that are being sent. A larger one is sent alone.
+const LINK_BYTES: usize = 64 * 1024 * 1024;
 
 /// State of the back office: the handlers of staff and shop. They also use everything of [`App`].
 pub struct Office {
@@ -48,15 +52,16 @@ pub struct Office {
     proofs: Proofs,
     audits: Audits,
     turns: Turns,
-    /// A permit for each byte of the files that are being received or used. Other uploads wait before their body is read.
-    upload_bytes: Semaphore,
+    uploads: Uploads,
     reading_codes: Arc<Mutex<()>>,
     /// Held from the check of an import to its end, so that two campaigns cannot get the same codes at once.
     importing_codes: Arc<Mutex<()>>,
     scans: Arc<Semaphore>,
     exports: Arc<Semaphore>,
-    /// Held from reading a list of customers until its workbook is sent.
+    /// Held from reading a list of customers until its workbook has room in `link_bytes`.
     link_sheet: Arc<Mutex<()>>,
+    /// A permit for each byte of the workbooks of links that are being sent.
+    link_bytes: Arc<Semaphore>,
     /// Only one rehearsal runs at a time.
     rehearsing: Mutex<()>,
 }
@@ -74,12 +79,13 @@ impl Office {
             proofs: Proofs::default(),
             audits: Audits::default(),
             turns: Turns::default(),
-            upload_bytes: Semaphore::new(2 * IMPORT_BYTES),
+            uploads: Uploads::new(IMPORT_BYTES),
             reading_codes: Arc::default(),
             importing_codes: Arc::default(),
             scans: Arc::new(Semaphore::new(SCANS)),
             exports: Arc::new(Semaphore::new(EXPORTS)),
             link_sheet: Arc::default(),
+            link_bytes: Arc::new(Semaphore::new(LINK_BYTES)),
             rehearsing: Mutex::default(),
         }
     }

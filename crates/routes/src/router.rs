@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::{
     Router,
-    body::{Body, HttpBody},
+    body::Body,
     extract::{Request, State},
     http::{HeaderMap, HeaderValue, Uri},
     middleware::{self, Next},
@@ -129,11 +129,13 @@ impl Entrance {
             let ignored = names.check(request.uri(), request.headers(), None)?.ignored;
             return Ok(with_header(self.run(request, next).await?, &ignored));
         }
-        let within = if route.is_file { timeouts.import } else { timeouts.body };
-        let declared = request.body().size_hint().upper().unwrap_or(u64::MAX);
-        let bytes = declared.min(route.body_bytes as u64) as u32;
-        let _room = if route.is_file { Some(self.app.upload_bytes.acquire_many(bytes).await) } else { None };
-        let mut body = read_body(std::mem::take(request.body_mut()), route.body_bytes, within).await?;
+        let body = std::mem::take(request.body_mut());
+        let (mut body, _share) = if route.is_file {
+            let (file, share) = self.app.uploads.receive(body, route.body_bytes, timeouts.import).await?;
+            (file, Some(share))
+        } else {
+            (read_body(body, route.body_bytes, timeouts.body).await?, None)
+        };
         let mut ignored = Vec::new();
         // A claim checks its names itself, on all its paths.
         if route.kind != Claim {

@@ -151,7 +151,7 @@ async fn claim(connection: &Connection, request: Request<Incoming>) -> Result<Re
         Ok(Err(error)) if error.is::<LengthLimitError>() => {
             Err(Problem::body_too_large().detail(format!("a claim is at most {BODY_BYTES} bytes")))
         }
-        Ok(Err(error)) => Err(Problem::invalid(format!("the body could not be read: {error}"))),
+        Ok(Err(error)) => Err(Problem::body_unreadable(error)),
         Err(_) => Err(Problem::body_late()),
     }
 }

@@ -69,7 +69,7 @@ pub async fn read_body(body: axum::body::Body, bytes: usize, within: Duration) -
     match tokio::time::timeout(within, Limited::new(body, bytes).collect()).await {
         Ok(Ok(body)) => Ok(body.to_bytes()),
         Ok(Err(error)) if error.is::<LengthLimitError>() => Err(Problem::body_too_large()),
-        Ok(Err(error)) => Err(Problem::invalid(format!("the body could not be read: {error}"))),
+        Ok(Err(error)) => Err(Problem::body_unreadable(error)),
         Err(_) => Err(Problem::body_late()),
     }
 }

@@ -93,6 +93,11 @@ impl Problem {
         Problem::new(ProblemType::Timeout)
     }
 
+    /// The connection failed while the body was read.
+    pub fn body_unreadable(error: impl std::fmt::Display) -> Problem {
+        Problem::invalid(format!("the body could not be read: {error}"))
+    }
+
     /// The request does not identify its user, or the JWT is not valid.
     pub(crate) fn unauthorized(detail: impl ToString) -> Problem {
         Problem::new(ProblemType::UserUnknown).detail(detail)

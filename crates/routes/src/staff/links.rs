@@ -15,7 +15,7 @@ use dibs_sheets::CustomerList;
 
 use super::{campaigns::no_effect, codes::read_file};
 use crate::{
-    Office,
+    LINK_BYTES, Office,
     caller::person::is_phone_number,
     wire::problem::Problem,
     write::{Done, Plan, Write, work},
@@ -150,7 +150,10 @@ pub(crate) async fn make_sheet(write: Arc<Write>) -> Result<Plan, Problem> {
             })
         });
         let workbook = BASE64.encode(&workbook.await.map_err(Problem::unavailable)?);
-        Ok(Done::new(LinkSheet { workbook: Some(workbook), ..sheet }).personal().sent_in(turn))
+        let room = write.app.link_bytes.clone().acquire_many_owned(workbook.len().min(LINK_BYTES) as u32);
+        let room = room.await.expect("the semaphore is never closed");
+        drop(turn);
+        Ok(Done::new(LinkSheet { workbook: Some(workbook), ..sheet }).personal().sent_in(room))
     })
     .safe_to_repeat())
 }

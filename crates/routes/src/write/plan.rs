@@ -15,7 +15,7 @@ use hyper::{
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use tokio::sync::OwnedMutexGuard;
+use tokio::sync::OwnedSemaphorePermit;
 
 use crate::wire::{
     problem::Problem,
@@ -140,7 +140,7 @@ pub(crate) struct Done {
     #[serde(skip)]
     pub(super) is_changed: bool,
     #[serde(skip)]
-    turn: Option<Arc<OwnedMutexGuard<()>>>,
+    turn: Option<Arc<OwnedSemaphorePermit>>,
 }
 
 impl Done {
@@ -171,8 +171,8 @@ impl Done {
     }
 
     /// For a large answer. The turn ends when it is sent, or when its caller has stopped reading.
-    pub(crate) fn sent_in(self, turn: Option<OwnedMutexGuard<()>>) -> Done {
-        Done { turn: turn.map(Arc::new), ..self }
+    pub(crate) fn sent_in(self, turn: OwnedSemaphorePermit) -> Done {
+        Done { turn: Some(Arc::new(turn)), ..self }
     }
 
     /// Gives the answer an `ETag`.

@@ -1,0 +1,133 @@
+//! Receives files within one budget of memory. A file pays for the bytes that have arrived, so a slow caller keeps little of it.
+
+use std::time::Duration;
+
+use axum::body::Body;
+use bytes::Bytes;
+use http_body_util::BodyExt;
+use tokio::{
+    sync::{Semaphore, SemaphorePermit},
+    time::{Instant, timeout},
+};
+
+use crate::{download::STALL, wire::problem::Problem};
+
+/// The budget of all files that are being received or used.
+pub(crate) struct Uploads {
+    /// A permit for each byte.
+    shared: Semaphore,
+    /// Lets one file finish without permits. Otherwise several partial files could wait for each other.
+    reserve: Semaphore,
+}
+
+/// The part of the budget that one file keeps until this is dropped.
+pub(crate) struct Share<'a> {
+    bytes: SemaphorePermit<'a>,
+    reserve: Option<SemaphorePermit<'a>>,
+}
+
+impl Uploads {
+    /// All files together have at most `shared_bytes`, plus the largest file.
+    pub(crate) fn new(shared_bytes: usize) -> Uploads {
+        Uploads { shared: Semaphore::new(shared_bytes), reserve: Semaphore::new(1) }
+    }
+
+    /// Reads a body that must fit a size and arrive in time. A wait for the budget does not count as time.
+    pub(crate) async fn receive(
+        &self,
+        mut body: Body,
+        most_bytes: usize,
+        mut within: Duration,
+    ) -> Result<(Bytes, Share<'_>), Problem> {
+        let mut file = Vec::new();
+        let mut share = Share { bytes: self.shared.try_acquire_many(0).expect(OPEN), reserve: None };
+        loop {
+            let asked = Instant::now();
+            let frame = timeout(within.min(STALL), body.frame()).await.map_err(|_| Problem::body_late())?;
+            within = within.saturating_sub(asked.elapsed());
+            let Some(frame) = frame else { return Ok((file.into(), share)) };
+            let chunk = frame.map_err(Problem::body_unreadable)?.into_data().unwrap_or_default();
+            if file.len() + chunk.len() > most_bytes {
+                return Err(Problem::body_too_large());
+            }
+            self.enlarge(&mut share, chunk.len() as u32).await;
+            file.extend_from_slice(&chunk);
+        }
+    }
+
+    async fn enlarge<'a>(&'a self, share: &mut Share<'a>, bytes: u32) {
+        if share.reserve.is_some() {
+            return;
+        }
+        tokio::select! {
+            biased;
+            more = self.shared.acquire_many(bytes) => share.bytes.merge(more.expect(OPEN)),
+            reserve = self.reserve.acquire() => {
+                share.reserve = Some(reserve.expect(OPEN));
+                // The reserve covers the whole file.
+                drop(share.bytes.split(share.bytes.num_permits()));
+            }
+        }
+    }
+}
+
+const OPEN: &str = "the semaphores are never closed";
+
+#[cfg(test)]
+mod tests {
+    use std::{cell::Cell, convert::Infallible, pin::pin};
+
+    use futures_util::{FutureExt, StreamExt, future::join_all, stream};
+
+    use super::*;
+
+    const BYTES: usize = 100;
+    const WITHIN: Duration = Duration::from_secs(300);
+
+    /// A body of this many bytes, with a pause before each.
+    fn slow_body(bytes: usize, pause: Duration) -> Body {
+        let byte = move |_| tokio::time::sleep(pause).map(|()| Ok::<_, Infallible>("x"));
+        Body::from_stream(stream::iter(0..bytes).then(byte))
+    }
+
+    fn stalled_body(bytes: usize) -> Body {
+        Body::from_stream(stream::iter([Ok::<_, Infallible>("x".repeat(bytes))]).chain(stream::pending()))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn callers_who_have_sent_little_hold_up_no_other_file() {
+        let uploads = Uploads::new(BYTES);
+        let mut stalled = pin!(join_all((0..20).map(|_| uploads.receive(stalled_body(1), BYTES, WITHIN))));
+        assert!(stalled.as_mut().now_or_never().is_none());
+        let whole = uploads.receive("x".repeat(BYTES).into(), BYTES, WITHIN).now_or_never();
+        assert_eq!(whole.unwrap().unwrap().0.len(), BYTES);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_file_that_stalls_or_is_late_or_too_large_is_refused() {
+        let uploads = Uploads::new(BYTES);
+        for (body, refusal) in [
+            (slow_body(1, 2 * STALL), Problem::body_late()),
+            (slow_body(BYTES, STALL / 2), Problem::body_late()),
+            (stalled_body(BYTES + 1), Problem::body_too_large()),
+        ] {
+            let problem = uploads.receive(body, BYTES, WITHIN).await.err().unwrap();
+            assert_eq!(format!("{problem:?}"), format!("{refusal:?}"));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn all_concurrent_files_arrive_within_the_budget() {
+        let (uploads, kept) = (Uploads::new(BYTES), Cell::new(0));
+        let upload = async |bytes: usize| {
+            let body = slow_body(bytes, Duration::from_millis(bytes as u64 % 7));
+            let (file, _share) = uploads.receive(body, BYTES, WITHIN).await.unwrap();
+            assert_eq!(file.len(), bytes);
+            kept.set(kept.get() + bytes);
+            assert!(kept.get() <= 2 * BYTES);
+            tokio::time::sleep(WITHIN).await;
+            kept.set(kept.get() - bytes);
+        };
+        join_all((0..=BYTES).map(upload)).await;
+    }
+}
