@@ -23,7 +23,7 @@ use tokio::time::Instant;
 use crate::{
     archive::{Archiver, has_archived_codes},
     due::due_commands,
-    intake::Answer,
+    intake::{Answer, Pending},
     partition::Partition,
     remote::Ticket,
     spans,
@@ -116,6 +116,36 @@ fn terms_of_win(state: &State, verdict: Verdict, events: &[(CampaignIndex, Event
     campaign.terms(&campaign.win_by_rank(rank)?)
 }
 
+/// Gives the wins one group of receipts, and each caller its answer.
+fn deliver(partition: u32, replies: Vec<(Decided, Pending)>) {
+    let mut group = Group::default();
+    let mut receipts = Vec::with_capacity(replies.len());
+    for (Decided { verdict, offset, timestamp, terms, .. }, pending) in &replies {
+        let (Verdict::Won { rank }, Some(claim)) = (verdict, &pending.claim) else {
+            receipts.push(None);
+            continue;
+        };
+        receipts.push(Some(group.push(
+            claim.campaign(),
+            claim.user(),
+            partition,
+            *offset,
+            timestamp.0,
+            *rank,
+        )));
+        terms.iter().for_each(|terms| group.add_terms(terms));
+    }
+    let group = Arc::new(group);
+    for ((Decided { verdict, offset, timestamp, .. }, pending), index) in replies.into_iter().zip(receipts) {
+        pending.deliver(Ok(Answer {
+            verdict,
+            offset,
+            timestamp,
+            receipt: index.map(|index| (group.clone(), index)),
+        }));
+    }
+}
+
 impl Decider {
     /// Starts at the first record that the partition's state does not have.
     pub fn new(partition: Arc<Partition>) -> Decider {
@@ -179,7 +209,7 @@ impl Decider {
         // A caller is in the intake before its record can be read.
         let awaited = partition.intake().first_ticket();
         let mut state = partition.state.write().expect("no panic while locked");
-        reader.pass(|entry| {
+        let passed = reader.pass(|entry| {
             let ticket =
                 awaited.and_then(|first| partition.tickets.of(entry).filter(|ticket| *ticket >= first));
             let mut decide = || partition.place.apply(&mut state, entry, events);
@@ -201,7 +231,9 @@ impl Decider {
             }
             events.clear();
             ControlFlow::Continue(())
-        })
+        });
+        partition.decided_to.store(state.next_offset(), Ordering::Release);
+        passed
     }
 
     /// Sends the verdicts to the callers. The intake is locked only while they are taken out of its queue.
@@ -218,25 +250,10 @@ impl Decider {
             intake.end_silence();
         }
         drop(intake);
-        let mut group = Group::default();
-        let receipts: Vec<Option<u32>> = replies
-            .iter()
-            .map(|(d, waiting)| {
-                let Verdict::Won { rank } = d.verdict else { return None };
-                let (campaign, user) = (&waiting.campaign, waiting.user());
-                let index = group.push(campaign, user, self.partition.number, d.offset, d.timestamp.0, rank);
-                d.terms.iter().for_each(|terms| group.add_terms(terms));
-                Some(index)
-            })
-            .collect();
-        let group = Arc::new(group);
-        for ((d, waiting), receipt) in replies.into_iter().zip(receipts) {
-            let receipt = receipt.map(|i| (group.clone(), i));
-            let answer = Answer { verdict: d.verdict, offset: d.offset, timestamp: d.timestamp, receipt };
-            for reply in waiting.replies {
-                // An error means that the caller has gone. It can ask again.
-                let _ = reply.send(Ok(answer.clone()));
-            }
+        let partition = self.partition.number;
+        match self.partition.workers.get().filter(|_| replies.len() as u64 >= RUSH) {
+            Some(workers) => drop(workers.spawn(async move { deliver(partition, replies) })),
+            None => deliver(partition, replies),
         }
     }
 
@@ -298,7 +315,7 @@ impl Decider {
         let mut intake = partition.intake();
         match campaign {
             // A failed append is repeated. Nobody waits for the answer.
-            Some(id) => drop(intake.command(&id.as_str().into(), &Command::Open, "")),
+            Some(id) => drop(intake.command(id.as_str(), &Command::Open, "")),
             None => intake.end_silence(),
         }
     }

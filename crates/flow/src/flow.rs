@@ -20,7 +20,7 @@ use dibs_log::{
 use dibs_model::{CampaignId, CodeSource, Command, Verdict};
 use futures_util::future::try_join_all;
 use metrics::gauge;
-use tokio::sync::watch;
+use tokio::{runtime::Handle, sync::watch};
 
 use crate::{
     archive::{has_archived_codes, new_archive},
@@ -508,6 +508,11 @@ impl Flow {
     pub fn share_limit(&self, nodes: u64) {
         gauge!("dibs_gate_nodes").set(nodes as f64);
         self.partitions.iter().for_each(|partition| partition.share_limit(nodes));
+    }
+
+    /// Lets a task of this runtime wake the callers of each commit. From the decider's thread, each wake-up can cost a system call.
+    pub fn answer_in(&self, workers: &Handle) {
+        self.partitions.iter().for_each(|partition| drop(partition.workers.set(workers.clone())));
     }
 
     /// Changes how long a claim may wait at the gate.

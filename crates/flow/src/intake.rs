@@ -2,7 +2,7 @@
 
 use std::{
     collections::{HashMap, VecDeque},
-    hash::{BuildHasher, Hasher},
+    hash::BuildHasher,
     sync::Arc,
 };
 
@@ -11,6 +11,7 @@ use dibs_decide::Claim;
 use dibs_log::{AppendError, batch::Header};
 use dibs_model::{Command, Offset, Timestamp, Verdict};
 use dibs_trace::Trace;
+use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 use tokio::{sync::oneshot, time::Instant};
 
@@ -46,42 +47,116 @@ pub enum CommandError {
     Unknown,
 }
 
-pub(crate) type Reply = oneshot::Sender<Result<Answer, CommandError>>;
+/// The way back to the caller of a command.
+pub(crate) trait Reply: Send {
+    /// Does nothing if the caller has gone. It can ask again.
+    fn deliver(self: Box<Self>, answer: Result<Answer, CommandError>);
+
+    fn is_awaited(&self) -> bool;
+}
+
+impl Reply for oneshot::Sender<Result<Answer, CommandError>> {
+    fn deliver(self: Box<Self>, answer: Result<Answer, CommandError>) {
+        let _ = self.send(answer);
+    }
+
+    fn is_awaited(&self) -> bool {
+        !self.is_closed()
+    }
+}
+
 /// Receives the answer.
 pub(crate) type Waiter = oneshot::Receiver<Result<Answer, CommandError>>;
 
 /// Who has sent a command. The headers of its record say it.
-#[derive(Clone, Default)]
-pub(crate) struct Sender<'a> {
+struct Sender<'a> {
     /// Name of the API key, or empty.
-    pub(crate) actor: &'a str,
-    pub(crate) trace: Option<Trace>,
+    actor: &'a str,
+    trace: Option<&'a Trace>,
     /// The revision of the campaign that the command expects.
-    pub(crate) revision: Option<u64>,
+    revision: Option<u64>,
+}
+
+/// A claim that any thread can append. Its caller encodes it, because claims take their turns one at a time.
+#[derive(Clone)]
+pub(crate) struct ClaimRecord {
+    /// Actor, user, campaign and the value of the record, in one allocation.
+    text: String,
+    user_at: usize,
+    campaign_at: usize,
+    value_at: usize,
+    trace: Option<Trace>,
+}
+
+impl ClaimRecord {
+    /// Encodes a claim of the current task. `actor` is the name of the API key, or empty.
+    pub(crate) fn new(campaign: &str, Claim { user, key, wish }: Claim<'_>, actor: &str) -> ClaimRecord {
+        const USUAL_BYTES: usize = 256;
+        let mut bytes = Vec::with_capacity(USUAL_BYTES);
+        for part in [actor, user, campaign] {
+            bytes.extend_from_slice(part.as_bytes());
+        }
+        let value_at = bytes.len();
+        Command::encode_claim(user, key, wish, &mut bytes);
+        ClaimRecord {
+            text: String::from_utf8(bytes).expect("JSON is UTF-8"),
+            user_at: actor.len(),
+            campaign_at: actor.len() + user.len(),
+            value_at,
+            trace: dibs_trace::current(),
+        }
+    }
+
+    pub(crate) fn user(&self) -> &str {
+        &self.text[self.user_at..self.campaign_at]
+    }
+
+    pub(crate) fn campaign(&self) -> &str {
+        &self.text[self.campaign_at..self.value_at]
+    }
+
+    /// Decodes the claim. Of one that the log will call malformed, only the user is left.
+    pub(crate) fn with_claim<T>(&self, read: impl FnOnce(Claim<'_>) -> T) -> T {
+        match Command::decode(self.value()) {
+            Ok(Command::Claim { user, key, wish }) => {
+                read(Claim { user: &user, key: &key, wish: wish.as_deref() })
+            }
+            _ => read(Claim::new(self.user(), "")),
+        }
+    }
+
+    fn value(&self) -> &[u8] {
+        &self.text.as_bytes()[self.value_at..]
+    }
+
+    /// The same for claims that share their answer.
+    fn identity(&self) -> &str {
+        &self.text[self.campaign_at..]
+    }
+
+    fn sender(&self) -> Sender<'_> {
+        Sender { actor: &self.text[..self.user_at], trace: self.trace.as_ref(), revision: None }
+    }
 }
 
 /// A command that is appended and not decided.
 pub(crate) struct Pending {
     ticket: Ticket,
+    /// Hash of the identity of a claim.
     hash: u64,
-    /// Campaign, user, request key and any wish of a claim, separated by NUL bytes, which none of them can contain. Empty for
-    /// other commands.
-    identity: Box<[u8]>,
-    pub(crate) campaign: Arc<str>,
-    /// Callers that wait for the verdict. Several, if the same claim arrived again meanwhile.
-    pub(crate) replies: Vec<Reply>,
+    /// `None` for other commands.
+    pub(crate) claim: Option<ClaimRecord>,
+    reply: Box<dyn Reply>,
+    /// Callers whose identical claims have arrived meanwhile.
+    repeats: Vec<Box<dyn Reply>>,
 }
 
 impl Pending {
-    /// A command that is not appended yet.
-    fn new(campaign: &Arc<str>, identity: Box<[u8]>, hash: u64, reply: Reply) -> Pending {
-        Pending { ticket: 0, hash, identity, campaign: campaign.clone(), replies: vec![reply] }
-    }
-
-    /// The user of a claim; empty for other commands.
-    pub(crate) fn user(&self) -> &str {
-        let user = self.identity.split(|b| *b == 0).nth(1).unwrap_or_default();
-        std::str::from_utf8(user).expect("it was taken from a text")
+    pub(crate) fn deliver(self, answer: Result<Answer, CommandError>) {
+        for reply in self.repeats {
+            reply.deliver(answer.clone());
+        }
+        self.reply.deliver(answer);
     }
 }
 
@@ -95,8 +170,8 @@ pub(crate) struct Intake {
     /// Numbers of the claims in the queue, by identity.
     claims: HashTable<u64>,
     /// Number of claims in the queue by campaign. There are no zeros.
-    by_campaign: HashMap<Arc<str>, u64>,
-    hasher: foldhash::fast::RandomState,
+    by_campaign: HashMap<Box<str>, u64, RandomState>,
+    hasher: RandomState,
     limit: usize,
     /// Since when no command was decided although there are some, or although the last ones were abandoned.
     silent_since: Option<Instant>,
@@ -111,8 +186,8 @@ impl Intake {
             queue: VecDeque::new(),
             left: 0,
             claims: HashTable::new(),
-            by_campaign: HashMap::new(),
-            hasher: foldhash::fast::RandomState::default(),
+            by_campaign: HashMap::default(),
+            hasher: RandomState::default(),
             limit,
             silent_since: None,
             abandoned: 0,
@@ -143,47 +218,40 @@ impl Intake {
     }
 
     /// Appends a claim. If the same claim is in flight, the caller shares its answer and nothing is appended.
-    pub(crate) fn claim(
-        &mut self,
-        scratch: &mut Vec<u8>,
-        campaign: &Arc<str>,
-        Claim { user, key, wish }: Claim<'_>,
-        sender: Sender<'_>,
-    ) -> Result<Waiter, CommandError> {
-        let (reply, waiter) = oneshot::channel();
-        scratch.clear();
-        for (i, part) in [campaign, user, key].into_iter().enumerate() {
-            scratch.extend_from_slice(if i > 0 { b"\0" } else { b"" });
-            scratch.extend_from_slice(part.as_bytes());
+    pub(crate) fn claim(&mut self, record: ClaimRecord, reply: Box<dyn Reply>) {
+        let hash = self.hasher.hash_one(record.identity());
+        let is_same = |number: &u64| {
+            let claim = self.queue[(number - self.left) as usize].claim.as_ref();
+            claim.is_some_and(|claim| claim.identity() == record.identity())
+        };
+        if let Some(&number) = self.claims.find(hash, is_same) {
+            return self.queue[(number - self.left) as usize].repeats.push(reply);
         }
-        if let Some(wish) = wish {
-            scratch.push(0);
-            serde_json::to_writer(&mut *scratch, wish).expect("texts and numbers are JSON");
+        let ticket = match self.append(record.campaign(), record.value(), record.sender()) {
+            Ok(ticket) => ticket,
+            Err(error) => return reply.deliver(Err(error)),
+        };
+        match self.by_campaign.get_mut(record.campaign()) {
+            Some(count) => *count += 1,
+            None => drop(self.by_campaign.insert(record.campaign().into(), 1)),
         }
-        let hash = self.hash(scratch);
-        let same = |n: &u64| *self.queue[(n - self.left) as usize].identity == scratch[..];
-        if let Some(&number) = self.claims.find(hash, same) {
-            self.queue[(number - self.left) as usize].replies.push(reply);
-            return Ok(waiter);
-        }
-        let identity = scratch.as_slice().into();
-        scratch.clear();
-        Command::encode_claim(user, key, wish, scratch);
-        self.append(scratch, sender, Pending::new(campaign, identity, hash, reply))?;
-        let number = self.left + self.queue.len() as u64 - 1;
         let (queue, left) = (&self.queue, self.left);
-        self.claims.insert_unique(hash, number, |n| queue[(n - left) as usize].hash);
-        match self.by_campaign.get_mut(campaign) {
-            Some(n) => *n += 1,
-            None => drop(self.by_campaign.insert(campaign.clone(), 1)),
-        }
-        Ok(waiter)
+        self.claims.insert_unique(hash, left + queue.len() as u64, |n| queue[(n - left) as usize].hash);
+        self.queue.push_back(Pending { ticket, hash, claim: Some(record), reply, repeats: Vec::new() });
+    }
+
+    /// Like [`Intake::claim`], for a caller that must know at once whether the claim was appended.
+    pub(crate) fn try_claim(&mut self, record: ClaimRecord) -> Result<Waiter, CommandError> {
+        let (reply, mut waiter) = oneshot::channel::<Result<Answer, CommandError>>();
+        self.claim(record, Box::new(reply));
+        // A verdict cannot arrive while the intake is locked.
+        if let Ok(Err(error)) = waiter.try_recv() { Err(error) } else { Ok(waiter) }
     }
 
     /// Appends any other command.
     pub(crate) fn command(
         &mut self,
-        campaign: &Arc<str>,
+        campaign: &str,
         command: &Command<'_>,
         actor: &str,
     ) -> Result<Waiter, CommandError> {
@@ -193,14 +261,22 @@ impl Intake {
     /// Like [`Intake::command`]. The log refuses the command if the campaign has another revision.
     pub(crate) fn command_at(
         &mut self,
-        campaign: &Arc<str>,
+        campaign: &str,
         command: &Command<'_>,
         actor: &str,
         revision: Option<u64>,
     ) -> Result<Waiter, CommandError> {
         let (reply, waiter) = oneshot::channel();
-        let pending = Pending::new(campaign, Box::default(), 0, reply);
-        self.append(&command.to_json(), Sender { actor, trace: dibs_trace::current(), revision }, pending)?;
+        let trace = dibs_trace::current();
+        let ticket =
+            self.append(campaign, &command.to_json(), Sender { actor, trace: trace.as_ref(), revision })?;
+        self.queue.push_back(Pending {
+            ticket,
+            hash: 0,
+            claim: None,
+            reply: Box::new(reply),
+            repeats: Vec::new(),
+        });
         Ok(waiter)
     }
 
@@ -209,12 +285,13 @@ impl Intake {
         self.appender.append(campaign.as_bytes(), &command.to_json(), &[])
     }
 
+    /// The caller must add the command to the queue.
     fn append(
         &mut self,
+        campaign: &str,
         value: &[u8],
         Sender { actor, trace, revision }: Sender<'_>,
-        mut pending: Pending,
-    ) -> Result<(), CommandError> {
+    ) -> Result<Ticket, CommandError> {
         if self.queue.len() >= self.limit {
             return Err(CommandError::Overloaded);
         }
@@ -234,20 +311,21 @@ impl Intake {
         ];
         headers.sort_by_key(|header| header.value.is_none());
         let headers = &headers[..headers.partition_point(|header| header.value.is_some())];
-        let appended = self.appender.append(pending.campaign.as_bytes(), value, headers);
-        pending.ticket = appended.map_err(|e| match e {
+        let appended = self.appender.append(campaign.as_bytes(), value, headers);
+        let ticket = appended.map_err(|e| match e {
             AppendError::Full => CommandError::Overloaded,
             other => CommandError::Unavailable(other.to_string().into()),
         })?;
-        debug_assert!(self.queue.back().is_none_or(|last| last.ticket < pending.ticket));
+        debug_assert!(self.queue.back().is_none_or(|last| last.ticket < ticket));
         self.silent_since.get_or_insert_with(Instant::now);
-        self.queue.push_back(pending);
-        Ok(())
+        Ok(ticket)
     }
 
     /// Whether a caller still waits for an answer.
     pub(crate) fn has_callers(&self) -> bool {
-        self.queue.iter().flat_map(|pending| &pending.replies).any(|reply| !reply.is_closed())
+        let mut replies =
+            self.queue.iter().flat_map(|pending| pending.repeats.iter().chain([&pending.reply]));
+        replies.any(|reply| reply.is_awaited())
     }
 
     /// Ticket of the first command in the queue.
@@ -275,9 +353,8 @@ impl Intake {
 
     fn abandon_first(&mut self) {
         self.abandoned += 1;
-        for reply in self.pop().into_iter().flat_map(|pending| pending.replies) {
-            // A caller that has gone away does not mind.
-            let _ = reply.send(Err(CommandError::Unknown));
+        if let Some(first) = self.pop() {
+            first.deliver(Err(CommandError::Unknown));
         }
     }
 
@@ -285,23 +362,17 @@ impl Intake {
         let first = self.queue.pop_front()?;
         let number = self.left;
         self.left += 1;
-        if !first.identity.is_empty() {
+        if let Some(claim) = &first.claim {
             if let Ok(entry) = self.claims.find_entry(first.hash, |n| *n == number) {
                 entry.remove();
             }
-            if let Some(n) = self.by_campaign.get_mut(&first.campaign) {
+            if let Some(n) = self.by_campaign.get_mut(claim.campaign()) {
                 *n -= 1;
                 if *n == 0 {
-                    self.by_campaign.remove(&first.campaign);
+                    self.by_campaign.remove(claim.campaign());
                 }
             }
         }
         Some(first)
-    }
-
-    fn hash(&self, identity: &[u8]) -> u64 {
-        let mut hasher = self.hasher.build_hasher();
-        hasher.write(identity);
-        hasher.finish()
     }
 }

@@ -1,31 +1,36 @@
 //! One partition of `dibs.claims` in this process: its log, its state and the callers that wait.
 
+mod claims;
+
 use std::{
     sync::{
-        Arc, Mutex, MutexGuard, RwLock, RwLockReadGuard,
+        Arc, Mutex, MutexGuard, OnceLock, RwLock, RwLockReadGuard,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
 };
 
 use dibs_coupon::{CodeIndex, CodeLists, Codes};
-use dibs_decide::{Archive, Campaign, Claim, Listing, State};
+use dibs_decide::{Archive, Campaign, Listing, State};
 use dibs_ledger::Ledger;
 use dibs_log::PartitionLog;
-use dibs_model::{Allotment, CampaignId, Command, Offset, Rank, Rule, Timestamp, Verdict};
-use tokio::{sync::Notify, time::Instant};
+use dibs_model::{CampaignId, Command, Offset, Rank, Timestamp, Verdict};
+use tokio::{
+    runtime::Handle,
+    sync::{Notify, oneshot},
+    time::Instant,
+};
 
+pub use self::claims::{ClaimOutcome, Form};
 use crate::{
     clock::Clock,
     config::FlowConfig,
     counters::Counters,
     due::due_commands,
-    gate::{self, Gate},
     identity::{CompareError, Mismatch, Origin, read_record},
     intake::{Answer, CommandError, Intake, Waiter},
     issuance::Issuance,
-    line::Arrival,
-    queue::{Passed, Queued, Queues, Submitted},
+    queue::Queues,
     remote::{Appender, RemoteLog, Tickets, end_offset},
     topics::{CLAIMS_TOPIC, Place},
 };
@@ -37,8 +42,6 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(12);
 const MAX_SILENCE: Duration = Duration::from_secs(5);
 /// How long a reader waits for the records that the cluster has.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
-/// Delay before a claim whose time at the gate is over looks again whether it is at the front of its queue.
-const OVERDUE: Duration = Duration::from_millis(50);
 /// How long a cancellation waits for the shop's table.
 const WITHDRAWAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Most commands that [`Partition::finish_due`] has in flight.
@@ -59,6 +62,10 @@ pub struct Partition {
     pub(crate) is_active: AtomicBool,
     /// Written by the decider only, a chunk of log at a time.
     pub(crate) state: RwLock<State>,
+    /// The next offset of the state, for readers that need nothing else of it.
+    pub(crate) decided_to: AtomicU64,
+    /// See [`crate::Flow::answer_in`].
+    pub(crate) workers: OnceLock<Handle>,
     /// Takes the old campaigns of the state.
     pub(crate) archive: Arc<dyn Archive>,
     /// The imported codes of all partitions. Those of old campaigns leave memory with them.
@@ -87,40 +94,6 @@ pub struct Partition {
     pub(crate) is_checkout_in_shop: Option<bool>,
 }
 
-/// What a claim must name.
-pub enum Form {
-    /// The campaign does not exist, or is a draft.
-    Unknown,
-    /// The campaign's rules know no wishes.
-    UserOnly,
-    /// What this allotment asks for.
-    Of(Arc<Allotment>),
-}
-
-/// What the decided records say about a claim.
-#[derive(Clone, Copy)]
-enum Judgement {
-    Replaying,
-    Refused(Verdict),
-    Possible(Room),
-}
-
-#[derive(Clone, Copy)]
-struct Room {
-    /// Most claims in flight.
-    claims: u64,
-    /// The judgement holds until the record at this offset is decided.
-    as_of: Offset,
-}
-
-/// Outcome of a claim.
-pub enum ClaimOutcome {
-    /// The gate refused it. It is not in the log.
-    Refused(Verdict),
-    /// It is in the log and decided.
-    Answered(Answer),
-}
-
 impl Partition {
     pub(crate) fn new(
         place: Place,
@@ -139,6 +112,8 @@ impl Partition {
             log,
             tickets: appender.tickets(),
             is_active: AtomicBool::new(cluster.is_none()),
+            decided_to: AtomicU64::new(state.next_offset()),
+            workers: OnceLock::new(),
             state: RwLock::new(state),
             archive,
             code_lists,
@@ -214,7 +189,7 @@ impl Partition {
 
     /// Waits until a condition holds that depends on decided records.
     async fn moved_until(&self, holds: impl Fn() -> bool) {
-        loop {
+        while !holds() {
             let mut moved = std::pin::pin!(self.moved.notified());
             // Registered before the check, so that no notification is missed.
             moved.as_mut().enable();
@@ -229,7 +204,7 @@ impl Partition {
     /// answered already. Without a cluster the state always has them.
     pub async fn catch_up(&self) -> Result<(), CommandError> {
         let Some(cluster) = &self.cluster else { return Ok(()) };
-        let decided = async |end| self.moved_until(|| self.state().next_offset() >= end).await;
+        let decided = async |end| self.moved_until(|| self.decided_to.load(Ordering::Acquire) >= end).await;
         reach_end(&**cluster, CLAIMS_TOPIC, self.number, decided).await
     }
 
@@ -296,181 +271,23 @@ impl Partition {
         &self.log
     }
 
-    /// The gate's answer to a claim at this moment. Appends nothing. While the log is replayed every claim waits,
-    /// because the state is out of date.
-    pub fn peek(&self, campaign: &str, claim: Claim<'_>) -> Gate {
-        match self.judge(campaign, claim) {
-            Judgement::Refused(verdict) => Gate::Refuse(verdict),
-            Judgement::Possible(room) if self.has_room(&self.intake(), campaign, room) => Gate::Admit,
-            _ => Gate::Wait,
-        }
-    }
-
-    /// Judges a claim without regard to those in flight.
-    fn judge(&self, campaign: &str, claim: Claim<'_>) -> Judgement {
-        if !self.is_ready() {
-            return Judgement::Replaying;
-        }
-        let state = self.state();
-        let Some(found) = state.campaign(campaign) else {
-            return Judgement::Refused(Verdict::UnknownCampaign);
-        };
-        match gate::judge(found, claim, self.clock.now(), state.now(), || 0) {
-            Gate::Refuse(verdict) => Judgement::Refused(verdict),
-            _ => {
-                Judgement::Possible(Room { claims: gate::most_in_flight(found), as_of: state.next_offset() })
-            }
-        }
-    }
-
-    fn has_room(&self, intake: &Intake, campaign: &str, room: Room) -> bool {
-        // The other nodes have about as many claims in flight.
-        intake.in_flight(campaign) * self.nodes.load(Ordering::Relaxed) < room.claims
-    }
-
-    /// What a claim must name in a campaign. A claim to an unknown campaign counts as refused, and must not be submitted: the campaign
-    /// could appear meanwhile, with conditions that nobody has checked.
-    pub async fn claim_form(&self, campaign: &str) -> Result<Form, CommandError> {
-        let mut form = self.form(campaign);
-        if matches!(form, Form::Unknown) {
-            self.catch_up().await?;
-            form = self.form(campaign);
-        }
-        if matches!(form, Form::Unknown) {
-            self.counters.refused(Verdict::UnknownCampaign);
-        }
-        Ok(form)
-    }
-
-    pub(crate) fn form(&self, campaign: &str) -> Form {
-        match self.state().campaign(campaign).map(Campaign::spec).filter(|spec| !spec.draft) {
-            None => Form::Unknown,
-            Some(spec) if spec.has(Rule::Allotment) => Form::Of(spec.allotment.clone()),
-            Some(_) => Form::UserOnly,
-        }
-    }
-
-    /// Whether records that this node has not decided yet can change the answer. The user may have confirmed or cancelled a win
-    /// at another node a moment ago. Nobody has won before the first opening.
-    fn may_be_outdated(&self, campaign: &str, refusal: Verdict) -> bool {
-        let has_begun = |campaign: &Campaign| campaign.spec().round_at(self.clock.now()) > 0;
-        refusal != Verdict::NotOpen || self.state().campaign(campaign).is_some_and(has_begun)
-    }
-
-    /// Claims for a user who arrives now. `actor` is the name of the API key that sent the claim, or empty; the log records it.
-    pub async fn claim(
-        self: &Arc<Partition>,
-        campaign: &str,
-        claim: Claim<'_>,
-        actor: &str,
-    ) -> Result<ClaimOutcome, CommandError> {
-        self.claim_in_turn(Arrival::unordered(), campaign, claim, actor).await
-    }
-
-    /// Like [`Partition::claim`], after all claims that arrived earlier.
-    pub async fn claim_in_turn(
-        self: &Arc<Partition>,
-        arrival: Arrival,
-        campaign: &str,
-        claim: Claim<'_>,
-        actor: &str,
-    ) -> Result<ClaimOutcome, CommandError> {
-        match self.submit(arrival, campaign, claim, actor).await? {
-            Submitted::Refused(verdict) => Ok(ClaimOutcome::Refused(verdict)),
-            Submitted::Appended(waiter) => self.answer(waiter).await.map(ClaimOutcome::Answered),
-        }
-    }
-
-    /// Waits for the answer to an appended command. In a cluster, its outcome is unknown after a while.
+    /// Waits for the answer to an appended command.
     pub(crate) async fn answer(&self, waiter: Waiter) -> Result<Answer, CommandError> {
-        let answered = match self.cluster {
-            None => waiter.await,
-            Some(_) => {
-                tokio::time::timeout(ANSWER_TIMEOUT, waiter).await.map_err(|_| CommandError::Unknown)?
-            }
+        self.receive(waiter).await?
+    }
+
+    /// In a cluster, the outcome is unknown after a while.
+    async fn receive<T>(&self, receiver: oneshot::Receiver<T>) -> Result<T, CommandError> {
+        let received = match self.cluster {
+            None => Some(receiver.await),
+            Some(_) => tokio::time::timeout(ANSWER_TIMEOUT, receiver).await.ok(),
         };
-        answered.unwrap_or(Err(CommandError::Unknown))
-    }
-
-    /// Appends a claim without waiting for its verdict. Claims of one task are appended in the order of the calls.
-    pub(crate) async fn submit(
-        self: &Arc<Partition>,
-        arrival: Arrival,
-        campaign: &str,
-        claim: Claim<'_>,
-        actor: &str,
-    ) -> Result<Submitted, CommandError> {
-        let mut submitted = self.pass_gate(arrival, campaign, claim, actor).await?;
-        if let (Some(_), Submitted::Refused(refusal)) = (&self.cluster, &submitted)
-            && self.may_be_outdated(campaign, *refusal)
-        {
-            // Another node may have created the campaign, or decided an earlier try of this claim, a moment ago.
-            self.catch_up().await?;
-            submitted = self.pass_gate(Arrival::unordered(), campaign, claim, actor).await?;
-        }
-        if let Submitted::Refused(verdict) = submitted {
-            self.counters.refused(verdict);
-        }
-        Ok(submitted)
-    }
-
-    /// Appends a claim after those that arrived earlier, or refuses it.
-    async fn pass_gate(
-        self: &Arc<Partition>,
-        arrival: Arrival,
-        campaign: &str,
-        claim: Claim<'_>,
-        actor: &str,
-    ) -> Passed {
-        // A refusal takes nothing from earlier claims, so it needs no turn.
-        let judged = self.judge(campaign, claim);
-        if let Judgement::Refused(verdict) = judged {
-            return Ok(Submitted::Refused(verdict));
-        }
-        let mut deadline = Instant::now() + Duration::from_millis(self.gate_wait_ms.load(Ordering::Relaxed));
-        let (queued, mut passed) = Queued::new(campaign, claim, actor, deadline);
-        let partition = self.clone();
-        arrival.in_turn(move || {
-            let try_pass = |queued: &Queued| match judged {
-                Judgement::Possible(room) if room.as_of == partition.state().next_offset() => {
-                    partition.try_append(queued, room)
-                }
-                _ => partition.try_pass(queued),
-            };
-            if partition.queues.join(queued, try_pass) {
-                partition.counters.waits.increment(1);
-            }
-        });
-        loop {
-            if let Ok(passed) = tokio::time::timeout_at(deadline, &mut passed).await {
-                return passed.unwrap_or(Err(CommandError::Unknown));
-            }
-            // The decider cannot do this, because it may wait for the disk.
-            self.queues.end_overdue_waits(campaign);
-            deadline = Instant::now() + OVERDUE;
-        }
-    }
-
-    /// Appends or refuses a claim. `None` if it must wait.
-    fn try_pass(&self, queued: &Queued) -> Option<Passed> {
-        match self.judge(&queued.campaign, queued.claim()) {
-            Judgement::Replaying => None,
-            Judgement::Refused(verdict) => Some(Ok(Submitted::Refused(verdict))),
-            Judgement::Possible(room) => self.try_append(queued, room),
-        }
-    }
-
-    fn try_append(&self, queued: &Queued, room: Room) -> Option<Passed> {
-        let mut intake = self.intake();
-        let has_room = self.has_room(&intake, &queued.campaign, room);
-        let append =
-            |scratch: &mut _| intake.claim(scratch, &queued.campaign, queued.claim(), queued.sender());
-        has_room.then(|| SCRATCH.with_borrow_mut(append).map(Submitted::Appended))
+        received.and_then(Result::ok).ok_or(CommandError::Unknown)
     }
 
     /// Lets waiting claims pass, and wakes all that wait for decided records. Call it whenever the gate may answer differently.
     pub(crate) fn announce_progress(&self) {
-        self.queues.advance(|queued| self.try_pass(queued));
+        self.queues.advance(|claim| self.try_pass(claim));
         self.moved.notify_waiters();
     }
 
@@ -504,7 +321,7 @@ impl Partition {
         actor: &str,
         revision: Option<u64>,
     ) -> Result<Answer, CommandError> {
-        let waiter = self.intake().command_at(&campaign.into(), command, actor, revision)?;
+        let waiter = self.intake().command_at(campaign, command, actor, revision)?;
         self.answer(waiter).await
     }
 
@@ -524,7 +341,7 @@ impl Partition {
         command: &Command<'_>,
         actor: &str,
     ) -> Result<impl Future<Output = Result<Answer, CommandError>> + use<'_>, CommandError> {
-        let waiter = self.intake().command(&campaign.into(), command, actor)?;
+        let waiter = self.intake().command(campaign, command, actor)?;
         Ok(self.answer(waiter))
     }
 
@@ -537,7 +354,7 @@ impl Partition {
                 .collect();
             let mut last = None;
             for (id, command) in &due {
-                match self.intake().command(&id.as_str().into(), command, "") {
+                match self.intake().command(id.as_str(), command, "") {
                     Ok(waiter) => last = Some(waiter),
                     Err(CommandError::Overloaded) if last.is_some() => break,
                     Err(error) => return Err(error),
@@ -576,8 +393,4 @@ pub(crate) async fn reach_end(
     };
     let done = tokio::time::timeout(CATCH_UP_TIMEOUT, reach).await.ok().flatten();
     done.ok_or_else(|| CommandError::Unavailable("the Kafka cluster does not answer in time".into()))
-}
-
-thread_local! {
-    static SCRATCH: std::cell::RefCell<Vec<u8>> = const { std::cell::RefCell::new(Vec::new()) };
 }

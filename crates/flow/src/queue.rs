@@ -2,15 +2,13 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::{Arc, Mutex, MutexGuard},
+    sync::{Mutex, MutexGuard},
 };
 
-use dibs_decide::Claim;
-use dibs_model::{Verdict, Wish};
-use dibs_trace::Trace;
+use dibs_model::Verdict;
 use tokio::{sync::oneshot, time::Instant};
 
-use crate::intake::{CommandError, Sender, Waiter};
+use crate::intake::{ClaimRecord, CommandError, Waiter};
 
 /// What became of a claim before its verdict.
 pub(crate) enum Submitted {
@@ -23,49 +21,23 @@ pub(crate) enum Submitted {
 /// The end of a claim's wait at the gate.
 pub(crate) type Passed = Result<Submitted, CommandError>;
 
-/// A claim that any thread can take through the gate.
-pub(crate) struct Queued {
-    pub(crate) campaign: Arc<str>,
-    user: Box<str>,
-    key: Box<str>,
-    wish: Option<Wish>,
-    actor: Box<str>,
-    trace: Option<Trace>,
+/// A claim in a queue.
+struct Queued {
+    record: ClaimRecord,
     /// The end of its wait.
     deadline: Instant,
     caller: oneshot::Sender<Passed>,
 }
 
+/// What the caller of a queued claim keeps.
+pub(crate) struct QueuePlace {
+    pub(crate) passed: oneshot::Receiver<Passed>,
+    pub(crate) deadline: Instant,
+    /// False if the claim has passed at once.
+    pub(crate) waits: bool,
+}
+
 impl Queued {
-    /// Copies a claim of the current task.
-    pub(crate) fn new(
-        campaign: &str,
-        claim: Claim<'_>,
-        actor: &str,
-        deadline: Instant,
-    ) -> (Queued, oneshot::Receiver<Passed>) {
-        let (caller, passed) = oneshot::channel();
-        let queued = Queued {
-            campaign: campaign.into(),
-            user: claim.user.into(),
-            key: claim.key.into(),
-            wish: claim.wish.cloned(),
-            actor: actor.into(),
-            trace: dibs_trace::current(),
-            deadline,
-            caller,
-        };
-        (queued, passed)
-    }
-
-    pub(crate) fn claim(&self) -> Claim<'_> {
-        Claim { user: &self.user, key: &self.key, wish: self.wish.as_ref() }
-    }
-
-    pub(crate) fn sender(&self) -> Sender<'_> {
-        Sender { actor: &self.actor, trace: self.trace.clone(), revision: None }
-    }
-
     fn finish(self, passed: Passed) {
         // A caller that has gone can ask again.
         let _ = self.caller.send(passed);
@@ -74,34 +46,47 @@ impl Queued {
 
 /// The queues of a partition. None is empty. `try_pass` appends or refuses a claim, or returns `None` if it must wait.
 #[derive(Default)]
-pub(crate) struct Queues(Mutex<BTreeMap<Arc<str>, VecDeque<Queued>>>);
+pub(crate) struct Queues(Mutex<BTreeMap<Box<str>, VecDeque<Queued>>>);
 
 impl Queues {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Arc<str>, VecDeque<Queued>>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Box<str>, VecDeque<Queued>>> {
         self.0.lock().expect("no panic while locked")
     }
 
-    /// Lets a claim pass, unless others wait. Returns whether it waits.
-    pub(crate) fn join(&self, queued: Queued, try_pass: impl Fn(&Queued) -> Option<Passed>) -> bool {
+    /// Whether claims of this campaign wait.
+    pub(crate) fn has(&self, campaign: &str) -> bool {
+        self.lock().contains_key(campaign)
+    }
+
+    /// Lets a claim pass, unless others wait.
+    pub(crate) fn join(
+        &self,
+        record: ClaimRecord,
+        deadline: Instant,
+        try_pass: impl Fn(&ClaimRecord) -> Option<Passed>,
+    ) -> QueuePlace {
+        let (caller, passed) = oneshot::channel();
+        let queued = Queued { record, deadline, caller };
         let mut queues = self.lock();
-        if !queues.contains_key(&queued.campaign)
-            && let Some(passed) = try_pass(&queued)
-        {
-            queued.finish(passed);
-            return false;
+        if let Some(queue) = queues.get_mut(queued.record.campaign()) {
+            queue.push_back(queued);
+        } else if let Some(outcome) = try_pass(&queued.record) {
+            queued.finish(outcome);
+            return QueuePlace { passed, deadline, waits: false };
+        } else {
+            queues.insert(queued.record.campaign().into(), [queued].into());
         }
-        queues.entry(queued.campaign.clone()).or_default().push_back(queued);
-        true
+        QueuePlace { passed, deadline, waits: true }
     }
 
     /// Lets claims pass from the front of each queue, until one must wait.
-    pub(crate) fn advance(&self, try_pass: impl Fn(&Queued) -> Option<Passed>) {
+    pub(crate) fn advance(&self, try_pass: impl Fn(&ClaimRecord) -> Option<Passed>) {
         self.lock().retain(|_, queue| {
             while let Some(front) = queue.pop_front() {
                 if front.caller.is_closed() {
                     continue;
                 }
-                let Some(passed) = try_pass(&front) else {
+                let Some(passed) = try_pass(&front.record) else {
                     queue.push_front(front);
                     return true;
                 };

@@ -85,6 +85,7 @@ impl Services {
             Some(cluster) => Flow::start_in_cluster(store.clone(), cluster.clone(), &secret, &config.flow)?,
             None => start_flow(&store, &secret, shared, &config)?,
         });
+        flow.answer_in(&tokio::runtime::Handle::current());
         cluster.iter().for_each(|cluster| cluster.attach(&flow));
         tokio::spawn(watch_clock(flow.clone(), stopped.clone()));
         let taking_over = start_issuing(&flow, &ledger, heartbeat.clone(), &config, stopped.clone()).await?;

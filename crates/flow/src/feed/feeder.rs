@@ -15,8 +15,7 @@ use super::{
 use crate::{
     flow::Flow,
     gate::Gate,
-    intake::{Sender, Waiter},
-    line::Arrival,
+    intake::{ClaimRecord, Waiter},
     partition::Partition,
     queue::Submitted,
 };
@@ -43,7 +42,6 @@ pub(super) struct Feeder {
     unanswered: VecDeque<(Press, Waiter)>,
     /// The intake's count of abandoned commands, from before the first unanswered claim.
     abandoned: u64,
-    scratch: Vec<u8>,
 }
 
 /// A step failed, and may succeed later.
@@ -61,7 +59,6 @@ impl Feeder {
             unsubmitted: VecDeque::new(),
             unanswered: VecDeque::new(),
             abandoned: 0,
-            scratch: Vec::new(),
         }
     }
 
@@ -131,10 +128,7 @@ impl Feeder {
             None => {
                 self.settle(0).await?;
                 self.abandoned = partition.intake().abandoned();
-                partition
-                    .submit(Arrival::unordered(), self.campaign.as_str(), claim, "")
-                    .await
-                    .map_err(|_| Retry)?
+                partition.submit(self.campaign.as_str(), claim, "").await.map_err(|_| Retry)?
             }
         };
         match submitted {
@@ -150,7 +144,7 @@ impl Feeder {
     }
 
     /// Submits a claim while earlier ones are in flight. `None` if it needs their answers first, or if there are none.
-    fn submit_behind_unanswered(&mut self, partition: &Partition, claim: Claim<'_>) -> Option<Submitted> {
+    fn submit_behind_unanswered(&self, partition: &Partition, claim: Claim<'_>) -> Option<Submitted> {
         if self.unanswered.is_empty() {
             return None;
         }
@@ -161,9 +155,8 @@ impl Feeder {
                 if intake.abandoned() != self.abandoned {
                     return None;
                 }
-                let campaign = self.campaign.as_str().into();
                 intake
-                    .claim(&mut self.scratch, &campaign, claim, Sender::default())
+                    .try_claim(ClaimRecord::new(self.campaign.as_str(), claim, ""))
                     .ok()
                     .map(Submitted::Appended)
             }
