@@ -5,6 +5,7 @@
 //! nothing more (ARCHITECTURE: invariants 6 and 7).
 
 mod events;
+mod rush;
 mod start;
 mod tail;
 mod waiting;
@@ -54,9 +55,6 @@ const SNAPSHOT_BYTES: u64 = 256 * 1024 * 1024;
 /// Time between two ledger transactions of an issuer that keeps up. A transaction costs two syncs however many coupons
 /// it has, and nobody waits for a row as for a verdict.
 const PACE: Duration = Duration::from_millis(50);
-
-/// Records within [`PACE`] that mean a rush.
-const RUSH_RECORDS: u64 = 250;
 
 /// Delay between retries: doubles from 20 ms to 5 s.
 pub(crate) struct Backoff(Duration);
@@ -185,6 +183,7 @@ impl<L: Ledger> Issuer<L> {
         self.start_issuance(&partition.issuance)?;
         partition.issuance.set_fenced(false);
         let mut paced = Instant::now();
+        let mut rush = rush::RushWatch::default();
         let sharing =
             self.keeper.as_ref().filter(|_| self.place.number == 0).map(|keeper| keeper.sharing.clone());
         loop {
@@ -199,6 +198,7 @@ impl<L: Ledger> Issuer<L> {
                 continue;
             }
             if self.reader.is_at_end() {
+                rush = rush::RushWatch::default();
                 let retry =
                     self.backlog.next_retry().into_iter().chain(self.postponed.values().copied()).min();
                 let more = async {
@@ -209,7 +209,6 @@ impl<L: Ledger> Issuer<L> {
                         self.tend_tail().await?;
                     }
                     tokio::time::sleep_until(paced).await;
-                    self.wait_for_calm(partition).await;
                     Ok::<_, IssueError>(())
                 };
                 let finish = async { drop(issuing.wait_for(|i| *i != Issuing::On).await) };
@@ -226,6 +225,11 @@ impl<L: Ledger> Issuer<L> {
                         return Ok(());
                     }
                 }
+            }
+            tokio::select! {
+                biased;
+                () = rush.wait_for_calm(partition, self.reader.next_offset(), self.throttle.delay()) => {}
+                _ = issuing.wait_for(|i| *i != Issuing::On) => {}
             }
             paced = Instant::now() + PACE;
             let read = self.step(Some(partition)).await?;
@@ -408,24 +412,6 @@ impl<L: Ledger> Issuer<L> {
             p.issuance.add(to, &issued, coupons, start.elapsed());
         }
         Ok(())
-    }
-
-    /// Waits until a rush is over, or for as long as the throttle allows.
-    async fn wait_for_calm(&self, partition: &Partition) {
-        let deadline = Instant::now() + self.throttle.delay();
-        let mut end = self.log.high_watermark();
-        while Instant::now() < deadline {
-            let unread = end.saturating_sub(self.reader.next_offset());
-            if unread < RUSH_RECORDS {
-                return;
-            }
-            tokio::time::sleep(PACE).await;
-            let before = std::mem::replace(&mut end, self.log.high_watermark());
-            // While a sync is slow, the claims of a rush are in flight and not in the log.
-            if end - before + partition.in_flight() < RUSH_RECORDS {
-                return;
-            }
-        }
     }
 
     /// Waits until the log has more records. Fails after `limit`.

@@ -301,3 +301,27 @@ async fn the_imported_codes_of_an_old_campaign_leave_memory_and_come_back() {
     assert_eq!(flow.partition("old").find_code(flow.codes(), "m0", |_, _| true), [(old, 3)]);
     flow.stop().await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_issuer_that_is_behind_in_a_rush_waits_for_its_end() {
+    let (storage, folder) = (MemoryStorage::new(1), tempfile::tempdir().unwrap());
+    let store = Arc::new(Store::open(Arc::new(storage), StoreConfig::default()).unwrap());
+    let flow = Flow::open(store, &Secret::new([1; 32]), &FlowConfig::default()).unwrap();
+    let partition = flow.partition("c");
+    let mut decider = dibs_flow::Decider::new(partition.clone());
+    let send = |command: &Command<'_>| drop(partition.send("c", command, "").unwrap());
+    send(&Command::Create(Box::new(CampaignSpec::new("c", 12_000))));
+    tokio::spawn(flow.issue_partition(partition, &ledger(folder.path())));
+    for wave in 0..40 {
+        (0..300).for_each(|user| send(&Command::claim(format!("{wave}-{user}"), "")));
+        decider.step().unwrap();
+        while !partition.issuance.has_started() {
+            tokio::task::yield_now().await;
+        }
+        tokio::time::advance(Duration::from_millis(25)).await;
+    }
+    assert_eq!(partition.issuance.issued("c"), 0);
+    tokio::time::resume();
+    wait_until_issued(&flow).await;
+    assert_eq!(partition.issuance.issued("c"), 12_000);
+}
