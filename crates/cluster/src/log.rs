@@ -172,8 +172,10 @@ async fn connect(store: &Store, config: KafkaLogConfig) -> Result<(KafkaLog, Nod
     let copies = topics.iter().filter_map(|t| store.topic(&t.name)).flat_map(|t| t.partitions().to_vec());
     let (claims, others): (Vec<_>, Vec<_>) = copies.partition(|copy| copy.topic() == CLAIMS_TOPIC);
     let mut ends = Ends::default();
+    // A broker answers the requests of a connection in order, so a question must not follow a write that waits for replicas.
+    let asking = cluster.with_own_connections();
     for copy in claims.iter().chain(&others) {
-        spawn_local(ends.add(&cluster, copy.clone()).run());
+        spawn_local(ends.add(&asking, copy.clone()).run());
     }
     let (flow, is_outdated) = (Rc::new(OnceCell::new()), watch::Sender::new(false));
     let copying =

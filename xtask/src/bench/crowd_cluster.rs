@@ -22,7 +22,9 @@ use crate::{server::Server, stack::Installation};
 
 const MOST_NODES: usize = 3;
 /// Time for the pages to load, and for the issuers to share the partitions with a new node.
-const OPENS_IN: Duration = Duration::from_secs(10);
+const OPENS_IN: Duration = Duration::from_secs(16);
+/// The bound serves no pages.
+const BOUND_OPENS_IN: Duration = Duration::from_secs(6);
 const WITHIN: Duration = Duration::from_secs(1);
 /// The counters are read this long before the opening, so that the reading delays no press.
 const MARGIN: Duration = Duration::from_millis(100);
@@ -120,7 +122,7 @@ impl Bench<'_> {
     }
 
     fn measure_bound(&self, count: usize) -> anyhow::Result<Measured> {
-        let opening = SystemTime::now() + OPENS_IN;
+        let opening = SystemTime::now() + BOUND_OPENS_IN;
         let start = |_| {
             let mut command = Command::new(std::env::current_exe()?);
             command.args(["bench", "bound-node", "--bootstrap", &self.installation.kafka.bootstrap]);
