@@ -141,11 +141,11 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     );
     let mut rounds: Vec<Vec<Figures>> = SUBJECTS.iter().map(|_| Vec::new()).collect();
     for round in 0..args.rounds {
-        wait_until_idle(&servers[DIBS])?;
         for (i, subject) in SUBJECTS.iter().enumerate() {
             if i != AXUM && !subject.name.contains(&args.only) {
                 continue;
             }
+            wait_until_idle(&servers[DIBS])?;
             let run = round * SUBJECTS.len() + i;
             rounds[i].push(measure(&servers[subject.server], subject, folder.path(), run, args)?);
             if args.all {
@@ -167,7 +167,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     dibs.stop()
 }
 
-/// Waits until Dibs has written its coupons and presses. Otherwise this work would slow down the yardstick.
+/// Waits until Dibs has written its coupons and presses. Otherwise this work would slow down the next measurement.
 pub(super) fn wait_until_idle(dibs: &Server) -> anyhow::Result<()> {
     loop {
         let before = process::cpu(dibs.pid())?;
