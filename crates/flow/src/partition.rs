@@ -280,7 +280,7 @@ impl Partition {
     async fn receive<T>(&self, receiver: oneshot::Receiver<T>) -> Result<T, CommandError> {
         let received = match self.cluster {
             None => Some(receiver.await),
-            Some(_) => tokio::time::timeout(ANSWER_TIMEOUT, receiver).await.ok(),
+            Some(_) => Box::pin(tokio::time::timeout(ANSWER_TIMEOUT, receiver)).await.ok(),
         };
         received.and_then(Result::ok).ok_or(CommandError::Unknown)
     }

@@ -92,7 +92,10 @@ impl Flow {
 fn person(allotment: &Allotment, name: &str, value: &Value) -> Option<String> {
     let text = Spelling::new(&text_of(value)?).canonical().to_owned();
     let declared = allotment.conditions().iter().find(|condition| condition.fact() == name);
-    declared.and_then(Condition::identifier).map_or(Some(text.clone()), |kind| kind.canonical(&text))
+    match declared.and_then(Condition::identifier) {
+        Some(kind) => kind.canonical(&text),
+        None => Some(text),
+    }
 }
 
 fn unfit(fact: &str, value: Option<&Value>) -> Unfit {

@@ -2,6 +2,8 @@
 //!
 //! A claim is judged once and encoded in the thread of its caller. In its turn, it is appended, and the caller wakes for the verdict.
 //! Only a claim without room goes to the queue of its campaign, where it is judged again.
+//!
+//! Rare waits are in boxes, because each request copies the whole future.
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -100,7 +102,7 @@ impl Partition {
     pub async fn claim_form(&self, campaign: &str) -> Result<Form, CommandError> {
         let mut form = self.form(campaign);
         if matches!(form, Form::Unknown) {
-            self.catch_up().await?;
+            Box::pin(self.catch_up()).await?;
             form = self.form(campaign);
         }
         if matches!(form, Form::Unknown) {
@@ -155,7 +157,7 @@ impl Partition {
                 arrival.in_turn(move || partition.take_turn(record, room, caller));
                 match self.receive(turn).await? {
                     Turn::Answered(answer) => return answer.map(ClaimOutcome::Answered),
-                    Turn::Queued(place) => self.wait_in_queue(campaign, place).await?,
+                    Turn::Queued(place) => Box::pin(self.wait_in_queue(campaign, place)).await?,
                 }
             }
         };
@@ -198,8 +200,11 @@ impl Partition {
             && self.may_be_outdated(campaign, *refusal)
         {
             // Another node may have created the campaign, or decided an earlier try of this claim, a moment ago.
-            self.catch_up().await?;
-            submitted = self.pass_gate(campaign, claim, actor).await?;
+            let again = async {
+                self.catch_up().await?;
+                self.pass_gate(campaign, claim, actor).await
+            };
+            submitted = Box::pin(again).await?;
         }
         if let Submitted::Refused(verdict) = submitted {
             self.counters.refused(verdict);

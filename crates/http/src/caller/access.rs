@@ -159,7 +159,7 @@ impl App {
             return Ok(Caller::default());
         }
         if !self.flow.is_replayed() {
-            let replayed = tokio::time::timeout(REPLAY_WAIT, self.flow.replayed()).await;
+            let replayed = Box::pin(tokio::time::timeout(REPLAY_WAIT, self.flow.replayed())).await;
             replayed.map_err(|_| Problem::not_ready())?;
             if !self.flow.is_replayed() {
                 return Err(
@@ -173,7 +173,7 @@ impl App {
             && self.key_holder(headers).is_none()
         {
             // Another node may have created the key a moment ago.
-            self.flow.refresh_settings().await?;
+            Box::pin(self.flow.refresh_settings()).await?;
         }
         match access {
             Access::Always | Access::Anyone => Ok(Caller::default()),

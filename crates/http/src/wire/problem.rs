@@ -94,7 +94,7 @@ impl Problem {
     }
 
     /// The connection failed while the body was read.
-    pub fn body_unreadable(error: impl std::fmt::Display) -> Problem {
+    pub fn body_unreadable(error: impl Display) -> Problem {
         Problem::invalid(format!("the body could not be read: {error}"))
     }
 
