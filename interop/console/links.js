@@ -31,13 +31,14 @@ await test('a list of customers comes back with links that win, and links are wi
   for (const text of ['이벤트 링크가 아직 없습니다', '개인 링크로 확인', '개인 링크로만']) await see(page, text);
   equal(await page.locator('.qr').count(), 0, 'QR codes with the address of the staff');
 
-  await page.getByLabel('한 줄에 하나씩').fill('010-1111-2222\n01011112222');
+  await page.getByLabel('한 줄에 하나씩').fill('010-1111-2222\n1011112222');
   await press(page, '명단 확인');
   await field(dialog, '이벤트 페이지 주소').fill('events');
   await press(dialog, '주소 저장');
   await see(dialog, 'https://로 시작하는');
   await field(dialog, '이벤트 페이지 주소').fill(server.url);
   await press(dialog, '주소 저장');
+  await press(page, '전화번호');
   await see(page, '같은 전화번호나 이메일이 다른 형식으로');
   equal(await field(page, '이벤트 링크').inputValue(), `${server.url}/e/gift`);
 
@@ -55,7 +56,9 @@ await test('a list of customers comes back with links that win, and links are wi
   await field(page, '고객을 구별할 열').selectOption('3열 전화번호');
   await see(page, '4행: 고객 칸이 비어 있거나');
   await press(page, '이런 행은 빼기');
-  for (const text of ['고객 2명의 링크를 만듭니다', '같은 행 1개']) await see(page, text);
+  await see(page, '두 사람이 쿠폰 하나를');
+  await press(page, '같은 고객입니다');
+  for (const text of ['고객 2명의 링크를 만듭니다', '같은 행 1개', '빠지는 행 1개', '전화번호로 고객을']) await see(page, text);
   await inspect(page, 'links-preview');
   const [file] = await Promise.all([page.waitForEvent('download'), press(page, '링크 파일 내려받기')]);
   await see(page, '고객 2명의 링크를 내려받았습니다');

@@ -71,12 +71,28 @@ function Refusal(problem) {
   const answers = choices.map((name, i) =>
     reason === 'sheet' ? Answer(name, { sheet: name }) : Answer(t.nthColumn(i + 1, name), { column: String(i + 1) }),
   );
-  if (t.overrule[reason]) answers.push(Answer(t.overrule[reason], { as_is: 'true' }));
+  const adding = (/** @type {string} */ name) => ({ [name]: [list?.query[name], reason].filter(Boolean).join(',') });
+  if (t.doubts[reason] && reason !== 'open_quote') answers.push(Answer(t.leaveOut, adding('leave_out')));
+  if (t.accept[reason] && cell) answers.push(Answer(t.accept[reason], adding('accept_rows')));
+  if (reason === 'id_kind') answers.push(...Object.entries(t.kinds).map(([kind, name]) => Answer(name, { id_kind: kind })));
+  if (reason === 'member_ids') answers.push(Answer(t.areMembers, { id_kind: 'member' }));
   return html`${Result('alert', place + text)}${answers.length > 0 && html`<p class="row">${answers}</p>`}`;
 }
 
+/** @param {string} title @param {Schemas['DoubtedRow'][]} rows */
+function Doubted(title, rows) {
+  const t = linkWords();
+  const items = rows.map(
+    ({ line, cell, reason }) => html`<div><dt>${t.line(line)}</dt><dd>${cell && `${cell} · `}${t.doubts[reason]}</dd></div>`,
+  );
+  const List = html`<dl class="quote preview">${items}</dl>`;
+  if (rows.length > SHOWN_ROWS) return html`<details><summary>${title}</summary>${List}</details>`;
+  return rows.length > 0 && html`<p>${title}</p>${List}`;
+}
+
 /** @param {Schemas['LinkSheet']} sheet */
-function Preview({ count, columns, column, first, repeated, repeated_count: repeatedCount, shortened_cells: cut }) {
+function Preview(sheet) {
+  const { count, columns, column, first, repeated, repeated_count: repeatedCount, shortened_cells: cut } = sheet;
   const t = linkWords();
   /** @param {Schemas['CustomerInFile'][]} rows */
   const Rows = (rows) => html`
@@ -93,6 +109,9 @@ function Preview({ count, columns, column, first, repeated, repeated_count: repe
     ${columns.length > 1 && Columns}
     ${Rows(first)}
     ${repeatedCount > 0 && html`<p>${t.repeated(repeatedCount)}</p>${Rows(repeated)}`}
+    ${Doubted(t.leftOut(sheet.left_out_count), sheet.left_out)}
+    ${Doubted(t.accepted(sheet.accepted_count), sheet.accepted)}
+    <p class="soft">${t.fixedKind(t.kinds[sheet.id_kind])}</p>
     ${cut > 0 && html`<p>${t.shortened(cut)}</p>`}
     <p class="soft">${t.effect}</p>
     <p class="row">
@@ -127,7 +146,7 @@ async function send(page, isTrial) {
 async function preview(page, answer) {
   // What was confirmed for one column or sheet does not hold for another.
   const kept = { ...list?.query };
-  delete kept.as_is;
+  if (answer.column ?? answer.sheet) for (const name of ['id_kind', 'leave_out', 'accept_rows']) delete kept[name];
   list &&= { ...list, query: { ...kept, ...answer } };
   redraw('#links-answer', '');
   const sheet = await send(page, true);
@@ -163,7 +182,8 @@ export const linkActions = {
     if (!sheet) return;
     const bytes = Uint8Array.from(atob(sheet.workbook), (character) => character.charCodeAt(0));
     download(`${list?.name}-links.xlsx`, new Blob([bytes], { type: WORKBOOK }));
-    show(Result('check', linkWords().done(sheet.count)));
+    const t = linkWords();
+    show(html`${Result('check', t.done(sheet.count))}${Doubted(t.leftOut(sheet.left_out_count), sheet.left_out)}`);
   },
   async withdrawLinks({ value }, _, page) {
     const result = await askToWithdraw(page.data.campaign, { all: value === 'all' });

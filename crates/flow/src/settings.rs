@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use self::{attachments::Attachments, journal::Journal};
 pub use self::{
-    attachments::{Cancellation, LinkHolder},
+    attachments::{Cancellation, LinkNote},
     journal::{Difference, Journaled, Outcome, RequestMark, Work},
 };
 use crate::{

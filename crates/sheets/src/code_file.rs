@@ -22,7 +22,11 @@ mod workbook;
 use std::{collections::BTreeMap, fmt};
 
 use self::{column::Column, layout::Layout, row::Row, workbook::Workbook};
-pub use self::{column::LeftOut, customers::CustomerList, unclear::Unclear};
+pub use self::{
+    column::LeftOut,
+    customers::{Customer, CustomerList, Flaw},
+    unclear::Unclear,
+};
 
 /// Most rows in which the column and the header are searched.
 const SAMPLE_ROWS: usize = 10_000;

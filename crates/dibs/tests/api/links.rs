@@ -17,7 +17,7 @@ use crate::{
     users::{hs256, token, valid_claims},
 };
 
-fn start(args: &[&str]) -> Server {
+pub(crate) fn start(args: &[&str]) -> Server {
     Server::start(&[args, &["--admin-key", ADMIN_KEY, "--test-clock"]].concat())
 }
 
@@ -26,7 +26,7 @@ fn link(api: &Api<'_>, campaign: &str, user: &str) -> String {
     made.expect_status(200)["links"][0]["token"].as_str().unwrap().into()
 }
 
-fn call(api: &Api<'_>, token: &str, method: &str, path: &str) -> Response {
+pub(crate) fn call(api: &Api<'_>, token: &str, method: &str, path: &str) -> Response {
     api.call(method, path, &[("authorization", &format!("Bearer {token}"))], b"")
 }
 
@@ -34,7 +34,7 @@ fn press(api: &Api<'_>, token: &str) -> Response {
     call(api, token, "POST", "/v1/campaigns/c/claims")
 }
 
-fn sheet(api: &Api<'_>, path: &str, file: &[u8]) -> Response {
+pub(crate) fn sheet(api: &Api<'_>, path: &str, file: &[u8]) -> Response {
     api.call("POST", path, &[("authorization", &format!("Bearer {ADMIN_KEY}"))], file)
 }
 
@@ -189,11 +189,12 @@ fn a_phone_number_is_one_customer_in_all_its_spellings() {
         let mut server = start(&["--links-only"]);
         let api = Api::new(&server.address);
         api.post("/v1/campaigns", &json!({"id": "c", "stock": 9})).expect_status(201);
+        link(&api, "c", "010-5555-6666");
         let refusal = |api: &Api<'_>, users: &[&str]| {
             api.post("/v1/campaigns/c/links", &json!({"link_users": users})).expect_status(422)["reason"]
                 .take()
         };
-        assert_eq!(refusal(&api, &[first, second]), "same_person");
+        assert_eq!(refusal(&api, &[first, second]), "other_spelling");
         let token = link(&api, "c", first);
         press(&api, &token).expect_status(201);
         server.kill();

@@ -33,6 +33,7 @@ mod http;
 mod https;
 mod invalid_requests;
 mod limits;
+mod link_lists;
 mod links;
 mod lists;
 mod login;

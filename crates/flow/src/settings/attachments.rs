@@ -22,11 +22,12 @@ const PICTURE: &str = "picture/";
 const CANCELLATION: &str = "cancellation/";
 const LINK: &str = "link/";
 const HOLDERS: &str = "link-holders/";
-/// Most holders of a record. A record of a Kafka cluster has at most 1 MB.
-const RECORD_HOLDERS: usize = 50_000;
+const LINK_KIND: &str = "link-kind/";
+/// Most notes of a record. A record of a Kafka cluster has at most 1 MB.
+const RECORD_NOTES: usize = 50_000;
 
-/// Somebody who has a personal link: 8 bytes for the person in the campaign, and 4 for the spelling of their id. Both are keyed hashes.
-pub type LinkHolder = ([u8; 8], [u8; 4]);
+/// What is known of somebody with a personal link, as keyed hashes: 8 bytes for the subject, and 4 for its value.
+pub type LinkNote = ([u8; 8], [u8; 4]);
 
 /// Why staff have cancelled a coupon.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,7 +49,8 @@ pub(super) struct Attachments {
     /// When the personal links with a mark were last withdrawn, in ms since the epoch.
     withdrawals: HashMap<Box<str>, i64>,
     latest_withdrawal: i64,
-    holders: HashMap<[u8; 8], [u8; 4]>,
+    link_kinds: HashMap<Box<str>, Arc<str>>,
+    link_notes: HashMap<[u8; 8], [u8; 4]>,
 }
 
 impl Attachments {
@@ -64,9 +66,11 @@ impl Attachments {
         } else if let (Some(mark), Ok(at)) = (key.strip_prefix(LINK), serde_json::from_slice::<i64>(value)) {
             let known = self.withdrawals.entry(mark.into()).or_default();
             (*known, self.latest_withdrawal) = (at.max(*known), at.max(self.latest_withdrawal));
+        } else if let Some(campaign) = key.strip_prefix(LINK_KIND) {
+            self.link_kinds.entry(campaign.into()).or_insert_with(|| String::from_utf8_lossy(value).into());
         } else if key.starts_with(HOLDERS) {
-            for &[ref person @ .., a, b, c, d] in value.as_chunks::<12>().0 {
-                self.holders.entry(*person).or_insert([a, b, c, d]);
+            for &[ref subject @ .., a, b, c, d] in value.as_chunks::<12>().0 {
+                self.link_notes.entry(*subject).or_insert([a, b, c, d]);
             }
         } else if let (Some(coupon), Ok(read)) =
             (key.strip_prefix(CANCELLATION), serde_json::from_slice(value))
@@ -83,8 +87,10 @@ impl Settings {
         if key.starts_with(journal::PREFIX.as_bytes()) {
             return journal::typed_text(value).map(Cow::Owned);
         }
-        (![PICTURE, CANCELLATION, LINK, HOLDERS].iter().any(|prefix| key.starts_with(prefix.as_bytes())))
-            .then_some(value.into())
+        (![PICTURE, CANCELLATION, LINK, LINK_KIND, HOLDERS]
+            .iter()
+            .any(|prefix| key.starts_with(prefix.as_bytes())))
+        .then_some(value.into())
     }
 
     /// The revision of a campaign's page, and its JSON. Without a page, the revision is 0.
@@ -120,20 +126,34 @@ impl Settings {
         self.current().attachments.pictures.len()
     }
 
-    /// The spelling under which this person has got a link first.
-    pub fn link_spelling(&self, person: [u8; 8]) -> Option<[u8; 4]> {
-        self.current().attachments.holders.get(&person).copied()
+    /// What names the customers of a campaign's links.
+    pub fn link_kind(&self, campaign: &str) -> Option<Arc<str>> {
+        self.current().attachments.link_kinds.get(campaign).cloned()
     }
 
-    /// Stores those of the holders that are new.
-    pub fn add_link_holders(&self, holders: &[LinkHolder]) -> Result<(), String> {
-        let new = Vec::from_iter(holders.iter().filter(|(person, _)| self.link_spelling(*person).is_none()));
-        new.chunks(RECORD_HOLDERS).try_for_each(|chunk| {
-            let value = Vec::from_iter(
-                chunk.iter().flat_map(|(person, spelling)| person.iter().chain(spelling)).copied(),
+    /// Stores the kind, unless the campaign has one. Returns whether it has this one now.
+    pub fn fix_link_kind(&self, campaign: &str, kind: &str) -> Result<bool, String> {
+        if self.link_kind(campaign).is_none() {
+            self.write_bytes(&format!("{LINK_KIND}{campaign}"), Some(kind.as_bytes()))?;
+        }
+        Ok(self.link_kind(campaign).as_deref() == Some(kind))
+    }
+
+    /// The first value that was stored for a subject.
+    pub fn link_note(&self, subject: [u8; 8]) -> Option<[u8; 4]> {
+        self.current().attachments.link_notes.get(&subject).copied()
+    }
+
+    /// Stores the notes whose subjects are new. Returns whether all subjects have these values now.
+    pub fn add_link_notes(&self, notes: &[LinkNote]) -> Result<bool, String> {
+        let new = Vec::from_iter(notes.iter().filter(|(subject, _)| self.link_note(*subject).is_none()));
+        for chunk in new.chunks(RECORD_NOTES) {
+            let bytes = Vec::from_iter(
+                chunk.iter().flat_map(|(subject, value)| subject.iter().chain(value)).copied(),
             );
-            self.write_bytes(&format!("{HOLDERS}{:x}", u64::from_be_bytes(chunk[0].0)), Some(&value))
-        })
+            self.write_bytes(&format!("{HOLDERS}{:x}", u64::from_be_bytes(chunk[0].0)), Some(&bytes))?;
+        }
+        Ok(notes.iter().all(|(subject, value)| self.link_note(*subject) == Some(*value)))
     }
 
     /// When the personal links with this mark were last withdrawn, or 0. Each withdrawal has a later time than all before it, also

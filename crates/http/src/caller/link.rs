@@ -4,12 +4,16 @@
 //! before it, or 0. It is a format, because customers keep it.
 
 use data_encoding::{BASE64URL_NOPAD, HEXLOWER};
+use dibs_api::links::IdKind;
 use dibs_decide::Campaign;
-use dibs_flow::{LinkHolder, now};
+use dibs_flow::now;
 use dibs_presses::TokenRefusal;
 use hyper::HeaderMap;
 
-use super::{person::person_of, user::bearer};
+use super::{
+    person::{contact_of, person_of},
+    user::bearer,
+};
 use crate::{App, wire::problem::Problem};
 
 const PREFIX: &str = "dl_";
@@ -36,18 +40,16 @@ impl App {
 
     /// Stands for the link of a user in the settings, or without a user for all links of the campaign.
     pub fn link_mark(&self, campaign: &str, user: Option<&str>) -> String {
-        HEXLOWER.encode(
-            &self
-                .secret
-                .derive("link marks", &format!("{campaign}\0{}", person_of(user.unwrap_or_default())))[..16],
-        )
+        let user = user.unwrap_or_default();
+        // A restore can have lost the kind.
+        let person = self.link_kind(campaign).map_or_else(|| contact_of(user), |kind| person_of(kind, user));
+        let subject = format!("{campaign}\0{}", person.as_deref().unwrap_or(user));
+        HEXLOWER.encode(&self.secret.derive("link marks", &subject)[..16])
     }
 
-    /// Stands for a user who has a link in the settings.
-    pub fn link_holder(&self, campaign: &str, user: &str) -> LinkHolder {
-        let hash = |purpose, id: &str| self.secret.derive(purpose, &format!("{campaign}\0{id}"));
-        let (person, spelling) = (hash("link holders", &person_of(user)), hash("link spellings", user));
-        (*person.first_chunk().expect("a key is longer"), *spelling.first_chunk().expect("a key is longer"))
+    /// What names the customers of a campaign's links. `None` before the first one.
+    pub fn link_kind(&self, campaign: &str) -> Option<IdKind> {
+        IdKind::parse(&self.flow.settings().link_kind(campaign)?)
     }
 
     fn links_withdrawn_at(&self, campaign: &str, user: &str) -> i64 {

@@ -1,57 +1,109 @@
-//! Tells which user ids of a list spell one person. Hashes of the result are in the settings, so it is a format.
+//! Tells which user ids of a list spell one person. Hashes of the results are in the settings, so they are formats.
 
-use std::borrow::Cow;
-
+use dibs_api::links::IdKind;
 use dibs_model::allotment::Identifier;
 
 const KOREA: u32 = 82;
+/// What people write for an id that they lack, in lower case and without punctuation.
+const FILLERS: &str = "없음 해당없음 미입력 미기재 미등록 미정 미상 모름 비회원 탈퇴 탈퇴회원 휴면 휴면회원 게스트 수신거부 \
+    null none nan undefined unknown guest anonymous deleted noemail nomail noreply";
 
-/// The same for all spellings of an e-mail address or a phone number. Any other id stays as it is.
-pub fn person_of(user: &str) -> Cow<'_, str> {
-    let narrow = String::from_iter(user.chars().map(narrow));
-    mailbox(&narrow).or_else(|| phone_number(&narrow)).map_or(user.into(), Cow::from)
-}
-
-/// Whether the id is a phone number, in any spelling.
-pub fn is_phone_number(user: &str) -> bool {
-    phone_number(&String::from_iter(user.chars().map(narrow))).is_some()
-}
-
-/// Korean keyboards have wide forms of ASCII.
-fn narrow(char: char) -> char {
-    match char {
-        '！'..='～' => char::from_u32(u32::from(char) - u32::from('！') + u32::from('!')).unwrap_or(char),
-        _ => char,
+/// The same for all spellings of an id. `None` if the id is not of this kind.
+pub fn person_of(kind: IdKind, user: &str) -> Option<String> {
+    match kind {
+        IdKind::Phone => phone_number(&plain(user)),
+        IdKind::Email => mailbox(&plain(user)),
+        // A separator means that cells have run together.
+        IdKind::Member => (!user.contains([',', ';', '\t'])).then(|| user.into()),
     }
 }
 
-/// Finds the address in what mail programs copy, such as `Kim <kim@example.com>;`.
-fn mailbox(text: &str) -> Option<String> {
-    let is_outside = |char: char| !char.is_ascii_alphanumeric() && !"._%+-".contains(char);
-    let (before, after) = text.split_once('@')?;
-    let (local, domain) =
-        (before.trim_end().rsplit(is_outside).next()?, after.trim_start().split(is_outside).next()?);
-    let rest = before.trim_end().strip_suffix(local)?;
-    let is_whole = rest.is_empty() || rest == "'" || rest.ends_with(['<', ':', ' ', '(', '"']);
-    Identifier::Email.canonical(&format!("{local}@{domain}")).filter(|_| is_whole)
+/// The phone number or the e-mail address that an id can be.
+pub fn contact_of(user: &str) -> Option<String> {
+    let text = plain(user);
+    mailbox(&text).or_else(|| phone_number(&text))
 }
 
-/// A number that begins with `+` or as Korean numbers do. Member numbers such as `2024-1-1234` and `A010-0000123` are none.
+/// The same for ids that differ only as typing or a spreadsheet changes them: in capitals, punctuation or first zeros.
+pub fn likeness_of(user: &str) -> String {
+    if let Some(contact) = contact_of(user) {
+        // Without the calling code, a member number is alike whether or not it can be dialled.
+        return contact.trim_start_matches("+82").into();
+    }
+    let text = plain(user);
+    letters_of(text.strip_suffix(".0").unwrap_or(&text)).trim_start_matches('0').into()
+}
+
+/// The kind of an id. `None` if it can be a phone number as well as a member number, or is a damaged address.
+pub fn evident_kind(user: &str) -> Option<IdKind> {
+    let text = plain(user);
+    match phone_number(&text) {
+        Some(number) => {
+            let is_mobile = number.starts_with("+821") && text.starts_with('0');
+            (is_mobile || text.contains('+')).then_some(IdKind::Phone)
+        }
+        None if text.contains('@') => mailbox(&text).map(|_| IdKind::Email),
+        None => Some(IdKind::Member),
+    }
+}
+
+/// Whether many people can have this id, such as `-`, `#N/A` or a masked number. They would share one coupon.
+pub fn is_filler(user: &str) -> bool {
+    let text = plain(user);
+    let letters =
+        letters_of(text.rsplit_once('@').filter(|_| text.contains('.')).map_or(&*text, |(name, _)| name));
+    letters.trim_matches('0').is_empty()
+        || FILLERS.split(' ').any(|filler| filler == letters)
+        || text.trim_start_matches('#').eq_ignore_ascii_case("n/a")
+        || text.starts_with('#') && text.ends_with(['!', '?'])
+        || text.contains('*')
+        || letters.starts_with('0') && letters.ends_with("0000000")
+}
+
+fn letters_of(text: &str) -> String {
+    text.chars().filter(|char| char.is_alphanumeric()).flat_map(char::to_lowercase).collect()
+}
+
+/// Replaces the wide forms of ASCII and the dashes of Korean keyboards. Removes the marks of direction that phones copy.
+fn plain(text: &str) -> String {
+    let narrow = |char| match char {
+        '！'..='～' => char::from_u32(u32::from(char) - u32::from('！') + u32::from('!')),
+        '\u{2010}'..='\u{2015}' | '−' | 'ㅡ' => Some('-'),
+        '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}' => None,
+        _ => Some(if char::is_whitespace(char) { ' ' } else { char }),
+    };
+    String::from_iter(text.chars().filter_map(narrow)).trim_matches([' ', '\'', '"']).into()
+}
+
+/// Also reads what mail programs copy, such as `Kim <kim@example.com>;`.
+fn mailbox(text: &str) -> Option<String> {
+    let (before, after) = text.split_once('@')?;
+    let local = before.rsplit('<').next()?.trim_start_matches("mailto:").trim();
+    let domain = after.trim_matches([' ', '>', ',', ';']);
+    let has_only = |part: &str, marks: &str| {
+        part.chars().all(|char| char.is_ascii_alphanumeric() || marks.contains(char))
+    };
+    Identifier::Email
+        .canonical(&format!("{local}@{domain}"))
+        .filter(|_| has_only(local, "._%+-'&=") && has_only(domain, ".-"))
+}
+
+/// A Korean number, or a foreign one with `+`.
 fn phone_number(text: &str) -> Option<String> {
     // A spreadsheet can add `.0`, and drop the first zero.
-    let text = text.strip_suffix(".0").unwrap_or(text).trim_start_matches("tel:").replace("(0)", "");
-    let digits = String::from_iter(text.chars().filter(char::is_ascii_digit));
-    let has_plus = text.contains('+');
-    let is_number = match digits.as_bytes() {
-        _ if text.contains(|char: char| char.is_ascii_alphabetic()) => false,
-        _ if has_plus => digits.len() >= 9,
-        [b'0', b'1'..=b'9', ..] => (9..=11).contains(&digits.len()),
-        [b'8', b'2', b'1', ..] | [b'8', b'2', b'0', b'1', ..] => (11..=13).contains(&digits.len()),
-        [b'1', b'0', ..] => digits.len() == 10,
-        _ => false,
+    let text = text.strip_suffix(".0").unwrap_or(text).trim_start_matches("tel:").replace(['/', '_'], "-");
+    let number = Identifier::Phone(KOREA).canonical(&text)?;
+    let lengths = match number.strip_prefix("82").map(str::as_bytes) {
+        Some([b'1' | b'7', b'0', ..]) => 12..=12,
+        Some([b'5', b'0', ..]) => 12..=13,
+        Some([b'2', ..]) => 10..=11,
+        Some([b'1', b'1' | b'6'..=b'9', ..] | [b'3'..=b'6', b'1'..=b'5', ..]) => 11..=12,
+        // `+010…` is a Korean number without its calling code. Those of North America have 11 digits.
+        None if text.contains('+') && !text.contains("+0") && number.starts_with('1') => 11..=11,
+        None if text.contains('+') && !text.contains("+0") => 8..=15,
+        _ => return None,
     };
-    let dialled = is_number.then(|| if has_plus { format!("+{digits}") } else { digits })?;
-    Identifier::Phone(KOREA).canonical(&dialled).map(|number| format!("+{number}"))
+    lengths.contains(&number.len()).then(|| format!("+{number}"))
 }
 
 #[cfg(test)]
@@ -61,41 +113,37 @@ mod tests {
     #[test]
     fn a_person_is_the_same_however_their_number_or_address_is_typed() {
         for separator in ["", "-", " ", ".", "/", "_", "\u{a0}", "–", "ㅡ"] {
-            for (before, after) in
-                [("", ""), ("'", ""), ("\u{202d}", "\u{202c}"), ("tel:", ""), ("김철수 ", "(본인)")]
-            {
+            for (before, after) in [("", ""), ("'", ""), ("\u{202d}", "\u{202c}"), ("tel:", "")] {
                 let typed = format!("{before}{}{after}", ["010", "1234", "5678"].join(separator));
-                assert_eq!(person_of(&typed), "+821012345678", "{typed}");
+                assert_eq!(person_of(IdKind::Phone, &typed).unwrap(), "+821012345678", "{typed}");
             }
         }
         for typed in ["０１０-１２３４-５６７８", "1012345678.0", "+82 (0)10 1234 5678", "821012345678"]
         {
-            assert_eq!(person_of(typed), "+821012345678", "{typed}");
+            assert_eq!(person_of(IdKind::Phone, typed).unwrap(), "+821012345678", "{typed}");
         }
         for address in ["Kim@Naver.com", "kim @naver.com", "kim＠naver.com"] {
             for (before, after) in [("", ""), ("", ";"), ("김 <", ">,"), ("mailto:", ""), ("'", "'")] {
-                assert_eq!(
-                    person_of(&format!("{before}{address}{after}")),
-                    "kim@naver.com",
-                    "{before}{address}"
-                );
+                let typed = format!("{before}{address}{after}");
+                assert_eq!(person_of(IdKind::Email, &typed).unwrap(), "kim@naver.com", "{typed}");
             }
         }
     }
 
     #[test]
-    fn a_member_number_is_no_phone_number() {
+    fn a_cell_with_more_or_less_than_one_contact_is_none() {
         for id in [
-            "A001",
-            "00123",
-            "2024-1-1234",
-            "20241229-1-11",
             "A010-0000123",
-            "000123456",
-            "o'neil@a.com",
+            "00123",
+            "010-123-4567",
+            "강남 1012345678",
+            "+010-1234-5678",
+            "001-82-10-1234-5678",
+            "010-1234-5678/010-2345-6789",
+            "a@b.kr, c@d.kr",
             "123@k",
         ] {
-            assert_eq!(person_of(id), id);
+            assert_eq!(contact_of(id), None, "{id}");
         }
     }
 }

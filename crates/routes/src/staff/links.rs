@@ -1,22 +1,23 @@
 //! Personal links: make them for some users or for a list, and withdraw them.
 
-use std::{
-    collections::{HashMap, HashSet},
-    sync::Arc,
-};
+mod roll;
+
+use std::{collections::HashSet, sync::Arc};
 
 use data_encoding::BASE64;
-use dibs_api::links::{
-    CustomerInFile, Link, LinkSheet, Links, MakeLinks, USERS, WithdrawLinks, WithdrawnLinks,
+use dibs_api::{
+    codes::FileOptions,
+    links::{CustomerInFile, Link, LinkSheet, Links, MakeLinks, USERS, WithdrawLinks, WithdrawnLinks},
 };
 use dibs_console::Language;
-use dibs_flow::{LinkHolder, Work, now};
-use dibs_sheets::CustomerList;
+use dibs_flow::{Work, now};
+use dibs_sheets::{Customer, CustomerList};
 
+use self::roll::{Answers, Roll, has_link};
 use super::{campaigns::no_effect, codes::read_file};
 use crate::{
-    LINK_BYTES, Office,
-    caller::person::is_phone_number,
+    LINK_BYTES,
+    caller::person::contact_of,
     wire::problem::Problem,
     write::{Done, Plan, Write, work},
 };
@@ -25,6 +26,8 @@ use crate::{
 pub(crate) const USERS_BYTES: usize = 256 * 1024;
 /// Most repeated rows that an answer lists.
 const LISTED: usize = 20;
+/// Most doubtful rows that an answer lists.
+const LISTED_DOUBTS: usize = 1_000;
 
 /// Refuses links with which nobody could win.
 async fn check_usable(write: &Write) -> Result<(), Problem> {
@@ -59,43 +62,13 @@ fn user_ids(write: &Write, users: &[String]) -> Result<Vec<String>, Problem> {
     users.iter().map(|user| Ok(write.app.named_user(&write.variable, user)?.into_owned())).collect()
 }
 
-/// Returns a holder for each person. `users` has lines and ids. Refuses a link that has ended already, and a second spelling of a
-/// person, who would be two customers.
-fn holders(app: &Office, id: &str, users: &[(usize, String)]) -> Result<Vec<LinkHolder>, Problem> {
-    let mut listed = HashMap::new();
-    for (line, user) in users {
-        if app.has_link_ended(id, user) {
-            return Err(
-                no_effect(format!("the campaign is over, and {user} has no coupon to show")).field("state")
-            );
-        }
-        let (person, spelling) = app.link_holder(id, user);
-        let (first, first_line) = *listed.entry(person).or_insert((spelling, line));
-        let (reason, place) = if first != spelling {
-            ("same_person", format!("line {first_line}"))
-        } else if app.flow.settings().link_spelling(person).is_some_and(|earlier| earlier != spelling) {
-            ("other_spelling", "an earlier link".into())
-        } else {
-            continue;
-        };
-        let why = format!("line {line}: {place} has {user} in another spelling. Write both alike");
-        return Err(Problem::invalid(why).with(|members| {
-            (members.reason, members.line, members.cell) =
-                (Some(reason.into()), Some(*line), Some(user.clone()));
-        }));
-    }
-    Ok(listed.into_iter().map(|(person, (spelling, _))| (person, spelling)).collect())
-}
-
-/// Stores the holders. Fails if another request has stored another spelling meanwhile.
-async fn remember(write: &Arc<Write>, holders: Vec<LinkHolder>) -> Result<(), Problem> {
-    let store = move |settings: &dibs_flow::Settings| {
-        settings.add_link_holders(&holders)?;
-        Ok(holders.iter().all(|(person, spelling)| settings.link_spelling(*person) == Some(*spelling)))
-    };
-    let meanwhile =
-        || no_effect("somebody has just made links with other spellings of these customers. Try again");
-    write.app.with_settings(store).await?.then_some(()).ok_or_else(meanwhile)
+/// Stores the notes of a roll. Fails if another request has stored other ones meanwhile.
+async fn remember(write: &Write, roll: &Arc<Roll>) -> Result<(), Problem> {
+    let (roll, campaign) = (roll.clone(), write.variable.clone());
+    let is_stored = write.app.with_settings(move |settings| roll.store(settings, &campaign)).await?;
+    is_stored
+        .then_some(())
+        .ok_or_else(|| no_effect("somebody has just made other links for these customers. Try again"))
 }
 
 fn address(page: &str, token: &str) -> String {
@@ -108,11 +81,18 @@ fn making(write: &Write, people: usize) -> Work {
 
 /// `POST /v1/campaigns/{id}/links`
 pub(crate) async fn make(write: Arc<Write>) -> Result<Plan, Problem> {
-    let users = user_ids(&write, &write.body::<MakeLinks>()?.link_users)?;
+    let MakeLinks { link_users, id_kind, allow_similar } = write.body()?;
+    let users = user_ids(&write, &link_users)?;
     check_usable(&write).await?;
-    let holders = holders(&write.app, &write.variable, &Vec::from_iter((1..).zip(users.clone())))?;
+    let customers = (1..).zip(&users).map(|(line, id)| Customer { line, id, ..Customer::default() });
+    let roll = Arc::new(Roll::check(
+        &write.app,
+        &write.variable,
+        customers,
+        &Answers::for_users(id_kind, allow_similar),
+    )?);
     Ok(Plan::checked(making(&write, users.len()), Done::new(Links { links: Vec::new() }), async move {
-        remember(&write, holders).await?;
+        remember(&write, &roll).await?;
         let page = write.app.offer(&write.variable).url;
         let link = |user: String| {
             let token = write.app.link_token(&write.variable, &user);
@@ -134,20 +114,23 @@ pub(crate) async fn make_sheet(write: Arc<Write>) -> Result<Plan, Problem> {
     };
     let page = offer.url.ok_or_else(|| unknown().field("url"))?;
     let title = if offer.language.unwrap_or_default() == Language::Ko { "참여 링크" } else { "Link" };
-    let is_trial = write.dry_run == Some(true);
-    let turn = if is_trial { None } else { Some(write.app.link_sheet.clone().lock_owned().await) };
-    let read = |bytes: &[u8], options: &_| CustomerList::read(bytes, options, is_phone_number);
-    let list = read_file(&write.app, write.query()?, write.bytes.clone(), read).await?;
-    let describing = write.clone();
-    let (list, (sheet, holders)) =
-        write.app.scan(move |_| describe(&describing, &list).map(|sheet| (list, sheet))).await?;
+    let turn = write.app.link_sheet.clone().lock_owned().await;
+    let options: FileOptions = write.query()?;
+    let answers = Answers::for_file(write.query()?, options.as_is)?;
+    let read =
+        |bytes: &[u8], options: &_| CustomerList::read(bytes, options, |cell| contact_of(cell).is_some());
+    let list = read_file(&write.app, options, write.bytes.clone(), read).await?;
+    let id = write.variable.clone();
+    let checked = write.app.scan(move |app| {
+        let roll = Roll::check(app, &id, list.customers(), &answers)?;
+        Ok::<_, Problem>((describe(&list, &roll), list, Arc::new(roll)))
+    });
+    let (sheet, list, roll) = checked.await?;
     Ok(Plan::checked(making(&write, sheet.count), Done::new(&sheet), async move {
-        remember(&write, holders).await?;
+        remember(&write, &roll).await?;
         let id = write.variable.clone();
         let workbook = write.app.scan(move |app| {
-            list.with_column(title, |given| {
-                address(&page, &app.link_token(&id, &app.named_user(&id, given).unwrap_or(given.into())))
-            })
+            list.with_column(title, |line| Some(address(&page, &app.link_token(&id, roll.users.get(&line)?))))
         });
         let workbook = BASE64.encode(&workbook.await.map_err(Problem::unavailable)?);
         let room = write.app.link_bytes.clone().acquire_many_owned(workbook.len().min(LINK_BYTES) as u32);
@@ -158,29 +141,29 @@ pub(crate) async fn make_sheet(write: Arc<Write>) -> Result<Plan, Problem> {
     .safe_to_repeat())
 }
 
-fn describe(write: &Write, list: &CustomerList) -> Result<(LinkSheet, Vec<LinkHolder>), Problem> {
+fn describe(list: &CustomerList, roll: &Roll) -> LinkSheet {
     let (mut seen, mut first, mut repeated) = (HashSet::new(), Vec::new(), Vec::new());
-    for (line, given) in list.users() {
-        let user = write.app.named_user(&write.variable, given)?;
-        let rows = if seen.insert(user.clone()) { &mut first } else { &mut repeated };
-        rows.push(CustomerInFile { line, user: user.into_owned() });
+    for (line, user) in &roll.users {
+        let (rows, most) = if seen.insert(user) { (&mut first, 3) } else { (&mut repeated, LISTED) };
+        if rows.len() < most {
+            rows.push(CustomerInFile { line: *line, user: user.clone() });
+        }
     }
-    let users = Vec::from_iter(first.iter().map(|customer| (customer.line, customer.user.clone())));
-    let holders = holders(&write.app, &write.variable, &users)?;
-    let (count, repeated_count) = (first.len(), repeated.len());
-    first.truncate(3);
-    repeated.truncate(LISTED);
-    let sheet = LinkSheet {
-        count,
+    LinkSheet {
+        count: seen.len(),
+        id_kind: roll.kind,
         columns: list.columns.clone(),
         column: list.column + 1,
         first,
         repeated,
-        repeated_count,
+        repeated_count: roll.users.len() - seen.len(),
+        left_out: roll.left_out.iter().take(LISTED_DOUBTS).cloned().collect(),
+        left_out_count: roll.left_out.len(),
+        accepted: roll.accepted.iter().take(LISTED_DOUBTS).cloned().collect(),
+        accepted_count: roll.accepted.len(),
         shortened_cells: list.shortened_cells(),
         workbook: None,
-    };
-    Ok((sheet, holders))
+    }
 }
 
 /// `POST /v1/campaigns/{id}/links/withdraw`
@@ -193,9 +176,7 @@ pub(crate) async fn withdraw(write: Arc<Write>) -> Result<Plan, Problem> {
     let users: Vec<_> =
         if all { vec![None] } else { user_ids(&write, &link_users)?.into_iter().map(Some).collect() };
     write.app.flow.refresh_settings().await?;
-    let has_none =
-        |user: &&String| write.app.flow.settings().link_spelling(write.app.link_holder(id, user).0).is_none();
-    if let Some(user) = users.iter().flatten().find(has_none) {
+    if let Some(user) = users.iter().flatten().find(|user| !has_link(&write.app, id, user)) {
         let why = format!(
             "{user} has no link to {id}, so nothing was withdrawn. If a restore has lost the link, make it again first"
         );
@@ -208,7 +189,6 @@ pub(crate) async fn withdraw(write: Arc<Write>) -> Result<Plan, Problem> {
     let work = Work { count: users.map(|users| users as u64), ..work("withdraw_links", Some(id)) };
     let answer = Done::new(WithdrawnLinks { campaign: id.clone(), users });
     Ok(Plan::checked(work, answer.clone(), async move {
-        write.app.flow.refresh_settings().await?;
         write.app.with_settings(move |settings| settings.withdraw_links(&marks)).await?;
         Ok(answer)
     }))

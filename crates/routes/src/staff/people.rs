@@ -20,7 +20,7 @@ use super::{live::read_wins, sagas};
 use crate::{
     Office,
     caller::access::Caller,
-    caller::person::person_of,
+    caller::person::contact_of,
     customers::presses::within,
     shop::coupons,
     view::{WinView, last_win_at, shown},
@@ -253,9 +253,11 @@ fn claims_of(app: &Office, id: &str, user: &str) -> Result<(PersonInCampaign, Ve
 
 /// Winners of a campaign whose ids differ from this one by a character, or spell the same person. Similar phone numbers are other people.
 fn similar_users(app: &Office, id: &str, user: &str) -> Vec<String> {
-    let (mut similar, person) = (Vec::new(), person_of(user));
+    let (mut similar, contact) = (Vec::new(), contact_of(user));
+    let is_phone = contact.is_some() && !user.contains('@');
     let is_alike = |other: &str| {
-        other != user && person_of(other) == person || !person.starts_with('+') && is_similar(other, user)
+        other != user && contact.is_some() && contact_of(other) == contact
+            || !is_phone && is_similar(other, user)
     };
     // Without the campaign, nobody is in it.
     let _ = read_wins(app, id, |_, wins| {

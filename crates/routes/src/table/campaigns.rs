@@ -9,7 +9,7 @@ use dibs_api::{
     coupons::CouponPage,
     journal::CampaignChanges,
     keys::WallPass,
-    links::{LinkSheet, Links, MakeLinks, WithdrawLinks, WithdrawnLinks},
+    links::{LinkSheet, Links, ListOptions, MakeLinks, WithdrawLinks, WithdrawnLinks},
     live::{CampaignChecks, Live, Proof, Rehearsal, Rehearse},
     people::{OfUser, Person, PersonSearch, PressesOfUser},
     results::{Results, ResultsBy, WinnerFilter, WinnerPage},
@@ -215,8 +215,9 @@ fn personal_links() -> Vec<Route> {
             .problems(&[NoEffect]),
         write(Key(OPERATE), POST, "/v1/campaigns/{id}/links/sheet", links::make_sheet)
             .named("campaigns", "makeLinkSheet", "Add a personal link to each row of a list of customers")
-            .note("`column` names the user ids. `as_is` also takes hidden rows, and leaves out rows without an id.")
+            .note("`column` names the user ids. A doubtful row is refused with a `reason`, until `leave_out` or `accept_rows` has it. `as_is` accepts `hidden_rows` and `changed_by_excel`, and leaves out `empty_cell`.")
             .query::<FileOptions>()
+            .query::<ListOptions>()
             .file(IMPORT_BYTES, "One user id per line, a CSV file or an Excel workbook, with at most 100,000 customers.")
             .answers::<LinkSheet>()
             .problems(&[NoEffect]),

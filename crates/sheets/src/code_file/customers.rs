@@ -1,8 +1,6 @@
 //! Reads a list of customers with all its columns, and writes it again with one more.
 
-use std::io;
-
-use dibs_model::UserId;
+use std::{collections::BTreeMap, io};
 
 use super::{
     CodeFileOptions,
@@ -10,6 +8,7 @@ use super::{
     read_rows,
     row::{Row, has_digit, is_cut},
     unclear::Unclear,
+    workbook::is_workbook,
 };
 use crate::{Cell, Workbook};
 
@@ -20,7 +19,7 @@ const BYTES: usize = 64 << 20;
 /// Most rows before the first customer.
 const HEADER_ROWS: usize = 10;
 /// Words in the name of a column with customers, in lower case.
-const NAME_WORDS: [&str; 14] = [
+const NAME_WORDS: [&str; 19] = [
     "id",
     "user",
     "member",
@@ -35,9 +34,42 @@ const NAME_WORDS: [&str; 14] = [
     "이름",
     "전화",
     "연락처",
+    "휴대폰",
+    "핸드폰",
+    "메일",
+    "번호",
+    "성명",
 ];
-/// What people write for an id that they lack, in upper case.
-const FILLERS: [&str; 9] = ["없음", "미입력", "미기재", "미등록", "비회원", "모름", "#N/A", "N/A", "NULL"];
+
+/// What the form of a row says against the id in it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Flaw {
+    /// It has the sums of other rows.
+    Total,
+    /// The workbook does not show it.
+    Hidden,
+    /// A later quotation mark has closed a forgotten one, so a cell has the rows between them.
+    OpenQuote,
+    /// It has more or fewer cells than the table, so another cell may be in the column.
+    Shifted,
+    /// A spreadsheet may show another id than it has stored.
+    Reformatted,
+    /// The cell is a date, a formula or a number that has lost digits.
+    NoText,
+}
+
+/// A row of a list.
+#[derive(Default)]
+pub struct Customer<'a> {
+    /// From 1.
+    pub line: usize,
+    /// The cell in the column of the user ids.
+    pub id: &'a str,
+    /// The other cells that are not empty.
+    pub others: Vec<&'a str>,
+    /// Empty for an ordinary row.
+    pub flaws: Vec<Flaw>,
+}
 
 /// The rows of a file that each name a customer.
 pub struct CustomerList {
@@ -46,17 +78,19 @@ pub struct CustomerList {
     /// Index of the column with the user ids.
     pub column: usize,
     rows: Vec<Row>,
+    shape: Shape,
+    is_contact: fn(&str) -> bool,
 }
 
 impl CustomerList {
-    /// Finds the customers. A table with several columns needs `options.column`.
+    /// Finds the customers. A table with several columns needs `options.column`. `is_contact` tells phone numbers and addresses.
     ///
     /// # Errors
     /// If it is not clear who the customers are, or the file is past a limit.
     pub fn read(
         bytes: &[u8],
         options: &CodeFileOptions,
-        is_phone: fn(&str) -> bool,
+        is_contact: fn(&str) -> bool,
     ) -> Result<CustomerList, Unclear> {
         let (mut rows, mut size) = (Vec::new(), 0);
         read_rows(bytes, options.sheet.as_deref(), &mut |row| {
@@ -97,14 +131,24 @@ impl CustomerList {
             None => header_rows(&rows, (first_full.unwrap_or(0), column), options.column.as_deref()),
         };
         let columns = rows.drain(..header).next_back().map_or(Vec::new(), |row| row.cells);
-        keep_customers(&mut rows, column, options.as_is, is_phone)?;
-        let list = CustomerList { columns, column, rows };
-        list.check(options.as_is).map(|()| list)
+        if rows.is_empty() {
+            return Err(no_customers());
+        }
+        let shape = Shape::of(&columns, &rows, !is_workbook(bytes));
+        Ok(CustomerList { columns, column, rows, shape, is_contact })
     }
 
-    /// The line and the user id of each row.
-    pub fn users(&self) -> impl Iterator<Item = (usize, &str)> {
-        self.rows.iter().map(|row| (row.line, row.cell(self.column)))
+    /// The rows after the header.
+    pub fn customers(&self) -> impl Iterator<Item = Customer<'_>> + Clone {
+        self.rows.iter().map(|row| {
+            let others = row
+                .cells
+                .iter()
+                .enumerate()
+                .filter(|(column, cell)| *column != self.column && !cell.is_empty());
+            let others = Vec::from_iter(others.map(|(_, cell)| cell.as_str()));
+            Customer { line: row.line, id: row.cell(self.column), flaws: self.flaws(row, &others), others }
+        })
     }
 
     /// Number of cells of which only the beginning was read.
@@ -112,84 +156,74 @@ impl CustomerList {
         self.rows.iter().flat_map(|row| &row.cells).filter(|cell| is_cut(cell)).count()
     }
 
-    fn check(&self, is_confirmed: bool) -> Result<(), Unclear> {
-        for (row, (line, user)) in self.rows.iter().zip(self.users()) {
-            let refuse = |reason, why: &str| Err(Unclear::at(reason, line, user, why));
-            if row.is_hidden && !is_confirmed {
-                return refuse(
-                    "hidden_rows",
-                    "the row is hidden or filtered out. Copy the visible rows into a new file, or confirm it with --as-is",
-                );
-            } else if let Some(why) = row.doubt(self.column).filter(|why| !is_confirmed || why.contains("E+"))
-            {
-                return refuse("changed_by_excel", why);
-            } else if user.starts_with('(') && user.ends_with(')') || UserId::check(user).is_err() {
-                return refuse(
-                    "not_a_user",
-                    "the cell must have a text of up to 128 bytes in one line, and no date or formula",
-                );
-            }
-        }
-        if self.rows.is_empty() { Err(no_customers()) } else { Ok(()) }
+    fn flaws(&self, row: &Row, others: &[&str]) -> Vec<Flaw> {
+        let id = row.cell(self.column);
+        let is_only_contact = || (self.is_contact)(id) && !others.iter().any(|cell| (self.is_contact)(cell));
+        let has_rows = |cell: &&str| {
+            cell.lines().skip(1).any(|line| line.split([',', ';', '\t', '|']).count() >= row.cells.len())
+        };
+        let has_lost_digits = row.doubt(self.column).is_some_and(|why| why.contains("E+"));
+        let flaws = [
+            (Flaw::Total, row.cells.len() > 1 && row.is_total(self.column) && !(self.is_contact)(id)),
+            (Flaw::Hidden, row.is_hidden),
+            (Flaw::OpenQuote, others.iter().any(has_rows)),
+            (Flaw::Shifted, !id.is_empty() && !self.shape.fits(row, self.column) && !is_only_contact()),
+            (Flaw::Reformatted, row.doubt(self.column).is_some()),
+            (Flaw::NoText, has_lost_digits || id.starts_with('(') && id.ends_with(')')),
+        ];
+        flaws.into_iter().filter_map(|(flaw, has_it)| has_it.then_some(flaw)).collect()
     }
 
-    /// The list as a workbook, with a last column that has this title, and a text for each user.
-    pub fn with_column(&self, title: &str, text_of: impl Fn(&str) -> String) -> io::Result<Vec<u8>> {
+    /// The list as a workbook, with a last column that has this title, and a text for each line. It leaves out lines without one.
+    pub fn with_column(&self, title: &str, text_of: impl Fn(usize) -> Option<String>) -> io::Result<Vec<u8>> {
         let width = self.rows.iter().map(|row| row.cells.len()).fold(self.columns.len(), usize::max);
         let titles = (0..width).map(|column| (self.columns.get(column).cloned().unwrap_or_default(), 18));
         let mut book = Workbook::new(Vec::new(), titles.chain([(title.into(), 90)]).collect())?;
         for row in &self.rows {
-            let added = text_of(row.cell(self.column));
+            let Some(added) = text_of(row.line) else { continue };
             book.push((0..width).map(|column| row.cell(column)).chain([&*added]).map(Cell::Text))?;
         }
         book.finish()
     }
 }
 
-/// Removes rows of sums. A row without a customer is refused, or with `as_is` removed.
-fn keep_customers(
-    rows: &mut Vec<Row>,
-    column: usize,
-    as_is: bool,
-    is_phone: fn(&str) -> bool,
-) -> Result<(), Unclear> {
-    rows.retain(|row| !(row.cells.len() > 1 && row.is_total(column)));
-    let has_phones = rows.iter().filter(|row| is_phone(row.cell(column))).count() * 3 > rows.len();
-    let is_nobody = |row: &Row| {
-        let cell = row.cell(column);
-        (is_filler(cell) || has_phones && !is_phone(cell) && !cell.contains('@'))
-            && row.doubt(column).is_none()
-    };
-    // A later quotation mark closes a forgotten one, and the rows between them become one cell.
-    let has_rows = |cell: &String| {
-        cell.lines().skip(1).any(|line| line.split([',', ';', '\t']).nth(column).is_some_and(is_phone))
-    };
-    rows.retain(|row| !(as_is && is_nobody(row)));
-    rows.iter().try_for_each(|row| {
-        if is_nobody(row) {
-            let why = "the row names no customer. Correct it, or leave such rows out with --as-is";
-            Err(Unclear::at("empty_cell", row.line, row.cell(column), why))
-        } else if has_phones && !as_is && row.cells.iter().any(has_rows) {
-            Err(Unclear::at(
-                "open_quote",
-                row.line,
-                "",
-                "a cell has the rows after it. Close its quotation mark",
-            ))
-        } else {
-            Ok(())
-        }
-    })
+/// How wide the rows of a table are.
+struct Shape {
+    /// Number of columns up to the last one with a name. Without a header, that of most rows.
+    filled: usize,
+    /// Number of cells that most lines of a text have. A workbook does not store empty cells.
+    cells: Option<usize>,
 }
 
-/// Whether many people can have this cell, such as `-`, `#N/A` or a masked number. They would share one coupon.
-fn is_filler(cell: &str) -> bool {
-    let digits = cell.replace([' ', '-', '.'], "");
-    !cell.contains(|char: char| char.is_alphanumeric() && char != '0')
-        || FILLERS.contains(&&*cell.to_uppercase())
-        || cell.contains("**")
-        || cell.starts_with('@') && cell.contains('.')
-        || digits.starts_with("01") && digits.ends_with("00000000")
+impl Shape {
+    fn of(header: &[String], rows: &[Row], is_text: bool) -> Shape {
+        let lines = || rows.iter().map(|row| &*row.cells).chain((!header.is_empty()).then_some(header));
+        let cells = is_text.then(|| commonest(lines().map(<[String]>::len)));
+        let filled = match header {
+            [] => cells.unwrap_or_else(|| commonest(lines().map(filled_width))),
+            names => filled_width(names),
+        };
+        Shape { filled, cells }
+    }
+
+    /// A missing cell cannot move the first column.
+    fn fits(&self, row: &Row, column: usize) -> bool {
+        filled_width(&row.cells) <= self.filled.max(column + 1)
+            && self
+                .cells
+                .is_none_or(|cells| row.cells.len() == cells || column == 0 && row.cells.len() < cells)
+    }
+}
+
+fn filled_width(cells: &[String]) -> usize {
+    cells.iter().rposition(|cell| !cell.is_empty()).map_or(0, |last| last + 1)
+}
+
+/// The smallest of the widths that occur most often.
+fn commonest(widths: impl Iterator<Item = usize>) -> usize {
+    let mut counts = BTreeMap::new();
+    widths.for_each(|width| *counts.entry(width).or_insert(0) += 1);
+    counts.into_iter().rev().max_by_key(|(_, count)| *count).map_or(0, |(width, _)| width)
 }
 
 fn no_customers() -> Unclear {
@@ -222,8 +256,10 @@ fn header_rows(rows: &[Row], (first_full, column): (usize, usize), name: Option<
         let cells = &rows[*index].cells;
         cells.iter().all(|cell| !has_digit(cell) && !cell.contains('@')) && cells.iter().any(is_title)
     };
-    // A column may lack its name.
-    [first_full, 0].into_iter().find(is_header).map_or(0, |index| index + 1)
+    // A column may lack its name, and a row with a cell too many is the first full one.
+    let names_columns = |index: &usize| filled_width(&rows[*index].cells) > 1;
+    let earlier = (0..first_full).filter(names_columns);
+    earlier.chain([first_full, 0]).find(is_header).map_or(0, |index| index + 1)
 }
 
 #[cfg(test)]
@@ -237,7 +273,7 @@ mod tests {
     fn read(bytes: &[u8], column: Option<&str>) -> Result<Vec<String>, &'static str> {
         let options = CodeFileOptions { column: column.map(Into::into), ..CodeFileOptions::default() };
         let list = CustomerList::read(bytes, &options, is_phone).map_err(|unclear| unclear.reason)?;
-        Ok(list.users().map(|(_, user)| user.into()).collect())
+        Ok(list.customers().filter(|row| row.flaws.is_empty()).map(|row| row.id.into()).collect())
     }
 
     #[test]
@@ -253,34 +289,36 @@ mod tests {
         ] {
             assert_eq!(read(text.as_bytes(), column), phones, "{text}");
             let options = CodeFileOptions { column: column.map(Into::into), ..CodeFileOptions::default() };
-            let book = CustomerList::read(text.as_bytes(), &options, is_phone)
-                .unwrap()
-                .with_column("Link", str::to_owned)
-                .unwrap();
+            let list = CustomerList::read(text.as_bytes(), &options, is_phone).unwrap();
+            let id_in = |line| list.customers().find(|row| row.line == line).map(|row| row.id.into());
+            let book = list.with_column("Link", id_in).unwrap();
             assert_eq!(read(&book, Some("link")), phones, "{text}");
         }
         assert_eq!(read(b"david\nheidi\n", None).unwrap(), ["david", "heidi"]);
     }
 
     #[test]
-    fn a_list_that_could_give_a_wrong_link_is_refused() {
-        for (text, column, reason) in [
-            ("kim,1\nlee,2\n", None, "column"),
-            ("kim,1\nlee,\n", Some("2"), "empty_cell"),
-            ("kim\n-\n", None, "empty_cell"),
-            ("M1\n비회원\n", None, "empty_cell"),
-            ("a@b.kr\n@naver.com\n", None, "empty_cell"),
-            ("a,x,010-1111-2222\nb,x, 101,010-3333-4444\n", Some("3"), "empty_cell"),
-            ("a,010-1111-2222,\"VIP\nb,010-3333-4444,\"x\"\n", Some("2"), "open_quote"),
-            ("010-****-0001\n", None, "empty_cell"),
-            ("010-1111-2222\n010-0000-0000\n", None, "empty_cell"),
-            ("010-1111-2222\n모름\n010-3333-4444\n", None, "empty_cell"),
-            ("1.01111E+15\n", None, "changed_by_excel"),
-            (&"x".repeat(129), None, "not_a_user"),
-            ("phone\n", None, "no_codes"),
-            (&"u\n".repeat(ROWS + 11), None, "too_large"),
+    fn a_file_without_a_clear_list_is_refused() {
+        for (text, reason) in
+            [("kim,1\nlee,2\n", "column"), ("phone\n", "no_codes"), (&"u\n".repeat(ROWS + 11), "too_large")]
+        {
+            assert_eq!(read(text.as_bytes(), None), Err(reason));
+        }
+    }
+
+    #[test]
+    fn a_row_whose_id_may_be_wrong_has_a_flaw() {
+        for (text, column, flaw) in [
+            ("a,x,1001\nb,x, 101,1002\n", "3", Flaw::Shifted),
+            ("name,city,id,memo\nb,x, 101,1002,\n", "3", Flaw::Shifted),
+            ("name,city,id,\na,x,1001,\nb,x,101,1002\n", "3", Flaw::Shifted),
+            ("name,id,age\na,1001,30\n1002,40\n", "2", Flaw::Shifted),
+            ("a,010-1111-2222,\"VIP\nb,010-3333-4444,\"x\"\n", "2", Flaw::OpenQuote),
+            ("1.01111E+15\n", "1", Flaw::NoText),
         ] {
-            assert_eq!(read(text.as_bytes(), column), Err(reason));
+            let options = CodeFileOptions { column: Some(column.into()), ..CodeFileOptions::default() };
+            let list = CustomerList::read(text.as_bytes(), &options, is_phone).unwrap();
+            assert_eq!(list.customers().last().unwrap().flaws.last(), Some(&flaw), "{text}");
         }
     }
 }

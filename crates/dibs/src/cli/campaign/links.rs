@@ -1,7 +1,7 @@
 //! The commands for personal links.
 
 use clap::Subcommand;
-use dibs_api::links::{Link, Links, MakeLinks, WithdrawLinks};
+use dibs_api::links::{IdKind, Link, Links, MakeLinks, WithdrawLinks};
 
 use super::{describe, fetch};
 use crate::cli::{
@@ -20,6 +20,12 @@ pub(crate) enum LinkCommand {
         /// IDs of the users
         #[arg(required = true)]
         users: Vec<String>,
+        /// What the ids are. The first links of a campaign fix it. Needed if the ids leave a doubt
+        #[arg(long, value_name = "KIND", value_parser = ["phone", "email", "member"])]
+        id_kind: Option<String>,
+        /// Member ids that look alike, such as A001 and a001, are different people
+        #[arg(long)]
+        allow_similar: bool,
     },
     /// Withdraw personal links. Coupons stay, and a link that is made afterwards is a new one
     WithdrawLinks {
@@ -38,7 +44,10 @@ pub(crate) enum LinkCommand {
 
 pub(super) fn run(command: &LinkCommand, api: &ApiClient) -> anyhow::Result<()> {
     match command {
-        LinkCommand::Link { id, users } => make(api, id, users),
+        LinkCommand::Link { id, users, id_kind, allow_similar } => {
+            let id_kind = id_kind.as_deref().and_then(IdKind::parse);
+            make(api, id, &MakeLinks { link_users: users.clone(), id_kind, allow_similar: *allow_similar })
+        }
         LinkCommand::WithdrawLinks { id, users, all, confirm } => {
             if *all {
                 confirm.ask(|| {
@@ -58,9 +67,9 @@ pub(super) fn run(command: &LinkCommand, api: &ApiClient) -> anyhow::Result<()> 
     }
 }
 
-fn make(api: &ApiClient, id: &str, users: &[String]) -> anyhow::Result<()> {
+fn make(api: &ApiClient, id: &str, request: &MakeLinks) -> anyhow::Result<()> {
     let path = format!("/v1/campaigns/{}/links", encode_segment(id));
-    let answer = api.post(&path, None, &MakeLinks { link_users: users.to_vec() })?.read::<Links>()?;
+    let answer = api.post(&path, None, request)?.read::<Links>()?;
     if answer.links.iter().any(|link| link.url.is_none()) {
         eprintln!(
             "warning: the links have the address of --url. If customers have another one, start the server with --public-url"

@@ -1,0 +1,208 @@
+//! Generates lists of known people as shops write them, and holds the links against who is who. `SEED=17` runs one history.
+
+use std::collections::BTreeMap;
+
+use data_encoding::BASE64;
+use dibs_sheets::{CodeFileOptions, CustomerList};
+use fastrand::Rng;
+use serde_json::{Value, json};
+
+use crate::{
+    contract::Api,
+    links::{call, sheet, start},
+};
+
+const PEOPLE: usize = 8;
+const FILLERS: [&str; 7] = ["-", "없음", "탈퇴회원", "guest", "noemail@noemail.com", "010-0000-0000", "#N/A"];
+
+/// The ways to write the id of a person. The first is the usual one.
+fn spellings(kind: &str, person: usize) -> Vec<String> {
+    let patterns: &[&str] = match (kind, person % 4) {
+        ("phone", 0 | 1) => &[
+            "010-1234-567N",
+            "0101234567N",
+            "101234567N",
+            "+82 10-1234-567N",
+            "0082-10-1234-567N",
+            "8201012345 67N",
+        ],
+        ("phone", 2) => &["031-555-123N", "31555123N", "(031) 555 123N", "+82 31 555 123N"],
+        ("phone", _) => &["02-555-123N", "2555123N", "2555123N.0", "본인 02-555-123N"],
+        ("email", _) => &["kimN@naver.com", "KimN@Naver.com", "김 <kimN@naver.com>", "kimN＠naver.com"],
+        (_, 0) => &["A00N", "a00N", "A-00N"],
+        (_, 1) => &["00100N", "100N", "100N.0"],
+        _ => {
+            return vec![format!(
+                "{} 1012345678",
+                ["강남", "부산", "대구", "광주"][person / 4 * 2 + person % 2]
+            )];
+        }
+    };
+    patterns.iter().map(|pattern| pattern.replace('N', &person.to_string())).collect()
+}
+
+/// A well-formed id that a shop gives to everybody who has none.
+fn placeholder(kind: &str) -> &'static str {
+    match kind {
+        "phone" => "010-7777-7777",
+        "email" => "shop@example.com",
+        _ => "현장고객",
+    }
+}
+
+/// The links of one campaign.
+struct History<'a> {
+    api: &'a Api<'a>,
+    path: String,
+    kind: &'static str,
+    rng: Rng,
+    /// The token that each person was sent, and the id for which it was made.
+    sent: BTreeMap<usize, (String, String)>,
+}
+
+impl History<'_> {
+    fn any_id(&mut self, person: usize) -> String {
+        self.rng.choice(spellings(self.kind, person)).unwrap()
+    }
+
+    fn send(&mut self, person: usize, id: &str, token: &str) {
+        let is_own = if person < PEOPLE {
+            spellings(self.kind, person).contains(&id.into())
+        } else {
+            id == placeholder(self.kind)
+        };
+        assert!(is_own, "person {person} has a link for {id}");
+        for (other, (known, known_id)) in &self.sent {
+            assert_eq!(
+                *other == person,
+                known == token,
+                "person {other} as {known_id}, person {person} as {id}"
+            );
+        }
+        self.sent.insert(person, (token.into(), id.into()));
+    }
+
+    fn any_row(&mut self) -> String {
+        let person = self.rng.usize(..2 * PEOPLE);
+        let id = match person < PEOPLE {
+            true => self.any_id(person),
+            false if self.rng.bool() => placeholder(self.kind).into(),
+            false => self.rng.choice(FILLERS).unwrap().into(),
+        };
+        let address = self.rng.choice(["서울", "서울", "\"서울, 101호\"", "서울, 101호"]).unwrap();
+        format!("{person},{address},{id}")
+    }
+
+    /// Leaves out whatever is refused. Returns the number of rows without a link.
+    fn upload(&mut self, rows: &[String]) -> usize {
+        let file = format!("이름,주소,고객\n{}\n", rows.join("\n"));
+        let mut path = format!("{}/links/sheet?column=3&id_kind={}&leave_out=total", self.path, self.kind);
+        let answer = loop {
+            let answer = sheet(self.api, &path, file.as_bytes()).json();
+            match answer["reason"].as_str() {
+                None => break answer,
+                Some(reason) if reason == "all_left_out" || path.contains(reason) => return rows.len(),
+                Some(reason) => path += &format!(",{reason}"),
+            }
+        };
+        let workbook = BASE64.decode(answer["workbook"].as_str().unwrap().as_bytes()).unwrap();
+        let options =
+            CodeFileOptions { column: Some("3".into()), skip_lines: Some(1), ..CodeFileOptions::default() };
+        let list = CustomerList::read(&workbook, &options, |_| false).unwrap();
+        for row in list.customers() {
+            let (_, token) = row.others.last().unwrap().split_once("#token=").unwrap();
+            self.send(row.others[0].parse().unwrap(), row.id, token);
+        }
+        let left_out = answer["left_out"].as_array().map_or(0, Vec::len);
+        assert_eq!(
+            list.customers().count() + left_out,
+            rows.len(),
+            "a row has neither a link nor a reason: {file}"
+        );
+        left_out
+    }
+
+    fn ask_for_one(&mut self) {
+        let person = self.rng.usize(..=PEOPLE);
+        let id = if person < PEOPLE { self.any_id(person) } else { self.rng.choice(FILLERS).unwrap().into() };
+        let answer = self
+            .api
+            .post(&format!("{}/links", self.path), &json!({"link_users": [id], "id_kind": self.kind}));
+        match answer.json()["links"][0]["token"].as_str() {
+            Some(token) => self.send(person, &id, token),
+            None => assert!(self.sent.values().all(|(_, known)| *known != id), "{}", answer.text()),
+        }
+    }
+
+    fn withdraw_one(&mut self) {
+        let person = self.rng.usize(..PEOPLE);
+        let id = self.any_id(person);
+        let answer = self.api.post(&format!("{}/links/withdraw", self.path), &json!({"link_users": [id]}));
+        for (other, (token, known)) in &self.sent {
+            let is_refused = call(self.api, token, "GET", &format!("{}/claims/me", self.path)).status == 401;
+            assert_eq!(
+                is_refused,
+                *other == person && (answer.status == 200 || *known == id),
+                "{known} after the withdrawal of {id}"
+            );
+        }
+        assert!(answer.status != 200 || self.sent.contains_key(&person), "{id} had no link");
+    }
+}
+
+#[test]
+fn whatever_the_lists_each_link_has_one_person_and_each_person_one_link() {
+    let server = start(&["--links-only", "--public-url", "https://example.com"]);
+    let api = Api::new(&server.address);
+    let only = std::env::var("SEED").ok().map(|seed| seed.parse::<u64>().unwrap());
+    for seed in only.map_or(0..90, |seed| seed..seed + 1) {
+        println!("SEED={seed}");
+        api.post("/v1/campaigns", &json!({"id": format!("c{seed}"), "stock": 9})).expect_status(201);
+        let mut history = History {
+            api: &api,
+            path: format!("/v1/campaigns/c{seed}"),
+            kind: ["phone", "email", "member"][seed as usize % 3],
+            rng: Rng::with_seed(seed),
+            sent: BTreeMap::new(),
+        };
+        let clean = (0..history.rng.usize(1..=PEOPLE))
+            .map(|person| format!("{person},서울,{}", spellings(history.kind, person)[0]));
+        let clean = Vec::from_iter(clean);
+        assert_eq!(history.upload(&clean), 0);
+        for _ in 0..4 {
+            let rows = Vec::from_iter((0..history.rng.usize(1..6)).map(|_| history.any_row()));
+            history.upload(&rows);
+            history.ask_for_one();
+        }
+        assert_eq!(history.upload(&clean), 0);
+        history.withdraw_one();
+    }
+}
+
+#[test]
+fn the_first_links_fix_the_kind_and_dibs_asks_where_it_would_have_to_guess() {
+    let server = start(&["--links-only"]);
+    let api = Api::new(&server.address);
+    for id in ["phones", "members"] {
+        api.post("/v1/campaigns", &json!({"id": id, "stock": 9})).expect_status(201);
+    }
+    for (id, request, reason) in [
+        ("phones", json!({"link_users": ["1012345678"]}), Some("id_kind")),
+        ("phones", json!({"link_users": ["010-1234-5678", "kim"]}), Some("id_kind")),
+        ("phones", json!({"link_users": ["010-1234-5678"]}), None),
+        ("phones", json!({"link_users": ["kim@naver.com"]}), Some("not_a_user")),
+        ("phones", json!({"link_users": ["kim"], "id_kind": "member"}), Some("other_kind")),
+        ("members", json!({"link_users": ["01-0012345", "010-012345"]}), Some("similar_id")),
+        ("members", json!({"link_users": ["01-0012345", "010-012345"], "allow_similar": true}), None),
+        ("members", json!({"link_users": ["010-012345"]}), None),
+        ("members", json!({"link_users": ["010-1234-5678"]}), Some("member_ids")),
+        ("members", json!({"link_users": ["010-1234-5678"], "id_kind": "member"}), None),
+    ] {
+        let answer = api.post(&format!("/v1/campaigns/{id}/links"), &request);
+        assert_eq!(
+            answer.expect_status(if reason.is_some() { 422 } else { 200 })["reason"],
+            Value::from(reason),
+            "{request}"
+        );
+    }
+}
