@@ -3,7 +3,7 @@
 #
 #   docker build -f deploy/Dockerfile -t dibs .
 
-FROM rust:1.95.0-slim-bookworm AS build
+FROM rust:1.95.0-slim-trixie AS build
 # Uses the image's compiler. Without this, rustup would download the components of rust-toolchain.toml.
 ENV RUSTUP_TOOLCHAIN=1.95.0
 WORKDIR /src
@@ -16,7 +16,7 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry \
     && mkdir /out/data
 
 # glibc and libgcc, without a shell or a package manager. Must have at least the glibc of the build image.
-FROM gcr.io/distroless/cc-debian12:nonroot
+FROM gcr.io/distroless/cc-debian13:nonroot
 COPY --from=build /out/dibs /usr/local/bin/dibs
 COPY LICENSE deploy/THIRD-PARTY-NOTICES.txt /usr/share/doc/dibs/
 # A new volume takes the owner of this folder.

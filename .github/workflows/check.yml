@@ -2,6 +2,8 @@ name: check
 
 on:
   push:
+    branches: ['**']
+  workflow_call:
   pull_request:
   schedule:
     # 03:17 in Seoul.
@@ -24,7 +26,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && 360 || 90 }}
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - uses: mamba-org/setup-micromamba@v3
@@ -35,7 +37,7 @@ jobs:
       # Namespaces and loop devices need root. Without it, their checks are skipped.
       - name: Run the stages
         run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run ${STAGES:+"$STAGES"}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: failure()
         with:
           name: logs
@@ -45,7 +47,7 @@ jobs:
     runs-on: macos-15
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - name: Install the compiler of rust-toolchain.toml

@@ -1,0 +1,116 @@
+# Publishes the version of a tag such as v0.2.0. HACKING.md has the steps before it.
+name: release
+
+on:
+  push:
+    tags: ['v*']
+
+permissions:
+  contents: read
+
+defaults:
+  run:
+    # Sets pipefail.
+    shell: bash
+
+jobs:
+  check:
+    uses: ./.github/workflows/check.yml
+
+  build:
+    strategy:
+      matrix:
+        include:
+          - { runner: ubuntu-24.04, architecture: amd64 }
+          - { runner: ubuntu-24.04-arm, architecture: arm64 }
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 90
+    env:
+      ARCHITECTURE: ${{ matrix.architecture }}
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - name: Compare the tag with the version
+        run: deploy/release-notes "$GITHUB_REF_NAME"
+      # A program needs the glibc of the system that has built it, so this is the oldest supported Debian.
+      - name: Build the packages
+        run: >-
+          docker run --rm --volume "$PWD:/src" --workdir /src --env RUSTUP_TOOLCHAIN=1.95.0
+          rust:1.95.0-bookworm cargo xtask package
+      - name: Install and use the packages
+        run: |
+          target/release/dibs demo
+          sudo env "PATH=$PATH" "BUILT=$PWD/target/package" deploy/package-check | tee package-check.log
+          grep -q ' 0 failed, 0 skipped$' package-check.log
+      - name: Build and use the image
+        run: |
+          docker build --file deploy/Dockerfile --tag "dibs:$ARCHITECTURE" \
+            --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" .
+          docker run --detach --name dibs --env "DIBS_ADMIN_KEY=$(openssl rand -hex 16)" "dibs:$ARCHITECTURE"
+          timeout 60 sh -c 'until docker exec dibs dibs campaign list; do sleep 1; done'
+          docker exec dibs dibs campaign create trial --stock 100
+          docker exec dibs dibs rush --campaign trial --users 1000
+          docker save --output image.tar "dibs:$ARCHITECTURE"
+      - uses: actions/upload-artifact@v7
+        with:
+          name: ${{ matrix.architecture }}
+          if-no-files-found: error
+          path: |
+            target/package
+            image.tar
+
+  publish:
+    needs: [check, build]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    permissions:
+      contents: write
+      packages: write
+    env:
+      GH_TOKEN: ${{ github.token }}
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v8
+        with:
+          path: built
+      - name: Publish the image
+        run: |
+          image=ghcr.io/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}
+          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          for architecture in amd64 arm64; do
+            docker load --input "built/$architecture/image.tar"
+            docker tag "dibs:$architecture" "$image-$architecture"
+            docker push "$image-$architecture"
+          done
+          docker buildx imagetools create --tag "$image" "$image-amd64" "$image-arm64"
+          { deploy/release-notes "$GITHUB_REF_NAME"; echo; echo "Image: $image"; } >notes.md
+      - name: Publish the packages
+        run: |
+          mkdir files
+          cp built/*/target/package/*.{deb,tar.gz} built/amd64/target/package/*.tgz files/
+          (cd files && sha256sum dibs* >SHA256SUMS)
+          gh release create "$GITHUB_REF_NAME" --verify-tag --title "Dibs ${GITHUB_REF_NAME#v}" --notes-file notes.md files/*
+
+  npm:
+    needs: publish
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    permissions:
+      id-token: write
+    steps:
+      - uses: actions/download-artifact@v8
+        with:
+          name: amd64
+      # Trusted publishing needs npm 11.5.1, and a package that names this repository.
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 24
+      - name: Publish the browser client
+        run: |
+          tar -xzf target/package/dibs-client-*.tgz
+          cd package
+          npm pkg set repository.type=git "repository.url=git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
+          npm publish --access public
