@@ -23,6 +23,7 @@ names! {
         Nobody = "empty_cell",
         Unfit = "not_a_user",
         OtherSpelling = "other_spelling",
+        OtherColumn = "other_column",
         SimilarId = "similar_id",
         SharedId = "shared_id",
     }

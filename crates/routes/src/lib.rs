@@ -34,6 +34,8 @@ use write::Turns;
 
 /// Largest body of a code import, in bytes.
 pub const IMPORT_BYTES: usize = 64 * 1024 * 1024;
+/// Largest file that never waits for other uploads, in bytes.
+const SMALL_FILE_BYTES: usize = 1024 * 1024;
 /// Most requests that go through all wins or entries of a campaign at the same time.
 const SCANS: usize = 2;
 /// Most workbooks that are being sent.
@@ -79,7 +81,7 @@ impl Office {
             proofs: Proofs::default(),
             audits: Audits::default(),
             turns: Turns::default(),
-            uploads: Uploads::new(IMPORT_BYTES),
+            uploads: Uploads::new(SMALL_FILE_BYTES, IMPORT_BYTES),
             reading_codes: Arc::default(),
             importing_codes: Arc::default(),
             scans: Arc::new(Semaphore::new(SCANS)),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use axum::body::Body;
+use axum::body::{Body, HttpBody};
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use tokio::{
@@ -14,6 +14,8 @@ use crate::{download::STALL, wire::problem::Problem};
 
 /// The budget of all files that are being received or used.
 pub(crate) struct Uploads {
+    /// A file of this size is like the body of any other request, and never waits.
+    small_bytes: usize,
     /// A permit for each byte.
     shared: Semaphore,
     /// Lets one file finish without permits. Otherwise several partial files could wait for each other.
@@ -27,9 +29,9 @@ pub(crate) struct Share<'a> {
 }
 
 impl Uploads {
-    /// All files together have at most `shared_bytes`, plus the largest file.
-    pub(crate) fn new(shared_bytes: usize) -> Uploads {
-        Uploads { shared: Semaphore::new(shared_bytes), reserve: Semaphore::new(1) }
+    /// All files above `small_bytes` together have at most `shared_bytes`, plus the largest file.
+    pub(crate) fn new(small_bytes: usize, shared_bytes: usize) -> Uploads {
+        Uploads { small_bytes, shared: Semaphore::new(shared_bytes), reserve: Semaphore::new(1) }
     }
 
     /// Reads a body that must fit a size and arrive in time. A wait for the budget does not count as time.
@@ -39,6 +41,7 @@ impl Uploads {
         most_bytes: usize,
         mut within: Duration,
     ) -> Result<(Bytes, Share<'_>), Problem> {
+        let is_small = body.size_hint().upper().is_some_and(|bytes| bytes <= self.small_bytes as u64);
         let mut file = Vec::new();
         let mut share = Share { bytes: self.shared.try_acquire_many(0).expect(OPEN), reserve: None };
         loop {
@@ -50,7 +53,9 @@ impl Uploads {
             if file.len() + chunk.len() > most_bytes {
                 return Err(Problem::body_too_large());
             }
-            self.enlarge(&mut share, chunk.len() as u32).await;
+            if !is_small {
+                self.enlarge(&mut share, chunk.len() as u32).await;
+            }
             file.extend_from_slice(&chunk);
         }
     }
@@ -94,9 +99,16 @@ mod tests {
         Body::from_stream(stream::iter([Ok::<_, Infallible>("x".repeat(bytes))]).chain(stream::pending()))
     }
 
+    #[tokio::test]
+    async fn a_small_file_passes_while_the_budget_is_used_up() {
+        let uploads = Uploads::new(1, BYTES);
+        let receive = |bytes| uploads.receive("x".repeat(bytes).into(), BYTES, WITHIN).now_or_never();
+        assert_eq!([BYTES, BYTES, 2, 1].map(receive).map(|file| file.is_some()), [true, true, false, true]);
+    }
+
     #[tokio::test(start_paused = true)]
     async fn callers_who_have_sent_little_hold_up_no_other_file() {
-        let uploads = Uploads::new(BYTES);
+        let uploads = Uploads::new(1, BYTES);
         let mut stalled = pin!(join_all((0..20).map(|_| uploads.receive(stalled_body(1), BYTES, WITHIN))));
         assert!(stalled.as_mut().now_or_never().is_none());
         let whole = uploads.receive("x".repeat(BYTES).into(), BYTES, WITHIN).now_or_never();
@@ -105,7 +117,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_file_that_stalls_or_is_late_or_too_large_is_refused() {
-        let uploads = Uploads::new(BYTES);
+        let uploads = Uploads::new(1, BYTES);
         for (body, refusal) in [
             (slow_body(1, 2 * STALL), Problem::body_late()),
             (slow_body(BYTES, STALL / 2), Problem::body_late()),
@@ -118,7 +130,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn all_concurrent_files_arrive_within_the_budget() {
-        let (uploads, kept) = (Uploads::new(BYTES), Cell::new(0));
+        let (uploads, kept) = (Uploads::new(1, BYTES), Cell::new(0));
         let upload = async |bytes: usize| {
             let body = slow_body(bytes, Duration::from_millis(bytes as u64 % 7));
             let (file, _share) = uploads.receive(body, BYTES, WITHIN).await.unwrap();

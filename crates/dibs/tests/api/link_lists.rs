@@ -122,6 +122,18 @@ impl History<'_> {
         left_out
     }
 
+    /// Chooses a column with another id of each person, such as the phone at home.
+    fn upload_with_second_ids(&mut self) {
+        let second = |person: &usize| match self.kind {
+            "phone" => format!("010-9000-{person:04}"),
+            _ => format!("second{person}@naver.com"),
+        };
+        let rows = Vec::from_iter(
+            self.sent.iter().map(|(person, (_, id))| format!("{person},{id},{}", second(person))),
+        );
+        assert_eq!(self.upload(&rows), rows.len());
+    }
+
     fn ask_for_one(&mut self) {
         let person = self.rng.usize(..=PEOPLE);
         let id = if person < PEOPLE { self.any_id(person) } else { self.rng.choice(FILLERS).unwrap().into() };
@@ -175,6 +187,7 @@ fn whatever_the_lists_each_link_has_one_person_and_each_person_one_link() {
             history.ask_for_one();
         }
         assert_eq!(history.upload(&clean), 0);
+        history.upload_with_second_ids();
         history.withdraw_one();
     }
 }
@@ -205,4 +218,21 @@ fn the_first_links_fix_the_kind_and_dibs_asks_where_it_would_have_to_guess() {
             "{request}"
         );
     }
+}
+
+#[test]
+fn withdrawing_all_links_allows_another_kind_until_somebody_has_taken_part() {
+    let server = start(&["--links-only"]);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 9})).expect_status(201);
+    let make = |user: &str| api.post("/v1/campaigns/c/links", &json!({"link_users": [user]}));
+    let withdraw = || api.post("/v1/campaigns/c/links/withdraw", &json!({"all": true})).expect_status(200);
+    let press = |made: Value| {
+        call(&api, made["links"][0]["token"].as_str().unwrap(), "POST", "/v1/campaigns/c/claims").status
+    };
+    let first = make("kim").expect_status(200);
+    withdraw();
+    assert_eq!([first, make("010-1234-5678").expect_status(200)].map(press), [401, 201]);
+    withdraw();
+    assert_eq!([make("kim").status, make("01012345678").status], [422, 422]);
 }

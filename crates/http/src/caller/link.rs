@@ -49,7 +49,17 @@ impl App {
 
     /// What names the customers of a campaign's links. `None` before the first one.
     pub fn link_kind(&self, campaign: &str) -> Option<IdKind> {
-        IdKind::parse(&self.flow.settings().link_kind(campaign)?)
+        IdKind::parse(&self.flow.settings().link_kind(&self.link_scope(campaign))?)
+    }
+
+    /// Stands for a campaign in the notes about its links. It changes with each withdrawal of [`App::link_scope_mark`].
+    pub fn link_scope(&self, campaign: &str) -> String {
+        format!("{campaign}/{}", self.flow.settings().links_withdrawn_at(&App::link_scope_mark(campaign)))
+    }
+
+    /// Withdrawing this mark drops the kind and the notes of a campaign's links.
+    pub fn link_scope_mark(campaign: &str) -> String {
+        format!("notes/{campaign}")
     }
 
     fn links_withdrawn_at(&self, campaign: &str, user: &str) -> i64 {

@@ -11,9 +11,10 @@ use dibs_api::{
 };
 use dibs_console::Language;
 use dibs_flow::{Work, now};
+use dibs_http::App;
 use dibs_sheets::{Customer, CustomerList};
 
-use self::roll::{Answers, Roll, has_link};
+use self::roll::{Answers, Roll, has_link, is_link};
 use super::{campaigns::no_effect, codes::read_file};
 use crate::{
     LINK_BYTES,
@@ -64,8 +65,8 @@ fn user_ids(write: &Write, users: &[String]) -> Result<Vec<String>, Problem> {
 
 /// Stores the notes of a roll. Fails if another request has stored other ones meanwhile.
 async fn remember(write: &Write, roll: &Arc<Roll>) -> Result<(), Problem> {
-    let (roll, campaign) = (roll.clone(), write.variable.clone());
-    let is_stored = write.app.with_settings(move |settings| roll.store(settings, &campaign)).await?;
+    let roll = roll.clone();
+    let is_stored = write.app.with_settings(move |settings| roll.store(settings)).await?;
     is_stored
         .then_some(())
         .ok_or_else(|| no_effect("somebody has just made other links for these customers. Try again"))
@@ -130,7 +131,9 @@ pub(crate) async fn make_sheet(write: Arc<Write>) -> Result<Plan, Problem> {
         remember(&write, &roll).await?;
         let id = write.variable.clone();
         let workbook = write.app.scan(move |app| {
-            list.with_column(title, |line| Some(address(&page, &app.link_token(&id, roll.users.get(&line)?))))
+            list.with_column(title, is_link, |line| {
+                Some(address(&page, &app.link_token(&id, roll.users.get(&line)?)))
+            })
         });
         let workbook = BASE64.encode(&workbook.await.map_err(Problem::unavailable)?);
         let room = write.app.link_bytes.clone().acquire_many_owned(workbook.len().min(LINK_BYTES) as u32);
@@ -190,6 +193,20 @@ pub(crate) async fn withdraw(write: Arc<Write>) -> Result<Plan, Problem> {
     let answer = Done::new(WithdrawnLinks { campaign: id.clone(), users });
     Ok(Plan::checked(work, answer.clone(), async move {
         write.app.with_settings(move |settings| settings.withdraw_links(&marks)).await?;
+        if all {
+            forget_unused_links(&write).await?;
+        }
         Ok(answer)
     }))
+}
+
+/// Lets a campaign start again with another column, if nobody has won or waits. All its links must be withdrawn.
+async fn forget_unused_links(write: &Write) -> Result<(), Problem> {
+    let id = &write.variable;
+    write.app.flow.catch_up(Some(id)).await?;
+    if write.campaign(id, |campaign| campaign.win_count() > 0 || campaign.waiting() > 0)? {
+        return Ok(());
+    }
+    let mark = App::link_scope_mark(id);
+    write.app.with_settings(move |settings| settings.withdraw_links(&[mark])).await
 }

@@ -54,7 +54,7 @@ pub enum Flaw {
     Shifted,
     /// A spreadsheet may show another id than it has stored.
     Reformatted,
-    /// The cell is a date, a formula or a number that has lost digits.
+    /// The cell is the header again, a date, a formula or a number that has lost digits.
     NoText,
 }
 
@@ -135,7 +135,27 @@ impl CustomerList {
             return Err(no_customers());
         }
         let shape = Shape::of(&columns, &rows, !is_workbook(bytes));
-        Ok(CustomerList { columns, column, rows, shape, is_contact })
+        let list = CustomerList { columns, column, rows, shape, is_contact };
+        if list.is_side_by_side() {
+            let why = "the customers seem to be in several columns. Put them into one, or give the other columns other names";
+            return Err(Unclear::new("side_by_side", why));
+        }
+        Ok(list)
+    }
+
+    /// The name of the column with the user ids.
+    fn title(&self) -> Option<&str> {
+        self.columns.get(self.column).map(String::as_str).filter(|title| !title.is_empty())
+    }
+
+    fn is_side_by_side(&self) -> bool {
+        let first = &self.rows[0].cells[..filled_width(&self.rows[0].cells)];
+        let is_like_first =
+            |cell: &String| (self.is_contact)(cell) && cell.contains('@') == first[0].contains('@');
+        match self.title() {
+            Some(title) => self.columns.iter().filter(|name| *name == title).count() > 1,
+            None => first.len() > 1 && first.iter().all(is_like_first),
+        }
     }
 
     /// The rows after the header.
@@ -169,19 +189,31 @@ impl CustomerList {
             (Flaw::OpenQuote, others.iter().any(has_rows)),
             (Flaw::Shifted, !id.is_empty() && !self.shape.fits(row, self.column) && !is_only_contact()),
             (Flaw::Reformatted, row.doubt(self.column).is_some()),
-            (Flaw::NoText, has_lost_digits || id.starts_with('(') && id.ends_with(')')),
+            (
+                Flaw::NoText,
+                has_lost_digits || self.title() == Some(id) || id.starts_with('(') && id.ends_with(')'),
+            ),
         ];
         flaws.into_iter().filter_map(|(flaw, has_it)| has_it.then_some(flaw)).collect()
     }
 
-    /// The list as a workbook, with a last column that has this title, and a text for each line. It leaves out lines without one.
-    pub fn with_column(&self, title: &str, text_of: impl Fn(usize) -> Option<String>) -> io::Result<Vec<u8>> {
+    /// The list as a workbook, with a last column that has this title, and a text for each line. It leaves out lines without one,
+    /// and a column whose texts `is_earlier` knows from an earlier call.
+    pub fn with_column(
+        &self,
+        title: &str,
+        is_earlier: fn(&str) -> bool,
+        text_of: impl Fn(usize) -> Option<String>,
+    ) -> io::Result<Vec<u8>> {
         let width = self.rows.iter().map(|row| row.cells.len()).fold(self.columns.len(), usize::max);
-        let titles = (0..width).map(|column| (self.columns.get(column).cloned().unwrap_or_default(), 18));
+        let kept = Vec::from_iter(
+            (0..width).filter(|column| !self.rows.iter().any(|row| is_earlier(row.cell(*column)))),
+        );
+        let titles = kept.iter().map(|&column| (self.columns.get(column).cloned().unwrap_or_default(), 18));
         let mut book = Workbook::new(Vec::new(), titles.chain([(title.into(), 90)]).collect())?;
         for row in &self.rows {
             let Some(added) = text_of(row.line) else { continue };
-            book.push((0..width).map(|column| row.cell(column)).chain([&*added]).map(Cell::Text))?;
+            book.push(kept.iter().map(|&column| row.cell(column)).chain([&*added]).map(Cell::Text))?;
         }
         book.finish()
     }
@@ -291,7 +323,7 @@ mod tests {
             let options = CodeFileOptions { column: column.map(Into::into), ..CodeFileOptions::default() };
             let list = CustomerList::read(text.as_bytes(), &options, is_phone).unwrap();
             let id_in = |line| list.customers().find(|row| row.line == line).map(|row| row.id.into());
-            let book = list.with_column("Link", id_in).unwrap();
+            let book = list.with_column("Link", |_| false, id_in).unwrap();
             assert_eq!(read(&book, Some("link")), phones, "{text}");
         }
         assert_eq!(read(b"david\nheidi\n", None).unwrap(), ["david", "heidi"]);
@@ -304,6 +336,11 @@ mod tests {
         {
             assert_eq!(read(text.as_bytes(), None), Err(reason));
         }
+        for text in
+            ["전화,이름,전화,이름\n010-1111-2222,김,010-3333-4444,이\n", "010-1111-2222,010-3333-4444"]
+        {
+            assert_eq!(read(text.as_bytes(), Some("1")), Err("side_by_side"));
+        }
     }
 
     #[test]
@@ -314,6 +351,7 @@ mod tests {
             ("name,city,id,\na,x,1001,\nb,x,101,1002\n", "3", Flaw::Shifted),
             ("name,id,age\na,1001,30\n1002,40\n", "2", Flaw::Shifted),
             ("a,010-1111-2222,\"VIP\nb,010-3333-4444,\"x\"\n", "2", Flaw::OpenQuote),
+            ("id\n1001\nid\n", "1", Flaw::NoText),
             ("1.01111E+15\n", "1", Flaw::NoText),
         ] {
             let options = CodeFileOptions { column: Some(column.into()), ..CodeFileOptions::default() };

@@ -16,12 +16,13 @@ use crate::{
 };
 
 /// The doubts about which the caller can know better.
-const ACCEPTABLE: [Doubt; 7] = [
+const ACCEPTABLE: [Doubt; 8] = [
     Doubt::Total,
     Doubt::Hidden,
     Doubt::OpenQuote,
     Doubt::Shifted,
     Doubt::ChangedByExcel,
+    Doubt::OtherColumn,
     Doubt::SimilarId,
     Doubt::SharedId,
 ];
@@ -104,6 +105,9 @@ fn explain(doubt: Doubt, kind: IdKind) -> &'static str {
             "is no id: one text of up to 128 bytes, without a comma or a semicolon"
         }
         (Doubt::OtherSpelling, _) => "has a link in another spelling, from this list or an earlier one",
+        (Doubt::OtherColumn, _) => {
+            "is new, but another cell of its row has a link. An earlier list may have used that column"
+        }
         (Doubt::SimilarId, _) => "looks like the id of another link, so one person may get two",
         (Doubt::SharedId, _) => {
             "has a link for a row with other cells, in this list or an earlier one. Two people may share it"
@@ -114,6 +118,8 @@ fn explain(doubt: Doubt, kind: IdKind) -> &'static str {
 /// The outcome for each row of a list.
 pub(super) struct Roll {
     pub(super) kind: IdKind,
+    /// See [`dibs_http::App::link_scope`].
+    scope: String,
     /// The user of each line that gets a link.
     pub(super) users: BTreeMap<usize, String>,
     pub(super) left_out: Vec<DoubtedRow>,
@@ -137,6 +143,7 @@ impl Roll {
         let kind = choose_kind(app.link_kind(campaign), answers.kind, customers.clone())?;
         let mut roll = Roll {
             kind,
+            scope: app.link_scope(campaign),
             users: BTreeMap::new(),
             left_out: Vec::new(),
             accepted: Vec::new(),
@@ -180,7 +187,11 @@ impl Roll {
             let doubt = if self.kind == IdKind::Member { Doubt::SimilarId } else { Doubt::OtherSpelling };
             first_spelling.is_some_and(|first| first != spelling.1).then_some(doubt)
         };
-        let doubts = Vec::from_iter(customer.flaws.iter().map(|flaw| doubt_of(*flaw)).chain(of_id));
+        let is_linked = |cell: &&str| has_link(app, campaign, cell);
+        let of_others =
+            (first_row.is_none() && customer.others.iter().any(is_linked)).then_some(Doubt::OtherColumn);
+        let doubts =
+            Vec::from_iter(customer.flaws.iter().map(|flaw| doubt_of(*flaw)).chain(of_id).chain(of_others));
         let doubted =
             |reason: &Doubt| DoubtedRow { line: customer.line, cell: customer.id.into(), reason: *reason };
         if let Some(doubt) = doubts.iter().find(|doubt| answers.leave_out.contains(doubt)) {
@@ -203,17 +214,20 @@ impl Roll {
     }
 
     /// Stores what later lists are checked against. Returns false if another request has stored something else meanwhile.
-    pub(super) fn store(&self, settings: &Settings, campaign: &str) -> Result<bool, String> {
+    pub(super) fn store(&self, settings: &Settings) -> Result<bool, String> {
         let add = |notes: &Notes| settings.add_link_notes(&Vec::from_iter(notes.clone()));
         // The rows come last, because a user with a row is not checked for spellings again.
-        Ok(settings.fix_link_kind(campaign, self.kind.name())? && add(&self.spellings)? && add(&self.rows)?)
+        Ok(settings.fix_link_kind(&self.scope, self.kind.name())?
+            && add(&self.spellings)?
+            && add(&self.rows)?)
     }
 }
 
 /// Whether this id names somebody who has got a link. Only a phone number or an address can have another spelling.
 pub(super) fn has_link(app: &Office, campaign: &str, user: &str) -> bool {
     let (subject, _) = match app.link_kind(campaign) {
-        Some(IdKind::Member) | None => row_note(app, campaign, user, ""),
+        None => return false,
+        Some(IdKind::Member) => row_note(app, campaign, user, ""),
         Some(kind) if person_of(kind, user).is_none() => return false,
         Some(_) => spelling_note(app, campaign, user),
     };
@@ -229,15 +243,23 @@ fn row_note(app: &Office, campaign: &str, user: &str, details: &str) -> LinkNote
 }
 
 fn hash<const BYTES: usize>(app: &Office, purpose: &str, campaign: &str, text: &str) -> [u8; BYTES] {
-    *app.secret.derive(purpose, &format!("{campaign}\0{text}")).first_chunk().expect("a key is longer")
+    *app.secret
+        .derive(purpose, &format!("{}\0{text}", app.link_scope(campaign)))
+        .first_chunk()
+        .expect("a key is longer")
 }
 
 /// The other cells of a row, in any order of the columns, and without the link of a returned workbook.
 fn details_of(customer: &Customer<'_>) -> String {
     let mut cells = customer.others.clone();
-    cells.retain(|cell| !cell.contains("#token="));
+    cells.retain(|cell| !is_link(cell));
     cells.sort_unstable();
     cells.join("\0")
+}
+
+/// Whether a cell is from the column that Dibs adds to a list.
+pub(super) fn is_link(cell: &str) -> bool {
+    cell.contains("#token=")
 }
 
 fn doubt_of(flaw: Flaw) -> Doubt {
@@ -272,7 +294,8 @@ fn choose_kind<'c>(
         (Some(IdKind::Member), None) if kinds.any(|kind| matches!(kind, Some(IdKind::Phone | IdKind::Email))) => refuse(
             "member_ids",
             "the links of this campaign are for member ids, and these look like phone numbers or addresses. One person could get two \
-             links. Use the member ids, or confirm these with --id-kind member (id_kind)".into(),
+             links. Use the member ids, or confirm these with --id-kind member (id_kind). Until somebody takes part, you can also \
+             withdraw all links and start again".into(),
         ),
         (Some(kind), _) | (None, Some(kind)) => Ok(kind),
         (None, None) => match kinds.next().unwrap_or(Some(IdKind::Member)) {
