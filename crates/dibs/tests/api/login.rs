@@ -102,6 +102,24 @@ fn a_key_of_one_issuer_signs_no_token_of_another() {
 }
 
 #[test]
+fn an_issuer_that_is_down_holds_up_no_other_and_lends_it_no_users() {
+    let down = Endpoint::start(Tls::Off, &[DOWN; 16]);
+    let up = Endpoint::start_with(Tls::Off, |url| {
+        let document = json!({"issuer": url, "jwks_uri": format!("{url}/certs")});
+        [("200 OK", &*document.to_string().leak()), published(0)].repeat(16)
+    });
+    let server = start_with_args(&["--jwt-issuer", &format!("{},{}", down.url, up.url)]);
+    let api = Api::new(&server.address);
+    let status_as = |issuer: &str| {
+        let mut claims = valid_claims("kim");
+        claims["iss"] = issuer.into();
+        claim(&api, &token("RS256", &claims, &rsa())).status
+    };
+    wait_until("the keys of the second issuer are in use", || (status_as(&up.url) == 201).then_some(()));
+    assert_eq!(status_as(&down.url), 401);
+}
+
+#[test]
 fn a_key_of_a_partner_signs_no_token_of_the_shop_whichever_issuers_are_configured() {
     let key = |index: usize, issuer: &str| {
         let mut key = published(index).1.parse::<Value>().unwrap()["keys"][0].take();

@@ -342,8 +342,14 @@ impl Verifier {
         let (from, (send, fetched)) = (url.clone(), oneshot::channel());
         // Not in tokio's pool, for which a stopping server would wait.
         let thread = std::thread::Builder::new().name("dibs-jwt-keys".into());
-        thread.spawn(move || drop(send.send(from.fetch())))?;
-        let published = fetched.await??;
+        let former = self.source().last.clone().unwrap_or_default();
+        thread.spawn(move || drop(send.send(from.fetch(&former))))?;
+        let key_url::Fetched { published, failure } = fetched.await??;
+        self.adopt(config, url, published).await?;
+        failure.map_or(Ok(()), Err)
+    }
+
+    async fn adopt(&self, config: &JwtConfig, url: &KeyUrl, published: Vec<u8>) -> anyhow::Result<()> {
         {
             let mut source = self.source();
             if source.config != *config || source.last.as_ref() == Ok(&published) {

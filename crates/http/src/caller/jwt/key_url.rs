@@ -27,6 +27,13 @@ pub struct KeyUrl {
     pub copy: PathBuf,
 }
 
+/// The keys to use from now on.
+pub(super) struct Fetched {
+    pub(super) published: Vec<u8>,
+    /// Why those of an issuer are not current.
+    pub(super) failure: Option<anyhow::Error>,
+}
+
 /// What Dibs needs of a discovery document.
 #[derive(Deserialize)]
 struct Discovery {
@@ -53,17 +60,14 @@ impl KeyUrl {
             .with_context(|| format!("{flag} is not valid"))
     }
 
-    /// Downloads the keys. Blocks for the network.
-    pub(super) fn fetch(&self) -> anyhow::Result<Vec<u8>> {
-        match self.urls()[..] {
-            _ if !self.is_issuer => download(&self.url),
-            [issuer] => discover(issuer),
-            ref issuers => {
-                let sets =
-                    issuers.iter().map(|issuer| keys_of(issuer).with_context(|| without_secrets(issuer)));
-                Ok(json!({"keys": sets.collect::<anyhow::Result<Vec<_>>>()?.concat()}).to_string().into())
-            }
-        }
+    /// Downloads the keys. Blocks for the network. Of several issuers, one that fails keeps its keys in `former`.
+    pub(super) fn fetch(&self, former: &[u8]) -> anyhow::Result<Fetched> {
+        let published = match self.urls()[..] {
+            _ if !self.is_issuer => download(&self.url)?,
+            [issuer] => discover(issuer)?,
+            ref issuers => return fetch_each(issuers, former),
+        };
+        Ok(Fetched { published, failure: None })
     }
 
     /// Reads the copy. `None` if there is none of this URL.
@@ -79,6 +83,25 @@ impl KeyUrl {
 
     fn first_line(&self) -> String {
         format!("{} {}\n", if self.is_issuer { "issuer" } else { "keys" }, self.url)
+    }
+}
+
+fn fetch_each(issuers: &[&str], former: &[u8]) -> anyhow::Result<Fetched> {
+    let former: Value = serde_json::from_slice(former).unwrap_or_default();
+    let (mut keys, mut failure) = (Vec::new(), None);
+    for issuer in issuers {
+        match keys_of(issuer).with_context(|| without_secrets(issuer)) {
+            Ok(current) => keys.extend(current),
+            Err(error) => {
+                let all = former["keys"].as_array().into_iter().flatten();
+                keys.extend(all.filter(|key| key["issuer"] == *issuer).cloned());
+                failure = Some(error);
+            }
+        }
+    }
+    match failure {
+        Some(error) if keys.is_empty() => Err(error),
+        _ => Ok(Fetched { published: json!({ "keys": keys }).to_string().into(), failure }),
     }
 }
 
