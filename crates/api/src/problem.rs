@@ -263,7 +263,7 @@ pub struct Problem {
     pub choices: Option<Vec<String>>,
 }
 
-const FILE_REASONS: [&str; 19] = [
+const FILE_REASONS: [&str; 27] = [
     "no_codes",
     "unreadable",
     "too_large",
@@ -281,7 +281,15 @@ const FILE_REASONS: [&str; 19] = [
     "hidden_rows",
     "hidden_column",
     "not_a_user",
-    "same_person",
+    "id_kind",
+    "other_kind",
+    "member_ids",
+    "side_by_side",
+    "all_left_out",
+    "shifted_cells",
+    "other_column",
+    "similar_id",
+    "shared_id",
     "other_spelling",
 ];
 
