@@ -14,6 +14,7 @@ const SUITES = [
   'live',
   'attention',
   'test-clock',
+  'reference',
 ];
 
 for (const name of process.env.SUITE?.split(',') ?? SUITES) await import(`./${name}.js`);

@@ -20,8 +20,8 @@ pub(crate) const STYLE: &str = "text/css; charset=utf-8";
 pub(crate) const IMAGE: &str = "image/svg+xml";
 
 /// The pages. They share one document, whose script loads the module of the same name.
-const PAGES: [&str; 9] =
-    ["", "live", "person", "campaigns", "editor", "results", "till", "access", "attention"];
+const PAGES: [&str; 10] =
+    ["", "live", "person", "campaigns", "editor", "results", "till", "access", "attention", "reference"];
 
 /// Name, media type and content. `build.rs` lists them.
 static FILES: &[(&str, &str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/files.rs"));

@@ -3,6 +3,7 @@ import { ask, copy, find, say } from './actions.js';
 import { words } from './access-words.js';
 import { api, serverNow } from './api.js';
 import { latestRestore, RestoreWarning } from './attention-restore.js';
+import { common } from './common-words.js';
 import { dayWords, endWords } from './dates.js';
 import { flag, html, Icon } from './html.js';
 import { me, mount } from './ui.js';
@@ -58,6 +59,7 @@ const view = (t, { keys, made, restore }) => html`
     ${RestoreWarning(restore, t.restored)}
     ${made && NewKey(t, made)}
     ${keys.length > 0 && html`<ul class="keys" aria-label="${t.keys}">${keys.map((key) => Key(t, key))}</ul>`}
+    <p class="under"><a href="reference">${common().reference}</a></p>
   </main>`;
 
 const Effects = (effects) => html`<ul class="effects">${effects.map((effect) => html`<li>${effect}</li>`)}</ul>`;
