@@ -149,6 +149,7 @@ STAGES = (
     Stage("client-failover", xtask("failover client"), 25 * MINUTE, False, ("programs", "kafka-jars"), ("venv",)),
     Stage("truncation", xtask("failover truncation"), 15 * MINUTE, needs=("programs", "kafka-jars")),
     Stage("release", "cargo build --locked --release --bin dibs", 60 * MINUTE),
+    release_suite("pictures", "interop/pictures/run", 20, *BROWSER),
     release_suite("deploy", "deploy/check", 25),
     release_suite("packages", "deploy/package-check", 25, "npm", "iproute2"),
     release_suite("kafka-clients", "interop/run", 60, *CLIENTS),

@@ -17,7 +17,6 @@ mod nginx;
 mod package;
 mod power_cut;
 mod relay_faults;
-mod screenshots;
 mod server;
 mod stack;
 mod stall;
@@ -58,8 +57,6 @@ enum Command {
     /// Kill, suspend and restart brokers of a cluster under load
     #[command(subcommand)]
     Failover(failover::Failover),
-    /// Take the pictures of the console for the READMEs, after a real rush
-    Screenshots(screenshots::Args),
     /// Make the Debian package, the archive for other Linux systems, and the npm package
     Package(package::Args),
     /// Compare Dibs with other servers on this machine
@@ -133,7 +130,6 @@ fn main() -> anyhow::Result<()> {
         Command::Gateway(args) => gateway::run(&args),
         Command::Stack(args) => stack::run(&args),
         Command::Failover(scenario) => failover::run(&scenario),
-        Command::Screenshots(args) => screenshots::run(&args),
         Command::Package(args) => package::run(&args),
         Command::Bench(Bench::Http(args)) => bench::http::run(&args),
         Command::Bench(Bench::Crowd(args)) => bench::crowd::run(&args),
