@@ -105,6 +105,7 @@ STAGES = (
         is_background=True,
     ),
     Stage("tests", "cargo test --workspace --locked --no-fail-fast", 40 * MINUTE, True, ("build",)),
+    debug_suite("reference", "interop/reference/generate.py --check", 10),
     # These two mostly wait, and the databases leave a processor free.
     debug_suite("docs", "interop/docs/run", 15, "jq", "curl", "sqlite3", is_background=True),
     debug_suite("kafka-client", "interop/run java", 15, "java", "maven", is_background=True),
@@ -148,6 +149,7 @@ STAGES = (
     Stage("client-failover", xtask("failover client"), 25 * MINUTE, False, ("programs", "kafka-jars"), ("venv",)),
     Stage("truncation", xtask("failover truncation"), 15 * MINUTE, needs=("programs", "kafka-jars")),
     Stage("release", "cargo build --locked --release --bin dibs", 60 * MINUTE),
+    release_suite("pictures", "interop/pictures/run", 20, *BROWSER),
     release_suite("deploy", "deploy/check", 25),
     release_suite("packages", "deploy/package-check", 25, "npm", "iproute2"),
     release_suite("kafka-clients", "interop/run", 60, *CLIENTS),
