@@ -107,7 +107,7 @@ STAGES = (
     Stage("tests", "cargo test --workspace --locked --no-fail-fast", 40 * MINUTE, True, ("build",)),
     debug_suite("reference", "interop/reference/generate.py --check", 10),
     # These two mostly wait, and the databases leave a processor free.
-    debug_suite("docs", "interop/docs/run", 15, "jq", "curl", "sqlite3", is_background=True),
+    debug_suite("docs", "interop/docs/run", 15, "jq", "curl", "sqlite3", *DATABASES, is_background=True),
     debug_suite("kafka-client", "interop/run java", 15, "java", "maven", is_background=True),
     Stage(
         "databases",

@@ -58,7 +58,8 @@ await test('a list of customers comes back with links that win, and links are wi
   await press(page, '이런 행은 빼기');
   await see(page, '두 사람이 쿠폰 하나를');
   await press(page, '같은 고객입니다');
-  for (const text of ['고객 2명의 링크를 만듭니다', '같은 행 1개', '빠지는 행 1개', '전화번호로 고객을']) await see(page, text);
+  for (const text of ['고객 2명의 링크를 만듭니다', '같은 행 1개', '빠지는 행 1개', '전화번호로 고객을'])
+    await see(page, text);
   await inspect(page, 'links-preview');
   const [file] = await Promise.all([page.waitForEvent('download'), press(page, '링크 파일 내려받기')]);
   await see(page, '고객 2명의 링크를 내려받았습니다');

@@ -74,7 +74,8 @@ function Refusal(problem) {
   const adding = (/** @type {string} */ name) => ({ [name]: [list?.query[name], reason].filter(Boolean).join(',') });
   if (t.doubts[reason] && reason !== 'open_quote') answers.push(Answer(t.leaveOut, adding('leave_out')));
   if (t.accept[reason] && cell) answers.push(Answer(t.accept[reason], adding('accept_rows')));
-  if (reason === 'id_kind') answers.push(...Object.entries(t.kinds).map(([kind, name]) => Answer(name, { id_kind: kind })));
+  if (reason === 'id_kind')
+    answers.push(...Object.entries(t.kinds).map(([kind, name]) => Answer(name, { id_kind: kind })));
   if (reason === 'member_ids') answers.push(Answer(t.areMembers, { id_kind: 'member' }));
   return html`${Result('alert', place + text)}${answers.length > 0 && html`<p class="row">${answers}</p>`}`;
 }
@@ -83,7 +84,8 @@ function Refusal(problem) {
 function Doubted(title, rows) {
   const t = linkWords();
   const items = rows.map(
-    ({ line, cell, reason }) => html`<div><dt>${t.line(line)}</dt><dd>${cell && `${cell} · `}${t.doubts[reason]}</dd></div>`,
+    ({ line, cell, reason }) =>
+      html`<div><dt>${t.line(line)}</dt><dd>${cell && `${cell} · `}${t.doubts[reason]}</dd></div>`,
   );
   const List = html`<dl class="quote preview">${items}</dl>`;
   if (rows.length > SHOWN_ROWS) return html`<details><summary>${title}</summary>${List}</details>`;

@@ -36,7 +36,8 @@ const ko = {
   accepted: (/** @type {number} */ n) => `맞다고 답해서 링크를 받는 행 ${count(n)}개. 모두 맞는지 확인해 주세요.`,
   kinds: { phone: '전화번호', email: '이메일 주소', member: '회원 번호나 ID' },
   areMembers: '회원 ID가 맞습니다',
-  fixedKind: (/** @type {string} */ kind) => `이 이벤트는 ${kind}로 고객을 구별합니다. 다음 명단에서도 같은 열을 골라 주세요.`,
+  fixedKind: (/** @type {string} */ kind) =>
+    `이 이벤트는 ${kind}로 고객을 구별합니다. 다음 명단에서도 같은 열을 골라 주세요.`,
   /** @type {Record<string, string>} */
   doubts: {
     total: '합계 행',
@@ -61,13 +62,19 @@ const ko = {
       '엑셀이 바꾼 값으로 보입니다. 화면의 값이 맞다면 CSV로 저장해 올려 주세요. 아니라면 열의 서식을 텍스트로 바꾸고 원래 값을 다시 넣어 주세요.',
     id_kind: '이 열의 값이 무엇인지 골라 주세요. 링크를 만든 뒤에는 바꿀 수 없습니다.',
     other_kind: '이 이벤트는 다른 값으로 고객을 구별합니다. 이전 명단과 같은 열을 골라 주세요.',
-    member_ids: '이 이벤트는 회원 ID로 고객을 구별하는데, 이 열은 전화번호나 이메일로 보입니다. 한 사람이 링크를 두 개 받지 않도록 이전 명단과 같은 열을 골라 주세요.',
+    member_ids:
+      '이 이벤트는 회원 ID로 고객을 구별하는데, 이 열은 전화번호나 이메일로 보입니다. 한 사람이 링크를 두 개 받지 않도록 이전 명단과 같은 열을 골라 주세요.',
     shifted_cells: '이 행은 칸 수가 달라서 다른 열의 값일 수 있습니다. 주소 등에 쉼표가 있는지 확인해 주세요.',
-    other_spelling: '같은 전화번호나 이메일이 다른 형식으로 앞의 행이나 이전 명단에 있습니다. 한 사람이 링크를 두 개 받지 않도록 형식을 맞춰 주세요.',
-    similar_id: '대소문자, 기호, 앞자리 0만 다른 ID가 앞의 행이나 이전 명단에 있습니다. 같은 고객이라면 링크를 두 개 받게 됩니다.',
-    shared_id: '앞의 행이나 이전 명단에 같은 값이 있는데 나머지 칸이 다릅니다. 서로 다른 고객이라면 두 사람이 쿠폰 하나를 받게 됩니다.',
-    not_a_user: '이 이벤트에서 고객을 구별하는 값(전화번호, 이메일, ID)의 형식과 맞지 않습니다. 고른 열과 이 행을 확인해 주세요.',
-    other_column: '이 행의 다른 칸에 있는 값으로 이미 링크를 만들었습니다. 한 사람이 링크를 두 개 받지 않도록 이전 명단과 같은 열을 골라 주세요. 아직 아무도 참여하지 않았다면 모든 링크를 회수한 뒤 열을 바꿀 수 있습니다.',
+    other_spelling:
+      '같은 전화번호나 이메일이 다른 형식으로 앞의 행이나 이전 명단에 있습니다. 한 사람이 링크를 두 개 받지 않도록 형식을 맞춰 주세요.',
+    similar_id:
+      '대소문자, 기호, 앞자리 0만 다른 ID가 앞의 행이나 이전 명단에 있습니다. 같은 고객이라면 링크를 두 개 받게 됩니다.',
+    shared_id:
+      '앞의 행이나 이전 명단에 같은 값이 있는데 나머지 칸이 다릅니다. 서로 다른 고객이라면 두 사람이 쿠폰 하나를 받게 됩니다.',
+    not_a_user:
+      '이 이벤트에서 고객을 구별하는 값(전화번호, 이메일, ID)의 형식과 맞지 않습니다. 고른 열과 이 행을 확인해 주세요.',
+    other_column:
+      '이 행의 다른 칸에 있는 값으로 이미 링크를 만들었습니다. 한 사람이 링크를 두 개 받지 않도록 이전 명단과 같은 열을 골라 주세요. 아직 아무도 참여하지 않았다면 모든 링크를 회수한 뒤 열을 바꿀 수 있습니다.',
     side_by_side: '고객이 여러 열에 나뉘어 있는 것 같습니다. 한 열로 모으거나, 열 제목을 서로 다르게 고쳐 주세요.',
     all_left_out: '모든 행이 빠져서 링크를 만들 고객이 없습니다.',
     no_codes: '명단에 고객이 없습니다. 파일을 고르거나 명단을 붙여 넣어 주세요.',
@@ -162,14 +169,21 @@ const en = {
       'Excel seems to have changed this value. If it looks right, save the file as CSV. Otherwise enter it again as text.',
     id_kind: 'Say what this column has. You cannot change it once the event has links.',
     other_kind: 'This event names its customers in another way. Choose the same column as in the earlier list.',
-    member_ids: 'Member ids name the customers of this event, and these look like phone numbers or addresses. Choose the same column as before, or one person gets two links.',
-    shifted_cells: 'This row has another number of cells, so the value may be from another column. Look for a comma in it.',
-    other_spelling: 'An earlier row or list has this phone number or address in another spelling. Write both alike, or one person gets two links.',
-    similar_id: 'An earlier row or list has an id that differs only in capitals, punctuation or first zeros. If it is the same customer, they get two links.',
-    shared_id: 'An earlier row or list has this value beside other cells. If these are two customers, they share one coupon.',
+    member_ids:
+      'Member ids name the customers of this event, and these look like phone numbers or addresses. Choose the same column as before, or one person gets two links.',
+    shifted_cells:
+      'This row has another number of cells, so the value may be from another column. Look for a comma in it.',
+    other_spelling:
+      'An earlier row or list has this phone number or address in another spelling. Write both alike, or one person gets two links.',
+    similar_id:
+      'An earlier row or list has an id that differs only in capitals, punctuation or first zeros. If it is the same customer, they get two links.',
+    shared_id:
+      'An earlier row or list has this value beside other cells. If these are two customers, they share one coupon.',
     not_a_user: 'This is not the kind of value that names the customers of this event. Check the column and the row.',
-    other_column: 'Another cell of this row has a link already. Choose the same column as before, or one person gets two links. If nobody has taken part yet, you can withdraw all links and change the column.',
-    side_by_side: 'The customers seem to be in several columns. Put them into one, or give the columns different names.',
+    other_column:
+      'Another cell of this row has a link already. Choose the same column as before, or one person gets two links. If nobody has taken part yet, you can withdraw all links and change the column.',
+    side_by_side:
+      'The customers seem to be in several columns. Put them into one, or give the columns different names.',
     all_left_out: 'All rows are left out, so nobody gets a link.',
     no_codes: 'The list has no customers. Choose a file, or paste them.',
     unreadable: 'The file cannot be read. Save it as xlsx or CSV, without a password.',

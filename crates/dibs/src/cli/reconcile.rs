@@ -21,7 +21,7 @@ use metrics::Metrics;
 /// `dibs reconcile`
 #[derive(clap::Args)]
 pub(crate) struct ReconcileCommand {
-    /// The side that is right: postgres://USER@HOST/DATABASE?table=TABLE&key=COLUMN, mysql://…, sqlite:FILE?table=…,
+    /// The side with the correct rows: postgres://USER@HOST/DATABASE?table=TABLE&key=COLUMN, mysql://…, sqlite:FILE?table=…,
     /// kafka://HOST:PORT/TOPIC?key=FIELD, or http[s]://HOST:PORT?campaign=ID for the coupons of a Dibs server. If its times have no
     /// time zone, add the zone in which they were written: zone=Asia/Seoul
     #[arg(long, value_name = "URL")]

@@ -292,11 +292,11 @@ fn every_problem_type_is_in_the_docs() {
 /// docs/api.md contains every route.
 #[test]
 fn every_route_is_in_the_docs() {
-    let page = include_str!("../../../../docs/api.md");
+    let page = include_str!("../../../../docs/reference/api.md");
     for (path, methods) in OPENAPI["paths"].as_object().unwrap() {
         for method in methods.as_object().unwrap().keys() {
             let call = format!("`{} {path}", method.to_uppercase());
-            assert!(page.contains(&call), "{call}` is not in docs/api.md");
+            assert!(page.contains(&call), "{call}` is not in docs/reference/api.md");
         }
     }
 }

@@ -20,7 +20,7 @@ pub(crate) struct ConnectionArgs {
     /// file, or 127.0.0.1:9092]
     #[arg(
         long,
-        alias = "broker-list",
+        visible_alias = "broker-list",
         env = "DIBS_BOOTSTRAP_SERVER",
         value_name = "HOST:PORT",
         global = true
@@ -28,13 +28,13 @@ pub(crate) struct ConnectionArgs {
     bootstrap_server: Option<String>,
 
     /// File with client settings in Java's properties format, such as security.protocol or sasl.jaas.config
-    #[arg(long, aliases = ["producer.config", "consumer.config", "config-file"], value_name = "FILE", global = true)]
+    #[arg(long, visible_aliases = ["producer.config", "consumer.config", "config-file"], value_name = "FILE", global = true)]
     command_config: Option<PathBuf>,
 
     /// Client setting. Overrides the file. Can be repeated
     #[arg(
         long,
-        aliases = ["producer-property", "consumer-property"],
+        visible_aliases = ["producer-property", "consumer-property"],
         value_name = "NAME=VALUE",
         global = true
     )]

@@ -33,7 +33,7 @@ pub(crate) struct ConsumeCommand {
     topic: Option<String>,
 
     /// Regular expression for topic names. Also reads matching topics that are created later
-    #[arg(long, aliases = ["whitelist"], value_name = "REGEX", conflicts_with = "topic")]
+    #[arg(long, visible_aliases = ["whitelist"], value_name = "REGEX", conflicts_with = "topic")]
     include: Option<String>,
 
     /// Start at the first record instead of waiting for new ones. A group with committed offsets continues there
@@ -68,7 +68,7 @@ pub(crate) struct ConsumeCommand {
     /// Setting for the output: print.key=true, print.value, print.timestamp, print.partition, print.offset,
     /// print.headers, print.epoch, key.separator, line.separator, headers.separator, null.literal, key.deserializer or
     /// value.deserializer. Can be repeated
-    #[arg(long, alias = "formatter-property", value_name = "NAME=VALUE")]
+    #[arg(long, visible_alias = "formatter-property", value_name = "NAME=VALUE")]
     property: Vec<String>,
 
     /// Format of the keys in the output [default: string]

@@ -35,7 +35,7 @@ pub(crate) struct ProduceCommand {
 
     /// Setting for reading lines: parse.key=true, key.separator=:, parse.headers=true, headers.delimiter,
     /// headers.separator, headers.key.separator, null.marker=NULL or ignore.error=true. Can be repeated
-    #[arg(long, alias = "reader-property", value_name = "NAME=VALUE")]
+    #[arg(long, visible_alias = "reader-property", value_name = "NAME=VALUE")]
     property: Vec<String>,
 
     /// Format of the keys in the input

@@ -31,13 +31,19 @@ pub(crate) struct PerfLatency {
     #[arg(long, value_name = "TOPIC")]
     topic: String,
     /// Number of records to send, one after the other
-    #[arg(long, alias = "num-messages", value_name = "N")]
+    #[arg(long, visible_alias = "num-messages", value_name = "N")]
     num_records: u64,
     /// Size of each record's value in bytes
-    #[arg(long, alias = "message-size", value_name = "BYTES", default_value_t = 100)]
+    #[arg(long, visible_alias = "message-size", value_name = "BYTES", default_value_t = 100)]
     record_size: usize,
     /// Replicas that must store a record before it is acknowledged: 1 (only the leader) or all
-    #[arg(long, alias = "acks", value_name = "ACKS", default_value = "all", allow_hyphen_values = true)]
+    #[arg(
+        long,
+        visible_alias = "acks",
+        value_name = "ACKS",
+        default_value = "all",
+        allow_hyphen_values = true
+    )]
     pub(super) producer_acks: String,
 }
 
