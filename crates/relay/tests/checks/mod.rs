@@ -222,11 +222,7 @@ pub(crate) async fn a_refused_event_blocks_only_its_aggregate(database: &Databas
     };
     assert_eq!(events(&world.receive(3).await), expected(&[(A, "1"), (B, "4"), (B, "6")]));
     let mut errors = Errors::open(&mut db, &world.outbox).await.unwrap();
-    let refused = loop {
-        if let Some(refused) = errors.list().await.unwrap().pop() {
-            break refused;
-        }
-    };
+    let refused = wait_for_refusal(&mut errors).await;
     assert_eq!(refused.aggregate, A);
     assert!(refused.reason.contains("larger than"), "{refused:?}");
     assert!(errors.skip(&world.outbox, &refused.id).await.unwrap());
@@ -296,11 +292,7 @@ pub(crate) async fn a_refusal_of_the_broker_holds_back_the_aggregate(database: &
     let received = world.receive(110).await;
     assert_eq!((kinds(&received, "a"), kinds(&received, "A")), (numbers(0..10), numbers(0..100)));
     let mut errors = Errors::open(&mut db, &world.outbox).await.unwrap();
-    let refused = loop {
-        if let Some(refused) = errors.list().await.unwrap().pop() {
-            break refused;
-        }
-    };
+    let refused = wait_for_refusal(&mut errors).await;
     assert!(errors.skip(&world.outbox, &refused.id).await.unwrap());
     assert_eq!(kinds(&world.receive(199).await, "a")[10..], numbers(11..100));
     relay.stop().await;
@@ -342,4 +334,14 @@ pub(crate) async fn many_refused_events_hold_up_no_others(database: &Database) {
     assert!(received.iter().all(|event| event.kind == "accepted"));
     let left = format!("SELECT count(*) FROM {}", world.outbox.table.as_deref().unwrap());
     assert_eq!(db.query_texts(&left).await.unwrap(), [[Some(EVENTS.to_string())]]);
+}
+
+async fn wait_for_refusal(errors: &mut Errors<'_>) -> dibs_relay::BlockedEvent {
+    loop {
+        if let Some(refused) = errors.list().await.unwrap().pop() {
+            return refused;
+        }
+        // A query of SQLite never waits, and the relay runs in this thread.
+        tokio::task::yield_now().await;
+    }
 }
