@@ -69,7 +69,7 @@ impl Known {
         serde_json::from_slice(&text).or_else(|_| serde_json::from_slice(&text).map(first_format)).map_err(
             |_| {
                 BackupError::Order(format!(
-                    "{} was not written by `dibs backup`. Delete it to make a whole copy",
+                    "{} is no note of `dibs backup --since`. Give --since a new file to make a whole copy",
                     note.display()
                 ))
             },

@@ -142,6 +142,15 @@ impl Backup<'_> {
             "{} is no regular file. To write into it, use `--to -` and `>`",
             to.display()
         );
+        ensure!(
+            !to.metadata().is_ok_and(|file| file.len() > 0) || read::open_file(to)?.is_some(),
+            "{} is no copy that this program can read, so it was not overwritten. Choose another name",
+            to.display()
+        );
+        ensure!(
+            self.command.since.as_deref().is_none_or(|note| place_of(note) != place_of(to)),
+            "--since and --to name one file, so the note would replace the copy. Give each its own"
+        );
         let mut partial = to.as_os_str().to_owned();
         partial.push(".partial");
         let partial = PathBuf::from(partial);
@@ -240,6 +249,13 @@ impl Backup<'_> {
             thread::sleep(PAUSE);
         }
     }
+}
+
+/// The same for all ways to name a file, which need not exist.
+fn place_of(file: &Path) -> PathBuf {
+    let resolve =
+        || Some(std::path::absolute(file).ok()?.parent()?.canonicalize().ok()?.join(file.file_name()?));
+    resolve().unwrap_or_else(|| file.into())
 }
 
 /// Creates an empty private file, unless another backup is writing it.

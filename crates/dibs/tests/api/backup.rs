@@ -315,3 +315,25 @@ fn a_backup_does_not_replace_what_is_no_file() {
         run_dibs(&["backup", "--data", server.folder().to_str().unwrap(), "--to", socket.to_str().unwrap()]);
     assert!(!output.status.success() && !socket.is_file());
 }
+
+#[test]
+fn a_backup_replaces_no_file_of_its_server_and_not_its_own_note() {
+    let mut server = Server::start(&[]);
+    Api::new(&server.address).post("/v1/campaigns", &json!({"id": "c", "stock": 1})).expect_status(201);
+    server.stop();
+    let data = server.folder().to_str().unwrap();
+    let back_up = |args: &[&str]| run_dibs(&[&["backup", "--data", data], args].concat()).status.success();
+    for folder in [server.folder(), &server.folder().join("dibs.claims-0")] {
+        for file in fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
+            let Some(before) = fs::read(&file).ok().filter(|bytes| !bytes.is_empty()) else { continue };
+            assert!(!back_up(&["--to", file.to_str().unwrap()]), "{file:?}");
+            assert_eq!(fs::read(&file).unwrap(), before);
+        }
+    }
+    assert!(!back_up(&[
+        "--to",
+        &format!("{data}/copy"),
+        "--since",
+        &format!("{data}/dibs.claims-0/../copy")
+    ]));
+}
