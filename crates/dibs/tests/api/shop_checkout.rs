@@ -468,3 +468,25 @@ pub(crate) fn check_answers(coverage: &Coverage) {
     });
     api.post(&format!("{lee}/cancel"), &Value::Null).expect_problem(409, "in_use");
 }
+
+#[test]
+fn no_call_of_a_checkout_succeeds_while_a_cancellation_or_a_recall_waits_for_the_table() {
+    let shop = Shop::open(SHAPES[2].settings);
+    let api = shop.api();
+    api.post("/v1/campaigns", &json!({ "id": "c", "stock": 2 })).expect_status(201);
+    let [kim, lee] = ["kim", "lee"].map(|user| shop.win("c", user));
+    shop.db.execute_batch("ALTER TABLE wallet RENAME used TO spent").unwrap();
+    let refuses = |user: &str, code: &str, status, problem| {
+        for (path, body) in [
+            (format!("/v1/campaigns/c/claims/{user}/confirm"), Value::Null),
+            (format!("/v1/campaigns/c/claims/{user}/extend"), json!({ "hold_seconds": 60 })),
+            (format!("/v1/coupons/{code}/redeem"), json!({ "by": "web" })),
+        ] {
+            api.post(&path, &body).expect_problem(status, problem);
+        }
+    };
+    api.post("/v1/campaigns/c/claims/kim/cancel", &Value::Null).expect_problem(503, "cancellation_pending");
+    refuses("kim", &kim, 503, "cancellation_pending");
+    api.post("/v1/campaigns/c/recall", &json!({ "recall_reason": "Sorry" })).expect_status(200);
+    refuses("lee", &lee, 410, "recalled");
+}

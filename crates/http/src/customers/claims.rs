@@ -259,7 +259,7 @@ pub(crate) async fn claim(
 }
 
 /// Copies a decided win from the state.
-pub(super) fn decided_win(partition: &Partition, id: &str, rank: Rank) -> WinView {
+fn decided_win(partition: &Partition, id: &str, rank: Rank) -> WinView {
     let state = partition.state();
     let campaign = state.campaign(id).expect("a decided campaign exists");
     WinView::new(campaign, campaign.win_by_rank(rank).expect("a decided win exists"))

@@ -17,7 +17,6 @@ use dibs_model::{Canceller, Command, Rank, Rule, Verdict, limits::HOLD_SECONDS};
 use hyper::StatusCode;
 use serde_json::Value;
 
-use super::claims::decided_win;
 use crate::{
     App,
     caller::access::Caller,
@@ -53,6 +52,24 @@ fn checked_rank(
         ),
         rank => Ok(rank),
     }
+}
+
+/// Answers that a win stands, unless its cancellation is under way. A shop takes a payment for this answer.
+fn promise(app: &App, id: &str, rank: Rank, verdict: Verdict) -> Result<Response, Problem> {
+    let partition = app.flow.partition(id);
+    let state = partition.state();
+    let campaign = state.campaign(id).expect("a decided campaign exists");
+    let win = campaign.win_by_rank(rank).expect("a decided win exists");
+    if campaign.is_recalled(&win) {
+        drop(state);
+        return Err(crate::view::recalled(app, id));
+    }
+    if campaign.is_withdrawing_rank(rank) {
+        return Err(Problem::new(ProblemType::CancellationPending));
+    }
+    let win = WinView::new(campaign, win);
+    drop(state);
+    Ok(json_response(StatusCode::OK, win.to_json(&app.flow, partition, Some(verdict))))
 }
 
 /// `POST …/confirm`
@@ -91,10 +108,7 @@ pub async fn confirm(
         verdict @ Verdict::CouponExpired { at, .. } => {
             Err(Problem::verdict(verdict).with(|members| members.valid_until = Some(Time(at))))
         }
-        verdict @ Verdict::Confirmed { rank } => {
-            let win = decided_win(partition, &id, rank);
-            Ok(json_response(StatusCode::OK, win.to_json(&app.flow, partition, Some(verdict))))
-        }
+        verdict @ Verdict::Confirmed { rank } => promise(&app, &id, rank, verdict),
         other => Err(Problem::verdict(other)),
     }
 }
@@ -117,11 +131,7 @@ pub async fn extend(
     let command = Command::Extend { user: user.into(), rank, seconds, key: request_key(&headers)?.into() };
     match app.send(&id, &command, &caller.key, None).await?.0 {
         verdict @ (Verdict::Extended { rank } | Verdict::Confirmed { rank }) => {
-            let partition = app.flow.partition(&id);
-            Ok(json_response(
-                StatusCode::OK,
-                decided_win(partition, &id, rank).to_json(&app.flow, partition, Some(verdict)),
-            ))
+            promise(&app, &id, rank, verdict)
         }
         other => Err(Problem::verdict(other)),
     }

@@ -85,13 +85,13 @@ fn claims() -> Vec<Route> {
             .optional()
             .answers::<Win>()
             .appends()
-            .problems(&[AdminKeyRequired, NoSuchWin, Expired, CouponExpired, Recalled, AlreadyConfirmed]),
+            .problems(&[AdminKeyRequired, NoSuchWin, Expired, CouponExpired, Recalled, AlreadyConfirmed, CancellationPending]),
         route(Command, Key(ACT_FOR_USER), POST, "/v1/campaigns/{id}/claims/{user}/extend", wins::extend)
             .named("claims", "extend", "Give a reservation more time, for a slow payment")
             .body::<Extend>()
             .answers::<Win>()
             .appends()
-            .problems(&[NoSuchWin, Expired, HoldLimit]),
+            .problems(&[NoSuchWin, Expired, HoldLimit, Recalled, CancellationPending]),
         route(Command, User(ACT_FOR_USER), POST, "/v1/campaigns/{id}/claims/{user}/cancel", wins::cancel)
             .named("claims", "cancel", "Cancel a win or a place on the waitlist")
             .body::<WhichWin>()
