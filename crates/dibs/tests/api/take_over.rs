@@ -624,3 +624,27 @@ fn a_replaced_server_leaves_receipts_of_the_wins_that_its_successor_lacks() {
     give_receipts(pair.first.folder(), &second);
     assert_eq!(api.claim("c", "kim").expect_status(200)["code"], lost["code"]);
 }
+
+#[test]
+fn a_code_that_a_lost_win_may_have_is_imported_only_after_its_removal() {
+    let (first, copy) = (Server::start(&[]), tempfile::tempdir().unwrap());
+    let send = |server: &Server, path: &str| {
+        Api::new(&server.address).call(
+            "POST",
+            &format!("/v1/campaigns/{path}"),
+            &[],
+            b"PARTNER-A1\nPARTNER-A2\n",
+        )
+    };
+    send(&first, "c/codes").expect_status(200);
+    Api::new(&first.address)
+        .post("/v1/campaigns", &json!({"id": "c", "stock": 2, "imported_codes": true}))
+        .expect_status(201);
+    back_up(&first, &copy.path().join("data"));
+    let standby = Server::start_in(&copy.path().join("data"), &[]);
+    for path in ["c/codes", "other/codes"] {
+        send(&standby, path).expect_problem(409, "codes_in_use");
+    }
+    send(&standby, "c/codes/remove").expect_status(200);
+    send(&standby, "other/codes").expect_status(200);
+}

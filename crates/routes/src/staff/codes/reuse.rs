@@ -28,6 +28,8 @@ pub(super) struct OtherLists {
     pub(super) in_use: Vec<CodesInUse>,
     /// Line and text of the first code that the campaign itself has with other capitals or hyphens.
     respelt: Option<(usize, String)>,
+    /// A campaign that has set codes of the file aside, and line and text of the first one.
+    set_aside: Option<(CampaignId, (usize, String))>,
     /// Ended campaigns, each with the indexes of its unused codes in the file.
     leftovers: Vec<(CampaignId, Vec<usize>)>,
 }
@@ -47,6 +49,9 @@ impl OtherLists {
             let mut others = OtherLists::default();
             for (campaign, mut found) in app.flow.codes().lists.find_in_all(&codes) {
                 found.iter_mut().for_each(|(index, _)| *index = indexes[*index]);
+                if let Some(index) = first_set_aside(&app, &campaign, &found) {
+                    others.set_aside = Some((campaign.clone(), file.codes[index].clone()));
+                }
                 if Some(&campaign) == own.as_ref() {
                     with_numbers(&app, &campaign, |numbers| {
                         found.retain(|(_, number)| !numbers.is_removed(*number))
@@ -106,6 +111,16 @@ impl OtherLists {
     }
 
     pub(super) fn refuse_codes_in_use(&self) -> Result<(), Problem> {
+        if let Some((campaign, (line, code))) = &self.set_aside {
+            let detail = format!(
+                "a win of {campaign} that a take-over has lost may have {code} of line {line}. If your partner confirms that \
+                 these codes are unused, take them out with `dibs campaign remove-codes {campaign} FILE` first"
+            );
+            return Err(Problem::new(ProblemType::CodesInUse).detail(detail).with(|members| {
+                members.campaigns = Some(vec![campaign.to_string()]);
+                (members.line, members.cell) = (Some(*line), Some(code.clone()));
+            }));
+        }
         if let Some((line, code)) = &self.respelt {
             let detail = format!(
                 "the campaign has {code} of line {line} already, with other capitals or hyphens. \
@@ -162,6 +177,15 @@ impl OtherLists {
         }
         Ok(())
     }
+}
+
+/// Index of the first code that a take-over has set aside. Unlike a removal, that leaves the code in its list.
+fn first_set_aside(app: &Office, id: &CampaignId, found: &[(usize, u32)]) -> Option<usize> {
+    let numbers = {
+        let state = app.flow.partition(id.as_str()).state();
+        state.campaign(id.as_str()).filter(|campaign| campaign.era() != state.era())?.code_numbers().clone()
+    };
+    found.iter().filter(|(_, number)| numbers.is_removed(*number)).map(|(index, _)| *index).min()
 }
 
 /// Indexes of the codes that an import adds to a campaign's list.
