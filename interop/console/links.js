@@ -39,7 +39,7 @@ await test('a list of customers comes back with links that win, and links are wi
   await field(dialog, '이벤트 페이지 주소').fill(server.url);
   await press(dialog, '주소 저장');
   await press(page, '전화번호');
-  await see(page, '같은 전화번호나 이메일이 다른 형식으로');
+  await see(page, '고객 1명의 링크를 만듭니다');
   equal(await field(page, '이벤트 링크').inputValue(), `${server.url}/e/gift`);
 
   const rows = [

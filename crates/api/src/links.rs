@@ -22,7 +22,7 @@ names! {
         ChangedByExcel = "changed_by_excel",
         Nobody = "empty_cell",
         Unfit = "not_a_user",
-        OtherSpelling = "other_spelling",
+        ChangedId = "changed_id",
         OtherColumn = "other_column",
         SimilarId = "similar_id",
         SharedId = "shared_id",

@@ -290,7 +290,7 @@ const FILE_REASONS: [&str; 27] = [
     "other_column",
     "similar_id",
     "shared_id",
-    "other_spelling",
+    "changed_id",
 ];
 
 impl From<ProblemType> for Problem {

@@ -27,6 +27,7 @@ const ko = {
     open_quote: '여러 줄로 쓴 칸입니다',
     shifted_cells: '값이 맞습니다',
     changed_by_excel: '값이 맞습니다',
+    changed_id: '새 링크 만들기',
     other_column: '새 고객이 맞습니다',
     similar_id: '서로 다른 고객입니다',
     shared_id: '같은 고객입니다',
@@ -47,7 +48,7 @@ const ko = {
     changed_by_excel: '엑셀이 바꾼 값',
     empty_cell: '고객 없음',
     not_a_user: '형식이 맞지 않음',
-    other_spelling: '다른 표기로 링크를 받음',
+    changed_id: '이전 명단과 이 값만 다름',
     other_column: '다른 열의 값으로 링크를 받음',
     similar_id: '비슷한 ID가 있음',
     shared_id: '같은 값으로 만든 링크가 있음',
@@ -65,8 +66,7 @@ const ko = {
     member_ids:
       '이 이벤트는 회원 ID로 고객을 구별하는데, 이 열은 전화번호나 이메일로 보입니다. 한 사람이 링크를 두 개 받지 않도록 이전 명단과 같은 열을 골라 주세요.',
     shifted_cells: '이 행은 칸 수가 달라서 다른 열의 값일 수 있습니다. 주소 등에 쉼표가 있는지 확인해 주세요.',
-    other_spelling:
-      '같은 전화번호나 이메일이 다른 형식으로 앞의 행이나 이전 명단에 있습니다. 한 사람이 링크를 두 개 받지 않도록 형식을 맞춰 주세요.',
+    changed_id: '이전 명단에 나머지 칸이 같고 이 값만 다른 행이 있습니다. 번호가 바뀐 같은 고객이라면 링크를 두 개 받게 됩니다.',
     similar_id:
       '대소문자, 기호, 앞자리 0만 다른 ID가 앞의 행이나 이전 명단에 있습니다. 같은 고객이라면 링크를 두 개 받게 됩니다.',
     shared_id:
@@ -137,6 +137,7 @@ const en = {
     open_quote: 'The cell has several lines',
     shifted_cells: 'The value is right',
     changed_by_excel: 'The value is right',
+    changed_id: 'Make a new link',
     other_column: 'It is a new customer',
     similar_id: 'They are different customers',
     shared_id: 'It is the same customer',
@@ -155,7 +156,7 @@ const en = {
     changed_by_excel: 'changed by Excel',
     empty_cell: 'no customer',
     not_a_user: 'wrong form',
-    other_spelling: 'has a link in another spelling',
+    changed_id: 'had another value in an earlier list',
     other_column: 'another cell has a link',
     similar_id: 'looks like another id',
     shared_id: 'this value has a link already',
@@ -173,8 +174,7 @@ const en = {
       'Member ids name the customers of this event, and these look like phone numbers or addresses. Choose the same column as before, or one person gets two links.',
     shifted_cells:
       'This row has another number of cells, so the value may be from another column. Look for a comma in it.',
-    other_spelling:
-      'An earlier row or list has this phone number or address in another spelling. Write both alike, or one person gets two links.',
+    changed_id: 'An earlier list has this row with another value here. If it is the same customer, they get two links.',
     similar_id:
       'An earlier row or list has an id that differs only in capitals, punctuation or first zeros. If it is the same customer, they get two links.',
     shared_id:

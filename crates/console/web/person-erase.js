@@ -14,7 +14,7 @@ const words = {
     effects: [
       '모든 이벤트의 기록에서 고객 ID를 지웁니다. 되돌릴 수 없습니다.',
       '결제 전인 쿠폰과 대기 순서는 취소됩니다. 이미 받은 쿠폰은 번호로 계속 쓸 수 있습니다.',
-      '진행 중인 이벤트에는 이 고객이 다시 참여할 수 있습니다.',
+      '개인 링크는 회수됩니다. 로그인하거나 새 링크를 받으면 진행 중인 이벤트에 다시 참여할 수 있습니다.',
       '삭제하는 동안 서버가 멈춰 모든 고객과 계산대가 기다립니다. 데이터 1GB에 30초쯤 걸립니다.',
       '이미 만든 백업과 내려받은 파일은 따로 지워야 합니다.',
     ],
@@ -57,7 +57,7 @@ const words = {
     effects: [
       'The user’s id leaves the records of all events. This cannot be undone.',
       'Reservations and places on waitlists are cancelled. Coupons keep working by their codes.',
-      'In events that are still running, this person can win again.',
+      'Their personal links end. With a login or a new link, this person can win again in running events.',
       'The server pauses, so all customers and tills wait. That takes about 30 seconds for each GB of data.',
       'Earlier backups and downloads keep the id. Delete them yourself.',
     ],

@@ -159,7 +159,7 @@ impl Erasures {
                 ended.into_iter().for_each(|(task, result)| self.conclude(task, result));
             }
             flow.replayed().await;
-            let (request, asker) = tokio::select! {
+            let (mut request, asker) = tokio::select! {
                            (request, asker) = self.asked() => (request, Some(Asker::Command(asker))),
                            user = self.queue.next_user() => {
             (Request { user: vec![user], ..Request::default() }, Some(Asker::Api(self.queue.clone())))
@@ -176,6 +176,7 @@ impl Erasures {
                         .context("the ledger does not answer")??;
                 }
                 let config = next_config().context("the server could not continue after its pause")?;
+                end_links(&mut request, app).await?;
                 anyhow::Ok(match &self.cluster {
                     Some(cluster) => Begin::InCluster(Box::new(cluster.clone())),
                     None => Begin::Pause(self.eraser.hold_backups().await?, Box::new(config)),
@@ -340,6 +341,24 @@ impl Erasures {
 /// Returns the eraser of a server's folder and ledger.
 pub(crate) fn eraser_of(config: &ServerConfig) -> Eraser {
     data::eraser(&config.data, config.ledger.clone(), config.ledger_server.password.clone())
+}
+
+/// Withdraws the personal links of the users, because a press would store an id again. Adds the ids as the links spell them.
+async fn end_links(request: &mut Request, app: &App) -> anyhow::Result<()> {
+    app.flow.refresh_settings().await?;
+    let mut marks = Vec::new();
+    for (campaign, user) in Vec::from_iter(request.user.iter().flat_map(|given| app.links_of(given))) {
+        marks.push(app.link_mark(&campaign, Some(&user)));
+        if !request.user.contains(&user) {
+            request.user.push(user);
+        }
+    }
+    if marks.is_empty() || request.dry_run {
+        return Ok(());
+    }
+    let flow = app.flow.clone();
+    let withdrawn = tokio::task::spawn_blocking(move || flow.settings().withdraw_links(&marks)).await?;
+    withdrawn.map_err(anyhow::Error::msg).context("cannot withdraw the personal links")
 }
 
 /// Refuses a pause that would disturb an event or have no result.

@@ -28,7 +28,7 @@ fn spellings(kind: &str, person: usize) -> Vec<String> {
         ],
         ("phone", 2) => &["031-555-123N", "31555123N", "(031) 555 123N", "+82 31 555 123N"],
         ("phone", _) => &["02-555-123N", "2555123N", "2555123N.0", "본인 02-555-123N"],
-        ("email", _) => &["kimN@naver.com", "KimN@Naver.com", "김 <kimN@naver.com>", "kimN＠naver.com"],
+        ("email", _) => &["kimN@naver.com", "KimN@naver.COM", "김 <kimN@naver.com>", "kimN＠naver.com"],
         (_, 0) => &["A00N", "a00N", "A-00N"],
         (_, 1) => &["00100N", "100N", "100N.0"],
         _ => {
@@ -188,6 +188,11 @@ fn whatever_the_lists_each_link_has_one_person_and_each_person_one_link() {
         }
         assert_eq!(history.upload(&clean), 0);
         history.upload_with_second_ids();
+        assert_eq!(
+            history.upload(&[format!("0,서울,{}", spellings(history.kind, PEOPLE)[0])]),
+            1,
+            "a new id of a known person"
+        );
         history.withdraw_one();
     }
 }
@@ -234,5 +239,6 @@ fn withdrawing_all_links_allows_another_kind_until_somebody_has_taken_part() {
     withdraw();
     assert_eq!([first, make("010-1234-5678").expect_status(200)].map(press), [401, 201]);
     withdraw();
-    assert_eq!([make("kim").status, make("01012345678").status], [422, 422]);
+    make("kim").expect_status(422);
+    assert_eq!(press(make("01012345678").expect_status(200)), 200);
 }

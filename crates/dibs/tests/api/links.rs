@@ -191,11 +191,6 @@ fn a_phone_number_is_one_customer_in_all_its_spellings() {
         let api = Api::new(&server.address);
         api.post("/v1/campaigns", &json!({"id": "c", "stock": 9})).expect_status(201);
         link(&api, "c", "010-5555-6666");
-        let refusal = |api: &Api<'_>, users: &[&str]| {
-            api.post("/v1/campaigns/c/links", &json!({"link_users": users})).expect_status(422)["reason"]
-                .take()
-        };
-        assert_eq!(refusal(&api, &[first, second]), "other_spelling");
         let token = link(&api, "c", first);
         press(&api, &token).expect_status(201);
         server.kill();
@@ -203,12 +198,32 @@ fn a_phone_number_is_one_customer_in_all_its_spellings() {
             ["--links-only", "--admin-key", ADMIN_KEY, "--test-clock", "--public-url", "https://example.com"];
         let server = Server::start_in(server.folder(), &flags);
         let api = Api::new(&server.address);
-        assert_eq!(refusal(&api, &[second]), "other_spelling");
-        let listed =
-            sheet(&api, "/v1/campaigns/c/links/sheet", format!("010-3333-4444\n{second}\n").as_bytes());
-        assert_eq!(listed.expect_status(422)["line"], 2);
+        assert_eq!(link(&api, "c", second), token);
+        let listed = sheet(&api, "/v1/campaigns/c/links/sheet", format!("{first}\n{second}\n").as_bytes());
+        assert_eq!(listed.expect_status(200)["repeated"], json!([{"line": 2, "user": spellings[0]}]));
         api.post("/v1/campaigns/c/links/withdraw", &json!({"link_users": [second]})).expect_status(200);
         press(&api, &token).expect_problem(401, "user_unknown");
+    }
+}
+
+#[test]
+fn support_finds_and_erases_the_holder_of_links_in_any_spelling() {
+    let server = start(&["--links-only"]);
+    let api = Api::new(&server.address);
+    let tokens = [("c", "+82 10-1111-2222"), ("d", "010 1111 2222")].map(|(id, phone)| {
+        api.post("/v1/campaigns", &json!({"id": id, "stock": 9})).expect_status(201);
+        let token = link(&api, id, phone);
+        call(&api, &token, "POST", &format!("/v1/campaigns/{id}/claims")).expect_status(201);
+        token
+    });
+    let found = api.get_as_admin("/v1/people?find=01011112222").expect_status(200);
+    assert_eq!([0, 1].map(|index| &found["campaigns"][index]["has_place"]), [true, true]);
+    crate::erase::erase(server.folder(), &["--user", "01011112222"], 0);
+    assert!(crate::server::files_with(server.folder(), "1111-2222").is_empty());
+    for token in tokens {
+        let refusal =
+            wait_until("the pause ends", || Some(press(&api, &token)).filter(|answer| answer.status != 503));
+        assert_eq!(refusal.json()["refused_token"], "link_withdrawn");
     }
 }
 

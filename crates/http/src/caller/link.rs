@@ -6,12 +6,12 @@
 use data_encoding::{BASE64URL_NOPAD, HEXLOWER};
 use dibs_api::links::IdKind;
 use dibs_decide::Campaign;
-use dibs_flow::now;
+use dibs_flow::{LinkNote, now};
 use dibs_presses::TokenRefusal;
 use hyper::HeaderMap;
 
 use super::{
-    person::{contact_of, person_of},
+    person::{evident_kind, person_of},
     user::bearer,
 };
 use crate::{App, wire::problem::Problem};
@@ -40,16 +40,47 @@ impl App {
 
     /// Stands for the link of a user in the settings, or without a user for all links of the campaign.
     pub fn link_mark(&self, campaign: &str, user: Option<&str>) -> String {
-        let user = user.unwrap_or_default();
-        // A restore can have lost the kind.
-        let person = self.link_kind(campaign).map_or_else(|| contact_of(user), |kind| person_of(kind, user));
-        let subject = format!("{campaign}\0{}", person.as_deref().unwrap_or(user));
+        let subject = format!("{campaign}\0{}", user.unwrap_or_default());
         HEXLOWER.encode(&self.secret.derive("link marks", &subject)[..16])
     }
 
     /// What names the customers of a campaign's links. `None` before the first one.
     pub fn link_kind(&self, campaign: &str) -> Option<IdKind> {
         IdKind::parse(&self.flow.settings().link_kind(&self.link_scope(campaign))?)
+    }
+
+    /// A note about the links of a campaign. `purpose` tells kinds of notes apart.
+    pub fn link_note(&self, campaign: &str, purpose: &str, subject: &str, value: &str) -> LinkNote {
+        let subject = format!("{}\0{purpose}\0{subject}", self.link_scope(campaign));
+        let key = self.secret.derive("link notes", &subject);
+        let value = self.secret.derive("link values", &format!("{subject}\0{value}"));
+        (*key.first_chunk().expect("a key is longer"), *value.first_chunk().expect("a key is longer"))
+    }
+
+    /// The note that a user has got a link.
+    pub fn holder_note(&self, campaign: &str, user: &str) -> LinkNote {
+        self.link_note(campaign, "holder", user, "")
+    }
+
+    /// The user id of the link that a campaign has made for this id, in any spelling.
+    pub fn link_holder(&self, campaign: &str, given: &str) -> Option<String> {
+        let user = person_of(self.link_kind(campaign)?, given)?;
+        self.flow.settings().link_note(self.holder_note(campaign, &user).0).map(|_| user)
+    }
+
+    /// Campaign and user id of all links of a person. An id that can be a member number stands only for itself.
+    pub fn links_of(&self, given: &str) -> Vec<(String, String)> {
+        let mut links = Vec::new();
+        for partition in self.flow.partitions() {
+            let campaigns = Vec::from_iter(
+                partition.state().campaigns().iter().map(|campaign| campaign.id().to_string()),
+            );
+            links.extend(
+                campaigns.into_iter().filter_map(|id| self.link_holder(&id, given).map(|user| (id, user))),
+            );
+        }
+        links.retain(|(_, user)| user == given || evident_kind(given).is_some());
+        links
     }
 
     /// Stands for a campaign in the notes about its links. It changes with each withdrawal of [`App::link_scope_mark`].

@@ -1,4 +1,4 @@
-//! Tells which user ids of a list spell one person. Hashes of the results are in the settings, so they are formats.
+//! Tells which user ids of a list spell one person. The results are in links and in the settings, so they are formats.
 
 use dibs_api::links::IdKind;
 use dibs_model::allotment::Identifier;
@@ -8,7 +8,7 @@ const KOREA: u32 = 82;
 const FILLERS: &str = "없음 해당없음 미입력 미기재 미등록 미정 미상 모름 비회원 탈퇴 탈퇴회원 휴면 휴면회원 게스트 수신거부 \
     null none nan undefined unknown guest anonymous deleted noemail nomail noreply";
 
-/// The same for all spellings of an id. `None` if the id is not of this kind.
+/// The user id for all spellings of an id, such as `010-1234-5678`. `None` if the id is not of this kind.
 pub fn person_of(kind: IdKind, user: &str) -> Option<String> {
     match kind {
         IdKind::Phone => phone_number(&plain(user)),
@@ -26,11 +26,7 @@ pub fn contact_of(user: &str) -> Option<String> {
 
 /// The same for ids that differ only as typing or a spreadsheet changes them: in capitals, punctuation or first zeros.
 pub fn likeness_of(user: &str) -> String {
-    if let Some(contact) = contact_of(user) {
-        // Without the calling code, a member number is alike whether or not it can be dialled.
-        return contact.trim_start_matches("+82").into();
-    }
-    let text = plain(user);
+    let text = contact_of(user).unwrap_or_else(|| plain(user));
     letters_of(text.strip_suffix(".0").unwrap_or(&text)).trim_start_matches('0').into()
 }
 
@@ -39,7 +35,7 @@ pub fn evident_kind(user: &str) -> Option<IdKind> {
     let text = plain(user);
     match phone_number(&text) {
         Some(number) => {
-            let is_mobile = number.starts_with("+821") && text.starts_with('0');
+            let is_mobile = number.starts_with("01") && text.starts_with('0');
             (is_mobile || text.contains('+')).then_some(IdKind::Phone)
         }
         None if text.contains('@') => mailbox(&text).map(|_| IdKind::Email),
@@ -103,7 +99,20 @@ fn phone_number(text: &str) -> Option<String> {
         None if text.contains('+') && !text.contains("+0") => 8..=15,
         _ => return None,
     };
-    lengths.contains(&number.len()).then(|| format!("+{number}"))
+    lengths
+        .contains(&number.len())
+        .then(|| number.strip_prefix("82").map_or_else(|| format!("+{number}"), hyphenate))
+}
+
+/// Writes a Korean number as people do. `digits` lacks the first zero.
+fn hyphenate(digits: &str) -> String {
+    let (area, rest) = digits.split_at(match digits.as_bytes() {
+        [b'2', ..] => 1,
+        [b'5', b'0', ..] => 3,
+        _ => 2,
+    });
+    let (exchange, line) = rest.split_at(rest.len() - 4);
+    format!("0{area}-{exchange}-{line}")
 }
 
 #[cfg(test)]
@@ -115,12 +124,12 @@ mod tests {
         for separator in ["", "-", " ", ".", "/", "_", "\u{a0}", "–", "ㅡ"] {
             for (before, after) in [("", ""), ("'", ""), ("\u{202d}", "\u{202c}"), ("tel:", "")] {
                 let typed = format!("{before}{}{after}", ["010", "1234", "5678"].join(separator));
-                assert_eq!(person_of(IdKind::Phone, &typed).unwrap(), "+821012345678", "{typed}");
+                assert_eq!(person_of(IdKind::Phone, &typed).unwrap(), "010-1234-5678", "{typed}");
             }
         }
         for typed in ["０１０-１２３４-５６７８", "1012345678.0", "+82 (0)10 1234 5678", "821012345678"]
         {
-            assert_eq!(person_of(IdKind::Phone, typed).unwrap(), "+821012345678", "{typed}");
+            assert_eq!(person_of(IdKind::Phone, typed).unwrap(), "010-1234-5678", "{typed}");
         }
         for address in ["Kim@Naver.com", "kim @naver.com", "kim＠naver.com"] {
             for (before, after) in [("", ""), ("", ";"), ("김 <", ">,"), ("mailto:", ""), ("'", "'")] {

@@ -14,7 +14,7 @@ use dibs_flow::{Work, now};
 use dibs_http::App;
 use dibs_sheets::{Customer, CustomerList};
 
-use self::roll::{Answers, Roll, has_link, is_link};
+use self::roll::{Answers, Roll, is_link};
 use super::{campaigns::no_effect, codes::read_file};
 use crate::{
     LINK_BYTES,
@@ -99,7 +99,7 @@ pub(crate) async fn make(write: Arc<Write>) -> Result<Plan, Problem> {
             let token = write.app.link_token(&write.variable, &user);
             Link { url: page.as_deref().map(|page| address(page, &token)), user, token }
         };
-        Ok(Done::new(Links { links: users.into_iter().map(link).collect() }).personal())
+        Ok(Done::new(Links { links: roll.users.values().cloned().map(link).collect() }).personal())
     })
     .safe_to_repeat())
 }
@@ -176,18 +176,18 @@ pub(crate) async fn withdraw(write: Arc<Write>) -> Result<Plan, Problem> {
     if all != link_users.is_empty() {
         return Err(Problem::invalid("send either link_users or all=true").field("all"));
     }
-    let users: Vec<_> =
-        if all { vec![None] } else { user_ids(&write, &link_users)?.into_iter().map(Some).collect() };
     write.app.flow.refresh_settings().await?;
-    if let Some(user) = users.iter().flatten().find(|user| !has_link(&write.app, id, user)) {
-        let why = format!(
-            "{user} has no link to {id}, so nothing was withdrawn. If a restore has lost the link, make it again first"
-        );
-        return Err(no_effect(why).field("link_users"));
+    let mut marks = HashSet::<_>::from_iter(all.then(|| write.app.link_mark(id, None)));
+    for given in if all { Vec::new() } else { user_ids(&write, &link_users)? } {
+        let Some(user) = write.app.link_holder(id, &given) else {
+            let why = format!(
+                "{given} has no link to {id}, so nothing was withdrawn. If a restore has lost the link, make it again first"
+            );
+            return Err(no_effect(why).field("link_users"));
+        };
+        marks.insert(write.app.link_mark(id, Some(&user)));
     }
-    let marks = Vec::from_iter(HashSet::<_>::from_iter(
-        users.iter().map(|user| write.app.link_mark(id, user.as_deref())),
-    ));
+    let marks = Vec::from_iter(marks);
     let users = (!all).then_some(marks.len());
     let work = Work { count: users.map(|users| users as u64), ..work("withdraw_links", Some(id)) };
     let answer = Done::new(WithdrawnLinks { campaign: id.clone(), users });

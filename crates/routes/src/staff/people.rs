@@ -134,7 +134,13 @@ async fn resolve(app: &Office, text: &str) -> Result<Found, Problem> {
             order: None,
         });
     }
-    Ok(Found { by: FoundBy::User, user: text.to_owned(), campaign: None, order: None })
+    let of_link = app.links_of(text).pop().map(|(_, user)| user).filter(|_| !has_won(app, text));
+    Ok(Found {
+        by: FoundBy::User,
+        user: of_link.unwrap_or_else(|| text.to_owned()),
+        campaign: None,
+        order: None,
+    })
 }
 
 fn has_won(app: &Office, user: &str) -> bool {

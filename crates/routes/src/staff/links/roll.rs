@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use dibs_api::links::{Doubt, DoubtedRow, IdKind, ListOptions};
 use dibs_flow::{LinkNote, Settings};
+use dibs_http::UserSource;
 use dibs_sheets::{Customer, Flaw};
 
 use crate::{
@@ -16,7 +17,8 @@ use crate::{
 };
 
 /// The doubts about which the caller can know better.
-const ACCEPTABLE: [Doubt; 8] = [
+const ACCEPTABLE: [Doubt; 9] = [
+    Doubt::ChangedId,
     Doubt::Total,
     Doubt::Hidden,
     Doubt::OpenQuote,
@@ -104,7 +106,9 @@ fn explain(doubt: Doubt, kind: IdKind) -> &'static str {
         (Doubt::Unfit, IdKind::Member) => {
             "is no id: one text of up to 128 bytes, without a comma or a semicolon"
         }
-        (Doubt::OtherSpelling, _) => "has a link in another spelling, from this list or an earlier one",
+        (Doubt::ChangedId, _) => {
+            "is new, but an earlier list had the rest of its row with another id. One person may get two links"
+        }
         (Doubt::OtherColumn, _) => {
             "is new, but another cell of its row has a link. An earlier list may have used that column"
         }
@@ -124,13 +128,12 @@ pub(super) struct Roll {
     pub(super) users: BTreeMap<usize, String>,
     pub(super) left_out: Vec<DoubtedRow>,
     pub(super) accepted: Vec<DoubtedRow>,
-    /// New notes: the first spelling of each person.
-    spellings: Notes,
-    /// New notes: the other cells of each user's first row.
-    rows: Notes,
+    /// New notes: the first spelling of each member id, and the other cells of each user's first row.
+    firsts: HashMap<[u8; 8], [u8; 4]>,
+    /// New notes: the user beside some cells. `None` if several users of the list have the same ones.
+    owners: HashMap<[u8; 8], Option<[u8; 4]>>,
+    holders: Vec<LinkNote>,
 }
-
-type Notes = HashMap<[u8; 8], [u8; 4]>;
 
 impl Roll {
     /// Goes through the rows, and stores nothing.
@@ -140,15 +143,16 @@ impl Roll {
         customers: impl Iterator<Item = Customer<'c>> + Clone,
         answers: &Answers,
     ) -> Result<Roll, Problem> {
-        let kind = choose_kind(app.link_kind(campaign), answers.kind, customers.clone())?;
+        let kind = choose_kind(app, campaign, answers.kind, customers.clone())?;
         let mut roll = Roll {
             kind,
             scope: app.link_scope(campaign),
             users: BTreeMap::new(),
             left_out: Vec::new(),
             accepted: Vec::new(),
-            spellings: Notes::new(),
-            rows: Notes::new(),
+            firsts: HashMap::new(),
+            owners: HashMap::new(),
+            holders: Vec::new(),
         };
         for customer in customers {
             roll.add(app, campaign, &customer, answers)?;
@@ -167,31 +171,30 @@ impl Roll {
         customer: &Customer<'_>,
         answers: &Answers,
     ) -> Result<(), Problem> {
-        let named = app.named_user(campaign, customer.id).ok();
+        let named = person_of(self.kind, customer.id)
+            .and_then(|id| Some(app.named_user(campaign, &id).ok()?.into_owned()));
         let user = named.as_deref().unwrap_or_default();
-        let details = details_of(customer);
-        let (spelling, row) = (spelling_note(app, campaign, user), row_note(app, campaign, user, &details));
-        let first_of = |new: &Notes, subject| {
-            new.get(&subject).copied().or_else(|| app.flow.settings().link_note(subject))
+        let notes = RowNotes::new(app, campaign, user, customer);
+        let stored = |note: LinkNote| app.flow.settings().link_note(note.0);
+        let first = |note: LinkNote| stored(note).or_else(|| self.firsts.get(&note.0).copied());
+        let differs = |note: Option<LinkNote>| {
+            note.is_some_and(|note| first(note).is_some_and(|value| value != note.1))
         };
-        let (first_spelling, first_row) =
-            (first_of(&self.spellings, spelling.0), first_of(&self.rows, row.0));
-
-        let of_id = if is_filler(customer.id) {
-            Some(Doubt::Nobody)
-        } else if named.is_none() || person_of(self.kind, user).is_none() {
-            Some(Doubt::Unfit)
-        } else if let Some(first) = first_row {
-            (first != row.1 && !details.is_empty()).then_some(Doubt::SharedId)
-        } else {
-            let doubt = if self.kind == IdKind::Member { Doubt::SimilarId } else { Doubt::OtherSpelling };
-            first_spelling.is_some_and(|first| first != spelling.1).then_some(doubt)
-        };
-        let is_linked = |cell: &&str| has_link(app, campaign, cell);
-        let of_others =
-            (first_row.is_none() && customer.others.iter().any(is_linked)).then_some(Doubt::OtherColumn);
-        let doubts =
-            Vec::from_iter(customer.flaws.iter().map(|flaw| doubt_of(*flaw)).chain(of_id).chain(of_others));
+        let is_new = stored(notes.holder).is_none();
+        let spelling = Some(notes.spelling).filter(|_| self.kind == IdKind::Member);
+        let of_id = [
+            (Doubt::Nobody, is_filler(named.as_deref().unwrap_or(customer.id))),
+            (Doubt::Unfit, named.is_none()),
+            (Doubt::SharedId, differs(notes.row)),
+            (Doubt::SimilarId, is_new && differs(spelling)),
+            (Doubt::ChangedId, is_new && differs(notes.owner)),
+            (
+                Doubt::OtherColumn,
+                is_new && customer.others.iter().any(|cell| app.link_holder(campaign, cell).is_some()),
+            ),
+        ];
+        let of_id = of_id.into_iter().filter_map(|(doubt, holds)| holds.then_some(doubt));
+        let doubts = Vec::from_iter(customer.flaws.iter().map(|flaw| doubt_of(*flaw)).chain(of_id));
         let doubted =
             |reason: &Doubt| DoubtedRow { line: customer.line, cell: customer.id.into(), reason: *reason };
         if let Some(doubt) = doubts.iter().find(|doubt| answers.leave_out.contains(doubt)) {
@@ -207,54 +210,59 @@ impl Roll {
             );
         }
         self.accepted.extend(doubts.first().map(doubted));
-        self.spellings.extend(first_spelling.is_none().then_some(spelling));
-        self.rows.extend(first_row.is_none().then_some(row));
+        let unknown = [spelling, notes.row].map(|note| note.filter(|note| first(*note).is_none()));
+        self.firsts.extend(unknown.into_iter().flatten());
+        if let Some((cells, owner)) = notes.owner {
+            let known = self.owners.entry(cells).or_insert(Some(owner));
+            *known = known.filter(|known| *known == owner);
+        }
+        self.holders.push(notes.holder);
         self.users.insert(customer.line, user.into());
         Ok(())
     }
 
     /// Stores what later lists are checked against. Returns false if another request has stored something else meanwhile.
     pub(super) fn store(&self, settings: &Settings) -> Result<bool, String> {
-        let add = |notes: &Notes| settings.add_link_notes(&Vec::from_iter(notes.clone()));
-        // The rows come last, because a user with a row is not checked for spellings again.
-        Ok(settings.fix_link_kind(&self.scope, self.kind.name())?
-            && add(&self.spellings)?
-            && add(&self.rows)?)
+        if !settings.fix_link_kind(&self.scope, self.kind.name())?
+            || !settings.add_link_notes(&Vec::from_iter(self.firsts.clone()))?
+        {
+            return Ok(false);
+        }
+        settings.add_link_notes(&Vec::from_iter(
+            self.owners.iter().filter_map(|(cells, owner)| Some((*cells, (*owner)?))),
+        ))?;
+        // The holders come last, because they are not checked for a second id again.
+        settings.add_link_notes(&self.holders)
     }
 }
 
-/// Whether this id names somebody who has got a link. Only a phone number or an address can have another spelling.
-pub(super) fn has_link(app: &Office, campaign: &str, user: &str) -> bool {
-    let (subject, _) = match app.link_kind(campaign) {
-        None => return false,
-        Some(IdKind::Member) => row_note(app, campaign, user, ""),
-        Some(kind) if person_of(kind, user).is_none() => return false,
-        Some(_) => spelling_note(app, campaign, user),
-    };
-    app.flow.settings().link_note(subject).is_some()
+/// What a row says, for later rows and lists.
+struct RowNotes {
+    holder: LinkNote,
+    /// From the likeness of the id to the id.
+    spelling: LinkNote,
+    /// From the id to the other cells, if there are any.
+    row: Option<LinkNote>,
+    /// From the other cells to the id, if they have more than a name.
+    owner: Option<LinkNote>,
 }
 
-fn spelling_note(app: &Office, campaign: &str, user: &str) -> LinkNote {
-    (hash(app, "link holders", campaign, &likeness_of(user)), hash(app, "link spellings", campaign, user))
-}
-
-fn row_note(app: &Office, campaign: &str, user: &str, details: &str) -> LinkNote {
-    (hash(app, "link users", campaign, user), hash(app, "link rows", campaign, &format!("{user}\0{details}")))
-}
-
-fn hash<const BYTES: usize>(app: &Office, purpose: &str, campaign: &str, text: &str) -> [u8; BYTES] {
-    *app.secret
-        .derive(purpose, &format!("{}\0{text}", app.link_scope(campaign)))
-        .first_chunk()
-        .expect("a key is longer")
-}
-
-/// The other cells of a row, in any order of the columns, and without the link of a returned workbook.
-fn details_of(customer: &Customer<'_>) -> String {
-    let mut cells = customer.others.clone();
-    cells.retain(|cell| !is_link(cell));
-    cells.sort_unstable();
-    cells.join("\0")
+impl RowNotes {
+    fn new(app: &Office, campaign: &str, user: &str, customer: &Customer<'_>) -> RowNotes {
+        let mut cells = customer.others.clone();
+        cells.retain(|cell| !is_link(cell));
+        // Another export can have the columns in another order.
+        cells.sort_unstable();
+        let details = cells.join("\0");
+        let can_identify =
+            cells.len() > 1 && details.contains(|char: char| char.is_ascii_digit() || char == '@');
+        RowNotes {
+            holder: app.holder_note(campaign, user),
+            spelling: app.link_note(campaign, "spelling", &likeness_of(user), user),
+            row: (!cells.is_empty()).then(|| app.link_note(campaign, "row", user, &details)),
+            owner: can_identify.then(|| app.link_note(campaign, "owner", &details, user)),
+        }
+    }
 }
 
 /// Whether a cell is from the column that Dibs adds to a list.
@@ -277,7 +285,8 @@ fn doubt_of(flaw: Flaw) -> Doubt {
 ///
 /// Phone numbers or addresses in a campaign of member ids need the caller's word, because they can name the same people again.
 fn choose_kind<'c>(
-    fixed: Option<IdKind>,
+    app: &Office,
+    campaign: &str,
     declared: Option<IdKind>,
     customers: impl Iterator<Item = Customer<'c>>,
 ) -> Result<IdKind, Problem> {
@@ -285,8 +294,12 @@ fn choose_kind<'c>(
         Err(Problem::invalid(detail).field("id_kind").with(|members| members.reason = Some(reason.into())))
     };
     let ids = customers.filter(|customer| !customer.flaws.contains(&Flaw::Total) && !is_filler(customer.id));
-    let mut kinds = ids.map(|customer| evident_kind(customer.id));
-    match (fixed, declared) {
+    // A login may have the id as it is written.
+    let may_respell = matches!(app.users, UserSource::Link) || app.link_kind(campaign).is_some();
+    let stays = |kind, id: &str| person_of(kind, id).is_none_or(|user| user == id);
+    let mut kinds =
+        ids.map(|customer| evident_kind(customer.id).filter(|kind| may_respell || stays(*kind, customer.id)));
+    match (app.link_kind(campaign), declared) {
         (Some(fixed), Some(declared)) if fixed != declared => refuse(
             "other_kind",
             format!("the links of this campaign have the id_kind {}. With a second kind, one person could get two links", fixed.name()),
