@@ -49,7 +49,11 @@ fn verifying(jwk: &Value) -> anyhow::Result<Option<Key>> {
         jwk.get("d").is_none(),
         "it is a private key, which only the issuer of tokens may have: give the public one"
     );
-    if text(jwk, "use")? == Some("enc") {
+    // RFC 7517, 4.3. A public key often keeps the `sign` of its private one.
+    let is_for_signatures =
+        |operations: &Vec<Value>| operations.iter().any(|name| name == "verify" || name == "sign");
+    let operations = jwk["key_ops"].as_array().filter(|operations| !operations.is_empty());
+    if text(jwk, "use")? == Some("enc") || !operations.is_none_or(is_for_signatures) {
         return Ok(None);
     }
     let named = match text(jwk, "alg")? {

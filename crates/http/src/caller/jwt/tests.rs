@@ -85,6 +85,22 @@ fn a_token_with_critical_extensions_is_refused() {
 }
 
 #[test]
+fn a_token_that_reports_a_logout_is_no_login() {
+    let accepts = |typ| secret().user(&hmac_token(&json!({"alg": "HS256", "typ": typ}), &valid())).is_ok();
+    assert_eq!(
+        ["JWT", "at+jwt", "logout+jwt", "application/secevent+JWT"].map(accepts),
+        [true, true, false, false]
+    );
+}
+
+#[test]
+fn a_key_for_other_operations_verifies_no_token() {
+    let x = base64(ed25519().public_key());
+    let is_used = |name| jwks(&json!([{"kty": "OKP", "crv": "Ed25519", "x": x, "key_ops": [name]}])).is_ok();
+    assert_eq!(["verify", "encrypt"].map(is_used), [true, false]);
+}
+
+#[test]
 fn ed25519_has_two_names() {
     let pair = ed25519();
     let x = base64(pair.public_key());

@@ -78,6 +78,8 @@ struct KeyChoice {
     alg: Value,
     #[serde(default)]
     kid: Value,
+    #[serde(default)]
+    typ: Value,
     #[serde(default, deserialize_with = "present")]
     crit: Option<IgnoredAny>,
 }
@@ -115,6 +117,11 @@ impl<'t> Token<'t> {
         if header.crit.is_some() {
             return Err(Reason::Malformed
                 .because("the JWT needs an extension (crit) that this server does not understand"));
+        }
+        // RFC 8725, 3.11. A provider signs these with the key, the issuer and the audience of its logins.
+        let kind = header.typ.as_str().unwrap_or_default().rsplit('/').next().unwrap_or_default();
+        if ["logout+jwt", "secevent+jwt"].iter().any(|event| kind.eq_ignore_ascii_case(event)) {
+            return Err(Reason::Malformed.because("the JWT reports an event (typ), and is no login"));
         }
         let name = header.alg.as_str().ok_or(Reason::Malformed.because("the JWT's header has no alg"))?;
         let key_id = match header.kid {
