@@ -6,7 +6,7 @@ use dibs_model::allotment::Identifier;
 const KOREA: u32 = 82;
 /// What people write for an id that they lack, in lower case and without punctuation.
 const FILLERS: &str = "없음 해당없음 미입력 미기재 미등록 미정 미상 모름 비회원 탈퇴 탈퇴회원 휴면 휴면회원 게스트 수신거부 \
-    null none nan undefined unknown guest anonymous deleted noemail nomail noreply";
+    null none undefined unknown guest anonymous deleted noemail nomail noreply";
 
 /// The user id for all spellings of an id, such as `010-1234-5678`. `None` if the id is not of this kind.
 pub fn person_of(kind: IdKind, user: &str) -> Option<String> {
@@ -51,9 +51,10 @@ pub fn is_filler(user: &str) -> bool {
     letters.trim_matches('0').is_empty()
         || FILLERS.split(' ').any(|filler| filler == letters)
         || text.trim_start_matches('#').eq_ignore_ascii_case("n/a")
+        || text.eq_ignore_ascii_case("nan")
         || text.starts_with('#') && text.ends_with(['!', '?'])
         || text.contains('*')
-        || letters.starts_with('0') && letters.ends_with("0000000")
+        || letters.starts_with('0') && letters.len() >= 9 && letters.trim_end_matches('0').len() <= 3
 }
 
 fn letters_of(text: &str) -> String {
@@ -79,9 +80,12 @@ fn mailbox(text: &str) -> Option<String> {
     let has_only = |part: &str, marks: &str| {
         part.chars().all(|char| char.is_ascii_alphanumeric() || marks.contains(char))
     };
-    Identifier::Email
-        .canonical(&format!("{local}@{domain}"))
-        .filter(|_| has_only(local, "._%+-'&=") && has_only(domain, ".-"))
+    Identifier::Email.canonical(&format!("{local}@{domain}")).filter(|_| {
+        has_only(local, "._%+-'&=")
+            && has_only(domain, ".-")
+            && !domain.starts_with('.')
+            && !domain.contains("..")
+    })
 }
 
 /// A Korean number, or a foreign one with `+`.
@@ -101,7 +105,19 @@ fn phone_number(text: &str) -> Option<String> {
     };
     lengths
         .contains(&number.len())
-        .then(|| number.strip_prefix("82").map_or_else(|| format!("+{number}"), hyphenate))
+        .then(|| number.strip_prefix("82").map_or_else(|| without_trunk_zero(&number), hyphenate))
+}
+
+/// Writes a foreign number as E.164 does. People often keep the zero that they dial at home.
+fn without_trunk_zero(digits: &str) -> String {
+    /// Calling codes after which a zero is a part of the number, such as Italy's.
+    const WITH_ZERO: [&str; 6] = ["39", "225", "229", "241", "242", "378"];
+    let (code, national) = digits.split_at(match digits[..2].parse().unwrap_or(0) {
+        10..=19 | 70..=79 => 1,
+        20 | 27 | 30..=34 | 36 | 39..=41 | 43..=49 | 51..=58 | 60..=66 | 81 | 84 | 86 | 90..=95 | 98 => 2,
+        _ => 3,
+    });
+    format!("+{code}{}", if WITH_ZERO.contains(&code) { national } else { national.trim_start_matches('0') })
 }
 
 /// Writes a Korean number as people do. `digits` lacks the first zero.
@@ -131,6 +147,8 @@ mod tests {
         {
             assert_eq!(person_of(IdKind::Phone, typed).unwrap(), "010-1234-5678", "{typed}");
         }
+        assert_eq!(contact_of("+81 090 1234 5678").unwrap(), "+819012345678");
+        assert_eq!(contact_of("+39 06 1234 5678").unwrap(), "+390612345678");
         for address in ["Kim@Naver.com", "kim @naver.com", "kim＠naver.com"] {
             for (before, after) in [("", ""), ("", ";"), ("김 <", ">,"), ("mailto:", ""), ("'", "'")] {
                 let typed = format!("{before}{address}{after}");
@@ -151,6 +169,7 @@ mod tests {
             "010-1234-5678/010-2345-6789",
             "a@b.kr, c@d.kr",
             "123@k",
+            "kim@naver..com",
         ] {
             assert_eq!(contact_of(id), None, "{id}");
         }
