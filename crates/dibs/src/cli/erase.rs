@@ -158,6 +158,14 @@ impl EraseCommand {
         if matches!(&url, DatabaseUrl::Sqlite(file) if !file.is_file()) {
             bail!("the ledger {url} does not exist: set --ledger as for `dibs serve`");
         }
+        let remembered = memory::needed_flags(folder).into_iter().find(|(flag, _)| *flag == "ledger");
+        if let Some((_, used)) = remembered
+            && self.ledger.as_deref().is_some_and(|given| dibs_sql::without_password(given) != used)
+        {
+            eprintln!(
+                "warning: the last server had --ledger {used}. If that is another database, it keeps the ids"
+            );
+        }
         Ok(data::eraser(folder, url, self.login.password()?))
     }
 }
