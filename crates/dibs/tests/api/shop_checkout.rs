@@ -417,6 +417,7 @@ fn a_rewrite_keeps_an_order_that_the_log_does_not_know() {
 
 /// Causes the answers of a table that is away, and those of a campaign that keeps customers from cancelling.
 pub(crate) fn check_answers(coverage: &Coverage) {
+    check_pending_withdrawals(coverage);
     let mut shop = Shop::open(SHAPES[2].settings);
     let api = Api::with_coverage(&shop.server.address, coverage);
     let check = |api: &Api<'_>, name: &str| {
@@ -469,10 +470,10 @@ pub(crate) fn check_answers(coverage: &Coverage) {
     api.post(&format!("{lee}/cancel"), &Value::Null).expect_problem(409, "in_use");
 }
 
-#[test]
-fn no_call_of_a_checkout_succeeds_while_a_cancellation_or_a_recall_waits_for_the_table() {
+/// No call of a checkout succeeds while a cancellation or a recall waits for the table.
+fn check_pending_withdrawals(coverage: &Coverage) {
     let shop = Shop::open(SHAPES[2].settings);
-    let api = shop.api();
+    let api = Api::with_coverage(&shop.server.address, coverage);
     api.post("/v1/campaigns", &json!({ "id": "c", "stock": 2 })).expect_status(201);
     let [kim, lee] = ["kim", "lee"].map(|user| shop.win("c", user));
     shop.db.execute_batch("ALTER TABLE wallet RENAME used TO spent").unwrap();
