@@ -108,7 +108,7 @@ fn test(kind: &'static str, binary: &Path, random: &mut fastrand::Rng) -> anyhow
 }
 
 /// Suspends the server, starts another one on a copy of its data, and resumes the first one. It must notice that it was
-/// replaced, and write nothing.
+/// replaced, write nothing, and end.
 fn replace_suspended(
     old: Server,
     binary: &Path,
@@ -125,14 +125,13 @@ fn replace_suspended(
     // From here on the new server is the issuer of every partition.
     wait_for_issuers(&mut new.connect()?)?;
     old.signal(Signal::CONT)?;
-    create_everywhere(&old, "old")?;
-    let mut connection = old.connect()?;
+    // It can end at any of these requests.
+    let _ = create_everywhere(&old, "old");
     let deadline = Instant::now() + FENCE_TIMEOUT;
-    while !connection.text("/metrics")?.contains("dibs_issuer_fenced{partition=\"0\"} 1") {
-        ensure!(Instant::now() < deadline, "the replaced server does not notice it within {FENCE_TIMEOUT:?}");
+    while old.connect().is_ok() {
+        ensure!(Instant::now() < deadline, "the replaced server does not end within {FENCE_TIMEOUT:?}");
         thread::sleep(Duration::from_millis(50));
     }
-    old.kill()?;
     Ok(new)
 }
 
