@@ -209,3 +209,17 @@ fn the_command_line_redeems_a_coupon_only_in_its_store() {
     assert!(expect_exit(&run_dibs(&redeem("gangnam")), 1).contains("for the store pangyo"));
     assert_eq!(run_json(&redeem("판교 점"))["state"], "redeemed");
 }
+
+#[test]
+fn a_reservation_promises_no_time_after_the_end_of_its_coupon() {
+    let server = Server::start(&["--test-clock"]);
+    let api = Api::new(&server.address);
+    let event = json!({"id": "c", "stock": 1, "hold_seconds": 6_000, "valid_until": api.time_in(3_000)});
+    api.post("/v1/campaigns", &event).expect_status(201);
+    let extend = || api.post("/v1/campaigns/c/claims/kim/extend", &json!({"hold_seconds": 900}));
+    for win in [api.claim("c", "kim").expect_status(201), extend().expect_status(200)] {
+        assert_eq!(win["confirm_by"], win["valid_until"]);
+    }
+    api.advance(4_000);
+    extend().expect_problem(410, "coupon_expired");
+}

@@ -11,7 +11,7 @@ use dibs_api::{
     Time,
     claims::{Confirm, Extend, LeftTheLine, WhichWin},
 };
-use dibs_decide::LatestClaim;
+use dibs_decide::{LatestClaim, Status};
 use dibs_flow::CommandError;
 use dibs_model::{Canceller, Command, Rank, Rule, Verdict, limits::HOLD_SECONDS};
 use hyper::StatusCode;
@@ -54,7 +54,7 @@ fn checked_rank(
     }
 }
 
-/// Answers that a win stands, unless its cancellation is under way. A shop takes a payment for this answer.
+/// Answers that a win stands, unless it is being cancelled or can never be confirmed. A shop takes a payment for this answer.
 fn promise(app: &App, id: &str, rank: Rank, verdict: Verdict) -> Result<Response, Problem> {
     let partition = app.flow.partition(id);
     let state = partition.state();
@@ -66,6 +66,13 @@ fn promise(app: &App, id: &str, rank: Rank, verdict: Verdict) -> Result<Response
     }
     if campaign.is_withdrawing_rank(rank) {
         return Err(Problem::new(ProblemType::CancellationPending));
+    }
+    if let Some(at) =
+        campaign.valid_until(&win).filter(|end| win.status == Status::Reserved && *end <= state.now())
+    {
+        return Err(
+            Problem::new(ProblemType::CouponExpired).with(|members| members.valid_until = Some(Time(at)))
+        );
     }
     let win = WinView::new(campaign, win);
     drop(state);

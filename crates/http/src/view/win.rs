@@ -81,7 +81,10 @@ impl WinView {
             timestamp: win.timestamp,
             decided: win.decided,
             issued: win.issued,
-            confirm_by: campaign.confirm_by(win.rank),
+            // A coupon that has ended cannot be confirmed.
+            confirm_by: campaign
+                .confirm_by(win.rank)
+                .map(|at| at.min(campaign.valid_until(&win).unwrap_or(at))),
             redemption: campaign.redemption(win.rank).cloned(),
             valid_until: campaign.valid_until(&win),
             valid_from: Time::if_ever(campaign.spec().valid_from),

@@ -91,7 +91,7 @@ fn claims() -> Vec<Route> {
             .body::<Extend>()
             .answers::<Win>()
             .appends()
-            .problems(&[NoSuchWin, Expired, HoldLimit, Recalled, CancellationPending]),
+            .problems(&[NoSuchWin, Expired, HoldLimit, CouponExpired, Recalled, CancellationPending]),
         route(Command, User(ACT_FOR_USER), POST, "/v1/campaigns/{id}/claims/{user}/cancel", wins::cancel)
             .named("claims", "cancel", "Cancel a win or a place on the waitlist")
             .body::<WhichWin>()
