@@ -10,7 +10,7 @@ use anyhow::{Context, anyhow, bail};
 use dibs_audit::decide_log;
 use dibs_backup::Conversion;
 use dibs_decide::State;
-use dibs_flow::{CLAIMS_TOPIC, now, places};
+use dibs_flow::{CLAIMS_TOPIC, now, places, read_fingerprint};
 use dibs_ledger::{AnyLedger, Ledger, Renamer, ServerOptions};
 use dibs_log::{
     OpenError, Store,
@@ -83,6 +83,15 @@ impl Eraser {
                     self.url
                 );
             }
+        }
+        if let Some(own) = read_fingerprint(store)?
+            && ledger.identities().await?.iter().any(|identity| *identity.installation != *own)
+        {
+            bail!(
+                "{} belongs to another installation than {}: check --data and --ledger",
+                self.url,
+                self.folder.display()
+            );
         }
         tail::check(store, ledger).await
     }

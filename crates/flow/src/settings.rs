@@ -287,13 +287,18 @@ impl Current {
 
 /// Refuses a secret that is not the log's. A log without a fingerprint accepts every secret.
 pub(crate) fn check_secret(store: &Store, secret: &Secret) -> Result<(), FlowError> {
-    let Some(log) = store.partition(SETTINGS_TOPIC, 0) else { return Ok(()) };
-    let mut current = Current::default();
-    current.catch_up(&log)?;
-    match current.installation {
-        Some(recorded) if !recorded.has_secret(secret) => Err(WrongSecret.into()),
+    match read_fingerprint(store)? {
+        Some(recorded) if recorded != secret.fingerprint() => Err(WrongSecret.into()),
         _ => Ok(()),
     }
+}
+
+/// The fingerprint of a log's secret, by which a ledger names its installation.
+pub fn read_fingerprint(store: &Store) -> Result<Option<String>, FlowError> {
+    let Some(log) = store.partition(SETTINGS_TOPIC, 0) else { return Ok(None) };
+    let mut current = Current::default();
+    current.catch_up(&log)?;
+    Ok(current.installation.map(|recorded| recorded.fingerprint.trim_start_matches(TEST_MARK).into()))
 }
 
 /// By how many ms the test clock of a log is ahead. `None` if the log has no test clock.

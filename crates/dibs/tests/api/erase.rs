@@ -442,3 +442,14 @@ fn a_server_does_not_pause_for_a_ledger_that_cannot_be_changed() {
     assert!(erase(server.folder(), &["--user", GONE], 3).contains("cannot be changed"));
     assert!(!server.log().contains("pausing"));
 }
+
+#[test]
+fn the_ledger_of_another_installation_is_refused() {
+    let mut servers = [(); 2].map(|()| server_with_a_winner(&[]));
+    Api::new(&servers[0].address).claim("c", "later").expect_status(201);
+    for server in &mut servers {
+        server.stop();
+    }
+    let ledger = servers[1].folder().join("ledger.db");
+    erase(servers[0].folder(), &["--user", GONE, "--ledger", ledger.to_str().unwrap()], 3);
+}
