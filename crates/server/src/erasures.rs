@@ -346,13 +346,10 @@ pub(crate) fn eraser_of(config: &ServerConfig) -> Eraser {
 /// Withdraws the personal links of the users, because a press would store an id again. Adds the ids as the links spell them.
 async fn end_links(request: &mut Request, app: &App) -> anyhow::Result<()> {
     app.flow.refresh_settings().await?;
-    let mut marks = Vec::new();
-    for (campaign, user) in Vec::from_iter(request.user.iter().flat_map(|given| app.links_of(given))) {
-        marks.push(app.link_mark(&campaign, Some(&user)));
-        if !request.user.contains(&user) {
-            request.user.push(user);
-        }
-    }
+    let users =
+        |or_lost| Vec::from_iter(request.user.iter().flat_map(|given| app.link_users(given, or_lost)));
+    let marks = Vec::from_iter(users(true).iter().map(|user| app.user_link_mark(user)));
+    request.user.extend(users(false));
     if marks.is_empty() || request.dry_run {
         return Ok(());
     }

@@ -254,6 +254,26 @@ fn after_a_restore_a_withdrawal_ends_the_links_of_the_lost_end_too() {
 }
 
 #[test]
+fn an_erasure_ends_a_link_that_a_restore_has_lost() {
+    let (first, copy) = (start(&["--links-only"]), tempfile::tempdir().unwrap());
+    let api = Api::new(&first.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 9})).expect_status(201);
+    back_up(&first, &copy.path().join("data"));
+    let token = link(&api, "c", "lee");
+    let second = Server::start_in(
+        &copy.path().join("data"),
+        &["--links-only", "--admin-key", ADMIN_KEY, "--test-clock"],
+    );
+    let api = Api::new(&second.address);
+    api.post("/v1/campaigns/c/resume", &json!({"missing_wins": 0})).expect_status(200);
+    api.advance(0);
+    crate::erase::erase(second.folder(), &["--user", "lee"], 0);
+    let refusal =
+        wait_until("the pause ends", || Some(press(&api, &token)).filter(|answer| answer.status != 503));
+    assert_eq!(refusal.json()["refused_token"], "link_withdrawn");
+}
+
+#[test]
 fn a_link_ends_with_its_coupon() {
     let server = start(&["--links-only"]);
     let api = Api::new(&server.address);

@@ -68,19 +68,29 @@ impl App {
         self.flow.settings().link_note(self.holder_note(campaign, &user).0).map(|_| user)
     }
 
-    /// Campaign and user id of all links of a person. An id that can be a member number stands only for itself.
-    pub fn links_of(&self, given: &str) -> Vec<(String, String)> {
-        let mut links = Vec::new();
-        for partition in self.flow.partitions() {
-            let campaigns = Vec::from_iter(
-                partition.state().campaigns().iter().map(|campaign| campaign.id().to_string()),
-            );
-            links.extend(
-                campaigns.into_iter().filter_map(|id| self.link_holder(&id, given).map(|user| (id, user))),
-            );
-        }
-        links.retain(|(_, user)| user == given || evident_kind(given).is_some());
-        links
+    /// The user ids under which a person has links. An id that can be a member number stands only for itself.
+    ///
+    /// A restore can have lost the notes. With `or_lost`, each id counts for which a link may exist.
+    pub fn link_users(&self, given: &str, or_lost: bool) -> Vec<String> {
+        let respelt =
+            evident_kind(given).and_then(|kind| person_of(kind, given)).filter(|user| user != given);
+        let has_link = |user: &String| {
+            self.flow.partitions().iter().any(|partition| {
+                let state = partition.state();
+                let is_restored = state.era() > 0;
+                let campaigns =
+                    Vec::from_iter(state.campaigns().iter().map(|campaign| campaign.id().clone()));
+                drop(state);
+                or_lost && is_restored
+                    || campaigns.iter().any(|id| self.link_holder(id.as_str(), user).as_ref() == Some(user))
+            })
+        };
+        [given.to_owned()].into_iter().chain(respelt).filter(has_link).collect()
+    }
+
+    /// Stands for the links of a user in all campaigns.
+    pub fn user_link_mark(&self, user: &str) -> String {
+        self.link_mark("", Some(user))
     }
 
     /// Stands for a campaign in the notes about its links. It changes with each withdrawal of [`App::link_scope_mark`].
@@ -95,7 +105,7 @@ impl App {
 
     fn links_withdrawn_at(&self, campaign: &str, user: &str) -> i64 {
         let of = |user| self.flow.settings().links_withdrawn_at(&self.link_mark(campaign, user));
-        of(Some(user)).max(of(None))
+        of(Some(user)).max(of(None)).max(self.flow.settings().links_withdrawn_at(&self.user_link_mark(user)))
     }
 
     /// Whether the campaign is over, and this user has nothing to show in it.

@@ -134,7 +134,7 @@ async fn resolve(app: &Office, text: &str) -> Result<Found, Problem> {
             order: None,
         });
     }
-    let of_link = app.links_of(text).pop().map(|(_, user)| user).filter(|_| !has_won(app, text));
+    let of_link = app.link_users(text, false).pop().filter(|_| !has_won(app, text));
     Ok(Found {
         by: FoundBy::User,
         user: of_link.unwrap_or_else(|| text.to_owned()),
