@@ -48,17 +48,21 @@ await test('a list of customers comes back with links that win, and links are wi
     '이,m2,010-3333-4444',
     '박,m3,',
     '김,m4,010-1111-2222',
+    '이,m5,010-3333-4444',
   ];
   await upload(page, '고객 명단', '단골.csv', `${rows.join('\n')}\n`);
   await press(page, '명단 확인');
   await press(page, '2열 회원');
-  await see(page, '고객 4명의 링크를 만듭니다');
+  await press(page, '이 행: 새 링크 만들기');
+  await see(page, '6행');
+  await press(page, '이런 행 모두 그대로 받기');
+  await see(page, '고객 5명의 링크를 만듭니다');
   await field(page, '고객을 구별할 열').selectOption('3열 전화번호');
   await see(page, '4행: 고객 칸이 비어 있거나');
   await press(page, '이런 행은 빼기');
   await see(page, '두 사람이 쿠폰 하나를');
-  await press(page, '같은 고객입니다');
-  for (const text of ['고객 2명의 링크를 만듭니다', '같은 행 1개', '빠지는 행 1개', '전화번호로 고객을'])
+  await press(page, '이런 행은 빼기');
+  for (const text of ['고객 2명의 링크를 만듭니다', '같은 행 1개', '빠지는 행 2개', '전화번호로 고객을'])
     await see(page, text);
   await inspect(page, 'links-preview');
   const [file] = await Promise.all([page.waitForEvent('download'), press(page, '링크 파일 내려받기')]);

@@ -25,6 +25,7 @@ names! {
         ChangedId = "changed_id",
         OtherColumn = "other_column",
         SimilarId = "similar_id",
+        ChangedRow = "changed_row",
         SharedId = "shared_id",
     }
 }
@@ -36,7 +37,8 @@ pub struct ListOptions {
     pub id_kind: Option<IdKind>,
     /// Rows that were refused for these reasons get no link. Separate the reasons by commas.
     pub leave_out: Option<String>,
-    /// Rows that were refused for these reasons are right, and get their links. Separate the reasons by commas.
+    /// Rows that were refused for these reasons are right, and get their links. Separate the reasons by commas. `changed_row:17`
+    /// accepts only line 17.
     pub accept_rows: Option<String>,
 }
 

@@ -263,7 +263,7 @@ pub struct Problem {
     pub choices: Option<Vec<String>>,
 }
 
-const FILE_REASONS: [&str; 27] = [
+const FILE_REASONS: [&str; 28] = [
     "no_codes",
     "unreadable",
     "too_large",
@@ -291,6 +291,7 @@ const FILE_REASONS: [&str; 27] = [
     "similar_id",
     "shared_id",
     "changed_id",
+    "changed_row",
 ];
 
 impl From<ProblemType> for Problem {

@@ -71,9 +71,13 @@ function Refusal(problem) {
   const answers = choices.map((name, i) =>
     reason === 'sheet' ? Answer(name, { sheet: name }) : Answer(t.nthColumn(i + 1, name), { column: String(i + 1) }),
   );
-  const adding = (/** @type {string} */ name) => ({ [name]: [list?.query[name], reason].filter(Boolean).join(',') });
+  /** @param {string} name */
+  const adding = (name, answer = reason) => ({ [name]: [list?.query[name], answer].filter(Boolean).join(',') });
   if (t.doubts[reason] && reason !== 'open_quote') answers.push(Answer(t.leaveOut, adding('leave_out')));
-  if (t.accept[reason] && cell) answers.push(Answer(t.accept[reason], adding('accept_rows')));
+  if (t.accept[reason] && cell) {
+    answers.push(Answer(t.thisRow(t.accept[reason]), adding('accept_rows', `${reason}:${line}`)));
+    answers.push(Answer(t.acceptAll, adding('accept_rows')));
+  }
   if (reason === 'id_kind')
     answers.push(...Object.entries(t.kinds).map(([kind, name]) => Answer(name, { id_kind: kind })));
   if (reason === 'member_ids') answers.push(Answer(t.areMembers, { id_kind: 'member' }));

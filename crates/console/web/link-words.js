@@ -23,15 +23,17 @@ const ko = {
     `고객 ${count(n)}명의 링크를 내려받았습니다. 개인정보가 있으니 메시지를 보낸 뒤에는 파일을 지워 주세요.`,
   /** @type {Record<string, string>} */
   accept: {
-    hidden_rows: '숨긴 행도 포함하기',
+    hidden_rows: '포함하기',
     open_quote: '여러 줄로 쓴 칸입니다',
     shifted_cells: '값이 맞습니다',
     changed_by_excel: '값이 맞습니다',
     changed_id: '새 링크 만들기',
     other_column: '새 고객이 맞습니다',
     similar_id: '서로 다른 고객입니다',
-    shared_id: '같은 고객입니다',
+    changed_row: '같은 고객입니다',
   },
+  thisRow: (/** @type {string} */ answer) => `이 행: ${answer}`,
+  acceptAll: '이런 행 모두 그대로 받기',
   leaveOut: '이런 행은 빼기',
   leftOut: (/** @type {number} */ n) => `링크 없이 파일에서 빠지는 행 ${count(n)}개`,
   accepted: (/** @type {number} */ n) => `맞다고 답해서 링크를 받는 행 ${count(n)}개. 모두 맞는지 확인해 주세요.`,
@@ -48,10 +50,11 @@ const ko = {
     changed_by_excel: '엑셀이 바꾼 값',
     empty_cell: '고객 없음',
     not_a_user: '형식이 맞지 않음',
-    changed_id: '이전 명단과 이 값만 다름',
+    changed_id: '다른 값으로 명단에 있던 고객',
     other_column: '다른 열의 값으로 링크를 받음',
     similar_id: '비슷한 ID가 있음',
-    shared_id: '같은 값으로 만든 링크가 있음',
+    shared_id: '앞의 행과 값이 겹침',
+    changed_row: '이전 명단과 내용이 다름',
   },
   /** @type {Record<string, string>} */
   reasons: {
@@ -67,11 +70,13 @@ const ko = {
       '이 이벤트는 회원 ID로 고객을 구별하는데, 이 열은 전화번호나 이메일로 보입니다. 한 사람이 링크를 두 개 받지 않도록 이전 명단과 같은 열을 골라 주세요.',
     shifted_cells: '이 행은 칸 수가 달라서 다른 열의 값일 수 있습니다. 주소 등에 쉼표가 있는지 확인해 주세요.',
     changed_id:
-      '이전 명단에 나머지 칸이 같고 이 값만 다른 행이 있습니다. 번호가 바뀐 같은 고객이라면 링크를 두 개 받게 됩니다.',
+      '앞의 행이나 이전 명단에 회원 번호, 연락처 등이 같고 이 값은 다른 고객이 있습니다. 번호가 바뀐 같은 고객이라면 링크를 두 개 받게 됩니다.',
     similar_id:
       '대소문자, 기호, 앞자리 0만 다른 ID가 앞의 행이나 이전 명단에 있습니다. 같은 고객이라면 링크를 두 개 받게 됩니다.',
     shared_id:
-      '앞의 행이나 이전 명단에 같은 값이 있는데 나머지 칸이 다릅니다. 서로 다른 고객이라면 두 사람이 쿠폰 하나를 받게 됩니다.',
+      '다른 고객으로 보이는 앞의 행에 같은 값이 있습니다. 두 사람이 쿠폰 하나를 받지 않도록 값을 고치거나 이 행을 빼 주세요.',
+    changed_row:
+      '이전 명단에서는 이 값의 이름이나 나머지 칸이 달랐습니다. 서로 다른 고객이라면 두 사람이 쿠폰 하나를 받게 됩니다.',
     not_a_user:
       '이 이벤트에서 고객을 구별하는 값(전화번호, 이메일, ID)의 형식과 맞지 않습니다. 고른 열과 이 행을 확인해 주세요.',
     other_column:
@@ -134,15 +139,17 @@ const en = {
   done: (n) =>
     `The links of ${counted(n, 'customer')} are downloaded. The file has personal data, so delete it after sending.`,
   accept: {
-    hidden_rows: 'Include the hidden rows',
+    hidden_rows: 'Include it',
     open_quote: 'The cell has several lines',
     shifted_cells: 'The value is right',
     changed_by_excel: 'The value is right',
     changed_id: 'Make a new link',
     other_column: 'It is a new customer',
     similar_id: 'They are different customers',
-    shared_id: 'It is the same customer',
+    changed_row: 'It is the same customer',
   },
+  thisRow: (answer) => `This row: ${answer}`,
+  acceptAll: 'Accept all such rows',
   leaveOut: 'Skip such rows',
   leftOut: (n) => `Left out of the file, without a link: ${counted(n, 'row')}`,
   accepted: (n) => `With a link because of your answer: ${counted(n, 'row')}. Check them.`,
@@ -157,10 +164,11 @@ const en = {
     changed_by_excel: 'changed by Excel',
     empty_cell: 'no customer',
     not_a_user: 'wrong form',
-    changed_id: 'had another value in an earlier list',
+    changed_id: 'was listed with another value',
     other_column: 'another cell has a link',
     similar_id: 'looks like another id',
-    shared_id: 'this value has a link already',
+    shared_id: 'an earlier row has this value',
+    changed_row: 'differs from an earlier list',
   },
   reasons: {
     column: 'Choose the column that names the customer, such as a phone number or an id.',
@@ -175,11 +183,14 @@ const en = {
       'Member ids name the customers of this event, and these look like phone numbers or addresses. Choose the same column as before, or one person gets two links.',
     shifted_cells:
       'This row has another number of cells, so the value may be from another column. Look for a comma in it.',
-    changed_id: 'An earlier list has this row with another value here. If it is the same customer, they get two links.',
+    changed_id:
+      'An earlier row or list has the same member number or details, with another value here. If it is the same customer, they get two links.',
     similar_id:
       'An earlier row or list has an id that differs only in capitals, punctuation or first zeros. If it is the same customer, they get two links.',
     shared_id:
-      'An earlier row or list has this value beside other cells. If these are two customers, they share one coupon.',
+      'An earlier row, which seems to be another customer, has this value. Correct it or skip the row, so that they share no coupon.',
+    changed_row:
+      'An earlier list had this value with another name or other cells. If these are two customers, they share one coupon.',
     not_a_user: 'This is not the kind of value that names the customers of this event. Check the column and the row.',
     other_column:
       'Another cell of this row has a link already. Choose the same column as before, or one person gets two links. If nobody has taken part yet, you can withdraw all links and change the column.',

@@ -16,6 +16,7 @@ mod suspicion;
 #[cfg(test)]
 mod tests;
 mod text;
+mod titles;
 mod unclear;
 mod workbook;
 

@@ -198,6 +198,37 @@ fn whatever_the_lists_each_link_has_one_person_and_each_person_one_link() {
 }
 
 #[test]
+fn cells_that_change_between_exports_neither_hide_a_person_nor_raise_a_doubt() {
+    let server = start(&["--links-only", "--public-url", "https://example.com"]);
+    let api = Api::new(&server.address);
+    // Each bit says that the second row has another person, another phone, other points, or is in another list.
+    for case in 0..16 {
+        let [person, phone, points, is_later] = [0, 1, 2, 3].map(|bit| case >> bit & 1);
+        api.post("/v1/campaigns", &json!({"id": format!("c{case}"), "stock": 9})).expect_status(201);
+        let upload = |rows: &str, answer: &str| {
+            let path = format!("/v1/campaigns/c{case}/links/sheet?column=3&accept_rows={answer}");
+            sheet(&api, &path, format!("회원번호,이름,휴대폰,포인트\n{rows}").as_bytes()).json()
+        };
+        let mut rows = "A0,김0,010-1234-5670,10\n".to_owned();
+        if is_later == 1 {
+            assert_eq!(upload(&std::mem::take(&mut rows), "")["count"], 1);
+        }
+        rows += &format!("A{person},김{person},010-1234-567{phone},1{points}\n");
+        let reason = match (person, phone) {
+            (0, 1) => Some("changed_id"),
+            (1, 0) => Some(["shared_id", "changed_row"][is_later]),
+            _ => None,
+        };
+        let answer = upload(&rows, "changed_id:9,changed_row:9");
+        assert_eq!(answer["reason"], Value::from(reason), "case {case}");
+        if let Some(reason) = reason {
+            let accepted = upload(&rows, &format!("{reason}:{}", answer["line"]));
+            assert_eq!(accepted["accepted_count"] == 1, reason != "shared_id", "case {case}");
+        }
+    }
+}
+
+#[test]
 fn the_first_links_fix_the_kind_and_dibs_asks_where_it_would_have_to_guess() {
     let server = start(&["--links-only"]);
     let api = Api::new(&server.address);

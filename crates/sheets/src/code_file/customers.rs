@@ -7,6 +7,7 @@ use super::{
     layout::find_column,
     read_rows,
     row::{Row, has_digit, is_cut},
+    titles::Role,
     unclear::Unclear,
     workbook::is_workbook,
 };
@@ -67,6 +68,10 @@ pub struct Customer<'a> {
     pub id: &'a str,
     /// The other cells that are not empty.
     pub others: Vec<&'a str>,
+    /// The one of them whose column has names, by its title.
+    pub name: Option<&'a str>,
+    /// Those that only one person has: member numbers by their title, phone numbers and addresses.
+    pub keys: Vec<&'a str>,
     /// Empty for an ordinary row.
     pub flaws: Vec<Flaw>,
 }
@@ -160,14 +165,27 @@ impl CustomerList {
 
     /// The rows after the header.
     pub fn customers(&self) -> impl Iterator<Item = Customer<'_>> + Clone {
-        self.rows.iter().map(|row| {
+        let roles = Vec::from_iter(self.columns.iter().map(|title| Role::of(title)));
+        self.rows.iter().map(move |row| {
             let others = row
                 .cells
                 .iter()
                 .enumerate()
                 .filter(|(column, cell)| *column != self.column && !cell.is_empty());
-            let others = Vec::from_iter(others.map(|(_, cell)| cell.as_str()));
-            Customer { line: row.line, id: row.cell(self.column), flaws: self.flaws(row, &others), others }
+            let others = others.map(|(column, cell)| (roles.get(column).copied(), cell.as_str()));
+            let name = others.clone().find(|(role, _)| *role == Some(Role::Name)).map(|(_, cell)| cell);
+            let keys =
+                others.clone().filter(|(role, cell)| *role == Some(Role::Key) || (self.is_contact)(cell));
+            let keys = keys.map(|(_, cell)| cell).collect();
+            let others = Vec::from_iter(others.map(|(_, cell)| cell));
+            Customer {
+                line: row.line,
+                id: row.cell(self.column),
+                flaws: self.flaws(row, &others),
+                others,
+                name,
+                keys,
+            }
         })
     }
 

@@ -2,7 +2,7 @@
 //!
 //! Each row has its [`Doubt`]s. The first one without an answer of the caller refuses the whole list.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use dibs_api::links::{Doubt, DoubtedRow, IdKind, ListOptions};
 use dibs_flow::{LinkNote, Settings};
@@ -16,6 +16,8 @@ use crate::{
     wire::problem::Problem,
 };
 
+/// Most cells of a row by which a later row is recognised.
+const KEYS: usize = 3;
 /// The doubts about which the caller can know better.
 const ACCEPTABLE: [Doubt; 9] = [
     Doubt::ChangedId,
@@ -26,7 +28,7 @@ const ACCEPTABLE: [Doubt; 9] = [
     Doubt::ChangedByExcel,
     Doubt::OtherColumn,
     Doubt::SimilarId,
-    Doubt::SharedId,
+    Doubt::ChangedRow,
 ];
 
 /// What the caller says about a list.
@@ -34,19 +36,30 @@ pub(super) struct Answers {
     kind: Option<IdKind>,
     leave_out: Vec<Doubt>,
     accept: Vec<Doubt>,
+    /// Answers about single lines come before the others.
+    accept_lines: BTreeSet<(Doubt, usize)>,
     is_file: bool,
 }
 
 impl Answers {
     pub(super) fn for_users(kind: Option<IdKind>, allow_similar: bool) -> Answers {
         let accept = Vec::from_iter(allow_similar.then_some(Doubt::SimilarId));
-        Answers { kind, leave_out: Vec::new(), accept, is_file: false }
+        Answers { kind, leave_out: Vec::new(), accept, accept_lines: BTreeSet::new(), is_file: false }
     }
 
     pub(super) fn for_file(options: ListOptions, as_is: bool) -> Result<Answers, Problem> {
-        let mut leave_out = parse_doubts("leave_out", options.leave_out, |_| true)?;
-        let is_free = |doubt: &Doubt| ACCEPTABLE.contains(doubt) && !leave_out.contains(doubt);
-        let mut accept = parse_doubts("accept_rows", options.accept_rows, is_free)?;
+        let mut leave_out = parse_answers("leave_out", options.leave_out, Doubt::parse)?;
+        let (mut accept, mut accept_lines) = (Vec::new(), BTreeSet::new());
+        parse_answers("accept_rows", options.accept_rows, |answer| {
+            let (name, line) = answer.split_once(':').unzip();
+            let doubt = Doubt::parse(name.unwrap_or(answer)).filter(|doubt| ACCEPTABLE.contains(doubt))?;
+            match line {
+                Some(line) => _ = accept_lines.insert((doubt, line.parse().ok()?)),
+                None if leave_out.contains(&doubt) => return None,
+                None => accept.push(doubt),
+            }
+            Some(())
+        })?;
         if as_is {
             accept.extend([Doubt::Hidden, Doubt::ChangedByExcel]);
             leave_out.push(Doubt::Nobody);
@@ -54,7 +67,7 @@ impl Answers {
         if !accept.contains(&Doubt::Total) {
             leave_out.push(Doubt::Total);
         }
-        Ok(Answers { kind: options.id_kind, leave_out, accept, is_file: true })
+        Ok(Answers { kind: options.id_kind, leave_out, accept, accept_lines, is_file: true })
     }
 
     fn refusal(&self, row: DoubtedRow, kind: IdKind) -> Problem {
@@ -75,16 +88,17 @@ impl Answers {
     }
 }
 
-fn parse_doubts(
+fn parse_answers<T>(
     field: &'static str,
-    names: Option<String>,
-    is_allowed: impl Fn(&Doubt) -> bool,
-) -> Result<Vec<Doubt>, Problem> {
-    let parse = |name: &str| {
-        let refusal = || Problem::invalid(format!("{field} cannot have the reason {name}")).field(field);
-        Doubt::parse(name.trim()).filter(&is_allowed).ok_or_else(refusal)
-    };
-    names.unwrap_or_default().split_terminator(',').map(parse).collect()
+    answers: Option<String>,
+    mut parse: impl FnMut(&str) -> Option<T>,
+) -> Result<Vec<T>, Problem> {
+    let refusal = |answer: &str| Problem::invalid(format!("{field} cannot have {answer}")).field(field);
+    answers
+        .unwrap_or_default()
+        .split_terminator(',')
+        .map(|answer| parse(answer.trim()).ok_or_else(|| refusal(answer)))
+        .collect()
 }
 
 fn explain(doubt: Doubt, kind: IdKind) -> &'static str {
@@ -107,14 +121,17 @@ fn explain(doubt: Doubt, kind: IdKind) -> &'static str {
             "is no id: one text of up to 128 bytes, without a comma or a semicolon"
         }
         (Doubt::ChangedId, _) => {
-            "is new, but an earlier list had the rest of its row with another id. One person may get two links"
+            "is new, but an earlier row or list has this customer with another id. One person may get two links"
         }
         (Doubt::OtherColumn, _) => {
             "is new, but another cell of its row has a link. An earlier list may have used that column"
         }
         (Doubt::SimilarId, _) => "looks like the id of another link, so one person may get two",
         (Doubt::SharedId, _) => {
-            "has a link for a row with other cells, in this list or an earlier one. Two people may share it"
+            "is in an earlier row that seems to be another person. Two people would share one link"
+        }
+        (Doubt::ChangedRow, _) => {
+            "was in an earlier list with another name or other cells. Two people may share one link"
         }
     }
 }
@@ -128,10 +145,12 @@ pub(super) struct Roll {
     pub(super) users: BTreeMap<usize, String>,
     pub(super) left_out: Vec<DoubtedRow>,
     pub(super) accepted: Vec<DoubtedRow>,
-    /// New notes: the first spelling of each member id, and the other cells of each user's first row.
+    /// New notes: the first value of each spelling, key and row.
     firsts: HashMap<[u8; 8], [u8; 4]>,
     /// New notes: the user beside some cells. `None` if several users of the list have the same ones.
     owners: HashMap<[u8; 8], Option<[u8; 4]>>,
+    /// The rows of this list, also of users whom earlier ones had.
+    rows: HashMap<[u8; 8], [u8; 4]>,
     holders: Vec<LinkNote>,
 }
 
@@ -152,6 +171,7 @@ impl Roll {
             accepted: Vec::new(),
             firsts: HashMap::new(),
             owners: HashMap::new(),
+            rows: HashMap::new(),
             holders: Vec::new(),
         };
         for customer in customers {
@@ -185,9 +205,19 @@ impl Roll {
         let of_id = [
             (Doubt::Nobody, is_filler(named.as_deref().unwrap_or(customer.id))),
             (Doubt::Unfit, named.is_none()),
-            (Doubt::SharedId, differs(notes.row)),
+            (
+                Doubt::SharedId,
+                notes.row.is_some_and(|(id, row)| self.rows.get(&id).is_some_and(|first| *first != row)),
+            ),
+            (
+                Doubt::ChangedRow,
+                notes.row.is_some_and(|note| stored(note).is_some_and(|first| first != note.1)),
+            ),
             (Doubt::SimilarId, is_new && differs(spelling)),
-            (Doubt::ChangedId, is_new && differs(notes.owner)),
+            (
+                Doubt::ChangedId,
+                is_new && notes.keys.iter().copied().map(Some).chain([notes.owner]).any(differs),
+            ),
             (
                 Doubt::OtherColumn,
                 is_new && customer.others.iter().any(|cell| app.link_holder(campaign, cell).is_some()),
@@ -197,11 +227,12 @@ impl Roll {
         let doubts = Vec::from_iter(customer.flaws.iter().map(|flaw| doubt_of(*flaw)).chain(of_id));
         let doubted =
             |reason: &Doubt| DoubtedRow { line: customer.line, cell: customer.id.into(), reason: *reason };
-        if let Some(doubt) = doubts.iter().find(|doubt| answers.leave_out.contains(doubt)) {
+        let open = || doubts.iter().filter(|doubt| !answers.accept_lines.contains(&(**doubt, customer.line)));
+        if let Some(doubt) = open().find(|doubt| answers.leave_out.contains(doubt)) {
             self.left_out.push(doubted(doubt));
             return Ok(());
         }
-        if let Some(doubt) = doubts.iter().find(|doubt| !answers.accept.contains(doubt)) {
+        if let Some(doubt) = open().find(|doubt| !answers.accept.contains(doubt)) {
             return Err(answers.refusal(doubted(doubt), self.kind));
         }
         if app.has_link_ended(campaign, user) {
@@ -210,8 +241,10 @@ impl Roll {
             );
         }
         self.accepted.extend(doubts.first().map(doubted));
-        let unknown = [spelling, notes.row].map(|note| note.filter(|note| first(*note).is_none()));
-        self.firsts.extend(unknown.into_iter().flatten());
+        let unknown =
+            notes.keys.into_iter().chain(spelling).chain(notes.row).filter(|note| first(*note).is_none());
+        self.firsts.extend(Vec::from_iter(unknown));
+        self.rows.extend(notes.row);
         if let Some((cells, owner)) = notes.owner {
             let known = self.owners.entry(cells).or_insert(Some(owner));
             *known = known.filter(|known| *known == owner);
@@ -241,10 +274,12 @@ struct RowNotes {
     holder: LinkNote,
     /// From the likeness of the id to the id.
     spelling: LinkNote,
-    /// From the id to the other cells, if there are any.
+    /// From the id to the name, or without one to the other cells. Cells such as points change between two lists.
     row: Option<LinkNote>,
     /// From the other cells to the id, if they have more than a name.
     owner: Option<LinkNote>,
+    /// From each cell that identifies the person to the id.
+    keys: Vec<LinkNote>,
 }
 
 impl RowNotes {
@@ -256,10 +291,13 @@ impl RowNotes {
         let details = cells.join("\0");
         let can_identify =
             cells.len() > 1 && details.contains(|char: char| char.is_ascii_digit() || char == '@');
+        let keys = customer.keys.iter().filter(|key| !is_filler(key)).take(KEYS);
         RowNotes {
+            keys: keys.map(|key| app.link_note(campaign, "key", &likeness_of(key), user)).collect(),
             holder: app.holder_note(campaign, user),
             spelling: app.link_note(campaign, "spelling", &likeness_of(user), user),
-            row: (!cells.is_empty()).then(|| app.link_note(campaign, "row", user, &details)),
+            row: (!cells.is_empty())
+                .then(|| app.link_note(campaign, "row", user, customer.name.unwrap_or(&details))),
             owner: can_identify.then(|| app.link_note(campaign, "owner", &details, user)),
         }
     }
