@@ -105,7 +105,14 @@ impl Campaign {
                 emit(Event::Issue { rank });
                 Verdict::Confirmed { rank }
             }
-            Status::Won | Status::Redeemed => Verdict::Confirmed { rank },
+            Status::Won | Status::Redeemed => {
+                // Without reservations, the first payment that names its order has the win.
+                if self.spec().hold_seconds == 0 && !order.is_empty() && self.confirming_order(rank).is_none()
+                {
+                    self.set_confirmation(rank, key, order);
+                }
+                Verdict::Confirmed { rank }
+            }
             Status::Expired => Verdict::Expired { rank },
             Status::Cancelled => Verdict::NoSuchWin,
         }

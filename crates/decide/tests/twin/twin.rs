@@ -609,7 +609,12 @@ impl Twin {
                 }
                 Verdict::Confirmed { rank }
             }
-            Status::Won | Status::Redeemed => Verdict::Confirmed { rank },
+            Status::Won | Status::Redeemed => {
+                if self.spec.as_ref().unwrap().hold_seconds == 0 && !order.is_empty() {
+                    self.wins[i].payment.get_or_insert(order.into());
+                }
+                Verdict::Confirmed { rank }
+            }
             Status::Expired => Verdict::Expired { rank },
             Status::Cancelled => Verdict::NoSuchWin,
         }

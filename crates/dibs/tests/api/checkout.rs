@@ -223,3 +223,18 @@ fn a_reservation_promises_no_time_after_the_end_of_its_coupon() {
     api.advance(4_000);
     extend().expect_problem(410, "coupon_expired");
 }
+
+#[test]
+fn only_one_order_confirms_a_win_with_or_without_a_reservation() {
+    let server = Server::start(&[]);
+    let api = Api::new(&server.address);
+    for hold in [0, 600] {
+        api.post("/v1/campaigns", &json!({"id": format!("c{hold}"), "stock": 1, "hold_seconds": hold}))
+            .expect_status(201);
+        api.claim(&format!("c{hold}"), "kim").expect_status(201);
+        let confirm = |order| {
+            api.post(&format!("/v1/campaigns/c{hold}/claims/kim/confirm"), &json!({"order": order})).status
+        };
+        assert_eq!(["A", "B", "A"].map(confirm), [200, 409, 200]);
+    }
+}
