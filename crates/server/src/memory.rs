@@ -36,6 +36,19 @@ pub fn default_ledger(folder: &Path) -> anyhow::Result<DatabaseUrl> {
     Ok(DatabaseUrl::Sqlite(own))
 }
 
+/// The ledger of the folder's last server, unless it is this one or no longer exists.
+pub fn other_ledger(folder: &Path, given: &DatabaseUrl) -> Option<String> {
+    let used = match std::fs::read_to_string(folder.join(OTHER_LEDGER_FILE)) {
+        Ok(name) => name.parse().ok()?,
+        Err(_) => DatabaseUrl::Sqlite(folder.join(LEDGER_FILE)),
+    };
+    let place = |url: &DatabaseUrl| match url {
+        DatabaseUrl::Sqlite(file) => Some(file.canonicalize().ok()?.display().to_string()),
+        server => Some(server.to_string()),
+    };
+    place(&used).filter(|used| Some(used) != place(given).as_ref())
+}
+
 /// The flags without which no server starts on a folder, with their last values. A URL lacks its password.
 pub fn needed_flags(folder: &Path) -> Vec<(&'static str, String)> {
     let flag = |(file, name, unknown): (&str, &'static str, &str)| {

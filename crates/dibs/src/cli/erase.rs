@@ -108,7 +108,14 @@ pub(crate) fn run(command: &EraseCommand) -> anyhow::Result<Outcome> {
         let folder = scratch.as_ref().map_or(&*command.data, Scratch::path);
         let eraser = command.eraser(folder, &request).context(InvalidConfig)?;
         let _backups = eraser.hold_backups().await?;
-        eraser.erase(&request).await
+        let mut erased = eraser.erase(&request).await?;
+        if let Some(used) = memory::other_ledger(folder, &eraser.url).filter(|_| !request.dry_run) {
+            erased.result += &format!(
+                "\nThe last server wrote to {used}, which may keep the ids. Erase again with that --ledger."
+            );
+            erased.report.entry(used).or_default().left += 1;
+        }
+        Ok(erased)
     })?;
     Ok(print(&erased))
 }
@@ -158,12 +165,15 @@ impl EraseCommand {
         if matches!(&url, DatabaseUrl::Sqlite(file) if !file.is_file()) {
             bail!("the ledger {url} does not exist: set --ledger as for `dibs serve`");
         }
-        let remembered = memory::needed_flags(folder).into_iter().find(|(flag, _)| *flag == "ledger");
-        if let Some((_, used)) = remembered
-            && self.ledger.as_deref().is_some_and(|given| dibs_sql::without_password(given) != used)
+        if let DatabaseUrl::Sqlite(file) = &url
+            && file.with_file_name(TOPICS_FILE).exists()
+            && file.with_file_name(TOPICS_FILE).canonicalize()?
+                != self.data.join(TOPICS_FILE).canonicalize()?
+            && let Some(used) = memory::other_ledger(&self.data, &url)
         {
-            eprintln!(
-                "warning: the last server had --ledger {used}. If that is another database, it keeps the ids"
+            bail!(
+                "{url} belongs to another data folder. The coupons of {} are in {used}",
+                self.data.display()
             );
         }
         Ok(data::eraser(folder, url, self.login.password()?))

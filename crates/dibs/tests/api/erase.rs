@@ -444,12 +444,22 @@ fn a_server_does_not_pause_for_a_ledger_that_cannot_be_changed() {
 }
 
 #[test]
-fn the_ledger_of_another_installation_is_refused() {
+fn an_erasure_with_any_other_ledger_is_no_success() {
     let mut servers = [(); 2].map(|()| server_with_a_winner(&[]));
     Api::new(&servers[0].address).claim("c", "later").expect_status(201);
     for server in &mut servers {
         server.stop();
     }
     let ledger = servers[1].folder().join("ledger.db");
-    erase(servers[0].folder(), &["--user", GONE, "--ledger", ledger.to_str().unwrap()], 3);
+    let (data, elsewhere) = (servers[0].folder(), tempfile::tempdir().unwrap());
+    let [foreign, rebuilt] = [1, 0].map(|index| {
+        let file = elsewhere.path().join(format!("{index}.db"));
+        let args =
+            ["replay", "--data", servers[index].folder().to_str().unwrap(), "--into", file.to_str().unwrap()];
+        expect(&run_dibs(&args), 0);
+        file
+    });
+    for (ledger, code) in [(ledger, 2), (foreign, 3), (rebuilt, 1)] {
+        erase(data, &["--user", "later", "--ledger", ledger.to_str().unwrap()], code);
+    }
 }
