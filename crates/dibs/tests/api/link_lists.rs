@@ -202,18 +202,21 @@ fn cells_that_change_between_exports_neither_hide_a_person_nor_raise_a_doubt() {
     let server = start(&["--links-only", "--public-url", "https://example.com"]);
     let api = Api::new(&server.address);
     // Each bit says that the second row has another person, another phone, other points, or is in another list.
-    for case in 0..16 {
+    for case in 0..48 {
+        let key = ["회원번호", "구매자ID", "생년월일"][case / 16];
         let [person, phone, points, is_later] = [0, 1, 2, 3].map(|bit| case >> bit & 1);
         api.post("/v1/campaigns", &json!({"id": format!("c{case}"), "stock": 9})).expect_status(201);
         let upload = |rows: &str, answer: &str| {
             let path = format!("/v1/campaigns/c{case}/links/sheet?column=3&accept_rows={answer}");
-            sheet(&api, &path, format!("회원번호,이름,휴대폰,포인트\n{rows}").as_bytes()).json()
+            sheet(&api, &path, format!("{key},이름,휴대폰,포인트\n{rows}").as_bytes()).json()
         };
         let mut rows = "A0,김0,010-1234-5670,10\n".to_owned();
         if is_later == 1 {
             assert_eq!(upload(&std::mem::take(&mut rows), "")["count"], 1);
         }
-        rows += &format!("A{person},김{person},010-1234-567{phone},1{points}\n");
+        // Within one list, the other person is a namesake.
+        let name = person * is_later;
+        rows += &format!("A{person},김{name},010-1234-567{phone},1{points}\n");
         let reason = match (person, phone) {
             (0, 1) => Some("changed_id"),
             (1, 0) => Some(["shared_id", "changed_row"][is_later]),

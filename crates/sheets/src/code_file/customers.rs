@@ -70,6 +70,8 @@ pub struct Customer<'a> {
     pub others: Vec<&'a str>,
     /// The one of them whose column has names, by its title.
     pub name: Option<&'a str>,
+    /// The first of them that is a birthday or an address, by its title.
+    pub detail: Option<&'a str>,
     /// Those that only one person has: member numbers by their title, phone numbers and addresses.
     pub keys: Vec<&'a str>,
     /// Empty for an ordinary row.
@@ -173,7 +175,8 @@ impl CustomerList {
                 .enumerate()
                 .filter(|(column, cell)| *column != self.column && !cell.is_empty());
             let others = others.map(|(column, cell)| (roles.get(column).copied(), cell.as_str()));
-            let name = others.clone().find(|(role, _)| *role == Some(Role::Name)).map(|(_, cell)| cell);
+            let [name, detail] = [Role::Name, Role::Detail]
+                .map(|wanted| others.clone().find(|(role, _)| *role == Some(wanted)).map(|(_, cell)| cell));
             let keys =
                 others.clone().filter(|(role, cell)| *role == Some(Role::Key) || (self.is_contact)(cell));
             let keys = keys.map(|(_, cell)| cell).collect();
@@ -184,6 +187,7 @@ impl CustomerList {
                 flaws: self.flaws(row, &others),
                 others,
                 name,
+                detail,
                 keys,
             }
         })

@@ -207,7 +207,7 @@ impl Roll {
             (Doubt::Unfit, named.is_none()),
             (
                 Doubt::SharedId,
-                notes.row.is_some_and(|(id, row)| self.rows.get(&id).is_some_and(|first| *first != row)),
+                notes.in_list.is_some_and(|(id, row)| self.rows.get(&id).is_some_and(|first| *first != row)),
             ),
             (
                 Doubt::ChangedRow,
@@ -244,7 +244,7 @@ impl Roll {
         let unknown =
             notes.keys.into_iter().chain(spelling).chain(notes.row).filter(|note| first(*note).is_none());
         self.firsts.extend(Vec::from_iter(unknown));
-        self.rows.extend(notes.row);
+        self.rows.extend(notes.in_list);
         if let Some((cells, owner)) = notes.owner {
             let known = self.owners.entry(cells).or_insert(Some(owner));
             *known = known.filter(|known| *known == owner);
@@ -276,6 +276,8 @@ struct RowNotes {
     spelling: LinkNote,
     /// From the id to the name, or without one to the other cells. Cells such as points change between two lists.
     row: Option<LinkNote>,
+    /// Like `row`, but with the keys, which tell namesakes apart within one list. It is not stored.
+    in_list: Option<LinkNote>,
     /// From the other cells to the id, if they have more than a name.
     owner: Option<LinkNote>,
     /// From each cell that identifies the person to the id.
@@ -291,13 +293,21 @@ impl RowNotes {
         let details = cells.join("\0");
         let can_identify =
             cells.len() > 1 && details.contains(|char: char| char.is_ascii_digit() || char == '@');
-        let keys = customer.keys.iter().filter(|key| !is_filler(key)).take(KEYS);
+        let named = customer
+            .name
+            .zip(customer.detail)
+            .filter(|(_, detail)| !is_filler(detail))
+            .map(|(name, detail)| format!("{name} {detail}"));
+        let keys = customer.keys.iter().copied().chain(named.as_deref()).filter(|key| !is_filler(key));
+        let keys = Vec::from_iter(keys.take(KEYS).map(likeness_of));
+        let person = customer.name.unwrap_or(&details);
         RowNotes {
-            keys: keys.map(|key| app.link_note(campaign, "key", &likeness_of(key), user)).collect(),
+            in_list: (!cells.is_empty())
+                .then(|| app.link_note(campaign, "row", user, &[person, &keys.join("\0")].join("\0"))),
+            keys: keys.iter().map(|key| app.link_note(campaign, "key", key, user)).collect(),
             holder: app.holder_note(campaign, user),
             spelling: app.link_note(campaign, "spelling", &likeness_of(user), user),
-            row: (!cells.is_empty())
-                .then(|| app.link_note(campaign, "row", user, customer.name.unwrap_or(&details))),
+            row: (!cells.is_empty()).then(|| app.link_note(campaign, "row", user, person)),
             owner: can_identify.then(|| app.link_note(campaign, "owner", &details, user)),
         }
     }
