@@ -153,6 +153,8 @@ export class Dibs extends EventTarget {
   retryAt?: number;
   /** Whether to ask for the user although this browser has done so before. */
   mustAsk: boolean;
+  /** A token that a server with a test clock has accepted long after its end. */
+  timelessToken?: string;
   /** Replaces the token. Another user sees nothing of the one before. */
   set token(token: Options['token']);
   get state(): State;
