@@ -40,7 +40,9 @@ pub fn default_ledger(folder: &Path) -> anyhow::Result<DatabaseUrl> {
 pub fn other_ledger(folder: &Path, given: &DatabaseUrl) -> Option<String> {
     let used = match std::fs::read_to_string(folder.join(OTHER_LEDGER_FILE)) {
         Ok(name) => name.parse().ok()?,
-        Err(_) => DatabaseUrl::Sqlite(folder.join(LEDGER_FILE)),
+        Err(_) if matches!(given, DatabaseUrl::Sqlite(_)) => DatabaseUrl::Sqlite(folder.join(LEDGER_FILE)),
+        // Earlier releases have not noted their database server.
+        Err(_) => return None,
     };
     let place = |url: &DatabaseUrl| match url {
         DatabaseUrl::Sqlite(file) => Some(file.canonicalize().ok()?.display().to_string()),
