@@ -17,6 +17,11 @@ async fn audit_releases(variable: &str, dump: &str, place: &str) {
         if db.dialect() == Dialect::Postgres {
             db.run(&format!("DROP SCHEMA IF EXISTS released CASCADE; {dump}")).await.unwrap();
         } else {
+            // A dump drops only the tables of its release. The others would name another installation.
+            let tables = "SELECT table_name FROM information_schema.tables WHERE table_schema = DATABASE() AND LEFT(table_name, 9) = 'released_'";
+            for table in db.query_texts(tables).await.unwrap().into_iter().flatten().flatten() {
+                db.run(&format!("DROP TABLE {table}")).await.unwrap();
+            }
             for statement in dump.split_terminator(";\n") {
                 db.run(statement).await.unwrap();
             }
