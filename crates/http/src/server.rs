@@ -43,6 +43,8 @@ use tls::Tls;
 
 /// Time for open connections to finish after the server was told to stop.
 const GRACE: Duration = Duration::from_secs(10);
+/// Time for an active connection to send one more request when the server stops or pauses.
+const LAST_REQUEST: Duration = Duration::from_secs(1);
 /// Delay after a failed `accept`.
 const ACCEPT_RETRY: Duration = Duration::from_millis(50);
 
@@ -104,10 +106,12 @@ impl Door {
             () = room.close_idle_connections() => {}
             _ = stop.wait_for(|s| *s) => {}
         }
-        room.close();
-        let drained = async { while self.open.join_next().await.is_some() {} };
-        if tokio::time::timeout(GRACE, drained).await.is_err() {
-            tracing::warn!("some connections did not end in time and are cut");
+        // After a take-over, the other server sells the same units.
+        let last_request = if self.site.app.flow.is_superseded() { Duration::ZERO } else { LAST_REQUEST };
+        let overdue = async { tokio::join!(room.close(last_request), tokio::time::sleep(GRACE)) };
+        tokio::select! {
+            () = async { while self.open.join_next().await.is_some() {} } => {}
+            _ = overdue => tracing::warn!("some connections did not end in time and are cut"),
         }
         Ok(())
     }

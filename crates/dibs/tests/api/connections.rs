@@ -1,6 +1,6 @@
 //! Tests of pipelined requests, slow clients and connection limits. The memory of the server must stay bounded.
 
-use std::io::Write;
+use std::{io::Write, thread};
 
 use serde_json::{Value, json};
 
@@ -282,4 +282,40 @@ fn a_client_that_claims_and_never_reads_is_cut_off() {
     let claim = format!("POST {CLAIM} HTTP/1.1\r\nhost: x\r\ncontent-length: 12\r\n\r\n{{\"user\":\"a\"}}");
     while connection.try_send(&claim) {}
     target.expect_healthy(MEMORY_TOLERANCE);
+}
+
+#[test]
+fn the_pause_for_an_erasure_drops_no_request_of_an_active_client() {
+    let server = Server::start(&[]);
+    let erase = || {
+        for _ in 0..5 {
+            let asked = wait_until("the server continues", || {
+                let mut connection = Connection::open(&server.address);
+                Some(connection.request("POST", "/v1/erasures", &[], br#"{"user":"kim"}"#))
+                    .filter(|response| response.status != 503)
+            });
+            assert_eq!(crate::writes::erasure_result(&server, &asked)["state"], "done");
+        }
+    };
+    // The long header moves a connection to hyper.
+    let long = "x".repeat(9_000);
+    thread::scope(|scope| {
+        let erasing = scope.spawn(erase);
+        let mut clients = [("cookie", "x"), ("cookie", &long), ("connection", "close")]
+            .map(|header| (header, Connection::open(&server.address)));
+        thread::scope(|scope| {
+            for (header, connection) in &mut clients {
+                scope.spawn(|| {
+                    wait_until("the erasures end", || {
+                        if connection.request("GET", "/healthz", &[*header], b"").header("connection")
+                            == Some("close")
+                        {
+                            *connection = Connection::open(&server.address);
+                        }
+                        erasing.is_finished().then_some(())
+                    });
+                });
+            }
+        });
+    });
 }

@@ -482,8 +482,8 @@ pub(crate) fn erasure_result(server: &Server, started: &Response) -> Value {
     );
     wait_until("the erasure ends", || {
         let mut connection = Connection::open(&server.address);
-        connection.try_send(&ask);
-        Some(connection.read_response()?.json())
+        connection.send(&ask);
+        Some(connection.read_response().expect("a pause drops no request").json())
             .filter(|erasure| ["done", "failed"].map(Value::from).contains(&erasure["state"]))
     })
 }

@@ -82,7 +82,7 @@ impl Connection {
             (status, *headers, answered) = (head.status, head.headers, Instant::now());
         }
         self.seat.set_idle(answered);
-        let is_last = self.is_probe || self.seat.must_end() || short.is_last();
+        let is_last = self.is_probe || self.seat.is_last_response() || short.is_last();
         tokio::select! {
             biased;
             sent = short.send(status, &body, is_last) => sent?,

@@ -162,6 +162,9 @@ fn finish(mut response: Response<Body>, busy: Busy) -> Response<Body> {
         .headers_mut()
         .entry(header::CACHE_CONTROL)
         .or_insert(const { HeaderValue::from_static(PERSONAL) });
+    if busy.0.seat.is_last_response() {
+        response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+    }
     let is_stream = response.body().size_hint().exact().is_none();
     if is_stream {
         response.map(|body| Body::new(Stream { body, _muted: busy.0.bell.mute(), _busy: busy }))

@@ -242,9 +242,20 @@ impl Room {
         });
     }
 
-    /// Ends the waiting connections at once, and the others after their requests.
-    pub(super) fn close(&self) {
+    /// Ends the waiting connections at once, and the others after their requests. Returns when all are told to end.
+    ///
+    /// A client that has just connected, or just got an answer, may be sending a request. It could not tell a closed connection from a
+    /// lost answer, so it has the time `last_request` for one more.
+    pub(super) async fn close(&self, last_request: Duration) {
         self.open.close();
+        let now = Instant::now();
+        for status in self.seats().staying.values() {
+            let idle = self.idle_time(status.idle_since.load(Ordering::Relaxed), now);
+            if idle.is_some_and(|idle| idle >= last_request) {
+                status.end();
+            }
+        }
+        sleep(last_request).await;
         self.seats().staying.drain().for_each(|(_, status)| status.end());
     }
 }
@@ -272,8 +283,13 @@ impl Seat {
         self.status.idle_since.load(Ordering::Relaxed) == BUSY
     }
 
+    /// Whether the next response must tell the client that the connection ends.
+    pub(super) fn is_last_response(&self) -> bool {
+        self.must_end() || self.room.open.is_closed()
+    }
+
     /// Whether the connection must take no further request.
-    pub(super) fn must_end(&self) -> bool {
+    fn must_end(&self) -> bool {
         self.status.must_end.load(Ordering::Acquire)
     }
 
