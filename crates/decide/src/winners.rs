@@ -222,7 +222,16 @@ impl Winners {
     }
 
     fn indexes_of<'a>(&'a self, user: &str) -> impl Iterator<Item = u32> + use<'a> {
-        core::iter::successors(self.latest(user), |index| self.slots[*index as usize].previous.checked_sub(1))
+        self.chain(self.latest(user))
+    }
+
+    /// Earlier wins of the owner of a win, latest first.
+    pub(crate) fn wins_before(&self, ordinal: u32) -> impl Iterator<Item = Win<'_>> {
+        self.chain(ordinal.checked_sub(1)).skip(1).map(|index| self.win(index))
+    }
+
+    fn chain(&self, latest: Option<u32>) -> impl Iterator<Item = u32> {
+        core::iter::successors(latest, |index| self.slots[*index as usize].previous.checked_sub(1))
     }
 
     pub(crate) fn count_of(&self, user: &str) -> usize {

@@ -56,6 +56,11 @@ impl Campaign {
         self.winners.wins_of(user)
     }
 
+    /// Earlier wins of the same user, latest first. Unlike [`Campaign::wins_of`], it needs no lookup.
+    pub fn wins_before(&self, win: &Win<'_>) -> impl Iterator<Item = Win<'_>> {
+        self.winners.wins_before(win.ordinal)
+    }
+
     /// State of the user's latest claim. `None` if the user has no win and is not on the waitlist. Under
     /// rules 2 a `cancel` without a rank refers to this claim. Under rules 1 the caller must send the rank of
     /// this win.

@@ -71,9 +71,8 @@ async fn count(write: &Write, is_meant: impl Fn(&Campaign, &Win<'_>) -> bool) ->
             for win in campaign.wins_after(rank).take(COUNTED_WINS) {
                 after = Some(win.rank);
                 if is_meant(campaign, &win) {
-                    let latest = campaign.wins_of(win.user).find(|own| is_meant(campaign, own));
                     wins += 1;
-                    people += u64::from(latest.is_some_and(|latest| latest.rank == win.rank));
+                    people += u64::from(!campaign.wins_before(&win).any(|own| is_meant(campaign, &own)));
                 }
             }
         })?;
