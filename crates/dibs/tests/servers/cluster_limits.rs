@@ -186,3 +186,25 @@ fn three_nodes_keep_the_limits_of_each_train_and_each_member() {
     definition["limits"][0]["max"] = 120.into();
     Cluster::start().check(&Event { definition, choice: "train", quantity: 6, per_value: 120, per_user: 12 });
 }
+
+#[test]
+fn codes_that_all_nodes_import_at_once_go_to_one_campaign_at_most() {
+    let cluster = Cluster::start();
+    for round in 0..10 {
+        let file = Vec::from_iter((0..200).map(|number| format!("GIFT-{round}X{number}"))).join("\n");
+        let path = |node: usize| format!("/v1/campaigns/c{round}-{node}/codes");
+        let import = &|node: usize| call(&cluster.nodes[node], "POST", &path(node), &file).status;
+        let mut statuses = thread::scope(|scope| {
+            [0, 1, 2].map(|node| scope.spawn(move || import(node))).map(|importing| importing.join().unwrap())
+        });
+        if statuses == [409; 3] {
+            statuses[0] = wait_until("the node sees the undone imports", || {
+                Some(import(0)).filter(|status| *status != 409)
+            });
+        }
+        let total = |node: usize| call(&cluster.nodes[node], "GET", &path(node), "").json()["total"].as_u64();
+        let mut results = [0, 1, 2].map(|node| (statuses[node], total(node).unwrap_or(0)));
+        results.sort_unstable();
+        assert_eq!(results, [(200, 200), (409, 0), (409, 0)]);
+    }
+}

@@ -187,9 +187,12 @@ pub(crate) async fn import(write: Arc<Write>) -> Result<Plan, Problem> {
                 .map_err(Problem::unavailable)?;
         }
         let before = app.flow.codes().imported(&id);
-        let (flow, campaign) = (app.flow.clone(), id.clone());
-        let import = tokio::task::spawn_blocking(move || flow.import_codes(&campaign, file.codes()));
+        let (flow, campaign, shared) = (app.flow.clone(), id.clone(), file.clone());
+        let import = tokio::task::spawn_blocking(move || flow.import_codes(&campaign, shared.codes()));
         let length = import.await.expect("importing does not panic").map_err(Problem::unavailable)?;
+        if app.flow.is_in_cluster() && !allow_reuse {
+            others.undo_if_rivalled(&write, &id, &file).await?;
+        }
         // The codes are stored, so this must not look like a refusal.
         let announced = app.flow.announce_codes(&id, &write.caller.key).await;
         announced.map_err(|_| dibs_flow::CommandError::Unknown)?;

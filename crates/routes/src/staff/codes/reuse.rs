@@ -32,6 +32,8 @@ pub(super) struct OtherLists {
     set_aside: Option<(CampaignId, (usize, String))>,
     /// Ended campaigns, each with the indexes of its unused codes in the file.
     leftovers: Vec<(CampaignId, Vec<usize>)>,
+    /// Indexes of the codes that were searched.
+    searched: Vec<usize>,
 }
 
 impl OtherLists {
@@ -45,26 +47,59 @@ impl OtherLists {
         let search = tokio::task::spawn_blocking(move || {
             let indexes =
                 own.as_ref().map_or_else(|| (0..file.codes.len()).collect(), |own| new_in(&app, own, &file));
-            let codes: Vec<&str> = indexes.iter().map(|index| &*file.codes[*index].1).collect();
-            let mut others = OtherLists::default();
-            for (campaign, mut found) in app.flow.codes().lists.find_in_all(&codes) {
-                found.iter_mut().for_each(|(index, _)| *index = indexes[*index]);
-                if let Some(index) = first_set_aside(&app, &campaign, &found) {
-                    others.set_aside = Some((campaign.clone(), file.codes[index].clone()));
-                }
-                if Some(&campaign) == own.as_ref() {
-                    with_numbers(&app, &campaign, |numbers| {
-                        found.retain(|(_, number)| !numbers.is_removed(*number))
-                    });
-                    others.respelt =
-                        found.iter().map(|(index, _)| *index).min().map(|index| file.codes[index].clone());
-                } else {
-                    others.add(&app, &file, campaign, &found);
-                }
-            }
-            others
+            OtherLists::find(&app, own.as_ref(), &file, indexes)
         });
         search.await.expect("searching does not panic")
+    }
+
+    fn find(app: &Office, own: Option<&CampaignId>, file: &CodeFile, indexes: Vec<usize>) -> OtherLists {
+        let codes: Vec<&str> = indexes.iter().map(|index| &*file.codes[*index].1).collect();
+        let mut others = OtherLists::default();
+        for (campaign, mut found) in app.flow.codes().lists.find_in_all(&codes) {
+            found.iter_mut().for_each(|(index, _)| *index = indexes[*index]);
+            if let Some(index) = first_set_aside(app, &campaign, &found) {
+                others.set_aside = Some((campaign.clone(), file.codes[index].clone()));
+            }
+            if Some(&campaign) == own {
+                with_numbers(app, &campaign, |numbers| {
+                    found.retain(|(_, number)| !numbers.is_removed(*number))
+                });
+                others.respelt =
+                    found.iter().map(|(index, _)| *index).min().map(|index| file.codes[index].clone());
+            } else {
+                others.add(app, file, campaign, &found);
+            }
+        }
+        OtherLists { searched: indexes, ..others }
+    }
+
+    /// Undoes an import if another node has imported one of its codes since the search. The later of two imports always sees the
+    /// earlier one, because both are in one partition.
+    pub(super) async fn undo_if_rivalled(
+        self,
+        write: &Write,
+        own: &CampaignId,
+        file: &Arc<CodeFile>,
+    ) -> Result<(), Problem> {
+        let (app, id, shared) = (write.app.clone(), own.clone(), file.clone());
+        let search =
+            tokio::task::spawn_blocking(move || OtherLists::find(&app, Some(&id), &shared, self.searched));
+        let OtherLists { in_use, searched, .. } = search.await.expect("searching does not panic");
+        let Some(CodesInUse { campaign, first: CodeInFile { line, code }, .. }) = in_use.first() else {
+            return Ok(());
+        };
+        let codes = Vec::from_iter(searched.iter().map(|index| &*file.codes[*index].1));
+        let removal = write.app.flow.remove_codes(own, Some(&codes), &write.caller.key).await;
+        let outcome = match removal.map(|counts| counts.given) {
+            Ok(0) => "This import is undone. Repeat it for one campaign only".into(),
+            Ok(given) => format!("This import is undone, except for {given} codes that winners have already"),
+            Err(error) => {
+                format!("This import cannot be undone ({error}). Run `dibs campaign remove-codes {own} FILE`")
+            }
+        };
+        let detail =
+            format!("another node has just imported {code} of line {line} for {campaign}. {outcome}");
+        Err(refusal(detail, *line, code).with(|members| members.campaigns = Some(vec![campaign.clone()])))
     }
 
     /// `found` has the index of each code in the file, and its number in the list of the campaign.
@@ -116,19 +151,15 @@ impl OtherLists {
                 "a win of {campaign} that a take-over has lost may have {code} of line {line}. If your partner confirms that \
                  these codes are unused, take them out with `dibs campaign remove-codes {campaign} FILE` first"
             );
-            return Err(Problem::new(ProblemType::CodesInUse).detail(detail).with(|members| {
-                members.campaigns = Some(vec![campaign.to_string()]);
-                (members.line, members.cell) = (Some(*line), Some(code.clone()));
-            }));
+            return Err(refusal(detail, *line, code)
+                .with(|members| members.campaigns = Some(vec![campaign.to_string()])));
         }
         if let Some((line, code)) = &self.respelt {
             let detail = format!(
                 "the campaign has {code} of line {line} already, with other capitals or hyphens. \
                  If your partner tells them apart, add --allow-reuse (?allow_reuse=true)"
             );
-            return Err(Problem::new(ProblemType::CodesInUse)
-                .detail(detail)
-                .with(|members| (members.line, members.cell) = (Some(*line), Some(code.clone()))));
+            return Err(refusal(detail, *line, code));
         }
         let Some(CodesInUse { campaign, won, unused, first: CodeInFile { line, code } }) =
             self.in_use.first()
@@ -152,10 +183,8 @@ impl OtherLists {
             "{finding}, such as {code} in line {line}. {step}. \
              To let two people have one code, add --allow-reuse (?allow_reuse=true)"
         );
-        Err(Problem::new(ProblemType::CodesInUse).detail(detail).with(|members| {
+        Err(refusal(detail, *line, code).with(|members| {
             members.campaigns = Some(self.in_use.iter().map(|used| used.campaign.clone()).collect());
-            members.line = Some(*line);
-            members.cell = Some(code.clone());
         }))
     }
 
@@ -177,6 +206,12 @@ impl OtherLists {
         }
         Ok(())
     }
+}
+
+fn refusal(detail: String, line: usize, code: &str) -> Problem {
+    Problem::new(ProblemType::CodesInUse)
+        .detail(detail)
+        .with(|members| (members.line, members.cell) = (Some(line), Some(code.into())))
 }
 
 /// Index of the first code that a take-over has set aside. Unlike a removal, that leaves the code in its list.
