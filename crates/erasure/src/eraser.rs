@@ -10,7 +10,7 @@ use anyhow::{Context, anyhow, bail};
 use dibs_audit::decide_log;
 use dibs_backup::Conversion;
 use dibs_decide::State;
-use dibs_flow::{CLAIMS_TOPIC, now, places, read_fingerprint};
+use dibs_flow::{CLAIMS_TOPIC, has_made_links, now, places, read_fingerprint};
 use dibs_ledger::{AnyLedger, Ledger, Renamer, ServerOptions};
 use dibs_log::{
     OpenError, Store,
@@ -114,6 +114,20 @@ impl Eraser {
             };
             checked.await.with_context(|| format!("the ledger {} cannot be changed", self.url))
         })
+    }
+
+    /// Refuses a folder whose users can have personal links. Finding and withdrawing these needs the secret of a running server.
+    pub fn refuse_links(&self) -> anyhow::Result<()> {
+        let store = self.open_log()?;
+        let has_links = has_made_links(&store);
+        store.close()?;
+        if has_links? {
+            bail!(
+                "{UNCHANGED}: {} has personal links, which only a running server can find and withdraw. Start the server, and run this again",
+                self.folder.display()
+            );
+        }
+        Ok(())
     }
 
     /// Erases in the folder and in the ledger. Fails if a process uses the folder.

@@ -63,7 +63,7 @@ pub use records::{ACTOR_HEADER, BARRIER_HEADER, REVISION_HEADER, USER_MEMBERS};
 pub use remote::RemoteLog;
 pub use settings::{
     Cancellation, Difference, Journaled, KeyError, LinkNote, Outcome, RequestMark, Settings, Work,
-    read_fingerprint, read_test_clock,
+    has_made_links, read_fingerprint, read_test_clock,
 };
 pub use snapshot::{initial_state, latest_state, remove_snapshots, state_up_to};
 pub use spelling::Spelling;

@@ -250,6 +250,12 @@ impl Settings {
 }
 
 impl Current {
+    fn read(store: &Store) -> Result<Current, RecordError> {
+        let mut current = Current::default();
+        store.partition(SETTINGS_TOPIC, 0).iter().try_for_each(|log| current.catch_up(log))?;
+        Ok(current)
+    }
+
     fn catch_up(&mut self, log: &Arc<PartitionLog>) -> Result<(), RecordError> {
         let mut reader = RecordReader::new(log.clone(), self.next, Isolation::All);
         reader.pass_all(|record| self.apply(record))?;
@@ -295,10 +301,14 @@ pub(crate) fn check_secret(store: &Store, secret: &Secret) -> Result<(), FlowErr
 
 /// The fingerprint of a log's secret, by which a ledger names its installation.
 pub fn read_fingerprint(store: &Store) -> Result<Option<String>, FlowError> {
-    let Some(log) = store.partition(SETTINGS_TOPIC, 0) else { return Ok(None) };
-    let mut current = Current::default();
-    current.catch_up(&log)?;
-    Ok(current.installation.map(|recorded| recorded.fingerprint.trim_start_matches(TEST_MARK).into()))
+    Ok(Current::read(store)?
+        .installation
+        .map(|recorded| recorded.fingerprint.trim_start_matches(TEST_MARK).into()))
+}
+
+/// Whether a log has made personal links.
+pub fn has_made_links(store: &Store) -> Result<bool, RecordError> {
+    Ok(!Current::read(store)?.attachments.link_kinds.is_empty())
 }
 
 /// By how many ms the test clock of a log is ahead. `None` if the log has no test clock.
@@ -309,7 +319,5 @@ pub fn read_test_clock(store: &Store) -> Result<Option<i64>, RecordError> {
     if !first.flatten().is_some_and(|installation| installation.has_test_clock()) {
         return Ok(None);
     }
-    let mut current = Current::default();
-    current.catch_up(&log)?;
-    Ok(Some(current.test_clock_ahead_ms))
+    Ok(Some(Current::read(store)?.test_clock_ahead_ms))
 }

@@ -108,6 +108,12 @@ pub(crate) fn run(command: &EraseCommand) -> anyhow::Result<Outcome> {
         let folder = scratch.as_ref().map_or(&*command.data, Scratch::path);
         let eraser = command.eraser(folder, &request).context(InvalidConfig)?;
         let _backups = eraser.hold_backups().await?;
+        if !request.user.is_empty() && scratch.is_none() && !command.cluster_copy {
+            if !request.dry_run {
+                eraser.finish_interrupted().await?;
+            }
+            eraser.refuse_links()?;
+        }
         let mut erased = eraser.erase(&request).await?;
         if let Some(used) = memory::other_ledger(folder, &eraser.url).filter(|_| !request.dry_run) {
             erased.result += &format!(

@@ -225,6 +225,26 @@ fn support_finds_and_erases_the_holder_of_links_in_any_spelling() {
             wait_until("the pause ends", || Some(press(&api, &token)).filter(|answer| answer.status != 503));
         assert_eq!(refusal.json()["refused_token"], "link_withdrawn");
     }
+    press(&api, &link(&api, "c", "010-3333-4444")).expect_status(201);
+    recorded(&api, "010-3333-4444", "won");
+    assert!(
+        crate::server::files_with(server.folder(), "1111-2222").is_empty(),
+        "a refusal has stored the id again"
+    );
+}
+
+#[test]
+fn an_erasure_without_a_server_is_refused_where_a_link_would_stay() {
+    let mut server = start(&["--links-only"]);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 9})).expect_status(201);
+    press(&api, &link(&api, "c", "010-1111-2222")).expect_status(201);
+    server.stop();
+    for spelling in ["01011112222", "010-1111-2222"] {
+        crate::erase::erase(server.folder(), &["--user", spelling], 3);
+        crate::erase::erase(server.folder(), &["--user", spelling, "--dry-run"], 3);
+    }
+    assert!(!crate::server::files_with(server.folder(), "1111-2222").is_empty());
 }
 
 #[test]

@@ -49,7 +49,7 @@ pub(super) struct Attachments {
     /// When the personal links with a mark were last withdrawn, in ms since the epoch.
     withdrawals: HashMap<Box<str>, i64>,
     latest_withdrawal: i64,
-    link_kinds: HashMap<Box<str>, Arc<str>>,
+    pub(super) link_kinds: HashMap<Box<str>, Arc<str>>,
     link_notes: HashMap<[u8; 8], [u8; 4]>,
 }
 

@@ -137,11 +137,13 @@ impl App {
             Problem::unauthorized("this is no link of this server. It may have been cut off")
         })?;
         if since < self.links_withdrawn_at(campaign, user) {
-            return Err(Problem::refused_token(
-                TokenRefusal::LinkWithdrawn,
-                user,
-                "the shop has withdrawn this link",
-            ));
+            let mut refusal =
+                Problem::refused_token(TokenRefusal::LinkWithdrawn, user, "the shop has withdrawn this link");
+            if since < self.flow.settings().links_withdrawn_at(&self.user_link_mark(user)) {
+                // The user is erased, and a recorded refusal would store the id again.
+                refusal.refused_user = None;
+            }
+            return Err(refusal);
         }
         if self.has_link_ended(campaign, user) {
             return Err(Problem::refused_token(
