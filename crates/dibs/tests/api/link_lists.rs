@@ -232,6 +232,51 @@ fn cells_that_change_between_exports_neither_hide_a_person_nor_raise_a_doubt() {
 }
 
 #[test]
+fn rows_that_confuse_people_get_a_question_in_either_order_and_in_one_list_or_two() {
+    let server = start(&["--links-only", "--public-url", "https://example.com"]);
+    let api = Api::new(&server.address);
+    let pairs = [
+        ("phone", "010-2345-6789,김민,", "2345-6789,김민,"),
+        ("phone", "010-2345-6789,김민,010-3333-4545", "01033334545,김민,"),
+        ("email", "kim@naver.com,김민,min@daum.net", "Min@daum.net,김민,"),
+        ("member", "김민 010-2345-6789,,", "김민님 +82 10 2345 6789,,"),
+        ("member", "김민(01023456789),,", "01023456789김민,,"),
+        ("member", "김민 kim@naver.com,,", "kim@naver.com/Kim,,"),
+    ];
+    let cases = pairs.into_iter().flat_map(|(kind, a, b)| {
+        [[a, b], [b, a]]
+            .into_iter()
+            .flat_map(|rows| [vec![rows.join("\n")], rows.map(String::from).into()])
+            .map(move |lists| (kind, lists))
+    });
+    for (id, (kind, lists)) in cases.enumerate() {
+        api.post("/v1/campaigns", &json!({"id": format!("c{id}"), "stock": 9})).expect_status(201);
+        let path = format!("/v1/campaigns/c{id}/links/sheet?column=1&id_kind={kind}");
+        let is_doubted = |rows: &String| {
+            sheet(&api, &path, format!("고객,이름,연락처\n{rows}\n").as_bytes()).json()["line"].is_u64()
+        };
+        assert!(lists.iter().any(is_doubted), "{lists:?}");
+    }
+    let masked = "전화,이름,생년월일\n01077776789,김*수,1990-01-02\n01077776789,김*수,1960-03-04\n";
+    assert_eq!(
+        sheet(&api, "/v1/campaigns/c0/links/sheet?column=1", masked.as_bytes()).json()["reason"],
+        "shared_id"
+    );
+}
+
+#[test]
+fn a_document_that_reads_as_text_gives_no_links() {
+    let server = start(&["--links-only", "--public-url", "https://example.com"]);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 9})).expect_status(201);
+    for start in ["<HTML>", "\u{feff}<!DOCTYPE html>", "\r\n  <table>", "<?xml?>", "%PDF-1.4", "{", "["] {
+        let refusal = sheet(&api, "/v1/campaigns/c/links/sheet", format!("{start}\nkim\n").as_bytes())
+            .expect_status(422);
+        assert!(refusal["detail"].as_str().unwrap().contains(".xlsx or CSV"), "{refusal}");
+    }
+}
+
+#[test]
 fn the_first_links_fix_the_kind_and_dibs_asks_where_it_would_have_to_guess() {
     let server = start(&["--links-only"]);
     let api = Api::new(&server.address);

@@ -13,9 +13,21 @@ pub fn person_of(kind: IdKind, user: &str) -> Option<String> {
     match kind {
         IdKind::Phone => phone_number(&plain(user)),
         IdKind::Email => mailbox(&plain(user)),
-        // A separator means that cells have run together.
-        IdKind::Member => (!user.contains([',', ';', '\t'])).then(|| user.into()),
+        IdKind::Member => (!has_several_cells(user)).then(|| user.into()),
     }
+}
+
+/// Whether cells have run together: with a separator, or as a name beside a phone number or an address.
+fn has_several_cells(user: &str) -> bool {
+    let text = plain(user);
+    let has_words = text.contains([' ', '(', '/']) || !text.is_ascii();
+    let mut numbers = text.split(|char: char| !char.is_ascii_digit() && !"+-. ".contains(char));
+    let is_phone = |part: &str| evident_kind(part.trim_matches([' ', '-', '.'])) == Some(IdKind::Phone);
+    let is_contact = |word: &str| is_phone(word) || mailbox(word).is_some();
+    user.contains([',', ';', '\t'])
+        || has_words
+            && contact_of(user).is_none()
+            && (numbers.any(is_phone) || text.split([' ', '(', ')', '/']).any(is_contact))
 }
 
 /// The phone number or the e-mail address that an id can be.
@@ -96,6 +108,8 @@ fn phone_number(text: &str) -> Option<String> {
     let lengths = match number.strip_prefix("82").map(str::as_bytes) {
         Some([b'1' | b'7', b'0', ..]) => 12..=12,
         Some([b'5', b'0', ..]) => 12..=13,
+        // It can also be a mobile number without its 010.
+        Some(_) if text.bytes().filter(u8::is_ascii_digit).count() == 8 => return None,
         Some([b'2', ..]) => 10..=11,
         Some([b'1', b'1' | b'6'..=b'9', ..] | [b'3'..=b'6', b'1'..=b'5', ..]) => 11..=12,
         // `+010…` is a Korean number without its calling code. Those of North America have 11 digits.

@@ -116,6 +116,7 @@ impl CustomerList {
             }
         })?;
         let width = rows.iter().map(|row| row.cells.len()).max().ok_or_else(no_customers)?;
+        refuse_document(&rows[0])?;
         let first_full = rows
             .iter()
             .take(HEADER_ROWS)
@@ -278,6 +279,32 @@ fn commonest(widths: impl Iterator<Item = usize>) -> usize {
     let mut counts = BTreeMap::new();
     widths.for_each(|width| *counts.entry(width).or_insert(0) += 1);
     counts.into_iter().rev().max_by_key(|(_, count)| *count).map_or(0, |(width, _)| width)
+}
+
+/// Refuses a document that reads as text, because any of its lines could be a member id. Shops export HTML under the name `.xls`.
+fn refuse_document(first: &Row) -> Result<(), Unclear> {
+    const STARTS: [&str; 12] = [
+        "%pdf",
+        "{\"",
+        "[{",
+        "<!",
+        "<?xml",
+        "<html",
+        "<head",
+        "<meta",
+        "<style",
+        "<body",
+        "<table",
+        "mime-version",
+    ];
+    let text = first.cell(0).to_lowercase();
+    if matches!(&*text, "[" | "{") || STARTS.iter().any(|start| text.starts_with(start)) {
+        return Err(Unclear::new(
+            "unreadable",
+            "the file is HTML, XML, JSON or PDF. Open it in a spreadsheet, and save it as .xlsx or CSV",
+        ));
+    }
+    Ok(())
 }
 
 fn no_customers() -> Unclear {

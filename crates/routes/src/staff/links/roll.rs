@@ -118,13 +118,13 @@ fn explain(doubt: Doubt, kind: IdKind) -> &'static str {
             "is no e-mail address, and those name the customers of this campaign"
         }
         (Doubt::Unfit, IdKind::Member) => {
-            "is no id: one text of up to 128 bytes, without a comma or a semicolon"
+            "is no id: one text of up to 128 bytes, without a comma, a semicolon, or a name beside a phone number or an address"
         }
         (Doubt::ChangedId, _) => {
             "is new, but an earlier row or list has this customer with another id. One person may get two links"
         }
         (Doubt::OtherColumn, _) => {
-            "is new, but another cell of its row has a link. An earlier list may have used that column"
+            "is new, but shares a row with an id that has a link. An earlier row or list may have used that column"
         }
         (Doubt::SimilarId, _) => "looks like the id of another link, so one person may get two",
         (Doubt::SharedId, _) => {
@@ -151,7 +151,7 @@ pub(super) struct Roll {
     owners: HashMap<[u8; 8], Option<[u8; 4]>>,
     /// The rows of this list, also of users whom earlier ones had.
     rows: HashMap<[u8; 8], [u8; 4]>,
-    holders: Vec<LinkNote>,
+    holders: HashMap<[u8; 8], [u8; 4]>,
 }
 
 impl Roll {
@@ -172,7 +172,7 @@ impl Roll {
             firsts: HashMap::new(),
             owners: HashMap::new(),
             rows: HashMap::new(),
-            holders: Vec::new(),
+            holders: HashMap::new(),
         };
         for customer in customers {
             roll.add(app, campaign, &customer, answers)?;
@@ -194,37 +194,8 @@ impl Roll {
         let named = person_of(self.kind, customer.id)
             .and_then(|id| Some(app.named_user(campaign, &id).ok()?.into_owned()));
         let user = named.as_deref().unwrap_or_default();
-        let notes = RowNotes::new(app, campaign, user, customer);
-        let stored = |note: LinkNote| app.flow.settings().link_note(note.0);
-        let first = |note: LinkNote| stored(note).or_else(|| self.firsts.get(&note.0).copied());
-        let differs = |note: Option<LinkNote>| {
-            note.is_some_and(|note| first(note).is_some_and(|value| value != note.1))
-        };
-        let is_new = stored(notes.holder).is_none();
-        let spelling = Some(notes.spelling).filter(|_| self.kind == IdKind::Member);
-        let of_id = [
-            (Doubt::Nobody, is_filler(named.as_deref().unwrap_or(customer.id))),
-            (Doubt::Unfit, named.is_none()),
-            (
-                Doubt::SharedId,
-                notes.in_list.is_some_and(|(id, row)| self.rows.get(&id).is_some_and(|first| *first != row)),
-            ),
-            (
-                Doubt::ChangedRow,
-                notes.row.is_some_and(|note| stored(note).is_some_and(|first| first != note.1)),
-            ),
-            (Doubt::SimilarId, is_new && differs(spelling)),
-            (
-                Doubt::ChangedId,
-                is_new && notes.keys.iter().copied().map(Some).chain([notes.owner]).any(differs),
-            ),
-            (
-                Doubt::OtherColumn,
-                is_new && customer.others.iter().any(|cell| app.link_holder(campaign, cell).is_some()),
-            ),
-        ];
-        let of_id = of_id.into_iter().filter_map(|(doubt, holds)| holds.then_some(doubt));
-        let doubts = Vec::from_iter(customer.flaws.iter().map(|flaw| doubt_of(*flaw)).chain(of_id));
+        let notes = RowNotes::new(app, campaign, (self.kind, user), customer);
+        let doubts = self.doubts(app, campaign, customer, named.as_deref(), &notes);
         let doubted =
             |reason: &Doubt| DoubtedRow { line: customer.line, cell: customer.id.into(), reason: *reason };
         let open = || doubts.iter().filter(|doubt| !answers.accept_lines.contains(&(**doubt, customer.line)));
@@ -241,17 +212,68 @@ impl Roll {
             );
         }
         self.accepted.extend(doubts.first().map(doubted));
-        let unknown =
-            notes.keys.into_iter().chain(spelling).chain(notes.row).filter(|note| first(*note).is_none());
+        let unknown = notes
+            .keys
+            .into_iter()
+            .chain(notes.spelling)
+            .chain(notes.row)
+            .filter(|note| self.first_value(app, *note).is_none());
         self.firsts.extend(Vec::from_iter(unknown));
         self.rows.extend(notes.in_list);
         if let Some((cells, owner)) = notes.owner {
             let known = self.owners.entry(cells).or_insert(Some(owner));
             *known = known.filter(|known| *known == owner);
         }
-        self.holders.push(notes.holder);
+        self.holders.extend([notes.holder]);
         self.users.insert(customer.line, user.into());
         Ok(())
+    }
+
+    /// `user` is the id of the row, if it is of the roll's kind.
+    fn doubts(
+        &self,
+        app: &Office,
+        campaign: &str,
+        customer: &Customer<'_>,
+        user: Option<&str>,
+        notes: &RowNotes,
+    ) -> Vec<Doubt> {
+        let stored = |note: LinkNote| app.flow.settings().link_note(note.0);
+        let differs = |note: LinkNote| self.first_value(app, note).is_some_and(|value| value != note.1);
+        let is_new = stored(notes.holder).is_none();
+        let has_other_row = |(id, row): LinkNote| self.rows.get(&id).is_some_and(|first| *first != row);
+        // A member number can also stand beside another one, as that of a referrer does.
+        let is_second_contact = |user: &str| {
+            let mut others = customer.keys.iter().filter_map(|key| person_of(self.kind, key));
+            self.kind != IdKind::Member
+                && (differs(app.link_note(campaign, "key", &likeness_of(user), user))
+                    || others.any(|other| {
+                        other != user && self.holders.contains_key(&app.holder_note(campaign, &other).0)
+                    }))
+        };
+        let has_link = |cell: &&str| app.link_holder(campaign, cell).is_some();
+        let of_id = [
+            (Doubt::Nobody, is_filler(user.unwrap_or(customer.id))),
+            (Doubt::Unfit, user.is_none()),
+            (Doubt::SharedId, notes.in_list.is_some_and(has_other_row)),
+            (
+                Doubt::ChangedRow,
+                notes.row.is_some_and(|note| stored(note).is_some_and(|first| first != note.1)),
+            ),
+            (Doubt::SimilarId, is_new && notes.spelling.is_some_and(differs)),
+            (Doubt::ChangedId, is_new && notes.keys.iter().copied().chain(notes.owner).any(differs)),
+            (
+                Doubt::OtherColumn,
+                is_new && (customer.others.iter().any(has_link) || user.is_some_and(is_second_contact)),
+            ),
+        ];
+        let of_id = of_id.into_iter().filter_map(|(doubt, holds)| holds.then_some(doubt));
+        customer.flaws.iter().map(|flaw| doubt_of(*flaw)).chain(of_id).collect()
+    }
+
+    /// The value that an earlier list or row has given to the subject of a note.
+    fn first_value(&self, app: &Office, (subject, _): LinkNote) -> Option<[u8; 4]> {
+        app.flow.settings().link_note(subject).or_else(|| self.firsts.get(&subject).copied())
     }
 
     /// Stores what later lists are checked against. Returns false if another request has stored something else meanwhile.
@@ -265,15 +287,15 @@ impl Roll {
             self.owners.iter().filter_map(|(cells, owner)| Some((*cells, (*owner)?))),
         ))?;
         // The holders come last, because they are not checked for a second id again.
-        settings.add_link_notes(&self.holders)
+        settings.add_link_notes(&Vec::from_iter(self.holders.clone()))
     }
 }
 
 /// What a row says, for later rows and lists.
 struct RowNotes {
     holder: LinkNote,
-    /// From the likeness of the id to the id.
-    spelling: LinkNote,
+    /// From the likeness of a member id to the id.
+    spelling: Option<LinkNote>,
     /// From the id to the name, or without one to the other cells. Cells such as points change between two lists.
     row: Option<LinkNote>,
     /// Like `row`, but with the keys, which tell namesakes apart within one list. It is not stored.
@@ -285,7 +307,7 @@ struct RowNotes {
 }
 
 impl RowNotes {
-    fn new(app: &Office, campaign: &str, user: &str, customer: &Customer<'_>) -> RowNotes {
+    fn new(app: &Office, campaign: &str, (kind, user): (IdKind, &str), customer: &Customer<'_>) -> RowNotes {
         let mut cells = customer.others.clone();
         cells.retain(|cell| !is_link(cell));
         // Another export can have the columns in another order.
@@ -302,11 +324,18 @@ impl RowNotes {
         let keys = Vec::from_iter(keys.take(KEYS).map(likeness_of));
         let person = customer.name.unwrap_or(&details);
         RowNotes {
-            in_list: (!cells.is_empty())
-                .then(|| app.link_note(campaign, "row", user, &[person, &keys.join("\0")].join("\0"))),
+            in_list: (!cells.is_empty()).then(|| {
+                app.link_note(
+                    campaign,
+                    "row",
+                    user,
+                    &[person, customer.detail.unwrap_or_default(), &keys.join("\0")].join("\0"),
+                )
+            }),
             keys: keys.iter().map(|key| app.link_note(campaign, "key", key, user)).collect(),
             holder: app.holder_note(campaign, user),
-            spelling: app.link_note(campaign, "spelling", &likeness_of(user), user),
+            spelling: (kind == IdKind::Member)
+                .then(|| app.link_note(campaign, "spelling", &likeness_of(user), user)),
             row: (!cells.is_empty()).then(|| app.link_note(campaign, "row", user, person)),
             owner: can_identify.then(|| app.link_note(campaign, "owner", &details, user)),
         }
