@@ -93,6 +93,17 @@ await test('a list of customers comes back with links that win, and links are wi
   await page.finish();
 });
 
+await test('a winner of an event that has ended can get a new link', async () => {
+  await create(server, { id: 'over', stock: 2 }, { url: `${server.url}/e/over` });
+  await claimWith(await tokenOf('over', 'han'), 'over');
+  await server.api('campaigns/over/close', {});
+  const page = await at('campaigns#campaign=over');
+  await page.getByLabel('한 줄에 하나씩').fill('han');
+  await press(page, '명단 확인');
+  await see(page, '고객 1명의 링크를 만듭니다');
+  await page.finish();
+});
+
 await test('an event that needs facts says why it has no links', async () => {
   await create(server, { id: 'gold', stock: 1, require: { grade: ['gold'] } }, { url: `${server.url}/e/gift` });
   const page = await at('campaigns#campaign=gold', { lang: 'en', size: 'phone' });

@@ -33,14 +33,14 @@ function Form() {
     </form>`;
 }
 
-/** The links of an event that has ended still open its coupons, so they can be withdrawn. @param {{ campaign: Campaign }} data */
+/** The links of an event that has ended still open its coupons, so they can be replaced. @param {{ campaign: Campaign }} data */
 export function Links({ campaign }) {
   const t = linkWords();
   return html`
     <section class="personal" aria-labelledby="links-title">
       <h2 id="links-title">${t.title}</h2>
       <p class="soft">${campaign.state === 'closed' ? t.obstacles.state : t.lead}</p>
-      ${campaign.state !== 'closed' && Form()}
+      ${Form()}
       <div id="links-answer" role="status" tabindex="-1"></div>
       <p class="row withdraw">
         <button class="plain" data-do="withdrawLinks" value="one">${t.withdrawOne}</button>

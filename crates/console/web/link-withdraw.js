@@ -22,7 +22,7 @@ function UserField() {
  */
 export async function askToWithdraw({ id, title, state }, { user, all = false }) {
   const t = linkWords();
-  const effects = [...t.effects, state === 'closed' ? t.cannotRenew : t.canRenew];
+  const effects = [...t.effects, state === 'closed' ? t.obstacles.state : t.canRenew];
   // A repetition has the same key, so it leaves a link alone that was made meanwhile.
   const keys = new Map();
   let named = user ?? '';

@@ -80,7 +80,7 @@ const ko = {
     not_a_user:
       '이 이벤트에서 고객을 구별하는 값(전화번호, 이메일, ID)의 형식과 맞지 않습니다. 고른 열과 이 행을 확인해 주세요.',
     other_column:
-      '이 행의 다른 칸에 있는 값으로 이미 링크를 만들었습니다. 한 사람이 링크를 두 개 받지 않도록 이전 명단과 같은 열을 골라 주세요. 아직 아무도 참여하지 않았다면 모든 링크를 회수한 뒤 열을 바꿀 수 있습니다.',
+      '이 값과 한 행에 적힌 다른 값으로 이미 링크를 만들었습니다. 한 사람이 링크를 두 개 받지 않도록 이전 명단과 같은 열을 골라 주세요. 아직 아무도 참여하지 않았다면 모든 링크를 회수한 뒤 열을 바꿀 수 있습니다.',
     side_by_side: '고객이 여러 열에 나뉘어 있는 것 같습니다. 한 열로 모으거나, 열 제목을 서로 다르게 고쳐 주세요.',
     all_left_out: '모든 행이 빠져서 링크를 만들 고객이 없습니다.',
     no_codes: '명단에 고객이 없습니다. 파일을 고르거나 명단을 붙여 넣어 주세요.',
@@ -95,7 +95,7 @@ const ko = {
       '등급이나 기기 같은 고객 정보가 필요한 이벤트에는 개인 링크를 쓸 수 없습니다. 그 조건과 한도가 없는 이벤트를 만들고, 대상 고객만 명단에 넣어 주세요.',
     link_users:
       '이 고객에게 만든 링크가 없어 아무것도 회수하지 않았습니다. 이벤트와 고객을 확인해 주세요. 백업에서 복원한 뒤라면 명단을 다시 올린 다음 회수해 주세요.',
-    state: '종료된 이벤트에는 링크를 만들 수 없습니다.',
+    state: '종료된 이벤트라서 기한이 남은 쿠폰을 가진 고객에게만 링크를 만들 수 있습니다.',
     backend_only:
       '이 서버는 쇼핑몰 서버를 거친 신청만 받습니다. 개발팀에 --backend-only 설정을 확인해 달라고 요청해 주세요.',
   },
@@ -112,7 +112,6 @@ const ko = {
     '이미 받은 쿠폰은 취소되지 않습니다. 고객이 쿠폰을 보려면 새 링크가 필요합니다.',
   ],
   canRenew: '명단을 다시 올리면 새 링크가 나옵니다.',
-  cannotRenew: '종료된 이벤트라서 새 링크는 만들 수 없습니다.',
   withdrawn: (/** @type {string} */ user) => `${user} 고객의 링크를 회수했습니다.`,
   ofEnded: '종료된 이벤트의 링크입니다. 진행 중인 이벤트의 링크는 그대로 열립니다.',
   allWithdrawn: '모든 링크를 회수했습니다.',
@@ -193,7 +192,7 @@ const en = {
       'An earlier list had this value with another name or other cells. If these are two customers, they share one coupon.',
     not_a_user: 'This is not the kind of value that names the customers of this event. Check the column and the row.',
     other_column:
-      'Another cell of this row has a link already. Choose the same column as before, or one person gets two links. If nobody has taken part yet, you can withdraw all links and change the column.',
+      'This value shares a row with one that has a link already. Choose the same column as before, or one person gets two links. If nobody has taken part yet, you can withdraw all links and change the column.',
     side_by_side:
       'The customers seem to be in several columns. Put them into one, or give the columns different names.',
     all_left_out: 'All rows are left out, so nobody gets a link.',
@@ -208,7 +207,7 @@ const en = {
       'This event needs facts such as a grade or a device, which a link cannot carry. Make one without them, and list only eligible customers.',
     link_users:
       'This customer has no link, so nothing was withdrawn. Check the event and the customer. After a restore, upload the list again first.',
-    state: 'The event has ended, so it gets no new links.',
+    state: 'The event has ended, so only customers whose coupons have not ended can get links.',
     backend_only: 'This server takes claims only from your shop’s backend. Ask your developers about --backend-only.',
   },
   withdrawOne: 'Withdraw one link',
@@ -224,7 +223,6 @@ const en = {
     'Coupons stay valid. A customer needs a new link to see one.',
   ],
   canRenew: 'Upload the list again to get new links.',
-  cannotRenew: 'The event has ended, so you cannot make new links.',
   withdrawn: (user) => `The link of ${user} is withdrawn.`,
   ofEnded: 'This event has ended. Links to running events still work.',
   allWithdrawn: 'All links are withdrawn.',
