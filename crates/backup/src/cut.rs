@@ -120,7 +120,14 @@ impl Cut {
             Some(None) => return Ok(None),
             copy => copy.flatten(),
         };
-        for &(number, end) in ledger.iter().flat_map(|ledger| &ledger.ends) {
+        if ledger
+            .iter()
+            .flat_map(|ledger| &ledger.origin.installation)
+            .any(|name| history.is_of_other_installation(name))
+        {
+            return Err(BackupError::OtherLedger(folder.display().to_string()));
+        }
+        for &(number, end) in ledger.iter().flat_map(|ledger| &ledger.origin.ends) {
             let name = format!("{CLAIMS}-{number}");
             if history.end(&name) < end {
                 let what = format!("it ends at offset {}, and the ledger at {end}", history.end(&name));

@@ -125,6 +125,11 @@ pub(crate) fn open_logs(folder: &Path) -> Result<Logs, BackupError> {
 }
 
 impl History {
+    /// Whether the log has another secret than the one with this fingerprint. A log with a test clock has a mark before its own.
+    pub(crate) fn is_of_other_installation(&self, fingerprint: &str) -> bool {
+        !self.installation.is_empty() && !self.installation.ends_with(fingerprint)
+    }
+
     /// Reads the history of a folder. Each vital partition of `logs` ends with its tip afterwards.
     pub(crate) fn read(folder: &Path, logs: &mut Logs, invalid: Invalid) -> Result<History, BackupError> {
         let mut tips = BTreeMap::new();

@@ -74,23 +74,30 @@ impl Pinned {
         let opened = open_copy(&path);
         fs::remove_file(&path).map_err(BackupError::writing(&path))?;
         let mut to = opened.map_err(failed(&self.path))?;
-        let ends = match &self.state {
+        let origin = match &self.state {
             State::Closed { file: from, .. } => {
                 io::copy(&mut &*from, &mut file).map_err(BackupError::writing(&path))?;
                 if !self.is_current() {
                     return Ok(None);
                 }
-                open_immutable(&self.path).and_then(|db| ends(&db))
+                open_immutable(&self.path).and_then(|db| origin(&db))
             }
-            State::Open { reader, .. } => copy_pages(reader, &mut to).and_then(|()| ends(reader)),
+            State::Open { reader, .. } => copy_pages(reader, &mut to).and_then(|()| origin(reader)),
         };
-        Ok(Some(LedgerCopy { file, ends: ends.map_err(failed(&self.path))? }))
+        Ok(Some(LedgerCopy { file, origin: origin.map_err(failed(&self.path))? }))
     }
 }
 
 /// A copy of the ledger.
 pub(crate) struct LedgerCopy {
     pub(crate) file: File,
+    pub(crate) origin: Origin,
+}
+
+/// What a ledger says about the log from which it was written.
+pub(crate) struct Origin {
+    /// `None` in a ledger of an early release.
+    pub(crate) installation: Option<String>,
     /// The number of each partition of the claims, and the offset up to which the ledger has it.
     pub(crate) ends: Vec<(u32, Offset)>,
 }
@@ -156,6 +163,14 @@ fn copy_pages(from: &Connection, to: &mut Connection) -> rusqlite::Result<()> {
         thread::sleep(PAUSE);
     }
     Ok(())
+}
+
+fn origin(db: &Connection) -> rusqlite::Result<Origin> {
+    let installation = match db.table_exists(None, "log_identity")? {
+        true => db.query_row("SELECT max(installation) FROM log_identity", [], |row| row.get(0))?,
+        false => None,
+    };
+    Ok(Origin { installation, ends: ends(db)? })
 }
 
 fn ends(db: &Connection) -> rusqlite::Result<Vec<(u32, Offset)>> {

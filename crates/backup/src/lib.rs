@@ -208,6 +208,9 @@ pub enum BackupError {
         /// SQLite's error.
         source: rusqlite::Error,
     },
+    /// The SQLite ledger was not written from the log in this folder.
+    #[error("the ledger belongs to another installation than {0}: check --data and --ledger")]
+    OtherLedger(String),
     /// The bytes are not those that were written.
     #[error("the copy is damaged: {0}")]
     Damaged(String),

@@ -1,6 +1,6 @@
 //! What a data folder remembers of its ledger and its coupon table. Copies of the folder remember it too.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 use dibs_log::{
@@ -20,6 +20,14 @@ pub fn has_coupon_table(folder: &Path) -> bool {
 pub fn has_ledger_elsewhere(folder: &Path) -> bool {
     let has = |name| folder.join(name).exists();
     has(TOPICS_FILE) && (!has(LEDGER_FILE) || has(OTHER_LEDGER_FILE))
+}
+
+/// The ledger of the folder's last server, if that is an SQLite file other than the default one.
+pub fn sqlite_ledger_elsewhere(folder: &Path) -> Option<PathBuf> {
+    match std::fs::read_to_string(folder.join(OTHER_LEDGER_FILE)).ok()?.parse().ok()? {
+        DatabaseUrl::Sqlite(file) => Some(file),
+        _ => None,
+    }
 }
 
 /// The ledger for a command that names none. Fails if the folder's coupons are in another one.

@@ -337,3 +337,27 @@ fn a_backup_replaces_no_file_of_its_server_and_not_its_own_note() {
         &format!("{data}/dibs.claims-0/../copy")
     ]));
 }
+
+#[test]
+fn a_copy_takes_only_the_ledger_of_its_log_and_says_where_it_is_restored() {
+    let root = tempfile::tempdir().unwrap();
+    let path = |name: &str| root.path().join(name).to_str().unwrap().to_owned();
+    let servers = [("short.db", 1), ("long.db", 3)].map(|(name, wins)| {
+        let server = Server::start(&["--ledger", &path(name), "--test-clock"]);
+        let api = Api::new(&server.address);
+        api.post("/v1/campaigns", &json!({"id": "c", "stock": 9})).expect_status(201);
+        (0..wins).for_each(|user| drop(api.claim("c", &user.to_string()).expect_status(201)));
+        api.advance(0);
+        (name, server)
+    });
+    for ((own, server), ledger) in
+        servers.iter().flat_map(|server| ["short.db", "long.db"].map(|ledger| (server, ledger)))
+    {
+        let (data, to) = (server.folder().to_str().unwrap(), path(&format!("{own}.dibs")));
+        let output = run_dibs(&["backup", "--data", data, "--ledger", &path(ledger), "--to", &to]);
+        let is_refused = crate::cli::stderr(&output).contains("the ledger belongs to another installation");
+        assert_eq!((output.status.success(), is_refused), (*own == ledger, *own != ledger), "{output:?}");
+    }
+    let restored = run_dibs(&["restore", &path("long.db.dibs"), "--data", &path("new")]);
+    assert!(String::from_utf8_lossy(&restored.stdout).contains(&path("new/ledger.db")), "{restored:?}");
+}

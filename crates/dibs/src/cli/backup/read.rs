@@ -9,6 +9,7 @@ use std::{
 use anyhow::{Context, anyhow, bail, ensure};
 use dibs_backup::{BackupError, Known, Mark, Reader, Scratch, Source, Target};
 use dibs_flow::CLAIMS_TOPIC;
+use dibs_log::folder::LEDGER_FILE;
 use dibs_server::{data, memory};
 
 use super::{BUFFER_BYTES, check_data_folder, time};
@@ -47,6 +48,11 @@ pub(crate) fn restore(command: &RestoreCommand) -> anyhow::Result<()> {
     let config = command.config.path.as_deref();
     println!("Start it with: {}", serve_command(&command.data, config)?);
     println!("That takes over from the original. docs/backup.md has the flags for a drill");
+    if let Some(used) =
+        memory::sqlite_ledger_elsewhere(&command.data).filter(|_| command.data.join(LEDGER_FILE).exists())
+    {
+        println!("If {} is lost, use the ledger of the copy: --ledger {data}/{LEDGER_FILE}", used.display());
+    }
     // A shared ledger is usually ahead of a copy.
     if !data::needs_tail(&command.data) {
         println!(
