@@ -13,6 +13,7 @@ import (
 	"net/url"
 	"os"
 	"regexp"
+	"strconv"
 	"sync"
 	"time"
 
@@ -34,19 +35,24 @@ var passwords = map[string]string{"kim": "kim", "lee": "lee", "till": "till"}
 // answer is a win, or a refusal with a title for people.
 type answer struct {
 	Code       string `json:"code"`
+	Rank       int    `json:"rank"`
 	Title      string `json:"title"`
 	RedeemedBy string `json:"redeemed_by"`
 	RedeemedAt string `json:"redeemed_at"`
 }
 
-// dibs sends a command to Dibs, and returns the status of its answer.
+// dibs sends a command to Dibs, or reads without a body. It returns the status of the answer.
 func dibs(key, path string, body any) (int, answer, error) {
 	var result answer
 	content, err := json.Marshal(body)
 	if err != nil {
 		return 0, result, err
 	}
-	request, err := http.NewRequest(http.MethodPost, dibsURL+"/v1/"+path, bytes.NewReader(content))
+	method := http.MethodPost
+	if body == nil {
+		method, content = http.MethodGet, nil
+	}
+	request, err := http.NewRequest(method, dibsURL+"/v1/"+path, bytes.NewReader(content))
 	if err != nil {
 		return 0, result, err
 	}
@@ -115,16 +121,28 @@ func redirectWithToken(w http.ResponseWriter, r *http.Request, address, user str
 	http.Redirect(w, r, address+"#token="+token, http.StatusSeeOther)
 }
 
+func claimOf(r *http.Request, user string) string {
+	return "campaigns/" + url.PathEscape(r.PathValue("campaign")) + "/claims/" + url.PathEscape(user)
+}
+
 // showPayment is the page that the event page links to while a coupon is reserved. Each tab has its own order, and only one can pay.
-func showPayment(w http.ResponseWriter, _ *http.Request, _ string) {
+func showPayment(w http.ResponseWriter, r *http.Request, user string) {
+	// The rank keeps a late payment from confirming a later win. Your shop stores it with the order.
+	_, win, err := dibs(serviceKey, claimOf(r, user), nil)
+	if err != nil || win.Rank == 0 {
+		http.Error(w, "No reservation was found.", http.StatusNotFound)
+		return
+	}
 	fmt.Fprintf(w, `<!doctype html><title>Shop</title>
-		<form method="post"><input type="hidden" name="order" value="%s"><button>Pay</button></form>`, rand.Text())
+		<form method="post"><input type="hidden" name="order" value="%s">
+		<input type="hidden" name="rank" value="%d"><button>Pay</button></form>`, rand.Text(), win.Rank)
 }
 
 // pay confirms the coupon. Authorise the payment before, capture it afterwards, and void it after a refusal.
 func pay(w http.ResponseWriter, r *http.Request, user string) {
-	path := "campaigns/" + url.PathEscape(r.PathValue("campaign")) + "/claims/" + url.PathEscape(user) + "/confirm"
-	status, answer, err := dibs(serviceKey, path, map[string]string{"order": cmp.Or(r.PostFormValue("order"), rand.Text())})
+	rank, _ := strconv.Atoi(r.PostFormValue("rank")) // Dibs refuses 0
+	payment := map[string]any{"order": cmp.Or(r.PostFormValue("order"), rand.Text()), "rank": rank}
+	status, answer, err := dibs(serviceKey, claimOf(r, user)+"/confirm", payment)
 	switch {
 	case err != nil:
 		http.Error(w, "Press again: "+err.Error(), http.StatusBadGateway)

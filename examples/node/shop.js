@@ -7,10 +7,10 @@ import { Webhook } from 'standardwebhooks';
 
 const { DIBS_URL, DIBS_SERVICE_KEY, DIBS_TILL_KEY, DIBS_JWT_SECRET, DIBS_WEBHOOK_SECRET, PORT = 3000 } = process.env;
 
-// Sends a command to Dibs. A refusal has a `type` for programs and a `title` for people.
-async function dibs(key, path, body = {}) {
+// Sends a command to Dibs, or reads without a body. A refusal has a `type` for programs and a `title` for people.
+async function dibs(key, path, body) {
   const response = await fetch(`${DIBS_URL}/v1/${path}`, {
-    method: 'POST',
+    method: body ? 'POST' : 'GET',
     headers: { Authorization: `Bearer ${key}` },
     body: JSON.stringify(body),
     signal: AbortSignal.timeout(10_000),
@@ -60,21 +60,25 @@ app.get('/sign-in', (req, res) => {
   res.redirect(withToken(page, req.auth.user));
 });
 
+const claimOf = (req) => `campaigns/${encodeURIComponent(req.params.campaign)}/claims/${encodeURIComponent(req.auth.user)}`;
+
 // The event page links to this page while a coupon is reserved. Each tab has its own order, and only one can pay.
-app.get('/pay/:campaign', (req, res) => {
+// The rank keeps a late payment from confirming a later win. Your shop stores it with the order.
+app.get('/pay/:campaign', async (req, res) => {
+  const { rank } = (await dibs(DIBS_SERVICE_KEY, claimOf(req))).answer;
+  if (!rank) return res.status(404).type('text').send('No reservation was found.');
   res.send(`<!doctype html><title>Shop</title>
-    <form method="post"><input type="hidden" name="order" value="${randomUUID()}"><button>Pay</button></form>`);
+    <form method="post"><input type="hidden" name="order" value="${randomUUID()}">
+    <input type="hidden" name="rank" value="${rank}"><button>Pay</button></form>`);
 });
 
 app.post('/pay/:campaign', express.urlencoded(), async (req, res) => {
-  const campaign = encodeURIComponent(req.params.campaign);
-  const user = encodeURIComponent(req.auth.user);
+  const payment = { order: req.body?.order ?? randomUUID(), rank: Number(req.body?.rank) || 0 };
   // Authorise the payment before this call. Capture it after the confirmation, and void it after a refusal.
-  const path = `campaigns/${campaign}/claims/${user}/confirm`;
-  const { ok, answer } = await dibs(DIBS_SERVICE_KEY, path, { order: req.body?.order ?? randomUUID() });
+  const { ok, answer } = await dibs(DIBS_SERVICE_KEY, `${claimOf(req)}/confirm`, payment);
   if (!ok) return res.status(answer.status).type('text').send(`You have not paid. ${answer.title}`);
   // The event page shows the code.
-  res.redirect(303, `/events/${campaign}`);
+  res.redirect(303, `/events/${encodeURIComponent(req.params.campaign)}`);
 });
 
 app.get('/coupons', (req, res) => {

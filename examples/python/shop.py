@@ -32,9 +32,9 @@ def database():
 
 
 def dibs(key, path, body=None):
-    """Sends a command to Dibs. A refusal has a `type` for programs and a `title` for people."""
+    """Sends a command to Dibs, or reads without a body. A refusal has a `type` for programs and a `title` for people."""
     headers = {"Authorization": f"Bearer {key}"}
-    response = requests.post(f"{DIBS_URL}/v1/{path}", json=body or {}, headers=headers, timeout=10)
+    response = requests.request("POST" if body else "GET", f"{DIBS_URL}/v1/{path}", json=body, headers=headers, timeout=10)
     return response.ok, response.json()
 
 
@@ -73,18 +73,27 @@ def return_to_event():
     return redirect_with_token(page)
 
 
+def claim_in(campaign):
+    return f"campaigns/{quote(campaign, safe='')}/claims/{quote(g.user, safe='')}"
+
+
 @app.get("/pay/<campaign>")
 def payment(campaign):
     """The event page links to this page while a coupon is reserved. Each tab has its own order, and only one can pay."""
+    # The rank keeps a late payment from confirming a later win. Your shop stores it with the order.
+    _, win = dibs(SERVICE_KEY, claim_in(campaign))
+    if "rank" not in win:
+        return "No reservation was found.", 404
     return f"""<!doctype html><title>Shop</title>
-        <form method="post"><input type="hidden" name="order" value="{uuid4()}"><button>Pay</button></form>"""
+        <form method="post"><input type="hidden" name="order" value="{uuid4()}">
+        <input type="hidden" name="rank" value="{win['rank']}"><button>Pay</button></form>"""
 
 
 @app.post("/pay/<campaign>")
 def pay(campaign):
     """Authorise the payment before Dibs confirms the coupon. Capture it afterwards, and void it after a refusal."""
-    path = f"campaigns/{quote(campaign, safe='')}/claims/{quote(g.user, safe='')}/confirm"
-    is_confirmed, answer = dibs(SERVICE_KEY, path, {"order": request.form.get("order") or str(uuid4())})
+    paid = {"order": request.form.get("order") or str(uuid4()), "rank": request.form.get("rank", 0, int)}
+    is_confirmed, answer = dibs(SERVICE_KEY, f"{claim_in(campaign)}/confirm", paid)
     if not is_confirmed:
         return f"You have not paid. {answer['title']}", answer["status"]
     return event(campaign)  # with the code
