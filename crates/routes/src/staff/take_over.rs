@@ -124,7 +124,7 @@ fn shown_outcome((outcome, win): CheckedReceipt) -> api::ReceiptOutcome {
         ),
         ReceiptOutcome::SoldOut => (
             Recovery::SoldOut,
-            Some("all coupons are taken, or all within a limit: send it again with restock, and the stock grows if it must".into()),
+            Some("all coupons are taken, or all within a limit. With restock, this win is given out beyond the stock or that limit".into()),
         ),
     };
     let (campaign, user) = win.as_ref().map(|win| (win.campaign.to_string(), win.user.to_string())).unzip();
