@@ -1,4 +1,8 @@
 // The till: scan or type a code, see one verdict, redeem, undo.
+import { execFileSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+
 import { equal, inspect, open, serve, test } from './kit.js';
 import { claim, create, endingCoupon, heading, KEY, lacks, press, see, signIn, until } from './staff-kit.js';
 
@@ -310,6 +314,25 @@ await test('the menu of the till changes the language, and a revoked key leads t
   await inspect(page, 'till-signed-out');
   equal((await couponOf(code)).state, 'won');
   await page.finish();
+});
+
+await test('the till does not call a coupon valid whose use only the table of the shop shows', async () => {
+  const [ledger, table] = ['shop.db', 'table.toml'].map((name) => join(server.folder, name));
+  const createTable = 'import sqlite3, sys; sqlite3.connect(sys.argv[1]).execute(sys.argv[2])';
+  execFileSync('python3', ['-c', createTable, ledger, 'CREATE TABLE wallet (code TEXT, state TEXT)']);
+  writeFileSync(table, 'table = "wallet"\nkey = ["code"]\n[columns]\ncode = "code"\nstate = { issued = "NEW" }');
+  const shop = await serve(['--ledger', `sqlite:${ledger}`, '--coupon-table', table], KEY);
+  await create(shop, { id: 'web', title: '봄 이벤트', stock: 1 }, { benefit: '3,000원 할인' });
+  const { code } = await claim(shop, 'web', 'kim');
+  const page = await open(`${shop.url}/console/till`, { size: 'phone', ignore: /status of 4/ });
+  await signIn(page, KEY);
+  await page.getByLabel('계산대 이름').fill('1번 계산대');
+  await press(page, '저장하고 시작');
+  await heading(page, '쿠폰을 비춰 주세요');
+  await scan(page, code, '쇼핑몰 확인 필요');
+  await inspect(page, 'till-in-shop');
+  await page.finish();
+  await shop.stop();
 });
 
 await server.stop();

@@ -135,6 +135,9 @@ pub struct WinDetails {
     pub recall_reason: Option<String>,
     /// True if the coupon is unused, and `max_redemptions` leaves no room for it.
     pub exceeds_redemptions: Option<bool>,
+    /// Present under `/v1/coupons` if the shop records the use of this coupon in its own table. `state` does not show such a use, and a
+    /// redemption does not prevent one.
+    pub checkout_in_shop: Option<bool>,
     /// The `data` of the campaign. Absent if it has none.
     pub data: Option<BTreeMap<String, Value>>,
     /// The user's line in the public list of the draw. Only present if the claim takes part.

@@ -61,6 +61,8 @@ pub struct CheckValue {
     pub imported: Option<u64>,
     /// `codes`: number of coupons.
     pub stock: Option<u64>,
+    /// `codes`: how many more the coupons need, also in place of those of cancelled coupons. Absent if none.
+    pub missing_codes: Option<u64>,
     /// `page`: whether the event page knows its users.
     pub has_button: Option<bool>,
     /// `link`: the address of the page for customers. Absent if it is unknown.

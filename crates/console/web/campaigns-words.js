@@ -164,7 +164,8 @@ const ko = {
     sign_in: () => '없음, 로그인하러 간 고객이 돌아오지 못함. 내용 수정에서 주소 입력 필요',
     confirmation: () => '고객이 직접 확정할 수 있음. 이벤트를 복사해 ‘결제 서버만 확정 가능’을 켜 주세요',
     pay: () => '없음, 결제 버튼이 나오지 않음',
-    codes: ({ imported, stock }) => `${count(stock)}장에 ${count(imported)}개 등록`,
+    codes: ({ imported, stock, missing_codes: missing }) =>
+      `${count(stock)}장에 ${count(imported)}개 등록${missing ? `, ${count(missing)}개 부족` : ''}`,
     page: ({ has_button: hasButton }) =>
       hasButton ? '버튼 있음' : '버튼 없음, 로그인 연동 필요. 개인 링크만 쓴다면 --links-only',
     certificate: ({ valid_until: until }) => `${until.slice(0, 10)} 만료`,
@@ -419,7 +420,8 @@ const en = {
     sign_in: () => 'none, so customers who sign in do not come back. Enter it under Edit',
     confirmation: () => 'customers can confirm by themselves. Copy the event, and let only the payment server confirm',
     pay: () => 'no address, so no button to pay',
-    codes: ({ imported, stock }) => `${count(imported)} for a stock of ${count(stock)}`,
+    codes: ({ imported, stock, missing_codes: missing }) =>
+      `${count(imported)} for a stock of ${count(stock)}${missing ? `, ${count(missing)} more needed` : ''}`,
     page: ({ has_button: hasButton }) =>
       hasButton ? 'has its button' : 'no button without a login, or --links-only for personal links',
     certificate: ({ valid_until: until }) => `valid until ${until.slice(0, 10)}`,

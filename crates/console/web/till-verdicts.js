@@ -40,6 +40,7 @@ const verdicts = {
     actions: canRedeem()
       ? [Button('scan', t.leave, 'text'), Button('redeem', t.redeem)]
       : [html`<p>${t.readOnly}</p>`, Next(t)],
+    ...(shown.coupon.checkout_in_shop && { tone: 'unsure', icon: 'question', ...t.verdicts.inShop }),
   }),
   redeemed: (t, shown) => ({
     tone: 'done',

@@ -79,6 +79,10 @@ export const words = {
         lead: '지금은 사용할 수 없습니다',
         text: '이 이벤트의 쿠폰 사용이 중지되었습니다.\n쿠폰이 취소된 것은 아닙니다.',
       },
+      inShop: {
+        title: '쇼핑몰 확인 필요',
+        text: '쇼핑몰에서 이미 쓴 쿠폰일 수 있습니다.\n쇼핑몰에서 먼저 확인하고 사용 처리해 주세요.',
+      },
       early: { title: '기간 전', text: '아직 사용 기간이 아닙니다.' },
       elsewhere: { title: '다른 매장' },
       limit: {
@@ -179,6 +183,10 @@ export const words = {
         title: 'Stopped',
         lead: 'Not usable now',
         text: 'Redemptions of this event are stopped.\nThe coupon is not cancelled.',
+      },
+      inShop: {
+        title: 'Check in the shop',
+        text: 'This coupon may have been used online.\nFirst check it there, and mark it as used.',
       },
       early: { title: 'Too early', text: 'This coupon cannot be used yet.' },
       elsewhere: { title: 'Other store' },

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use dibs_coupon::Codes;
 use dibs_decide::{Campaign, CampaignIndex, ChangeKind, Event, State, Status, Win};
-pub use dibs_ledger::Coupon;
 use dibs_ledger::{CampaignState, Change, CouponStatus, EventKind, Notes, OutboxRow, Renumbering, Repeat};
+pub use dibs_ledger::{Coupon, CouponTable};
 use dibs_model::{CodeSource, Keys, Offset, Rank, Terms, Timestamp, UnusedCoupons, allotment::Axis};
 
 /// Days after the closing time during which an event still tells of it.

@@ -6,7 +6,10 @@ use std::{io, sync::Arc};
 
 use dibs_api::live::RehearsalResult;
 use dibs_audit::{Audit, AuditError};
-use dibs_flow::{BoxFuture, rows::Coupon};
+use dibs_flow::{
+    BoxFuture,
+    rows::{Coupon, CouponTable},
+};
 use dibs_model::{CampaignSpec, Offset, Rank, Timestamp};
 use dibs_relay::RefusedEvents;
 use dibs_saga::runtime::Sagas;
@@ -24,8 +27,8 @@ pub struct Host {
     pub misfit: Misfit,
     /// Whether that table takes the whole life of a coupon. `None` without such a table.
     pub inspect_table: OfCoupon<Option<Result<(), String>>>,
-    /// Whether only the coupons of campaigns with `data` get rows there.
-    pub table_needs_data: bool,
+    /// The settings of that table.
+    pub coupon_table: Option<CouponTable>,
     /// Whether that table would refuse to cancel a coupon.
     pub is_kept_in_shop: OfCoupon<Result<bool, String>>,
     /// Free bytes on the disk of the log.
@@ -54,6 +57,13 @@ pub struct Host {
     pub lost_protections_file: String,
     /// `None` if the time is real.
     pub test_clock: Option<TestClock>,
+}
+
+impl Host {
+    /// The shop's table, if it gets the coupons of this campaign.
+    pub(crate) fn table_of(&self, spec: &CampaignSpec) -> Option<&CouponTable> {
+        self.coupon_table.as_ref().filter(|table| !spec.data.is_empty() || !table.needs_data())
+    }
 }
 
 /// Moves the time of a server for tests.

@@ -188,7 +188,7 @@ mod tests {
             ping_ledger: Box::new(|| unreachable!()),
             misfit: Box::new(|_| unreachable!()),
             inspect_table: Box::new(|_| unreachable!()),
-            table_needs_data: false,
+            coupon_table: None,
             is_kept_in_shop: Box::new(|_| unreachable!()),
             free_bytes: Box::new(|| unreachable!()),
             last_backup: Box::new(|| unreachable!()),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use dibs_ledger::{AnyLedger, CouponTable, EventKind, Ledger, event_id};
+use dibs_ledger::{AnyLedger, EventKind, Ledger, event_id};
 use dibs_relay::RefusedEvents;
 use dibs_routes::{Auditor, ErasureQueue, Host};
 
@@ -43,7 +43,7 @@ pub(crate) fn host_functions(
                 })
             }
         }),
-        table_needs_data: config.coupon_table.as_ref().is_some_and(CouponTable::needs_data),
+        coupon_table: config.coupon_table.clone(),
         is_kept_in_shop: Box::new({
             let ledger = ledger.clone();
             move |coupon| {

@@ -103,9 +103,12 @@ pub fn unsettled(flow: &Flow) -> Vec<Unsettled> {
 }
 
 fn missing_codes(campaign: &Campaign) -> u64 {
-    let (numbers, needed) = (campaign.code_numbers(), campaign.free() + campaign.reserved());
-    let unused = campaign.imported_codes().saturating_sub(numbers.given() + numbers.removed());
-    if campaign.spec().codes == CodeSource::Imported { needed.saturating_sub(unused) } else { 0 }
+    let usable = campaign.imported_codes().saturating_sub(campaign.code_numbers().removed());
+    if campaign.spec().codes == CodeSource::Imported {
+        campaign.needed_codes().saturating_sub(usable)
+    } else {
+        0
+    }
 }
 
 /// Lets every campaign that waits continue. Each keeps this many units for missing wins.

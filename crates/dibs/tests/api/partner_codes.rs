@@ -160,3 +160,20 @@ fn no_route_combines_imported_codes_with_quantities() {
         }
     }
 }
+
+#[test]
+fn the_checks_ask_for_a_code_in_place_of_that_of_a_cancelled_coupon() {
+    let server = Server::start(&[]);
+    let api = Api::new(&server.address);
+    let found = || {
+        let check = crate::checks::check(&server, "codes");
+        json!([check["ok"], check["value"]["missing_codes"]])
+    };
+    create(&api, "summer", &json!({}));
+    api.claim("summer", "kim").expect_status(201);
+    assert_eq!(found(), json!([true, null]));
+    api.post("/v1/coupons/summer-1/cancel", &Value::Null).expect_status(200);
+    assert_eq!(found(), json!([false, 1]));
+    import(&api, "summer", "", "summer-4").expect_status(200);
+    assert_eq!(found(), json!([true, null]));
+}

@@ -1,5 +1,7 @@
 //! A shop that uses coupons in its own table, without telling Dibs. No way of giving a unit back sells a used one again.
 
+mod keys;
+
 use std::{fs, time::Duration};
 
 use rusqlite::Connection as Db;
@@ -316,25 +318,6 @@ fn an_undo_leaves_the_use_that_the_shop_has_recorded() {
             shop.api().advance(0);
         }
         as_customer(&shop.api(), "kim", "c/claims/me/cancel").expect_problem(409, "in_use");
-    }
-}
-
-#[test]
-fn the_checks_warn_of_a_campaign_whose_coupons_get_no_rows() {
-    let shop = Shop::open(&format!("{}\ncode = \"data.policy\"", SHAPES[0].settings));
-    let mapped = json!({ "id": "mapped", "stock": 1, "data": { "policy": 1 } });
-    for (id, campaign, warns) in
-        [("plain", json!({ "id": "plain", "stock": 1 }), true), ("mapped", mapped, false)]
-    {
-        shop.api().post("/v1/campaigns", &campaign).expect_status(201);
-        let checks = shop.api().get_as_admin(&format!("/v1/campaigns/{id}/checks")).expect_status(200);
-        let check = checks["checks"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .find(|check| check["name"] == "coupon_table")
-            .unwrap();
-        assert_eq!((&check["ok"], check["warning"] == true), (&json!(true), warns), "{check}");
     }
 }
 

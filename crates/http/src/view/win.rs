@@ -44,6 +44,8 @@ pub struct WinView {
     order: Option<Box<str>>,
     /// Shown to staff only.
     cancellation: Option<Cancellation>,
+    /// See [`claims::WinDetails::checkout_in_shop`].
+    pub is_checkout_in_shop: bool,
 }
 
 /// Why staff have cancelled a win, if they have said it.
@@ -98,6 +100,7 @@ impl WinView {
             api_key: None,
             order: None,
             cancellation: None,
+            is_checkout_in_shop: false,
         }
     }
 
@@ -213,6 +216,9 @@ impl WinView {
         }
         if self.exceeds_redemptions {
             out.extend_from_slice(br#","exceeds_redemptions":true"#);
+        }
+        if self.is_checkout_in_shop {
+            out.extend_from_slice(br#","checkout_in_shop":true"#);
         }
         if self.are_redemptions_stopped {
             out.extend_from_slice(br#","redemptions_stopped":true"#);

@@ -110,7 +110,7 @@ impl TableLayout {
         let coupon = coupon.filter(|coupon| self.takes(coupon));
         let data: Members =
             coupon.and_then(|coupon| serde_json::from_str(coupon.data.as_deref()?).ok()).unwrap_or_default();
-        let problem = |column: &Column| {
+        let problem = |(index, column): (usize, &Column)| {
             let mut values: Vec<_> =
                 column.source.constants().into_iter().map(|value| column.convert(value.clone())).collect();
             match (&column.source, coupon) {
@@ -120,8 +120,8 @@ impl TableLayout {
                 (Source::User | Source::Sequence { .. }, _) | (_, None) => {}
                 (source, Some(coupon)) => {
                     values.extend(column.cell(coupon, &data).transpose().or_else(|| {
-                        let is_needed =
-                            !column.is_nullable && !matches!(source, Source::Code | Source::Fact(_));
+                        let is_needed = (!column.is_nullable || index < self.key)
+                            && !matches!(source, Source::Code | Source::Fact(_));
                         is_needed
                             .then(|| Err(format!("the campaign has no value for the column {}", column.name)))
                     }))
@@ -129,7 +129,7 @@ impl TableLayout {
             }
             values.into_iter().find_map(|value| value.map_or_else(Some, |value| column.overflow(&value)))
         };
-        self.columns.iter().find_map(problem)
+        self.columns.iter().enumerate().find_map(problem)
     }
 
     /// Selects texts that contain the table's `CHECK` constraints, in their last column.

@@ -289,6 +289,11 @@ impl TableLayout {
         })
     }
 
+    fn has_other_data(&self, cells: &[Cell], stored: &[Cell]) -> bool {
+        let mut columns = self.columns.iter().zip(cells.iter().zip(stored));
+        columns.any(|(column, (cell, stored))| matches!(column.source, Source::Member(_)) && cell != stored)
+    }
+
     /// Whether a row has a value that only this win can have given it.
     pub(super) fn proves_win(&self, cells: &[Cell], stored: &[Cell]) -> bool {
         let is_proof = |(column, (cell, stored)): (&Column, (&Cell, &Cell))| {
@@ -351,8 +356,10 @@ impl Lookup<'_> {
                 return Err(layout.refusal(&format!("a row has the key of this coupon, but another {name}")));
             }
             let needs_proof = update.is_first_write || update.is_new && layout.lacks_code(cells, stored);
-            if needs_proof && !layout.proves_win(cells, stored) {
-                return Err(layout.refusal("a row had the key of this coupon before it was won. Remove that row, or add code to the key"));
+            // Two campaigns can have imported the same code.
+            let is_of_other_campaign = update.is_first_write && layout.has_other_data(cells, stored);
+            if is_of_other_campaign || needs_proof && !layout.proves_win(cells, stored) {
+                return Err(layout.refusal("a row had the key of this coupon before it was won. Remove that row, or add code and campaign to the key"));
             }
             let (is_of_shop, before) = (layout.has_state_of_shop(update, stored), written.len());
             let is_written = |index: &usize| {

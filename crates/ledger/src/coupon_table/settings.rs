@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use dibs_model::{CampaignSpec, allotment::Limit};
 use dibs_sql::Table;
 use jiff::tz::TimeZone;
 use serde::{Deserialize, Serialize};
@@ -208,6 +209,56 @@ impl CouponTable {
     /// Whether only the coupons of campaigns with `data` get rows.
     pub fn needs_data(&self) -> bool {
         self.columns.iter().any(|(_, source)| source.is_of_data())
+    }
+
+    /// Whether only the shop's checkout gives a row the status of a used coupon.
+    pub fn leaves_use_to_shop(&self) -> bool {
+        self.columns.iter().any(|(_, source)| matches!(source, Source::Status { redeemed: None, .. }))
+    }
+
+    /// Whether the key names the winner instead of the win.
+    pub fn has_key_per_user(&self) -> bool {
+        !self.has_in_key(&Source::Rank) && !self.has_in_key(&Source::Code)
+    }
+
+    /// Whether a user can have two coupons of a campaign with the same key, although none was given back.
+    pub fn can_repeat_key(&self, spec: &CampaignSpec) -> bool {
+        let allotment = &spec.allotment;
+        let has_choices =
+            allotment.choices().all(|axis| self.has_in_key(&Source::Choice(axis.name().into())));
+        let allows_one_per_key = |limit: &Limit| {
+            let has_period = limit.slot(1) > 0;
+            limit.names_user()
+                && limit.persons().is_empty()
+                && limit.common_max() == Some(1)
+                && (!has_period || self.has_in_key(&Source::Round))
+                && limit.axes().all(|axis| has_choices && !allotment.axes()[axis].is_fact())
+        };
+        self.has_key_per_user()
+            && spec.per_user_limit != 1
+            && !allotment.limits().iter().any(allows_one_per_key)
+    }
+
+    /// Whether coupons of two campaigns can have the same key, because it tells campaigns apart by their `data` or their choices.
+    pub fn can_share_key(&self, one: &CampaignSpec, other: &CampaignSpec) -> bool {
+        let member =
+            |spec: &CampaignSpec, name: &str| scalar_text(spec.data.parse::<Json>().ok()?.get(name)?);
+        self.columns[..self.key].iter().all(|(_, source)| match source {
+            Source::Campaign | Source::Code => false,
+            Source::Member(name) => member(one, name) == member(other, name),
+            Source::Choice(name) => {
+                let [own, theirs] =
+                    [one, other].map(|spec| spec.allotment.choices().find(|axis| axis.name() == name));
+                own.zip(theirs).is_some_and(|(own, theirs)| {
+                    own.parts().any(|(value, _)| theirs.index_of(value).is_some())
+                })
+            }
+            _ => true,
+        })
+    }
+
+    fn has_in_key(&self, source: &Source) -> bool {
+        self.columns[..self.key].iter().any(|(_, own)| own == source)
     }
 }
 

@@ -8,7 +8,7 @@ use dibs_api::{
     coupons::{AtStore, CouponOfCampaign, CouponPage, CouponScope, Coupons},
 };
 use dibs_decide::{Campaign, Status, Win};
-use dibs_flow::Spelling;
+use dibs_flow::{Spelling, rows::CouponTable};
 use dibs_model::{CampaignId, Rank, UserId, Verdict};
 use hyper::StatusCode;
 use metrics::counter;
@@ -116,7 +116,11 @@ pub(super) fn shown(app: &Office, id: &CampaignId, rank: Rank, verdict: Option<V
     let win = {
         let state = partition.state();
         let campaign = state.campaign(id.as_str()).expect("a found campaign exists");
-        WinView::for_staff(&app.flow, campaign, campaign.win_by_rank(rank).expect("a found win exists"))
+        let mut win =
+            WinView::for_staff(&app.flow, campaign, campaign.win_by_rank(rank).expect("a found win exists"));
+        win.is_checkout_in_shop =
+            app.host.table_of(campaign.spec()).is_some_and(CouponTable::leaves_use_to_shop);
+        win
     };
     win.to_json(&app.flow, partition, verdict)
 }

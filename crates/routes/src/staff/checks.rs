@@ -11,7 +11,7 @@ use dibs_api::{
 use dibs_decide::Phase;
 use dibs_flow::{now, rows::largest_row};
 use dibs_http::{LoginHealth, Shop};
-use dibs_model::{CampaignSpec, CodeSource, Timestamp};
+use dibs_model::{CampaignSpec, CodeSource, Timestamp, UnusedCoupons};
 
 use super::{codes, ledger::Ping, ops::failure, outline};
 use crate::{
@@ -38,7 +38,11 @@ const BACKUP_SECONDS: u32 = 26 * 3_600;
 /// Most reasons whose refused events are counted.
 const CAUSES: usize = 1_000;
 
-const NO_ROWS: &str = "this campaign has no data, so its coupons get no rows in the table";
+const NO_DATA: &str = "this campaign has no data, so its coupons get no rows in the table";
+const SAME_KEY: &str =
+    "a user can win two coupons with the same key, and the second gets no row. Add code or rank to the key";
+const KEY_AGAIN: &str = "a user who wins again after a cancellation or a return gets no row, because the first has its key. \
+                         Add code or rank to the key, or create the campaign without such second wins";
 
 /// What a check has found.
 enum Finding {
@@ -49,6 +53,7 @@ enum Finding {
     Codes {
         imported: u64,
         stock: u64,
+        needed: u64,
     },
     /// Log time never decreases. After the clock was set back, the log waits for it, and campaigns open by the log.
     Clock {
@@ -82,8 +87,8 @@ enum Finding {
     Events(Events),
     /// Only with a coupon table: what it would refuse.
     CouponTable(Result<(), String>),
-    /// Instead of it: the table takes only campaigns with `data`, and this one has none.
-    NoRows,
+    /// Instead of it: why some coupons may get no rows, although the table fits.
+    NoRows(String),
     /// Only if customers can cancel with their own login, at any time.
     Cancellation,
     /// Only if customers can confirm a reservation with their own login, and so without paying.
@@ -129,7 +134,7 @@ impl Finding {
             Finding::Opening { phase, .. } => {
                 matches!(phase, Phase::Scheduled | Phase::Open | Phase::SoldOut)
             }
-            Finding::Codes { imported, stock } => imported >= stock,
+            Finding::Codes { imported, needed, .. } => imported >= needed,
             Finding::Page { has_button } => has_button,
             Finding::Certificate { lasts, .. } => lasts,
             Finding::Clock { log_ahead_ms, jump_seconds } => log_ahead_ms <= CLOCK_MS && jump_seconds == 0,
@@ -144,7 +149,7 @@ impl Finding {
             Finding::Login(health) => !matches!(health, LoginHealth::Refusing(_)),
             Finding::Beacon(ref answer) => !matches!(answer, Some(Err(_))),
             Finding::Issuing { failure, .. } => failure.is_none(),
-            Finding::Backup(_) | Finding::Protections { .. } | Finding::NoRows => true,
+            Finding::Backup(_) | Finding::Protections { .. } | Finding::NoRows(_) => true,
             // A server need not be able to reach its own gateway.
             Finding::Link(_) | Finding::SignIn | Finding::Confirmation => true,
             Finding::Cancellation | Finding::Claimers { .. } | Finding::Events(Events::Off) => true,
@@ -164,7 +169,7 @@ impl Finding {
             | Finding::Link(None | Some((_, Err(_))))
             | Finding::Login(LoginHealth::Untested)
             | Finding::Beacon(None)
-            | Finding::NoRows
+            | Finding::NoRows(_)
             | Finding::Issuing { .. }
             | Finding::Protections { .. } => true,
             _ => false,
@@ -181,7 +186,7 @@ impl Finding {
         let warning = ok && self.is_doubtful();
         let (name, value) = match self {
             Finding::CouponTable(fit) => (CheckName::CouponTable, CheckValue { error: fit.err(), ..none }),
-            Finding::NoRows => (CheckName::CouponTable, CheckValue { error: Some(NO_ROWS.into()), ..none }),
+            Finding::NoRows(why) => (CheckName::CouponTable, CheckValue { error: Some(why), ..none }),
             Finding::Cancellation => {
                 (CheckName::Cancellation, CheckValue { is_unlimited: Some(true), ..none })
             }
@@ -195,8 +200,12 @@ impl Finding {
                 let state = Some(view::campaign_state(phase));
                 (CheckName::Opening, CheckValue { state, opens_at: Some(Time(opens_at)), ..none })
             }
-            Finding::Codes { imported, stock } => {
-                (CheckName::Codes, CheckValue { imported: Some(imported), stock: Some(stock), ..none })
+            Finding::Codes { imported, stock, needed } => {
+                let missing_codes = (needed > imported).then(|| needed - imported);
+                (
+                    CheckName::Codes,
+                    CheckValue { imported: Some(imported), stock: Some(stock), missing_codes, ..none },
+                )
             }
             Finding::Page { has_button } => {
                 (CheckName::Page, CheckValue { has_button: Some(has_button), ..none })
@@ -260,22 +269,22 @@ pub(crate) async fn show(
     State(app): State<Arc<Office>>,
     Path(id): Path<String>,
 ) -> Result<Json<CampaignChecks>, Problem> {
-    let (phase, opens_at, codes_needed, log_time, largest, by_customers, draw) = {
+    let (phase, opens_at, codes_needed, log_time, largest, spec, will_draw) = {
         let state = app.flow.partition(&id).state();
         let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
         let phase = campaign.display_phase_at(now().max(state.now()));
         let opens_at = campaign.spec().round_start(campaign.spec().round_to_claim(now()));
         let needs_codes = campaign.spec().codes == CodeSource::Imported;
-        let codes_needed = needs_codes.then(|| (campaign.id().clone(), campaign.stock()));
+        let codes_needed =
+            needs_codes.then(|| (campaign.id().clone(), campaign.stock(), campaign.needed_codes()));
         let largest = largest_row(campaign, app.flow.codes(), opens_at.max(now()));
         let has_rounds = campaign.spec().allotment.rounds().is_some();
         let will_draw = campaign.awaits_draw() || (has_rounds && campaign.spec().draw_seconds > 0);
-        let draw = will_draw.then(|| campaign.spec().clone());
-        (phase, opens_at, codes_needed, state.now(), largest, left_to_customers(campaign.spec()), draw)
+        (phase, opens_at, codes_needed, state.now(), largest, campaign.spec().clone(), will_draw)
     };
     let mut findings = vec![Finding::Opening { phase, opens_at }];
-    if let Some((id, stock)) = codes_needed {
-        findings.push(Finding::Codes { imported: codes::count(&app, &id), stock });
+    if let Some((id, stock, needed)) = codes_needed {
+        findings.push(Finding::Codes { imported: codes::count(&app, &id), stock, needed });
     }
     if app.flow.settings().page(&id).1.is_some() {
         findings.push(Finding::Page { has_button: app.page_users() != Users::Body });
@@ -293,16 +302,16 @@ pub(crate) async fn show(
         log(&app),
         Finding::Events(events(&app).await),
     ]);
-    let has_no_rows = largest.data.is_none() && app.host.table_needs_data;
+    let draw = will_draw.then(|| spec.clone());
     let inspecting = tokio::time::timeout(TABLE_TIMEOUT, (app.host.inspect_table)(largest));
     let (inspected, beacon, link) = tokio::join!(inspecting, beacon(&app, draw), link(&app, &id));
     let unanswered = |_| Some(Err(format!("no answer within {} s", TABLE_TIMEOUT.as_secs())));
     findings.extend(inspected.unwrap_or_else(unanswered).map(|fit| match fit {
-        Ok(()) if has_no_rows => Finding::NoRows,
+        Ok(()) => rows(&app, &id, &spec),
         fit => Finding::CouponTable(fit),
     }));
     let has_logins = matches!(app.users, UserSource::Header(_) | UserSource::Jwt(_) | UserSource::Link);
-    findings.extend(by_customers.into_iter().flatten().filter(|_| has_logins).chain(link));
+    findings.extend(left_to_customers(&spec).into_iter().flatten().filter(|_| has_logins).chain(link));
     let backup = (!app.flow.is_in_cluster()).then(|| Finding::Backup((app.host.last_backup)()));
     findings.extend([login(&app), beacon, issuing(&app), backup, protections(&app)].into_iter().flatten());
     let ready = findings.iter().all(Finding::is_ok);
@@ -312,6 +321,28 @@ pub(crate) async fn show(
         checks: findings.into_iter().map(Finding::check).collect(),
         plan: outline::of_campaign(&app, &id)?,
     }))
+}
+
+/// Whether each coupon gets a row, in a table whose columns fit.
+fn rows(app: &Office, id: &str, spec: &CampaignSpec) -> Finding {
+    let Some(table) = app.host.table_of(spec) else { return Finding::NoRows(NO_DATA.into()) };
+    let rival = app.flow.partitions().iter().find_map(|partition| {
+        let state = partition.state();
+        let mut others = state.current_after("", now()).filter(|other| other.id().as_str() != id);
+        let found = others.find(|other| {
+            app.host.table_of(other.spec()).is_some() && table.can_share_key(spec, other.spec())
+        });
+        found.map(|other| other.id().clone())
+    });
+    let can_win_again = spec.unused_coupons == UnusedCoupons::Return || outline::can_win_again(spec);
+    match rival {
+        _ if table.can_repeat_key(spec) => Finding::CouponTable(Err(SAME_KEY.into())),
+        Some(other) => Finding::NoRows(format!(
+            "a coupon of {other} can have the same key, and the second gets no row. Change the data, or add campaign to the key"
+        )),
+        None if can_win_again && table.has_key_per_user() => Finding::NoRows(KEY_AGAIN.into()),
+        None => Finding::CouponTable(Ok(())),
+    }
 }
 
 /// What customers can do with their own login, although most shops do not want it.

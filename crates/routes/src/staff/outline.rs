@@ -281,7 +281,7 @@ fn hold(spec: &CampaignSpec) -> Option<PlanStatement> {
     Some(state(Kind::Hold, format!("A win must be confirmed within {}{other}.", duration(seconds)), value))
 }
 
-fn can_win_again(spec: &CampaignSpec) -> bool {
+pub(super) fn can_win_again(spec: &CampaignSpec) -> bool {
     spec.claim_again_after_cancel && spec.has(Rule::SecondChance)
 }
 

@@ -51,6 +51,7 @@ fn claim(user: &str, PersonClaim { details: win, decided_at, .. }: PersonClaim) 
         redemptions_stopped: win.redemptions_stopped,
         recall_reason: win.recall_reason,
         exceeds_redemptions: win.exceeds_redemptions,
+        checkout_in_shop: win.checkout_in_shop,
         data: None,
         draw_entry: None,
         redeemed_by: win.redeemed_by,

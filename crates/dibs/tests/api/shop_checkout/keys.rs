@@ -1,0 +1,117 @@
+//! The checks of a campaign foretell whether the key of the shop's table gives each coupon a row.
+
+use serde_json::{Value, json};
+
+use super::{HEAD, SHAPES, Shop};
+
+fn table_check(shop: &Shop, id: &str) -> Value {
+    let checks = shop.api().get_as_admin(&format!("/v1/campaigns/{id}/checks")).expect_status(200);
+    checks["checks"].as_array().unwrap().iter().find(|check| check["name"] == "coupon_table").unwrap().clone()
+}
+
+/// Goes to the next round, and tells whether the table has refused a coupon.
+fn lacks_rows(shop: &Shop, id: &str) -> bool {
+    shop.api().advance(600);
+    let query = "SELECT count(*) > 0 FROM waiting_coupons WHERE campaign_id = ?";
+    shop.db.query_row(query, [id], |row| row.get(0)).unwrap()
+}
+
+/// A shop whose table tells campaigns apart by their `data` alone.
+fn with_policies(key: &[&str]) -> Shop {
+    let columns = "member = \"user\"\nsale = \"data.policy\"\nused = \"round\"\ncode = \"code\"";
+    let mut shop = Shop::open("");
+    shop.restart_with(&format!("table = \"wallet\"\nkey = {key:?}\n[columns]\n{columns}"));
+    shop
+}
+
+#[test]
+fn the_checks_warn_of_a_campaign_whose_coupons_get_no_rows() {
+    let shop = Shop::open(&format!("{}\ncode = \"data.policy\"", SHAPES[0].settings));
+    let mapped = json!({ "id": "mapped", "stock": 1, "data": { "policy": 1 } });
+    for (id, campaign, warns) in
+        [("plain", json!({ "id": "plain", "stock": 1 }), true), ("mapped", mapped, false)]
+    {
+        shop.api().post("/v1/campaigns", &campaign).expect_status(201);
+        let check = table_check(&shop, id);
+        assert_eq!((&check["ok"], check["warning"] == true), (&json!(true), warns), "{check}");
+    }
+}
+
+#[test]
+fn the_checks_foretell_for_every_key_and_limit_whether_a_second_win_gets_its_row() {
+    let columns = "used = \"round\"\nstate = \"choice.item\"\ncode = \"code\"";
+    let limits = [
+        json!(["user"]),
+        json!(["user", "round"]),
+        json!(["user", "item"]),
+        json!(["user", "round", "item"]),
+    ];
+    for more in ["", r#", "used""#, r#", "state""#, r#", "used", "state""#, r#", "code""#] {
+        let mut shop = Shop::open(columns);
+        shop.restart_with(&(HEAD.replacen(']', &format!("{more}]"), 1) + columns));
+        let api = shop.api();
+        let cases = limits.iter().flat_map(|per| [(per, 1, false), (per, 1, true), (per, 2, false)]);
+        for (number, (per, max, again)) in cases.enumerate() {
+            let id = format!("c{number}");
+            let campaign = json!({ "id": id, "stock": 99, "rounds": { "every_seconds": 600, "count": 3 },
+                "choices": { "item": ["a", "b"] }, "limits": [{ "per": per, "max": max }], "claim_again_after_cancel": again });
+            api.post("/v1/campaigns", &campaign).expect_status(201);
+            let path = format!("/v1/campaigns/{id}");
+            let check = table_check(&shop, &id);
+            let claim = |user, item| {
+                let (key, body) =
+                    (fastrand::u64(..).to_string(), json!({ "choice": { "item": item } }).to_string());
+                api.call(
+                    "POST",
+                    &format!("{path}/claims"),
+                    &[("x-user", user), ("idempotency-key", &key)],
+                    body.as_bytes(),
+                )
+            };
+            let [_, fails] = [(); 2].map(|()| {
+                let _answers = ["a", "a", "b"].map(|item| claim("kim", item));
+                lacks_rows(&shop, &id)
+            });
+            claim("lee", "a").expect_status(201);
+            api.post(&format!("{path}/claims/lee/cancel"), &Value::Null).expect_status(200);
+            claim("lee", "a");
+            let found = (check["ok"] == false, check["warning"] == true);
+            assert_eq!(found, (fails, !fails && lacks_rows(&shop, &id)), "{campaign} with the key{more}");
+        }
+    }
+}
+
+#[test]
+fn the_checks_foretell_whether_the_winner_of_another_campaign_gets_a_row() {
+    for key in [&["member", "sale"][..], &["member", "sale", "used"], &["code"]] {
+        let shop = with_policies(key);
+        for (id, policy) in
+            [("first", json!(1)), ("other", json!(2)), ("copy", json!(1)), ("text", json!("2"))]
+        {
+            shop.api()
+                .post("/v1/campaigns", &json!({ "id": id, "stock": 1, "data": { "policy": policy } }))
+                .expect_status(201);
+            let check = table_check(&shop, id);
+            shop.win(id, "kim");
+            assert_eq!(
+                check["ok"] == false || check["warning"] == true,
+                lacks_rows(&shop, id),
+                "{id} with {key:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_code_that_a_user_wins_in_two_campaigns_does_not_count_as_written_twice() {
+    let shop = with_policies(&["code"]);
+    let refused = ["a", "b"].map(|id| {
+        crate::links::sheet(&shop.api(), &format!("/v1/campaigns/{id}/codes?allow_reuse=true"), b"GIFT-111")
+            .expect_status(200);
+        let campaign = json!({ "id": id, "stock": 1, "imported_codes": true, "data": { "policy": id } });
+        shop.api().post("/v1/campaigns", &campaign).expect_status(201);
+        shop.win(id, "kim");
+        lacks_rows(&shop, id)
+    });
+    assert_eq!(refused, [false, true]);
+}
