@@ -1,6 +1,6 @@
 //! The shop's own table of coupons, which the ledger writes in its transaction (docs/decisions/0031).
 //!
-//! In reading order: `settings` is what the shop has configured, `layout` checks it against the database, `column` converts
+//! In reading order: `settings` and `key` are what the shop has configured, `layout` checks them against the database, `column` converts
 //! values, `life` tries them all, `rows` compares coupons with the table, and `usage` reads what the shop has done
 //! with them. They only build statements, so all databases share them.
 //!
@@ -8,6 +8,7 @@
 //! refuses a long text that a cast would cut.
 
 mod column;
+mod key;
 mod layout;
 mod life;
 mod listed;
@@ -16,6 +17,7 @@ mod sequence;
 mod settings;
 mod usage;
 
+pub use key::TableKey;
 pub(crate) use layout::{TableLayout, catalog_query};
 pub use rows::TableComparison;
 pub(crate) use rows::{Lookup, ROWS_PER_STATEMENT, Updates};

@@ -5,6 +5,7 @@ use jiff::tz::TimeZone;
 
 use super::{
     column::{Column, Kind},
+    key::TableKey,
     settings::{CouponTable, Source},
 };
 use crate::error::{LedgerError, OpenError};
@@ -18,8 +19,7 @@ pub(crate) struct TableLayout {
     pub(super) quoted: String,
     /// The columns of the key come first.
     pub(super) columns: Vec<Column>,
-    /// Number of columns in the key.
-    pub(super) key: usize,
+    pub(super) key: TableKey,
     /// Changes with the settings. Never 0.
     pub(crate) fingerprint: i64,
 }
@@ -192,14 +192,21 @@ impl TableLayout {
                 "the column {name} is NOT NULL and has no default. Add it to [columns], an id as \"new_id\" or {{ sequence = \"NAME\" }}"
             )));
         }
-        if !found.iter().any(|column| column.starts_index && is_among(column, &columns[..settings.key])) {
+        if !found.iter().any(|column| column.starts_index && is_among(column, &columns[..settings.key.len()]))
+        {
             tracing::warn!(
                 table = name,
                 "no index begins with a column of the key, so each batch of coupons reads the whole table"
             );
         }
         let quoted = settings.table.quoted(dialect);
-        Ok(TableLayout { name, quoted, columns, key: settings.key, fingerprint: settings.fingerprint })
+        Ok(TableLayout {
+            name,
+            quoted,
+            columns,
+            key: settings.key.clone(),
+            fingerprint: settings.fingerprint,
+        })
     }
 
     /// Statements that change nothing, and fail if a privilege is missing or a column refuses a configured value. Most concern
@@ -208,7 +215,7 @@ impl TableLayout {
         let (table, names) = (&self.quoted, self.column_list());
         let mut probes =
             vec![(format!("INSERT INTO {table} ({names}) SELECT {names} FROM {table} WHERE 1 = 0"), None)];
-        for column in &self.columns[self.key..] {
+        for column in &self.columns[self.key.len()..] {
             let name = column.quoted();
             let constants =
                 column.source.constants().into_iter().filter_map(|value| column.convert(value.clone()).ok());

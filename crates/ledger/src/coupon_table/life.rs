@@ -120,7 +120,7 @@ impl TableLayout {
                 (Source::User | Source::Sequence { .. }, _) | (_, None) => {}
                 (source, Some(coupon)) => {
                     values.extend(column.cell(coupon, &data).transpose().or_else(|| {
-                        let is_needed = (!column.is_nullable || index < self.key)
+                        let is_needed = (!column.is_nullable || index < self.key.len())
                             && !matches!(source, Source::Code | Source::Fact(_));
                         is_needed
                             .then(|| Err(format!("the campaign has no value for the column {}", column.name)))

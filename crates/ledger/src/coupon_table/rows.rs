@@ -153,15 +153,15 @@ type Changed<'r> = BTreeMap<usize, Vec<(&'r [Cell], &'r Cell)>>;
 impl TableLayout {
     /// Prepares to write updates.
     pub(crate) fn lookups(&self, updates: Updates) -> Result<Vec<Lookup<'_>>, Poison> {
-        let has_user_key = self.has_in_key(&Source::User);
-        let is_per_user = !self.has_in_key(&Source::Rank) && !self.has_in_key(&Source::Code);
+        let has_user_key = self.key.has(&Source::User);
+        let is_per_user = self.key.is_per_user();
         let (mut rows, mut keys) = (Vec::new(), BTreeSet::new());
         for update in updates.0.into_values() {
             if !self.takes(&update.coupon) || has_user_key && is_alias(&update.coupon.user) {
                 continue;
             }
             let cells = self.cells(&update.coupon).map_err(|problem| self.refusal(&problem))?;
-            if is_per_user && self.repeats_key(&update) || !keys.insert(cells[..self.key].to_vec()) {
+            if is_per_user && self.repeats_key(&update) || !keys.insert(cells[..self.key.len()].to_vec()) {
                 return Err(self.refusal("another coupon has the same key. Add rank or code to the key"));
             }
             rows.push((update, cells));
@@ -176,7 +176,7 @@ impl TableLayout {
             let Source::Member(name) = &column.source else { return None };
             match data.get(name).and_then(scalar_text) {
                 Some(text) => column.convert(text).err(),
-                None if column.is_nullable && index >= self.key => None,
+                None if column.is_nullable && index >= self.key.len() => None,
                 None => Some(format!("the column {} needs the field {name}", column.name)),
             }
         };
@@ -219,17 +219,13 @@ impl TableLayout {
     fn repeats_key(&self, update: &Update) -> bool {
         let Some(repeat) = update.repeat else { return false };
         let mut choices = update.coupon.terms.iter().flat_map(|terms| terms.choice.names());
-        let has_choice = choices.all(|name| self.has_in_key(&Source::Choice(name.to_string())));
-        match (self.has_in_key(&Source::Round), has_choice) {
+        let has_choice = choices.all(|name| self.key.has(&Source::Choice(name.to_string())));
+        match (self.key.has(&Source::Round), has_choice) {
             (true, true) => repeat.both,
             (true, false) => repeat.round,
             (false, true) => repeat.choice,
             (false, false) => true,
         }
-    }
-
-    pub(super) fn has_in_key(&self, source: &Source) -> bool {
-        self.columns[..self.key].iter().any(|column| column.source == *source)
     }
 
     /// Whether a coupon belongs into the table. If a column needs `data`, campaigns without it have other purposes.
@@ -245,7 +241,7 @@ impl TableLayout {
                 return Ok(None);
             }
             match (column.cell(coupon, &data)?, &column.source) {
-                (None, _) if column.is_nullable && index >= self.key => Ok(None),
+                (None, _) if column.is_nullable && index >= self.key.len() => Ok(None),
                 (None, Source::Member(name)) => Err(format!("the data of the campaign has no {name}")),
                 (None, Source::Round | Source::RoundRank | Source::Choice(_) | Source::Fact(_)) => {
                     Err(format!("the campaign has no round, choice or fact for the column {}", column.name))
@@ -342,7 +338,7 @@ impl Lookup<'_> {
         let (mut new, mut written) = (Vec::new(), Vec::new());
         let mut changed = Changed::new();
         for (row, (update, cells)) in self.rows.iter().enumerate() {
-            let stored = match found.get(&cells[..layout.key]).map(Vec::as_slice) {
+            let stored = match found.get(&cells[..layout.key.len()]).map(Vec::as_slice) {
                 None if is_alias(&update.coupon.user) => continue,
                 None => {
                     new.push(&cells[..]);
@@ -388,7 +384,7 @@ impl Lookup<'_> {
         let (layout, found) = (self.layout, self.by_key(found));
         for &(row, index) in &writes.written {
             let (cells, column) = (&self.rows[row].1, &layout.columns[index]);
-            let problem = match found.get(&cells[..layout.key]).map(Vec::as_slice) {
+            let problem = match found.get(&cells[..layout.key.len()]).map(Vec::as_slice) {
                 None => "the database has accepted the row, but has not stored it with its key".into(),
                 Some([stored]) if stored[index] == cells[index] || !column.source.follows_log() => {
                     continue;
@@ -407,7 +403,7 @@ impl Lookup<'_> {
     pub(crate) fn compare(&self, found: Vec<TextRow>, comparison: &mut TableComparison) {
         let (layout, found) = (self.layout, self.by_key(found));
         let describe = |(Update { coupon, .. }, cells): &(Update, Vec<Cell>)| {
-            let stored = match found.get(&cells[..layout.key]).map(Vec::as_slice) {
+            let stored = match found.get(&cells[..layout.key.len()]).map(Vec::as_slice) {
                 None => return Some(layout.difference(coupon, &format!("no row for {}", coupon.user))),
                 Some([stored]) => stored,
                 Some(rows) => return Some(layout.difference(coupon, &format!("{} rows", rows.len()))),
@@ -441,7 +437,7 @@ impl Lookup<'_> {
         for row in found {
             let read = |(text, column): (Cell, &Column)| text.map(|text| column.read(text));
             let cells: Vec<Cell> = row.into_iter().zip(&self.layout.columns).map(read).collect();
-            rows.entry(cells[..self.layout.key].to_vec()).or_default().push(cells);
+            rows.entry(cells[..self.layout.key.len()].to_vec()).or_default().push(cells);
         }
         rows
     }
@@ -475,7 +471,7 @@ impl Lookup<'_> {
 
     /// The condition for exactly one key.
     pub(super) fn key_of(&self, row: &[Cell]) -> String {
-        let key = self.layout.columns[..self.layout.key].iter().zip(row);
+        let key = self.layout.columns[..self.layout.key.len()].iter().zip(row);
         key.map(|(column, cell)| column.equals(cell.as_deref())).collect::<Vec<_>>().join(" AND ")
     }
 
@@ -486,6 +482,11 @@ impl Lookup<'_> {
                 rows.iter().map(|row| column.literal(row[index].as_deref())).collect();
             format!("{} IN ({})", column.quoted(), Vec::from_iter(values).join(", "))
         };
-        self.layout.columns[..self.layout.key].iter().enumerate().map(is_in).collect::<Vec<_>>().join(" AND ")
+        self.layout.columns[..self.layout.key.len()]
+            .iter()
+            .enumerate()
+            .map(is_in)
+            .collect::<Vec<_>>()
+            .join(" AND ")
     }
 }

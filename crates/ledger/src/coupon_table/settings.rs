@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use dibs_model::{CampaignSpec, allotment::Limit};
 use dibs_sql::Table;
 use jiff::tz::TimeZone;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use twox_hash::XxHash3_64;
+
+use super::key::TableKey;
 
 /// The settings of a shop's coupon table. docs/ledger.md describes the form that it deserializes from.
 #[derive(Clone, Debug, Deserialize)]
@@ -19,8 +20,8 @@ pub struct CouponTable {
     pub(crate) zone: Option<TimeZone>,
     /// The columns of the key come first.
     pub(super) columns: Vec<(String, Source)>,
-    /// Number of columns in the key.
-    pub(super) key: usize,
+    /// What identifies the row of a coupon.
+    pub key: TableKey,
     /// Changes with the settings.
     pub(super) fingerprint: i64,
 }
@@ -215,51 +216,6 @@ impl CouponTable {
     pub fn leaves_use_to_shop(&self) -> bool {
         self.columns.iter().any(|(_, source)| matches!(source, Source::Status { redeemed: None, .. }))
     }
-
-    /// Whether the key names the winner instead of the win.
-    pub fn has_key_per_user(&self) -> bool {
-        !self.has_in_key(&Source::Rank) && !self.has_in_key(&Source::Code)
-    }
-
-    /// Whether a user can have two coupons of a campaign with the same key, although none was given back.
-    pub fn can_repeat_key(&self, spec: &CampaignSpec) -> bool {
-        let allotment = &spec.allotment;
-        let has_choices =
-            allotment.choices().all(|axis| self.has_in_key(&Source::Choice(axis.name().into())));
-        let allows_one_per_key = |limit: &Limit| {
-            let has_period = limit.slot(1) > 0;
-            limit.names_user()
-                && limit.persons().is_empty()
-                && limit.common_max() == Some(1)
-                && (!has_period || self.has_in_key(&Source::Round))
-                && limit.axes().all(|axis| has_choices && !allotment.axes()[axis].is_fact())
-        };
-        self.has_key_per_user()
-            && spec.per_user_limit != 1
-            && !allotment.limits().iter().any(allows_one_per_key)
-    }
-
-    /// Whether coupons of two campaigns can have the same key, because it tells campaigns apart by their `data` or their choices.
-    pub fn can_share_key(&self, one: &CampaignSpec, other: &CampaignSpec) -> bool {
-        let member =
-            |spec: &CampaignSpec, name: &str| scalar_text(spec.data.parse::<Json>().ok()?.get(name)?);
-        self.columns[..self.key].iter().all(|(_, source)| match source {
-            Source::Campaign | Source::Code => false,
-            Source::Member(name) => member(one, name) == member(other, name),
-            Source::Choice(name) => {
-                let [own, theirs] =
-                    [one, other].map(|spec| spec.allotment.choices().find(|axis| axis.name() == name));
-                own.zip(theirs).is_some_and(|(own, theirs)| {
-                    own.parts().any(|(value, _)| theirs.index_of(value).is_some())
-                })
-            }
-            _ => true,
-        })
-    }
-
-    fn has_in_key(&self, source: &Source) -> bool {
-        self.columns[..self.key].iter().any(|(_, own)| own == source)
-    }
 }
 
 impl TryFrom<Given> for CouponTable {
@@ -288,35 +244,13 @@ impl TryFrom<Given> for CouponTable {
             None => Err(format!("columns.{name} must be one of {SOURCES}")),
         };
         let columns: Vec<_> = named.into_iter().map(parse).collect::<Result<_, _>>()?;
-        check_key(&columns[..given.key.len()])?;
+        let key = TableKey::new(&columns[..given.key.len()])?;
         Ok(CouponTable {
             table: Table::parse(&given.table),
             zone: given.time_zone.as_deref().map(zone).transpose()?,
             columns,
-            key: given.key.len(),
+            key,
             fingerprint,
         })
     }
-}
-
-/// Checks that a key never changes, and that it differs between users and between campaigns.
-fn check_key(key: &[(String, Source)]) -> Result<(), String> {
-    let is_fixed = |source: &Source| {
-        use Source::{Campaign, Choice, Code, Constant, Member, Rank, Round, User};
-        matches!(source, User | Campaign | Rank | Code | Round | Choice(_) | Member(_) | Constant(_))
-    };
-    if let Some((name, _)) = key.iter().find(|(_, source)| !is_fixed(source)) {
-        return Err(format!(
-            "key: {name} must be filled with user, campaign, rank, code, round, choice.NAME, data.NAME or a value"
-        ));
-    }
-    let has = |test: fn(&Source) -> bool| key.iter().any(|(_, source)| test(source));
-    let names_winner = has(|source| matches!(source, Source::User | Source::Rank));
-    let names_campaign =
-        has(|source| matches!(source, Source::Campaign | Source::Member(_) | Source::Choice(_)));
-    if has(|source| *source == Source::Code) || names_winner && names_campaign {
-        return Ok(());
-    }
-    Err("key must identify one coupon: by code, or by user or rank together with campaign, data.NAME or choice.NAME"
-        .into())
 }

@@ -124,9 +124,8 @@ impl TableLayout {
 
     /// `tables` are the quoted names of [`LISTS`]. There are at most [`super::ROWS_PER_STATEMENT`] coupons.
     pub(crate) fn withdrawing<'a>(&'a self, coupons: &'a [Coupon], tables: [String; 3]) -> Withdrawing<'a> {
-        let is_findable = |coupon: &&Coupon| {
-            self.takes(coupon) && !(self.has_in_key(&Source::User) && is_alias(&coupon.user))
-        };
+        let is_findable =
+            |coupon: &&Coupon| self.takes(coupon) && !(self.key.has(&Source::User) && is_alias(&coupon.user));
         let row = |coupon: &Coupon| {
             Some((Update::of(coupon.clone(), (CouponStatus::Issued, None)), self.cells(coupon).ok()?))
         };
@@ -184,7 +183,7 @@ impl Lookup<'_> {
     /// Returns the statement that lists the others in `table`, unless the log knows every use.
     /// `found` and `placed` are the results of the two queries.
     pub(crate) fn place(&mut self, table: &str, found: &[TextRow], placed: Vec<TextRow>) -> Option<String> {
-        let (key, found, placed) = (self.layout.key, self.by_key(found.to_vec()), Listed::from(placed));
+        let (key, found, placed) = (self.layout.key.len(), self.by_key(found.to_vec()), Listed::from(placed));
         self.rows.retain(|(update, cells)| !placed.has(&update.coupon) || found.contains_key(&cells[..key]));
         let coupons = self.rows.iter().map(|(update, _)| &update.coupon);
         self.layout.has_uses_of_its_own().then(|| placed.add(self.layout.dialect(), table, coupons))?
@@ -208,7 +207,7 @@ impl<'a> Withdrawing<'a> {
         let [stored, withdrawn, placed] = lists.map(Listed::from);
         let mut rows = self.lookup.rows;
         rows.retain(|(Update { coupon, .. }, cells)| {
-            match by_key.get(&cells[..layout.key]).map(Vec::as_slice) {
+            match by_key.get(&cells[..layout.key.len()]).map(Vec::as_slice) {
                 Some([row]) if stored.has(coupon) => {
                     layout.is_row_of(coupon, cells, row) && layout.is_unused(row, withdrawn.has(coupon))
                 }

@@ -326,21 +326,22 @@ pub(crate) async fn show(
 /// Whether each coupon gets a row, in a table whose columns fit.
 fn rows(app: &Office, id: &str, spec: &CampaignSpec) -> Finding {
     let Some(table) = app.host.table_of(spec) else { return Finding::NoRows(NO_DATA.into()) };
+    if table.key.can_repeat_in(spec) {
+        return Finding::CouponTable(Err(SAME_KEY.into()));
+    }
+    let collides = table.key.collides_with(spec);
     let rival = app.flow.partitions().iter().find_map(|partition| {
         let state = partition.state();
         let mut others = state.current_after("", now()).filter(|other| other.id().as_str() != id);
-        let found = others.find(|other| {
-            app.host.table_of(other.spec()).is_some() && table.can_share_key(spec, other.spec())
-        });
+        let found = others.find(|other| app.host.table_of(other.spec()).is_some() && collides(other.spec()));
         found.map(|other| other.id().clone())
     });
     let can_win_again = spec.unused_coupons == UnusedCoupons::Return || outline::can_win_again(spec);
     match rival {
-        _ if table.can_repeat_key(spec) => Finding::CouponTable(Err(SAME_KEY.into())),
         Some(other) => Finding::NoRows(format!(
             "a coupon of {other} can have the same key, and the second gets no row. Change the data, or add campaign to the key"
         )),
-        None if can_win_again && table.has_key_per_user() => Finding::NoRows(KEY_AGAIN.into()),
+        None if can_win_again && table.key.is_per_user() => Finding::NoRows(KEY_AGAIN.into()),
         None => Finding::CouponTable(Ok(())),
     }
 }

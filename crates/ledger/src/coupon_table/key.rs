@@ -1,0 +1,83 @@
+//! The key of the shop's table, and when two coupons can have the same one.
+
+use dibs_model::{CampaignSpec, allotment::Limit};
+use serde_json::Value as Json;
+
+use super::settings::{Source, scalar_text};
+
+/// What goes into the columns that identify the row of a coupon.
+#[derive(Clone, Debug)]
+pub struct TableKey(Vec<Source>);
+
+impl TableKey {
+    /// Checks that a key never changes, and that it differs between users and between campaigns.
+    pub(super) fn new(columns: &[(String, Source)]) -> Result<TableKey, String> {
+        use Source::{Campaign, Choice, Code, Constant, Member, Rank, Round, User};
+        let is_fixed = |source: &Source| {
+            matches!(source, User | Campaign | Rank | Code | Round | Choice(_) | Member(_) | Constant(_))
+        };
+        if let Some((name, _)) = columns.iter().find(|(_, source)| !is_fixed(source)) {
+            return Err(format!(
+                "key: {name} must be filled with user, campaign, rank, code, round, choice.NAME, data.NAME or a value"
+            ));
+        }
+        let key = TableKey(columns.iter().map(|(_, source)| source.clone()).collect());
+        let names_winner = key.has(&User) || key.has(&Rank);
+        let names_campaign = key.0.iter().any(|source| matches!(source, Campaign | Member(_) | Choice(_)));
+        if key.has(&Code) || names_winner && names_campaign {
+            return Ok(key);
+        }
+        Err("key must identify one coupon: by code, or by user or rank together with campaign, data.NAME or choice.NAME"
+            .into())
+    }
+
+    /// Number of columns.
+    pub(super) fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    pub(super) fn has(&self, source: &Source) -> bool {
+        self.0.contains(source)
+    }
+
+    /// Whether it names the winner instead of the win.
+    pub fn is_per_user(&self) -> bool {
+        !self.has(&Source::Rank) && !self.has(&Source::Code)
+    }
+
+    /// Whether a user can have two coupons of a campaign with the same key, although none was given back.
+    pub fn can_repeat_in(&self, spec: &CampaignSpec) -> bool {
+        let allotment = &spec.allotment;
+        let has_choices = allotment.choices().all(|axis| self.has(&Source::Choice(axis.name().into())));
+        let allows_one_per_key = |limit: &Limit| {
+            let has_period = limit.slot(1) > 0;
+            limit.names_user()
+                && limit.persons().is_empty()
+                && limit.common_max() == Some(1)
+                && (!has_period || self.has(&Source::Round))
+                && limit.axes().all(|axis| has_choices && !allotment.axes()[axis].is_fact())
+        };
+        self.is_per_user() && spec.per_user_limit != 1 && !allotment.limits().iter().any(allows_one_per_key)
+    }
+
+    /// Returns a test of whether a coupon of another campaign can have the same key as one of `own`. That needs a key which tells
+    /// campaigns apart only by their `data` or their choices.
+    pub fn collides_with(&self, own: &CampaignSpec) -> impl Fn(&CampaignSpec) -> bool {
+        let data_of = |spec: &CampaignSpec| spec.data.parse::<Json>().unwrap_or_default();
+        let own_data = data_of(own);
+        move |other| {
+            self.0.iter().all(|source| match source {
+                Source::Campaign | Source::Code => false,
+                Source::Member(name) => scalar_text(&own_data[name]) == scalar_text(&data_of(other)[name]),
+                Source::Choice(name) => {
+                    let [own, theirs] =
+                        [own, other].map(|spec| spec.allotment.choices().find(|axis| axis.name() == name));
+                    own.zip(theirs).is_some_and(|(own, theirs)| {
+                        own.parts().any(|(value, _)| theirs.index_of(value).is_some())
+                    })
+                }
+                _ => true,
+            })
+        }
+    }
+}
