@@ -194,10 +194,12 @@ impl Column {
     }
 
     fn cut_off(&self) -> Option<Unclear> {
-        let is_short = |last: &&Row| self.rows.count > 2 && last.cells.len() < self.least_width;
-        let last = self.last.as_ref().filter(|last| last.is_unfinished).filter(is_short)?;
+        let last = self.last.as_ref().filter(|last| last.is_unfinished)?;
+        let lacks_cells = self.rows.count > 2 && last.cells.len() < self.least_width;
+        let ends_with_code = last.cells.len() == self.layout.column + 1;
+        let is_cut = lacks_cells || ends_with_code && suspicion::is_last_short(&self.codes);
         let why = "the file ends in the middle of a row. Get the whole file";
-        Some(Unclear::at("cut_off", last.line, last.cell(self.layout.column), why))
+        is_cut.then(|| Unclear::at("cut_off", last.line, last.cell(self.layout.column), why))
     }
 }
 

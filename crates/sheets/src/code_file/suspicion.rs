@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use super::{row::has_digit, unclear::Unclear};
+use super::{row::has_digit, titles::Role, unclear::Unclear};
 
 /// What exports write for a missing value, in lower case.
 const PLACEHOLDERS: [&str; 6] = ["null", "none", "nan", "undefined", "true", "false"];
@@ -30,7 +30,8 @@ pub(super) fn find(name: Option<&str>, rows: &[(usize, String)]) -> Option<Uncle
             || PLACEHOLDERS.iter().any(is)
             || !code.bytes().any(|byte| byte.is_ascii_alphanumeric())
     };
-    if let Some((line, code)) = rows.iter().find(|(_, code)| is_no_code(code)) {
+    let title = rows.first().filter(|(_, code)| Role::of(code) != Role::Other);
+    if let Some((line, code)) = title.or_else(|| rows.iter().find(|(_, code)| is_no_code(code))) {
         let why = format!("{code:?} looks like a header or a missing value. Remove the line");
         return Some(Unclear::at("word", *line, code, why));
     }
@@ -42,6 +43,13 @@ pub(super) fn find(name: Option<&str>, rows: &[(usize, String)]) -> Option<Uncle
     }
     let why = "all codes look like phone numbers. Check the file and --column";
     codes().all(is_phone_number).then(|| Unclear::new("phone_numbers", why))
+}
+
+/// Whether all codes have one length, apart from a shorter last one.
+pub(super) fn is_last_short(rows: &[(usize, String)]) -> bool {
+    let [before @ .., (_, last)] = rows else { return false };
+    before.len() >= PATTERN_CODES
+        && before.iter().all(|(_, code)| code.len() == before[0].1.len() && code.len() > last.len())
 }
 
 fn is_rounded(code: &str) -> bool {

@@ -118,6 +118,7 @@ fn codes_that_look_like_a_mistake_need_a_confirmation() {
     for (text, reason) in [
         ("PIN\nA-1\nPIN\nA-2\n", "line 3: \"PIN\" looks like a header"),
         ("EVENT-2026\ncode\nA-1\n", "line 2"),
+        ("name,email\nkim,kim@a.kr\nlee,lee@a.kr\npark,park@a.kr", "line 1: \"name\" looks like a header"),
         ("A-1\nNULL\n", "line 2"),
         ("A-1\n-\n", "line 2"),
         ("8801234567890120\n8801234567891230\n8801234567894560\n8801234567897890\n", "rounded"),
@@ -132,6 +133,23 @@ fn codes_that_look_like_a_mistake_need_a_confirmation() {
     assert!(read("code,note\nA-1,x y\nA-2,x y\nA-3\n").is_ok());
     assert!(read("쿠폰번호,,\n4123,A523,Z123\n4914,A914,Z914\n").unwrap_err().contains("--column"));
     assert!(read(b"\xff\xfeA\x001\x002").unwrap_err().contains("middle of a character"));
+}
+
+#[test]
+fn a_file_that_is_cut_anywhere_gives_no_part_of_a_code() {
+    let codes = ["7A81-K2", "3B22-X9", "5C93-M4", "1D47-P6", "9E05-R3", "2F68-T1"];
+    for (header, row) in [("", "#\n"), ("note,code\r\n", "a b,#\r\n"), ("code;note\n", "\"#\";a b\n")] {
+        let rows = codes.map(|code| row.replace('#', code));
+        let text = format!("{header}{}", rows.concat());
+        for end in text.len() - 2 * rows[0].len()..text.len() {
+            let file = CodeFile::read(&text.as_bytes()[..end], &CodeFileOptions::default());
+            let is_whole = |code| codes.contains(&code);
+            assert!(file.iter().flat_map(CodeFile::codes).all(is_whole), "{:?}", &text[..end]);
+        }
+        assert!(read(text.trim_end()).unwrap().starts_with(&codes.join(" ")));
+    }
+    assert!(read("A-100\nA-20\nA-300\nA-400\nA-5").is_ok());
+    assert!(read("A-100\nA-200\nA-300\nA-400\nA-5\n").is_ok());
 }
 
 #[test]
