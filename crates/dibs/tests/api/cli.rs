@@ -488,6 +488,15 @@ fn a_rush_finds_server_and_key_in_the_environment() {
 }
 
 #[test]
+fn a_rush_with_an_invalid_argument_exits_with_2() {
+    let server = Server::start(&[]);
+    for [flag, value] in [["--users", "0"], ["--press", "0"], ["--early", "2"]] {
+        let output = run_dibs(&["rush", "--url", &server.url(), "--campaign", "c", flag, value]);
+        assert!(expect_exit(&output, 2).contains(flag), "{output:?}");
+    }
+}
+
+#[test]
 fn a_rush_with_pages_counts_their_requests_apart_from_the_presses() {
     let server = Server::start(&["--admin-key", ADMIN_KEY, "--user-header", "x-user"]);
     let rush = "rush --campaign c --create-stock 5 --opens-in 200ms --users 5 --connections 2 --user-header x-user --pages --json";
