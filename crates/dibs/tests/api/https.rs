@@ -14,9 +14,11 @@ use rustls::{
 use serde_json::{Value, json};
 
 use crate::{
+    checks::check,
     contract::Api,
     endpoint::certificate,
     http::{Connection, TIMEOUT},
+    offers::put_page,
     server::{Server, dibs_command, fixture, run_dibs, wait_until},
 };
 
@@ -110,6 +112,36 @@ fn the_checks_before_an_opening_know_when_the_certificate_expires() {
     assert_eq!(check("p256.crt.pem", "2099-01-01T00:00:00Z"), (true, false));
     assert_eq!(check("p256.crt.pem", "2127-01-01T00:00:00Z"), (false, false));
     assert_eq!(check("p256.expired.pem", "2099-01-01T00:00:00Z"), (false, true));
+}
+
+#[test]
+fn the_checks_warn_of_a_link_whose_certificate_has_another_name_or_authority() {
+    let (chain, key) = (certificate("localhost.pem"), certificate("localhost.key.pem"));
+    let flags = [
+        "--tls-cert",
+        &chain,
+        "--tls-key",
+        &key,
+        "--public-listen",
+        "127.0.0.1:0",
+        "--user-header",
+        "x-user",
+    ];
+    for (host, authority, warns) in [
+        ("localhost", certificate("ca.pem"), false),
+        ("127.0.0.1", certificate("ca.pem"), true),
+        ("localhost", fixture("p256.crt.pem"), true),
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        let mut server = Server::start_with_env(folder.path(), &flags, &[("SSL_CERT_FILE", &authority)]);
+        let url = format!("https://{}/e/summer", server.public_address().replace("127.0.0.1", host));
+        let api = Api::new(&server.address);
+        api.post("/v1/campaigns", &json!({"id": "summer", "stock": 1})).expect_status(201);
+        put_page(&api, "summer", &json!({ "url": url })).expect_status(200);
+        let link = check(&server, "link");
+        assert_eq!(link["warning"] == true, warns, "{link}");
+        assert_eq!(link.to_string().contains("certificate"), warns, "{link}");
+    }
 }
 
 #[test]
