@@ -1,5 +1,7 @@
 //! The whole pipeline over one data folder and one ledger.
 
+mod codes;
+
 use std::{
     collections::{BTreeSet, HashSet},
     sync::{
@@ -17,15 +19,14 @@ use dibs_log::{
     Store,
     folder::{REPLACED_FILE, TAIL_KEY_FILE},
 };
-use dibs_model::{CampaignId, CodeSource, Command, Verdict};
-use futures_util::future::try_join_all;
+use dibs_model::CampaignId;
 use metrics::gauge;
 use tokio::{runtime::Handle, sync::watch};
 
 use crate::{
     archive::{has_archived_codes, new_archive},
     clock::Clock,
-    code_import::{CodeImport, ImportError, RemoveCodesError, RemovedCodes},
+    code_import::CodeImport,
     config::FlowConfig,
     decider,
     error::FlowError,
@@ -43,9 +44,6 @@ use crate::{
     topics::{CLAIMS_TOPIC, CODES_TOPIC, SETTINGS_TOPIC, create_topic, partition_of, places},
     transit::Publish,
 };
-
-/// Commands that share a write to the log, if the codes to remove are scattered over the list.
-const REMOVALS_AT_ONCE: usize = 1_000;
 
 /// Most unwritten records for which a stop waits. The limits of load lower it to one transaction.
 const BACKLOG_RECORDS: usize = 5_000;
@@ -518,67 +516,6 @@ impl Flow {
     /// Changes how long a claim may wait at the gate.
     pub fn set_gate_wait(&self, limit: Duration) {
         self.partitions.iter().for_each(|p| p.set_gate_wait(limit));
-    }
-
-    /// Adds partner codes to the end of a campaign's list, durably. Codes that the list has already count once. Blocks
-    /// for a disk write. Returns the length of the list.
-    pub fn import_codes<'c>(
-        &self,
-        campaign: &CampaignId,
-        lines: impl Iterator<Item = &'c str>,
-    ) -> Result<u64, ImportError> {
-        self.import.import(campaign, lines)
-    }
-
-    /// Removes imported codes that no win has: those in `codes`, or all. Works before the campaign is created, too. `actor` is
-    /// the name of the API key, or empty.
-    pub async fn remove_codes(
-        &self,
-        campaign: &CampaignId,
-        codes: Option<&[&str]>,
-        actor: &str,
-    ) -> Result<RemovedCodes, RemoveCodesError> {
-        let numbers = self.codes.numbers(campaign, codes);
-        let partition = self.partition(campaign.as_str());
-        // The log decides which codes are still unused, because winners get codes at the same time.
-        let ranges: Vec<Command<'_>> = numbers
-            .chunk_by(|a, b| a + 1 == *b)
-            .map(|range| Command::RemoveCodes { from: range[0], to: range[range.len() - 1] })
-            .collect();
-        for commands in ranges.chunks(REMOVALS_AT_ONCE) {
-            let sent = commands.iter().map(|command| partition.command(campaign.as_str(), command, actor));
-            let refused =
-                try_join_all(sent).await?.into_iter().find(|answer| answer.verdict != Verdict::Done);
-            if let Some(answer) = refused {
-                return Err(RemoveCodesError::Refused(answer.verdict));
-            }
-        }
-        let (given, removed): (Vec<u32>, Vec<u32>) = {
-            let state = partition.state();
-            let owner = |number: &u32| state.code_numbers(campaign.as_str())?.rank(*number);
-            numbers.iter().partition(|number| owner(number).is_some())
-        };
-        let counts = RemovedCodes { removed: removed.len(), given: given.len() };
-        let (import, campaign) = (self.import.clone(), campaign.clone());
-        let written = tokio::task::spawn_blocking(move || import.remove(&campaign, &removed));
-        written.await.expect("removing codes does not panic")?;
-        Ok(counts)
-    }
-
-    /// Records in the log how long a campaign's list of codes is. The ledger then gets the codes of wins that came
-    /// before their codes. Call it after an import and after the creation of a campaign; it does nothing if the log
-    /// is up to date. `actor` is the name of the API key, or empty.
-    pub async fn announce_codes(&self, campaign: &CampaignId, actor: &str) -> Result<(), CommandError> {
-        let partition = self.partition(campaign.as_str());
-        let imported = self.codes.imported(campaign);
-        let news = partition
-            .state()
-            .campaign(campaign.as_str())
-            .is_some_and(|c| c.spec().codes == CodeSource::Imported && c.imported_codes() < imported);
-        if news {
-            partition.command(campaign.as_str(), &Command::Codes { imported }, actor).await?;
-        }
-        Ok(())
     }
 
     /// Stamps the log.

@@ -642,6 +642,12 @@ fn a_code_that_a_lost_win_may_have_is_imported_only_after_its_removal() {
         .expect_status(201);
     back_up(&first, &copy.path().join("data"));
     let standby = Server::start_in(&copy.path().join("data"), &[]);
+    let api = Api::new(&standby.address);
+    api.call("POST", "/v1/campaigns/c/codes", &[], b"WRONG-1\n").expect_status(200);
+    for query in ["all=true&dry_run=true", "all=true"] {
+        let removal = api.call("POST", &format!("/v1/campaigns/c/codes/remove?{query}"), &[], b"");
+        assert_eq!(removal.expect_status(200)["removed"], 1, "{query}");
+    }
     for path in ["c/codes", "other/codes"] {
         send(&standby, path).expect_problem(409, "codes_in_use");
     }

@@ -252,7 +252,7 @@ pub(crate) async fn remove(write: Arc<Write>) -> Result<Plan, Problem> {
     let trial = {
         let (write, id, file) = (write.clone(), id.clone(), file.clone());
         async move {
-            let numbers = write.app.flow.codes().numbers(&id, codes_of(&file).as_deref());
+            let numbers = write.app.flow.codes_to_remove(&id, codes_of(&file).as_deref());
             let makes_codes =
                 write.campaign(id.as_str(), |campaign| campaign.spec().codes != CodeSource::Imported);
             if !numbers.is_empty() && makes_codes.unwrap_or(false) {

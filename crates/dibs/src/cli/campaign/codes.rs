@@ -80,7 +80,9 @@ pub(super) fn remove(
     let answer = response.read()?;
     let RemovedCodes { removed, used } = *answer;
     if removed == 0 && used == 0 {
-        eprintln!("warning: the list of {id} has no such code. Check the ID of the campaign");
+        eprintln!(
+            "warning: the list of {id} has no such code. Check the ID of the campaign, unless you have removed them before"
+        );
     }
     print_body(api, &answer.json, |_| {
         format!("{removed} codes removed. {used} stay, because winners have them\n")

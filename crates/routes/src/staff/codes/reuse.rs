@@ -216,10 +216,7 @@ fn refusal(detail: String, line: usize, code: &str) -> Problem {
 
 /// Index of the first code that a take-over has set aside. Unlike a removal, that leaves the code in its list.
 fn first_set_aside(app: &Office, id: &CampaignId, found: &[(usize, u32)]) -> Option<usize> {
-    let numbers = {
-        let state = app.flow.partition(id.as_str()).state();
-        state.campaign(id.as_str()).filter(|campaign| campaign.era() != state.era())?.code_numbers().clone()
-    };
+    let numbers = app.flow.restored_code_numbers(id)?;
     found.iter().filter(|(_, number)| numbers.is_removed(*number)).map(|(index, _)| *index).min()
 }
 

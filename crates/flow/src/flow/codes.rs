@@ -1,0 +1,100 @@
+//! Changes the list of a campaign's imported codes, and tells the log about it.
+
+use dibs_decide::CodeNumbers;
+use dibs_model::{CampaignId, CodeSource, Command, Verdict};
+use futures_util::future::try_join_all;
+
+use super::Flow;
+use crate::{
+    code_import::{ImportError, RemoveCodesError, RemovedCodes},
+    intake::CommandError,
+};
+
+/// Commands that share a write to the log, if the codes to remove are scattered over the list.
+const REMOVALS_AT_ONCE: usize = 1_000;
+
+impl Flow {
+    /// Adds partner codes to the end of a campaign's list, durably. Codes that the list has already count once. Blocks
+    /// for a disk write. Returns the length of the list.
+    pub fn import_codes<'c>(
+        &self,
+        campaign: &CampaignId,
+        lines: impl Iterator<Item = &'c str>,
+    ) -> Result<u64, ImportError> {
+        self.import.import(campaign, lines)
+    }
+
+    /// Numbers of the listed codes that a removal concerns. One that a restore has set aside must be named, because a lost win may have it.
+    pub fn codes_to_remove(&self, campaign: &CampaignId, codes: Option<&[&str]>) -> Vec<u32> {
+        let mut numbers = self.codes.numbers(campaign, codes);
+        if codes.is_none()
+            && let Some(restored) = self.restored_code_numbers(campaign)
+        {
+            numbers.retain(|number| !restored.is_removed(*number));
+        }
+        numbers
+    }
+
+    /// Copies who has which code, if the campaign is older than a restore. A code that is removed there and still listed is set aside.
+    pub fn restored_code_numbers(&self, id: &CampaignId) -> Option<CodeNumbers> {
+        let state = self.partition(id.as_str()).state();
+        Some(
+            state
+                .campaign(id.as_str())
+                .filter(|campaign| campaign.era() != state.era())?
+                .code_numbers()
+                .clone(),
+        )
+    }
+
+    /// Removes imported codes that no win has: those in `codes`, or all. Works before the campaign is created, too. `actor` is
+    /// the name of the API key, or empty.
+    pub async fn remove_codes(
+        &self,
+        campaign: &CampaignId,
+        codes: Option<&[&str]>,
+        actor: &str,
+    ) -> Result<RemovedCodes, RemoveCodesError> {
+        let numbers = self.codes_to_remove(campaign, codes);
+        let partition = self.partition(campaign.as_str());
+        // The log decides which codes are still unused, because winners get codes at the same time.
+        let ranges: Vec<Command<'_>> = numbers
+            .chunk_by(|a, b| a + 1 == *b)
+            .map(|range| Command::RemoveCodes { from: range[0], to: range[range.len() - 1] })
+            .collect();
+        for commands in ranges.chunks(REMOVALS_AT_ONCE) {
+            let sent = commands.iter().map(|command| partition.command(campaign.as_str(), command, actor));
+            let refused =
+                try_join_all(sent).await?.into_iter().find(|answer| answer.verdict != Verdict::Done);
+            if let Some(answer) = refused {
+                return Err(RemoveCodesError::Refused(answer.verdict));
+            }
+        }
+        let (given, removed): (Vec<u32>, Vec<u32>) = {
+            let state = partition.state();
+            let owner = |number: &u32| state.code_numbers(campaign.as_str())?.rank(*number);
+            numbers.iter().partition(|number| owner(number).is_some())
+        };
+        let counts = RemovedCodes { removed: removed.len(), given: given.len() };
+        let (import, campaign) = (self.import.clone(), campaign.clone());
+        let written = tokio::task::spawn_blocking(move || import.remove(&campaign, &removed));
+        written.await.expect("removing codes does not panic")?;
+        Ok(counts)
+    }
+
+    /// Records in the log how long a campaign's list of codes is. The ledger then gets the codes of wins that came
+    /// before their codes. Call it after an import and after the creation of a campaign; it does nothing if the log
+    /// is up to date. `actor` is the name of the API key, or empty.
+    pub async fn announce_codes(&self, campaign: &CampaignId, actor: &str) -> Result<(), CommandError> {
+        let partition = self.partition(campaign.as_str());
+        let imported = self.codes.imported(campaign);
+        let news = partition
+            .state()
+            .campaign(campaign.as_str())
+            .is_some_and(|c| c.spec().codes == CodeSource::Imported && c.imported_codes() < imported);
+        if news {
+            partition.command(campaign.as_str(), &Command::Codes { imported }, actor).await?;
+        }
+        Ok(())
+    }
+}
