@@ -34,8 +34,10 @@ pub enum Rule {
     /// The event of a coupon that returns unused names its end as the canceller.
     ExpiryIsNamed,
     /// A recovered reservation that ends keeps its unit unsold, because its confirmation may be lost too. So do the units
-    /// that were kept for an earlier restore.
+    /// that were kept for an earlier restore, and those of ending coupons while more wins are missing than units are kept.
     KeptUnitsStay,
+    /// A receipt restores the imported code of its win also after a removal or an earlier restore, unless that code was removed since.
+    LostCodesFollowTheList,
     /// A change of the validity reminds again only of the coupons whose end it moves.
     OneReminderPerEnd,
     /// Coupons can begin at a later time, and end with a local day.
@@ -61,6 +63,7 @@ impl Rule {
             Rule::KeyNamesOneRequest
             | Rule::ExpiryIsNamed
             | Rule::KeptUnitsStay
+            | Rule::LostCodesFollowTheList
             | Rule::OneReminderPerEnd
             | Rule::LocalValidity
             | Rule::Corrections

@@ -1,6 +1,10 @@
 //! Random histories in which a server dies, and another one continues from an older copy of its log. `SEED=17` repeats one.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use dibs_audit::{audit, check_receipts};
 use dibs_decide::Claim;
@@ -111,6 +115,14 @@ impl World {
         flow.import_codes(&id, codes.collect::<Vec<_>>().iter().map(String::as_str)).unwrap();
         flow.announce_codes(&id, "").await.unwrap();
         self.imported += 6;
+    }
+
+    /// Imports codes for `a`, and removes one of them.
+    async fn import_with_gap(&mut self, flow: &Flow) {
+        let code = format!("P{}", self.imported + self.random.u32(..6));
+        self.import(flow, "a").await;
+        self.import(flow, "a").await;
+        flow.remove_codes(&CampaignId::new("a").unwrap(), Some(&[&code]), "").await.unwrap();
     }
 
     /// Sends random commands to these campaigns.
@@ -284,4 +296,154 @@ async fn a_take_over_gives_nothing_out_twice_and_keeps_what_is_proved() {
         by_ledger.min(by_receipt) > 50 || number("SEED").is_some(),
         "{by_ledger} and {by_receipt} coupons"
     );
+}
+
+/// What an operator does after a take-over.
+enum Repair {
+    Cancel(String),
+    /// The receipt of a user whose win this take-over has lost. A lost cancellation of that win follows it.
+    Receipt(String, u32),
+    Settle,
+}
+
+/// The campaign `a` as its customers know it, over all servers.
+#[derive(Default)]
+struct Customers {
+    stock: usize,
+    /// Receipt and code of each winner.
+    wins: BTreeMap<String, (String, Option<String>)>,
+    /// The winners who have not cancelled.
+    holders: BTreeSet<String>,
+    recovered: BTreeSet<String>,
+    repairs: Vec<Repair>,
+    take_overs: u32,
+    /// Holders whose wins the latest take-over has lost, and who have not proved them.
+    missing: u64,
+}
+
+fn code_of(flow: &Flow, user: &str) -> Option<String> {
+    let state = flow.partition("a").state();
+    let campaign = state.campaign("a")?;
+    flow.codes().code(campaign, campaign.wins_of(user).next()?.rank)
+}
+
+async fn cancel(flow: &Flow, user: &str) -> bool {
+    let answer = flow.partition("a").command("a", &Command::cancel(user, None, ""), "").await;
+    answer.unwrap().verdict == Verdict::Cancelled
+}
+
+impl Customers {
+    /// Lets new users claim. Returns the winners.
+    async fn claim(&mut self, flow: &Flow, users: usize) -> Vec<String> {
+        let mut winners = Vec::new();
+        for _ in 0..users {
+            let user = format!("u{}", self.wins.len());
+            let outcome = flow.partition("a").claim("a", Claim::new(&user, ""), "").await.unwrap();
+            let ClaimOutcome::Answered(answer) = outcome else { continue };
+            let Some((group, index)) = answer.receipt else { continue };
+            let code = code_of(flow, &user);
+            assert!(code.is_some() && self.wins.values().all(|(_, other)| *other != code), "{code:?}");
+            self.wins.insert(user.clone(), (group.receipt(index, flow.receipt_signer()), code));
+            self.holders.insert(user.clone());
+            winners.push(user);
+        }
+        assert!(self.holders.len() <= self.stock, "oversold");
+        winners
+    }
+
+    /// Claims and cancels after the last copy.
+    async fn act_before_crash(&mut self, flow: &Flow, random: &mut Rng) {
+        let mut lost = Vec::new();
+        for _ in 0..random.u32(..6) {
+            // The unit of a recovered coupon can stay unsold after its cancellation.
+            let holders = Vec::from_iter(self.holders.difference(&self.recovered).cloned());
+            match random.choice(holders).filter(|_| random.bool()) {
+                Some(user) if cancel(flow, &user).await => {
+                    self.holders.remove(&user);
+                    self.repairs.extend((!lost.contains(&user)).then_some(Repair::Cancel(user)));
+                }
+                _ => lost.extend(self.claim(flow, 1).await),
+            }
+        }
+        self.take_overs += 1;
+        self.missing = lost.iter().filter(|user| self.holders.contains(*user)).count() as u64;
+        lost.retain(|_| random.u8(..4) > 0);
+        self.repairs.extend(lost.into_iter().map(|user| Repair::Receipt(user, self.take_overs)));
+        self.repairs.push(Repair::Settle);
+        random.shuffle(&mut self.repairs);
+    }
+
+    async fn repair_one(&mut self, flow: &Flow) {
+        match self.repairs.pop().unwrap() {
+            Repair::Cancel(user) => assert!(cancel(flow, &user).await),
+            Repair::Settle => settle_all(flow, self.missing, false).await.unwrap(),
+            Repair::Receipt(user, take_over) => {
+                let (receipt, code) = self.wins[&user].clone();
+                let outcome = take_back_receipts(flow, &[receipt], false, Some("")).await.unwrap()[0].0;
+                if outcome == ReceiptOutcome::SoldOut {
+                    return;
+                }
+                assert_eq!((outcome, code_of(flow, &user)), (ReceiptOutcome::Recovered, code));
+                if self.holders.contains(&user) {
+                    self.missing -= u64::from(take_over == self.take_overs);
+                    self.recovered.insert(user);
+                } else {
+                    assert!(cancel(flow, &user).await);
+                }
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn true_numbers_of_missing_wins_give_out_the_stock_exactly_in_any_order_of_the_repairs() {
+    for seed in 0..400 {
+        println!("seed {seed}");
+        let mut world = World::new(seed);
+        let (mut flow, stock) = (world.start(new_store(), false).await, world.random.usize(1..5));
+        let spec = CampaignSpec { codes: CodeSource::Imported, ..CampaignSpec::new("a", stock as u64) };
+        flow.partition("a").command("a", &Command::Create(Box::new(spec)), "").await.unwrap();
+        let mut customers = Customers { stock, ..Customers::default() };
+        world.import_with_gap(&flow).await;
+        customers.claim(&flow, world.random.usize(..=stock)).await;
+        for _ in 0..world.random.u32(1..4) {
+            let copy = copy_of(&flow);
+            customers.act_before_crash(&flow, &mut world.random).await;
+            flow.stop().await;
+            flow = world.start(copy, true).await;
+            world.import_with_gap(&flow).await;
+            // The other repairs come after the next take-over.
+            while customers.repairs.iter().any(|repair| matches!(repair, Repair::Settle)) {
+                customers.repair_one(&flow).await;
+            }
+            customers.claim(&flow, world.random.usize(..2)).await;
+        }
+        while !customers.repairs.is_empty() {
+            customers.repair_one(&flow).await;
+            customers.claim(&flow, world.random.usize(..=stock)).await;
+        }
+        customers.claim(&flow, stock).await;
+        flow.stop().await;
+        assert_eq!(customers.holders.len(), stock);
+    }
+}
+
+#[tokio::test]
+async fn a_receipt_restores_no_code_that_was_removed_and_imported_again() {
+    let (mut world, id) = (World::new(1), CampaignId::new("a").unwrap());
+    let first = world.start(new_store(), false).await;
+    let spec = CampaignSpec { codes: CodeSource::Imported, ..CampaignSpec::new("a", 2) };
+    first.partition("a").command("a", &Command::Create(Box::new(spec)), "").await.unwrap();
+    world.import(&first, "a").await;
+    let (copy, mut customers) = (copy_of(&first), Customers { stock: 2, ..Customers::default() });
+    customers.claim(&first, 1).await;
+    first.stop().await;
+    let standby = world.start(copy, true).await;
+    standby.remove_codes(&id, Some(&["P0", "P1"]), "").await.unwrap();
+    take_back_receipts(&standby, &[customers.wins["u0"].0.clone()], false, Some("")).await.unwrap();
+    standby.import_codes(&id, ["P0", "P1"].into_iter()).unwrap();
+    settle_all(&standby, 0, false).await.unwrap();
+    customers.claim(&standby, 1).await;
+    assert_eq!(["u0", "u1"].map(|user| code_of(&standby, user).unwrap()), ["P0", "P1"]);
+    standby.stop().await;
 }

@@ -77,6 +77,7 @@ impl Campaign {
         }
         let before = self.codes.numbers.removed();
         self.codes.numbers.remove(from, to);
+        self.forget_lost_codes(from, to);
         let removed = self.codes.numbers.removed();
         if removed > before {
             self.record_change(context, ChangeKind::RemoveCodes { removed });

@@ -1,9 +1,13 @@
 //! Wins that a restored log may lack: `set_aside`, `recover` and `settle` (docs/decisions/0029).
 
+mod codes;
+mod units;
+
 use alloc::collections::BTreeMap;
 
 use dibs_model::{CodeSource, LostRanks, LostWin, Offset, Rank, Rule, Timestamp, Verdict};
 
+use self::{codes::LostCodes, units::MissingUnits};
 use super::{Campaign, history::ChangeKind};
 use crate::{
     encoding::encode_fields,
@@ -18,19 +22,15 @@ pub(super) struct Lost {
     era: u32,
     /// Whether the campaign gives out no unit until `settle`.
     waits: bool,
-    /// Units that are kept for wins that nobody has proved yet.
-    withheld: u64,
-    /// The part of `withheld` that no `settle` gives out, because it is for earlier restores.
-    kept: u64,
+    missing: MissingUnits,
     /// The era in which it last began to wait.
     waited_in: u32,
-    /// Up to this rank, a lost win has the imported code with the number of its rank.
-    codes_follow_ranks: Rank,
+    codes: LostCodes,
     /// Offset that the claim of each recovered win had in the lost log.
     offsets: BTreeMap<Rank, Offset>,
 }
 
-encode_fields!(Lost { era, waits, withheld, kept, waited_in, codes_follow_ranks, offsets });
+encode_fields!(Lost { era, waits, missing, waited_in, codes, offsets });
 
 impl Lost {
     pub(super) fn new(era: u32) -> Lost {
@@ -57,7 +57,7 @@ impl Campaign {
 
     /// Units that are kept for wins that nobody has proved yet.
     pub fn withheld(&self) -> u64 {
-        self.lost.withheld
+        self.lost.missing.withheld()
     }
 
     /// Whether a lost win can have this rank, and none has been recovered for it.
@@ -85,14 +85,11 @@ impl Campaign {
         LostRanks { to, wait }: LostRanks,
         emit: &mut impl FnMut(Event),
     ) -> Verdict {
-        let ranks = to.min(self.definition.max_rank).saturating_sub(self.winners.last_used());
+        let last = self.winners.last_used();
+        let ranks = to.min(self.definition.max_rank).saturating_sub(last);
         if ranks > 0 && self.spec().codes == CodeSource::Imported {
-            let numbers = self.code_numbers();
-            if self.spec().hold_seconds == 0
-                && numbers.removed() == 0
-                && numbers.last() == self.last_used_rank()
-            {
-                self.lost.codes_follow_ranks = self.imported_codes() as Rank;
+            if self.spec().hold_seconds == 0 {
+                self.note_lost_codes(last, ranks);
             }
             self.set_codes_aside(ranks);
         }
@@ -101,12 +98,32 @@ impl Campaign {
         if wait && !self.lost.waits {
             self.lost.waits = true;
             if self.spec().has(Rule::KeptUnitsStay) && self.lost.waited_in != context.era {
-                (self.lost.kept, self.lost.waited_in) = (self.lost.withheld, context.era);
+                self.lost.missing.begin_restore(last);
+                self.lost.waited_in = context.era;
             }
             self.record_change(context, ChangeKind::SetAside);
             emit(Event::Campaign);
         }
         Verdict::Done
+    }
+
+    /// Notes which imported codes the ranks after `last` would get.
+    fn note_lost_codes(&mut self, last: Rank, ranks: u32) {
+        let mut codes = core::mem::take(&mut self.lost.codes);
+        let (numbers, imported) = (self.code_numbers(), self.imported_codes() as u32);
+        if self.spec().has(Rule::LostCodesFollowTheList) {
+            codes.add(last, numbers.unused(0, imported).take(ranks as usize));
+        } else if numbers.removed() == 0 && numbers.last() == last {
+            codes.follow_ranks(imported);
+        }
+        self.lost.codes = codes;
+    }
+
+    /// Keeps removed codes from going to a recovered win.
+    pub(super) fn forget_lost_codes(&mut self, from: u32, to: u32) {
+        if self.spec().has(Rule::LostCodesFollowTheList) {
+            self.lost.codes.forget(from, to);
+        }
     }
 
     pub(super) fn settle(
@@ -115,20 +132,28 @@ impl Campaign {
         units: u64,
         emit: &mut impl FnMut(Event),
     ) -> Verdict {
-        let units = units.saturating_add(self.lost.kept).min(self.uncertain_units());
-        if self.lost.waits || units != self.lost.withheld {
-            (self.lost.waits, self.lost.withheld) = (false, units);
-            self.record_change(context, ChangeKind::Settle { units });
+        let available = self.uncertain_units();
+        let most = if self.spec().has(Rule::KeptUnitsStay) { self.stock } else { available };
+        let is_changed = self.lost.missing.settle(units, most, available);
+        if self.lost.waits || is_changed {
+            self.lost.waits = false;
+            self.record_change(context, ChangeKind::Settle { units: self.withheld() });
             emit(Event::Campaign);
             self.serve_waitlist(context, emit);
         }
         Verdict::Done
     }
 
-    /// Keeps the units of a recovered reservation that has ended.
-    pub(super) fn withhold_if_lost(&mut self, rank: Rank) {
-        if self.lost_offset(rank).is_some() && self.spec().has(Rule::KeptUnitsStay) {
-            self.lost.withheld = (self.lost.withheld + self.units_of(rank)).min(self.uncertain_units());
+    /// Keeps the units of a win that has ended, if a missing win may have them.
+    pub(super) fn withhold_if_lost(&mut self, rank: Rank, was_issued: bool) {
+        if !self.spec().has(Rule::KeptUnitsStay) {
+            return;
+        }
+        let quantity = self.units_of(rank);
+        if was_issued {
+            self.lost.missing.keep_of_coupon(rank, quantity);
+        } else if self.lost_offset(rank).is_some() {
+            self.lost.missing.keep_of_reservation(rank, quantity, self.uncertain_units());
         }
     }
 
@@ -183,11 +208,13 @@ impl Campaign {
             } else {
                 self.count_recovery(context);
             }
-            self.lost.withheld = self.lost.withheld.saturating_sub(self.lost_quantity(lost));
-            self.lost.kept = self.lost.kept.min(self.lost.withheld);
-            match self.winners.get(rank).map(drop) {
-                None => self.add_lost_win(context, lost, emit),
-                Some(()) => self.issue_lost_coupon(context, lost, emit),
+            let quantity = self.lost_quantity(lost);
+            if self.winners.get(rank).is_none() {
+                self.lost.missing.take_for_win(rank, quantity);
+                self.add_lost_win(context, lost, emit);
+            } else {
+                self.lost.missing.take_for_confirmation(quantity);
+                self.issue_lost_coupon(context, lost, emit);
             }
             // A reservation had its own unit, so the one that was kept for it is free now.
             self.serve_waitlist(context, emit);
@@ -222,7 +249,7 @@ impl Campaign {
         self.count(rank);
         if self.code_number(rank).is_none() {
             // A receipt does not name the code. A row without one had none.
-            let by_rank = Some(rank).filter(|rank| *rank <= self.lost.codes_follow_ranks && !lost.confirmed);
+            let by_rank = self.lost.codes.number(rank).filter(|_| !lost.confirmed);
             match lost.code_number.or(by_rank).filter(|number| self.code_numbers().rank(*number).is_none()) {
                 Some(number) => self.give_code_number(rank, number),
                 None => self.give_code(rank),

@@ -219,9 +219,7 @@ impl Campaign {
         self.winners.set(rank, status, None);
         self.count(rank);
         self.note_returned(rank);
-        if !issued {
-            self.withhold_if_lost(rank);
-        }
+        self.withhold_if_lost(rank, issued);
         emit(Event::Release { rank, issued });
     }
 

@@ -78,9 +78,14 @@ pub(crate) struct Twin {
     removed: Vec<u64>,
     waits: bool,
     withheld: u64,
-    kept: u64,
+    /// For each earlier restore: the number of ranks before the next one, and its units.
+    kept: Vec<(usize, u64)>,
+    owed: u64,
     is_restored_anew: bool,
-    codes_follow_ranks: u64,
+    /// Rank of each lost win, and the number of its code.
+    lost_codes: Vec<(usize, u64)>,
+    /// Ranks of the recovered wins that have taken a kept unit.
+    takers: Vec<usize>,
     /// Rank and order of each redemption that names one.
     orders: Vec<(u32, String)>,
     /// Orders that a till has presented without keeping the coupon, or whose undo came first, by `by`.
@@ -468,6 +473,9 @@ impl Twin {
     fn remove_codes(&mut self, from: u32, to: u32) -> Verdict {
         let unused = (u64::from(from)..=to.into()).filter(|n| *n > self.last_given());
         self.removed.extend(unused.collect::<Vec<_>>());
+        if self.spec.as_ref().is_some_and(|spec| spec.rules >= 7) {
+            self.lost_codes.retain(|(_, number)| !(from..=to).contains(&(*number as u32)));
+        }
         Verdict::Done
     }
 

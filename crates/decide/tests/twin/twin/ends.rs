@@ -39,8 +39,7 @@ impl Twin {
 
     pub(super) fn answer_withdrawal(&mut self, rank: u32, is_unused: bool) -> Verdict {
         if self.withdrawing.remove(&rank) && is_unused {
-            self.wins[rank as usize - 1].status = Status::Cancelled;
-            self.serve_waitlist();
+            self.end_win(rank as usize - 1, Status::Cancelled);
         }
         Verdict::Done
     }

@@ -11,8 +11,41 @@ impl Twin {
         self.stock - self.wins.iter().filter(has_coupon).count() as u64
     }
 
+    fn kept_earlier(&self) -> u64 {
+        self.kept.iter().map(|(_, units)| units).sum()
+    }
+
+    fn kept_for(&mut self, rank: usize) -> Option<&mut u64> {
+        self.kept.iter_mut().find(|(last, _)| rank <= *last).map(|(_, units)| units)
+    }
+
+    fn take_kept_unit(&mut self, rank: usize, is_new: bool) {
+        let has_latest = self.withheld + self.owed > self.kept_earlier();
+        match self.kept_for(rank).filter(|_| is_new) {
+            Some(0) => return,
+            Some(units) => *units -= 1,
+            None if has_latest => {}
+            None => return,
+        }
+        match self.withheld {
+            0 => self.owed = self.owed.saturating_sub(1),
+            _ => self.withheld -= 1,
+        }
+        self.takers.extend((is_new && self.rules() >= 7).then_some(rank));
+    }
+
     pub(super) fn end_win(&mut self, i: usize, status: Status) {
         let may_be_paid = self.wins[i].is_recovered && self.wins[i].status == Status::Reserved;
+        if self.takers.contains(&(i + 1)) {
+            self.takers.retain(|rank| *rank != i + 1);
+            self.owed += u64::from(!may_be_paid);
+            if let Some(units) = self.kept_for(i + 1) {
+                *units += 1;
+            }
+        }
+        if self.wins[i].status != Status::Reserved && self.owed > 0 {
+            (self.owed, self.withheld) = (self.owed - 1, self.withheld + 1);
+        }
         self.wins[i].status = status;
         if may_be_paid && self.spec.as_ref().unwrap().rules >= 7 {
             self.withheld = (self.withheld + 1).min(self.uncertain());
@@ -21,29 +54,37 @@ impl Twin {
     }
 
     pub(super) fn set_aside(&mut self, spec: &CampaignSpec, LostRanks { to, wait }: LostRanks) -> Verdict {
-        let ranks = (to as usize).saturating_sub(self.wins.len());
+        let last = self.wins.len();
+        let ranks = (to as usize).saturating_sub(last);
         if ranks > 0 && spec.codes == CodeSource::Imported {
             let is_plain = self.removed.is_empty()
                 && self.given.len() == self.wins.len()
                 && self.last_given() == self.wins.len() as u64;
-            if spec.hold_seconds == 0 && is_plain {
-                self.codes_follow_ranks = self.codes;
-            }
             let unused = (self.last_given() + 1..=self.codes).filter(|number| !self.removed.contains(number));
-            self.removed.extend(unused.take(ranks).collect::<Vec<_>>());
+            let unused = Vec::from_iter(unused.take(ranks));
+            if spec.hold_seconds == 0 && spec.rules >= 7 {
+                self.lost_codes.extend((last + 1..).zip(unused.clone()));
+            } else if spec.hold_seconds == 0 && is_plain {
+                self.lost_codes = (1..).zip(1..=self.codes).collect();
+            }
+            self.removed.extend(unused);
         }
         let nobody = TwinWin { status: Status::Expired, ordinal: 0, ..self.new_win("", "") };
         self.wins.extend(std::iter::repeat_n(nobody, ranks));
         if wait && !self.waits && spec.rules >= 7 && std::mem::take(&mut self.is_restored_anew) {
-            self.kept = self.withheld;
+            let latest = (self.withheld + self.owed).saturating_sub(self.kept_earlier());
+            self.kept.push((last, 0));
+            *self.kept_for(last).unwrap() += latest;
         }
         self.note_if(wait && !self.waits, |twin| twin.waits = true)
     }
 
     pub(super) fn settle(&mut self, units: u64) -> Verdict {
-        let units = units.saturating_add(self.kept).min(self.uncertain());
-        if self.waits || units != self.withheld {
-            (self.waits, self.withheld) = (false, units);
+        let most = if self.rules() >= 7 { self.stock } else { self.uncertain() };
+        let missing = units.saturating_add(self.kept_earlier()).min(most);
+        let owed = missing.saturating_sub(self.uncertain());
+        if self.waits || (missing - owed, owed) != (self.withheld, self.owed) {
+            (self.waits, self.withheld, self.owed) = (false, missing - owed, owed);
             self.events.push(Event::Campaign);
             self.serve_waitlist();
         }
@@ -71,8 +112,7 @@ impl Twin {
                 self.stock += 1;
                 self.events.push(Event::Campaign);
             }
-            self.withheld = self.withheld.saturating_sub(1);
-            self.kept = self.kept.min(self.withheld);
+            self.take_kept_unit(i + 1, win.user.is_empty());
             if win.user.is_empty() {
                 self.add_lost_win(lost);
             }
@@ -115,7 +155,11 @@ impl Twin {
         if spec.codes != CodeSource::Imported || self.given.iter().any(|(_, owner)| *owner == rank) {
             return;
         }
-        let by_rank = Some(rank as u64).filter(|rank| *rank <= self.codes_follow_ranks && !lost.confirmed);
+        let by_rank = self
+            .lost_codes
+            .iter()
+            .find(|(own, _)| *own == rank && !lost.confirmed)
+            .map(|(_, number)| *number);
         match lost.code_number.map(u64::from).or(by_rank) {
             Some(number) if self.given.iter().all(|(given, _)| *given != number) => {
                 self.removed.retain(|removed| *removed != number);
