@@ -295,7 +295,7 @@ pub struct Restock {
 #[skip_serializing_none]
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Resume {
-    /// After a restore: coupons that stay unsold, for wins that the copy lacks. Send it again to change the number.
+    /// After a restore: units that stay unsold, for wins that the copy lacks. Count each win with its quantity. Send it again to change the number.
     #[schemars(with = "Option<u64>")]
     pub missing_wins: Option<Value>,
 }

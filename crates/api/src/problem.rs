@@ -88,7 +88,7 @@ problem_types! {
     /// The stock needs more codes than were imported. `imported` is their number.
     CodesMissing("codes_missing", 422, "There are fewer codes than coupons")
     /// The campaign in `campaigns` has given out codes of the file, or still can. `line` and `cell` name one. Nothing was imported.
-    CodesInUse("codes_in_use", 409, "Another campaign uses these codes")
+    CodesInUse("codes_in_use", 409, "These codes are in use")
     /// The campaign has opened, so `field` cannot change.
     TooLate("too_late", 409, "It is too late for this change")
     /// The stock would exceed 1,000,000,000 coupons or the number of possible codes.

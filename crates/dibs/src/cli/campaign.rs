@@ -98,7 +98,7 @@ pub(crate) enum CampaignCommand {
     Resume {
         /// ID of the campaign
         id: String,
-        /// After a restore: how many coupons stay unsold, for wins that the copy lacks. See `dibs take-over show`
+        /// After a restore: how many units stay unsold, for wins that the copy lacks. Count each win with its quantity. See `dibs take-over show`
         #[arg(long, value_name = "N")]
         missing_wins: Option<u64>,
     },

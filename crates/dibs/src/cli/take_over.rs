@@ -106,6 +106,7 @@ fn describe(restore: &TakeOver) -> String {
     text + "\nThe numbers do not include restocks that were lost too. Do not repeat one before you know what it has sold\n\
             Repeat lost payments, redemptions and cancellations first. A cancellation raises its number\n\
             Kept coupons count in the stock, but in no limit of a choice or a round. So add the receipts first too\n\
+            All numbers are units, so a win with the quantity 3 counts as 3\n\
             Add the wins that customers prove:  dibs take-over receipts FILE\n\
             Continue, and keep N coupons unsold: dibs campaign resume CAMPAIGN --missing-wins N\n"
 }

@@ -62,7 +62,7 @@ pub(crate) async fn show(
 pub(super) fn wins_may_be_missing(id: &str, units: u64) -> Problem {
     Problem::new(ProblemType::WinsMayBeMissing)
         .detail(format!(
-            "up to {units} more users may have been told that they won. Say how many coupons stay unsold for them: \
+            "up to {units} more units may have been won. Say how many stay unsold, and count each win with its quantity: \
              `dibs campaign resume {id} --missing-wins N`, or missing_wins in the body"
         ))
         .with(|members| members.may_be_missing = Some(units))
