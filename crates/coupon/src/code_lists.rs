@@ -5,7 +5,7 @@
 //! log when it is needed (docs/decisions/0025).
 
 use std::{
-    collections::{HashMap, HashSet, hash_map::Entry},
+    collections::{BTreeMap, HashMap, HashSet, hash_map::Entry},
     hash::{DefaultHasher, Hasher},
     ops::{ControlFlow, Range},
     sync::{
@@ -50,6 +50,21 @@ struct Stored {
 impl CodeLists {
     pub(crate) fn new(log: Option<Arc<PartitionLog>>) -> CodeLists {
         CodeLists { log, lists: RwLock::default() }
+    }
+
+    /// Reads how long the lists of some campaigns are, with their removed codes.
+    pub fn read_lengths(
+        log: Arc<PartitionLog>,
+        is_wanted: impl Fn(&str) -> bool,
+    ) -> Result<BTreeMap<String, u32>, RecordError> {
+        let mut lists = BTreeMap::<String, Imported>::new();
+        RecordReader::new(log, 0, Isolation::All).pass_all(|record| {
+            let campaign = record.key.and_then(|key| std::str::from_utf8(key).ok());
+            if let Some(campaign) = campaign.filter(|campaign| is_wanted(campaign)) {
+                lists.entry(campaign.into()).or_default().apply(record.value);
+            }
+        })?;
+        Ok(lists.into_iter().map(|(campaign, codes)| (campaign, codes.list.len() as u32)).collect())
     }
 
     fn lists(&self) -> RwLockReadGuard<'_, HashMap<CampaignId, Stored>> {

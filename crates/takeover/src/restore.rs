@@ -1,9 +1,12 @@
 //! The beginning and the end of a take-over: campaigns wait, and continue.
 
-use std::{fmt::Display, sync::Arc};
+use std::{collections::HashSet, fmt::Display, sync::Arc};
 
+use dibs_coupon::CodeLists;
 use dibs_decide::{Campaign, Listing, State};
-use dibs_flow::{ACTOR_HEADER, CLAIMS_TOPIC, CommandError, Flow, latest_state, places};
+use dibs_flow::{
+    ACTOR_HEADER, CLAIMS_TOPIC, CODES_TOPIC, CommandError, Flow, Place, latest_state, partition_of, places,
+};
 use dibs_log::{Store, batch::Header};
 use dibs_model::{CampaignId, CodeSource, Command, LostRanks, Rank, Timestamp};
 
@@ -49,7 +52,8 @@ pub fn record_restore(
         let affected = state.campaigns().iter().filter(|c| may_have_lost_wins(c, since));
         let commands = [(String::new(), Command::Restore { since })]
             .into_iter()
-            .chain(affected.map(Listing::load).map(set_aside));
+            .chain(affected.map(Listing::load).map(set_aside))
+            .chain(set_early_codes_aside(store, place, &state)?);
         let failed = |error: &dyn Display| CommandError::Unavailable(error.to_string().into());
         let actor = [Header { name: ACTOR_HEADER, value: Some(ACTOR.as_bytes()) }];
         for (id, command) in commands {
@@ -59,6 +63,19 @@ pub fn record_restore(
         log.commit(now.0).map_err(|error| failed(&error))?;
     }
     Ok(())
+}
+
+/// Returns the commands for codes that were imported ahead of their campaign. The lost end may have created it, and given them out.
+fn set_early_codes_aside(
+    store: &Store,
+    place: Place,
+    state: &State,
+) -> Result<Vec<(String, Command<'static>)>, TakeOverError> {
+    let Some(log) = store.partition(CODES_TOPIC, 0) else { return Ok(Vec::new()) };
+    let created: HashSet<&str> = state.campaigns().iter().map(|campaign| campaign.id().as_str()).collect();
+    let is_early = |id: &str| partition_of(id, place.partitions) == place.number && !created.contains(id);
+    let lengths = CodeLists::read_lengths(log, is_early)?;
+    Ok(lengths.into_iter().map(|(id, to)| (id, Command::RemoveCodes { from: 1, to })).collect())
 }
 
 /// Whether the campaign could give out a unit after this time. The lost end may have moved its opening.

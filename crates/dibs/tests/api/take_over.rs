@@ -627,30 +627,30 @@ fn a_replaced_server_leaves_receipts_of_the_wins_that_its_successor_lacks() {
 
 #[test]
 fn a_code_that_a_lost_win_may_have_is_imported_only_after_its_removal() {
-    let (first, copy) = (Server::start(&[]), tempfile::tempdir().unwrap());
-    let send = |server: &Server, path: &str| {
-        Api::new(&server.address).call(
-            "POST",
-            &format!("/v1/campaigns/{path}"),
-            &[],
-            b"PARTNER-A1\nPARTNER-A2\n",
-        )
+    let send = |api: &Api<'_>, path: &str, body: &str| {
+        api.call("POST", &format!("/v1/campaigns{path}"), &[], body.as_bytes())
     };
-    send(&first, "c/codes").expect_status(200);
-    Api::new(&first.address)
-        .post("/v1/campaigns", &json!({"id": "c", "stock": 2, "imported_codes": true}))
-        .expect_status(201);
-    back_up(&first, &copy.path().join("data"));
-    let standby = Server::start_in(&copy.path().join("data"), &[]);
-    let api = Api::new(&standby.address);
-    api.call("POST", "/v1/campaigns/c/codes", &[], b"WRONG-1\n").expect_status(200);
-    for query in ["all=true&dry_run=true", "all=true"] {
-        let removal = api.call("POST", &format!("/v1/campaigns/c/codes/remove?{query}"), &[], b"");
-        assert_eq!(removal.expect_status(200)["removed"], 1, "{query}");
+    let (codes, definition) =
+        ("PARTNER-A1\nPARTNER-A2\n", json!({"id": "c", "stock": 2, "imported_codes": true}));
+    for is_created in [true, false] {
+        let (first, copy) = (Server::start(&[]), tempfile::tempdir().unwrap());
+        let api = Api::new(&first.address);
+        send(&api, "/c/codes", codes).expect_status(200);
+        if is_created {
+            api.post("/v1/campaigns", &definition).expect_status(201);
+        }
+        back_up(&first, &copy.path().join("data"));
+        let standby = Server::start_in(&copy.path().join("data"), &[]);
+        let api = Api::new(&standby.address);
+        assert_eq!(api.get("/v1/campaigns/c/codes").expect_status(200)["unused"], 0);
+        send(&api, "/c/codes", "WRONG-1\n").expect_status(200);
+        for path in ["/c/codes/remove?all=true&dry_run=true", "/c/codes/remove?all=true"] {
+            assert_eq!(send(&api, path, "").expect_status(200)["removed"], 1, "{path}");
+        }
+        for path in ["/c/codes", "/other/codes"] {
+            send(&api, path, codes).expect_problem(409, "codes_in_use");
+        }
+        send(&api, "/c/codes/remove", codes).expect_status(200);
+        send(&api, "/other/codes", codes).expect_status(200);
     }
-    for path in ["c/codes", "other/codes"] {
-        send(&standby, path).expect_problem(409, "codes_in_use");
-    }
-    send(&standby, "c/codes/remove").expect_status(200);
-    send(&standby, "other/codes").expect_status(200);
 }

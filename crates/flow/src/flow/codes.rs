@@ -35,16 +35,10 @@ impl Flow {
         numbers
     }
 
-    /// Copies who has which code, if the campaign is older than a restore. A code that is removed there and still listed is set aside.
+    /// Copies who has which code, if the log was restored. A code that is removed there and still listed is set aside.
     pub fn restored_code_numbers(&self, id: &CampaignId) -> Option<CodeNumbers> {
         let state = self.partition(id.as_str()).state();
-        Some(
-            state
-                .campaign(id.as_str())
-                .filter(|campaign| campaign.era() != state.era())?
-                .code_numbers()
-                .clone(),
-        )
+        (state.era() > 0).then(|| state.code_numbers(id.as_str()).cloned())?
     }
 
     /// Removes imported codes that no win has: those in `codes`, or all. Works before the campaign is created, too. `actor` is
