@@ -76,6 +76,7 @@ fn describe(restore: &TakeOver) -> String {
     } else {
         "The ledger has not been compared yet, and may know more wins. If this lasts, the server's log says why\n"
     };
+    text += "Imported codes that were free count as removed, unless their campaign had ended\n";
     let campaigns = &restore.campaigns;
     if campaigns.is_empty() {
         return text + "No campaign waits\n";
@@ -147,5 +148,7 @@ fn read_text(file: &Path) -> anyhow::Result<String> {
     let mut bytes = Vec::new();
     from.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)?;
     ensure!(bytes.len() as u64 <= MAX_FILE_BYTES, "it has more than {} MB: split it", MAX_FILE_BYTES >> 20);
-    Ok(dibs_sheets::decode_text(&bytes))
+    let text = dibs_sheets::decode_text(&bytes);
+    ensure!(!text.contains('\0'), "it is not a text file with one receipt on each line");
+    Ok(text)
 }

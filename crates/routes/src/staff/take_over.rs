@@ -124,7 +124,8 @@ fn shown_outcome((outcome, win): CheckedReceipt) -> api::ReceiptOutcome {
         ),
         ReceiptOutcome::SoldOut => (
             Recovery::SoldOut,
-            Some("all coupons are taken, or all within a limit. With restock, this win is given out beyond the stock or that limit".into()),
+            Some("all coupons are taken, or all within a limit. Repeat lost cancellations first, or count this win as missing and send it again \
+                 after overdue reservations have expired. With restock, this win is given out beyond the stock or that limit".into()),
         ),
     };
     let (campaign, user) = win.as_ref().map(|win| (win.campaign.to_string(), win.user.to_string())).unzip();
