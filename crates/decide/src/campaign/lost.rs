@@ -23,6 +23,8 @@ pub(super) struct Lost {
     /// Whether the campaign gives out no unit until `settle`.
     waits: bool,
     missing: MissingUnits,
+    /// The number of the latest `settle`.
+    settled_with: u64,
     /// The era in which it last began to wait.
     waited_in: u32,
     codes: LostCodes,
@@ -30,7 +32,7 @@ pub(super) struct Lost {
     offsets: BTreeMap<Rank, Offset>,
 }
 
-encode_fields!(Lost { era, waits, missing, waited_in, codes, offsets });
+encode_fields!(Lost { era, waits, missing, settled_with, waited_in, codes, offsets });
 
 impl Lost {
     pub(super) fn new(era: u32) -> Lost {
@@ -132,8 +134,13 @@ impl Campaign {
         units: u64,
         emit: &mut impl FnMut(Event),
     ) -> Verdict {
+        let keeps_units = self.spec().has(Rule::KeptUnitsStay);
+        // A repeated command must not give out the units that were kept since the first one.
+        let is_repeated = keeps_units && !self.lost.waits && units == self.lost.settled_with;
+        self.lost.settled_with = units;
+        let units = if is_repeated { units.max(self.lost.missing.of_latest()) } else { units };
         let available = self.uncertain_units();
-        let most = if self.spec().has(Rule::KeptUnitsStay) { self.stock } else { available };
+        let most = if keeps_units { self.stock } else { available };
         let is_changed = self.lost.missing.settle(units, most, available);
         if self.lost.waits || is_changed {
             self.lost.waits = false;

@@ -81,6 +81,7 @@ pub(crate) struct Twin {
     /// For each earlier restore: the number of ranks before the next one, and its units.
     kept: Vec<(usize, u64)>,
     owed: u64,
+    settled_with: u64,
     is_restored_anew: bool,
     /// Rank of each lost win, and the number of its code.
     lost_codes: Vec<(usize, u64)>,

@@ -38,6 +38,7 @@ mod links;
 mod lists;
 mod login;
 mod logs;
+mod lost_wins;
 mod memory;
 mod offers;
 mod old_campaigns;

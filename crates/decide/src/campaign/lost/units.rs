@@ -85,7 +85,8 @@ impl MissingUnits {
         units
     }
 
-    fn of_latest(&self) -> u64 {
+    /// Units of the latest restore.
+    pub(super) fn of_latest(&self) -> u64 {
         (self.withheld + self.owed).saturating_sub(self.earlier.values().sum())
     }
 

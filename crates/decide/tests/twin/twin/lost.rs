@@ -81,7 +81,10 @@ impl Twin {
 
     pub(super) fn settle(&mut self, units: u64) -> Verdict {
         let most = if self.rules() >= 7 { self.stock } else { self.uncertain() };
-        let missing = units.saturating_add(self.kept_earlier()).min(most);
+        let is_repeated = self.rules() >= 7 && !self.waits && self.settled_with == units;
+        self.settled_with = units;
+        let least = if is_repeated { self.withheld + self.owed } else { 0 };
+        let missing = units.saturating_add(self.kept_earlier()).max(least).min(most);
         let owed = missing.saturating_sub(self.uncertain());
         if self.waits || (missing - owed, owed) != (self.withheld, self.owed) {
             (self.waits, self.withheld, self.owed) = (false, missing - owed, owed);

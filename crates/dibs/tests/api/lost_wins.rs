@@ -1,0 +1,53 @@
+//! The units and the codes that a standby keeps for wins that its copy may lack.
+
+use serde_json::json;
+
+use crate::{contract::Api, server::Server, take_over::back_up};
+
+#[test]
+fn a_recovered_reservation_that_ends_keeps_its_unit_until_the_missing_wins_are_corrected() {
+    for (missing_wins, status_after_resume) in [("1", 201), ("0", 409)] {
+        let (first, folder) = (Server::start(&["--test-clock"]), tempfile::tempdir().unwrap());
+        let (api, copy) = (Api::new(&first.address), folder.path().join("copy"));
+        api.post("/v1/campaigns", &json!({ "id": "c", "stock": 1, "hold_seconds": 60 })).expect_status(201);
+        back_up(&first, &copy);
+        let receipts = [api.claim("c", "kim").expect_status(201)["receipt"].take()];
+        let second = Server::start_in(&copy, &["--test-clock", "--missing-wins", missing_wins]);
+        let api = Api::new(&second.address);
+        api.post("/v1/take-over/receipts", &json!({ "receipts": receipts })).expect_status(200);
+        api.advance(61);
+        api.claim("c", "lee").expect_problem(409, "sold_out");
+        api.post("/v1/campaigns/c/resume", &json!({ "missing_wins": 0 })).expect_status(200);
+        api.claim("c", "lee").expect_status(status_after_resume);
+    }
+}
+
+#[test]
+fn a_code_that_a_lost_win_may_have_is_imported_only_after_its_removal() {
+    let send = |api: &Api<'_>, path: &str, body: &str| {
+        api.call("POST", &format!("/v1/campaigns{path}"), &[], body.as_bytes())
+    };
+    let (codes, definition) =
+        ("PARTNER-A1\nPARTNER-A2\n", json!({"id": "c", "stock": 2, "imported_codes": true}));
+    for is_created in [true, false] {
+        let (first, copy) = (Server::start(&[]), tempfile::tempdir().unwrap());
+        let api = Api::new(&first.address);
+        send(&api, "/c/codes", codes).expect_status(200);
+        if is_created {
+            api.post("/v1/campaigns", &definition).expect_status(201);
+        }
+        back_up(&first, &copy.path().join("data"));
+        let standby = Server::start_in(&copy.path().join("data"), &[]);
+        let api = Api::new(&standby.address);
+        assert_eq!(api.get("/v1/campaigns/c/codes").expect_status(200)["unused"], 0);
+        send(&api, "/c/codes", "WRONG-1\n").expect_status(200);
+        for path in ["/c/codes/remove?all=true&dry_run=true", "/c/codes/remove?all=true"] {
+            assert_eq!(send(&api, path, "").expect_status(200)["removed"], 1, "{path}");
+        }
+        for path in ["/c/codes", "/other/codes"] {
+            send(&api, path, codes).expect_problem(409, "codes_in_use");
+        }
+        send(&api, "/c/codes/remove", codes).expect_status(200);
+        send(&api, "/other/codes", codes).expect_status(200);
+    }
+}
