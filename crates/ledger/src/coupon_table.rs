@@ -1,6 +1,6 @@
 //! The shop's own table of coupons, which the ledger writes in its transaction (docs/decisions/0031).
 //!
-//! In reading order: `settings` and `key` are what the shop has configured, `layout` checks them against the database, `column` converts
+//! In reading order: `source`, `key` and `settings` are what the shop has configured, `layout` checks them against the database, `column` converts
 //! values, `life` tries them all, `rows` compares coupons with the table, and `usage` reads what the shop has done
 //! with them. They only build statements, so all databases share them.
 //!
@@ -15,6 +15,7 @@ mod listed;
 mod rows;
 mod sequence;
 mod settings;
+mod source;
 mod usage;
 
 pub use key::TableKey;

@@ -8,7 +8,7 @@ use jiff::{civil::DateTime, tz::TimeZone};
 use serde_json::Value as Json;
 use twox_hash::XxHash3_64;
 
-use super::settings::{Source, scalar_text};
+use super::source::{Source, scalar_text};
 use crate::rows::{Coupon, CouponStatus};
 
 /// A value in one form for all databases, so that equal values are equal texts. `None` is NULL.

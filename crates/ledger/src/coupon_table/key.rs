@@ -3,7 +3,7 @@
 use dibs_model::{CampaignSpec, allotment::Limit};
 use serde_json::Value as Json;
 
-use super::settings::{Source, scalar_text};
+use super::source::{Source, scalar_text};
 
 /// What goes into the columns that identify the row of a coupon.
 #[derive(Clone, Debug)]

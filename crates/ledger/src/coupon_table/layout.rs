@@ -6,7 +6,8 @@ use jiff::tz::TimeZone;
 use super::{
     column::{Column, Kind},
     key::TableKey,
-    settings::{CouponTable, Source},
+    settings::CouponTable,
+    source::Source,
 };
 use crate::error::{LedgerError, OpenError};
 

@@ -9,7 +9,8 @@ use dibs_sql::{Dialect, TextRow, TransientCause};
 use super::{
     column::{Column, Kind, Members},
     layout::TableLayout,
-    settings::{CouponTable, Source},
+    settings::CouponTable,
+    source::Source,
 };
 use crate::{
     error::{LedgerError, OpenError},

@@ -17,7 +17,7 @@ use dibs_sql::{Dialect, TextRow};
 use super::{
     column::{Cell, Column, Kind, Members},
     layout::TableLayout,
-    settings::{Source, scalar_text},
+    source::{Source, scalar_text},
 };
 use crate::{
     change::{Change, LedgerBatch, Repeat},

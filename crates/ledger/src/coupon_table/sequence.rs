@@ -5,7 +5,7 @@
 
 use dibs_sql::Dialect;
 
-use super::{column::Column, settings::Source};
+use super::{column::Column, source::Source};
 
 impl Column {
     /// The quoted name of its sequence, and how many ids the application takes at a time.

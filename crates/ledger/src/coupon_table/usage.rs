@@ -10,7 +10,7 @@ use super::{
     layout::TableLayout,
     listed::Listed,
     rows::{Lookup, Update},
-    settings::Source,
+    source::Source,
 };
 use crate::{
     error::Poison,

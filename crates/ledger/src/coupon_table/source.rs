@@ -1,0 +1,170 @@
+//! What goes into a column of the shop's table.
+
+use dibs_sql::Table;
+use serde_json::Value as Json;
+
+/// What goes into a column.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Source {
+    User,
+    Campaign,
+    Rank,
+    Code,
+    ClaimedAt,
+    ValidUntil,
+    RedeemedAt,
+    RedeemedBy,
+    /// The order of the redemption.
+    Order,
+    CancelledAt,
+    /// The time at which Dibs writes the row.
+    UpdatedAt,
+    /// An id that follows from the win, as a number or a UUID.
+    NewId,
+    /// An id from a sequence, or from the table with which Hibernate imitates one.
+    Sequence {
+        name: Table,
+        /// Ids that the shop's application takes at a time.
+        allocation_size: u32,
+    },
+    /// The campaign's `data` as JSON.
+    Data,
+    /// One member of it.
+    Member(String),
+    Round,
+    RoundRank,
+    Quantity,
+    Choice(String),
+    /// A fact whose values the campaign lists.
+    Fact(String),
+    Constant(String),
+    /// Without `redeemed`, the shop records redemptions itself. Without `cancelled`, the table has no such state.
+    Status {
+        issued: String,
+        redeemed: Option<String>,
+        cancelled: Option<String>,
+    },
+}
+
+pub(super) const SOURCES: &str = "\"user\", \"campaign\", \"rank\", \"code\", \"status\", \"claimed_at\", \"valid_until\", \"redeemed_at\", \
+                       \"redeemed_by\", \"order\", \"cancelled_at\", \"updated_at\", \"new_id\", \"data\", \"data.NAME\", \"round\", \
+                       \"round_rank\", \"quantity\", \"choice.NAME\", \"facts.NAME\", { value = … }, { sequence = … } or \
+                       { issued = …, redeemed = …, cancelled = … }";
+
+/// The default of JPA's `@SequenceGenerator`.
+const ALLOCATION_SIZE: u32 = 50;
+
+impl Source {
+    pub(super) fn is_of_data(&self) -> bool {
+        matches!(self, Source::Data | Source::Member(_))
+    }
+
+    pub(super) fn parse(given: &Json) -> Option<Source> {
+        let Json::Object(members) = given else { return Source::from_name(given.as_str()?) };
+        let has_only = |names: &[&str]| {
+            members.contains_key(names[0])
+                && members
+                    .iter()
+                    .all(|(name, value)| names.contains(&&**name) && scalar_text(value).is_some())
+        };
+        let member = |name: &str| scalar_text(members.get(name)?);
+        if has_only(&["value"]) {
+            member("value").map(Source::Constant)
+        } else if has_only(&["sequence", "allocation_size"]) {
+            let allocation_size =
+                member("allocation_size").map_or(Some(ALLOCATION_SIZE), |size| size.parse().ok());
+            Some(Source::Sequence {
+                name: Table::parse(&member("sequence")?),
+                allocation_size: allocation_size.filter(|size| *size > 0)?,
+            })
+        } else if has_only(&["issued", "redeemed", "cancelled"]) {
+            Some(Source::Status {
+                issued: member("issued")?,
+                redeemed: member("redeemed"),
+                cancelled: member("cancelled"),
+            })
+        } else {
+            None
+        }
+    }
+
+    fn from_name(name: &str) -> Option<Source> {
+        Some(match name {
+            "user" => Source::User,
+            "campaign" => Source::Campaign,
+            "rank" => Source::Rank,
+            "code" => Source::Code,
+            "claimed_at" => Source::ClaimedAt,
+            "valid_until" => Source::ValidUntil,
+            "redeemed_at" => Source::RedeemedAt,
+            "redeemed_by" => Source::RedeemedBy,
+            "order" => Source::Order,
+            "cancelled_at" => Source::CancelledAt,
+            "updated_at" => Source::UpdatedAt,
+            "new_id" => Source::NewId,
+            "data" => Source::Data,
+            "round" => Source::Round,
+            "round_rank" => Source::RoundRank,
+            "quantity" => Source::Quantity,
+            "status" => Source::Status {
+                issued: "issued".into(),
+                redeemed: Some("redeemed".into()),
+                cancelled: Some("cancelled".into()),
+            },
+            _ => match name.split_once('.')? {
+                ("data", member) => Source::Member(member.into()),
+                ("choice", choice) => Source::Choice(choice.into()),
+                ("facts", fact) => Source::Fact(fact.into()),
+                _ => return None,
+            },
+        })
+    }
+
+    pub(super) fn is_time(&self) -> bool {
+        use Source::{CancelledAt, ClaimedAt, RedeemedAt, UpdatedAt, ValidUntil};
+        matches!(self, ClaimedAt | ValidUntil | RedeemedAt | CancelledAt | UpdatedAt)
+    }
+
+    /// Whether only a used coupon has a value for it.
+    pub(super) fn is_of_use(&self) -> bool {
+        matches!(self, Source::RedeemedAt | Source::RedeemedBy | Source::Order)
+    }
+
+    /// Whether it tells that a coupon is used or cancelled.
+    pub(super) fn is_of_state(&self) -> bool {
+        self.is_of_use() || matches!(self, Source::Status { .. } | Source::CancelledAt)
+    }
+
+    /// Whether a cancelled coupon has another value for it than an issued one.
+    pub(super) fn shows_cancellation(&self) -> bool {
+        match self {
+            Source::Status { issued, cancelled, .. } => cancelled.as_ref().is_some_and(|own| own != issued),
+            source => *source == Source::CancelledAt,
+        }
+    }
+
+    /// Whether the log determines its value for good. The shop may change the others.
+    pub(super) fn follows_log(&self) -> bool {
+        !matches!(self, Source::Constant(_) | Source::UpdatedAt | Source::NewId | Source::Sequence { .. })
+    }
+
+    /// The values that the settings themselves name.
+    pub(super) fn constants(&self) -> Vec<&String> {
+        match self {
+            Source::Constant(value) => vec![value],
+            Source::Status { issued, redeemed, cancelled } => {
+                [issued].into_iter().chain(redeemed).chain(cancelled).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+}
+
+/// A text, a number or a truth value as a text.
+pub(super) fn scalar_text(value: &Json) -> Option<String> {
+    match value {
+        Json::String(text) => Some(text.clone()),
+        Json::Number(_) | Json::Bool(_) => Some(value.to_string()),
+        _ => None,
+    }
+}
