@@ -135,7 +135,8 @@ impl Conversion {
 
     /// Lets a server use the folder again. `count` is the new number of conversions.
     pub fn end(&self, count: u64) -> Result<(), BackupError> {
-        let (generation, next) = (self.0.join(GENERATION), next_generation(count));
+        let generation = self.0.join(GENERATION);
+        let next = next_generation(&files::read_text(&generation)?, count);
         replace_file(&generation, next.as_bytes(), PRIVATE).map_err(failed(&generation))?;
         fs::remove_dir_all(self.0.join(CONVERTED)).map_err(failed(&self.0))?;
         sync(&self.0)

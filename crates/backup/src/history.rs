@@ -3,7 +3,7 @@
 //! A log names its installation, and the last batch of each partition that cannot be rebuilt. A longer log must contain these
 //! batches. An erasure changes checksums, so across one the proof is the time of the record at this offset.
 
-use std::{cmp::Ordering, collections::BTreeMap, path::Path};
+use std::{collections::BTreeMap, path::Path};
 
 use dibs_log::{
     Offset,
@@ -22,6 +22,9 @@ use crate::{
 pub(crate) const CLAIMS: &str = "dibs.claims";
 /// The topics that cannot be rebuilt. Records refer only to earlier topics of this list.
 pub(crate) const VITAL_TOPICS: [&str; 3] = ["dibs.settings", "dibs.codes", CLAIMS];
+
+/// Conversions that [`GENERATION`] lists after the last one. Each round of a copy sends them.
+const EARLIER_CONVERSIONS: usize = 32;
 
 /// The log files of partitions, by the names of their folders.
 pub(crate) type Logs = BTreeMap<String, Vec<Segment>>;
@@ -102,6 +105,14 @@ impl Generation {
     fn conversions(&self) -> u64 {
         conversions(&self.conversion)
     }
+
+    /// Whether this log has had the conversions of another one. If it no longer lists the last of them, only their number counts.
+    fn includes(&self, other: &Generation) -> bool {
+        match self.conversion.lines().find(|line| conversions(line) == other.conversions()) {
+            Some(own) => other.conversion.lines().next() == Some(own),
+            None => self.conversions() >= other.conversions(),
+        }
+    }
 }
 
 pub(crate) fn conversions(text: &str) -> u64 {
@@ -109,8 +120,9 @@ pub(crate) fn conversions(text: &str) -> u64 {
 }
 
 /// New content of [`GENERATION`], after this many conversions.
-pub(crate) fn next_generation(count: u64) -> String {
-    format!("{count} {}", files::new_id())
+pub(crate) fn next_generation(before: &str, count: u64) -> String {
+    let earlier = before.lines().filter(|line| conversions(line) < count).take(EARLIER_CONVERSIONS);
+    earlier.fold(format!("{count} {}", files::new_id()), |text, line| text + "\n" + line)
 }
 
 /// Whether the folder is that of a partition which cannot be rebuilt.
@@ -184,13 +196,7 @@ impl History {
             let (found, expected) = (source.end(name), self.end(name));
             return Err(Mismatch::Older { partition: name.clone(), found, expected });
         }
-        match source.generation.conversions().cmp(&self.generation.conversions()) {
-            Ordering::Less => Err(Mismatch::Erasure),
-            Ordering::Equal if source.generation.conversion != self.generation.conversion => {
-                Err(Mismatch::Erasure)
-            }
-            _ => Ok(()),
-        }
+        source.generation.includes(&self.generation).then_some(()).ok_or(Mismatch::Erasure)
     }
 
     /// Refuses a source that does not continue this copy. `logs` are the files of the source.

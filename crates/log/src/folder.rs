@@ -85,7 +85,7 @@ pub const OLD_PAGES_FILE: &str = "erasure.old-pages";
 pub const CONVERTING: &str = ".converting";
 /// The same folder when all files are complete.
 pub const CONVERTED: &str = ".converted";
-/// The number of conversions, and an id of the last one.
+/// A line `number id` for each recent conversion, with the last one first.
 pub const GENERATION: &str = ".generation";
 
 // Copies

@@ -109,10 +109,16 @@ fn a_source_without_an_erasure_does_not_bring_the_id_back() {
     server.claim(3);
     restore(&server.copy(&Known::default()).unwrap().0, &folder.path().join("old")).unwrap();
     restore(&server.erase().copy(&Known::default()).unwrap().0, &to).unwrap();
-    let old = Server::start(&folder.path().join("old"));
+    let mut old = Server::start(&folder.path().join("old"));
     old.claim(1);
-    let refused = restore(&old.copy(&Known::default()).unwrap().0, &to);
-    assert!(matches!(refused, Err(BackupError::Mismatch(Mismatch::Erasure))), "{refused:?}");
+    for other_erasures in 0..4 {
+        let refused = restore(&old.copy(&Known::default()).unwrap().0, &to);
+        assert!(
+            matches!(refused, Err(BackupError::Mismatch(Mismatch::Erasure))),
+            "{other_erasures}: {refused:?}"
+        );
+        old = old.erase();
+    }
 }
 
 #[test]
