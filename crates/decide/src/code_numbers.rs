@@ -94,6 +94,11 @@ impl CodeNumbers {
         self.last
     }
 
+    /// Length of the removed range at the beginning of a list that no win has used.
+    pub(crate) fn removed_at_start(&self) -> u32 {
+        self.removed.front().filter(|(first, _)| *first == 1).map_or(0, |(_, last)| *last)
+    }
+
     /// Count of codes that wins have.
     pub fn given(&self) -> u64 {
         u64::from(self.last) - self.passed

@@ -9,14 +9,16 @@ use crate::{code_numbers::CodeNumbers, encoding::encode_fields, event::Event, re
 pub(super) struct ImportedCodes {
     /// Number of imported codes that the log has reported. Never decreases.
     reported: u64,
+    /// See [`Campaign::codes_removed_early`].
+    removed_early: u32,
     numbers: CodeNumbers,
 }
 
-encode_fields!(ImportedCodes { reported, numbers });
+encode_fields!(ImportedCodes { reported, removed_early, numbers });
 
 impl ImportedCodes {
     pub(super) fn new(numbers: CodeNumbers) -> ImportedCodes {
-        ImportedCodes { reported: 0, numbers }
+        ImportedCodes { reported: 0, removed_early: numbers.removed_at_start(), numbers }
     }
 }
 
@@ -39,6 +41,11 @@ impl Campaign {
     pub fn needed_codes(&self) -> u64 {
         let unconfirmed = if self.spec().has(Rule::CodeComesWithCoupon) { self.reserved() } else { 0 };
         self.codes.numbers.given() + self.free() + unconfirmed
+    }
+
+    /// Up to this number, all codes were removed before the campaign was created.
+    pub fn codes_removed_early(&self) -> u32 {
+        self.codes.removed_early
     }
 
     /// Which win has which imported code.

@@ -1,6 +1,6 @@
 //! Changes the list of a campaign's imported codes, and tells the log about it.
 
-use dibs_decide::CodeNumbers;
+use dibs_decide::Campaign;
 use dibs_model::{CampaignId, CodeSource, Command, Verdict};
 use futures_util::future::try_join_all;
 
@@ -27,18 +27,22 @@ impl Flow {
     /// Numbers of the listed codes that a removal concerns. One that a restore has set aside must be named, because a lost win may have it.
     pub fn codes_to_remove(&self, campaign: &CampaignId, codes: Option<&[&str]>) -> Vec<u32> {
         let mut numbers = self.codes.numbers(campaign, codes);
-        if codes.is_none()
-            && let Some(restored) = self.restored_code_numbers(campaign)
-        {
-            numbers.retain(|number| !restored.is_removed(*number));
+        if codes.is_none() {
+            let is_set_aside = self.set_aside_codes(campaign);
+            numbers.retain(|number| !is_set_aside(*number));
         }
         numbers
     }
 
-    /// Copies who has which code, if the log was restored. A code that is removed there and still listed is set aside.
-    pub fn restored_code_numbers(&self, id: &CampaignId) -> Option<CodeNumbers> {
+    /// Returns a test of whether a restore has set the listed code with a number aside. Unlike a removal, that leaves it in its list.
+    pub fn set_aside_codes(&self, id: &CampaignId) -> impl Fn(u32) -> bool + use<> {
         let state = self.partition(id.as_str()).state();
-        (state.era() > 0).then(|| state.code_numbers(id.as_str()).cloned())?
+        let created_since = state.campaign(id.as_str()).filter(|campaign| campaign.era() == state.era());
+        let last = created_since.map_or(u32::MAX, Campaign::codes_removed_early);
+        // A copy, because the decider waits while the state is locked.
+        let numbers =
+            state.code_numbers(id.as_str()).filter(|_| state.era() > 0).cloned().unwrap_or_default();
+        move |number| number <= last && numbers.is_removed(number)
     }
 
     /// Removes imported codes that no win has: those in `codes`, or all. Works before the campaign is created, too. `actor` is

@@ -214,10 +214,10 @@ fn refusal(detail: String, line: usize, code: &str) -> Problem {
         .with(|members| (members.line, members.cell) = (Some(line), Some(code.into())))
 }
 
-/// Index of the first code that a take-over has set aside. Unlike a removal, that leaves the code in its list.
+/// Index of the first code that a take-over has set aside.
 fn first_set_aside(app: &Office, id: &CampaignId, found: &[(usize, u32)]) -> Option<usize> {
-    let numbers = app.flow.restored_code_numbers(id)?;
-    found.iter().filter(|(_, number)| numbers.is_removed(*number)).map(|(index, _)| *index).min()
+    let is_set_aside = app.flow.set_aside_codes(id);
+    found.iter().filter(|(_, number)| is_set_aside(*number)).map(|(index, _)| *index).min()
 }
 
 /// Indexes of the codes that an import adds to a campaign's list.
