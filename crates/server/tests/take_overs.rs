@@ -354,14 +354,21 @@ impl World {
         let waiting = unsettled(flow);
         let lacks_win = |id: &&str| {
             let (original, own) = (dead.partition(id).state(), flow.partition(id).state());
+            let since = own.restores().next_back().unwrap().since;
             let Some((original, own)) = original.campaign(id).zip(own.campaign(id)) else { return false };
             // A copy is stamped with the real time, which counts once the clock of this world has reached it.
             let has_ended = own.is_closed()
                 || (own.summary().closes_at..=self.clock.now().plus_days(1)).contains(&dibs_flow::now());
+            // A receipt can arrive after the last unit was given out. Its rank must stay free, so that it can be sent again.
+            let gives_out_nothing = own.summary().closes_at <= since && own.waiting() + own.reserved() == 0;
+            let is_late_receipt =
+                |rank| gives_out_nothing && original.lost_offset(rank).is_some() && own.is_set_aside(rank);
             // Before these rules, a change could open a campaign again that had ended.
             own.spec().has(Rule::Safeguards)
                 && !has_ended
-                && original.wins_after(0).any(|win| own.win_by_rank(win.rank).is_none())
+                && original
+                    .wins_after(0)
+                    .any(|win| own.win_by_rank(win.rank).is_none() && !is_late_receipt(win.rank))
         };
         let lacking = Vec::from_iter(self.campaigns.iter().map(|(id, _)| id.as_str()).filter(lacks_win));
         for id in &lacking {
