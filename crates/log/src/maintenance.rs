@@ -106,8 +106,11 @@ impl Maintenance<'_> {
     pub fn expire_producers(&self, now_ms: i64, idle_ms: i64) {
         let before = now_ms.saturating_sub(idle_ms);
         let mut writer = self.log.writer();
+        let mut pending = self.log.pending();
+        pending.first_batches.expire(before, writer.producers());
+        pending.producers.expire(before);
+        drop(pending);
         writer.expire_producers(before);
-        self.log.pending().producers.expire(before);
     }
 
     /// Deletes the oldest segments by `retention.ms` and `retention.bytes`. If all segments are too old, the

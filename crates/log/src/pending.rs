@@ -11,7 +11,7 @@ use crate::{
     },
     config::{TimestampType, TopicConfig},
     error::AppendError,
-    producers::{Marker, Origin, Producers},
+    producers::{FirstBatches, Marker, Origin, Producers},
 };
 
 /// Upper limit for the memory of unused buffers, for all partitions together.
@@ -130,6 +130,7 @@ pub(crate) struct Pending {
     pub(crate) queued: bool,
     /// State of the producers after all pending batches.
     pub(crate) producers: Producers,
+    pub(crate) first_batches: FirstBatches,
     max_batch: usize,
     max_pending: usize,
     log_append_time: bool,
@@ -150,6 +151,7 @@ impl Pending {
             background_commit: false,
             queued: false,
             producers,
+            first_batches: FirstBatches::default(),
             max_batch: 0,
             max_pending,
             log_append_time: false,
@@ -225,12 +227,15 @@ impl Pending {
         header: &BatchHeader,
         origin: Origin,
     ) -> Result<Appended, AppendError> {
-        self.check_open()?;
         let max = origin.max_batch(self.max_batch);
         if batch.len() > max {
             return Err(AppendError::TooLarge { size: batch.len(), max });
         }
         let has_producer_id = header.producer_id >= 0;
+        // A batch that the partition refuses after a failed commit must not be overtaken either.
+        let order = self.first_batches.admit(header, &self.producers);
+        self.check_open()?;
+        order?;
         if has_producer_id && let Some(existing) = self.producers.check(header, origin)? {
             return Ok(Appended {
                 base_offset: existing.first_offset,

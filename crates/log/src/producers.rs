@@ -133,6 +133,38 @@ impl Marker {
     }
 }
 
+/// The batches with which unknown producers began. A failed commit makes such a producer unknown again, and its next batch is
+/// in flight already. A restart ends the connections, so this is not stored.
+#[derive(Default)]
+pub(crate) struct FirstBatches(HashMap<i64, FirstBatch>);
+
+struct FirstBatch {
+    epoch: i16,
+    sequence: i32,
+    timestamp: i64,
+}
+
+impl FirstBatches {
+    /// Remembers the batch of an unknown producer, unless it would overtake an earlier one.
+    pub(crate) fn admit(&mut self, batch: &BatchHeader, known: &Producers) -> Result<(), ProducerError> {
+        let (id, epoch, sequence) = (batch.producer_id, batch.producer_epoch, batch.base_sequence);
+        if id < 0 || known.by_id.contains_key(&id) {
+            return Ok(());
+        }
+        if let Some(first) = self.0.get(&id).filter(|first| first.epoch == epoch && first.sequence < sequence)
+        {
+            return Err(ProducerError::OutOfOrderSequence { id, found: sequence, expected: first.sequence });
+        }
+        self.0.insert(id, FirstBatch { epoch, sequence, timestamp: batch.max_timestamp });
+        Ok(())
+    }
+
+    /// Forgets the batches that are committed, and those from `before` (ms). Call it before the producers expire.
+    pub(crate) fn expire(&mut self, before: i64, committed: &Producers) {
+        self.0.retain(|id, first| first.timestamp >= before && !committed.by_id.contains_key(id));
+    }
+}
+
 /// State of all producers of a partition at one offset.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Producers {

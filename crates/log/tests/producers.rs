@@ -124,6 +124,31 @@ fn a_batch_can_be_sent_again_after_a_failed_commit() {
     assert_eq!((lost.base_offset, lost.failures, log.failures()), (2, 0, 1));
 }
 
+/// The second batch is in flight before the producer hears about the first. One that has expired does not start at 0.
+#[test]
+fn no_batch_overtakes_a_first_one_that_a_failed_commit_has_lost_or_refused() {
+    for first in [0, 500] {
+        let storage = MemoryStorage::new(0);
+        let (_store, log) = open(&storage, StoreConfig::default());
+        send(&log, 7, 0, first).unwrap();
+        storage.fail(Call::Write, 1, 1, 28);
+        log.commit(1).unwrap_err();
+        send(&log, 8, 0, first).unwrap_err();
+        send(&log, 9, 0, first).unwrap_err();
+        log.reset().unwrap();
+        for id in [7, 8] {
+            let gap = ProducerError::OutOfOrderSequence { id, found: first + 2, expected: first };
+            assert_eq!(send(&log, id, 0, first + 2), Err(AppendError::Producer(gap)));
+            let (offset, _) = send(&log, id, 0, first).unwrap();
+            assert_eq!(send(&log, id, 0, first + 2), Ok((offset + 2, false)));
+        }
+        assert_eq!(send(&log, 9, 1, 0), Ok((8, false)), "a new epoch gives the lost batch up");
+        log.commit(2).unwrap();
+        log.maintenance().expire_producers(100_000, 1_000);
+        assert_eq!(send(&log, 7, 0, first + 4), Ok((10, false)));
+    }
+}
+
 #[test]
 fn aborted_transactions_survive_power_cuts() {
     let config = || StoreConfig { segment_bytes: 600, checkpoint_bytes: 500, ..StoreConfig::default() };
