@@ -15,6 +15,7 @@
 //! transaction commits. After a crash it publishes at most [`MAX_DUPLICATES`] events again, with the same ids.
 
 mod column;
+mod deletion;
 mod errors;
 mod event;
 mod identity;

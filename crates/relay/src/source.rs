@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
     Event, Outbox, RelayError,
+    deletion::Deletion,
     errors::{BlockedEvent, Errors},
     event::RowId,
     event::find_trace,
@@ -65,6 +66,7 @@ pub(crate) struct Source {
     db: Connection,
     outbox: Outbox,
     layout: Layout,
+    deletion: Deletion,
     /// `None` if it is not necessary, or if the table `dibs_relays` cannot be used.
     identity: Option<Identity>,
     time_zone: TimeZone,
@@ -123,6 +125,7 @@ impl Source {
             knowledge,
             db,
             outbox: outbox.clone(),
+            deletion: Deletion::new(&layout),
             layout,
             identity,
             time_zone,
@@ -308,8 +311,7 @@ impl Source {
             let deleted = if self.layout.rows.reuse_ids {
                 self.delete_and_free_ids(rows).await?
             } else {
-                let sql = self.deletion(rows);
-                let deleted = self.db.execute(&sql).await;
+                let deleted = self.deletion.run(&mut self.db, &self.layout, rows).await;
                 self.lock.finish(&mut self.db, deleted).await?
             };
             self.deleted += rows.len();
@@ -320,30 +322,13 @@ impl Source {
         Ok(())
     }
 
-    /// A row of PostgreSQL is deleted by its place, which is several times as fast. The id is compared too: a row can move, and
-    /// another one can take its place.
-    fn deletion(&self, rows: &[RowId]) -> Sql<'static> {
-        let Layout { dialect, table, id, .. } = &self.layout;
-        let sql = Sql::new(format!("DELETE FROM {table} WHERE "));
-        if !self.layout.rows.have_places {
-            let ids: Vec<&str> = rows.iter().map(|row| &*row.id).collect();
-            return sql.append(id.is_among(*dialect, &ids));
-        }
-        // Both lists are literals. If they were parameters, PostgreSQL would convert them anew for each row.
-        let list = |texts: &mut dyn Iterator<Item = &str>| dialect.quote_text(&crate::column::array(texts));
-        let places = list(&mut rows.iter().map(|row| &*row.place));
-        let ids = list(&mut rows.iter().map(|row| &*row.id));
-        sql.text(&format!("ctid = ANY ({places}::tid[]) AND {} = ANY ({ids}::{}[])", id.quoted, id.kind))
-    }
-
     /// Deletes rows whose ids SQLite may use again, and remembers this.
     async fn delete_and_free_ids(&mut self, rows: &[RowId]) -> Result<u64, RelayError> {
         let largest = rows.iter().filter_map(|row| row.id.parse::<i64>().ok()).max().unwrap_or_default();
         let left = Sql::new(format!("SELECT max({}) FROM {}", self.layout.id.quoted, self.layout.table));
-        let deletion = self.deletion(rows);
         self.db.begin().await?;
         let done = async {
-            let deleted = self.db.execute(&deletion).await?;
+            let deleted = self.deletion.run(&mut self.db, &self.layout, rows).await?;
             let left = self.db.query(&left).await?.concat().pop();
             // The next row gets the number after the largest one.
             if !matches!(left, Some(Value::Int(left)) if left > largest)

@@ -25,9 +25,10 @@ pub(crate) fn wait_statement(
             );
             Some(format!("DO {}", dialect.quote_text(&block)))
         }
+        // A subquery in the condition of the loop would wait for uncommitted rows.
         Dialect::MariaDb => Some(format!(
-            "BEGIN NOT ATOMIC DECLARE i INT DEFAULT 0; WHILE i < {LOOKS} AND ({}) IS NULL DO DO \
-             SLEEP({LOOK_EVERY}); SET i = i + 1; END WHILE; END",
+            "BEGIN NOT ATOMIC DECLARE i, dibs_found INT DEFAULT 0; WHILE i < {LOOKS} AND dibs_found = 0 DO SELECT count(*) INTO dibs_found FROM \
+             ({}) AS first_event; IF dibs_found = 0 THEN DO SLEEP({LOOK_EVERY}); END IF; SET i = i + 1; END WHILE; END",
             row("1")
         )),
         // The subquery runs again for each `i`, because it uses it. It sees events that were committed meanwhile, because it locks

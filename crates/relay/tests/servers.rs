@@ -66,6 +66,31 @@ async fn every_committed_event_arrives() {
 }
 
 #[tokio::test]
+async fn an_open_transaction_holds_up_no_other_event() {
+    let partitioned = "CREATE TABLE TABLE_ (id BIGINT AUTO_INCREMENT, shard INT DEFAULT 0, aggregatetype TEXT, aggregateid TEXT, \
+                       type TEXT, payload JSON, PRIMARY KEY (id, shard)) PARTITION BY HASH (shard) PARTITIONS 2";
+    let second_key = "CREATE TABLE TABLE_ (position BIGINT AUTO_INCREMENT PRIMARY KEY, id CHAR(36) NOT NULL DEFAULT (UUID()), \
+                      aggregatetype TEXT, aggregateid TEXT, type TEXT, payload JSON, UNIQUE KEY `by id` (id))";
+    let mut databases = vec![postgres(), postgres_with_numbers()];
+    for server in [mariadb, mysql] {
+        databases.extend([server(), Database { url: server().url, ..mysql_of_hibernate() }]);
+        databases.extend([partitioned, second_key].map(|create| Database { create, ..server() }));
+    }
+    for database in &databases {
+        checks::open_transactions::hold_up_no_other_event(database).await;
+    }
+}
+
+#[tokio::test]
+async fn rows_whose_ids_have_no_index_are_deleted_too() {
+    let create = "CREATE TABLE TABLE_ (position BIGINT AUTO_INCREMENT PRIMARY KEY, id CHAR(36) NOT NULL DEFAULT (UUID()), \
+                  aggregatetype TEXT, aggregateid TEXT, type TEXT, payload JSON)";
+    for server in [mariadb, mysql] {
+        checks::another_relay_takes_over(&Database { create, ..server() }).await;
+    }
+}
+
+#[tokio::test]
 async fn event_ids_are_unique() {
     checks::event_ids_are_unique(&postgres()).await;
     checks::event_ids_are_unique(&mariadb()).await;

@@ -1,5 +1,6 @@
 //! What a relay must do with every database. Each check has an outbox and a broker of its own.
 
+pub(crate) mod open_transactions;
 pub(crate) mod postgres;
 pub(crate) mod shapes;
 
@@ -145,6 +146,11 @@ impl Running {
         self.stop.send_replace(true);
         self.done.await.unwrap().unwrap();
     }
+}
+
+async fn wait_for_row(db: &mut Connection, sql: &str) {
+    let found = async { while db.query_texts(sql).await.unwrap().is_empty() {} };
+    tokio::time::timeout(Duration::from_secs(60), found).await.expect(sql);
 }
 
 /// Rolled-back events are never sent. An event that is committed late is not lost.

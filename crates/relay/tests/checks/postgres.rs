@@ -1,18 +1,11 @@
 //! The lock of a relay in PostgreSQL.
 
-use std::time::Duration;
-
 use dibs_sql::{Connection, Sql};
 
-use super::{Database, World};
+use super::{Database, World, wait_for_row};
 
 /// More events than a relay deletes before it releases the lock for a vacuum.
 const EVENTS: usize = 12_000;
-
-async fn wait_for_row(db: &mut Connection, sql: &str) {
-    let found = async { while db.query_texts(sql).await.unwrap().is_empty() {} };
-    tokio::time::timeout(Duration::from_secs(60), found).await.expect(sql);
-}
 
 /// Plays a relay of an earlier release, which locks its session on a `direct` connection. The check has its pool for itself.
 pub(crate) async fn take_turns_with_a_session_lock(database: &Database, direct: &str) {
