@@ -244,7 +244,10 @@ impl Lasting {
         let Running { services, mut reloader, stop } = running;
         let Services { flow, ledger, app, office, .. } = &services;
         let mut http_servers = Vec::new();
-        for (endpoint, listener) in &self.listeners {
+        // HTTPS starts first, because the checks and metrics of the other port report its certificate.
+        let mut listeners: Vec<_> = self.listeners.iter().collect();
+        listeners.sort_by_key(|(endpoint, _)| endpoint.tls.is_none());
+        for (endpoint, listener) in listeners {
             http_servers.push(dibs_http::serve(
                 listener.try_clone()?,
                 endpoint.clone(),
