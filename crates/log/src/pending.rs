@@ -232,7 +232,7 @@ impl Pending {
             return Err(AppendError::TooLarge { size: batch.len(), max });
         }
         let has_producer_id = header.producer_id >= 0;
-        // A batch that the partition refuses after a failed commit must not be overtaken either.
+        // Remember a first batch even while the partition is not open, so that the next one cannot overtake it.
         let order = self.first_batches.admit(header, &self.producers);
         self.check_open()?;
         order?;

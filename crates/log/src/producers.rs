@@ -159,7 +159,7 @@ impl FirstBatches {
         Ok(())
     }
 
-    /// Forgets the batches that are committed, and those from `before` (ms). Call it before the producers expire.
+    /// Forgets the batches that are committed or older than `before` (ms). Call it before the producers expire.
     pub(crate) fn expire(&mut self, before: i64, committed: &Producers) {
         self.0.retain(|id, first| first.timestamp >= before && !committed.by_id.contains_key(id));
     }

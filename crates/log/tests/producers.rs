@@ -124,7 +124,7 @@ fn a_batch_can_be_sent_again_after_a_failed_commit() {
     assert_eq!((lost.base_offset, lost.failures, log.failures()), (2, 0, 1));
 }
 
-/// The second batch is in flight before the producer hears about the first. One that has expired does not start at 0.
+/// The second batch is in flight before the producer hears about the first. An expired producer does not start at 0.
 #[test]
 fn no_batch_overtakes_a_first_one_that_a_failed_commit_has_lost_or_refused() {
     for first in [0, 500] {

@@ -20,7 +20,7 @@ pub(crate) async fn hold_up_no_other_event(database: &Database) {
         let relay = world.relay();
         world.receive(count).await;
         wait_until_idle(&world, &mut db).await;
-        // The relay can have read the first of these before it deletes the others.
+        // Only the second event proves that the deletion has ended. The relay may read the first one before it.
         for more in 1..=2 {
             db.run(&event("later")).await.unwrap();
             world.receive(count + more).await;
