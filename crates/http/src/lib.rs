@@ -10,7 +10,7 @@ pub mod view;
 pub mod wire;
 
 use std::{
-    sync::{Arc, OnceLock, RwLock},
+    sync::{Arc, RwLock},
     time::{Duration, Instant},
 };
 
@@ -105,8 +105,8 @@ pub struct App {
     /// The defaults of all event pages.
     pub shop: Shop,
     pictures: Pictures,
-    /// Set when a port with HTTPS is served.
-    pub tls: OnceLock<Tls>,
+    /// The certificate, if a port has HTTPS.
+    pub tls: Option<Tls>,
 }
 
 impl App {
@@ -137,7 +137,7 @@ impl App {
             verifications: Verifications::default(),
             shop: Shop::default(),
             pictures: Pictures::default(),
-            tls: OnceLock::new(),
+            tls: None,
         }
     }
 
@@ -154,6 +154,11 @@ impl App {
     /// Records the presses of this server.
     pub fn with_presses(self, presses: Option<Presses>) -> App {
         App { presses, ..self }
+    }
+
+    /// Lets checks and metrics report the certificate.
+    pub fn with_tls(self, tls: Option<Tls>) -> App {
+        App { tls, ..self }
     }
 
     /// Replaces the configured admin key. The old one is invalid at once.

@@ -72,9 +72,6 @@ pub fn serve(
     stop: watch::Receiver<bool>,
 ) -> io::Result<BoxFuture<'static, io::Result<()>>> {
     let Endpoint { port, capacity, tls } = endpoint;
-    if let Some(tls) = &tls {
-        app.tls.get_or_init(|| tls.clone());
-    }
     let door = Door {
         room: Arc::new(Room::new(capacity, app.timeouts.idle)),
         site: Arc::new(Site { routes, app, port, tls }),

@@ -71,7 +71,9 @@ impl Server {
         warn_of_unproven_users(&config);
         warn_of_few_files(&settings);
         let (control, erasures) = (Control::default(), Erasures::new(&config));
-        let mut lasting = Lasting { source, settings, metrics, control, erasures, listeners: Vec::new() };
+        let tls = addresses.iter().find_map(|(_, endpoint)| endpoint.tls.clone());
+        let mut lasting =
+            Lasting { source, settings, metrics, control, erasures, tls, listeners: Vec::new() };
         let runtime = Runtime::new()?;
         let (running, addresses) = runtime.block_on(async {
             let running = lasting.try_start(config, &mut String::new()).await?;
@@ -131,12 +133,7 @@ impl Server {
         for (Endpoint { capacity, .. }, listener) in &lasting.listeners {
             tracing::info!("port {} takes {} connections", listener.local_addr()?.port(), capacity.open);
         }
-        lasting
-            .listeners
-            .iter()
-            .find_map(|(endpoint, _)| endpoint.tls.as_ref())
-            .into_iter()
-            .for_each(Tls::report);
+        lasting.tls.iter().for_each(Tls::report);
         tracing::info!(%address, data = %folder.display(), "listening");
         let Some(mut running) = running
             .map_or_else(|| runtime.block_on(lasting.wait_for_ledger()), |running| Ok(Some(running)))?
@@ -176,6 +173,8 @@ struct Lasting {
     metrics: Metrics,
     control: Control,
     erasures: Erasures,
+    /// The certificate that the ports serve. The configuration of a restart would read another copy.
+    tls: Option<Tls>,
     /// They stay open during a pause, so that new connections wait.
     listeners: Vec<(Endpoint, std::net::TcpListener)>,
 }
@@ -185,7 +184,8 @@ impl Lasting {
         let (stop, stopped) = watch::channel(false);
         let reloader = ConfigReloader::new(self.source.clone(), self.settings.clone(), &config);
         let (metrics, erasures) = (self.metrics.clone(), self.erasures.queue.clone());
-        let services = Services::start(&self.settings, config, metrics, erasures, stopped).await?;
+        let services =
+            Services::start(&self.settings, config, metrics, erasures, self.tls.clone(), stopped).await?;
         reloader.note_protections(&services.flow);
         if let Some(verifier) = reloader.jwt_verifier.clone() {
             tokio::spawn(verifier.renew_keys(stop.subscribe()));
@@ -244,10 +244,7 @@ impl Lasting {
         let Running { services, mut reloader, stop } = running;
         let Services { flow, ledger, app, office, .. } = &services;
         let mut http_servers = Vec::new();
-        // HTTPS starts first, because the checks and metrics of the other port report its certificate.
-        let mut listeners: Vec<_> = self.listeners.iter().collect();
-        listeners.sort_by_key(|(endpoint, _)| endpoint.tls.is_none());
-        for (endpoint, listener) in listeners {
+        for (endpoint, listener) in &self.listeners {
             http_servers.push(dibs_http::serve(
                 listener.try_clone()?,
                 endpoint.clone(),

@@ -9,7 +9,7 @@ use dibs_broker::Broker;
 use dibs_client::ClientConfig;
 use dibs_cluster::KafkaLog;
 use dibs_flow::{Answer, Flow, Heartbeat, IntakeTopics, LocalTopics, tail::Tail};
-use dibs_http::App;
+use dibs_http::{App, Tls};
 use dibs_keys::Secret;
 use dibs_ledger::{AnyLedger, Ledger};
 use dibs_log::Store;
@@ -69,6 +69,7 @@ impl Services {
         mut config: ServerConfig,
         metrics: Metrics,
         erasures: Arc<ErasureQueue>,
+        tls: Option<Tls>,
         stopped: watch::Receiver<bool>,
     ) -> anyhow::Result<Services> {
         let (store, shared) = open_folder(&config).await?;
@@ -138,7 +139,7 @@ impl Services {
         let test_clock = timed_parts.map(TimedParts::into_test_clock);
         let host = Host { test_clock, sagas: sagas.as_ref().map(|(_, sagas, _)| sagas.clone()), ..host };
         let app = App::new(flow.clone(), secret.clone(), config.api, stopped);
-        let app = Arc::new(app.with_presses(presses).with_shop(config.shop));
+        let app = Arc::new(app.with_presses(presses).with_shop(config.shop).with_tls(tls));
         let office = Arc::new(Office::new(app.clone(), host, kafka, metrics));
         Ok(Services {
             flow,

@@ -289,7 +289,7 @@ pub(crate) async fn show(
     if app.flow.settings().page(&id).1.is_some() {
         findings.push(Finding::Page { has_button: app.page_users() != Users::Body });
     }
-    if let Some(valid) = app.tls.get().map(|tls| tls.validity()) {
+    if let Some(valid) = app.tls.as_ref().map(|tls| tls.validity()) {
         let lasts = valid.contains(&dibs_flow::real_now()) && opens_at <= *valid.end();
         findings.push(Finding::Certificate { valid_until: *valid.end(), lasts });
     }

@@ -84,7 +84,7 @@ impl Office {
                 is_refusing.into(),
             );
         }
-        if let Some(tls) = self.tls.get() {
+        if let Some(tls) = &self.tls {
             let left = (tls.validity().end().0 - dibs_flow::real_now().0) / 1_000;
             gauge("dibs_certificate_valid_seconds", "Time until the certificate of HTTPS expires.", left);
         }
