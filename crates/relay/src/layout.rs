@@ -66,6 +66,9 @@ impl Layout {
                 })?;
             }
         }
+        if dialect.is_mysql() {
+            warn_of_missing_transactions(db, outbox).await?;
+        }
         let rows = Rows::read(db, &place, &columns["id"]).await?;
         let order = Order::find(db, outbox, &columns, rows).await?;
         let (payload, size) = payload(dialect, &columns[PAYLOAD]);
@@ -160,6 +163,22 @@ fn has_local_times(dialect: Dialect, column: &Column) -> bool {
         Dialect::Mysql | Dialect::MariaDb => column.kind.starts_with("datetime"),
         Dialect::Sqlite => false,
     }
+}
+
+/// Engines such as MyISAM ignore a rollback.
+async fn warn_of_missing_transactions(db: &mut Connection, outbox: &Outbox) -> Result<(), SqlError> {
+    let (place, name) = (outbox.place(), outbox.name());
+    let sql = Sql::new(
+        "SELECT 1 FROM information_schema.tables WHERE engine IN ('MyISAM', 'Aria', 'MEMORY') AND table_schema = ",
+    );
+    let sql = sql.append(place.mysql_schema()).text(" AND table_name = ").param(place.name.as_str());
+    if !db.query(&sql).await?.is_empty() {
+        tracing::warn!(
+            "the table {name} has no transactions: rolled-back events are sent, and rows with the same id can be lost. \
+             This helps: ALTER TABLE {name} ENGINE = InnoDB"
+        );
+    }
+    Ok(())
 }
 
 /// Fails if the table has rows that another relay has published.

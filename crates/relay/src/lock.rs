@@ -21,11 +21,11 @@ pub(crate) struct Lock {
 
 impl Lock {
     /// Ends some statements that had this result. Their changes are committed, or the connection is usable again.
-    pub(crate) async fn finish<T>(
+    pub(crate) async fn finish<T, E: From<SqlError>>(
         &mut self,
         db: &mut Connection,
-        result: Result<T, SqlError>,
-    ) -> Result<T, SqlError> {
+        result: Result<T, E>,
+    ) -> Result<T, E> {
         match (&mut self.transaction, &result) {
             (Some(transaction), Ok(_)) => transaction.commit(db).await?,
             // If this fails too, so does the next statement. The first error tells the cause.

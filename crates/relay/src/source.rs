@@ -20,7 +20,7 @@ use crate::{
     layout::{INLINE_BYTES, Layout},
     lease::{Lease, has_several_writers},
     lock::{Lock, lock},
-    table::PARTS,
+    table::{PARTS, end_transaction, shared_ids},
     transaction::Transaction,
     wait::wait_statement,
     zone::time_zone,
@@ -160,7 +160,7 @@ impl Source {
         &mut self,
         after: Option<&str>,
         without: &HashSet<String>,
-    ) -> Result<Vec<Event>, SqlError> {
+    ) -> Result<Vec<Event>, RelayError> {
         self.renew_lock().await?;
         if after.is_none() {
             self.pass_start = Instant::now();
@@ -212,7 +212,7 @@ impl Source {
     }
 
     /// Reads the payloads that were left out for their size.
-    async fn read_large_payloads(&mut self, events: &mut Vec<Event>) -> Result<(), SqlError> {
+    async fn read_large_payloads(&mut self, events: &mut Vec<Event>) -> Result<(), RelayError> {
         let is_left_out = |event: &&Event| event.payload.is_none() && event.size > INLINE_BYTES;
         let ids: Vec<&str> = events.iter().filter(is_left_out).map(|event| &*event.row.id).collect();
         if ids.is_empty() {
@@ -227,7 +227,9 @@ impl Source {
         let mut payloads: HashMap<String, Option<Vec<u8>>> = HashMap::new();
         for mut row in rows {
             let payload = row.pop().and_then(bytes);
-            payloads.insert(row.pop().and_then(Value::into_text).unwrap_or_default(), payload);
+            if payloads.insert(row.pop().and_then(Value::into_text).unwrap_or_default(), payload).is_some() {
+                return Err(shared_ids(&self.outbox));
+            }
         }
         // An event that is gone meanwhile must not become one without a payload.
         events.retain_mut(|event| {
@@ -308,12 +310,7 @@ impl Source {
     /// Also if the table keeps them.
     pub(crate) async fn delete(&mut self, rows: &[RowId]) -> Result<(), RelayError> {
         for rows in rows.chunks(BATCH) {
-            let deleted = if self.layout.rows.reuse_ids {
-                self.delete_and_free_ids(rows).await?
-            } else {
-                let deleted = self.deletion.run(&mut self.db, &self.layout, rows).await;
-                self.lock.finish(&mut self.db, deleted).await?
-            };
+            let deleted = self.delete_and_commit(rows).await?;
             self.deleted += rows.len();
             if deleted < rows.len() as u64 {
                 self.check_undeleted(rows).await?;
@@ -322,29 +319,42 @@ impl Source {
         Ok(())
     }
 
-    /// Deletes rows whose ids SQLite may use again, and remembers this.
-    async fn delete_and_free_ids(&mut self, rows: &[RowId]) -> Result<u64, RelayError> {
+    /// Deletes nothing if it fails.
+    async fn delete_and_commit(&mut self, rows: &[RowId]) -> Result<u64, RelayError> {
+        // The ids of Dibs' own outbox are unique, so one statement is enough there.
+        if self.lock.transaction.is_some() || self.outbox.table.is_none() {
+            let deleted = self.delete_exactly(rows).await;
+            return self.lock.finish(&mut self.db, deleted).await;
+        }
+        self.db.begin().await?;
+        let deleted = self.delete_exactly(rows).await;
+        end_transaction(&mut self.db, deleted).await
+    }
+
+    /// Fails if other rows are deleted too. The caller must then roll back.
+    async fn delete_exactly(&mut self, rows: &[RowId]) -> Result<u64, RelayError> {
+        let deleted = self.deletion.run(&mut self.db, &self.layout, rows).await?;
+        if deleted > rows.len() as u64 {
+            return Err(shared_ids(&self.outbox));
+        }
+        if self.layout.rows.reuse_ids {
+            self.note_free_ids(rows).await?;
+        }
+        Ok(deleted)
+    }
+
+    /// Remembers if SQLite may use the ids of these deleted rows again.
+    async fn note_free_ids(&mut self, rows: &[RowId]) -> Result<(), RelayError> {
         let largest = rows.iter().filter_map(|row| row.id.parse::<i64>().ok()).max().unwrap_or_default();
         let left = Sql::new(format!("SELECT max({}) FROM {}", self.layout.id.quoted, self.layout.table));
-        self.db.begin().await?;
-        let done = async {
-            let deleted = self.deletion.run(&mut self.db, &self.layout, rows).await?;
-            let left = self.db.query(&left).await?.concat().pop();
-            // The next row gets the number after the largest one.
-            if !matches!(left, Some(Value::Int(left)) if left > largest)
-                && let Some(identity) = &mut self.identity
-            {
-                identity.advance(&mut self.db, &self.outbox).await?;
-            }
-            self.db.run("COMMIT").await?;
-            Ok(deleted)
+        let left = self.db.query(&left).await?.concat().pop();
+        // The next row gets the number after the largest one.
+        if !matches!(left, Some(Value::Int(left)) if left > largest)
+            && let Some(identity) = &mut self.identity
+        {
+            identity.advance(&mut self.db, &self.outbox).await?;
         }
-        .await;
-        if done.is_err() {
-            // The caller reports the first error.
-            let _ = self.db.run("ROLLBACK").await;
-        }
-        done
+        Ok(())
     }
 
     /// Fails if the table keeps a row again and again, because then its event would be published for ever.

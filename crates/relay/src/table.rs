@@ -180,7 +180,38 @@ pub(crate) fn simple(name: &str) -> String {
 /// Deletes an event that was not published.
 pub(crate) async fn delete_event(db: &mut Connection, outbox: &Outbox, id: &str) -> Result<(), RelayError> {
     let sql = for_event(db, "DELETE", outbox, id).await?;
-    Ok(db.execute(&sql).await.map(drop)?)
+    db.begin().await?;
+    let deleted = match db.execute(&sql).await {
+        Ok(0 | 1) => Ok(()),
+        Ok(_) => Err(shared_ids(outbox)),
+        Err(error) => Err(error.into()),
+    };
+    end_transaction(db, deleted).await
+}
+
+/// Commits after a success, and rolls back after an error.
+pub(crate) async fn end_transaction<T>(
+    db: &mut Connection,
+    result: Result<T, RelayError>,
+) -> Result<T, RelayError> {
+    let ended = match result {
+        Ok(value) => db.run("COMMIT").await.map(|()| value).map_err(RelayError::from),
+        failed => failed,
+    };
+    if ended.is_err() {
+        // The first error tells the cause.
+        let _ = db.run("ROLLBACK").await;
+    }
+    ended
+}
+
+/// The refusal of a table in which an id does not name one event.
+pub(crate) fn shared_ids(outbox: &Outbox) -> RelayError {
+    RelayError::Table(format!(
+        "several rows of the table {} have the same id, so their events cannot be told apart. Give each row an id of its own, \
+         or name a unique column with --columns id=COLUMN",
+        outbox.name()
+    ))
 }
 
 /// Whether an event is still in the outbox.

@@ -91,6 +91,19 @@ async fn rows_whose_ids_have_no_index_are_deleted_too() {
 }
 
 #[tokio::test]
+async fn rows_with_the_same_id_lose_no_event() {
+    let numbered = "CREATE TABLE TABLE_ (position SERIAL, id BIGINT, aggregatetype TEXT, aggregateid TEXT, type TEXT, payload TEXT)";
+    let partitioned = "CREATE TABLE TABLE_ (id BIGINT, aggregatetype TEXT, aggregateid TEXT, type TEXT, payload TEXT) \
+                       PARTITION BY LIST (type); CREATE TABLE TABLE__all PARTITION OF TABLE_ DEFAULT";
+    for server in [mariadb, mysql, postgres] {
+        for create in [checks::shared_ids::TABLE, numbered] {
+            checks::shared_ids::lose_no_event(&server().url, create).await;
+        }
+    }
+    checks::shared_ids::lose_no_event(&postgres().url, partitioned).await;
+}
+
+#[tokio::test]
 async fn event_ids_are_unique() {
     checks::event_ids_are_unique(&postgres()).await;
     checks::event_ids_are_unique(&mariadb()).await;

@@ -50,6 +50,12 @@ async fn a_refusal_of_the_broker_holds_back_the_aggregate() {
 }
 
 #[tokio::test]
+async fn rows_with_the_same_id_lose_no_event() {
+    run(async |database| checks::shared_ids::lose_no_event(&database.url, checks::shared_ids::TABLE).await)
+        .await;
+}
+
+#[tokio::test]
 async fn another_relay_takes_over() {
     run(checks::another_relay_takes_over).await;
 }

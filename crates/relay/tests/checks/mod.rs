@@ -3,6 +3,7 @@
 pub(crate) mod open_transactions;
 pub(crate) mod postgres;
 pub(crate) mod shapes;
+pub(crate) mod shared_ids;
 
 use std::{collections::BTreeMap, ops::ControlFlow, sync::Arc, time::Duration};
 
