@@ -135,10 +135,10 @@ impl Campaign {
         emit: &mut impl FnMut(Event),
     ) -> Verdict {
         let keeps_units = self.spec().has(Rule::KeptUnitsStay);
-        // A repeated command must not give out the units that were kept since the first one.
-        let is_repeated = keeps_units && !self.lost.waits && units == self.lost.settled_with;
+        // Only a smaller number gives out the units that were kept since the last one.
+        let frees_nothing = keeps_units && !self.lost.waits && units >= self.lost.settled_with;
         self.lost.settled_with = units;
-        let units = if is_repeated { units.max(self.lost.missing.of_latest()) } else { units };
+        let units = if frees_nothing { units.max(self.lost.missing.of_latest()) } else { units };
         let available = self.uncertain_units();
         let most = if keeps_units { self.stock } else { available };
         let is_changed = self.lost.missing.settle(units, most, available);

@@ -81,9 +81,9 @@ impl Twin {
 
     pub(super) fn settle(&mut self, units: u64) -> Verdict {
         let most = if self.rules() >= 7 { self.stock } else { self.uncertain() };
-        let is_repeated = self.rules() >= 7 && !self.waits && self.settled_with == units;
+        let frees_nothing = self.rules() >= 7 && !self.waits && self.settled_with <= units;
         self.settled_with = units;
-        let least = if is_repeated { self.withheld + self.owed } else { 0 };
+        let least = if frees_nothing { self.withheld + self.owed } else { 0 };
         let missing = units.saturating_add(self.kept_earlier()).max(least).min(most);
         let owed = missing.saturating_sub(self.uncertain());
         if self.waits || (missing - owed, owed) != (self.withheld, self.owed) {
