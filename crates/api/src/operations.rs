@@ -202,7 +202,7 @@ names! {
 pub struct ReceiptOutcome {
     /// Whether the win was taken back.
     pub outcome: Recovery,
-    /// Why the win was not taken back, and what to do.
+    /// Why the win was not taken back or has no coupon, and what to do.
     pub detail: Option<String>,
     /// Absent if the receipt is not valid.
     pub campaign: Option<String>,

@@ -5,20 +5,43 @@ use serde_json::json;
 use crate::{contract::Api, server::Server, take_over::back_up};
 
 #[test]
-fn a_recovered_reservation_that_ends_keeps_its_unit_until_the_missing_wins_are_corrected() {
-    for (missing_wins, status_after_resume) in [("1", 201), ("0", 409)] {
+fn recovered_reservations_that_end_keep_their_units_until_the_missing_wins_are_lowered() {
+    for (before, after) in (0..3).flat_map(|before| (0..3).map(move |after| (before, after))) {
         let (first, folder) = (Server::start(&["--test-clock"]), tempfile::tempdir().unwrap());
         let (api, copy) = (Api::new(&first.address), folder.path().join("copy"));
-        api.post("/v1/campaigns", &json!({ "id": "c", "stock": 1, "hold_seconds": 60 })).expect_status(201);
+        api.post("/v1/campaigns", &json!({ "id": "c", "stock": 3, "hold_seconds": 60 })).expect_status(201);
         back_up(&first, &copy);
-        let receipts = [api.claim("c", "kim").expect_status(201)["receipt"].take()];
-        let second = Server::start_in(&copy, &["--test-clock", "--missing-wins", missing_wins]);
+        let receipts =
+            ["kim", "park", "choi"].map(|user| api.claim("c", user).expect_status(201)["receipt"].take());
+        let second = Server::start_in(&copy, &["--test-clock", "--missing-wins", &before.to_string()]);
         let api = Api::new(&second.address);
         api.post("/v1/take-over/receipts", &json!({ "receipts": receipts })).expect_status(200);
         api.advance(61);
         api.claim("c", "lee").expect_problem(409, "sold_out");
-        api.post("/v1/campaigns/c/resume", &json!({ "missing_wins": 0 })).expect_status(200);
-        api.claim("c", "lee").expect_status(status_after_resume);
+        api.post("/v1/campaigns/c/resume", &json!({ "missing_wins": after })).expect_status(200);
+        let status = if after < before { 201 } else { 409 };
+        assert_eq!(api.claim("c", "lee").status, status, "from {before} to {after}");
+    }
+}
+
+#[test]
+fn the_receipt_of_a_reservation_says_that_it_restores_no_payment() {
+    let (first, folder) = (Server::start(&["--test-clock"]), tempfile::tempdir().unwrap());
+    let (api, copy) = (Api::new(&first.address), folder.path().join("copy"));
+    api.post("/v1/campaigns", &json!({ "id": "c", "stock": 3, "hold_seconds": 60 })).expect_status(201);
+    let receipt = |user| api.claim("c", user).expect_status(201)["receipt"].take();
+    let (paid, copied) = (receipt("kim"), receipt("lee"));
+    api.post("/v1/campaigns/c/claims/kim/confirm", &json!({})).expect_status(200);
+    back_up(&first, &copy);
+    let request = json!({ "receipts": [paid, copied, receipt("park")] });
+    let second = Server::start_in(&copy, &["--test-clock", "--missing-wins", "1"]);
+    let api = Api::new(&second.address);
+    for (seconds, query, advice) in
+        [(1, "?dry_run=true", "confirm it"), (1, "", "confirm it"), (61, "", "has expired")]
+    {
+        api.advance(seconds);
+        let answer = api.post(&format!("/v1/take-over/receipts{query}"), &request).expect_status(200);
+        assert_eq!(answer.to_string().matches(advice).count(), 2, "{answer}");
     }
 }
 

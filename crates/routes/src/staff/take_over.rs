@@ -7,6 +7,7 @@ use dibs_api::{
     Page, Time,
     operations::{self as api, LostReceipts, ReceiptOutcomes, Recovery, TakeOver, UnsettledCampaign},
 };
+use dibs_decide::Status;
 use dibs_takeover::{CheckedReceipt, ReceiptOutcome, Unsettled, take_back_receipts, unsettled};
 use tokio::time::timeout;
 
@@ -97,6 +98,8 @@ pub(crate) async fn receipts(write: Arc<Write>) -> Result<Plan, Problem> {
                 if may_meet_limit && has_limits && shown.outcome == Recovery::Recovered {
                     shown.detail = Some("unless the earlier receipts fill one of its limits".into());
                 }
+                shown.detail =
+                    shown.detail.take().or_else(|| reservation_advice(&write.app, &shown).map(Into::into));
                 shown
             };
             Ok(Done::new(ReceiptOutcomes { receipts: outcomes.into_iter().map(shown).collect() })
@@ -105,6 +108,23 @@ pub(crate) async fn receipts(write: Arc<Write>) -> Result<Plan, Problem> {
         }
     };
     Ok(Plan::new(work("recover", None), step(true), step(false)))
+}
+
+/// What is left to do if the win of a receipt is a reservation. A receipt does not prove a payment.
+fn reservation_advice(app: &Office, receipt: &api::ReceiptOutcome) -> Option<&'static str> {
+    let id = receipt.campaign.as_deref()?;
+    let state = app.flow.partition(id).state();
+    let campaign = state.campaign(id).filter(|campaign| campaign.spec().hold_seconds > 0)?;
+    match campaign.win_by_rank(receipt.rank?).map(|win| (win.status, win.issued)) {
+        // A trial adds no win.
+        None | Some((Status::Reserved, _)) => {
+            Some("the win is a reservation. If the customer has paid, confirm it again, or it will expire")
+        }
+        Some((Status::Expired, false)) => Some(
+            "the reservation has expired. If the customer has paid, refund the payment or give another coupon",
+        ),
+        Some(_) => None,
+    }
 }
 
 fn shown_outcome((outcome, win): CheckedReceipt) -> api::ReceiptOutcome {
