@@ -31,6 +31,7 @@ impl Column {
             "smallint" | "int" | "integer" | "bigint" | "numeric" | "decimal" | "mediumint" | "tinyint" => {
                 Form::Number
             }
+            "bit" if dialect.is_mysql() => Form::Number,
             "binary" | "varbinary" if dialect.is_mysql() => match length(&kind) {
                 16 => Form::Uuid,
                 // Long enough for the text of a UUID.
@@ -58,6 +59,12 @@ impl Column {
                 format!("CASE typeof({name}) WHEN 'blob' THEN lower(hex({name})) ELSE {name} END")
             }
             (_, Form::Hex) => format!("LOWER(HEX({name}))"),
+            // It can be too large for a signed number. The addition reads bits as a number, and drops the zeros of `ZEROFILL`.
+            (Dialect::Mysql | Dialect::MariaDb, Form::Number)
+                if ["bigint", "bit"].iter().any(|kind| self.kind.starts_with(kind)) =>
+            {
+                format!("CAST({name} + 0 AS CHAR)")
+            }
             _ => name.clone(),
         }
     }

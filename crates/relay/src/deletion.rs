@@ -51,16 +51,21 @@ impl Deletion {
     }
 }
 
+/// Leaves out the rows that have changed since they were read.
+///
 /// A row of PostgreSQL is found by its place, which is several times as fast. The id is compared too: a row can move, and another
 /// one can take its place.
 fn condition(layout: &Layout, rows: &[RowId]) -> Sql<'static> {
     let Layout { dialect, id, .. } = layout;
     let ids = rows.iter().map(|row| &*row.id);
     if !layout.rows.have_places {
-        return id.is_among(*dialect, &ids.collect::<Vec<_>>());
+        let by_id = id.is_among(*dialect, &ids.collect::<Vec<_>>());
+        let Some(version) = &layout.version else { return by_id };
+        let versions: Vec<_> = rows.iter().map(|row| dialect.quote_text(&row.version)).collect();
+        return by_id.text(&format!(" AND {version} IN ({})", versions.join(", ")));
     }
     // Both lists are literals. If they were parameters, PostgreSQL would convert them anew for each row.
-    let places = dialect.quote_text(&array(rows.iter().map(|row| &*row.place)));
+    let places = dialect.quote_text(&array(rows.iter().map(|row| &*row.version)));
     let ids = dialect.quote_text(&array(ids));
     Sql::new(format!("ctid = ANY ({places}::tid[]) AND {} = ANY ({ids}::{}[])", id.quoted, id.kind))
 }

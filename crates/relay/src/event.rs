@@ -93,9 +93,8 @@ impl Delivery {
 pub(crate) struct RowId {
     /// The column with the id, as a text.
     pub(crate) id: String,
-    /// Where PostgreSQL stores the row (`ctid`). Deleting a row there is several times faster than by its id. Empty if it is
-    /// unknown.
-    pub(crate) place: String,
+    /// Changes with the row: its place in PostgreSQL (`ctid`), or else a hash. Empty if rows never change.
+    pub(crate) version: String,
 }
 
 /// What became of an event.

@@ -32,10 +32,12 @@ pub(crate) struct Layout {
     pub(crate) aggregate: Column,
     pub(crate) rows: Rows,
     pub(crate) order: Order,
-    /// Expressions for [`PARTS`], the payload, its size and the place of the row.
+    /// Expressions for [`PARTS`], the payload, its size and the version of the row.
     pub(crate) select: String,
     /// Expression for the payload, whatever its size.
     pub(crate) payload: String,
+    /// Expression for a text that changes with a row. `None` if rows never change.
+    pub(crate) version: Option<String>,
     /// Condition for the events to publish.
     pub(crate) condition: Option<String>,
     /// Whether the times of events have no time zone.
@@ -72,9 +74,15 @@ impl Layout {
         let rows = Rows::read(db, &place, &columns["id"]).await?;
         let order = Order::find(db, outbox, &columns, rows).await?;
         let (payload, size) = payload(dialect, &columns[PAYLOAD]);
+        let version = if rows.have_places {
+            Some("ctid::text".to_owned())
+        } else {
+            outbox.table.is_some().then(|| content_hash(dialect, &columns))
+        };
         Ok(Layout {
             dialect,
-            select: select(dialect, &columns, rows, &payload, &size),
+            select: select(dialect, &columns, version.as_deref().unwrap_or("NULL"), &payload, &size),
+            version,
             table,
             id: columns["id"].clone(),
             aggregate: columns.get("aggregateid").unwrap_or(&columns["id"]).clone(),
@@ -101,7 +109,7 @@ impl Layout {
 fn select(
     dialect: Dialect,
     columns: &HashMap<&'static str, Column>,
-    rows: Rows,
+    version: &str,
     payload: &str,
     size: &str,
 ) -> String {
@@ -113,11 +121,26 @@ fn select(
         format!("{value} AS event_{part}")
     };
     let parts: Vec<String> = PARTS.iter().map(part).collect();
-    let place = if rows.have_places { "ctid::text" } else { "NULL" };
     format!(
-        "{}, CASE WHEN {size} <= {INLINE_BYTES} THEN {payload} END AS event_payload, {size} AS event_size, {place} AS event_place",
+        "{}, CASE WHEN {size} <= {INLINE_BYTES} THEN {payload} END AS event_payload, {size} AS event_size, {version} AS event_version",
         parts.join(", ")
     )
+}
+
+/// Expression for a hash of an event. It leaves out the time, for which a view can have `now()`.
+fn content_hash(dialect: Dialect, columns: &HashMap<&'static str, Column>) -> String {
+    let list = |each: fn(&str) -> String| {
+        let parts = PARTS.into_iter().chain([PAYLOAD]).filter(|part| *part != "time");
+        parts.filter_map(|part| Some(each(&columns.get(part)?.quoted))).collect::<Vec<_>>().join(", ")
+    };
+    match dialect {
+        Dialect::Postgres => format!("hashtextextended(ROW({})::text, 0)::text", list(str::to_owned)),
+        Dialect::Mysql | Dialect::MariaDb => {
+            let values = list(|name| format!("{name} IS NULL, CAST({name} AS BINARY)"));
+            format!("LEFT(SHA2(CONCAT_WS(X'00', {values}), 256), 16)")
+        }
+        Dialect::Sqlite => format!("dibs_hash({})", list(|name| format!("CAST({name} AS BLOB)"))),
+    }
 }
 
 /// Expressions for the payload and its size. The size of PostgreSQL's JSON is that on the disk, because this costs nothing.
@@ -150,6 +173,7 @@ fn time(dialect: Dialect, column: &Column) -> String {
         Dialect::Postgres if column.kind.starts_with("timestamp") => {
             format!("{}::timestamptz", column.quoted)
         }
+        Dialect::Mysql | Dialect::MariaDb if column.is_number() => column.quoted.clone(),
         _ => column.text(dialect),
     }
 }

@@ -82,7 +82,7 @@ pub(crate) struct Source {
     knowledge: Knowledge,
     /// Rows deleted since the last VACUUM.
     deleted: usize,
-    /// Rows that were still there after their deletion, and how often.
+    /// Ids of the last deletion that left rows out, and how many such deletions in a row had each.
     undeleted: HashMap<String, u32>,
     lock: Lock,
     /// The lock in a cluster whose servers all accept writes.
@@ -176,6 +176,7 @@ impl Source {
             self.has_more = rows.len() == self.limit;
             rows
         };
+        self.check_ids(&rows)?;
         let mut events: Vec<Event> = rows.into_iter().map(|row| self.event(row)).collect();
         self.limit_size(&mut events);
         self.read_large_payloads(&mut events).await?;
@@ -186,6 +187,17 @@ impl Source {
             }
         }
         Ok(events)
+    }
+
+    /// Fails if a row does not begin with an id, because it could never be deleted.
+    fn check_ids(&self, rows: &[Vec<Value<'_>>]) -> Result<(), RelayError> {
+        if rows.iter().any(|row| row.first() == Some(&Value::Null)) {
+            return Err(RelayError::Table(format!(
+                "a row of the table {} has no id. Give it one, and make the column NOT NULL",
+                self.outbox.name()
+            )));
+        }
+        Ok(())
     }
 
     /// Keeps as many events as fit into a batch. The next query returns the others.
@@ -202,7 +214,7 @@ impl Source {
             if let Some(sorted) = &mut self.sorted {
                 let have_places = self.layout.rows.have_places;
                 others
-                    .map(|event| if have_places { event.row.place } else { event.row.id })
+                    .map(|event| if have_places { event.row.version } else { event.row.id })
                     .for_each(|row| sorted.push_front(row));
             }
             self.has_more = true;
@@ -256,20 +268,21 @@ impl Source {
     }
 
     /// The clause WHERE for the events to publish.
-    fn filter(&self, after: Option<Sql<'static>>, without: &HashSet<String>) -> Sql<'static> {
+    fn filter(&self, rows: Option<Sql<'static>>, without: &HashSet<String>) -> Sql<'static> {
         let without: Vec<&str> = without.iter().map(String::as_str).collect();
         let others =
             (!without.is_empty()).then(|| self.layout.aggregate.is_not_among(self.layout.dialect, &without));
         let condition = self.layout.condition.clone().map(Sql::new);
-        let conditions: Vec<Sql<'_>> = [after, condition, others].into_iter().flatten().collect();
+        let conditions: Vec<Sql<'_>> = [rows, condition, others].into_iter().flatten().collect();
         if conditions.is_empty() { Sql::default() } else { Sql::new(" WHERE ").join(conditions, " AND ") }
     }
 
     /// Sorts all events, but only their ids or places, because that is several times as fast.
-    async fn sort(&mut self, without: &HashSet<String>) -> Result<VecDeque<String>, SqlError> {
+    async fn sort(&mut self, without: &HashSet<String>) -> Result<VecDeque<String>, RelayError> {
         if !self.layout.rows.have_places {
             let id = format!("{} AS event_row", self.layout.id.text(self.layout.dialect));
             let rows = self.db.query(&self.first(&id, None, BACKLOG, without)).await?;
+            self.check_ids(&rows)?;
             return Ok(rows.into_iter().flatten().filter_map(Value::into_text).collect());
         }
         // One text takes less time and memory than many rows.
@@ -289,11 +302,12 @@ impl Source {
             return Ok(Vec::new());
         }
         let names: Vec<&str> = next.iter().map(String::as_str).collect();
-        let sql = Sql::new(format!("SELECT {} FROM {} WHERE ", self.layout.select, self.layout.table));
+        let sql = Sql::new(format!("SELECT {} FROM {}", self.layout.select, self.layout.table))
+            .append(self.filter(Some(self.layout.are(&names)), &HashSet::new()));
         let positions: HashMap<&str, usize> = names.iter().copied().zip(0..).collect();
         // Some events can be gone meanwhile.
         let mut rows = vec![None; next.len()];
-        for row in self.db.query(&sql.append(self.layout.are(&names))).await? {
+        for row in self.db.query(&sql).await? {
             let name = if self.layout.rows.have_places { row.last() } else { row.first() };
             let name = name.cloned().and_then(Value::into_text).unwrap_or_default();
             if let Some(position) = positions.get(name.as_str()) {
@@ -313,7 +327,11 @@ impl Source {
             let deleted = self.delete_and_commit(rows).await?;
             self.deleted += rows.len();
             if deleted < rows.len() as u64 {
-                self.check_undeleted(rows).await?;
+                self.check_undeleted(rows)?;
+            } else if !self.undeleted.is_empty() {
+                for row in rows {
+                    self.undeleted.remove(&row.id);
+                }
             }
         }
         Ok(())
@@ -358,20 +376,17 @@ impl Source {
     }
 
     /// Fails if the table keeps a row again and again, because then its event would be published for ever.
-    async fn check_undeleted(&mut self, rows: &[RowId]) -> Result<(), RelayError> {
-        let Layout { dialect, table, id, .. } = &self.layout;
-        let ids: Vec<&str> = rows.iter().map(|row| &*row.id).collect();
-        let sql = Sql::new(format!("SELECT {} AS event_id FROM {table} WHERE ", id.text(*dialect)));
-        let left = self.db.query(&sql.append(id.is_among(*dialect, &ids))).await?.into_iter().flatten();
-        let left: HashSet<String> = left.filter_map(Value::into_text).collect();
-        self.undeleted.retain(|id, _| left.contains(id));
-        for id in left {
+    fn check_undeleted(&mut self, rows: &[RowId]) -> Result<(), RelayError> {
+        // A trigger that keeps a row can change it, so its version does not matter.
+        let ids: HashSet<&String> = rows.iter().map(|row| &row.id).collect();
+        self.undeleted.retain(|id, _| ids.contains(id));
+        for id in ids {
             let count = self.undeleted.entry(id.clone()).or_default();
             *count += 1;
             if *count >= MAX_DELETIONS {
                 return Err(RelayError::Table(format!(
                     "the table {} keeps the event {id}, although it was published and deleted {count} times. A trigger, a rule or \
-                     a policy of the table can be the reason",
+                     a policy of the table can be the reason, or the type of its id, or constant changes of the row",
                     self.outbox.name()
                 )));
             }
@@ -499,9 +514,11 @@ impl Source {
         let mut columns = row.into_iter();
         let [id, aggregate_type, aggregate, kind, topic, time, trace, headers] =
             [(); PARTS.len()].map(|()| columns.next().unwrap_or(Value::Null));
-        let [payload, size, place] = [(); 3].map(|()| columns.next().unwrap_or(Value::Null));
-        let row =
-            RowId { id: id.into_text().unwrap_or_default(), place: place.into_text().unwrap_or_default() };
+        let [payload, size, version] = [(); 3].map(|()| columns.next().unwrap_or(Value::Null));
+        let row = RowId {
+            id: id.into_text().unwrap_or_default(),
+            version: version.into_text().unwrap_or_default(),
+        };
         let id = match &self.identity {
             Some(identity) if self.layout.rows.reuse_ids => identity.event_id(&row.id),
             _ => row.id.clone(),

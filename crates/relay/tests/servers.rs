@@ -92,15 +92,53 @@ async fn rows_whose_ids_have_no_index_are_deleted_too() {
 
 #[tokio::test]
 async fn rows_with_the_same_id_lose_no_event() {
+    for (url, create) in tables_with_given_ids() {
+        checks::shared_ids::lose_no_event(&url, create).await;
+    }
+}
+
+#[tokio::test]
+async fn a_row_that_changes_during_its_delivery_is_sent_again() {
+    for (url, create) in tables_with_given_ids() {
+        checks::changed_rows::are_sent_again(&url, create).await;
+    }
+}
+
+#[tokio::test]
+async fn no_id_lets_an_event_repeat_for_ever() {
+    let insert = mariadb().insert;
+    let shapes = [
+        Shape {
+            create: "CREATE TABLE TABLE_ (id INT, aggregatetype TEXT, aggregateid TEXT, type TEXT, payload JSON)",
+            insert,
+            expected: Refused("has no id"),
+            ..SHAPE
+        },
+        Shape {
+            create: "CREATE TABLE TABLE_ (id SERIAL, aggregatetype TEXT, aggregateid TEXT, type TEXT, payload JSON) \
+                     AUTO_INCREMENT = 9223372036854775803",
+            insert,
+            ..SHAPE
+        },
+        Shape {
+            create: "CREATE TABLE TABLE_ (id BIT(8), aggregatetype TEXT, aggregateid TEXT, type TEXT, payload JSON)",
+            insert: "INSERT INTO TABLE_ VALUES (CAST(SUBSTRING('TYPE', 2) AS UNSIGNED) * 20, 'order', 'AGGREGATE', 'TYPE', 'PAYLOAD')",
+            ..SHAPE
+        },
+    ];
+    for (server, shapes) in [(mariadb(), &shapes[..]), (mysql(), &shapes[..]), (postgres(), &shapes[..1])] {
+        every_event_arrives_once_or_the_table_is_refused(&server.url, shapes).await;
+    }
+}
+
+/// Servers and tables, for each way in which the relay finds rows.
+fn tables_with_given_ids() -> Vec<(String, &'static str)> {
     let numbered = "CREATE TABLE TABLE_ (position SERIAL, id BIGINT, aggregatetype TEXT, aggregateid TEXT, type TEXT, payload TEXT)";
     let partitioned = "CREATE TABLE TABLE_ (id BIGINT, aggregatetype TEXT, aggregateid TEXT, type TEXT, payload TEXT) \
                        PARTITION BY LIST (type); CREATE TABLE TABLE__all PARTITION OF TABLE_ DEFAULT";
-    for server in [mariadb, mysql, postgres] {
-        for create in [checks::shared_ids::TABLE, numbered] {
-            checks::shared_ids::lose_no_event(&server().url, create).await;
-        }
-    }
-    checks::shared_ids::lose_no_event(&postgres().url, partitioned).await;
+    let tables = [mariadb, mysql, postgres]
+        .map(|server| [checks::shared_ids::TABLE, numbered].map(|create| (server().url, create)));
+    tables.into_iter().flatten().chain([(postgres().url, partitioned)]).collect()
 }
 
 #[tokio::test]

@@ -56,6 +56,11 @@ async fn rows_with_the_same_id_lose_no_event() {
 }
 
 #[tokio::test]
+async fn a_row_that_changes_during_its_delivery_is_sent_again() {
+    run(async |database| checks::changed_rows::are_sent_again(&database.url, database.create).await).await;
+}
+
+#[tokio::test]
 async fn another_relay_takes_over() {
     run(checks::another_relay_takes_over).await;
 }
@@ -65,6 +70,18 @@ async fn every_common_outbox_works_or_is_refused() {
     let insert = "INSERT INTO TABLE_ (aggregate_type, aggregate_id, event_type, payload) VALUES ('order', 'AGGREGATE', 'TYPE', \
                   'PAYLOAD')";
     let shapes = [
+        Shape {
+            create: "CREATE TABLE TABLE_ (id BIGINT PRIMARY KEY, aggregate_type TEXT, aggregate_id TEXT, event_type TEXT, payload TEXT)",
+            insert,
+            expected: Refused("has no id"),
+            ..SHAPE
+        },
+        Shape {
+            create: "CREATE TABLE TABLE_ (id TEXT PRIMARY KEY, aggregate_type TEXT, aggregate_id TEXT, event_type TEXT, payload TEXT)",
+            insert,
+            expected: Refused("has no id"),
+            ..SHAPE
+        },
         Shape {
             create: "CREATE TABLE TABLE_ (id INTEGER PRIMARY KEY AUTOINCREMENT, aggregate_type TEXT, aggregate_id TEXT, event_type \
                      TEXT, payload TEXT)",

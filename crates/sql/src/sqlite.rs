@@ -1,8 +1,17 @@
 //! An SQLite file of any application. Calls block the thread, so use it where nothing else has to run.
 
-use std::{path::Path, time::Duration};
+use std::{
+    hash::{DefaultHasher, Hash, Hasher},
+    path::Path,
+    time::Duration,
+};
 
-use rusqlite::{Connection, Error, ErrorCode, OpenFlags, ToSql, params_from_iter, types::ValueRef};
+use rusqlite::{
+    Connection, Error, ErrorCode, OpenFlags, ToSql,
+    functions::{Context, FunctionFlags},
+    params_from_iter,
+    types::ValueRef,
+};
 
 use crate::{
     dialect::Dialect,
@@ -22,6 +31,8 @@ impl SqliteFile {
         let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
         let db = Connection::open_with_flags(path, flags).map_err(sqlite_error)?;
         db.busy_timeout(BUSY).map_err(sqlite_error)?;
+        db.create_scalar_function("dibs_hash", -1, FunctionFlags::SQLITE_UTF8, |call| Ok(hash(call)))
+            .map_err(sqlite_error)?;
         Ok(SqliteFile(db))
     }
 
@@ -60,6 +71,13 @@ impl SqliteFile {
     pub(crate) fn run(&self, sql: &str) -> Result<(), SqlError> {
         self.0.execute_batch(sql).map_err(sqlite_error)
     }
+}
+
+/// The SQL function `dibs_hash(blob, …)`, because SQLite has no hash. Its results are valid only in this process.
+fn hash(call: &Context<'_>) -> String {
+    let mut hasher = DefaultHasher::new();
+    (0..call.len()).for_each(|index| call.get_raw(index).as_bytes().ok().hash(&mut hasher));
+    hasher.finish().to_string()
 }
 
 fn value(value: ValueRef<'_>) -> Value<'static> {

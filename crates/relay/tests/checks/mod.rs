@@ -1,5 +1,6 @@
 //! What a relay must do with every database. Each check has an outbox and a broker of its own.
 
+pub(crate) mod changed_rows;
 pub(crate) mod open_transactions;
 pub(crate) mod postgres;
 pub(crate) mod shapes;
@@ -97,15 +98,17 @@ impl World {
     }
 
     fn relay(&self) -> Running {
-        let (stop, stopped) = watch::channel(false);
+        Running::start(self.new_relay())
+    }
+
+    fn new_relay(&self) -> Relay {
         let target = KafkaTarget::new(
             self.kafka.clone(),
             &mut Properties::parse(self.settings),
             self.topic,
             RecordKey::Aggregate,
         );
-        let relay = Relay::new(self.outbox.clone(), Target::Kafka(Box::new(target.unwrap())));
-        Running { stop, done: tokio::spawn(relay.run(stopped)) }
+        Relay::new(self.outbox.clone(), Target::Kafka(Box::new(target.unwrap())))
     }
 
     /// Reads the topic until it has `count` events.
@@ -143,6 +146,11 @@ impl World {
 }
 
 impl Running {
+    fn start(relay: Relay) -> Running {
+        let (stop, stopped) = watch::channel(false);
+        Running { stop, done: tokio::spawn(relay.run(stopped)) }
+    }
+
     async fn stop(self) {
         self.stop.send_replace(true);
         self.done.await.unwrap().unwrap();

@@ -1,7 +1,10 @@
 //! Outbox tables as public examples and frameworks create them. The relay publishes each event once and in order, or refuses the
 //! table with the reason.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use super::{Database, World};
 
@@ -54,7 +57,8 @@ async fn check(database: &Database, shape: &Shape) {
     }
     let relay = world.relay();
     if let Expected::Refused(reason) = shape.expected {
-        let error = relay.done.await.unwrap().expect_err(shape.create).to_string();
+        let ended = tokio::time::timeout(Duration::from_secs(60), relay.done).await.expect(shape.create);
+        let error = ended.unwrap().expect_err(shape.create).to_string();
         assert!(error.contains(reason), "{}: {error}", shape.create);
         return;
     }
