@@ -59,7 +59,7 @@ impl Column {
                 format!("CASE typeof({name}) WHEN 'blob' THEN lower(hex({name})) ELSE {name} END")
             }
             (_, Form::Hex) => format!("LOWER(HEX({name}))"),
-            // It can be too large for a signed number. The addition reads bits as a number, and drops the zeros of `ZEROFILL`.
+            // The value can exceed `i64`. `+ 0` reads bits as a number, and drops the zeros of `ZEROFILL`.
             (Dialect::Mysql | Dialect::MariaDb, Form::Number)
                 if ["bigint", "bit"].iter().any(|kind| self.kind.starts_with(kind)) =>
             {

@@ -82,7 +82,7 @@ pub(crate) struct Source {
     knowledge: Knowledge,
     /// Rows deleted since the last VACUUM.
     deleted: usize,
-    /// Ids of the last deletion that left rows out, and how many such deletions in a row had each.
+    /// Number of consecutive incomplete deletions, by id.
     undeleted: HashMap<String, u32>,
     lock: Lock,
     /// The lock in a cluster whose servers all accept writes.
@@ -189,7 +189,7 @@ impl Source {
         Ok(events)
     }
 
-    /// Fails if a row does not begin with an id, because it could never be deleted.
+    /// Fails if an id (the first column) is NULL, because its row could never be deleted.
     fn check_ids(&self, rows: &[Vec<Value<'_>>]) -> Result<(), RelayError> {
         if rows.iter().any(|row| row.first() == Some(&Value::Null)) {
             return Err(RelayError::Table(format!(

@@ -1,4 +1,4 @@
-//! Rows that are not as the relay has read them when it deletes them.
+//! Outbox rows that change during their delivery.
 
 use std::{sync::Once, thread};
 
