@@ -6,7 +6,7 @@ use std::{
         Arc, Mutex, PoisonError,
         atomic::{AtomicBool, Ordering},
     },
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use dibs_client::{Cluster, Isolation, OffsetSpec, TopicPartition};
@@ -14,13 +14,20 @@ use dibs_log::PartitionLog;
 use dibs_model::Offset;
 use tokio::{
     sync::{mpsc, oneshot},
-    time::{sleep, timeout},
+    time::{Instant, sleep, sleep_until, timeout},
 };
 
 /// How often the cluster is asked while nobody wants to know.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// Time between two questions. Every refused claim asks, so that during a rush thousands share an answer.
+/// Shortest time between two requests. Every refused claim asks, so the questions of a rush share a request.
 const PACE: Duration = Duration::from_millis(5);
+/// Questions for which a request waits while they keep arriving. So a crowd costs the leader of the partition as many requests
+/// on a few nodes as on one.
+const SHARED_BY: usize = 64;
+/// Longest time between two requests while questions wait.
+const SLOWEST_PACE: Duration = Duration::from_millis(15);
+/// A request stops waiting for more questions after this time without one.
+const LULL: Duration = Duration::from_millis(2);
 /// Time limit for the cluster's answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the cluster may be silent, or the copy behind, before the node counts as out of date.
@@ -31,7 +38,8 @@ type Reply = oneshot::Sender<Option<Offset>>;
 /// The ends of all copied partitions.
 #[derive(Default)]
 pub(crate) struct Ends {
-    questions: HashMap<(String, u32), mpsc::UnboundedSender<Reply>>,
+    /// By topic and partition.
+    questions: HashMap<String, HashMap<u32, mpsc::UnboundedSender<Reply>>>,
     seen: Arc<Mutex<Seen>>,
     /// The last result of [`Ends::are_near`], so that only changes are logged.
     were_near: AtomicBool,
@@ -57,14 +65,14 @@ impl Ends {
     /// Adds a partition. Its [`Asker`] must run.
     pub(crate) fn add(&mut self, cluster: &Cluster, copy: Arc<PartitionLog>) -> Asker {
         let (sender, questions) = mpsc::unbounded_channel();
-        self.questions.insert((copy.topic().to_owned(), copy.partition()), sender);
+        self.questions.entry(copy.topic().to_owned()).or_default().insert(copy.partition(), sender);
         Asker { cluster: cluster.clone(), copy, questions, seen: self.seen.clone() }
     }
 
     /// The offset after the last record that the cluster has now. `None` if it does not answer.
     pub(crate) async fn of(&self, topic: &str, partition: u32) -> Option<Offset> {
         let (reply, answer) = oneshot::channel();
-        self.questions.get(&(topic.to_owned(), partition))?.send(reply).ok()?;
+        self.questions.get(topic)?.get(&partition)?.send(reply).ok()?;
         answer.await.ok()?
     }
 
@@ -100,7 +108,7 @@ impl Asker {
                 Ok(Some(reply)) => replies.push(reply),
                 Err(_) => {}
             }
-            sleep(PACE.saturating_sub(asked.elapsed())).await;
+            wait_until_due(asked, || replies.len() + self.questions.len()).await;
             asked = Instant::now();
             while let Ok(reply) = self.questions.try_recv() {
                 replies.push(reply);
@@ -126,5 +134,50 @@ impl Asker {
                 let _ = reply.send(end);
             }
         }
+    }
+}
+
+/// Waits until the next request is due. The last one was sent at `asked`, and `waiting` counts the questions for the next.
+async fn wait_until_due(asked: Instant, waiting: impl Fn() -> usize) {
+    sleep_until(asked + PACE - LULL).await;
+    // A question that comes alone waits for no other.
+    let mut before = 1;
+    while (before + 1..SHARED_BY).contains(&waiting()) && asked.elapsed() + LULL <= SLOWEST_PACE {
+        before = waiting();
+        sleep(LULL).await;
+    }
+    sleep_until(asked + PACE).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Milliseconds between two requests on a paused clock. `waiting` gives the number of questions after each millisecond.
+    async fn gap(waiting: impl Fn(usize) -> usize) -> usize {
+        let asked = Instant::now();
+        let elapsed = || asked.elapsed().as_millis() as usize;
+        wait_until_due(asked, || waiting(elapsed())).await;
+        elapsed()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_crowd_fills_the_requests_of_one_two_and_three_nodes_alike() {
+        for nodes in 1..=3 {
+            let arrived = |ms| ms * 15 / nodes;
+            assert!((SHARED_BY..80).contains(&arrived(gap(arrived).await)), "{nodes} nodes");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn callers_that_all_wait_for_their_answers_keep_the_fastest_pace() {
+        for callers in 1..200 {
+            assert_eq!(gap(|_| callers).await, 5, "{callers} callers");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_trickle_of_questions_gets_the_slowest_pace() {
+        assert_eq!(gap(|ms| ms).await, 15);
     }
 }
