@@ -1,6 +1,6 @@
 //! The wins of one campaign, by rank and by user.
 
-use alloc::{collections::BTreeMap, vec::Vec};
+use alloc::{collections::BTreeMap, string::String, vec::Vec};
 use core::{
     hash::{BuildHasher, Hasher},
     ops::Bound,
@@ -119,7 +119,7 @@ pub(crate) struct Winners {
     later_indexes: BTreeMap<Rank, u32>,
     /// Highest rank that a win has or that is set aside.
     last_used: Rank,
-    arena: Vec<u8>,
+    arena: String,
     /// Latest win of each user. Never iterated, because the order depends on the seed.
     by_user: HashTable<LatestWin>,
     /// Number of wins of each user who has several, by the index of the latest one.
@@ -138,7 +138,7 @@ impl Winners {
             later_ranks: Vec::new(),
             later_indexes: BTreeMap::new(),
             last_used: 0,
-            arena: Vec::new(),
+            arena: String::new(),
             by_user: HashTable::new(),
             counts: BTreeMap::new(),
             hasher: foldhash::quality::FixedState::with_seed(seed),
@@ -243,7 +243,7 @@ impl Winners {
         let has_key = |index: &u32| {
             let slot = &self.slots[*index as usize];
             let start = slot.text as usize + usize::from(slot.user_len);
-            self.arena[start..][..usize::from(slot.key_len)] == *key.as_bytes()
+            self.arena[start..][..usize::from(slot.key_len)] == *key
         };
         self.indexes_of(user).find(has_key).map(|index| self.win(index))
     }
@@ -285,8 +285,8 @@ impl Winners {
         }
         let hash = self.hash(user.as_bytes());
         let text = self.arena.len() as u64;
-        self.arena.extend_from_slice(user.as_bytes());
-        self.arena.extend_from_slice(key.as_bytes());
+        self.arena.push_str(user);
+        self.arena.push_str(key);
         let (slots, arena) = (&self.slots, &self.arena);
         let same = |l: &LatestWin| {
             l.hash == hash && user_of_slot(&slots[l.index as usize], arena) == user.as_bytes()
@@ -337,14 +337,13 @@ impl Winners {
         let slot = &self.slots[index as usize];
         let text = &self.arena[slot.text as usize..];
         let (user, rest) = text.split_at(usize::from(slot.user_len));
-        let as_str = |b| core::str::from_utf8(b).expect("the arena holds whole strings");
         Win {
             rank: index
                 .checked_sub(self.contiguous())
                 .map_or(index + 1, |later| self.later_ranks[later as usize]),
             ordinal: index + 1,
-            user: as_str(user),
-            key: as_str(&rest[..usize::from(slot.key_len)]),
+            user,
+            key: &rest[..usize::from(slot.key_len)],
             offset: slot.offset,
             timestamp: slot.timestamp,
             decided: slot.decided,
@@ -400,8 +399,8 @@ fn spread_hash(hash: u32) -> u64 {
     u64::from(hash).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(32)
 }
 
-fn user_of_slot<'a>(slot: &Slot, arena: &'a [u8]) -> &'a [u8] {
-    &arena[slot.text as usize..slot.text as usize + usize::from(slot.user_len)]
+fn user_of_slot<'a>(slot: &Slot, arena: &'a str) -> &'a [u8] {
+    &arena.as_bytes()[slot.text as usize..slot.text as usize + usize::from(slot.user_len)]
 }
 
 #[cfg(test)]

@@ -63,10 +63,13 @@ impl Tally {
     }
 
     fn set(&mut self, key: (u32, Person), change: impl FnOnce(u32) -> u32) {
-        let before = self.used(self.slot, key);
-        let after = change(before);
+        let used = self.used.entry(key).or_insert(0);
+        let after = change(*used);
+        let before = core::mem::replace(used, after);
         self.total = self.total + u64::from(after) - u64::from(before);
-        _ = if after == 0 { self.used.remove(&key) } else { self.used.insert(key, after) };
+        if after == 0 {
+            self.used.remove(&key);
+        }
     }
 }
 
@@ -227,6 +230,8 @@ impl Campaign {
             let (slot, cell) = (Limit::slot(limit, round), limit.cell(cell));
             let used = match limit.names_user() {
                 true => own.of_limits[usize::from(index)],
+                // No counter has a value that is new.
+                false if persons[limit.persons()[0]] == NOBODY => 0,
                 false => {
                     let (index, key) = (usize::from(index), (cell, persons[limit.persons()[0]]));
                     self.counters.tallies[index].used(slot, key) + self.counters.entered[index].used(0, key)
@@ -241,6 +246,9 @@ impl Campaign {
     /// What the wins of a user take from the counters that a claim touches.
     fn add_up_wins(&self, user: &str, round: u32, cell: u32, persons: [Person; FACTS]) -> OwnWins {
         let mut own = OwnWins { wins: self.winners.count_of(user), ..OwnWins::default() };
+        if own.wins == 0 {
+            return own;
+        }
         let of_user = || self.spec().allotment.limits().iter().filter(|limit| limit.names_user());
         let can_count = |won_in: u32| {
             self.spec().per_user_limit > 0
