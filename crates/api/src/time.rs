@@ -1,6 +1,6 @@
 //! Times as the API writes and reads them.
 
-use std::{borrow::Cow, fmt, str::FromStr};
+use std::{borrow::Cow, cell::RefCell, fmt, str::FromStr};
 
 use dibs_model::Timestamp;
 use jiff::tz::TimeZone;
@@ -28,6 +28,20 @@ impl Time {
     /// `None` for [`Timestamp::NEVER`].
     pub fn if_ever(at: Timestamp) -> Option<Time> {
         (at != Timestamp::NEVER).then_some(Time(at))
+    }
+
+    /// Appends `before` and the JSON. Each thread remembers its latest text, because the answers of a rush repeat one time.
+    #[inline]
+    pub fn write_after(self, before: &str, out: &mut Vec<u8>) {
+        thread_local! {
+            static LATEST: RefCell<Option<(Time, String)>> = const { RefCell::new(None) };
+        }
+        out.extend_from_slice(before.as_bytes());
+        LATEST.with_borrow_mut(|latest| {
+            latest.take_if(|(time, _)| *time != self);
+            let (_, json) = latest.get_or_insert_with(|| (self, format!("\"{self}\"")));
+            out.extend_from_slice(json.as_bytes());
+        });
     }
 
     /// Reads a time of a request.

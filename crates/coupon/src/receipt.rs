@@ -9,10 +9,15 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
+use base64::{Engine, engine};
 use data_encoding::BASE64URL_NOPAD as BASE64;
 use dibs_decide::Campaign;
 use dibs_keys::Secret;
-use dibs_model::{Terms, alias::is_alias};
+use dibs_model::{
+    Terms,
+    alias::is_alias,
+    command::{write_json_number, write_json_string},
+};
 use ring::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -70,12 +75,14 @@ pub enum ReceiptError {
 /// Signs receipts, and remembers the latest ones. A signature costs as much as the rest of a response.
 pub struct ReceiptSigner {
     key: Ed25519KeyPair,
-    /// Empty until the first win.
-    recent: Mutex<Vec<Option<Recent>>>,
+    /// Each page is empty until its first win. Filling all at once would stall the first winners of a rush.
+    recent: Box<[Mutex<Vec<Option<Recent>>>]>,
 }
 
 /// Number of receipts that are remembered, with about 250 bytes each. Most users press again soon after they have won.
 const RECENT: usize = 65_536;
+/// Receipts in a page of those.
+const PAGE: usize = 128;
 
 /// The receipt of a recent win.
 struct Recent {
@@ -91,29 +98,27 @@ impl ReceiptSigner {
     pub fn new(secret: &Secret) -> ReceiptSigner {
         let key = Ed25519KeyPair::from_seed_unchecked(&secret.derive("dibs receipt key 1", ""))
             .expect("every seed of 32 bytes is a key");
-        ReceiptSigner { key, recent: Mutex::default() }
+        ReceiptSigner { key, recent: (0..RECENT / PAGE).map(|_| Mutex::default()).collect() }
     }
 
     /// Remembers the receipt of a new win, because its user may ask again.
     pub fn remember(&self, partition: u32, offset: u64, group: &Arc<Group>, index: u32) {
         let latest = Recent { partition, offset, receipt: (group.clone(), index) };
-        let mut recent = self.recent();
-        if recent.is_empty() {
-            recent.resize_with(RECENT, || None);
-        }
-        let earlier = recent[offset as usize % RECENT].replace(latest);
+        let mut page = self.page_of(offset);
+        page.resize_with(PAGE, || None);
+        let earlier = page[offset as usize % PAGE].replace(latest);
         // It may be the last reference to a group, which takes time to free.
-        drop(recent);
+        drop(page);
         drop(earlier);
     }
 
-    fn recent(&self) -> MutexGuard<'_, Vec<Option<Recent>>> {
-        self.recent.lock().unwrap_or_else(PoisonError::into_inner)
+    fn page_of(&self, offset: u64) -> MutexGuard<'_, Vec<Option<Recent>>> {
+        self.recent[offset as usize % RECENT / PAGE].lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn recall(&self, partition: u32, offset: u64) -> Option<(Arc<Group>, u32)> {
-        let recent = self.recent();
-        let recent = recent.get(offset as usize % RECENT)?.as_ref()?;
+        let page = self.page_of(offset);
+        let recent = page.get(offset as usize % PAGE)?.as_ref()?;
         (recent.partition == partition && recent.offset == offset).then(|| recent.receipt.clone())
     }
 
@@ -156,6 +161,17 @@ pub fn verify(receipt: &str, public_key: &str) -> Result<SignedWin, ReceiptError
     serde_json::from_slice(&win).map_err(|_| ReceiptError::Form)
 }
 
+fn put_base64(bytes: &[u8], out: &mut Vec<u8>) {
+    #[cfg(any(target_arch = "x86_64", target_arch = "aarch64"))]
+    static ENGINE: std::sync::LazyLock<engine::Simd> =
+        std::sync::LazyLock::new(|| engine::Simd::url_safe(engine::general_purpose::NO_PAD));
+    #[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
+    use engine::general_purpose::URL_SAFE_NO_PAD as ENGINE;
+    let start = out.len();
+    out.resize(start + (bytes.len() * 4).div_ceil(3), 0);
+    ENGINE.encode_slice(bytes, &mut out[start..]).expect("three bytes need four digits");
+}
+
 type Hash = [u8; 32];
 
 fn leaf(win: &[u8]) -> Hash {
@@ -193,7 +209,8 @@ fn root_of(win: &[u8], proof: &[u8]) -> Option<Hash> {
 #[derive(Default)]
 pub struct Group {
     text: Vec<u8>,
-    ends: Vec<u32>,
+    /// For each win, where its terms begin in `text`, and where it ends.
+    ends: Vec<(u32, u32)>,
     tree: OnceLock<Tree>,
 }
 
@@ -214,16 +231,18 @@ impl Group {
         time: i64,
         rank: u32,
     ) -> u32 {
-        use dibs_model::command::write_json_string;
-        use std::io::Write;
         let out = &mut self.text;
         out.extend_from_slice(br#"{"campaign":"#);
         write_json_string(campaign, out);
         out.extend_from_slice(br#","user":"#);
         write_json_string(user, out);
-        write!(out, r#","partition":{partition},"offset":{offset},"timestamp":{time},"rank":{rank}}}"#)
-            .expect("writing into memory");
-        self.ends.push(self.text.len() as u32);
+        write_json_number(r#","partition":"#, partition, out);
+        write_json_number(r#","offset":"#, offset, out);
+        write_json_number(r#","timestamp":"#, time, out);
+        write_json_number(r#","rank":"#, rank, out);
+        out.push(b'}');
+        let end = self.text.len() as u32;
+        self.ends.push((end - 1, end));
         self.ends.len() as u32 - 1
     }
 
@@ -232,16 +251,29 @@ impl Group {
         self.text.pop();
         terms.write_fields(&mut self.text);
         self.text.push(b'}');
-        *self.ends.last_mut().expect("the group has a win") = self.text.len() as u32;
+        self.ends.last_mut().expect("the group has a win").1 = self.text.len() as u32;
+    }
+
+    /// The terms of the win at `index`, as [`Terms::write_fields`] has written them. Empty if it has none.
+    pub fn terms(&self, index: u32) -> &[u8] {
+        let (start, end) = self.ends[index as usize];
+        &self.text[start as usize..end as usize - 1]
     }
 
     fn win(&self, index: usize) -> &[u8] {
-        let start = index.checked_sub(1).map_or(0, |i| self.ends[i] as usize);
-        &self.text[start..self.ends[index] as usize]
+        let start = index.checked_sub(1).map_or(0, |i| self.ends[i].1 as usize);
+        &self.text[start..self.ends[index].1 as usize]
     }
 
     /// The receipt of the win at `index`.
     pub fn receipt(&self, index: u32, receipt_signer: &ReceiptSigner) -> String {
+        let mut out = Vec::with_capacity(1_024);
+        self.write_receipt(index, receipt_signer, &mut out);
+        String::from_utf8(out).expect("base64 is ASCII")
+    }
+
+    /// Appends [`Group::receipt`].
+    pub fn write_receipt(&self, index: u32, receipt_signer: &ReceiptSigner, out: &mut Vec<u8>) {
         let tree = self.tree.get_or_init(|| self.grow(receipt_signer));
         let mut proof = Vec::with_capacity(8 + 32 * tree.levels.len());
         proof.extend_from_slice(&index.to_be_bytes());
@@ -251,13 +283,11 @@ impl Group {
             proof.extend_from_slice(level.get(at ^ 1).map_or(&[][..], |h| &h[..]));
             at /= 2;
         }
-        let mut out = String::with_capacity(512);
-        BASE64.encode_append(self.win(index as usize), &mut out);
-        out.push('.');
-        BASE64.encode_append(&proof, &mut out);
-        out.push('.');
-        BASE64.encode_append(&tree.signature, &mut out);
-        out
+        put_base64(self.win(index as usize), out);
+        out.push(b'.');
+        put_base64(&proof, out);
+        out.push(b'.');
+        put_base64(&tree.signature, out);
     }
 
     fn grow(&self, receipt_signer: &ReceiptSigner) -> Tree {

@@ -38,6 +38,11 @@ impl<'u> Spelling<'u> {
         self.canonical.as_deref().unwrap_or(self.given)
     }
 
+    /// The canonical form, if it differs from the given one.
+    pub(crate) fn into_changed(self) -> Option<String> {
+        self.canonical
+    }
+
     /// The id of the user in this campaign.
     pub fn in_campaign(&self, campaign: &Campaign) -> &str {
         self.canonical.as_deref().filter(|_| !self.stays_in(campaign)).unwrap_or(self.given)

@@ -2,6 +2,8 @@
 //!
 //! The log gets only the facts that a limit names. Of a fact that identifies a person, such as a card, it gets only a keyed hash.
 
+use std::borrow::Cow;
+
 use data_encoding::BASE64URL_NOPAD;
 use dibs_model::{
     Allotment, Keys, Wish,
@@ -10,20 +12,22 @@ use dibs_model::{
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::{flow::Flow, spelling::Spelling};
+use crate::{flow::Flow, given::Given, spelling::Spelling};
 
 /// Bytes of the hash of a fact.
 const HASH_BYTES: usize = 12;
 
 /// The fields of a claim beside its user, as a caller has written them.
 #[derive(Debug, Default, Deserialize)]
-pub struct Asked {
+pub struct Asked<'a> {
     /// An object with a value for each choice.
-    pub choice: Option<Value>,
+    #[serde(borrow)]
+    pub choice: Option<Given<'a>>,
     /// A whole number.
     pub quantity: Option<Value>,
     /// An object. It must come from a token or from a backend, never from a customer.
-    pub facts: Option<Value>,
+    #[serde(borrow)]
+    pub facts: Option<Given<'a>>,
 }
 
 /// Why a claim does not reach the log.
@@ -46,10 +50,10 @@ impl Flow {
         &self,
         campaign: &str,
         allotment: &Allotment,
-        asked: &Asked,
+        asked: &Asked<'_>,
     ) -> Result<Option<Box<Wish>>, Unfit> {
         let invalid = |field, problem: &str| WishError { field, problem: problem.into() };
-        if allotment.needs_facts() && asked.facts.as_ref().is_some_and(|facts| !facts.is_object()) {
+        if allotment.needs_facts() && asked.facts.as_ref().is_some_and(|facts| facts.members().is_none()) {
             return Err(invalid("facts", "facts must be an object").into());
         }
         let fact = |name: &str| fact_in(asked.facts.as_ref()?, name);
@@ -89,28 +93,33 @@ impl Flow {
 }
 
 /// The one spelling of a fact that identifies a person.
-fn person(allotment: &Allotment, name: &str, value: &Value) -> Option<String> {
-    let text = Spelling::new(&text_of(value)?).canonical().to_owned();
+fn person<'a>(allotment: &Allotment, name: &str, value: &'a Given<'_>) -> Option<Cow<'a, str>> {
+    let text = canonical(value.text()?);
     let declared = allotment.conditions().iter().find(|condition| condition.fact() == name);
     match declared.and_then(Condition::identifier) {
-        Some(kind) => kind.canonical(&text),
+        Some(kind) => kind.canonical(&text).map(Cow::Owned),
         None => Some(text),
     }
 }
 
-fn unfit(fact: &str, value: Option<&Value>) -> Unfit {
+fn canonical(text: Cow<'_, str>) -> Cow<'_, str> {
+    Spelling::new(&text).into_changed().map_or(text, Cow::Owned)
+}
+
+fn unfit(fact: &str, value: Option<&Given<'_>>) -> Unfit {
     if value.is_some() { Unfit::Refused(fact.into()) } else { Unfit::Missing(fact.into()) }
 }
 
 /// A name with dots can also be a path, as in `realm_access.roles`.
-fn fact_in<'a>(facts: &'a Value, name: &str) -> Option<&'a Value> {
+fn fact_in<'a>(facts: &'a Given<'a>, name: &str) -> Option<&'a Given<'a>> {
     let nested = || name.split('.').try_fold(facts, |object, field| object.get(field));
-    facts.get(name).or_else(nested).filter(|value| !value.is_null())
+    facts.get(name).or_else(nested).filter(|value| !matches!(value, Given::Other(Value::Null)))
 }
 
 /// A list of all that the items of a fact stand for, each item as it was given first.
-fn readings(fact: &Value) -> Value {
-    let items = fact.as_array().map_or(std::slice::from_ref(fact), Vec::as_slice);
+fn readings(fact: &Given<'_>) -> Value {
+    let fact = fact.to_value();
+    let items = fact.as_array().map_or(std::slice::from_ref(&*fact), Vec::as_slice);
     items.iter().flat_map(|item| [item.clone()].into_iter().chain(other_readings(item))).collect()
 }
 
@@ -135,20 +144,20 @@ fn other_readings(item: &Value) -> Vec<Value> {
     others
 }
 
-fn keys_of(choice: &Value, allotment: &Allotment) -> Option<Keys> {
+fn keys_of(choice: &Given<'_>, allotment: &Allotment) -> Option<Keys> {
     let is_listed = |name: &str, text: &str| {
         allotment.choices().any(|axis| axis.name() == name && axis.index_of(text).is_some())
     };
-    let pairs = choice.as_object()?.iter().map(|(name, value)| {
-        let text = text_of(value)?;
+    let pairs = choice.members()?.iter().map(|(name, value)| {
+        let text = value.text()?;
         let stays = text.is_ascii() || is_listed(name, &text);
-        Some((name, if stays { text } else { Spelling::new(&text).canonical().to_owned().into() }))
+        Some((name, if stays { text } else { canonical(text) }))
     });
     pairs.collect()
 }
 
 /// The value, or the first item of a list, that the definition lists.
-fn listed_value(axis: &Axis, given: &Value) -> Option<Box<str>> {
+fn listed_value(axis: &Axis, given: &Given<'_>) -> Option<Box<str>> {
     readings(given)
         .as_array()?
         .iter()
@@ -171,7 +180,7 @@ mod tests {
     }
 
     fn passes(condition: &Value, fact: &Value) -> bool {
-        requiring(condition).allotment.conditions()[0].accepts(Some(&readings(fact)))
+        requiring(condition).allotment.conditions()[0].accepts(Some(&readings(&fact.clone().into())))
     }
 
     #[test]
@@ -201,14 +210,13 @@ mod tests {
             [(json!({"is": "email"}), emails), (json!({"is": "phone", "calling_code": 82}), phones)]
         {
             let spec = requiring(&kind);
+            let identify =
+                |fact: &Value| person(&spec.allotment, "fact", &fact.clone().into()).map(Cow::into_owned);
             let mut seen = Vec::new();
             for spellings in people.as_array().unwrap().iter().map(|all| all.as_array().unwrap()) {
-                let one = person(&spec.allotment, "fact", &spellings[0]);
+                let one = identify(&spellings[0]);
                 for spelling in spellings {
-                    assert!(
-                        passes(&kind, spelling) && person(&spec.allotment, "fact", spelling) == one,
-                        "{spelling}"
-                    );
+                    assert!(passes(&kind, spelling) && identify(spelling) == one, "{spelling}");
                 }
                 assert!(one.is_some() && !seen.contains(&one), "{one:?}");
                 seen.push(one);

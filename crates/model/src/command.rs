@@ -5,6 +5,7 @@
 //! newer writers can add fields. An unknown `type` is malformed.
 
 mod brake;
+mod canonical;
 mod decode;
 mod encode;
 mod lost;
@@ -16,7 +17,7 @@ use alloc::{borrow::Cow, boxed::Box};
 pub use self::{
     brake::Brake,
     decode::Malformed,
-    encode::write_json_string,
+    encode::{write_json_number, write_json_string},
     lost::{LostRanks, LostWin},
 };
 use crate::{CampaignSpec, Keys, Rank, SpecChange, Timestamp, Wish};

@@ -7,19 +7,22 @@ use serde::{
     Deserialize, Deserializer, Serialize, Serializer,
     de::{MapAccess, Visitor},
 };
+use smallvec::SmallVec;
+
+use crate::command::write_json_string;
 
 /// Values in the order of their names. Each claim makes several of these, so all texts share one allocation.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Keys {
     texts: String,
     /// Where each name and its value end in `texts`.
-    ends: Vec<(usize, usize)>,
+    ends: SmallVec<[(u32, u32); 2]>,
 }
 
 impl Keys {
     /// No values.
     pub const fn new() -> Keys {
-        Keys { texts: String::new(), ends: Vec::new() }
+        Keys { texts: String::new(), ends: SmallVec::new_const() }
     }
 
     /// Number of names.
@@ -36,6 +39,7 @@ impl Keys {
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> + Clone {
         let mut start = 0;
         self.ends.iter().map(move |&(middle, end)| {
+            let (middle, end) = (middle as usize, end as usize);
             (&self.texts[core::mem::replace(&mut start, end)..middle], &self.texts[middle..end])
         })
     }
@@ -50,19 +54,34 @@ impl Keys {
         self.iter().find(|(own, _)| *own == name).map(|(_, value)| value)
     }
 
+    /// Appends `before` and the JSON, unless there is no name.
+    pub(crate) fn write_after(&self, before: &str, out: &mut Vec<u8>) {
+        if self.is_empty() {
+            return;
+        }
+        out.extend_from_slice(before.as_bytes());
+        for (place, (name, value)) in self.iter().enumerate() {
+            out.push(if place == 0 { b'{' } else { b',' });
+            write_json_string(name, out);
+            out.push(b':');
+            write_json_string(value, out);
+        }
+        out.push(b'}');
+    }
+
     /// Appends a pair. [`Keys::sorted`] must follow the last one.
-    fn push(&mut self, name: &str, value: &str) {
+    pub(crate) fn push(&mut self, name: &str, value: &str) {
         const USUAL_BYTES: usize = 48;
         if self.is_empty() {
             self.texts.reserve(USUAL_BYTES);
         }
         self.texts.push_str(name);
         self.texts.push_str(value);
-        self.ends.push((self.texts.len() - value.len(), self.texts.len()));
+        self.ends.push(((self.texts.len() - value.len()) as u32, self.texts.len() as u32));
     }
 
     /// Of a name that occurs twice, the last value counts.
-    fn sorted(self) -> Keys {
+    pub(crate) fn sorted(self) -> Keys {
         if self.names().is_sorted_by(|a, b| a < b) {
             return self;
         }

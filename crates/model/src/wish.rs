@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::Keys;
+use crate::{Keys, command::write_json_number};
 
 /// What a claim asks for. Its JSON is a format of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,6 +23,14 @@ pub struct Wish {
 impl Wish {
     /// One unit, without a choice.
     pub const PLAIN: &Wish = &Wish { choice: Keys::new(), quantity: 1, facts: Keys::new() };
+
+    /// Appends the same JSON as serde, but faster.
+    pub(crate) fn write_json(&self, out: &mut Vec<u8>) {
+        let start = out.len();
+        write_wished(&self.choice, self.quantity, &self.facts, out);
+        out[start] = b'{';
+        out.push(b'}');
+    }
 }
 
 impl Default for Wish {
@@ -63,14 +71,19 @@ impl Terms {
 
     /// Appends its fields to an open JSON object that has fields already.
     pub fn write_fields(&self, out: &mut Vec<u8>) {
-        write_fields(self, out);
+        if let Some(round) = self.round {
+            write_json_number(r#","round":"#, round, out);
+        }
+        if let Some(rank) = self.round_rank {
+            write_json_number(r#","round_rank":"#, rank, out);
+        }
+        write_wished(&self.choice, self.quantity, &self.facts, out);
     }
 }
 
-/// Appends the fields of an object to an open one. Both must have fields.
-pub(crate) fn write_fields(object: &impl Serialize, out: &mut Vec<u8>) {
-    let start = out.len();
-    serde_json::to_writer(&mut *out, object).expect("texts and numbers are JSON");
-    out[start] = b',';
-    out.pop();
+/// Appends the fields that a wish and its terms share, each after a comma.
+fn write_wished(choice: &Keys, quantity: u32, facts: &Keys, out: &mut Vec<u8>) {
+    choice.write_after(r#","choice":"#, out);
+    write_json_number(r#","quantity":"#, quantity, out);
+    facts.write_after(r#","facts":"#, out);
 }

@@ -13,8 +13,8 @@ use std::{
 use axum::{Extension, extract::State, http::HeaderMap, response::Response};
 use bytes::Bytes;
 use dibs_decide::Claim;
-use dibs_flow::{Arrival, Asked, ClaimOutcome, Form, Partition};
-use dibs_model::{CampaignId, Rank, Timestamp, Verdict};
+use dibs_flow::{Arrival, Asked, ClaimOutcome, CommandError, Form, Given, Partition};
+use dibs_model::{CampaignId, Rank, Timestamp, Verdict, Wish};
 use dibs_presses::now_us;
 use dibs_trace::Trace;
 use hyper::{Method, StatusCode, Uri, header};
@@ -77,9 +77,11 @@ impl Reply {
 struct ClaimBody<'a> {
     #[serde(borrow, default)]
     user: Option<Id<'a>>,
-    choice: Option<Value>,
+    #[serde(borrow)]
+    choice: Option<Given<'a>>,
     quantity: Option<Value>,
-    facts: Option<Value>,
+    #[serde(borrow)]
+    facts: Option<Given<'a>>,
 }
 
 impl<'a> ClaimBody<'a> {
@@ -104,6 +106,7 @@ impl<'a> ClaimBody<'a> {
         let json = serde_json::to_vec(&members).expect("members are JSON");
         let ClaimBody { user, choice, quantity, facts } = parse(&json)?;
         let user = user.map(|Id(user)| Id(user.into_owned().into()));
+        let [choice, facts] = [choice, facts].map(|given| given.map(Given::into_owned));
         Ok((ClaimBody { user, choice, quantity, facts }, ignored))
     }
 }
@@ -195,6 +198,28 @@ impl<'a> ClaimRequest<'a> {
             ignored,
         })
     }
+
+    /// Checks the claim against its campaign, and copies it out of the request.
+    pub(crate) async fn check(self, app: &App, arrival: &mut Arrival) -> Result<CheckedClaim, Problem> {
+        let id = self.campaign;
+        let (wish, has_rounds) = match arrival.through(app.flow.partition(id).claim_form(id)).await? {
+            Form::Unknown if !self.actor.is_empty() && app.is_draft(id) => {
+                return Err(Problem::unknown_campaign(id)
+                    .detail(format!("{id} is a draft. Nobody can claim until you publish it")));
+            }
+            Form::Unknown => return Err(Problem::unknown_campaign(id)),
+            Form::UserOnly => (self.wish.refuse_any()?, false),
+            Form::Of(allotment) => (self.wish.read(app, id, &allotment)?, allotment.rounds().is_some()),
+        };
+        Ok(CheckedClaim {
+            texts: [id, &self.user, self.key, self.actor].concat(),
+            lengths: [id.len(), self.user.len(), self.key.len()],
+            wish,
+            has_rounds,
+            trace: self.trace.map(Box::new),
+            ignored: self.ignored,
+        })
+    }
 }
 
 /// `POST /v1/campaigns/{id}/claims`, called by the router.
@@ -217,45 +242,75 @@ pub(crate) async fn claim(
     mut arrival: Arrival,
     request: ClaimRequest<'_>,
 ) -> Result<Reply, Problem> {
-    let ClaimRequest { campaign: id, user, key, actor, trace, wish, ignored } = request;
-    let partition = app.flow.partition(id);
-    let form = arrival.through(partition.claim_form(id)).await?;
-    let arrived = app.presses.as_ref().map(|_| now_us() - arrival.at.elapsed().as_micros() as i64);
-    let (wish, has_rounds) = match form {
-        Form::Unknown if !actor.is_empty() && app.is_draft(id) => {
-            return Err(Problem::unknown_campaign(id)
-                .detail(format!("{id} is a draft. Nobody can claim until you publish it")));
+    request.check(app, &mut arrival).await?.submit(app, arrival).await
+}
+
+/// What a claim keeps while it waits for its verdict.
+pub(crate) struct CheckedClaim {
+    /// Campaign, user, request key and actor.
+    texts: String,
+    /// The lengths of the first three texts.
+    lengths: [usize; 3],
+    wish: Option<Box<Wish>>,
+    has_rounds: bool,
+    trace: Option<Box<Trace>>,
+    ignored: Vec<String>,
+}
+
+impl CheckedClaim {
+    /// Returns the campaign, the claim and the actor.
+    fn parts(&self) -> (&str, Claim<'_>, &str) {
+        let (id, rest) = self.texts.split_at(self.lengths[0]);
+        let (user, rest) = rest.split_at(self.lengths[1]);
+        let (key, actor) = rest.split_at(self.lengths[2]);
+        (id, Claim { user, key, wish: self.wish.as_deref() }, actor)
+    }
+
+    /// Waits for the verdict, records the press, and returns the answer.
+    pub(crate) async fn submit(&self, app: &App, arrival: Arrival) -> Result<Reply, Problem> {
+        let (id, claim, actor) = self.parts();
+        let partition = app.flow.partition(id);
+        let arrived = app.presses.as_ref().map(|_| now_us() - arrival.at.elapsed().as_micros() as i64);
+        let outcome = match self.trace.as_deref().cloned() {
+            None => partition.claim_in_turn(arrival, id, claim, actor).await?,
+            // In a box, because the span needs room for two more copies of the future.
+            trace => {
+                let claimed = partition.claim_in_turn(arrival, id, claim, actor);
+                Box::pin(dibs_trace::serve(trace, "claim", claimed, span_attributes)).await?
+            }
+        };
+        if let (Some(presses), Some(arrived)) = (&app.presses, arrived) {
+            presses.record(partition, (id, claim), arrived, &outcome, self.has_rounds);
         }
-        Form::Unknown => return Err(Problem::unknown_campaign(id)),
-        Form::UserOnly => (wish.refuse_any()?, false),
-        Form::Of(allotment) => (wish.read(app, id, &allotment)?, allotment.rounds().is_some()),
-    };
-    let claim = Claim { user: &user, key, wish: wish.as_deref() };
-    let claimed = partition.claim_in_turn(arrival, id, claim, actor);
-    let claimed = dibs_trace::serve(trace, "claim", claimed, |outcome| match outcome {
+        Ok(reply(app, partition, (id, claim), outcome)?.ignoring(&self.ignored))
+    }
+}
+
+fn span_attributes(outcome: &Result<ClaimOutcome, CommandError>) -> Vec<(&'static str, Cow<'static, str>)> {
+    match outcome {
         Ok(ClaimOutcome::Refused(verdict)) => vec![("dibs.verdict", verdict.name().into())],
         Ok(ClaimOutcome::Answered(answer)) => vec![("dibs.verdict", answer.verdict.name().into())],
         Err(error) => vec![(dibs_trace::ERROR_TYPE, error.to_string().into())],
-    });
-    let outcome = claimed.await?;
-    if let (Some(presses), Some(arrived)) = (&app.presses, arrived) {
-        presses.record(partition, (id, claim), arrived, &outcome, has_rounds);
     }
+}
+
+fn reply(
+    app: &App,
+    partition: &Partition,
+    (id, claim): (&str, Claim<'_>),
+    outcome: ClaimOutcome,
+) -> Result<Reply, Problem> {
     let answer = match outcome {
-        ClaimOutcome::Refused(verdict) => {
-            return Ok(refused(app, id, claim, verdict, None)?.ignoring(&ignored));
-        }
+        ClaimOutcome::Refused(verdict) => return refused(app, id, claim, verdict, None),
         ClaimOutcome::Answered(answer) => answer,
     };
     let Verdict::Won { rank } = answer.verdict else {
-        return Ok(refused(app, id, claim, answer.verdict, Some(answer.timestamp))?.ignoring(&ignored));
+        return refused(app, id, claim, answer.verdict, Some(answer.timestamp));
     };
     let (group, index) = answer.receipt.expect("a win has a receipt");
-    let win = decided_win(partition, id, rank);
-    let receipt = group.receipt(index, app.flow.receipt_signer());
     app.flow.receipt_signer().remember(partition.number, answer.offset, &group, index);
-    Ok(Reply::Json(StatusCode::CREATED, win.with_receipt(&app.flow, partition, "won", &receipt))
-        .ignoring(&ignored))
+    let body = WinView::json_of_new(&app.flow, partition, (id, rank), (&group, index));
+    Ok(Reply::Json(StatusCode::CREATED, body))
 }
 
 /// Copies a decided win from the state.

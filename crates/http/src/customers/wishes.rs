@@ -1,11 +1,12 @@
 //! What a claim asks for, and the answers if it does not fit.
 
 use dibs_api::Time;
-use std::io::Write;
-
 use dibs_decide::Campaign;
-use dibs_flow::{Asked, Unfit};
-use dibs_model::{Allotment, Counter, Shortage, Verdict, Wish, command::write_json_string};
+use dibs_flow::{Asked, Given, Unfit};
+use dibs_model::{
+    Allotment, Counter, Shortage, Verdict, Wish,
+    command::{write_json_number, write_json_string},
+};
 use hyper::HeaderMap;
 
 use crate::{
@@ -23,7 +24,7 @@ pub(super) struct WishSource<'a> {
     pub(super) caller: &'a Caller,
     pub(super) headers: &'a HeaderMap,
     /// The fields of the body.
-    pub(super) asked: Asked,
+    pub(super) asked: Asked<'a>,
 }
 
 impl WishSource<'_> {
@@ -33,7 +34,7 @@ impl WishSource<'_> {
         let refusal =
             |field| Problem::invalid("this campaign gives one unit, and has no choices").field(field);
         match (
-            choice.filter(|choice| *choice != serde_json::json!({})),
+            choice.filter(|choice| !matches!(choice.members(), Some([]))),
             quantity.filter(|quantity| *quantity != 1),
         ) {
             (Some(_), _) => Err(refusal("choice")),
@@ -57,7 +58,7 @@ impl WishSource<'_> {
                 ));
             }
             if matches!(app.users, UserSource::Jwt(_)) && self.caller.has_login() {
-                asked.facts = bearer(self.headers).and_then(jwt::claims_of);
+                asked.facts = bearer(self.headers).and_then(jwt::claims_of).map(Given::from);
             }
         }
         app.flow.wish(id, allotment, &asked).map_err(|unfit| match &unfit {
@@ -71,7 +72,6 @@ impl WishSource<'_> {
 
 /// The problem of a claim that meets a full counter. Written by hand, because a store that is sold out gets most claims of a rush.
 pub(super) fn shortage_body(campaign: &Campaign, verdict: Verdict, shortage: Shortage) -> Vec<u8> {
-    const INFALLIBLE: &str = "writing into memory";
     let (name, title) = (verdict.name(), type_of(verdict).info().title);
     let mut out = Vec::with_capacity(256);
     for text in [
@@ -99,10 +99,12 @@ pub(super) fn shortage_body(campaign: &Campaign, verdict: Verdict, shortage: Sho
             );
         }
     }
-    write!(out, r#"],"max":{},"remaining":{}}}"#, shortage.max, shortage.left).expect(INFALLIBLE);
+    write_json_number(r#"],"max":"#, shortage.max, &mut out);
+    write_json_number(r#","remaining":"#, shortage.left, &mut out);
+    out.push(b'}');
     if shortage.next_round > 0 {
-        let opens_at = Time(campaign.spec().round_start(shortage.next_round));
-        write!(out, r#","next_round":{},"opens_at":"{opens_at}""#, shortage.next_round).expect(INFALLIBLE);
+        write_json_number(r#","next_round":"#, shortage.next_round, &mut out);
+        Time(campaign.spec().round_start(shortage.next_round)).write_after(r#","opens_at":"#, &mut out);
     }
     out.push(b'}');
     out

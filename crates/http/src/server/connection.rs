@@ -17,7 +17,7 @@ use super::{
 use crate::{
     App,
     caller::{origin::let_read, port::Port},
-    customers::claims::{self, ClaimRequest, Reply},
+    customers::claims::{self, CheckedClaim, ClaimRequest, Reply},
     wire::{bell::Bell, extract::Peer, problem::Problem},
 };
 
@@ -54,21 +54,25 @@ impl Connection {
             return Ok(Next::Hyper(None));
         }
         self.seat.set_busy();
-        let (request, headers) = short.request();
+        let request = short.request();
         let (status, body, answered);
         if claim_path(request).is_some() {
-            let arrival = self.bell.take_place();
+            let mut arrival = self.bell.take_place();
             let (app, arrived) = (&self.site.app, arrival.at);
-            let reply = match app.check_origin(request) {
-                Ok(page) => {
-                    page.inspect(|origin| let_read(headers, origin));
-                    self.claim(arrival, request).await.unwrap_or_else(Reply::Problem)
-                }
+            let (page, checked) = match app.check_origin(request) {
+                Ok(page) => (page, self.check_claim(&mut arrival, request).await),
+                Err(problem) => (None, Err(problem)),
+            };
+            short.release_request();
+            let reply = match checked {
+                Ok(ref claim) => claim.submit(app, arrival).await.unwrap_or_else(Reply::Problem),
                 Err(problem) => {
                     drop(arrival);
                     Reply::Problem(problem)
                 }
             };
+            let headers = short.response_headers();
+            page.inspect(|origin| let_read(headers, origin));
             (status, body) = reply.into_parts(headers);
             answered = Instant::now();
             app.answer_times.record(arrived, answered);
@@ -79,7 +83,8 @@ impl Connection {
             }
             let (head, whole) = response.into_parts();
             body = whole.collect().await.map_err(io::Error::other)?.to_bytes();
-            (status, *headers, answered) = (head.status, head.headers, Instant::now());
+            short.release_request();
+            (status, *short.response_headers(), answered) = (head.status, head.headers, Instant::now());
         }
         self.seat.set_idle(answered);
         let is_last = self.is_probe || self.seat.is_last_response() || short.is_last();
@@ -92,13 +97,17 @@ impl Connection {
         Ok(if is_last { Next::Close } else { Next::Request })
     }
 
-    async fn claim(&self, mut arrival: Arrival, request: &Request<Bytes>) -> Result<Reply, Problem> {
+    async fn check_claim(
+        &self,
+        arrival: &mut Arrival,
+        request: &Request<Bytes>,
+    ) -> Result<CheckedClaim, Problem> {
         let Site { app, port, .. } = &*self.site;
         let id = claim_path(request).expect("the caller checked the path");
         let caller =
             arrival.through(app.admit_to(id, port.restrict(claims::ACCESS), request.headers())).await?;
         let claim = ClaimRequest::read(app, id, &caller, (request.uri(), request.headers()), request.body())?;
-        claims::claim(app, arrival, claim).await
+        claim.check(app, arrival).await
     }
 
     /// Answers a request through the router.

@@ -6,7 +6,7 @@
 use std::{
     cell::RefCell,
     future::poll_fn,
-    io::{self, Cursor, Write},
+    io::{self, Cursor},
     mem::MaybeUninit,
     pin::pin,
     time::{Duration, SystemTime, UNIX_EPOCH},
@@ -26,7 +26,7 @@ use crate::wire::{bell::Watched, response::PERSONAL};
 
 /// Largest plain request, in bytes. Browsers send about 1 KB with a token, and the shop's cookies.
 const MAX_BYTES: usize = 8 * 1024;
-/// Size of the blocks that requests are read into. Requests that wait for their verdicts share one.
+/// Size of the blocks that requests are read into.
 const INPUT_BYTES: usize = 2 * MAX_BYTES;
 /// Most headers of a plain request.
 const MAX_HEADERS: usize = 64;
@@ -39,7 +39,7 @@ const COPIED_BYTES: usize = 16 * 1024;
 /// Most unused buffers that a thread keeps.
 const SPARE_BUFFERS: usize = 256;
 
-/// What a connection needs from reading a request until its answer is sent.
+/// What a connection needs while it reads a request or sends an answer.
 #[derive(Default)]
 struct Buffers {
     /// Its parts refer to the bytes that were read.
@@ -49,10 +49,10 @@ struct Buffers {
 }
 
 thread_local! {
-    /// A waiting connection has no buffers. So all refusals of a thread use the same ones, which stay in the processor's cache.
+    /// A connection that waits for a request or a verdict has no buffers. So all claims of a thread use the same ones, which stay in the processor's cache.
     #[expect(clippy::vec_box, reason = "they move with each request")]
     static SPARE: RefCell<Vec<Box<Buffers>>> = const { RefCell::new(Vec::new()) };
-    /// Each read takes its bytes from here. They return when the request is answered.
+    /// Each read takes its bytes from here. They return when the request is released.
     static INPUT: RefCell<BytesMut> = RefCell::default();
 }
 
@@ -143,11 +143,26 @@ impl ShortPath {
         false
     }
 
-    /// The latest request, and the headers of its response.
-    pub(super) fn request(&mut self) -> (&mut Request<Bytes>, &mut HeaderMap) {
-        let buffers = self.buffers.as_mut().expect("a request was read");
-        buffers.response_headers.clear();
-        (&mut buffers.request, &mut buffers.response_headers)
+    /// The latest request.
+    pub(super) fn request(&mut self) -> &mut Request<Bytes> {
+        &mut self.buffers.as_mut().expect("a request was read").request
+    }
+
+    /// Frees the bytes and buffers of the latest request. Call it once, before the response.
+    pub(super) fn release_request(&mut self) {
+        self.unread.advance(self.extent.end);
+        if self.unread.is_empty() {
+            // Lets the next read reuse the buffer.
+            self.unread = Bytes::new();
+        }
+        self.buffers.take().into_iter().for_each(give_back);
+    }
+
+    /// Begins a response, and returns its empty headers.
+    pub(super) fn response_headers(&mut self) -> &mut HeaderMap {
+        let headers = &mut self.buffers.get_or_insert_with(take_spare).response_headers;
+        headers.clear();
+        headers
     }
 
     /// Whether the client ends the connection after the latest request.
@@ -157,13 +172,8 @@ impl ShortPath {
 
     /// Sends the response to the latest request. It is personal, unless its headers say how to cache it.
     pub(super) async fn send(&mut self, status: StatusCode, body: &[u8], is_last: bool) -> io::Result<()> {
-        self.unread.advance(self.extent.end);
-        if self.unread.is_empty() {
-            // Lets the next read reuse the buffer.
-            self.unread = Bytes::new();
-        }
         let Buffers { response: out, response_headers: headers, .. } =
-            &mut **self.buffers.as_mut().expect("a request was read");
+            &mut **self.buffers.as_mut().expect("a response has begun");
         out.clear();
         let mut put = |parts: &[&[u8]]| parts.iter().for_each(|part| out.extend_from_slice(part));
         let reason = status.canonical_reason().unwrap_or_default();
@@ -179,7 +189,7 @@ impl ShortPath {
         }
         let has_body = !matches!(status, StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED);
         if has_body {
-            write!(out, "content-length: {}\r\n", body.len())?;
+            put(&[b"content-length: ", itoa::Buffer::new().format(body.len()).as_bytes(), b"\r\n"]);
         }
         put_date(out);
         let body = if has_body { body } else { &[] };

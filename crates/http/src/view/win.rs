@@ -4,10 +4,12 @@ use dibs_api::{
     Time,
     claims::{self, CancelReason, WinState},
 };
+use dibs_coupon::receipt::Group;
 use dibs_decide::{Campaign, Redemption, Status, Win};
 use dibs_flow::{Cancellation, Flow, Partition, now};
 use dibs_model::{
-    CampaignId, CodeSource, Offset, Rank, Terms, Timestamp, Verdict, command::write_json_string,
+    CampaignId, CodeSource, Offset, Rank, Terms, Timestamp, Verdict,
+    command::{write_json_number, write_json_string},
 };
 
 /// A copy of a win. Code and receipt are made from it after the state was released, because the decider needs the
@@ -70,6 +72,27 @@ pub fn win_state(status: Status) -> WinState {
 impl WinView {
     /// The win as its owner sees it.
     pub fn new(campaign: &Campaign, win: Win<'_>) -> WinView {
+        WinView { terms: campaign.terms(&win), ..WinView::without_terms(campaign, win) }
+    }
+
+    /// The JSON of a win that was just decided. Its group has its terms and its receipt.
+    pub(crate) fn json_of_new(
+        flow: &Flow,
+        partition: &Partition,
+        (id, rank): (&str, Rank),
+        (group, index): (&Group, u32),
+    ) -> Vec<u8> {
+        let win = {
+            let state = partition.state();
+            let campaign = state.campaign(id).expect("a decided campaign exists");
+            WinView::without_terms(campaign, campaign.win_by_rank(rank).expect("a decided win exists"))
+        };
+        win.with_receipt(flow, partition, "won", group.terms(index), |out| {
+            group.write_receipt(index, flow.receipt_signer(), out)
+        })
+    }
+
+    fn without_terms(campaign: &Campaign, win: Win<'_>) -> WinView {
         WinView {
             campaign: campaign.id().clone(),
             codes: campaign.spec().codes.clone(),
@@ -94,7 +117,7 @@ impl WinView {
             recall_reason: campaign.recall_reason().filter(|_| campaign.is_recalled(&win)).map(Into::into),
             exceeds_redemptions: win.status == Status::Won && campaign.exceeds_redemptions(win.rank),
             data: campaign.spec().data.clone(),
-            terms: campaign.terms(&win),
+            terms: None,
             draw_entry: campaign.draw_entry_of(&win),
             waitlist_position: None,
             api_key: None,
@@ -128,7 +151,9 @@ impl WinView {
         });
         let verdict =
             verdict.map_or(if self.status == Status::Reserved { "held" } else { "won" }, Verdict::name);
-        self.with_receipt(flow, partition, verdict, &receipt)
+        let mut fields = Vec::new();
+        self.terms.iter().for_each(|terms| terms.write_fields(&mut fields));
+        self.with_receipt(flow, partition, verdict, &fields, |out| out.extend_from_slice(receipt.as_bytes()))
     }
 
     /// The win as a part of a larger answer.
@@ -138,24 +163,27 @@ impl WinView {
     }
 
     /// The JSON of a [`claims::Win`]. Written by hand, because this is the response of the hot path.
-    pub(crate) fn with_receipt(
+    fn with_receipt(
         &self,
         flow: &Flow,
         partition: &Partition,
         verdict: &str,
-        receipt: &str,
+        terms: &[u8],
+        write_receipt: impl FnOnce(&mut Vec<u8>),
     ) -> Vec<u8> {
         use std::io::Write;
         const INFALLIBLE: &str = "writing into memory";
-        let mut out = Vec::with_capacity(1_024);
+        let mut out = Vec::with_capacity(1_280);
         out.extend_from_slice(br#"{"verdict":""#);
         out.extend_from_slice(verdict.as_bytes());
         out.extend_from_slice(br#"","campaign":"#);
         write_json_string(self.campaign.as_str(), &mut out);
         out.extend_from_slice(br#","user":"#);
         write_json_string(&self.user, &mut out);
-        write!(out, r#","rank":{},"state":"{}""#, self.rank, self.status.name()).expect(INFALLIBLE);
-        self.terms.iter().for_each(|terms| terms.write_fields(&mut out));
+        write_json_number(r#","rank":"#, self.rank, &mut out);
+        out.extend_from_slice(br#","state":"#);
+        write_json_string(self.status.name(), &mut out);
+        out.extend_from_slice(terms);
         if let Some(deadline) = self.confirm_by {
             write!(out, r#","confirm_by":"{}""#, Time(deadline)).expect(INFALLIBLE);
         }
@@ -166,12 +194,10 @@ impl WinView {
             out.extend_from_slice(br#","code":"#);
             write_json_string(&code, &mut out);
         }
-        let (partition_number, offset, timestamp) = (partition.number, self.offset, Time(self.timestamp));
-        write!(
-            out,
-            r#","claim":{{"partition":{partition_number},"offset":{offset},"timestamp":"{timestamp}"}}"#
-        )
-        .expect(INFALLIBLE);
+        write_json_number(r#","claim":{"partition":"#, partition.number, &mut out);
+        write_json_number(r#","offset":"#, self.offset, &mut out);
+        Time(self.timestamp).write_after(r#","timestamp":"#, &mut out);
+        out.push(b'}');
         if self.issued {
             self.write_issuance(flow, partition, &mut out);
         }
@@ -193,7 +219,7 @@ impl WinView {
             write!(out, r#","waitlist_position":{position}"#).expect(INFALLIBLE);
         }
         out.extend_from_slice(br#","receipt":""#);
-        out.extend_from_slice(receipt.as_bytes());
+        write_receipt(&mut out);
         out.extend_from_slice(br#""}"#);
         out
     }
@@ -246,7 +272,6 @@ impl WinView {
 
     /// Writes whether the coupon is in the ledger, or how soon it will be.
     fn write_issuance(&self, flow: &Flow, partition: &Partition, out: &mut Vec<u8>) {
-        use std::io::Write;
         if self.decided < partition.issuance.next_offset() {
             out.extend_from_slice(if partition.issuance.is_refused(self.campaign.as_str(), self.rank) {
                 br#","issuance":{"state":"pending","position":1,"refused":true}"#
@@ -257,9 +282,9 @@ impl WinView {
         }
         let issued = partition.issuance.issued(self.campaign.as_str());
         let position = u64::from(self.ordinal).saturating_sub(issued).max(1);
-        write!(out, r#","issuance":{{"state":"pending","position":{position}"#).expect("writing into memory");
+        write_json_number(r#","issuance":{"state":"pending","position":"#, position, out);
         if let Some(rate) = flow.issue_rate(partition) {
-            write!(out, r#","eta_ms":{}"#, position * 1_000 / rate).expect("writing into memory");
+            write_json_number(r#","eta_ms":"#, position * 1_000 / rate, out);
         }
         out.push(b'}');
     }

@@ -1,7 +1,10 @@
 //! Choices, and facts whose values the definition lists.
 
 use alloc::{boxed::Box, format, string::String, vec::Vec};
+use core::hash::BuildHasher;
 
+use foldhash::quality::FixedState;
+use hashbrown::HashTable;
 use serde_json::Value as Json;
 
 use super::{
@@ -17,8 +20,8 @@ pub struct Axis {
     is_fact: bool,
     /// In the order of the definition.
     values: Vec<String>,
-    /// Indexes of the values, in the order of their texts.
-    sorted: Vec<u32>,
+    /// Indexes of the values, by the hashes of their texts. Never iterated.
+    indexes: HashTable<u32>,
     /// What the next value adds to a cell: the number of cells of all earlier axes.
     stride: u32,
     /// Its index among the axes.
@@ -28,11 +31,12 @@ pub struct Axis {
 impl Axis {
     /// Adds an axis to a list.
     pub(super) fn push(axes: &mut Vec<Axis>, name: &str, is_fact: bool, values: Vec<String>) -> Parsed<()> {
-        let mut sorted: Vec<u32> = (0..values.len() as u32).collect();
-        sorted.sort_by_key(|index| &values[*index as usize]);
-        let text = |index: u32| &values[index as usize];
-        if let Some(pair) = sorted.windows(2).find(|pair| text(pair[0]) == text(pair[1])) {
-            return Err(format!("{name} has the value {:?} twice", text(pair[0])));
+        let mut indexes = HashTable::with_capacity(values.len());
+        for (index, value) in (0_u32..).zip(&values) {
+            if indexes.find(hash(value), |other| values[*other as usize] == *value).is_some() {
+                return Err(format!("{name} has the value {value:?} twice"));
+            }
+            indexes.insert_unique(hash(value), index, |other| hash(&values[*other as usize]));
         }
         let stride = axes.last().map_or(1, |last| last.stride * last.len());
         if u64::from(stride) * values.len() as u64 > limits::STOCK {
@@ -41,7 +45,7 @@ impl Axis {
                 limits::STOCK
             ));
         }
-        axes.push(Axis { name: name.into(), is_fact, values, sorted, stride, place: axes.len() });
+        axes.push(Axis { name: name.into(), is_fact, values, indexes, stride, place: axes.len() });
         Ok(())
     }
 
@@ -71,8 +75,7 @@ impl Axis {
 
     /// Index of a value in the list.
     pub fn index_of(&self, value: &str) -> Option<u32> {
-        let found = self.sorted.binary_search_by(|index| self.values[*index as usize].as_str().cmp(value));
-        found.ok().map(|place| self.sorted[place])
+        self.indexes.find(hash(value), |index| self.values[*index as usize] == value).copied()
     }
 
     /// Index of its value in a cell.
@@ -99,6 +102,11 @@ impl Axis {
     pub fn value_in(&self, cell: u32) -> &str {
         &self.values[self.index_in(cell) as usize]
     }
+}
+
+/// The seed is fixed, because only the definition adds values.
+fn hash(value: &str) -> u64 {
+    FixedState::default().hash_one(value)
 }
 
 /// The place of an axis in a cell.

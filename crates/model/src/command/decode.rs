@@ -8,7 +8,7 @@ use serde::{
     de::{self, DeserializeSeed, IntoDeserializer, MapAccess, Visitor, value::MapAccessDeserializer},
 };
 
-use super::{Brake, Canceller, Command, CommandKind, LostWin};
+use super::{Brake, Canceller, Command, CommandKind, LostWin, canonical};
 use crate::{
     CampaignSpec, Keys, Rank, RequestKey, Rule, Setting, SpecChange, Timestamp, UserId, Wish,
     campaign::{SettingValues, Value},
@@ -61,7 +61,7 @@ struct RawCommand<'a> {
 impl<'a> Command<'a> {
     /// Decodes the value of a record.
     pub fn decode(value: &'a [u8]) -> Result<Command<'a>, Malformed> {
-        if let Some(claim) = decode_canonical_claim(value) {
+        if let Some(claim) = canonical::decode_claim(value) {
             return Ok(claim);
         }
         let too_large = Malformed::TooLarge(value.len());
@@ -80,32 +80,6 @@ impl<'a> Command<'a> {
         let (raw, settings) = read.map_err(|e| Malformed::Json(boxed_message(e)))?;
         raw.into_command(settings, value)
     }
-}
-
-/// Fast path for claims exactly as [`Command::encode`] writes them, in printable ASCII without escapes.
-/// Almost all records of a rush are such claims. `None` means that the JSON parser must decode the value.
-fn decode_canonical_claim(value: &[u8]) -> Option<Command<'_>> {
-    let rest = value.strip_prefix(br#"{"type":"claim","user":""#)?;
-    let (user, rest) = split_plain_text(rest)?;
-    let (key, rest) = match rest.strip_prefix(br#","key":""#) {
-        Some(rest) => split_plain_text(rest)?,
-        None => ("", rest),
-    };
-    let fits = (1..=limits::USER_ID_BYTES).contains(&user.len()) && key.len() <= limits::REQUEST_KEY_BYTES;
-    let wish = match rest.strip_suffix(b"}").filter(|_| fits && value.len() <= limits::COMMAND_BYTES)? {
-        b"" => None,
-        rest => Some(serde_json::from_slice(rest.strip_prefix(br#","claim_wish":"#)?).ok()?),
-    };
-    Some(Command::Claim { user: user.into(), key: key.into(), wish })
-}
-
-/// Splits at the closing quote. Returns `None` if the text before it has escapes or is not printable ASCII.
-fn split_plain_text(bytes: &[u8]) -> Option<(&str, &[u8])> {
-    let end = bytes.iter().position(|b| *b == b'"' || *b == b'\\' || !(0x20..0x7f).contains(b))?;
-    if bytes[end] != b'"' {
-        return None;
-    }
-    Some((core::str::from_utf8(&bytes[..end]).ok()?, &bytes[end + 1..]))
 }
 
 /// Reads an object in one pass: its settings by their table, and its other members as a [`RawCommand`].

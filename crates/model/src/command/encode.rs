@@ -6,7 +6,6 @@ use super::{Canceller, Command, CommandKind};
 use crate::{
     CampaignSpec, Rank, Setting, SpecChange, Wish,
     campaign::{Kind, Value},
-    wish::write_fields,
 };
 
 impl Command<'_> {
@@ -79,7 +78,7 @@ impl Command<'_> {
 }
 
 fn encode_claim(o: ObjectWriter<'_>, user: &str, key: &str, wish: Option<&Wish>) {
-    wish.iter().fold(o.text("user", user).key(key), |o, wish| o.json("claim_wish", wish)).end();
+    wish.into_iter().fold(o.text("user", user).key(key), ObjectWriter::wish).end();
 }
 
 fn write_spec<'o>(o: ObjectWriter<'o>, spec: &CampaignSpec) -> ObjectWriter<'o> {
@@ -139,9 +138,19 @@ impl<'o> ObjectWriter<'o> {
         }
     }
 
+    /// The object must have fields.
     fn fields_of(self, object: &impl serde::Serialize) -> Self {
-        write_fields(object, self.0);
+        let start = self.0.len();
+        serde_json::to_writer(&mut *self.0, object).expect(ALWAYS_JSON);
+        self.0[start] = b',';
+        self.0.pop();
         self
+    }
+
+    fn wish(self, wish: &Wish) -> Self {
+        let this = self.raw("claim_wish", b"");
+        wish.write_json(this.0);
+        this
     }
 
     fn json(self, name: &str, value: &impl serde::Serialize) -> Self {
@@ -187,4 +196,11 @@ pub fn write_json_string(value: &str, out: &mut Vec<u8>) {
     } else {
         serde_json::to_writer(out, value).expect("a string always serialises into memory");
     }
+}
+
+/// Appends `before` as it is, and then a number.
+#[inline]
+pub fn write_json_number(before: &str, number: impl itoa::Integer, out: &mut Vec<u8>) {
+    out.extend_from_slice(before.as_bytes());
+    out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
 }
