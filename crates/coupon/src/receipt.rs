@@ -358,7 +358,7 @@ mod tests {
         for offset in 0..RECENT as u64 {
             signer.remember(1, offset, &group, 0);
         }
-        assert_eq!(signer.recent().len(), RECENT);
+        assert_eq!(signer.recent.len() * signer.page_of(101).len(), RECENT);
         assert_eq!(verify(&signer.sign(&win(101)), &signer.public_key()), Ok(win(101)));
         assert_ne!(signer.sign(&win(101)), group.receipt(1, &signer));
     }
