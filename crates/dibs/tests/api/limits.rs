@@ -152,6 +152,24 @@ fn facts_come_from_the_token_and_never_from_the_customer() {
 }
 
 #[test]
+fn no_other_claim_of_a_token_hides_a_forbidden_fact() {
+    let server = start_with_args(&["--jwt-hmac-secret-file", &fixture("hs256.txt")]);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 9, "require": {"guest": {"not": true}}}))
+        .expect_status(201);
+    let press = |members: &str| {
+        let claims = format!("{{{members},{}", &valid_claims("kim").to_string()[1..]);
+        let bearer = format!("Bearer {}", signed(&json!({"alg": "HS256"}), &claims, &hs256()));
+        api.call("POST", "/v1/campaigns/c/claims", &[("authorization", &bearer)], b"{}")
+    };
+    let nested = "[".repeat(200) + &"]".repeat(200);
+    for other in ["1", r#""\ud83d""#, r#"{"\udc00":1}"#, "1e999", &nested] {
+        press(&format!(r#""guest":true,"other":{other}"#)).expect_problem(403, "not_eligible");
+    }
+    press(r#""guest":false"#).expect_status(201);
+}
+
+#[test]
 fn a_large_definition_survives_a_restart_and_a_store_that_is_sold_out_writes_nothing() {
     let folder = tempfile::tempdir().unwrap();
     let mut server = Server::start_in(folder.path(), &[]);

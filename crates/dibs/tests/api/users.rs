@@ -118,8 +118,8 @@ pub(crate) fn secret(bytes: &[u8]) -> SigningKey {
     SigningKey::Secret(bytes.to_vec())
 }
 
-pub(crate) fn signed(header: &Value, claims: &Value, key: &SigningKey) -> String {
-    let part = |json: &Value| data_encoding::BASE64URL_NOPAD.encode(json.to_string().as_bytes());
+pub(crate) fn signed(header: &Value, claims: &dyn ToString, key: &SigningKey) -> String {
+    let part = |json: &dyn ToString| data_encoding::BASE64URL_NOPAD.encode(json.to_string().as_bytes());
     let message = format!("{}.{}", part(header), part(claims));
     let signature = key.sign(header["alg"].as_str().unwrap(), message.as_bytes());
     format!("{message}.{}", data_encoding::BASE64URL_NOPAD.encode(&signature))

@@ -2,9 +2,10 @@
 
 use dibs_api::Time;
 use dibs_decide::Campaign;
-use dibs_flow::{Asked, Given, Unfit};
+use dibs_flow::{Asked, Unfit};
 use dibs_model::{
     Allotment, Counter, Shortage, Verdict, Wish,
+    allotment::Condition,
     command::{write_json_number, write_json_string},
 };
 use hyper::HeaderMap;
@@ -58,7 +59,8 @@ impl WishSource<'_> {
                 ));
             }
             if matches!(app.users, UserSource::Jwt(_)) && self.caller.has_login() {
-                asked.facts = bearer(self.headers).and_then(jwt::claims_of).map(Given::from);
+                let claims = bearer(self.headers).and_then(jwt::claims_of);
+                asked.facts = Some(claims.ok_or_else(|| unreadable_facts(allotment))?.into());
             }
         }
         app.flow.wish(id, allotment, &asked).map_err(|unfit| match &unfit {
@@ -68,6 +70,19 @@ impl WishSource<'_> {
                 .with(|members| members.fact = Some(fact.to_string())),
         })
     }
+}
+
+/// Unreadable facts must not count as missing, because a missing fact passes a condition with `not`.
+fn unreadable_facts(allotment: &Allotment) -> Problem {
+    let required = allotment.conditions().iter().map(Condition::fact);
+    let listed = allotment.axes().iter().filter(|axis| axis.is_fact()).map(|axis| axis.name());
+    let first = required.chain(listed).chain(allotment.persons().iter().map(|name| &**name)).next();
+    Problem::new(ProblemType::NotEligible)
+        .detail(
+            "the facts of the JWT cannot be read. The login must write no broken Unicode, no number out of range, \
+             and no deeply nested value",
+        )
+        .with(|members| members.fact = first.map(str::to_owned))
 }
 
 /// The problem of a claim that meets a full counter. Written by hand, because a store that is sold out gets most claims of a rush.
