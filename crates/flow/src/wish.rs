@@ -127,17 +127,16 @@ fn readings(fact: &Given<'_>) -> Value {
 fn other_readings(item: &Value) -> Vec<Value> {
     let written =
         item.as_str().map_or_else(|| item.to_string(), |text| Spelling::new(text).canonical().into());
-    let flags: &[&str] = match written.to_ascii_lowercase().as_str() {
+    let number = written.parse::<serde_json::Number>().ok();
+    let is_whole = |decimals: &str| number.is_some() && decimals.bytes().all(|digit| digit == b'0');
+    let whole = written.split_once('.').filter(|(_, decimals)| is_whole(decimals)).map(|(whole, _)| whole);
+    let flags: &[&str] = match whole.unwrap_or(&written).to_ascii_lowercase().as_str() {
         "true" | "yes" | "y" | "1" => &["true", "True", "TRUE"],
         "false" | "no" | "n" | "0" => &["false", "False", "FALSE"],
         _ => &[],
     };
     let mut others: Vec<Value> = flags.iter().copied().map(Value::from).collect();
-    if let Ok(number) = written.parse::<serde_json::Number>() {
-        let whole =
-            written.split_once('.').filter(|(_, decimals)| decimals.bytes().all(|digit| digit == b'0'));
-        others.extend([number.into()].into_iter().chain(whole.map(|(whole, _)| whole.into())));
-    }
+    others.extend(number.map(Value::from).into_iter().chain(whole.map(Value::from)));
     if item.is_string() {
         others.insert(0, written.into());
     }
@@ -242,8 +241,8 @@ mod tests {
     #[test]
     fn every_spelling_of_a_fact_gets_the_answer_of_its_value() {
         let groups = [
-            json!([true, "true", "True", "TRUE", " true ", "Y", "yes", 1, "1"]),
-            json!([false, "false", "False", "N", "no", 0, "0"]),
+            json!([true, "true", "True", "TRUE", " true ", "Y", "yes", 1, "1", 1.0, "1.00"]),
+            json!([false, "false", "False", "N", "no", 0, "0", 0.0, "0.00"]),
             json!([35000, "35000", 35000.0, "35000.0", "35000.00", " 35000 "]),
             json!([29999, "29999.00"]),
             json!(["골드", "\u{1100}\u{1169}\u{11af}\u{1103}\u{1173}", "골드 "]),
