@@ -155,12 +155,12 @@ fn facts_come_from_the_token_and_never_from_the_customer() {
 fn no_other_claim_of_a_token_hides_a_forbidden_fact() {
     let server = start_with_args(&["--jwt-hmac-secret-file", &fixture("hs256.txt")]);
     let api = Api::new(&server.address);
-    api.post("/v1/campaigns", &json!({"id": "c", "stock": 9, "require": {"guest": {"not": true}}}))
+    api.post("/v1/campaigns", &json!({"id": "m", "stock": 9, "require": {"guest": {"not": true}}}))
         .expect_status(201);
     let press = |members: &str| {
         let claims = format!("{{{members},{}", &valid_claims("kim").to_string()[1..]);
         let bearer = format!("Bearer {}", signed(&json!({"alg": "HS256"}), &claims, &hs256()));
-        api.call("POST", "/v1/campaigns/c/claims", &[("authorization", &bearer)], b"{}")
+        api.call("POST", "/v1/campaigns/m/claims", &[("authorization", &bearer)], b"{}")
     };
     let nested = "[".repeat(200) + &"]".repeat(200);
     for other in ["1", r#""\ud83d""#, r#"{"\udc00":1}"#, "1e999", &nested] {
