@@ -17,9 +17,9 @@ use alloc::{borrow::Cow, boxed::Box};
 pub use self::{
     brake::Brake,
     decode::Malformed,
-    encode::{write_json_number, write_json_string},
     lost::{LostRanks, LostWin},
 };
+pub use crate::json::{write_json_number, write_json_string};
 use crate::{CampaignSpec, Keys, Rank, SpecChange, Timestamp, Wish};
 
 /// A command to one campaign. Borrows its texts from the record unless the JSON has escapes.

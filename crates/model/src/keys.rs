@@ -9,7 +9,7 @@ use serde::{
 };
 use smallvec::SmallVec;
 
-use crate::command::write_json_string;
+use crate::json::write_json_string;
 
 /// Values in the order of their names. Each claim makes several of these, so all texts share one allocation.
 #[derive(Clone, Default, PartialEq, Eq)]

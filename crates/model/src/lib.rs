@@ -11,6 +11,7 @@ mod beacon;
 pub mod campaign;
 pub mod command;
 pub mod ids;
+mod json;
 mod keys;
 pub mod limits;
 pub mod pattern;

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Keys, command::write_json_number};
+use crate::{Keys, json::write_json_number};
 
 /// What a claim asks for. Its JSON is a format of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
