@@ -21,8 +21,7 @@ use tokio::{
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Shortest time between two requests. Every refused claim asks, so the questions of a rush share a request.
 const PACE: Duration = Duration::from_millis(5);
-/// Questions for which a request waits while they keep arriving. So a crowd costs the leader of the partition as many requests
-/// on a few nodes as on one.
+/// Number of questions that fill a request. A node with a smaller part of a crowd then sends fewer requests.
 const SHARED_BY: usize = 64;
 /// Longest time between two requests while questions wait.
 const SLOWEST_PACE: Duration = Duration::from_millis(15);

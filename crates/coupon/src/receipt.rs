@@ -81,7 +81,7 @@ pub struct ReceiptSigner {
 
 /// Number of receipts that are remembered, with about 250 bytes each. Most users press again soon after they have won.
 const RECENT: usize = 65_536;
-/// Receipts in a page of those.
+/// Number of remembered receipts in one page.
 const PAGE: usize = 128;
 
 /// The receipt of a recent win.

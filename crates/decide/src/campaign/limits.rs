@@ -230,7 +230,7 @@ impl Campaign {
             let (slot, cell) = (Limit::slot(limit, round), limit.cell(cell));
             let used = match limit.names_user() {
                 true => own.of_limits[usize::from(index)],
-                // No counter has a value that is new.
+                // A person without a win or an entry is in no counter.
                 false if persons[limit.persons()[0]] == NOBODY => 0,
                 false => {
                     let (index, key) = (usize::from(index), (cell, persons[limit.persons()[0]]));

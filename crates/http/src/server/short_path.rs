@@ -49,7 +49,8 @@ struct Buffers {
 }
 
 thread_local! {
-    /// A connection that waits for a request or a verdict has no buffers. So all claims of a thread use the same ones, which stay in the processor's cache.
+    /// A connection that waits for a request or a verdict has no buffers.
+    /// So all claims of a thread use the same ones, which stay in the processor's cache.
     #[expect(clippy::vec_box, reason = "they move with each request")]
     static SPARE: RefCell<Vec<Box<Buffers>>> = const { RefCell::new(Vec::new()) };
     /// Each read takes its bytes from here. They return when the request is released.
