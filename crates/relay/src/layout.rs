@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use dibs_sql::{Connection, Dialect, Sql, SqlError, Value};
 
 use crate::{
-    Outbox, RelayError,
+    Outbox, RelayError, cascade,
     column::Column,
     order::{Order, Rows},
     table::{PARTS, PAYLOAD, find_columns, simple},
@@ -67,6 +67,9 @@ impl Layout {
                     )),
                 })?;
             }
+        }
+        if outbox.table.is_some() {
+            cascade::check(db, outbox).await?;
         }
         if dialect.is_mysql() {
             warn_of_missing_transactions(db, outbox).await?;

@@ -14,6 +14,7 @@
 //! A relay publishes every row that it can see, and then deletes it. So it never loses an event, however late its
 //! transaction commits. After a crash it publishes at most [`MAX_DUPLICATES`] events again, with the same ids.
 
+mod cascade;
 mod column;
 mod deletion;
 mod errors;

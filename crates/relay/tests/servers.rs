@@ -131,6 +131,64 @@ async fn no_id_lets_an_event_repeat_for_ever() {
     }
 }
 
+#[tokio::test]
+async fn no_cascade_deletes_an_unsent_event() {
+    for server in [postgres(), mariadb(), mysql()] {
+        checks::shapes::no_cascade_deletes_an_unsent_event(&server.url).await;
+    }
+}
+
+#[tokio::test]
+async fn a_cascade_is_found_in_partitions_and_inheriting_tables() {
+    let table = "CREATE TABLE TABLE_ (id serial PRIMARY KEY, link int, aggregatetype text, aggregateid text, type text, payload text)";
+    let Database { url, insert, .. } = postgres();
+    for part in [
+        "PARTITION BY RANGE (id); CREATE TABLE TABLE_b PARTITION OF TABLE_ DEFAULT",
+        "; CREATE TABLE TABLE_a () INHERITS (TABLE_); CREATE TABLE TABLE_b (PRIMARY KEY (id)) INHERITS (TABLE_a)",
+    ] {
+        let plain = Shape { create: format!("{table} {part}").leak(), insert, ..SHAPE };
+        let linked = [("", ""), ("b", ""), ("b", "b")].map(|(child, parent)| {
+            let key = format!(
+                "ALTER TABLE TABLE_{child} ADD FOREIGN KEY (link) REFERENCES TABLE_{parent} ON DELETE CASCADE"
+            );
+            Shape { before: key.leak(), expected: Refused("ON DELETE CASCADE"), ..plain }
+        });
+        every_event_arrives_once_or_the_table_is_refused(&url, &linked).await;
+        every_event_arrives_once_or_the_table_is_refused(&url, &[plain]).await;
+    }
+}
+
+#[tokio::test]
+async fn a_cascade_is_found_with_few_rights_and_through_other_databases() {
+    let user = "CREATE USER TABLE_; GRANT SELECT, DELETE ON TABLE_ TO TABLE_";
+    let link = |child, parent| {
+        format!(
+            "ALTER TABLE {child} ADD link BIGINT, ADD FOREIGN KEY (link) REFERENCES {parent} (id) ON DELETE CASCADE"
+        )
+    };
+    let other = format!(
+        "CREATE DATABASE TABLE_; CREATE TABLE TABLE_.b (id BIGINT PRIMARY KEY); {}",
+        link("TABLE_", "TABLE_.b")
+    );
+    for Database { url, create, insert } in [mariadb(), mysql()] {
+        let url = url.replace("dibs@", "root@");
+        let shapes = [
+            (format!("{user}; {}", link("TABLE_", "TABLE_")), true, Refused("ON DELETE CASCADE")),
+            (format!("{other}; {}", link("TABLE_.b", "dibs.TABLE_")), false, Refused("ON DELETE CASCADE")),
+            (format!("{user}; {other}"), true, SHAPE.expected),
+        ];
+        let shapes = shapes.map(|(before, has_own_user, expected)| Shape {
+            create,
+            insert,
+            before: before.leak(),
+            has_own_user,
+            expected,
+            ..SHAPE
+        });
+        every_event_arrives_once_or_the_table_is_refused(&url, &shapes).await;
+    }
+}
+
 /// Servers and tables, for each way in which the relay finds rows.
 fn tables_with_given_ids() -> Vec<(String, &'static str)> {
     let numbered = "CREATE TABLE TABLE_ (position SERIAL, id BIGINT, aggregatetype TEXT, aggregateid TEXT, type TEXT, payload TEXT)";

@@ -107,6 +107,11 @@ async fn every_common_outbox_works_or_is_refused() {
         .await;
 }
 
+#[tokio::test]
+async fn no_cascade_deletes_an_unsent_event() {
+    run(async |database| checks::shapes::no_cascade_deletes_an_unsent_event(&database.url).await).await;
+}
+
 /// SQLite uses the ids of deleted rows again if the table has no `AUTOINCREMENT`.
 #[tokio::test]
 async fn event_ids_are_unique_although_row_ids_are_not() {

@@ -18,6 +18,8 @@ pub(crate) struct Shape {
     pub(crate) columns: &'static str,
     /// `--where`
     pub(crate) condition: Option<&'static str>,
+    /// Whether the relay logs in as the user `TABLE_`, whom `before` creates.
+    pub(crate) has_own_user: bool,
     pub(crate) expected: Expected,
 }
 
@@ -27,13 +29,47 @@ pub(crate) enum Expected {
     Refused(&'static str),
 }
 
-pub(crate) const SHAPE: Shape =
-    Shape { create: "", insert: "", before: "", columns: "", condition: None, expected: Expected::Published };
+pub(crate) const SHAPE: Shape = Shape {
+    create: "",
+    insert: "",
+    before: "",
+    columns: "",
+    condition: None,
+    has_own_user: false,
+    expected: Expected::Published,
+};
 
 pub(crate) async fn every_event_arrives_once_or_the_table_is_refused(url: &str, shapes: &[Shape]) {
     for shape in shapes {
         let database = Database { url: url.to_owned(), create: shape.create, insert: shape.insert };
         check(&database, shape).await;
+    }
+}
+
+/// Foreign keys by which a deletion comes back to the outbox, and harmless ones.
+pub(crate) async fn no_cascade_deletes_an_unsent_event(url: &str) {
+    let create = "CREATE TABLE TABLE_ (id BIGINT PRIMARY KEY, aggregatetype TEXT, aggregateid TEXT, type TEXT, payload JSON)";
+    let insert = "INSERT INTO TABLE_ (id, aggregatetype, aggregateid, type, payload) VALUES \
+                  (CAST(SUBSTR('TYPE', 2) AS DECIMAL), 'order', 'AGGREGATE', 'TYPE', 'PAYLOAD')";
+    let database = Database { url: url.to_owned(), create, insert };
+    // MySQL ignores `REFERENCES` in a column, and SQLite can add it nowhere else.
+    let key = if url.starts_with("sqlite") { "" } else { ", ADD FOREIGN KEY (link)" };
+    let cases: [(&[_], bool); 6] = [
+        (&[("", "", "CASCADE")], true),
+        (&[("b", "", "CASCADE"), ("", "b", "CASCADE")], true),
+        (&[("", "", "SET NULL")], false),
+        (&[("b", "", "CASCADE")], false),
+        (&[("", "b", "CASCADE"), ("b", "b", "CASCADE")], false),
+        (&[("b", "", "CASCADE"), ("", "b", "SET NULL")], false),
+    ];
+    for (links, is_refused) in cases {
+        let links = links.iter().map(|(child, parent, action)| {
+            format!("ALTER TABLE TABLE_{child} ADD link BIGINT {key} REFERENCES TABLE_{parent} (id) ON DELETE {action}")
+        });
+        let before =
+            format!("CREATE TABLE TABLE_b (id BIGINT PRIMARY KEY); {}", Vec::from_iter(links).join("; "));
+        let expected = if is_refused { Expected::Refused("ON DELETE CASCADE") } else { Expected::Published };
+        check(&database, &Shape { create, insert, before: before.leak(), expected, ..SHAPE }).await;
     }
 }
 
@@ -54,6 +90,10 @@ async fn check(database: &Database, shape: &Shape) {
         let aggregate = format!("00000000-0000-0000-0000-00000000000{}", number % 3);
         db.run(&world.event(&aggregate, &format!("e{number}"), "{\"김\": 1}")).await.unwrap();
         expected.entry(aggregate).or_default().push(format!("e{number}"));
+    }
+    if shape.has_own_user {
+        let (_, server) = database.url.split_once('@').unwrap();
+        world.outbox.url = format!("mysql://{table}@{server}").parse().unwrap();
     }
     let relay = world.relay();
     if let Expected::Refused(reason) = shape.expected {
