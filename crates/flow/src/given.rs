@@ -2,10 +2,10 @@
 
 use std::{borrow::Cow, fmt};
 
-use dibs_model::allotment::text_of;
+use dibs_model::{Text, allotment::text_of};
 use serde::{
     Deserialize, Deserializer,
-    de::{MapAccess, SeqAccess, Visitor, value::SeqAccessDeserializer},
+    de::{Error, MapAccess, SeqAccess, Visitor, value::SeqAccessDeserializer},
 };
 use serde_json::Value;
 
@@ -14,17 +14,17 @@ use serde_json::Value;
 pub enum Given<'a> {
     /// A string.
     Text(Cow<'a, str>),
-    /// The members, in the order of their names. Of a name that was written twice, the last value counts.
+    /// The members, in the order of their names. No name is there twice.
     Object(Vec<(Cow<'a, str>, Given<'a>)>),
-    /// Null, a flag, a number or a list.
+    /// The items of an array.
+    List(Vec<Given<'a>>),
+    /// Null, a flag or a number.
     Other(Value),
 }
 
 impl<'a> Given<'a> {
     fn object(mut members: Vec<(Cow<'a, str>, Given<'a>)>) -> Given<'a> {
-        members.reverse();
         members.sort_by(|a, b| a.0.cmp(&b.0));
-        members.dedup_by(|a, b| a.0 == b.0);
         Given::Object(members)
     }
 
@@ -41,7 +41,7 @@ impl<'a> Given<'a> {
     pub(crate) fn text(&self) -> Option<Cow<'_, str>> {
         match self {
             Given::Text(text) => Some(Cow::Borrowed(text)),
-            Given::Object(_) => None,
+            Given::Object(_) | Given::List(_) => None,
             Given::Other(value) => text_of(value),
         }
     }
@@ -57,6 +57,7 @@ impl<'a> Given<'a> {
             Given::Object(members) => Cow::Owned(
                 members.iter().map(|(name, value)| (name.as_ref(), value.to_value().into_owned())).collect(),
             ),
+            Given::List(items) => Cow::Owned(items.iter().map(|item| item.to_value().into_owned()).collect()),
             Given::Other(value) => Cow::Borrowed(value),
         }
     }
@@ -69,6 +70,7 @@ impl From<Value> for Given<'_> {
             Value::Object(members) => {
                 Given::object(members.into_iter().map(|(name, value)| (name.into(), value.into())).collect())
             }
+            Value::Array(items) => Given::List(items.into_iter().map(Given::from).collect()),
             other => Given::Other(other),
         }
     }
@@ -79,10 +81,6 @@ impl<'de: 'a, 'a> Deserialize<'de> for Given<'a> {
         from.deserialize_any(GivenVisitor)
     }
 }
-
-/// The name of a member. It is borrowed unless it has escapes.
-#[derive(Deserialize)]
-struct MemberName<'a>(#[serde(borrow)] Cow<'a, str>);
 
 struct GivenVisitor;
 
@@ -103,14 +101,18 @@ impl<'de> Visitor<'de> for GivenVisitor {
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Given<'de>, A::Error> {
         let mut members = Vec::with_capacity(2);
-        while let Some((MemberName(name), value)) = map.next_entry()? {
+        while let Some((Text(name), value)) = map.next_entry()? {
             members.push((name, value));
         }
-        Ok(Given::object(members))
+        let object = Given::object(members);
+        match object.members().unwrap_or_default().windows(2).find(|pair| pair[0].0 == pair[1].0) {
+            Some(pair) => Err(Error::custom(format_args!("duplicate field `{:.64}`", pair[0].0))),
+            None => Ok(object),
+        }
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, items: A) -> Result<Given<'de>, A::Error> {
-        Value::deserialize(SeqAccessDeserializer::new(items)).map(Given::Other)
+        Vec::deserialize(SeqAccessDeserializer::new(items)).map(Given::List)
     }
 
     fn visit_unit<E>(self) -> Result<Given<'de>, E> {
@@ -136,20 +138,24 @@ impl<'de> Visitor<'de> for GivenVisitor {
 
 #[cfg(test)]
 mod tests {
-    use proptest::{collection::vec, prelude::*};
+    use proptest::{
+        collection::{btree_map, vec},
+        prelude::*,
+    };
 
     use super::*;
 
     const STRING: &str = r#""(a|b|가|\\u0061|\\n)?""#;
 
-    /// JSON with escapes and repeated names.
+    /// JSON with escapes.
     fn json() -> impl Strategy<Value = String> {
         let scalar = prop_oneof![STRING, r"null|true|false|-?[1-9][0-9]{0,21}(\.[05])?"];
         scalar.prop_recursive(3, 30, 5, |inner| {
-            let member = (STRING, inner.clone()).prop_map(|(name, value)| format!("{name}:{value}"));
+            let members = btree_map(r#""(\\u0061|b|가|\\n)?""#, inner.clone(), 0..4)
+                .prop_map(|all| Vec::from_iter(all.iter().map(|(name, value)| format!("{name}:{value}"))));
             prop_oneof![
                 vec(inner, 0..3).prop_map(|items| format!("[{}]", items.join(","))),
-                vec(member, 0..6).prop_map(|members| format!("{{{}}}", members.join(","))),
+                members.prop_map(|members| format!("{{{}}}", members.join(","))),
             ]
         })
     }

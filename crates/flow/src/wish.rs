@@ -17,6 +17,11 @@ use crate::{flow::Flow, given::Given, spelling::Spelling};
 /// Bytes of the hash of a fact.
 const HASH_BYTES: usize = 12;
 
+const YES: &[&str] = &["true", "True", "TRUE", "yes", "Yes", "YES", "y", "Y", "1"];
+const NO: &[&str] = &["false", "False", "FALSE", "no", "No", "NO", "n", "N", "0"];
+/// So many of the first spellings can only mean a flag in a definition. The others can also be a grade or a country.
+const CERTAIN_SPELLINGS: usize = 3;
+
 /// The fields of a claim beside its user, as a caller has written them.
 #[derive(Debug, Default, Deserialize)]
 pub struct Asked<'a> {
@@ -57,10 +62,7 @@ impl Flow {
             return Err(invalid("facts", "facts must be an object").into());
         }
         let fact = |name: &str| fact_in(asked.facts.as_ref()?, name);
-        let is_met = |condition: &Condition| condition.accepts(fact(condition.fact()).map(readings).as_ref());
-        if let Some(failed) = allotment.conditions().iter().find(|condition| !is_met(condition)) {
-            return Err(unfit(failed.fact(), fact(failed.fact())));
-        }
+        allotment.conditions().iter().try_for_each(|condition| check(condition, asked.facts.as_ref()))?;
         let choice = asked.choice.as_ref().map_or(Some(Keys::new()), |choice| keys_of(choice, allotment));
         let choice = choice
             .ok_or_else(|| invalid("choice", "choice must be an object with a text for each choice"))?;
@@ -89,6 +91,36 @@ impl Flow {
     fn hash_of(&self, campaign: &str, name: &str, value: &str) -> Option<Box<str>> {
         let subject = [campaign, name, Some(value).filter(|text| !text.is_empty())?].join("\0");
         Some(BASE64URL_NOPAD.encode(&self.secret.derive("dibs fact 1", &subject)[..HASH_BYTES]).into())
+    }
+}
+
+fn check(condition: &Condition, facts: Option<&Given<'_>>) -> Result<(), Unfit> {
+    let name = condition.fact();
+    if condition.forbids() {
+        let is_refused = facts.is_some_and(|facts| has_forbidden(condition, facts, Some(name)));
+        return if is_refused { Err(Unfit::Refused(name.into())) } else { Ok(()) };
+    }
+    let fact = facts.and_then(|facts| fact_in(facts, name));
+    if condition.accepts(fact.map(readings).as_ref()) { Ok(()) } else { Err(unfit(name, fact)) }
+}
+
+/// Searches all that `path` can lead to, or all of `given` without a path. A value that is overlooked would let the customer in.
+///
+/// Logins write roles as `[{"authority":"staff"}]` or as `{"staff":true}`. So the name of a member counts too, unless it is turned off.
+fn has_forbidden(condition: &Condition, given: &Given<'_>, path: Option<&str>) -> bool {
+    let is_forbidden = |value: &Given<'_>| !condition.accepts(Some(&wide_readings(condition.fact(), value)));
+    match (given, path) {
+        (Given::List(items), _) => items.iter().any(|item| has_forbidden(condition, item, path)),
+        (Given::Object(members), Some(path)) => members.iter().any(|(name, value)| {
+            let rest = path.strip_prefix(&**name).filter(|rest| rest.is_empty() || rest.starts_with('.'));
+            rest.is_some_and(|rest| has_forbidden(condition, value, rest.strip_prefix('.')))
+        }),
+        (Given::Object(members), None) => members.iter().any(|(name, value)| {
+            let is_off = matches!(value, Given::Other(Value::Null))
+                || value.text().is_some_and(|text| spellings_of_flag(text.trim()) == NO);
+            !is_off && is_forbidden(&Given::Text(name.clone())) || has_forbidden(condition, value, None)
+        }),
+        (value, _) => path.is_none() && is_forbidden(value),
     }
 }
 
@@ -123,6 +155,25 @@ fn readings(fact: &Given<'_>) -> Value {
     items.iter().flat_map(|item| [item.clone()].into_iter().chain(other_readings(item))).collect()
 }
 
+/// The readings of a single value for a `not`. They include each spelling of a flag, and the roles in `user,staff` or `[user, staff]`.
+fn wide_readings(fact: &str, value: &Given<'_>) -> Value {
+    let mut all = other_readings(&value.to_value());
+    let mut texts = Vec::from_iter(all.iter().filter_map(text_of).chain(value.text()).map(Cow::into_owned));
+    texts.dedup();
+    for text in &texts {
+        // Spaces divide the scopes of OAuth (RFC 8693, 4.2) and the authorities of Spring.
+        let has_words = matches!(fact, "scope" | "scp") || text.contains("ROLE_");
+        let parts = text.split(|char| ",;|[]\"".contains(char) || has_words && char == ' ');
+        all.extend(parts.chain([&**text]).chain(spellings_of_flag(text).iter().copied()).map(Value::from));
+    }
+    all.into()
+}
+
+/// [`YES`] or [`NO`]. It is empty for a text that is no flag.
+fn spellings_of_flag(text: &str) -> &'static [&'static str] {
+    [YES, NO].into_iter().find(|all| all.iter().any(|one| one.eq_ignore_ascii_case(text))).unwrap_or_default()
+}
+
 /// Logins write Hangul and accents as separate letters, a flag as `True` or `Y`, and a number as `35000.00`.
 fn other_readings(item: &Value) -> Vec<Value> {
     let written =
@@ -130,12 +181,8 @@ fn other_readings(item: &Value) -> Vec<Value> {
     let number = written.parse::<serde_json::Number>().ok();
     let is_whole = |decimals: &str| number.is_some() && decimals.bytes().all(|digit| digit == b'0');
     let whole = written.split_once('.').filter(|(_, decimals)| is_whole(decimals)).map(|(whole, _)| whole);
-    let flags: &[&str] = match whole.unwrap_or(&written).to_ascii_lowercase().as_str() {
-        "true" | "yes" | "y" | "1" => &["true", "True", "TRUE"],
-        "false" | "no" | "n" | "0" => &["false", "False", "FALSE"],
-        _ => &[],
-    };
-    let mut others: Vec<Value> = flags.iter().copied().map(Value::from).collect();
+    let flags = spellings_of_flag(whole.unwrap_or(&written)).iter().take(CERTAIN_SPELLINGS);
+    let mut others: Vec<Value> = flags.copied().map(Value::from).collect();
     others.extend(number.map(Value::from).into_iter().chain(whole.map(Value::from)));
     if item.is_string() {
         others.insert(0, written.into());
@@ -179,7 +226,7 @@ mod tests {
     }
 
     fn passes(condition: &Value, fact: &Value) -> bool {
-        requiring(condition).allotment.conditions()[0].accepts(Some(&readings(&fact.clone().into())))
+        check(&requiring(condition).allotment.conditions()[0], Some(&json!({ "fact": fact }).into())).is_ok()
     }
 
     #[test]
@@ -234,6 +281,38 @@ mod tests {
             ] {
                 assert!(!passes(&kind, &json!(wrong)), "{wrong}");
             }
+        }
+    }
+
+    #[test]
+    fn a_flag_is_forbidden_however_both_sides_spell_it() {
+        let groups =
+            [json!([true, "TRUE", "Y", "y", "Yes", 1, "1"]), json!([false, "False", "N", "no", 0, "0"])];
+        let all = || {
+            groups.iter().flat_map(|group| group.as_array().unwrap().iter().map(move |one| (&group[0], one)))
+        };
+        for (flag, fact) in all() {
+            for (forbidden, spelling) in all() {
+                assert_eq!(
+                    passes(&json!({ "not": spelling }), fact),
+                    flag != forbidden,
+                    "{fact} is not {spelling}"
+                );
+            }
+            assert_eq!(passes(&json!({"not": "staff"}), &json!({ "staff": fact })), *flag == false, "{fact}");
+        }
+    }
+
+    #[test]
+    fn spaces_divide_only_scopes_and_authorities() {
+        for (fact, text, is_list) in [
+            ("scope", "openid staff", true),
+            ("scp", "staff a", true),
+            ("auth", "ROLE_A staff", true),
+            ("job", "former staff", false),
+        ] {
+            let all = wide_readings(fact, &json!(text).into());
+            assert_eq!(all.as_array().unwrap().contains(&json!("staff")), is_list, "{text}");
         }
     }
 

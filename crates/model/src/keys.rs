@@ -133,7 +133,7 @@ struct KeysVisitor;
 
 /// A text that is borrowed unless it has escapes.
 #[derive(Deserialize)]
-pub(crate) struct Text<'a>(#[serde(borrow)] pub(crate) Cow<'a, str>);
+pub struct Text<'a>(#[serde(borrow)] pub Cow<'a, str>);
 
 impl<'de> Visitor<'de> for KeysVisitor {
     type Value = Keys;

@@ -28,7 +28,7 @@ pub use campaign::{
 };
 pub use command::{Brake, Canceller, Command, CommandKind, LostRanks, LostWin, Malformed};
 pub use ids::{CampaignId, IdError, KeyName, Offset, Partition, Rank, RequestKey, Timestamp, UserId};
-pub use keys::Keys;
+pub use keys::{Keys, Text};
 pub use pattern::{Pattern, PatternError};
 pub use rules::{RULES, Rule};
 pub use spec_error::SpecError;

@@ -169,6 +169,59 @@ fn no_other_claim_of_a_token_hides_a_forbidden_fact() {
     press(r#""guest":false"#).expect_status(201);
 }
 
+/// Facts in which `a.b` has the value, in the shapes that logins write.
+fn shapes_of(value: &str) -> Vec<Value> {
+    let inner = [
+        json!(value),
+        json!(["other", [value]]),
+        json!([{"authority": "other"}, {"authority": value}]),
+        json!({"name": value}),
+        json!(format!("other,{value}")),
+        json!(format!("[other, {value}]")),
+        json!(json!([value]).to_string()),
+        json!({value: true, "idle": false}),
+        json!({value: {"shop": "seoul"}, "idle": null}),
+    ];
+    let placed = |fact: &Value| {
+        [
+            json!({"a.b": fact}),
+            json!({"a": {"b": fact, "c": "staff"}}),
+            json!({"a": [{"b": "other"}, {"b": fact}]}),
+            json!({"a.b": null, "a": {"b": fact}}),
+            json!({"a.b": "other", "a": [[{"b": fact}]]}),
+        ]
+    };
+    inner.iter().flat_map(placed).collect()
+}
+
+#[test]
+fn no_shape_of_a_fact_hides_a_forbidden_value() {
+    let server = start_with_args(&[]);
+    let api = Api::new(&server.address);
+    let campaign = json!({"id": "not", "stock": 99, "require": {"a.b": {"not": ["staff", "idle"]}}});
+    api.post("/v1/campaigns", &campaign).expect_status(201);
+    for (value, status) in [("staff", 403), ("member", 201)] {
+        for (user, facts) in shapes_of(value).iter().enumerate() {
+            let answer = api.post("/v1/campaigns/not/claims", &json!({"user": user, "facts": facts}));
+            assert_eq!(answer.status, status, "{facts}");
+        }
+    }
+}
+
+#[test]
+fn a_repeated_name_in_a_claim_is_refused_at_every_depth() {
+    let server = start_with_args(&[]);
+    let api = Api::new(&server.address);
+    let twice = r#"{"a":"x","b":1,"\u0061":"y"}"#;
+    for value in [twice.into(), format!(r#"{{"c":{twice}}}"#), format!(r#"{{"c":[[{twice}]]}}"#)] {
+        for (field, query) in [("facts", ""), ("facts", "?utm=1"), ("choice", "")] {
+            let body = format!(r#"{{"user":"kim","{field}":{value}}}"#);
+            let answer = api.call("POST", &format!("/v1/campaigns/c/claims{query}"), &[], body.as_bytes());
+            assert!(answer.status == 422 && answer.json().to_string().contains("duplicate"), "{body}");
+        }
+    }
+}
+
 #[test]
 fn a_large_definition_survives_a_restart_and_a_store_that_is_sold_out_writes_nothing() {
     let folder = tempfile::tempdir().unwrap();

@@ -105,6 +105,11 @@ impl Condition {
         }
     }
 
+    /// Whether it lists forbidden values, so that a missing fact passes.
+    pub fn forbids(&self) -> bool {
+        matches!(self.test, Test::NoneOf(_))
+    }
+
     /// What the fact is declared to be.
     pub fn identifier(&self) -> Option<Identifier> {
         if let Test::Is(kind) = self.test { Some(kind) } else { None }
