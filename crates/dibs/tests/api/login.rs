@@ -221,6 +221,17 @@ fn token_with(user: &str, more: &Value) -> String {
 }
 
 #[test]
+fn an_unreadable_token_is_refused_with_its_cause() {
+    let claims = format!(r#"{{"type":"access","name":"\ud83d",{}"#, &valid_claims("kim").to_string()[1..]);
+    let token = signed(&json!({"alg": "HS256"}), &claims, &hs256());
+    for flag in ["--jwt-require=type=access", "--jwt-user-claim=type"] {
+        let server = start_with_args(&["--jwt-hmac-secret-file", &fixture("hs256.txt"), flag]);
+        let answer = claim(&Api::new(&server.address), &token);
+        assert!(answer.status == 401 && answer.json().to_string().contains("broken Unicode"), "{flag}");
+    }
+}
+
+#[test]
 fn a_token_without_the_required_claims_opens_no_route_of_users() {
     let required = "type=access,app.name=web,app.name=ios,verified=true";
     let server =

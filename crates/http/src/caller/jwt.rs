@@ -419,7 +419,7 @@ impl Verifier {
         if trusted.login.is_plain() {
             return Ok(user);
         }
-        let claims = claims_of(token).unwrap_or_default();
+        let claims = claims_of(token).ok_or(token::UNREADABLE)?;
         trusted.login.check(&claims)?;
         let is_shared = trusted.shares_users.unwrap_or(self.shares_users.load(Ordering::Relaxed));
         if is_shared { Ok(user) } else { trusted.login.qualify(&claims, user) }

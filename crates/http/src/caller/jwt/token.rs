@@ -25,6 +25,8 @@ const LEEWAY: u64 = 60;
 
 const MALFORMED: Refusal =
     Reason::Malformed.because("the JWT is malformed: expected HEADER.CLAIMS.SIGNATURE in base64url");
+pub(super) const UNREADABLE: Refusal = Reason::Malformed
+    .because("the JWT's claims are malformed: they have broken Unicode, a number out of range or a deeply nested value");
 const NO_KEY: Refusal = Reason::UnknownKey.because("no configured key fits the JWT's alg and kid");
 
 /// Returns what a token of this key must fulfil. A configured issuer or audience must be in the token.
@@ -239,7 +241,7 @@ pub(super) fn claim<'c>(claims: &'c Value, name: &str) -> Option<&'c Value> {
 
 /// Returns the user in a claim of a token that [`Token::verify`] has accepted.
 pub(super) fn user_in_claim(verified: &str, name: &str) -> Result<String, Refusal> {
-    let claims: Value = insecure_decode_claims(verified).map_err(|error| reason(&error))?;
+    let claims = claims_of(verified).ok_or(UNREADABLE)?;
     claim(&claims, name).cloned().and_then(user_of).ok_or(
         Reason::User
             .because("the JWT lacks the claim of --jwt-user-claim, or it is neither text nor a whole number"),
