@@ -51,7 +51,7 @@ impl Uploads {
             let Some(frame) = frame else { return Ok((file.into(), share)) };
             let chunk = frame.map_err(Problem::body_unreadable)?.into_data().unwrap_or_default();
             if file.len() + chunk.len() > most_bytes {
-                return Err(Problem::body_too_large());
+                return Err(Problem::body_too_large(most_bytes));
             }
             if !is_small {
                 self.enlarge(&mut share, chunk.len() as u32).await;
@@ -121,7 +121,7 @@ mod tests {
         for (body, refusal) in [
             (slow_body(1, 2 * STALL), Problem::body_late()),
             (slow_body(BYTES, STALL / 2), Problem::body_late()),
-            (stalled_body(BYTES + 1), Problem::body_too_large()),
+            (stalled_body(BYTES + 1), Problem::body_too_large(BYTES)),
         ] {
             let problem = uploads.receive(body, BYTES, WITHIN).await.err().unwrap();
             assert_eq!(format!("{problem:?}"), format!("{refusal:?}"));

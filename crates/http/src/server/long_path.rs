@@ -148,9 +148,7 @@ async fn claim(connection: &Connection, request: Request<Incoming>) -> Result<Re
             let request = ClaimRequest::read(app, id, &caller, (head.uri(), head.headers()), &body)?;
             claims::claim(app, bell.take_place(), request).await
         }
-        Ok(Err(error)) if error.is::<LengthLimitError>() => {
-            Err(Problem::body_too_large().detail(format!("a claim is at most {BODY_BYTES} bytes")))
-        }
+        Ok(Err(error)) if error.is::<LengthLimitError>() => Err(Problem::body_too_large(BODY_BYTES)),
         Ok(Err(error)) => Err(Problem::body_unreadable(error)),
         Err(_) => Err(Problem::body_late()),
     }

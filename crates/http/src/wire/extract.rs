@@ -68,7 +68,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Body {
 pub async fn read_body(body: axum::body::Body, bytes: usize, within: Duration) -> Result<Bytes, Problem> {
     match tokio::time::timeout(within, Limited::new(body, bytes).collect()).await {
         Ok(Ok(body)) => Ok(body.to_bytes()),
-        Ok(Err(error)) if error.is::<LengthLimitError>() => Err(Problem::body_too_large()),
+        Ok(Err(error)) if error.is::<LengthLimitError>() => Err(Problem::body_too_large(bytes)),
         Ok(Err(error)) => Err(Problem::body_unreadable(error)),
         Err(_) => Err(Problem::body_late()),
     }

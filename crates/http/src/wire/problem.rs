@@ -84,8 +84,8 @@ impl Problem {
     }
 
     /// The body exceeds the limit of its route.
-    pub fn body_too_large() -> Problem {
-        Problem::new(ProblemType::TooLarge)
+    pub fn body_too_large(most_bytes: usize) -> Problem {
+        Problem::new(ProblemType::TooLarge).detail(format!("the body can have at most {most_bytes} bytes"))
     }
 
     /// The body did not arrive in time.
