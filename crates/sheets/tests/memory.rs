@@ -1,4 +1,4 @@
-//! No file needs more than 256 MB. Each test runs itself again in a process that cannot get more.
+//! No file needs more than 256 MB. Each test runs itself again in a process of its own, with the allocator of the program.
 
 #![cfg(target_os = "linux")]
 
@@ -11,7 +11,13 @@ use dibs_sheets::{CodeFile, CodeFileOptions};
 use proptest::{collection::vec, prelude::*, sample::select, test_runner::TestRunner};
 use zip::{ZipWriter, write::SimpleFileOptions};
 
-/// Address space, with 32 MB for the program and the file.
+/// It copies a large buffer that grows, where the allocator of the system moves its pages.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// Address space. The allocator reserves much more than it uses.
+const ADDRESS_KIB: usize = 2 << 20;
+/// Peak of the resident memory, with 32 MB for the program and the file.
 const CAP_KIB: usize = (256 + 32) * 1_000_000 / 1_024;
 const MIB: usize = 1 << 20;
 const TYPES: &str = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
@@ -23,15 +29,18 @@ const LINKS: &str = "xl/_rels/workbook.xml.rels";
 
 fn under_cap(name: &str, test: fn()) {
     if std::env::var_os("UNDER_CAP").is_some() {
-        return test();
+        test();
+        let status = std::fs::read_to_string("/proc/self/status").unwrap();
+        let peak = status.split_whitespace().skip_while(|word| *word != "VmHWM:").nth(1).unwrap();
+        return assert!(peak.parse::<usize>().unwrap() <= CAP_KIB, "{peak} KiB");
     }
     let output = Command::new("sh")
         .args([
             "-c",
-            &format!(r#"ulimit -c 0 && ulimit -v {CAP_KIB} && exec "$0" --exact {name} --nocapture"#),
+            &format!(r#"ulimit -c 0 && ulimit -v {ADDRESS_KIB} && exec "$0" --exact {name} --nocapture"#),
         ])
         .arg(std::env::current_exe().unwrap())
-        .envs([("UNDER_CAP", "1"), ("MALLOC_ARENA_MAX", "1")])
+        .env("UNDER_CAP", "1")
         .output()
         .unwrap();
     let printed = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);

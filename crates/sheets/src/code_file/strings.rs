@@ -7,11 +7,18 @@ use super::{
     unclear::Unclear,
 };
 
-/// The buffers grow by this much. Doubling would reserve more than the limit.
-const GROWTH_BYTES: usize = 4 << 20;
+const PAGE_TEXTS: usize = 1_024;
 
+/// The texts are kept in pages, because one buffer would be in memory twice while it grows.
 #[derive(Default)]
 pub(super) struct SharedTexts {
+    full: Vec<Page>,
+    last: Page,
+    bytes: usize,
+}
+
+#[derive(Clone, Default)]
+struct Page {
     texts: String,
     ends: Vec<u32>,
 }
@@ -30,26 +37,30 @@ impl SharedTexts {
     }
 
     fn push(&mut self, text: &str) -> Result<(), Unclear> {
-        if self.texts.len() + size_of_val(&*self.ends) > bounds::SHARED_BYTES {
+        if self.bytes > bounds::SHARED_BYTES {
             return Err(bounds::exceeded(format_args!(
                 "{} MiB of different texts",
                 bounds::SHARED_BYTES >> 20
             )));
         }
-        if self.texts.capacity() - self.texts.len() < text.len() {
-            self.texts.reserve_exact(GROWTH_BYTES);
+        self.bytes += text.len() + size_of::<u32>();
+        let page = &mut self.last;
+        page.texts.push_str(text);
+        page.ends.push(page.texts.len() as u32);
+        if page.ends.len() == PAGE_TEXTS {
+            // A clone has no spare capacity.
+            self.full.push(page.clone());
+            page.texts.clear();
+            page.ends.clear();
         }
-        if self.ends.capacity() == self.ends.len() {
-            self.ends.reserve_exact(GROWTH_BYTES / size_of::<u32>());
-        }
-        self.texts.push_str(text);
-        self.ends.push(self.texts.len() as u32);
         Ok(())
     }
 
     pub(super) fn get(&self, index: usize) -> Option<&str> {
-        let end = *self.ends.get(index)? as usize;
-        Some(&self.texts[index.checked_sub(1).map_or(0, |before| self.ends[before] as usize)..end])
+        let (page, index) = (index / PAGE_TEXTS, index % PAGE_TEXTS);
+        let Page { texts, ends } = if page == self.full.len() { &self.last } else { self.full.get(page)? };
+        let end = *ends.get(index)? as usize;
+        Some(&texts[index.checked_sub(1).map_or(0, |before| ends[before] as usize)..end])
     }
 }
 
@@ -99,4 +110,21 @@ fn unescape(mut rest: &str) -> String {
         };
     }
     text + rest
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_text_is_found_across_pages() {
+        let mut shared = SharedTexts::default();
+        for index in 0..3 * PAGE_TEXTS {
+            assert_eq!([shared.get(index), shared.get(index + PAGE_TEXTS - 1)], [None; 2]);
+            shared.push(&index.to_string()).unwrap();
+            for known in [index / 2, index] {
+                assert_eq!(shared.get(known), Some(&*known.to_string()));
+            }
+        }
+    }
 }
