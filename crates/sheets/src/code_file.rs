@@ -6,6 +6,7 @@ mod bounds;
 mod column;
 mod customers;
 mod formats;
+mod joined;
 mod layout;
 mod lines;
 mod package;

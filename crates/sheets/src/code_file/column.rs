@@ -9,6 +9,7 @@ use dibs_model::limits;
 use hashbrown::HashTable;
 
 use super::{
+    joined::{Joined, is_like},
     layout::{Layout, unclear_column},
     row::{Row, is_code},
     suspicion,
@@ -49,6 +50,9 @@ pub(super) struct Column {
     /// Rows after the header that have a text in the column.
     rows: Count,
     hidden: Count,
+    /// Rows with the code of another row in a quoted cell.
+    quoted: Count,
+    joined_in_header: Joined,
     with_neighbour: usize,
     /// The first of them without a valid code.
     invalid: Option<Unclear>,
@@ -86,6 +90,8 @@ impl Column {
             are_named: [false; 2],
             rows: Count::default(),
             hidden: Count::default(),
+            quoted: Count::default(),
+            joined_in_header: Joined::default(),
             with_neighbour: 0,
             invalid: None,
             last: None,
@@ -101,6 +107,7 @@ impl Column {
         if row.line <= self.layout.header_end && self.last.is_none() {
             (self.header_end, self.name) = (row.line, Some(cell.into()));
             self.are_named = [self.are_named[0] || !cell.is_empty(), self.are_named[1] || has_neighbour];
+            self.joined_in_header.add(&row.joined);
             return self.leave_out(&row, "header");
         } else if !keeps_totals && row.is_total(column) {
             return self.leave_out(&row, "total");
@@ -108,6 +115,13 @@ impl Column {
             return self.leave_out(&row, "empty");
         }
         self.rows.add(row.line, cell);
+        for (line, joined) in
+            [(self.header_end, &std::mem::take(&mut self.joined_in_header)), (row.line, &row.joined)]
+        {
+            if let Some(code) = joined.in_column(column).find(|text| is_like(text, cell)) {
+                self.quoted.add(line, code);
+            }
+        }
         if row.is_hidden {
             self.hidden.add(row.line, cell);
         }
@@ -161,7 +175,7 @@ impl Column {
             doubt.filter(|_| !self.is_confirmed).map_or(Ok(()), |doubt| Err(doubt.unless_confirmed()))
         };
         // First of all doubts, because a confirmation of another one would include it.
-        confirm(self.hidden_code(is_hidden))?;
+        confirm(self.hidden_code(is_hidden).or_else(|| self.quoted_code()))?;
         let empty = self.left_out.iter().find(|row| row.reason == "empty");
         confirm(empty.map(|row| Unclear::at("empty_cell", row.line, "", "the row has no code. Remove it")))?;
         self.invalid.take().map_or(Ok(()), Err)?;
@@ -193,6 +207,14 @@ impl Column {
         Some(Unclear::at("hidden_rows", *line, cell, why))
     }
 
+    fn quoted_code(&self) -> Option<Unclear> {
+        let (line, code) = self.quoted.first.as_ref()?;
+        let why = format!(
+            "a quotation mark joins several lines, so {code} is part of another cell and is not imported. Remove the mark"
+        );
+        Some(Unclear::at("open_quote", *line, code, why))
+    }
+
     fn cut_off(&self) -> Option<Unclear> {
         let last = self.last.as_ref().filter(|last| last.is_unfinished)?;
         let lacks_cells = self.rows.count > 2 && last.cells.len() < self.least_width;
@@ -214,7 +236,7 @@ fn invalid_code(row: &Row, column: usize) -> Option<Unclear> {
     }
     (!is_code(code)).then(|| {
         let why = format!(
-            "{code:?} is not a code. A code is 1 to {} letters, digits, '-' and '_'. --skip-lines leaves out a header",
+            "{code:?} is not a code. A code is 1 to {} letters, digits, '-' and '_'. Leave out a header with --skip-lines",
             limits::CODE_BYTES
         );
         Unclear::at("not_a_code", row.line, code, why)

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, io};
 
 use super::{
     CodeFileOptions,
+    joined::is_like,
     layout::find_column,
     read_rows,
     row::{Row, has_digit, is_cut},
@@ -138,10 +139,9 @@ impl CustomerList {
             Some(lines) => rows.partition_point(|row| row.line <= lines),
             None => header_rows(&rows, (first_full.unwrap_or(0), column), options.column.as_deref()),
         };
+        let (titles, [first, ..]) = rows.split_at_mut(header) else { return Err(no_customers()) };
+        titles.iter().for_each(|row| first.joined.add(&row.joined));
         let columns = rows.drain(..header).next_back().map_or(Vec::new(), |row| row.cells);
-        if rows.is_empty() {
-            return Err(no_customers());
-        }
         let shape = Shape::of(&columns, &rows, !is_workbook(bytes));
         let list = CustomerList { columns, column, rows, shape, is_contact };
         if list.is_side_by_side() {
@@ -205,11 +205,20 @@ impl CustomerList {
         let has_rows = |cell: &&str| {
             cell.lines().skip(1).any(|line| line.split([',', ';', '\t', '|']).count() >= row.cells.len())
         };
+        // Logins have any form, so only their line tells them from the words of a note.
+        let is_id = |text: &str| {
+            is_like(text, id)
+                || if (self.is_contact)(id) {
+                    (self.is_contact)(text)
+                } else {
+                    row.joined.has_whole_line && text.is_ascii()
+                }
+        };
         let has_lost_digits = row.doubt(self.column).is_some_and(|why| why.contains("E+"));
         let flaws = [
             (Flaw::Total, row.cells.len() > 1 && row.is_total(self.column) && !(self.is_contact)(id)),
             (Flaw::Hidden, row.is_hidden),
-            (Flaw::OpenQuote, others.iter().any(has_rows)),
+            (Flaw::OpenQuote, others.iter().any(has_rows) || row.joined.in_column(self.column).any(is_id)),
             (Flaw::Shifted, !id.is_empty() && !self.shape.fits(row, self.column) && !is_only_contact()),
             (Flaw::Reformatted, row.doubt(self.column).is_some()),
             (
@@ -400,6 +409,8 @@ mod tests {
             ("name,city,id,\na,x,1001,\nb,x,101,1002\n", "3", Flaw::Shifted),
             ("name,id,age\na,1001,30\n1002,40\n", "2", Flaw::Shifted),
             ("a,010-1111-2222,\"VIP\nb,010-3333-4444,\"x\"\n", "2", Flaw::OpenQuote),
+            ("id,memo\nlee22,\"\nparkminsu,\"\n", "1", Flaw::OpenQuote),
+            ("id,memo,age\nlee22,\",3\npark.minsu,\",4\n", "1", Flaw::OpenQuote),
             ("id\n1001\nid\n", "1", Flaw::NoText),
             ("1.01111E+15\n", "1", Flaw::NoText),
         ] {

@@ -106,9 +106,30 @@ fn guess_column(rows: &[Row], width: usize) -> Result<usize, Unclear> {
         (0..width).filter(|column| can_have_codes(rows, *column, is_named(column))).collect();
     let named: Vec<usize> = possible.iter().copied().filter(is_named).collect();
     match (&named[..], &possible[..]) {
-        ([column], _) | ([], [column]) => Ok(*column),
+        ([column], _) | ([], [column]) if !(0..width).any(|other| continues_in(rows, *column, other)) => {
+            Ok(*column)
+        }
         _ => Err(unclear_column(&column_names(rows, width))),
     }
+}
+
+/// Whether the list of codes goes on in another column, however short that is. Such a column has the same title, or none and codes of the same form.
+fn continues_in(rows: &[Row], column: usize, other: usize) -> bool {
+    let title =
+        |row: &Row, column| row.cell(column).to_lowercase().replace(|char: char| !char.is_alphabetic(), "");
+    let form = |code: &str| code.replace(|char: char| char.is_ascii_alphanumeric(), "x");
+    let (header, body) = rows.split_at(header_rows(rows, column).unwrap_or(1));
+    let [own_title, other_title] =
+        [column, other].map(|column| header.last().map(|row| title(row, column)).unwrap_or_default());
+    let mut filled = body
+        .iter()
+        .map(|row| (row.cell(column), row.cell(other)))
+        .filter(|(own, cell)| !cell.is_empty() && own != cell);
+    if !other_title.is_empty() {
+        return other_title == own_title && filled.any(|(_, cell)| is_code(cell));
+    }
+    let mut seen = HashSet::new();
+    filled.all(|(own, cell)| form(cell) == form(own) && seen.insert(cell)) && !seen.is_empty()
 }
 
 /// The cells of the last row that names a column with codes, or else of the first full row.

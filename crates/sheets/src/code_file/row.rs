@@ -2,7 +2,7 @@
 
 use dibs_model::limits;
 
-use super::bounds::CELL_BYTES;
+use super::{bounds::CELL_BYTES, joined::Joined};
 
 /// What tables call a row of sums, in lower case.
 const TOTALS: [&str; 9] =
@@ -19,6 +19,7 @@ pub(super) struct Row {
     pub(super) is_unfinished: bool,
     /// Whether the workbook does not show it.
     pub(super) is_hidden: bool,
+    pub(super) joined: Joined,
 }
 
 impl Row {
@@ -32,13 +33,14 @@ impl Row {
             doubts,
             is_unfinished: false,
             is_hidden: false,
+            joined: Joined::default(),
         })
     }
 
     /// About the memory that it needs.
     pub(super) fn bytes(&self) -> usize {
         let texts = self.cells.iter().chain(self.doubts.iter().map(|(_, why)| why));
-        texts.map(|text| size_of::<String>() + text.len()).sum()
+        texts.chain(self.joined.texts()).map(|text| size_of::<String>() + text.len()).sum()
     }
 
     /// The text of a cell. A row can end before the column.

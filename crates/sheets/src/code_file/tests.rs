@@ -119,6 +119,7 @@ fn codes_that_look_like_a_mistake_need_a_confirmation() {
         ("PIN\nA-1\nPIN\nA-2\n", "line 3: \"PIN\" looks like a header"),
         ("EVENT-2026\ncode\nA-1\n", "line 2"),
         ("name,email\nkim,kim@a.kr\nlee,lee@a.kr\npark,park@a.kr", "line 1: \"name\" looks like a header"),
+        ("code,note\n12-34,\"\n5678,\"\n90-12,\n", "line 2: a quotation mark joins"),
         ("A-1\nNULL\n", "line 2"),
         ("A-1\n-\n", "line 2"),
         ("8801234567890120\n8801234567891230\n8801234567894560\n8801234567897890\n", "rounded"),
@@ -302,5 +303,71 @@ fn the_checks_see_every_row_of_a_long_file() {
     ] {
         let refusal = with_end(end).unwrap_err();
         assert_eq!((refusal.reason, refusal.place.unwrap().0), (reason, 3 * SAMPLE_ROWS + 2));
+    }
+}
+
+/// Tables with five rows, and with one or two stray quotation marks at the edges of any cells.
+fn tables_with_stray_quotes() -> Vec<String> {
+    let mut tables = Vec::new();
+    for row in ["#,_\n", "_,#\n", "_;#;_\r\n", "#\t_\t_\n", "#,\n", "\"#\",\"_\"\n", "\"a, b\",\"#\",\"_\"\n"]
+    {
+        let rows: String = (1..=5).map(|number| row.replace('#', &number.to_string())).collect();
+        let table = row.replace('#', "code") + &rows;
+        let is_edge = |at: &usize| table[..*at].ends_with([',', ';', '\t', '\n', '_', '1', '2', '3']);
+        let places = Vec::from_iter((0..table.len()).filter(is_edge));
+        for (first, second) in
+            places.iter().flat_map(|a| places.iter().map(move |b| (*a, *b))).filter(|(a, b)| a <= b)
+        {
+            let marks = if first == second { "\"".into() } else { format!("\"{}\"", &table[first..second]) };
+            let text = [&table[..first], &marks, &table[second..]]
+                .concat()
+                .replace('_', &"a note ".repeat(1 + first % 2 * 40));
+            tables.push((1..=5).fold(text, |text, n| text.replace(&n.to_string(), &format!("GIFT-{n}x"))));
+        }
+    }
+    tables
+}
+
+#[test]
+fn no_stray_quotation_marks_drop_a_row_silently() {
+    let options = CodeFileOptions { column: Some("code".into()), ..CodeFileOptions::default() };
+    for table in tables_with_stray_quotes() {
+        let file = CodeFile::read(table.as_bytes(), &options);
+        // Each of the six lines gives a code, or is listed as left out.
+        assert!(file.ok().is_none_or(|file| file.codes.len() + file.left_out.len() == 6), "{table}");
+        if let Ok(list) = CustomerList::read(table.as_bytes(), &options, |cell| cell.starts_with("GIFT")) {
+            let is_doubted =
+                |customer: Customer<'_>| !customer.flaws.is_empty() || !row::is_code(customer.id);
+            assert!(list.customers().count() == 5 || list.customers().any(is_doubted), "{table}");
+        }
+    }
+    for note in [
+        "Terms\n5,000 won off",
+        "until\n2026-12-31",
+        "call\n010-1234-5678, Kim",
+        "Dear\ncustomer, hello",
+        "Use\nGIFT-1x, today",
+    ] {
+        assert!(read(format!("code,note\nGIFT-1x,\"{note}\"\nGIFT-2x,a note\n")).is_ok(), "{note}");
+    }
+}
+
+#[test]
+fn no_second_column_of_codes_is_dropped_silently() {
+    let table = |header: &str, length, second: fn(usize) -> String| {
+        let row = |number| {
+            format!("A-{number:03},{}\n", if number < length { second(number) } else { String::new() })
+        };
+        header.to_owned() + &(0..20).map(row).collect::<String>()
+    };
+    for length in 1..=20 {
+        for header in ["code,code\n", "code,Code 2\n", "쿠폰1,쿠폰2\n", "code,\n", ""] {
+            let found = read(table(header, length, |number| format!("B-{number:03}")));
+            assert!(
+                found.as_ref().is_err_and(|why| why.contains("--column")),
+                "{header} {length}: {found:?}"
+            );
+        }
+        assert!(read(table("code,order\n", length, |number| format!("ORDER{number}"))).is_ok());
     }
 }

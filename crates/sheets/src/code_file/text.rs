@@ -6,6 +6,7 @@ use regex::Regex;
 
 use super::{
     bounds,
+    joined::Joined,
     lines::{Lines, encoding_of_table, too_long_row},
     row::{Row, clean},
     unclear::Unclear,
@@ -93,6 +94,9 @@ fn separator(mut lines: Lines<'_>) -> Result<Option<u8>, Unclear> {
 /// The row that is being read. A quoted cell can have several lines.
 struct Record {
     reader: Reader,
+    separator: char,
+    /// Its lines with their quotation marks.
+    written: Vec<u8>,
     /// Its first line, once that is read.
     line: Option<usize>,
     text: Vec<u8>,
@@ -106,6 +110,8 @@ impl Record {
         let reader = ReaderBuilder::new().delimiter(separator).build();
         Record {
             reader,
+            separator: separator.into(),
+            written: Vec::new(),
             line: None,
             text: vec![0; bounds::PIECE_BYTES],
             length: 0,
@@ -118,6 +124,7 @@ impl Record {
     fn add(&mut self, bytes: &[u8]) -> Result<bool, Unclear> {
         let (result, _, length, cells) =
             self.reader.read_record(bytes, &mut self.text[self.length..], &mut self.ends[self.cells..]);
+        self.written.extend_from_slice(bytes);
         self.length += length;
         self.cells += cells;
         match result {
@@ -132,12 +139,15 @@ impl Record {
         let ends = &self.ends[..std::mem::take(&mut self.cells)];
         let ranges = std::iter::once(&0).chain(ends).zip(ends);
         let mut cells = ranges.map(|(start, end)| clean(&String::from_utf8_lossy(&self.text[*start..*end])));
-        let kept = cells.by_ref().take(bounds::COLUMNS).collect();
+        let kept: Vec<String> = cells.by_ref().take(bounds::COLUMNS).collect();
         if cells.any(|cell| !cell.is_empty()) {
             return Err(too_wide());
         }
+        let lines = Some(&*self.written).filter(|lines| lines.trim_ascii_end().contains(&b'\n'));
+        let joined = Joined::of(&String::from_utf8_lossy(lines.unwrap_or_default()), self.separator, &kept);
+        self.written.clear();
         self.length = 0;
-        Ok(self.line.take().and_then(|line| Row::new(line, kept)))
+        Ok(self.line.take().and_then(|line| Row::new(line, kept)).map(|row| Row { joined, ..row }))
     }
 
     fn too_long(&self) -> Unclear {
