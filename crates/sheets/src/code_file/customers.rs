@@ -139,8 +139,12 @@ impl CustomerList {
             Some(lines) => rows.partition_point(|row| row.line <= lines),
             None => header_rows(&rows, (first_full.unwrap_or(0), column), options.column.as_deref()),
         };
-        let (titles, [first, ..]) = rows.split_at_mut(header) else { return Err(no_customers()) };
-        titles.iter().for_each(|row| first.joined.add(&row.joined));
+        let (titles, [first, ..]) = rows.split_at(header) else { return Err(no_customers()) };
+        let joining = titles.iter().find(|row| joins_customers(row, column, first.cell(column), is_contact));
+        if let Some(row) = joining.filter(|_| options.skip_lines.is_none()) {
+            let why = "a quotation mark joins customers to the header. Remove it, or say where the header ends with --skip-lines";
+            return Err(Unclear::at("open_quote", row.line, "", why));
+        }
         let columns = rows.drain(..header).next_back().map_or(Vec::new(), |row| row.cells);
         let shape = Shape::of(&columns, &rows, !is_workbook(bytes));
         let list = CustomerList { columns, column, rows, shape, is_contact };
@@ -205,20 +209,14 @@ impl CustomerList {
         let has_rows = |cell: &&str| {
             cell.lines().skip(1).any(|line| line.split([',', ';', '\t', '|']).count() >= row.cells.len())
         };
-        // Logins have any form, so only their line tells them from the words of a note.
-        let is_id = |text: &str| {
-            is_like(text, id)
-                || if (self.is_contact)(id) {
-                    (self.is_contact)(text)
-                } else {
-                    row.joined.has_whole_line && text.is_ascii()
-                }
-        };
         let has_lost_digits = row.doubt(self.column).is_some_and(|why| why.contains("E+"));
         let flaws = [
             (Flaw::Total, row.cells.len() > 1 && row.is_total(self.column) && !(self.is_contact)(id)),
             (Flaw::Hidden, row.is_hidden),
-            (Flaw::OpenQuote, others.iter().any(has_rows) || row.joined.in_column(self.column).any(is_id)),
+            (
+                Flaw::OpenQuote,
+                others.iter().any(has_rows) || joins_customers(row, self.column, id, self.is_contact),
+            ),
             (Flaw::Shifted, !id.is_empty() && !self.shape.fits(row, self.column) && !is_only_contact()),
             (Flaw::Reformatted, row.doubt(self.column).is_some()),
             (
@@ -316,6 +314,14 @@ fn refuse_document(first: &Row) -> Result<(), Unclear> {
     Ok(())
 }
 
+/// Whether the lines of a row have another id of the kind of `known`. Logins have any form, so only their line tells them from a note.
+fn joins_customers(row: &Row, column: usize, known: &str, is_contact: fn(&str) -> bool) -> bool {
+    let is_id = |text: &str| {
+        if is_contact(known) { is_contact(text) } else { row.joined.has_cells && text.is_ascii() }
+    };
+    row.joined.in_column(column).any(|text| is_like(text, known) || is_id(text))
+}
+
 fn no_customers() -> Unclear {
     Unclear::new("no_codes", "the file has no customers")
 }
@@ -411,6 +417,8 @@ mod tests {
             ("a,010-1111-2222,\"VIP\nb,010-3333-4444,\"x\"\n", "2", Flaw::OpenQuote),
             ("id,memo\nlee22,\"\nparkminsu,\"\n", "1", Flaw::OpenQuote),
             ("id,memo,age\nlee22,\",3\npark.minsu,\",4\n", "1", Flaw::OpenQuote),
+            ("id,name,memo\nsunny_lee,이,\"VIP\npark,박\"\n", "1", Flaw::OpenQuote),
+            ("a,010-1111-2222,\"\nb, 101,010-3333-4444,\"\n", "2", Flaw::OpenQuote),
             ("id\n1001\nid\n", "1", Flaw::NoText),
             ("1.01111E+15\n", "1", Flaw::NoText),
         ] {

@@ -13,8 +13,8 @@ const VALUE_BYTES: usize = 128;
 pub(super) struct Joined {
     /// The codes and ids that the lines would have as rows of their own, each with its possible columns.
     values: Vec<(RangeInclusive<usize>, String)>,
-    /// Whether a later line has the separators of a whole row.
-    pub(super) has_whole_line: bool,
+    /// Whether a later line has a separator within the quotation marks.
+    pub(super) has_cells: bool,
 }
 
 impl Joined {
@@ -31,17 +31,22 @@ impl Joined {
                 let least = column.min(first_quoted + 1);
                 if fits && !is_sentence && !cells.iter().take(column + 1).skip(least).any(|cell| cell == text)
                 {
-                    values.push((least..=column, text.to_owned()));
+                    // The line may also have a cell too many or too few.
+                    let shift =
+                        usize::from(line.contains(separator) && !cells.iter().any(|cell| cell == text));
+                    values.push((least.saturating_sub(shift)..=column + shift, text.to_owned()));
                 }
             }
         }
-        let has_whole_line = lines.lines().skip(1).any(|line| line.split(separator).count() >= cells.len());
-        Joined { values, has_whole_line }
+        let has_cells = lines
+            .lines()
+            .skip(1)
+            .any(|line| line.split('"').next().is_some_and(|quoted| quoted.contains(separator)));
+        Joined { values, has_cells }
     }
 
-    /// Adds the values of a header, which has no code or id to compare them with.
+    /// Adds the values of a header, which has no code to compare them with.
     pub(super) fn add(&mut self, header: &Joined) {
-        self.has_whole_line |= header.has_whole_line;
         self.values.extend(header.values.iter().take(VALUES - self.values.len()).cloned());
     }
 

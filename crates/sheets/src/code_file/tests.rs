@@ -120,6 +120,8 @@ fn codes_that_look_like_a_mistake_need_a_confirmation() {
         ("EVENT-2026\ncode\nA-1\n", "line 2"),
         ("name,email\nkim,kim@a.kr\nlee,lee@a.kr\npark,park@a.kr", "line 1: \"name\" looks like a header"),
         ("code,note\n12-34,\"\n5678,\"\n90-12,\n", "line 2: a quotation mark joins"),
+        ("price,code,note\n900,A-1,\"\n4,500,A-2,\"\n900,A-3,\n", "A-2 is part of another cell"),
+        ("price,code,note\n900,A-1,\"\nA-2,\"\n900,A-3,\n", "A-2 is part of another cell"),
         ("A-1\nNULL\n", "line 2"),
         ("A-1\n-\n", "line 2"),
         ("8801234567890120\n8801234567891230\n8801234567894560\n8801234567897890\n", "rounded"),

@@ -106,7 +106,7 @@ fn explain(doubt: Doubt, kind: IdKind) -> &'static str {
         (Doubt::Total, _) => "is in a row of sums",
         (Doubt::Hidden, _) => "is in a row that is hidden or filtered out",
         (Doubt::OpenQuote, _) => {
-            "is in a row with an open quotation mark, which takes the next rows into a cell"
+            "is in a row with an open quotation mark, which takes the next rows into a cell. They get no link unless you remove it"
         }
         (Doubt::Shifted, _) => {
             "may be from another column, because its row has more or fewer cells than the table"
