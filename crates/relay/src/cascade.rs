@@ -35,12 +35,12 @@ async fn cascades(db: &mut Connection, outbox: &Table) -> Result<Vec<[String; 3]
              SELECT (CASE WHEN parent IN (TABLE parts) THEN id ELSE parent END)::regclass::text, \
              (CASE WHEN child IN (TABLE parts) THEN id ELSE child END)::regclass::text, id::regclass::text FROM links, own",
         ),
-Dialect::Mysql | Dialect::MariaDb => return cascades_in_mysql(db, outbox).await,
+        Dialect::Mysql | Dialect::MariaDb => return cascades_in_mysql(db, outbox).await,
         Dialect::Sqlite => Sql::new("SELECT lower(link.`table`), lower(child.name), lower(")
             .param(outbox.name.as_str())
             .text(
                 ") FROM sqlite_schema AS child, pragma_foreign_key_list(child.name) AS link \
-             WHERE child.type = 'table' AND link.on_delete = 'CASCADE'",
+                 WHERE child.type = 'table' AND link.on_delete = 'CASCADE'",
             ),
     };
     texts(db, &sql).await
