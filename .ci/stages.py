@@ -108,7 +108,7 @@ STAGES = (
     debug_suite("reference", "interop/reference/generate.py --check", 10),
     # These two mostly wait, and the databases leave a processor free.
     debug_suite("docs", "interop/docs/run", 15, "jq", "curl", "sqlite3", *DATABASES, is_background=True),
-    debug_suite("kafka-client", "interop/run java", 15, "java", "maven", is_background=True),
+    debug_suite("kafka-client", "interop/run java spring-intake", 15, "java", "maven", is_background=True),
     Stage(
         "databases",
         "INTEROP_LIMIT=1800 interop/ledger --locked --no-fail-fast",

@@ -31,7 +31,17 @@ groups:
       - alert: DibsRowLeftOut
         expr: increase(dibs_dead_letters_total[5m]) > 0
         annotations:
-          summary: "A record could not be processed. It is in the topic dibs.claims-dlt."
+          summary: "A record could not be processed. See `dibs dead-letter list`."
+      - alert: DibsIntakeFailing
+        expr: max by (job, campaign) (dibs_intake_failing) == 1
+        for: 1m
+        annotations:
+          summary: "The intake topic of {{ $labels.campaign }} fails its check. See `dibs campaign show {{ $labels.campaign }}`."
+      - alert: DibsIntakeStalled
+        expr: dibs_intake_lag_records > 0 and increase(dibs_intake_read_total[2m]) == 0
+        for: 5m
+        annotations:
+          summary: "Records wait in the intake topic of {{ $labels.campaign }}. The campaign is paused, or cannot read the topic."
       - alert: DibsEventRefused
         expr: max by (job) (dibs_relay_blocked) > 0
         for: 1m

@@ -180,6 +180,30 @@ tests:
           - labels: '{alertname="DibsLoginsRefused", instance="a"}'
             value: 1
 
+  - name: An intake topic that fails or is not read raises an alert, and a busy one does not.
+    interval: 15s
+    input_series:
+      - series: dibs_intake_failing{job="dibs", instance="a", campaign="invalid"}
+        values: 1x60
+      - series: dibs_intake_failing{job="dibs", instance="a", campaign="busy"}
+        values: 0x60
+      - series: dibs_intake_lag_records{job="dibs", instance="a", campaign="busy"}
+        values: 900x60
+      - series: dibs_intake_read_total{job="dibs", instance="a", campaign="busy"}
+        values: 0+500x60
+      - series: dibs_intake_lag_records{job="dibs", instance="a", campaign="stuck"}
+        values: 5x60
+      - series: dibs_intake_read_total{job="dibs", instance="a", campaign="stuck"}
+        values: 70x60
+    promql_expr_test:
+      - expr: count by (alertname, campaign) (ALERTS{alertstate="firing"})
+        eval_time: 14m
+        exp_samples:
+          - labels: '{alertname="DibsIntakeFailing", campaign="invalid"}'
+            value: 1
+          - labels: '{alertname="DibsIntakeStalled", campaign="stuck"}'
+            value: 1
+
   - name: 500 of 500 tokens are refused between two scrapes.
     interval: 15s
     input_series:

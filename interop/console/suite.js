@@ -4,6 +4,7 @@ import { browser, finish } from './kit.js';
 const SUITES = [
   'editor',
   'campaigns',
+  'intake',
   'brakes',
   'corrections',
   'links',

@@ -11,6 +11,7 @@ use serde_with::skip_serializing_none;
 use crate::{
     Time,
     brakes::{Recalled, StoppedPart},
+    intake::IntakeStatus,
     journal::Difference,
     schema::identifier,
     settings::{NewSettings, ShownSettings},
@@ -79,6 +80,8 @@ pub struct Campaign {
     pub can_change: Option<BTreeMap<String, Leeway>>,
     /// Only in a campaign with a draw.
     pub draw: Option<Draw>,
+    /// Only for staff who get a single campaign with an `intake_topic`.
+    pub intake: Option<IntakeStatus>,
     /// Partition of `dibs.claims` with this campaign.
     pub partition: u32,
     /// Offset of the record that created it.

@@ -9,6 +9,7 @@ use serde_with::skip_serializing_none;
 use crate::{
     Time,
     campaigns::{Campaign, CampaignState},
+    intake::IntakeStatus,
     operations::LedgerReason,
 };
 
@@ -31,7 +32,7 @@ names! {
         Opening = "opening", Codes = "codes", Clock = "clock", Disk = "disk", Database = "database", Claimers = "claimers",
         Log = "log", Events = "events", Page = "page", Certificate = "certificate", CouponTable = "coupon_table",
         Cancellation = "cancellation", Login = "login", Beacon = "beacon", Issuing = "issuing", Backup = "backup",
-        Protections = "protections", Link = "link", SignIn = "sign_in", Confirmation = "confirmation",
+        Protections = "protections", Link = "link", SignIn = "sign_in", Confirmation = "confirmation", Intake = "intake",
     }
 }
 
@@ -99,6 +100,8 @@ pub struct CheckValue {
     pub lost: Option<Vec<String>>,
     /// `protections`: the file to delete if the loss is intended.
     pub file: Option<String>,
+    /// `intake`: what the campaign has read from its topic.
+    pub intake: Option<IntakeStatus>,
     /// Any check: why nothing was found, or what is wrong. `coupon_table`: what the table would refuse.
     pub error: Option<String>,
 }

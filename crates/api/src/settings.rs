@@ -299,7 +299,15 @@ fn describe(setting: Setting) -> &'static str {
         Setting::HoldUntil => "Every reservation lasts at least until this time.",
         Setting::HoldForRound => "Reservations end with their round at the latest.",
         Setting::Waitlist => "Maximum number of claims on the waitlist.",
-        Setting::IntakeTopic => "Kafka topic with user IDs. Each of its records is a claim.",
+        Setting::IntakeTopic => {
+            "Kafka topic whose records are claims. The intake settings can change until the first win."
+        }
+        Setting::IntakeFilter => {
+            "Selects the records of this campaign, such as `field:couponId=1`, `header:coupon=1` or `key=1`. Only staff see it."
+        }
+        Setting::IntakeUserField => {
+            "JSON field with the user ID, such as `memberId` or `member.id`. The default is `user`, `userId` or `user_id`. Only staff see it."
+        }
         Setting::IntakeFormat => {
             "Format of the user IDs in the intake topic: text (or JSON that is recognised), a Java long or JSON."
         }

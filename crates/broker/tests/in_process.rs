@@ -3,7 +3,9 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use dibs_broker::{Broker, BrokerConfig};
-use dibs_client::{ClientConfig, Cluster, NewTopic, TopicPartition, TopicReader, batch::BatchBuilder};
+use dibs_client::{
+    ClientConfig, Cluster, CommittedOffset, NewTopic, TopicPartition, TopicReader, batch::BatchBuilder,
+};
 use dibs_log::{MemoryStorage, Store, StoreConfig};
 
 #[tokio::test]
@@ -62,8 +64,9 @@ async fn offsets_are_committed_for_ever() {
     let topic = NewTopic { name: "orders".into(), partitions: Some(1), ..NewTopic::default() };
     cluster.ensure_topic(&topic).await.unwrap();
     let source = TopicPartition::new("orders", 0);
-    cluster.commit_for_ever("readers", &BTreeMap::from([(source.clone(), 7)])).await.unwrap();
+    let position = CommittedOffset { offset: 7, metadata: "counts".into() };
+    cluster.commit_for_ever("readers", &BTreeMap::from([(source.clone(), position)])).await.unwrap();
     let committed = cluster.committed("readers", None).await.unwrap();
-    assert_eq!(committed[&source].offset, 7);
+    assert_eq!((committed[&source].offset, &*committed[&source].metadata), (7, "counts"));
     broker.stop().await;
 }

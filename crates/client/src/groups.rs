@@ -216,7 +216,7 @@ impl Cluster {
         member: Option<(&'a str, i32)>,
         offsets: &'a BTreeMap<TopicPartition, i64>,
     ) -> ClientFuture<'a, ()> {
-        self.send_commit(group, offset_commit_request(group, member, offsets))
+        self.send_commit(group, offset_commit_request(group, member, offsets, |offset| (*offset, "")))
     }
 
     /// Commits offsets for a group without members, and asks the broker never to remove them. Otherwise it removes them
@@ -227,10 +227,10 @@ impl Cluster {
     pub fn commit_for_ever<'a>(
         &'a self,
         group: &'a str,
-        offsets: &'a BTreeMap<TopicPartition, i64>,
+        offsets: &'a BTreeMap<TopicPartition, CommittedOffset>,
     ) -> ClientFuture<'a, ()> {
         Box::pin(async move {
-            let request = offset_commit_request(group, None, offsets);
+            let request = offset_commit_request(group, None, offsets, |c| (c.offset, &c.metadata));
             match self.send_commit(group, request.clone().with_retention_time_ms(CENTURY_MS)).await {
                 Err(ClientError::Unsupported { .. }) => self.send_commit(group, request).await,
                 committed => committed,
@@ -348,17 +348,19 @@ fn empty_response() -> ClientError {
     ClientError::Malformed("a response without a result".into())
 }
 
-fn offset_commit_request(
+fn offset_commit_request<T>(
     group: &str,
     member: Option<(&str, i32)>,
-    offsets: &BTreeMap<TopicPartition, i64>,
+    offsets: &BTreeMap<TopicPartition, T>,
+    offset_and_metadata: fn(&T) -> (i64, &str),
 ) -> OffsetCommitRequest {
     let mut topics: BTreeMap<&str, Vec<OffsetCommitRequestPartition>> = BTreeMap::new();
-    for (tp, offset) in offsets {
+    for (tp, committed) in offsets {
+        let (offset, metadata) = offset_and_metadata(committed);
         let partition = OffsetCommitRequestPartition::default()
             .with_partition_index(tp.partition)
-            .with_committed_offset(*offset)
-            .with_committed_metadata(Some(text("")));
+            .with_committed_offset(offset)
+            .with_committed_metadata(Some(text(metadata)));
         topics.entry(&tp.topic).or_default().push(partition);
     }
     let topic = |(name, partitions): (&str, _)| {

@@ -36,6 +36,7 @@ mod producer;
 mod properties;
 mod queue;
 mod sasl;
+pub mod similar;
 mod strings;
 mod tls;
 mod topic_partition;

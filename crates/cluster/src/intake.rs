@@ -2,87 +2,60 @@
 //!
 //! The position of a campaign is the committed offset of the consumer group `dibs-intake-<campaign>`, so every Kafka tool
 //! shows the lag. The group has no members: the node that issues a campaign also reads its topic. If two nodes do so for a
-//! moment, their claims have the same request keys.
+//! moment, their claims have the same idempotency keys. The metadata of each offset has the counts, so that every node can report them.
 
 use std::{
     collections::{BTreeMap, HashMap},
     ops::ControlFlow,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
+    sync::{Mutex, MutexGuard, PoisonError},
 };
 
 use dibs_client::{
-    ClientError, Cluster, FetchedBatches, Fetcher, FetcherConfig, Isolation, OffsetReset, OffsetSpec,
+    Cluster, CommittedOffset, FetchedBatches, Fetcher, FetcherConfig, Isolation, OffsetReset, OffsetSpec,
     Properties, TopicPartition,
 };
-use dibs_flow::{FoundTopic, IntakePartition, IntakeReader, IntakeTopics};
-use dibs_log::records::{Entry, records_of};
+use dibs_flow::feed::{FoundTopic, IntakeReader, IntakeTopics, Position, Progress, Visit};
+use dibs_log::records::records_of;
 use dibs_model::{CampaignId, Offset, Timestamp};
 use futures_util::future::BoxFuture;
-use tokio::time::sleep;
 
 /// Most bytes of one partition in a response.
 const CHUNK_BYTES: i32 = 256 * 1024;
-/// Delay before a failed fetch is repeated.
-const RETRY: Duration = Duration::from_millis(500);
 
 /// Positions that are not committed yet, by consumer group.
-type Positions = HashMap<String, BTreeMap<TopicPartition, i64>>;
+type Positions = HashMap<String, BTreeMap<TopicPartition, CommittedOffset>>;
 
 /// The topics of a cluster from which campaigns take claims.
 pub struct KafkaTopics {
     cluster: Cluster,
-    positions: Arc<Mutex<Positions>>,
+    positions: Mutex<Positions>,
 }
 
 impl KafkaTopics {
     pub(crate) fn new(cluster: Cluster) -> KafkaTopics {
-        KafkaTopics { cluster, positions: Arc::default() }
+        KafkaTopics { cluster, positions: Mutex::default() }
     }
 
-    async fn reader(
+    /// Looks up an offset in each partition. Without a record at or after a time, the result is `None`.
+    async fn offsets(
         &self,
-        partition: &IntakePartition,
-        since: Option<Timestamp>,
-    ) -> Result<KafkaReader, ClientError> {
-        let group = group(&partition.campaign);
-        let source = TopicPartition::new(&partition.topic, partition.number as i32);
-        let committed = self.cluster.committed(&group, Some(std::slice::from_ref(&source))).await?;
-        let start = match (committed.get(&source), since) {
-            (Some(committed), _) => Some(committed.offset),
-            (None, Some(since)) => self.first_since(&source, since).await?,
-            (None, None) => None,
-        };
-        let mut config = FetcherConfig::new(&mut Properties::default(), Some(Isolation::ReadCommitted))?;
-        (config.reset, config.partition_max_bytes) = (OffsetReset::Earliest, CHUNK_BYTES);
-        // A broker answers the requests of a connection in order, and each one waits for records.
-        let mut fetcher = Fetcher::new(self.cluster.with_own_connections(), config);
-        fetcher.assign([(source.clone(), start.ok_or(OffsetSpec::Earliest))]);
-        Ok(KafkaReader {
-            fetcher,
-            fetched: None,
-            next: start.unwrap_or(0) as Offset,
-            has_append_time: false,
-            group,
-            source,
-            positions: self.positions.clone(),
-        })
+        partitions: &[TopicPartition],
+        spec: OffsetSpec,
+        isolation: Isolation,
+    ) -> Result<Vec<Option<Offset>>, String> {
+        let queries = Vec::from_iter(partitions.iter().map(|partition| (partition.clone(), spec)));
+        let found = self.cluster.offsets(&queries, isolation).await.map_err(|e| e.to_string())?;
+        Ok(partitions.iter().map(|partition| Some((*found.get(partition)?)?.offset as Offset)).collect())
     }
 
-    /// Offset of the first record that is not earlier than `since`.
-    async fn first_since(
-        &self,
-        source: &TopicPartition,
-        since: Timestamp,
-    ) -> Result<Option<i64>, ClientError> {
-        let find = async |spec| -> Result<Option<i64>, ClientError> {
-            let found = self.cluster.offsets(&[(source.clone(), spec)], Isolation::ReadUncommitted).await?;
-            Ok(found.get(source).copied().flatten().map(|found| found.offset))
-        };
-        // Read first: records that arrive during the search must not be skipped.
-        let end = find(OffsetSpec::Latest).await?;
-        Ok(find(OffsetSpec::Time(since.0)).await?.or(end))
+    async fn stable_offsets(&self, partitions: &[TopicPartition]) -> Result<Vec<Offset>, String> {
+        let ends = self.offsets(partitions, OffsetSpec::Latest, Isolation::ReadCommitted).await?;
+        Ok(ends.into_iter().map(Option::unwrap_or_default).collect())
     }
+}
+
+fn partitions_of(topic: &FoundTopic) -> Vec<TopicPartition> {
+    (0..topic.partitions).map(|number| TopicPartition::new(&topic.name, number as i32)).collect()
 }
 
 fn group(campaign: &CampaignId) -> String {
@@ -94,21 +67,83 @@ impl IntakeTopics for KafkaTopics {
         Box::pin(async move {
             let found = self.cluster.find_topic(topic).await.map_err(|e| e.to_string())?;
             Ok(found.map(|found| FoundTopic {
+                name: topic.to_owned(),
                 id: found.id.map(|id| id.to_string()).unwrap_or_default(),
                 partitions: found.partitions.len() as u32,
             }))
         })
     }
 
+    fn names(&self) -> BoxFuture<'_, Result<Vec<String>, String>> {
+        Box::pin(async {
+            let topics = self.cluster.topics(None, false).await.map_err(|e| e.to_string())?;
+            Ok(topics.into_iter().flatten().map(|topic| topic.name).collect())
+        })
+    }
+
+    fn starts<'a>(
+        &'a self,
+        topic: &'a FoundTopic,
+        since: Option<Timestamp>,
+    ) -> BoxFuture<'a, Result<Vec<Offset>, String>> {
+        Box::pin(async move {
+            let partitions = partitions_of(topic);
+            // Read first: records that arrive during the search must not be skipped.
+            let ends = self.stable_offsets(&partitions).await?;
+            let spec = since.map_or(OffsetSpec::Earliest, |since| OffsetSpec::Time(since.0));
+            let starts = self.offsets(&partitions, spec, Isolation::ReadUncommitted).await?;
+            Ok(starts.into_iter().zip(ends).map(|(start, end)| start.unwrap_or(end)).collect())
+        })
+    }
+
+    fn ends<'a>(&'a self, topic: &'a FoundTopic) -> BoxFuture<'a, Result<Vec<Offset>, String>> {
+        Box::pin(async { self.stable_offsets(&partitions_of(topic)).await })
+    }
+
     fn open<'a>(
         &'a self,
-        partition: &'a IntakePartition,
-        since: Option<Timestamp>,
+        topic: &'a FoundTopic,
+        partition: u32,
+        next: Offset,
     ) -> BoxFuture<'a, Result<Box<dyn IntakeReader>, String>> {
         Box::pin(async move {
-            let reader = self.reader(partition, since).await.map_err(|e| e.to_string())?;
-            Ok(Box::new(reader) as Box<dyn IntakeReader>)
+            let source = TopicPartition::new(&topic.name, partition as i32);
+            let end = self.stable_offsets(std::slice::from_ref(&source)).await?[0];
+            let mut config = FetcherConfig::new(&mut Properties::default(), Some(Isolation::ReadCommitted))
+                .map_err(|e| e.to_string())?;
+            (config.reset, config.partition_max_bytes) = (OffsetReset::Earliest, CHUNK_BYTES);
+            // A broker answers the requests of a connection in order, and each one waits for records.
+            let mut fetcher = Fetcher::new(self.cluster.with_own_connections(), config);
+            fetcher.assign([(source, Ok(next as i64))]);
+            Ok(Box::new(KafkaReader { fetcher, fetched: None, next, end }) as Box<dyn IntakeReader>)
         })
+    }
+
+    fn positions<'a>(
+        &'a self,
+        campaign: &'a CampaignId,
+        topic: &'a FoundTopic,
+    ) -> BoxFuture<'a, Result<BTreeMap<u32, Position>, String>> {
+        Box::pin(async {
+            let group = group(campaign);
+            let partitions = partitions_of(topic);
+            let mut offsets =
+                self.cluster.committed(&group, Some(&partitions)).await.map_err(|e| e.to_string())?;
+            offsets.extend(lock(&self.positions).get(&group).cloned().unwrap_or_default());
+            let position = |(number, partition)| {
+                let CommittedOffset { offset, metadata } = offsets.get(partition)?;
+                Some((number, Position { next: *offset as Offset, progress: Progress::decode(metadata) }))
+            };
+            Ok((0..).zip(&partitions).filter_map(position).collect())
+        })
+    }
+
+    fn set_position(&self, campaign: &CampaignId, topic: &FoundTopic, partition: u32, position: Position) {
+        let offset = CommittedOffset { offset: position.next as i64, metadata: position.progress.encode() };
+        lock(&self.positions)
+            .entry(group(campaign))
+            .or_default()
+            .insert(TopicPartition::new(&topic.name, partition as i32), offset);
     }
 
     fn save(&self) -> BoxFuture<'_, ()> {
@@ -136,69 +171,46 @@ fn lock(positions: &Mutex<Positions>) -> MutexGuard<'_, Positions> {
 
 struct KafkaReader {
     fetcher: Fetcher,
-    /// Batches whose records were not all passed on.
+    /// Batches that were not visited yet.
     fetched: Option<FetchedBatches>,
     next: Offset,
-    has_append_time: bool,
-    group: String,
-    source: TopicPartition,
-    positions: Arc<Mutex<Positions>>,
+    /// The latest known end of the partition.
+    end: Offset,
 }
 
 impl IntakeReader for KafkaReader {
-    fn read(&mut self, each: &mut dyn FnMut(&Entry<'_>) -> ControlFlow<()>) -> Result<(), String> {
-        let Some(fetched) = &self.fetched else { return Ok(()) };
-        let (mut unpacked, mut broken) = (Vec::new(), false);
+    fn readable(&mut self) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async {
+            if self.fetched.is_none() {
+                let fetched = self.fetcher.next().await.map_err(|e| e.to_string())?;
+                self.end = fetched.end as Offset;
+                self.fetched = Some(fetched);
+            }
+            Ok(())
+        })
+    }
+
+    fn read(&mut self, visit: &mut Visit<'_>) -> Result<(), String> {
+        let Some(fetched) = self.fetched.take() else { return Ok(()) };
+        let mut unpacked = Vec::new();
         let read = fetched.for_each_batch(|batch| {
-            self.has_append_time = batch.header.is_log_append_time();
             for record in records_of(batch, &mut unpacked) {
-                if record.offset < self.next {
-                    continue;
-                }
-                self.next = record.offset + 1;
-                if each(&record).is_break() {
-                    broken = true;
-                    return ControlFlow::Break(());
+                if record.offset >= self.next {
+                    visit(&record, batch.header.is_log_append_time());
                 }
             }
             ControlFlow::Continue(())
         });
         read.map_err(|e| e.to_string())?;
-        if !broken {
-            self.next = self.next.max(fetched.next as Offset);
-            self.fetched = None;
-        }
+        self.next = self.next.max(fetched.next as Offset);
         Ok(())
-    }
-
-    fn rewind(&mut self, offset: Offset) {
-        self.next = offset;
     }
 
     fn next_offset(&self) -> Offset {
         self.next
     }
 
-    fn readable(&mut self) -> BoxFuture<'_, ()> {
-        Box::pin(async {
-            while self.fetched.is_none() {
-                match self.fetcher.next().await {
-                    Ok(fetched) => self.fetched = Some(fetched),
-                    Err(error) => {
-                        tracing::warn!(topic = self.source.topic, %error, "the intake topic cannot be read, trying again");
-                        sleep(RETRY).await;
-                    }
-                }
-            }
-        })
-    }
-
-    fn has_append_time(&self) -> bool {
-        self.has_append_time
-    }
-
-    fn set_position(&self, next: Offset) {
-        let mut positions = lock(&self.positions);
-        positions.entry(self.group.clone()).or_default().insert(self.source.clone(), next as i64);
+    fn has_backlog(&self) -> bool {
+        self.next < self.end
     }
 }

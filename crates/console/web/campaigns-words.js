@@ -1,5 +1,6 @@
 // Texts of the list of events, and of one event.
 import { stateWords } from './campaign-texts.js';
+import { intakeCheck } from './campaigns-intake.js';
 import { endWords, timeWords } from './dates.js';
 import { count } from './html.js';
 import { millis, spanText } from './times.js';
@@ -137,6 +138,7 @@ const ko = {
     cancellation: '고객의 직접 취소',
     login: '고객 로그인',
     beacon: '추첨 난수 서버',
+    intake: '접수 토픽',
     issuing: '쿠폰 저장',
     backup: '백업',
     protections: '빠진 보호 설정',
@@ -154,6 +156,7 @@ const ko = {
       if (error) return `난수를 받을 수 없음, 개발팀에 전달: ${error}`;
       return drawsByItself ? '정상' : '연결 안 됨, 담당자가 직접 추첨';
     },
+    intake: intakeCheck,
     issuing: ({ refused, error }) => (error ? '데이터베이스에 저장되지 않음' : `${count(refused)}장 거부됨`),
     backup: ({ backed_up_at: at }) => (at ? `${timeWords(at)}에 마지막 백업` : '백업한 적 없음'),
     protections: ({ lost, file }) => `${lost.join(', ')}. 의도한 변경이면 ${file} 삭제`,
@@ -397,6 +400,7 @@ const en = {
     cancellation: 'Cancellation by customers',
     login: 'Customers’ login',
     beacon: 'Beacon for the draw',
+    intake: 'Intake topic',
     issuing: 'Writing coupons',
     backup: 'Backup',
     protections: 'Lost protections',
@@ -410,6 +414,7 @@ const en = {
       error ?? (isTested ? 'good' : 'not tried yet: sign in on the customer’s page once'),
     beacon: ({ draws_by_itself: drawsByItself, error }) =>
       error ?? (drawsByItself ? 'good' : 'none, so an operator must draw'),
+    intake: intakeCheck,
     issuing: ({ refused, error }) => error ?? `${count(refused)} refused by the database`,
     backup: ({ backed_up_at: at }) => (at ? `latest: ${timeWords(at)}` : 'never made'),
     protections: ({ lost, file }) => `${lost.join(', ')}. If this is intended, delete ${file}`,

@@ -9,6 +9,7 @@ import { askForAddress } from './campaigns-address.js';
 import { Checks, NoButton, Rehearsal, rehearse } from './campaigns-checks.js';
 import { Codes, forgetCodes, readCodes } from './campaigns-codes.js';
 import { Draw, drawUnverified, sendSignature } from './campaigns-draw.js';
+import { Intake } from './campaigns-intake.js';
 import { changeLinks, linkActions, Links, readLinks } from './campaigns-links.js';
 import { copyLink, Messenger, Published, readShare, saveQr, Share } from './campaigns-share.js';
 import { words } from './campaigns-words.js';
@@ -202,6 +203,7 @@ function One(t, data) {
         ${Braked(data)}
         ${Figures(t, c)}
         ${canOperate() && !isOver && html`<p class="row actions">${ACTIONS[stateOf(c)].map(Action)}</p>`}
+        ${Intake(c)}
         ${!isOver && NoButton(t)}
         ${c.draw && !c.draft && Draw(t, c)}
         ${share ? (share.link || !isOver) && Share(t, data) : !isOver && NoLink(t)}

@@ -316,7 +316,12 @@ impl State {
 
     /// Whether a campaign with this id is a draft. It loads no archived campaign.
     pub fn is_draft(&self, id: &str) -> bool {
-        self.names.get(id).is_some_and(|index| self.campaigns[*index as usize].spec().draft)
+        self.listing(id).is_some_and(|campaign| campaign.spec().draft)
+    }
+
+    /// Finds a campaign by id, without loading it from the archive.
+    pub fn listing(&self, id: &str) -> Option<&Listing> {
+        self.names.get(id).map(|index| &self.campaigns[*index as usize])
     }
 
     /// Which win has which imported code, and which codes were removed. `None` if the campaign does not exist and has no

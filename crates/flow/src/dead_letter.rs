@@ -1,11 +1,11 @@
 //! Writes dead letters: copies of records that cannot be processed, with the same partition number in the topic
 //! `<topic>-dlt`. The partition goes on.
 
-use std::{collections::HashSet, fmt::Display, sync::Arc};
+use std::{collections::BTreeSet, fmt::Display, sync::Arc};
 
 use dibs_log::{
     PartitionLog, Store, TimestampType, Topic, TopicError,
-    batch::{BatchBuilder, DEAD_LETTER_SUFFIX, Failure, ORIGINAL_OFFSET, Record},
+    batch::{BatchBuilder, DEAD_LETTER_SUFFIX, Failure, Header, ORIGINAL_OFFSET, Record},
     records::{Entry, Isolation, RecordError, RecordReader},
 };
 use dibs_model::{Offset, Verdict};
@@ -57,7 +57,7 @@ pub(crate) struct DeadLetters {
     writer: BatchWriter,
     /// Offsets of the original records whose dead letters are written or about to be. The caller may read these
     /// records again.
-    kept: HashSet<Offset>,
+    kept: BTreeSet<Offset>,
     /// Dead letters that are not written yet.
     open: BatchBuilder,
     /// A batch whose write failed. It is written before anything else.
@@ -111,7 +111,7 @@ impl DeadLetters {
             topic: topic.to_owned(),
             timestamp_type: timestamp_type(has_append_time),
             writer: BatchWriter::in_cluster(cluster, name, number, clock),
-            kept: HashSet::new(),
+            kept: BTreeSet::new(),
             open: BatchBuilder::new(),
             unwritten: None,
         }
@@ -119,6 +119,17 @@ impl DeadLetters {
 
     /// Adds a dead letter. The next [`DeadLetters::flush`] writes it. Does nothing if the record has one already.
     pub(crate) fn keep(&mut self, entry: &Entry<'_>, cause: Cause, why: &str) {
+        self.keep_with(entry, cause, why, None);
+    }
+
+    /// Like [`DeadLetters::keep`], with one more header.
+    pub(crate) fn keep_with(
+        &mut self,
+        entry: &Entry<'_>,
+        cause: Cause,
+        why: &str,
+        extra: Option<Header<'_>>,
+    ) {
         if !self.kept.insert(entry.offset) {
             return;
         }
@@ -136,7 +147,7 @@ impl DeadLetters {
             class: cause.class(),
             message: why,
         };
-        self.open.push_dead_letter(&record, &failure);
+        self.open.push_dead_letter_with(&record, &failure, extra);
     }
 
     /// Whether it is time for a flush.
@@ -158,9 +169,7 @@ impl DeadLetters {
 
     /// Forgets the records before an offset. The caller does not read them again.
     pub(crate) fn forget_before(&mut self, offset: Offset) {
-        if !self.kept.is_empty() {
-            self.kept.retain(|kept| *kept >= offset);
-        }
+        self.kept = self.kept.split_off(&offset);
     }
 }
 
@@ -170,8 +179,8 @@ fn timestamp_type(has_append_time: bool) -> &'static str {
 }
 
 /// Offsets, from one on, of the records whose dead letters are in a partition.
-fn originals(log: &Arc<PartitionLog>, from: Offset) -> Result<HashSet<Offset>, RecordError> {
-    let mut found = HashSet::new();
+fn originals(log: &Arc<PartitionLog>, from: Offset) -> Result<BTreeSet<Offset>, RecordError> {
+    let mut found = BTreeSet::new();
     RecordReader::new(log.clone(), 0, Isolation::All).pass_all(|letter| {
         let headers = letter.headers.iter().flat_map(|headers| headers.iter());
         let original = headers.filter(|h| h.name == ORIGINAL_OFFSET).last();

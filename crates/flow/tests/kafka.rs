@@ -225,7 +225,7 @@ async fn user_ids_in_an_intake_topic_become_claims_in_the_same_order() {
     let (flow, ledger_a) = (start(&storage), ledger(folder.path(), "a.db"));
     flow.issue_into(&ledger_a).unwrap();
     let intake =
-        IntakeTopic { topic: "coupon_create".into(), format: IntakeFormat::Long, since_opening: false };
+        IntakeTopic { since_opening: false, ..IntakeTopic::new("coupon_create", IntakeFormat::Long) };
     create(&flow, "c", 1_000, Some(intake)).await;
     flow.store().create_topic("coupon_create", 1).unwrap();
     let topic = flow.store().partition("coupon_create", 0).unwrap();
@@ -291,7 +291,7 @@ async fn user_ids_in_an_intake_topic_become_claims_in_the_same_order() {
 #[tokio::test]
 async fn ids_that_look_the_same_in_an_intake_topic_are_one_user() {
     let flow = start(&MemoryStorage::new(1));
-    let intake = IntakeTopic { topic: "users".into(), format: IntakeFormat::String, since_opening: false };
+    let intake = IntakeTopic { since_opening: false, ..IntakeTopic::new("users", IntakeFormat::String) };
     create(&flow, "c", 10, Some(intake)).await;
     flow.store().create_topic("users", 1).unwrap();
     let topic = flow.store().partition("users", 0).unwrap();
@@ -319,8 +319,7 @@ async fn ids_that_look_the_same_in_an_intake_topic_are_one_user() {
 async fn records_that_are_read_during_a_pause_win_after_it() {
     let flow = start(&MemoryStorage::new(1));
     for id in ["paused", "open"] {
-        let intake =
-            IntakeTopic { topic: "users".into(), format: IntakeFormat::String, since_opening: false };
+        let intake = IntakeTopic { since_opening: false, ..IntakeTopic::new("users", IntakeFormat::String) };
         create(&flow, id, 10, Some(intake)).await;
     }
     let pause = Command::Pause { key: "".into() };
@@ -353,7 +352,7 @@ async fn records_from_before_the_opening_are_claims_only_on_request() {
     for (id, opens_at, since_opening) in
         [("all", 0, false), ("created", 0, true), ("opened", 2_000, true), ("quiet", 9_000, true)]
     {
-        let intake = IntakeTopic { topic: "users".into(), format: IntakeFormat::String, since_opening };
+        let intake = IntakeTopic { since_opening, ..IntakeTopic::new("users", IntakeFormat::String) };
         create_for(&flow, id, 10, Some(intake), Timestamp(opens_at)).await;
     }
     flow.store().create_topic("users", 1).unwrap();
@@ -414,7 +413,7 @@ async fn records_of_an_intake_topic_keep_their_order_while_the_disk_is_full_for_
     const ENOSPC: i32 = 28;
     let storage = MemoryStorage::new(1);
     let flow = start(&storage);
-    let intake = IntakeTopic { topic: "users".into(), format: IntakeFormat::String, since_opening: false };
+    let intake = IntakeTopic { since_opening: false, ..IntakeTopic::new("users", IntakeFormat::String) };
     create(&flow, "c", USERS.into(), Some(intake)).await;
     flow.store().create_topic("users", 1).unwrap();
     let users: Vec<String> = (1..=USERS).map(|n| n.to_string()).collect();

@@ -129,6 +129,7 @@ fn described(
         can_change: (audience == Audience::Staff && !is_lean)
             .then(|| Setting::ALL.iter().map(leeway_of).collect()),
         draw: draw::shown(campaign, draw_of.unwrap_or(campaign.draw_number())),
+        intake: None,
         partition,
         created_offset: campaign.created(),
         settings: settings.map(|(setting, value)| (setting, json_of(setting, value))).collect(),

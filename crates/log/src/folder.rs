@@ -57,7 +57,7 @@ pub const LAST_SEEN: &str = "last-seen";
 pub const JWT_KEYS_FILE: &str = "jwt.keys";
 /// The state of the writer of presses. Exists only after a process has recorded all of them.
 pub const PRESSES_FILE: &str = "presses.state";
-/// A line `campaign partition topic-id offset` for each partition of an intake topic.
+/// A line `campaign partition topic-id offset progress` for each partition of an intake topic.
 pub const INTAKE_FILE: &str = "intake.positions";
 
 // What a server must not forget at its next start

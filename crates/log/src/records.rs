@@ -162,11 +162,6 @@ impl RecordReader {
         Ok(())
     }
 
-    /// Passes the record at `offset` on again. It must be the last one that was passed on.
-    pub fn rewind(&mut self, offset: Offset) {
-        self.next = offset;
-    }
-
     /// Reads to the end and passes everything on.
     pub fn pass_all(&mut self, mut each: impl FnMut(&Entry<'_>)) -> Result<(), RecordError> {
         while !self.is_at_end() {

@@ -7,10 +7,12 @@ mod check;
 mod data;
 mod fields;
 mod info;
+mod intake;
 mod settings;
 mod times;
 
 pub use change::SpecChange;
-pub use fields::{CodeSource, IntakeFormat, IntakeTopic, UnusedCoupons, Validity};
+pub use fields::{CodeSource, UnusedCoupons, Validity};
 pub use info::{Audience, Changes, Fallback, Kind, SettingInfo, Value};
+pub use intake::{IntakeFilter, IntakeFormat, IntakeTopic, RecordPart};
 pub use settings::{CampaignSpec, Setting, SettingValues};

@@ -45,6 +45,8 @@ pub const ALLOTMENT_BYTES: usize = 256 * 1024;
 pub const EARLY_REMOVALS: usize = 1_000;
 /// Longest name of an intake topic, in bytes. Kafka allows 249; the dead-letter topic adds `-dlt`.
 pub const INTAKE_TOPIC_BYTES: usize = 245;
+/// Longest `intake_filter` or `intake_user_field`, in bytes.
+pub const INTAKE_SELECTOR_BYTES: usize = 200;
 /// Largest `hold_seconds` (30 days).
 pub const HOLD_SECONDS: u32 = 30 * 24 * 3600;
 /// Most seconds by which `extend` moves the first deadline of a reservation (1 hour).

@@ -2,9 +2,9 @@
 
 /// Newest version of the rules that `decide` applies. A campaign keeps the version of its `create`, so an old
 /// log always gives the same verdicts. A `create` without a version means version 1.
-pub const RULES: u32 = 7;
+pub const RULES: u32 = 8;
 
-/// A behaviour that only campaigns with newer rules have. Decisions 0011, 0021, 0028, 0033, 0037, 0041 and 0042 give the reasons.
+/// A behaviour that only campaigns with newer rules have. Decisions 0011, 0021, 0028, 0033, 0037, 0041, 0042 and 0045 give the reasons.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
     /// Wins and restocks end where the code pattern has no more safe codes.
@@ -47,6 +47,8 @@ pub enum Rule {
     /// A draw can have choices, quantities and limits per fact, which count at the entry. Its losers keep their drawn order. A long list is
     /// drawn in steps.
     WholeDraws,
+    /// An intake topic can have a filter and a user field. Its settings can change until the first win.
+    DeclaredIntake,
 }
 
 impl Rule {
@@ -68,6 +70,7 @@ impl Rule {
             | Rule::LocalValidity
             | Rule::Corrections
             | Rule::WholeDraws => 7,
+            Rule::DeclaredIntake => 8,
         }
     }
 }

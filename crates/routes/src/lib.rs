@@ -17,6 +17,7 @@ mod write;
 use std::{ops::Deref, sync::Arc};
 
 use dibs_client::ClientConfig;
+use dibs_flow::feed::IntakeTopics;
 use dibs_http::{App, caller, customers, view, wire};
 pub use host::{
     AskBeacon, Auditor, ErasureQueue, ErasureState, Host, Misfit, RehearsalPlan, Rehearse, TestClock,
@@ -50,6 +51,7 @@ pub struct Office {
     metrics: Metrics,
     guesses: Guesses,
     dead_letters: DeadLetters,
+    intake_topics: Arc<dyn IntakeTopics>,
     ledger: LedgerPing,
     proofs: Proofs,
     audits: Audits,
@@ -70,13 +72,20 @@ pub struct Office {
 
 impl Office {
     /// `kafka` has the dead letters.
-    pub fn new(front: Arc<App>, host: Host, kafka: ClientConfig, metrics: Metrics) -> Office {
+    pub fn new(
+        front: Arc<App>,
+        host: Host,
+        kafka: ClientConfig,
+        intake_topics: Arc<dyn IntakeTopics>,
+        metrics: Metrics,
+    ) -> Office {
         Office {
             front,
             host,
             metrics,
             guesses: Guesses::default(),
             dead_letters: DeadLetters::new(kafka),
+            intake_topics,
             ledger: LedgerPing::default(),
             proofs: Proofs::default(),
             audits: Audits::default(),

@@ -222,7 +222,8 @@ mod tests {
         let (_stop, stopped) = watch::channel(false);
         let kafka = ClientConfig::in_process(|| unreachable!());
         let app = Arc::new(App::new(Arc::new(flow), Secret::new([1; 32]), config, stopped));
-        let app = Arc::new(Office::new(app, unused_host(), kafka, Metrics::default()));
+        let topics = Arc::new(dibs_flow::LocalTopics::open(app.flow.store()));
+        let app = Arc::new(Office::new(app, unused_host(), kafka, topics, Metrics::default()));
         let router = router(&app, Port::Main);
         for route in routes().filter(|route| !matches!(route.access, Access::Always)) {
             let request = Request::builder().method(&route.method).uri(route.path.replace(['{', '}'], ""));

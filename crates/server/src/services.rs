@@ -8,7 +8,7 @@ use dibs_backup::Conversion;
 use dibs_broker::Broker;
 use dibs_client::ClientConfig;
 use dibs_cluster::KafkaLog;
-use dibs_flow::{Answer, Flow, Heartbeat, IntakeTopics, LocalTopics, tail::Tail};
+use dibs_flow::{Answer, Flow, Heartbeat, LocalTopics, feed::IntakeTopics, tail::Tail};
 use dibs_http::{App, Tls};
 use dibs_keys::Secret;
 use dibs_ledger::{AnyLedger, Ledger};
@@ -110,7 +110,7 @@ impl Services {
             Some(cluster) => Arc::new(cluster.intake_topics()),
             None => local_topics.clone(),
         };
-        let feeding = tokio::spawn(dibs_flow::feed(flow.clone(), intake_topics, stopped.clone()));
+        let feeding = tokio::spawn(dibs_flow::feed(flow.clone(), intake_topics.clone(), stopped.clone()));
         if let Some(gate) = config.gate.take() {
             tokio::spawn(gate.run(secret.fingerprint(), flow.clone(), stopped.clone()));
         }
@@ -140,7 +140,7 @@ impl Services {
         let host = Host { test_clock, sagas: sagas.as_ref().map(|(_, sagas, _)| sagas.clone()), ..host };
         let app = App::new(flow.clone(), secret.clone(), config.api, stopped);
         let app = Arc::new(app.with_presses(presses).with_shop(config.shop).with_tls(tls));
-        let office = Arc::new(Office::new(app.clone(), host, kafka, metrics));
+        let office = Arc::new(Office::new(app.clone(), host, kafka, intake_topics, metrics));
         Ok(Services {
             flow,
             ledger,

@@ -64,7 +64,7 @@ impl TimedParts {
     async fn finish_due(&self, now: Timestamp) -> Result<Timestamp, String> {
         let (mut cancellations, mut next_of_sagas) = (None, Timestamp::NEVER);
         loop {
-            let is_drained = async || Ok::<_, String>(self.intake.is_drained(&self.flow));
+            let is_drained = async || self.intake.is_drained(&self.flow).await;
             within("reading the intake topics", poll(is_drained)).await?;
             for partition in self.flow.partitions() {
                 within("writing the log", partition.finish_due(now)).await?;

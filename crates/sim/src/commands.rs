@@ -56,6 +56,8 @@ fn random_value(random: &mut Rng, setting: Setting) -> Value {
         Setting::HoldSeconds | Setting::Waitlist => Value::Number(pick(random, &[0, 0, 1, 4])),
         // Nobody reads the topic, but it fixes the opening time.
         Setting::IntakeTopic => Value::text("users"),
+        Setting::IntakeFilter => Value::text(pick(random, &["", "key=1"])),
+        Setting::IntakeUserField => Value::text(pick(random, &["", "member"])),
         Setting::IntakeFormat => Value::text(pick(random, &["string", "long", "json"])),
         Setting::IntakeFromStart
         | Setting::ClaimAgainAfterCancel
@@ -98,7 +100,7 @@ pub fn random_spec(random: &mut Rng, mutation: Mutation) -> CampaignSpec {
             values.remove(&Setting::CodePattern);
         }
         if random.u32(..6) > 0 {
-            values.retain(|setting, _| !setting.name().starts_with("intake_"));
+            values.retain(|setting, _| !setting.is_of_intake());
         }
         values.retain(|setting, _| is_allotted || setting.info().since < Rule::Allotment.since());
         let rules = match mutation {

@@ -95,7 +95,17 @@ impl Campaign {
         // A recovered win can be there before the opening.
         let oversells = change.has(Setting::Stock) && spec.stock < self.live();
         let redivides = !has_begun && spec.allotment != self.spec().allotment && self.win_count() > 0;
-        if is_late || moves_intake || oversells || redivides { Err(Verdict::Conflict) } else { Ok(spec) }
+        let is_late_for_intake = spec.intake != self.spec().intake && !self.can_correct_intake();
+        if is_late || moves_intake || oversells || redivides || is_late_for_intake {
+            Err(Verdict::Conflict)
+        } else {
+            Ok(spec)
+        }
+    }
+
+    /// Whether the intake settings can change now. The topic is then read again, so no claim may have taken a place yet.
+    pub(super) fn can_correct_intake(&self) -> bool {
+        self.spec().can_change(Setting::IntakeTopic) && self.win_count() == 0 && self.waiting() == 0
     }
 
     /// Like [`CampaignSpec::broken_promise`]. A round that was stopped, restocked or reduced must also keep its number.

@@ -27,7 +27,8 @@ impl Campaign {
     pub fn leeway(&self, setting: Setting, now: Timestamp) -> Leeway {
         use Setting::{Choices, Limits, MaxQuantity, OpensAt, Require, Rounds};
         let (spec, info) = (self.spec(), setting.info());
-        if !setting.can_change() || info.since > spec.rules || setting == OpensAt && spec.intake.is_some() {
+        if !spec.can_change(setting) || info.since > spec.rules || setting == OpensAt && spec.intake.is_some()
+        {
             return Leeway::Never;
         }
         // These checks do not read the value.
@@ -43,6 +44,7 @@ impl Campaign {
                 Leeway::FromNextRound
             }
             Changes::UntilOpening | Changes::FromNextRound if spec.has_begun(now) => Leeway::NotNow,
+            Changes::UntilFirstWin if !self.can_correct_intake() => Leeway::NotNow,
             Changes::OnlyLonger if spec.has_begun(now) => Leeway::OnlyMore,
             _ => Leeway::Freely,
         }

@@ -29,7 +29,9 @@ fn value(setting: Setting) -> BoxedStrategy<Value> {
         Setting::CodePattern => text(&["A-#####", "####-####"]),
         Setting::HoldSeconds => number(&[0, 0, 1, 2]),
         Setting::Waitlist => number(&[0, 1, 2, 3]),
-        Setting::IntakeTopic => text(&["users"]),
+        Setting::IntakeTopic => text(&["users", "members"]),
+        Setting::IntakeFilter => text(&["", "", "", "key=1", "field:coupon=1"]),
+        Setting::IntakeUserField => text(&["", "", "", "member"]),
         Setting::IntakeFormat => text(&["string", "long", "json"]),
         Setting::ImportedCodes
         | Setting::IntakeFromStart
@@ -76,10 +78,9 @@ fn value(setting: Setting) -> BoxedStrategy<Value> {
 
 /// The settings of an allotment, or all others.
 pub(crate) fn settings(of_allotment: bool) -> impl Iterator<Item = Setting> {
-    Setting::ALL
-        .iter()
-        .copied()
-        .filter(move |setting| (setting.info().since >= Rule::Allotment.since()) == of_allotment)
+    Setting::ALL.iter().copied().filter(move |setting| {
+        (setting.info().since >= Rule::Allotment.since() && !setting.is_of_intake()) == of_allotment
+    })
 }
 
 /// A change of all settings of an allotment. It need not be valid.
@@ -98,7 +99,7 @@ pub(crate) fn spec() -> impl Strategy<Value = CampaignSpec> {
         if values[&Setting::ImportedCodes] == Value::Flag(true) {
             values.remove(&Setting::CodePattern);
         }
-        values.retain(|setting, _| intake == 0 || !setting.name().starts_with("intake_"));
+        values.retain(|setting, _| intake == 0 || !setting.is_of_intake());
         CampaignSpec::from_values(rules, values).ok().filter(|spec| spec.check().is_ok())
     })
 }

@@ -10,7 +10,8 @@ use std::collections::BTreeSet;
 
 use dibs_decide::{Event, Status, Till};
 use dibs_model::{
-    CampaignSpec, Canceller, CodeSource, Command, Setting, SpecChange, Timestamp, Verdict, campaign::Value,
+    CampaignSpec, Canceller, CodeSource, Command, IntakeFormat, IntakeTopic, Setting, SpecChange, Timestamp,
+    Verdict, campaign::Value,
 };
 use sha2::{Digest, Sha256};
 
@@ -330,6 +331,11 @@ impl Twin {
             && (is_shorter || limits.contains(&Limit::BeforeOpening));
         let moves_intake = spec.intake.is_some() && changed.opens_at != spec.opens_at;
         let oversells = change.has(Setting::Stock) && changed.stock < self.live();
+        let is_intake_fixed =
+            spec.rules < 8 || spec.intake.is_none() || !self.wins.is_empty() || !self.waitlist.is_empty();
+        if is_intake_fixed && changed.intake != spec.intake {
+            return Verdict::Conflict;
+        }
         if is_late || moves_intake || oversells || changed.check().is_err() {
             return Verdict::Conflict;
         }
@@ -755,6 +761,10 @@ enum Limit {
     None,
 }
 
+fn intake(spec: &mut CampaignSpec) -> &mut IntakeTopic {
+    spec.intake.get_or_insert_with(|| IntakeTopic::new("", IntakeFormat::String))
+}
+
 /// Changes one setting, without the table of settings.
 fn set(spec: &mut CampaignSpec, setting: Setting, value: &Value) -> Limit {
     let (number, time, text) = match value {
@@ -764,6 +774,16 @@ fn set(spec: &mut CampaignSpec, setting: Setting, value: &Value) -> Limit {
         Value::Text(text) => (0, Timestamp(0), &**text),
     };
     let ((), limit) = match setting {
+        Setting::IntakeFilter | Setting::IntakeUserField if spec.intake.is_none() && text.is_empty() => {
+            ((), Limit::BeforeClose)
+        }
+        Setting::IntakeTopic => (intake(spec).topic = text.into(), Limit::BeforeClose),
+        Setting::IntakeFormat => {
+            (intake(spec).format = IntakeFormat::parse(text).unwrap(), Limit::BeforeClose)
+        }
+        Setting::IntakeFromStart => (intake(spec).since_opening = number == 0, Limit::BeforeClose),
+        Setting::IntakeFilter => (intake(spec).filter = text.into(), Limit::BeforeClose),
+        Setting::IntakeUserField => (intake(spec).user_field = text.into(), Limit::BeforeClose),
         Setting::Stock => (spec.stock = number, Limit::BeforeOpening),
         Setting::OpensAt => (spec.opens_at = time, Limit::BeforeOpening),
         Setting::PerUserLimit => (spec.per_user_limit = number as u32, Limit::BeforeOpening),
@@ -795,9 +815,6 @@ fn set(spec: &mut CampaignSpec, setting: Setting, value: &Value) -> Limit {
         | Setting::MaxRedemptions => unreachable!("{setting:?} has a twin of its own"),
         Setting::CodePattern
         | Setting::ImportedCodes
-        | Setting::IntakeTopic
-        | Setting::IntakeFormat
-        | Setting::IntakeFromStart
         | Setting::ClaimAgainAfterCancel
         | Setting::DrawBeacon
         | Setting::ServiceConfirms => unreachable!("{setting:?} cannot change"),

@@ -335,6 +335,9 @@ fn send_settings(api: &ApiClient, path: &str, body: &impl Serialize) -> anyhow::
     let trial = api.post(&format!("{path}?dry_run=true"), None, body)?.into_body().unwrap_or_default();
     let campaign = api.post(path, None, body)?.read::<Campaign>()?;
     plan::warn(&campaign.id, &trial["plan"]);
+    if !campaign.settings.get(Setting::IntakeTopic).is_null() {
+        plan::warn_of_intake(api, &campaign.id);
+    }
     print_body(api, &campaign.json, format_fields)
 }
 

@@ -20,6 +20,7 @@ use crate::{
 
 const RULES: &str = include_str!("../../../../deploy/monitoring/alerts.yml");
 const RULE_TESTS: &str = include_str!("../../../../deploy/monitoring/alerts_test.yml");
+const DASHBOARD: &str = include_str!("../../../../deploy/monitoring/dashboard.json");
 const FAILURE_MODEL: &str = include_str!("../../../../docs/failure-model.md");
 const SAGAS: &str = r#"
 [saga.fulfil]
@@ -93,6 +94,16 @@ fn ruin_an_opening(served: &mut Served) {
     served.expect(&server, "dibs_unknown_codes_total", is_positive);
 }
 
+fn read_a_topic_twice(served: &mut Served) {
+    let server = Server::start(&[]);
+    for id in ["a", "b"] {
+        Api::new(&server.address)
+            .post("/v1/campaigns", &json!({"id": id, "stock": 5, "intake_topic": "requests"}))
+            .expect_status(201);
+    }
+    served.expect(&server, "dibs_intake_failing", is_positive);
+}
+
 fn lose_the_identity_provider(served: &mut Served) {
     let provider = Endpoint::start(Tls::Off, &[("500 Internal Server Error", ""); 8]);
     let server = Server::start(&["--jwt-key", &provider.url]);
@@ -134,6 +145,7 @@ fn every_alert_has_a_test_a_line_in_the_failure_model_and_metrics_that_a_server_
     ruin_an_opening(&mut served);
     lose_the_identity_provider(&mut served);
     fill_the_disk(&mut served);
+    read_a_topic_twice(&mut served);
     let folder = tempfile::tempdir().unwrap();
     served.expect(&start_with_damaged_log(folder.path()), "dibs_log_damaged", is_positive);
 
@@ -142,6 +154,9 @@ fn every_alert_has_a_test_a_line_in_the_failure_model_and_metrics_that_a_server_
     for metric in find_all(r"\b(dibs_\w+)", RULES) {
         assert!(served.0.contains_key(metric), "no server has served {metric}");
         assert!(tested.iter().any(|(name, _)| *name == metric), "no test of the rules has {metric}");
+    }
+    for metric in find_all(r"\b(dibs_\w+)", DASHBOARD) {
+        assert!(served.0.contains_key(metric), "no server has served {metric} for the dashboard");
     }
     for (name, labels) in tested {
         assert_eq!(served.0.get(name), Some(&labels), "the labels of {name}");

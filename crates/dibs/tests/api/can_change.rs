@@ -15,7 +15,10 @@ fn new_values(api: &Api<'_>, setting: Setting, is_draft: bool, age_days: i64) ->
     let both = |value: Value| [value.clone(), value];
     let days = |days: [i64; 2]| days.map(|days| json!(api.time_in((days - age_days) * DAY)));
     match setting {
-        Setting::Title | Setting::Note | Setting::IntakeTopic => both(json!("other")),
+        Setting::Title | Setting::Note | Setting::IntakeTopic | Setting::IntakeUserField => {
+            both(json!("other"))
+        }
+        Setting::IntakeFilter => both(json!("key=1")),
         Setting::OpensAt => days([2, 3]),
         Setting::ClosesAt | Setting::HoldUntil | Setting::CancelUntil => days([8, 12]),
         Setting::ValidUntil => days([20, 90]),
@@ -61,6 +64,9 @@ fn definition(api: &Api<'_>, id: &str, setting: Setting, kind: &str) -> Value {
         "opens_at": api.time_in(DAY), "closes_at": api.time_in(10 * DAY), "rounds": { "every_seconds": DAY, "count": 30 },
         "draft": kind == "draft",
     });
+    if setting.is_of_intake() && kind != "draft" {
+        campaign["intake_topic"] = "requests".into();
+    }
     // It excludes the other ends of a coupon.
     if setting != Setting::ValidForRound {
         campaign["valid_days"] = if setting == Setting::ValidUntil { 35 } else { 5 }.into();

@@ -25,6 +25,7 @@ fn sample(setting: Setting, round: u64) -> (Option<String>, Value) {
         Kind::End => json!(format!("209{round}-01-01T00:00:00.000Z")),
         Kind::Text(_) if setting == Setting::CodePattern => json!("A-########"),
         Kind::Text(_) if setting == Setting::DrawBeacon => json!(format!("{}:0:3", "a".repeat(192))),
+        Kind::Text(_) if setting == Setting::IntakeFilter => json!(format!("key={round}")),
         Kind::Text(_) => json!(format!("text-{round}")),
         Kind::OneOf(names) => json!(names.last()),
     };
@@ -46,7 +47,7 @@ fn value_in(campaign: &Value, setting: Setting) -> &Value {
 }
 
 fn is_of_allotment(setting: &Setting) -> bool {
-    setting.info().since >= Rule::Allotment.since()
+    setting.info().since >= Rule::Allotment.since() && !setting.is_of_intake()
 }
 
 /// All settings, except those that exclude a code pattern, an intake topic or a draw.
@@ -82,7 +83,10 @@ fn every_option_of_create_and_change_reaches_the_log_and_survives_a_restart() {
     assert_eq!(server.stop().code(), Some(0));
     let server = Server::start_in(folder.path(), &["--admin-key", ADMIN_KEY]);
     let api = Api::new(&server.address);
-    assert_eq!(api.get_as_admin("/v1/campaigns/c").expect_status(200), campaign);
+    let mut restarted = api.get_as_admin("/v1/campaigns/c").expect_status(200);
+    // The response to a change has no intake status.
+    restarted.as_object_mut().unwrap().remove("intake").unwrap();
+    assert_eq!(restarted, campaign);
     let public = api.get("/v1/campaigns/c").expect_status(200);
     for setting in settings {
         let is_hidden = setting.info().audience == Audience::Staff;
@@ -171,12 +175,7 @@ fn the_editor_of_the_console_knows_every_setting_for_marketers() {
         .map(|file| file.unwrap())
         .filter(|file| file.file_name().to_string_lossy().starts_with("editor"));
     let editor: String = files.map(|file| std::fs::read_to_string(file.path()).unwrap()).collect();
-    let only_for_programs = [Setting::IntakeTopic, Setting::IntakeFormat, Setting::IntakeFromStart];
-    for name in Setting::ALL
-        .iter()
-        .filter(|setting| !only_for_programs.contains(setting))
-        .map(|setting| setting.name())
-    {
+    for name in Setting::ALL.iter().filter(|setting| !setting.is_of_intake()).map(|setting| setting.name()) {
         assert!(editor.contains(name), "the editor needs a question for {name}");
     }
 }

@@ -15,9 +15,9 @@ const CONNECTIONS: usize = 8;
 /// Every fifth user is a guest.
 const USERS: usize = 120;
 
-struct Cluster {
-    nodes: [Server; 3],
-    _kafka: Kafka,
+pub(crate) struct Cluster {
+    pub(crate) nodes: [Server; 3],
+    pub(crate) kafka: Kafka,
 }
 
 /// An example event, and what its claims ask for.
@@ -41,12 +41,12 @@ fn is_guest(user: usize) -> bool {
     user.is_multiple_of(5)
 }
 
-fn call(node: &Server, method: &str, path: &str, body: &str) -> Response {
+pub(crate) fn call(node: &Server, method: &str, path: &str, body: &str) -> Response {
     Connection::open(&node.address).request(method, path, &[], body.as_bytes())
 }
 
 impl Cluster {
-    fn start() -> Cluster {
+    pub(crate) fn start() -> Cluster {
         let database =
             std::env::var("DIBS_TEST_POSTGRES").expect("run interop/ledger, which sets the variable");
         let ledger = format!("{database}?schema=l{}_", getrandom::u32().unwrap());
@@ -68,7 +68,7 @@ impl Cluster {
             });
             node
         });
-        Cluster { nodes, _kafka: kafka }
+        Cluster { nodes, kafka }
     }
 
     /// Creates the campaign on one node. As soon as that has answered, each user presses each value, on different nodes.

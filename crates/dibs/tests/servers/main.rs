@@ -3,6 +3,7 @@
 #![allow(missing_docs, reason = "tests need no documentation for users")]
 
 mod cluster_erasure;
+mod cluster_intake;
 mod cluster_limits;
 mod gate;
 mod pgbouncer;
@@ -17,6 +18,8 @@ mod contract;
 #[expect(dead_code, reason = "shared with the tests of the API")]
 #[path = "../api/http.rs"]
 mod http;
+#[path = "../api/producer.rs"]
+mod producer;
 #[expect(dead_code, reason = "shared with the tests of the API")]
 #[path = "../api/server.rs"]
 mod server;

@@ -1,16 +1,28 @@
-//! Submits the claims of one partition of an intake topic.
+//! Submits the claims that one campaign takes from its intake topic.
+//!
+//! Each partition keeps its order. A backlog in several partitions is merged by timestamp, so that the partition that is read first
+//! does not take the whole stock.
 //!
 //! Many claims are in flight at once. If one of them is lost or meets a pause, no later one may be appended before it is repeated.
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use dibs_decide::Claim;
-use dibs_model::{CampaignId, Offset, Verdict};
-use tokio::sync::watch;
+use dibs_model::Verdict;
+use futures_util::{
+    FutureExt,
+    future::{join_all, select_all},
+};
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
 
 use super::{
-    IntakePartition, blocking,
-    source::{Press, Source},
+    campaigns::Subscription,
+    position::{Position, shorten},
+    source::{DeadLetterWriters, Reading, Source, TopicClaim},
+    topics::{FoundTopic, IntakeTopics, blocking},
 };
 use crate::{
     flow::Flow,
@@ -20,125 +32,182 @@ use crate::{
     queue::Submitted,
 };
 
-/// Claims of one partition of a topic that are in flight, at most.
+/// Most claims of one campaign in flight.
 const IN_FLIGHT: usize = 4_096;
-/// Delay before a failed step is retried.
+/// Delay before a claim is submitted again.
 const RETRY: Duration = Duration::from_millis(100);
+/// How often an idle feeder checks that its settings are current.
+const IDLE_CHECK: Duration = Duration::from_millis(250);
+/// Longest wait for the backlog of one partition. The other partitions then continue without it.
+const BACKLOG_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) struct Feeder {
-    flow: Arc<Flow>,
-    campaign: CampaignId,
-    /// The partition of the topic.
-    number: u32,
-    /// `None` while a thread reads.
-    source: Option<Source>,
-    /// Everything before this offset was read.
-    read_to: Offset,
-    /// The position that was set last.
-    position: Option<Offset>,
-    /// Read and not submitted, in the topic's order.
-    unsubmitted: VecDeque<Press>,
-    /// Submitted and not answered, in the topic's order.
-    unanswered: VecDeque<(Press, Waiter)>,
+    reading: Arc<Reading>,
+    topics: Arc<dyn IntakeTopics>,
+    /// By partition. Empty while a thread reads them.
+    sources: Vec<Source>,
+    /// The positions that were set last, by partition.
+    published: Vec<Option<Position>>,
+    /// Submitted and not answered, oldest first.
+    unanswered: VecDeque<(TopicClaim, Waiter)>,
     /// The intake's count of abandoned commands, from before the first unanswered claim.
     abandoned: u64,
 }
 
-/// A step failed, and may succeed later.
-struct Retry;
+/// Why a step ends early.
+enum Interruption {
+    /// A claim must be submitted again.
+    Retry,
+    /// The campaign has ended, has other settings, or has moved to another node.
+    Outdated,
+    /// This partition cannot be read. A new feeder continues at the saved positions.
+    Unreadable(u32, String),
+}
 
 impl Feeder {
-    pub(super) fn new(flow: &Arc<Flow>, source: Source, partition: &IntakePartition) -> Feeder {
-        Feeder {
-            flow: flow.clone(),
-            campaign: partition.campaign.clone(),
-            number: partition.number,
-            read_to: source.reader.next_offset(),
-            source: Some(source),
-            position: None,
-            unsubmitted: VecDeque::new(),
+    pub(super) async fn open(
+        flow: &Arc<Flow>,
+        topics: &Arc<dyn IntakeTopics>,
+        subscription: &Subscription,
+        topic: &FoundTopic,
+        writers: &mut DeadLetterWriters,
+    ) -> Result<Feeder, String> {
+        let mut sources = Vec::new();
+        for (partition, start) in (0..).zip(subscription.positions(flow, &**topics, topic).await?) {
+            let reader = topics.open(topic, partition, start.next).await?;
+            sources.push(Source::new(topic, partition, reader, start, writers));
+        }
+        let since = subscription.since(flow).await?;
+        Ok(Feeder {
+            reading: Arc::new(Reading {
+                flow: flow.clone(),
+                subscription: subscription.clone(),
+                topic: topic.clone(),
+                since,
+            }),
+            topics: topics.clone(),
+            published: vec![None; sources.len()],
+            sources,
             unanswered: VecDeque::new(),
             abandoned: 0,
-        }
+        })
     }
 
-    /// Submits claims until `stop` is true.
+    /// Submits claims until `stop` is true, the subscription is outdated, or reading fails.
     pub(super) async fn run(mut self, mut stop: watch::Receiver<bool>) {
         while !*stop.borrow() {
-            let step = self.step().await;
-            self.publish();
-            match step {
-                Ok(true) => {}
-                Ok(false) => tokio::select! {
-                    () = self.source().reader.readable() => {}
-                    _ = stop.wait_for(|stop| *stop) => {}
-                },
-                Err(Retry) => tokio::time::sleep(RETRY).await,
+            match self.step(&mut stop).await {
+                Ok(()) => {}
+                Err(Interruption::Retry) => sleep(RETRY).await,
+                Err(Interruption::Outdated) => break,
+                Err(Interruption::Unreadable(partition, error)) => {
+                    tracing::warn!(
+                        campaign = self.campaign(),
+                        partition,
+                        error,
+                        "the intake topic cannot be read, trying again"
+                    );
+                    self.sources[partition as usize].read_to.progress.failure = Some(shorten(&error));
+                    break;
+                }
             }
+            self.publish();
         }
         let _ = self.settle(0).await;
         self.publish();
     }
 
-    fn source(&mut self) -> &mut Source {
-        self.source.as_mut().expect("one read at a time")
+    fn campaign(&self) -> &str {
+        self.reading.subscription.campaign.as_str()
     }
 
-    /// Reads a chunk and submits its claims. Returns false if there is nothing to read.
-    async fn step(&mut self) -> Result<bool, Retry> {
-        if self.unsubmitted.is_empty() {
-            self.read().await?;
+    fn check_current(&self) -> Result<(), Interruption> {
+        self.reading.subscription.is_current(&self.reading.flow).then_some(()).ok_or(Interruption::Outdated)
+    }
+
+    /// Reads and submits what is there. Waits if there is nothing.
+    async fn step(&mut self, stop: &mut watch::Receiver<bool>) -> Result<(), Interruption> {
+        self.check_current()?;
+        let has_read = self.refill().await?;
+        while let Some(partition) = self.next_partition() {
+            self.settle(IN_FLIGHT - 1).await?;
+            self.check_current()?;
+            self.submit_next(partition).await?;
         }
-        if self.unsubmitted.is_empty() {
-            self.settle(0).await?;
+        if has_read || self.sources.iter().any(|source| source.may_have_backlog) {
+            return Ok(());
+        }
+        self.settle(0).await?;
+        self.publish();
+        let any_readable = select_all(self.sources.iter_mut().map(|source| source.reader.readable()));
+        tokio::select! {
+            (readable, partition, _) = any_readable => readable.map_err(|error| Interruption::Unreadable(partition as u32, error)),
+            () = sleep(IDLE_CHECK) => Ok(()),
+            _ = stop.wait_for(|stop| *stop) => Ok(()),
+        }
+    }
+
+    /// Reads a chunk of each partition that has records and no unsubmitted claims. Returns whether there was one.
+    async fn refill(&mut self) -> Result<bool, Interruption> {
+        let due = join_all(self.sources.iter_mut().map(poll_chunk)).await;
+        let due = due.into_iter().collect::<Result<Vec<bool>, _>>()?;
+        if !due.contains(&true) {
             return Ok(false);
         }
-        while !self.unsubmitted.is_empty() {
-            self.settle(IN_FLIGHT - 1).await?;
-            self.submit_next().await?;
-        }
-        Ok(true)
-    }
-
-    async fn read(&mut self) -> Result<(), Retry> {
-        let mut source = self.source.take().expect("one read at a time");
-        let (source, read) = blocking(move || {
-            let read = source.read();
-            (source, read)
+        let mut sources = std::mem::take(&mut self.sources);
+        let reading = self.reading.clone();
+        let (sources, read) = blocking(move || {
+            let read =
+                sources.iter_mut().filter(|source| due[source.partition as usize]).try_for_each(|source| {
+                    source.read(&reading).map_err(|error| Interruption::Unreadable(source.partition, error))
+                });
+            (sources, read)
         })
         .await;
-        self.read_to = source.reader.next_offset();
-        self.source = Some(source);
-        self.unsubmitted = read.map_err(|error| {
-            tracing::warn!(campaign = %self.campaign, error, "the intake topic cannot be read, trying again");
-            Retry
-        })?;
-        Ok(())
+        self.sources = sources;
+        read.map(|()| true)
     }
 
-    /// Submits the next claim. If that fails, the claim stays the next one.
-    async fn submit_next(&mut self) -> Result<(), Retry> {
-        let Some(press) = self.unsubmitted.front() else { return Ok(()) };
-        let (user, wish) = (press.user.clone(), press.wish.clone());
-        let key = format!("{}-{}", self.number, press.offset);
+    /// The partition with the earliest claim. `None` if there is no claim, or if an unread backlog may have an earlier one.
+    fn next_partition(&self) -> Option<usize> {
+        let earliest = self
+            .sources
+            .iter()
+            .filter_map(|source| source.claims.front())
+            .min_by_key(|claim| claim.timestamp)?;
+        let may_be_earlier = |source: &Source| {
+            source.claims.is_empty() && source.may_have_backlog && source.read_until < earliest.timestamp
+        };
+        (!self.sources.iter().any(may_be_earlier)).then_some(earliest.partition as usize)
+    }
+
+    /// Submits the next claim of a partition. If that fails, the claim stays the next one.
+    async fn submit_next(&mut self, source: usize) -> Result<(), Interruption> {
+        let TopicClaim { user, key, wish, .. } = &self.sources[source].claims[0];
+        let (user, key, wish) = (user.clone(), key.clone(), wish.clone());
         let claim = Claim { user: &user, key: &key, wish: wish.as_deref() };
-        let partition = self.flow.partition(self.campaign.as_str()).clone();
+        let partition = self.reading.flow.partition(self.campaign()).clone();
         let submitted = match self.submit_behind_unanswered(&partition, claim) {
             Some(submitted) => submitted,
             None => {
                 self.settle(0).await?;
                 self.abandoned = partition.intake().abandoned();
-                partition.submit(self.campaign.as_str(), claim, "").await.map_err(|_| Retry)?
+                partition.submit(self.campaign(), claim, "").await.map_err(|_| Interruption::Retry)?
             }
         };
+        let source = &mut self.sources[source];
         match submitted {
-            // Nobody presses again for this user, so the claim waits for the end of the pause.
-            Submitted::Refused(Verdict::Paused) => return Err(Retry),
-            // Decided before, too early or too late, as for any user who presses.
-            Submitted::Refused(_) => drop(self.unsubmitted.pop_front()),
+            // The producer does not retry, so the claim waits for the end of the pause.
+            Submitted::Refused(Verdict::Paused) => return Err(Interruption::Retry),
+            // Decided before, too early or too late, as for a claim over HTTP.
+            Submitted::Refused(_) => drop(source.claims.pop_front()),
             Submitted::Appended(waiter) => {
-                self.unanswered.extend(self.unsubmitted.pop_front().map(|press| (press, waiter)));
+                self.unanswered.extend(source.claims.pop_front().map(|claim| (claim, waiter)));
             }
+        }
+        if source.claims.is_empty() {
+            // Records may have arrived since the chunk was read, during a pause for example.
+            source.may_have_backlog = true;
         }
         Ok(())
     }
@@ -148,17 +217,14 @@ impl Feeder {
         if self.unanswered.is_empty() {
             return None;
         }
-        match partition.peek(self.campaign.as_str(), claim) {
+        match partition.peek(self.campaign(), claim) {
             Gate::Admit => {
                 // One lock covers the check and the append, so that no commit can fail between them.
                 let mut intake = partition.intake();
                 if intake.abandoned() != self.abandoned {
                     return None;
                 }
-                intake
-                    .try_claim(ClaimRecord::new(self.campaign.as_str(), claim, ""))
-                    .ok()
-                    .map(Submitted::Appended)
+                intake.try_claim(ClaimRecord::new(self.campaign(), claim, "")).ok().map(Submitted::Appended)
             }
             // In a cluster, a refusal needs the end of the log.
             Gate::Refuse(verdict) if verdict != Verdict::Paused && partition.cluster.is_none() => {
@@ -171,28 +237,52 @@ impl Feeder {
 
     /// Takes the answers that have arrived, and waits until at most `most` claims are unanswered. If an outcome is unknown, or the
     /// campaign was paused, the claims from there on are submitted again.
-    async fn settle(&mut self, most: usize) -> Result<(), Retry> {
+    async fn settle(&mut self, most: usize) -> Result<(), Interruption> {
         while self.unanswered.len() > most
             || self.unanswered.front().is_some_and(|(_, waiter)| !waiter.is_empty())
         {
-            let Some((press, waiter)) = self.unanswered.pop_front() else { break };
-            let answer = self.flow.partition(self.campaign.as_str()).answer(waiter).await;
+            let Some((claim, waiter)) = self.unanswered.pop_front() else { break };
+            let answer = self.reading.flow.partition(self.campaign()).answer(waiter).await;
             if !answer.is_ok_and(|answer| answer.verdict != Verdict::Paused) {
-                let again = std::iter::once(press).chain(self.unanswered.drain(..).map(|(press, _)| press));
-                self.unsubmitted = again.chain(self.unsubmitted.drain(..)).collect();
-                return Err(Retry);
+                for claim in self.unanswered.drain(..).rev().map(|(later, _)| later).chain([claim]) {
+                    self.sources[claim.partition as usize].claims.push_front(claim);
+                }
+                return Err(Interruption::Retry);
             }
         }
         Ok(())
     }
 
-    /// Sets the campaign's position to the first record whose claim is not answered.
+    /// Sets the position in each partition to the first record whose claim is not answered.
     fn publish(&mut self) {
-        let unanswered = self.unanswered.front().map(|(press, _)| press);
-        let position = unanswered.or(self.unsubmitted.front()).map_or(self.read_to, |press| press.offset);
-        if self.position != Some(position) {
-            self.source().reader.set_position(position);
-            self.position = Some(position);
+        let mut first_open = Vec::from_iter(self.sources.iter().map(|source| source.claims.front()));
+        for (claim, _) in self.unanswered.iter().rev() {
+            first_open[claim.partition as usize] = Some(claim);
+        }
+        for ((source, open), published) in self.sources.iter().zip(first_open).zip(&mut self.published) {
+            let mut position = source.read_to.clone();
+            if let Some(claim) = open {
+                position.next = claim.offset;
+                position.progress.counts = claim.counts_before;
+            }
+            if published.as_ref() != Some(&position) {
+                let Reading { subscription, topic, .. } = &*self.reading;
+                self.topics.set_position(&subscription.campaign, topic, source.partition, position.clone());
+                *published = Some(position);
+            }
         }
     }
+}
+
+/// Whether a source needs its next chunk and can read it. Waits only for records that are known to exist.
+async fn poll_chunk(source: &mut Source) -> Result<bool, Interruption> {
+    if !source.claims.is_empty() {
+        return Ok(false);
+    }
+    let readable = match source.may_have_backlog && source.reader.has_backlog() {
+        true => timeout(BACKLOG_TIMEOUT, source.reader.readable()).await.ok(),
+        false => source.reader.readable().now_or_never(),
+    };
+    source.may_have_backlog = readable.is_some();
+    Ok(readable.transpose().map_err(|error| Interruption::Unreadable(source.partition, error))?.is_some())
 }

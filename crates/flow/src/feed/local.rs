@@ -10,12 +10,16 @@ use dibs_decide::Campaign;
 use dibs_log::{
     PartitionLog, Store, TimestampType,
     folder::INTAKE_FILE,
-    records::{Entry, Isolation, RecordReader},
+    records::{Isolation, RecordReader},
 };
 use dibs_model::{CampaignId, Offset, Timestamp};
 use futures_util::future::BoxFuture;
 
-use super::{FoundTopic, IntakePartition, IntakeReader, IntakeTopics, blocking, campaigns};
+use super::{
+    campaigns::{Subscription, subscriptions},
+    position::{Position, Progress},
+    topics::{FoundTopic, IntakeReader, IntakeTopics, Visit, blocking},
+};
 use crate::flow::Flow;
 
 /// Bytes of a topic read at a time.
@@ -31,7 +35,7 @@ pub struct LocalTopics {
 #[derive(Default)]
 struct Positions {
     /// By campaign and partition, with the topic's id: a topic that was deleted and created again is read from its start.
-    next: BTreeMap<(CampaignId, u32), (String, Offset)>,
+    next: BTreeMap<(CampaignId, u32), (String, Position)>,
     changed: bool,
 }
 
@@ -43,9 +47,12 @@ impl LocalTopics {
             None
         });
         let line = |line: &str| {
-            let mut words = line.split(' ');
+            let mut words = line.splitn(5, ' ');
             let key = (CampaignId::new(words.next()?).ok()?, words.next()?.parse().ok()?);
-            Some((key, (words.next()?.to_owned(), words.next()?.parse().ok()?)))
+            let topic_id = words.next()?.to_owned();
+            let next = words.next()?.parse().ok()?;
+            let progress = Progress::decode(words.next().unwrap_or_default());
+            Some((key, (topic_id, Position { next, progress })))
         };
         let text = String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned();
         let positions = Positions { next: text.lines().filter_map(line).collect(), changed: false };
@@ -53,51 +60,90 @@ impl LocalTopics {
     }
 
     /// Whether the claims of all records in the intake topics are answered. The records of a paused campaign wait, and do not count.
-    pub fn is_drained(&self, flow: &Flow) -> bool {
-        campaigns(flow).into_iter().all(|(id, intake)| {
-            let Some(topic) = self.store.topic(&intake.topic) else { return true };
-            let is_read = |log: &Arc<PartitionLog>| {
-                let position = lock(&self.positions).next.get(&(id.clone(), log.partition())).cloned();
-                let next = position.filter(|(topic_id, _)| *topic_id == topic.id().to_string());
-                next.map_or(0, |(_, next)| next) >= log.last_stable_offset()
-            };
-            topic.partitions().iter().all(is_read)
-                || flow.partition(id.as_str()).state().campaign(id.as_str()).is_some_and(Campaign::is_paused)
-        })
+    pub async fn is_drained(&self, flow: &Arc<Flow>) -> Result<bool, String> {
+        let is_running = |Subscription { campaign, .. }: &Subscription| {
+            !flow
+                .partition(campaign.as_str())
+                .state()
+                .campaign(campaign.as_str())
+                .is_some_and(Campaign::is_paused)
+        };
+        for subscription in subscriptions(flow) {
+            if is_running(&subscription)
+                && subscription.fetch_status(flow, self).await?.is_some_and(|status| status.lag > 0)
+            {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn log(&self, topic: &FoundTopic, partition: u32) -> Result<Arc<PartitionLog>, String> {
+        self.store.partition(&topic.name, partition).ok_or_else(|| "the topic was deleted".into())
+    }
+
+    fn logs(&self, topic: &FoundTopic) -> Result<Vec<Arc<PartitionLog>>, String> {
+        (0..topic.partitions).map(|partition| self.log(topic, partition)).collect()
     }
 }
 
 impl IntakeTopics for LocalTopics {
     fn find<'a>(&'a self, topic: &'a str) -> BoxFuture<'a, Result<Option<FoundTopic>, String>> {
         let found = |t: Arc<dibs_log::Topic>| FoundTopic {
+            name: topic.to_owned(),
             id: t.id().to_string(),
             partitions: t.partitions().len() as u32,
         };
         Box::pin(async move { Ok(self.store.topic(topic).map(found)) })
     }
 
+    fn names(&self) -> BoxFuture<'_, Result<Vec<String>, String>> {
+        Box::pin(async { Ok(self.store.topics().into_iter().map(|(name, _)| name).collect()) })
+    }
+
+    fn starts<'a>(
+        &'a self,
+        topic: &'a FoundTopic,
+        since: Option<Timestamp>,
+    ) -> BoxFuture<'a, Result<Vec<Offset>, String>> {
+        let logs = self.logs(topic);
+        Box::pin(blocking(move || logs?.iter().map(|log| first_since(log, since)).collect()))
+    }
+
+    fn ends<'a>(&'a self, topic: &'a FoundTopic) -> BoxFuture<'a, Result<Vec<Offset>, String>> {
+        Box::pin(async { Ok(self.logs(topic)?.iter().map(|log| log.last_stable_offset()).collect()) })
+    }
+
     fn open<'a>(
         &'a self,
-        partition: &'a IntakePartition,
-        since: Option<Timestamp>,
+        topic: &'a FoundTopic,
+        partition: u32,
+        next: Offset,
     ) -> BoxFuture<'a, Result<Box<dyn IntakeReader>, String>> {
         Box::pin(async move {
-            let IntakePartition { campaign, topic, topic_id, number } = partition;
-            let log = self.store.partition(topic, *number).ok_or("it was deleted")?;
-            let key = (campaign.clone(), *number);
-            let saved = lock(&self.positions).next.get(&key).cloned();
-            let next = match (saved.filter(|(id, _)| id == topic_id), since) {
-                (Some((_, next)), _) => next,
-                (None, None) => 0,
-                (None, Some(since)) => {
-                    let log = log.clone();
-                    blocking(move || first_since(&log, since)).await?
-                }
-            };
+            let log = self.log(topic, partition)?;
             let reader = RecordReader::new(log.clone(), next, Isolation::Committed);
-            let (topic_id, positions) = (topic_id.clone(), self.positions.clone());
-            Ok(Box::new(LocalReader { log, reader, key, topic_id, positions }) as Box<dyn IntakeReader>)
+            Ok(Box::new(LocalReader { log, reader }) as Box<dyn IntakeReader>)
         })
+    }
+
+    fn positions<'a>(
+        &'a self,
+        campaign: &'a CampaignId,
+        topic: &'a FoundTopic,
+    ) -> BoxFuture<'a, Result<BTreeMap<u32, Position>, String>> {
+        Box::pin(async {
+            let positions = lock(&self.positions);
+            let saved = positions.next.range((campaign.clone(), 0)..(campaign.clone(), topic.partitions));
+            let of_topic = saved.filter(|(_, (topic_id, _))| *topic_id == topic.id);
+            Ok(of_topic.map(|((_, partition), (_, position))| (*partition, position.clone())).collect())
+        })
+    }
+
+    fn set_position(&self, campaign: &CampaignId, topic: &FoundTopic, partition: u32, position: Position) {
+        let mut positions = lock(&self.positions);
+        positions.next.insert((campaign.clone(), partition), (topic.id.clone(), position));
+        positions.changed = true;
     }
 
     fn save(&self) -> BoxFuture<'_, ()> {
@@ -106,8 +152,8 @@ impl IntakeTopics for LocalTopics {
             if !std::mem::take(&mut positions.changed) {
                 return Box::pin(std::future::ready(()));
             }
-            let line = |((campaign, n), (id, next)): (&(CampaignId, u32), &(String, Offset))| {
-                format!("{} {n} {id} {next}\n", campaign.as_str())
+            let line = |((campaign, n), (id, position)): (&(CampaignId, u32), &(String, Position))| {
+                format!("{campaign} {n} {id} {} {}\n", position.next, position.progress.encode())
             };
             positions.next.iter().map(line).collect()
         };
@@ -123,7 +169,8 @@ impl IntakeTopics for LocalTopics {
 }
 
 /// Offset of the first record that is not earlier than `since`.
-fn first_since(log: &PartitionLog, since: Timestamp) -> Result<Offset, String> {
+fn first_since(log: &PartitionLog, since: Option<Timestamp>) -> Result<Offset, String> {
+    let Some(since) = since else { return Ok(log.log_start_offset()) };
     // Read first: records that arrive during the search must not be skipped.
     let end = log.high_watermark();
     let found = log.offset_for_timestamp(since.0).map_err(|e| e.to_string())?;
@@ -137,30 +184,15 @@ fn lock(positions: &Mutex<Positions>) -> MutexGuard<'_, Positions> {
 struct LocalReader {
     log: Arc<PartitionLog>,
     reader: RecordReader,
-    key: (CampaignId, u32),
-    topic_id: String,
-    positions: Arc<Mutex<Positions>>,
 }
 
 impl IntakeReader for LocalReader {
-    fn read(&mut self, each: &mut dyn FnMut(&Entry<'_>) -> ControlFlow<()>) -> Result<(), String> {
-        self.reader.fill(CHUNK_BYTES).and_then(|_| self.reader.pass(each)).map_err(|e| e.to_string())
-    }
-
-    fn rewind(&mut self, offset: Offset) {
-        self.reader.rewind(offset);
-    }
-
-    fn next_offset(&self) -> Offset {
-        self.reader.next_offset()
-    }
-
-    fn readable(&mut self) -> BoxFuture<'_, ()> {
+    fn readable(&mut self) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async {
             loop {
                 let seen = self.log.high_watermark();
-                if !self.reader.is_at_end() {
-                    return;
+                if self.has_backlog() {
+                    return Ok(());
                 }
                 // The end of a transaction is a record too.
                 self.log.committed(seen).await;
@@ -168,13 +200,21 @@ impl IntakeReader for LocalReader {
         })
     }
 
-    fn has_append_time(&self) -> bool {
-        self.log.config().timestamp_type == TimestampType::LogAppendTime
+    fn read(&mut self, visit: &mut Visit<'_>) -> Result<(), String> {
+        let has_append_time = self.log.config().timestamp_type == TimestampType::LogAppendTime;
+        self.reader.fill(CHUNK_BYTES).map_err(|e| e.to_string())?;
+        let passed = self.reader.pass(|record| {
+            visit(record, has_append_time);
+            ControlFlow::Continue(())
+        });
+        passed.map_err(|e| e.to_string())
     }
 
-    fn set_position(&self, next: Offset) {
-        let mut positions = lock(&self.positions);
-        positions.next.insert(self.key.clone(), (self.topic_id.clone(), next));
-        positions.changed = true;
+    fn next_offset(&self) -> Offset {
+        self.reader.next_offset()
+    }
+
+    fn has_backlog(&self) -> bool {
+        !self.reader.is_at_end()
     }
 }

@@ -1,127 +1,259 @@
-//! Finds the users that the records of an intake topic name.
+//! Reads one partition of an intake topic for one campaign. Each record is accepted, skipped or dead-lettered.
 
-use std::{borrow::Cow, collections::VecDeque, ops::ControlFlow, sync::Arc};
+use std::{
+    collections::{HashMap, VecDeque},
+    sync::{Arc, Mutex, PoisonError, Weak},
+    time::{Duration, Instant},
+};
 
-use dibs_model::{CampaignId, IntakeFormat, IntakeTopic, Offset, Timestamp, UserId, Wish};
-use serde_json::Value;
+use dibs_log::{batch::Header, records::Entry};
+use dibs_model::{Offset, RequestKey, Timestamp, Wish};
 
-use super::{IntakePartition, IntakeReader, IntakeTopics, blocking};
+use super::{
+    campaigns::Subscription,
+    message,
+    position::{Counts, Position, RecordError, shorten},
+    topics::{FoundTopic, IntakeReader},
+};
 use crate::{
     dead_letter::{Cause, DeadLetters},
     flow::Flow,
     partition::Form,
-    records::USER_MEMBERS,
     wish::Asked,
 };
 
-/// A record that names a user.
-pub(super) struct Press {
+/// Header of a dead-lettered record with its idempotency key. A replay keeps it, so the original and the copy are one claim.
+const KEY_HEADER: &str = "dibs-intake-key";
+/// How many offsets campaigns can be apart, and still dead-letter an invalid record only once.
+const DEDUPLICATION_OFFSETS: Offset = 1_000_000;
+/// Shortest time between two warnings about the invalid records of a partition.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Writes the dead-letter topic of one partition. Opened at the first invalid record, and again after a failure.
+type SharedWriter = Mutex<Option<DeadLetters>>;
+
+/// The dead-letter writers by topic and partition. The campaigns of a topic share them.
+#[derive(Default)]
+pub(super) struct DeadLetterWriters(HashMap<(FoundTopic, u32), Weak<SharedWriter>>);
+
+impl DeadLetterWriters {
+    fn share(&mut self, topic: &FoundTopic, partition: u32) -> Arc<SharedWriter> {
+        self.0.retain(|_, writer| writer.strong_count() > 0);
+        let known = self.0.entry((topic.clone(), partition)).or_default();
+        let writer = known.upgrade().unwrap_or_default();
+        *known = Arc::downgrade(&writer);
+        writer
+    }
+}
+
+/// An accepted record.
+pub(super) struct TopicClaim {
+    pub(super) partition: u32,
     pub(super) offset: Offset,
+    pub(super) timestamp: Timestamp,
+    /// The counts of the partition before this record.
+    pub(super) counts_before: Counts,
     pub(super) user: Box<str>,
+    /// Idempotency key.
+    pub(super) key: String,
     pub(super) wish: Option<Box<Wish>>,
+}
+
+/// What the sources of one campaign have in common.
+pub(super) struct Reading {
+    pub(super) flow: Arc<Flow>,
+    pub(super) subscription: Subscription,
+    pub(super) topic: FoundTopic,
+    /// Earlier records are not claims.
+    pub(super) since: Option<Timestamp>,
 }
 
 /// One partition of an intake topic.
 pub(super) struct Source {
-    flow: Arc<Flow>,
+    pub(super) partition: u32,
     pub(super) reader: Box<dyn IntakeReader>,
-    partition: IntakePartition,
-    format: IntakeFormat,
-    /// Earlier records are not claims.
-    since: Option<Timestamp>,
-    /// Partitions of the topic.
-    count: u32,
-    /// What was read and not returned yet.
-    read: VecDeque<Press>,
-    /// Opened at the first record that names no user.
-    dead: Option<DeadLetters>,
+    /// Claims that are read and not submitted, in the partition's order.
+    pub(super) claims: VecDeque<TopicClaim>,
+    /// The position after the last chunk.
+    pub(super) read_to: Position,
+    /// Timestamp of the last record that was read.
+    pub(super) read_until: Timestamp,
+    /// False if the last look at the partition has found no further records.
+    pub(super) may_have_backlog: bool,
+    writer: Arc<SharedWriter>,
+    warned_at: Option<Instant>,
 }
 
 impl Source {
-    /// Opens one of the `count` partitions of an intake topic.
-    pub(super) async fn open(
-        flow: &Arc<Flow>,
-        topics: &dyn IntakeTopics,
-        partition: &IntakePartition,
-        intake: &IntakeTopic,
-        count: u32,
-    ) -> Result<Source, String> {
-        let since = match intake.since_opening {
-            true => {
-                let (flow, campaign) = (flow.clone(), partition.campaign.clone());
-                Some(blocking(move || opening(&flow, &campaign)).await?)
-            }
-            false => None,
-        };
-        let reader = topics.open(partition, since).await?;
-        let (flow, partition, format) = (flow.clone(), partition.clone(), intake.format);
-        Ok(Source { flow, reader, partition, format, since, count, read: VecDeque::new(), dead: None })
+    pub(super) fn new(
+        topic: &FoundTopic,
+        partition: u32,
+        reader: Box<dyn IntakeReader>,
+        start: Position,
+        writers: &mut DeadLetterWriters,
+    ) -> Source {
+        Source {
+            partition,
+            may_have_backlog: true,
+            reader,
+            claims: VecDeque::new(),
+            read_to: start,
+            read_until: Timestamp(0),
+            writer: writers.share(topic, partition),
+            warned_at: None,
+        }
     }
 
-    /// Reads the next chunk. Records that name no user are durable dead letters before this returns. Blocks for the disk.
-    pub(super) fn read(&mut self) -> Result<VecDeque<Press>, String> {
-        while let Some(offset) = self.read_until_dead_letter()? {
-            self.reader.rewind(offset);
-            self.open_dead_letters(offset)?;
-        }
-        if let Some(dead) = &mut self.dead {
-            dead.flush().map_err(|e| e.to_string())?;
-            dead.forget_before(self.reader.next_offset());
-        }
-        Ok(std::mem::take(&mut self.read))
-    }
-
-    /// Reads the next chunk. Stops at a record that names no user if the dead-letter topic is not open, and returns its
-    /// offset.
-    fn read_until_dead_letter(&mut self) -> Result<Option<Offset>, String> {
-        let Source { flow, partition, reader, read, dead, format, since, .. } = self;
-        let (campaign, mut stopped_at) = (partition.campaign.as_str(), None);
-        let form = flow.partition(campaign).form(campaign);
-        reader.read(&mut |record| {
-            // Reading may be late, after a pause for example. Producers without a clock write -1.
-            if record.timestamp.0 >= 0 && since.is_some_and(|since| record.timestamp < since) {
-                return ControlFlow::Continue(());
-            }
-            let press = user_of(*format, record.value).and_then(|given| {
-                let user = flow.user_id(campaign, &given)?.into();
-                Ok(Press { offset: record.offset, user, wish: wish_of(flow, campaign, &form, record.value)? })
-            });
-            match (press, dead.as_mut()) {
-                (Ok(press), _) => read.push_back(press),
-                (Err(why), Some(dead)) => dead.keep(record, Cause::User, &why),
-                (Err(_), None) => {
-                    stopped_at = Some(record.offset);
-                    return ControlFlow::Break(());
+    /// Reads the next chunk. Its invalid records are durable in the dead-letter topic before this returns. Blocks for the disk.
+    ///
+    /// After an error, the chunk does not count, and the source must be opened again.
+    pub(super) fn read(&mut self, reading: &Reading) -> Result<(), String> {
+        let campaign = reading.subscription.campaign.as_str();
+        let form = reading.flow.partition(campaign).form(campaign);
+        let partition = self.partition;
+        let mut counts = self.read_to.progress.counts;
+        let mut claims = Vec::new();
+        let mut last_error = None;
+        // Locked from the first invalid record until the flush.
+        let mut slot = None;
+        let mut writer = Ok(None);
+        self.reader.read(&mut |record, has_append_time| {
+            self.read_until = record.timestamp;
+            match reading.claim_of(&form, partition, record, counts) {
+                Ok(None) => counts.skipped += 1,
+                Ok(Some(claim)) => {
+                    counts.accepted += 1;
+                    claims.push(claim);
+                }
+                Err(why) => {
+                    counts.dead_lettered += 1;
+                    if slot.is_none() {
+                        let open =
+                            slot.insert(self.writer.lock().unwrap_or_else(PoisonError::into_inner)).take();
+                        writer = open
+                            .map_or_else(
+                                || reading.open_writer(partition, record.offset, has_append_time),
+                                Ok,
+                            )
+                            .map(Some);
+                    }
+                    let message = shorten(&why);
+                    if let Ok(Some(open)) = &mut writer
+                        && let Err(error) = dead_letter(open, partition, record, &message)
+                    {
+                        writer = Err(error);
+                    }
+                    let place = format!("{}-{partition}@{}", reading.topic.name, record.offset);
+                    last_error = Some(RecordError { timestamp: record.timestamp.0, record: place, message });
                 }
             }
-            ControlFlow::Continue(())
         })?;
-        Ok(stopped_at)
+        let next = self.reader.next_offset();
+        if let Some((mut slot, mut writer)) = slot.zip(writer?) {
+            writer.flush().map_err(|e| e.to_string())?;
+            writer.forget_before(next.saturating_sub(DEDUPLICATION_OFFSETS));
+            *slot = Some(writer);
+        }
+        if let Some(error) = last_error {
+            self.report(reading, counts.dead_lettered - self.read_to.progress.counts.dead_lettered, error);
+        }
+        self.claims.extend(claims);
+        self.may_have_backlog = self.reader.has_backlog();
+        self.read_to.next = next;
+        self.read_to.progress.counts = counts;
+        self.read_to.progress.failure = None;
+        Ok(())
     }
 
-    fn open_dead_letters(&mut self, from: Offset) -> Result<(), String> {
-        let IntakePartition { topic, number, .. } = &self.partition;
-        let (store, clock) = (self.flow.store(), self.flow.clock().clone());
-        let dead = match self.flow.cluster() {
-            Some(cluster) => {
-                let has_append_time = self.reader.has_append_time();
-                DeadLetters::in_cluster(cluster.clone(), topic, *number, has_append_time, clock)
-            }
-            None => DeadLetters::open(store, None, topic, *number, self.count, from, clock)
-                .map_err(|e| e.to_string())?,
-        };
-        self.dead = Some(dead);
-        Ok(())
+    /// Reports the dead-lettered records of a chunk to the metrics, the server's log and the status.
+    fn report(&mut self, reading: &Reading, records: u64, last: RecordError) {
+        let campaign = reading.subscription.campaign.as_str();
+        reading.flow.partition(campaign).counters.dead_letters.increment(records);
+        if self.warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
+            self.warned_at = Some(Instant::now());
+            tracing::warn!(
+                campaign,
+                records,
+                last = last.record,
+                error = last.message,
+                "invalid records of the intake topic were dead-lettered"
+            );
+        }
+        self.read_to.progress.last_error = Some(last);
     }
 }
 
-/// Time at which a campaign has been created and is open.
-fn opening(flow: &Flow, campaign: &CampaignId) -> Result<Timestamp, String> {
-    let partition = flow.partition(campaign.as_str());
-    let found = partition.state().campaign(campaign.as_str()).map(|c| (c.created(), c.spec().opens_at));
-    let (created, opens_at) = found.ok_or("the campaign does not exist")?;
-    let created_at = partition.time_of(created).ok_or("the log does not have the campaign's first record")?;
-    Ok(created_at.max(opens_at))
+impl Reading {
+    /// The claim of a record. `None` if the record is skipped.
+    fn claim_of(
+        &self,
+        form: &Form,
+        partition: u32,
+        record: &Entry<'_>,
+        counts_before: Counts,
+    ) -> Result<Option<TopicClaim>, String> {
+        let Subscription { campaign, intake } = &self.subscription;
+        // Reading may be late, after a pause for example. Producers without a clock write -1.
+        if record.timestamp.0 >= 0 && self.since.is_some_and(|since| record.timestamp < since) {
+            return Ok(None);
+        }
+        let Some(body) = message::select(intake, record)? else { return Ok(None) };
+        Ok(Some(TopicClaim {
+            partition,
+            offset: record.offset,
+            timestamp: record.timestamp,
+            counts_before,
+            user: self.flow.user_id(campaign.as_str(), &body.user(&intake.user_field)?)?.into(),
+            key: idempotency_key(partition, record),
+            wish: wish_of(&self.flow, campaign.as_str(), form, body.json())?,
+        }))
+    }
+
+    fn open_writer(
+        &self,
+        partition: u32,
+        offset: Offset,
+        has_append_time: bool,
+    ) -> Result<DeadLetters, String> {
+        let FoundTopic { name, partitions, .. } = &self.topic;
+        let clock = self.flow.clock().clone();
+        match self.flow.cluster() {
+            Some(cluster) => {
+                Ok(DeadLetters::in_cluster(cluster.clone(), name, partition, has_append_time, clock))
+            }
+            None => {
+                let from = offset.saturating_sub(DEDUPLICATION_OFFSETS);
+                DeadLetters::open(self.flow.store(), None, name, partition, *partitions, from, clock)
+                    .map_err(|e| e.to_string())
+            }
+        }
+    }
+}
+
+fn dead_letter(
+    writer: &mut DeadLetters,
+    partition: u32,
+    record: &Entry<'_>,
+    why: &str,
+) -> Result<(), String> {
+    let key = idempotency_key(partition, record);
+    writer.keep_with(
+        record,
+        Cause::User,
+        why,
+        Some(Header { name: KEY_HEADER, value: Some(key.as_bytes()) }),
+    );
+    // With their headers, the small records of one chunk can exceed the largest batch.
+    if writer.is_full() { writer.flush().map_err(|e| e.to_string()) } else { Ok(()) }
+}
+
+fn idempotency_key(partition: u32, record: &Entry<'_>) -> String {
+    match message::header(record, KEY_HEADER).map(std::str::from_utf8) {
+        Some(Ok(original)) if !original.is_empty() && RequestKey::check(original).is_ok() => {
+            original.to_owned()
+        }
+        _ => format!("{partition}-{}", record.offset),
+    }
 }
 
 /// The wish of a JSON object. Producers are backends, so they may send facts. In a plain campaign, their other fields mean nothing.
@@ -129,83 +261,16 @@ fn wish_of(
     flow: &Flow,
     campaign: &str,
     form: &Form,
-    value: Option<&[u8]>,
+    object: Option<&[u8]>,
 ) -> Result<Option<Box<Wish>>, String> {
     let Form::Of(allotment) = form else { return Ok(None) };
     if allotment.is_plain() && !allotment.needs_facts() {
         return Ok(None);
     }
-    let object = value.filter(|value| value.trim_ascii_start().starts_with(b"{"));
     let mut asked =
         object.map_or(Ok(Asked::default()), serde_json::from_slice).map_err(|error| error.to_string())?;
     if allotment.is_plain() {
         asked = Asked { facts: asked.facts, ..Asked::default() };
     }
     flow.wish(campaign, allotment, &asked).map_err(|unfit| unfit.to_string())
-}
-
-/// The user that a value names.
-fn user_of(format: IntakeFormat, value: Option<&[u8]>) -> Result<Cow<'_, str>, String> {
-    let value = value.ok_or("the value must name a user, and is null")?;
-    let user: Cow<'_, str> = match format {
-        // A user id never begins like this. Otherwise each record of a user would name another user, because of its time.
-        IntakeFormat::String if matches!(value.trim_ascii_start().first(), Some(b'{' | b'[' | b'"')) => {
-            return user_of(IntakeFormat::Json, Some(value));
-        }
-        IntakeFormat::String => {
-            let text = std::str::from_utf8(value).ok().filter(|_| !is_long(value));
-            text.ok_or("the value is not text; if it is a Java long, the campaign needs intake_format long")?
-                .into()
-        }
-        IntakeFormat::Long => {
-            let long =
-                value.try_into().map_err(|_| format!("a long has 8 bytes, this has {}", value.len()))?;
-            i64::from_be_bytes(long).to_string().into()
-        }
-        IntakeFormat::Json => {
-            let json: Value = serde_json::from_slice(value).map_err(|e| format!("not JSON: {e}"))?;
-            let named = USER_MEMBERS.iter().find_map(|name| json.get(name));
-            match named.unwrap_or(&json) {
-                Value::String(user) => user.clone().into(),
-                Value::Number(n) if n.is_i64() || n.is_u64() => n.to_string().into(),
-                _ => return Err("the value must be a text, an integer, or an object with a user".into()),
-            }
-        }
-    };
-    UserId::check(&user).map_err(|e| e.to_string())?;
-    Ok(user)
-}
-
-/// Whether Java's `LongSerializer` may have written a value. No user id begins with a control character.
-fn is_long(value: &[u8]) -> bool {
-    value.len() == 8 && value[0] < b' '
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn values_name_users() {
-        let user = |format, value: &[u8]| user_of(format, Some(value)).map(Cow::into_owned).ok();
-        assert_eq!(user(IntakeFormat::String, b"kim"), Some("kim".into()));
-        assert_eq!(user(IntakeFormat::String, b""), None);
-        assert_eq!(user(IntakeFormat::String, b"\xff"), None);
-        assert_eq!(user(IntakeFormat::String, br#" {"userId":7,"at":"12:00"}"#), Some("7".into()));
-        assert_eq!(user(IntakeFormat::String, b"\"kim\""), Some("kim".into()));
-        for json in [r#"{"name":"kim"}"#, "{kim", "[7]", "\"kim"] {
-            assert_eq!(user(IntakeFormat::String, json.as_bytes()), None, "{json}");
-        }
-        let long = user_of(IntakeFormat::String, Some(&42_i64.to_be_bytes())).unwrap_err();
-        assert!(long.contains("intake_format long"), "{long}");
-        assert_eq!(user(IntakeFormat::Long, &42_i64.to_be_bytes()), Some("42".into()));
-        assert_eq!(user(IntakeFormat::Long, b"42"), None);
-        for json in ["\"7\"", "7", r#"{"user":7}"#, r#"{"userId":"7","at":1}"#, r#"{"user_id":7}"#] {
-            assert_eq!(user(IntakeFormat::Json, json.as_bytes()), Some("7".into()), "{json}");
-        }
-        for json in ["", "null", "1.5", "[7]", r#"{"user":{}}"#, r#"{"name":"kim"}"#] {
-            assert_eq!(user(IntakeFormat::Json, json.as_bytes()), None, "{json}");
-        }
-        assert!(user_of(IntakeFormat::String, None).is_err());
-    }
 }

@@ -1,4 +1,4 @@
-//! How long claims wait for their answers, over the last seconds.
+//! How long claims wait for their answers, over the last seconds and since the start.
 //!
 //! Each thread counts for itself, because a counter that all cores write costs more than a refused claim can afford.
 
@@ -19,6 +19,11 @@ const KEPT: usize = 16;
 const PER_OCTAVE: f64 = 8.0;
 /// The last bucket begins at 16 s.
 const BUCKETS: usize = 193;
+/// Upper bounds of the buckets of the [`Histogram`], in µs.
+const BOUNDS_US: [u64; 15] = [
+    250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 2_500_000,
+    5_000_000, 10_000_000,
+];
 
 /// The claims that were answered in one second, by the time that it took.
 struct Second {
@@ -28,7 +33,12 @@ struct Second {
 }
 
 /// The counts of one thread.
-type Counts = [Second; KEPT];
+struct Counts {
+    seconds: [Second; KEPT],
+    /// Claims since the start, by [`BOUNDS_US`]. The last bucket has no bound.
+    totals: [AtomicU64; BOUNDS_US.len() + 1],
+    sum_us: AtomicU64,
+}
 
 thread_local! {
     static OWN: OnceCell<Arc<Counts>> = const { OnceCell::new() };
@@ -51,6 +61,16 @@ pub struct Summary {
     pub p99: Duration,
 }
 
+/// Answer times since the start, as Prometheus counts them.
+pub struct Histogram {
+    /// Upper bounds, each with the number of claims that took at most that long.
+    pub buckets: Vec<(Duration, u64)>,
+    /// Number of claims.
+    pub count: u64,
+    /// Sum of their times.
+    pub sum: Duration,
+}
+
 impl AnswerTimes {
     pub(crate) fn new(start: Instant) -> AnswerTimes {
         AnswerTimes { start, threads: Mutex::default() }
@@ -61,20 +81,28 @@ impl AnswerTimes {
         OWN.with(|own| {
             let counts = own.get_or_init(|| self.add_thread());
             let number = self.second_of(answered);
-            let second = &counts[number as usize % KEPT];
+            let second = &counts.seconds[number as usize % KEPT];
             // Only this thread writes here, so nothing happens between a load and its store.
             if second.number.load(Relaxed) != number {
                 second.counts.iter().for_each(|count| count.store(0, Relaxed));
                 second.number.store(number, Relaxed);
             }
-            let count = &second.counts[bucket_of(answered - arrived)];
+            let micros = (answered - arrived).as_micros() as u64;
+            let count = &second.counts[bucket_of(micros)];
             count.store(count.load(Relaxed) + 1, Relaxed);
+            let total = &counts.totals[BOUNDS_US.partition_point(|bound| *bound < micros)];
+            total.store(total.load(Relaxed) + 1, Relaxed);
+            counts.sum_us.store(counts.sum_us.load(Relaxed) + micros, Relaxed);
         });
     }
 
     fn add_thread(&self) -> Arc<Counts> {
         let second = |_| Second { number: AtomicU64::new(0), counts: [const { AtomicU32::new(0) }; BUCKETS] };
-        let counts: Arc<Counts> = Arc::new(std::array::from_fn(second));
+        let counts = Arc::new(Counts {
+            seconds: std::array::from_fn(second),
+            totals: Default::default(),
+            sum_us: AtomicU64::new(0),
+        });
         self.threads.lock().expect("no panic while locked").push(counts.clone());
         counts
     }
@@ -82,6 +110,23 @@ impl AnswerTimes {
     /// Seconds count from 1, so that 0 is none.
     fn second_of(&self, time: Instant) -> u64 {
         (time - self.start).as_secs() + 1
+    }
+
+    /// All answers since the start.
+    pub fn histogram(&self) -> Histogram {
+        let threads = self.threads.lock().expect("no panic while locked");
+        let mut histogram = Histogram {
+            buckets: Vec::new(),
+            count: 0,
+            sum: Duration::from_micros(threads.iter().map(|counts| counts.sum_us.load(Relaxed)).sum()),
+        };
+        for bucket in 0..=BOUNDS_US.len() {
+            histogram.count += threads.iter().map(|counts| counts.totals[bucket].load(Relaxed)).sum::<u64>();
+            histogram
+                .buckets
+                .extend(BOUNDS_US.get(bucket).map(|bound| (Duration::from_micros(*bound), histogram.count)));
+        }
+        histogram
     }
 
     /// The answers of the last ten seconds. `None` if there were none.
@@ -92,7 +137,7 @@ impl AnswerTimes {
             let is_recent = |second: &&Second| {
                 (latest.saturating_sub(WINDOW) + 1..=latest).contains(&second.number.load(Relaxed))
             };
-            for second in counts.iter().filter(is_recent) {
+            for second in counts.seconds.iter().filter(is_recent) {
                 sums.iter_mut()
                     .zip(&second.counts)
                     .for_each(|(sum, count)| *sum += u64::from(count.load(Relaxed)));
@@ -112,8 +157,8 @@ impl AnswerTimes {
     }
 }
 
-fn bucket_of(time: Duration) -> usize {
-    let micros = time.as_micros().max(1) as f64;
+fn bucket_of(micros: u64) -> usize {
+    let micros = micros.max(1) as f64;
     ((micros.log2() * PER_OCTAVE) as usize).min(BUCKETS - 1)
 }
 
@@ -144,6 +189,19 @@ mod tests {
         let found = times.summary(start + Duration::from_secs(1)).unwrap();
         let near = |found: Duration, ms: f64| (found.as_secs_f64() * 1_000.0 / ms - 1.0).abs() < 0.1;
         assert!(found.count == 1_000 && near(found.p50, 500.0) && near(found.p99, 990.0), "{found:?}");
+    }
+
+    #[test]
+    fn the_histogram_is_cumulative_and_includes_its_bounds() {
+        let start = Instant::now();
+        let times = AnswerTimes::new(start);
+        for micros in [250, 251, 60_000_000] {
+            times.record(start, start + Duration::from_micros(micros));
+        }
+        let Histogram { buckets, count, sum } = times.histogram();
+        assert_eq!(buckets[..2], [(Duration::from_micros(250), 1), (Duration::from_micros(500), 2)]);
+        assert_eq!(buckets.last(), Some(&(Duration::from_secs(10), 2)));
+        assert_eq!((count, sum), (3, Duration::from_micros(60_000_501)));
     }
 
     #[test]

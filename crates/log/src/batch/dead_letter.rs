@@ -30,6 +30,16 @@ pub struct Failure<'a> {
 impl BatchBuilder {
     /// Adds the dead letter of a record. One that is larger than 512 KiB is kept without its key, value and headers.
     pub fn push_dead_letter(&mut self, record: &Record<'_>, failure: &Failure<'_>) {
+        self.push_dead_letter_with(record, failure, None);
+    }
+
+    /// Like [`BatchBuilder::push_dead_letter`], with one more header.
+    pub fn push_dead_letter_with(
+        &mut self,
+        record: &Record<'_>,
+        failure: &Failure<'_>,
+        extra: Option<Header<'_>>,
+    ) {
         let partition = failure.partition.to_be_bytes();
         let (offset, timestamp) = (record.offset.to_be_bytes(), record.timestamp.to_be_bytes());
         let header = |name, value| Header { name, value: Some(value) };
@@ -43,7 +53,7 @@ impl BatchBuilder {
         ];
         let kind =
             failure.timestamp_type.map(|kind| header("kafka_dlt-original-timestamp-type", kind.as_bytes()));
-        let own = own.into_iter().chain(kind);
+        let own = own.into_iter().chain(kind).chain(extra);
         let size = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
         if size(record.key) + size(record.value) + record.headers.as_bytes().len() > RECORD_BYTES {
             self.push_with(None, None, &own.collect::<Vec<_>>());

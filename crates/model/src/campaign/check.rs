@@ -4,8 +4,9 @@ use alloc::{format, string::ToString, vec::Vec};
 
 use super::{
     data,
-    fields::{CodeSource, IntakeTopic, UnusedCoupons},
+    fields::{CodeSource, UnusedCoupons},
     info::{Kind, SettingInfo, Value},
+    intake::IntakeTopic,
     settings::{CampaignSpec, Setting},
 };
 use crate::{Beacon, RULES, Rule, SpecError, Timestamp, allotment::Limit, ids, limits};

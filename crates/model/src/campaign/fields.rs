@@ -3,7 +3,7 @@
 use alloc::{boxed::Box, sync::Arc};
 
 use super::info::Value;
-use crate::{Allotment, Pattern, SpecError, Timestamp, Zone, ids::DAY_MS, limits};
+use crate::{Allotment, Pattern, SpecError, Timestamp, Zone, ids::DAY_MS};
 
 /// A field that `N` settings make.
 pub(super) trait Field<const N: usize>: Sized {
@@ -37,12 +37,12 @@ plain_field!(Timestamp, Time, Value::Time);
 plain_field!(Box<str>, Text, Value::text);
 
 /// Reads a setting that has a value.
-fn plain<T: Field<1>>(value: Option<Value>) -> Result<T, SpecError> {
+pub(super) fn plain<T: Field<1>>(value: Option<Value>) -> Result<T, SpecError> {
     T::from_values([value])
 }
 
 /// Reads a setting that can be unset.
-fn optional<T: Field<1>>(value: Option<Value>) -> Result<Option<T>, SpecError> {
+pub(super) fn optional<T: Field<1>>(value: Option<Value>) -> Result<Option<T>, SpecError> {
     value.map(|value| plain(Some(value))).transpose()
 }
 
@@ -73,98 +73,6 @@ impl Field<2> for CodeSource {
             CodeSource::Pattern(pattern) => [Some(Value::text(pattern.as_str())), Some(Value::Flag(false))],
             CodeSource::Imported => [None, Some(Value::Flag(true))],
         }
-    }
-}
-
-/// A topic of user ids. Every record is a claim of the user that its value names. An application that already
-/// writes user ids to a topic can claim without any change.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct IntakeTopic {
-    /// Topic name by Kafka's rules, 1 to [`limits::INTAKE_TOPIC_BYTES`] bytes. Topics of Dibs itself are not
-    /// allowed.
-    pub topic: Box<str>,
-    /// Encoding of the user id in the record value.
-    pub format: IntakeFormat,
-    /// Whether only records since the creation and opening of the campaign are claims. Otherwise all records are.
-    pub since_opening: bool,
-}
-
-/// Encoding of the user id in a record value.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum IntakeFormat {
-    /// Plain text. A JSON object or a quoted text is read as [`IntakeFormat::Json`].
-    #[default]
-    String,
-    /// Java's `LongSerializer`: 8 bytes, big-endian. The user id is the number in decimal.
-    Long,
-    /// JSON: a string or an integer, or an object that has one as `user`, `userId` or `user_id`.
-    Json,
-}
-
-impl IntakeFormat {
-    /// All formats.
-    pub const ALL: [IntakeFormat; 3] = [IntakeFormat::String, IntakeFormat::Long, IntakeFormat::Json];
-
-    /// Names of all formats.
-    pub(super) const NAMES: [&str; 3] =
-        [IntakeFormat::String.name(), IntakeFormat::Long.name(), IntakeFormat::Json.name()];
-
-    /// Stable name, as used in the API and in the log.
-    pub const fn name(self) -> &'static str {
-        match self {
-            IntakeFormat::String => "string",
-            IntakeFormat::Long => "long",
-            IntakeFormat::Json => "json",
-        }
-    }
-
-    /// Finds a format by its stable name.
-    pub fn parse(name: &str) -> Option<IntakeFormat> {
-        IntakeFormat::ALL.into_iter().find(|f| f.name() == name)
-    }
-}
-
-impl IntakeTopic {
-    pub(super) fn check(&self) -> Result<(), SpecError> {
-        let topic = &*self.topic;
-        let problem = if topic.is_empty() || topic.len() > limits::INTAKE_TOPIC_BYTES {
-            "must have 1 to 245 characters"
-        } else if !topic.bytes().all(|b| b.is_ascii_alphanumeric() || b"._-".contains(&b)) {
-            "may contain ASCII letters, digits, '.', '_' and '-'"
-        } else if matches!(topic, "." | "..") {
-            "is not a valid topic name"
-        } else if topic.starts_with("dibs.") || topic.starts_with("__") {
-            "must be a topic of your own; claims to dibs.claims need no intake topic"
-        } else {
-            return Ok(());
-        };
-        Err(SpecError::Intake(problem))
-    }
-}
-
-impl Field<3> for Option<IntakeTopic> {
-    fn from_values([topic, format, from_start]: [Option<Value>; 3]) -> Result<Self, SpecError> {
-        let parse = |name: Box<str>| {
-            let problem = "must be string, long or json";
-            IntakeFormat::parse(&name).ok_or(SpecError::Combination { field: "intake_format", problem })
-        };
-        let format = optional(format)?.map(parse).transpose()?;
-        let from_start: Option<bool> = optional(from_start)?;
-        let needs_topic = |field| Err(SpecError::Combination { field, problem: "needs an intake_topic" });
-        match optional(topic)? {
-            None if format.is_some() => needs_topic("intake_format"),
-            None if from_start.is_some() => needs_topic("intake_from_start"),
-            None => Ok(None),
-            Some(topic) => {
-                let since_opening = from_start != Some(true);
-                Ok(Some(IntakeTopic { topic, format: format.unwrap_or_default(), since_opening }))
-            }
-        }
-    }
-
-    fn to_values(&self) -> [Option<Value>; 3] {
-        let Some(IntakeTopic { topic, format, since_opening }) = self else { return [None, None, None] };
-        [Value::text(&**topic), Value::text(format.name()), Value::Flag(!since_opening)].map(Some)
     }
 }
 

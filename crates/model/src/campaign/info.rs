@@ -140,6 +140,8 @@ pub enum Changes {
     UntilOpening,
     /// Like `UntilOpening`, but from rules 7 also afterwards, if those conditions stay ([`CampaignSpec::broken_promise`](super::CampaignSpec::broken_promise)).
     FromNextRound,
+    /// Until a claim has won or waits. For the intake settings, whose correction reads the topic again.
+    UntilFirstWin,
     /// Until an operator closes the campaign.
     UntilClosed,
     /// Always, but after the opening time coupons can only get longer. As a number, 0 is the longest. An object can only get

@@ -3,8 +3,9 @@
 use alloc::{borrow::Cow, boxed::Box, collections::BTreeMap, sync::Arc};
 
 use super::{
-    fields::{CodeSource, Field, IntakeFormat, IntakeTopic, UnusedCoupons, Validity},
+    fields::{CodeSource, Field, UnusedCoupons, Validity},
     info::{Audience, Changes, Fallback, Kind, SettingInfo, Value},
+    intake::{IntakeFormat, IntakeTopic},
 };
 use crate::{Allotment, Beacon, RULES, Rule, SpecError, Timestamp, Zone, limits};
 
@@ -260,14 +261,14 @@ settings! {
         }
     }
 
-    /// Topic of user ids that also supplies claims.
+    /// Topic of the shop that also supplies claims.
     intake: Option<IntakeTopic> {
         IntakeTopic {
             name: "intake_topic",
-            help: "Kafka topic with user IDs. Each record in it is a claim, from the creation and opening of the campaign on",
+            help: "Kafka topic whose records are claims, from the creation and opening of the campaign on",
             kind: Kind::Text(limits::INTAKE_TOPIC_BYTES),
             default: Fallback::Unset,
-            changes: Changes::Never,
+            changes: Changes::UntilFirstWin,
             since: 1,
             audience: Audience::Public,
         }
@@ -276,7 +277,7 @@ settings! {
             help: "Format of the user IDs in the intake topic: text, a Java Long (8 bytes) or JSON [default: string]",
             kind: Kind::OneOf(&IntakeFormat::NAMES),
             default: Fallback::Unset,
-            changes: Changes::Never,
+            changes: Changes::UntilFirstWin,
             since: 1,
             audience: Audience::Public,
         }
@@ -285,9 +286,27 @@ settings! {
             help: "Also take the claims that are already in the intake topic",
             kind: Kind::Flag,
             default: Fallback::Unset,
-            changes: Changes::Never,
+            changes: Changes::UntilFirstWin,
             since: 1,
             audience: Audience::Public,
+        }
+        IntakeFilter {
+            name: "intake_filter",
+            help: "Take only these records of the intake topic, such as field:couponId=1, header:coupon=1 or key=1",
+            kind: Kind::Text(limits::INTAKE_SELECTOR_BYTES),
+            default: EMPTY,
+            changes: Changes::UntilFirstWin,
+            since: Rule::DeclaredIntake.since(),
+            audience: Audience::Staff,
+        }
+        IntakeUserField {
+            name: "intake_user_field",
+            help: "JSON field with the user ID, such as memberId or member.id [default: user, userId or user_id]",
+            kind: Kind::Text(limits::INTAKE_SELECTOR_BYTES),
+            default: EMPTY,
+            changes: Changes::UntilFirstWin,
+            since: Rule::DeclaredIntake.since(),
+            audience: Audience::Staff,
         }
     }
 
@@ -549,6 +568,11 @@ impl Setting {
         self.info().changes != Changes::Never
     }
 
+    /// Whether it is part of [`CampaignSpec::intake`].
+    pub fn is_of_intake(self) -> bool {
+        self.info().changes == Changes::UntilFirstWin
+    }
+
     /// Whether it can still change after the campaign was closed: its coupons and the way to find it live on.
     pub fn can_change_after_closing(self) -> bool {
         matches!(self.info().changes, Changes::Always | Changes::OnlyLonger)
@@ -581,6 +605,12 @@ impl CampaignSpec {
     /// Whether the campaign's version of the rules has this behaviour.
     pub fn has(&self, rule: Rule) -> bool {
         self.rules >= rule.since()
+    }
+
+    /// Like [`Setting::can_change`] for this campaign. Intake settings need an intake topic, and rules that can correct it.
+    pub fn can_change(&self, setting: Setting) -> bool {
+        setting.can_change()
+            && (!setting.is_of_intake() || self.intake.is_some() && self.has(Rule::DeclaredIntake))
     }
 
     /// Whether customers can cancel their coupons at this time.

@@ -1,6 +1,6 @@
 //! Reads a command from JSON.
 
-use alloc::{borrow::Cow, boxed::Box, string::String, vec::Vec};
+use alloc::{borrow::Cow, boxed::Box, collections::BTreeMap, string::String, vec::Vec};
 use core::fmt;
 
 use serde::{
@@ -184,7 +184,7 @@ impl<'a> RawCommand<'a> {
             CommandKind::Codes => Command::Codes { imported: self.imported()? },
             CommandKind::RemoveCodes => self.remove_codes()?,
             // The new definition as a whole is checked when the command is applied.
-            CommandKind::Change => Command::Change { change: SpecChange::new(settings), key: self.key()? },
+            CommandKind::Change => Command::Change { change: change(settings, json)?, key: self.key()? },
             CommandKind::Pause => Command::Pause { key: self.key_or_empty() },
             CommandKind::Resume => Command::Resume { key: self.key_or_empty() },
             CommandKind::Brake => Command::Brake { brake: brake(json)?, key: self.key()? },
@@ -289,6 +289,24 @@ impl<'a> RawCommand<'a> {
         let spec = CampaignSpec::from_values(self.rules.unwrap_or(1), settings);
         spec.and_then(|spec| spec.check().map(|()| spec)).map_err(|e| Malformed::Field(boxed_message(e)))
     }
+}
+
+/// Intake settings count only inside `change_intake`. Old logs may have them at the top level, where they must stay ignored.
+fn change(mut settings: SettingValues, json: &[u8]) -> Result<SpecChange, Malformed> {
+    #[derive(Deserialize)]
+    struct Intake {
+        #[serde(default)]
+        change_intake: BTreeMap<String, serde_json::Value>,
+    }
+    settings.retain(|setting, _| !setting.is_of_intake());
+    for (name, value) in read_again::<Intake>(json)?.change_intake {
+        let setting = Setting::parse(&name).filter(|setting| setting.is_of_intake());
+        let setting =
+            setting.ok_or_else(|| invalid_field(alloc::format!("{name:?} is not an intake setting")))?;
+        let value = setting.info().kind.deserialize(value).map_err(|e| Malformed::Json(boxed_message(e)))?;
+        settings.extend(value.map(|value| (setting, value)));
+    }
+    Ok(SpecChange::new(settings))
 }
 
 fn brake(json: &[u8]) -> Result<Brake, Malformed> {

@@ -93,9 +93,14 @@ fn write_spec<'o>(o: ObjectWriter<'o>, spec: &CampaignSpec) -> ObjectWriter<'o> 
 
 /// Texts come first, as in the stored samples.
 fn write_change<'o>(o: ObjectWriter<'o>, change: &SpecChange) -> ObjectWriter<'o> {
-    let mut values: Vec<_> = change.values().iter().collect();
+    let (intake, mut values): (Vec<_>, Vec<_>) =
+        change.values().iter().partition(|(setting, _)| setting.is_of_intake());
     values.sort_by_key(|(_, value)| !matches!(value, Value::Text(_)));
-    values.into_iter().fold(o, ObjectWriter::setting)
+    let o = values.into_iter().fold(o, ObjectWriter::setting);
+    if intake.is_empty() {
+        return o;
+    }
+    o.object("change_intake", |inner| intake.into_iter().fold(inner, ObjectWriter::setting))
 }
 
 /// Writer of one flat JSON object.
@@ -146,6 +151,16 @@ impl<'o> ObjectWriter<'o> {
         self.0[start] = b',';
         self.0.pop();
         self
+    }
+
+    /// Writes a nested object. `write_fields` must write at least one field.
+    fn object(self, name: &str, write_fields: impl FnOnce(Self) -> Self) -> Self {
+        let this = self.raw(name, b"");
+        let start = this.0.len();
+        let this = write_fields(this);
+        this.0[start] = b'{';
+        this.0.push(b'}');
+        this
     }
 
     fn wish(self, wish: &Wish) -> Self {

@@ -16,8 +16,7 @@ use crate::{
 fn command_json_equals_the_stored_samples() {
     let opens_at = Timestamp(1_700_000_000_000);
     let spec = CampaignSpec { rules: 1, opens_at, ..CampaignSpec::new("Summer", 1_000) };
-    let long =
-        IntakeTopic { topic: "coupon_create".into(), format: IntakeFormat::Long, since_opening: false };
+    let long = IntakeTopic { since_opening: false, ..IntakeTopic::new("coupon_create", IntakeFormat::Long) };
     let since_opening = Some(IntakeTopic { since_opening: true, ..long.clone() });
     let lines = [
         Command::Create(Box::new(spec.clone())),
@@ -221,6 +220,15 @@ fn wishes_and_allotments_have_their_format_and_other_commands_stay_small() {
 #[test]
 fn a_member_data_of_another_producer_is_ignored() {
     assert_eq!(Command::decode(br#"{"type":"pause","data":{"a":1}}"#), Ok(Command::Pause { key: "".into() }));
+}
+
+#[test]
+fn a_change_has_its_intake_settings_in_an_object_of_their_own() {
+    let json = br#"{"type":"change","title":"t","change_intake":{"intake_format":"long","intake_from_start":true,"intake_filter":""}}"#;
+    assert_eq!(Command::decode(json).unwrap().to_json(), json);
+    let ignored = Command::decode(br#"{"type":"change","intake_format":"long"}"#).unwrap();
+    assert_eq!(ignored.to_json(), br#"{"type":"change"}"#);
+    assert!(Command::decode(br#"{"type":"change","change_intake":{"stock":1}}"#).is_err());
 }
 
 #[test]

@@ -15,7 +15,7 @@ use dibs_model::{
 use serde_json::Value;
 
 use super::{
-    codes,
+    codes, intake,
     take_over::{check_ledger_is_compared, wins_may_be_missing},
 };
 use crate::{
@@ -81,7 +81,11 @@ pub(crate) async fn show(
     let audience = if app.is_staff(&headers).await { Audience::Staff } else { Audience::Public };
     // The revision comes first, so that it is never newer than what the caller sees.
     let revision = app.flow.partition(&id).state().campaign(&id).map_or(0, Campaign::revision);
-    Ok((etag(revision), Json(view::campaign(&app, &id, Detail { audience, draw_of: round, is_lean: lean })?)))
+    // The intake status comes before the counts, so that they include the wins of all accepted records.
+    let intake = if audience == Audience::Staff { intake::fetch_status(&app, &id).await } else { None };
+    let mut campaign = view::campaign(&app, &id, Detail { audience, draw_of: round, is_lean: lean })?;
+    campaign.intake = intake;
+    Ok((etag(revision), Json(campaign)))
 }
 
 /// `POST /v1/campaigns/{id}/restock`

@@ -6,6 +6,7 @@ use axum::{Json, extract::State};
 use dibs_api::{
     Time,
     campaigns::Users,
+    intake::IntakeStatus,
     live::{CampaignCheck, CampaignChecks, CheckName, CheckValue},
 };
 use dibs_decide::Phase;
@@ -13,7 +14,7 @@ use dibs_flow::{now, rows::largest_row};
 use dibs_http::{LoginHealth, Shop};
 use dibs_model::{CampaignSpec, CodeSource, Timestamp, UnusedCoupons};
 
-use super::{codes, ledger::Ping, ops::failure, outline};
+use super::{codes, intake, ledger::Ping, ops::failure, outline};
 use crate::{
     Office,
     caller::user::UserSource,
@@ -85,6 +86,8 @@ enum Finding {
         failure: Option<String>,
     },
     Events(Events),
+    /// Only with an intake topic.
+    Intake(IntakeStatus),
     /// Only with a coupon table: what it would refuse.
     CouponTable(Result<(), String>),
     /// Instead of it: why some coupons may get no rows, although the table fits.
@@ -145,6 +148,7 @@ impl Finding {
                 refused == 0 && failing_seconds == 0
             }
             Finding::Events(Events::Elsewhere { refused }) => refused == 0,
+            Finding::Intake(ref status) => !status.is_failing(),
             Finding::CouponTable(ref fit) => fit.is_ok(),
             Finding::Login(health) => !matches!(health, LoginHealth::Refusing(_)),
             Finding::Beacon(ref answer) => !matches!(answer, Some(Err(_))),
@@ -162,6 +166,7 @@ impl Finding {
         let now = dibs_flow::real_now();
         match *self {
             Finding::Certificate { valid_until, .. } => valid_until < now.plus_days(CERTIFICATE_DAYS),
+            Finding::Intake(ref status) => status.problem.is_some(),
             Finding::Backup(at) => at.is_none_or(|at| at.plus_seconds(BACKUP_SECONDS) < now),
             Finding::Cancellation
             | Finding::Confirmation
@@ -191,6 +196,10 @@ impl Finding {
                 (CheckName::Cancellation, CheckValue { is_unlimited: Some(true), ..none })
             }
             Finding::Confirmation => (CheckName::Confirmation, none),
+            Finding::Intake(status) => (
+                CheckName::Intake,
+                CheckValue { error: status.problem.clone(), intake: Some(status), ..none },
+            ),
             Finding::SignIn => (CheckName::SignIn, none),
             Finding::Link(followed) => {
                 let (url, page) = followed.unzip();
@@ -304,7 +313,9 @@ pub(crate) async fn show(
     ]);
     let draw = will_draw.then(|| spec.clone());
     let inspecting = tokio::time::timeout(TABLE_TIMEOUT, (app.host.inspect_table)(largest));
-    let (inspected, beacon, link) = tokio::join!(inspecting, beacon(&app, draw), link(&app, &id));
+    let (inspected, beacon, link, intake) =
+        tokio::join!(inspecting, beacon(&app, draw), link(&app, &id), intake::fetch_status(&app, &id));
+    findings.extend(intake.map(Finding::Intake));
     let unanswered = |_| Some(Err(format!("no answer within {} s", TABLE_TIMEOUT.as_secs())));
     findings.extend(inspected.unwrap_or_else(unanswered).map(|fit| match fit {
         Ok(()) => rows(&app, &id, &spec),

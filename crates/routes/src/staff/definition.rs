@@ -215,6 +215,14 @@ pub(crate) fn check_change(
         let name = new.name();
         return Err(invalid_field(name, format!("this campaign is older than {name}. Create a new one")));
     }
+    if let Some(fixed) = change.values().keys().find(|setting| !spec.can_change(**setting)) {
+        let why = if spec.intake.is_some() { "by an earlier release" } else { "without an intake topic" };
+        let name = fixed.name();
+        return Err(invalid_field(
+            name,
+            format!("{name} cannot change, because this campaign was created {why}. Create a new one"),
+        ));
+    }
     let changed = change.apply(spec).map_err(|error| {
         // The pattern stays, so the stock is too large for it.
         let field = if error.field() == "code_pattern" { "stock" } else { error.field() };
@@ -245,6 +253,9 @@ pub(crate) fn too_late(setting: Setting, spec: &CampaignSpec, is_fixed_by_intake
         (Setting::Limits, _) if spec.has(Rule::Corrections) => {
             "can only change from the next round or period on, if there is one. Each limit and its keys must stay. For the others, use a \
              restock or reduce"
+        }
+        (_, Changes::UntilFirstWin) => {
+            "cannot change after the first win or entry. Close this campaign, and create a new one"
         }
         (_, Changes::OnlyLonger) => "can only make coupons valid for longer after the opening",
         _ => "cannot change after the opening, because people have pressed under these conditions",

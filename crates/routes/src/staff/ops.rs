@@ -66,8 +66,10 @@ fn lacks_jwt_keys(app: &Office) -> bool {
 }
 
 /// `GET /metrics`
-pub(crate) async fn metrics(State(app): State<Arc<Office>>) -> impl IntoResponse {
-    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], app.render_metrics())
+pub(crate) async fn metrics(State(app): State<Arc<Office>>, headers: header::HeaderMap) -> impl IntoResponse {
+    let mut text = app.render_metrics();
+    super::event_metrics::render(&app, app.is_staff(&headers).await, &mut text).await;
+    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text)
 }
 
 /// `GET /v1/keys`

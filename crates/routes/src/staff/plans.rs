@@ -234,6 +234,7 @@ impl CheckedChange {
                     .fixed_setting(spec)
                     .or(self.broken_promise)
                     .or(change.fixed_setting(spec))
+                    .or(change.values().keys().copied().find(|setting| setting.is_of_intake()))
                     .filter(|_| !is_fixed_by_intake);
                 too_late(fixed.unwrap_or(Setting::OpensAt), spec, is_fixed_by_intake)
             }
@@ -342,7 +343,11 @@ fn differences(wanted: &CampaignSpec, spec: &CampaignSpec, stock: u64) -> Result
         wanted.opens_at = spec.opens_at;
     }
     let (mut values, before) = (wanted.values(), spec.values());
-    let is_fixed = |setting: &&Setting| !setting.can_change() && values.get(setting) != before.get(setting);
+    // A change cannot remove a value, such as the intake topic.
+    let is_fixed = |setting: &&Setting| {
+        !(spec.can_change(**setting) && values.contains_key(setting))
+            && values.get(setting) != before.get(setting)
+    };
     if let Some(fixed) = Setting::ALL.iter().find(is_fixed) {
         let name = fixed.name();
         let value = before.get(fixed).map_or(Value::Null, |value| json_of(*fixed, value.clone()));

@@ -12,7 +12,7 @@ use metrics::{
     atomics::AtomicU64,
 };
 
-/// Counters and gauges of this process. Histograms are ignored, because Dibs has none.
+/// Counters and gauges of this process. The facade's histograms are ignored, because each thread counts its own latencies.
 #[derive(Clone, Default)]
 pub struct Metrics {
     counters: Arc<Family>,

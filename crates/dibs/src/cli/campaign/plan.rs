@@ -1,6 +1,9 @@
 //! The plan in the answer of a trial. It is read as JSON, because a newer server can have more kinds, and an older one has no plan.
 
+use dibs_api::campaigns::Campaign;
 use serde_json::Value;
+
+use crate::cli::api_client::{ApiClient, encode_segment};
 
 use crate::cli::local_time::local_time;
 
@@ -22,5 +25,15 @@ pub(super) fn format(plan: &Value) -> String {
 pub(super) fn warn(id: &str, plan: &Value) {
     for mistake in sentences(plan, "mistakes") {
         eprintln!("warning: {id}: {mistake}");
+    }
+}
+
+/// Prints the problem of a campaign's intake topic, if it has one. The write has succeeded, so a failed lookup is no error.
+pub(super) fn warn_of_intake(api: &ApiClient, id: &str) {
+    let campaign = api
+        .get(&format!("/v1/campaigns/{}?lean=true", encode_segment(id)))
+        .and_then(|response| response.read::<Campaign>());
+    if let Some(problem) = campaign.ok().and_then(|campaign| campaign.typed.intake?.problem) {
+        eprintln!("warning: {id}: {problem}");
     }
 }

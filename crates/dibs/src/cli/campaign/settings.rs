@@ -75,7 +75,7 @@ fn change_option(setting: Setting) -> Arg {
     let info = setting.info();
     let effect = match (setting, info.kind) {
         (Setting::Stock, _) => ". Replaces earlier restocks",
-        (Setting::Note, _) => ". \"\" removes it",
+        (Setting::Note | Setting::IntakeFilter, _) => ". \"\" removes it",
         (_, Kind::Labels) => ". Replaces all labels, and \"\" removes them",
         _ => "",
     };
@@ -83,6 +83,7 @@ fn change_option(setting: Setting) -> Arg {
         Changes::UntilOpening => " [until the opening]",
         Changes::FromNextRound if setting == Setting::Choices => " [after the opening: only more values]",
         Changes::FromNextRound => " [after the opening: from the next round on]",
+        Changes::UntilFirstWin => " [until the first win]",
         Changes::UntilClosed => " [until you close the campaign]",
         Changes::OnlyLonger if info.kind == Kind::Object => " [after the opening: only more fields]",
         Changes::OnlyLonger if setting == Setting::MaxRedemptions => " [after the opening: only more]",
@@ -117,7 +118,9 @@ fn create_option(setting: Setting) -> Arg {
         (Setting::RemindDays, _) => with_default(arg, "3"),
         (Setting::PerUserLimit, _) => with_default(arg, "one claim"),
         (Setting::CodePattern, _) => arg.conflicts_with(Setting::ImportedCodes.name()),
-        (Setting::IntakeFormat | Setting::IntakeFromStart, _) => arg.requires(Setting::IntakeTopic.name()),
+        _ if setting.is_of_intake() && setting != Setting::IntakeTopic => {
+            arg.requires(Setting::IntakeTopic.name())
+        }
         (_, Fallback::Required) => arg.required(true),
         (_, default) => match default.value() {
             Some(Value::Number(number)) => with_default(arg, &number.to_string()),

@@ -16,7 +16,6 @@ mod print;
 pub(crate) mod produce;
 mod reset;
 mod select;
-mod similar;
 mod time;
 pub(crate) mod topic;
 

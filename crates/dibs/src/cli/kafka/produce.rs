@@ -4,7 +4,7 @@ use std::io::IsTerminal;
 
 use dibs_client::{
     Cluster, Producer, ProducerConfig, ProducerRecord, Properties, ResponseError, TopicDescription,
-    batch::Header,
+    batch::Header, similar,
 };
 use serde_json::json;
 use tokio::time::Instant;
@@ -16,7 +16,6 @@ use super::{
     lines::{LineParser, ParsedLine, read_lines},
     output::{print, print_json},
     select::{all_topics, unknown_topic},
-    similar,
     time::now_ms,
 };
 use crate::cli::{outcome::Outcome, process::StopSignals};

@@ -3,12 +3,9 @@
 use std::collections::BTreeMap;
 
 use anyhow::Context;
-use dibs_client::{Cluster, Isolation, OffsetSpec, ResponseError, TopicDescription, TopicPartition};
+use dibs_client::{Cluster, Isolation, OffsetSpec, ResponseError, TopicDescription, TopicPartition, similar};
 
-use super::{
-    error::{refused, with_exit_code},
-    similar,
-};
+use super::error::{refused, with_exit_code};
 use crate::cli::outcome::InvalidConfig;
 
 /// Returns all topics of the cluster.

@@ -59,7 +59,10 @@ fn values_of(setting: Setting) -> Option<BoxedStrategy<Json>> {
         Setting::Title | Setting::Note | Setting::Labels | Setting::Data => None,
         _ => {
             assert!(
-                matches!(setting.info().changes, Changes::Never | Changes::UntilOpening),
+                matches!(
+                    setting.info().changes,
+                    Changes::Never | Changes::UntilOpening | Changes::UntilFirstWin
+                ),
                 "{setting:?} needs values"
             );
             None

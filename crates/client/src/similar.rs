@@ -4,7 +4,7 @@
 ///
 /// Names that differ only in `-`, `_`, `.` and case are the most similar. Otherwise up to a quarter of the characters
 /// may be wrong, between one and three.
-pub(super) fn closest<'a>(typed: &str, candidates: impl Iterator<Item = &'a str>) -> Option<&'a str> {
+pub fn closest<'a>(typed: &str, candidates: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let max_distance = (typed.chars().count() / 4).clamp(1, 3);
     let distance = |name: &str| if same_letters(typed, name) { 0 } else { edit_distance(typed, name) };
     candidates
@@ -16,7 +16,7 @@ pub(super) fn closest<'a>(typed: &str, candidates: impl Iterator<Item = &'a str>
 }
 
 /// Whether two names are equal, ignoring `-`, `_`, `.` and case.
-pub(super) fn same_letters(a: &str, b: &str) -> bool {
+pub fn same_letters(a: &str, b: &str) -> bool {
     let letters = |name: &str| -> String {
         name.chars().filter(|c| !matches!(c, '-' | '_' | '.')).flat_map(char::to_lowercase).collect()
     };

@@ -1,0 +1,252 @@
+//! Intake topics: their status, their checks, and the correction of their settings.
+
+use serde_json::{Value, json};
+
+use crate::{
+    cli::{stderr, stdout},
+    contract::Api,
+    dead_letters::run_tool,
+    producer::{Message, Producer, message},
+    server::{Server, run_dibs, wait_until},
+};
+
+const KAFKA: [&str; 2] = ["--kafka-listen", "127.0.0.1:0"];
+
+/// A server, and a producer that writes to it.
+pub(crate) struct Shop {
+    pub(crate) server: Server,
+    pub(crate) api: Api<'static>,
+    pub(crate) producer: Producer,
+    kafka: String,
+}
+
+impl Shop {
+    pub(crate) fn start() -> Shop {
+        Shop::on(Server::start(&KAFKA))
+    }
+
+    fn on(mut server: Server) -> Shop {
+        let kafka = server.kafka_address();
+        Shop { api: Api::new(&server.address), producer: Producer::connect(&kafka), kafka, server }
+    }
+
+    /// Creates a campaign with 100 coupons on the topic `requests`, unless the settings say otherwise.
+    pub(crate) fn create(&self, id: &str, settings: &Value) {
+        let mut campaign = json!({"id": id, "stock": 100, "intake_topic": "requests"});
+        campaign.as_object_mut().unwrap().extend(settings.as_object().unwrap().clone());
+        self.api.post("/v1/campaigns", &campaign).expect_status(201);
+    }
+
+    /// Waits until the campaign has read its topic to the end. Returns its intake status.
+    pub(crate) fn drain(&self, id: &str) -> Value {
+        wait_until("the topic is read", || {
+            let status = self.api.get(&format!("/v1/campaigns/{id}")).json()["intake"].take();
+            (status["lag"] == 0).then_some(status)
+        })
+    }
+
+    pub(crate) fn check(&self, id: &str) -> Value {
+        let checks = self.api.get(&format!("/v1/campaigns/{id}/checks")).expect_status(200);
+        let check =
+            checks["checks"].as_array().unwrap().iter().find(|check| check["name"] == "intake").unwrap();
+        assert!(check["ok"] == true || checks["ready"] == false);
+        check.clone()
+    }
+
+    pub(crate) fn winners(&self, id: &str) -> Vec<String> {
+        let page = self.api.get(&format!("/v1/campaigns/{id}/coupons?limit=1000")).expect_status(200);
+        page["coupons"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|coupon| coupon["user"].as_str().unwrap().into())
+            .collect()
+    }
+
+    fn change(&self, id: &str, settings: &Value, status: u16) -> Value {
+        self.api.post(&format!("/v1/campaigns/{id}/change"), settings).expect_status(status)
+    }
+}
+
+fn counts(status: &Value) -> [u64; 4] {
+    ["read", "accepted", "skipped", "dead_lettered"].map(|name| status[name].as_u64().unwrap())
+}
+
+fn request(coupon: u64, user: u64) -> Message {
+    message(json!({"couponId": coupon, "userId": user}).to_string())
+}
+
+fn ids(users: impl IntoIterator<Item = u64>) -> Vec<String> {
+    users.into_iter().map(|user| user.to_string()).collect()
+}
+
+#[test]
+fn a_wrong_format_shows_everywhere_and_its_correction_keeps_the_order_of_all_partitions() {
+    let shop = Shop::start();
+    shop.producer.create_topic("requests", 3);
+    shop.create("c", &json!({}));
+    assert_eq!(shop.check("c")["value"]["intake"]["state"], "ok");
+    shop.producer.send("requests", (0..15_000_i64).map(|user| message(user.to_be_bytes())));
+
+    assert_eq!(counts(&shop.drain("c")), [15_000, 0, 0, 15_000]);
+    assert_eq!(shop.check("c")["ok"], false);
+    shop.server.wait_for_log("intake_format long");
+    let shown = stdout(&run_dibs(&["campaign", "show", "c", "--url", &shop.server.url()]));
+    assert!(shown.contains("requests-2@4999") && shown.contains("intake_format long"), "{shown}");
+    let metrics = shop.api.get("/metrics");
+    for line in
+        [r#"dibs_intake_dead_lettered_total{campaign="c"} 15000"#, r#"dibs_intake_failing{campaign="c"} 1"#]
+    {
+        assert!(metrics.text().lines().any(|found| found == line), "{line}");
+    }
+
+    shop.change("c", &json!({"intake_format": "long"}), 200);
+    assert_eq!(counts(&shop.drain("c")), [15_000, 15_000, 0, 0]);
+    assert_eq!(shop.winners("c"), ids(0..100));
+    assert_eq!(shop.check("c")["value"]["intake"]["state"], "ok");
+    assert_eq!(shop.change("c", &json!({"intake_format": "json"}), 409)["field"], "intake_format");
+}
+
+#[test]
+fn each_intake_setting_can_be_corrected_by_change_and_by_apply() {
+    let shop = Shop::start();
+    shop.producer.create_topic("requests", 2);
+    shop.producer.send("requests", (0..6).map(|user| request(user % 2, user)));
+    let right = json!({"stock": 100, "intake_topic": "requests", "intake_from_start": true, "intake_filter": "field:couponId=1",
+        "intake_user_field": "userId"});
+    let mistakes = [
+        ("intake_topic", "request"),
+        ("intake_filter", "field:couponId=7"),
+        ("intake_filter", "key=1"),
+        ("intake_user_field", "memberId"),
+    ];
+    for (number, (name, value)) in mistakes.into_iter().enumerate() {
+        let id = format!("c{number}");
+        let mut definition = right.clone();
+        definition["id"] = id.as_str().into();
+        definition[name] = value.into();
+        shop.create(&id, &definition);
+        assert!(shop.drain(&id)["problem"].is_string(), "{name}");
+        definition[name] = right[name].clone();
+        let (action, body) =
+            if number % 2 == 0 { ("apply", definition) } else { ("change", json!({name: right[name]})) };
+        shop.api.post(&format!("/v1/campaigns/{id}/{action}"), &body).expect_status(200);
+        assert_eq!(counts(&shop.drain(&id)), [6, 3, 3, 0], "{name}");
+        assert_eq!(shop.winners(&id), ids([1, 3, 5]), "{name}");
+        shop.api
+            .post(&format!("/v1/campaigns/{id}/apply"), &json!({"id": id, "stock": 100}))
+            .expect_status(409);
+        shop.api.post(&format!("/v1/campaigns/{id}/close"), &Value::Null).expect_status(200);
+        assert_eq!(shop.check(&id)["value"]["intake"]["state"], "ended");
+    }
+}
+
+#[test]
+fn a_replay_after_a_correction_wins_no_second_coupon() {
+    let shop = Shop::start();
+    shop.producer.create_topic("requests", 1);
+    shop.create("c", &json!({"per_user_limit": 2}));
+    shop.producer.send("requests", [message(r#"{"memberId":7}"#)]);
+    shop.drain("c");
+    shop.change("c", &json!({"intake_user_field": "memberId"}), 200);
+    run_tool(&shop.kafka, &["dead-letter", "replay", "--topic", "requests", "--execute"], "");
+    assert_eq!(counts(&shop.drain("c")), [2, 2, 0, 0]);
+    assert_eq!(shop.winners("c"), ["7"]);
+}
+
+#[test]
+fn records_wait_as_lag_during_a_pause_and_are_then_read_with_the_latest_settings() {
+    let shop = Shop::start();
+    shop.producer.create_topic("requests", 3);
+    shop.create("c", &json!({}));
+    shop.api.post("/v1/campaigns/c/pause", &Value::Null).expect_status(200);
+    // Each partition has several chunks before its last winner.
+    shop.producer.send("requests", (0..60_000).map(|user| request(user % 500, user)));
+    assert_eq!(shop.check("c")["value"]["intake"]["lag"], 60_000);
+    shop.change("c", &json!({"intake_filter": "field:couponId=0"}), 200);
+    shop.api.post("/v1/campaigns/c/resume", &Value::Null).expect_status(200);
+    assert_eq!(counts(&shop.drain("c")), [60_000, 120, 59_880, 0]);
+    assert_eq!(shop.winners("c"), ids((0..100).map(|n| n * 500)));
+}
+
+#[test]
+fn two_campaigns_dead_letter_a_record_once_and_keep_exact_counts_through_a_kill() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut shop = Shop::on(Server::start_in(folder.path(), &KAFKA));
+    shop.producer.create_topic("requests", 1);
+    shop.create("even", &json!({"intake_filter": "field:couponId=0"}));
+    shop.create("odd", &json!({"intake_filter": "field:couponId=1"}));
+    for round in 0..3 {
+        let requests = (round * 80..(round + 1) * 80).map(|user| request(user % 2, user));
+        shop.producer.send("requests", requests.chain([message("{")]));
+        shop.drain("even");
+        match round {
+            0 => assert!(shop.server.stop().success()),
+            _ => shop.server.kill(),
+        }
+        shop = Shop::on(Server::start_in(folder.path(), &KAFKA));
+    }
+    for (first, id) in [(0, "even"), (1, "odd")] {
+        assert_eq!(counts(&shop.drain(id)), [243, 120, 120, 3]);
+        assert_eq!(shop.winners(id), ids((first..200).step_by(2)));
+        assert_eq!(shop.check(id)["warning"], true);
+    }
+    let letters = shop.api.get("/v1/dead-letters/requests-dlt").expect_status(200);
+    assert_eq!(letters["letters"].as_array().unwrap().len(), 3);
+}
+
+#[test]
+fn campaigns_that_take_the_same_record_at_the_same_time_fail_their_checks() {
+    let shop = Shop::start();
+    shop.producer.create_topic("requests", 1);
+    shop.create("first", &json!({"intake_filter": "key=1", "closes_at": "2090-01-01T00:00:00Z"}));
+    shop.create("later", &json!({"intake_filter": "key=1", "opens_at": "2090-01-01T00:00:00Z"}));
+    shop.create("other", &json!({"intake_filter": "key=2"}));
+    let passes = || ["first", "later", "other"].map(|id| shop.check(id)["ok"] == true);
+    assert_eq!(passes(), [true; 3]);
+    shop.create("all", &json!({}));
+    assert_eq!(passes(), [false; 3]);
+    assert_eq!(shop.check("first")["value"]["intake"]["overlaps_with"], "all");
+    assert_eq!(shop.check("all")["ok"], false);
+    shop.api.post("/v1/campaigns/all/close", &Value::Null).expect_status(200);
+    assert_eq!(passes(), [true; 3]);
+}
+
+#[test]
+fn a_missing_topic_warns_and_fails_the_check_once_a_similar_one_exists() {
+    let shop = Shop::start();
+    let create = || {
+        stderr(&run_dibs(&[
+            "campaign",
+            "create",
+            "c",
+            "--stock",
+            "1",
+            "--intake-topic",
+            "coupon-create",
+            "--url",
+            &shop.server.url(),
+        ]))
+    };
+    assert!(create().contains("there is no topic coupon-create yet"));
+    assert_eq!(shop.check("c")["warning"], true);
+    shop.producer.create_topic("coupon_create", 1);
+    assert!(create().contains("Did you mean coupon_create?"));
+    assert_eq!(shop.check("c")["ok"], false);
+}
+
+#[test]
+fn reading_continues_after_the_dead_letter_topic_is_deleted_and_partitions_are_added() {
+    let shop = Shop::start();
+    shop.producer.create_topic("requests", 1);
+    shop.create("c", &json!({}));
+    shop.producer.send("requests", [message("{"), message("kim")]);
+    shop.drain("c");
+    run_tool(&shop.kafka, &["topic", "delete", "--topic", "requests-dlt"], "");
+    shop.producer.send("requests", [message("{"), message("lee")]);
+    assert_eq!(counts(&shop.drain("c")), [4, 2, 0, 2]);
+    run_tool(&shop.kafka, &["topic", "alter", "--topic", "requests", "--partitions", "2"], "");
+    shop.producer.send("requests", [message("park"), message("{")]);
+    assert_eq!(counts(&shop.drain("c")), [6, 3, 0, 3]);
+    assert_eq!(shop.winners("c"), ["kim", "lee", "park"]);
+}

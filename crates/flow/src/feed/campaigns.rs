@@ -1,0 +1,123 @@
+//! Which campaigns read which topic, and from where.
+
+use std::sync::Arc;
+
+use dibs_decide::{Listing, State};
+use dibs_model::{CampaignId, IntakeTopic, Rule, Timestamp};
+
+use super::{
+    position::{Position, Progress},
+    topics::{FoundTopic, IntakeTopics, blocking},
+};
+use crate::flow::Flow;
+
+/// A campaign with its intake settings.
+#[derive(Clone)]
+pub struct Subscription {
+    /// The campaign.
+    pub campaign: CampaignId,
+    /// Its settings.
+    pub intake: IntakeTopic,
+}
+
+/// The campaigns whose intake topic this process reads: it writes their coupons, and they have not ended.
+pub fn subscriptions(flow: &Flow) -> Vec<Subscription> {
+    let mut found = Vec::new();
+    for partition in flow.partitions().iter().filter(|partition| flow.is_assigned(partition.number)) {
+        let state = partition.state();
+        found.extend(
+            state.with_intake().filter(|campaign| !has_ended(campaign, &state)).filter_map(Subscription::new),
+        );
+    }
+    found
+}
+
+/// Whether a campaign can never take a claim again. Under old rules, a change can move a closing time that has passed.
+fn has_ended(campaign: &Listing, state: &State) -> bool {
+    let summary = campaign.summary();
+    summary.is_closed || campaign.spec().has(Rule::Safeguards) && summary.closes_at <= state.now()
+}
+
+impl Subscription {
+    fn new(campaign: &Listing) -> Option<Subscription> {
+        Some(Subscription { intake: campaign.spec().intake.clone()?, campaign: campaign.id().clone() })
+    }
+
+    /// The subscription of a campaign. `None` if it has no intake topic.
+    pub fn of(flow: &Flow, campaign: &str) -> Option<Subscription> {
+        flow.partition(campaign).state().listing(campaign).and_then(Subscription::new)
+    }
+
+    /// Whether the campaign has ended, so that its topic is not read any more.
+    pub fn has_ended(&self, flow: &Flow) -> bool {
+        let state = flow.partition(self.campaign.as_str()).state();
+        state.listing(self.campaign.as_str()).is_none_or(|campaign| has_ended(campaign, &state))
+    }
+
+    /// Whether this process should still read the topic with these settings.
+    pub(super) fn is_current(&self, flow: &Flow) -> bool {
+        let partition = flow.partition(self.campaign.as_str());
+        flow.is_assigned(partition.number) && {
+            let state = partition.state();
+            state.listing(self.campaign.as_str()).is_some_and(|campaign| {
+                campaign.spec().intake.as_ref() == Some(&self.intake) && !has_ended(campaign, &state)
+            })
+        }
+    }
+
+    /// Another campaign that can take the same record while both are open.
+    pub fn overlapping_campaign(&self, flow: &Flow) -> Option<CampaignId> {
+        let now = flow.clock().now();
+        let open_period = |campaign: &Listing| {
+            let spec = campaign.spec();
+            (!campaign.summary().is_closed)
+                .then(|| spec.opens_at.max(now)..spec.ends_at().min(spec.validity.until))
+        };
+        let own =
+            open_period(flow.partition(self.campaign.as_str()).state().listing(self.campaign.as_str())?)?;
+        let overlaps = |other: &&Listing| {
+            *other.id() != self.campaign
+                && other.spec().intake.as_ref().is_some_and(|intake| intake.overlaps(&self.intake))
+                && open_period(other)
+                    .is_some_and(|period| period.start.max(own.start) < period.end.min(own.end))
+        };
+        flow.partitions()
+            .iter()
+            .find_map(|partition| Some(partition.state().with_intake().find(overlaps)?.id().clone()))
+    }
+
+    /// Time from which records are claims: the campaign exists and is open. `None` if all records are.
+    pub(super) async fn since(&self, flow: &Arc<Flow>) -> Result<Option<Timestamp>, String> {
+        if !self.intake.since_opening {
+            return Ok(None);
+        }
+        let partition = flow.partition(self.campaign.as_str()).clone();
+        let found =
+            partition.state().campaign(self.campaign.as_str()).map(|c| (c.created(), c.spec().opens_at));
+        let (created, opens_at) = found.ok_or("the campaign does not exist")?;
+        let created_at = blocking(move || partition.time_of(created)).await;
+        Ok(Some(created_at.ok_or("the log does not have the campaign's first record")?.max(opens_at)))
+    }
+
+    /// The position in each partition. A position that was reached with other settings is replaced by the start.
+    pub(super) async fn positions(
+        &self,
+        flow: &Arc<Flow>,
+        topics: &dyn IntakeTopics,
+        topic: &FoundTopic,
+    ) -> Result<Vec<Position>, String> {
+        let IntakeTopic { topic: _, format, since_opening, filter, user_field } = &self.intake;
+        let settings = format!("{}\t{since_opening}\t{filter}\t{user_field}", format.name());
+        let mut positions = topics.positions(&self.campaign, topic).await?;
+        positions.retain(|_, saved| saved.progress.settings.as_ref().is_none_or(|saved| *saved == settings));
+        if positions.len() < topic.partitions as usize {
+            for (partition, next) in (0..).zip(topics.starts(topic, self.since(flow).await?).await?) {
+                positions.entry(partition).or_insert(Position { next, progress: Progress::default() });
+            }
+        }
+        for position in positions.values_mut() {
+            position.progress.settings = Some(settings.clone());
+        }
+        Ok(positions.into_values().collect())
+    }
+}

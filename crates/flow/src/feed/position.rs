@@ -1,0 +1,68 @@
+//! How far a campaign has read a partition, and what it has found there.
+//!
+//! The counts are stored with the offset. So they survive a restart, count no record twice, and are the same on every node.
+
+use dibs_model::Offset;
+use serde::{Deserialize, Serialize};
+
+/// Longest stored error message. Kafka's `offset.metadata.max.bytes` allows 4,096 bytes for a whole [`Progress`].
+const MESSAGE_BYTES: usize = 400;
+
+/// The position of a campaign in one partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Position {
+    /// All claims before this offset are answered.
+    pub next: Offset,
+    /// What was found up to there.
+    pub progress: Progress,
+}
+
+/// What is stored beside an offset. Its JSON is a stored format.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Progress {
+    /// The intake settings under which the records were read. An offset without them is valid for any settings.
+    pub(super) settings: Option<String>,
+    pub(super) counts: Counts,
+    pub(super) last_error: Option<RecordError>,
+    /// Why reading has stopped here.
+    pub(super) failure: Option<String>,
+}
+
+impl Progress {
+    /// Encodes it as one line.
+    pub fn encode(&self) -> String {
+        serde_json::to_string(self).expect("it has only strings and numbers")
+    }
+
+    /// Decodes a line. Earlier releases and Kafka's tools store an offset without one.
+    pub fn decode(line: &str) -> Progress {
+        serde_json::from_str(line).unwrap_or_default()
+    }
+}
+
+/// Numbers of records by their outcome.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Counts {
+    /// Records that became claims, whatever their verdict.
+    pub accepted: u64,
+    /// Records of other campaigns, or from before the opening.
+    pub skipped: u64,
+    /// Invalid records.
+    pub dead_lettered: u64,
+}
+
+/// Why a record was dead-lettered.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecordError {
+    /// Timestamp of the record in ms.
+    pub(super) timestamp: i64,
+    /// The record, as `topic-partition@offset`.
+    pub record: String,
+    /// What is wrong with it.
+    pub message: String,
+}
+
+/// Shortens a message for a [`Progress`]. It may quote a record, so control characters are replaced.
+pub(super) fn shorten(message: &str) -> String {
+    message[..message.floor_char_boundary(MESSAGE_BYTES)].replace(char::is_control, " ")
+}

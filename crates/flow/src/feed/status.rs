@@ -1,0 +1,55 @@
+//! Sums up the positions of a campaign in its intake topic.
+
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+
+use super::{
+    campaigns::Subscription,
+    position::{Counts, RecordError},
+    topics::IntakeTopics,
+};
+use crate::flow::Flow;
+
+/// What a campaign has read with its current settings.
+#[derive(Debug, Default)]
+pub struct TopicStatus {
+    /// Records by their outcome.
+    pub counts: Counts,
+    /// Offsets between the positions and the ends of the partitions.
+    pub lag: u64,
+    /// The latest invalid record.
+    pub last_error: Option<RecordError>,
+    /// Why the waiting records are not read.
+    pub failure: Option<String>,
+}
+
+impl Subscription {
+    /// Looks up the positions and the ends of the topic. `None` if the topic does not exist.
+    pub fn fetch_status<'a>(
+        &'a self,
+        flow: &'a Arc<Flow>,
+        topics: &'a dyn IntakeTopics,
+    ) -> BoxFuture<'a, Result<Option<TopicStatus>, String>> {
+        Box::pin(async move {
+            let Some(topic) = topics.find(&self.intake.topic).await? else { return Ok(None) };
+            let positions = self.positions(flow, topics, &topic).await?;
+            let mut status = TopicStatus::default();
+            for (position, end) in positions.into_iter().zip(topics.ends(&topic).await?) {
+                let lag = end.saturating_sub(position.next);
+                let progress = position.progress;
+                status.lag += lag;
+                status.counts.accepted += progress.counts.accepted;
+                status.counts.skipped += progress.counts.skipped;
+                status.counts.dead_lettered += progress.counts.dead_lettered;
+                status.last_error = status
+                    .last_error
+                    .into_iter()
+                    .chain(progress.last_error)
+                    .max_by_key(|error| error.timestamp);
+                status.failure = status.failure.or(progress.failure.filter(|_| lag > 0));
+            }
+            Ok(Some(status))
+        })
+    }
+}

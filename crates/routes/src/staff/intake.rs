@@ -1,0 +1,107 @@
+//! Diagnoses the intake topic of a campaign, for the campaign's view, its checks and the metrics.
+
+use std::time::Duration;
+
+use dibs_api::intake::{IntakeState, IntakeStatus};
+use dibs_client::similar;
+use dibs_flow::feed::{Counts, Subscription, TopicStatus};
+
+use crate::Office;
+
+/// Longest wait for Kafka.
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The result of looking up a topic.
+enum Lookup {
+    Found(TopicStatus),
+    Missing { similar: Option<String> },
+    Failed(String),
+}
+
+/// The status of a campaign's intake topic. `None` if it has none.
+pub(super) async fn fetch_status(app: &Office, campaign: &str) -> Option<IntakeStatus> {
+    let subscription = Subscription::of(&app.flow, campaign)?;
+    let lookup = match tokio::time::timeout(TIMEOUT, look_up(app, &subscription)).await {
+        Ok(lookup) => lookup.unwrap_or_else(Lookup::Failed),
+        Err(_) => Lookup::Failed(format!("no response within {} s", TIMEOUT.as_secs())),
+    };
+    let overlaps_with = subscription.overlapping_campaign(&app.flow).map(|other| other.to_string());
+    let has_ended = subscription.has_ended(&app.flow);
+    let (state, problem) = match diagnose(app, &subscription, &lookup, overlaps_with.as_deref()) {
+        _ if has_ended => (IntakeState::Ended, None),
+        Some((state, problem)) => (state, Some(problem)),
+        None => (IntakeState::Ok, None),
+    };
+    let (found, similar_topic) = match lookup {
+        Lookup::Found(found) => (Some(found), None),
+        Lookup::Missing { similar } => (Some(TopicStatus::default()), similar.filter(|_| !has_ended)),
+        Lookup::Failed(_) => (None, None),
+    };
+    let counts = found.as_ref().map(|found| found.counts);
+    Some(IntakeStatus {
+        state,
+        problem,
+        read: counts.map(|counts| counts.accepted + counts.skipped + counts.dead_lettered),
+        accepted: counts.map(|counts| counts.accepted),
+        skipped: counts.map(|counts| counts.skipped),
+        dead_lettered: counts.map(|counts| counts.dead_lettered),
+        lag: found.as_ref().map(|found| found.lag).filter(|_| !has_ended),
+        last_error: found
+            .and_then(|found| found.last_error)
+            .map(|error| format!("{}: {}", error.record, error.message)),
+        overlaps_with,
+        similar_topic,
+    })
+}
+
+async fn look_up(app: &Office, subscription: &Subscription) -> Result<Lookup, String> {
+    if let Some(found) = subscription.fetch_status(&app.flow, &*app.intake_topics).await? {
+        return Ok(Lookup::Found(found));
+    }
+    let names = app.intake_topics.names().await?;
+    let similar = similar::closest(&subscription.intake.topic, names.iter().map(String::as_str));
+    Ok(Lookup::Missing { similar: similar.map(str::to_owned) })
+}
+
+/// The most serious problem, with its explanation.
+fn diagnose(
+    app: &Office,
+    subscription: &Subscription,
+    lookup: &Lookup,
+    overlaps_with: Option<&str>,
+) -> Option<(IntakeState, String)> {
+    let Subscription { campaign, intake } = subscription;
+    let topic = &intake.topic;
+    let has_begun = || {
+        let state = app.flow.partition(campaign.as_str()).state();
+        state.listing(campaign.as_str()).is_some_and(|campaign| campaign.spec().has_begun(dibs_flow::now()))
+    };
+    Some(match lookup {
+        Lookup::Failed(error) | Lookup::Found(TopicStatus { failure: Some(error), .. }) => {
+            (IntakeState::Unreadable, format!("the topic {topic} cannot be read: {error}"))
+        }
+        _ if let Some(other) = overlaps_with => (
+            IntakeState::Overlap,
+            format!(
+                "the campaign {other} takes the same records of {topic}, so one request can win in both. Close one of them, or give \
+                 each an intake_filter with its own value of the same field, header or key"
+            ),
+        ),
+        Lookup::Missing { similar: Some(similar) } => (IntakeState::NoTopic, format!("there is no topic {topic}. Did you mean {similar}?")),
+        Lookup::Missing { similar: None } => (IntakeState::NoTopic, format!("there is no topic {topic} yet. Create it, or check intake_topic")),
+        Lookup::Found(found) => match found.counts {
+            Counts { accepted: 0, dead_lettered: 1.., .. } => (
+                IntakeState::AllInvalid,
+                format!("no record was accepted, and the invalid ones are in {topic}-dlt. Correct the producer or the intake settings"),
+            ),
+            Counts { dead_lettered: 1.., .. } => {
+                (IntakeState::SomeInvalid, format!("some records were invalid. See dibs dead-letter list --topic {topic}"))
+            }
+            Counts { accepted: 0, skipped: 1.., .. } if found.lag == 0 && has_begun() => (
+                IntakeState::NoMatch,
+                "all records so far were skipped: they do not match intake_filter, or are older than the opening".into(),
+            ),
+            _ => return None,
+        },
+    })
+}
