@@ -18,6 +18,7 @@ mod key;
 mod ledger;
 mod local_time;
 mod log_lines;
+mod metrics_listener;
 mod migrate;
 mod outcome;
 pub(crate) mod process;
