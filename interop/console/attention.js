@@ -1,4 +1,5 @@
 // What waits for a decision.
+import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { equal, inspect, open, secretFile, serve, test } from './kit.js';
@@ -10,7 +11,7 @@ const receiver = createServer((request, response) =>
 );
 await once(receiver.listen(0, '127.0.0.1'), 'listening');
 const hooks = `http://127.0.0.1:${receiver.address().port}/hooks`;
-const server = await serve(['--events', hooks, '--webhook-secret-file', secretFile()]);
+const server = await serve(['--events', hooks, '--webhook-secret-file', secretFile(), '--kafka-listen', '127.0.0.1:0']);
 
 await test('refused messages are tried one by one, then all, and nothing is left to decide', async () => {
   for (const id of ['a', 'b']) await create(server, { id, stock: 5 });
@@ -76,6 +77,27 @@ await test('after a restore, paused events wait for a decision, and the list of 
   await page.getByRole('link', { name: '접근 권한' }).click();
   await see(page, '다시 회수해 주세요');
   await inspect(page, 'access-restored');
+  await page.finish();
+});
+
+await test('a replay names its consumer groups first, and sends each record once', async () => {
+  const tool = (line, input) =>
+    execFileSync(process.env.DIBS, [...line.split(' '), '--bootstrap-server', server.kafka], { input });
+  tool('topic create --topic refunds');
+  tool('group reset-offsets --group audit --topic refunds --to-earliest --execute');
+  for (const group of ['billing', 'mail']) {
+    const headers = `kafka_dlt-original-consumer-group:${group},kafka_dlt-original-partition:0`;
+    const lines = [7, 8, 9].map((offset) => `${headers},kafka_dlt-original-offset:${offset}\t{}\n`);
+    tool('produce --topic refunds-dlt --property parse.headers=true', lines.join(''));
+  }
+  const page = await open(`${server.url}/console/attention`);
+  await press(page, '재전송 미리 보기');
+  await see(page, '받는 그룹: audit, billing, mail.');
+  await inspect(page, 'attention-replay');
+  await press(page, '1건만 보내 보기');
+  await press(page, '나머지 2건 보내기');
+  await see(page, '2건을 다시 보냈습니다');
+  equal((await server.api('dead-letters')).groups, []);
   await page.finish();
 });
 

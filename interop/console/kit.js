@@ -44,13 +44,14 @@ export async function serve(args = [], key) {
   const all = ['serve', '--data', folder, '--listen', '127.0.0.1:0', ...args, ...(key ? ['--admin-key', key] : [])];
   const process = spawn(DIBS, all, { stdio: ['ignore', 'pipe', 'ignore'] });
   servers.add(process);
-  const [line] = await new Promise((resolve) => {
-    createInterface(process.stdout).once('line', (...lines) => resolve(lines));
-  });
-  const url = line.split(' ').at(-1);
+  const lines = createInterface(process.stdout)[Symbol.asyncIterator]();
+  const nextAddress = async () => (await lines.next()).value.split(' ').at(-1);
+  const url = await nextAddress();
+  const kafka = args.includes('--kafka-listen') ? new URL(await nextAddress()).host : undefined;
   const headers = key ? { authorization: `Bearer ${key}` } : {};
   return {
     url,
+    kafka,
     folder,
     pid: process.pid,
     async api(path, body, method = body === undefined ? 'GET' : 'POST') {

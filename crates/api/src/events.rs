@@ -162,16 +162,33 @@ impl From<&Option<Vec<u8>>> for RecordText {
 
 /// What a replay has done, or would do. A call works for about 10 s.
 #[skip_serializing_none]
-#[derive(Serialize, JsonSchema)]
+#[derive(Default, Serialize, JsonSchema)]
 pub struct Replayed {
-    /// Number of letters.
+    /// Number of records. A record with several dead letters is sent once.
     pub replayed: usize,
+    /// In a dry run, the number of further dead letters of the same records. They are not sent.
+    pub duplicates: Option<usize>,
+    /// In a dry run, the consumer groups that will receive the records, including those that did not fail.
+    pub consumer_groups: Option<Vec<ReceivingGroup>>,
+    /// Why `consumer_groups` may be incomplete.
+    pub consumer_groups_error: Option<String>,
     /// `false` if nothing was changed.
     pub executed: bool,
     /// What `transform` does with the first letters.
     pub examples: Option<Vec<ReplayExample>>,
     /// Repeat the call with this as `after`. Absent if there are no more letters.
     pub next: Option<String>,
+}
+
+/// A consumer group that receives the replayed records of a topic.
+#[derive(Serialize, JsonSchema)]
+pub struct ReceivingGroup {
+    /// The original topic.
+    pub topic: String,
+    /// Id of the consumer group.
+    pub group: String,
+    /// Number of selected dead letters whose header names this group.
+    pub dead_letters: u64,
 }
 
 /// A letter before and after a transformation.

@@ -121,16 +121,16 @@ function letterItem(t, { topic, cause, count: total, first, message }) {
   const words = t.letters;
   const path = `dead-letters/${encodeURIComponent(topic)}`;
   // Each call works for some seconds, and says where the next one continues.
-  const all = async (action, name) => {
-    let done = 0;
+  const all = async (action, execute) => {
+    const parts = [];
     let after;
     do {
-      const part = await post(`${path}/${action}`, { cause, execute: true, ...(after && { after }) });
-      done += part[name];
-      after = part.next;
+      parts.push(await post(`${path}/${action}`, { cause, execute, ...(after && { after }) }));
+      after = parts.at(-1).next;
     } while (after);
-    return done;
+    return parts;
   };
+  const replayed = (parts) => parts.reduce((sum, part) => sum + part.replayed, 0);
   return {
     id: `letter-${topic}-${cause}`,
     since: first,
@@ -139,11 +139,24 @@ function letterItem(t, { topic, cause, count: total, first, message }) {
     cause: words.cause(cause, message),
     facts: [[words.topic, topic]],
     words,
+    async preview() {
+      const parts = await all('replay', false);
+      const records = replayed(parts);
+      if (records === 0) return { done: words.handled };
+      const groups = new Set(parts.flatMap((part) => part.consumer_groups.map(({ group }) => group)));
+      const error = parts.map((part) => part.consumer_groups_error).find(Boolean);
+      const sentences = [
+        words.records(records),
+        groups.size > 0 ? words.groups([...groups].join(', ')) : words.noGroups,
+        ...(error ? [words.incomplete(error)] : []),
+      ];
+      return { previewed: sentences.join(' '), total: records };
+    },
     tryOne: async () => {
       await post(`${path}/replay`, { cause, limit: 1, execute: true });
     },
-    rest: async () => words.all(await all('replay', 'replayed')),
+    rest: async () => words.all(replayed(await all('replay', true))),
     ask: words.ask(total),
-    other: () => all('drop', 'dropped'),
+    other: () => all('drop', true),
   };
 }

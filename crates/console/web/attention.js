@@ -20,8 +20,8 @@ async function load() {
 }
 
 function Actions(t, item, progress) {
-  const { tried, failed, done, asking } = progress ?? {};
-  const { id, link, total, words: own } = item;
+  const { tried, failed, done, asking, previewed, total } = progress ?? {};
+  const { id, link, words: own } = item;
   if (link) return html`<a class="button" href="${link}">${own.go}</a>`;
   if (!own) return '';
   if (done) return html`<p>${Icon('check')}${done}</p>`;
@@ -32,7 +32,8 @@ function Actions(t, item, progress) {
   if (tried) return html`<p>${Icon('check')}${tried}</p>${Button('rest', (own.rest ?? t.rest)(total - 1))}`;
   return html`
     ${failed && html`<p>${Icon('alert')}${failed}</p>`}
-    ${Button('tryOne', own.tryOne ?? t.tryOne)}
+    ${previewed && html`<p>${previewed}</p>`}
+    ${item.preview && !previewed ? Button('preview', own.preview) : Button('tryOne', own.tryOne ?? t.tryOne)}
     ${Button('ask', own.other, 'plain')}`;
 }
 
@@ -105,9 +106,9 @@ function showProgress(button, t, page, change) {
   if (place.querySelector('p')) say(place.querySelector('p').textContent);
 }
 
-async function act(button, t, page, run) {
+async function act(button, t, page, run, label = t.trying) {
   button.disabled = true;
-  button.textContent = t.trying;
+  button.textContent = label;
   const change = await run(itemOf(button, t, page)).catch((problem) => ({ failed: problemText(problem) }));
   showProgress(button, t, page, change);
   if (change.done) {
@@ -122,10 +123,13 @@ mount({
   load,
   view,
   actions: {
+    preview: (button, t, page) => act(button, t, page, (item) => item.preview(), t.checking),
     tryOne: (button, t, page) =>
       act(button, t, page, async (item) => {
         const failed = await item.tryOne();
-        return failed ? { failed } : item.total > 1 ? { tried: item.words.one } : { done: item.words.one };
+        // A dry run counts a record once, however many dead letters it has.
+        const total = page.data.progress[item.id]?.total ?? item.total;
+        return failed ? { failed } : total > 1 ? { tried: item.words.one, total } : { done: item.words.one };
       }),
     rest: (button, t, page) => act(button, t, page, async (item) => ({ done: await item.rest() })),
     other: (button, t, page) =>

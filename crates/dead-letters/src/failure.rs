@@ -18,11 +18,15 @@ const PREFIXES: [&str; 8] = [
     "__connect.errors.",
     "__streams.errors.",
 ];
+/// Header in which Spring Kafka names the consumer group that failed.
+pub(crate) const GROUP_HEADER: &str = "kafka_dlt-original-consumer-group";
 
 /// Names of the headers that one framework writes. The first one that a letter has counts.
 pub(crate) struct HeaderNames {
     pub(crate) topic: &'static str,
     pub(crate) partition: &'static str,
+    pub(crate) offset: &'static str,
+    pub(crate) timestamp: Option<&'static str>,
     /// Class of the exception. Spring wraps the one of the application, which is the more useful one.
     pub(crate) classes: &'static [&'static str],
     pub(crate) messages: &'static [&'static str],
@@ -34,6 +38,8 @@ pub(crate) const FRAMEWORKS: [HeaderNames; 4] = [
     HeaderNames {
         topic: "kafka_dlt-original-topic",
         partition: "kafka_dlt-original-partition",
+        offset: "kafka_dlt-original-offset",
+        timestamp: Some("kafka_dlt-original-timestamp"),
         classes: &[
             "kafka_dlt-exception-cause-fqcn",
             "kafka_dlt-exception-fqcn",
@@ -45,6 +51,8 @@ pub(crate) const FRAMEWORKS: [HeaderNames; 4] = [
     HeaderNames {
         topic: "kafka_original-topic",
         partition: "kafka_original-partition",
+        offset: "kafka_original-offset",
+        timestamp: Some("kafka_original-timestamp"),
         classes: &["kafka_exception-cause-fqcn", "kafka_exception-fqcn", "kafka_key-exception-fqcn"],
         messages: &["kafka_exception-message", "kafka_key-exception-message"],
     },
@@ -52,6 +60,8 @@ pub(crate) const FRAMEWORKS: [HeaderNames; 4] = [
     HeaderNames {
         topic: "__connect.errors.topic",
         partition: "__connect.errors.partition",
+        offset: "__connect.errors.offset",
+        timestamp: None,
         classes: &["__connect.errors.exception.class.name"],
         messages: &["__connect.errors.exception.message"],
     },
@@ -59,6 +69,8 @@ pub(crate) const FRAMEWORKS: [HeaderNames; 4] = [
     HeaderNames {
         topic: "__streams.errors.topic",
         partition: "__streams.errors.partition",
+        offset: "__streams.errors.offset",
+        timestamp: None,
         classes: &["__streams.errors.exception"],
         messages: &["__streams.errors.message"],
     },

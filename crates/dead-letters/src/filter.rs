@@ -1,10 +1,12 @@
 //! Selects dead letters.
 
-use crate::letter::Letter;
+use crate::{failure::is_named_after, letter::Letter};
 
 /// What a dead letter must have. Accepts every letter by default.
 #[derive(Clone, Debug, Default)]
 pub struct Filter {
+    /// Original topics or dead-letter topics, of which one must match. Empty for all.
+    pub topics: Vec<String>,
     /// Part of the exception's class or message.
     pub cause: Option<String>,
     /// The key.
@@ -24,7 +26,10 @@ impl Filter {
             letter.headers.iter().any(|(n, v)| n == name && v.as_deref() == Some(value.as_bytes()))
         };
         let cause = self.cause.as_deref();
-        cause.is_none_or(|cause| letter.cause().contains(cause) || letter.message().contains(cause))
+        let dlt = &letter.partition.topic;
+        let is_of = |topic: &String| topic == dlt || is_named_after(dlt, topic) || topic == letter.topic();
+        (self.topics.is_empty() || self.topics.iter().any(is_of))
+            && cause.is_none_or(|cause| letter.cause().contains(cause) || letter.message().contains(cause))
             && self.key.as_deref().is_none_or(|key| letter.key.as_deref() == Some(key.as_bytes()))
             && self.headers.iter().all(|(name, value)| has(name, value))
             && self.from.is_none_or(|from| letter.timestamp >= from)

@@ -94,7 +94,7 @@ impl<'a> Extend<&'a Letter> for Groups {
     }
 }
 
-fn shorten(text: &str) -> &str {
+pub(crate) fn shorten(text: &str) -> &str {
     text.char_indices().nth(TEXT_CHARS).map_or(text, |(end, _)| &text[..end])
 }
 

@@ -4,15 +4,21 @@
 use std::collections::{BTreeMap, HashMap};
 
 use dibs_client::{
-    ClientError, Cluster, NewTopic, TopicDescription, TopicPartition, TopicReader, batch::BatchBuilder,
+    ClientError, Cluster, NewTopic, TopicDescription, TopicPartition, TopicReader,
+    batch::{BatchBuilder, Header, Record},
 };
 use futures_util::future::BoxFuture;
 
-use crate::letter::{Letter, now_ms};
+use crate::{
+    letter::{Letter, now_ms},
+    original::{Original, Originals},
+};
 
 /// Topic that lists the handled letters. The key of a record is `TOPIC/TOPIC-ID/PARTITION/FIRST-LAST`, for letters with
 /// consecutive offsets.
 pub const HANDLED_TOPIC: &str = "handled-dead-letters";
+/// Header with the fingerprints of the original records that were replayed.
+const ORIGINALS_HEADER: &str = "originals";
 /// Most records in a batch of the list. Their keys have up to 320 bytes.
 const BATCH_RECORDS: usize = 1_000;
 
@@ -41,6 +47,8 @@ pub struct Handled {
     ids: HashMap<String, String>,
     /// First and last offsets.
     ranges: HashMap<TopicPartition, BTreeMap<i64, i64>>,
+    /// The records that were replayed, from any dead-letter topic.
+    replayed: Originals,
 }
 
 impl Handled {
@@ -53,17 +61,27 @@ impl Handled {
         topics: &'a [TopicDescription],
     ) -> BoxFuture<'a, Result<Handled, ClientError>> {
         Box::pin(async move {
-            let id = |topic: &TopicDescription| topic.id.map(|id| id.to_string()).unwrap_or_default();
-            let ids = topics.iter().map(|topic| (topic.name.clone(), id(topic))).collect();
-            let mut handled = Handled { cluster: cluster.clone(), ids, ranges: HashMap::new() };
+            let mut handled = Handled {
+                cluster: cluster.clone(),
+                ids: topic_ids(topics),
+                ranges: HashMap::new(),
+                replayed: Originals::default(),
+            };
             if let Some(list) = cluster.find_topic(HANDLED_TOPIC).await? {
                 let mut reader = TopicReader::open(cluster, &[list], None, None).await?;
-                let mut add = |key: Option<&[u8]>| {
-                    if let Some((partition, first, last)) = key.and_then(|key| handled.parse_key(key)) {
+                let mut replayed = Vec::new();
+                let mut add = |record: &Record<'_>| {
+                    let originals = record.headers.iter().find(|header| header.name == ORIGINALS_HEADER);
+                    replayed.extend(Original::decode_all(
+                        originals.and_then(|header| header.value).unwrap_or_default(),
+                    ));
+                    if let Some((partition, first, last)) = record.key.and_then(|key| handled.parse_key(key))
+                    {
                         merge(handled.ranges.entry(partition).or_default(), first, last);
                     }
                 };
-                while reader.read_next(|_, record| add(record.key)).await? {}
+                while reader.read_next(|_, record| add(record)).await? {}
+                handled.replayed = replayed.into();
             }
             Ok(handled)
         })
@@ -82,6 +100,11 @@ impl Handled {
     pub fn contains(&self, partition: &TopicPartition, offset: i64) -> bool {
         let before = self.ranges.get(partition).and_then(|r| r.range(..=offset).next_back());
         before.is_some_and(|(_, last)| offset <= *last)
+    }
+
+    /// Whether the original record was replayed, from this dead letter or from another one.
+    pub(crate) fn has_replayed(&self, letter: &Letter) -> bool {
+        self.replayed.contains(letter.original)
     }
 
     /// Adds letters to the topic, durably. They must be in their order.
@@ -104,7 +127,21 @@ impl Handled {
             for runs in runs.chunks(BATCH_RECORDS) {
                 let mut batch = BatchBuilder::new();
                 for run in runs {
-                    batch.push(Some(self.key(run).as_bytes()), Some(outcome.name().as_bytes()));
+                    let originals: Vec<u8> = match outcome {
+                        Outcome::Replayed => run
+                            .iter()
+                            .filter_map(|letter| letter.original)
+                            .flat_map(Original::encode)
+                            .collect(),
+                        // Another consumer group may still need the record.
+                        Outcome::Dropped => Vec::new(),
+                    };
+                    let header = Header { name: ORIGINALS_HEADER, value: Some(&originals) };
+                    batch.push_with(
+                        Some(self.key(run).as_bytes()),
+                        Some(outcome.name().as_bytes()),
+                        &[header],
+                    );
                 }
                 let batch = batch.finish(now_ms());
                 self.cluster.write_batch(&TopicPartition::new(HANDLED_TOPIC, 0), batch.into()).await?;
@@ -132,6 +169,12 @@ impl Handled {
         let id = self.ids.get(topic).map_or("", String::as_str);
         format!("{topic}/{id}/{partition}/{}-{}", run[0].offset, run[run.len() - 1].offset)
     }
+}
+
+/// Returns the ids of topics by name. They are empty before Kafka 2.8.
+pub(crate) fn topic_ids(topics: &[TopicDescription]) -> HashMap<String, String> {
+    let id = |topic: &TopicDescription| topic.id.map(|id| id.to_string()).unwrap_or_default();
+    topics.iter().map(|topic| (topic.name.clone(), id(topic))).collect()
 }
 
 /// Adds a range to ranges that neither overlap nor touch.

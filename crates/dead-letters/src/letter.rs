@@ -1,6 +1,6 @@
 //! A dead letter, and what its headers say.
 
-use std::{fmt, str::FromStr};
+use std::{collections::HashMap, fmt, str::FromStr};
 
 use dibs_api::{
     Time,
@@ -8,7 +8,10 @@ use dibs_api::{
 };
 use dibs_client::{TopicPartition, batch::Record};
 
-use crate::failure::{FRAMEWORKS, HeaderNames, spring_original};
+use crate::{
+    failure::{FRAMEWORKS, GROUP_HEADER, HeaderNames, spring_original},
+    original::Original,
+};
 
 /// Position of a dead letter. Its text is `TOPIC-PARTITION@OFFSET`, such as `orders-dlt-0@17`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -54,6 +57,8 @@ pub struct Letter {
     pub value: Option<Vec<u8>>,
     /// Headers of the original record, and those that describe the failure.
     pub headers: Vec<(String, Option<Vec<u8>>)>,
+    /// The record that failed, before any transformation. `None` if the headers do not name its position.
+    pub original: Option<Original>,
 }
 
 impl Letter {
@@ -67,6 +72,7 @@ impl Letter {
             key: record.key.map(<[u8]>::to_vec),
             value: record.value.map(<[u8]>::to_vec),
             headers: headers.collect(),
+            original: None,
         }
     }
 
@@ -106,10 +112,34 @@ impl Letter {
 
     /// The partition of the original record, if a header names it.
     pub fn original_partition(&self) -> Option<i32> {
-        let bytes = self.header(self.names().partition)?;
-        // Kafka Connect and Kafka Streams write it as a text, Spring as 4 bytes.
-        let text = std::str::from_utf8(bytes).ok().and_then(|text| text.parse().ok());
-        text.or_else(|| bytes.try_into().ok().map(i32::from_be_bytes))
+        self.number(self.names().partition)?.try_into().ok()
+    }
+
+    /// Kafka Connect and Kafka Streams write numbers as strings, Spring as 4 or 8 bytes.
+    fn number(&self, name: &str) -> Option<i64> {
+        let bytes = self.header(name)?;
+        let decimal = self.text(name).and_then(|text| text.parse().ok());
+        decimal
+            .or_else(|| bytes.try_into().ok().map(i32::from_be_bytes).map(i64::from))
+            .or_else(|| bytes.try_into().ok().map(i64::from_be_bytes))
+    }
+
+    /// Computes the fingerprint of the original record. `topic_ids` has the ids of topics by name.
+    pub(crate) fn fingerprint(&self, topic_ids: &HashMap<String, String>) -> Option<Original> {
+        let names = self.names();
+        let topic = self.original_topic()?;
+        let id = topic_ids.get(topic).map_or("", String::as_str);
+        let partition = self.original_partition()?;
+        // Kafka Streams writes -1 for a record that no topic had.
+        let offset = self.number(names.offset).filter(|offset| *offset >= 0)?;
+        let timestamp = names.timestamp.and_then(|name| self.number(name));
+        let position = format!("{topic}/{id}/{partition}/{offset}");
+        Some(Original::new(&position, timestamp, self.key.as_deref(), self.value.as_deref()))
+    }
+
+    /// The consumer group that failed, if a header names it.
+    pub(crate) fn consumer_group(&self) -> Option<&str> {
+        self.text(GROUP_HEADER)
     }
 
     /// Class of the exception.
@@ -169,6 +199,7 @@ pub(crate) mod tests {
             timestamp: 1_000,
             key: Some(key.into()),
             value: None,
+            original: None,
             headers: headers.iter().map(|(name, value)| ((*name).to_owned(), Some(value.to_vec()))).collect(),
         }
     }

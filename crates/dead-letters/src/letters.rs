@@ -1,35 +1,36 @@
 //! Reads the dead letters that a filter selects.
 
-use std::sync::Arc;
+use std::{collections::HashMap, sync::Arc};
 
 use dibs_client::{ClientError, Cluster, TopicDescription, TopicReader};
 use futures_util::future::BoxFuture;
 
 use crate::{
-    failure::{is_dead_letter_topic, is_named_after},
+    failure::is_dead_letter_topic,
     filter::Filter,
-    handled::{HANDLED_TOPIC, Handled},
+    handled::{HANDLED_TOPIC, Handled, topic_ids},
     letter::{Letter, LetterId},
 };
 
-/// Returns the dead-letter topics among `all`. With a name, only those of this topic: `orders` and `orders-dlt` both
-/// select `orders-dlt`.
+/// Returns the dead-letter topics among `all`. With a name, only those that contain it: `orders` selects `orders-dlt` and
+/// `orders-billing-dlt`. [`Filter::topics`] leaves out what they have of other topics.
 pub fn dead_letter_topics(all: &[TopicDescription], name: Option<&str>) -> Vec<TopicDescription> {
     let is_selected = |topic: &&TopicDescription| {
         is_dead_letter_topic(&topic.name)
             && topic.name != HANDLED_TOPIC
-            && name.is_none_or(|name| name == topic.name || is_named_after(&topic.name, name))
+            && name.is_none_or(|name| topic.name.contains(name))
     };
     all.iter().filter(is_selected).cloned().collect()
 }
 
 /// The selected letters that nobody has handled, in the order of their partitions and offsets.
 ///
-/// Letters that arrive while it is read are left out.
+/// Letters that arrive while it is read are left out, and so are those whose original record was replayed.
 pub struct Letters {
     reader: TopicReader,
     filter: Filter,
     handled: Arc<Handled>,
+    topic_ids: HashMap<String, String>,
 }
 
 impl Letters {
@@ -47,7 +48,8 @@ impl Letters {
             let handled = Handled::read(cluster, topics).await?;
             let after = after.map(|after| (after.partition.clone(), after.offset));
             let reader = TopicReader::open(cluster, topics, filter.from, after.as_ref()).await?;
-            Ok(Letters { reader, filter, handled: Arc::new(handled) })
+            let all = Vec::from_iter(cluster.topics(None, false).await?.into_iter().flatten());
+            Ok(Letters { reader, filter, handled: Arc::new(handled), topic_ids: topic_ids(&all) })
         })
     }
 
@@ -61,9 +63,12 @@ impl Letters {
         Box::pin(async move {
             let mut letters = Vec::new();
             let is_read = self.reader.read_next(|partition, record| {
-                let letter = Letter::new(partition, record);
+                let mut letter = Letter::new(partition, record);
                 if self.filter.accepts(&letter) && !self.handled.contains(partition, letter.offset) {
-                    letters.push(letter);
+                    letter.original = letter.fingerprint(&self.topic_ids);
+                    if !self.handled.has_replayed(&letter) {
+                        letters.push(letter);
+                    }
                 }
             });
             Ok(is_read.await?.then_some(letters))

@@ -9,8 +9,10 @@
 //!                                └ handled-dead-letters
 //! ```
 //!
-//! A dead-letter topic can have millions of records, so everything works on a few of them at a time.
+//! A dead-letter topic can have millions of records, so everything works on a few of them at a time. Only the
+//! fingerprints of replayed records (`original`) stay in memory. [`DryRun`] shows what a replay would send, and to whom.
 
+mod dry_run;
 mod failure;
 mod filter;
 mod groups;
@@ -18,14 +20,17 @@ mod handled;
 mod jq;
 mod letter;
 mod letters;
+mod original;
 mod replay;
 mod transform;
 
+pub use dry_run::DryRun;
 pub use failure::is_dead_letter_topic;
 pub use filter::Filter;
 pub use groups::{Group, Groups};
 pub use handled::{HANDLED_TOPIC, Handled, Outcome};
 pub use letter::{Letter, LetterId, format_time};
 pub use letters::{Letters, dead_letter_topics};
+pub use original::Original;
 pub use replay::{Limits, Replay, ReplayError, Replayed};
-pub use transform::{Example, FILTER_COMMAND, Transform, TransformError, run_filter_process};
+pub use transform::{FILTER_COMMAND, Transform, TransformError, run_filter_process};

@@ -18,6 +18,7 @@ use crate::{
     handled::{Handled, Outcome},
     letter::{Letter, LetterId, now_ms},
     letters::Letters,
+    original::Originals,
     transform::{Transform, TransformError},
 };
 
@@ -76,7 +77,8 @@ pub struct Replayed {
     pub error: Option<ReplayError>,
 }
 
-/// Sends letters to their original topics, and adds them to the list of handled letters.
+/// Sends letters to their original topics, and adds them to the list of handled letters. Of the dead letters of one
+/// original record, it sends the first.
 ///
 /// After a failure, the last letters may be sent again: up to 500 of one partition.
 pub struct Replay<'a> {
@@ -125,6 +127,7 @@ impl<'a> Replay<'a> {
         replayed: &mut Replayed,
     ) -> Result<(), ReplayError> {
         let is_over = || limits.end.is_some_and(|end| Instant::now() >= end);
+        let mut seen = Originals::default();
         loop {
             // Letters that the filter leaves out take time too. The first ones are waited for, so that each call gets on.
             let end = limits.end.filter(|_| replayed.next.is_some());
@@ -142,7 +145,13 @@ impl<'a> Replay<'a> {
                 replayed.next = None;
                 return Ok(());
             };
-            let mut rest = &next[..];
+            let mut distinct = Vec::new();
+            for letter in next {
+                if seen.insert(letter.original) {
+                    distinct.push(letter);
+                }
+            }
+            let mut rest = &distinct[..];
             while !rest.is_empty() {
                 if replayed.count == limits.letters || is_over() {
                     return Ok(());

@@ -47,29 +47,6 @@ pub enum TransformError {
     Process(#[from] io::Error),
 }
 
-/// What a filter does with a letter.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Example {
-    /// The letter.
-    pub letter: LetterId,
-    /// Its value. Bytes that are not UTF-8 are replaced.
-    pub before: Option<String>,
-    /// The new value, or why there is none.
-    pub after: Result<Option<String>, String>,
-}
-
-impl Example {
-    /// The example for scripts. It has `after` or `error`.
-    pub fn shown(&self) -> ReplayExample {
-        ReplayExample {
-            letter: self.letter.to_string(),
-            before: RecordText(self.before.clone()),
-            after: self.after.clone().ok().map(RecordText),
-            error: self.after.clone().err(),
-        }
-    }
-}
-
 /// A valid jq filter. Its input is the value of a letter, and its only output is the new value.
 #[derive(Debug)]
 pub struct Transform(String);
@@ -91,15 +68,17 @@ impl Transform {
     ///
     /// # Errors
     /// If the filter cannot be run at all.
-    pub fn examples<'a>(
+    pub(crate) fn examples<'a>(
         &'a self,
         letters: &'a [Letter],
-    ) -> BoxFuture<'a, Result<Vec<Example>, TransformError>> {
+    ) -> BoxFuture<'a, Result<Vec<ReplayExample>, TransformError>> {
         Box::pin(async move {
             let values = self.values(letters).await?;
-            let example = |(letter, after): (&Letter, Transformed)| {
-                let before = letter.value.as_deref().map(|value| String::from_utf8_lossy(value).into_owned());
-                Example { letter: letter.id(), before, after }
+            let example = |(letter, after): (&Letter, Transformed)| ReplayExample {
+                letter: letter.id().to_string(),
+                before: (&letter.value).into(),
+                after: after.clone().ok().map(RecordText),
+                error: after.err(),
             };
             Ok(letters.iter().zip(values).map(example).collect())
         })

@@ -203,3 +203,34 @@ fn invalid_records_become_dead_letters_and_delay_no_claim() {
         assert_eq!(letters["groups"][0]["count"], INVALID, "{letters}");
     }
 }
+
+#[test]
+fn a_replay_in_pages_sends_each_original_record_once() {
+    let mut server = Server::start(&["--kafka-listen", "127.0.0.1:0"]);
+    let kafka = server.kafka_address();
+    run_tool(&kafka, &["topic", "create", "--topic", "refunds"], "");
+    for group in ["billing", "mail"] {
+        let headers = format!("kafka_dlt-original-topic:refunds,kafka_dlt-original-consumer-group:{group}");
+        let lines = [7, 8].map(|offset| {
+            format!("{headers},kafka_dlt-original-partition:0,kafka_dlt-original-offset:{offset}\t1\n")
+        });
+        let produce =
+            ["produce", "--topic", &format!("refunds.{group}.dlt"), "--property", "parse.headers=true"];
+        run_tool(&kafka, &produce, &lines.concat());
+    }
+    let api = Api::new(&server.address);
+    let replay = |request: Value| api.post("/v1/dead-letters/refunds/replay", &request).expect_status(200);
+    let groups =
+        ["billing", "mail"].map(|group| json!({"topic": "refunds", "group": group, "dead_letters": 2}));
+    assert_eq!(
+        replay(json!({})),
+        json!({"replayed": 2, "duplicates": 2, "consumer_groups": groups, "executed": false})
+    );
+    let first = replay(json!({"execute": true, "limit": 1}));
+    assert_eq!(first["replayed"], 1);
+    assert_eq!(
+        replay(json!({"execute": true, "after": first["next"]})),
+        json!({"replayed": 1, "executed": true})
+    );
+    assert_eq!(api.get("/v1/dead-letters").expect_status(200)["groups"], json!([]));
+}

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::broker::{Kafka, wait_until};
+use crate::broker::{Kafka, RunningCommand, unique_name, wait_until};
 
 const TIMEOUT: &str = "kafka_dlt-exception-fqcn:java.net.SocketTimeoutException";
 const REFUSED: &str = "kafka_dlt-exception-fqcn:shop.RefusedException,kafka_dlt-exception-message:no balance";
@@ -129,4 +129,119 @@ fn a_topic_without_dead_letters_is_reported() {
     let (_, error) = kafka.run(&["dead-letter", "list", "--topic", &topic], 1);
     assert!(error.contains("there is no") && error.contains("-dlt"), "{error}");
     kafka.run(&["dead-letter", "list", "--since", "yesterday"], 2);
+}
+
+/// Headers as Spring writes them, with binary numbers. `prefix` is `kafka_dlt-`, or `kafka_` for retry topics.
+fn spring(prefix: &str, topic: &str, offset: u8, timestamp: u8) -> String {
+    let long = |number: u8| format!("\0\0\0\0\0\0\0{}", char::from(number));
+    let headers = [
+        ("topic", topic),
+        ("partition", "\0\0\0\0"),
+        ("offset", &long(offset)),
+        ("timestamp", &long(timestamp)),
+    ];
+    headers.map(|(name, value)| format!("{prefix}original-{name}:{value}")).join(",")
+}
+
+/// Headers as Kafka Connect and Kafka Streams write them.
+fn textual(framework: &str, topic: &str, partition: i32, offset: i64) -> String {
+    let prefix = format!("__{framework}.errors");
+    format!("{prefix}.topic:{topic},{prefix}.partition:{partition},{prefix}.offset:{offset}")
+}
+
+fn dead_letter(kafka: &Kafka, topic: &str, suffix: &str, headers: &str, value: &str) {
+    kafka.produce(
+        &format!("{topic}{suffix}"),
+        &["--property", "parse.headers=true"],
+        &format!("{headers}\t{value}\n"),
+    );
+}
+
+/// Returns the number of replayed records.
+fn replay(kafka: &Kafka, topic: &str, flags: &[&str]) -> Value {
+    kafka.run_json(&[&["dead-letter", "replay", "--topic", topic, "--execute"], flags].concat())["replayed"]
+        .take()
+}
+
+#[test]
+fn a_record_is_replayed_once_across_frameworks_topics_filters_and_runs() {
+    let kafka = Kafka::start();
+    let topic = kafka.create_topic(1);
+    let headers = spring("kafka_dlt-", &topic, 7, 1);
+    dead_letter(&kafka, &topic, "-dlt", &format!("{headers},{TIMEOUT}"), "[1]");
+    dead_letter(&kafka, &topic, "-dlt", &format!("{headers},{TIMEOUT}"), "[ 1 ]");
+    dead_letter(&kafka, &topic, "-mail-dlt", &spring("kafka_", &topic, 7, 1), "[1.0]");
+    dead_letter(&kafka, &topic, "-dlq", &textual("connect", &topic, 0, 7), "[1]");
+    assert_eq!(replay(&kafka, &topic, &["--cause", "Timeout", "--transform", ". + [2]"]), 1);
+    dead_letter(&kafka, &topic, "-late-dlq", &textual("streams", &topic, 0, 7), "[1]");
+    assert_eq!(replay(&kafka, &format!("{topic}-late-dlq"), &[]), 0);
+    assert_eq!(counts(&kafka, &topic), []);
+
+    // The replayed record fails again, at its new offset.
+    dead_letter(&kafka, &topic, "-dlt", &spring("kafka_dlt-", &topic, 8, 2), "[1,2]");
+    assert_eq!(replay(&kafka, &topic, &["--transform", ". + [3]"]), 1);
+    let values = kafka.run_ok(&["consume", "--topic", &topic, "--from-beginning", "--max-messages", "2"]);
+    assert_eq!(values, "[1,2]\n[1,2,3]\n");
+}
+
+#[test]
+fn different_records_are_never_merged() {
+    let kafka = Kafka::start();
+    let topic = kafka.create_topic(2);
+    let letters = [
+        (spring("kafka_dlt-", &topic, 1, 1), "same"),
+        (spring("kafka_dlt-", &topic, 2, 1), "same"),
+        (spring("kafka_dlt-", &topic, 1, 2), "same"),
+        (spring("kafka_dlt-", &kafka.create_topic(1), 1, 1), "same"),
+        (textual("connect", &topic, 1, 1), "same"),
+        (textual("connect", &topic, 1, 1), "other"),
+        (textual("streams", &topic, -1, -1), "same"),
+        (textual("streams", &topic, -1, -1), "same"),
+        (TIMEOUT.into(), "same"),
+        (TIMEOUT.into(), "same"),
+    ];
+    for (headers, value) in &letters {
+        dead_letter(&kafka, &topic, "-dlt", headers, value);
+    }
+    // It belongs to a topic with a longer name, and is not selected.
+    dead_letter(&kafka, &topic, "-eu-dlt", TIMEOUT, "same");
+    assert_eq!(replay(&kafka, &topic, &[]), letters.len());
+}
+
+#[test]
+fn a_drop_leaves_the_dead_letter_of_another_group() {
+    let kafka = Kafka::start();
+    let topic = kafka.create_topic(1);
+    for cause in [TIMEOUT, REFUSED] {
+        dead_letter(&kafka, &topic, "-dlt", &format!("{},{cause}", spring("kafka_dlt-", &topic, 7, 1)), "1");
+    }
+    kafka.run_ok(&["dead-letter", "drop", "--topic", &topic, "--cause", "Timeout", "--execute"]);
+    assert_eq!(replay(&kafka, &topic, &[]), 1);
+}
+
+#[test]
+fn a_dry_run_names_the_failed_running_and_stopped_groups_of_the_topic() {
+    let kafka = Kafka::start();
+    let topic = kafka.create_topic(1);
+    let [running, stopped, unrelated] = ["running", "stopped", "unrelated"].map(unique_name);
+    for (group, topic) in [(&stopped, &topic), (&unrelated, &kafka.create_topic(1))] {
+        kafka.run_ok(&[
+            "group",
+            "reset-offsets",
+            "--group",
+            group,
+            "--topic",
+            topic,
+            "--to-earliest",
+            "--execute",
+        ]);
+    }
+    let _consumer =
+        RunningCommand::start(kafka.command(&["consume", "--topic", &topic, "--group", &running]));
+    dead_letter(&kafka, &topic, "-dlt", "kafka_dlt-original-consumer-group:failed", "1");
+    let dry_run = ["dead-letter", "replay", "--topic", &topic];
+    wait_until("the consumer has joined", || kafka.run(&dry_run, 0).0.contains(&running).then_some(()));
+    let expected = [("failed", 1), (&running, 0), (&stopped, 0)]
+        .map(|(group, count)| json!({"topic": topic, "group": group, "dead_letters": count}));
+    assert_eq!(kafka.run_json(&dry_run)["consumer_groups"], json!(expected));
 }

@@ -19,7 +19,7 @@ use dibs_api::{
 };
 use dibs_client::{ClientConfig, ClientError, Cluster, ResponseError};
 use dibs_dead_letters::{
-    Example, Filter, Group, Groups, Letter, LetterId, Letters, Limits, Outcome, Replay, ReplayError,
+    DryRun, Filter, Group, Groups, Letter, LetterId, Letters, Limits, Outcome, Replay, ReplayError,
     Transform, TransformError, dead_letter_topics,
 };
 use dibs_flow::Work;
@@ -45,8 +45,6 @@ const WAIT_TIME: Duration = Duration::from_secs(10);
 const READERS: usize = 2;
 /// Bytes of letters after which a page ends.
 const PAGE_BYTES: usize = 4 * 1024 * 1024;
-/// Number of letters that a dry run transforms.
-const EXAMPLES: usize = 10;
 
 /// The connection to Kafka for these calls.
 pub(crate) struct DeadLetters {
@@ -72,7 +70,7 @@ impl DeadLetters {
 
     /// Selects letters of one topic, or of all.
     async fn letters(&self, topic: Option<&str>, request: &Request) -> Result<Letters, Problem> {
-        let (filter, after) = (request.filter()?, request.after()?);
+        let (filter, after) = (request.filter(topic)?, request.after()?);
         let cluster = self.cluster().await?;
         let all = within(cluster.topics(None, false)).await?.map_err(kafka_failed)?;
         let all: Vec<_> = all.into_iter().flatten().collect();
@@ -148,12 +146,13 @@ impl Request {
         Ok(request)
     }
 
-    fn filter(&self) -> Result<Filter, Problem> {
+    fn filter(&self, topic: Option<&str>) -> Result<Filter, Problem> {
         let time = |name: &str, text: &Option<String>| {
             let time = text.as_deref().map(Time::parse).transpose();
             time.map(|time| time.map(|time| time.0)).map_err(|e| Problem::invalid(format!("{name}: {e}")))
         };
         Ok(Filter {
+            topics: Vec::from_iter(topic.map(str::to_owned)),
             cause: self.selection.cause.clone(),
             key: self.selection.key.clone(),
             headers: self.headers.clone().into_iter().flatten().collect(),
@@ -283,22 +282,12 @@ async fn preview(
     let _permit = within(app.dead_letters.readers.acquire()).await?;
     let transform = transform(filter).await?;
     let mut letters = app.dead_letters.letters(Some(topic), request).await?;
-    let (mut count, mut first) = (0, Vec::new());
-    let next = read_page(&mut letters, |letter| {
-        let fits = count < limit;
-        if fits && transform.is_some() && count < EXAMPLES {
-            first.push(letter);
-        }
-        count += usize::from(fits);
-        fits
-    });
-    let next = next.await?;
-    let mut result = Replayed { replayed: count, executed: false, examples: None, next: cursor(next) };
-    if let Some(transform) = transform {
-        let examples = transform.examples(&first).await.map_err(|e| replay_failed(e.into()))?;
-        result.examples = Some(examples.iter().map(Example::shown).collect());
-    }
-    Ok(Done::new(result).count(count as u64))
+    let mut dry_run = DryRun::default();
+    let next = read_page(&mut letters, |letter| dry_run.add(letter, limit)).await?;
+    let result = dry_run.finish(app.dead_letters.cluster().await?, transform.as_ref()).await;
+    let result = result.map_err(|e| replay_failed(e.into()))?;
+    let count = result.replayed as u64;
+    Ok(Done::new(Replayed { next: cursor(next), ..result }).count(count))
 }
 
 async fn transform(filter: Option<String>) -> Result<Option<Transform>, Problem> {
@@ -329,8 +318,8 @@ async fn execute_replay(
             let answer = Replayed {
                 replayed: replayed.count,
                 executed: true,
-                examples: None,
                 next: cursor(replayed.next),
+                ..Replayed::default()
             };
             Ok(Done::new(answer).count(replayed.count as u64))
         }

@@ -1,9 +1,10 @@
 //! `dibs dead-letter`: shows records that consumers could not process, and sends them back to their topics.
 
 use clap::Subcommand;
+use dibs_api::events::{ReceivingGroup, ReplayExample, Replayed};
 use dibs_client::{Cluster, TopicDescription};
 use dibs_dead_letters::{
-    Example, Filter, Group, Groups, Letter, Letters, Limits, Outcome as Handling, Replay, ReplayError,
+    DryRun, Filter, Group, Groups, Letter, Letters, Limits, Outcome as Handling, Replay, ReplayError,
     Transform, TransformError, dead_letter_topics, format_time,
 };
 use serde_json::json;
@@ -19,8 +20,6 @@ use crate::cli::table::format_table;
 
 /// Longest part of a message or value in a table, in characters.
 const CELL_CHARS: usize = 60;
-/// Number of letters that a dry run transforms.
-const EXAMPLES: usize = 10;
 
 /// `dibs dead-letter …`
 #[derive(Subcommand)]
@@ -38,7 +37,8 @@ pub(crate) enum DeadLetterCommand {
         #[arg(long, value_name = "N", default_value_t = 10)]
         limit: usize,
     },
-    /// Send dead letters to their original topics, in order. Without --execute, only print them
+    /// Send dead letters to their original topics, in order and each record once. Without --execute, only print them and
+    /// the consumer groups that will receive them
     Replay {
         #[command(flatten)]
         selection: Selection,
@@ -94,6 +94,7 @@ impl Selection {
             split_pair(pair, "--header").map(|(name, value)| (name.to_owned(), value.to_owned()))
         };
         Ok(Filter {
+            topics: self.topic.clone(),
             cause: self.cause.clone(),
             key: self.key.clone(),
             headers: self.header.iter().map(header).collect::<Result<_, _>>()?,
@@ -157,7 +158,7 @@ pub(crate) fn run(
                 if *execute {
                     replay(&cluster, &mut letters, transform.as_ref(), *rate, json).await
                 } else {
-                    preview(&mut letters, transform.as_ref(), json).await
+                    preview(&cluster, &mut letters, transform.as_ref(), json).await
                 }
             }
             DeadLetterCommand::Drop { execute, .. } => drop_letters(&mut letters, *execute, json).await,
@@ -195,21 +196,63 @@ async fn replay(
     if let Some(error) = replayed.error {
         return Err(explain(error).context(format!("{} dead letters were replayed, then", replayed.count)));
     }
-    print_result("replayed", &groups, true, &[], json)
+    print_result("replayed", &groups, true, json)
 }
 
 /// Shows what a replay would do.
-async fn preview(letters: &mut Letters, transform: Option<&Transform>, json: bool) -> anyhow::Result<()> {
-    let (mut groups, mut first) = (Groups::new(usize::MAX), Vec::new());
+async fn preview(
+    cluster: &Cluster,
+    letters: &mut Letters,
+    transform: Option<&Transform>,
+    json: bool,
+) -> anyhow::Result<()> {
+    let mut groups = Groups::new(usize::MAX);
+    let mut dry_run = DryRun::default();
     while let Some(next) = letters.next().await.map_err(with_exit_code)? {
-        groups.extend(&next);
-        first.extend(next.into_iter().take(EXAMPLES - first.len()));
+        for letter in next {
+            groups.add(&letter);
+            dry_run.add(letter, usize::MAX);
+        }
     }
-    let examples = match transform {
-        Some(transform) => transform.examples(&first).await.map_err(|e| explain(e.into()))?,
-        None => Vec::new(),
+    let result = dry_run.finish(cluster, transform).await.map_err(|e| explain(e.into()))?;
+    if json {
+        return print_json(&json!(result));
+    }
+    print_groups(&groups, false)?;
+    print_delivery(&result)?;
+    result.examples.iter().flatten().try_for_each(print_example)?;
+    print_execute_hint(false);
+    Ok(())
+}
+
+/// Prints how many records a replay would send, and to which consumer groups.
+fn print_delivery(result: &Replayed) -> anyhow::Result<()> {
+    print(&format!("\nRecords to replay: {}\n", result.replayed))?;
+    if let Some(duplicates @ 1..) = result.duplicates {
+        print(&format!("Duplicates of these records, which are not sent: {duplicates}\n"))?;
+    }
+    let cells =
+        |row: &ReceivingGroup| vec![row.topic.clone(), row.group.clone(), row.dead_letters.to_string()];
+    let rows = Vec::from_iter(result.consumer_groups.iter().flatten().map(cells));
+    if !rows.is_empty() {
+        print("Each consumer group receives all records of its topic, even if it did not fail:\n")?;
+        print(&format_table(&["TOPIC", "GROUP", "DEAD LETTERS"], &rows))?;
+    } else if result.replayed > 0 {
+        print("No consumer group was found for these records.\n")?;
+    }
+    if let Some(error) = &result.consumer_groups_error {
+        eprintln!("dibs: the list of consumer groups may be incomplete: {error}");
+    }
+    Ok(())
+}
+
+fn print_example(ReplayExample { letter, before, after, error }: &ReplayExample) -> anyhow::Result<()> {
+    let before = before.0.as_deref().unwrap_or("null");
+    let (name, after) = match after {
+        Some(after) => ("after ", after.0.as_deref().unwrap_or("null")),
+        None => ("error ", error.as_deref().unwrap_or_default()),
     };
-    print_result("replayed", &groups, false, &examples, json)
+    print(&format!("\n{letter}\n  before  {before}\n  {name}  {after}\n"))
 }
 
 /// Marks the letters as not needed.
@@ -222,7 +265,7 @@ async fn drop_letters(letters: &mut Letters, execute: bool, json: bool) -> anyho
         }
         groups.extend(&next);
     }
-    print_result("dropped", &groups, execute, &[], json)
+    print_result("dropped", &groups, execute, json)
 }
 
 /// Adds the exit code.
@@ -236,30 +279,12 @@ fn explain(error: ReplayError) -> anyhow::Error {
 }
 
 /// Prints what a command has changed, or would change.
-fn print_result(
-    done: &str,
-    groups: &Groups,
-    executed: bool,
-    examples: &[Example],
-    json: bool,
-) -> anyhow::Result<()> {
+fn print_result(done: &str, groups: &Groups, executed: bool, json: bool) -> anyhow::Result<()> {
     let count: u64 = groups.iter().map(|group| group.count).sum();
     if json {
-        let mut result = json!({ done: count, "executed": executed });
-        if !examples.is_empty() {
-            result["examples"] = json!(Vec::from_iter(examples.iter().map(Example::shown)));
-        }
-        return print_json(&result);
+        return print_json(&json!({ done: count, "executed": executed }));
     }
     print_groups(groups, false)?;
-    for Example { letter, before, after } in examples {
-        let before = before.as_deref().unwrap_or("null");
-        let (name, after) = match after {
-            Ok(after) => ("after ", after.as_deref().unwrap_or("null")),
-            Err(why) => ("error ", why.as_str()),
-        };
-        print(&format!("\n{letter}\n  before  {before}\n  {name}  {after}\n"))?;
-    }
     if executed {
         print(&format!("{count} dead letters {done}.\n"))?;
     }
