@@ -5,7 +5,10 @@
 use dibs_sql::{Connection, IfExists, Insert, Sql, SqlError, Type, Value};
 use futures_util::future::BoxFuture;
 
-use crate::{Outbox, RelayError, table::delete_event};
+use crate::{
+    Outbox, RelayError,
+    skip::{record_mode, skip_event},
+};
 
 /// Columns of the table, as they are created.
 const DEFINITION: &str = "outbox VARCHAR(200) NOT NULL, event_id VARCHAR(255) NOT NULL, aggregate VARCHAR(255) NOT NULL, \
@@ -106,11 +109,17 @@ impl<'a> Errors<'a> {
     /// Creates the table unless it exists. Then no privilege is necessary.
     ///
     /// PostgreSQL reports an error if another process creates the table at the same moment, so try twice.
-    pub(crate) async fn create(&mut self, outbox: &Outbox) -> Result<(), SqlError> {
+    async fn create(&mut self, outbox: &Outbox) -> Result<(), SqlError> {
         if !self.db.columns(&outbox.url.own_table("dibs_relay_errors")).await?.is_empty() {
             return Ok(());
         }
         self.db.run(&format!("CREATE TABLE IF NOT EXISTS {} ({DEFINITION})", self.table)).await
+    }
+
+    /// Creates the list for the active relay, and records how its events are skipped.
+    pub(crate) async fn prepare(&mut self, outbox: &Outbox) -> Result<(), SqlError> {
+        self.create(outbox).await?;
+        record_mode(self.db, outbox).await
     }
 
     /// Adds events, or updates them.
@@ -184,7 +193,7 @@ impl<'a> Errors<'a> {
         self.db.query(&sql).await?.into_iter().map(cause).collect()
     }
 
-    /// Deletes a refused event from the outbox, so that the next one of its aggregate is delivered. Returns whether it was refused.
+    /// Deletes or marks a refused event, so that the next one of its aggregate is delivered. Returns whether it was refused.
     ///
     /// # Errors
     /// If the database cannot be used.
@@ -197,7 +206,7 @@ impl<'a> Errors<'a> {
             if self.find(id).await?.is_none() {
                 return Ok(false);
             }
-            delete_event(self.db, outbox, id).await?;
+            skip_event(self.db, outbox, id).await?;
             Ok(self.remove(id).await?)
         })
     }

@@ -7,6 +7,7 @@ use dibs_sql::{Connection, Dialect, Sql, SqlError, Value};
 use crate::{
     Outbox, RelayError, cascade,
     column::Column,
+    mark::Mark,
     order::{Order, Rows},
     table::{PARTS, PAYLOAD, find_columns, simple},
 };
@@ -40,6 +41,8 @@ pub(crate) struct Layout {
     pub(crate) version: Option<String>,
     /// Condition for the events to publish.
     pub(crate) condition: Option<String>,
+    /// `None` if published rows are deleted.
+    pub(crate) mark: Option<Mark>,
     /// Whether the times of events have no time zone.
     pub(crate) has_local_times: bool,
 }
@@ -55,6 +58,7 @@ impl Layout {
         let table = place.quoted(dialect);
         let all = db.columns(&place).await?;
         let columns = find_columns(dialect, outbox, &all)?;
+        let mark = Mark::prepare(db, outbox).await?;
         match &outbox.condition {
             None if outbox.table.is_some() => check_markers(db, &table, outbox.name(), &all).await?,
             None => {}
@@ -68,14 +72,17 @@ impl Layout {
                 })?;
             }
         }
-        if outbox.table.is_some() {
+        if outbox.table.is_some() && mark.is_none() {
             cascade::check(db, outbox).await?;
         }
         if dialect.is_mysql() {
             warn_of_missing_transactions(db, outbox).await?;
         }
         let rows = Rows::read(db, &place, &columns["id"]).await?;
-        let order = Order::find(db, outbox, &columns, rows).await?;
+        let mut order = Order::find(db, outbox, &columns, rows).await?;
+        if mark.is_some() {
+            order = order.without_index(dialect, &columns["id"]);
+        }
         let (payload, size) = payload(dialect, &columns[PAYLOAD]);
         let version = if rows.have_places {
             Some("ctid::text".to_owned())
@@ -91,10 +98,24 @@ impl Layout {
             aggregate: columns.get("aggregateid").unwrap_or(&columns["id"]).clone(),
             rows,
             order,
+            mark,
             payload,
             has_local_times: columns.get("time").is_some_and(|column| has_local_times(dialect, column)),
             condition: outbox.condition.as_ref().map(|condition| format!("({condition})")),
         })
+    }
+
+    /// Narrows a condition for known rows to those that are still to be published.
+    pub(crate) fn still_selected(&self, rows: Sql<'static>) -> Sql<'static> {
+        match &self.condition {
+            None => rows,
+            // CASE keeps a server off the index of the condition. There it would read the whole backlog for each batch, and
+            // MySQL would wait for uncommitted rows.
+            Some(condition) if self.mark.is_some() && self.dialect != Dialect::Sqlite => {
+                rows.text(&format!(" AND CASE WHEN {condition} THEN 1 ELSE 0 END = 1"))
+            }
+            Some(condition) => rows.text(" AND ").text(condition),
+        }
     }
 
     /// Condition for rows, by their places or their ids.
@@ -177,6 +198,10 @@ fn time(dialect: Dialect, column: &Column) -> String {
             format!("{}::timestamptz", column.quoted)
         }
         Dialect::Mysql | Dialect::MariaDb if column.is_number() => column.quoted.clone(),
+        // A session that marks rows can have the user's zone.
+        Dialect::Mysql | Dialect::MariaDb if column.kind.starts_with("timestamp") => {
+            format!("CONVERT_TZ({}, @@session.time_zone, '+00:00')", column.quoted)
+        }
         _ => column.text(dialect),
     }
 }
@@ -238,7 +263,8 @@ async fn check_markers(
             };
             return Err(RelayError::Table(format!(
                 "the column {0} of the table {name} has the value {last}, so the table keeps events that were published \
-                 before. Say which rows to publish, such as --where \"{0} {unpublished}\". --where 1=1 publishes all",
+                 before. Say which rows to publish, such as --where \"{0} {unpublished}\", and keep them with --mark. \
+                 --where 1=1 publishes all",
                 column.name
             )));
         }

@@ -41,7 +41,7 @@ impl Lock {
 pub(crate) async fn lock(db: &mut Connection, outbox: &Outbox) -> Result<Option<Lock>, RelayError> {
     match db.dialect() {
         Dialect::Postgres => {
-            let transaction = Transaction::lock(db, &outbox.place()).await?;
+            let transaction = Transaction::lock(db, outbox).await?;
             Ok(transaction.is_some().then(|| Lock { transaction, ..Lock::default() }))
         }
         Dialect::Mysql | Dialect::MariaDb => Ok(lock_session(db, outbox).await?.then(Lock::default)),

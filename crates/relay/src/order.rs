@@ -82,6 +82,12 @@ impl Rows {
 }
 
 impl Order {
+    /// The same order in a form that no index has: its first key is always false. Otherwise the database may walk the primary
+    /// key through all published rows, instead of using the index for the unpublished ones.
+    pub(crate) fn without_index(self, dialect: Dialect, id: &Column) -> Order {
+        Order { expression: format!("length({}) < 0, {}", id.text(dialect), self.expression), is_id: false }
+    }
+
     /// Selects the column that sorts the events. Warns if there is none with the right order.
     pub(crate) async fn find(
         db: &mut Connection,

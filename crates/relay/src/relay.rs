@@ -1,4 +1,4 @@
-//! The loop of a relay: publish all visible events, delete them, wait for new ones.
+//! The loop of a relay: publish all visible events, delete or mark them, wait for new ones.
 
 use std::{
     collections::HashSet,
@@ -86,7 +86,7 @@ pub struct Relay {
     outbox: Outbox,
     target: Target,
     knowledge: Knowledge,
-    /// Events that are published and not deleted yet.
+    /// Events that are published and not deleted or marked yet.
     published: Vec<RowId>,
     refused: Refused,
     /// Since when the target takes no events, and how often it was asked.
@@ -169,9 +169,10 @@ impl Relay {
         }
         tracing::info!("this relay publishes the events of the outbox");
         let result = self.publish(&mut source, stop).await;
-        let deleted = self.delete_published(&mut source).await;
+        let completed = self.complete_published(&mut source).await;
         source.close().await;
-        result.and(deleted)
+        gauge!("dibs_relay_active").set(0);
+        result.and(completed)
     }
 
     async fn publish(
@@ -179,11 +180,11 @@ impl Relay {
         source: &mut Source,
         stop: &mut watch::Receiver<bool>,
     ) -> Result<(), RelayError> {
-        self.delete_published(source).await?;
+        self.complete_published(source).await?;
         self.refused.load(source).await;
         while !*stop.borrow() {
             let pause = self.pass(source, stop).await?;
-            self.delete_published(source).await?;
+            self.complete_published(source).await?;
             if let Some(pause) = pause {
                 tokio::select! {
                     paused = source.pause(pause) => paused?,
@@ -208,7 +209,7 @@ impl Relay {
         Ok(())
     }
 
-    /// Publishes events from the first one on. Reads and deletes while others are on their way. Returns a delay if the next pass
+    /// Publishes events from the first one on. Reads and completes while others are on their way. Returns a delay if the next pass
     /// must not wait for new events.
     async fn pass(
         &mut self,
@@ -265,7 +266,7 @@ impl Relay {
         Ok(None)
     }
 
-    /// Delivers events. Meanwhile deletes those that were delivered before, and reads the next ones.
+    /// Delivers events. Meanwhile completes those that were delivered before, and reads the next ones.
     async fn deliver(
         &mut self,
         source: &mut Source,
@@ -293,7 +294,7 @@ impl Relay {
             outcomes
         };
         let reading = async {
-            source.delete(published).await?;
+            source.complete(published).await?;
             published.clear();
             let next = match after {
                 Some(after) => source.read(Some(after), waiting).await?,
@@ -313,7 +314,7 @@ impl Relay {
             next
         };
         // The database gets its work first, and does it while this task encodes the events.
-        // If it fails, the outcomes still tell what to delete later.
+        // If it fails, the outcomes still tell what to complete later.
         let (next, delivered) = tokio::join!(reading, delivering);
         (delivered, next)
     }
@@ -345,8 +346,8 @@ impl Relay {
         }
     }
 
-    async fn delete_published(&mut self, source: &mut Source) -> Result<(), RelayError> {
-        source.delete(&self.published).await?;
+    async fn complete_published(&mut self, source: &mut Source) -> Result<(), RelayError> {
+        source.complete(&self.published).await?;
         self.published.clear();
         Ok(())
     }

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
     Event, Outbox, RelayError,
-    deletion::Deletion,
+    completion::Completion,
     errors::{BlockedEvent, Errors},
     event::RowId,
     event::find_trace,
@@ -23,7 +23,7 @@ use crate::{
     table::{PARTS, end_transaction, shared_ids},
     transaction::Transaction,
     wait::wait_statement,
-    zone::time_zone,
+    zone::{set_zone_statement, time_zone},
 };
 
 /// Most events in one query, and in one delivery.
@@ -46,8 +46,8 @@ const PAUSE_PER_LOOK: u32 = 20;
 const WAIT: Duration = Duration::from_secs(1);
 /// How often the connection is used while the relay waits. The server ends it after 5 s.
 pub(crate) const KEEP_ALIVE: Duration = Duration::from_secs(1);
-/// How often a row can be published and deleted, and still be there.
-const MAX_DELETIONS: u32 = 3;
+/// How often a row can be published and completed, and still be there.
+const MAX_COMPLETIONS: u32 = 3;
 
 /// What the service knows about events that its table does not have.
 #[derive(Clone, Default)]
@@ -66,10 +66,12 @@ pub(crate) struct Source {
     db: Connection,
     outbox: Outbox,
     layout: Layout,
-    deletion: Deletion,
+    completion: Completion,
     /// `None` if it is not necessary, or if the table `dibs_relays` cannot be used.
     identity: Option<Identity>,
     time_zone: TimeZone,
+    /// The statement that last set the zone of a MySQL session.
+    session_zone: Option<String>,
     /// Where the next events are, in their order: their places, or their ids. `None` if the index of the ids has their order.
     sorted: Option<VecDeque<String>>,
     /// Number of events in the next query.
@@ -82,8 +84,8 @@ pub(crate) struct Source {
     knowledge: Knowledge,
     /// Rows deleted since the last VACUUM.
     deleted: usize,
-    /// Number of consecutive incomplete deletions, by id.
-    undeleted: HashMap<String, u32>,
+    /// Number of consecutive failed completions, by id.
+    uncompleted: HashMap<String, u32>,
     lock: Lock,
     /// The lock in a cluster whose servers all accept writes.
     lease: Option<Lease>,
@@ -125,15 +127,16 @@ impl Source {
             knowledge,
             db,
             outbox: outbox.clone(),
-            deletion: Deletion::new(&layout),
+            completion: Completion::new(&layout, outbox),
             layout,
             identity,
             time_zone,
+            session_zone: None,
             limit: FIRST_BATCH,
             has_more: false,
             pass_start: Instant::now(),
             deleted: 0,
-            undeleted: HashMap::new(),
+            uncompleted: HashMap::new(),
             lock,
         }))
     }
@@ -303,7 +306,8 @@ impl Source {
         }
         let names: Vec<&str> = next.iter().map(String::as_str).collect();
         let sql = Sql::new(format!("SELECT {} FROM {}", self.layout.select, self.layout.table))
-            .append(self.filter(Some(self.layout.are(&names)), &HashSet::new()));
+            .text(" WHERE ")
+            .append(self.layout.still_selected(self.layout.are(&names)));
         let positions: HashMap<&str, usize> = names.iter().copied().zip(0..).collect();
         // Some events can be gone meanwhile.
         let mut rows = vec![None; next.len()];
@@ -317,51 +321,52 @@ impl Source {
         Ok(rows.into_iter().flatten().collect())
     }
 
-    /// Deletes published events.
+    /// Deletes or marks published events.
     ///
     /// # Errors
     ///
     /// Also if the table keeps them.
-    pub(crate) async fn delete(&mut self, rows: &[RowId]) -> Result<(), RelayError> {
+    pub(crate) async fn complete(&mut self, rows: &[RowId]) -> Result<(), RelayError> {
+        self.update_session_zone().await?;
         for rows in rows.chunks(BATCH) {
-            let deleted = self.delete_and_commit(rows).await?;
+            let completed = self.complete_and_commit(rows).await?;
             self.deleted += rows.len();
-            if deleted < rows.len() as u64 {
-                self.check_undeleted(rows)?;
-            } else if !self.undeleted.is_empty() {
+            if completed < rows.len() as u64 {
+                self.check_uncompleted(rows)?;
+            } else if !self.uncompleted.is_empty() {
                 for row in rows {
-                    self.undeleted.remove(&row.id);
+                    self.uncompleted.remove(&row.id);
                 }
             }
         }
         Ok(())
     }
 
-    /// Deletes nothing if it fails.
-    async fn delete_and_commit(&mut self, rows: &[RowId]) -> Result<u64, RelayError> {
+    /// Changes nothing if it fails.
+    async fn complete_and_commit(&mut self, rows: &[RowId]) -> Result<u64, RelayError> {
         // The ids of Dibs' own outbox are unique, so one statement is enough there.
         if self.lock.transaction.is_some() || self.outbox.table.is_none() {
-            let deleted = self.delete_exactly(rows).await;
-            return self.lock.finish(&mut self.db, deleted).await;
+            let completed = self.complete_exactly(rows).await;
+            return self.lock.finish(&mut self.db, completed).await;
         }
         self.db.begin().await?;
-        let deleted = self.delete_exactly(rows).await;
-        end_transaction(&mut self.db, deleted).await
+        let completed = self.complete_exactly(rows).await;
+        end_transaction(&mut self.db, completed).await
     }
 
-    /// Fails if other rows are deleted too. The caller must then roll back.
-    async fn delete_exactly(&mut self, rows: &[RowId]) -> Result<u64, RelayError> {
-        let deleted = self.deletion.run(&mut self.db, &self.layout, rows).await?;
-        if deleted > rows.len() as u64 {
+    /// Fails if other rows are changed too. The caller must then roll back.
+    async fn complete_exactly(&mut self, rows: &[RowId]) -> Result<u64, RelayError> {
+        let completed = self.completion.run(&mut self.db, &self.layout, rows).await?;
+        if completed > rows.len() as u64 {
             return Err(shared_ids(&self.outbox));
         }
         if self.layout.rows.reuse_ids {
             self.note_free_ids(rows).await?;
         }
-        Ok(deleted)
+        Ok(completed)
     }
 
-    /// Remembers if SQLite may use the ids of these deleted rows again.
+    /// Remembers if SQLite may use the ids of these rows again. A cleanup job can delete marked rows at any time.
     async fn note_free_ids(&mut self, rows: &[RowId]) -> Result<(), RelayError> {
         let largest = rows.iter().filter_map(|row| row.id.parse::<i64>().ok()).max().unwrap_or_default();
         let left = Sql::new(format!("SELECT max({}) FROM {}", self.layout.id.quoted, self.layout.table));
@@ -376,16 +381,16 @@ impl Source {
     }
 
     /// Fails if the table keeps a row again and again, because then its event would be published for ever.
-    fn check_undeleted(&mut self, rows: &[RowId]) -> Result<(), RelayError> {
+    fn check_uncompleted(&mut self, rows: &[RowId]) -> Result<(), RelayError> {
         // A trigger that keeps a row can change it, so its version does not matter.
         let ids: HashSet<&String> = rows.iter().map(|row| &row.id).collect();
-        self.undeleted.retain(|id, _| ids.contains(id));
+        self.uncompleted.retain(|id, _| ids.contains(id));
         for id in ids {
-            let count = self.undeleted.entry(id.clone()).or_default();
+            let count = self.uncompleted.entry(id.clone()).or_default();
             *count += 1;
-            if *count >= MAX_DELETIONS {
+            if *count >= MAX_COMPLETIONS {
                 return Err(RelayError::Table(format!(
-                    "the table {} keeps the event {id}, although it was published and deleted {count} times. A trigger, a rule or \
+                    "the table {} keeps the event {id}, although it was published {count} times. A trigger, a rule or \
                      a policy of the table can be the reason, or the type of its id, or constant changes of the row",
                     self.outbox.name()
                 )));
@@ -395,16 +400,18 @@ impl Source {
     }
 
     /// Releases PostgreSQL's lock for a moment, if a vacuum is due or a pooler may want the session. Returns false if another
-    /// relay has taken over meanwhile. All published events must be deleted, so that it repeats none.
+    /// relay has taken over meanwhile. All published events must be completed, so that it repeats none.
     pub(crate) async fn relock_if_due(&mut self) -> Result<bool, SqlError> {
-        let needs_vacuum = self.deleted >= VACUUM_AFTER && self.layout.rows.have_places;
+        // A vacuum reads whole indexes, so a table that keeps its rows is left to autovacuum.
+        let needs_vacuum =
+            self.deleted >= VACUUM_AFTER && self.layout.mark.is_none() && self.layout.rows.have_places;
         let is_due = |transaction: &mut Transaction| needs_vacuum || transaction.is_release_due();
         let Some(transaction) = self.lock.transaction.take_if(is_due) else { return Ok(true) };
         transaction.release(&mut self.db).await?;
         if needs_vacuum {
             self.vacuum().await;
         }
-        self.lock.transaction = Transaction::lock(&mut self.db, &self.outbox.place()).await?;
+        self.lock.transaction = Transaction::lock(&mut self.db, &self.outbox).await?;
         Ok(self.lock.transaction.is_some())
     }
 
@@ -420,10 +427,12 @@ impl Source {
     /// Waits until there is an event, for about a second at most. Leaves out some aggregates.
     pub(crate) async fn wait(&mut self, without: &HashSet<String>) -> Result<(), SqlError> {
         self.renew_lock().await?;
-        let Layout { dialect, table, id, condition, .. } = &self.layout;
+        let Layout { dialect, table, id, condition, mark, .. } = &self.layout;
+        // The index of the ids would lead through all marked rows.
+        let order = mark.is_none().then_some(&*id.quoted);
         // The server looks for events by itself if it need not read waiting ones.
         if without.is_empty()
-            && let Some(sql) = wait_statement(*dialect, table, condition.as_deref(), &id.quoted)
+            && let Some(sql) = wait_statement(*dialect, table, condition.as_deref(), order)
         {
             return match &mut self.lock.transaction {
                 Some(transaction) => transaction.run_and_commit(&mut self.db, &sql).await,
@@ -473,6 +482,19 @@ impl Source {
         }
     }
 
+    /// Follows daylight saving time in MySQL. PostgreSQL gets the zone with its lock.
+    async fn update_session_zone(&mut self) -> Result<(), SqlError> {
+        let zone = set_zone_statement(self.layout.dialect, &self.outbox);
+        if let Some(sql) = &zone
+            && self.layout.dialect.is_mysql()
+            && zone != self.session_zone
+        {
+            self.db.run(sql).await?;
+            self.session_zone = zone;
+        }
+        Ok(())
+    }
+
     async fn renew_lock(&mut self) -> Result<(), SqlError> {
         if let Some(transaction) = &mut self.lock.transaction {
             transaction.renew(&mut self.db).await?;
@@ -485,7 +507,7 @@ impl Source {
 
     /// Creates the list of refused events unless it exists.
     pub(crate) async fn create_errors(&mut self) -> Result<(), SqlError> {
-        let created = Errors::new(&mut self.db, &self.outbox).create(&self.outbox).await;
+        let created = Errors::new(&mut self.db, &self.outbox).prepare(&self.outbox).await;
         self.lock.finish(&mut self.db, created).await
     }
 

@@ -2,7 +2,7 @@
 
 use std::{collections::HashMap, str::FromStr};
 
-use dibs_sql::{Connection, DatabaseUrl, Dialect, Table};
+use dibs_sql::{Connection, DatabaseUrl, Dialect, Sql, Table};
 use jiff::tz::TimeZone;
 use tokio::sync::watch;
 
@@ -21,6 +21,8 @@ pub struct Outbox {
     pub columns: Columns,
     /// SQL condition for the rows that are published. `None` publishes all.
     pub condition: Option<String>,
+    /// SQL assignments that mark a published row, so that `condition` no longer selects it. `None` deletes the row.
+    pub mark: Option<String>,
     /// Time zone of times that the database stores without one.
     pub time_zone: Option<TimeZone>,
     /// Attribute `source` of CloudEvents. By default, it is the name of the table with a random part.
@@ -177,18 +179,6 @@ pub(crate) fn simple(name: &str) -> String {
     name.chars().filter(|char| *char != '_').flat_map(char::to_lowercase).collect()
 }
 
-/// Deletes an event that was not published.
-pub(crate) async fn delete_event(db: &mut Connection, outbox: &Outbox, id: &str) -> Result<(), RelayError> {
-    let sql = for_event(db, "DELETE", outbox, id).await?;
-    db.begin().await?;
-    let deleted = match db.execute(&sql).await {
-        Ok(0 | 1) => Ok(()),
-        Ok(_) => Err(shared_ids(outbox)),
-        Err(error) => Err(error.into()),
-    };
-    end_transaction(db, deleted).await
-}
-
 /// Commits after a success, and rolls back after an error.
 pub(crate) async fn end_transaction<T>(
     db: &mut Connection,
@@ -216,21 +206,16 @@ pub(crate) fn shared_ids(outbox: &Outbox) -> RelayError {
 
 /// Whether an event is still in the outbox.
 pub(crate) async fn has_event(db: &mut Connection, outbox: &Outbox, id: &str) -> Result<bool, RelayError> {
-    let sql = for_event(db, "SELECT 1", outbox, id).await?;
-    Ok(!db.query(&sql).await?.is_empty())
+    let dialect = db.dialect();
+    let is_event = id_column(db, outbox).await?.is_among(dialect, &[id]);
+    let sql = Sql::new(format!("SELECT 1 FROM {} WHERE ", outbox.place().quoted(dialect)));
+    Ok(!db.query(&sql.append(is_event)).await?.is_empty())
 }
 
-async fn for_event<'a>(
-    db: &mut Connection,
-    action: &str,
-    outbox: &Outbox,
-    id: &'a str,
-) -> Result<dibs_sql::Sql<'a>, RelayError> {
-    let (dialect, place) = (db.dialect(), outbox.place());
-    let all = db.columns(&place).await?;
-    let columns = find_columns(dialect, outbox, &all)?;
-    let is_event = columns["id"].is_among(dialect, &[id]);
-    Ok(dibs_sql::Sql::new(format!("{action} FROM {} WHERE ", place.quoted(dialect))).append(is_event))
+/// Reads which column has the ids.
+pub(crate) async fn id_column(db: &mut Connection, outbox: &Outbox) -> Result<Column, RelayError> {
+    let all = db.columns(&outbox.place()).await?;
+    Ok(find_columns(db.dialect(), outbox, &all)?["id"].clone())
 }
 
 #[cfg(test)]
@@ -244,6 +229,7 @@ mod tests {
             table: Some("events".into()),
             columns: columns.parse().unwrap(),
             condition: None,
+            mark: None,
             time_zone: None,
             source: None,
             written: None,

@@ -8,6 +8,8 @@ use std::time::Duration;
 use dibs_sql::{Connection, Dialect, Sql, SqlError, Table, Value};
 use tokio::time::Instant;
 
+use crate::{Outbox, zone::set_zone_statement};
+
 /// Settings of each transaction.
 ///
 /// - The server ends the session of a suspended relay, and with it the lock.
@@ -34,9 +36,11 @@ pub(crate) struct Transaction {
 
 impl Transaction {
     /// Starts a transaction that has the lock of a table. `None` if another relay has it.
-    pub(crate) async fn lock(db: &mut Connection, table: &Table) -> Result<Option<Transaction>, SqlError> {
-        let key = format!("hashtextextended({}, 0)", Dialect::Postgres.quote_text(&lock_name(table)));
-        db.run(&format!("BEGIN ISOLATION LEVEL READ COMMITTED; {SETTINGS}")).await?;
+    pub(crate) async fn lock(db: &mut Connection, outbox: &Outbox) -> Result<Option<Transaction>, SqlError> {
+        let key =
+            format!("hashtextextended({}, 0)", Dialect::Postgres.quote_text(&lock_name(&outbox.place())));
+        let zone = set_zone_statement(Dialect::Postgres, outbox).unwrap_or_default();
+        db.run(&format!("BEGIN ISOLATION LEVEL READ COMMITTED; {SETTINGS}; {zone}")).await?;
         if db.query(&Sql::new(format!("SELECT pg_try_advisory_xact_lock({key})"))).await? != [[Value::Int(1)]]
         {
             // PgBouncer would close a session that its client leaves in a transaction.
@@ -47,7 +51,7 @@ impl Transaction {
         db.run("SAVEPOINT locked").await?;
         // The session has the lock during the commit. All of this is one message, so no other client gets the session meanwhile.
         let chain = format!(
-            "RELEASE locked; SELECT pg_advisory_lock({key}); COMMIT AND CHAIN; {SETTINGS}; \
+            "RELEASE locked; SELECT pg_advisory_lock({key}); COMMIT AND CHAIN; {SETTINGS}; {zone}; \
              SELECT pg_advisory_xact_lock({key}); SELECT pg_advisory_unlock({key}); SAVEPOINT locked"
         );
         Ok(Some(Transaction { chain, began_at: Instant::now(), locked_at: Instant::now() }))

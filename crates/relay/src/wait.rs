@@ -13,10 +13,11 @@ pub(crate) fn wait_statement(
     dialect: Dialect,
     table: &str,
     condition: Option<&str>,
-    order: &str,
+    order: Option<&str>,
 ) -> Option<String> {
     let condition = condition.map(|condition| format!("WHERE {condition} ")).unwrap_or_default();
-    let row = |value| format!("SELECT {value} FROM {table} {condition}ORDER BY {order} LIMIT 1");
+    let order = order.map(|order| format!("ORDER BY {order} ")).unwrap_or_default();
+    let row = |value| format!("SELECT {value} FROM {table} {condition}{order}LIMIT 1");
     match dialect {
         Dialect::Postgres => {
             let block = format!(

@@ -43,3 +43,15 @@ pub(crate) async fn time_zone(
         _ => Ok(TimeZone::UTC),
     }
 }
+
+/// A statement after which `now()` in a mark is the time in the user's zone. It has the current offset, because MySQL often
+/// has no names of zones.
+pub(crate) fn set_zone_statement(dialect: Dialect, outbox: &Outbox) -> Option<String> {
+    let zone = outbox.time_zone.clone().filter(|_| outbox.mark.is_some())?;
+    let offset = jiff::Timestamp::now().to_zoned(zone).strftime("%:z").to_string();
+    match dialect {
+        Dialect::Postgres => Some(format!("SET LOCAL TIME ZONE INTERVAL '{offset}' HOUR TO MINUTE")),
+        Dialect::Mysql | Dialect::MariaDb => Some(format!("SET SESSION time_zone = '{offset}'")),
+        Dialect::Sqlite => None,
+    }
+}

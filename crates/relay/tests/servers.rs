@@ -415,3 +415,55 @@ async fn every_common_outbox_of_mysql_works_or_is_refused() {
     every_event_arrives_once_or_the_table_is_refused(&url("DIBS_TEST_MYSQL"), &shapes()).await;
     every_event_arrives_once_or_the_table_is_refused(&url("DIBS_TEST_MARIADB"), &shapes()).await;
 }
+
+async fn on_each_server(check: impl AsyncFn(&Database)) {
+    let servers = [postgres_with_numbers(), mariadb(), mysql()];
+    tokio::join!(check(&servers[0]), check(&servers[1]), check(&servers[2]));
+}
+
+#[tokio::test]
+async fn marks_keep_the_guarantees() {
+    on_each_server(checks::marks::keep_the_guarantees).await;
+}
+
+#[tokio::test]
+async fn marks_of_each_kind_keep_the_rows() {
+    on_each_server(checks::marks::of_each_kind_keep_the_rows).await;
+}
+
+#[tokio::test]
+async fn marks_that_are_wrong_stop_the_relay() {
+    on_each_server(checks::marks::that_are_wrong_stop_the_relay).await;
+}
+
+#[tokio::test]
+async fn marks_leave_a_newer_status() {
+    on_each_server(checks::marks::leave_a_newer_status).await;
+}
+
+#[tokio::test]
+async fn marks_keep_a_skipped_row() {
+    on_each_server(checks::marks::keep_a_skipped_row).await;
+}
+
+#[tokio::test]
+async fn marks_spare_reading_old_rows() {
+    on_each_server(checks::marks::spare_reading_old_rows).await;
+}
+
+#[tokio::test]
+async fn marks_write_local_times() {
+    for (server, kind) in [(postgres(), "timestamp"), (mariadb(), "DATETIME"), (mysql(), "DATETIME")] {
+        checks::marks::write_local_times(&server, kind).await;
+    }
+}
+
+#[tokio::test]
+async fn marks_wait_for_no_open_transaction() {
+    on_each_server(async |server| {
+        let columns = format!("{}, UNIQUE (published, id)", checks::marks::FLAG);
+        checks::open_transactions::hold_up_no_other_event(&checks::marks::with_columns(server, &columns))
+            .await;
+    })
+    .await;
+}

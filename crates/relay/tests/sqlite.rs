@@ -130,3 +130,33 @@ async fn relays_of_two_files_work_at_the_same_time() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn marks_keep_the_guarantees() {
+    run(checks::marks::keep_the_guarantees).await;
+}
+
+#[tokio::test]
+async fn marks_of_each_kind_keep_the_rows() {
+    run(checks::marks::of_each_kind_keep_the_rows).await;
+}
+
+#[tokio::test]
+async fn marks_that_are_wrong_stop_the_relay() {
+    run(checks::marks::that_are_wrong_stop_the_relay).await;
+}
+
+#[tokio::test]
+async fn marks_leave_a_newer_status() {
+    run(checks::marks::leave_a_newer_status).await;
+}
+
+#[tokio::test]
+async fn marks_keep_a_skipped_row() {
+    run(checks::marks::keep_a_skipped_row).await;
+}
+
+#[tokio::test]
+async fn marks_spare_reading_old_rows() {
+    run(checks::marks::spare_reading_old_rows).await;
+}

@@ -118,6 +118,7 @@ async fn outbox(folder: &tempfile::TempDir, events: usize) -> (Outbox, Connectio
         table,
         columns,
         condition: None,
+        mark: None,
         time_zone: None,
         source: None,
         written: None,

@@ -46,6 +46,7 @@ pub(crate) fn outbox_of(ledger: &LedgerUrl, password: Option<String>) -> Outbox 
         table: None,
         columns: Columns::default(),
         condition: None,
+        mark: None,
         time_zone: None,
         source: None,
         written: None,

@@ -1,6 +1,6 @@
 //! `dibs relay`: publishes the outbox table of any service. `dibs serve` publishes its own outbox in the same way.
 
-use std::{path::PathBuf, time::Duration};
+use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
 use anyhow::Context;
 use dibs_client::{ClientConfig, Properties};
@@ -11,10 +11,12 @@ use dibs_server::{
 };
 use dibs_sql::{Connection, DatabaseUrl as LedgerUrl};
 use jiff::tz::TimeZone;
+use metrics::{counter, gauge};
 use serde_json::json;
 use tokio::sync::watch;
 
 use super::{
+    metrics_listener,
     outcome::{InvalidConfig, Outcome},
     process::StopSignals,
     table::format_table,
@@ -59,6 +61,10 @@ pub(crate) struct RelayCommand {
     #[arg(long, env = "DIBS_WEBHOOK_CA_FILE", value_name = "FILE")]
     webhook_ca_file: Option<PathBuf>,
 
+    /// Export metrics for Prometheus at this address
+    #[arg(long, value_name = "ADDR:PORT")]
+    metrics: Option<SocketAddr>,
+
     #[command(subcommand)]
     command: Option<ErrorsCommand>,
 }
@@ -94,6 +100,11 @@ struct OutboxArgs {
     #[arg(long = "where", value_name = "SQL", global = true)]
     condition: Option<String>,
 
+    /// Keep published rows, and mark them with these SQL assignments, such as "published = true". Needs a --where that
+    /// leaves out marked rows [default: delete them]
+    #[arg(long, value_name = "SQL", global = true)]
+    mark: Option<String>,
+
     /// Time zone of times that the database stores without one: a name such as Asia/Seoul, or +09:00 [default: UTC, if the
     /// server has it]
     #[arg(long, value_name = "ZONE", global = true, value_parser = parse_time_zone)]
@@ -120,7 +131,7 @@ enum ErrorsCommand {
         #[arg(required = true)]
         ids: Vec<String>,
     },
-    /// Delete refused events without publishing them
+    /// Delete refused events without publishing them. With --where and --mark, mark them instead
     Skip {
         /// Ids of the events
         #[arg(required = true)]
@@ -137,6 +148,7 @@ impl OutboxArgs {
             table: Some(self.table.clone()),
             columns: self.columns.clone(),
             condition: self.condition.clone(),
+            mark: self.mark.clone(),
             time_zone: self.time_zone.clone(),
             source: None,
             written: None,
@@ -175,6 +187,15 @@ async fn relay(command: RelayCommand, outbox: Outbox) -> anyhow::Result<Outcome>
         let target = KafkaTarget::new(config, &mut properties, &command.topic, key);
         Target::Kafka(Box::new(target.context(InvalidConfig)?))
     };
+    if let Some(address) = command.metrics {
+        serve_metrics(address).await?;
+    }
+    if outbox.condition.is_some() && outbox.mark.is_none() {
+        tracing::warn!(
+            "the relay deletes each row that --where selects, after sending it. To keep the rows, add --mark, such as \
+             --mark \"published = true\""
+        );
+    }
     let (stop, stopped) = watch::channel(false);
     let to = dibs_outbound::without_secrets(to);
     let start = format!("dibs relay publishes {} of {} to {to}", command.outbox.table, outbox.url);
@@ -184,7 +205,7 @@ async fn relay(command: RelayCommand, outbox: Outbox) -> anyhow::Result<Outcome>
         result = &mut relaying => result,
         () = stop_signals.recv() => {
             stop.send_replace(true);
-            // The events that are not deleted yet are sent again after the next start.
+            // The events that are not deleted or marked yet are sent again after the next start.
             tokio::time::timeout(STOP_TIMEOUT, relaying).await.unwrap_or(Ok(()))
         }
     };
@@ -192,6 +213,16 @@ async fn relay(command: RelayCommand, outbox: Outbox) -> anyhow::Result<Outcome>
         Err(error @ RelayError::Table(_)) => Err(error).context(InvalidConfig),
         result => Ok(result.map(|()| Outcome::Success)?),
     }
+}
+
+async fn serve_metrics(address: SocketAddr) -> anyhow::Result<()> {
+    let metrics = dibs_routes::Metrics::install()?;
+    // Alerts need the series even if the relay never reaches its database.
+    counter!("dibs_relay_events_total").increment(0);
+    gauge!("dibs_relay_active").set(0);
+    gauge!("dibs_relay_blocked").set(0);
+    gauge!("dibs_relay_failing_seconds").set(0);
+    metrics_listener::serve(address, move || metrics.render()).await
 }
 
 async fn manage_errors(outbox: &Outbox, command: ErrorsCommand) -> anyhow::Result<Outcome> {
@@ -227,8 +258,13 @@ async fn manage_errors(outbox: &Outbox, command: ErrorsCommand) -> anyhow::Resul
             }
         }
         ErrorsCommand::Skip { ids } => {
+            let action = if outbox.mark.is_some() { "marked" } else { "deleted" };
             for id in ids {
-                report(&id, errors.skip(outbox, &id).await?, "was deleted without being published");
+                report(
+                    &id,
+                    errors.skip(outbox, &id).await?,
+                    &format!("was {action} without being published"),
+                );
             }
         }
     }

@@ -27,7 +27,7 @@ pub(crate) async fn are_sent_again(url: &str, create: &'static str) {
 }
 
 /// Runs the statements after the relay has read its first row, which is when it asks for the row's time.
-fn relay_with_change(world: &World, statements: &[&str]) -> Running {
+pub(super) fn relay_with_change(world: &World, statements: &[&str]) -> Running {
     let (url, table) = (world.outbox.url.clone(), world.outbox.table.as_deref().unwrap());
     let statements: Vec<String> = statements.iter().map(|sql| sql.replace("TABLE_", table)).collect();
     let change = move || {

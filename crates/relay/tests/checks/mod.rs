@@ -1,6 +1,7 @@
 //! What a relay must do with every database. Each check has an outbox and a broker of its own.
 
 pub(crate) mod changed_rows;
+pub(crate) mod marks;
 pub(crate) mod open_transactions;
 pub(crate) mod postgres;
 pub(crate) mod shapes;
@@ -18,6 +19,7 @@ use dibs_sql::{Connection, DatabaseUrl};
 use tokio::{sync::watch, task::JoinHandle};
 
 /// A database with an outbox table. The texts have the name of the table in the place of `TABLE_`.
+/// If the table has the column [`marks::FLAG`], the relay marks its rows.
 pub(crate) struct Database {
     pub(crate) url: String,
     pub(crate) create: &'static str,
@@ -66,12 +68,14 @@ impl World {
         let broker = Broker::start(store, BrokerConfig::in_process()).await.unwrap();
         let in_process = broker.in_process();
         let kafka = ClientConfig::in_process(move || in_process.connect());
+        let marks = database.create.contains(marks::FLAG);
         let outbox = Outbox {
             url,
             password: None,
             table: Some(table),
             columns: Columns::default(),
-            condition: None,
+            condition: marks.then(|| "published = false".into()),
+            mark: marks.then(|| "published = true".into()),
             time_zone: None,
             source: None,
             written: None,
@@ -88,6 +92,20 @@ impl World {
 
     async fn connect(&self) -> Connection {
         Connection::open(&self.outbox.url, None).await.unwrap()
+    }
+
+    /// Runs a statement, with the name of the table in the place of `TABLE_`.
+    async fn run(&self, sql: &str) {
+        self.connect()
+            .await
+            .run(&sql.replace("TABLE_", self.outbox.table.as_deref().unwrap()))
+            .await
+            .unwrap();
+    }
+
+    async fn count(&self, condition: &str) -> usize {
+        let sql = format!("SELECT count(*) FROM {} WHERE {condition}", self.outbox.table.as_deref().unwrap());
+        self.connect().await.query_texts(&sql).await.unwrap()[0][0].as_ref().unwrap().parse().unwrap()
     }
 
     /// The statement that adds an event.
@@ -192,8 +210,8 @@ pub(crate) async fn every_committed_event_arrives(database: &Database) {
         assert_eq!(world.receive(15 * 25 + 1).await.last().unwrap().kind, "late");
     }
     relay.stop().await;
-    let count = format!("SELECT count(*) FROM {}", world.outbox.table.as_deref().unwrap());
-    assert_eq!(db.query_texts(&count).await.unwrap(), [[Some("0".to_owned())]]);
+    let kept = if world.outbox.mark.is_some() { 15 * 25 + usize::from(has_writers) } else { 0 };
+    assert_eq!(world.count("1 = 1").await, kept);
 }
 
 /// Events arrive in the order of their insertion, even with the same time and random ids. One query does not return all of

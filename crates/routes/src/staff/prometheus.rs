@@ -50,7 +50,8 @@ impl Metrics {
         key.labels().find(|found| found.key() == label).map(|found| found.value().to_owned())
     }
 
-    pub(crate) fn render(&self) -> String {
+    /// Returns all values as Prometheus text.
+    pub fn render(&self) -> String {
         let mut text = String::new();
         self.counters.render(&mut text, "counter", |value| value.to_string());
         self.gauges.render(&mut text, "gauge", |bits| f64::from_bits(bits).to_string());

@@ -13,6 +13,7 @@ use rusqlite::Connection;
 use super::shell::Shell;
 use crate::{
     console::serve_webhooks,
+    contract::Api,
     server::{files_with, wait_until},
 };
 
@@ -82,5 +83,36 @@ pub(super) fn relay_an_outbox(shell: &Shell) {
     status.store(200, Ordering::SeqCst);
     let running = shell.start(&relay);
     wait_until("the event is published", || waiting().is_empty().then_some(()));
+    running.stop();
+}
+
+#[test]
+fn a_relay_marks_rows_and_exports_metrics_or_warns_that_it_deletes() {
+    let shell = Shell::new();
+    let sql = "CREATE TABLE outbox (id INTEGER PRIMARY KEY, payload TEXT, status TEXT);
+               INSERT INTO outbox VALUES (1, '{}', 'NEW'), (2, 'not JSON', 'NEW')";
+    Connection::open(shell.path("shop.db")).unwrap().execute_batch(sql).unwrap();
+    shell.write("secret", "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw");
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let from = "--from sqlite:shop.db --where status='NEW'";
+    let relay =
+        format!("relay {from} --to http://{}/ --webhook-secret-file secret", listener.local_addr().unwrap());
+    serve_webhooks(listener, Arc::new(AtomicU16::new(200)));
+
+    let running = shell.start(&format!("{relay} --mark status='SENT' --metrics 127.0.0.1:0"));
+    let address = wait_until("the metrics have an address", || {
+        Some(running.log().split_once("metrics are at http://")?.1.split_once('/')?.0.to_owned())
+    });
+    for series in ["active 1", "events_total 1", "blocked 1", "failing_seconds 0"] {
+        let line = format!("dibs_relay_{series}\n");
+        wait_until(&line, || Api::new(&address).get("/metrics").text().contains(&line).then_some(()));
+    }
+    assert!(!running.log().contains("deletes"));
+    running.stop();
+    shell.expect(&format!("relay skip 2 {from} --mark status='SKIPPED'"), "was marked");
+    assert_eq!(select(&shell, "shop.db", "SELECT status FROM outbox"), ["SENT", "SKIPPED"]);
+
+    let running = shell.start(&relay);
+    wait_until("it warns", || running.log().contains("deletes each row").then_some(()));
     running.stop();
 }

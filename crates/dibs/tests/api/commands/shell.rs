@@ -95,6 +95,11 @@ impl Running<'_> {
         address.to_owned()
     }
 
+    /// What it has written to standard error so far.
+    pub(super) fn log(&self) -> String {
+        fs::read_to_string(self.log.path()).unwrap_or_default()
+    }
+
     /// Sends SIGTERM. The command must end with success.
     pub(super) fn stop(mut self) {
         kill_process(Pid::from_child(&self.process), Signal::TERM).unwrap();
@@ -109,7 +114,7 @@ impl Drop for Running<'_> {
         let _ = self.process.kill();
         let _ = self.process.wait();
         if std::thread::panicking() {
-            eprintln!("dibs {}:\n{}", self.line, fs::read_to_string(self.log.path()).unwrap_or_default());
+            eprintln!("dibs {}:\n{}", self.line, self.log());
         }
     }
 }
