@@ -2,12 +2,13 @@
 //!
 //! The active relay adds rows. A row that someone deletes tells it to try the event again.
 
-use dibs_sql::{Connection, IfExists, Insert, Sql, SqlError, Type, Value};
+use dibs_sql::{Connection, Dialect, IfExists, Insert, Sql, SqlError, Type, Value};
 use futures_util::future::BoxFuture;
 
 use crate::{
     Outbox, RelayError,
     skip::{record_mode, skip_event},
+    table::end_transaction,
 };
 
 /// Columns of the table, as they are created.
@@ -137,7 +138,13 @@ impl<'a> Errors<'a> {
         };
         let rows: Vec<Value<'_>> = events.iter().flat_map(row).collect();
         let into = Insert { table: &self.table, columns: &COLUMNS, key: 2, if_exists: IfExists::Replace };
-        self.db.insert(&into, &rows).await
+        if self.db.dialect() != Dialect::Sqlite {
+            return self.db.insert(&into, &rows).await;
+        }
+        // Without a transaction, SQLite would flush each row to the disk.
+        self.db.begin().await?;
+        let inserted = self.db.insert(&into, &rows).await;
+        end_transaction(self.db, inserted).await
     }
 
     /// Removes events from the list, so that the relay tries them again. Returns how many were there.

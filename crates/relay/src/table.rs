@@ -2,7 +2,7 @@
 
 use std::{collections::HashMap, str::FromStr};
 
-use dibs_sql::{Connection, DatabaseUrl, Dialect, Sql, Table};
+use dibs_sql::{Connection, DatabaseUrl, Dialect, Sql, SqlError, Table};
 use jiff::tz::TimeZone;
 use tokio::sync::watch;
 
@@ -180,12 +180,12 @@ pub(crate) fn simple(name: &str) -> String {
 }
 
 /// Commits after a success, and rolls back after an error.
-pub(crate) async fn end_transaction<T>(
+pub(crate) async fn end_transaction<T, E: From<SqlError>>(
     db: &mut Connection,
-    result: Result<T, RelayError>,
-) -> Result<T, RelayError> {
+    result: Result<T, E>,
+) -> Result<T, E> {
     let ended = match result {
-        Ok(value) => db.run("COMMIT").await.map(|()| value).map_err(RelayError::from),
+        Ok(value) => db.run("COMMIT").await.map(|()| value).map_err(E::from),
         failed => failed,
     };
     if ended.is_err() {
