@@ -5,9 +5,11 @@ use std::{collections::HashMap, fmt::Write};
 use crate::{
     Difference, ReconcileError,
     compare::{differing_columns, meaning},
+    key::Key,
     kind::Pair,
     rows::Values,
     side::Source,
+    table::TableSource,
 };
 
 /// Number of differences that show what all of them have in common.
@@ -40,9 +42,9 @@ pub(crate) async fn read_changes<'a>(
     let count = differences.len();
     let is_too_many = most.is_some_and(|most| count > most);
     let differences = if is_too_many { &differences[..count.min(SAMPLE)] } else { differences };
-    let keys: Vec<String> = differences.iter().map(|difference| difference.key.clone()).collect();
+    let keys: Vec<Key> = differences.iter().map(|difference| difference.key.clone()).collect();
     let (left_rows, right_rows) = tokio::try_join!(left.values(&keys), right.values(&keys))?;
-    let mut rows: HashMap<String, [Vec<Values>; 2]> = HashMap::new();
+    let mut rows: HashMap<Key, [Vec<Values>; 2]> = HashMap::new();
     for (side, values) in [left_rows, right_rows].into_iter().enumerate() {
         for (key, values) in values {
             rows.entry(key).or_default()[side].push(values);
@@ -53,7 +55,7 @@ pub(crate) async fn read_changes<'a>(
         let has_same_number = (left_rows.len(), right_rows.len()) == (difference.left, difference.right);
         let only = |rows: &mut Vec<Values>| if rows.len() == 1 { rows.pop() } else { None };
         let (left_row, right_row) = (only(&mut left_rows), only(&mut right_rows));
-        let mut differs = vec![true; pairs.len() - 1];
+        let mut differs = vec![true; pairs.len()];
         if let (Some(left_row), Some(right_row)) = (&left_row, &right_row) {
             let left_row = meaning(left_row, pairs, left.zone());
             differs = differing_columns(&left_row, &meaning(right_row, pairs, right.zone()), pairs);
@@ -83,7 +85,7 @@ fn describe(changes: &[Change<'_>], pairs: &[Pair], right: &Source) -> String {
             write!(lines, "\n  {count} {what}").expect("a String takes every text");
         }
     }
-    for (index, (name, pair)) in right.columns().iter().zip(&pairs[1..]).enumerate() {
+    for (index, (name, pair)) in right.columns().iter().zip(pairs).enumerate() {
         let values: Vec<(Option<&str>, Option<&str>)> = changes
             .iter()
             .filter(|change| change.differs[index])
@@ -128,6 +130,12 @@ fn common(values: &[(Option<&str>, Option<&str>)], are_times: bool) -> String {
             format!("such as {} instead of {}", text(first.1), text(first.0))
         }
     }
+}
+
+/// A comment that says why a key has no statement.
+pub(crate) fn key_comment(table: &TableSource, key: &Key, why: &str) -> String {
+    let names: Vec<String> = table.key.iter().map(|(name, _)| table.dialect.quote(name)).collect();
+    comment(&format!("{} = {key}: {why}", names.join(",")))
 }
 
 /// A comment for a person. A key can have several lines, and the others would be statements.

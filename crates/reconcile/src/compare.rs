@@ -11,7 +11,8 @@ use tokio::time::sleep;
 
 use crate::{
     ReconcileError, Side, hash,
-    kind::Pair,
+    key::Key,
+    kind::{Pair, Pairs},
     rows::{Selection, Sum, Values},
     side::{Source, prepare},
     zone::Zone,
@@ -49,8 +50,8 @@ pub struct Options {
 /// A key whose rows differ.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Difference {
-    /// The key, as text.
-    pub key: String,
+    /// The key.
+    pub key: Key,
     /// Number of rows with this key on the left.
     pub left: usize,
     /// Number of rows with this key on the right. If it equals `left`, the compared columns differ.
@@ -65,7 +66,7 @@ pub struct Progress {
     /// Latest change on the right.
     right: i64,
     /// Keys that differed. They are checked again, because nobody may have changed them.
-    keys: Vec<String>,
+    keys: Vec<Key>,
 }
 
 /// Result of a comparison.
@@ -111,8 +112,8 @@ pub fn compare<'a>(
                 let left = left.changed_keys(left_column, since(earlier.left), MOST_CHANGES).await?;
                 let right = right.changed_keys(right_column, since(earlier.right), MOST_CHANGES).await?;
                 let few = left.len() < MOST_CHANGES && right.len() < MOST_CHANGES;
-                let keys: BTreeSet<String> =
-                    left.into_iter().chain(right).chain(earlier.keys.clone()).collect();
+                let known = earlier.keys.iter().flat_map(Key::with_same_json);
+                let keys: BTreeSet<Key> = left.into_iter().chain(right).chain(known).collect();
                 changed = few.then(|| Vec::from_iter(keys));
             }
         }
@@ -127,7 +128,7 @@ pub fn compare<'a>(
         };
         report.is_partial = changed.is_some();
         let settled = settled_differences(&mut left, &mut right, &parts, options.settle, &mut report).await?;
-        report.differences = without_equal_values(&mut left, &mut right, &pairs, settled).await?;
+        report.differences = without_equal_values(&mut left, &mut right, &pairs.columns, settled).await?;
         report.progress = latest.filter(|_| report.differences.len() < MOST_CHANGES).map(|(left, right)| {
             let keys = report.differences.iter().map(|difference| difference.key.clone()).collect();
             Progress { left, right, keys }
@@ -141,7 +142,7 @@ pub(crate) async fn connect(
     left_side: &Side,
     right_side: &Side,
     options: &Options,
-) -> Result<(Source, Source, Vec<Pair>), ReconcileError> {
+) -> Result<(Source, Source, Pairs), ReconcileError> {
     let (left_password, right_password) = (options.passwords.0.as_deref(), options.passwords.1.as_deref());
     let (mut left, mut right) =
         tokio::try_join!(left_side.connect(left_password), right_side.connect(right_password))?;
@@ -182,14 +183,14 @@ async fn settled_differences(
         return Ok(first);
     }
     sleep(settle).await;
-    let keys: Vec<String> = first.iter().map(|difference| difference.key.clone()).collect();
+    let keys: Vec<Key> = first.iter().map(|difference| difference.key.clone()).collect();
     let by_key = [Selection::Keys(&keys)];
     let again = if keys.len() <= MOST_KEYS { &by_key[..] } else { parts };
     let (left_rows, right_rows) = (report.left, report.right);
     let mut second = read_differences(left, right, again, report).await?;
     (report.left, report.right) = (left_rows, right_rows);
-    let first: HashMap<&str, &Difference> = first.iter().map(|d| (d.key.as_str(), d)).collect();
-    second.retain(|difference| first.get(difference.key.as_str()) == Some(&difference));
+    let first: HashMap<&Key, &Difference> = first.iter().map(|d| (&d.key, d)).collect();
+    second.retain(|difference| first.get(&difference.key) == Some(&difference));
     Ok(second)
 }
 
@@ -209,7 +210,7 @@ async fn read_differences(
         }
         differences.extend(different_keys(left_rows, right_rows));
     }
-    differences.sort_unstable_by(|a, b| a.key.cmp(&b.key));
+    differences.sort_unstable_by(|a, b| a.key.texts().cmp(b.key.texts()));
     Ok(differences)
 }
 
@@ -220,15 +221,15 @@ async fn without_equal_values(
     pairs: &[Pair],
     mut differences: Vec<Difference>,
 ) -> Result<Vec<Difference>, ReconcileError> {
-    if pairs[1..].iter().all(|pair| pair.meaning.is_none()) {
+    if pairs.iter().all(|pair| pair.meaning.is_none()) {
         return Ok(differences);
     }
     let has_same_number = |difference: &&Difference| difference.left == difference.right;
-    let keys: Vec<String> = differences.iter().filter(has_same_number).map(|d| d.key.clone()).collect();
+    let keys: Vec<Key> = differences.iter().filter(has_same_number).map(|d| d.key.clone()).collect();
     let mut equal = HashSet::new();
     for keys in keys.chunks(VALUES) {
         let (left_rows, right_rows) = tokio::try_join!(left.values(keys), right.values(keys))?;
-        let mut rows: HashMap<String, [Vec<Values>; 2]> = HashMap::new();
+        let mut rows: HashMap<Key, [Vec<Values>; 2]> = HashMap::new();
         for (side, zone, values) in [(0, left.zone(), left_rows), (1, right.zone(), right_rows)] {
             for (key, values) in values {
                 rows.entry(key).or_default()[side].push(meaning(&values, pairs, zone));
@@ -255,12 +256,12 @@ pub(crate) fn meaning(values: &Values, pairs: &[Pair], zone: Option<&Zone>) -> V
         }
         _ => value.clone(),
     };
-    values.iter().zip(&pairs[1..]).map(meaning).collect()
+    values.iter().zip(pairs).map(meaning).collect()
 }
 
 /// Returns for each column whether two rows differ. Their values are in the form of [`meaning`].
 pub(crate) fn differing_columns(left: &Values, right: &Values, pairs: &[Pair]) -> Vec<bool> {
-    let values = left.iter().zip(right).zip(&pairs[1..]);
+    let values = left.iter().zip(right).zip(pairs);
     values.map(|((left, right), pair)| !pair.is_equal(left.as_deref(), right.as_deref())).collect()
 }
 
@@ -295,14 +296,14 @@ fn parts(groups: Vec<(u64, u64)>, most_rows: u64) -> Vec<Vec<u64>> {
 }
 
 /// Keys that do not have the same rows on both sides.
-fn different_keys(left: Vec<(String, String)>, right: Vec<(String, String)>) -> Vec<Difference> {
-    let mut hashes: BTreeMap<String, [Vec<String>; 2]> = BTreeMap::new();
+fn different_keys(left: Vec<(Key, String)>, right: Vec<(Key, String)>) -> Vec<Difference> {
+    let mut hashes: BTreeMap<Key, [Vec<String>; 2]> = BTreeMap::new();
     for (side, rows) in [left, right].into_iter().enumerate() {
         for (key, hash) in rows {
             hashes.entry(key).or_default()[side].push(hash);
         }
     }
-    let differs = |(key, mut sides): (String, [Vec<String>; 2])| {
+    let differs = |(key, mut sides): (Key, [Vec<String>; 2])| {
         sides.iter_mut().for_each(|hashes| hashes.sort_unstable());
         let [left, right] = sides;
         (left != right).then_some(Difference { key, left: left.len(), right: right.len() })
@@ -332,7 +333,7 @@ mod tests {
     #[test]
     fn a_key_can_be_missing_repeated_or_different() {
         let rows = |rows: &[(&str, &str)]| {
-            rows.iter().map(|(key, hash)| ((*key).to_owned(), (*hash).to_owned())).collect::<Vec<_>>()
+            rows.iter().map(|(key, hash)| (Key::from(*key), (*hash).to_owned())).collect::<Vec<_>>()
         };
         let left = rows(&[("same", "1"), ("missing", "2"), ("twice", "3"), ("other", "4")]);
         let right = rows(&[("other", "5"), ("twice", "3"), ("twice", "3"), ("same", "1")]);

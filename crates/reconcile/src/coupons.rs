@@ -21,7 +21,7 @@ const MAX_RESPONSE: u64 = 64 << 20;
 pub(crate) struct Coupons {
     server: String,
     campaign: Option<String>,
-    key: String,
+    pub(crate) key: Vec<String>,
 }
 
 impl fmt::Display for Coupons {
@@ -37,9 +37,9 @@ impl fmt::Display for Coupons {
 impl Coupons {
     pub(crate) fn new(mut url: Url<'_>) -> Result<Coupons, String> {
         let server = url.address.trim_end_matches('/').to_owned();
-        let (campaign, key) = (url.take("campaign"), url.take("key"));
+        let (campaign, key) = (url.take("campaign"), url.key()?);
         url.finish()?;
-        Ok(Coupons { server, campaign, key: key.unwrap_or_else(|| "code".to_owned()) })
+        Ok(Coupons { server, campaign, key: key.unwrap_or_else(|| vec!["code".to_owned()]) })
     }
 
     /// `api_key` is the password of this side.
@@ -66,7 +66,7 @@ impl CouponSource {
             let path = format!("/v1/campaigns/{campaign}/coupons");
             let each = &mut |coupon: &Value| {
                 let value = |name: &String| member(coupon, name).cloned().unwrap_or_default();
-                each(value(&self.coupons.key), Some(columns.iter().map(value).collect()));
+                each(self.coupons.key.iter().map(value).collect(), Some(columns.iter().map(value).collect()));
             };
             self.read_pages(&client, &path, "coupons", each).await?;
         }

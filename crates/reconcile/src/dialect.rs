@@ -3,7 +3,7 @@
 use dibs_sql::{Dialect, Table};
 
 use crate::{
-    kind::{Clock, Kind, Precision, uuid, uuid_spellings},
+    kind::{Clock, Kind, Pair, Pairs, Precision, uuid},
     zone::{Zone, clock},
 };
 
@@ -28,7 +28,7 @@ pub(crate) const INFINITY: i64 = 9_000_000_000_000_000_000;
 const ZERO_DATE: i64 = -8_000_000_000_000_000_000;
 
 /// Name and kind of a column.
-pub(crate) type Column<'a> = (&'a str, Kind);
+pub(crate) type Column = (String, Kind);
 
 /// How rows are hashed. Both sides must do the same.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -39,10 +39,11 @@ pub(crate) struct Hashing {
 
 impl Hashing {
     /// The fastest way for these kinds of key and columns.
-    pub(crate) fn new(mut are_numbers: impl Iterator<Item = bool>, text: TextHash) -> Hashing {
-        let numbers = match (are_numbers.next(), are_numbers.all(|is_number| is_number)) {
-            (Some(true), true) => Numbers::All,
-            (Some(true), false) => Numbers::Key,
+    pub(crate) fn new(pairs: &Pairs, text: TextHash) -> Hashing {
+        let is_number = |pair: &Pair| pair.left.is_number() && pair.right.is_number();
+        let numbers = match &pairs.key[..] {
+            [key] if is_number(key) && pairs.columns.iter().all(is_number) => Numbers::All,
+            [key] if is_number(key) => Numbers::Key,
             _ => Numbers::None,
         };
         Hashing { numbers, text }
@@ -54,7 +55,7 @@ impl Hashing {
 pub(crate) enum Numbers {
     #[default]
     None,
-    /// The key is a number, and the row a text.
+    /// The key is one number, and the row a text.
     Key,
     /// Key and columns.
     All,
@@ -86,7 +87,7 @@ pub(crate) struct HashDialect {
 }
 
 impl HashDialect {
-    fn is_postgres(&self) -> bool {
+    pub(crate) fn is_postgres(&self) -> bool {
         self.sql == Dialect::Postgres
     }
 
@@ -128,7 +129,7 @@ impl HashDialect {
         })
     }
 
-    fn time_literal(&self, ms: i64, kind: Kind) -> Option<String> {
+    pub(crate) fn time_literal(&self, ms: i64, kind: Kind) -> Option<String> {
         if ms.abs() == INFINITY && self.is_postgres() {
             return Some(if ms > 0 { "'infinity'" } else { "'-infinity'" }.to_owned());
         }
@@ -203,6 +204,11 @@ impl HashDialect {
             }
             _ => text,
         }
+    }
+
+    /// Expressions for the texts of columns, separated by commas.
+    pub(crate) fn texts<'a>(&self, columns: impl IntoIterator<Item = &'a Column>) -> String {
+        columns.into_iter().map(|(name, kind)| self.text(name, *kind)).collect::<Vec<_>>().join(", ")
     }
 
     /// Expression for a text in which each UUID has lower case and dashes. Does the same as [`uuid`]. A regular expression would
@@ -302,12 +308,12 @@ impl HashDialect {
         }
     }
 
-    /// Selects the key, its group `g`, and the hash `r` of key and columns, for all rows of a table.
+    /// Selects the key `k0`, `k1`, …, its group `g`, and the hash `r` of key and columns, for all rows of a table.
     pub(crate) fn hashed(
         &self,
         table: &str,
-        key: Column<'_>,
-        columns: &[Column<'_>],
+        key: &[Column],
+        columns: &[Column],
         hashing: Hashing,
         groups: u64,
     ) -> String {
@@ -316,34 +322,45 @@ impl HashDialect {
             _ => ("CHAR(1 USING utf8mb4)", "CHAR(2 USING utf8mb4)"),
         };
         // NULL has a text of its own, and no value runs into the next one.
-        let present = |(name, kind): &Column<'_>| format!("COALESCE({}, {char_1})", self.text(name, *kind));
+        let present = |(name, kind): &Column| format!("COALESCE({}, {char_1})", self.text(name, *kind));
+        // The same string as `Key::hash_input`.
+        let with_length = |(name, kind): &Column| {
+            let text = self.text(name, *kind);
+            format!("COALESCE(OCTET_LENGTH({text}), -1), ':', COALESCE({text}, '')")
+        };
+        let key_text = match key {
+            [column] => present(column),
+            _ => format!("CONCAT({})", key.iter().map(with_length).collect::<Vec<_>>().join(", ")),
+        };
         let (group, key_hash) = match hashing.numbers {
             Numbers::None => {
-                let hash = self.hash(&present(&key), hashing.text);
+                let hash = self.hash(&key_text, hashing.text);
                 (format!("{hash} % {groups}"), hash)
             }
             Numbers::Key | Numbers::All => {
-                let group = format!("COALESCE(ABS({} % {groups}), 0)", self.number(key.0, key.1));
-                (group, self.number_hash(key))
+                let group = format!("COALESCE(ABS({} % {groups}), 0)", self.number(&key[0].0, key[0].1));
+                (group, self.number_hash(&key[0]))
             }
         };
         let row_hash = match hashing.numbers {
             _ if columns.is_empty() => key_hash,
             Numbers::All => columns.iter().fold(key_hash, |hash, column| {
-                format!("(({hash} % {PRIME_1} + 1) * ({} % {PRIME_2} + 1))", self.number_hash(*column))
+                format!("(({hash} % {PRIME_1} + 1) * ({} % {PRIME_2} + 1))", self.number_hash(column))
             }),
             Numbers::None | Numbers::Key => {
-                let all: Vec<String> = [key].iter().chain(columns).map(present).collect();
+                let all: Vec<String> = [key_text].into_iter().chain(columns.iter().map(present)).collect();
                 self.hash(&format!("CONCAT({})", all.join(&format!(", {char_2}, "))), hashing.text)
             }
         };
-        let id = self.text(key.0, key.1);
-        format!("SELECT {id} AS id, {group} AS g, {row_hash} AS r FROM {}", self.quote_table(table))
+        let named =
+            |(index, (name, kind)): (usize, &Column)| format!("{} AS k{index}", self.text(name, *kind));
+        let key = key.iter().enumerate().map(named).collect::<Vec<_>>().join(", ");
+        format!("SELECT {key}, {group} AS g, {row_hash} AS r FROM {}", self.quote_table(table))
     }
 
     /// Not linear, so that two equal sums of numbers have different sums of hashes.
-    fn number_hash(&self, (column, kind): Column<'_>) -> String {
-        let number = self.number(column, kind);
+    fn number_hash(&self, (column, kind): &Column) -> String {
+        let number = self.number(column, *kind);
         format!(
             "COALESCE(({number} % {PRIME_1} + {PRIME_1}) * ({number} % {PRIME_2} + {PRIME_2}), {NULL_HASH})"
         )
@@ -365,55 +382,13 @@ impl HashDialect {
         };
         format!("{select} {all} FROM (SELECT {hint}{text} AS t FROM ({hashed}) AS hashed GROUP BY g) AS sums")
     }
-
-    /// Selects key and hash of the rows of some groups.
-    pub(crate) fn rows_of_groups(hashed: &str, groups: &[u64]) -> String {
-        let list: Vec<String> = groups.iter().map(u64::to_string).collect();
-        format!(
-            "SELECT id, CONCAT(r % {ROWS}, '') FROM ({hashed}) AS hashed WHERE g IN ({})",
-            list.join(", ")
-        )
-    }
-
-    /// Condition for the rows with exactly this key. `None` if the column cannot have it. In MySQL, `=` also finds texts in
-    /// other cases, or with spaces at the end.
-    pub(crate) fn is_key(&self, key: Column<'_>, id: &str) -> Option<String> {
-        let literal = self.literal(Some(id), key.1)?;
-        let is_key = match key.1 {
-            Kind::UuidText | Kind::Other => self.has_key(key, &[id.to_owned()]),
-            _ => format!("{} = {literal}", self.quote(key.0)),
-        };
-        Some(match key.1.is_text() && !self.is_postgres() {
-            true => format!("{is_key} AND CAST({} AS BINARY) = {literal}", self.text(key.0, key.1)),
-            false => is_key,
-        })
-    }
-
-    /// Condition for rows with these keys, and perhaps others that MySQL takes for equal.
-    pub(crate) fn has_key(&self, key: Column<'_>, keys: &[String]) -> String {
-        let name = match key.1 {
-            // PostgreSQL refuses to compare some of its types with any text. Others ignore case.
-            Kind::Other if self.is_postgres() => format!("({}) COLLATE \"C\"", self.text(key.0, key.1)),
-            _ => self.quote(key.0),
-        };
-        let spellings = keys.iter().flat_map(|text| match key.1 {
-            Kind::UuidText => uuid_spellings(text),
-            _ => vec![text.clone()],
-        });
-        let list: Vec<String> = spellings.filter_map(|text| self.literal(Some(&text), key.1)).collect();
-        let mut conditions = Vec::new();
-        if !list.is_empty() {
-            conditions.push(format!("{name} IN ({})", list.join(", ")));
-        }
-        if keys.iter().any(|key| key == NULL_KEY) {
-            conditions.push(format!("{name} IS NULL"));
-        }
-        if conditions.is_empty() { "FALSE".to_owned() } else { format!("({})", conditions.join(" OR ")) }
-    }
 }
 
-/// The key of rows without a key.
-pub(crate) const NULL_KEY: &str = "NULL";
+/// Selects key and hash from the result of [`HashDialect::hashed`]. The key has `key_columns` columns.
+pub(crate) fn select_rows(hashed: &str, key_columns: usize) -> String {
+    let key: Vec<String> = (0..key_columns).map(|index| format!("k{index}")).collect();
+    format!("SELECT {}, CONCAT(r % {ROWS}, '') FROM ({hashed}) AS hashed", key.join(", "))
+}
 
 #[cfg(test)]
 mod tests {

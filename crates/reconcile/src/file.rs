@@ -15,7 +15,7 @@ const FORM: &str = "sqlite:FILE?table=TABLE&key=COLUMN";
 pub(crate) struct File {
     path: PathBuf,
     table: String,
-    key: String,
+    pub(crate) key: Vec<String>,
     pub(crate) zone: Option<Zone>,
 }
 
@@ -29,7 +29,7 @@ impl File {
     pub(crate) fn new(mut url: Url<'_>) -> Result<File, String> {
         let path = url.address.trim_start_matches("sqlite:");
         let path = path.strip_prefix("//").unwrap_or(path).into();
-        let (table, key) = (url.require("table", FORM)?, url.require("key", FORM)?);
+        let (table, key) = (url.require("table", FORM)?, url.require_key(FORM)?);
         let zone = url.zone()?;
         url.finish()?;
         Ok(File { path, table, key, zone })
@@ -43,15 +43,16 @@ impl File {
     fn read_rows(&self, columns: &[String], each: Each<'_>) -> rusqlite::Result<()> {
         let file = Connection::open_with_flags(&self.path, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
         let names: Vec<String> =
-            [&self.key].into_iter().chain(columns).map(|name| Dialect::Sqlite.quote(name)).collect();
+            self.key.iter().chain(columns).map(|name| Dialect::Sqlite.quote(name)).collect();
         let sql =
             format!("SELECT {} FROM {}", names.join(", "), Table::parse(&self.table).quoted(Dialect::Sqlite));
         let mut statement = file.prepare(&sql)?;
         let mut rows = statement.query([])?;
         while let Some(row) = rows.next()? {
             let value = |index| row.get_ref(index).map(json);
-            let columns = (1..names.len()).map(value).collect::<Result<_, _>>()?;
-            each(value(0)?, Some(columns));
+            let key = (0..self.key.len()).map(value).collect::<Result<_, _>>()?;
+            let columns = (self.key.len()..names.len()).map(value).collect::<Result<_, _>>()?;
+            each(key, Some(columns));
         }
         Ok(())
     }
@@ -89,7 +90,8 @@ mod tests {
         let (left, right) = (create(&folder, "left.db", text), create(&folder, "right.db", bytes));
         let options = Options { columns: vec![("name".into(), "name".into())], ..Options::default() };
         let report = compare(&left, &right, &options, None).await.unwrap();
-        let keys: Vec<&str> = report.differences.iter().map(|difference| &*difference.key).collect();
+        let keys: Vec<String> =
+            report.differences.iter().map(|difference| difference.key.to_string()).collect();
         // Only UUIDs ignore case, and an empty text is not NULL.
         assert_eq!(keys, ["Lee", "han", "lee"]);
     }

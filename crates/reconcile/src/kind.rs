@@ -72,6 +72,12 @@ pub(crate) struct Pair {
     pub(crate) zone_is_assumed: bool,
 }
 
+/// How the columns of the key and the other columns are compared.
+pub(crate) struct Pairs {
+    pub(crate) key: Vec<Pair>,
+    pub(crate) columns: Vec<Pair>,
+}
+
 /// A local time is compared with a moment, and its side has no zone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct MissingZone;

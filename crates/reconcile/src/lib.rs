@@ -22,7 +22,9 @@ mod coupons;
 mod dialect;
 mod file;
 mod hash;
+mod key;
 mod kind;
+mod lookup;
 mod outbox;
 mod repair;
 mod rows;
@@ -34,6 +36,7 @@ mod url;
 mod zone;
 
 pub use compare::{Difference, Options, Progress, Report, compare};
+pub use key::Key;
 pub use outbox::{Outbox, outbox_statements};
 pub use repair::{execute, repair_statements};
 pub use side::Side;

@@ -7,11 +7,10 @@ use futures_util::future::BoxFuture;
 
 use crate::{
     Difference, Options, ReconcileError, Side,
-    changes::{Change, comment, read_changes},
+    changes::{Change, key_comment, read_changes},
     compare::connect,
-    dialect::NULL_KEY,
     kind::Kind,
-    table::{Table, TableSource},
+    table::TableSource,
 };
 
 /// An outbox table in Debezium's form, with the columns `id`, `aggregatetype`, `aggregateid`, `type` and `payload`:
@@ -60,7 +59,8 @@ pub fn outbox_statements<'a>(
 ) -> BoxFuture<'a, Result<Vec<String>, ReconcileError>> {
     Box::pin(async move {
         let (mut left, mut right, pairs) = connect(left, right, options).await?;
-        let changes = read_changes(&mut left, &mut right, &pairs, differences, options.max_changes).await?;
+        let changes =
+            read_changes(&mut left, &mut right, &pairs.columns, differences, options.max_changes).await?;
         let left = left.table("an outbox")?;
         Ok(changes.iter().map(|change| left.event(outbox, change)).collect())
     })
@@ -68,20 +68,24 @@ pub fn outbox_statements<'a>(
 
 impl TableSource {
     fn event(&self, outbox: &Outbox, change: &Change<'_>) -> String {
-        let Table { name, key, .. } = &self.table;
-        let (dialect, Difference { key: id, left, right }) = (&self.dialect, change.difference);
+        let name = &self.table.name;
+        let (dialect, Difference { key, left, right }) = (&self.dialect, change.difference);
         let text = |text: &str| dialect.sql.quote_text(text);
         let why = match (left, right) {
             _ if !change.is_current => "it was changed during the comparison".to_owned(),
-            _ if id == NULL_KEY => "a row without a key cannot be found again".to_owned(),
+            _ if key.has_null() => "a row without a key cannot be found again".to_owned(),
             (0, _) => "there is no row to send".to_owned(),
             // Events for several rows, or for one that is there already, would add too many.
             (1, 0 | 1) => String::new(),
             _ => format!("{right} rows instead of {left}"),
         };
-        let is_key = dialect.is_key((key, self.kind), id).filter(|_| why.is_empty());
+        let is_key = dialect.is_key(&self.key, key).filter(|_| why.is_empty());
         let Some(is_key) = is_key else {
-            return comment(&format!("{} = {id}: {why}", dialect.quote(key)));
+            return key_comment(self, key, &why);
+        };
+        let aggregate_id = match &self.key[..] {
+            [(column, kind)] => dialect.text(column, *kind),
+            _ => text(&key.to_string()),
         };
         let (uuid, payload) = match dialect.sql {
             Dialect::Postgres => ("gen_random_uuid()", "row_to_json(sent)".to_owned()),
@@ -98,7 +102,7 @@ impl TableSource {
              WHERE {};",
             dialect.quote_table(&outbox.table),
             text(outbox.aggregate_type.as_deref().unwrap_or(name)),
-            dialect.text(key, self.kind),
+            aggregate_id,
             text(&outbox.event_type),
             dialect.quote_table(name),
             is_key,

@@ -6,9 +6,9 @@ use futures_util::future::BoxFuture;
 
 use crate::{
     Difference, Options, ReconcileError, Side,
-    changes::{Change, comment, read_changes},
+    changes::{Change, key_comment, read_changes},
     compare::connect,
-    dialect::NULL_KEY,
+    key::Key,
     kind::{Kind, Pair, uuid},
     table::TableSource,
 };
@@ -28,9 +28,11 @@ pub fn repair_statements<'a>(
     Box::pin(async move {
         let (mut left, mut right, pairs) = connect(left, right, options).await?;
         right.table("a repair")?;
-        let changes = read_changes(&mut left, &mut right, &pairs, differences, options.max_changes).await?;
+        let changes =
+            read_changes(&mut left, &mut right, &pairs.columns, differences, options.max_changes).await?;
         let right = right.table("a repair")?;
         let stored_uuids = right.stored_uuids().await?;
+        let pairs = [pairs.key, pairs.columns].concat();
         let repair = Repair { table: right, pairs: &pairs, stored_uuids: &stored_uuids };
         Ok(repair.statements(&changes))
     })
@@ -48,46 +50,52 @@ struct Repair<'a> {
 impl Repair<'_> {
     fn statements(&self, changes: &[Change<'_>]) -> Vec<String> {
         // A missing key can be there in another spelling. Its row has columns that nobody compared, so it must stay.
-        let has_spelling = |change: &Change<'_>| {
-            self.table.kind.is_text() && change.is_current && change.difference.key != NULL_KEY
-        };
+        let has_spelling = |change: &Change<'_>| change.is_current && !change.difference.key.has_null();
         let surplus = changes.iter().filter(|change| change.difference.left == 0 && has_spelling(change));
-        let surplus: HashMap<String, &Change<'_>> =
-            surplus.map(|change| (spelling(&change.difference.key), change)).collect();
+        let surplus: HashMap<Vec<String>, &Change<'_>> =
+            surplus.map(|change| (self.spelling(&change.difference.key), change)).collect();
         let mut respelled = HashSet::new();
         let mut others = Vec::new();
         for change in changes.iter().filter(|change| change.difference.left > 0) {
             let is_missing =
                 (change.difference.left, change.difference.right) == (1, 0) && has_spelling(change);
-            let found = surplus.get(&spelling(&change.difference.key)).filter(|_| is_missing);
-            let statement = match found.filter(|found| respelled.insert(found.difference.key.as_str())) {
+            let found = surplus.get(&self.spelling(&change.difference.key)).filter(|_| is_missing);
+            let statement = match found.filter(|found| respelled.insert(&found.difference.key)) {
                 Some(found) => self.respell(change, found),
                 None => self.statement(change),
             };
             others.push(self.or_comment(change, statement));
         }
-        let deleted = changes.iter().filter(|change| {
-            change.difference.left == 0 && !respelled.contains(change.difference.key.as_str())
-        });
+        let deleted = changes
+            .iter()
+            .filter(|change| change.difference.left == 0 && !respelled.contains(&change.difference.key));
         deleted.map(|change| self.or_comment(change, self.statement(change))).chain(others).collect()
     }
 
     /// If there is no statement, a person must decide.
     fn or_comment(&self, change: &Change<'_>, statement: Result<String, String>) -> String {
-        let key = self.table.dialect.quote(&self.table.table.key);
-        statement.unwrap_or_else(|why| comment(&format!("{key} = {}: {why}", change.difference.key)))
+        statement.unwrap_or_else(|why| key_comment(self.table, &change.difference.key, &why))
+    }
+
+    /// The same for keys that a person would take for equal: in other cases, with spaces, or with zeros before a number.
+    fn spelling(&self, key: &Key) -> Vec<String> {
+        let values = self.table.key.iter().zip(key.texts()).map(|((_, kind), text)| match kind.is_text() {
+            true => text.trim().trim_start_matches('0').to_lowercase(),
+            false => text.to_owned(),
+        });
+        values.collect()
     }
 
     fn statement(&self, change: &Change<'_>) -> Result<String, String> {
-        let Difference { key: id, left, right } = change.difference;
+        let Difference { key, left, right } = change.difference;
         if !change.is_current {
             return Err("it was changed during the comparison".to_owned());
         }
-        if id == NULL_KEY {
+        if key.has_null() {
             return Err("a row without a key cannot be found again".to_owned());
         }
         let name = self.table.dialect.quote_table(&self.table.table.name);
-        let is_key = self.is_key(id)?;
+        let is_key = self.is_key(key)?;
         match (left, right) {
             (0, _) => Ok(format!("DELETE FROM {name} WHERE {is_key};")),
             (1, 0) => self.insert(change),
@@ -96,25 +104,21 @@ impl Repair<'_> {
         }
     }
 
-    fn is_key(&self, id: &str) -> Result<String, String> {
-        let key = (self.table.table.key.as_str(), self.table.kind);
+    fn is_key(&self, key: &Key) -> Result<String, String> {
         self.table
             .dialect
-            .is_key(key, id)
+            .is_key(&self.table.key, key)
             .ok_or_else(|| format!("this cannot be a key of {}", self.table.table.name))
     }
 
     fn insert(&self, change: &Change<'_>) -> Result<String, String> {
-        let key = &self.table.table.key;
-        if self.table.rules(key).is_generated {
-            return Err(format!("the database computes {key}"));
+        if let Some((name, _)) = self.table.key.iter().find(|(name, _)| self.table.rules(name).is_generated) {
+            return Err(format!("the database computes {name}"));
         }
-        let values = change.left.iter().flatten().map(Option::as_deref);
-        let all = self.table.columns.iter().map(|(name, _)| name).zip(values);
+        let columns = self.table.key.iter().chain(&self.table.columns);
+        let values = change.difference.key.0.iter().chain(change.left.iter().flatten()).map(Option::as_deref);
         let (mut names, mut literals, mut counts) = (Vec::new(), Vec::new(), false);
-        for (index, (name, value)) in
-            [(key, Some(change.difference.key.as_str()))].into_iter().chain(all).enumerate()
-        {
+        for (index, ((name, _), value)) in columns.zip(values).enumerate() {
             let rules = self.table.rules(name);
             if !rules.is_generated {
                 names.push(self.table.dialect.quote(name));
@@ -143,14 +147,14 @@ impl Repair<'_> {
             set.push(format!(
                 "{} = {}",
                 self.table.dialect.quote(name),
-                self.literal(index + 1, name, value)?
+                self.literal(self.table.key.len() + index, name, value)?
             ));
         }
         // Other columns can change them.
         if set.is_empty() { Err(format!("the database computes {}", computed.join(", "))) } else { Ok(set) }
     }
 
-    /// A literal for the key (0) or a column, in the spelling of the table.
+    /// A literal in the spelling of the table. `index` counts the columns of the key first.
     fn literal(&self, index: usize, name: &str, value: Option<&str>) -> Result<String, String> {
         let pair = self.pairs[index];
         if value.is_some() && pair.zone_is_assumed {
@@ -171,11 +175,23 @@ impl Repair<'_> {
 
     /// Changes the spelling of a key, if it is the same key for the database.
     fn respell(&self, change: &Change<'_>, found: &Change<'_>) -> Result<String, String> {
-        let (key, old) = (&self.table.table.key, &found.difference.key);
-        let new = &change.difference.key;
-        let is_same = self.table.rules(key).ignores_case && new.to_lowercase() == old.to_lowercase();
-        if !is_same || found.difference.right != 1 {
-            return Err(format!("the right side has {old}, which can be the same"));
+        let (new, old) = (&change.difference.key, &found.difference.key);
+        let mut key = Vec::new();
+        for (index, (wanted, stored)) in new.texts().zip(old.texts()).enumerate() {
+            if wanted == stored {
+                continue;
+            }
+            let (name, _) = &self.table.key[index];
+            let is_same =
+                self.table.rules(name).ignores_case && wanted.to_lowercase() == stored.to_lowercase();
+            if !is_same || found.difference.right != 1 {
+                return Err(format!("the right side has {old}, which can be the same"));
+            }
+            key.push(format!(
+                "{} = {}",
+                self.table.dialect.quote(name),
+                self.literal(index, name, Some(wanted))?
+            ));
         }
         let all = Change {
             left: change.left.clone(),
@@ -183,17 +199,11 @@ impl Repair<'_> {
             differs: vec![true; self.table.columns.len()],
             ..*change
         };
-        let key = format!("{} = {}", self.table.dialect.quote(key), self.literal(0, key, Some(new))?);
         let others = if self.table.columns.is_empty() { Vec::new() } else { self.set(&all)? };
         let name = self.table.dialect.quote_table(&self.table.table.name);
-        let set = [vec![key], others].concat().join(", ");
+        let set = [key, others].concat().join(", ");
         Ok(format!("UPDATE {name} SET {set} WHERE {};", self.is_key(old)?))
     }
-}
-
-/// The same for keys that a person would take for equal: in other cases, with spaces, or with zeros before a number.
-fn spelling(key: &str) -> String {
-    key.trim().trim_start_matches('0').to_lowercase()
 }
 
 /// Writes a UUID as the table has another one.
@@ -228,7 +238,12 @@ pub fn execute<'a>(
 mod tests {
     use super::*;
 
-    async fn repaired(url: &str, id: &str, (left, right): (usize, usize), amount: Option<&str>) -> String {
+    async fn repaired(
+        url: &str,
+        id: impl Into<Key>,
+        (left, right): (usize, usize),
+        amount: Option<&str>,
+    ) -> String {
         let columns = [("amount", Kind::Decimal)];
         let columns = if amount.is_some() { &columns[..] } else { &[] };
         let table = TableSource::without_server(url, Kind::Text, columns).await;
@@ -257,7 +272,7 @@ mod tests {
         let delete = format!("DELETE FROM `points` WHERE {is_key};");
         assert_eq!(repaired(mysql, id, (0, 1), None).await, delete);
         assert_eq!(repaired(mysql, id, (1, 2), None).await, r"-- `user` = o'\n: 2 rows instead of 1");
-        assert!(repaired(mysql, NULL_KEY, (0, 1), None).await.starts_with("--"));
+        assert!(repaired(mysql, Key(vec![None]), (0, 1), None).await.starts_with("--"));
     }
 
     #[test]

@@ -2,12 +2,14 @@
 
 use serde_json::Value;
 
+use crate::key::Key;
+
 /// Some rows of a side.
 #[derive(Clone, Copy)]
 pub(crate) enum Selection<'a> {
     /// Sorted numbers of groups.
     Groups(&'a [u64]),
-    Keys(&'a [String]),
+    Keys(&'a [Key]),
 }
 
 /// Number of rows in a group, and the last digits of the sum of their hashes.
@@ -17,7 +19,7 @@ pub(crate) type Sum = (u64, u64);
 pub(crate) type Values = Vec<Option<String>>;
 
 /// Takes the key and the columns of each row. Without columns, the row was deleted.
-pub(crate) type Each<'a> = &'a mut (dyn FnMut(Value, Option<Vec<Value>>) + Send);
+pub(crate) type Each<'a> = &'a mut (dyn FnMut(Vec<Value>, Option<Vec<Value>>) + Send);
 
 /// A member of a JSON object. `user.id` is the member `id` of the member `user`.
 pub(crate) fn member<'a>(value: &'a Value, path: &str) -> Option<&'a Value> {

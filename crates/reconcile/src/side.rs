@@ -7,7 +7,8 @@ use crate::{
     coupons::Coupons,
     dialect::{Hashing, TextHash},
     file::File,
-    kind::{Kind, MissingZone, Pair},
+    key::Key,
+    kind::{Kind, MissingZone, Pair, Pairs},
     rows::{Selection, Sum, Values},
     stream::{Origin, Stream},
     table::{Table, TableSource},
@@ -23,6 +24,7 @@ use crate::{
 /// - `kafka://HOST:PORT/TOPIC?key=FIELD`
 /// - `http[s]://HOST:PORT?campaign=ID`: the coupons of a Dibs server
 ///
+/// `key=member_id,policy_id` is a composite key. The columns of the two sides are matched by position.
 /// `zone=Asia/Seoul` is the time zone of local times in a table, file or topic.
 #[derive(Clone, Debug)]
 pub struct Side(pub(crate) Inner);
@@ -67,6 +69,14 @@ impl Side {
     /// Whether this is a table in a database server. Only these can be repaired, and compared by their changes.
     pub fn is_table(&self) -> bool {
         matches!(self.0, Inner::Table(_))
+    }
+
+    /// Names of the key's columns or fields.
+    pub fn key(&self) -> Vec<String> {
+        match &self.0 {
+            Inner::Table(table) => table.key.clone(),
+            Inner::Stream(origin) => origin.key(),
+        }
     }
 
     pub(crate) async fn connect(&self, password: Option<&str>) -> Result<Source, ReconcileError> {
@@ -146,7 +156,7 @@ impl Source {
     }
 
     /// Returns key and hash of some rows.
-    pub(crate) async fn rows(&mut self, of: Selection<'_>) -> Result<Vec<(String, String)>, ReconcileError> {
+    pub(crate) async fn rows(&mut self, of: Selection<'_>) -> Result<Vec<(Key, String)>, ReconcileError> {
         match self {
             Source::Table(table) => table.rows(of).await,
             Source::Stream(stream) => stream.rows(of).await,
@@ -154,7 +164,7 @@ impl Source {
     }
 
     /// Returns the values of the compared columns for rows with these keys.
-    pub(crate) async fn values(&mut self, keys: &[String]) -> Result<Vec<(String, Values)>, ReconcileError> {
+    pub(crate) async fn values(&mut self, keys: &[Key]) -> Result<Vec<(Key, Values)>, ReconcileError> {
         match self {
             Source::Table(table) => table.values(keys).await,
             Source::Stream(stream) => stream.values(keys).await,
@@ -178,13 +188,14 @@ pub(crate) fn prepare(
     (left, left_name): (&mut Source, &Side),
     (right, right_name): (&mut Source, &Side),
     columns: &[(String, String)],
-) -> Result<Vec<Pair>, ReconcileError> {
+) -> Result<Pairs, ReconcileError> {
+    let key_columns = count_key_columns(left_name, right_name)?;
     let (left_columns, right_columns): (Vec<_>, Vec<_>) = columns.iter().cloned().unzip();
     let (left_kinds, right_kinds) = (left.kinds(&left_columns)?, right.kinds(&right_columns)?);
     // A stream takes the kinds of the other side. Its arrays are JSON. Two streams have texts, perhaps UUIDs.
     let in_stream = |kinds: &Option<Vec<Kind>>| {
         let kind = |kind: &Kind| if *kind == Kind::Array { Kind::Json } else { *kind };
-        let any = || vec![Kind::UuidText; columns.len() + 1];
+        let any = || vec![Kind::UuidText; key_columns + columns.len()];
         kinds.as_ref().map_or_else(any, |kinds| kinds.iter().map(kind).collect())
     };
     let of_left = left_kinds.clone().unwrap_or_else(|| in_stream(&right_kinds));
@@ -193,7 +204,7 @@ pub(crate) fn prepare(
     let mut pairs = Vec::new();
     for (index, (own, other)) in of_left.iter().zip(&of_right).enumerate() {
         let missing_zone = |side: &Side, names: &[String]| {
-            let column = index.checked_sub(1).map_or("the key", |index| names[index].as_str());
+            let column = &[&side.key(), names].concat()[index];
             ReconcileError::Table(format!(
                 "{column} in {side} has no time zone, and the other side has one. Add the zone in which its times were \
                  written to the URL of this side, such as zone=Asia/Seoul or zone=UTC"
@@ -206,14 +217,30 @@ pub(crate) fn prepare(
         let zone_is_assumed = left_is_assumed || right_is_assumed;
         pairs.push(Pair { zone_is_assumed, ..Pair::new(left, right) });
     }
-    let are_numbers = pairs.iter().map(|pair| pair.left.is_number() && pair.right.is_number());
-    let hashing = Hashing::new(are_numbers, left.text_hash().max(right.text_hash()));
-    let kinds = |kind: fn(&Pair) -> Kind| pairs.iter().map(kind).collect::<Vec<_>>();
+    let (left_forms, right_forms): (Vec<_>, Vec<_>) =
+        pairs.iter().map(|pair| (pair.left, pair.right)).unzip();
+    let columns = pairs.split_off(key_columns);
+    let pairs = Pairs { key: pairs, columns };
+    let hashing = Hashing::new(&pairs, left.text_hash().max(right.text_hash()));
     left.assume_zone_of(right);
     right.assume_zone_of(left);
-    left.prepare(&left_columns, &kinds(|pair| pair.left), hashing);
-    right.prepare(&right_columns, &kinds(|pair| pair.right), hashing);
+    left.prepare(&left_columns, &left_forms, hashing);
+    right.prepare(&right_columns, &right_forms, hashing);
     Ok(pairs)
+}
+
+/// Returns the number of key columns, which must be the same on both sides.
+fn count_key_columns(left: &Side, right: &Side) -> Result<usize, ReconcileError> {
+    let (left, right) = (left.key(), right.key());
+    if left.len() == right.len() {
+        return Ok(left.len());
+    }
+    Err(ReconcileError::Table(format!(
+        "the key is ({}) on the left and ({}) on the right. Give key= the same number of columns on both sides, in \
+         the same order",
+        left.join(", "),
+        right.join(", ")
+    )))
 }
 
 /// The form of a side's column, and whether it depends on the time zone of the database. Each kind comes with whether its side
@@ -263,6 +290,9 @@ mod tests {
             "postgres://h/d?key=id",
             "file.db?table=t&key=id",
             "sqlite:file.db?table=t",
+            "sqlite:file.db?table=t&key=a,",
+            "sqlite:file.db?table=t&key=a,a",
+            "mysql://h/d?table=t&key=a&key=b",
             "kafka://a:9092",
             "kafka://a/orders",
             "kafka://a:9092/orders?table=t",

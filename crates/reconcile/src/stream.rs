@@ -10,9 +10,10 @@ use serde_json::Value;
 use crate::{
     ReconcileError,
     coupons::{CouponSource, Coupons},
-    dialect::{GROUPS, Hashing, NULL_KEY, Numbers, ROWS, SUMS},
+    dialect::{GROUPS, Hashing, Numbers, ROWS, SUMS},
     file::File,
     hash::text,
+    key::Key,
     kind::Kind,
     rows::{Selection, Sum, Values},
     topic::{Topic, TopicSource},
@@ -38,6 +39,15 @@ impl fmt::Display for Origin {
 }
 
 impl Origin {
+    /// Names of the key's columns or fields.
+    pub(crate) fn key(&self) -> Vec<String> {
+        match self {
+            Origin::Topic(topic) => topic.key.clone().unwrap_or_else(|| vec!["the record key".to_owned()]),
+            Origin::Coupons(coupons) => coupons.key.clone(),
+            Origin::File(file) => file.key.clone(),
+        }
+    }
+
     /// The zone of times without one.
     pub(crate) fn zone(&self) -> Option<&Zone> {
         match self {
@@ -78,7 +88,7 @@ pub(crate) struct Stream {
 
 impl Stream {
     pub(crate) fn new(name: String, reader: Reader, zone: Option<Zone>) -> Stream {
-        let (columns, kinds, hashing) = (Vec::new(), vec![Kind::Other], Hashing::default());
+        let (columns, kinds, hashing) = (Vec::new(), Vec::new(), Hashing::default());
         Stream { name, reader, zone, columns, kinds, hashing, groups: GROUPS }
     }
 
@@ -101,25 +111,19 @@ impl Stream {
     }
 
     /// Calls `each` with the key and the values of every row. `None` means that an earlier row with this key was deleted.
-    async fn read(
-        &mut self,
-        mut each: impl FnMut(Option<String>, Option<Values>) + Send,
-    ) -> Result<(), ReconcileError> {
+    async fn read(&mut self, mut each: impl FnMut(Key, Option<Values>) + Send) -> Result<(), ReconcileError> {
         let (kinds, zone) = (&self.kinds, self.zone.as_ref());
         let mut unclear = None;
-        let mut convert = |key: Value, columns: Option<Vec<Value>>| {
-            let mut text = |value: &Value, kind: &Kind| {
+        let mut convert = |key: Vec<Value>, columns: Option<Vec<Value>>| {
+            let mut text = |(value, kind): (&Value, &Kind)| {
                 text(value, *kind, zone).unwrap_or_else(|why| {
                     unclear.get_or_insert(why);
                     None
                 })
             };
-            let key = text(&key, &kinds[0]);
-            each(
-                key,
-                columns
-                    .map(|columns| columns.iter().zip(&kinds[1..]).map(|(v, kind)| text(v, kind)).collect()),
-            );
+            let (key_kinds, kinds) = kinds.split_at(key.len());
+            let key = Key(key.iter().zip(key_kinds).map(&mut text).collect());
+            each(key, columns.map(|columns| columns.iter().zip(kinds).map(text).collect()));
         };
         match &mut self.reader {
             Reader::Topic(topic) => topic.read(&self.columns, &mut convert).await?,
@@ -141,6 +145,7 @@ impl Stream {
         let mut latest: HashMap<u64, u64> = HashMap::new();
         let mut sums: HashMap<u64, (u64, u128)> = HashMap::new();
         let read = self.read(|key, values| {
+            let key = key.hash_input();
             let key = key.as_deref();
             let sum = sums.entry(hashing.group(key, groups)).or_default();
             let hash = values.map(|values| hashing.row_hash(key, &values));
@@ -166,13 +171,12 @@ impl Stream {
     /// Returns the rows whose key is selected.
     async fn select(
         &mut self,
-        is_selected: impl Fn(&str, u64) -> bool + Sync,
-    ) -> Result<Vec<(String, Values)>, ReconcileError> {
+        is_selected: impl Fn(&Key, u64) -> bool + Sync,
+    ) -> Result<Vec<(Key, Values)>, ReconcileError> {
         let (hashing, groups, replaces) = (self.hashing, self.groups, self.replaces_rows());
-        let mut rows: HashMap<String, Vec<Values>> = HashMap::new();
+        let mut rows: HashMap<Key, Vec<Values>> = HashMap::new();
         let read = self.read(|key, values| {
-            let group = hashing.group(key.as_deref(), groups);
-            let key = key.unwrap_or_else(|| NULL_KEY.to_owned());
+            let group = hashing.group(key.hash_input().as_deref(), groups);
             if is_selected(&key, group) {
                 let same = rows.entry(key).or_default();
                 if replaces {
@@ -188,22 +192,21 @@ impl Stream {
             .collect())
     }
 
-    pub(crate) async fn rows(&mut self, of: Selection<'_>) -> Result<Vec<(String, String)>, ReconcileError> {
+    pub(crate) async fn rows(&mut self, of: Selection<'_>) -> Result<Vec<(Key, String)>, ReconcileError> {
         let hashing = self.hashing;
         let rows = match of {
             Selection::Groups(groups) => self.select(|_, group| groups.binary_search(&group).is_ok()).await?,
             Selection::Keys(keys) => self.values(keys).await?,
         };
-        let hash = |(key, values): (String, Values)| {
-            let text = Some(key.as_str()).filter(|key| *key != NULL_KEY);
-            let hash = hashing.row_hash(text, &values) % ROWS;
+        let hash = |(key, values): (Key, Values)| {
+            let hash = hashing.row_hash(key.hash_input().as_deref(), &values) % ROWS;
             (key, hash.to_string())
         };
         Ok(rows.into_iter().map(hash).collect())
     }
 
-    pub(crate) async fn values(&mut self, keys: &[String]) -> Result<Vec<(String, Values)>, ReconcileError> {
-        let keys: HashSet<&str> = keys.iter().map(String::as_str).collect();
+    pub(crate) async fn values(&mut self, keys: &[Key]) -> Result<Vec<(Key, Values)>, ReconcileError> {
+        let keys: HashSet<&Key> = keys.iter().collect();
         self.select(|key, _| keys.contains(key)).await
     }
 }

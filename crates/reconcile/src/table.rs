@@ -6,7 +6,8 @@ use dibs_sql::{Column as TableColumn, ColumnRules, Connection, DatabaseUrl, SqlE
 
 use crate::{
     ReconcileError,
-    dialect::{Column, GROUPS, HashDialect, Hashing, NULL_KEY, ROWS, TextHash},
+    dialect::{Column, GROUPS, HashDialect, Hashing, TextHash, select_rows},
+    key::Key,
     kind::{Clock, Kind},
     rows::{Selection, Sum, Values},
     url::Url,
@@ -23,8 +24,8 @@ pub(crate) struct Table {
     url: DatabaseUrl,
     /// Name, with the schema or database before it if necessary.
     pub(crate) name: String,
-    /// Column with the key.
-    pub(crate) key: String,
+    /// Columns of the key.
+    pub(crate) key: Vec<String>,
     /// The zone of columns that have none.
     zone: Option<Zone>,
 }
@@ -37,7 +38,7 @@ impl fmt::Display for Table {
 
 impl Table {
     pub(crate) fn new(mut url: Url<'_>) -> Result<Table, String> {
-        let (name, key) = (url.require("table", FORM)?, url.require("key", FORM)?);
+        let (name, key) = (url.require("table", FORM)?, url.require_key(FORM)?);
         let zone = url.zone()?;
         let url: DatabaseUrl = url.rest().parse()?;
         url.check()?;
@@ -76,7 +77,7 @@ impl Table {
             server_zone,
             types,
             rules,
-            kind: Kind::Other,
+            key: Vec::new(),
             columns: Vec::new(),
             hashing,
             hashed: String::new(),
@@ -93,10 +94,10 @@ pub(crate) struct TableSource {
     server_zone: Option<Zone>,
     types: Vec<TableColumn>,
     rules: Vec<ColumnRules>,
-    /// The kind of the key.
-    pub(crate) kind: Kind,
+    /// The columns of the key.
+    pub(crate) key: Vec<Column>,
     /// The compared columns.
-    pub(crate) columns: Vec<(String, Kind)>,
+    pub(crate) columns: Vec<Column>,
     pub(crate) hashing: Hashing,
     /// Selects the key, its hash, and the hash of the row.
     hashed: String,
@@ -105,7 +106,7 @@ pub(crate) struct TableSource {
 impl TableSource {
     /// The kinds of the key and of these columns.
     pub(crate) fn kinds(&self, columns: &[String]) -> Result<Vec<Kind>, ReconcileError> {
-        [&self.table.key].into_iter().chain(columns).map(|column| self.kind_of(column)).collect()
+        self.table.key.iter().chain(columns).map(|column| self.kind_of(column)).collect()
     }
 
     fn kind_of(&self, column: &str) -> Result<Kind, ReconcileError> {
@@ -139,17 +140,18 @@ impl TableSource {
     }
 
     pub(crate) fn prepare(&mut self, columns: &[String], kinds: &[Kind], hashing: Hashing) {
-        (self.kind, self.hashing) = (kinds[0], hashing);
-        self.columns = columns.iter().cloned().zip(kinds[1..].iter().copied()).collect();
+        self.hashing = hashing;
+        self.key = self.table.key.iter().cloned().zip(kinds.iter().copied()).collect();
+        self.columns = columns.iter().cloned().zip(kinds[self.key.len()..].iter().copied()).collect();
         self.split(GROUPS);
     }
 
-    /// Uses the time zone of the database for times without one. Returns false if it is unknown.
     /// The zone that was named, or that of the database.
     pub(crate) fn zone(&self) -> Option<Zone> {
         self.dialect.zone.clone().or_else(|| self.server_zone.clone())
     }
 
+    /// Uses the time zone of the database for times without one. Returns false if it is unknown.
     pub(crate) fn use_server_zone(&mut self) -> bool {
         self.dialect.zone = self.dialect.zone.take().or(self.server_zone.take());
         self.dialect.zone.is_some()
@@ -157,10 +159,7 @@ impl TableSource {
 
     /// Sets the number of groups.
     pub(crate) fn split(&mut self, groups: u64) {
-        let columns: Vec<Column<'_>> =
-            self.columns.iter().map(|(name, kind)| (name.as_str(), *kind)).collect();
-        let Table { name, key, .. } = &self.table;
-        self.hashed = self.dialect.hashed(name, (key, self.kind), &columns, self.hashing, groups);
+        self.hashed = self.dialect.hashed(&self.table.name, &self.key, &self.columns, self.hashing, groups);
     }
 
     /// Returns the sums of all groups that have rows, by number.
@@ -177,33 +176,31 @@ impl TableSource {
     }
 
     /// Returns key and hash of some rows.
-    pub(crate) async fn rows(&mut self, of: Selection<'_>) -> Result<Vec<(String, String)>, ReconcileError> {
+    pub(crate) async fn rows(&mut self, of: Selection<'_>) -> Result<Vec<(Key, String)>, ReconcileError> {
+        let (hashed, key_columns) = (self.hashed.clone(), self.key.len());
         let rows = match of {
             Selection::Groups(groups) => {
-                self.query(&HashDialect::rows_of_groups(&self.hashed, groups)).await?
+                let list = groups.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
+                self.query_rows(&format!("{} WHERE g IN ({list})", select_rows(&hashed, key_columns))).await?
             }
             Selection::Keys(keys) => {
-                let hashed = format!("SELECT id, CONCAT(r % {ROWS}, '') FROM ({} WHERE", self.hashed);
-                self.query_keys(keys, |condition| format!("{hashed} {condition}) AS hashed")).await?
+                let sql = |condition: &str| select_rows(&format!("{hashed} WHERE {condition}"), key_columns);
+                self.query_keys(keys, sql).await?
             }
         };
         rows.into_iter()
-            .map(|row| match <[Option<String>; 2]>::try_from(row) {
-                Ok([key, Some(hash)]) => Ok((key.unwrap_or_else(|| NULL_KEY.to_owned()), hash)),
+            .map(|(key, row)| match <[Option<String>; 1]>::try_from(row) {
+                Ok([Some(hash)]) => Ok((key, hash)),
                 other => Err(self.unexpected(&other)),
             })
             .collect()
     }
 
     /// Returns the values of the compared columns for rows with these keys.
-    pub(crate) async fn values(&mut self, keys: &[String]) -> Result<Vec<(String, Values)>, ReconcileError> {
-        let (dialect, Table { name, key, .. }) = (self.dialect.clone(), self.table.clone());
-        let texts = self.columns.iter().map(|(name, kind)| dialect.text(name, *kind));
-        let all: Vec<String> = [dialect.text(&key, self.kind)].into_iter().chain(texts).collect();
-        let select = format!("SELECT {} FROM {} WHERE", all.join(", "), dialect.quote_table(&name));
-        let rows = self.query_keys(keys, |condition| format!("{select} {condition}")).await?;
-        let split = |mut row: TextRow| (row.remove(0).unwrap_or_else(|| NULL_KEY.to_owned()), row);
-        Ok(rows.into_iter().map(split).collect())
+    pub(crate) async fn values(&mut self, keys: &[Key]) -> Result<Vec<(Key, Values)>, ReconcileError> {
+        let texts = self.dialect.texts(self.key.iter().chain(&self.columns));
+        let table = self.dialect.quote_table(&self.table.name);
+        self.query_keys(keys, |condition| format!("SELECT {texts} FROM {table} WHERE {condition}")).await
     }
 
     /// Returns the latest time in a column, in ms. `None` if there is none.
@@ -237,25 +234,25 @@ impl TableSource {
         column: &str,
         since: i64,
         limit: usize,
-    ) -> Result<Vec<String>, ReconcileError> {
-        let (dialect, Table { name, key, .. }) = (self.dialect.clone(), self.table.clone());
+    ) -> Result<Vec<Key>, ReconcileError> {
+        let dialect = &self.dialect;
         // A column that cannot have the time has only later ones.
         let since = dialect.literal(Some(&since.to_string()), self.time_kind(column)?);
         let since = since.unwrap_or_else(|| "'1970-01-02'".to_owned());
         let sql = format!(
             "SELECT {} FROM {} WHERE {} >= {since} LIMIT {limit}",
-            dialect.text(&key, self.kind),
-            dialect.quote_table(&name),
+            dialect.texts(&self.key),
+            dialect.quote_table(&self.table.name),
             dialect.quote(column)
         );
         let rows = self.query(&sql).await?;
-        Ok(rows.into_iter().flatten().map(|key| key.unwrap_or_else(|| NULL_KEY.to_owned())).collect())
+        Ok(rows.into_iter().map(Key).collect())
     }
 
     /// Returns a value of the key and of each compared column that can have UUIDs, as they are stored.
     pub(crate) async fn stored_uuids(&mut self) -> Result<Vec<Option<String>>, ReconcileError> {
         let table = self.dialect.quote_table(&self.table.name);
-        let value = |(name, kind): (&str, Kind)| {
+        let value = |(name, kind): &Column| {
             let name = self.dialect.quote(name);
             let cast = if self.dialect.sql == dibs_sql::Dialect::Postgres { "::text" } else { "" };
             match kind {
@@ -265,9 +262,7 @@ impl TableSource {
                 _ => "NULL".to_owned(),
             }
         };
-        let columns = self.columns.iter().map(|(name, kind)| (name.as_str(), *kind));
-        let values: Vec<String> =
-            [(&*self.table.key, self.kind)].into_iter().chain(columns).map(value).collect();
+        let values: Vec<String> = self.key.iter().chain(&self.columns).map(value).collect();
         Ok(self.query(&format!("SELECT {}", values.join(", "))).await?.concat())
     }
 
@@ -277,21 +272,27 @@ impl TableSource {
         done.map_err(|error| ReconcileError::Database { side: self.table.to_string(), error })
     }
 
-    /// Runs a query for some keys at a time. Its first column is the key.
+    /// Runs a query for some keys at a time. Its first columns are the key.
     async fn query_keys(
         &mut self,
-        keys: &[String],
+        keys: &[Key],
         sql: impl Fn(&str) -> String,
-    ) -> Result<Vec<TextRow>, ReconcileError> {
+    ) -> Result<Vec<(Key, Values)>, ReconcileError> {
         let mut rows = Vec::new();
         for keys in keys.chunks(QUERY_KEYS) {
-            let condition = self.dialect.has_key((&self.table.key, self.kind), keys);
-            let found = self.query(&sql(&condition)).await?;
-            let wanted: HashSet<&str> = keys.iter().map(String::as_str).collect();
-            let key = |row: &TextRow| wanted.contains(row[0].as_deref().unwrap_or(NULL_KEY));
-            rows.extend(found.into_iter().filter(key));
+            let condition = self.dialect.has_key(&self.key, keys);
+            let found = self.query_rows(&sql(&condition)).await?;
+            let wanted: HashSet<&Key> = keys.iter().collect();
+            rows.extend(found.into_iter().filter(|(key, _)| wanted.contains(key)));
         }
         Ok(rows)
+    }
+
+    /// Runs a query whose first columns are the key.
+    async fn query_rows(&mut self, sql: &str) -> Result<Vec<(Key, Values)>, ReconcileError> {
+        let rows = self.query(sql).await?;
+        let split = |mut row: TextRow| (Key(row.drain(..self.key.len()).collect()), row);
+        Ok(rows.into_iter().map(split).collect())
     }
 
     async fn query(&mut self, sql: &str) -> Result<Vec<TextRow>, ReconcileError> {
@@ -307,7 +308,7 @@ impl TableSource {
 #[cfg(test)]
 impl TableSource {
     /// A table that only writes statements.
-    pub(crate) async fn without_server(url: &str, kind: Kind, columns: &[Column<'_>]) -> TableSource {
+    pub(crate) async fn without_server(url: &str, kind: Kind, columns: &[(&str, Kind)]) -> TableSource {
         let table = Table::new(Url::new(url)).unwrap();
         let file = tempfile::NamedTempFile::new().unwrap();
         let unused = format!("sqlite:{}", file.path().display()).parse().unwrap();
@@ -317,12 +318,12 @@ impl TableSource {
         };
         TableSource {
             dialect: HashDialect { sql, zone: None },
+            key: table.key.iter().map(|name| (name.clone(), kind)).collect(),
             table,
             connection: Connection::open(&unused, None).await.unwrap(),
             server_zone: None,
             types: Vec::new(),
             rules: Vec::new(),
-            kind,
             columns: columns.iter().map(|(name, kind)| ((*name).to_owned(), *kind)).collect(),
             hashing: Hashing::default(),
             hashed: String::new(),

@@ -17,13 +17,13 @@ use crate::{
 
 const FORM: &str = "kafka://HOST:PORT/TOPIC?key=FIELD";
 
-/// `kafka://HOST:PORT/TOPIC`. Parameters: `key`, a field of the value (default: the record's key), `zone`, and `config`, a
+/// `kafka://HOST:PORT/TOPIC`. Parameters: `key`, fields of the value (default: the record's key), `zone`, and `config`, a
 /// file with client settings.
 #[derive(Clone)]
 pub(crate) struct Topic {
     name: String,
     config: ClientConfig,
-    key: Option<String>,
+    pub(crate) key: Option<Vec<String>>,
     pub(crate) zone: Option<Zone>,
 }
 
@@ -49,7 +49,7 @@ impl Topic {
             None => String::new(),
         };
         let config = ClientConfig::new(Some(bootstrap), &mut Properties::parse(&settings));
-        let (name, key, zone) = (name.to_owned(), url.take("key"), url.zone()?);
+        let (name, key, zone) = (name.to_owned(), url.key()?, url.zone()?);
         url.finish()?;
         Ok(Topic { name, config: config.map_err(|e| format!("{e}: {FORM}"))?, key, zone })
     }
@@ -70,18 +70,21 @@ impl Topic {
         partition: &TopicPartition,
         record: &Record<'_>,
         columns: &[String],
-    ) -> Option<(Value, Option<Vec<Value>>)> {
+    ) -> Option<(Vec<Value>, Option<Vec<Value>>)> {
         let needs_value = self.key.is_some() || !columns.is_empty();
         let value = record.value.map(|value| match needs_value {
             true => serde_json::from_slice(value).unwrap_or_default(),
             false => Value::Null,
         });
         let key = match (&self.key, &value) {
-            (None, _) => record_key(record.key),
-            (Some(field), Some(value)) => {
+            (None, _) => vec![record_key(record.key)],
+            (Some(fields), Some(value)) => {
                 // A person can find this record by its position.
-                let missing = || format!("{partition}@{} without {field}", record.offset).into();
-                member(value, field).cloned().unwrap_or_else(missing)
+                let missing = |field: &str| format!("{partition}@{} without {field}", record.offset).into();
+                fields
+                    .iter()
+                    .map(|field| member(value, field).cloned().unwrap_or_else(|| missing(field)))
+                    .collect()
             }
             (Some(_), None) => return None,
         };

@@ -25,6 +25,24 @@ impl<'a> Url<'a> {
         self.take(name).filter(|value| !value.is_empty()).ok_or_else(|| format!("{name} is missing: {form}"))
     }
 
+    /// Takes out the names of the key's columns.
+    pub(crate) fn key(&mut self) -> Result<Option<Vec<String>>, String> {
+        let Some(list) = self.take("key") else { return Ok(None) };
+        let names: Vec<String> = list.split(',').map(|name| name.trim().to_owned()).collect();
+        let is_invalid = |(index, name): (usize, &String)| name.is_empty() || names[..index].contains(name);
+        if self.take("key").is_some() || names.iter().enumerate().any(is_invalid) {
+            return Err(
+                "key needs one list that names each column once, such as key=member_id,policy_id".to_owned()
+            );
+        }
+        Ok(Some(names))
+    }
+
+    /// Like [`Url::key`]. The error shows the form of the URL.
+    pub(crate) fn require_key(&mut self, form: &str) -> Result<Vec<String>, String> {
+        self.key()?.ok_or_else(|| format!("key is missing: {form}"))
+    }
+
     /// Takes out the zone of times that have none.
     pub(crate) fn zone(&mut self) -> Result<Option<Zone>, String> {
         self.take("zone").map(|name| name.parse()).transpose()

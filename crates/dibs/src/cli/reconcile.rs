@@ -23,7 +23,8 @@ use metrics::Metrics;
 pub(crate) struct ReconcileCommand {
     /// The side with the correct rows: postgres://USER@HOST/DATABASE?table=TABLE&key=COLUMN, mysql://…, sqlite:FILE?table=…,
     /// kafka://HOST:PORT/TOPIC?key=FIELD, or http[s]://HOST:PORT?campaign=ID for the coupons of a Dibs server. If its times have no
-    /// time zone, add the zone in which they were written: zone=Asia/Seoul
+    /// time zone, add the zone in which they were written: zone=Asia/Seoul. A key can have several columns, in the same order on
+    /// both sides: key=member_id,policy_id
     #[arg(long, value_name = "URL")]
     left: Side,
 
@@ -126,7 +127,7 @@ impl ReconcileCommand {
             Some(address) => Some(Metrics::serve(address).await?),
             None => None,
         };
-        let compared = format!("{} {} {:?}", self.left, self.right, options.columns);
+        let compared = state::describe(&self.left, &self.right, &options.columns);
         let mut progress: Option<Progress> = match &self.state {
             Some(file) => state::read(file, &compared).context(InvalidConfig)?,
             None => None,
@@ -224,7 +225,7 @@ impl ReconcileCommand {
                 (left, right) if left == right => "other values",
                 _ => "another number of rows",
             };
-            vec![d.key.clone(), what.to_owned(), d.left.to_string(), d.right.to_string()]
+            vec![d.key.to_string(), what.to_owned(), d.left.to_string(), d.right.to_string()]
         };
         let rows: Vec<_> = differences.iter().map(row).collect();
         print!("{}", format_table(&["KEY", "DIFFERENCE", "LEFT", "RIGHT"], &rows));

@@ -1,6 +1,6 @@
 //! Values are equal if they mean the same, whatever the types of their columns are.
 
-use dibs_reconcile::{compare, execute, repair_statements};
+use dibs_reconcile::{Difference, Key, compare, execute, repair_statements};
 
 use super::{Place, difference, options};
 
@@ -193,7 +193,8 @@ async fn equal_values_are_equal_in_other_types() {
             left.run(&["INSERT INTO TABLE_ (id) VALUES (2)"]).await;
             let report =
                 compare(&left.table(column), &right.table(column), &options(&[("id", "id")]), None).await;
-            assert_eq!(report.unwrap().differences, [difference("NULL", 1, 0)], "{variable}: {column}");
+            let missing = Difference { key: Key(vec![None]), left: 1, right: 0 };
+            assert_eq!(report.unwrap().differences, [missing], "{variable}: {column}");
             left.run(&["DELETE FROM TABLE_ WHERE id = 2"]).await;
         }
         left.run(&["DROP TABLE TABLE_"]).await;

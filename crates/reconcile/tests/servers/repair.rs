@@ -190,7 +190,7 @@ async fn many_differences_are_found_in_small_groups() {
         .await;
     let (left, right) = (users.table("id"), members.table("id"));
     let report = compare(&left, &right, &options(&[("name", "name")]), None).await.unwrap();
-    let keys: Vec<usize> = report.differences.iter().map(|d| d.key.parse().unwrap()).collect();
+    let keys: Vec<usize> = report.differences.iter().map(|d| d.key.to_string().parse().unwrap()).collect();
     assert!(keys.len() == 6_666 && keys.iter().all(|key| key % 30 == 0), "{keys:?}");
     assert!(report.read < 50_000, "{} rows were read", report.read);
     users.run(&["DROP TABLE TABLE_"]).await;

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anyhow::Context;
 use dibs_log::folder::replace_file;
-use dibs_reconcile::Progress;
+use dibs_reconcile::{Progress, Side};
 use serde::{Deserialize, Serialize};
 
 #[derive(Serialize, Deserialize)]
@@ -12,6 +12,14 @@ struct State {
     /// What is compared. The progress of other tables has no meaning.
     compared: String,
     progress: Option<Progress>,
+}
+
+/// Describes what is compared. This is a stored format, which names only composite keys.
+pub(super) fn describe(left: &Side, right: &Side, columns: &[(String, String)]) -> String {
+    match left.key().len() {
+        1 => format!("{left} {right} {columns:?}"),
+        _ => format!("{left} {right} {columns:?} {:?} {:?}", left.key(), right.key()),
+    }
 }
 
 /// Reads the progress of an earlier comparison. `None` if there is none, or if something else was compared.
