@@ -2,18 +2,21 @@
 
 use std::str::FromStr;
 
-use dibs_sql::Dialect;
+use dibs_sql::{Column, Dialect};
 use futures_util::future::BoxFuture;
 
 use crate::{
     Difference, Options, ReconcileError, Side,
-    changes::{Change, key_comment, read_changes},
+    changes::{Change, comment, key_comment, read_changes},
     compare::connect,
     kind::Kind,
     table::TableSource,
 };
 
-/// An outbox table in Debezium's form, with the columns `id`, `aggregatetype`, `aggregateid`, `type` and `payload`:
+/// The columns that an event fills, besides `id`.
+const COLUMNS: [&str; 4] = ["aggregatetype", "aggregateid", "type", "payload"];
+
+/// An outbox table with the columns `id`, `aggregatetype`, `aggregateid`, `type` and `payload`:
 /// `TABLE?aggregatetype=TEXT&type=TEXT`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outbox {
@@ -45,11 +48,36 @@ impl FromStr for Outbox {
     }
 }
 
+impl Outbox {
+    /// Checks the columns of the table, and returns the kind of `id` if it has one.
+    fn check(&self, columns: &[Column]) -> Result<Option<Kind>, ReconcileError> {
+        let find = |name: &str| columns.iter().find(|column| column.name.eq_ignore_ascii_case(name));
+        match COLUMNS.into_iter().find(|name| find(name).is_none()) {
+            Some(missing) => Err(ReconcileError::Table(format!(
+                "the outbox table {} has no column {missing}. It needs: {}",
+                self.table,
+                COLUMNS.join(", ")
+            ))),
+            None => Ok(find("id").map(Kind::of)),
+        }
+    }
+}
+
+/// Expression for the id of a new event. `None` for a number, which the database assigns.
+fn new_id(dialect: Dialect, kind: Kind) -> Option<&'static str> {
+    match (dialect, kind) {
+        (_, Kind::Integer | Kind::Decimal) => None,
+        (Dialect::Postgres, _) => Some("gen_random_uuid()"),
+        (_, Kind::BinaryUuid) => Some("UNHEX(REPLACE(UUID(), '-', ''))"),
+        _ => Some("UUID()"),
+    }
+}
+
 /// Returns a statement for each difference that sends the left row again: it inserts an event with the whole row into an
 /// outbox table of the left database. It is a comment if there is no row to send.
 ///
 /// # Errors
-/// If the left side is no table, or if it cannot be read.
+/// If the left side is no table, if it cannot be read, or if the outbox lacks a column.
 pub fn outbox_statements<'a>(
     left: &'a Side,
     right: &'a Side,
@@ -62,12 +90,25 @@ pub fn outbox_statements<'a>(
         let changes =
             read_changes(&mut left, &mut right, &pairs.columns, differences, options.max_changes).await?;
         let left = left.table("an outbox")?;
-        Ok(changes.iter().map(|change| left.event(outbox, change)).collect())
+        let columns = left.columns_of(&outbox.table).await?;
+        // A read-only user can print statements for a table that MySQL hides from them.
+        let is_hidden = columns.is_empty();
+        let id = if is_hidden { Some(Kind::Uuid) } else { outbox.check(&columns)? };
+        let id = id.and_then(|kind| new_id(left.dialect.sql, kind));
+        let mut statements: Vec<String> =
+            changes.iter().map(|change| left.event(outbox, id, change)).collect();
+        if is_hidden {
+            statements.push(comment(&format!(
+                "the table {} does not exist, or this user cannot see it. These statements assume that its id is a UUID",
+                outbox.table
+            )));
+        }
+        Ok(statements)
     })
 }
 
 impl TableSource {
-    fn event(&self, outbox: &Outbox, change: &Change<'_>) -> String {
+    fn event(&self, outbox: &Outbox, id: Option<&str>, change: &Change<'_>) -> String {
         let name = &self.table.name;
         let (dialect, Difference { key, left, right }) = (&self.dialect, change.difference);
         let text = |text: &str| dialect.sql.quote_text(text);
@@ -87,25 +128,27 @@ impl TableSource {
             [(column, kind)] => dialect.text(column, *kind),
             _ => text(&key.to_string()),
         };
-        let (uuid, payload) = match dialect.sql {
-            Dialect::Postgres => ("gen_random_uuid()", "row_to_json(sent)".to_owned()),
+        let payload = match dialect.sql {
+            Dialect::Postgres => "row_to_json(sent)".to_owned(),
             _ => {
                 let pair = |(column, kind): (&str, Kind)| {
                     format!("{}, {}", text(column), dialect.json_value(column, kind))
                 };
                 let pairs: Vec<String> = self.all_columns().map(pair).collect();
-                ("UUID()", format!("JSON_OBJECT({})", pairs.join(", ")))
+                format!("JSON_OBJECT({})", pairs.join(", "))
             }
         };
+        let aggregate_type = text(outbox.aggregate_type.as_deref().unwrap_or(name));
+        let values = [aggregate_type, aggregate_id, text(&outbox.event_type), payload];
+        let id = id.map(|id| ("id", id.to_owned()));
+        let (columns, values): (Vec<_>, Vec<_>) =
+            id.into_iter().chain(COLUMNS.into_iter().zip(values)).unzip();
         format!(
-            "INSERT INTO {} (id, aggregatetype, aggregateid, type, payload) SELECT {uuid}, {}, {}, {}, {payload} FROM {} AS sent \
-             WHERE {};",
+            "INSERT INTO {} ({}) SELECT {} FROM {} AS sent WHERE {is_key};",
             dialect.quote_table(&outbox.table),
-            text(outbox.aggregate_type.as_deref().unwrap_or(name)),
-            aggregate_id,
-            text(&outbox.event_type),
+            columns.join(", "),
+            values.join(", "),
             dialect.quote_table(name),
-            is_key,
         )
     }
 }

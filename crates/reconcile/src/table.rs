@@ -266,6 +266,12 @@ impl TableSource {
         Ok(self.query(&format!("SELECT {}", values.join(", "))).await?.concat())
     }
 
+    /// Returns the columns of another table of this database. Empty if the user cannot see it.
+    pub(crate) async fn columns_of(&mut self, table: &str) -> Result<Vec<TableColumn>, ReconcileError> {
+        let columns = self.connection.columns(&dibs_sql::Table::parse(table)).await;
+        columns.map_err(|error| ReconcileError::Database { side: self.table.to_string(), error })
+    }
+
     /// Runs statements in one transaction.
     pub(crate) async fn execute(&mut self, statements: &[String]) -> Result<(), ReconcileError> {
         let done = self.connection.transaction(statements).await;

@@ -123,12 +123,13 @@ async fn an_event_is_sent_again_only_for_a_missing_or_different_row() {
     points.run(&["CREATE TABLE TABLE_ (id int)", "INSERT INTO TABLE_ VALUES (1), (1), (2)"]).await;
     let (left, right, options) = (users.table("id"), points.table("id"), options(&[]));
     let differences = compare(&left, &right, &options, None).await.unwrap().differences;
-    let outbox = "outbox".parse().unwrap();
+    let outbox = "absent".parse().unwrap();
     let events = outbox_statements(&left, &right, &options, &outbox, &differences).await.unwrap();
     assert_eq!(events[0], r#"-- "id" = 1: 2 rows instead of 1"#);
     assert_eq!(events[1], r#"-- "id" = 2: 1 rows instead of 2"#);
     assert!(events[2].starts_with("INSERT INTO"), "{events:?}");
     assert_eq!(events[3], r#"-- "id" = 4: 0 rows instead of 2"#);
+    assert!(events[4].starts_with("-- the table absent does not exist"), "{events:?}");
     users.run(&["DROP TABLE TABLE_"]).await;
     points.run(&["DROP TABLE TABLE_"]).await;
 }
