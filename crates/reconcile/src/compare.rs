@@ -45,6 +45,8 @@ pub struct Options {
     pub since: Option<(String, String)>,
     /// Most rows that a repair may change. No limit by default.
     pub max_changes: Option<usize>,
+    /// Whether a repair may delete more than a third of the rows of the right table.
+    pub allow_mass_delete: bool,
 }
 
 /// A key whose rows differ.

@@ -73,13 +73,23 @@ pub enum ReconcileError {
         /// What the rows have in common, in several lines.
         common: String,
     },
+    /// A repair needs [`Options::allow_mass_delete`].
+    #[error("the repair would delete {deleted} of {rows} rows, which is more than a third of the table")]
+    MassDelete {
+        /// Number of rows that it would delete.
+        deleted: usize,
+        /// Number of rows in the table.
+        rows: usize,
+    },
 }
 
 impl ReconcileError {
     /// Whether the same comparison can succeed later.
     pub fn is_transient(&self) -> bool {
         match self {
-            ReconcileError::Table(_) | ReconcileError::TooManyChanges { .. } => false,
+            ReconcileError::Table(_)
+            | ReconcileError::TooManyChanges { .. }
+            | ReconcileError::MassDelete { .. } => false,
             ReconcileError::Database { error, .. } => matches!(error, SqlError::Transient { .. }),
             ReconcileError::Unreadable { .. } => true,
         }

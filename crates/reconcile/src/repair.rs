@@ -17,8 +17,8 @@ use crate::{
 /// must decide. Rows are deleted first, because others may take their place in a unique index.
 ///
 /// # Errors
-/// If the right side is no table, if a side cannot be read, or if there are more differences than
-/// [`Options::max_changes`].
+/// If the right side is no table, if a side cannot be read, if there are more differences than
+/// [`Options::max_changes`], or if the repair needs [`Options::allow_mass_delete`].
 pub fn repair_statements<'a>(
     left: &'a Side,
     right: &'a Side,
@@ -33,9 +33,20 @@ pub fn repair_statements<'a>(
         let right = right.table("a repair")?;
         let stored_uuids = right.stored_uuids().await?;
         let pairs = [pairs.key, pairs.columns].concat();
-        let repair = Repair { table: right, pairs: &pairs, stored_uuids: &stored_uuids };
-        Ok(repair.statements(&changes))
+        let (statements, deleted) =
+            Repair { table: right, pairs: &pairs, stored_uuids: &stored_uuids }.statements(&changes);
+        if !options.allow_mass_delete {
+            reject_mass_delete(right, deleted).await?;
+        }
+        Ok(statements)
     })
+}
+
+/// Fails if `deleted` rows are more than a third of the table. A report cannot tell, because it may count only changed rows.
+async fn reject_mass_delete(table: &mut TableSource, deleted: usize) -> Result<(), ReconcileError> {
+    let enough = deleted * 3;
+    let rows = table.count_rows(enough).await?;
+    if rows < enough { Err(ReconcileError::MassDelete { deleted, rows }) } else { Ok(()) }
 }
 
 /// What is known about the table to repair.
@@ -48,7 +59,8 @@ struct Repair<'a> {
 }
 
 impl Repair<'_> {
-    fn statements(&self, changes: &[Change<'_>]) -> Vec<String> {
+    /// Returns the statements, and the number of rows that they delete.
+    fn statements(&self, changes: &[Change<'_>]) -> (Vec<String>, usize) {
         // A missing key can be there in another spelling. Its row has columns that nobody compared, so it must stay.
         let has_spelling = |change: &Change<'_>| change.is_current && !change.difference.key.has_null();
         let surplus = changes.iter().filter(|change| change.difference.left == 0 && has_spelling(change));
@@ -69,7 +81,17 @@ impl Repair<'_> {
         let deleted = changes
             .iter()
             .filter(|change| change.difference.left == 0 && !respelled.contains(&change.difference.key));
-        deleted.map(|change| self.or_comment(change, self.statement(change))).chain(others).collect()
+        let mut statements = Vec::new();
+        let mut deleted_rows = 0;
+        for change in deleted {
+            let statement = self.statement(change);
+            if statement.is_ok() {
+                deleted_rows += change.difference.right;
+            }
+            statements.push(self.or_comment(change, statement));
+        }
+        statements.extend(others);
+        (statements, deleted_rows)
     }
 
     /// If there is no statement, a person must decide.
@@ -254,7 +276,7 @@ mod tests {
         let differs = vec![true; columns.len()];
         let change =
             Change { difference: &difference, left: Some(values), right: None, differs, is_current: true };
-        repair.statements(&[change]).concat()
+        repair.statements(&[change]).0.concat()
     }
 
     #[tokio::test]

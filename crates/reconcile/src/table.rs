@@ -266,6 +266,15 @@ impl TableSource {
         Ok(self.query(&format!("SELECT {}", values.join(", "))).await?.concat())
     }
 
+    /// Counts the rows, but stops at `limit`.
+    pub(crate) async fn count_rows(&mut self, limit: usize) -> Result<usize, ReconcileError> {
+        let table = self.dialect.quote_table(&self.table.name);
+        let sql =
+            format!("SELECT CONCAT(COUNT(*), '') FROM (SELECT 1 FROM {table} LIMIT {limit}) AS counted");
+        let count = self.query(&sql).await?.concat().pop().flatten().unwrap_or_default();
+        count.parse().map_err(|_| self.unexpected(&count))
+    }
+
     /// Returns the columns of another table of this database. Empty if the user cannot see it.
     pub(crate) async fn columns_of(&mut self, table: &str) -> Result<Vec<TableColumn>, ReconcileError> {
         let columns = self.connection.columns(&dibs_sql::Table::parse(table)).await;

@@ -74,6 +74,10 @@ pub(crate) struct ReconcileCommand {
     #[arg(long, value_name = "ROWS", default_value_t = 1_000, requires = "repair")]
     max_changes: usize,
 
+    /// Let --sql delete more than a third of the rows of the right table. Without it, such a repair is neither printed nor run
+    #[arg(long, requires = "repair", conflicts_with = "outbox")]
+    allow_mass_delete: bool,
+
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -118,6 +122,7 @@ impl ReconcileCommand {
             passwords: (self.left_password.clone(), self.right_password.clone()),
             since: self.since.as_ref().map(pair),
             max_changes: Some(self.max_changes),
+            allow_mass_delete: self.allow_mass_delete,
         }
     }
 
@@ -183,6 +188,13 @@ impl ReconcileCommand {
                     "{common}\nNothing was changed, because {count} rows differ and --max-changes is {}. Often the question is wrong \
                      then, and not the data. If all of them are wrong, add --max-changes {count}.",
                     self.max_changes
+                );
+                return Ok(Outcome::Failure);
+            }
+            Err(error @ ReconcileError::MassDelete { .. }) => {
+                eprintln!(
+                    "Nothing was changed in {right}, because {error}. Check that the left side is complete, and that the keys \
+                     match. To delete these rows, add --allow-mass-delete."
                 );
                 return Ok(Outcome::Failure);
             }

@@ -45,7 +45,7 @@ impl Place {
 
 fn options(columns: &[(&str, &str)]) -> Options {
     let columns = columns.iter().map(|(left, right)| ((*left).to_owned(), (*right).to_owned())).collect();
-    Options { columns, settle: Duration::from_millis(1), ..Options::default() }
+    Options { columns, settle: Duration::from_millis(1), allow_mass_delete: true, ..Options::default() }
 }
 
 fn difference(key: &str, left: usize, right: usize) -> Difference {
