@@ -58,6 +58,21 @@ fn every_event_has_its_row() {
 }
 
 #[test]
+fn several_fields_of_an_event_can_be_its_key() {
+    let kafka = Kafka::start();
+    let topic = kafka.create_topic(1);
+    let (_folder, users) = create_users("(1, 'kim'), (2, 'lee')");
+    let event = |(id, name)| format!("{}\n", json!({ "user": { "id": id }, "name": name }));
+    kafka.produce(&topic, &[], &[(1, "kim"), (1, "lee"), (1, "kim"), (2, "lee")].map(event).concat());
+    let (url, users) = (format!("kafka://{}/{topic}", kafka.bootstrap), format!("{users},name"));
+    let report = reconcile(&["--left", &format!("{url}?key=user.id,name"), "--right", &users], 1);
+    assert_eq!(report["differences"], json!([{"key": ["1", "lee"], "left": 1, "right": 0}]));
+    let output = dibs_command(&["reconcile", "--left", &url, "--right", &users]).output().unwrap();
+    let (_, why) = expect_exit(&output, 2);
+    assert!(why.contains("(the record key) on the left and (id, name) on the right"), "{why}");
+}
+
+#[test]
 fn the_number_of_differences_is_a_metric() {
     let (_left_folder, left) = create_users("(1, 'kim'), (2, 'lee')");
     let (_right_folder, right) = create_users("(1, 'kim')");
@@ -85,6 +100,7 @@ fn impossible_comparisons_are_explained() {
         (&["--sql"], 2, "which must be a table in PostgreSQL"),
         (&["--outbox", "outbox"], 2, "--outbox needs a table in PostgreSQL"),
         (&["--execute"], 2, "--sql"),
+        (&["--allow-mass-delete"], 2, "--sql"),
         (&["--max-changes", "5"], 2, "--sql"),
         (&["--columns", "colour"], 3, "no such column"),
     ] {

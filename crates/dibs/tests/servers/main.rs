@@ -7,6 +7,7 @@ mod cluster_intake;
 mod cluster_limits;
 mod gate;
 mod pgbouncer;
+mod reconcile;
 mod releases;
 
 #[expect(dead_code, reason = "shared with the tests of the Kafka tools")]

@@ -1,5 +1,6 @@
 //! Compares and repairs tables in PostgreSQL, MariaDB and MySQL. `interop/ledger` starts the servers and sets the variables.
 
+mod composite;
 mod meaning;
 mod repair;
 
@@ -9,6 +10,8 @@ use dibs_reconcile::{
     Difference, Options, Report, Side, compare, execute, outbox_statements, repair_statements,
 };
 use dibs_sql::{Connection, TextRow};
+
+const DATABASES: [&str; 3] = ["DIBS_TEST_POSTGRES", "DIBS_TEST_MARIADB", "DIBS_TEST_MYSQL"];
 
 /// A table for this test only.
 struct Place {

@@ -2,9 +2,7 @@
 
 use dibs_reconcile::{Difference, Key, compare, execute, repair_statements};
 
-use super::{Place, difference, options};
-
-const DATABASES: [&str; 3] = ["DIBS_TEST_POSTGRES", "DIBS_TEST_MARIADB", "DIBS_TEST_MYSQL"];
+use super::{DATABASES, Place, difference, options};
 
 /// .NET, SQL Server and iOS write UUIDs in capitals.
 #[tokio::test]
