@@ -32,7 +32,14 @@ impl HashDialect {
         }
         let conditions =
             lists.into_iter().map(|(others, list)| others + &self.has_value(&columns[listed], &list));
-        any_of(&conditions.collect::<Vec<_>>())
+        match &conditions.collect::<Vec<_>>()[..] {
+            [only] => only.clone(),
+            // Without an index, one list excludes most rows before the alternatives are tried.
+            several => {
+                let all: Vec<_> = keys.iter().map(|key| key.0[listed].as_deref()).collect();
+                format!("{} AND {}", self.has_value(&columns[listed], &all), any_of(several))
+            }
+        }
     }
 
     /// In MySQL, `=` alone also finds strings in other cases, or with spaces at the end.

@@ -296,10 +296,23 @@ impl TableSource {
         let mut rows = Vec::new();
         for keys in keys.chunks(QUERY_KEYS) {
             let condition = self.dialect.has_key(&self.key, keys);
-            let found = self.query_rows(&sql(&condition)).await?;
+            let found = self.query_rows_without_jit(&sql(&condition)).await?;
             let wanted: HashSet<&Key> = keys.iter().collect();
             rows.extend(found.into_iter().filter(|(key, _)| wanted.contains(key)));
         }
+        Ok(rows)
+    }
+
+    /// PostgreSQL can take a minute to compile a thousand alternatives that it evaluates in less than a second.
+    async fn query_rows_without_jit(&mut self, sql: &str) -> Result<Vec<(Key, Values)>, ReconcileError> {
+        if !self.dialect.is_postgres() {
+            return self.query_rows(sql).await;
+        }
+        // A setting of the session would stay behind in a pooler.
+        self.query("BEGIN").await?;
+        self.query("SET LOCAL jit = off").await?;
+        let rows = self.query_rows(sql).await?;
+        self.query("COMMIT").await?;
         Ok(rows)
     }
 
