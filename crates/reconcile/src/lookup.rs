@@ -47,7 +47,9 @@ impl HashDialect {
         let (name, kind) = (&column.0, column.1);
         let literal = self.literal(Some(value), kind)?;
         let is_value = match kind {
-            Kind::UuidText | Kind::Other | Kind::Time(..) => self.has_value(column, &[Some(value)]),
+            Kind::UuidText | Kind::Other | Kind::Json | Kind::Time(..) => {
+                self.has_value(column, &[Some(value)])
+            }
             _ => format!("{} = {literal}", self.quote(name)),
         };
         Some(match kind.is_text() && !self.is_postgres() {
@@ -57,21 +59,26 @@ impl HashDialect {
     }
 
     fn has_value(&self, (name, kind): &Column, values: &[Option<&str>]) -> String {
-        let name = match kind {
+        let text = || self.text(name, *kind);
+        let (name, kind) = match kind {
             // PostgreSQL refuses to compare some of its types with any text. Others ignore case.
-            Kind::Other if self.is_postgres() => format!("({}) COLLATE \"C\"", self.text(name, *kind)),
-            _ => self.quote(name),
+            Kind::Other | Kind::Bits | Kind::JsonArray if self.is_postgres() => {
+                (format!("({}) COLLATE \"C\"", text()), Kind::Text)
+            }
+            // MySQL would take the literal for a JSON string.
+            Kind::Json if !self.is_postgres() => (format!("CAST({} AS BINARY)", text()), Kind::Text),
+            _ => (self.quote(name), *kind),
         };
         let spellings = values.iter().flatten().flat_map(|text| match kind {
             Kind::UuidText => uuid_spellings(text),
             _ => vec![(*text).to_owned()],
         });
-        let list: Vec<String> = spellings.filter_map(|text| self.literal(Some(&text), *kind)).collect();
+        let list: Vec<String> = spellings.filter_map(|text| self.literal(Some(&text), kind)).collect();
         let mut conditions = Vec::new();
         if !list.is_empty() {
             conditions.push(format!("{name} IN ({})", list.join(", ")));
         }
-        conditions.extend(values.iter().flatten().filter_map(|text| self.rounds_down_to(&name, *kind, text)));
+        conditions.extend(values.iter().flatten().filter_map(|text| self.rounds_down_to(&name, kind, text)));
         if values.contains(&None) {
             conditions.push(format!("{name} IS NULL"));
         }

@@ -111,3 +111,20 @@ async fn a_row_stays_if_one_column_of_its_key_has_another_spelling() {
     left.run(&["DROP TABLE TABLE_"]).await;
     right.run(&["DROP TABLE TABLE_"]).await;
 }
+
+/// The second check must find the row again. Otherwise the difference looks like a write in progress.
+#[tokio::test]
+async fn a_difference_is_reported_if_its_key_has_bits_or_json() {
+    for variable in DATABASES {
+        let (left, right) = (Place::new(variable, "rare"), Place::new(variable, "rare_empty"));
+        let json = if variable == "DIBS_TEST_POSTGRES" { "jsonb" } else { "json" };
+        let create = format!("CREATE TABLE TABLE_ (flags bit(3), choice {json})");
+        left.run(&[&create, "INSERT INTO TABLE_ VALUES (b'101', '[1]')"]).await;
+        right.run(&[&create]).await;
+        let report =
+            compare(&left.table("flags,choice"), &right.table("flags,choice"), &options(&[]), None).await;
+        assert_eq!(keys(&report.unwrap()), ["5,[1]"], "{variable}");
+        left.run(&["DROP TABLE TABLE_"]).await;
+        right.run(&["DROP TABLE TABLE_"]).await;
+    }
+}
