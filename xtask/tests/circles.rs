@@ -13,7 +13,7 @@ use std::{
 
 /// Uses that close a circle today. Remove one when you mend it, and add none.
 const KNOWN: &str = "log: error uses config, log: topics uses partition, log: writer uses partition, \
-    log: partition_dirs uses store, log: data_folder uses committer, saga: record uses saga, saga: texts uses machine, \
+    log: partition_dirs uses store, log: data_folder uses committer, saga: texts uses machine, \
     relay: kafka uses relay, relay: webhook uses relay, ledger: outbox uses rename, broker: shared uses api, \
     broker: security uses client, broker: config::security uses config::broker, broker: group::config uses group::consumer, \
     broker: group::members uses group::classic, broker: group::members uses group::consumer";

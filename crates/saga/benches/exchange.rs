@@ -37,6 +37,7 @@ const STEPS: usize = 4;
 const DEFINITION: &str = r#"
 [saga.order]
 start = { topic = "orders" }
+reply.success = { field = "points" }
 step = [
   { name = "charge", command = "commands", timeout = "10m", compensate = "commands" },
   { name = "gift", command = "commands", timeout = "10m", compensate = "commands" },

@@ -3,6 +3,7 @@
 use std::io::Write;
 
 use crate::{
+    reply_rules::ReplyProtocol,
     saga::Saga,
     stored::{Direction, EventKind, StoredSaga, Task},
 };
@@ -27,6 +28,8 @@ pub struct Command {
     pub correlation: String,
     /// Whether the step is done or undone.
     pub direction: Direction,
+    /// How the service reads where its reply goes.
+    pub protocol: ReplyProtocol,
     /// JSON object for the service.
     pub value: Vec<u8>,
     /// Offset of the record that caused the command.
@@ -70,6 +73,7 @@ impl Command {
             saga: id.to_owned(),
             correlation: saga.correlation(task, attempt),
             direction: task.direction,
+            protocol: version.reply_rules(task).protocol.unwrap_or_default(),
             value,
             offset,
         }

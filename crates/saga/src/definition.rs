@@ -6,7 +6,10 @@ use dibs_log::check_topic_name;
 use serde::{Deserialize, Serialize};
 use toml::Spanned;
 
-use crate::SAGAS_TOPIC;
+use crate::{
+    SAGAS_TOPIC,
+    reply_rules::{DEFAULT_RULES, ReplyRules},
+};
 
 /// Most steps of a saga. Together with the size limit of replies, it keeps commands below Kafka's limit of 1 MB.
 pub(crate) const MAX_STEPS: usize = 32;
@@ -28,7 +31,7 @@ pub struct Definition {
     pub start: Option<StartEvent>,
     /// The steps, in order.
     pub steps: Vec<Step>,
-    /// How refusals and errors are recognised.
+    /// How the services reply, unless a step declares it.
     pub reply: ReplyRules,
     /// How long finished sagas are kept.
     pub keep: Period,
@@ -72,9 +75,22 @@ pub struct Step {
     /// Consecutive steps with the same group run in parallel.
     #[serde(default)]
     pub group: Option<Name>,
+    /// How the service replies.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reply: Option<ReplyRules>,
+    /// How the replies to the compensation differ from `reply`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub compensate_reply: Option<ReplyRules>,
 }
 
 impl Step {
+    fn validate_replies(&self) -> Result<(), String> {
+        if self.compensate_reply.is_some() && self.compensate.is_none() {
+            return Err("compensate_reply needs compensate".to_owned());
+        }
+        self.reply.iter().chain(&self.compensate_reply).try_for_each(ReplyRules::validate)
+    }
+
     fn default_timeout() -> Period {
         Period(30_000)
     }
@@ -86,40 +102,6 @@ impl Step {
     fn default_compensate_retries() -> u32 {
         10
     }
-}
-
-/// How replies are classified. Everything else is a success.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct ReplyRules {
-    /// Marks a business refusal: the saga is compensated.
-    pub refused: Mark,
-    /// Marks an error: the command is repeated.
-    pub error: Mark,
-}
-
-impl Default for ReplyRules {
-    fn default() -> ReplyRules {
-        let field = |name: &str| Mark { field: Some(name.to_owned()), header: None, equals: None };
-        ReplyRules { refused: field("refused"), error: field("error") }
-    }
-}
-
-/// A field or a header of a reply.
-///
-/// Without `equals`, every value counts except `null`, `false` and an empty text.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Mark {
-    /// Name of a field of the JSON object.
-    #[serde(default)]
-    pub field: Option<String>,
-    /// Name of a header.
-    #[serde(default)]
-    pub header: Option<String>,
-    /// The value that the field or header must have.
-    #[serde(default)]
-    pub equals: Option<String>,
 }
 
 /// Declares a text that is checked when it is read.
@@ -299,10 +281,7 @@ impl SagaTable {
             return Err((at, format!("the saga {name} needs 1 to {MAX_STEPS} steps ([[saga.{name}.step]])")));
         }
         if let Some(reply) = &self.reply {
-            let marks = [&reply.get_ref().refused, &reply.get_ref().error];
-            if marks.iter().any(|mark| mark.field.is_some() == mark.header.is_some()) {
-                return Err((reply.span(), "refused and error need either a field or a header".to_owned()));
-            }
+            reply.get_ref().validate().map_err(|reason| (reply.span(), reason))?;
         }
         for (i, step) in self.step.iter().enumerate() {
             let (at, step, earlier) = (step.span(), step.get_ref(), &self.step[..i]);
@@ -311,6 +290,9 @@ impl SagaTable {
             }
             if earlier.iter().any(|other| other.get_ref().name == step.name) {
                 return Err((at, format!("there are two steps with the name {}", step.name)));
+            }
+            if let Err(reason) = step.validate_replies() {
+                return Err((at, format!("in the step {}, {reason}", step.name)));
             }
             let previous = earlier.last().and_then(|p| p.get_ref().group.as_ref());
             if step.group.is_some()
@@ -327,7 +309,7 @@ impl SagaTable {
             name,
             version: self.version.into_inner(),
             start: self.start,
-            reply: self.reply.map(Spanned::into_inner).unwrap_or_default(),
+            reply: self.reply.map(Spanned::into_inner).unwrap_or_default().or(&DEFAULT_RULES),
             keep: self.keep.unwrap_or(Period(3_600_000)),
             expected: self.expected.unwrap_or(Period(longest)),
             cancels_coupon: self.failed.is_some_and(|failed| failed.coupon.is_some()),
@@ -348,6 +330,28 @@ impl Definition {
             }
         }
         stages
+    }
+
+    /// The rules for the replies to a step and to its compensation, with all that they inherit.
+    pub(crate) fn reply_rules(&self, step: &Step) -> [ReplyRules; 2] {
+        let execute = step.reply.clone().unwrap_or_default().or(&self.reply).or(&DEFAULT_RULES);
+        let compensate = step.compensate_reply.clone().unwrap_or_default().or(&execute);
+        [execute, compensate]
+    }
+
+    /// Names the steps that can mistake a failure for a success. `None` if every step declares its success.
+    pub fn warning(&self) -> Option<String> {
+        let undeclared = self.steps.iter().filter(|step| self.reply_rules(step)[0].success.is_none());
+        let names: Vec<&str> = undeclared.map(|step| &*step.name).collect();
+        (!names.is_empty()).then(|| {
+            format!(
+                "the saga {} declares no success for {}, so an unknown reply such as {{\"success\":false}} counts as a success. \
+                 Give each step a line such as reply.success = {{ field = \"status\", equals = \"OK\" }}, and set version = {}",
+                self.name,
+                names.join(", "),
+                self.version.saturating_add(1)
+            )
+        })
     }
 
     /// What the author of a valid definition may have overlooked.
@@ -384,7 +388,7 @@ name = "ship"
 group = "send"
 command = "shipping.commands"
 timeout = "2h"
-
+reply = { protocol = "nestjs", success = { field = "sent", equals = true } }
 [[saga.fulfil.step]]
 name = "tell"
 group = "send"
@@ -403,6 +407,28 @@ coupon = "cancel"
         assert_eq!(definition.notes().len(), 1);
         let json = serde_json::to_string(&definition).unwrap();
         assert_eq!(serde_json::from_str::<Definition>(&json).unwrap(), definition);
+    }
+
+    #[test]
+    fn the_warning_names_the_steps_without_a_declared_success() {
+        let warning = |text: &str| parse_definitions(text).unwrap()[0].warning();
+        assert!(warning(VALID).unwrap().contains("no success for charge, tell, so"));
+        assert_eq!(warning(&VALID.replace("version = 3", "reply.success = { field = \"ok\" }")), None);
+    }
+
+    /// Otherwise the start would report an unchanged file as changed.
+    #[test]
+    fn a_released_definition_keeps_its_stored_form() {
+        let stored = concat!(
+            r#"{"name":"s","version":1,"start":null,"steps":[{"name":"a","command":"t","compensate":null,"#,
+            r#""timeout":"30s","retries":3,"compensate_retries":10,"group":null}],"reply":{"#,
+            r#""refused":{"field":"refused","header":null,"equals":null},"#,
+            r#""error":{"field":null,"header":"x","equals":null}},"keep":"1h","expected":"2m","cancels_coupon":false}"#
+        );
+        let file = "[saga.s]\nreply = { error = { header = 'x' } }\nstep = [{ name = 'a', command = 't' }]";
+        let [definition] = parse_definitions(file).unwrap().try_into().unwrap();
+        assert_eq!(serde_json::from_str::<Definition>(stored).unwrap(), definition);
+        assert_eq!(serde_json::to_string(&definition).unwrap(), stored);
     }
 
     /// The definition is stored as JSON, which has the same limits as the file.
@@ -426,6 +452,14 @@ coupon = "cancel"
             ("name = \"ship\"", "name = \"charge\"", 12, "two steps"),
             ("name = \"ship\"", "name = \"coupon\"", 12, "built-in"),
             ("name = \"ship\"", "name = \"s h\"", 13, "is not a name"),
+            ("field = \"sent\", ", "", 12, "in the step ship, success needs exactly one of"),
+            ("equals = true", "header = \"h\"", 12, "exactly one of"),
+            ("field = \"sent\"", "body = \"OK\"", 12, "remove equals"),
+            ("equals = true", "equals = [1, 2]", 17, "one string, number or boolean"),
+            ("{ field = \"sent\", equals = true }", "\"OK\"", 17, "a table such as"),
+            ("\"nestjs\"", "\"nest\"", 17, "`spring` or `nestjs`"),
+            ("reply =", "compensate_reply =", 12, "needs compensate"),
+            ("version = 3", "reply.success = {}", 3, "exactly one of"),
             ("version = 3", "version = 0", 3, "begin with 1"),
             ("coupon = \"cancel\"", "coupon = \"keep\"", 24, "unknown variant"),
             ("[saga.fulfil]", "[saga.fulfil", 2, ""),

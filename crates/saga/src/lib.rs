@@ -12,6 +12,7 @@
 //! In reading order:
 //!
 //! - [`Definition`]: what a saga does. `draw` makes a diagram of it.
+//! - [`ReplyRules`]: what a success, a refusal and an error look like. `reply` classifies a reply with them.
 //! - [`LogRecord`]: the records of `dibs.sagas`.
 //! - [`Machine`]: all sagas of one partition. `saga` has the rules of one saga, `stored` its bytes, `holds` the paused
 //!   topics. `texts` replaces inputs and replies for an erasure.
@@ -28,6 +29,8 @@ mod machine;
 mod query;
 mod record;
 mod replica;
+mod reply;
+mod reply_rules;
 pub mod runtime;
 mod saga;
 mod snapshot;
@@ -36,13 +39,12 @@ mod texts;
 mod timeline;
 
 pub use command::{Command, Target};
-pub use definition::{
-    Definition, DefinitionError, Mark, Name, Period, ReplyRules, StartEvent, Step, Topic, parse_definitions,
-};
+pub use definition::{Definition, DefinitionError, Name, Period, StartEvent, Step, Topic, parse_definitions};
 pub use machine::Machine;
 pub use query::{Cursor, Filter, History, HistoryEntry, PausedTopic, Summary};
 pub use record::{Action, CORRELATION_HEADER, LogRecord, check_id};
 pub use replica::Replica;
+pub use reply_rules::{Mark, ReplyProtocol, ReplyRules};
 pub use snapshot::SnapshotError;
 pub use stored::{Direction, EventKind, Task};
 pub use texts::{ConvertText, TextPlace};

@@ -12,9 +12,10 @@ use hashbrown::HashTable;
 
 use crate::{
     Command, Definition,
-    definition::{MAX_STEPS, ReplyRules},
+    definition::MAX_STEPS,
     holds::Holds,
-    record::{Correlation, Input, outcome},
+    record::{Correlation, Input},
+    reply::{Reply, RulesVersion},
     saga::{Saga, Version},
     stored::{EventKind, StoredSaga, Task},
     timeline::Timeline,
@@ -34,6 +35,7 @@ pub struct Machine {
     /// When sagas must be looked at.
     pub(crate) timers: BTreeSet<Timer>,
     pub(crate) holds: Holds,
+    pub(crate) rules: RulesVersion,
     /// Offset after the last record.
     pub(crate) next_offset: u64,
     /// The latest timestamp of a record, in ms. Time never goes back.
@@ -67,6 +69,7 @@ impl Machine {
             None => {}
             Some(Input::Define(definition)) => self.define(*definition),
             Some(Input::Start { saga, id, input }) => self.start(saga, id, input, out),
+            Some(Input::Upgrade(rules)) => self.rules = self.rules.max(rules),
             Some(Input::Tick) => self.tick(out),
             Some(Input::Pause(topic)) => self.holds.pause(topic),
             Some(Input::Resume(topic)) => self.holds.resume(topic, self.now),
@@ -78,6 +81,11 @@ impl Machine {
             Some(Input::Replace { place, text }) => self.replace_text(place, text),
             Some(Input::Reply(correlation)) => self.reply(&correlation, record, out),
         }
+    }
+
+    /// Whether the partition needs a [`LogRecord::upgrade`](crate::LogRecord::upgrade).
+    pub fn needs_upgrade(&self) -> bool {
+        self.rules < RulesVersion::LATEST
     }
 
     /// Offset after the last applied record.
@@ -183,14 +191,11 @@ impl Machine {
 
     fn reply(&mut self, correlation: &Correlation<'_>, record: &Record<'_>, out: Out<'_>) {
         let Some(slot) = self.table.find(correlation.id) else { return };
+        let reply = Reply::new(record, self.rules);
         self.change(slot, out, |saga, now, _| {
             let Some(step) = saga.version.step_number(correlation.step) else { return };
             let task = Task { step, direction: correlation.direction };
-            let outcome = match saga.version.topic(task) {
-                Some(_) => outcome(record, &saga.version.definition.reply),
-                None => outcome(record, &ReplyRules::default()),
-            };
-            saga.reply(now, task, correlation.attempt, &outcome);
+            saga.reply(now, task, correlation.attempt, &reply);
         });
     }
 

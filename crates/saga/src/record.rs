@@ -2,12 +2,7 @@
 
 use dibs_client::batch::{Header, Record};
 
-use crate::{
-    Definition, MAX_INPUT, MAX_REPLY, SagaState, TextPlace,
-    definition::{Mark, ReplyRules},
-    saga::Outcome,
-    stored::Direction,
-};
+use crate::{Definition, MAX_INPUT, SagaState, TextPlace, reply::RulesVersion, stored::Direction};
 
 /// Names the kind of a record that Dibs writes.
 const KIND_HEADER: &str = "dibs-record";
@@ -24,8 +19,6 @@ pub const CORRELATION_HEADER: &str = "kafka_correlationId";
 
 /// Longest id of a saga, in bytes.
 const MAX_ID: usize = 160;
-/// Longest reason of a refusal or an error that is kept, in characters.
-const MAX_REASON: usize = 300;
 
 /// What an operator can do with a saga.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -103,6 +96,11 @@ impl LogRecord {
         LogRecord::new("define", &definition.name, json)
     }
 
+    /// Applies the latest rules to all later replies of the partition.
+    pub fn upgrade() -> LogRecord {
+        LogRecord::new("upgrade", "", serde_json::to_vec(&RulesVersion::LATEST).expect("a version is JSON"))
+    }
+
     /// Starts a saga. `input` is JSON. If the id exists, nothing happens.
     pub fn start(saga: &str, id: &str, input: Vec<u8>) -> LogRecord {
         LogRecord::new("start", id, input).with(SAGA_HEADER, saga)
@@ -155,6 +153,7 @@ impl LogRecord {
 pub(crate) enum Input<'a> {
     Define(Box<Definition>),
     Start { saga: &'a str, id: &'a str, input: &'a [u8] },
+    Upgrade(RulesVersion),
     Tick,
     Act { action: Action, id: &'a str, operator: &'a [u8] },
     Pause(&'a str),
@@ -199,6 +198,7 @@ impl<'a> Input<'a> {
                     text: value,
                 }
             }
+            "upgrade" => Input::Upgrade(serde_json::from_slice(value).ok()?),
             "tick" => Input::Tick,
             "pause" => Input::Pause(key?),
             "resume" => Input::Resume(key?),
@@ -228,43 +228,5 @@ impl<'a> Correlation<'a> {
         let direction = [Direction::Execute, Direction::Compensate].into_iter().find(|d| d.name() == name)?;
         let step = parts.next()?;
         Some(Correlation { id: parts.next()?, step, direction, attempt })
-    }
-}
-
-/// Classifies a reply.
-pub(crate) fn outcome<'a>(record: &Record<'a>, rules: &ReplyRules) -> Outcome<'a> {
-    let value = record.value.unwrap_or_default().trim_ascii();
-    if value.len() > MAX_REPLY {
-        return Outcome::Failed(format!("the reply has more than {MAX_REPLY} bytes"));
-    }
-    let json = match value.is_empty() {
-        true => serde_json::Value::Null,
-        false => match serde_json::from_slice(value) {
-            Ok(json) => json,
-            Err(error) => return Outcome::Failed(format!("the reply is not JSON: {error}")),
-        },
-    };
-    let found = |mark: &Mark| {
-        let header = |name: &str| record.headers.iter().find(|h: &Header<'_>| h.name == name);
-        let value = match (&mark.header, &mark.field) {
-            (Some(name), _) => String::from_utf8_lossy(header(name)?.value.unwrap_or_default()).into_owned(),
-            (None, name) => match json.get(name.as_deref()?)? {
-                serde_json::Value::Null | serde_json::Value::Bool(false) => return None,
-                serde_json::Value::String(text) => text.clone(),
-                other => other.to_string(),
-            },
-        };
-        let counts = match &mark.equals {
-            Some(expected) => value == *expected,
-            None => !value.is_empty(),
-        };
-        counts.then(|| value.chars().take(MAX_REASON).collect::<String>())
-    };
-    if let Some(reason) = found(&rules.error) {
-        return Outcome::Failed(reason);
-    }
-    match found(&rules.refused) {
-        Some(reason) => Outcome::Refused(reason),
-        None => Outcome::Done(value),
     }
 }

@@ -6,6 +6,8 @@ use crate::{
     Action, Definition, SagaState,
     definition::COUPON_STEP,
     holds::Holds,
+    reply::{Outcome, Reply},
+    reply_rules::{DEFAULT_RULES, ReplyRules},
     stored::{Direction, Event, EventKind, Header, StoredSaga, Task, put_event},
 };
 
@@ -23,6 +25,8 @@ const MAX_BACKOFF_MS: u64 = 60_000;
 pub(crate) struct Version {
     pub(crate) definition: Definition,
     pub(crate) stages: Vec<Range<u8>>,
+    /// Two for each step, by direction.
+    reply_rules: Vec<ReplyRules>,
     /// When the first version of the saga was defined, in ms.
     pub(crate) since: u64,
     /// The input of the first saga. Later inputs are similar, so they are compressed with it.
@@ -31,7 +35,8 @@ pub(crate) struct Version {
 
 impl Version {
     pub(crate) fn new(definition: Definition, since: u64, dictionary: Vec<u8>) -> Version {
-        Version { stages: definition.stages(), definition, since, dictionary }
+        let reply_rules = definition.steps.iter().flat_map(|step| definition.reply_rules(step)).collect();
+        Version { stages: definition.stages(), reply_rules, definition, since, dictionary }
     }
 
     fn coupon_step(&self) -> u8 {
@@ -58,6 +63,11 @@ impl Version {
             Direction::Execute => Some(&step.command),
             Direction::Compensate => step.compensate.as_deref(),
         }
+    }
+
+    /// How the service replies to a command. The built-in step has the default rules.
+    pub(crate) fn reply_rules(&self, task: Task) -> &ReplyRules {
+        self.reply_rules.get(index(task)).unwrap_or(&DEFAULT_RULES)
     }
 
     /// Timeout in ms, and number of retries.
@@ -94,14 +104,6 @@ struct Progress {
     failures: u32,
     /// When the status changed, in ms.
     at: u64,
-}
-
-/// How a service answered.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Outcome<'a> {
-    Done(&'a [u8]),
-    Refused(String),
-    Failed(String),
 }
 
 /// The commands that are open now, or how the saga has ended.
@@ -299,17 +301,22 @@ impl Saga {
     }
 
     /// Applies a reply. Replies to commands that are not open have no effect.
-    pub(crate) fn reply(&mut self, now: u64, task: Task, attempt: u32, outcome: &Outcome<'_>) {
+    pub(crate) fn reply(&mut self, now: u64, task: Task, attempt: u32, reply: &Reply<'_>) {
         let Progress { status, attempts, .. } = self.progress(task);
         if attempt == 0 || attempt > attempts || !self.open_tasks().contains(&task) {
             return;
         }
-        match outcome {
+        let is_awaited = status == Status::Sent && attempt == attempts;
+        // The end of a stream must not turn the failure before it into a success.
+        if reply.is_end_of_stream() && !is_awaited {
+            return;
+        }
+        match &reply.outcome(self.version.reply_rules(task)) {
             Outcome::Done(reply) => self.push(now, EventKind::Done, task, reply),
             Outcome::Refused(_) if status == Status::Refused => {}
             Outcome::Refused(reason) => self.push(now, EventKind::Refused, task, reason.as_bytes()),
             // Errors of earlier attempts have already led to a retry.
-            Outcome::Failed(reason) if status == Status::Sent && attempt == attempts => {
+            Outcome::Failed(reason) if is_awaited => {
                 self.fail(now, EventKind::Failed, task, reason.as_bytes());
             }
             Outcome::Failed(_) => {}

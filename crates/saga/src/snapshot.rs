@@ -6,6 +6,7 @@ use crate::{
     Definition, Machine,
     holds::Holds,
     machine::Table,
+    reply::RulesVersion,
     saga::Version,
     stored::{Reader, StoredSaga, put_field},
 };
@@ -32,6 +33,8 @@ struct Head {
     now: u64,
     versions: Vec<SavedVersion>,
     holds: Holds,
+    #[serde(default)]
+    rules: RulesVersion,
     free: Vec<u32>,
 }
 
@@ -56,6 +59,7 @@ impl Machine {
             now: self.now,
             versions: self.versions.iter().map(|v| version(v)).collect(),
             holds: self.holds.clone(),
+            rules: self.rules,
             free: self.table.free.clone(),
         };
         let mut chunks = Vec::new();
@@ -109,6 +113,7 @@ impl Machine {
             versions: head.versions.into_iter().map(version).collect(),
             table: Table::restore(slots, head.free).ok_or(SnapshotError::Damaged)?,
             holds: head.holds,
+            rules: head.rules,
             next_offset: head.next_offset,
             now: head.now,
             ..Machine::default()

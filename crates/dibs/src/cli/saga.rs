@@ -157,6 +157,9 @@ fn check(file: &std::path::Path) -> anyhow::Result<()> {
     for definition in read_sagas(file).context(InvalidConfig)? {
         println!("{} version {}: {} steps", definition.name, definition.version, definition.steps.len());
         definition.notes().iter().for_each(|note| println!("note: {note}"));
+        if let Some(warning) = definition.warning() {
+            eprintln!("warning: {warning}");
+        }
     }
     Ok(())
 }

@@ -34,9 +34,10 @@ const TICKS_PER_SEARCH: u32 = 100;
 /// Delay before a failed step is repeated.
 const RETRY: Duration = Duration::from_millis(500);
 
-/// Adds the definitions of this node to the log, unless it has the same or newer versions.
+/// Adds the rules version and the definitions of this node to the log, unless it has the same or newer versions.
 pub(crate) async fn define(node: &Node, definitions: &[Definition]) -> Result<(), ClientError> {
-    let mut records = Vec::new();
+    let outdated = node.partitions.iter().enumerate().filter(|(_, p)| p.read().machine.needs_upgrade());
+    let mut records: Vec<_> = outdated.map(|(number, _)| (number, LogRecord::upgrade())).collect();
     for definition in definitions {
         for (number, partition) in node.partitions.iter().enumerate() {
             let replica = partition.read();
@@ -55,6 +56,11 @@ pub(crate) async fn define(node: &Node, definitions: &[Definition]) -> Result<()
         }
     }
     node.reach(&node.append_all(records).await?).await;
+    // New sagas follow the definition in the log, which may differ from the file.
+    let replica = node.partitions[0].read();
+    for warning in definitions.iter().filter_map(|own| replica.machine.definition(&own.name)?.warning()) {
+        tracing::warn!("{warning}");
+    }
     Ok(())
 }
 

@@ -181,7 +181,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        Direction, Machine,
+        Direction, Machine, ReplyProtocol,
         runtime::{log_writer::log_writer, topics},
     };
 
@@ -200,6 +200,7 @@ mod tests {
             saga: "fulfil:1".to_owned(),
             correlation: "fulfil:1/charge/execute/1".to_owned(),
             direction: Direction::Execute,
+            protocol: ReplyProtocol::Spring,
             value: b"{}".to_vec(),
             offset,
         };

@@ -146,7 +146,7 @@ async fn deliver(
         while !producer.has_room() {
             producer.drive().await?;
         }
-        let reply_partition = (*partition as i32).to_be_bytes();
+        let reply_partition = command.protocol.encode_partition(*partition as i32);
         let header = |name, value| Header { name, value: Some(value) };
         let mut headers = vec![
             header("kafka_replyTopic", SAGAS_TOPIC.as_bytes()),

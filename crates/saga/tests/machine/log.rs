@@ -55,3 +55,11 @@ pub(crate) fn machine(log: &mut Log, definitions: &str) -> Machine {
     log.read(0, usize::MAX, |record| machine.apply(record, None));
     machine
 }
+
+/// What NestJS sends when a handler throws, or ends without a value.
+pub(crate) fn empty_nest_reply(correlation: &str, exception: Option<&str>) -> LogRecord {
+    let mut record = LogRecord::reply(correlation, Vec::new());
+    record.headers.extend(exception.map(|text| ("kafka_nest-err", text.into())));
+    record.headers.push(("kafka_nest-is-disposed", vec![0]));
+    record
+}

@@ -5,12 +5,15 @@
 //! A line of a script is one of these, with a time in ms: `TIME start ID JSON`, `TIME reply CORRELATION JSON`, `TIME tick`,
 //! `TIME pause TOPIC`, `TIME resume TOPIC`, or `TIME retry|skip|done|compensate ID`. `snapshot` restores the machine from
 //! its snapshot. Lines that start with `#` are comments. Indented lines are the output.
+//!
+//! A script begins with rules version 1, until `TIME upgrade`. An ID such as `order:a` names its saga, and the default is
+//! `fulfil`. `TIME nest-error CORRELATION TEXT` and `TIME nest-end CORRELATION` are the empty replies of NestJS.
 
 use std::{fmt::Write, fs, path::Path};
 
 use dibs_saga::{Action, Command, Filter, LogRecord, Machine, Target};
 
-use crate::log::{Log, machine};
+use crate::log::{Log, empty_nest_reply, machine};
 
 const DEFINITIONS: &str = include_str!("../../testdata/fulfil.toml");
 
@@ -18,8 +21,11 @@ fn record(line: &str) -> LogRecord {
     let (kind, rest) = line.split_once(' ').unwrap_or((line, ""));
     let (first, json) = rest.split_once(' ').unwrap_or((rest, ""));
     match kind {
-        "start" => LogRecord::start("fulfil", first, json.into()),
+        "start" => LogRecord::start(first.split_once(':').map_or("fulfil", |id| id.0), first, json.into()),
         "reply" => LogRecord::reply(first, json.into()),
+        "nest-error" => empty_nest_reply(first, Some(json)),
+        "nest-end" => empty_nest_reply(first, None),
+        "upgrade" => LogRecord::upgrade(),
         "tick" => LogRecord::tick(),
         "pause" => LogRecord::pause(first),
         "resume" => LogRecord::resume(first),

@@ -6,8 +6,9 @@ use dibs_saga::{
     Action, Command, Definition, Direction, Filter, LogRecord, SagaState, Target, parse_definitions,
 };
 use fastrand::Rng;
+use serde_json::json;
 
-use crate::log::{Log, machine};
+use crate::log::{Log, empty_nest_reply, machine};
 
 const SAGAS: u64 = 3_000;
 
@@ -25,6 +26,11 @@ type Attempt = (usize, Direction, u32);
 
 fn definition(rng: &mut Rng) -> (String, Definition) {
     let mut text = "[saga.s]\nfailed = { coupon = \"cancel\" }\n".to_owned();
+    let declare = |rng: &mut Rng, table: &str, status: &str| match rng.u8(..3) {
+        0 => format!("{table}.success = {{ field = \"status\", equals = \"{status}\" }}\n"),
+        _ => String::new(),
+    };
+    text += &declare(rng, "reply", "OK");
     let mut group = 0;
     for i in 0..rng.usize(1..6) {
         group += usize::from(rng.bool());
@@ -33,6 +39,10 @@ fn definition(rng: &mut Rng) -> (String, Definition) {
         text += &format!(
             "[[saga.s.step]]\nname = \"{i}\"\ncommand = \"t\"\ngroup = \"{group}\"\n{undo}retries = {retries}\ncompensate_retries = {retries}\n"
         );
+        text += &declare(rng, "reply", "DONE");
+        if !undo.is_empty() {
+            text += &declare(rng, "compensate_reply", "UNDONE");
+        }
     }
     let [definition] = parse_definitions(&text).unwrap().try_into().unwrap();
     (text, definition)
@@ -53,6 +63,33 @@ fn react(seed: u64, definition: &Definition, (step, direction, attempt): Attempt
         3 if !is_parallel => Reaction::Ignores,
         _ => Reaction::Succeeds,
     }
+}
+
+/// The status that means success for an attempt. `None` if the definition declares none.
+fn declared_status(definition: &Definition, (step, direction, _): Attempt) -> Option<&'static str> {
+    match definition.steps.get(step)? {
+        step if direction == Direction::Compensate && step.compensate_reply.is_some() => Some("UNDONE"),
+        step if step.reply.is_some() => Some("DONE"),
+        _ => definition.reply.success.as_ref().map(|_| "OK"),
+    }
+}
+
+/// One of the replies that express a reaction. `None` if the service is silent.
+fn reply(rng: &mut Rng, reaction: Reaction, declared: Option<&str>, correlation: &str) -> Option<LogRecord> {
+    let other = ["OK", "DONE", "UNDONE", "FAILED"].into_iter().filter(|status| Some(*status) != declared);
+    let other = rng.choice(Vec::from_iter(other)).unwrap();
+    let success = declared.unwrap_or(other);
+    let json = match (reaction, rng.u8(..4)) {
+        (Reaction::Ignores, _) => return None,
+        (Reaction::Succeeds, _) => json!({ "status": success }),
+        (Reaction::Refuses, _) => json!({ "status": success, "refused": "no" }),
+        (Reaction::Fails, 0) => return Some(empty_nest_reply(correlation, Some("thrown"))),
+        (Reaction::Fails, 1) if declared.is_some() => return Some(empty_nest_reply(correlation, None)),
+        (Reaction::Fails, 2) if declared.is_some() => json!({ "status": other }),
+        (Reaction::Fails, _) => json!({ "status": success, "error": "broken" }),
+    };
+    let json = if rng.bool() { json } else { json!(json.to_string()) };
+    Some(LogRecord::reply(correlation, json.to_string().into()))
 }
 
 /// Runs a saga as a simple program would. Returns the attempts in order, and the final state.
@@ -128,6 +165,9 @@ fn expected(seed: u64, definition: &Definition) -> (Vec<Attempt>, SagaState) {
 fn actual(seed: u64, text: &str, definition: &Definition) -> (Vec<Attempt>, SagaState) {
     let mut log = Log::default();
     let mut machine = machine(&mut log, text);
+    let upgrade = log.append(0, &LogRecord::upgrade());
+    log.read(upgrade, 1, |record| machine.apply(record, None));
+    let mut rng = Rng::with_seed(seed);
     let (mut time, mut attempts, mut queue) = (1_000, Vec::new(), VecDeque::<Command>::new());
     let mut next = LogRecord::start("s", "id", b"{}".into());
     loop {
@@ -147,13 +187,12 @@ fn actual(seed: u64, text: &str, definition: &Definition) -> (Vec<Attempt>, Saga
             let step = parts[1].parse().unwrap_or(definition.steps.len());
             let attempt = (step, command.direction, parts[3].parse().unwrap());
             attempts.push(attempt);
-            let reply = match react(seed, definition, attempt) {
-                Reaction::Succeeds => r#"{"ok":true}"#,
-                Reaction::Refuses => r#"{"refused":"no"}"#,
-                Reaction::Fails => r#"{"error":"broken"}"#,
-                Reaction::Ignores => continue,
-            };
-            break LogRecord::reply(&command.correlation, reply.into());
+            let declared = declared_status(definition, attempt);
+            if let Some(reply) =
+                reply(&mut rng, react(seed, definition, attempt), declared, &command.correlation)
+            {
+                break reply;
+            }
         };
     }
 }

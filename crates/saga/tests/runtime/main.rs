@@ -1,5 +1,7 @@
 //! Runs sagas on a broker in the same process, with services that are written with the Kafka client.
 
+mod reply_shapes;
+
 use std::{
     ops::ControlFlow,
     sync::{Arc, Mutex},
@@ -14,7 +16,7 @@ use dibs_client::{
 };
 use dibs_log::{MemoryStorage, Store, StoreConfig};
 use dibs_saga::{
-    Action, Filter, SagaState, parse_definitions,
+    Action, Filter, ReplyProtocol, SagaState, parse_definitions,
     runtime::{Coupon, SagaConfig, Sagas, start},
 };
 use tokio::{sync::watch, time::timeout};
@@ -48,6 +50,20 @@ async fn broker() -> (Broker, ClientConfig) {
 
 /// Answers all commands of a topic. `answer` gets the JSON of a command and returns the one of the reply.
 async fn serve(client: ClientConfig, topic: &str, answer: impl Fn(&serde_json::Value) -> String) {
+    serve_with(client, topic, ReplyProtocol::Spring, |command| vec![(Some(answer(command)), Vec::new())])
+        .await;
+}
+
+/// The body of a reply, and its headers apart from the correlation id.
+type Reply = (Option<String>, Vec<(&'static str, &'static str)>);
+
+/// Answers each command of a topic with any number of replies.
+async fn serve_with(
+    client: ClientConfig,
+    topic: &str,
+    protocol: ReplyProtocol,
+    answer: impl Fn(&serde_json::Value) -> Vec<Reply>,
+) {
     let cluster = Cluster::connect(client).await.unwrap();
     cluster.topic(topic, true).await.unwrap();
     let config = FetcherConfig::new(&mut Properties::default(), Some(Isolation::ReadUncommitted)).unwrap();
@@ -57,14 +73,25 @@ async fn serve(client: ClientConfig, topic: &str, answer: impl Fn(&serde_json::V
         let mut replies = Vec::new();
         let read = fetcher.next().await.unwrap().for_each(|_, record| {
             let header = |name: &str| record.headers.iter().find(|h| h.name == name).unwrap().value.unwrap();
-            let partition = i32::from_be_bytes(header("kafka_replyPartition").try_into().unwrap());
+            let partition = header("kafka_replyPartition");
+            let partition = match protocol {
+                ReplyProtocol::Spring => i32::from_be_bytes(partition.try_into().unwrap()),
+                ReplyProtocol::NestJs => std::str::from_utf8(partition).unwrap().parse().unwrap(),
+            };
             let reply_to =
                 TopicPartition::new(std::str::from_utf8(header("kafka_replyTopic")).unwrap(), partition);
-            let reply = answer(&serde_json::from_slice(record.value.unwrap()).unwrap());
             let mut batch = BatchBuilder::new();
             let correlation =
                 Header { name: "kafka_correlationId", value: Some(header("kafka_correlationId")) };
-            batch.push_with(None, Some(reply.as_bytes()), &[correlation]);
+            for (body, headers) in answer(&serde_json::from_slice(record.value.unwrap()).unwrap()) {
+                let headers =
+                    headers.into_iter().map(|(name, value)| Header { name, value: Some(value.as_bytes()) });
+                batch.push_with(
+                    None,
+                    body.as_deref().map(str::as_bytes),
+                    &Vec::from_iter(headers.chain([correlation])),
+                );
+            }
             replies.push((reply_to, batch.finish(0)));
             ControlFlow::Continue(())
         });

@@ -1,0 +1,175 @@
+//! Decides whether a reply is a success, a refusal or an error.
+
+use std::borrow::Cow;
+
+use dibs_client::batch::Record;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::{
+    MAX_REPLY,
+    reply_rules::{Mark, ReplyRules},
+};
+
+/// Has the exception of a NestJS handler. The reply itself is empty.
+const NEST_ERROR_HEADER: &str = "kafka_nest-err";
+/// Marks the last reply of a NestJS handler to a command.
+const NEST_DISPOSED_HEADER: &str = "kafka_nest-is-disposed";
+/// Longest reason of a refusal or an error that is kept, in characters.
+const MAX_REASON: usize = 300;
+
+/// How a partition reads replies. A record of the log changes it, so the replies before that record keep their outcome.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum RulesVersion {
+    /// Reads only top-level fields and the declared headers. `false` equals nothing.
+    #[default]
+    V1,
+    /// Also reads the headers of NestJS, objects that were serialised twice, nested fields and `false`.
+    V2,
+}
+
+impl RulesVersion {
+    pub(crate) const LATEST: RulesVersion = RulesVersion::V2;
+}
+
+/// How a service answered.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Outcome<'a> {
+    /// The reply is JSON or empty, because later commands contain it.
+    Done(Cow<'a, [u8]>),
+    Refused(String),
+    Failed(String),
+}
+
+/// A reply of a service.
+pub(crate) struct Reply<'a> {
+    record: &'a Record<'a>,
+    body: &'a [u8],
+    version: RulesVersion,
+}
+
+impl<'a> Reply<'a> {
+    pub(crate) fn new(record: &'a Record<'a>, version: RulesVersion) -> Reply<'a> {
+        Reply { record, body: record.value.unwrap_or_default().trim_ascii(), version }
+    }
+
+    /// Whether the reply only says that a NestJS handler has ended. It is the result of a void handler, but it also
+    /// follows the values of an `Observable`.
+    pub(crate) fn is_end_of_stream(&self) -> bool {
+        self.body.is_empty()
+            && self.nest_header(NEST_DISPOSED_HEADER).is_some()
+            && self.nest_header(NEST_ERROR_HEADER).is_none()
+    }
+
+    /// Classifies the reply. Every sign of a failure takes precedence over the mark of success.
+    pub(crate) fn outcome(&self, rules: &ReplyRules) -> Outcome<'a> {
+        if self.body.len() > MAX_REPLY {
+            return Outcome::Failed(format!("the reply has more than {MAX_REPLY} bytes"));
+        }
+        let (json, stored) = match self.parse() {
+            Ok(json) => (json, Cow::Borrowed(self.body)),
+            Err(_) if self.is_declared_body(rules) => {
+                let json = Value::from(String::from_utf8_lossy(self.body));
+                let stored = json.to_string().into_bytes();
+                (json, stored.into())
+            }
+            Err(error) => {
+                return match &rules.success {
+                    Some(success) => mismatch(success, &format!("no JSON: {}", self.body_in_one_line())),
+                    None => Outcome::Failed(format!("the reply is not JSON: {error}")),
+                };
+            }
+        };
+        let find = |mark: &Option<Mark>| self.find(mark.as_ref()?, &json);
+        if let Some(reason) = find(&rules.error) {
+            return Outcome::Failed(shorten(&reason));
+        }
+        if let Some(reason) = find(&rules.refused) {
+            return Outcome::Refused(shorten(&reason));
+        }
+        if let Some(exception) = self.nest_header(NEST_ERROR_HEADER) {
+            return Outcome::Failed(shorten(&format!("{NEST_ERROR_HEADER}: {exception}")));
+        }
+        match &rules.success {
+            Some(success) if self.find(success, &json).is_none() => {
+                mismatch(success, &self.describe(success, &json))
+            }
+            _ => Outcome::Done(stored),
+        }
+    }
+
+    fn parse(&self) -> serde_json::Result<Value> {
+        if self.body.is_empty() {
+            return Ok(Value::Null);
+        }
+        let json: Value = serde_json::from_slice(self.body)?;
+        // A JSON serialiser behind a JSON converter wraps the object in a string.
+        let wrapped = json.as_str().filter(|_| self.version >= RulesVersion::V2);
+        Ok(wrapped.and_then(|text| serde_json::from_str(text).ok()).map_or(json, Value::Object))
+    }
+
+    fn is_declared_body(&self, rules: &ReplyRules) -> bool {
+        let marks = [&rules.success, &rules.refused, &rules.error].into_iter().flatten();
+        marks.filter_map(|mark| mark.body.as_ref()).any(|body| body.as_bytes() == self.body)
+    }
+
+    /// Returns the marked value, if the reply has the mark.
+    fn find(&self, mark: &Mark, json: &Value) -> Option<String> {
+        if let Some(body) = &mark.body {
+            return (body.as_bytes() == self.body || json.as_str() == Some(body)).then(|| body.clone());
+        }
+        let value = match &mark.header {
+            Some(name) => self.header(name)?.into_owned(),
+            None => match self.field(mark.field.as_ref()?, json)? {
+                Value::Null => return None,
+                Value::Bool(false) if mark.equals.is_none() || self.version == RulesVersion::V1 => {
+                    return None;
+                }
+                Value::String(text) => text.clone(),
+                other => other.to_string(),
+            },
+        };
+        mark.equals.as_ref().map_or(!value.is_empty(), |expected| value == *expected).then_some(value)
+    }
+
+    fn field<'j>(&self, name: &str, json: &'j Value) -> Option<&'j Value> {
+        match json.get(name) {
+            None if self.version >= RulesVersion::V2 => name.split('.').try_fold(json, Value::get),
+            found => found,
+        }
+    }
+
+    fn header(&self, name: &str) -> Option<Cow<'a, str>> {
+        let header = self.record.headers.iter().find(|header| header.name == name)?;
+        Some(String::from_utf8_lossy(header.value.unwrap_or_default()))
+    }
+
+    fn nest_header(&self, name: &str) -> Option<Cow<'a, str>> {
+        self.header(name).filter(|_| self.version >= RulesVersion::V2)
+    }
+
+    /// Says what the reply has instead of a mark. Its JSON is not escaped, so that an erasure finds the user fields.
+    fn describe(&self, mark: &Mark, json: &Value) -> String {
+        let body = match json {
+            _ if self.body.is_empty() => "an empty reply".to_owned(),
+            json => json.to_string(),
+        };
+        match mark.header.as_ref().map(|name| self.header(name)) {
+            Some(Some(value)) => format!("{} with {body}", Value::from(value)),
+            Some(None) => format!("no such header with {body}"),
+            None => body,
+        }
+    }
+
+    fn body_in_one_line(&self) -> String {
+        String::from_utf8_lossy(self.body).replace(char::is_control, " ").replace('\u{feff}', "<BOM>")
+    }
+}
+
+fn mismatch(success: &Mark, found: &str) -> Outcome<'static> {
+    Outcome::Failed(shorten(&format!("expected {success}, got {found}")))
+}
+
+fn shorten(reason: &str) -> String {
+    reason.chars().take(MAX_REASON).collect()
+}
