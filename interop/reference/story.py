@@ -17,6 +17,7 @@ SUMMER = "/v1/campaigns/summer"
 PIXEL = "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mNk+M9QDwADhgGAWjR9awAAAABJRU5ErkJggg=="
 SAGAS = """
 [saga.fulfil]
+reply.success = { field = "status", equals = "OK" }
 step = [
     { name = "charge", command = "payments.commands", timeout = "1h" },
     { name = "ship", command = "shipping.commands", timeout = "1h" },

@@ -16,7 +16,7 @@ import org.springframework.util.backoff.FixedBackOff;
 @SpringBootApplication
 public class Payments {
     record Command(String key, String direction, int attempt, Map<String, Object> input) {}
-    record Reply(Integer points, String refused) {}
+    record Reply(String status, Integer points, String refused) {}
 
     @KafkaListener(topics = "payments.commands")
     @SendTo
@@ -44,16 +44,17 @@ public class Payments {
         String fault = fault(command);
         if (command.attempt == 1 && fault.equals("error")) throw new IllegalStateException("the database is locked");
         String effect = effects.get(command.key);
-        if ("undone".equals(effect)) return new Reply(null, "cancelled");
-        if (effect == null && fault.equals("refuse")) return new Reply(null, "not enough points");
+        if ("undone".equals(effect)) return new Reply("REFUSED", null, "cancelled");
+        if (effect == null && fault.equals("refuse")) return new Reply("REFUSED", null, "not enough points");
+        if (fault.equals("unknown")) return new Reply("DECLINED", null, null);
         save(command.key, "done");
-        return new Reply(500, null);
+        return new Reply("PAID", 500, null);
     }
 
     static Reply giveBack(Command command) throws IOException {
-        if (fault(command).equals("stuck")) return new Reply(null, "the account is closed");
+        if (fault(command).equals("stuck")) return new Reply("REFUSED", null, "the account is closed");
         save(command.key, "undone");
-        return new Reply(0, null);
+        return new Reply("REFUNDED", 0, null);
     }
 
     /** Only for the test: the name of the user says what goes wrong, such as `u-7_charge-refuse`. */

@@ -1,4 +1,4 @@
-"""Runs sagas with services in Java, Node, Go and Python, and kills all of them again and again.
+"""Runs sagas with services in Spring, NestJS, Node, Go and Python, and kills all of them again and again.
 
 The event of every coupon starts a saga. At the end, each saga is completed or compensated, the databases of the services
 agree with that, and the coupons of failed sagas belong to the next users in line.
@@ -31,7 +31,7 @@ SERVICES = os.environ["SERVICES"]
 STARTING, PAUSE = 40, 7
 # Seconds in which at least one saga must change its state. A busy machine needs any time for all of them.
 STALL = 180
-STEPS = {"charge": "payments", "gift": "gifts", "ship": "shipping"}
+STEPS = {"charge": "payments", "stamp": "stamps", "gift": "gifts", "ship": "shipping"}
 folder = tempfile.TemporaryDirectory()
 
 
@@ -51,6 +51,7 @@ COMMANDS = {
              "--kafka-listen", KAFKA, "--sagas", f"{here}/sagas.toml"],
     "payments": ["java", "-XX:TieredStopAtLevel=1", "-cp", f"{SERVICES}/classes:{SERVICES}-jars/*", "shop.Payments",
                  *[f"--spring.kafka.{name}={value}" for name, value in SPRING.items()]],
+    "stamps": ["node", f"{SERVICES}/nestjs/stamps.js"],
     "gifts": ["node", f"{SERVICES}/gifts.js"],
     "shipping": [f"{SERVICES}/shipping"],
     "messages": [sys.executable, f"{here}/messages.py"],
@@ -106,7 +107,8 @@ def faults(number):
     if number % 50 == 0:
         # A compensation that can never succeed.
         return {"charge": "stuck", "gift": "refuse"}
-    choices = {"charge": ["refuse", "error"], "gift": ["refuse", "error", "twice", "silent"],
+    choices = {"charge": ["refuse", "error", "unknown"], "stamp": ["refuse", "throw", "unknown", "stream"],
+               "gift": ["refuse", "error", "twice", "silent"],
                "ship": ["refuse", "garbage"], "tell": ["refuse", "late"]}
     return {step: random.choice(kinds) for step, kinds in choices.items() if random.random() < 0.08}
 
@@ -210,6 +212,19 @@ def only_compensations_that_are_refused_need_attention():
     assert stuck and all(plan_of(saga).get("charge") == "stuck" for saga in stuck)
     call(connection, "POST", "/v1/sagas", {"action": "done", "state": "needs_attention", "limit": 1000})
     wait_for_all(["completed", "compensated"])
+
+
+@check
+def only_a_declared_success_lets_a_saga_continue():
+    everything = sagas().values()
+    causes = {("charge", "unknown"): "DECLINED", ("stamp", "unknown"): 'got {"success":false}',
+              ("stamp", "throw"): "Internal server error"}
+    for (step, fault), cause in causes.items():
+        ids = [saga["id"] for saga in everything if plan_of(saga).get(step) == fault]
+        events = [event for id in ids for event in call(connection, "GET", f"/v1/sagas/{id}")[1]["history"]]
+        assert any(cause in event.get("reason", "") for event in events), (step, fault)
+        assert not any(event["step"] == "ship" for event in events), (step, fault)
+    assert any(saga["state"] == "completed" for saga in everything if plan_of(saga).get("stamp") == "stream")
 
 
 @check
