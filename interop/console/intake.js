@@ -12,7 +12,7 @@ await test('an event shows what it has read from its topic, and why nobody wins'
   const drain = () => until(async () => (await server.api('campaigns/summer')).intake.read === 3);
   await drain();
 
-  const page = await open(`${server.url}/console/campaigns?campaign=summer`);
+  const page = await open(`${server.url}/console/campaigns#campaign=summer`);
   const figures = () => page.locator('.intake dd').allInnerTexts();
   await see(page, '형식 오류로 접수된 요청이 없음');
   await see(page, 'found: <b>member, couponId');

@@ -2,6 +2,7 @@
 
 use dibs_saga::LogRecord;
 
+#[expect(dead_code, reason = "shared with the tests of the machine")]
 #[path = "machine/log.rs"]
 mod log;
 

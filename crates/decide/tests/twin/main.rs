@@ -109,7 +109,8 @@ fn compare_states(state: &State, twin: &Twin) {
 fn schedules_reach_draws_reminders_ends_and_every_change() {
     let (mut runner, schedules) = (TestRunner::deterministic(), schedule());
     let mut reached = BTreeSet::new();
-    for _ in 0..500 {
+    // As many as `decide_equals_its_twin` runs.
+    for _ in 0..2_000 {
         let mut state = State::new(7);
         for step in schedules.new_tree(&mut runner).unwrap().current() {
             let (verdict, events) = apply(&mut state, &step);

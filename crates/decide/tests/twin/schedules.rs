@@ -99,15 +99,21 @@ pub(crate) fn spec() -> impl Strategy<Value = CampaignSpec> {
         if values[&Setting::ImportedCodes] == Value::Flag(true) {
             values.remove(&Setting::CodePattern);
         }
-        values.retain(|setting, _| intake == 0 || !setting.is_of_intake());
+        let has_intake = intake < if rules >= Rule::DeclaredIntake.since() { 5 } else { 1 };
+        values.retain(|setting, _| has_intake || !setting.is_of_intake());
         CampaignSpec::from_values(rules, values).ok().filter(|spec| spec.check().is_ok())
     })
 }
 
 fn change() -> impl Strategy<Value = SpecChange> {
-    let entry = Union::new(
-        settings(false).filter(|setting| setting.can_change()).map(|setting| (Just(setting), value(setting))),
-    );
+    // Few campaigns can change their intake, so mixing these settings in would get most other changes rejected.
+    prop_oneof![3 => change_of(false), 1 => change_of(true)]
+}
+
+fn change_of(intake: bool) -> impl Strategy<Value = SpecChange> {
+    let changeable =
+        settings(false).filter(|setting| setting.can_change() && setting.is_of_intake() == intake);
+    let entry = Union::new(changeable.map(|setting| (Just(setting), value(setting))));
     proptest::collection::vec(entry, 1..4).prop_map(SpecChange::new)
 }
 
