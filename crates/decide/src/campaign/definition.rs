@@ -105,7 +105,8 @@ impl Campaign {
 
     /// Whether the intake settings can change now. The topic is then read again, so no claim may have taken a place yet.
     pub(super) fn can_correct_intake(&self) -> bool {
-        self.spec().can_change(Setting::IntakeTopic) && self.win_count() == 0 && self.waiting() == 0
+        // Ranks that a restore has set aside may belong to lost wins.
+        self.spec().can_change(Setting::IntakeTopic) && self.last_used_rank() == 0 && self.waiting() == 0
     }
 
     /// Like [`CampaignSpec::broken_promise`]. A round that was stopped, restocked or reduced must also keep its number.
