@@ -157,7 +157,8 @@ fn parameters(route: &Route, schemas: &mut Schemas) -> Vec<Value> {
                 "header",
                 "If-Match",
                 description,
-                json!({ "type": "string", "pattern": r#"^"[0-9]{1,18}"$"# }),
+                // Weak tags, lists and tags without quotes are accepted too, so no pattern describes them.
+                json!({ "type": "string" }),
             ));
         }
     }
