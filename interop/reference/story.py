@@ -37,6 +37,8 @@ def prepare_event(server: Server) -> None:
     for part in ("page", "checks", "changes", "wall-pass"):
         server.record("GET", f"{SUMMER}/{part}")
     server.record("GET", "/v1/journal?campaign=summer&limit=2")
+    server.prepare("/v1/campaigns", {"id": "sumer", "stock": 3, "draft": True})
+    server.record("DELETE", "/v1/campaigns/sumer")
 
 
 def run_event(server: Server) -> list[str]:
@@ -67,6 +69,7 @@ def use_coupons(server: Server, codes: list[str]) -> None:
     server.record("POST", f"/v1/coupons/{codes[2]}/cancel", {"cancel_reason": "abuse"})
     server.record("POST", f"{SUMMER}/restock", {"units": 100}, key="second-delivery")
     server.record("POST", f"{SUMMER}/reduce", {"units": 20}, key="damaged-box")
+    server.record("POST", f"{SUMMER}/grants", {"user": "choi", "grant_reason": "complaint"}, key="ticket-311")
     for action in ("pause", "resume", "redemptions/stop", "redemptions/resume", "close"):
         server.record("POST", f"{SUMMER}/{action}")
     server.record("POST", "/v1/audit")

@@ -11,6 +11,7 @@ use serde_with::skip_serializing_none;
 use crate::{
     Time,
     campaigns::Draw,
+    grants::GrantReason,
     schema::{user_id, without_null},
 };
 
@@ -142,6 +143,12 @@ pub struct WinDetails {
     pub data: Option<BTreeMap<String, Value>>,
     /// The user's line in the public list of the draw. Only present if the claim takes part.
     pub draw_entry: Option<String>,
+    /// Present if staff have granted the coupon. Shown to staff only.
+    pub grant_reason: Option<GrantReason>,
+    /// The coupon that this one has replaced. Shown to staff only.
+    pub replaces_rank: Option<Rank>,
+    /// The coupon that has replaced this one. Shown to staff only.
+    pub replaced_by_rank: Option<Rank>,
     /// Name given at redemption.
     pub redeemed_by: Option<String>,
     /// Time of the redemption.

@@ -142,7 +142,7 @@ impl CampaignChange {
     }
 }
 
-const CHANGES: [&str; 25] = [
+const CHANGES: [&str; 26] = [
     "create",
     "open",
     "sold_out",
@@ -168,6 +168,7 @@ const CHANGES: [&str; 25] = [
     "page",
     "unredeem",
     "cancel",
+    "grant",
 ];
 
 /// What people did lately.
@@ -235,4 +236,6 @@ const ACTIONS: &[&str] = &[
     "pause_topic",
     "resume_topic",
     "advance_clock",
+    "grant",
+    "delete_draft",
 ];

@@ -37,6 +37,7 @@ pub mod claims;
 pub mod codes;
 pub mod coupons;
 pub mod events;
+pub mod grants;
 pub mod intake;
 pub mod journal;
 pub mod keys;

@@ -103,6 +103,8 @@ problem_types! {
     SoldOut("sold_out", 409, "Sold out")
     /// A limit that names a person is full.
     LimitReached("limit_reached", 409, "This person has reached a limit")
+    /// A grant would pass people on the waitlist. Send `skip_waitlist` to allow that.
+    PassesWaitlist("passes_waitlist", 409, "Other people are ahead on the waitlist")
     /// A fact of the customer is missing or not allowed.
     NotEligible("not_eligible", 403, "This customer cannot take part")
     /// This claim was cancelled on the waitlist. To claim again, use a new `Idempotency-Key`.

@@ -277,7 +277,7 @@ fn describe(setting: Setting) -> &'static str {
         }
         Setting::PerUserLimit => {
             "Maximum number of units per user. The default is `max_quantity`. If a limit names `user`, there is no default, and 0 \
-             means none. Cancelled wins count, unless `claim_again_after_cancel` is set."
+             means none. Cancelled coupons count, unless `claim_again_after_cancel` is set."
         }
         Setting::Rounds => {
             "`every_seconds` and `count`, a list of times `at`, or `daily` with `zone`, `from` and `days`. Optionally `open_seconds` \
@@ -299,6 +299,9 @@ fn describe(setting: Setting) -> &'static str {
         Setting::HoldUntil => "Every reservation lasts at least until this time.",
         Setting::HoldForRound => "Reservations end with their round at the latest.",
         Setting::Waitlist => "Maximum number of claims on the waitlist.",
+        Setting::OfferSeconds => {
+            "Seconds in which a win from the waitlist must be confirmed. 0 means `hold_seconds`, which the winners of a draw always have."
+        }
         Setting::IntakeTopic => {
             "Kafka topic whose records are claims. The intake settings can change until the first win."
         }
@@ -315,7 +318,7 @@ fn describe(setting: Setting) -> &'static str {
             "Whether records from before the creation and opening of the campaign are claims too."
         }
         Setting::ClaimAgainAfterCancel => {
-            "A user may claim again after a cancelled win. An expired win never prevents another one."
+            "A user may claim again after a cancelled coupon. An expired or cancelled reservation never prevents another win."
         }
         Setting::ServiceConfirms => "Wins can only be confirmed with an API key that has the role `service`.",
         Setting::ServiceCancels => {

@@ -161,7 +161,7 @@ pub async fn audit<L: Ledger>(store: &Arc<Store>, ledger: &L, codes: &Codes) -> 
         replay.newer_campaigns.drain(..).for_each(|what| audit.differ(what));
         audit.records += replay.records;
         audit.not_yet_issued += replay.not_yet_issued;
-        audit.campaigns += replay.state.campaigns().len() as u64;
+        audit.campaigns += replay.state.campaign_count() as u64;
         let sums = compare_coupons(&replay, &tables.waiting, ledger, &mut audit).await?;
         tables.waiting.report(&mut audit);
         tables.compare(&replay, &sums, &mut audit);
@@ -243,10 +243,15 @@ impl SmallTables {
         }
         let mut rows: BTreeMap<Arc<str>, _> =
             self.campaigns.into_iter().map(|(row, counts)| (row.id.clone(), (row, counts))).collect();
-        for (campaign, expected_counts) in
-            replay.state.campaigns().iter().map(|c| c.load()).zip(&expected.counts)
-        {
+        let campaigns = replay.state.campaigns().iter().map(|c| c.load());
+        let latest: BTreeMap<&str, Offset> =
+            campaigns.clone().map(|c| (c.id().as_str(), c.created())).collect();
+        for (campaign, expected_counts) in campaigns.zip(&expected.counts) {
             let id = campaign.id().as_str();
+            // The row of a deleted draft belongs to the latest campaign with its id.
+            if latest[id] != campaign.created() {
+                continue;
+            }
             match rows.remove(id) {
                 None => audit.differ(format!("{id}: the log has this campaign, the ledger does not")),
                 Some((row, counts)) => {

@@ -87,7 +87,7 @@ impl RowCount {
                 exceeded.push(format!("the limit per {}", limit.per().join(" and ")));
             }
         }
-        self.uncounted += u64::from(lacks_person);
+        self.uncounted += u64::from(lacks_person && campaign.granted(row.rank).is_none());
         exceeded
     }
 

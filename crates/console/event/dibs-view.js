@@ -8,7 +8,8 @@ import { stateAt } from './dibs.js';
 /** @typedef {Schemas['Win']} Win */
 /** @typedef {{ per: string[], max: number, counts_wins?: boolean }} Limit */
 // The server sends no comment that has a line of its own, so none of these spans lines.
-/** @typedef {{ limits: Limit[], per_user_limit: number, claim_again_after_cancel?: boolean, unused_coupons?: string }} Rules */
+/** @typedef {{ claim_again_after_cancel?: boolean, counts_cancelled_reservations?: boolean }} CancelRules */
+/** @typedef {CancelRules & { limits: Limit[], per_user_limit: number, unused_coupons?: string }} Rules */
 // Only the event page knows the rules.
 /** @typedef {{ campaign?: Schemas['CampaignStatus'], rules?: Rules, options?: Schemas['Choices'] }} Event */
 // The state of the client, its latest answer, and the next round that a refusal leaves open.
@@ -47,7 +48,8 @@ function hasRoom(rules, wins, round, at) {
   if (!rules) return true;
   const taken = wins.filter((win) => {
     const state = stateAt(win, at);
-    if (state === 'cancelled') return !rules.claim_again_after_cancel;
+    if (state === 'cancelled')
+      return !rules.claim_again_after_cancel && (win.issuance || rules.counts_cancelled_reservations);
     if (state === 'expired') return win.code && rules.unused_coupons === 'forfeit';
     return state !== 'ended' || rules.unused_coupons !== 'return';
   });

@@ -12,6 +12,7 @@ mod coupons;
 mod definition;
 mod draw;
 mod futility;
+mod grants;
 mod history;
 mod leeway;
 mod limits;
@@ -42,6 +43,7 @@ pub use self::{
     admission::{Admission, Claim},
     draw::Drawn,
     futility::Futility,
+    grants::Granted,
     history::{CampaignChange, ChangeKind},
     leeway::Leeway,
     orders::Till,
@@ -52,10 +54,10 @@ pub use self::{
     withdrawals::Cancellation,
 };
 use self::{
-    codes::ImportedCodes, coupons::Coupons, definition::Definition, draw::Draws, history::History,
-    limits::Counters, lost::Lost, orders::Orders, outlook::Outlook, parts::Parts, recall::Recall,
-    reservations::Reservations, returns::Returns, rounds::Rounds, schedule::Schedule, serving::Parking,
-    stock::Restocks, terms::WinTerms, validity::Ends, withdrawals::Withdrawals,
+    codes::ImportedCodes, coupons::Coupons, definition::Definition, draw::Draws, grants::Grants,
+    history::History, limits::Counters, lost::Lost, orders::Orders, outlook::Outlook, parts::Parts,
+    recall::Recall, reservations::Reservations, returns::Returns, rounds::Rounds, schedule::Schedule,
+    serving::Parking, stock::Restocks, terms::WinTerms, validity::Ends, withdrawals::Withdrawals,
 };
 use crate::{
     code_numbers::CodeNumbers, encoding::encode_fields, event::Event, queue::Queue, record::Context,
@@ -80,6 +82,7 @@ pub struct Campaign {
     coupons: Coupons,
     orders: Orders,
     withdrawals: Withdrawals,
+    grants: Grants,
     /// Empty after the campaign is closed. No claim in it has room, unless a draw, a `settle` or the next round is due or the coupons have ended.
     waitlist: Queue,
     parking: Parking,
@@ -111,6 +114,7 @@ encode_fields!(Campaign {
     coupons,
     orders,
     withdrawals,
+    grants,
     waitlist,
     parking,
     restocks,
@@ -149,6 +153,7 @@ impl Campaign {
             coupons: Coupons::default(),
             orders: Orders::default(),
             withdrawals: Withdrawals::default(),
+            grants: Grants::default(),
             waitlist: Queue::default(),
             parking: Parking::default(),
             restocks: Restocks::default(),
@@ -197,6 +202,8 @@ impl Campaign {
             Command::Claim { user, key, wish } => {
                 self.claim(context, Claim { user, key, wish: wish.as_deref() }, emit)
             }
+            Command::Grant { .. } if self.is_retry(command) == Some(false) => Verdict::KeyReused,
+            Command::Grant { user, key, grant } => self.grant(context, (user, key), grant, emit),
             Command::Create(spec) if self.is_created_as(spec) => Verdict::Created,
             Command::Create(_) => Verdict::Conflict,
             Command::Confirm { user, rank, key, order } => {
@@ -245,10 +252,13 @@ impl Campaign {
             Command::Remind => self.remind(context, emit),
             Command::Draw { seed, signature } => self.draw(context, seed, signature, emit),
             Command::Close { key } => self.set_phase(context, ChangeKind::Close, key, emit),
+            Command::DeleteDraft => self.delete_draft(context, emit),
             Command::SetAside(ranks) => self.set_aside(context, *ranks, emit),
             Command::Recover(win) => self.recover(context, win, emit),
             Command::Settle { units } => self.settle(context, *units, emit),
-            Command::Restore { .. } | Command::Checkout { .. } => unreachable!("the state applies it"),
+            Command::Restore { .. } | Command::Checkout { .. } | Command::Outage { .. } => {
+                unreachable!("the state applies it")
+            }
         }
     }
 

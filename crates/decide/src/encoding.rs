@@ -34,6 +34,22 @@ macro_rules! encode_fields {
 }
 pub(crate) use encode_fields;
 
+/// Encodes an enum as its index in `ALL`.
+macro_rules! encode_by_index {
+    ($type:ident) => {
+        impl $crate::encoding::Encoded for $type {
+            fn put(&self, out: &mut ::alloc::vec::Vec<u8>) {
+                out.push($type::ALL.iter().position(|own| own == self).expect("ALL has every value") as u8);
+            }
+
+            fn read(from: &mut $crate::encoding::Reader<'_>) -> Option<$type> {
+                $type::ALL.get(usize::from(from.read::<u8>()?)).copied()
+            }
+        }
+    };
+}
+pub(crate) use encode_by_index;
+
 pub(crate) struct Reader<'a> {
     /// The bytes that were not read yet.
     pub(crate) rest: &'a [u8],
@@ -160,6 +176,17 @@ impl<A: Encoded, B: Encoded> Encoded for (A, B) {
 
     fn read(from: &mut Reader<'_>) -> Option<Self> {
         Some((from.read()?, from.read()?))
+    }
+}
+
+impl<T: Encoded> Encoded for Option<T> {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.is_some().put(out);
+        self.iter().for_each(|value| value.put(out));
+    }
+
+    fn read(from: &mut Reader<'_>) -> Option<Self> {
+        if from.read()? { from.read().map(Some) } else { Some(None) }
     }
 }
 

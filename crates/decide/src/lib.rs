@@ -31,8 +31,8 @@ mod summary;
 mod winners;
 
 pub use campaign::{
-    Admission, Campaign, CampaignChange, Cancellation, ChangeKind, Claim, Drawn, Futility, LatestClaim,
-    Leeway, Left, Phase, Stop, Till,
+    Admission, Campaign, CampaignChange, Cancellation, ChangeKind, Claim, Drawn, Futility, Granted,
+    LatestClaim, Leeway, Left, Phase, Stop, Till,
 };
 pub use code_numbers::CodeNumbers;
 pub use event::{Event, Redemption};

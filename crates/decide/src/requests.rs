@@ -38,6 +38,7 @@ pub(crate) enum Action<'a> {
     Resume,
     Close,
     Brake,
+    Grant,
 }
 
 /// The request keys of a campaign. The lists are separate so that requests of users cannot displace those of tills and operators.
@@ -63,6 +64,7 @@ impl<'c> Request<'c> {
     pub(crate) fn of(command: &'c Command<'c>) -> Option<Request<'c>> {
         let (action, subject, key): (_, &dyn Display, _) = match command {
             Command::Confirm { user, key, .. } => (Action::Confirm, user, key),
+            Command::Grant { user, key, .. } => (Action::Grant, user, key),
             Command::Extend { user, key, .. } => (Action::Extend, user, key),
             Command::Cancel { user, key, .. } => (Action::Cancel, user, key),
             Command::Unredeem { rank, key } | Command::UnredeemFor { rank, key, .. } => {
@@ -188,6 +190,7 @@ fn request_id(action: Action<'_>, subject: impl Display, key: &str) -> String {
         Action::Resume => ("resume", ""),
         Action::Close => ("close", ""),
         Action::Brake => ("brake", ""),
+        Action::Grant => ("grant", ""),
     };
     format!("{name}\0{by}\0{subject}\0{key}")
 }

@@ -4,7 +4,8 @@
 //! instead.
 //!
 //! Layout, with big-endian integers: magic, version (u32), next offset, log time, number of campaigns, the
-//! campaigns in the order of creation, removed codes of campaigns that do not exist yet, restores, where the checkout is, CRC-32C of everything before.
+//! campaigns in the order of creation, removed codes of campaigns that do not exist yet, restores, where the checkout is,
+//! the latest silence, CRC-32C of everything before.
 
 use alloc::{sync::Arc, vec::Vec};
 
@@ -18,7 +19,7 @@ use crate::{
 
 const MAGIC: &[u8; 8] = b"DIBSSNAP";
 /// Must increase whenever the layout or the rules change.
-const VERSION: u32 = 20;
+const VERSION: u32 = 21;
 
 /// Why a snapshot cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -46,6 +47,7 @@ impl State {
         self.early_removals.put(&mut out);
         self.restores.put(&mut out);
         self.is_checkout_in_shop.put(&mut out);
+        self.silence.put(&mut out);
         let crc = crc32c::crc32c(&out);
         out.extend_from_slice(&crc.to_be_bytes());
         out
@@ -87,5 +89,6 @@ fn read_state(mut from: Reader<'_>, mut archive: Option<(&Arc<dyn Archive>, Time
     state.early_removals = from.read()?;
     state.restores = from.read()?;
     state.is_checkout_in_shop = from.read()?;
+    state.silence = from.read()?;
     from.rest.is_empty().then_some(state)
 }

@@ -9,7 +9,8 @@ use alloc::{
 use core::ops::Bound;
 
 use dibs_model::{
-    CampaignId, CampaignSpec, Command, Offset, Round, Timestamp, Verdict, limits::EARLY_REMOVALS,
+    CampaignId, CampaignSpec, Command, Offset, Round, Timestamp, Verdict,
+    limits::{EARLY_REMOVALS, MIN_OUTAGE_MS},
 };
 use hashbrown::HashMap;
 
@@ -62,6 +63,10 @@ pub struct State {
     pub(crate) is_checkout_in_shop: bool,
     /// Campaigns with coupons that the shop's table has yet to withdraw.
     withdrawing: BTreeSet<CampaignIndex>,
+    /// Campaigns with open reservations.
+    reserving: BTreeSet<CampaignIndex>,
+    /// Start and end of the latest time without records that could be an outage. An `outage` takes it.
+    pub(crate) silence: Option<(Timestamp, Timestamp)>,
     seed: u64,
 }
 
@@ -85,6 +90,8 @@ impl State {
             restores: VecDeque::new(),
             is_checkout_in_shop: false,
             withdrawing: BTreeSet::new(),
+            reserving: BTreeSet::new(),
+            silence: None,
             seed,
         }
     }
@@ -107,6 +114,7 @@ impl State {
             actor: record.actor,
             revision: record.revision,
             is_checkout_in_shop: self.is_checkout_in_shop,
+            is_draw: false,
         };
         match (self.names.get(campaign), command) {
             (_, Command::Restore { since }) => {
@@ -117,25 +125,13 @@ impl State {
                 self.is_checkout_in_shop = is_in_shop;
                 Verdict::Done
             }
+            (_, Command::Outage { since }) => {
+                self.give_time_back(since);
+                Verdict::Done
+            }
             (Some(&index), command) => {
                 let emit = |event| events.push((index, event));
-                let listing = &mut self.campaigns[index as usize];
-                if listing.is_archived() {
-                    self.unarchived.insert(listing.id().clone(), index);
-                }
-                let campaign = listing.load_mut(self.now);
-                let (due_at, touched_at) = (campaign.due_at(), campaign.touched_at());
-                let undrawn_from = campaign.undrawn_from();
-                let verdict = campaign.apply(context, &command, emit);
-                move_key(&mut self.undrawn, index, undrawn_from, campaign.undrawn_from());
-                move_key(&mut self.due, index, due_at, campaign.due_at());
-                move_key(&mut self.touched, index, touched_at, campaign.touched_at());
-                if campaign.is_withdrawing() {
-                    self.withdrawing.insert(index);
-                } else {
-                    self.withdrawing.remove(&index);
-                }
-                verdict
+                self.update(index, |campaign| campaign.apply(context, &command, emit))
             }
             (None, Command::Create(_)) if record.revision.is_some_and(|revision| revision > 0) => {
                 Verdict::Stale
@@ -146,6 +142,50 @@ impl State {
             },
             (None, Command::RemoveCodes { from, to }) => self.remove_early(campaign, from, to),
             (None, _) => Verdict::UnknownCampaign,
+        }
+    }
+
+    /// Changes a campaign, and keeps the indexes up to date.
+    fn update<T>(&mut self, index: CampaignIndex, change: impl FnOnce(&mut Campaign) -> T) -> T {
+        let listing = &mut self.campaigns[index as usize];
+        if listing.is_archived() {
+            self.unarchived.insert(listing.id().clone(), index);
+        }
+        let campaign = listing.load_mut(self.now);
+        let (due_at, touched_at) = (campaign.due_at(), campaign.touched_at());
+        let undrawn_from = campaign.undrawn_from();
+        let result = change(campaign);
+        move_key(&mut self.undrawn, index, undrawn_from, campaign.undrawn_from());
+        move_key(&mut self.due, index, due_at, campaign.due_at());
+        move_key(&mut self.touched, index, touched_at, campaign.touched_at());
+        set_member(&mut self.withdrawing, index, campaign.is_withdrawing());
+        set_member(&mut self.reserving, index, campaign.reserved() > 0);
+        if campaign.is_deleted() {
+            self.free_id(index);
+        }
+        result
+    }
+
+    /// Takes a deleted draft out of the indexes. Its removed codes stay removed for the next campaign with this id.
+    fn free_id(&mut self, index: CampaignIndex) {
+        let draft = self.campaigns[index as usize].load();
+        self.names.remove(draft.id());
+        self.sorted.remove(draft.id());
+        self.unarchived.remove(draft.id());
+        self.touched.remove(&(draft.touched_at(), index));
+        if draft.code_numbers().removed() > 0 {
+            self.early_removals.insert(draft.id().clone(), draft.code_numbers().clone());
+        }
+    }
+
+    /// Only the part of an outage without records counts, because a record shows that some node was running. A second report of
+    /// the same outage finds no silence.
+    fn give_time_back(&mut self, since: Timestamp) {
+        let outage = self.silence.map(|(from, to)| (from.max(since), to));
+        let Some((from, to)) = outage.filter(|(from, to)| to.0 - from.0 >= MIN_OUTAGE_MS) else { return };
+        self.silence = None;
+        for index in self.reserving.clone() {
+            self.update(index, |campaign| campaign.postpone_deadlines(from, to));
         }
     }
 
@@ -162,6 +202,9 @@ impl State {
     fn advance(&mut self, offset: Offset, timestamp: Timestamp) {
         assert!(offset >= self.next, "offset {offset} comes after {} has been applied", self.next);
         self.next = offset + 1;
+        if timestamp.0.saturating_sub(self.now.0) >= MIN_OUTAGE_MS {
+            self.silence = Some((self.now, timestamp));
+        }
         self.now = self.now.max(timestamp);
     }
 
@@ -181,6 +224,10 @@ impl State {
     /// Adds a new campaign, or the next one of a snapshot.
     pub(crate) fn add(&mut self, campaign: Campaign) -> CampaignIndex {
         let index = self.campaigns.len() as CampaignIndex;
+        if campaign.is_deleted() {
+            self.campaigns.push(Listing::new(campaign));
+            return index;
+        }
         self.names.insert(campaign.id().clone(), index);
         self.sorted.insert(campaign.id().clone(), index);
         self.unarchived.insert(campaign.id().clone(), index);
@@ -188,6 +235,7 @@ impl State {
         move_key(&mut self.undrawn, index, Timestamp::NEVER, campaign.undrawn_from());
         self.touched.insert((campaign.touched_at(), index));
         self.withdrawing.extend(campaign.is_withdrawing().then_some(index));
+        self.reserving.extend((campaign.reserved() > 0).then_some(index));
         self.with_intake.extend(campaign.spec().intake.as_ref().map(|_| index));
         self.campaigns.push(Listing::new(campaign));
         index
@@ -218,7 +266,7 @@ impl State {
     ) -> Option<usize> {
         let listing = self.campaigns.get_mut(index)?;
         let written = listing.archive_if_idle(archive, now, self.seed)?;
-        if written > 0 {
+        if written > 0 && !listing.summary().is_deleted {
             self.unarchived.remove(listing.id());
         }
         Some(written)
@@ -233,6 +281,16 @@ impl State {
     /// Whether the shop can use coupons in its own table, without a `redeem`.
     pub fn is_checkout_in_shop(&self) -> bool {
         self.is_checkout_in_shop
+    }
+
+    /// Whether any campaign has an open reservation.
+    pub fn has_reservations(&self) -> bool {
+        !self.reserving.is_empty()
+    }
+
+    /// Number of campaigns, without deleted drafts.
+    pub fn campaign_count(&self) -> usize {
+        self.names.len()
     }
 
     /// Campaigns that have [withdrawals](Campaign::withdrawals).
@@ -335,7 +393,7 @@ impl State {
         self.campaigns[index as usize].load()
     }
 
-    /// All campaigns, in the order of creation.
+    /// All campaigns in the order of creation, including [deleted drafts](Campaign::is_deleted).
     pub fn campaigns(&self) -> &[Listing] {
         &self.campaigns
     }
@@ -351,5 +409,13 @@ fn move_key(
     if from != to {
         keys.remove(&(from, index));
         keys.extend((to != Timestamp::NEVER).then_some((to, index)));
+    }
+}
+
+fn set_member(set: &mut BTreeSet<CampaignIndex>, index: CampaignIndex, is_member: bool) {
+    if is_member {
+        set.insert(index);
+    } else {
+        set.remove(&index);
     }
 }

@@ -25,6 +25,8 @@ pub struct Summary {
     pub closes_at: Timestamp,
     /// Whether an operator closed the campaign.
     pub is_closed: bool,
+    /// See [`Campaign::is_deleted`].
+    pub is_deleted: bool,
     /// See [`Campaign::draw_end`].
     pub draw_end: Option<Timestamp>,
     /// Whether that draw has happened.
@@ -51,6 +53,7 @@ impl Campaign {
             touched_at,
             closes_at: if self.is_closed() { close().min(self.closes_at()) } else { self.closes_at() },
             is_closed: self.is_closed(),
+            is_deleted: self.is_deleted(),
             draw_end: self.draw_end(),
             is_drawn: self.drawn(self.draw_number()).is_some(),
         }

@@ -80,6 +80,7 @@ impl Erasure {
             Command::Claim { user, key, .. }
             | Command::Confirm { user, key, .. }
             | Command::Extend { user, key, .. }
+            | Command::Grant { user, key, .. }
             | Command::Cancel { user, key, .. } => {
                 let alias = self.alias_in_log(&campaign, user);
                 let scope = (alias.is_some() || names_user(key, user)).then(|| format!("{campaign} {user}"));

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use dibs_model::Timestamp;
+
 use crate::clock::Clock;
 
 /// Settings of the pipeline.
@@ -29,6 +31,8 @@ pub struct FlowConfig {
     pub has_test_clock: bool,
     /// Whether the shop can use coupons in its own table. `None` leaves what the log says.
     pub is_checkout_in_shop: Option<bool>,
+    /// Last time at which an earlier process served this log. Open reservations get the time since then back.
+    pub last_seen: Option<Timestamp>,
 }
 
 impl Default for FlowConfig {
@@ -44,6 +48,7 @@ impl Default for FlowConfig {
             clock: Clock::default(),
             has_test_clock: false,
             is_checkout_in_shop: None,
+            last_seen: None,
         }
     }
 }

@@ -171,6 +171,7 @@ impl Decider {
         match self.partition.log.commit(self.partition.clock.now().0) {
             Ok(committed) => {
                 self.catch_up()?;
+                self.note_working();
                 self.send_due_commands();
                 self.probe();
                 if committed.is_none_or(|group| group.to - group.from < RUSH) {
@@ -193,7 +194,8 @@ impl Decider {
             self.answer();
         }
         if self.reader.next_offset() >= self.partition.required.load(Ordering::Acquire) {
-            // Before this node takes a `cancel`.
+            // Before this node takes a `confirm` or a `cancel`.
+            self.partition.report_outage();
             if !self.partition.is_ready() {
                 self.declare_checkout();
             }
@@ -257,12 +259,24 @@ impl Decider {
         }
     }
 
+    /// Notes up to when the log is known to have taken commands.
+    fn note_working(&self) {
+        let partition = &self.partition;
+        if partition.cluster.as_ref().is_none_or(|cluster| cluster.is_current()) {
+            let silent_since = partition.intake().silent_since();
+            partition.outages.note_working(silent_since.unwrap_or_else(Instant::now));
+        }
+    }
+
     /// Appends the commands that are due by this node's clock.
     fn send_due_commands(&mut self) {
         let now = self.partition.clock.now();
         // The clock may have been set back.
         let is_early = (0..CHECK_MS).contains(&now.0.saturating_sub(self.checked.0));
-        if is_early || !self.partition.is_active.load(Ordering::Acquire) || self.awaits_command() {
+        // The log must have an outage before any `expire`.
+        let is_on_duty =
+            self.partition.is_active.load(Ordering::Acquire) && !self.partition.outages.is_pending();
+        if is_early || !is_on_duty || self.awaits_command() {
             return;
         }
         self.checked = now;

@@ -399,6 +399,11 @@ impl Flow {
         self.is_replayed() && self.is_answering() && !self.is_broken() && self.store.damage().is_none()
     }
 
+    /// Whether this node was down, and the log does not know it yet.
+    pub fn has_unrecorded_outage(&self) -> bool {
+        self.partitions.iter().any(|partition| partition.outages.is_pending())
+    }
+
     /// Whether the cluster, if there is one, answers commands.
     pub fn is_answering(&self) -> bool {
         self.partitions.iter().all(|partition| partition.is_answering())

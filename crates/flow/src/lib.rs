@@ -30,6 +30,7 @@ mod issuance;
 pub mod issuer;
 mod issuing;
 mod line;
+mod outage;
 mod partition;
 mod queue;
 mod records;

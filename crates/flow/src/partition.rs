@@ -30,6 +30,7 @@ use crate::{
     identity::{CompareError, Mismatch, Origin, read_record},
     intake::{Answer, CommandError, Intake, Waiter},
     issuance::Issuance,
+    outage::{Observation, OutageWatch},
     queue::Queues,
     remote::{Appender, RemoteLog, Tickets, end_offset},
     topics::{CLAIMS_TOPIC, Place},
@@ -92,6 +93,8 @@ pub struct Partition {
     code_index: CodeIndex,
     /// See [`FlowConfig::is_checkout_in_shop`].
     pub(crate) is_checkout_in_shop: Option<bool>,
+    /// Locked before the state and the intake.
+    pub(crate) outages: OutageWatch,
 }
 
 impl Partition {
@@ -131,6 +134,7 @@ impl Partition {
             nodes: AtomicU64::new(1),
             code_index: CodeIndex::default(),
             is_checkout_in_shop: config.is_checkout_in_shop,
+            outages: OutageWatch::new(config.last_seen),
             cluster,
         }
     }
@@ -170,6 +174,21 @@ impl Partition {
     pub(crate) fn is_answering(&self) -> bool {
         let is_short = |since: Instant| since.elapsed() < MAX_SILENCE;
         self.cluster.is_none() || self.intake().silent_since().is_none_or(is_short)
+    }
+
+    /// Appends an `outage` if this node was down. Call it before any command that can find a reservation overdue.
+    pub(crate) fn report_outage(&self) {
+        let observe = || {
+            let state = self.state();
+            Observation {
+                now: self.clock.now(),
+                log_time: state.now(),
+                has_reservations: state.has_reservations(),
+            }
+        };
+        if !self.stopping.load(Ordering::Acquire) {
+            self.outages.report(observe, &self.intake);
+        }
     }
 
     /// The time of a record. `None` if the log does not have it.
@@ -321,11 +340,14 @@ impl Partition {
         actor: &str,
         revision: Option<u64>,
     ) -> Result<Answer, CommandError> {
+        if self.is_ready() {
+            self.report_outage();
+        }
         let waiter = self.intake().command_at(campaign, command, actor, revision)?;
         self.answer(waiter).await
     }
 
-    /// The result of a `cancel` with this verdict. It stays [`Verdict::Withdrawing`] only if the shop's table does not answer in time.
+    /// The result of a `cancel` or a `grant` with this verdict. It stays [`Verdict::Withdrawing`] only if the shop's table does not answer in time.
     pub async fn finish_cancel(&self, campaign: &str, verdict: Verdict) -> Verdict {
         let Verdict::Withdrawing { rank } = verdict else { return verdict };
         let result =
@@ -375,6 +397,7 @@ impl Partition {
     /// Tells the decider to answer the commands in flight, then to end.
     pub(crate) fn stop(&self) {
         self.stopping.store(true, Ordering::Release);
+        self.outages.abandon();
         self.log.wake();
     }
 }

@@ -16,7 +16,8 @@ use crate::{
 const CLAIM: &[u8] = br#"{"type":"claim","#;
 
 /// How the values begin that concern every partition.
-const OF_PARTITION: [&[u8]; 2] = [br#"{"type":"restore","#, br#"{"type":"checkout","#];
+const OF_PARTITION: [&[u8]; 3] =
+    [br#"{"type":"restore","#, br#"{"type":"checkout","#, br#"{"type":"outage","#];
 
 /// Members of JSON objects that name a user.
 pub const USER_MEMBERS: [&str; 3] = ["user", "userId", "user_id"];

@@ -6,7 +6,9 @@ use dibs_coupon::Codes;
 use dibs_decide::{Campaign, CampaignIndex, ChangeKind, Event, State, Status, Win};
 use dibs_ledger::{CampaignState, Change, CouponStatus, EventKind, Notes, OutboxRow, Renumbering, Repeat};
 pub use dibs_ledger::{Coupon, CouponTable};
-use dibs_model::{CodeSource, Keys, Offset, Rank, Terms, Timestamp, UnusedCoupons, allotment::Axis};
+use dibs_model::{
+    CodeSource, GrantReason, Keys, Offset, Rank, Terms, Timestamp, UnusedCoupons, allotment::Axis,
+};
 
 /// Days after the closing time during which an event still tells of it.
 const NEWS_DAYS: u32 = 7;
@@ -40,6 +42,7 @@ pub(crate) fn ledger_changes(
         }
         Event::Issue { rank } => {
             let how = match (campaign.spec().hold_seconds, is_promoted(campaign, rank, offset)) {
+                _ if campaign.granted(rank).is_some() => None,
                 (0, false) => None,
                 (0, true) => Some(EventKind::Promoted),
                 _ => Some(EventKind::Confirmed),
@@ -50,7 +53,8 @@ pub(crate) fn ledger_changes(
                     Notes { order: campaign.confirming_order(rank).map(Into::into), ..Notes::default() };
                 put(Change::Event(OutboxRow::new(offset, kind, &Coupon { notes, ..row.clone() })));
             }
-            put(Change::Issued(row));
+            let notes = Notes { grant: grant_note(campaign, rank), ..Notes::default() };
+            put(Change::Issued(Coupon { notes, ..row }));
             sold_out(campaign, rank, offset, partition).into_iter().for_each(put);
         }
         Event::Hold { rank } => {
@@ -181,7 +185,12 @@ fn notes(campaign: &Campaign, rank: Rank) -> Notes {
         order: campaign.published_order(rank).filter(|order| !order.starts_with(TILL_ORDERS)).map(Into::into),
         cancelled_at: cancellation.map(|cancellation| cancellation.at),
         cancelled_by: cancellation.and_then(|cancellation| cancellation.by),
+        grant: grant_note(campaign, rank),
     }
+}
+
+fn grant_note(campaign: &Campaign, rank: Rank) -> Option<(GrantReason, Option<Rank>)> {
+    campaign.granted(rank).map(|grant| (grant.reason, grant.replaces))
 }
 
 /// The coupon of a campaign that needs the most room in a table, if it is won at this time. It has no user.
@@ -254,7 +263,11 @@ fn is_promoted(campaign: &Campaign, rank: Rank, offset: Offset) -> bool {
 
 /// An event if the claim at `offset` has won the last free unit of the campaign or of its round.
 fn sold_out(campaign: &Campaign, rank: Rank, offset: Offset, partition: u32) -> Option<Change> {
-    let is_last = campaign.available(campaign.round()) == 0 && !is_promoted(campaign, rank, offset);
+    let has_taken_free_unit = match campaign.granted(rank) {
+        Some(grant) => grant.replaces.is_none() && !grant.has_added_unit && campaign.has_opened(),
+        None => !is_promoted(campaign, rank, offset),
+    };
+    let is_last = has_taken_free_unit && campaign.available(campaign.round()) == 0;
     let event = || {
         OutboxRow::of_round(offset, EventKind::SoldOut, &campaign_row(campaign, partition), campaign.round())
     };
@@ -302,6 +315,7 @@ fn data_of(campaign: &Campaign) -> Option<Arc<str>> {
 pub(crate) fn repeat_of(campaign: &Campaign, rank: Rank) -> Option<Repeat> {
     let spec = campaign.spec();
     let is_possible = spec.per_user_limit != 1
+        || campaign.grant_count() > 0
         || spec.claim_again_after_cancel
         || spec.unused_coupons == UnusedCoupons::Return;
     let win = campaign.win_by_rank(rank).filter(|_| is_possible)?;

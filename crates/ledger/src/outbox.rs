@@ -3,7 +3,7 @@
 
 use std::{borrow::Cow, collections::BTreeMap};
 
-use dibs_model::{Canceller, Offset, Partition, Rank, Terms, Timestamp, alias};
+use dibs_model::{Canceller, GrantReason, Offset, Partition, Rank, Terms, Timestamp, alias};
 use serde::{Deserialize, Serialize};
 
 use crate::rows::{Campaign, Coupon};
@@ -295,6 +295,10 @@ struct Payload<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     cancelled_by: Option<Cow<'a, str>>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    grant_reason: Option<GrantReason>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    replaces_rank: Option<Rank>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     valid_until: Option<i64>,
     #[serde(flatten)]
     terms: Option<Cow<'a, Terms>>,
@@ -354,7 +358,10 @@ impl Payload<'_> {
             .as_deref()
             .filter(|_| matches!(kind, EventKind::Confirmed | EventKind::Redeemed));
         let cancelled_by = coupon.notes.cancelled_by.filter(|_| kind == EventKind::Cancelled);
+        let grant = coupon.notes.grant.filter(|_| kind == EventKind::Issued);
         Payload {
+            grant_reason: grant.map(|(reason, _)| reason),
+            replaces_rank: grant.and_then(|(_, replaces)| replaces),
             order: order
                 .map(|order| if alias::is_alias(&coupon.user) { alias::REDEEMER } else { order }.into()),
             cancelled_by: cancelled_by.map(Canceller::name).map(Cow::Borrowed),
@@ -377,6 +384,8 @@ impl Payload<'_> {
             redeemed_at: coupon.redeemed_at.map(|at| at.0),
             order: None,
             cancelled_by: None,
+            grant_reason: None,
+            replaces_rank: None,
             valid_until: coupon.valid_until.map(|at| at.0),
             terms: coupon.terms.as_deref().map(Cow::Borrowed),
             data: members(coupon.data.as_deref()),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use dibs_model::{Canceller, Keys, Offset, Partition, Rank, Terms, Timestamp};
+use dibs_model::{Canceller, GrantReason, Keys, Offset, Partition, Rank, Terms, Timestamp};
 
 use crate::audit::coupon_hash;
 
@@ -87,6 +87,8 @@ pub struct Notes {
     pub cancelled_at: Option<Timestamp>,
     /// Who has cancelled it.
     pub cancelled_by: Option<Canceller>,
+    /// If staff have granted it: their reason, and the coupon that it replaces.
+    pub grant: Option<(GrantReason, Option<Rank>)>,
 }
 
 /// The [`Terms`] of a coupon as columns: `round_no`, `round_rank` and `quantity`, and the JSON of `choice` and `facts`.

@@ -183,20 +183,25 @@ impl Allotment {
 
     /// Checks a wish.
     pub fn demand<'a>(&self, wish: &'a Wish) -> Result<Demand<'a>, WishError> {
-        let cell = self.cell(&wish.choice, &wish.facts)?;
-        if !(1..=self.max_quantity).contains(&wish.quantity) {
-            let problem = format!("quantity must be 1 to {}", self.max_quantity);
-            return Err(WishError { field: "quantity", problem });
-        }
-        let mut persons = [""; limits::FACTS];
-        for (person, name) in persons.iter_mut().zip(&self.persons) {
+        let mut demand: Demand<'a> = self.demand_without_persons(wish)?;
+        for (person, name) in demand.persons.iter_mut().zip(&self.persons) {
             let value = wish.facts.get(name).filter(|value| (1..=limits::KEY_BYTES).contains(&value.len()));
             *person = value.ok_or_else(|| WishError {
                 field: "facts",
                 problem: format!("the fact {name} is missing"),
             })?;
         }
-        Ok(Demand { cell, quantity: wish.quantity, persons })
+        Ok(demand)
+    }
+
+    /// Checks a wish, apart from the facts that identify a person.
+    pub fn demand_without_persons(&self, wish: &Wish) -> Result<Demand<'static>, WishError> {
+        let cell = self.cell(&wish.choice, &wish.facts)?;
+        if !(1..=self.max_quantity).contains(&wish.quantity) {
+            let problem = format!("quantity must be 1 to {}", self.max_quantity);
+            return Err(WishError { field: "quantity", problem });
+        }
+        Ok(Demand { cell, quantity: wish.quantity, ..Demand::PLAIN })
     }
 
     /// The cell of a choice and its listed facts.

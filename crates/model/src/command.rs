@@ -8,6 +8,7 @@ mod brake;
 mod canonical;
 mod decode;
 mod encode;
+mod grant;
 mod lost;
 #[cfg(test)]
 mod tests;
@@ -17,6 +18,7 @@ use alloc::{borrow::Cow, boxed::Box};
 pub use self::{
     brake::Brake,
     decode::Malformed,
+    grant::{Grant, GrantReason},
     lost::{LostRanks, LostWin},
 };
 pub use crate::json::{write_json_number, write_json_string};
@@ -35,6 +37,15 @@ pub enum Command<'a> {
         key: Cow<'a, str>,
         /// `None` asks for one unit, without a choice.
         wish: Option<Box<Wish>>,
+    },
+    /// Issues a coupon to a user whom staff have chosen.
+    Grant {
+        /// User id, already validated.
+        user: Cow<'a, str>,
+        /// Request key. A retry issues no second coupon.
+        key: Cow<'a, str>,
+        /// What it issues.
+        grant: Box<Grant>,
     },
     /// Confirms a reservation.
     Confirm {
@@ -203,6 +214,13 @@ pub enum Command<'a> {
         /// Request key. Has no effect on the result, because a second `close` changes nothing.
         key: Cow<'a, str>,
     },
+    /// Deletes a draft that has no wins. Its id is free again.
+    DeleteDraft,
+    /// Gives open reservations the time of an outage back. It concerns the partition, and ignores the record key.
+    Outage {
+        /// Last time at which the sender is known to have served requests.
+        since: Timestamp,
+    },
     /// Records that the log was restored from a copy, and may lack its end. It concerns the partition, and ignores the record key.
     Restore {
         /// Time up to which the copy was complete.
@@ -269,17 +287,20 @@ pub enum Canceller {
     Expiry,
     /// The recall of the campaign.
     Recall,
+    /// A grant that has replaced the coupon.
+    Grant,
 }
 
 impl Canceller {
     /// All of them. Snapshots store the index.
-    pub const ALL: [Canceller; 6] = [
+    pub const ALL: [Canceller; 7] = [
         Canceller::Customer,
         Canceller::Backend,
         Canceller::Staff,
         Canceller::Saga,
         Canceller::Expiry,
         Canceller::Recall,
+        Canceller::Grant,
     ];
 
     /// Stable name, as the log and the events have it.
@@ -291,6 +312,7 @@ impl Canceller {
             Canceller::Saga => "saga",
             Canceller::Expiry => "expiry",
             Canceller::Recall => "recall",
+            Canceller::Grant => "grant",
         }
     }
 }
@@ -358,4 +380,7 @@ command_kinds! {
     Settle = "settle",
     Brake = "brake",
     Sweep = "sweep",
+    Grant = "grant",
+    DeleteDraft = "delete_draft",
+    Outage = "outage",
 }

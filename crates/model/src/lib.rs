@@ -26,7 +26,9 @@ pub use beacon::{Beacon, Round};
 pub use campaign::{
     CampaignSpec, CodeSource, IntakeFormat, IntakeTopic, Setting, SpecChange, UnusedCoupons, Validity,
 };
-pub use command::{Brake, Canceller, Command, CommandKind, LostRanks, LostWin, Malformed};
+pub use command::{
+    Brake, Canceller, Command, CommandKind, Grant, GrantReason, LostRanks, LostWin, Malformed,
+};
 pub use ids::{CampaignId, IdError, KeyName, Offset, Partition, Rank, RequestKey, Timestamp, UserId};
 pub use keys::{Keys, Text};
 pub use pattern::{Pattern, PatternError};

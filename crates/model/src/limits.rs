@@ -99,6 +99,8 @@ pub const DEFINITION_BYTES: usize = 2 * COMMAND_BYTES + ALLOTMENT_BYTES;
 /// Largest assumed difference between the clock of an API node and the time of the log, in milliseconds. The
 /// gate refuses claims by time only beyond it (ARCHITECTURE: invariant 1).
 pub const MAX_CLOCK_SKEW_MS: i64 = 1_000;
+/// Shortest outage whose time reservations get back, in milliseconds. A quick restart moves no deadline.
+pub const MIN_OUTAGE_MS: i64 = 2_000;
 
 // The decider stores the index of a win as a u32. Released units use up ranks too, so ranks can exceed the
 // stock.

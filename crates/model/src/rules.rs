@@ -4,7 +4,7 @@
 /// log always gives the same verdicts. A `create` without a version means version 1.
 pub const RULES: u32 = 8;
 
-/// A behaviour that only campaigns with newer rules have. Decisions 0011, 0021, 0028, 0033, 0037, 0041, 0042 and 0045 give the reasons.
+/// A behaviour that only campaigns with newer rules have. Decisions 0011, 0021, 0028, 0033, 0037, 0041, 0042, 0045 and 0047 give the reasons.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
     /// Wins and restocks end where the code pattern has no more safe codes.
@@ -49,6 +49,10 @@ pub enum Rule {
     WholeDraws,
     /// An intake topic can have a filter and a user field. Its settings can change until the first win.
     DeclaredIntake,
+    /// A cancelled reservation does not count for its owner, like an expired one.
+    CancelledReservationIsFree,
+    /// A win from the waitlist can have its own time to confirm.
+    WaitlistOffers,
 }
 
 impl Rule {
@@ -70,7 +74,7 @@ impl Rule {
             | Rule::LocalValidity
             | Rule::Corrections
             | Rule::WholeDraws => 7,
-            Rule::DeclaredIntake => 8,
+            Rule::DeclaredIntake | Rule::CancelledReservationIsFree | Rule::WaitlistOffers => 8,
         }
     }
 }

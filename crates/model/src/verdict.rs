@@ -105,7 +105,7 @@ pub enum Verdict {
     KeyReused,
     /// The record expects another revision of the campaign.
     Stale,
-    /// `cancel`, `redeem`: the shop's table has yet to withdraw the coupon. A `release` or a `keep` follows.
+    /// `cancel`, `redeem`, `grant`: the shop's table has yet to withdraw the coupon. A `release` or a `keep` follows.
     Withdrawing {
         /// Rank of the win.
         rank: Rank,
@@ -131,6 +131,16 @@ pub enum Verdict {
     RedemptionsStopped,
     /// `redeem`, `confirm`: an operator has recalled the coupons of the campaign.
     Recalled,
+    /// `grant`: the coupon was issued, now or earlier by the same request.
+    Granted {
+        /// Rank of the new win.
+        rank: Rank,
+    },
+    /// `grant`: the user would pass people on the waitlist, and the command does not allow that.
+    PassesWaitlist {
+        /// Their number.
+        people: u64,
+    },
     /// `redeem`, and from rules 5 `confirm`: the coupon was valid until an earlier time.
     CouponExpired {
         /// Rank of the win.
@@ -143,7 +153,9 @@ pub enum Verdict {
 impl Verdict {
     /// Whether a command other than a claim has taken effect, now or earlier.
     pub fn is_accepted(self) -> bool {
-        use Verdict::{Cancelled, Confirmed, Created, Done, Extended, Redeemed, Restocked, Unredeemed};
+        use Verdict::{
+            Cancelled, Confirmed, Created, Done, Extended, Granted, Redeemed, Restocked, Unredeemed,
+        };
         matches!(
             self,
             Created
@@ -151,6 +163,7 @@ impl Verdict {
                 | Cancelled
                 | Confirmed { .. }
                 | Extended { .. }
+                | Granted { .. }
                 | Redeemed { .. }
                 | Unredeemed { .. }
                 | Restocked { .. }
@@ -252,4 +265,6 @@ verdicts! {
     Verdict::NotYetValid { .. } => 44 "not_yet_valid",
     Verdict::RedemptionsStopped => 45 "redemptions_stopped",
     Verdict::Recalled => 46 "recalled",
+    Verdict::Granted { .. } => 47 "granted",
+    Verdict::PassesWaitlist { .. } => 48 "passes_waitlist",
 }

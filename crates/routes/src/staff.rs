@@ -12,6 +12,7 @@ pub(crate) mod draw;
 pub(crate) mod erasures;
 mod event_metrics;
 mod gauges;
+pub(crate) mod grants;
 mod intake;
 pub(crate) mod journal;
 pub(crate) mod ledger;

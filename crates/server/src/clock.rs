@@ -1,4 +1,5 @@
-//! Refuses to start with a clock that is far ahead, and reports a wrong one (docs/decisions/0030).
+//! Refuses to start with a clock that is far ahead, and reports a wrong one (docs/decisions/0030). Its note of the time also tells
+//! the next start when an outage began.
 
 use std::{fs, io, path::Path, sync::Arc, time::Duration};
 
@@ -13,9 +14,9 @@ const DAY_MS: i64 = 86_400_000;
 /// Longest pause between two runs that needs no confirmation. A clock with the wrong month is beyond it.
 const MAX_PAUSE_DAYS: i64 = 14;
 /// Time between two looks at the clock.
-const INTERVAL: Duration = Duration::from_secs(5);
-/// Time between two notes of the time, and between two reports of a wrong clock, in looks.
-const LOOKS_PER_NOTE: u32 = 120;
+const INTERVAL: Duration = Duration::from_secs(1);
+/// Time between two reports of a wrong clock, and between two notes of the time while no reservation is open, in looks.
+const LOOKS_PER_NOTE: u32 = 600;
 /// The log's time can be this far ahead of a right clock, in ms.
 const TOLERANCE_MS: i64 = 60_000;
 
@@ -51,16 +52,19 @@ fn day_of(ms: i64) -> Date {
 }
 
 /// Fails if the clock is much later than the last use of the folder, unless somebody has confirmed it. Changes no file.
-pub(crate) fn check_start(folder: &Path, confirmed: Option<ConfirmedTime>) -> anyhow::Result<()> {
+///
+/// Returns the time of that use, in ms. `None` if it is unknown, or needed the confirmation.
+pub(crate) fn check_start(folder: &Path, confirmed: Option<ConfirmedTime>) -> anyhow::Result<Option<i64>> {
     let now = dibs_clock::real_ms();
     let last_seen = fs::read_to_string(folder.join(LAST_SEEN))
         .ok()
         .and_then(|text| text.trim().parse::<Timestamp>().ok());
-    let Some(last_seen) = last_seen.map(Timestamp::as_millisecond) else { return Ok(()) };
+    let Some(last_seen) = last_seen.map(Timestamp::as_millisecond) else { return Ok(None) };
+    let is_recent = now - last_seen <= MAX_PAUSE_DAYS * DAY_MS;
     if confirmed.is_some_and(|confirmed| confirmed.covers(now)) {
-        return Ok(());
+        return Ok(is_recent.then_some(last_seen));
     }
-    if now - last_seen > MAX_PAUSE_DAYS * DAY_MS {
+    if !is_recent {
         bail!(
             "the clock says {today}, and this data folder was last used on {then}, {days} days earlier. A clock that is ahead would \
              end coupons and erase users for good, so nothing was changed. Correct the clock. If it is right, start the server once \
@@ -71,12 +75,12 @@ pub(crate) fn check_start(folder: &Path, confirmed: Option<ConfirmedTime>) -> an
         );
     }
     dibs_clock::trust_ms(last_seen);
-    Ok(())
+    Ok(Some(last_seen))
 }
 
 /// Like the check at a start, for commands that write to the folder of a stopped server.
 pub fn check_clock(folder: &Path) -> anyhow::Result<()> {
-    check_start(folder, None)
+    check_start(folder, None).map(drop)
 }
 
 /// Notes the time in the data folder.
@@ -91,7 +95,7 @@ pub(crate) fn note_time(store: &Store) {
 pub(crate) async fn watch_clock(flow: Arc<Flow>, mut stopped: watch::Receiver<bool>) {
     let watching = async {
         flow.replayed().await;
-        let mut was_wrong = false;
+        let (mut was_wrong, mut is_note_due) = (false, true);
         for look in (0..LOOKS_PER_NOTE).cycle().skip(1) {
             let log_time =
                 flow.partitions().iter().map(|partition| partition.state().now().0).max().unwrap_or(0);
@@ -103,7 +107,12 @@ pub(crate) async fn watch_clock(flow: Arc<Flow>, mut stopped: watch::Receiver<bo
                 report(ahead, behind);
             }
             was_wrong = is_wrong;
-            if look == 0 {
+            let has_reservations =
+                flow.partitions().iter().any(|partition| partition.state().has_reservations());
+            is_note_due |= look == 0 || has_reservations;
+            // Otherwise a restart would forget the outage.
+            if is_note_due && !flow.has_unrecorded_outage() {
+                is_note_due = false;
                 let store = flow.store().clone();
                 tokio::task::spawn_blocking(move || note_time(&store)).await.expect("writing does not panic");
             }

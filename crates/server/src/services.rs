@@ -72,7 +72,7 @@ impl Services {
         tls: Option<Tls>,
         stopped: watch::Receiver<bool>,
     ) -> anyhow::Result<Services> {
-        let (store, shared) = open_folder(&config).await?;
+        let (store, shared) = open_folder(&mut config).await?;
         let heartbeat = shared.as_ref().map(|shared| shared.heartbeat.clone());
         let secret = data::load_secret(&store, config.secret.clone())?;
         let ledger =
@@ -214,11 +214,11 @@ impl Services {
     }
 }
 
-/// Opens the data folder, unless the clock or the settings do not fit it.
-async fn open_folder(config: &ServerConfig) -> anyhow::Result<(Arc<Store>, Option<SharedLedger>)> {
+/// Opens the data folder, unless the clock or the settings do not fit it. Tells the pipeline when the folder was last used.
+async fn open_folder(config: &mut ServerConfig) -> anyhow::Result<(Arc<Store>, Option<SharedLedger>)> {
     let (folder, wants_test_clock) = (&config.data, config.flow.has_test_clock);
     memory::check(config).context(InvalidConfig)?;
-    check_start(folder, config.confirmed_time)?;
+    let last_seen = check_start(folder, config.confirmed_time)?;
     // Opening a copy takes it over, which cannot be undone. The start reports a copy that cannot be read.
     if dibs_backup::is_copy(folder)
         && let Ok((copy, _)) = data::view_copy(folder)
@@ -236,7 +236,10 @@ async fn open_folder(config: &ServerConfig) -> anyhow::Result<(Arc<Store>, Optio
         None => data::open(folder, config.kafka.topic_defaults())?,
     };
     data::check_kind(&store, folder, wants_test_clock)?;
-    note_time(&store);
+    if last_seen.is_none() {
+        note_time(&store);
+    }
+    config.flow.last_seen = last_seen.map(|real_ms| dibs_model::Timestamp(real_ms + dibs_clock::ahead_ms()));
     Ok((store, shared))
 }
 

@@ -12,7 +12,7 @@ use dibs_audit::{
     limits::{Beyond, Recount},
 };
 use dibs_coupon::{Codes, receipt};
-use dibs_decide::{Campaign, Record, State, Status};
+use dibs_decide::{Campaign, Record, State, Status, Win};
 use dibs_flow::{CLAIMS_TOPIC, Flow};
 use dibs_ledger::Ledger;
 use dibs_log::{
@@ -200,6 +200,8 @@ fn check_rules_2(
 ) -> Result<(), String> {
     let (key, value) = (record.key.unwrap_or_default(), record.value.unwrap_or_default());
     let Some(campaign) = std::str::from_utf8(key).ok().and_then(|id| state.campaign(id)) else {
+        // A campaign with the id of a deleted draft knows none of its keys.
+        effective.retain(|(id, _)| id != key);
         return Ok(());
     };
     let text = String::from_utf8_lossy(value);
@@ -271,10 +273,15 @@ fn check_refusal(state: &State, refused: &GateRefusal) -> Result<(), String> {
 }
 
 /// From rules 3 on, some users may win again.
-fn counts_towards_limit(campaign: &Campaign, status: Status) -> bool {
-    match status {
+fn counts_towards_limit(campaign: &Campaign, win: &Win<'_>) -> bool {
+    match win.status {
+        // Staff can grant a coupon to a user whose earlier win has ended.
+        _ if campaign.wins_of(win.user).any(|own| campaign.granted(own.rank).is_some()) => {
+            win.status.is_live()
+        }
         _ if campaign.spec().rules < 3 => true,
         Status::Expired => false,
+        Status::Cancelled if campaign.spec().rules >= 8 && !win.issued => false,
         Status::Cancelled => !campaign.spec().claim_again_after_cancel,
         _ => true,
     }
@@ -290,8 +297,7 @@ fn check_winners(state: &State) -> Result<(), String> {
             let win = campaign.win_by_rank(rank).ok_or_else(|| format!("{id} has no rank {rank}"))?;
             let (terms, quantity) = (campaign.terms(&win), campaign.quantity(&win));
             live += u64::from(win.status.is_live()) * u64::from(quantity);
-            *users.entry(win.user).or_default() +=
-                u32::from(counts_towards_limit(campaign, win.status)) * quantity;
+            *users.entry(win.user).or_default() += u32::from(counts_towards_limit(campaign, &win)) * quantity;
             if let Some(terms) = terms.filter(|_| win.status.is_live()) {
                 let beyond = recount.add(campaign, &win, &terms);
                 ensure!(beyond == Beyond::default(), "{id} rank {rank} is beyond a limit: {beyond:?}");

@@ -1,8 +1,8 @@
 //! Random campaigns and commands. A new setting or command does not compile until it has values here.
 
 use dibs_model::{
-    Brake, CampaignSpec, Canceller, Command, CommandKind, Keys, LostRanks, LostWin, RULES, Rule, Setting,
-    SpecChange, Timestamp, Wish,
+    Brake, CampaignSpec, Canceller, Command, CommandKind, Grant, GrantReason, Keys, LostRanks, LostWin,
+    RULES, Rule, Setting, SpecChange, Timestamp, Wish,
     campaign::{SettingValues, Value},
     limits::MAX_CLOCK_SKEW_MS,
 };
@@ -54,6 +54,7 @@ fn random_value(random: &mut Rng, setting: Setting) -> Value {
         Setting::CodePattern => Value::text(pick(random, &["#####", "####-####-####", "####-####-####"])),
         Setting::ImportedCodes => Value::Flag(random.u32(..4) == 0),
         Setting::HoldSeconds | Setting::Waitlist => Value::Number(pick(random, &[0, 0, 1, 4])),
+        Setting::OfferSeconds => Value::Number(pick(random, &[0, 0, 0, 6])),
         // Nobody reads the topic, but it fixes the opening time.
         Setting::IntakeTopic => Value::text("users"),
         Setting::IntakeFilter => Value::text(pick(random, &["", "key=1"])),
@@ -137,6 +138,7 @@ fn weight(kind: CommandKind) -> usize {
         | CommandKind::Checkout
         | CommandKind::Pause
         | CommandKind::Brake
+        | CommandKind::Grant
         | CommandKind::Recover
         | CommandKind::Settle => 4,
         CommandKind::Expire | CommandKind::RemoveCodes => 3,
@@ -150,6 +152,8 @@ fn weight(kind: CommandKind) -> usize {
         | CommandKind::Release
         | CommandKind::Keep
         | CommandKind::Restore
+        | CommandKind::Outage
+        | CommandKind::DeleteDraft
         | CommandKind::SetAside
         | CommandKind::Close => 1,
     }
@@ -196,6 +200,18 @@ pub fn random_command(random: &mut Rng, user: String) -> Option<Command<'static>
         CommandKind::Resume => Command::Resume { key },
         CommandKind::Brake => Command::Brake { brake: random_brake(random), key },
         CommandKind::Sweep => Command::Sweep,
+        CommandKind::Grant => {
+            let grant = Grant {
+                reason: pick(random, &GrantReason::ALL),
+                replaces: random.bool().then_some(rank.div_ceil(3)),
+                wish: None,
+                adds_unit: random.bool(),
+                skips_waitlist: random.bool(),
+            };
+            Command::Grant { user, key, grant: grant.into() }
+        }
+        CommandKind::DeleteDraft => Command::DeleteDraft,
+        CommandKind::Outage => Command::Outage { since: Timestamp(BEGIN) },
         CommandKind::Open => Command::Open,
         CommandKind::End => Command::End,
         CommandKind::Remind => Command::Remind,

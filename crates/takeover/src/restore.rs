@@ -1,6 +1,6 @@
 //! The beginning and the end of a take-over: campaigns wait, and continue.
 
-use std::{collections::HashSet, fmt::Display, sync::Arc};
+use std::{fmt::Display, sync::Arc};
 
 use dibs_coupon::CodeLists;
 use dibs_decide::{Campaign, Listing, State};
@@ -72,8 +72,8 @@ fn set_early_codes_aside(
     state: &State,
 ) -> Result<Vec<(String, Command<'static>)>, TakeOverError> {
     let Some(log) = store.partition(CODES_TOPIC, 0) else { return Ok(Vec::new()) };
-    let created: HashSet<&str> = state.campaigns().iter().map(|campaign| campaign.id().as_str()).collect();
-    let is_early = |id: &str| partition_of(id, place.partitions) == place.number && !created.contains(id);
+    let is_early =
+        |id: &str| partition_of(id, place.partitions) == place.number && state.listing(id).is_none();
     let lengths = CodeLists::read_lengths(log, is_early)?;
     Ok(lengths.into_iter().map(|(id, to)| (id, Command::RemoveCodes { from: 1, to })).collect())
 }

@@ -33,6 +33,12 @@ impl Campaign {
             Command::Change { .. } | Command::Brake { .. } if is_retry.is_some() => None,
             Command::Brake { brake, .. } => self.check_brake(brake, now).err().map(|why| why.verdict()),
             Command::Change { change, .. } => self.changed_spec(change, now).err(),
+            Command::Grant { user, key, grant } => match self.earlier_grant(user, key, grant) {
+                Some(Verdict::Granted { .. } | Verdict::Withdrawing { .. }) => None,
+                Some(refusal) => Some(refusal),
+                None => self.check_grant(user, grant, now).err(),
+            },
+            Command::DeleteDraft => (!self.can_delete()).then_some(Verdict::Conflict),
             Command::Recover(lost) => self.check_recovery(lost, now).err(),
             Command::Draw { seed, .. } => self.refuse_draw(seed, now),
             Command::Cancel { user, rank: Some(rank), by, .. } => self.refuse_cancel(user, *rank, *by, now),

@@ -92,8 +92,9 @@ impl Campaign {
             && change.fixed_setting(self.spec()).or_else(|| self.broken_promise(&spec, now)).is_some();
         // The records of an intake topic are read from the opening time on.
         let moves_intake = spec.intake.is_some() && spec.opens_at != self.spec().opens_at;
-        // A recovered win can be there before the opening.
-        let oversells = change.has(Setting::Stock) && spec.stock < self.live();
+        // A recovered or granted win can be there before the opening.
+        let oversells =
+            change.has(Setting::Stock) && (spec.stock < self.live() || self.is_stock_fixed_by_grants());
         let redivides = !has_begun && spec.allotment != self.spec().allotment && self.win_count() > 0;
         let is_late_for_intake = spec.intake != self.spec().intake && !self.can_correct_intake();
         if is_late || moves_intake || oversells || redivides || is_late_for_intake {

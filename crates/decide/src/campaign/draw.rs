@@ -49,7 +49,7 @@ pub struct Drawn {
     pub signature: Box<str>,
     /// Number of entries that won with the draw. They have the first ranks of the round.
     pub winners: u64,
-    /// Number of wins in earlier rounds.
+    /// Number of wins before the draw: those of earlier rounds, and grants.
     pub earlier_wins: u32,
     /// The units that the draw had, for the public list.
     rooms: BTreeMap<Keys, u64>,
@@ -131,6 +131,13 @@ impl Campaign {
         self.draws.cells.clear();
         if !result.seed.is_empty() {
             self.draws.earlier.insert(number, (result, entries.into_values().collect()));
+        }
+    }
+
+    /// Keeps the wins so far from counting as winners of the coming draw.
+    pub(super) fn exclude_wins_from_draw(&mut self) {
+        if self.awaits_draw() {
+            self.draws.result.earlier_wins = self.win_count();
         }
     }
 
@@ -261,6 +268,7 @@ impl Campaign {
         signature: &str,
         emit: &mut impl FnMut(Event),
     ) -> Verdict {
+        let context = Context { is_draw: true, ..context };
         if let Some(refusal) = self.refuse_draw(seed, context.now) {
             return refusal;
         }
@@ -293,6 +301,7 @@ impl Campaign {
 
     /// Sorts some more claims, and serves them after the last one.
     pub(super) fn continue_draw(&mut self, context: Context<'_>, emit: &mut impl FnMut(Event)) {
+        let context = Context { is_draw: true, ..context };
         let mut waitlist = take(&mut self.waitlist);
         self.draws.is_drawing = !waitlist.sort_some(|claim| self.place_of(claim), DRAWN_CLAIMS);
         self.waitlist = waitlist;

@@ -40,6 +40,7 @@ impl Campaign {
             && !spec.has_begun(now);
         match info.changes {
             _ if is_refused || redivides => Leeway::NotNow,
+            _ if setting == Setting::Stock && self.is_stock_fixed_by_grants() => Leeway::NotNow,
             Changes::FromNextRound if spec.has_begun(now) && self.is_correctable(setting) => {
                 Leeway::FromNextRound
             }

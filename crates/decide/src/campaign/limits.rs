@@ -182,6 +182,44 @@ impl Campaign {
         Some(if full.is_personal() { Verdict::LimitReached(shortage) } else { Verdict::Full(shortage) })
     }
 
+    /// Checks a grant against the limits that name only the user. Only wins that have their units count, apart from `replaced`.
+    pub(super) fn check_user_limits(
+        &self,
+        user: &str,
+        demand: &Demand<'_>,
+        round: u32,
+        replaced: Rank,
+    ) -> Result<(), Verdict> {
+        let held = || self.winners.wins_of(user).filter(|win| win.status.is_live() && win.rank != replaced);
+        let per_user =
+            |max, used, needed| Touched { counter: Counter::PerUser, limit: None, max, used, needed };
+        let max = self.spec().per_user_limit.into();
+        let units = held().map(|win| u64::from(self.quantity(&win))).sum();
+        let bounds = [
+            per_user(max, units, if max > 0 { demand.quantity } else { 0 }),
+            per_user(USER_WINS as u64, self.winners.count_of(user) as u64, 1),
+        ];
+        let of_limit = |(index, limit): (u8, _)| {
+            let (slot, cell) = (Limit::slot(limit, round), limit.cell(demand.cell));
+            let shares = held().filter_map(|win| self.share(&win));
+            let same =
+                shares.filter(|share| (limit.slot(share.round), limit.cell(share.cell)) == (slot, cell));
+            Touched {
+                counter: Counter::Limit(index),
+                limit: Some(limit),
+                max: limit.max(slot, cell).into(),
+                used: same.map(|share| u64::from(limit.amount(share.quantity))).sum(),
+                needed: limit.amount(demand.quantity),
+            }
+        };
+        let limits = (0..).zip(self.spec().allotment.limits());
+        let of_user = limits.filter(|(_, limit)| limit.names_user() && limit.persons().is_empty());
+        of_user.map(of_limit).chain(bounds).find(Touched::is_full).map_or(Ok(()), |full| {
+            let (max, left) = (full.max as u32, full.left() as u32);
+            Err(Verdict::LimitReached(Shortage { counter: full.counter, max, left, next_round: 0 }))
+        })
+    }
+
     pub(super) fn shared_limits(&self) -> impl Iterator<Item = (u8, &Limit)> {
         (0..).zip(self.spec().allotment.limits()).filter(|(_, limit)| !limit.is_personal())
     }
@@ -262,11 +300,16 @@ impl Campaign {
             }
             own.units += self.quantity(&win) as usize;
             let Some(share) = self.share(&win) else { continue };
+            // A grant has no device or card, and a new device has no number yet. They are not the same person.
+            let is_same_person = |fact: &usize| {
+                self.persons_of(&win)[*fact] == persons[*fact]
+                    && (persons[*fact] != NOBODY || self.granted(win.rank).is_none())
+            };
             for (used, limit) in own.of_limits.iter_mut().zip(self.spec().allotment.limits()) {
                 let is_same = limit.names_user()
                     && (limit.slot(share.round), limit.cell(share.cell))
                         == (limit.slot(round), limit.cell(cell))
-                    && limit.persons().iter().all(|fact| self.persons_of(&win)[*fact] == persons[*fact]);
+                    && limit.persons().iter().all(is_same_person);
                 *used += if is_same { limit.amount(share.quantity) } else { 0 };
             }
         }

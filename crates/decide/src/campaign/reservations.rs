@@ -1,6 +1,6 @@
-//! Wins that must be confirmed in time: `confirm`, `extend` and `expire`.
+//! Wins that must be confirmed in time: `confirm`, `extend`, `expire` and `outage` (docs/decisions/0047).
 
-use alloc::collections::BTreeMap;
+use alloc::{collections::BTreeMap, vec::Vec};
 
 use dibs_model::{Rank, Rule, Timestamp, Verdict, limits::EXTENSION_SECONDS};
 
@@ -9,12 +9,12 @@ use crate::{encoding::encode_fields, event::Event, record::Context, requests::Ac
 
 #[derive(Default)]
 pub(super) struct Reservations {
-    /// Deadlines of unconfirmed wins that were not extended. The order of ranks is also the order of deadlines: log time never
+    /// Deadlines of the reservations that have just `hold_seconds`. The order of ranks is also the order of deadlines: log time never
     /// decreases, and a later win never has an earlier deadline.
     deadlines: BTreeMap<Rank, Timestamp>,
-    /// Deadlines of the extended ones.
+    /// Deadlines of the others: offers to the waitlist, and reservations that have got more time.
     extended: BTreeMap<Rank, Timestamp>,
-    /// Their first deadlines, in the order of the present ones.
+    /// Their deadlines without any `extend`, in the order of the present ones.
     first_deadlines: BTreeMap<(Timestamp, Rank), Timestamp>,
     units: u64,
 }
@@ -27,6 +27,11 @@ impl Reservations {
         self.deadlines
             .remove(&rank)
             .or_else(|| self.first_deadlines.remove(&(self.extended.remove(&rank)?, rank)))
+    }
+
+    fn insert_extended(&mut self, rank: Rank, deadline: Timestamp, first: Timestamp) {
+        self.extended.insert(rank, deadline);
+        self.first_deadlines.insert((deadline, rank), first);
     }
 }
 
@@ -143,8 +148,7 @@ impl Campaign {
                 }
                 if wanted > deadline {
                     self.reservations.remove(rank);
-                    self.reservations.extended.insert(rank, wanted);
-                    self.reservations.first_deadlines.insert((wanted, rank), first);
+                    self.reservations.insert_extended(rank, wanted, first);
                 }
                 self.requests.users.insert(Action::Extend, user, key, rank);
                 Verdict::Extended { rank }
@@ -205,9 +209,31 @@ impl Campaign {
     pub(super) fn reserve(&mut self, rank: Rank, now: Timestamp) {
         // A recovered win can come after higher ranks, and must keep the order of deadlines.
         let next = self.reservations.deadlines.range(rank..).next().map_or(Timestamp::NEVER, |(_, at)| *at);
-        let round = self.spec().round_at(now);
-        self.reservations.deadlines.insert(rank, self.spec().deadline(round, now).min(next));
+        let deadline = self.spec().deadline(self.spec().round_at(now), now, self.spec().hold_seconds);
+        self.reservations.deadlines.insert(rank, deadline.min(next));
         self.reservations.units += self.units_of(rank);
+    }
+
+    /// Like [`Campaign::reserve`], for a win from the waitlist.
+    pub(super) fn offer(&mut self, rank: Rank, now: Timestamp) {
+        let deadline = self.spec().deadline(self.spec().round_at(now), now, self.spec().offer_seconds);
+        self.reservations.insert_extended(rank, deadline, deadline);
+        self.reservations.units += self.units_of(rank);
+    }
+
+    /// Adds the length of an outage to the deadline of each reservation that was open when it began.
+    pub(crate) fn postpone_deadlines(&mut self, from: Timestamp, to: Timestamp) {
+        let was_open = |rank: Rank, deadline: Timestamp| {
+            deadline >= from && self.winners.get(rank).is_some_and(|win| self.won_at(&win) <= from)
+        };
+        let all = self.reservations.deadlines.iter().chain(&self.reservations.extended);
+        let open: Vec<_> =
+            all.map(|(rank, at)| (*rank, *at)).filter(|(rank, at)| was_open(*rank, *at)).collect();
+        let postponed = |time: Timestamp| Timestamp(time.0.saturating_add(to.0 - from.0));
+        for (rank, deadline) in open {
+            let first = self.reservations.remove(rank).expect("a reservation has a deadline");
+            self.reservations.insert_extended(rank, postponed(deadline), postponed(first));
+        }
     }
 
     /// Returns whether the win was a reservation.

@@ -23,7 +23,7 @@ impl Campaign {
     /// if the user has reached `per_user_limit` in a plain campaign.
     pub fn win_for_claim(&self, user: &str, key: &str) -> Option<Win<'_>> {
         if !self.spec().allotment.is_plain() {
-            return (!key.is_empty()).then(|| self.winners.win_with_key(user, key))?;
+            return self.win_with_key(user, key);
         }
         let (mut counted, mut spent) = (0, 0);
         let (mut latest_counted, mut latest_spent) = (None, None);
@@ -40,6 +40,11 @@ impl Campaign {
         }
         let is_spent = || latest_spent.filter(|_| spent >= SPENT_WINS);
         latest_counted.filter(|_| counted >= self.spec().per_user_limit as usize).or_else(is_spent)
+    }
+
+    /// The win of the claim with this request key. A claim without a key has none.
+    pub fn win_with_key(&self, user: &str, key: &str) -> Option<Win<'_>> {
+        (!key.is_empty()).then(|| self.winners.win_with_key(user, key))?
     }
 
     /// Whether this request key has won another choice or quantity.
@@ -85,15 +90,15 @@ impl Campaign {
             .find(|win| is_same(win) && self.counts_for_owner(win))
     }
 
-    /// The wins of a user, latest first, while their rounds are recent. Recovered wins have no order of rounds, so then it has all.
+    /// The wins of a user, latest first, while their rounds are recent. Recovered and granted wins have no order of rounds,
+    /// so with any of them it returns all.
     pub(super) fn recent_wins_of(
         &self,
         user: &str,
         is_recent: impl Fn(u32) -> bool,
     ) -> impl Iterator<Item = Win<'_>> {
-        self.winners
-            .wins_of(user)
-            .take_while(move |win| self.has_recovered_wins() || is_recent(self.round_of(win)))
+        let is_unordered = self.has_recovered_wins() || self.grant_count() > 0;
+        self.winners.wins_of(user).take_while(move |win| is_unordered || is_recent(self.round_of(win)))
     }
 
     /// Whether a win counts towards `per_user_limit` and the limits that name a person.
@@ -101,7 +106,8 @@ impl Campaign {
         match win.status {
             _ if !self.spec().has(Rule::SecondChance) => true,
             Status::Expired => win.issued && self.spec().unused_coupons == UnusedCoupons::Forfeit,
-            Status::Cancelled => !self.spec().claim_again_after_cancel,
+            Status::Cancelled if !win.issued && self.spec().has(Rule::CancelledReservationIsFree) => false,
+            Status::Cancelled => !self.spec().claim_again_after_cancel && !self.is_reissued(win),
             Status::Reserved | Status::Won | Status::Redeemed => true,
         }
     }

@@ -49,9 +49,10 @@ pub(super) struct Schedule {
     opened: bool,
     /// Whether the log has recorded that the closing time came.
     ended: bool,
+    deleted: bool,
 }
 
-encode_fields!(Schedule { paused, closed, opened, ended });
+encode_fields!(Schedule { paused, closed, opened, ended, deleted });
 
 impl Campaign {
     /// Phase that a claim at this time meets, by the rules version of the campaign.
@@ -187,6 +188,24 @@ impl Campaign {
             emit(Event::Campaign);
         }
         Verdict::Done
+    }
+
+    /// Whether this draft was deleted. Its id no longer finds it, and may belong to a later campaign.
+    pub fn is_deleted(&self) -> bool {
+        self.schedule.deleted
+    }
+
+    pub(super) fn can_delete(&self) -> bool {
+        self.spec().draft && self.win_count() == 0
+    }
+
+    /// The draft is closed too, so that the ledger and the consumers of events see it end.
+    pub(super) fn delete_draft(&mut self, context: Context<'_>, emit: &mut impl FnMut(Event)) -> Verdict {
+        if !self.can_delete() {
+            return Verdict::Conflict;
+        }
+        self.schedule.deleted = true;
+        self.set_phase(context, ChangeKind::Close, "", emit)
     }
 
     /// Applies `pause`, `resume` or `close`.

@@ -9,7 +9,7 @@ use alloc::{
 
 use dibs_model::{
     Allotment, CodeSource, Keys, Rule, Timestamp, Verdict,
-    allotment::{CounterId, Limit},
+    allotment::{CounterId, Demand, Limit},
     limits::{RESTOCK_KEYS, STOCK},
 };
 
@@ -195,6 +195,18 @@ impl Campaign {
     pub(super) fn reduce(&mut self, units: u64, per: &Keys, now: Timestamp) {
         self.raise(self.check_reduction(units, per, now).expect("it was checked"), -(units as i64));
         self.stock -= units;
+    }
+
+    /// Raises the stock and each limit without a person by exactly what one win takes.
+    pub(super) fn add_units_for(&mut self, round: u32, demand: &Demand<'_>) {
+        let counter = |(index, limit): (u8, &Limit)| (index, limit.slot(round), limit.cell(demand.cell));
+        self.raise(self.shared_limits().map(counter).collect(), demand.quantity.into());
+        self.stock += u64::from(demand.quantity);
+    }
+
+    /// Whether granted coupons may use units that were added to a limit. A change of the stock would forget those units.
+    pub(super) fn is_stock_fixed_by_grants(&self) -> bool {
+        self.grant_count() > 0 && self.adjusted_counters().next().is_some()
     }
 
     fn raise(&mut self, counters: Vec<CounterId>, units: i64) {

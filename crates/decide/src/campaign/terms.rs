@@ -86,7 +86,7 @@ impl Campaign {
     }
 
     /// A number that stands for the value of a win in one of the [facts that identify a person](dibs_model::Allotment::persons).
-    /// `None` for a recovered win.
+    /// `None` for a recovered or granted win.
     pub fn person_of(&self, win: &Win<'_>, fact: usize) -> Option<u32> {
         Some(self.persons_of(win)[fact]).filter(|person| *person != NOBODY)
     }
@@ -123,6 +123,18 @@ impl Campaign {
                 Share { round, round_rank, cell: demand.cell, quantity: demand.quantity },
                 demand.persons,
             );
+        }
+    }
+
+    /// Gives the latest win the terms of the win that it replaces. A new owner is another person.
+    pub(super) fn copy_terms(&mut self, old: Rank, new: Rank, is_same_user: bool) {
+        self.terms.foreign.extend(self.terms.foreign.get(&old).map(|terms| (new, terms.clone())));
+        if !self.spec().allotment.is_plain() {
+            let win = self.winners.get(old).expect("the replaced win exists");
+            let persons = if is_same_user { self.persons_of(&win) } else { [NOBODY; FACTS] };
+            let count = self.spec().allotment.persons().len();
+            self.terms.shares.push(self.share(&win).unwrap_or(NO_SHARE));
+            self.terms.persons_of_wins.extend(&persons[..count]);
         }
     }
 

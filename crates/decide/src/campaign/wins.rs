@@ -109,7 +109,11 @@ impl Campaign {
             emit(Event::Issue { rank });
         } else {
             self.give_code_to_reservation(rank);
-            self.reserve(rank, context.now);
+            if claimed.0 < context.offset && !context.is_draw && self.spec().offer_seconds > 0 {
+                self.offer(rank, context.now);
+            } else {
+                self.reserve(rank, context.now);
+            }
             emit(Event::Hold { rank });
         }
         rank

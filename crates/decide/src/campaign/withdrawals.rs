@@ -3,13 +3,13 @@
 //! If the shop can use coupons in its own table, the log cannot know that a coupon is unused. So a cancellation or a return only begins
 //! a withdrawal. The issuer changes the row, and answers with `release` or `keep`.
 
-use alloc::{collections::BTreeMap, vec::Vec};
+use alloc::collections::BTreeMap;
 
 use dibs_model::{Canceller, Offset, Rank, Timestamp, Verdict};
 
 use super::Campaign;
 use crate::{
-    encoding::{Encoded, Reader, encode_fields},
+    encoding::{encode_by_index, encode_fields},
     event::Event,
     record::Context,
     winners::Status,
@@ -34,16 +34,7 @@ pub(super) struct Withdrawals {
 
 encode_fields!(Withdrawals { cancellations, pending });
 encode_fields!(Cancellation { at, by });
-
-impl Encoded for Option<Canceller> {
-    fn put(&self, out: &mut Vec<u8>) {
-        Canceller::ALL.iter().position(|by| Some(*by) == *self).map_or(u8::MAX, |index| index as u8).put(out);
-    }
-
-    fn read(from: &mut Reader<'_>) -> Option<Self> {
-        Some(Canceller::ALL.get(usize::from(from.read::<u8>()?)).copied())
-    }
-}
+encode_by_index!(Canceller);
 
 impl Campaign {
     /// The cancellation of a win, also while it is withdrawn.
@@ -87,15 +78,24 @@ impl Campaign {
         (status, by): (Status, Option<Canceller>),
         emit: &mut impl FnMut(Event),
     ) {
-        if self.is_withdrawing_rank(rank) {
-            return;
-        }
-        self.withdrawals.cancellations.insert(rank, Cancellation { at: context.now, by });
-        if context.is_checkout_in_shop && self.is_unused_coupon(rank) {
-            self.withdrawals.pending.insert(rank, (context.offset, status == Status::Expired));
-        } else {
+        if !self.is_withdrawing_rank(rank) && self.begin_cancellation(context, rank, (status, by)) {
             self.give_back(rank, status, context.now, emit);
         }
+    }
+
+    /// Records a cancellation or a return. Returns whether it takes effect at once, without the shop's table.
+    pub(super) fn begin_cancellation(
+        &mut self,
+        context: Context<'_>,
+        rank: Rank,
+        (status, by): (Status, Option<Canceller>),
+    ) -> bool {
+        self.withdrawals.cancellations.insert(rank, Cancellation { at: context.now, by });
+        let needs_table = context.is_checkout_in_shop && self.is_unused_coupon(rank);
+        if needs_table {
+            self.withdrawals.pending.insert(rank, (context.offset, status == Status::Expired));
+        }
+        !needs_table
     }
 
     pub(super) fn finish_withdrawal(
@@ -104,7 +104,9 @@ impl Campaign {
         rank: Rank,
         emit: &mut impl FnMut(Event),
     ) -> Verdict {
-        if let Some((_, is_return)) = self.withdrawals.pending.remove(&rank) {
+        if let Some((_, is_return)) = self.withdrawals.pending.remove(&rank)
+            && !self.finish_replacement(context, rank, emit)
+        {
             self.release(context, rank, if is_return { Status::Expired } else { Status::Cancelled }, emit);
         }
         Verdict::Done
@@ -113,6 +115,7 @@ impl Campaign {
     pub(super) fn keep(&mut self, rank: Rank) -> Verdict {
         if self.withdrawals.pending.remove(&rank).is_some() {
             self.withdrawals.cancellations.remove(&rank);
+            self.drop_replacement(rank);
             self.forget_actor(rank);
         }
         Verdict::Done

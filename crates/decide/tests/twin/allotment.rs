@@ -6,7 +6,9 @@ mod twin;
 use std::collections::BTreeSet;
 
 use dibs_decide::{Admission, Claim, State};
-use dibs_model::{Brake, CampaignSpec, Command, Keys, RULES, Terms, Timestamp, Verdict, Wish};
+use dibs_model::{
+    Brake, CampaignSpec, Command, Grant, GrantReason, Keys, RULES, Terms, Timestamp, Verdict, Wish,
+};
 use proptest::{option, prelude::*, sample::select, strategy::ValueTree, test_runner::TestRunner};
 use serde_json::{Value, json};
 
@@ -129,6 +131,10 @@ fn command() -> impl Strategy<Value = Command<'static>> {
         1 => (1u64..3, per.clone()).prop_map(|(units, per)| Command::Brake { brake: Brake::Reduce { units, per }, key: "".into() }),
         2 => stop().prop_map(|brake| Command::Brake { brake, key: "".into() }),
         1 => correction(),
+        5 => (user(), option::of(rank()), wish(), any::<[bool; 2]>()).prop_map(|(user, replaces, wish, [adds_unit, skips_waitlist])| {
+            let grant = Grant { reason: GrantReason::Other, replaces, wish: Some(wish), adds_unit, skips_waitlist };
+            Command::Grant { user: user.into(), key: "".into(), grant: grant.into() }
+        }),
         1 => (1u64..4, per).prop_map(|(units, per)| Command::Restock { units, key: "".into(), per }),
         1 => Just(Command::Open),
     ]
@@ -216,6 +222,9 @@ fn schedules_reach_every_answer_and_every_way_back() {
         "a reduction",
         "an ended part",
         "a correction",
+        "granted",
+        "passes_waitlist",
+        "a replacement",
     ];
     assert_eq!(wanted.into_iter().filter(|name| !reached.contains(name)).collect::<Vec<_>>(), [""; 0]);
 }
@@ -227,6 +236,7 @@ fn with_wish(mut command: Command<'static>, spec: &CampaignSpec, mut wish: Wish)
     wish.quantity = wish.quantity.min(2);
     match &mut command {
         Command::Claim { wish: own, .. } => *own = Some(wish.into()),
+        Command::Grant { grant, .. } => grant.wish = Some(wish),
         Command::Recover(lost) => {
             let round = spec.allotment.rounds().map(|_| 1 + lost.rank % 2);
             lost.terms = Some(Terms {
@@ -270,7 +280,7 @@ proptest! {
             let step = Step { command, ..*step };
             let mut restored = State::restore(&state.snapshot(), 8).unwrap();
             prop_assert_eq!(apply(&mut state, &step), apply(&mut restored, &step));
-            let campaign = state.campaign("c").unwrap();
+            let Some(campaign) = state.campaign("c") else { break };
             let live = campaign.wins_after(0).filter(|win| win.status.is_live());
             prop_assert_eq!(live.map(|win| u64::from(campaign.quantity(&win))).sum::<u64>(), campaign.live());
             prop_assert!(campaign.live() <= campaign.stock());

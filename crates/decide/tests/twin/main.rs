@@ -31,6 +31,7 @@ fn with_key(mut command: Command<'static>, new: String) -> Command<'static> {
         Command::Claim { key, .. }
         | Command::Confirm { key, .. }
         | Command::Extend { key, .. }
+        | Command::Grant { key, .. }
         | Command::Cancel { key, .. }
         | Command::Redeem { key, .. }
         | Command::Unredeem { key, .. }
@@ -54,6 +55,8 @@ fn with_key(mut command: Command<'static>, new: String) -> Command<'static> {
         | Command::Release { .. }
         | Command::Keep { .. }
         | Command::Restore { .. }
+        | Command::Outage { .. }
+        | Command::DeleteDraft
         | Command::SetAside(_)
         | Command::Recover(_)
         | Command::Settle { .. }
@@ -70,7 +73,8 @@ fn check_invariants(state: &State, issued: &[bool], recovered: &BTreeSet<u32>) {
     for rank in (1..=c.ranks()).filter(|rank| !c.is_set_aside(*rank)) {
         let win = c.win_by_rank(rank).expect("ranks are contiguous from 1");
         // A recovered win is a fact, whatever the limit is.
-        let counts = |w: &Win<'_>| (c.spec().rules < 3 || w.status.is_live()) && !recovered.contains(&w.rank);
+        let counts_for_ever = |w: &Win<'_>| c.spec().rules < 3 && c.grant_count() == 0 && !w.status.is_live();
+        let counts = |w: &Win<'_>| (w.status.is_live() || counts_for_ever(w)) && !recovered.contains(&w.rank);
         let same = c.wins_of(win.user).filter(counts).count();
         assert!(same <= c.spec().per_user_limit as usize, "{} has {same}", win.user);
         let coupon = matches!(win.status, Status::Won | Status::Redeemed);
@@ -92,6 +96,9 @@ fn compare_states(state: &State, twin: &Twin) {
     let positions = twin.waitlist.iter().map(|(user, ..)| campaign.position_of(user));
     assert!(positions.eq((1..=campaign.waiting()).map(Some)), "the waitlist is {:?}", twin.waitlist);
     assert!(!twin.is_anything_due() || state.due(state.now()).count() == 1, "the decider would not wake up");
+    let deadline = |win: Win<'_>| Some((win.rank, campaign.confirm_by(win.rank)?.0));
+    assert_eq!(Vec::from_iter(campaign.wins_after(0).filter_map(deadline)), twin.deadlines());
+    assert_eq!(state.has_reservations(), !twin.deadlines().is_empty());
     assert!(campaign.deadlines().is_sorted_by_key(|(_, at)| at), "a reservation would expire late");
     assert_eq!(
         BTreeSet::from_iter(state.withdrawing().flat_map(Campaign::withdrawals).map(|(rank, _)| rank)),
@@ -113,9 +120,14 @@ fn schedules_reach_draws_reminders_ends_and_every_change() {
     for _ in 0..2_000 {
         let mut state = State::new(7);
         for step in schedules.new_tree(&mut runner).unwrap().current() {
+            let deadline = state.campaign("c").and_then(Campaign::first_deadline);
             let (verdict, events) = apply(&mut state, &step);
             reached.insert(verdict.name());
-            let is_new = state.campaign("c").unwrap().spec().rules >= 5;
+            let Some(campaign) = state.campaign("c") else {
+                reached.insert("a deletion");
+                break;
+            };
+            let is_new = campaign.spec().rules >= 5;
             match &step.command {
                 Command::Draw { .. } if is_new && events.len() > 2 => reached.extend(["a numbered draw"]),
                 Command::Restock { .. } if verdict == Verdict::DrawPending => {
@@ -124,12 +136,21 @@ fn schedules_reach_draws_reminders_ends_and_every_change() {
                 Command::Draw { .. } if events.len() > 2 => reached.extend(["a draw with two winners"]),
                 Command::Remind if !events.is_empty() => reached.extend(["a reminder"]),
                 Command::Recover(_) if !events.is_empty() => reached.extend(["a recovered win"]),
+                Command::Release { rank } if !events.is_empty() && campaign.replaced_by(*rank).is_some() => {
+                    reached.extend(["a replacement after a withdrawal"])
+                }
                 Command::Release { .. } if !events.is_empty() => reached.extend(["a release"]),
                 Command::RedeemFor { .. } if verdict == Verdict::NotRedeemed => {
                     reached.extend(["a blocked order"])
                 }
                 Command::Sweep if !events.is_empty() => reached.extend(["a sweep"]),
                 Command::End if !events.is_empty() => reached.extend(["an end"]),
+                Command::Outage { .. } if campaign.first_deadline() != deadline => {
+                    reached.extend(["an outage"])
+                }
+                Command::Grant { grant, .. } if grant.replaces.is_some() && !events.is_empty() => {
+                    reached.extend(["a replacement"])
+                }
                 Command::Change { change, .. } if !events.is_empty() => {
                     reached.extend(change.values().keys().map(|setting| setting.name()));
                 }
@@ -156,6 +177,11 @@ fn schedules_reach_draws_reminders_ends_and_every_change() {
         "recalled",
         "redemptions_stopped",
         "a blocked order",
+        "a deletion",
+        "an outage",
+        "a replacement",
+        "a replacement after a withdrawal",
+        "passes_waitlist",
     ];
     let missing: Vec<_> = changes.chain(others).filter(|name| !reached.contains(name)).collect();
     assert_eq!(missing, [""; 0]);
@@ -227,6 +253,10 @@ proptest! {
                 late[number as usize] = true;
             }
             prop_assert_eq!(&coded, &late);
+            if (&step.command, verdict) == (&Command::DeleteDraft, Verdict::Done) {
+                prop_assert!(State::restore(&state.snapshot(), 8).unwrap().campaign("c").or(state.campaign("c")).is_none());
+                break;
+            }
             compare_states(&state, &twin);
             if let (Command::Recover(lost), Verdict::Done) = (&step.command, verdict) {
                 recovered.insert(lost.rank);
@@ -251,9 +281,9 @@ proptest! {
             let now = state.now().max(Timestamp(step.time));
             let foreseen = state.campaign("c").and_then(|campaign| campaign.refusal(&step.command, now));
             let (verdict, _) = apply(&mut state, step);
-            let kinds = ["brake", "restock", "change", "draw", "pause", "resume", "close", "settle", "recover", "unredeem", "unredeem_for"];
+            let kinds = ["grant", "delete_draft", "brake", "restock", "change", "draw", "pause", "resume", "close", "settle", "recover", "unredeem", "unredeem_for"];
             if kinds.contains(&step.command.kind().name()) || matches!(step.command, Command::Cancel { rank: Some(_), .. }) {
-                let accepted = ["done", "restocked", "cancelled", "cancellation_pending", "unredeemed", "unknown_campaign"].contains(&verdict.name());
+                let accepted = ["done", "granted", "restocked", "cancelled", "cancellation_pending", "unredeemed", "unknown_campaign"].contains(&verdict.name());
                 prop_assert_eq!(foreseen, (!accepted).then_some(verdict), "{:?}", step);
             }
         }
@@ -272,13 +302,13 @@ proptest! {
         for (step, lag) in steps[1..].iter().zip(lags) {
             let Some(campaign) = state.campaign("c") else { break };
             let (revision, before) = (campaign.revision(), revised(&state, &step.command));
-            let is_checked = campaign.is_retry(&step.command).is_none() && !matches!(step.command, Command::Restore { .. } | Command::Checkout { .. });
+            let is_checked = campaign.is_retry(&step.command).is_none() && !matches!(step.command, Command::Restore { .. } | Command::Checkout { .. } | Command::Outage { .. });
             let (json, mut events) = (step.command.to_json(), Vec::new());
             let record = Record { revision: Some(revision - lag), ..record(step.offset, step.time, &json) };
             let verdict = state.apply_record(record, &mut events);
             prop_assert!(!is_checked || (verdict == Verdict::Stale) == (lag > 0), "{:?}", step);
             prop_assert!(verdict != Verdict::Stale || events.is_empty());
-            let campaign = state.campaign("c").unwrap();
+            let Some(campaign) = state.campaign("c") else { break };
             prop_assert_eq!(before != revised(&state, &step.command), campaign.revision() != revision);
         }
     }
@@ -317,6 +347,9 @@ proptest! {
             time += step;
             let command = with_key(command, format!("request-{i}"));
             let is_effective = has_effect(&mut state, time, &command);
+            if state.campaign("c").is_none() {
+                break;
+            }
             if is_effective && matches!(command, Command::Draw { .. }) {
                 // A claim that loses the draw is refused. Like every refused claim, it can be tried again.
                 let campaign = state.campaign("c").unwrap();

@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 
 use dibs_model::{
-    Brake, CampaignSpec, Canceller, Command, CommandKind, Keys, LostRanks, LostWin, RULES, Rule, Setting,
-    SpecChange, Timestamp,
+    Brake, CampaignSpec, Canceller, Command, CommandKind, Grant, GrantReason, Keys, LostRanks, LostWin,
+    RULES, Rule, Setting, SpecChange, Timestamp,
     campaign::{SettingValues, Value},
 };
 use proptest::{option, prelude::*, sample::select, strategy::Union};
@@ -29,6 +29,7 @@ fn value(setting: Setting) -> BoxedStrategy<Value> {
         Setting::CodePattern => text(&["A-#####", "####-####"]),
         Setting::HoldSeconds => number(&[0, 0, 1, 2]),
         Setting::Waitlist => number(&[0, 1, 2, 3]),
+        Setting::OfferSeconds => number(&[0, 0, 0, 4]),
         Setting::IntakeTopic => text(&["users", "members"]),
         Setting::IntakeFilter => text(&["", "", "", "key=1", "field:coupon=1"]),
         Setting::IntakeUserField => text(&["", "", "", "member"]),
@@ -79,7 +80,8 @@ fn value(setting: Setting) -> BoxedStrategy<Value> {
 /// The settings of an allotment, or all others.
 pub(crate) fn settings(of_allotment: bool) -> impl Iterator<Item = Setting> {
     Setting::ALL.iter().copied().filter(move |setting| {
-        (setting.info().since >= Rule::Allotment.since() && !setting.is_of_intake()) == of_allotment
+        (Rule::Allotment.since()..Rule::DeclaredIntake.since()).contains(&setting.info().since)
+            == of_allotment
     })
 }
 
@@ -98,6 +100,9 @@ pub(crate) fn spec() -> impl Strategy<Value = CampaignSpec> {
         let mut values: SettingValues = values.into_iter().collect();
         if values[&Setting::ImportedCodes] == Value::Flag(true) {
             values.remove(&Setting::CodePattern);
+        }
+        if rules < Rule::WaitlistOffers.since() {
+            values.remove(&Setting::OfferSeconds);
         }
         let has_intake = intake < if rules >= Rule::DeclaredIntake.since() { 5 } else { 1 };
         values.retain(|setting, _| has_intake || !setting.is_of_intake());
@@ -242,6 +247,11 @@ fn commands_of(kind: CommandKind) -> (u32, BoxedStrategy<Command<'static>>) {
             (10, (brake(), key()).prop_map(|(brake, key)| Command::Brake { brake, key }).boxed())
         }
         CommandKind::Sweep => (8, Just(Command::Sweep).boxed()),
+        CommandKind::Grant => (16, grant().boxed()),
+        CommandKind::DeleteDraft => (1, Just(Command::DeleteDraft).boxed()),
+        CommandKind::Outage => {
+            (12, (0i64..40_000).prop_map(|since| Command::Outage { since: Timestamp(since) }).boxed())
+        }
         CommandKind::Open => (4, Just(Command::Open).boxed()),
         CommandKind::End => (4, Just(Command::End).boxed()),
         CommandKind::Remind => (16, Just(Command::Remind).boxed()),
@@ -264,6 +274,15 @@ fn commands_of(kind: CommandKind) -> (u32, BoxedStrategy<Command<'static>>) {
             (8, select(&[0, 0, 0, 1, 9][..]).prop_map(|units| Command::Settle { units }).boxed())
         }
     }
+}
+
+fn grant() -> impl Strategy<Value = Command<'static>> {
+    (user(), key(), option::of(1u32..5), any::<[bool; 2]>()).prop_map(
+        |(user, key, replaces, [adds_unit, skips_waitlist])| {
+            let grant = Grant { reason: GrantReason::Other, replaces, wish: None, adds_unit, skips_waitlist };
+            Command::Grant { user, key, grant: grant.into() }
+        },
+    )
 }
 
 fn brake() -> impl Strategy<Value = Brake> {
@@ -305,10 +324,13 @@ pub(crate) struct Step {
     pub(crate) command: Command<'static>,
 }
 
-/// A `create` and commands after it. The broker's clock sometimes goes back. From some step on, hours pass between two commands, so
+/// A `create` and commands after it. The broker's clock sometimes goes back, and some pauses are outages. From some step on, hours pass between two commands, so
 /// that coupons end.
 pub(crate) fn schedule() -> impl Strategy<Value = Vec<Step>> {
-    let steps = proptest::collection::vec((-600i64..1_500, 1u64..3, command()), 1..120);
+    let steps = proptest::collection::vec(
+        (prop_oneof![20 => -600i64..1_400, 1 => 2_000i64..3_000], 1u64..3, command()),
+        1..120,
+    );
     (spec(), steps, 20usize..140).prop_map(|(spec, steps, slow_from)| {
         let (mut offset, mut time) = (0, 0);
         let mut all = vec![Step { offset, time, command: Command::Create(Box::new(spec)) }];

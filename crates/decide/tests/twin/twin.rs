@@ -2,6 +2,7 @@
 
 mod brakes;
 mod ends;
+mod grants;
 mod keys;
 mod lost;
 mod orders;
@@ -32,6 +33,10 @@ struct TwinWin {
     /// Whether a recall has looked at it since it was last unused.
     is_swept: bool,
     deadline: i64,
+    /// Whether it has ended as a reservation.
+    is_unpaid: bool,
+    /// Index of the win that has replaced it.
+    successor: Option<usize>,
     extended: Option<i64>,
     sender: Option<String>,
     /// The order that has confirmed it.
@@ -103,6 +108,12 @@ pub(crate) struct Twin {
     recalled: BTreeSet<u32>,
     /// Accepted commands, in order.
     accepted: Vec<Command<'static>>,
+    /// User and key of each grant, with the rank that it has issued or begun to replace.
+    grants: Vec<(String, String, u32)>,
+    /// Old rank and new owner of each replacement that waits for the shop's table.
+    replacing: Vec<(u32, String)>,
+    /// The latest time of 2 s or more without a record.
+    silence: Option<(i64, i64)>,
 }
 
 impl Twin {
@@ -167,6 +178,8 @@ impl Twin {
             is_recovered: false,
             is_swept: false,
             deadline,
+            is_unpaid: false,
+            successor: None,
             extended: None,
             sender: None,
             payment: None,
@@ -199,6 +212,10 @@ impl Twin {
     }
 
     fn serve_waitlist(&mut self) {
+        self.serve_with_offers_of(self.spec.as_ref().unwrap().offer_seconds);
+    }
+
+    fn serve_with_offers_of(&mut self, seconds: u32) {
         if self.is_too_late_to_win() {
             return;
         }
@@ -211,6 +228,11 @@ impl Twin {
             let (user, key, _) = self.waitlist.remove(0);
             let rank = self.win(&user, &key);
             self.set_waiting_claim(&user, ClaimState::Won(rank as usize - 1));
+            if seconds > 0 {
+                let offer = &mut self.wins[rank as usize - 1];
+                offer.deadline = self.now + i64::from(seconds) * 1_000;
+                offer.extended = Some(offer.deadline);
+            }
         }
     }
 
@@ -298,6 +320,10 @@ impl Twin {
             Command::Close { key } => self.set_phase("close", key, Twin::close),
             Command::Brake { brake, .. } => self.brake(&spec, brake),
             Command::Sweep => self.sweep(),
+            Command::Grant { user, key, grant } => self.grant(&spec, user, key, grant),
+            Command::DeleteDraft if !spec.draft || !self.in_order(None).is_empty() => Verdict::Conflict,
+            Command::DeleteDraft => self.set_phase("close", "", Twin::close),
+            Command::Outage { since } => self.outage(since.0),
         }
     }
 
@@ -473,7 +499,7 @@ impl Twin {
         }
         self.seed = Some(seed.into());
         self.events.push(Event::Campaign);
-        self.serve_waitlist();
+        self.serve_with_offers_of(0);
         Verdict::Done
     }
 
@@ -543,7 +569,12 @@ impl Twin {
         let mine: Vec<usize> = self.in_order(Some(user));
         let counts = |i: &usize| match self.wins[*i].status {
             Status::Expired => spec.rules < 3,
-            Status::Cancelled => spec.rules < 3 || !spec.claim_again_after_cancel,
+            Status::Cancelled if spec.rules < 3 => true,
+            Status::Cancelled if spec.rules >= 8 && self.wins[*i].is_unpaid => false,
+            Status::Cancelled if self.wins[*i].successor.is_some_and(|new| self.wins[new].user == user) => {
+                false
+            }
+            Status::Cancelled => !spec.claim_again_after_cancel,
             _ => true,
         };
         let same = |i: &&usize| self.wins[**i].key == key && (counts(i) || !key.is_empty());
@@ -792,6 +823,7 @@ fn set(spec: &mut CampaignSpec, setting: Setting, value: &Value) -> Limit {
         Setting::Draft => (spec.draft = number == 1, Limit::BeforeOpening),
         Setting::ClosesAt => (spec.closes_at = time, Limit::BeforeClose),
         Setting::Waitlist => (spec.waitlist = number, Limit::BeforeClose),
+        Setting::OfferSeconds => (spec.offer_seconds = number as u32, Limit::BeforeClose),
         Setting::ValidUntil => (spec.validity.until = time, Limit::None),
         Setting::ValidDays => (spec.validity.days = number as u32, Limit::None),
         Setting::RemindDays => (spec.validity.remind_days = number as u32, Limit::None),

@@ -5,6 +5,7 @@ mod brakes;
 mod codes;
 mod daily;
 pub(super) mod draw_audit;
+mod grant;
 mod links;
 mod plan;
 mod settings;
@@ -45,6 +46,13 @@ pub(crate) enum CampaignCommand {
         #[command(flatten)]
         confirm: Confirm,
     },
+    /// Delete a draft with its page and its imported codes
+    Delete {
+        /// ID of the draft
+        id: String,
+        #[command(flatten)]
+        confirm: Confirm,
+    },
     /// List campaigns
     List {
         /// Only campaigns with this label
@@ -76,6 +84,7 @@ pub(crate) enum CampaignCommand {
         #[command(flatten)]
         confirm: Confirm,
     },
+    Grant(grant::GrantArgs),
     /// Draw the order of those who pressed within --draw-seconds. Without options, show the draw and its public value
     Draw {
         /// ID of the campaign
@@ -191,6 +200,12 @@ pub(crate) fn run_campaign(command: &CampaignCommand, api: &ApiClient) -> anyhow
         CampaignCommand::List { label, all } => return list_campaigns(api, label.as_deref(), *all),
         CampaignCommand::Apply(files) => return apply::run(files, api),
         CampaignCommand::Publish { id, confirm } => return publish(api, id, *confirm),
+        CampaignCommand::Delete { id, confirm } => {
+            ask(confirm, id, "Delete", "It cannot be undone.")?;
+            let draft = api.delete(&format!("/v1/campaigns/{}", encode_segment(id)))?.into_body()?;
+            return print_body(api, &draft, |_| format!("Deleted the draft {id}.\n"));
+        }
+        CampaignCommand::Grant(args) => return grant::run(args, api),
         CampaignCommand::Show { id } => return print_body(api, &fetch(api, id)?.json, format_fields),
         CampaignCommand::Change(command) => return change(api, command),
         CampaignCommand::Restock { id, units, per, key, confirm } => {
@@ -377,7 +392,7 @@ fn format_change(change: &CampaignChange) -> String {
     let number = change.units.or(change.imported).or(change.removed).or(change.rank.map(u64::from));
     let mut details = number.map_or(String::new(), |number| format!(" {number}"));
     details.extend(change.per.iter().flatten().map(|(name, value)| format!(", {name}={value}")));
-    if matches!(&*change.change, "change" | "page" | "recall") {
+    if matches!(&*change.change, "change" | "page" | "recall" | "grant") {
         details.extend(
             change.changes.iter().map(|Difference { field, from, to }| format!(", {field}: {from} -> {to}")),
         );

@@ -28,6 +28,7 @@ fn new_values(api: &Api<'_>, setting: Setting, is_draft: bool, age_days: i64) ->
         | Setting::PerUserLimit
         | Setting::MaxQuantity
         | Setting::HoldSeconds
+        | Setting::OfferSeconds
         | Setting::Waitlist
         | Setting::ValidDays
         | Setting::RemindDays

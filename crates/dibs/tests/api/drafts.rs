@@ -101,3 +101,38 @@ fn only_staff_can_list_campaigns_that_have_not_opened() {
     assert_eq!(ids(api.get("/v1/campaigns?all=true&limit=1").expect_status(200)), ["c"]);
     assert_eq!(ids(api.get_as_admin("/v1/campaigns").expect_status(200)), ["a", "b", "c"]);
 }
+
+/// Deletes a draft, and creates another campaign with its id.
+pub(crate) fn check_deletion(api: &Api<'_>) {
+    let (path, login) = ("/v1/campaigns/mistyped", format!("Bearer {}", ADMIN_KEY));
+    let call = |method: &str, rest: &str, body: &[u8]| {
+        api.call(method, &format!("{path}{rest}"), &[("authorization", &login)], body)
+    };
+    let definition = json!({"id": "mistyped", "stock": 1, "imported_codes": true, "draft": true});
+    api.post("/v1/campaigns", &definition).expect_status(201);
+    call("POST", "/codes", b"OLD-1\n").expect_status(200);
+    call("PUT", "/page", br#"{"benefit":"Old"}"#).expect_status(200);
+    call("DELETE", "", b"").expect_status(200);
+    call("DELETE", "", b"").expect_problem(404, "unknown_campaign");
+    for list in ["campaigns?all=true&limit=1000", "overview?find=mistyped"] {
+        assert!(
+            !api.get_as_admin(&format!("/v1/{list}")).expect_status(200).to_string().contains("mistyped")
+        );
+    }
+    call("POST", "/codes", b"NEW-1\n").expect_status(200);
+    api.post("/v1/campaigns", &json!({"id": "mistyped", "stock": 1, "imported_codes": true}))
+        .expect_status(201);
+    let changes = call("GET", "/changes", b"").expect_status(200).to_string();
+    assert!(!changes.contains("page"), "{changes}");
+    assert_eq!(api.claim("mistyped", "mistyping").expect_status(201)["code"], "NEW-1");
+    assert!(call("GET", "/page", b"").expect_status(200)["benefit"].is_null());
+    call("DELETE", "", b"").expect_problem(409, "no_effect");
+}
+
+#[test]
+fn the_ledger_stays_exact_when_the_id_of_a_deleted_draft_is_used_again() {
+    let server = Server::start(&["--admin-key", ADMIN_KEY]);
+    let api = Api::new(&server.address);
+    check_deletion(&api);
+    assert_eq!(crate::take_over::wait_for_exact_ledger(&api)["campaigns"], 1);
+}

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::{
     contract::{Api, Coverage},
-    http::Connection,
+    http::{Connection, Response},
     server::{ADMIN_KEY, Server, wait_until},
 };
 
@@ -27,6 +27,7 @@ fn write_requests(server: &Server, campaign: &str, code: &str) -> Vec<(String, V
         (path("/restock"), json!({"units": 1})),
         // Must come before the pause. If the resume cannot be written, the campaign stays paused.
         (path("/claims"), json!({"user": "w"})),
+        (path("/grants"), json!({"user": "g", "grant_reason": "complaint"})),
         (path("/pause"), Value::Null),
         (path("/resume"), Value::Null),
         (path("/claims/u/confirm"), Value::Null),
@@ -48,6 +49,17 @@ fn write_requests(server: &Server, campaign: &str, code: &str) -> Vec<(String, V
     ]
 }
 
+fn delete(api: &Api<'_>, path: &str) -> Response {
+    api.call("DELETE", path, &[("authorization", &format!("Bearer {ADMIN_KEY}"))], b"")
+}
+
+fn create_draft(api: &Api<'_>, id: &str) -> Response {
+    api.post(
+        "/v1/campaigns",
+        &json!({"id": id, "stock": 1, "draft": true, "opens_at": "2099-01-01T00:00:00Z"}),
+    )
+}
+
 /// A valid receipt for a win that the log does not have.
 fn unknown_receipt(server: &Server, campaign: &str) -> String {
     let secret =
@@ -67,8 +79,7 @@ fn unknown_receipt(server: &Server, campaign: &str) -> String {
 /// Creates a campaign with a win of user `u`. Returns its code.
 fn create_campaign_with_win(api: &Api<'_>, campaign: &str) -> String {
     api.post("/v1/campaigns", &json!({"id": campaign, "stock": 1_000_000})).expect_status(201);
-    let draft = json!({"id": format!("{campaign}-draft"), "stock": 1, "draft": true, "opens_at": "2099-01-01T00:00:00Z"});
-    api.post("/v1/campaigns", &draft).expect_status(201);
+    create_draft(api, &format!("{campaign}-draft")).expect_status(201);
     api.post(&format!("/v1/campaigns/{campaign}/codes"), &json!(1)).expect_status(200);
     let code = api.claim(campaign, "u").expect_status(201)["code"].as_str().unwrap().to_owned();
     wait_until("the coupon is written", || {
@@ -88,8 +99,7 @@ pub(crate) fn limit_file_size(server: &Server, bytes: &str) {
 pub(crate) fn call_with_unwritable_log(server: &Server, api: &Api<'_>) {
     let code = create_campaign_with_win(api, "full");
     api.post("/v1/api-keys", &json!({"name": "full", "role": "till"})).expect_status(201);
-    let revoke =
-        || api.call("DELETE", "/v1/api-keys/full", &[("authorization", &format!("Bearer {ADMIN_KEY}"))], b"");
+    let revoke = || delete(api, "/v1/api-keys/full");
     limit_file_size(server, "0");
     for (path, body) in write_requests(server, "full", &code) {
         let response = api.post(&path, &body);
@@ -99,6 +109,7 @@ pub(crate) fn call_with_unwritable_log(server: &Server, api: &Api<'_>) {
     codes.expect_problem(503, "unavailable");
     api.post("/v1/api-keys", &json!({"name": "other", "role": "till"})).expect_problem(503, "unavailable");
     revoke().expect_problem(503, "unavailable");
+    delete(api, "/v1/campaigns/full-draft").expect_problem(503, "unavailable");
     let shown = api.get("/v1/campaigns/full").expect_status(200);
     assert_eq!((&shown["state"], &shown["won"]), (&json!("open"), &json!(1)));
     limit_file_size(server, "unlimited");
@@ -144,6 +155,8 @@ pub(crate) fn call_while_overloaded(coverage: &Coverage) {
                 }
                 let body = if path.ends_with("/claims") {
                     json!({"user": format!("w{attempt}")})
+                } else if path.ends_with("/grants") {
+                    json!({"user": format!("g{attempt}"), "grant_reason": "complaint"})
                 } else if path.ends_with("/apply") {
                     json!({"id": body["id"], "stock": 1, "note": attempt.to_string()})
                 } else {
@@ -153,6 +166,11 @@ pub(crate) fn call_while_overloaded(coverage: &Coverage) {
             })
             .expect_problem(429, "overloaded");
         }
+        wait_until("deleting a draft is answered 429", || {
+            create_draft(&api, "unwanted");
+            Some(delete(&api, "/v1/campaigns/unwanted")).filter(|r| r.status == 429)
+        })
+        .expect_problem(429, "overloaded");
         drop(guard);
     });
 }

@@ -20,9 +20,8 @@ const EXCLUDED_RESPONSES: [(&str, u16, &str); 1] =
     [("startErasure", 409, "a single server stops its API at once; dibs-routes tests the queue")];
 /// Problems that occur only while the log is replayed or Kafka is away. `dibs-routes` tests them.
 const NOT_READY: [&str; 3] = ["not_ready", "unavailable", "kafka_failed"];
-/// Problem types that this test cannot cause. `unconfirmed` is impossible in practice, because an unconfirmed win has
-/// no code to redeem.
-const EXCLUDED_PROBLEMS: [&str; 4] = ["erasure_running", "not_ready", "unconfirmed", "kafka_failed"];
+/// Problem types that this test cannot cause.
+const EXCLUDED_PROBLEMS: [&str; 3] = ["erasure_running", "not_ready", "kafka_failed"];
 
 #[test]
 fn every_documented_response_occurs() {
@@ -37,6 +36,8 @@ fn every_documented_response_occurs() {
     drafts::check_publication(&api);
     limits::check_answers(&api);
     crate::brakes::check_refusals(&api);
+    crate::grants::check_rejections(&api);
+    drafts::check_deletion(&api);
     plans::check_validity(&api);
     plans::find_by_label(&api);
     plans::prepare_draws(&api);

@@ -305,9 +305,10 @@ fn every_write_happens_once_for_its_key_and_is_in_the_journal_after_a_crash() {
         }
         // The walk has an erasure, which ends the answers that can name a customer.
         let unkept = ["/v1/coupons/", "/v1/erasures", "/v1/sagas", "/v1/take-over/receipts"];
-        let has_links = ["/links", "/links/sheet"].iter().any(|end| route.sample.path.ends_with(end));
+        let is_personal =
+            ["/links", "/links/sheet", "/grants"].iter().any(|end| route.sample.path.ends_with(end));
         let is_kept = route.kind == RouteKind::Write
-            && !has_links
+            && !is_personal
             && !unkept.iter().any(|path| route.sample.path.starts_with(path));
         stored.push(is_kept.then_some((route.method, route.sample, key, first)));
     });

@@ -202,6 +202,7 @@ impl<'a> ClaimRequest<'a> {
     /// Checks the claim against its campaign, and copies it out of the request.
     pub(crate) async fn check(self, app: &App, arrival: &mut Arrival) -> Result<CheckedClaim, Problem> {
         let id = self.campaign;
+        let mut earlier_win = None;
         let (wish, has_rounds) = match arrival.through(app.flow.partition(id).claim_form(id)).await? {
             Form::Unknown if !self.actor.is_empty() && app.is_draft(id) => {
                 return Err(Problem::unknown_campaign(id)
@@ -209,17 +210,37 @@ impl<'a> ClaimRequest<'a> {
             }
             Form::Unknown => return Err(Problem::unknown_campaign(id)),
             Form::UserOnly => (self.wish.refuse_any()?, false),
-            Form::Of(allotment) => (self.wish.read(app, id, &allotment)?, allotment.rounds().is_some()),
+            Form::Of(allotment) => match self.wish.read(app, id, &allotment) {
+                // The facts may have changed because of the win, for example if it has cost points.
+                Err(problem) if problem.is(ProblemType::NotEligible) && !self.key.is_empty() => {
+                    let found = Box::pin(find_win_of_key(app, id, &self.user, self.key));
+                    earlier_win = Some(arrival.through(found).await?.ok_or(problem)?);
+                    (None, false)
+                }
+                wish => (wish?, allotment.rounds().is_some()),
+            },
         };
         Ok(CheckedClaim {
             texts: [id, &self.user, self.key, self.actor].concat(),
             lengths: [id.len(), self.user.len(), self.key.len()],
             wish,
             has_rounds,
+            earlier_win,
             trace: self.trace.map(Box::new),
             ignored: self.ignored,
         })
     }
+}
+
+/// Finds the win of an idempotency key at the end of the log. Another node may have answered the first attempt.
+async fn find_win_of_key(app: &App, id: &str, user: &str, key: &str) -> Result<Option<Rank>, Problem> {
+    let partition = app.flow.partition(id);
+    partition.catch_up().await?;
+    Ok(partition
+        .state()
+        .campaign(id)
+        .and_then(|campaign| campaign.win_with_key(user, key))
+        .map(|win| win.rank))
 }
 
 /// `POST /v1/campaigns/{id}/claims`, called by the router.
@@ -253,6 +274,8 @@ pub(crate) struct CheckedClaim {
     lengths: [usize; 3],
     wish: Option<Box<Wish>>,
     has_rounds: bool,
+    /// The win that this retry returns, although its facts no longer qualify.
+    earlier_win: Option<Rank>,
     trace: Option<Box<Trace>>,
     ignored: Vec<String>,
 }
@@ -270,6 +293,9 @@ impl CheckedClaim {
     pub(crate) async fn submit(&self, app: &App, arrival: Arrival) -> Result<Reply, Problem> {
         let (id, claim, actor) = self.parts();
         let partition = app.flow.partition(id);
+        if let Some(rank) = self.earlier_win {
+            return Ok(refused(app, id, claim, Verdict::AlreadyWon { rank }, None)?.ignoring(&self.ignored));
+        }
         let arrived = app.presses.as_ref().map(|_| now_us() - arrival.at.elapsed().as_micros() as i64);
         let outcome = match self.trace.as_deref().cloned() {
             None => partition.claim_in_turn(arrival, id, claim, actor).await?,

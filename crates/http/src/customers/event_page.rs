@@ -248,6 +248,7 @@ fn rules(campaign: &Campaign) -> Value {
         "max_quantity": spec.allotment.max_quantity(), "draw_seconds": spec.draw_seconds, "hold_seconds": spec.hold_seconds,
         "valid_until": time(spec.validity.until), "valid_days": spec.validity.days, "valid_for_round": spec.valid_for_round,
         "claim_again_after_cancel": spec.claim_again_after_cancel, "max_redemptions": spec.max_redemptions,
+        "counts_cancelled_reservations": !spec.has(dibs_model::Rule::CancelledReservationIsFree),
         "valid_from": time(spec.valid_from), "valid_zone": spec.valid_zone.as_ref().map(dibs_model::Zone::name),
         "hold_until": time(spec.hold_until), "unused_coupons": json_of(Setting::UnusedCoupons, spec.values()[&Setting::UnusedCoupons].clone()),
         "service_confirms": spec.service_confirms, "service_cancels": spec.service_cancels, "cancel_until": time(spec.cancel_until),

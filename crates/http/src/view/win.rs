@@ -5,7 +5,7 @@ use dibs_api::{
     claims::{self, CancelReason, WinState},
 };
 use dibs_coupon::receipt::Group;
-use dibs_decide::{Campaign, Redemption, Status, Win};
+use dibs_decide::{Campaign, Granted, Redemption, Status, Win};
 use dibs_flow::{Cancellation, Flow, Partition, now};
 use dibs_model::{
     CampaignId, CodeSource, Offset, Rank, Terms, Timestamp, Verdict,
@@ -46,6 +46,10 @@ pub struct WinView {
     order: Option<Box<str>>,
     /// Shown to staff only.
     cancellation: Option<Cancellation>,
+    /// Shown to staff only.
+    grant: Option<Granted>,
+    /// Shown to staff only.
+    replaced_by: Option<Rank>,
     /// See [`claims::WinDetails::checkout_in_shop`].
     pub is_checkout_in_shop: bool,
 }
@@ -123,6 +127,8 @@ impl WinView {
             api_key: None,
             order: None,
             cancellation: None,
+            grant: None,
+            replaced_by: None,
             is_checkout_in_shop: false,
         }
     }
@@ -133,6 +139,8 @@ impl WinView {
             api_key: campaign.actor(win.rank).map(Into::into),
             order: campaign.order(win.rank).map(Into::into),
             cancellation: cancellation(flow, campaign, &win),
+            grant: campaign.granted(win.rank),
+            replaced_by: campaign.replaced_by(win.rank),
             ..WinView::new(campaign, win)
         }
     }
@@ -263,10 +271,17 @@ impl WinView {
             (r#","api_key":"#, self.api_key.as_deref()),
             (r#","cancel_reason":"#, self.cancellation.as_ref().map(|cancellation| &*cancellation.reason)),
             (r#","cancelled_at":"#, cancelled_at.as_deref()),
+            (r#","grant_reason":"#, self.grant.map(|grant| grant.reason.name())),
         ];
         for (name, text) in fields.into_iter().filter_map(|(name, text)| Some((name, text?))) {
             out.extend_from_slice(name.as_bytes());
             write_json_string(text, out);
+        }
+        if let Some(rank) = self.grant.and_then(|grant| grant.replaces) {
+            write_json_number(r#","replaces_rank":"#, rank, out);
+        }
+        if let Some(rank) = self.replaced_by {
+            write_json_number(r#","replaced_by_rank":"#, rank, out);
         }
     }
 

@@ -223,6 +223,7 @@ pub(crate) fn type_of(verdict: Verdict) -> ProblemType {
         Verdict::RedemptionsStopped => ProblemType::RedemptionsStopped,
         Verdict::Recalled => ProblemType::Recalled,
         Verdict::StockLimit => ProblemType::StockLimit,
+        Verdict::PassesWaitlist { .. } => ProblemType::PassesWaitlist,
         _ => ProblemType::InvalidRequest,
     }
 }

@@ -1,6 +1,6 @@
 //! The key of the shop's table, and when two coupons can have the same one.
 
-use dibs_model::{CampaignSpec, allotment::Limit};
+use dibs_model::{CampaignSpec, Keys, allotment::Limit};
 use serde_json::Value as Json;
 
 use super::source::{Source, scalar_text};
@@ -43,6 +43,16 @@ impl TableKey {
     /// Whether it names the winner instead of the win.
     pub fn is_per_user(&self) -> bool {
         !self.has(&Source::Rank) && !self.has(&Source::Code)
+    }
+
+    /// Whether two coupons of one user and campaign have the same key. Each is given by its round and its choice.
+    pub fn is_same_for_user(&self, a: (u32, &Keys), b: (u32, &Keys)) -> bool {
+        self.0.iter().all(|source| match source {
+            Source::Rank | Source::Code => false,
+            Source::Round => a.0 == b.0,
+            Source::Choice(name) => a.1.get(name) == b.1.get(name),
+            _ => true,
+        })
     }
 
     /// Whether a user can have two coupons of a campaign with the same key, although none was given back.

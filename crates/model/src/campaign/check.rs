@@ -86,6 +86,11 @@ impl CampaignSpec {
                 "closes_at",
                 "must be later than the first round",
             ),
+            (
+                self.offer_seconds > 0 && has_no_hold,
+                "offer_seconds",
+                "needs hold_seconds, because only reservations have a deadline",
+            ),
             (is_fixed && has_no_hold, "hold_until", "needs hold_seconds, the time for wins that come later"),
             (is_fixed && self.hold_until <= self.opens_at, "hold_until", "must be later than opens_at"),
             (is_fixed && self.hold_for_round, "hold_until", "and hold_for_round exclude each other"),

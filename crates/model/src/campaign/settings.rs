@@ -261,6 +261,19 @@ settings! {
         }
     }
 
+    /// Seconds within which a win from the waitlist must be confirmed. 0 if it has `hold_seconds` too.
+    offer_seconds: u32 {
+        OfferSeconds {
+            name: "offer_seconds",
+            help: "Seconds in which a user from the waitlist must confirm, such as 43200. 0: as --hold-seconds",
+            kind: Kind::U32(0, limits::HOLD_SECONDS),
+            default: ZERO,
+            changes: Changes::UntilClosed,
+            since: Rule::WaitlistOffers.since(),
+            audience: Audience::Public,
+        }
+    }
+
     /// Topic of the shop that also supplies claims.
     intake: Option<IntakeTopic> {
         IntakeTopic {
@@ -310,11 +323,11 @@ settings! {
         }
     }
 
-    /// Whether a cancelled win does not count towards `per_user_limit`.
+    /// Whether a cancelled coupon does not count towards `per_user_limit`.
     claim_again_after_cancel: bool {
         ClaimAgainAfterCancel {
             name: "claim_again_after_cancel",
-            help: "Let a user claim again after a cancelled win",
+            help: "Let a user claim again after a cancelled coupon",
             kind: Kind::Flag,
             default: NO,
             changes: Changes::Never,

@@ -67,10 +67,10 @@ impl CampaignSpec {
         }
     }
 
-    /// Last time at which a reservation can be confirmed.
-    pub fn deadline(&self, round: u32, won_at: Timestamp) -> Timestamp {
+    /// Last time at which a reservation can be confirmed, if it has these seconds.
+    pub fn deadline(&self, round: u32, won_at: Timestamp, seconds: u32) -> Timestamp {
         let earliest = Some(self.hold_until).filter(|at| *at != Timestamp::NEVER);
-        let deadline = won_at.plus_seconds(self.hold_seconds).max(earliest.unwrap_or(won_at));
+        let deadline = won_at.plus_seconds(seconds).max(earliest.unwrap_or(won_at));
         // A reservation that ends with its round must be free when the next one begins.
         if self.hold_for_round { deadline.min(Timestamp(self.round_end(round).0 - 1)) } else { deadline }
     }

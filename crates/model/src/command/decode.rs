@@ -138,6 +138,9 @@ impl<'a> RawCommand<'a> {
             CommandKind::Claim => {
                 Command::Claim { user: self.user()?, key: self.key()?, wish: self.claim_wish }
             }
+            CommandKind::Grant => {
+                Command::Grant { user: self.user()?, key: self.key()?, grant: read_again(json)? }
+            }
             CommandKind::Confirm => Command::Confirm {
                 user: self.user()?,
                 rank: self.rank,
@@ -198,6 +201,8 @@ impl<'a> RawCommand<'a> {
             CommandKind::Close => Command::Close { key: self.key_or_empty() },
             CommandKind::Create => Command::Create(Box::new(self.spec(settings)?)),
             CommandKind::Restore => Command::Restore { since: Timestamp(read_again::<Since>(json)?.since) },
+            CommandKind::Outage => Command::Outage { since: Timestamp(read_again::<Since>(json)?.since) },
+            CommandKind::DeleteDraft => Command::DeleteDraft,
             CommandKind::SetAside => Command::SetAside(read_again(json)?),
             CommandKind::Recover => Command::Recover(Box::new(self.lost_win(json)?)),
             CommandKind::Settle => Command::Settle { units: self.units.ok_or_else(|| missing("units"))? },
@@ -373,7 +378,7 @@ struct Checkout {
     in_shop: bool,
 }
 
-/// The fields of `restore`.
+/// The fields of `restore` and `outage`.
 #[derive(Deserialize)]
 struct Since {
     since: i64,

@@ -16,6 +16,7 @@ impl Command<'_> {
         let o = match self {
             Command::Create(spec) => write_spec(o, spec),
             Command::Claim { user, key, wish } => return encode_claim(o, user, key, wish.as_deref()),
+            Command::Grant { user, key, grant } => o.text("user", user).fields_of(grant).key(key),
             Command::Confirm { user, rank, key, order } => o
                 .text("user", user)
                 .optional_number("rank", *rank)
@@ -54,10 +55,10 @@ impl Command<'_> {
             Command::Change { change, key } => write_change(o, change).key(key),
             Command::Pause { key } | Command::Resume { key } | Command::Close { key } => o.key(key),
             Command::Brake { brake, key } => o.fields_of(brake).key(key),
-            Command::Open | Command::End | Command::Remind | Command::Sweep => o,
+            Command::Open | Command::End | Command::Remind | Command::Sweep | Command::DeleteDraft => o,
             Command::Draw { seed, signature } if signature.is_empty() => o.text("seed", seed),
             Command::Draw { seed, signature } => o.text("seed", seed).text("beacon_signature", signature),
-            Command::Restore { since } => o.number("since", since.0),
+            Command::Restore { since } | Command::Outage { since } => o.number("since", since.0),
             Command::SetAside(ranks) => o.fields_of(ranks),
             Command::Recover(win) => o.fields_of(win),
             Command::Settle { units } => o.number("units", units),

@@ -129,6 +129,22 @@ fn the_json_of_brakes_is_a_format() {
 }
 
 #[test]
+fn the_json_of_grants_deletions_and_outages_is_a_format() {
+    for line in [
+        r#"{"type":"grant","user":"u","reason":"leaked_code","replaces":3,"adds_unit":false,"skips_waitlist":false,"key":"k"}"#,
+        r#"{"type":"grant","user":"u","reason":"sponsor","wish":{"choice":{"store":"a"},"quantity":2},"adds_unit":true,"skips_waitlist":true}"#,
+        r#"{"type":"delete_draft"}"#,
+        r#"{"type":"outage","since":1800000000000}"#,
+    ] {
+        assert_eq!(Command::decode(line.as_bytes()).unwrap().to_json(), line.as_bytes());
+    }
+    for reason in GrantReason::ALL {
+        assert_eq!(serde_json::to_value(reason).unwrap(), reason.name());
+    }
+    assert!(Command::decode(br#"{"type":"grant","user":"u","reason":"a friend of Kim"}"#).is_err());
+}
+
+#[test]
 fn decode_errors_name_the_problem() {
     let wrong = |json: &str| Command::decode(json.as_bytes()).unwrap_err().to_string();
     assert_eq!(wrong(r#"{"type":"claim"}"#), "user is missing or out of range");

@@ -265,13 +265,23 @@ pub(crate) async fn remove(write: Arc<Write>) -> Result<Plan, Problem> {
         }
     };
     Ok(Plan::new(work("remove_codes", Some(id.as_str())), trial, async move {
-        match app.flow.remove_codes(&id, codes_of(&file).as_deref(), &write.caller.key).await {
-            Ok(counts) => Ok(answer(&write, counts.removed, counts.given)),
-            Err(RemoveCodesError::Command(error)) => Err(error.into()),
-            Err(RemoveCodesError::Refused(verdict)) => Err(Problem::verdict(verdict)),
-            Err(RemoveCodesError::Import(error)) => Err(Problem::unavailable(error)),
-        }
+        let RemovedCodes { removed, used } = remove_unused(&write, &id, codes_of(&file).as_deref()).await?;
+        Ok(answer(&write, removed, used))
     }))
+}
+
+/// Removes these codes, or all, unless a winner has them.
+pub(super) async fn remove_unused(
+    write: &Write,
+    id: &CampaignId,
+    codes: Option<&[&str]>,
+) -> Result<RemovedCodes, Problem> {
+    match write.app.flow.remove_codes(id, codes, &write.caller.key).await {
+        Ok(counts) => Ok(RemovedCodes { removed: counts.removed, used: counts.given }),
+        Err(RemoveCodesError::Command(error)) => Err(error.into()),
+        Err(RemoveCodesError::Refused(verdict)) => Err(Problem::verdict(verdict)),
+        Err(RemoveCodesError::Import(error)) => Err(Problem::unavailable(error)),
+    }
 }
 
 fn codes_of(file: &Option<CodeFile>) -> Option<Vec<&str>> {

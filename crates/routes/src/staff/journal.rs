@@ -102,7 +102,11 @@ pub(crate) async fn changes(
     State(app): State<Arc<Office>>,
     Path(id): Path<String>,
 ) -> Result<Json<CampaignChanges>, Problem> {
-    let entries = read(&app, Some(id.clone()), Offset::MAX, CHANGES).await?;
+    let mut entries = read(&app, Some(id.clone()), Offset::MAX, CHANGES).await?;
+    // Older entries belong to a deleted draft with the same id.
+    if let Some(deletion) = entries.iter().position(|(_, entry)| entry.work.action == "delete_draft") {
+        entries.truncate(deletion);
+    }
     let partition = app.flow.partition(&id);
     let (logged, last_coupon) = {
         let state = partition.state();

@@ -288,6 +288,9 @@ pub(super) fn can_win_again(spec: &CampaignSpec) -> bool {
 fn after_cancel(spec: &CampaignSpec) -> PlanStatement {
     let text = match can_win_again(spec) {
         true => "A person whose win was cancelled can win again.",
+        false if spec.hold_seconds > 0 && spec.has(Rule::CancelledReservationIsFree) => {
+            "A cancelled coupon still counts for its owner. A cancelled reservation does not."
+        }
         false => "A cancelled win still counts for its owner.",
     };
     state(Kind::AfterCancel, text, Value { can_win_again: Some(can_win_again(spec)), ..Value::default() })

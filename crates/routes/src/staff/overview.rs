@@ -36,7 +36,8 @@ fn read_all(partition: &Partition, mut read: impl FnMut(&Listing, Timestamp)) {
     for from in (0..).step_by(AT_ONCE) {
         let state = partition.state();
         let Some(campaigns) = state.campaigns().get(from..).filter(|rest| !rest.is_empty()) else { return };
-        campaigns.iter().take(AT_ONCE).for_each(|campaign| read(campaign, state.now()));
+        let existing = campaigns.iter().take(AT_ONCE).filter(|campaign| !campaign.summary().is_deleted);
+        existing.for_each(|campaign| read(campaign, state.now()));
     }
 }
 
@@ -50,7 +51,7 @@ fn read_current(partition: &Partition, now: Timestamp, mut read: impl FnMut(&Lis
         count += step.len();
         match step.get(AT_ONCE - 1) {
             Some(last) => after = last.id().to_string(),
-            None => return state.campaigns().len() - count,
+            None => return state.campaign_count().saturating_sub(count),
         }
     }
 }

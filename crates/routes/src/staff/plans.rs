@@ -1,4 +1,4 @@
-//! The plan of a campaign: create, change and publish it, or make it equal to a definition.
+//! The plan of a campaign: create, change, publish and delete it, or make it equal to a definition.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::{
-    campaigns::subject,
+    campaigns::{no_effect, subject},
     codes,
     definition::{Change, Create, check_change, closed, conflict, too_late, with_defaults, with_publication},
     outline,
@@ -139,6 +139,30 @@ pub(crate) async fn publish(write: Arc<Write>) -> Result<Plan, Problem> {
         write.show_campaign(&write.variable)
     })
     .with_outline(outline))
+}
+
+/// `DELETE /v1/campaigns/{id}`. Also removes the draft's codes and page, so that a new campaign with its id starts empty.
+pub(crate) async fn delete_draft(write: Arc<Write>) -> Result<Plan, Problem> {
+    let id = write.campaign(&write.variable, |campaign| campaign.id().clone())?;
+    let explain = |refusal| match refusal {
+        Verdict::Conflict => {
+            no_effect("only a draft without coupons can be deleted. Close this campaign instead")
+        }
+        other => Problem::verdict(other),
+    };
+    write.foresee(id.as_str(), &Command::DeleteDraft)?.map_or(Ok(()), |refusal| Err(explain(refusal)))?;
+    let answer = write.show_campaign(id.as_str())?.changed(true);
+    Ok(Plan::checked(work("delete_draft", Some(id.as_str())), answer.clone(), async move {
+        write
+            .send(id.as_str(), &Command::DeleteDraft)
+            .await?
+            .map_or(Ok(()), |refusal| Err(explain(refusal)))?;
+        codes::remove_unused(&write, &id, None).await?;
+        if write.app.flow.settings().page(id.as_str()).1.is_some() {
+            write.app.with_settings(move |settings| settings.set_page(id.as_str(), b"{}", None)).await?;
+        }
+        Ok(answer)
+    }))
 }
 
 /// A change that gives a valid definition. The log can still refuse it.

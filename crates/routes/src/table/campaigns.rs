@@ -7,6 +7,7 @@ use dibs_api::{
     },
     codes::{CodeFile, CodePage, FileOptions, ImportedCodes, RemovedCodes, Reuse, WhichCodes},
     coupons::CouponPage,
+    grants::{GrantCoupon, GrantResult},
     journal::CampaignChanges,
     keys::WallPass,
     links::{LinkSheet, Links, ListOptions, MakeLinks, WithdrawLinks, WithdrawnLinks},
@@ -17,7 +18,7 @@ use dibs_api::{
 };
 use dibs_console::Offer;
 
-use super::{BY_CODE, POST, PUT};
+use super::{BY_CODE, DELETE, POST, PUT};
 use crate::{
     IMPORT_BYTES,
     caller::{
@@ -30,13 +31,14 @@ use crate::{
     route::{Route, RouteKind::Question, read, route, write},
     shop::coupons,
     staff::{
-        self, campaigns, checks, codes, draw, journal, links, live, overview, pages, people, plans,
+        self, campaigns, checks, codes, draw, grants, journal, links, live, overview, pages, people, plans,
         rehearsal, results, winners,
     },
     wire::problem::ProblemType::{
-        AdminKeyRequired, AuditFailed, CampaignConflict, Closed, CodesInUse, CodesMissing, DrawPending,
-        KafkaFailed, NoDraw, NoEffect, NoRehearsalNow, NotOpen, OutcomeUnknown, StockLimit, TooLate,
-        UnknownCampaign, WinsMayBeMissing,
+        AdminKeyRequired, AuditFailed, CampaignConflict, CancellationPending, Closed, CodesInUse,
+        CodesMissing, DrawPending, InUse, KafkaFailed, LimitReached, NoDraw, NoEffect, NoRehearsalNow,
+        NoSuchWin, NotOpen, OutcomeUnknown, PassesWaitlist, Recalled, SoldOut, StockLimit, TooLate,
+        Unconfirmed, UnknownCampaign, WinsMayBeMissing,
     },
 };
 
@@ -97,6 +99,12 @@ fn definitions() -> Vec<Route> {
             .revised()
             .appends()
             .problems(&[Closed, CodesMissing]),
+        write(Key(OPERATE), DELETE, "/v1/campaigns/{id}", plans::delete_draft)
+            .named("campaigns", "deleteDraft", "Delete a draft with its page and its imported codes. Its ID is free again")
+            .answers::<Campaign>()
+            .revised()
+            .appends()
+            .problems(&[NoEffect]),
         read(Key(READ_USER), "/v1/overview", overview::show)
             .named("campaigns", "overview", "Find campaigns, those that open or have opened around now first")
             .query::<CampaignSearch>()
@@ -125,6 +133,14 @@ fn running() -> Vec<Route> {
             .revised()
             .appends()
             .problems(&[DrawPending, Closed, CodesMissing, StockLimit, NoEffect]),
+        write(Key(OPERATE), POST, "/v1/campaigns/{id}/grants", grants::grant)
+            .named("campaigns", "grantCoupon", "Issue a coupon to one user, optionally in place of an existing one")
+            .note("It works before the opening and after the end, and needs no confirmation. Send an `Idempotency-Key`.")
+            .body::<GrantCoupon>()
+            .answers::<GrantResult>()
+            .appends()
+            .problems(&[SoldOut, PassesWaitlist, LimitReached, NoSuchWin, InUse, Unconfirmed, DrawPending, NoEffect])
+            .problems(&[Closed, Recalled, CodesMissing, StockLimit, CancellationPending]),
         write(Key(OPERATE), POST, "/v1/campaigns/{id}/pause", campaigns::pause)
             .named("campaigns", "pause", "Pause a campaign. Claims are refused until it is resumed")
             .answers::<Campaign>()

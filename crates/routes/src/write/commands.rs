@@ -99,10 +99,15 @@ impl Write {
         if self.has_sent(id, command) {
             return Ok(None);
         }
+        Ok(Some(self.append(id, command).await?).filter(|verdict| !verdict.is_accepted()))
+    }
+
+    /// Like [`Write::send`], also if an earlier try has sent the command. Returns its verdict.
+    pub(crate) async fn append(&self, id: &str, command: &Command<'_>) -> Result<Verdict, Problem> {
         let revision = self.expect_revision(self.revision(id))?;
         let (verdict, offset) = self.app.send(id, command, &self.caller.key, revision).await?;
         self.offsets.lock().expect("no panic while locked").extend(offset);
-        Ok(Some(verdict).filter(|verdict| !verdict.is_accepted()))
+        Ok(verdict)
     }
 
     /// Whether the log has a command of this try.

@@ -1,6 +1,7 @@
 //! The rules of an allotment again, as simply as possible: every counter is a sum over all wins.
 
 mod brakes;
+mod grants;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,6 +25,10 @@ struct TwinWin {
     is_issued: bool,
     deadline: i64,
     end: i64,
+    /// Index of the win that it has replaced.
+    replaces: Option<usize>,
+    /// Whether its owner has got a new one in its place.
+    is_reissued: bool,
 }
 
 pub(super) struct Twin {
@@ -123,7 +128,9 @@ impl Twin {
 
     fn counts_for_owner(&self, win: &TwinWin) -> bool {
         match win.status {
-            Status::Cancelled => self.create["claim_again_after_cancel"] == false,
+            Status::Cancelled => {
+                win.is_issued && !win.is_reissued && self.create["claim_again_after_cancel"] == false
+            }
             Status::Expired => win.is_issued && self.create["unused_coupons"] == "forfeit",
             _ => true,
         }
@@ -164,7 +171,15 @@ impl Twin {
         let deadline = (self.now + hold * 1_000).max(self.number("/hold_until")).min(latest);
         let end = if self.create["valid_for_round"] == true { round_end } else { self.valid_until() };
         let status = if hold > 0 { Status::Reserved } else { Status::Won };
-        self.wins.push(TwinWin { asked, status, is_issued: hold == 0, deadline, end });
+        self.wins.push(TwinWin {
+            asked,
+            status,
+            is_issued: hold == 0,
+            deadline,
+            end,
+            replaces: None,
+            is_reissued: false,
+        });
         self.wins.len() as u32
     }
 
@@ -224,6 +239,7 @@ impl Twin {
             Command::Restock { units, per, .. } => self.restock(*units as i64, per),
             Command::Brake { brake, .. } => self.brake(brake),
             Command::Change { change, .. } => self.correct(change),
+            Command::Grant { user, grant, .. } => self.grant(user, grant),
             _ => "done",
         };
         assert_eq!(verdict.name(), expected, "{command:?} at {now}: {verdict:?}");
@@ -455,9 +471,10 @@ impl Twin {
         );
         for (index, (own, win)) in self.wins.iter().zip(campaign.wins_after(0)).enumerate() {
             let terms = campaign.terms(&win).unwrap();
-            let in_round = self.wins[..=index]
+            let original = std::iter::successors(Some(index), |index| self.wins[*index].replaces).last();
+            let in_round = self.wins[..=original.unwrap()]
                 .iter()
-                .filter(|other| other.asked.has_same(&own.asked, &["round"]))
+                .filter(|other| other.replaces.is_none() && other.asked.has_same(&own.asked, &["round"]))
                 .count();
             assert_eq!(
                 (win.user, win.status, u64::from(terms.quantity)),

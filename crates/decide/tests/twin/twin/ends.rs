@@ -37,8 +37,32 @@ impl Twin {
         }
     }
 
+    pub(super) fn outage(&mut self, since: i64) -> Verdict {
+        let Some((from, to)) = self.silence.take_if(|(from, to)| *to - since.max(*from) >= 2_000) else {
+            return Verdict::Done;
+        };
+        let from = from.max(since);
+        for win in self.wins.iter_mut().filter(|win| win.status == Status::Reserved && win.won_at <= from) {
+            let deadline = win.extended.unwrap_or(win.deadline);
+            if deadline >= from {
+                (win.deadline, win.extended) = (win.deadline + to - from, Some(deadline + to - from));
+            }
+        }
+        Verdict::Done
+    }
+
+    /// The deadlines of the reservations, by rank.
+    pub(crate) fn deadlines(&self) -> Vec<(u32, i64)> {
+        let reserved = (1..).zip(&self.wins).filter(|(_, win)| win.status == Status::Reserved);
+        reserved.map(|(rank, win)| (rank, win.extended.unwrap_or(win.deadline))).collect()
+    }
+
     pub(super) fn answer_withdrawal(&mut self, rank: u32, is_unused: bool) -> Verdict {
-        if self.withdrawing.remove(&rank) && is_unused {
+        let new_owner = self.replacing.extract_if(.., |(old, _)| *old == rank).next().map(|(_, user)| user);
+        if self.withdrawing.remove(&rank)
+            && is_unused
+            && !new_owner.is_some_and(|user| self.replace(rank as usize - 1, &user))
+        {
             self.end_win(rank as usize - 1, Status::Cancelled);
         }
         Verdict::Done

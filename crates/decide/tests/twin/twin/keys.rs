@@ -9,6 +9,7 @@ fn scope<'c>(command: &'c Command<'_>) -> Option<(String, &'c str)> {
     let (scope, key) = match command {
         Command::Confirm { user, key, .. } => (format!("confirm {user}"), key),
         Command::Extend { user, key, .. } => (format!("extend {user}"), key),
+        Command::Grant { user, key, .. } => (format!("grant {user}"), key),
         Command::Cancel { user, key, .. } => (format!("cancel {user}"), key),
         Command::Unredeem { rank, key } | Command::UnredeemFor { rank, key, .. } => {
             (format!("undo {rank}"), key)
@@ -34,12 +35,17 @@ fn without_sender(command: &Command<'static>) -> Command<'static> {
 impl Twin {
     pub(crate) fn apply(&mut self, ts: i64, command: &Command<'static>) -> Verdict {
         self.events.clear();
+        if ts - self.now >= 2_000 {
+            self.silence = Some((self.now, ts));
+        }
         self.now = self.now.max(ts);
         let first =
             self.accepted.iter().find(|earlier| scope(command).is_some() && scope(earlier) == scope(command));
         let is_brake = matches!(command, Command::Brake { .. });
         match first.map(|first| without_sender(first) == without_sender(command)) {
-            Some(false) if is_brake || self.rules() >= 7 => return Verdict::KeyReused,
+            Some(false) if is_brake || matches!(command, Command::Grant { .. }) || self.rules() >= 7 => {
+                return Verdict::KeyReused;
+            }
             Some(true) if is_brake => return Verdict::Done,
             _ => {}
         }
@@ -49,8 +55,17 @@ impl Twin {
             self.recalled.remove(rank);
         }
         let verdict = self.carry_out(command);
-        if ["cancelled", "cancellation_pending", "extended", "confirmed", "done", "restocked", "unredeemed"]
-            .contains(&verdict.name())
+        if [
+            "cancelled",
+            "cancellation_pending",
+            "extended",
+            "confirmed",
+            "done",
+            "restocked",
+            "unredeemed",
+            "granted",
+        ]
+        .contains(&verdict.name())
         {
             self.accepted.push(command.clone());
         }

@@ -46,6 +46,7 @@ impl Twin {
         if self.wins[i].status != Status::Reserved && self.owed > 0 {
             (self.owed, self.withheld) = (self.owed - 1, self.withheld + 1);
         }
+        self.wins[i].is_unpaid = self.wins[i].status == Status::Reserved;
         self.wins[i].status = status;
         if may_be_paid && self.spec.as_ref().unwrap().rules >= 7 {
             self.withheld = (self.withheld + 1).min(self.uncertain());
@@ -128,6 +129,7 @@ impl Twin {
         }
         if let Some((by, at)) = lost.redemption().filter(|_| self.wins[i].status == Status::Won) {
             self.withdrawing.remove(&lost.rank);
+            self.replacing.retain(|(old, _)| *old != lost.rank);
             self.recalled.remove(&lost.rank);
             (self.wins[i].status, self.wins[i].redeemed) =
                 (Status::Redeemed, Some((by.into(), String::new(), at.0)));

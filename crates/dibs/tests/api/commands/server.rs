@@ -65,11 +65,16 @@ fn manage_a_campaign(shell: &Shell, at: &str) {
         ("stop-redemptions summer", "redemptions_stopped", true.into()),
         ("resume-redemptions summer", "redemptions_stopped", Value::Null),
         ("close summer", "state", "closed".into()),
+        ("grant summer kim --reason complaint --choice store=b --dry-run", "won", 0.into()),
+        ("grant summer kim --reason complaint --choice store=b --add-unit", "stock", 5.into()),
+        ("grant summer lee --reason transfer --replaces 1", "won", 1.into()),
         ("recall summer --reason Sorry", "recall", serde_json::json!({"reason": "Sorry", "pending": 0})),
     ] {
         shell.run(&format!("campaign {command} {at}"));
         assert_eq!(shell.json(&format!("campaign show summer {at}"))[member], expected, "{command}");
     }
+    shell.run(&format!("campaign create typo --stock 1 --draft {at}"));
+    shell.expect(&format!("campaign delete typo {at}"), "Deleted the draft typo");
     shell.expect(&format!("campaign list {at}"), "summer");
     shell.expect(&format!("campaign changes summer {at}"), "restock 3");
 }

@@ -182,6 +182,8 @@ impl World {
             "change" => at(json!({"title": "Summer"})).or(json!({"closes_at": "2099-01-01T00:00:00Z"})),
             "apply" => at(json!({"id": id, "stock": 5, "title": "Summer"})).or(json!({"id": id, "stock": 5})),
             "restock" => at(json!({"units": 10})).or(json!({"units": 500})),
+            "grants" => at(json!({"user": USER, "grant_reason": "sponsor"}))
+                .or(json!({"user": "lee", "grant_reason": "sponsor"})),
             "publish" | "pause" | "close" => at(Value::Null),
             "resume" => {
                 self.post(&format!("{campaign}/pause"), &Value::Null);
@@ -265,6 +267,10 @@ impl World {
             (_, "/v1/campaigns") => at(json!({"id": "new", "stock": 5}))
                 .seen_in("/v1/campaigns/new")
                 .or(json!({"id": "new", "stock": 6})),
+            (_, "/v1/campaigns/{id}") => {
+                let draft = self.campaign("discarded", &json!({"draft": true}));
+                Sample::new(&draft, &Value::Null).seen_in(draft)
+            }
             (_, "/v1/pictures") => at(json!("\u{89}PNG\r\n\u{1a}\n picture")),
             (_, "/v1/code-files") => at(json!("A-1\n")),
             (_, "/v1/symbols") => at(json!({"text": "A-1"})),

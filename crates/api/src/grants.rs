@@ -1,0 +1,62 @@
+//! Coupons that staff issue to one user.
+
+use std::collections::BTreeMap;
+
+use dibs_model::limits;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use serde_with::skip_serializing_none;
+
+use crate::{claims::Rank, schema::user_id};
+
+names! {
+    /// Why staff issue a coupon. Free text would collect personal data that no erasure finds.
+    GrantReason { Sponsor = "sponsor", Complaint = "complaint", LeakedCode = "leaked_code", Transfer = "transfer", Other = "other" }
+}
+
+impl From<GrantReason> for dibs_model::GrantReason {
+    fn from(reason: GrantReason) -> dibs_model::GrantReason {
+        let same = dibs_model::GrantReason::ALL.into_iter().find(|own| own.name() == reason.name());
+        same.expect("both types have the same names")
+    }
+}
+
+impl From<dibs_model::GrantReason> for GrantReason {
+    fn from(reason: dibs_model::GrantReason) -> GrantReason {
+        GrantReason::parse(reason.name()).expect("both types have the same names")
+    }
+}
+
+/// Issues a coupon to one user.
+#[skip_serializing_none]
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct GrantCoupon {
+    /// The user who gets the coupon, as in a claim.
+    #[schemars(transform = user_id)]
+    pub user: Value,
+    /// Shown in the journal, the results and the event `issued`.
+    pub grant_reason: GrantReason,
+    /// An unused coupon of this campaign. It is cancelled, and the new one gets its units, round and choice.
+    pub replaces_rank: Option<Rank>,
+    /// Adds the units of the coupon to the stock, and to the limits of its choice. Without it, the coupon takes free units.
+    pub add_unit: Option<bool>,
+    /// Needed if people on the waitlist are ahead of the user.
+    pub skip_waitlist: Option<bool>,
+    /// A value for each of the campaign's `choices`.
+    pub choice: Option<BTreeMap<String, String>>,
+    /// Number of units. The default is 1.
+    #[schemars(range(min = 1, max = limits::PER_USER))]
+    pub quantity: Option<u32>,
+    /// A value for each fact whose values a limit lists, such as a region.
+    pub facts: Option<BTreeMap<String, String>>,
+}
+
+/// A granted coupon.
+#[skip_serializing_none]
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct GrantResult {
+    /// The new coupon. Absent in a dry run.
+    pub coupon: Option<crate::claims::Win>,
+}

@@ -1,0 +1,255 @@
+//! Coupons that staff issue to one user: `grant` (docs/decisions/0048).
+//!
+//! A grant ignores the opening times, pauses and `require`. It respects the stock and every limit that does not name a fact. Its
+//! coupon needs no confirmation.
+
+use alloc::{boxed::Box, collections::BTreeMap};
+
+use dibs_model::{
+    Canceller, Grant, GrantReason, Rank, Timestamp, Verdict, Wish, allotment::Demand, limits::STOCK,
+};
+
+use super::{Campaign, history::ChangeKind};
+use crate::{
+    encoding::{encode_by_index, encode_fields},
+    event::Event,
+    record::Context,
+    requests::Action,
+    winners::{Status, Win},
+};
+
+/// How a granted coupon came about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Granted {
+    /// Why staff have issued it.
+    pub reason: GrantReason,
+    /// The coupon whose units it has got.
+    pub replaces: Option<Rank>,
+    /// Whether the stock has grown for it.
+    pub has_added_unit: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Grants {
+    /// By the rank of the new coupon.
+    granted: BTreeMap<Rank, Granted>,
+    /// The new rank of each replaced coupon.
+    successors: BTreeMap<Rank, Rank>,
+    /// User and reason of each replacement that waits for the shop's table, by the rank of the old coupon.
+    pending: BTreeMap<Rank, (Box<str>, GrantReason)>,
+}
+
+encode_fields!(Grants { granted, successors, pending });
+encode_fields!(Granted { reason, replaces, has_added_unit });
+encode_by_index!(GrantReason);
+
+impl Campaign {
+    /// How this win was granted. `None` if a claim has won it.
+    pub fn granted(&self, rank: Rank) -> Option<Granted> {
+        self.grants.granted.get(&rank).copied()
+    }
+
+    /// Number of granted coupons, including cancelled ones.
+    pub fn grant_count(&self) -> u64 {
+        self.grants.granted.len() as u64
+    }
+
+    /// Rank of the coupon that has replaced this one.
+    pub fn replaced_by(&self, rank: Rank) -> Option<Rank> {
+        self.grants.successors.get(&rank).copied()
+    }
+
+    /// Whether the owner has got a new coupon in place of this one. Only the new one counts towards limits.
+    pub(super) fn is_reissued(&self, win: &Win<'_>) -> bool {
+        self.replaced_by(win.rank)
+            .and_then(|new| self.winners.get(new))
+            .is_some_and(|new| new.user == win.user)
+    }
+
+    /// The current verdict of the accepted grant with this request key.
+    pub fn earlier_grant(&self, user: &str, key: &str, grant: &Grant) -> Option<Verdict> {
+        let rank = self.requests.operators.get(Action::Grant, user, key)?;
+        Some(if grant.replaces.is_some() {
+            self.replacement_verdict(rank, user)
+        } else {
+            Verdict::Granted { rank }
+        })
+    }
+
+    /// The verdict of a grant that has begun to replace this coupon, by now.
+    pub fn replacement_verdict(&self, old: Rank, user: &str) -> Verdict {
+        let is_own = |rank: &Rank| self.winners.get(*rank).is_some_and(|win| win.user == user);
+        match (self.replaced_by(old).filter(is_own), self.withdrawal_verdict(old)) {
+            (Some(rank), _) => Verdict::Granted { rank },
+            (None, verdict @ (Verdict::Withdrawing { .. } | Verdict::InUse)) => verdict,
+            (None, _) => Verdict::NoSuchWin,
+        }
+    }
+
+    /// The verdict with which the log rejects a new grant at this time.
+    pub(super) fn check_grant(&self, user: &str, grant: &Grant, now: Timestamp) -> Result<(), Verdict> {
+        match grant.replaces.map(|rank| (rank, self.winners.get(rank).map(|win| win.status))) {
+            None => self.check_new_units(user, grant, now),
+            Some((rank, _)) if self.is_withdrawing_rank(rank) => Err(Verdict::Conflict),
+            Some((rank, Some(Status::Won))) => self.check_replacement(user, rank, now),
+            Some((_, Some(Status::Reserved))) => Err(Verdict::Unconfirmed),
+            Some((_, Some(Status::Redeemed))) => Err(Verdict::InUse),
+            Some(_) => Err(Verdict::NoSuchWin),
+        }
+    }
+
+    /// Checks that the campaign can issue a usable coupon of this round.
+    fn check_issuing(&self, round: u32, now: Timestamp) -> Result<(), Verdict> {
+        let obstacles = [
+            (self.recall_reason().is_some(), Verdict::Recalled),
+            (self.spec().draft, Verdict::NotOpen),
+            (self.awaits_settlement(), Verdict::Paused),
+            (self.is_list_fixed(now), Verdict::DrawPending),
+            (self.spec().coupon_end(round, now) <= now, Verdict::Closed),
+            (self.unused_ranks() == 0, Verdict::StockLimit),
+        ];
+        obstacles.into_iter().find(|(applies, _)| *applies).map_or(Ok(()), |(_, verdict)| Err(verdict))
+    }
+
+    fn check_replacement(&self, user: &str, old: Rank, now: Timestamp) -> Result<(), Verdict> {
+        let win = self.winners.get(old).expect("the caller has found it");
+        self.check_issuing(self.round_of(&win), now)?;
+        let demand = Demand {
+            cell: self.share(&win).map_or(0, |share| share.cell),
+            quantity: self.quantity(&win),
+            ..Demand::PLAIN
+        };
+        self.check_user_limits(user, &demand, self.round_of(&win), old)
+    }
+
+    fn check_new_units(&self, user: &str, grant: &Grant, now: Timestamp) -> Result<(), Verdict> {
+        let round = self.draw_number();
+        self.check_issuing(round, now)?;
+        let demand = self.demand_of_grant(grant)?;
+        self.check_user_limits(user, &demand, round, 0)?;
+        let units = u64::from(demand.quantity);
+        if !grant.adds_unit && self.narrowest_barrier(round, demand.cell, demand.quantity).is_some() {
+            return Err(Verdict::SoldOut);
+        }
+        if grant.adds_unit && (self.stock + units > STOCK || !self.has_codes_for(units)) {
+            return Err(Verdict::StockLimit);
+        }
+        let people = match self.place_for(user, &demand) {
+            Some(position) => position - 1,
+            None => self.waitlist.len_of(self.shape_of(&demand).choice),
+        };
+        if people > 0 && !grant.skips_waitlist { Err(Verdict::PassesWaitlist { people }) } else { Ok(()) }
+    }
+
+    /// A grant has no facts that identify a person, so it counts in no limit that names one.
+    fn demand_of_grant(&self, grant: &Grant) -> Result<Demand<'static>, Verdict> {
+        let wish = grant.wish.as_ref().unwrap_or(Wish::PLAIN);
+        self.spec().allotment.demand_without_persons(wish).map_err(|_| Verdict::InvalidWish)
+    }
+
+    /// The user's position on the waitlist of this choice.
+    fn place_for(&self, user: &str, demand: &Demand<'_>) -> Option<u64> {
+        let own = self.waitlist.claim_of(user)?;
+        (own.shape.choice == self.shape_of(demand).choice).then(|| self.position_of(user))?
+    }
+
+    pub(super) fn grant(
+        &mut self,
+        context: Context<'_>,
+        (user, key): (&str, &str),
+        grant: &Grant,
+        emit: &mut impl FnMut(Event),
+    ) -> Verdict {
+        if let Some(verdict) = self.earlier_grant(user, key, grant) {
+            return verdict;
+        }
+        if let Err(verdict) = self.check_grant(user, grant, context.now) {
+            return verdict;
+        }
+        let Some(old) = grant.replaces else {
+            let rank = self.grant_new_units(context, user, grant, emit);
+            self.requests.operators.insert(Action::Grant, user, key, rank);
+            return Verdict::Granted { rank };
+        };
+        self.requests.operators.insert(Action::Grant, user, key, old);
+        self.set_actor(old, context.actor);
+        self.grants.pending.insert(old, (user.into(), grant.reason));
+        if self.begin_cancellation(context, old, (Status::Cancelled, Some(Canceller::Grant))) {
+            self.finish_replacement(context, old, emit);
+        }
+        self.replacement_verdict(old, user)
+    }
+
+    fn grant_new_units(
+        &mut self,
+        context: Context<'_>,
+        user: &str,
+        grant: &Grant,
+        emit: &mut impl FnMut(Event),
+    ) -> Rank {
+        let (round, demand) = (self.draw_number(), self.demand_of_grant(grant).expect("it was checked"));
+        if grant.adds_unit {
+            self.add_units_for(round, &demand);
+            self.record_change(context, ChangeKind::Restock { units: demand.quantity.into() });
+            emit(Event::Campaign);
+        }
+        if self.place_for(user, &demand).is_some() {
+            self.leave_waitlist(user);
+        }
+        let rank = self.winners.push(user, "", (context.offset, context.now), context.offset, Status::Won);
+        self.add_terms(round, &demand);
+        self.issue_grant(
+            rank,
+            Granted { reason: grant.reason, replaces: None, has_added_unit: grant.adds_unit },
+            emit,
+        );
+        rank
+    }
+
+    /// Moves the units of a coupon straight to its replacement, so that no claim can take them in between. Returns false if no
+    /// replacement waits for this coupon, or if it has become impossible while the shop's table was asked.
+    pub(super) fn finish_replacement(
+        &mut self,
+        context: Context<'_>,
+        old: Rank,
+        emit: &mut impl FnMut(Event),
+    ) -> bool {
+        let Some((user, reason)) = self.grants.pending.remove(&old) else { return false };
+        if self.check_replacement(&user, old, context.now).is_err() {
+            return false;
+        }
+        let win = self.winners.get(old).expect("it was checked");
+        let is_same_user = win.user == &*user;
+        let demand = Demand { cell: self.share(&win).map_or(0, |share| share.cell), ..Demand::PLAIN };
+        if !is_same_user && self.place_for(&user, &demand).is_some() {
+            self.leave_waitlist(&user);
+        }
+        self.uncount(old);
+        self.winners.set(old, Status::Cancelled, None);
+        let rank = self.winners.push(&user, "", (context.offset, context.now), context.offset, Status::Won);
+        self.copy_terms(old, rank, is_same_user);
+        self.grants.successors.insert(old, rank);
+        self.count(old);
+        // A refund must still find the payment. A new owner must not see it.
+        if let Some(order) = self.confirming_order(old).filter(|_| is_same_user).map(Box::<str>::from) {
+            self.set_confirmation(rank, "", &order);
+        }
+        emit(Event::Release { rank: old, issued: true });
+        self.issue_grant(rank, Granted { reason, replaces: Some(old), has_added_unit: false }, emit);
+        true
+    }
+
+    /// Forgets the replacement of a coupon that the shop has used.
+    pub(super) fn drop_replacement(&mut self, old: Rank) {
+        self.grants.pending.remove(&old);
+    }
+
+    fn issue_grant(&mut self, rank: Rank, granted: Granted, emit: &mut impl FnMut(Event)) {
+        self.count(rank);
+        assert!(self.live() <= self.stock, "a grant without free units");
+        self.grants.granted.insert(rank, granted);
+        self.give_code(rank);
+        self.exclude_wins_from_draw();
+        emit(Event::Issue { rank });
+    }
+}

@@ -1,0 +1,180 @@
+//! Staff issue a coupon to one user, optionally in place of an existing one (docs/decisions/0048).
+
+use std::sync::Arc;
+
+use dibs_api::grants::{GrantCoupon, GrantResult};
+use dibs_decide::Campaign;
+use dibs_flow::Work;
+use dibs_model::{CodeSource, Command, Grant, Keys, Rank, Verdict, Wish, allotment::text_of};
+use serde_json::Value;
+
+use super::{campaigns::no_effect, codes};
+use crate::{
+    view::WinView,
+    wire::problem::{Problem, ProblemType},
+    write::{Done, Plan, Write, difference, work},
+};
+
+/// `POST /v1/campaigns/{id}/grants`
+pub(crate) async fn grant(write: Arc<Write>) -> Result<Plan, Problem> {
+    let (request, id): (GrantCoupon, _) = (write.body()?, write.variable.clone());
+    let user = text_of(&request.user).filter(|_| !request.user.is_boolean());
+    let user = user.ok_or_else(|| Problem::invalid("user must be a string or an integer").field("user"))?;
+    let user = write.app.named_user(&id, &user)?.into_owned();
+    let grant = write.campaign(&id, |campaign| read_grant(&request, campaign))??;
+    let command = write.keyed(&id, |key| Command::Grant {
+        user: user.clone().into(),
+        key,
+        grant: grant.clone().into(),
+    });
+    if !write.has_sent(&id, &command) {
+        write.foresee(&id, &command)?.map_or(Ok(()), |refusal| Err(explain(refusal)))?;
+        check_code_is_left(&write)?;
+        check_row_fits(&write, &user, &grant)?;
+    }
+    let work = write.campaign(&id, |campaign| describe(campaign, &grant))?;
+    Ok(Plan::checked(work, Done::new(GrantResult { coupon: None }), async move {
+        let rank = issue(&write, &command).await?;
+        let (flow, id) = (&write.app.flow, &write.variable);
+        let view = write.campaign(id, |campaign| {
+            WinView::for_staff(flow, campaign, campaign.win_by_rank(rank).expect("a granted win exists"))
+        })?;
+        let coupon = Some(view.to_type(flow, flow.partition(id)));
+        Ok(Done::new(GrantResult { coupon }).personal().changed(write.has_appended()))
+    })
+    .safe_to_repeat())
+}
+
+fn read_grant(request: &GrantCoupon, campaign: &Campaign) -> Result<Grant, Problem> {
+    let [choice, facts]: [Keys; 2] =
+        [&request.choice, &request.facts].map(|keys| keys.iter().flatten().collect());
+    let wish = Wish { choice, facts, quantity: request.quantity.unwrap_or(1) };
+    let (replaces, adds_unit) = (request.replaces_rank.map(|rank| rank.0), request.add_unit == Some(true));
+    if replaces.is_none() {
+        let allotment = &campaign.spec().allotment;
+        allotment
+            .demand_without_persons(&wish)
+            .map_err(|error| Problem::invalid(&error).field(error.field))?;
+        // The log must not get a fact that identifies a person.
+        if let Some(name) =
+            wish.facts.names().find(|name| allotment.axes().iter().all(|axis| axis.name() != *name))
+        {
+            return Err(
+                Problem::invalid(format!("a grant needs no fact {name}. Leave it out")).field("facts")
+            );
+        }
+    } else if adds_unit || wish != *Wish::PLAIN {
+        let detail = "a replacement keeps the units and the choice of the old coupon. Leave out add_unit, choice, quantity and facts";
+        return Err(Problem::invalid(detail).field("replaces_rank"));
+    }
+    Ok(Grant {
+        reason: request.grant_reason.into(),
+        replaces,
+        wish: Some(wish).filter(|wish| wish != Wish::PLAIN),
+        adds_unit,
+        skips_waitlist: request.skip_waitlist == Some(true),
+    })
+}
+
+/// The entry for the journal, which names no user.
+fn describe(campaign: &Campaign, grant: &Grant) -> Work {
+    let units = match grant.replaces {
+        Some(rank) => campaign.win_by_rank(rank).map_or(0, |win| campaign.quantity(&win)),
+        None => grant.wish.as_ref().map_or(1, |wish| wish.quantity),
+    };
+    let mut changes = vec![difference("grant_reason", Value::Null, grant.reason.name())];
+    if grant.adds_unit {
+        changes.push(difference("stock", campaign.stock(), campaign.stock() + u64::from(units)));
+    }
+    if grant.skips_waitlist {
+        changes.push(difference("skip_waitlist", false, true));
+    }
+    Work {
+        subject: grant.replaces.map(|rank| rank.to_string()),
+        count: Some(units.into()),
+        changes,
+        ..work("grant", Some(campaign.id().as_str()))
+    }
+}
+
+fn check_code_is_left(write: &Write) -> Result<(), Problem> {
+    let needed = write.campaign(&write.variable, |campaign| {
+        let is_imported = campaign.spec().codes == CodeSource::Imported;
+        is_imported.then(|| (campaign.id().clone(), campaign.code_numbers().given() + 1))
+    })?;
+    match needed {
+        Some((id, needed)) if codes::count(&write.app, &id) < needed => {
+            Err(Problem::new(ProblemType::CodesMissing)
+                .detail("every imported code is given out. Import another one first"))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Rejects a coupon whose row would have the key of an earlier row in the shop's table. That table would never take it.
+fn check_row_fits(write: &Write, user: &str, grant: &Grant) -> Result<(), Problem> {
+    let collides = write.campaign(&write.variable, |campaign| {
+        let Some(table) = write.app.host.table_of(campaign.spec()) else { return false };
+        let replaced = grant.replaces.and_then(|rank| campaign.terms(&campaign.win_by_rank(rank)?));
+        let (round, choice) = match &replaced {
+            Some(terms) => (terms.round.unwrap_or(0), &terms.choice),
+            None => (campaign.draw_number(), &grant.wish.as_ref().unwrap_or(Wish::PLAIN).choice),
+        };
+        campaign.wins_of(user).filter(|win| win.issued).any(|win| {
+            let earlier = campaign.terms(&win).map(|terms| terms.choice).unwrap_or_default();
+            table.key.is_same_for_user((round, choice), (campaign.round_of(&win), &earlier))
+        })
+    })?;
+    if collides {
+        return Err(no_effect(
+            "your coupon table has one row for each user and campaign, and this user has a row already. Change that row in your \
+             shop, or add code or rank to the key of the table",
+        ));
+    }
+    Ok(())
+}
+
+/// Sends the grant, unless an earlier attempt has. Waits for the shop's table to cancel a replaced coupon.
+async fn issue(write: &Write, command: &Command<'_>) -> Result<Rank, Problem> {
+    let (id, Command::Grant { user, key, grant }) = (&write.variable, command) else {
+        unreachable!("it is a grant")
+    };
+    let earlier = write.campaign(id, |campaign| campaign.earlier_grant(user, key, grant))?;
+    let mut verdict = match earlier.filter(|_| write.has_sent(id, command)) {
+        Some(verdict) => verdict,
+        None => write.append(id, command).await?,
+    };
+    if let Verdict::Withdrawing { rank } = verdict {
+        write.app.flow.partition(id).finish_cancel(id, verdict).await;
+        verdict = write.campaign(id, |campaign| campaign.replacement_verdict(rank, user))?;
+    }
+    match verdict {
+        Verdict::Granted { rank } => Ok(rank),
+        refusal => Err(explain(refusal)),
+    }
+}
+
+fn explain(refusal: Verdict) -> Problem {
+    let problem = Problem::verdict(refusal);
+    match refusal {
+        Verdict::SoldOut => problem.detail("no unit is free. Send add_unit to add one to the stock"),
+        Verdict::PassesWaitlist { people } => {
+            problem.detail(format!("people ahead on the waitlist: {people}. Send skip_waitlist to pass them"))
+        }
+        Verdict::LimitReached(_) => problem.detail(
+            "the user has as many coupons as the campaign allows. Replace one of them with replaces_rank",
+        ),
+        Verdict::NotOpen => no_effect("the campaign is a draft. Publish it first"),
+        Verdict::Paused => no_effect("the campaign waits after a restore. Resume it first"),
+        Verdict::Closed => {
+            problem.detail("a coupon issued now would already have expired. Extend the validity first")
+        }
+        Verdict::Conflict => no_effect("this coupon is being cancelled").field("replaces_rank"),
+        Verdict::NoSuchWin => {
+            problem.detail("there is no unused coupon with this rank, so no new coupon was issued")
+        }
+        Verdict::InUse => problem.detail("a used coupon cannot be replaced. Undo its use first"),
+        Verdict::Unconfirmed => problem.detail("a reservation cannot be replaced. Confirm or cancel it"),
+        _ => problem,
+    }
+}
