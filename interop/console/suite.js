@@ -10,6 +10,7 @@ const SUITES = [
   'links',
   'results',
   'person',
+  'grants',
   'till',
   'access',
   'live',

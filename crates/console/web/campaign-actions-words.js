@@ -21,6 +21,16 @@ const ko = {
         : `${timeWords(c.opens_at)}에 열립니다.`,
     ],
   },
+  delete: {
+    title: '임시 저장한 이벤트를 삭제하시겠습니까?',
+    yes: '삭제',
+    done: '삭제했습니다',
+    effects: (c) => [
+      '설정과 이벤트 페이지가 삭제됩니다. 되돌릴 수 없습니다.',
+      c.imported_codes && '등록한 쿠폰 번호도 삭제됩니다. 다른 이벤트에 다시 등록할 수 있습니다.',
+    ],
+    refusals: { no_effect: '게시했거나 쿠폰을 발급한 이벤트는 삭제할 수 없습니다. 대신 종료해 주세요.' },
+  },
   pause: {
     title: '이벤트를 일시정지하시겠습니까?',
     yes: '일시정지',
@@ -110,6 +120,16 @@ const en = {
         ? 'It opens at once, and its conditions can no longer change.'
         : `It opens on ${timeWords(c.opens_at)}.`,
     ],
+  },
+  delete: {
+    title: 'Delete this draft?',
+    yes: 'Delete',
+    done: 'Deleted',
+    effects: (c) => [
+      'Its settings and its page are deleted. This cannot be undone.',
+      c.imported_codes && 'Its imported codes are removed too. You can import them into another event.',
+    ],
+    refusals: { no_effect: 'This event is published or has coupons, so it cannot be deleted. End it instead.' },
   },
   pause: {
     title: 'Pause this event?',

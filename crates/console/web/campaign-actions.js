@@ -1,4 +1,4 @@
-// The dialogs that publish, pause, resume, restock and close a campaign.
+// The dialogs that publish, pause, resume, restock, close and delete a campaign.
 import { ask, find, say } from './actions.js';
 import { api, campaignPath, optional, Problem, randomKey, revisionOf, serverNow } from './api.js';
 import { words } from './campaign-actions-words.js';
@@ -17,7 +17,8 @@ export const NumberField = (name, label, value, min, max = MAX_UNITS) => html`
   </div>`;
 
 // The values of a choice, or of a fact that names a group. A key without values identifies a person.
-function valuesOf(campaign, key) {
+/** @returns {string[]} */
+export function valuesOf(campaign, key) {
   const { choices, require, limits } = campaign;
   const listed = [choices?.[key], require?.[key]].find(Array.isArray);
   const inLimits = () => limits.flatMap((limit) => listedIn(limit, campaign, key));
@@ -88,7 +89,7 @@ function explain(t, campaign, { status, name, more }) {
 
 /**
  * Says what an action will do, asks once, and returns whether it was done.
- * @param {'publish' | 'pause' | 'resume' | 'restock' | 'close'} action @param {string} id
+ * @param {'publish' | 'pause' | 'resume' | 'restock' | 'close' | 'delete'} action @param {string} id
  */
 export async function askTo(action, id) {
   const all = words[document.documentElement.lang];
@@ -125,10 +126,11 @@ export async function askTo(action, id) {
         throw new Problem(412, { type: 'changed_meanwhile' });
       }
       const unchangedSince = confirmsNumbers ? campaign : undefined;
-      await api(`${path}/${action}`, { method: 'POST', key, body: form?.body(fields) ?? {}, unchangedSince });
+      if (action === 'delete') await api(path, { method: 'DELETE', key });
+      else await api(`${path}/${action}`, { method: 'POST', key, body: form?.body(fields) ?? {}, unchangedSince });
       if (before) await updateDescription(before);
     },
-    explain: (problem) => explain(all, campaign, problem),
+    explain: (problem) => t.refusals?.[problem.name] ?? explain(all, campaign, problem),
   });
   if (isDone) say(t.done);
   return isDone;

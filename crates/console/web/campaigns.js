@@ -13,6 +13,8 @@ import { Intake } from './campaigns-intake.js';
 import { changeLinks, linkActions, Links, readLinks } from './campaigns-links.js';
 import { copyLink, Messenger, Published, readShare, saveQr, Share } from './campaigns-share.js';
 import { words } from './campaigns-words.js';
+import { askToGrant } from './coupon-grant.js';
+import { grantWords } from './coupon-grant-words.js';
 import { timeWords } from './dates.js';
 import { count, Figure, html, Icon } from './html.js';
 import { limitsAfter } from './rules-limits.js';
@@ -25,7 +27,7 @@ const PAGE = 50;
 const RESTORE_ACTOR = 'take-over';
 // What can be done in each state, the most likely first.
 const ACTIONS = {
-  draft: ['publish', 'close'],
+  draft: ['publish', 'delete'],
   scheduled: ['restock', 'pause', 'close'],
   open: ['pause', 'restock', 'close'],
   paused: ['resume', 'restock', 'close'],
@@ -196,13 +198,14 @@ function One(t, data) {
   const { campaign: c, share } = data;
   const isOver = c.state === 'closed';
   const Action = (action) => ActionButton(t, action, c.id, { isMain: action === 'publish' || action === 'resume' });
+  const Grant = !c.draft && html`<button class="button quiet" data-do="grant">${grantWords().grant.yes}</button>`;
   return html`
     ${Heading(t, data)}
     <div class="split">
       <div>
         ${Braked(data)}
         ${Figures(t, c)}
-        ${canOperate() && !isOver && html`<p class="row actions">${ACTIONS[stateOf(c)].map(Action)}</p>`}
+        ${canOperate() && !c.recall && html`<p class="row actions">${ACTIONS[stateOf(c)].map(Action)}${Grant}</p>`}
         ${Intake(c)}
         ${!isOver && NoButton(t)}
         ${c.draw && !c.draft && Draw(t, c)}
@@ -222,8 +225,8 @@ function One(t, data) {
 
 async function act({ value: action, dataset: { id } }, t, page) {
   if (!(await askTo(action, id))) return;
-  if (action === 'publish') {
-    location.hash = `${linkTo('', id)}&published`;
+  if (action === 'publish' || action === 'delete') {
+    location.hash = action === 'publish' ? `${linkTo('', id)}&published` : '';
     return;
   }
   await page.load();
@@ -235,6 +238,13 @@ async function brake({ value, dataset }, t, page) {
   await page.load();
   // The result is at the top of the page.
   find('h1').focus();
+}
+
+async function grant(button, t, { data }) {
+  const coupon = await askToGrant(data.campaign.id);
+  if (!coupon) return;
+  const { user, campaign, rank } = coupon;
+  location.href = `person#${new URLSearchParams({ find: user, campaign, rank: String(rank) })}`;
 }
 
 async function address(button, t, page) {
@@ -285,6 +295,7 @@ mount({
     address,
     brake,
     drawUnverified,
+    grant,
     more,
     rehearse,
     copyLink,

@@ -233,9 +233,8 @@ export class Work {
     this.address = `#campaign=${campaign.id}`;
     history.replaceState(null, '', this.address);
     // The same definition succeeds again, whatever a colleague has made of the draft since.
-    const path = campaignPath(campaign.id);
-    const [{ changes }, page] = await Promise.all([api(`${path}/changes`), api(`${path}/page`)]);
-    if (changes.length > 1 || revisionOf(page) !== '"0"') throw refusal('', 'changed_meanwhile');
+    const { changes } = await api(`${campaignPath(campaign.id)}/changes`);
+    if (changes.length > 1) throw refusal('', 'changed_meanwhile');
     this.campaign = campaign;
     this.#savedDefinition = definition;
     // The draft may be that of an earlier attempt, and these settings never change.

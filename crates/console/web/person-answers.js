@@ -52,8 +52,8 @@ const enWish = (p) => enChosen(p) || `what you ${p.hasChoices ? 'chose' : 'asked
 const isOvertaken = (p) => Date.parse(p.soldOutAt) >= Date.parse(p.pressedAt);
 const koCame = ({ pressedAt: at }) => `${day(at, 'ko-KR')} ${second(at)}에 접속하셨을 때는`;
 const enCame = ({ pressedAt: at }) => `When you came on ${day(at, 'en-GB')} at ${second(at)},`;
-const koWon = (p) => `고객님은 ${koPlace(p)}당첨되셨어요.`;
-const enWon = (p) => `You won${enPlace(p)}.`;
+const koWon = (p) => (p.grant_reason ? '고객님께 쿠폰을 발급해 드렸어요.' : `고객님은 ${koPlace(p)}당첨되셨어요.`);
+const enWon = (p) => (p.grant_reason ? 'We have issued you a coupon.' : `You won${enPlace(p)}.`);
 
 const KO_SORRY = '아쉽게 놓치셔서 저희도 안타까워요.';
 const EN_SORRY = 'We are sorry that you missed it.';
@@ -98,7 +98,7 @@ const answers = {
     cancelled: (p) => [
       koWon(p),
       `이후에 ${koCoupon(p)}이 취소되어 이 쿠폰은 사용하실 수 없어요.`,
-      !p.cancel_reason && '직접 취소하지 않으셨다면 알려 주세요. 확인해 드릴게요.',
+      !p.cancel_reason && !p.replaced_by_rank && '직접 취소하지 않으셨다면 알려 주세요. 확인해 드릴게요.',
     ],
     entered: (p) => [
       `${koRound(p)}응모가 접수되었어요.`,
@@ -193,7 +193,7 @@ const answers = {
     cancelled: (p) => [
       enWon(p),
       `${enCoupon(p)} was cancelled later, and can no longer be used.`,
-      !p.cancel_reason && 'If this was not you, please tell us and we will look into it.',
+      !p.cancel_reason && !p.replaced_by_rank && 'If this was not you, please tell us and we will look into it.',
     ],
     entered: (p) => [
       `You have entered the draw${enRound(p)}.`,

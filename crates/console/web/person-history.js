@@ -1,5 +1,6 @@
 // What happened to a person in one event: the place in the line, and each step with its time.
 import { reasonWords } from './coupon-cancel.js';
+import { grantWords } from './coupon-grant-words.js';
 import { html, Icon } from './html.js';
 import { Line } from './line.js';
 import { chosenIn, hasOneLine, isInDraw, placeOf, REFUSED, restoredAt, roundAt, usedByOther } from './person-judge.js';
@@ -71,11 +72,17 @@ function winSteps(s, data, claim) {
   ];
 }
 
+function grantStep(s, { claim, code, issuance, grant_reason: reason }) {
+  const saved = issuance?.state === 'issued' ? s.saved : s.notSaved;
+  return step(claim.timestamp, s.granted, [grantWords().reasons[reason], code, saved], 'open');
+}
+
 function cancelStep(s, claim, actor) {
   const { code, cancelled_at: at } = claim;
   if (at) return step(at, s.cancelled, [code, reasonWords(claim.cancel_reason), actor], 'minus');
   const lastKnown = claim.decided_at ?? claim.claim.timestamp;
-  return claim.state === 'cancelled' && untimed(lastKnown, s.cancelled, [code, actor], 'minus');
+  const what = claim.replaced_by_rank ? s.replaced : s.cancelled;
+  return claim.state === 'cancelled' && untimed(lastKnown, what, [code, actor], 'minus');
 }
 
 // A recall has no time until it has reached the coupon.
@@ -93,7 +100,7 @@ function claimSteps(s, data, claim) {
   const lastKnown = claim.decided_at ?? claim.claim.timestamp;
   const actor = key === RESTORE_KEY ? s.byRestore : key && s.key(key);
   return [
-    ...winSteps(s, data, claim),
+    ...(claim.grant_reason ? [grantStep(s, claim)] : winSteps(s, data, claim)),
     state === 'held' && step(claim.confirm_by, s.held, [], 'clock'),
     state === 'expired' && untimed(lastKnown, s.expired, [hold && !holdUntil && !isForRound && s.hold(hold)], 'clock'),
     state === 'ended' && step(claim.valid_until, s.ended, [code], 'clock'),

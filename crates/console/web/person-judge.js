@@ -41,11 +41,11 @@ export const restoredAt = ({ changes = [] }) => changes.find(({ change }) => cha
 const isAfterRestore = (data, time) => Date.parse(time) >= Date.parse(restoredAt(data));
 
 // How a win came about. The winners of a draw have its first ranks, and its losers can follow from the waitlist.
-export function placeOf(data, { rank, round, round_rank: roundRank, draw_entry: entry, claim }) {
+export function placeOf(data, { rank, round, round_rank: roundRank, draw_entry: entry, claim, grant_reason: grant }) {
   const { first_rank: first = 1, winners } = data.draws?.[round ?? 0] ?? {};
   return {
     // A restore skips ranks, so later ones are no places in the line.
-    rank: isAfterRestore(data, claim.timestamp) ? undefined : (roundRank ?? rank),
+    rank: grant || isAfterRestore(data, claim.timestamp) ? undefined : (roundRank ?? rank),
     isDrawn: Boolean(entry) && rank < first + winners,
     isPromoted: Boolean(entry) && rank >= first + winners,
   };

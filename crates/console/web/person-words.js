@@ -21,8 +21,8 @@ const koNumber = ({ number }) => (number ? `${koNth(number)}로 눌렀고, ` : '
 const enNumber = ({ number }) => (number ? `Number ${count(number)} in the line. ` : '');
 const koWish = (p) => (koChosen(p) ? `${koChosen(p)} 쿠폰` : p.hasChoices ? '고객이 고른 항목' : '쿠폰');
 const enWish = (p) => enChosen(p) || `what they ${p.hasChoices ? 'chose' : 'asked for'}`;
-const koWon = (p) => `${koPlace(p)}당첨되었습니다.`;
-const enWon = (p) => `Won${enPlace(p)}.`;
+const koWon = (p) => (p.grant_reason ? '담당자가 발급한 쿠폰입니다.' : `${koPlace(p)}당첨되었습니다.`);
+const enWon = (p) => (p.grant_reason ? 'Granted by staff.' : `Won${enPlace(p)}.`);
 
 export const words = {
   ko: {
@@ -203,6 +203,8 @@ export const words = {
       entered: '응모 접수',
       drawn: '추첨에서 당첨',
       promoted: '대기 순서가 되어 당첨',
+      granted: '직접 발급',
+      replaced: '재발급으로 취소',
       untimed: '시각 모름',
       hold: (seconds) => `제한 시간은 당첨 후 ${seconds % 60 ? `${count(seconds)}초` : `${count(seconds / 60)}분`}`,
       order: (id) => `주문 번호 ${id}`,
@@ -413,6 +415,8 @@ export const words = {
       entered: 'Entered the draw',
       drawn: 'Won in the draw',
       promoted: 'Won from the waitlist',
+      granted: 'Granted by staff',
+      replaced: 'Replaced by a new coupon',
       untimed: 'Time unknown',
       hold: (seconds) =>
         `The limit is ${seconds % 60 ? `${count(seconds)} s` : `${count(seconds / 60)} min`} after the win`,

@@ -2,6 +2,8 @@
 import { copy, find, say } from './actions.js';
 import { api, campaignPath, optional, Problem } from './api.js';
 import { askToCancel, isErased, reasonWords, userWords } from './coupon-cancel.js';
+import { askToGrant } from './coupon-grant.js';
+import { grantWords } from './coupon-grant-words.js';
 import { timeWords } from './dates.js';
 import { flag, html, Icon, Select } from './html.js';
 import { askToWithdraw } from './link-withdraw.js';
@@ -145,12 +147,14 @@ function Coupon(t, data) {
     ['won', 'useless', 'stopped', 'early'].includes(verdict) &&
     coupon.code &&
     (canOperate() || can('backend', 'service'));
+  const mayReplace = mayCancel && canOperate() && !isErased(data.user);
   return html`
     <div class="coupon">
       <p><b>${benefitOf(data)}</b><span>${termsOf(t, page, coupon)}</span></p>
       ${shopOrderOf(coupon) && html`<p>${t.steps.order(coupon.order)}</p>`}
       ${coupon.cancel_reason && !coupon.recall_reason && html`<p>${t.reason(reasonWords(coupon.cancel_reason))}</p>`}
       ${mayCancel && html`<button class="button quiet" data-do="cancel">${t.cancel}</button>`}
+      ${mayReplace && html`<button class="button quiet" data-do="replace">${grantWords().replace.yes}</button>`}
     </div>`;
 }
 
@@ -195,6 +199,16 @@ const Erase = (t) => html`
     <button class="button quiet" data-do="erase">${t.erase}</button>
   </section>`;
 
+function Grant({ campaign }) {
+  if (campaign.draft || campaign.recall) return '';
+  const t = grantWords();
+  return html`
+    <section class="erase">
+      <div><h2>${t.grant.yes}</h2><p class="soft">${t.lead}</p></div>
+      <button class="button quiet" data-do="grant">${t.grant.yes}</button>
+    </section>`;
+}
+
 function Link({ withdrawn }) {
   const t = linkWords();
   return html`
@@ -233,7 +247,7 @@ function Result(t, data) {
     ${Rows(t.coupons, couponRows(t, data))}
     ${Rows(data.presses_searched ? t.events : t.knownEvents, eventRows(data))}
     ${Similar(t, data)}
-    ${canOperate() && !isErased(user) && [Link(data), Erase(t)]}`;
+    ${canOperate() && !isErased(user) && [Grant(data), Link(data), Erase(t)]}`;
 }
 
 function Nowhere(t, data) {
@@ -299,6 +313,11 @@ function go(page, to) {
   else location.hash = hash;
 }
 
+async function grant(page, replaced) {
+  const coupon = await askToGrant(page.data.campaign.id, page.data.user, replaced);
+  if (coupon) go(page, { find: coupon.user, campaign: coupon.campaign, rank: coupon.rank });
+}
+
 mount({
   words,
   load,
@@ -332,6 +351,8 @@ mount({
         go(page, { find: text, campaign, rank });
       else if (document.activeElement === document.body) find('h1').focus();
     },
+    grant: (button, t, page) => grant(page),
+    replace: (button, t, page) => grant(page, page.data.coupon),
     async withdraw(button, t, page) {
       const { data } = page;
       const result = await askToWithdraw(data.campaign, { user: data.user });

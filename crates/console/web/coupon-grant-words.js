@@ -1,0 +1,105 @@
+// Texts of grants.
+/** @import { Campaign } from './api-types.js' */
+import { count } from './html.js';
+
+/** @typedef {{ title: string, yes: string, user: string, effects: (campaign: Campaign) => (string | false)[] }} Question */
+/**
+ * @typedef {Record<'lead' | 'reason' | 'quantity' | 'addUnit' | 'skipWaitlist' | 'done', string>
+ *   & Record<'grant' | 'replace', Question> & Record<'reasons' | 'refusals', Record<string, string>>} Words
+ */
+
+/** @type {Record<string, Words>} */
+const words = {
+  ko: {
+    lead: '보상이나 협찬이 필요하면 이 고객에게 쿠폰을 발급합니다.',
+    grant: {
+      title: '쿠폰을 직접 발급하시겠습니까?',
+      yes: '직접 발급',
+      user: '고객 ID',
+      effects: (c) => [
+        `지금 남은 수량은 ${count(c.remaining)}장입니다.`,
+        '참여 조건은 확인하지 않습니다.',
+        Boolean(c.hold_seconds) && '결제 없이 바로 쿠폰이 발급됩니다.',
+      ],
+    },
+    replace: {
+      title: '쿠폰을 재발급하시겠습니까?',
+      yes: '재발급',
+      user: '새 쿠폰을 받을 고객 ID',
+      effects: () => [
+        '지금 쿠폰은 취소되고 새 쿠폰 번호가 나옵니다. 되돌릴 수 없습니다.',
+        '양도하려면 받을 고객의 ID를 입력하세요.',
+        '남은 수량은 그대로입니다.',
+      ],
+    },
+    reason: '발급 사유',
+    reasons: { complaint: '불만 보상', sponsor: '협찬', leaked_code: '번호 유출', transfer: '양도', other: '기타' },
+    quantity: '수량',
+    addUnit: '총수량을 늘려서 발급합니다',
+    skipWaitlist: '대기 중인 고객보다 먼저 발급합니다',
+    done: '쿠폰을 발급했습니다',
+    refusals: {
+      sold_out: '남은 수량이 없습니다. ‘총수량을 늘려서 발급합니다’를 선택해 주세요.',
+      passes_waitlist: '대기 중인 고객이 있습니다. 그래도 발급하려면 ‘대기 중인 고객보다 먼저 발급합니다’를 선택해 주세요.',
+      limit_reached: '이 고객은 이미 1인 한도만큼 받았습니다. 번호를 바꾸려면 그 쿠폰을 재발급해 주세요.',
+      in_use: '이미 사용한 쿠폰이라 재발급할 수 없습니다.',
+      no_such_win: '이미 취소된 쿠폰입니다. 화면을 새로고침해 주세요.',
+      closed: '쿠폰 사용 기한이 지났습니다. 기한을 먼저 연장해 주세요.',
+      recalled: '쿠폰을 회수한 이벤트에서는 발급할 수 없습니다.',
+      codes_missing: '등록한 쿠폰 번호를 모두 썼습니다. 번호를 먼저 등록해 주세요.',
+      draw_pending: '추첨을 앞두고 있어 지금은 발급할 수 없습니다. 추첨이 끝난 뒤에 다시 시도해 주세요.',
+      cancellation_pending: '쇼핑몰 데이터베이스에서 사용 여부를 확인하고 있습니다. 사용하지 않았다면 곧 재발급됩니다.',
+      lost: '서버의 응답을 받지 못했습니다. 한 번 더 눌러 주세요. 두 번 발급되지 않습니다.',
+    },
+  },
+  en: {
+    lead: 'Issue a coupon to this customer, for example after a complaint.',
+    grant: {
+      title: 'Grant a coupon?',
+      yes: 'Grant a coupon',
+      user: 'User id',
+      effects: (c) => [
+        `Units left: ${count(c.remaining)}.`,
+        'The conditions of the event are not checked.',
+        Boolean(c.hold_seconds) && 'The coupon is issued without a payment.',
+      ],
+    },
+    replace: {
+      title: 'Replace this coupon?',
+      yes: 'Replace coupon',
+      user: 'User id of the new coupon',
+      effects: () => [
+        'This coupon is cancelled, and the new one has another code. This cannot be undone.',
+        'For a transfer, enter the id of the new owner.',
+        'The number of units left stays the same.',
+      ],
+    },
+    reason: 'Reason',
+    reasons: {
+      complaint: 'Complaint',
+      sponsor: 'Sponsor',
+      leaked_code: 'Leaked code',
+      transfer: 'Transfer',
+      other: 'Other',
+    },
+    quantity: 'Units',
+    addUnit: 'Add it to the stock',
+    skipWaitlist: 'Pass the waitlist',
+    done: 'The coupon was granted',
+    refusals: {
+      sold_out: 'No unit is left. Select “Add it to the stock”.',
+      passes_waitlist: 'Other customers are waiting. To grant the coupon anyway, select “Pass the waitlist”.',
+      limit_reached: 'This customer has reached the limit for one person. For a new code, replace their coupon.',
+      in_use: 'This coupon has been used, so it cannot be replaced.',
+      no_such_win: 'This coupon is already cancelled. Reload the page.',
+      closed: 'The coupons of this event have expired. Extend their validity first.',
+      recalled: 'The coupons of this event were recalled, so none can be granted.',
+      codes_missing: 'All imported codes are given out. Import another one first.',
+      draw_pending: 'The draw is about to take place. Try again after it.',
+      cancellation_pending: 'The shop’s database has not answered yet. If the coupon is unused, it will be replaced.',
+      lost: 'The server has not responded. Press again: only one coupon is issued.',
+    },
+  },
+};
+
+export const grantWords = () => words[document.documentElement.lang];

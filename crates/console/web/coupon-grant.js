@@ -1,0 +1,95 @@
+// The dialog that issues a coupon to one customer, optionally in place of an existing one.
+/** @import { Campaign, Schemas } from './api-types.js' */
+import { ask, say } from './actions.js';
+import { api, campaignPath, optional, randomKey } from './api.js';
+import { NumberField, valuesOf } from './campaign-actions.js';
+import { nameOf } from './campaign-texts.js';
+import { grantWords } from './coupon-grant-words.js';
+import { html, Select } from './html.js';
+import { keyName } from './rules.js';
+
+/** @typedef {{ rank: number, code?: string }} Replaced */
+
+/** The choices of a campaign, and the facts whose values its limits list. @param {Campaign} campaign */
+function keysOf(campaign) {
+  const choice = Object.keys(campaign.choices ?? {});
+  const { limits = [], rounds } = /** @type {{ limits?: { per: string[] }[], rounds?: { periods?: object } }} */ (campaign);
+  const known = ['round', ...choice, ...Object.keys(rounds?.periods ?? {})];
+  const others = [...new Set(limits.flatMap(({ per }) => per))].filter((key) => !known.includes(key));
+  return { choice, facts: others.filter((key) => valuesOf(campaign, key).length > 0) };
+}
+
+/** @type {(name: string, label: string, options: string[][], chosen?: string) => unknown} */
+const Menu = (name, label, options, chosen) =>
+  html`<div class="field"><span class="label">${label}</span>${Select(name, label, options, chosen)}</div>`;
+
+/** @type {(name: string, label: string) => unknown} */
+const Check = (name, label) => html`<label class="check"><input type="checkbox" name="${name}">${label}</label>`;
+
+/** The fields of a coupon that replaces none. @param {Campaign} campaign @param {unknown} page */
+function NewUnits(campaign, page) {
+  const t = grantWords();
+  /** @type {(key: string) => unknown} */
+  const Values = (key) => {
+    const options = valuesOf(campaign, key).map((value) => [value, nameOf(page, value)]);
+    return Menu(`key-${key}`, keyName(key, page), options);
+  };
+  const { max_quantity: most = 1, waitlisted } = campaign;
+  return [
+    Object.values(keysOf(campaign)).flat().map(Values),
+    most > 1 && NumberField('quantity', t.quantity, 1, 1, most),
+    Check('add_unit', t.addUnit),
+    waitlisted > 0 && Check('skip_waitlist', t.skipWaitlist),
+  ];
+}
+
+/** @param {Campaign} campaign @param {FormData} fields */
+function readNewUnits(campaign, fields) {
+  /** @type {(keys: string[]) => object | undefined} */
+  const read = (keys) =>
+    keys.length > 0 ? Object.fromEntries(keys.map((key) => [key, fields.get(`key-${key}`)])) : undefined;
+  const { choice, facts } = keysOf(campaign);
+  return {
+    choice: read(choice),
+    facts: read(facts),
+    quantity: Number(fields.get('quantity') ?? 1),
+    add_unit: fields.has('add_unit'),
+    skip_waitlist: fields.has('skip_waitlist'),
+  };
+}
+
+/**
+ * Returns the new coupon, if one was issued.
+ * @param {string} id of the campaign @param {string} user @param {Replaced} [replaced]
+ */
+export async function askToGrant(id, user = '', replaced = undefined) {
+  const t = grantWords();
+  const path = campaignPath(id);
+  const [campaign, page] = await Promise.all([api(path), optional(`${path}/page`)]);
+  const question = replaced ? t.replace : t.grant;
+  // A repeated request has the same key, so it issues one coupon.
+  const key = randomKey();
+  /** @type {Schemas['GrantResult']} */
+  let result = {};
+  await ask({
+    title: question.title,
+    yes: question.yes,
+    body: html`
+      <p class="quote"><b>${campaign.title}</b>${replaced?.code}</p>
+      <div class="field">
+        <label for="user">${question.user}</label>
+        <input id="user" name="user" value="${user}" pattern=".*\\S.*" autocomplete="off" autocapitalize="off" required>
+      </div>
+      ${Menu('reason', t.reason, Object.entries(t.reasons), replaced ? 'leaked_code' : 'complaint')}
+      ${!replaced && NewUnits(campaign, page)}
+      <ul class="effects">${question.effects(campaign).map((effect) => effect && html`<li>${effect}</li>`)}</ul>`,
+    async send(fields) {
+      const units = replaced ? { replaces_rank: replaced.rank } : readNewUnits(campaign, fields);
+      const body = { user: fields.get('user'), grant_reason: fields.get('reason'), ...units };
+      result = await api(/** @type {const} */ (`${path}/grants`), { method: 'POST', key, body });
+    },
+    explain: ({ status, name }) => t.refusals[status === 0 ? 'lost' : name],
+  });
+  if (result.coupon) say(t.done);
+  return result.coupon;
+}

@@ -1,0 +1,75 @@
+// Staff grant a coupon, replace one, and delete a draft.
+import { field } from './editor-kit.js';
+import { equal, inspect, open, serve, test } from './kit.js';
+import { claim, create, heading, lacks, press, see } from './staff-kit.js';
+
+const server = await serve();
+const at = (address, options) => open(`${server.url}/console/${address}`, { ignore: /status of 4/, ...options });
+const stored = (id) => server.api(`campaigns/${id}`);
+const winOf = (id, user) => server.api(`campaigns/${id}/claims/${user}`);
+
+await test('support grants a coupon after the sell-out, and must agree to add a unit and to pass the waitlist', async () => {
+  await create(server, { id: 'gala', title: '갈라', stock: 1, waitlist: 1 });
+  for (const user of ['first', 'waits', 'park']) await claim(server, 'gala', user);
+  const page = await at('person#find=park&campaign=gala', { size: 'phone' });
+  await press(page, '직접 발급');
+  const dialog = page.getByRole('dialog');
+  await press(dialog, '직접 발급');
+  await see(dialog, '남은 수량이 없습니다');
+  await dialog.getByLabel('총수량을 늘려서 발급합니다').check();
+  await press(dialog, '직접 발급');
+  await see(dialog, '대기 중인 고객이 있습니다');
+  await dialog.getByLabel('대기 중인 고객보다 먼저 발급합니다').check();
+  await inspect(page, 'grant-dialog');
+  await press(dialog, '직접 발급');
+  await see(page, '담당자가 발급한 쿠폰입니다');
+  await see(page, `고객님께 쿠폰을 발급해 드렸어요. 쿠폰 번호는 다음과 같아요: ${(await winOf('gala', 'park')).code}`);
+  await inspect(page, 'grant-person');
+  const { stock, won, waitlisted } = await stored('gala');
+  equal([stock, won, waitlisted], [2, 2, 1]);
+  await page.goto(`${server.url}/console/attention`);
+  await see(page, '직접 발급: gala');
+  await page.finish();
+});
+
+await test('support transfers a coupon to another customer', async () => {
+  await create(server, { id: 'seat', title: '좌석', stock: 1 });
+  await claim(server, 'seat', 'kim');
+  const page = await at('person#find=kim&campaign=seat');
+  await press(page, '재발급');
+  const dialog = page.getByRole('dialog');
+  await field(dialog, '새 쿠폰을 받을 고객 ID').fill('lee');
+  await dialog.getByRole('combobox').selectOption({ label: '양도' });
+  await press(dialog, '재발급');
+  await see(page, 'lee · 좌석');
+  equal([(await winOf('seat', 'kim')).state, (await winOf('seat', 'lee')).state], ['cancelled', 'won']);
+  await page.goto(`${server.url}/console/person#find=kim&campaign=seat`);
+  await see(page, '재발급으로 취소');
+  await lacks(page, '직접 취소하지 않으셨다면');
+  await page.finish();
+});
+
+await test('a sponsor gets a coupon for one store before the opening', async () => {
+  const [choices, limits] = [{ store: ['seongsu', 'yeonnam'] }, [{ per: ['store'], max: 5 }]];
+  await create(server, { id: 'soon', title: '곧 오픈', stock: 9, choices, limits, opens_at: '2099-01-01T00:00:00Z' });
+  const page = await at('campaigns#campaign=soon');
+  await press(page, '직접 발급');
+  const dialog = page.getByRole('dialog');
+  await field(dialog, '고객 ID').fill('sponsor');
+  await dialog.getByRole('combobox').last().selectOption('yeonnam');
+  await press(dialog, '직접 발급');
+  await see(page, '담당자가 발급한 쿠폰입니다');
+  equal([(await winOf('soon', 'sponsor')).choice, (await stored('soon')).stock], [{ store: 'yeonnam' }, 9]);
+  await page.finish();
+});
+
+await test('a draft is deleted', async () => {
+  await create(server, { id: 'typo', title: '잘못 만든 이벤트', stock: 1, draft: true }, { benefit: '10%' });
+  const page = await at('campaigns#campaign=typo');
+  await press(page, '삭제');
+  await press(page.getByRole('dialog'), '삭제');
+  await heading(page, '이벤트');
+  await lacks(page, '잘못 만든 이벤트');
+  equal((await stored('typo')).status, 404);
+  await page.finish();
+});
