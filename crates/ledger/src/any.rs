@@ -9,7 +9,7 @@ use futures_util::future::BoxFuture;
 use crate::{
     audit::Window,
     change::{Lease, LedgerBatch},
-    coupon_table::{CouponTable, TableComparison, Withdrawal},
+    coupon_table::{CouponTable, TableComparison, TableLayout, Withdrawal},
     error::OpenError,
     ledger::{Ledger, LedgerFuture},
     outbox::OutboxRow,
@@ -75,9 +75,18 @@ impl AnyLedger {
 
     /// Why the shop's table would refuse every coupon of a campaign with this `data`. `None` also until the database is open.
     pub fn misfit(&self, data: &str) -> Option<String> {
+        self.coupon_table()?.misfit(data)
+    }
+
+    /// What a person should check in the settings of the shop's table. `None` also until the database is open.
+    pub fn table_warning(&self) -> Option<String> {
+        self.coupon_table()?.warning.clone()
+    }
+
+    fn coupon_table(&self) -> Option<&TableLayout> {
         match &self.0 {
-            Inner::Sqlite(ledger) => ledger.coupon_table()?.misfit(data),
-            Inner::Remote(ledger) => ledger.coupon_table()?.misfit(data),
+            Inner::Sqlite(ledger) => ledger.coupon_table(),
+            Inner::Remote(ledger) => ledger.coupon_table(),
         }
     }
 

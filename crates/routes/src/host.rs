@@ -27,6 +27,8 @@ pub struct Host {
     pub misfit: Misfit,
     /// Whether that table takes the whole life of a coupon. `None` without such a table.
     pub inspect_table: OfCoupon<Option<Result<(), String>>>,
+    /// What a person should check in the settings of that table.
+    pub table_warning: Box<dyn Fn() -> Option<String> + Send + Sync>,
     /// The settings of that table.
     pub coupon_table: Option<CouponTable>,
     /// Whether that table would refuse to cancel a coupon.

@@ -188,6 +188,7 @@ mod tests {
             ping_ledger: Box::new(|| unreachable!()),
             misfit: Box::new(|_| unreachable!()),
             inspect_table: Box::new(|_| unreachable!()),
+            table_warning: Box::new(|| unreachable!()),
             coupon_table: None,
             is_kept_in_shop: Box::new(|_| unreachable!()),
             free_bytes: Box::new(|| unreachable!()),

@@ -43,6 +43,10 @@ pub(crate) fn host_functions(
                 })
             }
         }),
+        table_warning: Box::new({
+            let ledger = ledger.clone();
+            move || ledger.table_warning()
+        }),
         coupon_table: config.coupon_table.clone(),
         is_kept_in_shop: Box::new({
             let ledger = ledger.clone();

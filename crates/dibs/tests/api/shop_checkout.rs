@@ -1,6 +1,7 @@
 //! A shop that uses coupons in its own table, without telling Dibs. No way of giving a unit back sells a used one again.
 
 mod keys;
+mod versions;
 
 use std::{fs, time::Duration};
 
@@ -55,11 +56,21 @@ struct Shop {
 
 impl Shop {
     fn open(settings: &str) -> Shop {
+        Shop::open_with("", settings)
+    }
+
+    /// The table also has these columns, each with a comma after it.
+    fn open_with(columns: &str, settings: &str) -> Shop {
+        Shop::open_declaring(columns, "", settings)
+    }
+
+    /// `declarations` are lines of the settings before `[columns]`.
+    fn open_declaring(columns: &str, declarations: &str, settings: &str) -> Shop {
         let folder = tempfile::tempdir().unwrap();
         let db = Db::open(folder.path().join("ledger.db")).unwrap();
         db.busy_timeout(Duration::from_secs(60)).unwrap();
-        db.execute_batch("CREATE TABLE wallet (member TEXT, sale TEXT, state TEXT, used INT, order_id INT, cancelled_at INT, used_at INT, code TEXT)").unwrap();
-        fs::write(folder.path().join("table.toml"), format!("{HEAD}{settings}")).unwrap();
+        db.execute_batch(&format!("CREATE TABLE wallet ({columns} member TEXT, sale TEXT, state TEXT, used INT, order_id INT, cancelled_at INT, used_at INT, code TEXT)")).unwrap();
+        fs::write(folder.path().join("table.toml"), format!("{declarations}\n{HEAD}{settings}")).unwrap();
         Shop { db, server: Shop::start(&folder), folder }
     }
 

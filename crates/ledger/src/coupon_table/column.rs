@@ -86,6 +86,7 @@ impl Column {
             Source::CancelledAt => return coupon.notes.cancelled_at.map(|at| self.time(at)).transpose(),
             Source::UpdatedAt => return self.time(Timestamp(dibs_clock::now_ms())).map(Some),
             Source::Sequence { .. } => return Ok(Some(String::new())),
+            Source::Version => Some("0".into()),
             Source::NewId => Some(self.new_id(coupon)),
             Source::Order => coupon.notes.order.as_deref().map(str::to_owned),
             Source::ValidUntil if self.is_nullable && coupon.valid_until.is_none() => return Ok(None),

@@ -23,6 +23,8 @@ pub(crate) struct TableLayout {
     pub(super) key: TableKey,
     /// Changes with the settings. Never 0.
     pub(crate) fingerprint: i64,
+    /// What a person should check, although the settings fit.
+    pub(crate) warning: Option<String>,
 }
 
 /// A row of the [`catalog_query`].
@@ -35,6 +37,8 @@ struct Found {
     /// Why Dibs cannot write the table.
     problem: Option<String>,
     is_generated: bool,
+    /// The expression of its default.
+    default: Option<String>,
 }
 
 /// Selects what [`TableLayout::new`] needs to know about each column.
@@ -47,7 +51,8 @@ pub(crate) fn catalog_query(settings: &CouponTable, dialect: Dialect) -> String 
              EXISTS (SELECT 1 FROM pg_index WHERE indrelid = attrelid AND indkey[0] = attnum), \
              (SELECT format('a privilege is missing. A database administrator can run: GRANT USAGE ON SEQUENCE %s TO %I;', \
              serial, current_user) FROM pg_get_serial_sequence(attrelid::regclass::text, attname) AS serial \
-             WHERE attidentity = '' AND NOT has_sequence_privilege(serial, 'USAGE, UPDATE')), attgenerated <> '' OR attidentity = 'a' \
+             WHERE attidentity = '' AND NOT has_sequence_privilege(serial, 'USAGE, UPDATE')), attgenerated <> '' OR attidentity = 'a', \
+             (SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE adrelid = attrelid AND adnum = attnum) \
              FROM pg_attribute JOIN pg_type ON pg_type.oid = atttypid \
              WHERE attnum > 0 AND NOT attisdropped AND attrelid = to_regclass({}) ORDER BY attnum",
             dialect.quote_text(&table.quoted(dialect))
@@ -60,13 +65,13 @@ pub(crate) fn catalog_query(settings: &CouponTable, dialect: Dialect) -> String 
                  column_name IN (SELECT column_name FROM information_schema.statistics WHERE {of_table} AND seq_in_index = 1), \
                  (SELECT CONCAT('its engine ', engine, ' has no transactions') FROM information_schema.tables \
                  JOIN information_schema.engines USING (engine) WHERE {of_table} AND transactions = 'NO'), \
-                 coalesce(generation_expression, '') <> '' \
+                 coalesce(generation_expression, '') <> '', CAST(column_default AS CHAR) \
                  FROM information_schema.columns WHERE {of_table} ORDER BY ordinal_position"
             )
         }
         Dialect::Sqlite => format!(
             "SELECT name, lower(type), NOT `notnull`, dflt_value IS NOT NULL OR pk > 0, pk = 1 OR name IN \
-             (SELECT i.name FROM pragma_index_list({name}) AS l, pragma_index_info(l.name) AS i WHERE i.seqno = 0), NULL, 0 \
+             (SELECT i.name FROM pragma_index_list({name}) AS l, pragma_index_info(l.name) AS i WHERE i.seqno = 0), NULL, 0, dflt_value \
              FROM pragma_table_info({name})"
         ),
     }
@@ -83,7 +88,21 @@ impl Found {
             starts_index: is_true(4),
             problem: row[5].clone(),
             is_generated: is_true(6),
+            default: row[7].clone(),
         }
+    }
+
+    /// Whether it is an integer that starts at 0 or 1, and that Dibs never updates. Every version column without its mapping is.
+    fn can_be_version(&self, columns: &[Column], dialect: Dialect) -> bool {
+        let start = match columns.iter().find(|column| column.name == self.name) {
+            Some(Column { source: Source::Constant(value), .. }) => Some(value),
+            Some(_) => None,
+            None => self.default.as_ref(),
+        };
+        // MySQL stores a boolean as `tinyint`.
+        let is_counter =
+            Kind::of(dialect, &self.kind) == Some(Kind::Int) && !self.kind.starts_with("tinyint");
+        is_counter && start.is_some_and(|start| matches!(start.trim_matches('\''), "0" | "1"))
     }
 
     /// Checks that this column can store its source.
@@ -104,8 +123,8 @@ impl Found {
                 Kind::Int
             }
             _ if source.is_time() => return Err(wrong_type()),
-            (kind @ (Kind::Int | Kind::Decimal), Source::Sequence { .. }) => kind,
-            (_, Source::Sequence { .. }) | (Kind::Bool, Source::NewId | Source::Order) => {
+            (kind @ (Kind::Int | Kind::Decimal), Source::Sequence { .. } | Source::Version) => kind,
+            (_, Source::Sequence { .. } | Source::Version) | (Kind::Bool, Source::NewId | Source::Order) => {
                 return Err(wrong_type());
             }
             (Kind::Text, _) => Kind::Text,
@@ -204,6 +223,7 @@ impl TableLayout {
         Ok(TableLayout {
             name,
             quoted,
+            warning: version_warning(settings, &found, &columns, dialect),
             columns,
             key: settings.key.clone(),
             fingerprint: settings.fingerprint,
@@ -259,4 +279,25 @@ impl TableLayout {
     pub(super) fn column_list(&self) -> String {
         self.columns.iter().map(Column::quoted).collect::<Vec<_>>().join(", ")
     }
+}
+
+/// Asks about the columns that can be a version, until the settings say which one is. The catalogue cannot tell.
+fn version_warning(
+    settings: &CouponTable,
+    found: &[Found],
+    columns: &[Column],
+    dialect: Dialect,
+) -> Option<String> {
+    if settings.has_no_version || columns.iter().any(|column| column.source == Source::Version) {
+        return None;
+    }
+    let candidates = found.iter().filter(|column| column.can_be_version(columns, dialect));
+    let names = Vec::from_iter(candidates.map(|column| &*column.name));
+    (!names.is_empty()).then(|| {
+        format!(
+            "Dibs never increments {}. If your application uses such a column for optimistic locking, as with JPA's @Version, a \
+             checkout can overwrite a cancellation. Map the column as \"version\", or set has_no_version = true",
+            names.join(", ")
+        )
+    })
 }

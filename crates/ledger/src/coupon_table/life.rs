@@ -85,6 +85,9 @@ impl CouponTable {
                 "no column of the coupon table shows a cancellation, so no coupon can be cancelled or return. Map cancelled or cancelled_at"
             );
         }
+        if let Ok((TableLayout { name, warning: Some(warning), .. }, _)) = &inspected {
+            tracing::warn!(table = name, "{warning}");
+        }
         match inspected {
             Ok((layout, Some(problem))) if is_known => {
                 tracing::warn!("{}", self.misfit(problem));

@@ -66,7 +66,7 @@ impl Update {
             }
             Source::Status { .. } | Source::RedeemedAt | Source::RedeemedBy | Source::Order => is_used_anew,
             Source::CancelledAt => self.coupon.notes.cancelled_at.is_some(),
-            Source::UpdatedAt | Source::NewId | Source::Sequence { .. } => false,
+            Source::UpdatedAt | Source::Version | Source::NewId | Source::Sequence { .. } => false,
             Source::Code => code.is_some(),
             Source::ValidUntil | Source::Data | Source::Member(_) => self.is_rewrite,
             Source::User | Source::Campaign | Source::Rank | Source::ClaimedAt | Source::Constant(_) => false,
@@ -461,7 +461,10 @@ impl Lookup<'_> {
             let is_bit = column.kind == Kind::Bool && column.dialect != Dialect::Postgres;
             format!("{name} = CASE {} ELSE {name}{} END", cases.join(" "), if is_bit { " + 0" } else { "" })
         };
-        let assignments: Vec<String> = changed.iter().map(assign).collect();
+        // The shop's application may have loaded the row. The new version makes its save fail.
+        let versions = self.layout.columns.iter().filter(|column| column.source == Source::Version);
+        let increments = versions.map(|column| format!("{0} = COALESCE({0}, 0) + 1", column.quoted()));
+        let assignments: Vec<String> = changed.iter().map(assign).chain(increments).collect();
         let rows: BTreeSet<&[Cell]> = changed.values().flatten().map(|(row, _)| *row).collect();
         let keys: Vec<String> = rows.iter().map(|row| format!("({})", self.key_of(row))).collect();
         let table = &self.layout.quoted;

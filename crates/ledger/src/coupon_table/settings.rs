@@ -25,6 +25,8 @@ pub struct CouponTable {
     pub(super) columns: Vec<(String, Source)>,
     /// What identifies the row of a coupon.
     pub key: TableKey,
+    /// Whether the shop has declared that no column is a version.
+    pub(super) has_no_version: bool,
     /// Changes with the settings.
     pub(super) fingerprint: i64,
 }
@@ -36,6 +38,9 @@ struct Given {
     key: Vec<String>,
     time_zone: Option<String>,
     columns: BTreeMap<String, Json>,
+    /// It changes no row, so it is not part of the fingerprint.
+    #[serde(default, skip_serializing)]
+    has_no_version: bool,
 }
 
 impl CouponTable {
@@ -87,6 +92,7 @@ impl TryFrom<Given> for CouponTable {
             zone: given.time_zone.as_deref().map(zone).transpose()?,
             columns,
             key,
+            has_no_version: given.has_no_version,
             fingerprint,
         })
     }

@@ -19,6 +19,8 @@ pub(super) enum Source {
     CancelledAt,
     /// The time at which Dibs writes the row.
     UpdatedAt,
+    /// The counter of optimistic locking, such as JPA's `@Version`. It starts at 0, and each update adds 1.
+    Version,
     /// An id that follows from the win, as a number or a UUID.
     NewId,
     /// An id from a sequence, or from the table with which Hibernate imitates one.
@@ -47,7 +49,7 @@ pub(super) enum Source {
 }
 
 pub(super) const SOURCES: &str = "\"user\", \"campaign\", \"rank\", \"code\", \"status\", \"claimed_at\", \"valid_until\", \"redeemed_at\", \
-                       \"redeemed_by\", \"order\", \"cancelled_at\", \"updated_at\", \"new_id\", \"data\", \"data.NAME\", \"round\", \
+                       \"redeemed_by\", \"order\", \"cancelled_at\", \"updated_at\", \"version\", \"new_id\", \"data\", \"data.NAME\", \"round\", \
                        \"round_rank\", \"quantity\", \"choice.NAME\", \"facts.NAME\", { value = … }, { sequence = … } or \
                        { issued = …, redeemed = …, cancelled = … }";
 
@@ -101,6 +103,7 @@ impl Source {
             "order" => Source::Order,
             "cancelled_at" => Source::CancelledAt,
             "updated_at" => Source::UpdatedAt,
+            "version" => Source::Version,
             "new_id" => Source::NewId,
             "data" => Source::Data,
             "round" => Source::Round,
@@ -145,7 +148,8 @@ impl Source {
 
     /// Whether the log determines its value for good. The shop may change the others.
     pub(super) fn follows_log(&self) -> bool {
-        !matches!(self, Source::Constant(_) | Source::UpdatedAt | Source::NewId | Source::Sequence { .. })
+        use Source::{Constant, NewId, Sequence, UpdatedAt, Version};
+        !matches!(self, Constant(_) | UpdatedAt | Version | NewId | Sequence { .. })
     }
 
     /// The values that the settings themselves name.

@@ -137,7 +137,12 @@ fn others(server: Server) -> Vec<Vec<Variant>> {
         "CREATE TRIGGER {t}_touch BEFORE UPDATE ON {t} FOR EACH ROW SET NEW.updated_at = now()",
     );
     let updated = |definition, source| constant(definition, source, "updated_at > '2026-01-01'");
+    // A redemption and its undo come before the second look at the issued coupon.
+    let versions = ["turn IN (0, 2)", "turn = 1", "turn = 3"];
     vec![
+        ["turn bigint NOT NULL", "turn int"]
+            .map(|definition| variant(definition, json!("version"), versions))
+            .into(),
         vec![
             end("ends date NOT NULL", "ends = '2030-03-01'"),
             end(local("ends timestamp(6)", "ends datetime(6)"), "ends = '2030-03-02 00:00:00'"),
@@ -187,6 +192,7 @@ fn misfits(server: Server) -> Vec<Variant> {
         misfit("odd bigint, CHECK (odd IS NOT NULL)", &json!("cancelled_at")),
         misfit("odd bigint NOT NULL", &Value::Null),
         misfit("odd int", &json!("new_id")),
+        misfit("odd varchar(9)", &json!("version")),
         misfit("odd bigint", &json!({ "sequence": "odd_seq" })),
         misfit(
             if server == Server::Postgres {

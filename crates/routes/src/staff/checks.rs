@@ -90,8 +90,8 @@ enum Finding {
     Intake(IntakeStatus),
     /// Only with a coupon table: what it would refuse.
     CouponTable(Result<(), String>),
-    /// Instead of it: why some coupons may get no rows, although the table fits.
-    NoRows(String),
+    /// Instead of it: what can go wrong, although the table fits.
+    TableWarning(String),
     /// Only if customers can cancel with their own login, at any time.
     Cancellation,
     /// Only if customers can confirm a reservation with their own login, and so without paying.
@@ -153,7 +153,7 @@ impl Finding {
             Finding::Login(health) => !matches!(health, LoginHealth::Refusing(_)),
             Finding::Beacon(ref answer) => !matches!(answer, Some(Err(_))),
             Finding::Issuing { failure, .. } => failure.is_none(),
-            Finding::Backup(_) | Finding::Protections { .. } | Finding::NoRows(_) => true,
+            Finding::Backup(_) | Finding::Protections { .. } | Finding::TableWarning(_) => true,
             // A server need not be able to reach its own gateway.
             Finding::Link(_) | Finding::SignIn | Finding::Confirmation => true,
             Finding::Cancellation | Finding::Claimers { .. } | Finding::Events(Events::Off) => true,
@@ -174,7 +174,7 @@ impl Finding {
             | Finding::Link(None | Some((_, Err(_))))
             | Finding::Login(LoginHealth::Untested)
             | Finding::Beacon(None)
-            | Finding::NoRows(_)
+            | Finding::TableWarning(_)
             | Finding::Issuing { .. }
             | Finding::Protections { .. } => true,
             _ => false,
@@ -191,7 +191,7 @@ impl Finding {
         let warning = ok && self.is_doubtful();
         let (name, value) = match self {
             Finding::CouponTable(fit) => (CheckName::CouponTable, CheckValue { error: fit.err(), ..none }),
-            Finding::NoRows(why) => (CheckName::CouponTable, CheckValue { error: Some(why), ..none }),
+            Finding::TableWarning(why) => (CheckName::CouponTable, CheckValue { error: Some(why), ..none }),
             Finding::Cancellation => {
                 (CheckName::Cancellation, CheckValue { is_unlimited: Some(true), ..none })
             }
@@ -336,7 +336,7 @@ pub(crate) async fn show(
 
 /// Whether each coupon gets a row, in a table whose columns fit.
 fn rows(app: &Office, id: &str, spec: &CampaignSpec) -> Finding {
-    let Some(table) = app.host.table_of(spec) else { return Finding::NoRows(NO_DATA.into()) };
+    let Some(table) = app.host.table_of(spec) else { return Finding::TableWarning(NO_DATA.into()) };
     if table.key.can_repeat_in(spec) {
         return Finding::CouponTable(Err(SAME_KEY.into()));
     }
@@ -349,11 +349,11 @@ fn rows(app: &Office, id: &str, spec: &CampaignSpec) -> Finding {
     });
     let can_win_again = spec.unused_coupons == UnusedCoupons::Return || outline::can_win_again(spec);
     match rival {
-        Some(other) => Finding::NoRows(format!(
+        Some(other) => Finding::TableWarning(format!(
             "a coupon of {other} can have the same key, and the second gets no row. Change the data, or add campaign to the key"
         )),
-        None if can_win_again && table.key.is_per_user() => Finding::NoRows(KEY_AGAIN.into()),
-        None => Finding::CouponTable(Ok(())),
+        None if can_win_again && table.key.is_per_user() => Finding::TableWarning(KEY_AGAIN.into()),
+        None => (app.host.table_warning)().map_or(Finding::CouponTable(Ok(())), Finding::TableWarning),
     }
 }
 

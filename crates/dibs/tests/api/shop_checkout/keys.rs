@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::{HEAD, SHAPES, Shop};
 
-fn table_check(shop: &Shop, id: &str) -> Value {
+pub(super) fn table_check(shop: &Shop, id: &str) -> Value {
     let checks = shop.api().get_as_admin(&format!("/v1/campaigns/{id}/checks")).expect_status(200);
     checks["checks"].as_array().unwrap().iter().find(|check| check["name"] == "coupon_table").unwrap().clone()
 }
