@@ -135,9 +135,11 @@ pub struct WinDetails {
     pub recall_reason: Option<String>,
     /// True if the coupon is unused, and `max_redemptions` leaves no room for it.
     pub exceeds_redemptions: Option<bool>,
-    /// Present under `/v1/coupons` if the shop records the use of this coupon in its own table. `state` does not show such a use, and a
-    /// redemption does not prevent one.
+    /// True if the shop uses this coupon in its own table, so that `redeem` is rejected. `state` and `valid_until` then follow its row.
+    /// Only the lookups by code, by user and for support read that table and have this field.
     pub checkout_in_shop: Option<bool>,
+    /// True if the shop's table cannot be read or no longer has the row. The coupon may be used, although `state` is `won`.
+    pub use_unknown: Option<bool>,
     /// The `data` of the campaign. Absent if it has none.
     pub data: Option<BTreeMap<String, Value>>,
     /// The user's line in the public list of the draw. Only present if the claim takes part.

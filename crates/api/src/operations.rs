@@ -63,6 +63,12 @@ pub struct Audit {
     /// Number of coupons that the shop has used in its own table, without Dibs.
     #[serde(default)]
     pub used_in_shop: u64,
+    /// Number of rows that the shop has changed in another way in its own table, or deleted. They are no differences.
+    #[serde(default)]
+    pub changed_in_shop: u64,
+    /// Descriptions of the first 1,000 of them.
+    #[serde(default)]
+    pub shop_changes: Vec<String>,
     /// Number of checked receipts.
     pub receipts: u64,
     /// Number of differences.

@@ -37,6 +37,7 @@ names! {
         OpeningPassed = "opening_passed", EndPassed = "end_passed", CouponsEndEarly = "coupons_end_early",
         StockUnreachable = "stock_unreachable", LimitUnreachable = "limit_unreachable", CancelledWinsAgain = "cancelled_wins_again",
         NothingToConfirm = "nothing_to_confirm", UnitsShareCode = "units_share_code", NotEnforced = "not_enforced",
+        DataMissing = "data_missing",
     }
 }
 
@@ -68,6 +69,8 @@ pub struct StatementValue {
     pub field: Option<&'static str>,
     /// `audience`: the facts in `require`. `cancelled_wins_again`: the facts that identify a person.
     pub facts: Option<Vec<String>>,
+    /// `data_missing`: the fields of `data` that the shop's table needs.
+    pub data_fields: Option<Vec<String>>,
     /// `per_person`, `units_share_code`: most units of one claim.
     pub max_quantity: Option<u32>,
     /// `draw`: time to enter. `hold`: time to confirm.

@@ -133,6 +133,8 @@ problem_types! {
     AmbiguousCode("ambiguous_code", 409, "More than one campaign has this code")
     /// The coupon was already redeemed, by `redeemed_by` at `redeemed_at`.
     AlreadyRedeemed("already_redeemed", 409, "The coupon has been used already")
+    /// The shop uses its coupons in its own table, so a redemption could spend this one twice. Nothing was changed.
+    CheckoutInShop("checkout_in_shop", 409, "Only the shop's checkout can use this coupon")
     /// The customer chose the coupon for `store`, which is not the `redeeming_store`.
     WrongStore("wrong_store", 409, "The coupon is for another store")
     /// The coupon is not redeemed. To redeem it after an undo, use a new `Idempotency-Key` or another order.
@@ -181,7 +183,7 @@ problem_types! {
     WinsMayBeMissing("wins_may_be_missing", 409, "The campaign may lack wins since a restore")
     /// The event is not refused, or this server publishes no events.
     UnknownEvent("unknown_event", 404, "There is no such refused event")
-    /// The database with the events does not answer.
+    /// The database with the events or the shop's table does not answer.
     LedgerUnavailable("ledger_unavailable", 503, "The database with the events does not answer", retry after 2)
     /// Another erasure has not ended yet.
     ErasureRunning("erasure_running", 409, "Another erasure has not ended yet")

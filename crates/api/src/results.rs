@@ -22,6 +22,8 @@ pub struct ResultsBy {
 pub struct Results {
     /// Time of the report.
     pub at: Time,
+    /// When Dibs began to read the uses from the shop's table. Absent if the log has them, or if they are unknown.
+    pub uses_read_at: Option<Time>,
     /// The whole campaign.
     pub total: Tally,
     /// The latest 20,000 rounds that have begun.
@@ -40,10 +42,12 @@ pub struct Results {
 #[skip_serializing_none]
 #[derive(Clone, Default, Serialize, JsonSchema)]
 pub struct Tally {
-    /// Units of all coupons: the sum of `used`, `unused`, `expired` and `cancelled`.
+    /// Units of all coupons: the sum of `used`, `unused`, `expired`, `cancelled` and `unknown`.
     pub won: u64,
-    /// Were redeemed.
-    pub used: u64,
+    /// Were used. It is absent instead of 0 if some units are `unknown`.
+    pub used: Option<u64>,
+    /// May have been used. The shop's table cannot be read, is still being read, or no longer has their rows. Absent if there are none.
+    pub unknown: Option<u64>,
     /// Can still be used.
     pub unused: u64,
     /// Have ended unused.
@@ -75,13 +79,13 @@ pub struct ResultStep {
     pub at: Time,
     /// Units that were won in it.
     pub won: u64,
-    /// Units that were redeemed in it.
+    /// Units that were used in it. A use in the shop's table counts only if a column has `redeemed_at`.
     pub used: u64,
 }
 
 names! {
     /// What has become of a win, as staff say it.
-    WinnerState { Unused = "unused", Used = "used", Expired = "expired", Cancelled = "cancelled", Held = "held", Lapsed = "lapsed" }
+    WinnerState { Unused = "unused", Used = "used", Expired = "expired", Cancelled = "cancelled", Held = "held", Lapsed = "lapsed", Unknown = "unknown" }
 }
 
 /// Selects winners.
@@ -118,7 +122,7 @@ pub struct Winner {
     pub user: String,
     /// Absent until the win is confirmed.
     pub code: Option<String>,
-    /// `held` is a reservation, and `lapsed` one that has ended without a coupon.
+    /// `held` is a reservation, and `lapsed` one that has ended without a coupon. `unknown` needs a checkout in the shop's table.
     pub state: WinnerState,
     /// What was won.
     #[serde(flatten)]

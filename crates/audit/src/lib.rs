@@ -55,6 +55,10 @@ pub struct Audit {
     pub not_yet_issued: u64,
     /// Coupons that the shop has used in its own table, without Dibs.
     pub used_in_shop: u64,
+    /// Rows of the shop's table that the shop has changed in another way, or deleted. They are no differences.
+    pub changed_in_shop: u64,
+    /// Descriptions of the first 1000 of them.
+    pub shop_changes: Vec<String>,
     /// Receipts checked.
     pub receipts: u64,
     /// Number of differences.
@@ -79,6 +83,8 @@ impl Audit {
             published,
             not_yet_issued,
             used_in_shop,
+            changed_in_shop,
+            shop_changes,
             receipts,
             differences,
             named,
@@ -95,6 +101,8 @@ impl Audit {
             published,
             not_yet_issued,
             used_in_shop,
+            changed_in_shop,
+            shop_changes,
             receipts,
             differences,
             named,
@@ -106,6 +114,12 @@ impl Audit {
     /// Whether the log, the ledger and the receipts agree in all that was compared.
     pub fn is_exact(&self) -> bool {
         self.differences == 0
+    }
+
+    fn add_work_of_shop(&mut self, used: u64, changes: Vec<String>) {
+        self.used_in_shop += used;
+        self.changed_in_shop += changes.len() as u64;
+        self.shop_changes.extend(changes.into_iter().take(MAX_DESCRIBED - self.shop_changes.len()));
     }
 
     fn differ(&mut self, what: String) {
@@ -372,7 +386,7 @@ async fn compare_coupons<L: Ledger>(
         }
         let table = ledger.compare_table(in_table).await?;
         skipped += table.skipped;
-        audit.used_in_shop += table.used_in_shop;
+        audit.add_work_of_shop(table.used_in_shop, table.shop_changes);
         if !table.differences.is_empty() && ledger.next_offset(number).await?.unwrap_or(0) > replay.reached {
             newer += table.differences.len();
         } else {

@@ -266,6 +266,11 @@ impl Flow {
         self.issuers(ledger).issuer(partition)
     }
 
+    /// Runs a read of the ledger's database within the adaptive limit, which it shares with the issuers.
+    pub async fn throttle_read<T>(&self, read: impl Future<Output = T>) -> T {
+        self.throttle.read(read).await
+    }
+
     fn issuers<L: Ledger>(&self, ledger: &Arc<L>) -> Issuers<L> {
         let (store, cluster, clock) = (self.store.clone(), self.cluster.clone(), self.clock.clone());
         let import = self.import.clone();

@@ -5,6 +5,7 @@
 //! nothing more (ARCHITECTURE: invariants 6 and 7).
 
 mod events;
+mod reminders;
 mod rush;
 mod start;
 mod tail;
@@ -343,8 +344,8 @@ impl<L: Ledger> Issuer<L> {
     /// the ledger writes the events to its outbox.
     async fn write(
         &mut self,
-        changes: Vec<(Offset, Change)>,
-        events: Vec<OutboxRow>,
+        mut changes: Vec<(Offset, Change)>,
+        mut events: Vec<OutboxRow>,
         partition: Option<&Partition>,
     ) -> Result<(), IssueError> {
         let to = self.state.next_offset();
@@ -359,6 +360,9 @@ impl<L: Ledger> Issuer<L> {
         let coupons = issued.len() as u64;
         let start = Instant::now();
         partition.inspect(|p| p.issuance.wait_for_ledger());
+        let obsolete = self.find_obsolete_reminders(changes.iter().filter_map(plain_event).collect()).await?;
+        changes.retain(|change| !plain_event(change).is_some_and(|event| obsolete.has(event)));
+        events.retain(|event| !obsolete.has(event));
         self.wait_for_turn(coupons, partition).await?;
         // First, because the ledger must not pass a record that is in no dead-letter topic.
         self.flush_dead_letters().await?;
@@ -561,6 +565,14 @@ impl<L: Ledger> Issuer<L> {
             keeping.since = 0;
             snapshot::save(&keeping.store, self.place.number, &self.state);
         }
+    }
+}
+
+/// The event of a change that is only an event.
+fn plain_event((_, change): &(Offset, Change)) -> Option<&OutboxRow> {
+    match change {
+        Change::Event(event) => Some(event),
+        _ => None,
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use dibs_coupon::Codes;
 use dibs_decide::{Campaign, CampaignIndex, ChangeKind, Event, State, Status, Win};
 use dibs_ledger::{CampaignState, Change, CouponStatus, EventKind, Notes, OutboxRow, Renumbering, Repeat};
-pub use dibs_ledger::{Coupon, CouponTable};
+pub use dibs_ledger::{Checkout, Coupon, CouponTable, Reading, Usage};
 use dibs_model::{CodeSource, Keys, Offset, Rank, Terms, Timestamp, UnusedCoupons, allotment::Axis};
 
 /// Days after the closing time during which an event still tells of it.

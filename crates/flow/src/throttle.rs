@@ -4,7 +4,7 @@
 //! limit. It keeps a database responsive that other applications use too:
 //!
 //! - Transactions use the database for at most a quarter of the time, whatever the number of partitions. In a cluster, a
-//!   node gets a part of this time for each partition that it issues.
+//!   node gets a part of this time for each partition that it issues. Reads of many rows of the shop's table share that time.
 //! - A large transaction may take longer than a small one, by the configured latency. Its size grows by a few changes while
 //!   that is so, and is halved when two in a row take longer (additive increase, multiplicative decrease). What a small one takes
 //!   depends on disks and synchronous replicas, and says nothing about the load.
@@ -27,6 +27,8 @@ use tokio::time::Instant;
 const WRITES_PER_SECOND: u64 = 20;
 /// With the adaptive limit, the time between the starts of two transactions is this multiple of their latency.
 const PAUSE_FACTOR: f64 = 4.0;
+/// Most time that one read takes from the issuers. A longer one has waited for a lock or a connection.
+const LONGEST_READ: Duration = Duration::from_millis(500);
 /// Smallest size of a transaction under the adaptive limit, in changes.
 const MIN_CHANGES: usize = 64;
 /// Number of small transactions whose latency is remembered.
@@ -184,6 +186,21 @@ impl Throttle {
         Ok(())
     }
 
+    /// Runs a read within the adaptive limit. Later transactions and reads wait for its share of the time.
+    pub(crate) async fn read<T>(&self, read: impl Future<Output = T>) -> T {
+        if self.latency.is_none() {
+            return read.await;
+        }
+        let turn = self.adaptive().next;
+        tokio::time::sleep_until(turn.unwrap_or_else(Instant::now)).await;
+        let start = Instant::now();
+        let result = read.await;
+        let mut adaptive = self.adaptive();
+        let pause = start.elapsed().min(LONGEST_READ).mul_f64(PAUSE_FACTOR / adaptive.share);
+        adaptive.next = Some(adaptive.next.map_or(start, |next| next.max(start)) + pause);
+        result
+    }
+
     /// Adapts the limit to a transaction with this many changes.
     pub(crate) fn adapt(&self, changes: usize, latency: Duration) {
         self.observe(IssueLimit::Database, latency);
@@ -307,6 +324,17 @@ mod tests {
             let expected = TARGET * factor * 299;
             assert!(start.elapsed().abs_diff(expected) < expected / 20, "{:?}", start.elapsed());
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn reads_use_a_quarter_of_the_time_and_transactions_wait_for_them() {
+        let (throttle, ledger) = (Throttle::new(None, Some(TARGET)), SqliteLedger::open_in_memory().unwrap());
+        let start = Instant::now();
+        for _ in 0..100 {
+            throttle.read(async { tokio::time::sleep(TARGET).await }).await;
+        }
+        throttle.wait(&ledger, 1).await.unwrap();
+        assert!(start.elapsed().abs_diff(TARGET * 400) < TARGET * 20, "{:?}", start.elapsed());
     }
 
     #[tokio::test(start_paused = true)]

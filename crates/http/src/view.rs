@@ -13,7 +13,7 @@ use dibs_api::{
 use dibs_decide::{Campaign, Leeway, Phase, Record, State, Stop};
 use dibs_flow::now;
 use dibs_model::{CampaignSpec, Command, Setting, Timestamp, Verdict, campaign::Audience};
-pub use win::{WinView, cancellation, win_state};
+pub use win::{WinView, cancellation, status_of, valid_until, win_state};
 
 use crate::{App, wire::problem::Problem};
 

@@ -12,7 +12,7 @@ use dibs_model::{Offset, Rank};
 
 use crate::{
     change::{Change, LedgerBatch},
-    coupon_table::Updates,
+    coupon_table::{Before, Updates},
     error::{LedgerError, Poison},
     outbox::OutboxRow,
     rows::{Campaign, Coupon, Notes},
@@ -140,7 +140,7 @@ impl<'a> BatchRows<'a> {
             if let Some(campaign) = self.campaigns.get(&**campaign) {
                 coupon.data.clone_from(&campaign.data);
             }
-            let (old, was) = ((coupon.status, coupon.hash()), (coupon.status, coupon.redeemed_at));
+            let (old, was) = ((coupon.status, coupon.hash()), Before::of(coupon));
             coupon.apply(change)?;
             self.sums.change_coupon(old, coupon);
             (&*coupon, Some(was))

@@ -81,7 +81,7 @@ pub trait Ledger: Send + Sync + 'static {
     /// Returns all coupons of a partition that wait.
     fn waiting(&self, partition: Partition) -> LedgerFuture<'_, Vec<Waiting>>;
 
-    /// Compares coupons with their rows in the shop's table. Finds nothing if there is no such table.
+    /// Reads the rows of coupons in the shop's table, and compares them with the coupons. Finds nothing if there is no such table.
     fn compare_table(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, TableComparison>;
 
     /// Cancels the rows of these coupons in the shop's table, unless the shop has used them. The coupons have their cancelled state. It

@@ -50,7 +50,7 @@ mod waiting;
 pub use any::{AnyLedger, ServerOptions};
 pub use audit::{WINDOW_OFFSETS, Window, coupon_hash, window_start};
 pub use change::{Change, Lease, LedgerBatch, MAX_OFFSET, Renumberings, Repeat, Traces};
-pub use coupon_table::{CouponTable, TableComparison, TableKey, Withdrawal};
+pub use coupon_table::{Checkout, CouponTable, Reading, TableComparison, TableKey, Usage, Withdrawal};
 pub use dibs_sql::TransientCause;
 pub use error::{LedgerError, OpenError, Poison, Position};
 pub use ledger::{Ledger, LedgerFuture};

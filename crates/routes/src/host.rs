@@ -8,7 +8,7 @@ use dibs_api::live::RehearsalResult;
 use dibs_audit::{Audit, AuditError};
 use dibs_flow::{
     BoxFuture,
-    rows::{Coupon, CouponTable},
+    rows::{Checkout, Coupon, CouponTable, Reading},
 };
 use dibs_model::{CampaignSpec, Offset, Rank, Timestamp};
 use dibs_relay::RefusedEvents;
@@ -31,8 +31,8 @@ pub struct Host {
     pub table_warning: Box<dyn Fn() -> Option<String> + Send + Sync>,
     /// The settings of that table.
     pub coupon_table: Option<CouponTable>,
-    /// Whether that table would refuse to cancel a coupon.
-    pub is_kept_in_shop: OfCoupon<Result<bool, String>>,
+    /// Reads the rows of coupons in that table. Only the module `usage` calls it.
+    pub read_rows: ReadRows,
     /// Free bytes on the disk of the log.
     pub free_bytes: Box<dyn Fn() -> io::Result<u64> + Send + Sync>,
     /// Time of the latest successful backup. `None` if there was none.
@@ -64,7 +64,12 @@ pub struct Host {
 impl Host {
     /// The shop's table, if it gets the coupons of this campaign.
     pub(crate) fn table_of(&self, spec: &CampaignSpec) -> Option<&CouponTable> {
-        self.coupon_table.as_ref().filter(|table| !spec.data.is_empty() || !table.needs_data())
+        self.coupon_table.as_ref().filter(|table| !table.skips(&spec.data))
+    }
+
+    /// Where the coupons of this campaign are used.
+    pub(crate) fn checkout_of(&self, spec: &CampaignSpec) -> Checkout {
+        self.table_of(spec).map_or(Checkout::Dibs, |table| table.checkout)
     }
 }
 
@@ -94,6 +99,9 @@ pub type AskBeacon = Box<dyn Fn(CampaignSpec) -> BoxFuture<'static, Result<(), S
 
 /// Asks the database about a coupon.
 type OfCoupon<T> = Box<dyn Fn(Coupon) -> BoxFuture<'static, T> + Send + Sync>;
+
+/// Returns one reading for each coupon.
+type ReadRows = Box<dyn Fn(Vec<Coupon>) -> BoxFuture<'static, Result<Vec<Reading>, String>> + Send + Sync>;
 
 /// Takes the `data` of a campaign as JSON.
 pub type Misfit = Box<dyn Fn(&str) -> Option<String> + Send + Sync>;

@@ -1,7 +1,7 @@
 //! The routes of the HTTP API. `table` declares them. `router` serves them, and `openapi` describes them.
 //!
 //! The handlers are in `staff` and `shop`, and those of customers in `dibs-http`. `write` carries out what staff change. Each module
-//! uses only those after it in this order: `openapi`, `router`, `table`, `route`, `staff`, `shop`, `write`, `host`.
+//! uses only those after it in this order: `openapi`, `router`, `table`, `route`, `staff`, `shop`, `write`, `usage`, `host`.
 
 mod download;
 mod host;
@@ -12,6 +12,7 @@ mod shop;
 mod staff;
 mod table;
 mod upload;
+mod usage;
 mod write;
 
 use std::{ops::Deref, sync::Arc};
@@ -31,6 +32,7 @@ use staff::{dead_letters::DeadLetters, ledger::LedgerPing, live::Proofs, ops::Au
 pub use table::route_table;
 use tokio::sync::{Mutex, Semaphore};
 use upload::Uploads;
+use usage::TableReads;
 use write::Turns;
 
 /// Largest body of a code import, in bytes.
@@ -57,6 +59,7 @@ pub struct Office {
     audits: Audits,
     turns: Turns,
     uploads: Uploads,
+    table_reads: TableReads,
     reading_codes: Arc<Mutex<()>>,
     /// Held from the check of an import to its end, so that two campaigns cannot get the same codes at once.
     importing_codes: Arc<Mutex<()>>,
@@ -91,6 +94,7 @@ impl Office {
             audits: Audits::default(),
             turns: Turns::default(),
             uploads: Uploads::new(SMALL_FILE_BYTES, IMPORT_BYTES),
+            table_reads: TableReads::default(),
             reading_codes: Arc::default(),
             importing_codes: Arc::default(),
             scans: Arc::new(Semaphore::new(SCANS)),

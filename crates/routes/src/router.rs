@@ -190,7 +190,7 @@ mod tests {
             inspect_table: Box::new(|_| unreachable!()),
             table_warning: Box::new(|| unreachable!()),
             coupon_table: None,
-            is_kept_in_shop: Box::new(|_| unreachable!()),
+            read_rows: Box::new(|_| unreachable!()),
             free_bytes: Box::new(|| unreachable!()),
             last_backup: Box::new(|| unreachable!()),
             refused_events: None,

@@ -48,14 +48,13 @@ pub(crate) fn host_functions(
             move || ledger.table_warning()
         }),
         coupon_table: config.coupon_table.clone(),
-        is_kept_in_shop: Box::new({
+        read_rows: Box::new({
             let ledger = ledger.clone();
-            move |coupon| {
+            move |coupons| {
                 let ledger = ledger.clone();
                 Box::pin(async move {
-                    let found =
-                        ledger.compare_table(vec![coupon]).await.map_err(|error| error.to_string())?;
-                    Ok(found.withdrawable + found.skipped == 0)
+                    let compared = ledger.compare_table(coupons).await;
+                    compared.map(|comparison| comparison.readings).map_err(|error| error.to_string())
                 })
             }
         }),

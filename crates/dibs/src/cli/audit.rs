@@ -95,6 +95,10 @@ fn print_report(report: &operations::Audit) {
         println!("{name:<16} {count}");
     }
     report.named.iter().for_each(|difference| println!("  {difference}"));
+    if report.changed_in_shop > 0 {
+        println!("{:<16} {}", "changed in shop", report.changed_in_shop);
+        report.shop_changes.iter().for_each(|change| println!("  {change}"));
+    }
     report.not_compared.iter().for_each(|part| println!("not compared: {part}"));
     report.beyond_limits.iter().for_each(|coupon| println!("since a take-over: {coupon}"));
     println!("{}", summary(report));

@@ -1,7 +1,9 @@
 //! A shop that uses coupons in its own table, without telling Dibs. No way of giving a unit back sells a used one again.
 
+mod changes;
 mod keys;
 mod versions;
+mod views;
 
 use std::{fs, time::Duration};
 
@@ -47,6 +49,9 @@ const WAYS: [&str; 4] = ["customer", "backend", "staff", "expiry"];
 
 const HEAD: &str =
     "table = \"wallet\"\nkey = [\"member\", \"sale\"]\n[columns]\nmember = \"user\"\nsale = \"campaign\"\n";
+
+/// A generated id, for [`Shop::open_with`].
+const ID: &str = "id INTEGER PRIMARY KEY AUTOINCREMENT,";
 
 struct Shop {
     db: Db,
@@ -110,6 +115,27 @@ impl Shop {
             )
             .unwrap()
             == 1
+    }
+
+    fn create(&self, campaign: &Value) {
+        self.api().post("/v1/campaigns", campaign).expect_status(201);
+    }
+
+    fn get(&self, path: &str) -> Value {
+        self.api().get_as_admin(&format!("/v1/{path}")).expect_status(200)
+    }
+
+    fn run(&self, statements: &str) {
+        self.db.execute_batch(statements).unwrap();
+    }
+
+    fn number(&self, query: &str) -> i64 {
+        self.db.query_row(query, [], |row| row.get(0)).unwrap()
+    }
+
+    fn audit(&self) -> Value {
+        self.api().advance(0);
+        self.api().post("/v1/audit", &Value::Null).expect_status(200)
     }
 
     fn events(&self, kind: &str, sale: &str) -> Vec<Value> {
@@ -270,9 +296,11 @@ fn a_coupon_that_only_the_shop_knows_as_used_stays_used_through_every_upheaval()
 
 #[test]
 fn a_coupon_whose_row_has_left_does_not_cancel_the_next_row_with_its_key() {
-    for (column, source) in [("used_at", "valid_until"), ("used_at", "claimed_at"), ("code", "code")] {
+    for (id, column, source) in
+        [(ID, "used_at", "valid_until"), ("", "used_at", "claimed_at"), ("", "code", "code")]
+    {
         for value in ["5", "NULL"] {
-            let shop = Shop::open(&format!("{}\n{column} = \"{source}\"", SHAPES[0].settings));
+            let shop = Shop::open_with(id, &format!("{}\n{column} = \"{source}\"", SHAPES[0].settings));
             shop.api()
                 .post("/v1/campaigns", &json!({ "id": "c", "stock": 1, "valid_days": 1 }))
                 .expect_status(201);
@@ -433,6 +461,7 @@ pub(crate) fn check_answers(coverage: &Coverage) {
     }
     assert!(check(&api, "cancellation").is_null());
     api.post("/v1/campaigns/c/redemptions/stop", &Value::Null).expect_problem(409, "no_effect");
+    api.post(&format!("{kim}/redeem"), &json!({ "by": "web" })).expect_problem(409, "checkout_in_shop");
 
     shop.db.execute_batch("ALTER TABLE wallet RENAME used TO spent").unwrap();
     assert!(check(&api, "coupon_table")["value"]["error"].as_str().unwrap().contains("no column used"));

@@ -84,6 +84,8 @@ impl<L: Ledger> Issuer<L> {
                 events.clear();
             }
         }
+        let obsolete = self.find_obsolete_reminders(events.iter().collect()).await?;
+        events.retain(|event| !obsolete.has(event));
         self.publish(events, &traces).await
     }
 

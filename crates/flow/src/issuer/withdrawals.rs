@@ -89,7 +89,12 @@ impl<L: Ledger> Issuer<L> {
         }
         let row = |(id, rank): (Arc<str>, Rank)| {
             let campaign = self.state.campaign(&id)?;
-            let notes = Notes { cancelled_at: Some(campaign.cancellation(rank)?.at), ..Notes::default() };
+            let cancellation = campaign.cancellation(rank)?;
+            let notes = Notes {
+                cancelled_at: Some(cancellation.at),
+                cancelled_by: cancellation.by,
+                ..Notes::default()
+            };
             Some(Coupon {
                 status: CouponStatus::Cancelled,
                 notes,

@@ -6,7 +6,10 @@ use dibs_api::{
 };
 use dibs_coupon::receipt::Group;
 use dibs_decide::{Campaign, Redemption, Status, Win};
-use dibs_flow::{Cancellation, Flow, Partition, now};
+use dibs_flow::{
+    Cancellation, Flow, Partition, now,
+    rows::{Reading, Usage},
+};
 use dibs_model::{
     CampaignId, CodeSource, Offset, Rank, Terms, Timestamp, Verdict,
     command::{write_json_number, write_json_string},
@@ -48,6 +51,10 @@ pub struct WinView {
     cancellation: Option<Cancellation>,
     /// See [`claims::WinDetails::checkout_in_shop`].
     pub is_checkout_in_shop: bool,
+    /// See [`claims::WinDetails::use_unknown`].
+    is_use_unknown: bool,
+    /// The time of a use in the shop's table.
+    used_in_shop_at: Option<Timestamp>,
 }
 
 /// Why staff have cancelled a win, if they have said it.
@@ -67,6 +74,21 @@ pub fn win_state(status: Status) -> WinState {
         Status::Cancelled => WinState::Cancelled,
         Status::Expired => WinState::Expired,
     }
+}
+
+/// The status of a win, with what the shop's table says about an unused coupon.
+pub fn status_of(in_log: Status, reading: Reading) -> Status {
+    match (in_log, reading.usage) {
+        (Status::Won, Usage::Used) => Status::Redeemed,
+        (Status::Won, Usage::Cancelled) => Status::Cancelled,
+        _ => in_log,
+    }
+}
+
+/// The expiry of a coupon, which the shop may have changed in its table.
+pub fn valid_until(in_log: Option<Timestamp>, reading: Reading) -> Option<Timestamp> {
+    let of_shop = reading.valid_until.filter(|_| reading.usage != Usage::Cancelled);
+    of_shop.or(in_log).filter(|end| *end != Timestamp::NEVER)
 }
 
 impl WinView {
@@ -124,6 +146,8 @@ impl WinView {
             order: None,
             cancellation: None,
             is_checkout_in_shop: false,
+            is_use_unknown: false,
+            used_in_shop_at: None,
         }
     }
 
@@ -134,6 +158,22 @@ impl WinView {
             order: campaign.order(win.rank).map(Into::into),
             cancellation: cancellation(flow, campaign, &win),
             ..WinView::new(campaign, win)
+        }
+    }
+
+    /// Shows what the shop's table says about an unused coupon.
+    pub fn apply_reading(&mut self, reading: Reading) {
+        if self.status != Status::Won {
+            return;
+        }
+        self.valid_until = valid_until(self.valid_until, reading);
+        self.is_use_unknown = reading.usage == Usage::Unknown;
+        self.status = status_of(self.status, reading);
+        if self.status != Status::Won {
+            (self.are_redemptions_stopped, self.exceeds_redemptions) = (false, false);
+        }
+        if self.status == Status::Redeemed {
+            (self.used_in_shop_at, self.recall_reason) = (reading.used_at, None);
         }
     }
 
@@ -245,6 +285,12 @@ impl WinView {
         }
         if self.is_checkout_in_shop {
             out.extend_from_slice(br#","checkout_in_shop":true"#);
+        }
+        if self.is_use_unknown {
+            out.extend_from_slice(br#","use_unknown":true"#);
+        }
+        if let Some(at) = self.used_in_shop_at {
+            Time(at).write_after(r#","redeemed_at":"#, out);
         }
         if self.are_redemptions_stopped {
             out.extend_from_slice(br#","redemptions_stopped":true"#);

@@ -22,6 +22,11 @@ const LAST_DAY: DateTime = DateTime::constant(9999, 12, 31, 0, 0, 0, 0);
 /// The same for a `TIMESTAMP` of MySQL, which ends on the next day.
 const LAST_DAY_OF_MYSQL: DateTime = DateTime::constant(2038, 1, 18, 0, 0, 0, 0);
 
+/// The expiry of a cancelled coupon. It is far in the past, so no clock skew or open transaction sees the coupon as valid.
+const CANCELLED_DAY: DateTime = DateTime::constant(2000, 1, 1, 0, 0, 0, 0);
+/// The same in milliseconds since 1970.
+const CANCELLED_MS: i64 = 946_684_800_000;
+
 /// What a column can store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -72,6 +77,10 @@ pub(super) struct Column {
     pub(super) is_nullable: bool,
     /// Whether it stores milliseconds. Otherwise Dibs cuts them off, because databases round.
     pub(super) has_milliseconds: bool,
+    /// Whether it is an expiry that a cancellation moves into the past.
+    pub(super) expires_on_cancel: bool,
+    /// Whether the database sets it with each update (`ON UPDATE CURRENT_TIMESTAMP`).
+    pub(super) is_auto_updated: bool,
     pub(super) zone: TimeZone,
     pub(super) dialect: Dialect,
 }
@@ -89,6 +98,7 @@ impl Column {
             Source::Version => Some("0".into()),
             Source::NewId => Some(self.new_id(coupon)),
             Source::Order => coupon.notes.order.as_deref().map(str::to_owned),
+            Source::ValidUntil if self.is_state_of(coupon) => return Ok(Some(self.cancelled_expiry())),
             Source::ValidUntil if self.is_nullable && coupon.valid_until.is_none() => return Ok(None),
             Source::ValidUntil => return self.time(coupon.valid_until.unwrap_or(Timestamp::NEVER)).map(Some),
             Source::User => Some(coupon.user.to_string()),
@@ -147,6 +157,30 @@ impl Column {
         Ok(self.format_time(self.zone.to_datetime(time)))
     }
 
+    /// Converts a stored time back. `None` if the value is no time.
+    pub(super) fn timestamp(&self, text: &str) -> Option<Timestamp> {
+        if self.kind == Kind::Int {
+            return text.parse().ok().map(Timestamp);
+        }
+        let mut time: DateTime = text.parse().ok()?;
+        if time >= self.last_day() {
+            return Some(Timestamp::NEVER);
+        }
+        if self.kind == Kind::Date && self.source == Source::ValidUntil {
+            time = time.tomorrow().ok()?;
+        }
+        self.zone.to_timestamp(time).ok().map(|time| Timestamp(time.as_millisecond()))
+    }
+
+    /// Whether its value for this coupon says that it is unused, used or cancelled.
+    pub(super) fn is_state_of(&self, coupon: &Coupon) -> bool {
+        self.source.is_of_state() || self.expires_on_cancel && coupon.status == CouponStatus::Cancelled
+    }
+
+    pub(super) fn cancelled_expiry(&self) -> String {
+        if self.kind == Kind::Int { CANCELLED_MS.to_string() } else { self.format_time(CANCELLED_DAY) }
+    }
+
     pub(super) fn last_day(&self) -> DateTime {
         if self.kind == Kind::Instant && self.dialect.is_mysql() { LAST_DAY_OF_MYSQL } else { LAST_DAY }
     }
@@ -200,6 +234,13 @@ impl Column {
             );
         }
         format!("{name} = {value}")
+    }
+
+    /// Whether an update must require that the column still has the value that was read.
+    pub(super) fn needs_guard(&self) -> bool {
+        // SQLite has one writer, and databases cannot compare JSON with a string.
+        let can_race = self.dialect != Dialect::Sqlite && !self.type_name.starts_with("json");
+        can_race && matches!(self.source, Source::Status { .. } | Source::ValidUntil | Source::Member(_))
     }
 
     /// The expression that selects the value as a text.

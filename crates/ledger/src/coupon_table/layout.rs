@@ -20,7 +20,13 @@ pub(crate) struct TableLayout {
     pub(super) quoted: String,
     /// The columns of the key come first.
     pub(super) columns: Vec<Column>,
+    /// The primary key, if it is a generated id. Queries select it after the columns.
+    pub(super) id: Option<Column>,
     pub(super) key: TableKey,
+    /// See [`CouponTable::can_cancel`].
+    pub(super) can_cancel: bool,
+    /// See [`CouponTable::skips`].
+    pub(super) skips_without_data: bool,
     /// Changes with the settings. Never 0.
     pub(crate) fingerprint: i64,
     /// What a person should check, although the settings fit.
@@ -39,6 +45,9 @@ struct Found {
     is_generated: bool,
     /// The expression of its default.
     default: Option<String>,
+    /// Whether it alone is the primary key, Dibs may read it, and the database does not reuse its values.
+    is_id: bool,
+    is_auto_updated: bool,
 }
 
 /// Selects what [`TableLayout::new`] needs to know about each column.
@@ -52,7 +61,9 @@ pub(crate) fn catalog_query(settings: &CouponTable, dialect: Dialect) -> String 
              (SELECT format('a privilege is missing. A database administrator can run: GRANT USAGE ON SEQUENCE %s TO %I;', \
              serial, current_user) FROM pg_get_serial_sequence(attrelid::regclass::text, attname) AS serial \
              WHERE attidentity = '' AND NOT has_sequence_privilege(serial, 'USAGE, UPDATE')), attgenerated <> '' OR attidentity = 'a', \
-             (SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE adrelid = attrelid AND adnum = attnum) \
+             (SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE adrelid = attrelid AND adnum = attnum), \
+             EXISTS (SELECT 1 FROM pg_index WHERE indrelid = attrelid AND indisprimary AND indnatts = 1 AND indkey[0] = attnum) \
+             AND has_column_privilege(attrelid, attnum, 'SELECT'), false \
              FROM pg_attribute JOIN pg_type ON pg_type.oid = atttypid \
              WHERE attnum > 0 AND NOT attisdropped AND attrelid = to_regclass({}) ORDER BY attnum",
             dialect.quote_text(&table.quoted(dialect))
@@ -65,13 +76,17 @@ pub(crate) fn catalog_query(settings: &CouponTable, dialect: Dialect) -> String 
                  column_name IN (SELECT column_name FROM information_schema.statistics WHERE {of_table} AND seq_in_index = 1), \
                  (SELECT CONCAT('its engine ', engine, ' has no transactions') FROM information_schema.tables \
                  JOIN information_schema.engines USING (engine) WHERE {of_table} AND transactions = 'NO'), \
-                 coalesce(generation_expression, '') <> '', CAST(column_default AS CHAR) \
+                 coalesce(generation_expression, '') <> '', CAST(column_default AS CHAR), \
+                 column_key = 'PRI' AND privileges LIKE '%select%' AND (SELECT count(*) FROM information_schema.statistics \
+                 WHERE {of_table} AND index_name = 'PRIMARY') = 1, extra LIKE '%on update%' \
                  FROM information_schema.columns WHERE {of_table} ORDER BY ordinal_position"
             )
         }
         Dialect::Sqlite => format!(
             "SELECT name, lower(type), NOT `notnull`, dflt_value IS NOT NULL OR pk > 0, pk = 1 OR name IN \
-             (SELECT i.name FROM pragma_index_list({name}) AS l, pragma_index_info(l.name) AS i WHERE i.seqno = 0), NULL, 0, dflt_value \
+             (SELECT i.name FROM pragma_index_list({name}) AS l, pragma_index_info(l.name) AS i WHERE i.seqno = 0), NULL, 0, dflt_value, \
+             pk = 1 AND (SELECT max(pk) FROM pragma_table_info({name})) = 1 AND (lower(type) <> 'integer' OR \
+             (SELECT sql FROM sqlite_schema WHERE name = {name} COLLATE NOCASE) LIKE '%autoincrement%'), 0 \
              FROM pragma_table_info({name})"
         ),
     }
@@ -89,6 +104,8 @@ impl Found {
             problem: row[5].clone(),
             is_generated: is_true(6),
             default: row[7].clone(),
+            is_id: is_true(8),
+            is_auto_updated: is_true(9),
         }
     }
 
@@ -102,11 +119,29 @@ impl Found {
         // MySQL stores a boolean as `tinyint`.
         let is_counter =
             Kind::of(dialect, &self.kind) == Some(Kind::Int) && !self.kind.starts_with("tinyint");
-        is_counter && start.is_some_and(|start| matches!(start.trim_matches('\''), "0" | "1"))
+        is_counter && start.is_some_and(|start| matches!(literal(start), "0" | "1"))
+    }
+
+    /// This column as the id of a row, unless it holds a value of the coupon.
+    fn id(&self, columns: &[Column], dialect: Dialect) -> Option<Column> {
+        let source = columns.iter().find(|column| column.name == self.name).map(|column| &column.source);
+        let is_generated = matches!(source, None | Some(Source::NewId | Source::Sequence { .. }));
+        Some(Column {
+            name: self.name.clone(),
+            source: Source::NewId,
+            kind: Kind::of(dialect, &self.kind).filter(|_| self.is_id && is_generated)?,
+            type_name: self.kind.clone(),
+            is_nullable: false,
+            has_milliseconds: true,
+            expires_on_cancel: false,
+            is_auto_updated: false,
+            zone: TimeZone::UTC,
+            dialect,
+        })
     }
 
     /// Checks that this column can store its source.
-    fn column(&self, source: &Source, zone: Option<&TimeZone>, dialect: Dialect) -> Result<Column, String> {
+    fn column(&self, source: &Source, settings: &CouponTable, dialect: Dialect) -> Result<Column, String> {
         let Found { name, kind: type_name, .. } = self;
         if self.is_generated {
             return Err(format!("the database computes the column {name}. Leave it out of [columns]"));
@@ -143,7 +178,7 @@ impl Found {
                 "the column {name} is NOT NULL, but a new coupon has no value for it. Allow NULL, or leave it out"
             ));
         }
-        let zone = match (kind, zone) {
+        let zone = match (kind, &settings.zone) {
             (Kind::LocalTime | Kind::Date, Some(zone)) => zone.clone(),
             (Kind::LocalTime | Kind::Date, None) => {
                 return Err(format!(
@@ -158,6 +193,8 @@ impl Found {
         let (source, is_nullable) = (source.clone(), self.is_nullable);
         let column = Column {
             name: name.clone(),
+            expires_on_cancel: settings.checkout_reads_expiry && source == Source::ValidUntil,
+            is_auto_updated: self.is_auto_updated,
             source,
             kind,
             type_name: type_name.clone(),
@@ -201,7 +238,7 @@ impl TableLayout {
                 let names: Vec<&str> = found.iter().map(|column| &*column.name).collect();
                 return Err(invalid(format!("it has no column {wanted}, only {}", names.join(", "))));
             };
-            columns.push(column.column(source, settings.zone.as_ref(), dialect).map_err(invalid)?);
+            columns.push(column.column(source, settings, dialect).map_err(invalid)?);
         }
         let is_among = |found: &Found, columns: &[Column]| columns.iter().any(|own| own.name == found.name);
         if let Some(Found { name, .. }) = found
@@ -223,6 +260,9 @@ impl TableLayout {
         Ok(TableLayout {
             name,
             quoted,
+            id: found.iter().find_map(|column| column.id(&columns, dialect)),
+            can_cancel: settings.can_cancel(),
+            skips_without_data: settings.skip_without_data,
             warning: version_warning(settings, &found, &columns, dialect),
             columns,
             key: settings.key.clone(),
@@ -279,6 +319,11 @@ impl TableLayout {
     pub(super) fn column_list(&self) -> String {
         self.columns.iter().map(Column::quoted).collect::<Vec<_>>().join(", ")
     }
+}
+
+/// The value of a default such as `'0'::bigint`.
+fn literal(default: &str) -> &str {
+    default.split_once("::").map_or(default, |(value, _)| value).trim_matches('\'')
 }
 
 /// Asks about the columns that can be a version, until the settings say which one is. The catalogue cannot tell.

@@ -60,7 +60,7 @@ impl Column {
     fn is_certain(&self, value: Option<&str>) -> bool {
         match self.source {
             Source::Status { .. } | Source::Constant(_) => true,
-            Source::ValidUntil => false,
+            Source::ValidUntil => self.expires_on_cancel && value == Some(&self.cancelled_expiry()),
             Source::RedeemedBy | Source::Order => value.is_none(),
             _ => self.source.is_time(),
         }
@@ -80,9 +80,9 @@ impl CouponTable {
         is_known: bool,
         ledger: Box<str>,
     ) -> Result<TableLayout, OpenError> {
-        if self.has_state() && inspected.as_ref().is_ok_and(|(layout, _)| !layout.can_cancel()) {
+        if self.has_state() && !self.can_cancel() {
             tracing::warn!(
-                "no column of the coupon table shows a cancellation, so no coupon can be cancelled or return. Map cancelled or cancelled_at"
+                "no column of the coupon table shows a cancellation, so no coupon can be cancelled or return. Map cancelled or cancelled_at, or set checkout_reads_expiry = true"
             );
         }
         if let Ok((TableLayout { name, warning: Some(warning), .. }, _)) = &inspected {

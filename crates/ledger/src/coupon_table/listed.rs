@@ -17,11 +17,12 @@ impl From<Vec<TextRow>> for Listed {
 }
 
 impl Listed {
-    /// Selects those of the coupons that a table lists. There is at least one coupon.
+    /// Selects those of the coupons that a table lists. `more` are further columns, each after a comma. There is at least one coupon.
     pub(super) fn query<'c>(
         dialect: Dialect,
         table: &str,
         has_time: bool,
+        more: &str,
         coupons: impl IntoIterator<Item = &'c Coupon>,
     ) -> String {
         let mut ranks: BTreeMap<&str, Vec<String>> = BTreeMap::new();
@@ -34,7 +35,7 @@ impl Listed {
         let listed = Vec::from_iter(ranks.into_iter().map(of_campaign)).join(" OR ");
         let text = if dialect.is_mysql() { "CHAR" } else { "TEXT" };
         let time = if has_time { format!(", CAST(claimed_ms AS {text})") } else { String::new() };
-        format!("SELECT campaign_id, CAST(rank_no AS {text}){time} FROM {table} WHERE {listed}")
+        format!("SELECT campaign_id, CAST(rank_no AS {text}){time}{more} FROM {table} WHERE {listed}")
     }
 
     pub(super) fn has(&self, coupon: &Coupon) -> bool {

@@ -1,4 +1,4 @@
-//! Compares coupons with the rows of the shop's table, and builds the statements that write the differences.
+//! Builds the statements that write coupons into the shop's table.
 //!
 //! The rows are read first, because the table may have no unique index for an upsert. No statement deletes a row. Afterwards
 //! the rows are read again, because a trigger, a rule or a character set can change what a statement does.
@@ -18,6 +18,7 @@ use super::{
     column::{Cell, Column, Kind, Members},
     layout::TableLayout,
     source::{Source, scalar_text},
+    written::Placement,
 };
 use crate::{
     change::{Change, LedgerBatch, Repeat},
@@ -28,15 +29,32 @@ use crate::{
 /// Coupons in one statement. SQLite limits the depth of an expression to 1,000.
 pub(crate) const ROWS_PER_STATEMENT: usize = 250;
 
-/// Status and time of redemption.
-type Usage = (CouponStatus, Option<Timestamp>);
+/// What the ledger had of a coupon before a batch.
+#[derive(Clone, Copy)]
+pub(crate) struct Before {
+    pub(super) status: CouponStatus,
+    pub(super) redeemed_at: Option<Timestamp>,
+    pub(super) valid_until: Option<Timestamp>,
+}
+
+impl Before {
+    pub(crate) fn of(coupon: &Coupon) -> Before {
+        Before { status: coupon.status, redeemed_at: coupon.redeemed_at, valid_until: coupon.valid_until }
+    }
+
+    /// The coupon as it was issued.
+    pub(super) fn unused(coupon: &Coupon) -> Before {
+        Before { status: CouponStatus::Issued, redeemed_at: None, valid_until: coupon.valid_until }
+    }
+}
 
 /// What a batch does to one coupon.
 pub(super) struct Update {
     /// The coupon after the batch.
     pub(super) coupon: Coupon,
-    /// Its usage before the batch.
-    pub(super) was: Usage,
+    pub(super) was: Before,
+    /// Set by [`Lookup::set_placements`].
+    pub(super) placement: Placement,
     pub(super) is_rewrite: bool,
     /// Whether this ledger has not written its row before.
     is_new: bool,
@@ -46,8 +64,16 @@ pub(super) struct Update {
 }
 
 impl Update {
-    pub(super) fn of(coupon: Coupon, was: Usage) -> Update {
-        Update { coupon, was, is_rewrite: false, is_new: false, is_first_write: false, repeat: None }
+    pub(super) fn of(coupon: Coupon, was: Before) -> Update {
+        Update {
+            coupon,
+            was,
+            placement: Placement::Absent,
+            is_rewrite: false,
+            is_new: false,
+            is_first_write: false,
+            repeat: None,
+        }
     }
 
     /// Whether this update writes a column of a row that exists.
@@ -55,8 +81,8 @@ impl Update {
     /// A new coupon writes nothing there. So a rebuilt ledger does not make a used coupon valid again.
     fn writes(&self, column: &Column) -> bool {
         let Coupon { status, redeemed_at, code, .. } = &self.coupon;
-        let is_used_anew =
-            (*status, *redeemed_at) != self.was || self.is_rewrite && *status != CouponStatus::Issued;
+        let is_used_anew = (*status, *redeemed_at) != (self.was.status, self.was.redeemed_at)
+            || self.is_rewrite && *status != CouponStatus::Issued;
         match column.source {
             _ if is_erased_in(column, &self.coupon) => false,
             Source::Status { redeemed: None, .. } => *status == CouponStatus::Cancelled,
@@ -68,7 +94,9 @@ impl Update {
             Source::CancelledAt => self.coupon.notes.cancelled_at.is_some(),
             Source::UpdatedAt | Source::Version | Source::NewId | Source::Sequence { .. } => false,
             Source::Code => code.is_some(),
-            Source::ValidUntil | Source::Data | Source::Member(_) => self.is_rewrite,
+            Source::ValidUntil | Source::Data | Source::Member(_) => {
+                self.is_rewrite || column.is_state_of(&self.coupon)
+            }
             Source::User | Source::Campaign | Source::Rank | Source::ClaimedAt | Source::Constant(_) => false,
             Source::Round | Source::RoundRank | Source::Quantity | Source::Choice(_) | Source::Fact(_) => {
                 false
@@ -92,13 +120,13 @@ fn is_erased_in(column: &Column, coupon: &Coupon) -> bool {
 pub(crate) struct Updates(BTreeMap<(Arc<str>, Rank), Update>);
 
 impl Updates {
-    /// Adds a change. `coupon` already contains it, and `was` is the usage before. A new coupon has none.
+    /// Adds a change. `coupon` already contains it, and a new coupon has no `was`.
     pub(crate) fn add(
         &mut self,
         batch: &LedgerBatch,
         (offset, change): (Offset, &Change),
         coupon: &Coupon,
-        was: Option<Usage>,
+        was: Option<Before>,
     ) {
         let key = (coupon.campaign.clone(), coupon.rank);
         let earlier = self.0.get(&key);
@@ -111,26 +139,14 @@ impl Updates {
         let update = Update {
             is_new: earlier.map_or(was.is_none(), |earlier| earlier.is_new),
             is_first_write: earlier.map_or(is_first_write, |earlier| earlier.is_first_write),
-            was: earlier.map(|update| update.was).or(was).unwrap_or((CouponStatus::Issued, None)),
+            was: earlier.map(|update| update.was).or(was).unwrap_or(Before::unused(&coupon)),
+            placement: Placement::Absent,
             is_rewrite: matches!(change, Change::Rewritten { .. }) || earlier.is_some_and(|u| u.is_rewrite),
             repeat: batch.repeats.get(&coupon.offset).copied(),
             coupon,
         };
         self.0.insert(key, update);
     }
-}
-
-/// The result of comparing coupons with the shop's table.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct TableComparison {
-    /// Coupons that were not compared, because their campaign has no `data` or their winner was erased.
-    pub skipped: u64,
-    /// Coupons that the shop has used in its table, without Dibs.
-    pub used_in_shop: u64,
-    /// Coupons whose rows a [withdrawal](crate::Ledger::withdraw) could cancel.
-    pub withdrawable: u64,
-    /// A description of each coupon whose row is missing or differs.
-    pub differences: Vec<String>,
 }
 
 /// Some coupons whose rows one query finds.
@@ -157,7 +173,16 @@ impl TableLayout {
         let is_per_user = self.key.is_per_user();
         let (mut rows, mut keys) = (Vec::new(), BTreeSet::new());
         for update in updates.0.into_values() {
-            if !self.takes(&update.coupon) || has_user_key && is_alias(&update.coupon.user) {
+            if has_user_key && is_alias(&update.coupon.user) {
+                continue;
+            }
+            if !self.takes(&update.coupon) {
+                // A coupon that an earlier release has issued without a row stays issued.
+                if update.is_first_write && !self.skips_without_data {
+                    return Err(
+                        self.refusal("the campaign has no data. Add it, or set skip_without_data = true")
+                    );
+                }
                 continue;
             }
             let cells = self.cells(&update.coupon).map_err(|problem| self.refusal(&problem))?;
@@ -183,30 +208,7 @@ impl TableLayout {
         self.columns.iter().enumerate().find_map(problem).map(|problem| format!("{}: {problem}", self.name))
     }
 
-    /// Prepares to compare coupons. Adds those that can have no row to `comparison`.
-    pub(crate) fn lookups_to_compare(
-        &self,
-        coupons: Vec<Coupon>,
-        comparison: &mut TableComparison,
-    ) -> Vec<Lookup<'_>> {
-        let mut rows = Vec::new();
-        for coupon in coupons {
-            if !self.takes(&coupon) || is_alias(&coupon.user) {
-                comparison.skipped += 1;
-                continue;
-            }
-            match self.cells(&coupon) {
-                Ok(cells) => {
-                    let was = (coupon.status, coupon.redeemed_at);
-                    rows.push((Update::of(coupon, was), cells));
-                }
-                Err(problem) => comparison.differences.push(self.difference(&coupon, &problem)),
-            }
-        }
-        self.split(rows)
-    }
-
-    fn split(&self, rows: Vec<(Update, Vec<Cell>)>) -> Vec<Lookup<'_>> {
+    pub(super) fn split(&self, rows: Vec<(Update, Vec<Cell>)>) -> Vec<Lookup<'_>> {
         let mut rows = rows.into_iter().peekable();
         let next = || {
             rows.peek()?;
@@ -228,7 +230,7 @@ impl TableLayout {
         }
     }
 
-    /// Whether a coupon belongs into the table. If a column needs `data`, campaigns without it have other purposes.
+    /// Whether the campaign of a coupon has `data`, if a column needs it.
     pub(super) fn takes(&self, coupon: &Coupon) -> bool {
         coupon.data.is_some() || !self.columns.iter().any(|column| column.source.is_of_data())
     }
@@ -255,49 +257,8 @@ impl TableLayout {
 
     /// The beginning of a query for rows.
     pub(super) fn select(&self) -> String {
-        let selected: Vec<String> = self.columns.iter().map(Column::selected).collect();
+        let selected: Vec<String> = self.columns.iter().chain(&self.id).map(Column::selected).collect();
         format!("SELECT {} FROM {}", selected.join(", "), self.quoted)
-    }
-
-    /// A column which shows that a row with the key of a coupon belongs to another win.
-    pub(super) fn column_of_another_win(
-        &self,
-        coupon: &Coupon,
-        cells: &[Cell],
-        stored: &[Cell],
-    ) -> Option<&Column> {
-        let differs = |(column, (cell, stored)): &(&Column, (&Cell, &Cell))| match column.source {
-            _ if cell == stored => false,
-            Source::ClaimedAt => true,
-            Source::User => !is_alias(&coupon.user),
-            Source::Campaign | Source::Rank => stored.is_some(),
-            Source::Code => stored.is_some() && cell.is_some(),
-            _ => false,
-        };
-        self.columns.iter().zip(cells.iter().zip(stored)).find(differs).map(|(column, _)| column)
-    }
-
-    /// Whether a row lacks the code of its coupon. Only an older mapping or a late import leaves a row of Dibs like that.
-    pub(super) fn lacks_code(&self, cells: &[Cell], stored: &[Cell]) -> bool {
-        let mut columns = self.columns.iter().zip(cells.iter().zip(stored));
-        columns.any(|(column, (cell, stored))| {
-            column.source == Source::Code && cell.is_some() && stored.is_none()
-        })
-    }
-
-    fn has_other_data(&self, cells: &[Cell], stored: &[Cell]) -> bool {
-        let mut columns = self.columns.iter().zip(cells.iter().zip(stored));
-        columns.any(|(column, (cell, stored))| matches!(column.source, Source::Member(_)) && cell != stored)
-    }
-
-    /// Whether a row has a value that only this win can have given it.
-    pub(super) fn proves_win(&self, cells: &[Cell], stored: &[Cell]) -> bool {
-        let is_proof = |(column, (cell, stored)): (&Column, (&Cell, &Cell))| {
-            let is_unique = matches!(column.source, Source::Code | Source::NewId)
-                || column.source == Source::ClaimedAt && column.kind != Kind::Date;
-            is_unique && cell.is_some() && cell == stored
-        };
-        self.columns.iter().zip(cells.iter().zip(stored)).any(is_proof)
     }
 
     /// The statements that insert rows.
@@ -319,10 +280,6 @@ impl TableLayout {
     fn refusal(&self, problem: &str) -> Poison {
         Poison::Refused(format!("{}: {problem}", self.name).into())
     }
-
-    fn difference(&self, coupon: &Coupon, what: &str) -> String {
-        format!("{} rank {}: {}: {what}", coupon.campaign, coupon.rank, self.name)
-    }
 }
 
 impl Lookup<'_> {
@@ -333,7 +290,7 @@ impl Lookup<'_> {
     }
 
     /// Plans to write the coupons. `found` is the result of the query.
-    pub(crate) fn plan(&self, found: Vec<TextRow>) -> Result<Writes, Poison> {
+    pub(crate) fn plan(&self, found: &[TextRow]) -> Result<Writes, Poison> {
         let (layout, found) = (self.layout, self.by_key(found));
         let (mut new, mut written) = (Vec::new(), Vec::new());
         let mut changed = Changed::new();
@@ -348,21 +305,26 @@ impl Lookup<'_> {
                 Some([stored]) => stored,
                 Some(_) => return Err(layout.refusal("several rows have the key of this coupon")),
             };
-            if let Some(Column { name, .. }) = layout.column_of_another_win(&update.coupon, cells, stored) {
+            if let Some(Column { name, .. }) = layout.column_of_another_win(update, cells, stored) {
                 return Err(layout.refusal(&format!("a row has the key of this coupon, but another {name}")));
             }
             let needs_proof = update.is_first_write || update.is_new && layout.lacks_code(cells, stored);
             // Two campaigns can have imported the same code.
             let is_of_other_campaign = update.is_first_write && layout.has_other_data(cells, stored);
-            if is_of_other_campaign || needs_proof && !layout.proves_win(cells, stored) {
+            if is_of_other_campaign || needs_proof && !layout.proves_win(update, cells, stored) {
                 return Err(layout.refusal("a row had the key of this coupon before it was won. Remove that row, or add code and campaign to the key"));
             }
             let (is_of_shop, before) = (layout.has_state_of_shop(update, stored), written.len());
             let is_written = |index: &usize| {
                 let column = &layout.columns[*index];
-                stored[*index] != cells[*index]
-                    && update.writes(column)
-                    && !(is_of_shop && column.source.is_of_state())
+                let is_kept = || {
+                    if column.is_state_of(&update.coupon) {
+                        is_of_shop
+                    } else {
+                        update.is_changed_by_shop(column, &cells[*index], &stored[*index])
+                    }
+                };
+                stored[*index] != cells[*index] && update.writes(column) && !is_kept()
             };
             written.extend((0..cells.len()).filter(is_written).map(|index| (row, index)));
             let is_changed = written.len() > before;
@@ -380,7 +342,7 @@ impl Lookup<'_> {
 
     /// Checks that the statements have written exactly one row for each coupon, with its values. `found` is the result of the
     /// query after them.
-    pub(crate) fn verify(&self, writes: &Writes, found: Vec<TextRow>) -> Result<(), Poison> {
+    pub(crate) fn verify(&self, writes: &Writes, found: &[TextRow]) -> Result<(), Poison> {
         let (layout, found) = (self.layout, self.by_key(found));
         for &(row, index) in &writes.written {
             let (cells, column) = (&self.rows[row].1, &layout.columns[index]);
@@ -399,44 +361,16 @@ impl Lookup<'_> {
         Ok(())
     }
 
-    /// Adds how the rows differ from the coupons. `found` is the result of the query.
-    pub(crate) fn compare(&self, found: Vec<TextRow>, comparison: &mut TableComparison) {
-        let (layout, found) = (self.layout, self.by_key(found));
-        let describe = |(Update { coupon, .. }, cells): &(Update, Vec<Cell>)| {
-            let stored = match found.get(&cells[..layout.key.len()]).map(Vec::as_slice) {
-                None => return Some(layout.difference(coupon, &format!("no row for {}", coupon.user))),
-                Some([stored]) => stored,
-                Some(rows) => return Some(layout.difference(coupon, &format!("{} rows", rows.len()))),
-            };
-            let is_used_in_shop = coupon.status == CouponStatus::Issued && layout.is_used_in_shop(stored);
-            comparison.used_in_shop += u64::from(is_used_in_shop);
-            comparison.withdrawable +=
-                u64::from(layout.is_row_of(coupon, cells, stored) && layout.is_unused(stored, false));
-            let is_compared = |column: &Column| match column.source {
-                _ if !column.source.follows_log() || is_used_in_shop && column.source.is_of_state() => false,
-                Source::Status { redeemed: None, .. } => coupon.status == CouponStatus::Cancelled,
-                // A take-over from rows restores a redemption without its order.
-                Source::Order if coupon.status == CouponStatus::Redeemed => coupon.notes.order.is_some(),
-                _ => true,
-            };
-            let columns = layout.columns.iter().zip(cells.iter().zip(stored));
-            let wrong = columns.filter(|(column, (cell, stored))| cell != stored && is_compared(column));
-            let wrong = wrong.map(|(column, (cell, stored))| {
-                let [cell, stored] = [cell, stored].map(|cell| cell.as_deref().unwrap_or("NULL"));
-                format!("{} is {stored}, the log says {cell}", column.name)
-            });
-            let wrong: Vec<String> = wrong.collect();
-            (!wrong.is_empty()).then(|| layout.difference(coupon, &wrong.join("; ")))
-        };
-        let differences: Vec<String> = self.rows.iter().filter_map(describe).collect();
-        comparison.differences.extend(differences);
-    }
-
-    pub(super) fn by_key(&self, found: Vec<TextRow>) -> HashMap<Vec<Cell>, Vec<Vec<Cell>>> {
+    pub(super) fn by_key(&self, found: &[TextRow]) -> HashMap<Vec<Cell>, Vec<Vec<Cell>>> {
         let mut rows: HashMap<_, Vec<_>> = HashMap::new();
         for row in found {
             let read = |(text, column): (Cell, &Column)| text.map(|text| column.read(text));
-            let cells: Vec<Cell> = row.into_iter().zip(&self.layout.columns).map(read).collect();
+            let cells: Vec<Cell> = row
+                .iter()
+                .cloned()
+                .zip(self.layout.columns.iter().chain(&self.layout.id))
+                .map(read)
+                .collect();
             rows.entry(cells[..self.layout.key.len()].to_vec()).or_default().push(cells);
         }
         rows
@@ -447,12 +381,11 @@ impl Lookup<'_> {
         let assign = |(index, rows): (&usize, &Vec<(&[Cell], &Cell)>)| {
             let (column, name) = (&self.layout.columns[*index], self.layout.columns[*index].quoted());
             let case = |(row, stored): &(&[Cell], &Cell)| {
-                // The shop's checkout may have used the coupon since the query.
-                let is_guarded = matches!(column.source, Source::Status { .. }) && stored.is_some();
-                let guard = if is_guarded {
-                    format!(" AND {name} = {}", column.literal(stored.as_deref()))
-                } else {
-                    String::new()
+                // The shop may have changed the value since the query. The verification then fails, and the coupon is retried.
+                let guard = match stored {
+                    _ if !column.needs_guard() => String::new(),
+                    Some(value) => format!(" AND {name} = {}", column.literal(Some(value))),
+                    None => format!(" AND {name} IS NULL"),
                 };
                 format!("WHEN {}{guard} THEN {}", self.key_of(row), column.literal(row[*index].as_deref()))
             };
@@ -464,7 +397,13 @@ impl Lookup<'_> {
         // The shop's application may have loaded the row. The new version makes its save fail.
         let versions = self.layout.columns.iter().filter(|column| column.source == Source::Version);
         let increments = versions.map(|column| format!("{0} = COALESCE({0}, 0) + 1", column.quoted()));
-        let assignments: Vec<String> = changed.iter().map(assign).chain(increments).collect();
+        // An assignment keeps MySQL from setting the column to the current time.
+        let is_kept = |(index, column): &(usize, &Column)| {
+            column.is_auto_updated && column.source.follows_log() && !changed.contains_key(index)
+        };
+        let kept = self.layout.columns.iter().enumerate().filter(is_kept);
+        let kept = kept.map(|(_, column)| format!("{0} = {0}", column.quoted()));
+        let assignments: Vec<String> = changed.iter().map(assign).chain(increments).chain(kept).collect();
         let rows: BTreeSet<&[Cell]> = changed.values().flatten().map(|(row, _)| *row).collect();
         let keys: Vec<String> = rows.iter().map(|row| format!("({})", self.key_of(row))).collect();
         let table = &self.layout.quoted;

@@ -25,6 +25,12 @@ pub struct CouponTable {
     pub(super) columns: Vec<(String, Source)>,
     /// What identifies the row of a coupon.
     pub key: TableKey,
+    /// Where coupons are used.
+    pub checkout: Checkout,
+    /// Whether the shop's checkout rejects a row whose `valid_until` has passed. Dibs then expires a row to cancel it.
+    pub(super) checkout_reads_expiry: bool,
+    /// Whether campaigns without `data` have other purposes. Otherwise their coupons wait for the `data`.
+    pub(super) skip_without_data: bool,
     /// Whether the shop has declared that no column is a version.
     pub(super) has_no_version: bool,
     /// Changes with the settings.
@@ -38,25 +44,82 @@ struct Given {
     key: Vec<String>,
     time_zone: Option<String>,
     columns: BTreeMap<String, Json>,
-    /// It changes no row, so it is not part of the fingerprint.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    checkout_reads_expiry: bool,
+    // The following change no row, so they are not part of the fingerprint.
+    #[serde(skip_serializing)]
+    checkout_in_shop: Option<bool>,
+    #[serde(default, skip_serializing)]
+    skip_without_data: bool,
     #[serde(default, skip_serializing)]
     has_no_version: bool,
 }
 
+/// Where a coupon is used, and so which record says that it is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Checkout {
+    /// Through `redeem`. The log knows every use.
+    Dibs,
+    /// In the shop's table. Dibs rejects `redeem`.
+    Shop,
+    /// In either. The table has columns for a redemption but no status, and the settings do not say who fills them.
+    Undeclared,
+}
+
 impl CouponTable {
-    /// Whether the shop can record a use in a column that Dibs knows.
+    fn has(&self, is_meant: impl Fn(&Source) -> bool) -> bool {
+        self.columns.iter().any(|(_, source)| is_meant(source))
+    }
+
+    /// Whether a column that Dibs knows tells the shop's checkout if it may use a coupon.
     pub fn has_state(&self) -> bool {
-        self.columns.iter().any(|(_, source)| source.is_of_state())
+        self.has(Source::is_of_state) || self.checkout_reads_expiry
     }
 
-    /// Whether only the coupons of campaigns with `data` get rows.
-    pub fn needs_data(&self) -> bool {
-        self.columns.iter().any(|(_, source)| source.is_of_data())
+    /// Whether a cancellation changes a row.
+    pub fn can_cancel(&self) -> bool {
+        self.has(Source::shows_cancellation) || self.checkout_reads_expiry
     }
 
-    /// Whether only the shop's checkout gives a row the status of a used coupon.
-    pub fn leaves_use_to_shop(&self) -> bool {
-        self.columns.iter().any(|(_, source)| matches!(source, Source::Status { redeemed: None, .. }))
+    /// Whether a campaign with this `data`, which can be empty, lacks what a column needs.
+    pub fn lacks_data(&self, data: &str) -> bool {
+        data.is_empty() && self.has(Source::is_of_data)
+    }
+
+    /// Whether the settings keep the coupons of a campaign with this `data` out of the table.
+    pub fn skips(&self, data: &str) -> bool {
+        self.skip_without_data && self.lacks_data(data)
+    }
+
+    /// The fields of `data` that go into columns.
+    pub fn data_fields(&self) -> impl Iterator<Item = &str> {
+        self.columns.iter().filter_map(|(_, source)| match source {
+            Source::Member(name) => Some(&**name),
+            _ => None,
+        })
+    }
+
+    /// Follows from the columns, unless `checkout_in_shop` declares it.
+    fn find_checkout(&self, is_in_shop: Option<bool>) -> Result<Checkout, String> {
+        let implied = if self.has(|source| matches!(source, Source::Status { redeemed: Some(_), .. })) {
+            Checkout::Dibs
+        } else if self.has(|source| matches!(source, Source::Status { .. })) {
+            Checkout::Shop
+        } else if self.has(Source::is_of_use) {
+            Checkout::Undeclared
+        } else {
+            Checkout::Dibs
+        };
+        match (is_in_shop, implied) {
+            (None, _) => Ok(implied),
+            (Some(false), _) => Ok(Checkout::Dibs),
+            (Some(true), Checkout::Dibs) => {
+                Err("checkout_in_shop needs a column that shows a use: a status without redeemed, \
+                                                 redeemed_at, redeemed_by or order"
+                    .into())
+            }
+            (Some(true), _) => Ok(Checkout::Shop),
+        }
     }
 }
 
@@ -87,13 +150,20 @@ impl TryFrom<Given> for CouponTable {
         };
         let columns: Vec<_> = named.into_iter().map(parse).collect::<Result<_, _>>()?;
         let key = TableKey::new(&columns[..given.key.len()])?;
-        Ok(CouponTable {
+        let table = CouponTable {
             table: Table::parse(&given.table),
             zone: given.time_zone.as_deref().map(zone).transpose()?,
             columns,
             key,
+            checkout: Checkout::Dibs,
+            checkout_reads_expiry: given.checkout_reads_expiry,
+            skip_without_data: given.skip_without_data,
             has_no_version: given.has_no_version,
             fingerprint,
-        })
+        };
+        if table.checkout_reads_expiry && !table.has(|source| *source == Source::ValidUntil) {
+            return Err("checkout_reads_expiry needs a column that is filled with valid_until".into());
+        }
+        Ok(CouponTable { checkout: table.find_checkout(given.checkout_in_shop)?, ..table })
     }
 }

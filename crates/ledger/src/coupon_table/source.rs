@@ -146,7 +146,7 @@ impl Source {
         }
     }
 
-    /// Whether the log determines its value for good. The shop may change the others.
+    /// Whether the log determines its value.
     pub(super) fn follows_log(&self) -> bool {
         use Source::{Constant, NewId, Sequence, UpdatedAt, Version};
         !matches!(self, Constant(_) | UpdatedAt | Version | NewId | Sequence { .. })

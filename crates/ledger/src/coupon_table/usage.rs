@@ -2,21 +2,36 @@
 
 use std::collections::BTreeSet;
 
-use dibs_model::{Rank, alias::is_alias};
+use dibs_model::{Canceller, Rank, Timestamp, alias::is_alias};
 use dibs_sql::{Dialect, TextRow};
 
 use super::{
     column::{Cell, Column, Kind, Members},
     layout::TableLayout,
     listed::Listed,
-    rows::{Lookup, Update},
+    rows::{Before, Lookup, Update},
     source::Source,
+    written::PLACED,
 };
 use crate::{
     error::Poison,
     rows::{Coupon, CouponStatus},
     waiting::without_word,
 };
+
+/// Whether a coupon is used, according to its row.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Usage {
+    /// The row shows neither a use nor a cancellation, or it is not written yet.
+    #[default]
+    Unused,
+    /// The row has a trace of a use, or a status that is neither `issued` nor `cancelled`.
+    Used,
+    /// The row shows a cancellation.
+    Cancelled,
+    /// The row was deleted or cannot be found, or the table cannot be read.
+    Unknown,
+}
 
 /// What has become of a coupon that the shop's table was to cancel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,8 +55,6 @@ impl Withdrawal {
 
 /// The tables of the ledger that a withdrawal reads. All but the first have `claimed_ms`.
 pub(crate) const LISTS: [&str; 3] = ["coupons", "withdrawn_coupons", PLACED];
-/// Lists the coupons that have got a row in a table where only the shop records a use.
-pub(crate) const PLACED: &str = "placed_coupons";
 
 /// Withdraws a few coupons in one transaction. The caller runs [`Withdrawing::queries`], passes their results to [`Withdrawing::judge`],
 /// and writes the [`Judged`] coupons.
@@ -83,26 +96,50 @@ impl TableLayout {
         self.columns.iter().zip(row).any(|(column, stored)| column.source.is_of_use() && stored.is_some())
     }
 
-    /// Whether the shop's checkout has taken a coupon that the log knows as unused, as far as the settings expect that.
-    pub(super) fn is_used_in_shop(&self, row: &[Cell]) -> bool {
-        match self.status(row) {
-            Some((
-                column @ Column { source: Source::Status { issued, redeemed, cancelled }, .. },
-                stored,
-            )) => {
-                // A flag has one value for a use and for a cancellation.
-                let is_cancelled = column.kind == Kind::Text && column.has_label(stored, cancelled.as_ref());
-                redeemed.is_none()
-                    && !is_cancelled
-                    && (!column.has_label(stored, Some(issued)) || self.has_trace_of_use(row))
+    pub(super) fn usage(&self, row: &[Cell]) -> Usage {
+        let shows_cancellation = |(column, stored): (&Column, &Cell)| match &column.source {
+            // A flag has one value for a use and for a cancellation.
+            Source::Status { cancelled, .. } => {
+                column.kind == Kind::Text
+                    && column.source.shows_cancellation()
+                    && column.has_label(stored, cancelled.as_ref())
             }
-            _ => self.has_trace_of_use(row),
+            Source::CancelledAt => stored.is_some(),
+            _ => column.expires_on_cancel && *stored == Some(column.cancelled_expiry()),
+        };
+        let shows_use = |(column, stored): (&Column, &Cell)| {
+            let is_issued = matches!(&column.source, Source::Status { issued, .. } if column.has_label(stored, Some(issued)));
+            !is_issued && !shows_cancellation((column, stored))
+        };
+        if self.has_trace_of_use(row) || self.status(row).is_some_and(shows_use) {
+            Usage::Used
+        } else if self.columns.iter().zip(row).any(shows_cancellation) {
+            Usage::Cancelled
+        } else {
+            Usage::Unused
         }
+    }
+
+    pub(super) fn used_at(&self, row: &[Cell]) -> Option<Timestamp> {
+        let (column, stored) =
+            self.columns.iter().zip(row).find(|(column, _)| column.source == Source::RedeemedAt)?;
+        column.timestamp(stored.as_deref()?).filter(|at| *at != Timestamp::NEVER)
+    }
+
+    /// The expiry in a row, if the shop has changed it. `cells` are the values that the log says.
+    pub(super) fn expiry_of_shop(&self, update: &Update, cells: &[Cell], row: &[Cell]) -> Option<Timestamp> {
+        let is_changed = |(column, (cell, stored)): &(&Column, (&Cell, &Cell))| {
+            column.source == Source::ValidUntil
+                && cell != stored
+                && update.is_changed_by_shop(column, cell, stored)
+        };
+        let (column, (_, stored)) = self.columns.iter().zip(cells.iter().zip(row)).find(is_changed)?;
+        stored.as_deref().map_or(Some(Timestamp::NEVER), |text| column.timestamp(text))
     }
 
     /// Whether a row has a state that only the shop can have written. Dibs leaves it as it is.
     pub(super) fn has_state_of_shop(&self, update: &Update, row: &[Cell]) -> bool {
-        let was_unused = update.was.0 != CouponStatus::Redeemed && !update.is_rewrite;
+        let was_unused = update.was.status != CouponStatus::Redeemed && !update.is_rewrite;
         let is_foreign_status = |(column, stored): (&Column, &Cell)| {
             let Source::Status { issued, redeemed, cancelled } = &column.source else { return false };
             let own = [Some(issued), cancelled.as_ref(), redeemed.as_ref().filter(|_| !was_unused)];
@@ -112,7 +149,7 @@ impl TableLayout {
             matches!(&column.source, Source::Status { redeemed, .. } if column.has_label(stored, redeemed.as_ref()))
         });
         let is_foreign_time = |(column, stored): (&Column, &Cell)| {
-            let before = || Coupon { redeemed_at: update.was.1, ..update.coupon.clone() };
+            let before = || Coupon { redeemed_at: update.was.redeemed_at, ..update.coupon.clone() };
             column.source == Source::RedeemedAt
                 && (stored.is_some() || shows_redemption)
                 && column.cell(&before(), &Members::default()).is_ok_and(|own| own != *stored)
@@ -127,7 +164,7 @@ impl TableLayout {
         let is_findable =
             |coupon: &&Coupon| self.takes(coupon) && !(self.key.has(&Source::User) && is_alias(&coupon.user));
         let row = |coupon: &Coupon| {
-            Some((Update::of(coupon.clone(), (CouponStatus::Issued, None)), self.cells(coupon).ok()?))
+            Some((Update::of(coupon.clone(), Before::unused(coupon)), self.cells(coupon).ok()?))
         };
         let rows = coupons.iter().filter(is_findable).filter_map(row).collect();
         Withdrawing { layout: self, coupons, lookup: Lookup { layout: self, rows }, tables }
@@ -147,46 +184,14 @@ impl TableLayout {
             }
             _ => true,
         };
-        is_available && self.can_cancel() && !self.has_trace_of_use(row)
-    }
-
-    /// Whether a row with the key of a coupon is its own. Another coupon may have taken the key of a row that has left.
-    pub(super) fn is_row_of(&self, coupon: &Coupon, cells: &[Cell], row: &[Cell]) -> bool {
-        let has_same_terms =
-            self.columns.iter().zip(cells.iter().zip(row)).all(|(column, (cell, stored))| {
-                cell == stored || !matches!(column.source, Source::ValidUntil | Source::Member(_))
-            });
-        self.column_of_another_win(coupon, cells, row).is_none()
-            && (has_same_terms && !self.lacks_code(cells, row) || self.proves_win(cells, row))
-    }
-
-    /// Whether a cancellation changes a row.
-    pub(super) fn can_cancel(&self) -> bool {
-        self.columns.iter().any(|column| column.source.shows_cancellation())
+        is_available && self.can_cancel && !self.has_trace_of_use(row)
     }
 
     /// Whether the shop can record a use of which the log knows nothing.
-    fn has_uses_of_its_own(&self) -> bool {
+    pub(super) fn has_uses_of_its_own(&self) -> bool {
         let sources = || self.columns.iter().map(|column| &column.source);
         sources().any(Source::is_of_state)
             && !sources().any(|source| matches!(source, Source::Status { redeemed: Some(_), .. }))
-    }
-}
-
-impl Lookup<'_> {
-    /// Selects those of the coupons that are in [`PLACED`], whose quoted name is `table`.
-    pub(crate) fn placed_query(&self, table: &str) -> String {
-        Listed::query(self.layout.dialect(), table, true, self.rows.iter().map(|(update, _)| &update.coupon))
-    }
-
-    /// Leaves out the coupons whose rows have left the table or have another key, because a new row would allow a second use.
-    /// Returns the statement that lists the others in `table`, unless the log knows every use.
-    /// `found` and `placed` are the results of the two queries.
-    pub(crate) fn place(&mut self, table: &str, found: &[TextRow], placed: Vec<TextRow>) -> Option<String> {
-        let (key, found, placed) = (self.layout.key.len(), self.by_key(found.to_vec()), Listed::from(placed));
-        self.rows.retain(|(update, cells)| !placed.has(&update.coupon) || found.contains_key(&cells[..key]));
-        let coupons = self.rows.iter().map(|(update, _)| &update.coupon);
-        self.layout.has_uses_of_its_own().then(|| placed.add(self.layout.dialect(), table, coupons))?
     }
 }
 
@@ -194,22 +199,36 @@ impl<'a> Withdrawing<'a> {
     /// One query for each of [`LISTS`], and one that reads and locks the rows in the shop's table.
     pub(crate) fn queries(&self) -> ([String; 3], String) {
         let (layout, dialect) = (self.layout, self.layout.dialect());
-        let lists =
-            std::array::from_fn(|index| Listed::query(dialect, &self.tables[index], index > 0, self.coupons));
+        let [stored, withdrawn, placed] = &self.tables;
+        let lists = [
+            Listed::query(dialect, stored, false, "", self.coupons),
+            Listed::query(dialect, withdrawn, true, "", self.coupons),
+            layout.placed_query(placed, self.coupons),
+        ];
         let keys = self.lookup.rows.iter().map(|(_, cells)| format!("({})", self.lookup.key_of(cells)));
         let keys = Vec::from_iter(keys.chain(["1 = 0".to_owned()])).join(" OR ");
         let lock = if dialect == Dialect::Sqlite { "" } else { " FOR UPDATE" };
         (lists, format!("{} WHERE {keys}{lock}", layout.select()))
     }
 
-    pub(crate) fn judge(self, lists: [Vec<TextRow>; 3], found: Vec<TextRow>) -> Judged<'a> {
-        let (layout, by_key) = (self.layout, self.lookup.by_key(found.clone()));
+    pub(crate) fn judge(mut self, mut lists: [Vec<TextRow>; 3], found: Vec<TextRow>) -> Judged<'a> {
+        let (layout, by_key) = (self.layout, self.lookup.by_key(&found));
+        self.lookup.set_placements(&lists[2]);
+        lists[2].iter_mut().for_each(|placed| placed.truncate(3));
         let [stored, withdrawn, placed] = lists.map(Listed::from);
         let mut rows = self.lookup.rows;
-        rows.retain(|(Update { coupon, .. }, cells)| {
+        rows.retain(|(update, cells)| {
+            let Coupon { notes, .. } = &update.coupon;
+            // A coupon that the shop has extended does not return at the expiry of its campaign.
+            let is_extended = |row| {
+                notes.cancelled_by == Some(Canceller::Expiry)
+                    && layout.expiry_of_shop(update, cells, row) > notes.cancelled_at
+            };
             match by_key.get(&cells[..layout.key.len()]).map(Vec::as_slice) {
-                Some([row]) if stored.has(coupon) => {
-                    layout.is_row_of(coupon, cells, row) && layout.is_unused(row, withdrawn.has(coupon))
+                Some([row]) if stored.has(&update.coupon) => {
+                    layout.is_row_of(update, cells, row)
+                        && layout.is_unused(row, withdrawn.has(&update.coupon))
+                        && !is_extended(row)
                 }
                 _ => false,
             }

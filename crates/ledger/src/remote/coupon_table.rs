@@ -99,10 +99,11 @@ impl Core {
             for mut lookup in lookups {
                 let found = db.query_texts(&lookup.query()).await.map_err(Fault::of_table)?;
                 let placed = db.query_texts(&lookup.placed_query(&list)).await?;
-                if let Some(record) = lookup.place(&list, &found, placed) {
+                lookup.leave_out_deleted(&found, &placed);
+                let found = write_rows(db, &lookup, found).await?;
+                if let Some(record) = lookup.record(&list, &found) {
                     db.run(&record).await.map_err(LedgerError::from)?;
                 }
-                write_rows(db, &lookup, found).await?;
             }
             Ok(())
         };
@@ -187,9 +188,14 @@ impl Core {
         let (mut session, mut comparison) = (self.session().await?, TableComparison::default());
         if let Some(layout) = self.coupon_table() {
             self.begin_as_shop(&mut session).await?;
-            for lookup in layout.lookups_to_compare(coupons, &mut comparison) {
-                lookup.compare(session.query_texts(&lookup.query()).await?, &mut comparison);
+            let (mut comparing, lookups) = layout.comparing(coupons);
+            for lookup in lookups {
+                // In this order, a row that the issuer inserts meanwhile does not look deleted.
+                let placed = session.query_texts(&lookup.placed_query(&quoted(&self.url, PLACED))).await?;
+                let found = session.query_texts(&lookup.query()).await?;
+                comparing.add(lookup, &found, &placed);
             }
+            comparison = comparing.result;
             roll_back(&mut session).await?;
         }
         session.release();
@@ -213,9 +219,13 @@ async fn roll_back(db: &mut Connection) -> Result<(), SqlError> {
     db.run("ROLLBACK").await
 }
 
-/// `found` is the result of the lookup's query.
-async fn write_rows(db: &mut Connection, lookup: &Lookup<'_>, found: Vec<TextRow>) -> Result<(), Fault> {
-    let writes = lookup.plan(found).map_err(Fault::Row)?;
+/// `found` is the result of the lookup's query. Returns that result after the writes.
+async fn write_rows(
+    db: &mut Connection,
+    lookup: &Lookup<'_>,
+    mut found: Vec<TextRow>,
+) -> Result<Vec<TextRow>, Fault> {
+    let writes = lookup.plan(&found).map_err(Fault::Row)?;
     for statement in &writes.statements {
         db.run(statement).await.map_err(Fault::of_table)?;
     }
@@ -224,8 +234,8 @@ async fn write_rows(db: &mut Connection, lookup: &Lookup<'_>, found: Vec<TextRow
         db.run("SET CONSTRAINTS ALL IMMEDIATE").await.map_err(Fault::of_table)?;
     }
     if !writes.statements.is_empty() {
-        let found = db.query_texts(&lookup.query()).await.map_err(Fault::of_table)?;
-        lookup.verify(&writes, found).map_err(Fault::Row)?;
+        found = db.query_texts(&lookup.query()).await.map_err(Fault::of_table)?;
+        lookup.verify(&writes, &found).map_err(Fault::Row)?;
     }
-    Ok(())
+    Ok(found)
 }

@@ -28,6 +28,7 @@ const POSTGRES_STEPS: &[&str] = &[
     include_str!("../../migrations/postgres/0003_ends_and_waiting.sql"),
     include_str!("../../migrations/postgres/0004_terms.sql"),
     include_str!("../../migrations/postgres/0005_withdrawn.sql"),
+    include_str!("../../migrations/postgres/0006_written.sql"),
 ];
 const MYSQL_STEPS: &[&str] = &[
     include_str!("../../migrations/mysql/0001_tables.sql"),
@@ -35,6 +36,7 @@ const MYSQL_STEPS: &[&str] = &[
     include_str!("../../migrations/mysql/0003_ends_and_waiting.sql"),
     include_str!("../../migrations/mysql/0004_terms.sql"),
     include_str!("../../migrations/mysql/0005_withdrawn.sql"),
+    include_str!("../../migrations/mysql/0006_written.sql"),
 ];
 
 /// The end of MySQL's message if a repeated step adds a column again.

@@ -75,7 +75,7 @@ fn try_withdraw(
     let [stored, withdrawn, placed] = lists.map(|query| query_texts(&tx, &query));
     let Judged { outcomes, unused, record } =
         withdrawing.judge([stored?, withdrawn?, placed?], query_texts(&tx, &rows)?);
-    unused.into_iter().try_for_each(|(lookup, found)| write_rows(&tx, &lookup, found))?;
+    unused.into_iter().try_for_each(|(lookup, found)| write_rows(&tx, &lookup, found).map(drop))?;
     record.iter().try_for_each(|record| tx.execute_batch(record))?;
     tx.commit()?;
     Ok(outcomes)
@@ -85,20 +85,20 @@ fn try_withdraw(
 pub(super) fn write(db: &Connection, mut lookup: Lookup<'_>) -> Result<(), Fault> {
     let found = query_texts(db, &lookup.query())?;
     let placed = query_texts(db, &lookup.placed_query(PLACED))?;
-    if let Some(record) = lookup.place(PLACED, &found, placed) {
-        db.execute_batch(&record)?;
-    }
-    write_rows(db, &lookup, found)
+    lookup.leave_out_deleted(&found, &placed);
+    let found = write_rows(db, &lookup, found)?;
+    Ok(lookup.record(PLACED, &found).iter().try_for_each(|record| db.execute_batch(record))?)
 }
 
-/// `found` is the result of the lookup's query.
-fn write_rows(db: &Connection, lookup: &Lookup<'_>, found: Vec<TextRow>) -> Result<(), Fault> {
-    let writes = lookup.plan(found).map_err(Fault::Poison)?;
+/// `found` is the result of the lookup's query. Returns that result after the writes.
+fn write_rows(db: &Connection, lookup: &Lookup<'_>, mut found: Vec<TextRow>) -> Result<Vec<TextRow>, Fault> {
+    let writes = lookup.plan(&found).map_err(Fault::Poison)?;
     if !writes.statements.is_empty() {
         writes.statements.iter().try_for_each(|statement| db.execute_batch(statement))?;
-        lookup.verify(&writes, query_texts(db, &lookup.query())?).map_err(Fault::Poison)?;
+        found = query_texts(db, &lookup.query())?;
+        lookup.verify(&writes, &found).map_err(Fault::Poison)?;
     }
-    Ok(())
+    Ok(found)
 }
 
 pub(super) fn compare(
@@ -106,11 +106,15 @@ pub(super) fn compare(
     layout: &TableLayout,
     coupons: Vec<Coupon>,
 ) -> Result<TableComparison> {
-    let mut comparison = TableComparison::default();
-    for lookup in layout.lookups_to_compare(coupons, &mut comparison) {
-        lookup.compare(query_texts(db, &lookup.query())?, &mut comparison);
+    // Both queries see the same commits.
+    let snapshot = db.unchecked_transaction()?;
+    let (mut comparing, lookups) = layout.comparing(coupons);
+    for lookup in lookups {
+        let placed = query_texts(&snapshot, &lookup.placed_query(PLACED))?;
+        let found = query_texts(&snapshot, &lookup.query())?;
+        comparing.add(lookup, &found, &placed);
     }
-    Ok(comparison)
+    Ok(comparing.result)
 }
 
 pub(super) fn query_texts(db: &Connection, sql: &str) -> Result<Vec<TextRow>> {

@@ -16,6 +16,7 @@ const STEPS: &[&str] = &[
     include_str!("../../migrations/sqlite/0003_ends_and_waiting.sql"),
     include_str!("../../migrations/sqlite/0004_terms.sql"),
     include_str!("../../migrations/sqlite/0005_withdrawn.sql"),
+    include_str!("../../migrations/sqlite/0006_written.sql"),
 ];
 const KNOWN: u32 = STEPS.len() as u32;
 

@@ -16,7 +16,7 @@ use super::{
 use crate::{
     audit::WINDOW_OFFSETS,
     change::{Change, Lease, LedgerBatch},
-    coupon_table::{TableLayout, Updates},
+    coupon_table::{Before, TableLayout, Updates},
     error::{LedgerError, Poison, Position},
     outbox::{EventKind, OutboxRow, add_trace, write_event_id, write_payload},
     rows::{Campaign, Coupon, CouponStatus, Identity, TermColumns},
@@ -258,12 +258,7 @@ impl<'t> RowWriter<'t> {
     /// Notes a change for the shop's table. `before` is the coupon without it.
     fn note(&mut self, change: (Offset, &Change), coupon: &Coupon, before: Option<&Coupon>) {
         if self.table.is_some() {
-            self.updates.add(
-                self.encoder.batch,
-                change,
-                coupon,
-                before.map(|old| (old.status, old.redeemed_at)),
-            );
+            self.updates.add(self.encoder.batch, change, coupon, before.map(Before::of));
         }
     }
 

@@ -3,7 +3,11 @@
 //! Another client reads the rows back.
 
 use dibs_conformance::history::coupon;
-use dibs_ledger::{AnyLedger, Change, Coupon, Ledger, LedgerBatch, LedgerError, Notes, ServerOptions};
+use dibs_ledger::{
+    AnyLedger, Change, Coupon, CouponStatus, Ledger, LedgerBatch, LedgerError, Notes, ServerOptions, Usage,
+    Withdrawal,
+};
+use dibs_model::Timestamp;
 use serde_json::json;
 
 use crate::{Server, admin::Admin, setup::on_every_server};
@@ -156,7 +160,7 @@ const END_MS: i64 = 1_795_000_000_123;
 fn coupons() -> Vec<Coupon> {
     let won = |(rank, user): (u32, &str)| Coupon {
         user: user.into(),
-        valid_until: Some(dibs_model::Timestamp(END_MS)),
+        valid_until: Some(Timestamp(END_MS)),
         ..coupon("c", rank, 0, rank.into())
     };
     (1..).zip(USERS).map(won).collect()
@@ -235,7 +239,60 @@ async fn check_missing_table(server: Server) {
     assert!(matches!(error, LedgerError::Broken(_)), "{error}");
 }
 
+/// An update of the shop also changes the time of the claim. PostgreSQL's table has an id, and MySQL's has `ON UPDATE`.
+async fn check_changes_of_shop(server: Server) {
+    let (place, mut admin) = (server.place(), Admin::connect(server).await);
+    let table = format!("{}_shop", place.name);
+    let columns = "member_id varchar(40), campaign varchar(20), status varchar(9), turn bigint DEFAULT '0'";
+    admin
+        .run(&match server {
+            Server::Postgres => format!(
+                "CREATE TABLE {table} (id bigserial PRIMARY KEY, {columns}, issued_at timestamp, ends timestamp); \
+                 ALTER TABLE {table} OWNER TO dibs"
+            ),
+            Server::Mariadb | Server::Mysql => format!(
+                "CREATE TABLE {table} ({columns}, issued_at timestamp NOT NULL DEFAULT current_timestamp ON UPDATE \
+                 current_timestamp, ends datetime) CHARACTER SET utf8mb4"
+            ),
+        })
+        .await;
+    let columns = json!({
+        "member_id": "user", "campaign": "campaign", "status": { "issued": "ISSUED" }, "issued_at": "claimed_at", "ends": "valid_until",
+    });
+    let settings = json!({
+        "table": table, "key": ["member_id", "campaign"], "time_zone": "UTC", "checkout_reads_expiry": true, "columns": columns,
+    });
+    let (url, settings) = (place.url().parse().unwrap(), serde_json::from_value(settings).unwrap());
+    let ledger = AnyLedger::open_later_with(&url, &ServerOptions::default(), Some(settings)).unwrap();
+    let epoch = ledger.acquire(0).await.unwrap().epoch;
+    assert!(ledger.table_warning().unwrap().contains("never increments turn."));
+    let mut shop = Shop { server, table: table.clone(), admin, ledger, epoch, next: 1 };
+    let mut all = coupons()[..4].to_vec();
+    assert_eq!(shop.write(all.iter().cloned().map(Change::Issued).collect()).await, [0; 0]);
+    let touch = if server == Server::Postgres { ", issued_at = now()" } else { "" };
+    shop.admin.run(&format!("UPDATE {table} SET ends = '2036-01-01'{touch} WHERE member_id = 'kim'")).await;
+    shop.admin.run(&format!("DELETE FROM {table} WHERE member_id = 'odd'")).await;
+
+    all.iter_mut().for_each(|coupon| coupon.valid_until = Some(Timestamp(1_893_456_000_000)));
+    let rewrite = |coupon: &Coupon| Change::Rewritten { coupon: Box::new(coupon.clone()), event: None };
+    assert_eq!(shop.write(all.iter().map(rewrite).collect()).await, [0; 0]);
+    assert_eq!((shop.count("ends = '2036-01-01'").await, shop.count("ends = '2030-01-01'").await), (1, 2));
+    let found = shop.ledger.compare_table(all.clone()).await.unwrap();
+    assert_eq!((found.differences, found.shop_changes.len()), (Vec::new(), 2), "{:?}", found.shop_changes);
+    assert_eq!(
+        (found.readings[0].valid_until, found.readings[2].usage),
+        (Some(Timestamp(2_082_758_400_000)), Usage::Unknown)
+    );
+
+    let cancelled = vec![Coupon { status: CouponStatus::Cancelled, ..all[0].clone() }];
+    for _ in 0..2 {
+        assert_eq!(shop.ledger.withdraw(cancelled.clone()).await.unwrap(), [Withdrawal::Done]);
+        assert_eq!(shop.count("member_id = 'kim' AND ends = '2000-01-01'").await, 1);
+    }
+}
+
 on_every_server! {
+    check_changes_of_shop as a_row_that_the_shop_has_changed_is_not_overwritten_and_can_be_cancelled,
     check_oddities as every_coupon_has_exactly_its_row_or_is_refused_alone,
     check_defaults as defaults_of_the_shop_get_its_local_time,
     check_locked_row as a_locked_row_holds_up_only_itself,

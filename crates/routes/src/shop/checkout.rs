@@ -8,18 +8,22 @@ use dibs_api::{
     coupons::{AtStore, CancelCoupon, CouponScope, Redeem, Unredeem},
 };
 use dibs_decide::{Campaign, Status, Till};
-use dibs_flow::{Outcome, Work, rows::noted_row};
+use dibs_flow::{
+    Outcome, Work, now,
+    rows::{Checkout, Usage, noted_row},
+};
 use dibs_model::{CampaignId, Canceller, Command, Rank, Timestamp, Verdict, limits::REDEEMER_BYTES};
 use hyper::StatusCode;
 use serde_json::Value;
 
 use super::{
-    coupons::{find, refuse_misspelt, shown},
+    coupons::{find, refuse_misspelt, shown, staff_view},
     stores,
 };
 use crate::{
     Office,
     caller::access::Caller,
+    usage::WAIT,
     view,
     wire::{
         extract::{Body, Path, Peer, Query, parse, request_key},
@@ -52,7 +56,11 @@ pub(crate) async fn redeem(
         None => Command::Redeem { rank, by, key: key.into(), sender },
     };
     let partition = app.flow.partition(id.as_str());
-    match partition.command(id.as_str(), &command, &caller.key).await?.verdict {
+    let verdict = match check_table(&app, &id, rank).await? {
+        Some(refusal) => refusal,
+        None => partition.command(id.as_str(), &command, &caller.key).await?.verdict,
+    };
+    match verdict {
         verdict @ Verdict::Redeemed { .. } => {
             // Another store can repeat the request of the right one.
             stores::check_any(&app, &id, rank, &at)?;
@@ -75,6 +83,49 @@ pub(crate) async fn redeem(
         Verdict::SoldOut => Err(Problem::verdict(Verdict::SoldOut)
             .detail("as many coupons have been used as the campaign allows (max_redemptions)")),
         other => Err(Problem::verdict(other)),
+    }
+}
+
+/// Keeps a redemption from spending a coupon that the shop's table can spend too. Returns the log's refusal, if that says more.
+///
+/// A coupon that is no longer unused in the log passes, so that the retry of a logged redemption gets its response.
+async fn check_table(app: &Arc<Office>, id: &CampaignId, rank: Rank) -> Result<Option<Verdict>, Problem> {
+    let partition = app.flow.partition(id.as_str());
+    let (checkout, refusal) = {
+        let state = partition.state();
+        let campaign = state.campaign(id.as_str()).expect("a found campaign exists");
+        let checkout = app.host.checkout_of(campaign.spec());
+        if checkout == Checkout::Dibs
+            || campaign.win_by_rank(rank).is_none_or(|win| win.status != Status::Won)
+        {
+            return Ok(None);
+        }
+        (checkout, campaign.refuse_redemption(rank, now().max(state.now())))
+    };
+    if checkout == Checkout::Shop {
+        return refusal.map(Some).ok_or_else(|| {
+            Problem::new(ProblemType::CheckoutInShop).detail(
+                "use the coupon in the shop's checkout. To redeem coupons through Dibs instead, map redeemed in the status of the \
+                 coupon table, or set checkout_in_shop = false there",
+            )
+        });
+    }
+    let read = async || app.read_uses(&[staff_view(app, id, rank).1]).await[0].usage;
+    let mut usage = if refusal.is_some() { Usage::Unused } else { read().await };
+    if usage == Usage::Used {
+        // The row may still show a redemption that the log has undone.
+        let end = partition.state().next_offset();
+        let is_written = tokio::time::timeout(WAIT, partition.issuance.reached(end)).await.is_ok();
+        usage = if is_written { read().await } else { Usage::Unknown };
+    }
+    match usage {
+        Usage::Unused => Ok(None),
+        Usage::Used => Err(Problem::new(ProblemType::AlreadyRedeemed).detail("the shop has used it in its own table")),
+        Usage::Cancelled => Ok(Some(Verdict::NoSuchWin)),
+        Usage::Unknown => Err(Problem::new(ProblemType::LedgerUnavailable).detail(
+            "the coupon's row cannot be read, and the shop may have used it. If coupons are only used through Dibs, set \
+             checkout_in_shop = false for the coupon table",
+        )),
     }
 }
 
@@ -205,7 +256,7 @@ pub(crate) async fn cancel(write: Arc<Write>) -> Result<Plan, Problem> {
 }
 
 /// Whether the shop's table would refuse to withdraw a coupon.
-async fn is_kept_by_shop(app: &Office, id: &CampaignId, rank: Rank) -> Result<bool, Problem> {
+async fn is_kept_by_shop(app: &Arc<Office>, id: &CampaignId, rank: Rank) -> Result<bool, Problem> {
     let partition = app.flow.partition(id.as_str());
     let written = {
         let state = partition.state();
@@ -220,9 +271,8 @@ async fn is_kept_by_shop(app: &Office, id: &CampaignId, rank: Rank) -> Result<bo
     let Some(coupon) = written.filter(|_| !partition.issuance.is_refused(id.as_str(), rank)) else {
         return Ok(false);
     };
-    (app.host.is_kept_in_shop)(coupon)
-        .await
-        .map_err(|why| Problem::new(ProblemType::LedgerUnavailable).detail(why))
+    let readings = app.try_read_uses(&[Some(coupon)]).await;
+    Ok(readings.map_err(|why| Problem::new(ProblemType::LedgerUnavailable).detail(why))?[0].is_kept)
 }
 
 #[cfg(test)]

@@ -8,7 +8,10 @@ use dibs_api::{
     coupons::{AtStore, CouponOfCampaign, CouponPage, CouponScope, Coupons},
 };
 use dibs_decide::{Campaign, Status, Win};
-use dibs_flow::{Spelling, rows::CouponTable};
+use dibs_flow::{
+    Spelling,
+    rows::{Coupon, Usage},
+};
 use dibs_model::{CampaignId, Rank, UserId, Verdict};
 use hyper::StatusCode;
 use metrics::counter;
@@ -111,18 +114,17 @@ pub(crate) fn look_up(app: &Office, code: &str, within: &CouponScope) -> Result<
     }
 }
 
+/// The view of a win, and its coupon if the shop's table decides whether it is used.
+pub(super) fn staff_view(app: &Office, id: &CampaignId, rank: Rank) -> (WinView, Option<Coupon>) {
+    let state = app.flow.partition(id.as_str()).state();
+    let campaign = state.campaign(id.as_str()).expect("a found campaign exists");
+    let win = campaign.win_by_rank(rank).expect("a found win exists");
+    app.view_to_read(campaign, &win, WinView::for_staff(&app.flow, campaign, win))
+}
+
+/// A win as the log has it.
 pub(super) fn shown(app: &Office, id: &CampaignId, rank: Rank, verdict: Option<Verdict>) -> Vec<u8> {
-    let partition = app.flow.partition(id.as_str());
-    let win = {
-        let state = partition.state();
-        let campaign = state.campaign(id.as_str()).expect("a found campaign exists");
-        let mut win =
-            WinView::for_staff(&app.flow, campaign, campaign.win_by_rank(rank).expect("a found win exists"));
-        win.is_checkout_in_shop =
-            app.host.table_of(campaign.spec()).is_some_and(CouponTable::leaves_use_to_shop);
-        win
-    };
-    win.to_json(&app.flow, partition, verdict)
+    staff_view(app, id, rank).0.to_json(&app.flow, app.flow.partition(id.as_str()), verdict)
 }
 
 /// `GET /v1/coupons/{code}`
@@ -136,7 +138,8 @@ pub(crate) async fn show(
 ) -> Result<Response, Problem> {
     let (id, rank) = find(&app, &caller, peer, &code, &within)?;
     stores::check(&app, &id, rank, &at)?;
-    Ok(json_response(StatusCode::OK, shown(&app, &id, rank, None)))
+    let win = app.show_uses(vec![staff_view(&app, &id, rank)]).await.remove(0);
+    Ok(json_response(StatusCode::OK, win.to_json(&app.flow, app.flow.partition(id.as_str()), None)))
 }
 
 /// The cursor is the campaign and the rank of a coupon.
@@ -166,7 +169,8 @@ pub(crate) async fn of_user(
                 let is_listed = win.issued || win.status == Status::Reserved;
                 (
                     format!("{}:{}", campaign.id(), win.rank),
-                    is_listed.then(|| (partition, WinView::new(campaign, win))),
+                    is_listed
+                        .then(|| (partition, app.view_to_read(campaign, &win, WinView::new(campaign, win)))),
                 )
             });
             wins.extend(own);
@@ -183,7 +187,10 @@ pub(crate) async fn of_user(
         start.ok_or_else(|| Problem::invalid("after must be the next of a response").field("after"))?;
     let listed = wins.drain(start..).filter_map(|(cursor, win)| Some((cursor, win?)));
     let (wins, next) = page.take(listed, |(cursor, _)| cursor.clone()).map_err(Problem::invalid)?;
-    let coupons = wins.into_iter().map(|(_, (partition, win))| win.to_type(&app.flow, partition)).collect();
+    let (partitions, wins): (Vec<_>, Vec<_>) = wins.into_iter().map(|(_, win)| win).unzip();
+    let wins = app.show_uses(wins).await;
+    let coupons =
+        wins.iter().zip(partitions).map(|(win, partition)| win.to_type(&app.flow, partition)).collect();
     Ok(Json(Coupons { coupons, next }))
 }
 
@@ -196,7 +203,7 @@ pub(crate) async fn of_campaign(
     Query(page): Query<PageOfCampaign>,
 ) -> Result<Json<CouponPage>, Problem> {
     let (limit, mut last) = (page.limit().map_err(Problem::invalid)?, page.after.unwrap_or(0));
-    let (mut coupons, mut code_numbers) = (Vec::new(), Vec::new());
+    let (mut coupons, mut code_numbers, mut to_read) = (Vec::new(), Vec::new(), Vec::new());
     let (campaign, codes, era, ranks) = {
         let state = app.flow.partition(&id).state();
         let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
@@ -204,12 +211,14 @@ pub(crate) async fn of_campaign(
             last = win.rank;
             if win.issued {
                 code_numbers.push(campaign.code_number(win.rank));
+                to_read.push(app.coupon_to_read(campaign, &win));
                 coupons.push(CouponOfCampaign {
                     campaign: id.clone(),
                     rank: win.rank,
                     user: dibs_model::alias::without_entry(win.user).into(),
                     code: None,
                     state: view::win_state(win.status),
+                    use_unknown: None,
                     claimed_at: Time(win.timestamp),
                     draw_entry: campaign.draw_entry_of(&win),
                     terms: campaign.terms(&win).into(),
@@ -221,6 +230,12 @@ pub(crate) async fn of_campaign(
     // The codes are computed after the state was released, because the decider needs it.
     for (coupon, number) in coupons.iter_mut().zip(code_numbers) {
         coupon.code = number.and_then(|number| app.flow.codes().code_of(&campaign, &codes, era, number));
+    }
+    for (coupon, reading) in coupons.iter_mut().zip(app.read_uses(&to_read).await) {
+        if coupon.state == view::win_state(Status::Won) {
+            coupon.state = view::win_state(view::status_of(Status::Won, reading));
+            coupon.use_unknown = (reading.usage == Usage::Unknown).then_some(true);
+        }
     }
     Ok(Json(CouponPage { coupons, next: (last < ranks).then_some(last) }))
 }

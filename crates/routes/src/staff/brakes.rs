@@ -4,12 +4,16 @@ use std::sync::Arc;
 
 use dibs_api::brakes::{Part, Recall, Reduce};
 use dibs_decide::{Campaign, Futility, Status, Win};
-use dibs_flow::{Work, now};
+use dibs_flow::{
+    Work, now,
+    rows::{Checkout, Usage},
+};
 use dibs_model::{Brake, Command, Keys, Verdict, limits};
 use serde_json::Value;
 
 use super::campaigns::{check_units, keys_of, no_effect, subject, wrong_keys};
 use crate::{
+    usage::Uses,
     wire::{problem::Problem, text::check_text},
     write::{Plan, Write, difference, work},
 };
@@ -19,8 +23,12 @@ const COUNTED_WINS: usize = 5_000;
 
 /// `POST /v1/campaigns/{id}/redemptions/stop`
 pub(crate) async fn stop_redemptions(write: Arc<Write>) -> Result<Plan, Problem> {
-    write.campaign(&write.variable, |_| ())?;
-    if write.app.flow.partition(&write.variable).state().is_checkout_in_shop() {
+    let host = &write.app.host;
+    // A node without the settings cannot tell who uses the coupons.
+    let is_redeemed_through_dibs = write.campaign(&write.variable, |campaign| {
+        host.coupon_table.is_some() && host.checkout_of(campaign.spec()) == Checkout::Dibs
+    })?;
+    if !is_redeemed_through_dibs && write.app.flow.partition(&write.variable).state().is_checkout_in_shop() {
         return Err(no_effect(
             "your checkout uses coupons in its own table, where Dibs cannot stop it. Stop them there, or recall them",
         ));
@@ -53,14 +61,35 @@ pub(crate) async fn recall(write: Arc<Write>) -> Result<Plan, Problem> {
     let reason = check_text("recall_reason", recall_reason.trim().to_owned(), limits::REASON_BYTES)?;
     let (is_closed, is_recalled) =
         write.campaign(id, |campaign| (campaign.is_closed(), campaign.recall_reason().is_some()))?;
-    let (wins, holders) = count(&write, |_, win| win.is_unused()).await?;
+    write.campaign(id, |campaign| check_recall(&write, campaign))??;
+    let uses = write.app.uses_of(id).await;
+    let (wins, holders) =
+        count(&write, |_, win| win.is_unused() && uses.of(win).usage == Usage::Unused).await?;
     let people = holders + write.campaign(id, Campaign::waiting_without_unused_win)?;
-    let mut work = Work { count: Some(wins), people: Some(people), ..work("recall", Some(id)) };
+    // A table that cannot be read must not prevent the recall.
+    let known = |number| (!matches!(uses, Uses::Unknown)).then_some(number);
+    let mut work = Work { count: known(wins), people: known(people), ..work("recall", Some(id)) };
     if !is_recalled {
         work.changes.push(difference("recall_reason", Value::Null, &*reason));
         work.changes.extend((!is_closed).then(|| difference("closed", false, true)));
     }
     Ok(plan(&write, work, Brake::Recall { reason: reason.into() }))
+}
+
+/// Rejects a recall that would leave every coupon valid, because the shop's table cannot show a cancellation.
+fn check_recall(write: &Write, campaign: &Campaign) -> Result<(), Problem> {
+    let table =
+        write.app.host.table_of(campaign.spec()).filter(|table| !table.lacks_data(&campaign.spec().data));
+    let Some(table) = table.filter(|table| table.has_state() && !table.can_cancel()) else { return Ok(()) };
+    let meanwhile = if table.checkout == Checkout::Dibs {
+        "close the campaign and stop its redemptions"
+    } else {
+        "close the campaign"
+    };
+    Err(no_effect(format!(
+        "no column of your coupon table shows a cancellation, so a recall would cancel no coupon. Map cancelled or cancelled_at. If your \
+         checkout rejects expired rows, map valid_until and set checkout_reads_expiry = true instead. Then restart Dibs. Until then, {meanwhile}"
+    )))
 }
 
 /// Counts some wins, and their owners.

@@ -40,6 +40,8 @@ const BACKUP_SECONDS: u32 = 26 * 3_600;
 const CAUSES: usize = 1_000;
 
 const NO_DATA: &str = "this campaign has no data, so its coupons get no rows in the table";
+const DATA_MISSING: &str = "the table needs data that this campaign lacks, so its coupons are not issued. Add the data, or set \
+                            skip_without_data = true for the table";
 const SAME_KEY: &str =
     "a user can win two coupons with the same key, and the second gets no row. Add code or rank to the key";
 const KEY_AGAIN: &str = "a user who wins again after a cancellation or a return gets no row, because the first has its key. \
@@ -337,6 +339,9 @@ pub(crate) async fn show(
 /// Whether each coupon gets a row, in a table whose columns fit.
 fn rows(app: &Office, id: &str, spec: &CampaignSpec) -> Finding {
     let Some(table) = app.host.table_of(spec) else { return Finding::TableWarning(NO_DATA.into()) };
+    if table.lacks_data(&spec.data) {
+        return Finding::CouponTable(Err(DATA_MISSING.into()));
+    }
     if table.key.can_repeat_in(spec) {
         return Finding::CouponTable(Err(SAME_KEY.into()));
     }
@@ -344,7 +349,7 @@ fn rows(app: &Office, id: &str, spec: &CampaignSpec) -> Finding {
     let rival = app.flow.partitions().iter().find_map(|partition| {
         let state = partition.state();
         let mut others = state.current_after("", now()).filter(|other| other.id().as_str() != id);
-        let found = others.find(|other| app.host.table_of(other.spec()).is_some() && collides(other.spec()));
+        let found = others.find(|other| !table.lacks_data(&other.spec().data) && collides(other.spec()));
         found.map(|other| other.id().clone())
     });
     let can_win_again = spec.unused_coupons == UnusedCoupons::Return || outline::can_win_again(spec);

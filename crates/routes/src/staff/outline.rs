@@ -27,6 +27,8 @@ const ADJUSTED: usize = 20;
 #[derive(Default)]
 struct Setup {
     is_checkout_in_shop: bool,
+    /// The fields of `data` that the shop's table needs, if coupons wait without `data`.
+    needed_data: Option<Vec<String>>,
     current: Option<Current>,
 }
 
@@ -50,7 +52,9 @@ impl Setup {
             adjusted: campaign.adjusted_counters().collect(),
             planned: campaign.planned_restocks().collect(),
         });
-        Setup { is_checkout_in_shop: state.is_checkout_in_shop(), current }
+        let table = app.host.coupon_table.as_ref().filter(|table| table.lacks_data("") && !table.skips(""));
+        let needed_data = table.map(|table| table.data_fields().map(str::to_owned).collect());
+        Setup { is_checkout_in_shop: state.is_checkout_in_shop(), needed_data, current }
     }
 }
 
@@ -124,6 +128,8 @@ fn outline(spec: &CampaignSpec, setup: &Setup, now: Timestamp) -> CampaignPlan {
     }
     mistakes.extend(mistakes::in_personal_settings(spec));
     mistakes.extend(mistakes::with_checkout_in_shop(spec).filter(|_| setup.is_checkout_in_shop));
+    mistakes
+        .extend(setup.needed_data.as_deref().filter(|_| spec.data.is_empty()).map(mistakes::missing_data));
     CampaignPlan { terms, mistakes }
 }
 

@@ -59,7 +59,7 @@ pub(crate) async fn find(
     // A coupon code shows a till its own campaign, and not the others of the same user.
     let (id, rank) = coupons::find(&app, &caller, peer, search.find.trim(), &CouponScope::default())?;
     let user = user_of(&app, &id, rank);
-    Ok(Json(till::person(&user, claims_of(&app, id.as_str(), &user)?.0)))
+    Ok(Json(till::person(&user, claims_of(&app, id.as_str(), &user).await?.0)))
 }
 
 async fn find_person(app: Arc<Office>, search: PersonSearch) -> Result<Person, Problem> {
@@ -83,7 +83,7 @@ async fn find_person(app: Arc<Office>, search: PersonSearch) -> Result<Person, P
     if let Some(campaign) = app.flow.partition(&id).state().campaign(&id) {
         person.user = Spelling::new(&person.user).in_campaign(campaign).to_owned();
     }
-    let (claims, events) = claims_of(&app, &id, &person.user)?;
+    let (claims, events) = claims_of(&app, &id, &person.user).await?;
     for event in &events {
         for order in sagas::started_by(&app, event).await? {
             // The one that was looked for is there already.
@@ -223,17 +223,21 @@ fn campaigns_of(app: &Office, user: &str, pressed: &HashMap<String, i64>) -> Vec
 }
 
 /// Also returns the ids of the events that issued the coupons.
-fn claims_of(app: &Office, id: &str, user: &str) -> Result<(PersonInCampaign, Vec<Box<str>>), Problem> {
+async fn claims_of(
+    app: &Arc<Office>,
+    id: &str,
+    user: &str,
+) -> Result<(PersonInCampaign, Vec<Box<str>>), Problem> {
     let public = shown(app, id)?;
     let partition = app.flow.partition(id);
-    let (mut wins, mut events) = (Vec::new(), Vec::new());
+    let (mut wins, mut decisions, mut events) = (Vec::new(), Vec::new(), Vec::new());
     let mut found = {
         let state = partition.state();
         let campaign = state.campaign(id).ok_or_else(|| Problem::unknown_campaign(id))?;
         for win in campaign.wins_of(user).take(CLAIMS) {
             // Later than the claim if it was confirmed, or came from the waitlist.
-            let decided = (win.decided != win.offset).then_some(win.decided);
-            wins.push((WinView::for_staff(&app.flow, campaign, win), decided));
+            decisions.push((win.decided != win.offset).then_some(win.decided));
+            wins.push(app.view_to_read(campaign, &win, WinView::for_staff(&app.flow, campaign, win)));
             events.push((app.host.issued_event)(
                 partition.number,
                 issued_event_offset(&state, campaign, &win),
@@ -249,7 +253,7 @@ fn claims_of(app: &Office, id: &str, user: &str) -> Result<(PersonInCampaign, Ve
             claims: Vec::new(),
         }
     };
-    for (win, decided) in wins {
+    for (win, decided) in app.show_uses(wins).await.into_iter().zip(decisions) {
         let Win { details, receipt } = win.to_type(&app.flow, partition);
         let decided_at = decided.and_then(|offset| partition.time_of(offset)).map(Time);
         found.claims.push(PersonClaim { details, receipt: Some(receipt), decided_at });

@@ -8,7 +8,7 @@ use dibs_api::{
     results::{ResultStep, Results, ResultsBy, Tally, WinnerState},
 };
 use dibs_decide::{Campaign, Win};
-use dibs_flow::now;
+use dibs_flow::{now, rows::Reading};
 use dibs_model::{CampaignSpec, Timestamp, allotment::Limit};
 use dibs_presses::Crowd;
 
@@ -29,15 +29,23 @@ const CELLS: usize = 20_000;
 
 fn add_to(tally: &mut Tally, state: WinnerState, units: u64, at: Timestamp) {
     *match state {
-        WinnerState::Used => &mut tally.used,
+        WinnerState::Used => tally.used.get_or_insert(0),
+        WinnerState::Unknown => tally.unknown.get_or_insert(0),
         WinnerState::Unused => &mut tally.unused,
         WinnerState::Expired => &mut tally.expired,
         WinnerState::Cancelled => &mut tally.cancelled,
         WinnerState::Held => &mut tally.held,
         WinnerState::Lapsed => &mut tally.lapsed,
     } += units;
-    tally.won = tally.used + tally.unused + tally.expired + tally.cancelled;
+    tally.won =
+        tally.used.unwrap_or(0) + tally.unknown.unwrap_or(0) + tally.unused + tally.expired + tally.cancelled;
     tally.last_win_at = tally.last_win_at.max(Some(Time(at)));
+}
+
+/// A tally as the response has it. It says that no unit is used only if every use is known.
+fn finish(tally: Option<&Tally>) -> Tally {
+    let tally = tally.cloned().unwrap_or_default();
+    Tally { used: tally.used.or(tally.unknown.is_none().then_some(0)), ..tally }
 }
 
 #[derive(Default)]
@@ -53,9 +61,16 @@ struct Report {
 }
 
 impl Report {
-    fn add(&mut self, campaign: &Campaign, win: &Win<'_>, axis: Option<usize>, now: Timestamp) {
+    fn add(
+        &mut self,
+        campaign: &Campaign,
+        win: &Win<'_>,
+        reading: Reading,
+        axis: Option<usize>,
+        now: Timestamp,
+    ) {
         let (state, units, at) =
-            (state_of(campaign, win, now), campaign.quantity(win).into(), campaign.won_at(win));
+            (state_of(campaign, win, reading, now), campaign.quantity(win).into(), campaign.won_at(win));
         let round = campaign.round_of(win);
         add_to(&mut self.total, state, units, at);
         add_to(self.rounds.entry(round).or_default(), state, units, at);
@@ -65,7 +80,8 @@ impl Report {
                 add_to(self.cells.entry((round, value)).or_default(), state, units, at);
             }
         }
-        let times = [win.issued.then_some(at), campaign.redemption(win.rank).map(|used| used.at)];
+        let times =
+            [win.issued.then_some(at), campaign.redemption(win.rank).map(|used| used.at).or(reading.used_at)];
         for (kind, at) in times.into_iter().enumerate().filter_map(|(kind, at)| Some((kind, at?))) {
             self.steps.entry(at.0 - at.0.rem_euclid(STEP_MS)).or_default()[kind] += units;
         }
@@ -78,7 +94,7 @@ impl Report {
         crowd: Option<&Crowd>,
         now: Timestamp,
     ) -> Results {
-        let (spec, or_empty) = (campaign.spec(), |tally: Option<&Tally>| tally.cloned().unwrap_or_default());
+        let spec = campaign.spec();
         let pressed = |round| crowd.map(|crowd| crowd.people.get(&round).copied().unwrap_or(0));
         let last_round = spec.round_at(now.min(campaign.summary().closes_at));
         let rounds = (last_round.saturating_sub(CELLS as u32) + 1..=last_round).map(|round| Tally {
@@ -86,12 +102,17 @@ impl Report {
             opens_at: Some(Time(spec.round_start(round))),
             capacity: capacity(campaign, round, None),
             pressed: pressed(round),
-            ..or_empty(self.rounds.get(&round))
+            ..finish(self.rounds.get(&round))
         });
         let step = |(at, &[won, used]): (&i64, &[u64; 2])| ResultStep { at: Time::from_ms(*at), won, used };
         let mut shown = Results {
             at: Time(now),
-            total: Tally { capacity: Some(campaign.stock()), pressed: pressed(0), ..self.total.clone() },
+            uses_read_at: None,
+            total: Tally {
+                capacity: Some(campaign.stock()),
+                pressed: pressed(0),
+                ..finish(Some(&self.total))
+            },
             rounds: rounds.collect(),
             by: None,
             values: None,
@@ -103,7 +124,7 @@ impl Report {
         shown.by = Some(spec.allotment.axes()[axis].name().into());
         let of_value = |(index, (value, _)): (u32, (&str, u32))| Tally {
             value: Some(value.into()),
-            ..or_empty(self.values.get(&index))
+            ..finish(self.values.get(&index))
         };
         shown.values = Some(values().map(of_value).collect());
         let rounds = u32::from(spec.allotment.rounds().is_some())..=last_round;
@@ -113,7 +134,7 @@ impl Report {
                 round: (round > 0).then_some(round),
                 value: Some(value.into()),
                 capacity: capacity(campaign, round, Some((axis, part))),
-                ..or_empty(self.cells.get(&(round, index)))
+                ..finish(self.cells.get(&(round, index)))
             });
             shown.cells = Some(cells.collect());
         }
@@ -152,15 +173,19 @@ pub(crate) async fn show(
         return Err(Problem::invalid("by must be the name of a choice of the campaign"));
     }
     let crowd = crowd(&app, &id, &spec, app.flow.partition(&id).time_of(created)).await;
+    let uses = app.uses_of(&id).await;
     let count = move |app: &Office| {
         let (now, mut report) = (now(), Report::default());
         read_wins(app, &id, |campaign, wins| {
-            wins.for_each(|win| report.add(campaign, &win, axis, now));
+            wins.for_each(|win| report.add(campaign, &win, uses.of(&win), axis, now));
             false
         })?;
         let state = app.flow.partition(&id).state();
         let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
-        Ok(Json(report.shown(campaign, axis, crowd.as_ref(), now)))
+        Ok(Json(Results {
+            uses_read_at: uses.read_at().map(Time),
+            ..report.shown(campaign, axis, crowd.as_ref(), now)
+        }))
     };
     app.scan(count).await
 }

@@ -11,7 +11,10 @@ use dibs_api::{
     results::{Winner, WinnerFilter, WinnerPage, WinnerState},
 };
 use dibs_decide::{Campaign, Status, Win};
-use dibs_flow::{Spelling, now};
+use dibs_flow::{
+    Spelling, now,
+    rows::{Reading, Usage},
+};
 use dibs_model::{Rank, Timestamp, alias};
 
 pub(crate) use self::export::{ExportOptions, WORKBOOK, export};
@@ -24,23 +27,25 @@ use crate::{
     },
 };
 
-pub(super) fn state_of(campaign: &Campaign, win: &Win<'_>, now: Timestamp) -> WinnerState {
-    match win.status {
+pub(super) fn state_of(campaign: &Campaign, win: &Win<'_>, reading: Reading, now: Timestamp) -> WinnerState {
+    match view::status_of(win.status, reading) {
         Status::Reserved => WinnerState::Held,
         _ if !win.issued => WinnerState::Lapsed,
         Status::Redeemed => WinnerState::Used,
         Status::Cancelled => WinnerState::Cancelled,
-        Status::Won if campaign.valid_until(win).is_none_or(|end| now < end) => WinnerState::Unused,
+        Status::Won if reading.usage == Usage::Unknown => WinnerState::Unknown,
+        Status::Won if view::valid_until(campaign.valid_until(win), reading).is_none_or(|end| now < end) => {
+            WinnerState::Unused
+        }
         Status::Won | Status::Expired => WinnerState::Expired,
     }
 }
 
-/// Returns the test for the wins of a campaign.
+/// Returns the test for the wins of a campaign. It leaves out the state, which can need the shop's table.
 fn matcher<'c>(
     filter: &'c WinnerFilter,
     app: &Office,
     campaign: &'c Campaign,
-    now: Timestamp,
 ) -> impl Fn(&Win<'_>) -> bool + use<'c> {
     let part = Spelling::new(&filter.find).canonical().as_bytes().to_vec();
     let of_code = app.flow.codes().rank(campaign, filter.find.trim());
@@ -48,23 +53,22 @@ fn matcher<'c>(
         let has_part = || win.user.as_bytes().windows(part.len()).any(|own| own.eq_ignore_ascii_case(&part));
         (part.is_empty() || of_code == Some(win.rank) || has_part())
             && filter.round.is_none_or(|round| campaign.round_of(win) == round)
-            && filter.state.is_none_or(|state| state_of(campaign, win, now) == state)
     }
 }
 
-fn winner(app: &Office, campaign: &Campaign, win: &Win<'_>, now: Timestamp) -> Winner {
+fn winner(app: &Office, campaign: &Campaign, win: &Win<'_>, reading: Reading, now: Timestamp) -> Winner {
     let (redemption, cancellation) =
         (campaign.redemption(win.rank), view::cancellation(&app.flow, campaign, win));
     Winner {
         rank: win.rank,
         user: alias::without_entry(win.user).into(),
         code: win.issued.then(|| app.flow.codes().code(campaign, win.rank)).flatten(),
-        state: state_of(campaign, win, now),
+        state: state_of(campaign, win, reading, now),
         terms: campaign.terms(win).into(),
         draw_entry: campaign.draw_entry_of(win),
         won_at: Time(campaign.won_at(win)),
-        valid_until: campaign.valid_until(win).filter(|_| win.issued).map(Time),
-        redeemed_at: redemption.map(|used| Time(used.at)),
+        valid_until: view::valid_until(campaign.valid_until(win), reading).filter(|_| win.issued).map(Time),
+        redeemed_at: redemption.map(|used| used.at).or(reading.used_at).map(Time),
         redeemed_by: redemption.map(|used| used.by.to_string()),
         cancelled_at: cancellation.as_ref().map(|cancellation| Time::from_ms(cancellation.at)),
         cancel_reason: cancellation.and_then(|cancellation| CancelReason::parse(&cancellation.reason)),
@@ -82,27 +86,63 @@ pub(crate) async fn list(
     Query(page): Query<PageOfWinners>,
 ) -> Result<Json<WinnerPage>, Problem> {
     let (limit, after) = (page.limit().map_err(Problem::invalid)?, page.after.unwrap_or(0));
-    if filter.find.is_empty() && filter.round.is_none() && filter.state.is_none() {
+    // Only a filter by state needs the rows of all coupons.
+    let uses = if filter.state.is_some() { Some(app.uses_of(&id).await) } else { None };
+    let (ranks, matching, next, uses) = if filter.find.is_empty() && filter.round.is_none() && uses.is_none()
+    {
         let state = app.flow.partition(&id).state();
         let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
-        let (wins, next) = page.take(campaign.wins_after(after), |win| win.rank).map_err(Problem::invalid)?;
-        let winners = wins.iter().map(|win| winner(&app, campaign, win, now())).collect();
-        return Ok(Json(WinnerPage { winners, matching: campaign.win_count().into(), next }));
-    }
-    let search = move |app: &Office| {
-        let (now, mut winners, mut matching, mut has_more) = (now(), Vec::new(), 0_u64, false);
-        read_wins(app, &id, |campaign, wins| {
-            for win in wins.filter(matcher(&filter, app, campaign, now)) {
-                matching += 1;
-                has_more |= winners.len() == limit;
-                if win.rank > after && !has_more {
-                    winners.push(winner(app, campaign, &win, now));
+        let (ranks, next) = page
+            .take(campaign.wins_after(after).map(|win| win.rank), |rank| *rank)
+            .map_err(Problem::invalid)?;
+        (ranks, campaign.win_count().into(), next, None)
+    } else {
+        let id = id.clone();
+        let search = move |app: &Office| {
+            let (now, mut ranks, mut matching, mut has_more) = (now(), Vec::new(), 0_u64, false);
+            read_wins(app, &id, |campaign, wins| {
+                let has_state = |win: &Win<'_>| {
+                    filter
+                        .state
+                        .zip(uses.as_ref())
+                        .is_none_or(|(state, uses)| state_of(campaign, win, uses.of(win), now) == state)
+                };
+                for win in wins.filter(matcher(&filter, app, campaign)).filter(has_state) {
+                    matching += 1;
+                    has_more |= ranks.len() == limit;
+                    if win.rank > after && !has_more {
+                        ranks.push(win.rank);
+                    }
                 }
-            }
-            false
-        })?;
-        let next = winners.last().filter(|_| has_more).map(|last| last.rank);
-        Ok(Json(WinnerPage { winners, matching, next }))
+                false
+            })?;
+            let next = ranks.last().copied().filter(|_| has_more);
+            Ok::<_, Problem>((ranks, matching, next, uses))
+        };
+        app.scan(search).await?
     };
-    app.scan(search).await
+    let readings = match uses {
+        Some(uses) => map_wins(&app, &id, &ranks, |_, win| uses.of(win)),
+        None => {
+            app.read_uses(&map_wins(&app, &id, &ranks, |campaign, win| app.coupon_to_read(campaign, win)))
+                .await
+        }
+    };
+    let mut readings = readings.into_iter();
+    let show = |campaign: &Campaign, win: &Win<'_>| {
+        winner(&app, campaign, win, readings.next().unwrap_or_default(), now())
+    };
+    Ok(Json(WinnerPage { winners: map_wins(&app, &id, &ranks, show), matching, next }))
+}
+
+/// Converts the wins with these ranks. The decider waits meanwhile.
+fn map_wins<T>(
+    app: &Office,
+    id: &str,
+    ranks: &[Rank],
+    mut convert: impl FnMut(&Campaign, &Win<'_>) -> T,
+) -> Vec<T> {
+    let state = app.flow.partition(id).state();
+    let Some(campaign) = state.campaign(id) else { return Vec::new() };
+    ranks.iter().filter_map(|rank| campaign.win_by_rank(*rank)).map(|win| convert(campaign, &win)).collect()
 }

@@ -22,10 +22,10 @@ use crate::{
     },
     shop::{checkout, coupons},
     wire::problem::ProblemType::{
-        AdminKeyRequired, AlreadyConfirmed, AlreadyRedeemed, CancellationPending, Cancelled, Closed,
-        CouponExpired, DrawPending, Expired, HoldLimit, InUse, KafkaFailed, LedgerUnavailable, LimitReached,
-        NoClaim, NoSuchWin, NotCancellable, NotEligible, NotOpen, NotRedeemed, NotYetValid, Paused, Recalled,
-        RedemptionsStopped, SoldOut, TooManyStreams, WrongStore,
+        AdminKeyRequired, AlreadyConfirmed, AlreadyRedeemed, CancellationPending, Cancelled, CheckoutInShop,
+        Closed, CouponExpired, DrawPending, Expired, HoldLimit, InUse, KafkaFailed, LedgerUnavailable,
+        LimitReached, NoClaim, NoSuchWin, NotCancellable, NotEligible, NotOpen, NotRedeemed, NotYetValid,
+        Paused, Recalled, RedemptionsStopped, SoldOut, TooManyStreams, WrongStore,
     },
 };
 
@@ -134,6 +134,8 @@ fn checkout() -> Vec<Route> {
                 Recalled,
                 WrongStore,
                 CancellationPending,
+                CheckoutInShop,
+                LedgerUnavailable,
             ]),
         write(Key(REDEEM), POST, "/v1/coupons/{code}/unredeem", checkout::unredeem)
             .named("coupons", "unredeem", "Undo the redemption of a coupon")

@@ -3,6 +3,10 @@
 use serde_json::{Value, json};
 
 use super::{HEAD, SHAPES, Shop};
+use crate::{
+    cli::stderr,
+    server::{ADMIN_KEY, run_dibs, wait_until},
+};
 
 pub(super) fn table_check(shop: &Shop, id: &str) -> Value {
     let checks = shop.api().get_as_admin(&format!("/v1/campaigns/{id}/checks")).expect_status(200);
@@ -25,15 +29,41 @@ fn with_policies(key: &[&str]) -> Shop {
 }
 
 #[test]
-fn the_checks_warn_of_a_campaign_whose_coupons_get_no_rows() {
+fn a_campaign_without_the_data_for_the_table_is_not_ready_and_issues_its_coupons_when_it_gets_it() {
     let shop = Shop::open(&format!("{}\ncode = \"data.policy\"", SHAPES[0].settings));
+    let url = shop.server.url();
+    let created =
+        run_dibs(&["campaign", "create", "c", "--stock", "1", "--url", &url, "--admin-key", ADMIN_KEY]);
+    assert!(stderr(&created).contains("coupon table needs data with policy"), "{created:?}");
+    assert_eq!(
+        (&shop.get("campaigns/c/checks")["ready"], &table_check(&shop, "c")["ok"]),
+        (&json!(false), &json!(false))
+    );
+    let path = format!("coupons/{}", shop.win("c", "kim"));
+    let issued = || {
+        let is_issued = shop.get(&path)["issuance"]["state"] == "issued";
+        (is_issued, shop.events("issued", "c").len(), shop.number("SELECT count(*) FROM wallet"))
+    };
+    assert_eq!(issued(), (false, 0, 0));
+    shop.api().post("/v1/campaigns/c/change", &json!({ "data": { "policy": 1 } })).expect_status(200);
+    wait_until("the coupon is issued", || (issued() == (true, 1, 1)).then_some(()));
+    assert_eq!(table_check(&shop, "c")["ok"], true);
+}
+
+#[test]
+fn a_table_that_skips_campaigns_without_data_leaves_their_coupons_to_dibs() {
+    let settings = format!("{}\ncode = \"data.policy\"", SHAPES[0].settings);
+    let shop = Shop::open_declaring("", "skip_without_data = true", &settings);
     let mapped = json!({ "id": "mapped", "stock": 1, "data": { "policy": 1 } });
-    for (id, campaign, warns) in
+    for (id, campaign, is_skipped) in
         [("plain", json!({ "id": "plain", "stock": 1 }), true), ("mapped", mapped, false)]
     {
-        shop.api().post("/v1/campaigns", &campaign).expect_status(201);
+        shop.create(&campaign);
         let check = table_check(&shop, id);
-        assert_eq!((&check["ok"], check["warning"] == true), (&json!(true), warns), "{check}");
+        assert_eq!((&check["ok"], check["warning"] == true), (&json!(true), is_skipped), "{check}");
+        let redeemed =
+            shop.api().post(&format!("/v1/coupons/{}/redeem", shop.win(id, "kim")), &json!({ "by": "till" }));
+        assert_eq!((shop.events("issued", id).len(), redeemed.status == 200), (1, is_skipped));
     }
 }
 

@@ -215,7 +215,7 @@ fn a_plan_has_the_amounts_after_a_restock_of_one_store() {
 fn a_plan_names_what_a_checkout_in_the_shop_ignores() {
     let spec = spec_of(&json!({"max_redemptions": 5, "valid_from": "2030-06-01T00:00:00Z"})).unwrap();
     let fields = |is_checkout_in_shop| {
-        let plan = outline(&spec, &Setup { is_checkout_in_shop, current: None }, new_year());
+        let plan = outline(&spec, &Setup { is_checkout_in_shop, ..Setup::default() }, new_year());
         Vec::from_iter(plan.mistakes.iter().filter_map(|mistake| mistake.value.field))
     };
     assert_eq!((fields(true), fields(false)), (vec!["valid_from", "max_redemptions"], vec![]));

@@ -52,6 +52,7 @@ fn claim(user: &str, PersonClaim { details: win, decided_at, .. }: PersonClaim) 
         recall_reason: win.recall_reason,
         exceeds_redemptions: win.exceeds_redemptions,
         checkout_in_shop: win.checkout_in_shop,
+        use_unknown: win.use_unknown,
         data: None,
         draw_entry: None,
         redeemed_by: win.redeemed_by,

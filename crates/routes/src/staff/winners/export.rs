@@ -23,18 +23,18 @@ use hyper::header;
 use jiff::tz::TimeZone;
 use schemars::JsonSchema;
 use serde::Deserialize;
+use tokio::runtime::Handle;
 
-use super::{matcher, winner};
+use super::{map_wins, matcher, winner};
 use crate::{
     Office, download,
+    usage::{self, BATCH},
     wire::{
         extract::{Path, Query},
         problem::Problem,
     },
 };
 
-/// Wins that are copied at once. The decider waits meanwhile.
-const WINS: usize = 500;
 pub(crate) const WORKBOOK: &str = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet";
 
 #[derive(Deserialize, JsonSchema)]
@@ -65,7 +65,8 @@ pub(crate) async fn export(
     let file = format!("attachment; filename=\"{id}-winners.xlsx\"");
     let turn = app.exports.clone().acquire_owned().await;
     let export = Export { offer: app.offer(&id), app, id, filter, last, columns, format };
-    let body = download::send(turn, move |out| export.write(out));
+    let runtime = Handle::current();
+    let body = download::send(turn, move |out| export.write(out, &runtime));
     Ok(([(header::CONTENT_TYPE, WORKBOOK), (header::CONTENT_DISPOSITION, &file)], body).into_response())
 }
 
@@ -121,6 +122,7 @@ impl Format {
             WinnerState::Cancelled => self.word("취소됨", "Cancelled"),
             WinnerState::Held => self.word("결제 대기", "Awaiting payment"),
             WinnerState::Lapsed => self.word("미결제", "Not paid"),
+            WinnerState::Unknown => self.word("확인 불가", "Unknown"),
         }
     }
 
@@ -146,21 +148,27 @@ struct Export {
 }
 
 impl Export {
-    fn write(&self, out: impl Write) -> io::Result<()> {
+    fn write(&self, out: impl Write, runtime: &Handle) -> io::Result<()> {
         let mut book = Workbook::new(out, self.columns.iter().map(|column| self.title(column)).collect())?;
-        let (now, mut after) = (now(), 0);
+        let (now, mut after, mut is_readable) = (now(), 0, true);
         while after < self.last {
-            let winners: Vec<Winner> = {
+            let (ranks, coupons): (Vec<_>, Vec<_>) = {
                 let state = self.app.flow.partition(&self.id).state();
                 let campaign = state.campaign(&self.id).ok_or(io::ErrorKind::NotFound)?;
-                let wins: Vec<_> = campaign.wins_after(after).take(WINS).collect();
+                let wins: Vec<_> = campaign.wins_after(after).take(BATCH).collect();
                 after = wins.last().map_or(self.last, |win| win.rank);
-                let is_meant = matcher(&self.filter, &self.app, campaign, now);
-                wins.iter()
-                    .filter(|win| is_meant(win))
-                    .map(|win| winner(&self.app, campaign, win, now))
-                    .collect()
+                let is_meant = matcher(&self.filter, &self.app, campaign);
+                let wins = wins.iter().filter(|win| is_meant(win));
+                wins.map(|win| (win.rank, self.app.coupon_to_read(campaign, win))).unzip()
             };
+            // After a failure, each further batch would wait for its own timeout.
+            let read = is_readable.then(|| runtime.block_on(self.app.try_read_uses(&coupons)).ok()).flatten();
+            is_readable = read.is_some();
+            let mut readings = read.unwrap_or_else(|| usage::unknown(&coupons)).into_iter();
+            let mut winners = map_wins(&self.app, &self.id, &ranks, |campaign, win| {
+                winner(&self.app, campaign, win, readings.next().unwrap_or_default(), now)
+            });
+            winners.retain(|winner| self.filter.state.is_none_or(|state| winner.state == state));
             for winner in &winners {
                 book.push(self.columns.iter().map(|column| self.cell(column, winner)))?;
             }

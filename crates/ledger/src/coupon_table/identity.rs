@@ -1,0 +1,89 @@
+//! Whether a row with the key of a coupon is its own. The key may have been taken before the win, or after the row was deleted.
+//!
+//! In each function, `cells` are the values that the log says, and `stored` those of the row.
+
+use dibs_model::alias::is_alias;
+
+use super::{
+    column::{Cell, Column, Kind},
+    layout::TableLayout,
+    rows::Update,
+    source::Source,
+    written::digest,
+};
+
+impl TableLayout {
+    /// The digest of a row's generated id.
+    pub(super) fn id_of(&self, stored: &[Cell]) -> Option<String> {
+        stored.get(self.columns.len())?.as_deref().map(|id| digest(Some(id)))
+    }
+
+    /// Whether a row has the id that the coupon's row had. `None` if one of them is unknown.
+    fn has_same_id(&self, update: &Update, stored: &[Cell]) -> Option<bool> {
+        Some(*update.placement.written()?.id.as_ref()? == self.id_of(stored)?)
+    }
+
+    /// A column which shows that a row belongs to another win.
+    pub(super) fn column_of_another_win(
+        &self,
+        update: &Update,
+        cells: &[Cell],
+        stored: &[Cell],
+    ) -> Option<&Column> {
+        let has_same_id = self.has_same_id(update, stored);
+        if has_same_id == Some(true) {
+            return None;
+        }
+        let differs = |(column, (cell, stored)): &(&Column, (&Cell, &Cell))| match column.source {
+            _ if cell == stored => false,
+            Source::ClaimedAt => !column.is_auto_updated,
+            Source::User => !is_alias(&update.coupon.user),
+            Source::Campaign | Source::Rank => stored.is_some(),
+            Source::Code => stored.is_some() && cell.is_some(),
+            _ => false,
+        };
+        let differing =
+            self.columns.iter().zip(cells.iter().zip(stored)).find(differs).map(|(column, _)| column);
+        // A row that the shop has archived and restored can have a new id.
+        let has_other_id = has_same_id == Some(false) && !self.proves_win(update, cells, stored);
+        differing.or(self.id.as_ref().filter(|_| has_other_id))
+    }
+
+    /// Whether the coupon had its row, and another row has the key now. A column that Dibs never wrote proves no such thing.
+    pub(super) fn is_replaced(&self, update: &Update, cells: &[Cell], stored: &[Cell]) -> bool {
+        let found = update.placement.written().zip(self.column_of_another_win(update, cells, stored));
+        found.is_some_and(|(written, column)| {
+            !column.is_remembered() || written.columns.contains_key(&column.name)
+        })
+    }
+
+    /// Whether Dibs may take a row for that of a coupon which has got one.
+    pub(super) fn is_row_of(&self, update: &Update, cells: &[Cell], stored: &[Cell]) -> bool {
+        self.column_of_another_win(update, cells, stored).is_none()
+            && (!self.lacks_code(cells, stored) || self.proves_win(update, cells, stored))
+    }
+
+    /// Whether a row lacks the code of its coupon. Only an older mapping or a late import leaves a row of Dibs like that.
+    pub(super) fn lacks_code(&self, cells: &[Cell], stored: &[Cell]) -> bool {
+        let mut columns = self.columns.iter().zip(cells.iter().zip(stored));
+        columns.any(|(column, (cell, stored))| {
+            column.source == Source::Code && cell.is_some() && stored.is_none()
+        })
+    }
+
+    pub(super) fn has_other_data(&self, cells: &[Cell], stored: &[Cell]) -> bool {
+        let mut columns = self.columns.iter().zip(cells.iter().zip(stored));
+        columns.any(|(column, (cell, stored))| matches!(column.source, Source::Member(_)) && cell != stored)
+    }
+
+    /// Whether a row has a value that only this win can have given it.
+    pub(super) fn proves_win(&self, update: &Update, cells: &[Cell], stored: &[Cell]) -> bool {
+        let is_proof = |(column, (cell, stored)): (&Column, (&Cell, &Cell))| {
+            let is_unique = matches!(column.source, Source::Code | Source::NewId)
+                || column.source == Source::ClaimedAt && column.kind != Kind::Date;
+            is_unique && cell.is_some() && cell == stored
+        };
+        self.has_same_id(update, stored) == Some(true)
+            || self.columns.iter().zip(cells.iter().zip(stored)).any(is_proof)
+    }
+}

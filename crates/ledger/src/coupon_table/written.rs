@@ -1,0 +1,204 @@
+//! What Dibs has written into the row of each coupon (docs/decisions/0046).
+//!
+//! A value that differs from this record is the shop's change. Dibs never overwrites it, and the audit does not fail for it.
+//! The state of a coupon needs no record here, because the ledger's table `coupons` has it.
+
+use std::collections::BTreeMap;
+
+use dibs_sql::TextRow;
+use serde::{Deserialize, Serialize};
+use twox_hash::XxHash3_64;
+
+use super::{
+    column::{Cell, Column, Members},
+    layout::TableLayout,
+    listed::Listed,
+    rows::{Lookup, Update},
+    source::Source,
+};
+use crate::rows::{Coupon, CouponStatus};
+
+/// The ledger's table of the coupons that have got a row.
+pub(crate) const PLACED: &str = "placed_coupons";
+
+/// The hash of a value, which has the same size for every value. This is a stored format.
+pub(super) fn digest(value: Option<&str>) -> String {
+    value.map_or_else(String::new, |value| format!("{:016x}", XxHash3_64::oneshot(value.as_bytes())))
+}
+
+/// The JSON in the column `written` of [`PLACED`]. All values are digests.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Written {
+    /// The table and the names of its key.
+    place: String,
+    /// Whether the log knows every use of the row, so that another table can get the coupon too.
+    is_movable: bool,
+    /// The generated id of the row.
+    pub(super) id: Option<String>,
+    /// By the names of the [remembered](Column::is_remembered) columns.
+    pub(super) columns: BTreeMap<String, String>,
+}
+
+/// What [`PLACED`] says about a coupon.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) enum Placement {
+    /// It has got no row, as far as this ledger knows. Earlier releases listed only coupons that the shop could use by itself.
+    Absent,
+    /// It has got a row from an earlier release.
+    Unrecorded,
+    /// It has got a row in another table, or under another key.
+    Elsewhere { is_movable: bool },
+    /// It has got this row.
+    Here(Written),
+}
+
+impl Placement {
+    /// Whether a coupon without a row gets one. The shop may have used and archived a missing row, or removed its member.
+    pub(super) fn needs_row(&self) -> bool {
+        matches!(self, Placement::Absent | Placement::Elsewhere { is_movable: true })
+    }
+
+    pub(super) fn written(&self) -> Option<&Written> {
+        match self {
+            Placement::Here(written) => Some(written),
+            _ => None,
+        }
+    }
+}
+
+impl Column {
+    /// Whether [`Written`] has its value. It has no user id, so an erasure need not change it.
+    pub(super) fn is_remembered(&self) -> bool {
+        self.source.follows_log() && !self.source.is_of_state() && self.source != Source::User
+    }
+}
+
+impl Update {
+    /// The digest of what Dibs has last written into a column, if it has. `cell` is the value that the log says.
+    fn last_written(&self, column: &Column, cell: &Cell, stored: &Cell) -> Option<String> {
+        if let Some(written) = self.placement.written() {
+            return written.columns.get(&column.name).cloned();
+        }
+        // Without a record, the row had the coupon as the ledger had it. The ledger does not keep earlier `data`.
+        let earlier = match column.source {
+            _ if stored.is_none() => return None,
+            Source::Data => return None,
+            Source::ValidUntil => {
+                let coupon = Coupon {
+                    valid_until: self.was.valid_until,
+                    status: CouponStatus::Issued,
+                    ..self.coupon.clone()
+                };
+                column.cell(&coupon, &Members::new()).ok()?
+            }
+            _ => cell.clone(),
+        };
+        Some(digest(earlier.as_deref()))
+    }
+
+    /// Whether a column no longer has what Dibs has written into it.
+    pub(super) fn is_changed_by_shop(&self, column: &Column, cell: &Cell, stored: &Cell) -> bool {
+        self.last_written(column, cell, stored).is_some_and(|own| own != digest(stored.as_deref()))
+    }
+}
+
+impl TableLayout {
+    /// See [`Written::place`].
+    fn place(&self) -> String {
+        let key = self.columns[..self.key.len()].iter().map(|column| &*column.name);
+        digest(Some(&Vec::from_iter([&*self.name].into_iter().chain(key)).join(" ")))
+    }
+
+    /// Selects those of the coupons that are in [`PLACED`], whose quoted name is `table`.
+    pub(super) fn placed_query<'c>(
+        &self,
+        table: &str,
+        coupons: impl IntoIterator<Item = &'c Coupon>,
+    ) -> String {
+        Listed::query(self.dialect(), table, true, ", written", coupons)
+    }
+}
+
+impl Lookup<'_> {
+    /// Selects what [`Lookup::set_placements`] needs. `table` is the quoted name of [`PLACED`].
+    pub(crate) fn placed_query(&self, table: &str) -> String {
+        self.layout.placed_query(table, self.rows.iter().map(|(update, _)| &update.coupon))
+    }
+
+    pub(super) fn set_placements(&mut self, placed: &[TextRow]) {
+        let place = self.layout.place();
+        let by_win: BTreeMap<&[Cell], &Cell> = placed.iter().map(|row| (&row[..3], &row[3])).collect();
+        for (Update { coupon, placement, .. }, _) in &mut self.rows {
+            let win = [coupon.campaign.to_string(), coupon.rank.to_string(), coupon.timestamp.0.to_string()]
+                .map(Some);
+            let Some(record) = by_win.get(&win[..]) else { continue };
+            *placement = match record.as_deref().and_then(|text| serde_json::from_str::<Written>(text).ok()) {
+                Some(written) if written.place == place => Placement::Here(written),
+                Some(Written { is_movable, .. }) => Placement::Elsewhere { is_movable },
+                None => Placement::Unrecorded,
+            };
+        }
+    }
+
+    /// Leaves out the coupons whose rows have left the table. `found` and `placed` are the results of the two queries.
+    pub(crate) fn leave_out_deleted(&mut self, found: &[TextRow], placed: &[TextRow]) {
+        self.set_placements(placed);
+        let (layout, found) = (self.layout, self.by_key(found));
+        self.rows.retain(|(update, cells)| match found.get(&cells[..layout.key.len()]).map(Vec::as_slice) {
+            None => update.placement.needs_row(),
+            Some([stored]) => !layout.is_replaced(update, cells, stored),
+            Some(_) => true,
+        });
+    }
+
+    /// The statement that brings [`PLACED`], whose quoted name is `table`, up to date. `found` are the rows after the writes.
+    pub(crate) fn record(&self, table: &str, found: &[TextRow]) -> Option<String> {
+        let (layout, found, dialect) = (self.layout, self.by_key(found), self.layout.dialect());
+        let (place, is_movable) = (layout.place(), !layout.has_uses_of_its_own());
+        let value = |(update, cells): &(Update, Vec<Cell>)| {
+            let stored = found.get(&cells[..layout.key.len()])?.first()?;
+            let remember = |(column, (cell, stored)): (&Column, (&Cell, &Cell))| {
+                let own = if cell == stored {
+                    digest(cell.as_deref())
+                } else {
+                    update.last_written(column, cell, stored)?
+                };
+                Some((column.name.clone(), own))
+            };
+            let columns = layout.columns.iter().zip(cells.iter().zip(stored)).skip(layout.key.len());
+            let columns = columns.filter(|(column, _)| column.is_remembered()).filter_map(remember).collect();
+            let written = Written { place: place.clone(), is_movable, id: layout.id_of(stored), columns };
+            (update.placement.written() != Some(&written)).then(|| {
+                let json = serde_json::to_string(&written).expect("it has only strings");
+                let Coupon { campaign, rank, timestamp, .. } = &update.coupon;
+                format!(
+                    "({}, {rank}, {}, {})",
+                    dialect.quote_text(campaign),
+                    timestamp.0,
+                    dialect.quote_text(&json)
+                )
+            })
+        };
+        let values = Vec::from_iter(self.rows.iter().filter_map(value)).join(", ");
+        let replace = if dialect.is_mysql() {
+            "ON DUPLICATE KEY UPDATE written = VALUES(written)"
+        } else {
+            "ON CONFLICT (campaign_id, rank_no, claimed_ms) DO UPDATE SET written = excluded.written"
+        };
+        (!values.is_empty()).then(|| {
+            format!(
+                "INSERT INTO {table} (campaign_id, rank_no, claimed_ms, written) VALUES {values} {replace}"
+            )
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn null_and_the_empty_string_have_different_digests_that_never_change() {
+        assert_eq!([None, Some("")].map(digest), ["", "2d06800538d394c2"]);
+    }
+}

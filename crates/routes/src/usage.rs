@@ -1,0 +1,269 @@
+//! The one answer to "is this coupon used?" (docs/decisions/0046).
+//!
+//! The log has the answer, unless the shop uses coupons in its own table. Then the row of each coupon that the log knows as
+//! unused decides. A row that cannot be read gives [`Usage::Unknown`](dibs_flow::rows::Usage::Unknown).
+
+use std::{
+    collections::VecDeque,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use dibs_decide::{Campaign, Status, Win};
+use dibs_flow::{
+    now,
+    rows::{Checkout, Coupon, Reading, current_row},
+};
+use dibs_model::{Rank, Timestamp};
+use tokio::{
+    sync::Semaphore,
+    time::{Instant, timeout, timeout_at},
+};
+
+use crate::{Office, view::WinView};
+
+/// Longest time for which a request waits for the table.
+pub(crate) const WAIT: Duration = Duration::from_secs(5);
+/// Coupons in one throttled read.
+pub(crate) const BATCH: usize = 500;
+/// Most coupons that are read without throttling, because a person waits for them.
+const LOOKUP_COUPONS: usize = 100;
+/// Most of these reads at a time. With one throttled read, they leave one of the default connections to the issuers.
+const LOOKUPS: usize = 2;
+/// A scan that takes longer than [`WAIT`] is reused for this multiple of its duration.
+const REUSE_FACTOR: u32 = 10;
+/// Campaigns whose last scan is kept. A scan has 40 bytes for each win.
+const KEPT_SCANS: usize = 4;
+
+/// The limits of reading the shop's table, and the latest scans.
+pub(crate) struct TableReads {
+    lookups: Arc<Semaphore>,
+    batches: Arc<Semaphore>,
+    /// By campaign. The one that was asked for last is at the end.
+    scanners: Mutex<VecDeque<(String, Arc<Scanner>)>>,
+}
+
+impl Default for TableReads {
+    fn default() -> TableReads {
+        TableReads {
+            lookups: Arc::new(Semaphore::new(LOOKUPS)),
+            batches: Arc::new(Semaphore::new(1)),
+            scanners: Mutex::default(),
+        }
+    }
+}
+
+/// Reads all rows of one campaign.
+#[derive(Default)]
+struct Scanner {
+    /// Held during a scan.
+    turn: Arc<tokio::sync::Mutex<()>>,
+    /// `None` before the first scan, and after a failed one.
+    last: Mutex<Option<Arc<Scan>>>,
+}
+
+/// The rows of a campaign.
+pub(crate) struct Scan {
+    /// By the ordinal of a win, from 1.
+    readings: Vec<Reading>,
+    at: Timestamp,
+    started: Instant,
+    took: Duration,
+}
+
+/// The uses of all coupons of a campaign.
+pub(crate) enum Uses {
+    /// The log has them.
+    InLog,
+    /// The shop's table has them.
+    InTable(Arc<Scan>),
+    /// The shop's table has them, and has not been read.
+    Unknown,
+}
+
+impl Uses {
+    /// What the table adds to the log's state of a win.
+    pub(crate) fn of(&self, win: &Win<'_>) -> Reading {
+        match self {
+            _ if win.status != Status::Won => Reading::default(),
+            Uses::InLog => Reading::default(),
+            // A later win was unused at the time of the scan.
+            Uses::InTable(scan) => scan.readings.get(win.ordinal as usize - 1).copied().unwrap_or_default(),
+            Uses::Unknown => Reading::UNKNOWN,
+        }
+    }
+
+    pub(crate) fn read_at(&self) -> Option<Timestamp> {
+        match self {
+            Uses::InTable(scan) => Some(scan.at),
+            Uses::InLog | Uses::Unknown => None,
+        }
+    }
+}
+
+impl TableReads {
+    fn scanner(&self, id: &str) -> Arc<Scanner> {
+        let mut scanners = self.scanners.lock().expect("no panic while locked");
+        let known = scanners.iter().position(|(own, _)| own == id).and_then(|index| scanners.remove(index));
+        let (id, scanner) = known.unwrap_or_else(|| (id.to_owned(), Arc::default()));
+        scanners.push_back((id, scanner.clone()));
+        // A scanner that is in use stays, so that a campaign never has two scans at a time.
+        while scanners.len() > KEPT_SCANS
+            && let Some(idle) = scanners.iter().position(|(_, scanner)| Arc::strong_count(scanner) == 1)
+        {
+            scanners.remove(idle);
+        }
+        scanner
+    }
+}
+
+impl Scanner {
+    fn last(&self) -> Option<Arc<Scan>> {
+        self.last.lock().expect("no panic while locked").clone()
+    }
+}
+
+impl Office {
+    /// The coupon of a win, if its row decides whether it is used.
+    pub(crate) fn coupon_to_read(&self, campaign: &Campaign, win: &Win<'_>) -> Option<Coupon> {
+        let is_in_table =
+            win.status == Status::Won && self.host.checkout_of(campaign.spec()) != Checkout::Dibs;
+        let partition = || self.flow.partition(campaign.id().as_str()).number;
+        is_in_table.then(|| current_row(campaign, win.rank, partition(), self.flow.codes()))?
+    }
+
+    /// Returns one reading for each result of [`Office::coupon_to_read`].
+    ///
+    /// # Errors
+    ///
+    /// Says why the table cannot be read.
+    pub(crate) async fn try_read_uses(
+        self: &Arc<Office>,
+        coupons: &[Option<Coupon>],
+    ) -> Result<Vec<Reading>, String> {
+        let (asked, mut readings) = (Vec::from_iter(coupons.iter().flatten().cloned()), Vec::new());
+        for batch in asked.chunks(BATCH) {
+            if asked.len() <= LOOKUP_COUPONS {
+                let read = timeout(WAIT, self.read_rows(batch.to_vec(), false)).await;
+                readings.extend(read.map_err(|_| format!("no response within {} s", WAIT.as_secs()))??);
+            } else {
+                readings.extend(self.read_rows(batch.to_vec(), true).await?);
+            }
+        }
+        let mut readings = readings.into_iter();
+        Ok(coupons
+            .iter()
+            .map(|coupon| coupon.as_ref().and_then(|_| readings.next()).unwrap_or_default())
+            .collect())
+    }
+
+    /// Like [`Office::try_read_uses`] within [`WAIT`]. If the table cannot be read, the uses are unknown.
+    pub(crate) async fn read_uses(self: &Arc<Office>, coupons: &[Option<Coupon>]) -> Vec<Reading> {
+        let read = timeout(WAIT, self.try_read_uses(coupons)).await;
+        read.ok().and_then(Result::ok).unwrap_or_else(|| unknown(coupons))
+    }
+
+    /// Lets wins show their uses. Each comes with the result of [`Office::coupon_to_read`].
+    pub(crate) async fn show_uses(self: &Arc<Office>, wins: Vec<(WinView, Option<Coupon>)>) -> Vec<WinView> {
+        let (mut wins, coupons): (Vec<_>, Vec<_>) = wins.into_iter().unzip();
+        wins.iter_mut()
+            .zip(self.read_uses(&coupons).await)
+            .for_each(|(win, reading)| win.apply_reading(reading));
+        wins
+    }
+
+    /// Prepares the view of a win for [`Office::show_uses`].
+    pub(crate) fn view_to_read(
+        &self,
+        campaign: &Campaign,
+        win: &Win<'_>,
+        mut view: WinView,
+    ) -> (WinView, Option<Coupon>) {
+        view.is_checkout_in_shop = self.host.checkout_of(campaign.spec()) == Checkout::Shop;
+        (view, self.coupon_to_read(campaign, win))
+    }
+
+    /// The permit lasts as long as the query, even if the caller has stopped waiting.
+    async fn read_rows(
+        self: &Arc<Office>,
+        coupons: Vec<Coupon>,
+        is_throttled: bool,
+    ) -> Result<Vec<Reading>, String> {
+        let limit = if is_throttled { &self.table_reads.batches } else { &self.table_reads.lookups };
+        let (permit, app) = (limit.clone().acquire_owned().await, self.clone());
+        let read = tokio::spawn(async move {
+            let (_permit, read) = (permit, (app.host.read_rows)(coupons));
+            if is_throttled { app.flow.throttle_read(read).await } else { read.await }
+        });
+        let readings = read.await.unwrap_or_else(|error| Err(error.to_string()));
+        readings.inspect_err(|error| {
+            tracing::warn!(error, "the coupon table cannot be read, so uses are unknown")
+        })
+    }
+
+    /// The uses of a whole campaign. A scan that outlasts [`WAIT`] goes on for later requests, and this one gets the previous scan.
+    pub(crate) async fn uses_of(self: &Arc<Office>, id: &str) -> Uses {
+        let checkout = self
+            .flow
+            .partition(id)
+            .state()
+            .campaign(id)
+            .map(|campaign| self.host.checkout_of(campaign.spec()));
+        if checkout.is_none_or(|checkout| checkout == Checkout::Dibs) {
+            return Uses::InLog;
+        }
+        let (asked, scanner) = (Instant::now(), self.table_reads.scanner(id));
+        let is_current = |scan: Arc<Scan>| {
+            scan.started >= asked || scan.took > WAIT && scan.started.elapsed() < scan.took * REUSE_FACTOR
+        };
+        let refresh = async {
+            let turn = scanner.turn.clone().lock_owned().await;
+            if !scanner.last().is_some_and(is_current) {
+                let (app, scanner, id) = (self.clone(), scanner.clone(), id.to_owned());
+                let scan = tokio::spawn(async move {
+                    let (_turn, scan) = (turn, app.scan_rows(&id).await);
+                    *scanner.last.lock().expect("no panic while locked") = scan.map(Arc::new);
+                });
+                // An error means that the server stops.
+                drop(scan.await);
+            }
+        };
+        _ = timeout_at(asked + WAIT, refresh).await;
+        scanner.last().map_or(Uses::Unknown, Uses::InTable)
+    }
+
+    /// Reads the rows of the wins that a campaign has now. `None` if the table cannot be read.
+    async fn scan_rows(self: &Arc<Office>, id: &str) -> Option<Scan> {
+        let (at, started, partition) = (now(), Instant::now(), self.flow.partition(id));
+        let last: Rank = partition.state().campaign(id)?.ranks();
+        let (mut readings, mut after) = (Vec::new(), 0);
+        while after < last {
+            let (ordinals, coupons): (Vec<_>, Vec<_>) = {
+                let state = partition.state();
+                let campaign = state.campaign(id)?;
+                let wins = Vec::from_iter(campaign.wins_after(after).take(BATCH));
+                after = wins.last().map_or(last, |win| win.rank);
+                wins.iter()
+                    .filter_map(|win| Some((win.ordinal as usize, self.coupon_to_read(campaign, win)?)))
+                    .unzip()
+            };
+            if coupons.is_empty() {
+                tokio::task::yield_now().await;
+                continue;
+            }
+            for (ordinal, reading) in ordinals.into_iter().zip(self.read_rows(coupons, true).await.ok()?) {
+                readings.resize(readings.len().max(ordinal), Reading::default());
+                readings[ordinal - 1] = reading;
+            }
+        }
+        Some(Scan { readings, at, started, took: started.elapsed() })
+    }
+}
+
+/// The readings of coupons whose table cannot be read.
+pub(crate) fn unknown(coupons: &[Option<Coupon>]) -> Vec<Reading> {
+    coupons
+        .iter()
+        .map(|coupon| if coupon.is_some() { Reading::UNKNOWN } else { Reading::default() })
+        .collect()
+}
