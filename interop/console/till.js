@@ -316,12 +316,13 @@ await test('the menu of the till changes the language, and a revoked key leads t
   await page.finish();
 });
 
-await test('the till does not call a coupon valid whose use only the table of the shop shows', async () => {
+await test('the till, support and results follow a checkout in the table of the shop', async () => {
   const [ledger, table] = ['shop.db', 'table.toml'].map((name) => join(server.folder, name));
-  const createTable = 'import sqlite3, sys; sqlite3.connect(sys.argv[1]).execute(sys.argv[2])';
-  execFileSync('python3', ['-c', createTable, ledger, 'CREATE TABLE wallet (code TEXT, state TEXT)']);
+  const script = 'import sqlite3, sys; sqlite3.connect(sys.argv[1], timeout=60).executescript(sys.argv[2])';
+  const sql = (statement) => execFileSync('python3', ['-c', script, ledger, statement]);
+  sql('CREATE TABLE wallet (code TEXT, state TEXT)');
   writeFileSync(table, 'table = "wallet"\nkey = ["code"]\n[columns]\ncode = "code"\nstate = { issued = "NEW" }');
-  const shop = await serve(['--ledger', `sqlite:${ledger}`, '--coupon-table', table], KEY);
+  const shop = await serve(['--ledger', `sqlite:${ledger}`, '--coupon-table', table, '--test-clock'], KEY);
   await create(shop, { id: 'web', title: '봄 이벤트', stock: 1 }, { benefit: '3,000원 할인' });
   const { code } = await claim(shop, 'web', 'kim');
   const page = await open(`${shop.url}/console/till`, { size: 'phone', ignore: /status of 4/ });
@@ -329,8 +330,27 @@ await test('the till does not call a coupon valid whose use only the table of th
   await page.getByLabel('계산대 이름').fill('1번 계산대');
   await press(page, '저장하고 시작');
   await heading(page, '쿠폰을 비춰 주세요');
-  await scan(page, code, '쇼핑몰 확인 필요');
+  await scan(page, code, '쇼핑몰 전용');
   await inspect(page, 'till-in-shop');
+  await shop.api('clock/advance', { seconds: 0 });
+  for (const [statement, atTill, inSupport, inResults] of [
+    ["UPDATE wallet SET state = 'USED'", '이미 사용', '쇼핑몰에서 사용했습니다', '1장 중 1장을 사용'],
+    [
+      'ALTER TABLE wallet RENAME TO away',
+      '쇼핑몰 확인 필요',
+      '사용 여부는 알 수 없습니다',
+      '일부 쿠폰을 읽지 못했습니다',
+    ],
+  ]) {
+    sql(statement);
+    await page.goto(`${shop.url}/console/till`);
+    await heading(page, '쿠폰을 비춰 주세요');
+    await scan(page, code, atTill);
+    await page.goto(`${shop.url}/console/person#find=kim`);
+    await see(page, inSupport);
+    await page.goto(`${shop.url}/console/results#campaign=web`);
+    await see(page, inResults);
+  }
   await page.finish();
   await shop.stop();
 });

@@ -2,7 +2,7 @@
 /** @import { Campaign } from './api-types.js' */
 import { count } from './html.js';
 
-/** What a trial run has counted, and the name of the part or limit. @typedef {{ units: number, people: number, name: string }} Facts */
+/** What a trial run has counted, and the name of the part or limit. @typedef {{ units: number, people: number, isCounted: boolean, name: string }} Facts */
 /** @typedef {{ title: string, yes: string, done: string, effects: (campaign: Campaign, facts: Facts) => unknown[] }} Question */
 /** @typedef {(text: string) => string} Phrase */
 /**
@@ -27,6 +27,10 @@ const KO_DETAILS = [
   ],
   [/.*are recalled already.*/, '이미 쿠폰을 회수한 이벤트입니다. 새 이벤트를 만들어 주세요.'],
   [/^the campaign has changed.*/, '그사이 이벤트가 바뀌었습니다. 화면을 새로고침해 확인한 뒤 다시 시도해 주세요.'],
+  [
+    /^no column of your coupon table.*/,
+    '쇼핑몰 쿠폰 테이블에 취소를 표시할 컬럼이 없어 회수할 수 없습니다. 개발자에게 cancelled, cancelled_at, checkout_reads_expiry 중 하나를 설정해 달라고 요청해 주세요. 그때까지는 이벤트를 종료해 주세요.',
+  ],
   [
     /^your checkout.*/,
     '쇼핑몰이 자체 테이블에서 쿠폰을 사용 처리하고 있습니다. 쇼핑몰에서 사용을 막거나 쿠폰을 회수해 주세요.',
@@ -86,8 +90,10 @@ const ko = {
       title: '사용하지 않은 쿠폰을 모두 회수하시겠습니까?',
       yes: '쿠폰 회수',
       done: '쿠폰을 회수했습니다',
-      effects: (c, { units, people }) => [
-        `사용하지 않은 당첨 ${count(units)}건을 취소합니다. 고객 ${count(people)}명이 쿠폰이나 대기 순서를 잃습니다.`,
+      effects: (c, { units, people, isCounted }) => [
+        isCounted
+          ? `사용하지 않은 당첨 ${count(units)}건을 취소합니다. 고객 ${count(people)}명이 쿠폰이나 대기 순서를 잃습니다.`
+          : '사용하지 않은 당첨을 모두 취소합니다. 쇼핑몰 테이블을 읽지 못해 건수는 알 수 없습니다.',
         '계산대에서는 즉시 거절합니다. 이미 사용한 쿠폰은 그대로입니다.',
         c.state === 'closed' ? '되돌릴 수 없습니다.' : '이벤트도 함께 종료되며, 되돌릴 수 없습니다.',
       ],
@@ -214,8 +220,10 @@ const en = {
       title: 'Recall all unused coupons?',
       yes: 'Recall coupons',
       done: 'The coupons are recalled',
-      effects: (c, { units, people }) => [
-        `Unused wins (${count(units)}) are cancelled. People who lose a coupon or a place: ${count(people)}.`,
+      effects: (c, { units, people, isCounted }) => [
+        isCounted
+          ? `Unused wins (${count(units)}) are cancelled. People who lose a coupon or a place: ${count(people)}.`
+          : 'All unused wins are cancelled. Their number is unknown, because the shop’s table has not been read.',
         'Tills refuse them at once. Used coupons stay as they are.',
         c.state === 'closed' ? 'This cannot be undone.' : 'The event ends too. This cannot be undone.',
       ],

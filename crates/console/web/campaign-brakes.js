@@ -217,7 +217,13 @@ function trialRunner(brake, campaign, form) {
     if (number === 1) show([t.counting]);
     try {
       const { trial } = await api(path, { method: 'POST', body: form.trialBody ?? form.body(fields) });
-      const facts = { name: '', units: trial.count ?? 0, people: trial.people ?? 0, ...form.facts?.(fields) };
+      const facts = {
+        name: '',
+        units: trial.count ?? 0,
+        people: trial.people ?? 0,
+        isCounted: trial.count !== undefined,
+        ...form.facts?.(fields),
+      };
       return show([...t.brakes[brake].effects(campaign, facts), ...(form.moreEffects?.(trial) ?? [])]);
     } catch (problem) {
       if (!(problem instanceof Problem)) throw problem;

@@ -55,6 +55,11 @@ const enCame = ({ pressedAt: at }) => `When you came on ${day(at, 'en-GB')} at $
 const koWon = (p) => `고객님은 ${koPlace(p)}당첨되셨어요.`;
 const enWon = (p) => `You won${enPlace(p)}.`;
 
+// When and where a coupon was used. A use in the shop's table has no place, and may have no time.
+export const koUse = (p) => `${p.redeemed_at ? `${koTime(p.redeemed_at)}에 ` : ''}${p.redeemed_by ?? '쇼핑몰'}에서`;
+export const enUse = (p) =>
+  p.redeemed_at ? `at ${enTime(p.redeemed_at)} (${p.redeemed_by ?? 'in the shop'})` : 'in the shop';
+
 const KO_SORRY = '아쉽게 놓치셔서 저희도 안타까워요.';
 const EN_SORRY = 'We are sorry that you missed it.';
 const KO_ACCOUNT = '혹시 다른 아이디로 참여하셨다면 그 아이디를 알려 주세요. 다시 확인해 드릴게요.';
@@ -65,9 +70,10 @@ const answers = {
   ko: {
     redeemed: (p) => [
       koWon(p),
-      `쿠폰(${p.code})은 ${koTime(p.redeemed_at)}에 ${p.redeemed_by}에서 사용되었어요.`,
+      `쿠폰(${p.code})은 ${koUse(p)} 사용되었어요.`,
       '직접 사용하지 않으셨다면 바로 알려 주세요.',
     ],
+    unreadable: (p) => [koWon(p), '쿠폰 사용 여부는 확인한 뒤 다시 안내해 드릴게요.'],
     won: (p) => [
       koWon(p),
       p.code && `쿠폰 번호는 다음과 같아요: ${p.code}.`,
@@ -160,9 +166,10 @@ const answers = {
   en: {
     redeemed: (p) => [
       enWon(p),
-      `Your coupon ${p.code} was used at ${enTime(p.redeemed_at)} (${p.redeemed_by}).`,
+      `Your coupon ${p.code} was used ${enUse(p)}.`,
       'If this was not you, please tell us right away.',
     ],
+    unreadable: (p) => [enWon(p), 'We will check whether your coupon was used, and get back to you.'],
     won: (p) => [
       enWon(p),
       p.code && `Your code is ${p.code}.`,

@@ -98,6 +98,7 @@ function claimSteps(s, data, claim) {
     state === 'expired' && untimed(lastKnown, s.expired, [hold && !holdUntil && !isForRound && s.hold(hold)], 'clock'),
     state === 'ended' && step(claim.valid_until, s.ended, [code], 'clock'),
     step(claim.redeemed_at, s.redeemed, [claim.redeemed_by, order && s.order(order), actor]),
+    state === 'redeemed' && !claim.redeemed_at && untimed(lastKnown, s.redeemed, [code]),
     claim.recall_reason ? recallStep(s, claim) : cancelStep(s, claim, actor),
   ];
 }

@@ -5,12 +5,14 @@ import {
   enPlace,
   enRound,
   enTime,
+  enUse,
   enUsed,
   koChosen,
   koNth,
   koPlace,
   koRound,
   koTime,
+  koUse,
   koUsed,
   lastMoment,
 } from './person-answers.js';
@@ -75,6 +77,7 @@ export const words = {
     states: {
       won: '사용 전',
       redeemed: '사용 완료',
+      unreadable: '확인 불가',
       ended: '기한 만료',
       useless: '사용 한도 소진',
       recalled: '회수됨',
@@ -85,9 +88,10 @@ export const words = {
       expired: '결제 시간 초과',
     },
     verdicts: {
-      redeemed: [
-        '당첨되었고, 사용했습니다',
-        (p) => `${koWon(p)} ${koTime(p.redeemed_at)}에 ${p.redeemed_by}에서 사용했습니다.`,
+      redeemed: ['당첨되었고, 사용했습니다', (p) => `${koWon(p)} ${koUse(p)} 사용했습니다.`],
+      unreadable: [
+        '당첨되었고, 사용 여부는 알 수 없습니다',
+        (p) => `${koWon(p)} 쇼핑몰 테이블에서 이 쿠폰을 읽지 못했습니다. 쇼핑몰에서 확인해 주세요.`,
       ],
       won: ['당첨되었습니다', (p) => `${koWon(p)} 쿠폰은 아직 사용하지 않았습니다.`],
       ended: [
@@ -299,6 +303,7 @@ export const words = {
     states: {
       won: 'Unused',
       redeemed: 'Used',
+      unreadable: 'Unknown',
       ended: 'Expired',
       useless: 'No uses left',
       recalled: 'Recalled',
@@ -309,7 +314,14 @@ export const words = {
       expired: 'Not paid',
     },
     verdicts: {
-      redeemed: ['Won, and used it', (p) => `${enWon(p)} Used at ${enTime(p.redeemed_at)}: ${p.redeemed_by}.`],
+      redeemed: [
+        'Won, and used it',
+        (p) => `${enWon(p)} Used ${p.redeemed_by ? `at ${enTime(p.redeemed_at)}: ${p.redeemed_by}` : enUse(p)}.`,
+      ],
+      unreadable: [
+        'Won, and the use is unknown',
+        (p) => `${enWon(p)} Dibs cannot read the coupon from the shop’s table. Check it there.`,
+      ],
       won: ['Won', (p) => `${enWon(p)} The coupon has not been used.`],
       ended: [
         'The coupon has expired',

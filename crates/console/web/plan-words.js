@@ -94,6 +94,8 @@ const ko = {
     nothing_to_confirm: () => '결제 제한 시간이 없어서 결제 서버의 확정 없이 쿠폰이 바로 나갑니다.',
     not_enforced: ({ field }) =>
       `쇼핑몰 테이블에서 바로 사용 처리하는 쿠폰에는 ${field === 'valid_from' ? '사용 시작 시각' : '사용 수량 한도'} 설정이 적용되지 않습니다. 결제 과정에서 직접 확인해 주세요.`,
+    data_missing: ({ data_fields: fields = [] }) =>
+      `쇼핑몰 쿠폰 테이블에 필요한 값(${fields.join(', ') || 'data'})이 없습니다. 값을 넣을 때까지 당첨자에게 쿠폰이 발급되지 않습니다.`,
     units_share_code: () => '여러 장을 한 번에 받아도 제휴사 번호는 하나만 나갑니다.',
   },
 };
@@ -146,6 +148,8 @@ const en = {
     nothing_to_confirm: () => 'Without a time to pay, winners get their coupons before your server confirms.',
     not_enforced: ({ field }) =>
       `Your checkout uses coupons in your own table, where Dibs cannot enforce ${field === 'valid_from' ? 'the first day of use' : 'the number of uses'}. Check it there.`,
+    data_missing: ({ data_fields: fields = [] }) =>
+      `Your coupon table needs ${fields.join(', ') || 'data'}. Until you add it, the coupons of winners are not issued.`,
     units_share_code: () => 'A win of several coupons gets only one partner code.',
   },
 };

@@ -16,9 +16,14 @@ const sumOf = (tallies, field) => tallies.reduce((sum, tally) => sum + tally[fie
 // A sum is unknown if one of its parts is.
 const knownSum = (tallies, field) =>
   tallies.length > 0 && tallies.every((tally) => tally[field] !== undefined) ? sumOf(tallies, field) : undefined;
+// Like the server, it gives no number instead of 0 if some uses are unknown.
+function usedSum(tallies) {
+  const sum = tallies.reduce((sum, { used = 0 }) => sum + used, 0);
+  return sum === 0 && tallies.some(({ used }) => used === undefined) ? undefined : sum;
+}
 const added = (tallies) => ({
   won: sumOf(tallies, 'won'),
-  used: sumOf(tallies, 'used'),
+  used: usedSum(tallies),
   held: sumOf(tallies, 'held'),
   capacity: knownSum(tallies, 'capacity'),
 });
@@ -95,7 +100,8 @@ function Table(t, { campaign }, { corner, columns, rows, footer }) {
   const tallies = rows.flatMap((row) => row.tallies);
   const unit = unitFor(Math.max(1, ...tallies.map((tally) => tally.won + tally.held + left(tally))), shape.dots);
   const Cell = (tally) => {
-    const amounts = { full: tally.used, small: tally.won - tally.used + tally.held, ring: left(tally) };
+    const { used = 0 } = tally;
+    const amounts = { full: used, small: tally.won - used + tally.held, ring: left(tally) };
     const hasNumbers = isWide || (unit > 1 && 'value' in rows[0].total);
     const label = hasNumbers ? undefined : t.tally(tally);
     const Numbers = html`<small>${isWide ? t.tally(tally) : t.pair(tally)}</small>`;
@@ -103,7 +109,7 @@ function Table(t, { campaign }, { corner, columns, rows, footer }) {
   };
   const Row = ({ name, total, tallies }) => html`
     <tr>
-      <th scope="row">${name}</th>${tallies.map(Cell)}<td><b>${total.won ? `${rateOf(total)}%` : '–'}</b></td>
+      <th scope="row">${name}</th>${tallies.map(Cell)}<td><b>${total.won && total.used !== undefined ? `${rateOf(total)}%` : '–'}</b></td>
     </tr>`;
   return html`
     ${Legend(t, ['full', 'small', ...(tallies.some(left) ? ['ring'] : [])], unit)}
@@ -179,11 +185,12 @@ function summary(t, data) {
   }
   if (results.values?.length > 1 && results.total.won > 0) {
     const field = results.total.used > 0 ? 'used' : 'won';
-    const best = largestOf(results.values, (value) => value[field]);
+    const best = largestOf(results.values, (value) => value[field] ?? 0);
     const say = field === 'used' ? t.mostUsed : t.mostWon;
     sentences.push(say(nameOf(page, best[0].value), best.length, best[0][field]));
   }
-  return sentences.join(' ') || t.usedOfWon(count(results.total.used), count(results.total.won));
+  const { used, won } = results.total;
+  return sentences.join(' ') || (used === undefined ? t.unknownWhy : t.usedOfWon(count(used), count(won)));
 }
 
 export function Matrix(t, data) {

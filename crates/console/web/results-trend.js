@@ -60,7 +60,7 @@ export function Trend(t, { results, trend }) {
     <div class="heading">
       <div>
         <h2>${t.trends[trend.kind]}</h2>
-        <p class="soft">${bins.length > 0 ? t.peak(peaks[0], peaks.length, trend) : t.noneUsed}</p>
+        <p class="soft">${bins.length > 0 ? t.peak(peaks[0], peaks.length, trend) : results.total.used === 0 ? t.noneUsed : t.noUseTimes}</p>
       </div>
       <div class="row">
         ${Switch('kind', t.kind, { won: t.won, used: t.used }, trend.kind)}

@@ -86,14 +86,15 @@ export function WinnerList(t, data) {
 export function Winners(t, data) {
   const { campaign, results, list } = data;
   const hasPayments = campaign.hold_seconds > 0;
-  const states = Object.entries(t.states).filter(([state]) => hasPayments || !['held', 'lapsed'].includes(state));
+  const impossible = [...(hasPayments ? [] : ['held', 'lapsed']), ...(results.total.unknown ? [] : ['unknown'])];
+  const states = Object.entries(t.states).filter(([state]) => !impossible.includes(state));
   const rounds = results.rounds.map(({ round, opens_at: at }) => [
     `${round}`,
     `${t.nthRound(round)} · ${dayWords(at)}`,
   ]);
   return html`
     <div class="heading">
-      <div><h2>${t.winners}</h2><p class="soft">${t.asOf(timeWords(results.at), zoneWords())}</p></div>
+      <div><h2>${t.winners}</h2><p class="soft">${t.asOf(timeWords(results.uses_read_at ?? results.at), zoneWords())}</p></div>
       <div id="list-download">${ListDownload(t, data)}</div>
     </div>
     <form class="row filters" role="search" aria-label="${t.winners}">

@@ -2,6 +2,7 @@
 import { count } from './html.js';
 
 const joined = (...parts) => parts.filter(Boolean).join(' · ');
+const countOfUsed = (used) => (used === undefined ? '?' : count(used));
 
 const koMost = (what) => (name, ties, n) =>
   ties > 1
@@ -30,7 +31,14 @@ const ko = {
       cancelled && `취소 ${count(cancelled)}장 포함`,
       held && `결제 대기 ${count(held)}장 별도`,
     ),
-  usedNote: ({ unused, expired }) => joined(`사용 전 ${count(unused)}장`, expired && `기한 만료 ${count(expired)}장`),
+  usedNote: ({ unused, expired, unknown }) =>
+    joined(
+      `사용 전 ${count(unused)}장`,
+      expired && `기한 만료 ${count(expired)}장`,
+      unknown && `확인 불가 ${count(unknown)}장`,
+    ),
+  unknown: '확인 불가',
+  unknownWhy: '쇼핑몰 테이블에서 일부 쿠폰을 읽지 못했습니다. 잠시 뒤 새로고침해 주세요.',
   rateNote: '당첨된 쿠폰 중 사용한 비율',
   noWinners: '당첨자 없이 종료되었습니다',
   noWinnersYet: '아직 당첨자가 없습니다',
@@ -53,8 +61,8 @@ const ko = {
   nthRound: (n) => `${n}회차`,
   dots: { full: '사용', small: '받고 쓰지 않음', ring: '남은 수량' },
   dotUnit: (n) => `점 하나는 약 ${count(n)}장`,
-  tally: ({ won, used }) => `당첨 ${count(won)}장, 사용 ${count(used)}장`,
-  pair: ({ won, used }) => `${count(won)} / ${count(used)}장`,
+  tally: ({ won, used }) => `당첨 ${count(won)}장, 사용 ${countOfUsed(used)}장`,
+  pair: ({ won, used }) => `${count(won)} / ${countOfUsed(used)}장`,
   wonAndUsed: '당첨 / 사용',
   allWonAndUsed: '전체 당첨 / 사용',
   pressedSum: '누른 고객 (회차별 합)',
@@ -77,6 +85,7 @@ const ko = {
   scale: '묶는 기준',
   scales: { hour: '시간대별', day: '날짜별' },
   noneUsed: '사용한 쿠폰이 없습니다.',
+  noUseTimes: '쇼핑몰 테이블에서 사용 시각을 알 수 없습니다.',
   peak({ name, amount }, ties, { kind, scale }) {
     const when = scale === 'hour' ? `${name}대` : name;
     const others = ties > 1 ? ` 등 ${ties}${scale === 'hour' ? '개 시간대' : '일'}에 각각` : '에';
@@ -107,6 +116,7 @@ const ko = {
     cancelled: '취소됨',
     held: '결제 대기',
     lapsed: '미결제',
+    unknown: '확인 불가',
   },
   noMatch: '조건에 맞는 당첨자가 없습니다',
   noMatchWhy: '회원 ID의 일부나 쿠폰 번호 전체로 찾아 주세요. 이름과 전화번호로는 찾을 수 없습니다.',
@@ -149,7 +159,14 @@ const en = {
       cancelled && `includes ${count(cancelled)} cancelled`,
       held && `${count(held)} more await payment`,
     ),
-  usedNote: ({ unused, expired }) => joined(`${count(unused)} not used yet`, expired && `${count(expired)} expired`),
+  usedNote: ({ unused, expired, unknown }) =>
+    joined(
+      `${count(unused)} not used yet`,
+      expired && `${count(expired)} expired`,
+      unknown && `${count(unknown)} unknown`,
+    ),
+  unknown: 'Unknown',
+  unknownWhy: 'Dibs could not read some coupons from the shop’s table. Reload in a moment.',
   rateNote: 'of the coupons that were won',
   noWinners: 'The event ended without winners',
   noWinnersYet: 'No winners yet',
@@ -172,8 +189,8 @@ const en = {
   nthRound: (n) => `Round ${n}`,
   dots: { full: 'used', small: 'taken, not used', ring: 'left' },
   dotUnit: (n) => `One dot is about ${count(n)} coupons`,
-  tally: ({ won, used }) => `${count(won)} won, ${count(used)} used`,
-  pair: ({ won, used }) => `${count(won)} / ${count(used)}`,
+  tally: ({ won, used }) => `${count(won)} won, ${countOfUsed(used)} used`,
+  pair: ({ won, used }) => `${count(won)} / ${countOfUsed(used)}`,
   wonAndUsed: 'Won / used',
   allWonAndUsed: 'All won / used',
   pressedSum: 'Pressed (sum of rounds)',
@@ -194,6 +211,7 @@ const en = {
   scale: 'Group by',
   scales: { hour: 'By hour', day: 'By date' },
   noneUsed: 'No coupon has been used.',
+  noUseTimes: 'The shop’s table does not tell when coupons were used.',
   peak({ name, amount }, ties, { kind, scale }) {
     const when = scale === 'hour' ? `in the hour from ${name}` : `on ${name}`;
     const others = ties > 1 ? `, and as many in ${ties - 1} more` : '';
@@ -224,6 +242,7 @@ const en = {
     cancelled: 'Cancelled',
     held: 'Awaiting payment',
     lapsed: 'Not paid',
+    unknown: 'Unknown',
   },
   noMatch: 'No winner matches',
   noMatchWhy: 'Search for a part of a user ID, or a whole coupon code. Dibs knows no names or phone numbers.',

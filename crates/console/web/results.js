@@ -47,7 +47,7 @@ async function load(asked) {
     readWinners(id, list),
   ]);
   const results = await readResults(id, limitedChoice(campaign));
-  const trend = { kind: results.total.used ? 'used' : 'won', scale: 'hour' };
+  const trend = { kind: results.steps.some(({ used }) => used) ? 'used' : 'won', scale: 'hour' };
   return { campaign, page, results, winners, list, trend, matrix: { columns: 0, rows: 0, find: '' } };
 }
 
@@ -69,8 +69,12 @@ const Step = (label, value, unit, note) => html`
 const Funnel = (t, { campaign, results: { total } }) => html`
   ${total.pressed !== undefined && Step(t.pressed, count(total.pressed), t.peopleUnit, t.pressedNote)}
   ${Step(t.won, count(total.won), t.couponUnit, t.wonNote(campaign, total))}
-  ${Step(t.used, count(total.used), t.couponUnit, t.usedNote(total))}
-  ${total.won > 0 && Step(t.rate, rateOf(total), '%', t.rateNote)}`;
+  ${
+    total.used === undefined
+      ? Step(t.used, t.unknown, '', t.unknownWhy)
+      : Step(t.used, count(total.used), t.couponUnit, t.usedNote(total))
+  }
+  ${total.won > 0 && total.used !== undefined && Step(t.rate, rateOf(total), '%', t.rateNote)}`;
 
 const hasWinners = ({ results: { total } }) => total.won + total.held + total.lapsed > 0;
 

@@ -50,6 +50,7 @@ const REFUSALS = {
   recalled: 'recalled',
   stopped: 'stopped',
   early: 'early',
+  unreadable: 'unreadable',
 };
 
 /** @param {Schemas['Win']} coupon @param {string} [store] */
@@ -57,7 +58,8 @@ function judge(coupon, store) {
   const state = couponVerdict(coupon);
   if (state === 'redeemed' && isUnconfirmed(coupon.order)) return { screen: 'redeemed', wasUnanswered: true };
   if (state !== 'won') return { screen: REFUSALS[state] ?? 'cancelled' };
-  return store ? { screen: 'elsewhere', store } : { screen: 'usable' };
+  if (store) return { screen: 'elsewhere', store };
+  return { screen: coupon.checkout_in_shop ? 'inShop' : 'usable' };
 }
 
 /** @param {Till} till @param {string} code @param {string} campaign */

@@ -21,8 +21,10 @@ export function stateOf({ state, has_ended: hasEnded, code, issuance }) {
 }
 
 // The state of a coupon, or why an unused one is refused. `useless` means that its event allows no further redemption
-// of this size. A recalled coupon stays `won` until the recall reaches it.
+// of this size. A recalled coupon stays `won` until the recall reaches it. `unreadable` means that only the shop's
+// table knows, and its row cannot be read.
 export function couponVerdict(coupon) {
+  if (coupon.use_unknown) return 'unreadable';
   if (coupon.recall_reason) return 'recalled';
   const state = stateOf(coupon);
   if (state !== 'won') return state;

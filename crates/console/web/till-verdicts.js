@@ -40,7 +40,17 @@ const verdicts = {
     actions: canRedeem()
       ? [Button('scan', t.leave, 'text'), Button('redeem', t.redeem)]
       : [html`<p>${t.readOnly}</p>`, Next(t)],
-    ...(shown.coupon.checkout_in_shop && { tone: 'unsure', icon: 'question', ...t.verdicts.inShop }),
+  }),
+  inShop: (t, shown) => ({
+    tone: 'unsure',
+    icon: 'question',
+    facts: [...about(t, shown), [t.end, until(t, shown.coupon)]],
+  }),
+  unreadable: (t, shown) => ({
+    tone: 'unsure',
+    icon: 'alert',
+    facts: about(t, shown),
+    actions: [Next(t, 'text'), Button('again', t.again)],
   }),
   redeemed: (t, shown) => ({
     tone: 'done',
@@ -62,7 +72,7 @@ const verdicts = {
     return {
       tone: 'no',
       icon: 'cross',
-      lead: `${when(t, at)}\n${by}`,
+      lead: [when(t, at), by ?? t.usedInShop].filter(Boolean).join('\n'),
       ...(by === placeOf(till) && { text: t.usedByNamesake }),
       ...(isHere && { text: t.usedHere }),
       facts: about(t, shown),

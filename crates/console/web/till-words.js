@@ -55,6 +55,7 @@ export const words = {
     until: (end) => `${end}까지`,
     from: (time) => `${time}부터`,
     recalledFor: (reason) => `사유: ${reason}\n고객센터로 안내해 주세요.`,
+    usedInShop: '쇼핑몰에서 사용',
     usedHere: '이 계산대에서 처리한 쿠폰입니다.',
     usedByNamesake: '이름이 같은 다른 계산대에서 처리한 쿠폰입니다.',
     stillOwed:
@@ -80,8 +81,12 @@ export const words = {
         text: '이 이벤트의 쿠폰 사용이 중지되었습니다.\n쿠폰이 취소된 것은 아닙니다.',
       },
       inShop: {
+        title: '쇼핑몰 전용',
+        text: '아직 사용하지 않은 쿠폰입니다.\n쇼핑몰 결제에서만 쓸 수 있습니다.',
+      },
+      unreadable: {
         title: '쇼핑몰 확인 필요',
-        text: '쇼핑몰에서 이미 쓴 쿠폰일 수 있습니다.\n쇼핑몰에서 먼저 확인하고 사용 처리해 주세요.',
+        text: '쇼핑몰 테이블에서 이 쿠폰을 읽지 못했습니다.\n이미 사용한 쿠폰일 수 있습니다.',
       },
       early: { title: '기간 전', text: '아직 사용 기간이 아닙니다.' },
       elsewhere: { title: '다른 매장' },
@@ -161,6 +166,7 @@ export const words = {
     until: (end) => `Until ${end}`,
     from: (time) => `Valid from: ${time}`,
     recalledFor: (reason) => `Reason: ${reason}\nRefer the customer to support.`,
+    usedInShop: 'Used in the shop',
     usedHere: 'This till has redeemed it.',
     usedByNamesake: 'Another till with the same name has redeemed it.',
     stillOwed: 'This till’s unanswered attempt succeeded. Give the benefit now, unless you already have.',
@@ -185,8 +191,12 @@ export const words = {
         text: 'Redemptions of this event are stopped.\nThe coupon is not cancelled.',
       },
       inShop: {
+        title: 'Shop only',
+        text: 'This coupon is unused.\nOnly the shop’s own checkout can accept it.',
+      },
+      unreadable: {
         title: 'Check in the shop',
-        text: 'This coupon may have been used online.\nFirst check it there, and mark it as used.',
+        text: 'Dibs cannot read this coupon from the shop’s table.\nIt may have been used.',
       },
       early: { title: 'Too early', text: 'This coupon cannot be used yet.' },
       elsewhere: { title: 'Other store' },
