@@ -1,0 +1,374 @@
+//! Seeded histories in which Dibs and the shop act on the same rows. No unit is spent twice, and every view agrees
+//! with the table.
+//!
+//! To add an action, write a method of [`History`], and list it in [`ACTIONS`]. The checks read the table and the campaign, so they need no change.
+//! `SEED=17` runs one history, and `SEEDS=100` runs more.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use rusqlite::OptionalExtension;
+use serde_json::{Value, json};
+
+use super::{ID, Shop};
+
+const STEPS: usize = 40;
+/// Steps between two checks of the audit and the views, which need many requests.
+const STEPS_PER_LOOK: usize = 8;
+const DAY_MS: i64 = 86_400_000;
+
+/// How a table records uses and cancellations. All but the settings are SQL.
+struct Table {
+    declarations: &'static str,
+    columns: &'static str,
+    use_it: &'static str,
+    undo: &'static str,
+    is_used: &'static str,
+    is_cancelled: &'static str,
+}
+
+const TABLES: [Table; 4] = [
+    Table {
+        declarations: "",
+        columns: r#"state = { issued = "ISSUED", cancelled = "GONE" }"#,
+        use_it: "state = 'USED'",
+        undo: "state = 'ISSUED'",
+        is_used: "state = 'USED'",
+        is_cancelled: "state = 'GONE'",
+    },
+    Table {
+        declarations: "checkout_reads_expiry = true",
+        columns: "used = { issued = false }",
+        use_it: "used = 1",
+        undo: "used = 0",
+        is_used: "used = 1",
+        is_cancelled: "ends < unixepoch() * 1000",
+    },
+    Table {
+        declarations: "checkout_in_shop = true",
+        columns: "used_at = \"redeemed_at\"\ncancelled_at = \"cancelled_at\"",
+        use_it: "used_at = unixepoch() * 1000",
+        undo: "used_at = NULL",
+        is_used: "used_at IS NOT NULL",
+        is_cancelled: "cancelled_at IS NOT NULL",
+    },
+    // Its checkout calls Dibs, so it has no statements of its own.
+    Table {
+        declarations: "",
+        columns: r#"state = { issued = "ISSUED", redeemed = "USED", cancelled = "GONE" }"#,
+        use_it: "",
+        undo: "",
+        is_used: "state = 'USED'",
+        is_cancelled: "state = 'GONE'",
+    },
+];
+
+/// Acts on the coupon of a user.
+type Action = fn(&mut History, &str);
+
+/// Each action with its name and its weight.
+const ACTIONS: &[(&str, usize, Action)] = &[
+    ("claim", 8, History::claim),
+    ("use", 3, History::use_in_shop),
+    ("undo", 2, History::undo_in_shop),
+    ("redeem", 3, History::redeem),
+    ("unredeem", 2, History::unredeem),
+    ("extend", 3, History::extend),
+    ("delete", 1, History::delete),
+    ("load", 4, History::load),
+    ("save", 4, History::save),
+    ("cancel", 6, History::cancel),
+    ("extend the campaign", 2, History::extend_campaign),
+    ("recall", 1, History::recall),
+];
+
+struct History {
+    shop: Shop,
+    table: &'static Table,
+    /// The steps so far, for the message of a failure.
+    story: Vec<String>,
+    /// The code of each winner. Everybody wins once.
+    codes: BTreeMap<String, String>,
+    /// The discounts that each winner has got and not given back.
+    discounts: BTreeMap<String, u32>,
+    /// The row that a checkout has loaded as unused: its user and version.
+    loaded: Option<(String, i64)>,
+    /// The expiries that the shop has set.
+    extended: BTreeMap<String, i64>,
+    deleted: BTreeSet<String>,
+    valid_days: u32,
+}
+
+impl History {
+    fn new(table: &'static Table) -> History {
+        let columns = format!("{}\nends = \"valid_until\"\nturn = \"version\"", table.columns);
+        let shop =
+            Shop::open_declaring(&format!("{ID} ends INT, turn INT NOT NULL,"), table.declarations, &columns);
+        shop.create(&json!({ "id": "c", "stock": 4, "valid_days": 10 }));
+        History {
+            shop,
+            table,
+            story: Vec::new(),
+            codes: BTreeMap::new(),
+            discounts: BTreeMap::new(),
+            loaded: None,
+            extended: BTreeMap::new(),
+            deleted: BTreeSet::new(),
+            valid_days: 10,
+        }
+    }
+
+    fn is_checkout_in_shop(&self) -> bool {
+        !self.table.use_it.is_empty()
+    }
+
+    fn is_usable(&self) -> String {
+        format!("NOT ({}) AND NOT ({})", self.table.is_used, self.table.is_cancelled)
+    }
+
+    /// Updates a row as the shop's application does. Returns whether it has met the condition.
+    fn update(&self, user: &str, set: &str, condition: &str) -> bool {
+        let statement = format!("UPDATE wallet SET {set}, turn = turn + 1 WHERE member = ? AND {condition}");
+        !set.is_empty() && self.shop.db.execute(&statement, [user]).unwrap() == 1
+    }
+
+    fn select(&self, user: &str, value: &str, condition: &str) -> Option<i64> {
+        let query = format!("SELECT {value} FROM wallet WHERE member = ? AND {condition}");
+        self.shop.db.query_row(&query, [user], |row| row.get(0)).optional().unwrap()
+    }
+
+    fn post_to_coupon(&self, user: &str, action: &str, body: &Value) -> u16 {
+        self.shop.api().post(&format!("/v1/coupons/{}/{action}", self.codes[user]), body).status
+    }
+
+    fn add_discount(&mut self, user: &str, is_given: bool) {
+        *self.discounts.entry(user.into()).or_default() += u32::from(is_given);
+    }
+
+    fn claim(&mut self, _: &str) {
+        let user = format!("user{}", self.story.len());
+        let response = super::as_customer(&self.shop.api(), &user, "c/claims");
+        self.codes.extend(response.json()["code"].as_str().map(|code| (user, code.to_owned())));
+    }
+
+    fn use_in_shop(&mut self, user: &str) {
+        self.add_discount(user, self.update(user, self.table.use_it, &self.is_usable()));
+    }
+
+    fn undo_in_shop(&mut self, user: &str) {
+        if self.update(user, self.table.undo, self.table.is_used) {
+            self.discounts.remove(user);
+        }
+    }
+
+    fn redeem(&mut self, user: &str) {
+        self.add_discount(user, self.post_to_coupon(user, "redeem", &json!({ "by": "till" })) == 200);
+    }
+
+    fn unredeem(&mut self, user: &str) {
+        if self.post_to_coupon(user, "unredeem", &Value::Null) == 200 {
+            self.discounts.remove(user);
+        }
+    }
+
+    fn extend(&mut self, user: &str) {
+        // The added second keeps it from ever being the expiry of the campaign.
+        if self.update(user, &format!("ends = ends + 100 * {DAY_MS} + 1000"), &self.is_usable()) {
+            self.extended.insert(user.into(), self.select(user, "ends", "true").unwrap());
+        }
+    }
+
+    fn delete(&mut self, user: &str) {
+        self.shop.db.execute("DELETE FROM wallet WHERE member = ?", [user]).unwrap();
+        self.deleted.insert(user.into());
+    }
+
+    fn load(&mut self, user: &str) {
+        self.loaded = self.select(user, "turn", &self.is_usable()).map(|version| (user.into(), version));
+    }
+
+    /// Like Hibernate, it checks only the version.
+    fn save(&mut self, _: &str) {
+        if let Some((user, version)) = self.loaded.take() {
+            self.add_discount(&user, self.update(&user, self.table.use_it, &format!("turn = {version}")));
+        }
+    }
+
+    /// It prefers the coupon that a checkout has loaded.
+    fn cancel(&mut self, user: &str) {
+        let user = self.loaded.as_ref().map_or(user, |(loaded, _)| loaded);
+        let is_cancellable = self.select(user, "1", &format!("NOT ({})", self.table.is_used)).is_some();
+        let [foretold, status] =
+            ["cancel?dry_run=true", "cancel"].map(|action| self.post_to_coupon(user, action, &Value::Null));
+        assert_eq!(foretold, status, "{:?}", self.story);
+        assert!(status == 200 || !is_cancellable, "{status} after {:?}", self.story);
+    }
+
+    fn extend_campaign(&mut self, _: &str) {
+        self.valid_days += 1;
+        self.shop.api().post("/v1/campaigns/c/change", &json!({ "valid_days": self.valid_days }));
+    }
+
+    fn recall(&mut self, _: &str) {
+        // A recall ends the claims, so an early one would leave little to test.
+        if self.story.len() > STEPS / 2 {
+            self.shop
+                .api()
+                .post("/v1/campaigns/c/recall", &json!({ "recall_reason": "Sorry" }))
+                .expect_status(200);
+            self.shop.api().advance(0);
+            assert_eq!(self.usable_rows(), 0, "{:?}", self.story);
+        }
+    }
+
+    fn usable_rows(&self) -> i64 {
+        self.shop.number(&format!("SELECT count(*) FROM wallet WHERE {}", self.is_usable()))
+    }
+
+    /// The state of a winner by the table. `None` if the row is deleted.
+    fn state_in_table(&self, user: &str) -> Option<&'static str> {
+        let Table { is_used, is_cancelled, .. } = self.table;
+        let index = self.select(
+            user,
+            &format!("CASE WHEN {is_used} THEN 0 WHEN {is_cancelled} THEN 1 ELSE 2 END"),
+            "true",
+        )?;
+        Some(["used", "cancelled", "unused"][index as usize])
+    }
+
+    fn check_units(&self) {
+        let spent: u32 = self.discounts.values().sum();
+        let stock = self.shop.get("campaigns/c")["stock"].as_i64().unwrap();
+        assert!(
+            self.discounts.values().all(|discounts| *discounts <= 1),
+            "a coupon was spent twice: {:?}",
+            self.story
+        );
+        assert!(
+            i64::from(spent) + self.usable_rows() <= stock,
+            "a unit is given out twice: {:?}",
+            self.story
+        );
+        for (user, _) in self.discounts.iter().filter(|(_, discounts)| **discounts > 0) {
+            assert!(
+                self.state_in_table(user).is_none_or(|state| state == "used"),
+                "{user}: {:?}",
+                self.story
+            );
+            assert_ne!(
+                self.shop.get(&format!("campaigns/c/claims/{user}"))["state"],
+                "cancelled",
+                "{:?}",
+                self.story
+            );
+        }
+    }
+
+    fn check_changes_of_shop(&self) {
+        for (user, end) in &self.extended {
+            let stored = self.select(user, "ends", &format!("NOT ({})", self.table.is_cancelled));
+            assert!(
+                stored.is_none_or(|stored| stored == *end),
+                "the expiry of {user} is overwritten: {:?}",
+                self.story
+            );
+        }
+        for user in self.codes.keys() {
+            assert_eq!(
+                self.state_in_table(user).is_none(),
+                self.deleted.contains(user),
+                "{user}: {:?}",
+                self.story
+            );
+        }
+        let audit = self.shop.audit();
+        assert_eq!(audit["named"], json!([]), "{:?}", self.story);
+        assert!(
+            audit["changed_in_shop"].as_u64() >= Some(self.deleted.len() as u64),
+            "{audit} after {:?}",
+            self.story
+        );
+    }
+
+    fn check_views(&self) {
+        let (shop, story) = (&self.shop, &self.story);
+        let (winners, listed) = (shop.get("campaigns/c/winners"), shop.get("campaigns/c/coupons"));
+        let mut counts = BTreeMap::from(["used", "unused", "cancelled", "unknown"].map(|state| (state, 0)));
+        for (winner, listed) in
+            winners["winners"].as_array().unwrap().iter().zip(listed["coupons"].as_array().unwrap())
+        {
+            let user = winner["user"].as_str().unwrap();
+            let state = match (
+                self.state_in_table(user),
+                shop.get(&format!("campaigns/c/claims/{user}"))["state"].as_str(),
+            ) {
+                (Some(state), _) => state,
+                (None, Some("cancelled")) => "cancelled",
+                (None, Some("redeemed")) => "used",
+                (None, _) if self.is_checkout_in_shop() => "unknown",
+                (None, _) => "unused",
+            };
+            *counts.get_mut(state).unwrap() += 1;
+            assert_eq!(winner["state"], state, "{user}: {story:?}");
+            let expected = match state {
+                "used" => "redeemed",
+                "cancelled" => "cancelled",
+                _ => "won",
+            };
+            let looked_up = shop.get(&format!("coupons/{}", self.codes[user]));
+            let (person, own) =
+                (shop.get(&format!("people?find={user}")), shop.get(&format!("users/{user}/coupons")));
+            for view in [listed, &looked_up, &person["claims"][0], &own["coupons"][0]] {
+                let shown = (view["state"].as_str().unwrap(), view["use_unknown"] == true);
+                assert_eq!(shown, (expected, state == "unknown"), "{view} after {story:?}");
+            }
+            if state == "unused" && self.is_checkout_in_shop() {
+                let end =
+                    jiff::Timestamp::from_millisecond(self.select(user, "ends", "true").unwrap()).unwrap();
+                assert_eq!(
+                    [&winner["valid_until"], &looked_up["valid_until"]],
+                    [&format!("{end:.3}"); 2],
+                    "{story:?}"
+                );
+            }
+        }
+        let total = shop.get("campaigns/c/results")["total"].take();
+        for (state, count) in &counts {
+            let matching = shop.get(&format!("campaigns/c/winners?state={state}"))["matching"].as_u64();
+            assert_eq!(
+                (total[state].as_u64().unwrap_or(0), matching),
+                (*count, Some(*count)),
+                "{state}: {story:?}"
+            );
+        }
+        let recall =
+            shop.api().post("/v1/campaigns/c/recall?dry_run=true", &json!({ "recall_reason": "Sorry" }));
+        assert_eq!(recall.expect_status(200)["trial"]["count"], counts["unused"], "{story:?}");
+    }
+}
+
+fn run_history(seed: u64) {
+    let mut random = fastrand::Rng::with_seed(seed);
+    let mut history = History::new(&TABLES[seed as usize % TABLES.len()]);
+    let weighted = Vec::from_iter(ACTIONS.iter().flat_map(|action| std::iter::repeat_n(action, action.1)));
+    history.story.push(format!("seed {seed}"));
+    history.claim("");
+    history.shop.api().advance(0);
+    for step in 1..=STEPS {
+        let (name, _, act) = weighted[random.usize(..weighted.len())];
+        let user = history.codes.keys().nth(random.usize(..history.codes.len())).unwrap().clone();
+        history.story.push(format!("{name} {user}"));
+        act(&mut history, &user);
+        history.shop.api().advance(0);
+        history.check_units();
+        if step.is_multiple_of(STEPS_PER_LOOK) {
+            history.check_changes_of_shop();
+            history.check_views();
+        }
+    }
+}
+
+#[test]
+fn no_history_of_dibs_and_the_shop_spends_a_unit_twice_or_shows_what_the_table_contradicts() {
+    let variable = |name| std::env::var(name).ok().map(|number| number.parse::<u64>().unwrap());
+    variable("SEED").map_or(0..variable("SEEDS").unwrap_or(8), |seed| seed..seed + 1).for_each(run_history);
+}
