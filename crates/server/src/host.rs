@@ -43,15 +43,18 @@ pub(crate) fn host_functions(
                 })
             }
         }),
-        coupon_table: config.coupon_table.clone(),
-        is_kept_in_shop: Box::new({
+        table_warning: Box::new({
             let ledger = ledger.clone();
-            move |coupon| {
+            move || ledger.table_warning()
+        }),
+        coupon_table: config.coupon_table.clone(),
+        read_rows: Box::new({
+            let ledger = ledger.clone();
+            move |coupons| {
                 let ledger = ledger.clone();
                 Box::pin(async move {
-                    let found =
-                        ledger.compare_table(vec![coupon]).await.map_err(|error| error.to_string())?;
-                    Ok(found.withdrawable + found.skipped == 0)
+                    let compared = ledger.compare_table(coupons).await;
+                    compared.map(|comparison| comparison.readings).map_err(|error| error.to_string())
                 })
             }
         }),
