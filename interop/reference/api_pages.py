@@ -18,7 +18,7 @@ BOUNDS = (("minimum", "maximum", ""), ("minLength", "maxLength", "Length: "), ("
 INTRODUCTION = """\
 Each route has a request and the answer that a real server gave. `…` marks where a long list, map or text is cut.
 `$KEY` stands for an API key. A running server shows its routes at `/console/reference`, and serves the OpenAPI document
-at `/v1/openapi.json`.
+at `/v1/openapi.json`. In a request body, `null` in an optional field means that it is unset, unless the field says otherwise.
 
 See also [access](#access), [shared parameters](#shared-parameters), [problems](#problems) and [types](api-types.md)."""
 
@@ -47,7 +47,7 @@ def format_type(schema: Json) -> str:
         return f"[{name}](api-types.md#{anchor(name)})"
     if "oneOf" in schema:
         return " or ".join(map(format_type, schema["oneOf"]))
-    kinds = schema.get("type", "any")
+    kinds = schema.get("x-accepted-types") or schema.get("type", "any")
     words = {"string": "time" if schema.get("format") == "date-time" else "string"}
     if schema.get("items"):
         words["array"] = f"array of {format_type(schema['items'])}"
@@ -57,7 +57,7 @@ def format_type(schema: Json) -> str:
 
 
 def describe(text: str, schema: Json) -> str:
-    sentences = [prose(text)]
+    sentences = [prose(text), schema.get("x-null-meaning", "")]
     values = schema.get("enum") or schema.get("x-extensible-enum") or schema.get("items", {}).get("enum")
     if values:
         sentences.append(f"Values: {code_list(value for value in values if value is not None)}.")
@@ -76,13 +76,16 @@ def member_rows(schema: Json, prefix: str = "") -> Iterator[list[str]]:
     required = schema.get("required", [])
     for name, member in sorted(schema.get("properties", {}).items(), key=lambda item: item[0] not in required):
         meaning = describe(member.get("description", ""), member)
-        yield [f"`{prefix}{name}`", format_type(member), "yes" if name in required else "", meaning]
+        # Every optional field of a request can be `null`, and the introduction says so once.
+        kind = format_type(member) if name in required else format_type(member).removesuffix(" or null")
+        yield [f"`{prefix}{name}`", kind, "yes" if name in required else "", meaning]
         yield from member_rows(member, f"{prefix}{name}.")
         yield from member_rows(member.get("items", {}), f"{prefix}{name}[].")
 
 
 def format_members(schema: Json) -> str:
-    return table(["member", "type", "required", "meaning"], member_rows(schema)) or f"Type: {format_type(schema)}."
+    rows = [] if "oneOf" in schema else member_rows(schema)
+    return table(["member", "type", "required", "meaning"], rows) or f"Type: {format_type(schema)}."
 
 
 def format_parameters(parameters: list[Json]) -> str:

@@ -12,13 +12,12 @@ use crate::{
     Time,
     campaigns::Draw,
     grants::GrantReason,
-    schema::{user_id, without_null},
+    schema::{order_number, selecting_rank, user_id},
 };
 
 /// A claim.
 #[skip_serializing_none]
 #[derive(Serialize, JsonSchema)]
-#[schemars(transform = without_null)]
 pub struct ClaimRequest {
     /// 1 to 128 bytes of UTF-8 without control characters. A whole number is accepted too: 4711 is the user "4711".
     #[schemars(transform = user_id)]
@@ -44,6 +43,7 @@ pub struct Rank(#[schemars(range(min = 1))] pub u32);
 #[serde(deny_unknown_fields)]
 pub struct WhichWin {
     /// Without it, the latest claim is meant.
+    #[schemars(transform = selecting_rank)]
     pub rank: Option<Rank>,
 }
 
@@ -52,9 +52,11 @@ pub struct WhichWin {
 #[serde(deny_unknown_fields)]
 pub struct Confirm {
     /// Without it, the latest claim is meant.
+    #[schemars(transform = selecting_rank)]
     pub rank: Option<Rank>,
-    /// The order that pays for the win. The same order again is a retry, and another one gets `already_confirmed`.
-    #[schemars(transform = crate::schema::order_number)]
+    /// The order that pays for the win. The same order again is a retry, and another one gets `already_confirmed`. A whole number is
+    /// accepted too.
+    #[schemars(transform = order_number)]
     pub order: Option<Value>,
 }
 
@@ -63,6 +65,7 @@ pub struct Confirm {
 #[serde(deny_unknown_fields)]
 pub struct Extend {
     /// Without it, the latest reservation is meant.
+    #[schemars(transform = selecting_rank)]
     pub rank: Option<Rank>,
     /// Time from now on in which the win can be confirmed. It ends at most an hour after the first deadline. A later deadline stays.
     #[schemars(range(min = 1, max = dibs_model::limits::HOLD_SECONDS))]

@@ -9,7 +9,7 @@ use serde_with::skip_serializing_none;
 use crate::{
     Time,
     claims::{CancelReason, Terms, Win, WinState},
-    schema::{ONE_LINE, identifier, order_number, without_null},
+    schema::{ONE_LINE, identifier, order_number},
 };
 
 /// Where a code is searched.
@@ -40,12 +40,12 @@ pub struct AtStore {
 #[skip_serializing_none]
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(transform = without_null)]
 pub struct Redeem {
     /// Name of the till, shop or person that accepts the coupon.
     #[schemars(length(min = 1, max = limits::REDEEMER_BYTES), pattern(ONE_LINE))]
     pub by: String,
     /// The order that uses the coupon. The same order with the same `by` and API key is a retry, and `Idempotency-Key` has no effect.
+    /// A whole number is accepted too.
     #[schemars(transform = order_number)]
     pub order: Option<Value>,
 }
@@ -53,11 +53,10 @@ pub struct Redeem {
 /// Which redemption is undone.
 #[skip_serializing_none]
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
-#[schemars(transform = without_null)]
 pub struct Unredeem {
     /// Undoes only the redemption of this order. If it has none, the answer is 200 with the verdict `not_redeemed`. A redemption
-    /// that this undo has overtaken is refused.
-    #[schemars(transform = order_number)]
+    /// that this undo has overtaken is refused. A whole number is accepted too.
+    #[schemars(transform = order_number, extend("x-null-meaning" = "`null` is rejected if an order has redeemed the coupon."))]
     pub order: Option<Value>,
     /// Undoes only a redemption with this `by`.
     #[schemars(length(min = 1, max = limits::REDEEMER_BYTES))]
@@ -71,7 +70,6 @@ pub struct Unredeem {
 /// Cancels a coupon.
 #[skip_serializing_none]
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
-#[schemars(transform = without_null)]
 pub struct CancelCoupon {
     /// Why the coupon is cancelled. Staff see it later.
     pub cancel_reason: Option<CancelReason>,

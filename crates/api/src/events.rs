@@ -30,6 +30,11 @@ pub struct LetterSelection {
     pub after: Option<String>,
 }
 
+impl LetterSelection {
+    /// The fields that narrow a drop or a replay.
+    const FILTERS: [&str; 5] = ["cause", "key", "headers", "since", "until"];
+}
+
 /// The query of a list of letters.
 #[derive(JsonSchema)]
 pub struct LetterQuery {
@@ -54,6 +59,7 @@ pub struct OfTopic {
 /// Letters to mark as not needed.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(extend("x-filters" = LetterSelection::FILTERS))]
 pub struct DropDeadLetters {
     /// The filters.
     #[serde(flatten)]
@@ -70,6 +76,7 @@ pub struct DropDeadLetters {
 /// Letters to send to their original topic.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(extend("x-filters" = LetterSelection::FILTERS))]
 pub struct ReplayDeadLetters {
     /// The filters.
     #[serde(flatten)]

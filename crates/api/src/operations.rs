@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
-use crate::{Time, schema::without_null};
+use crate::Time;
 
 /// The time of the server.
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -21,7 +21,6 @@ pub struct Clock {
 /// Has either `seconds` or `to`.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(transform = without_null)]
 pub struct AdvanceClock {
     /// How far to move the clock.
     #[schemars(range(max = 3_155_760_000_u32))]

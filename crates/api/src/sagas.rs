@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_with::skip_serializing_none;
 
-use crate::{Time, schema::without_null};
+use crate::Time;
 
 names! {
     /// How far a saga has come.
@@ -134,7 +134,7 @@ names! {
 #[skip_serializing_none]
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(transform = without_null)]
+#[schemars(extend("x-filters" = ["id", "topic", "saga", "state", "step", "error", "older_than_seconds"]))]
 pub struct SagaCommand {
     /// What to do.
     pub action: SagaAction,

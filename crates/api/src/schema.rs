@@ -7,6 +7,13 @@ use serde_json::{Value, json};
 /// A text without control characters.
 pub const ONE_LINE: &str = r"^[^\u0000-\u001f\u007f-\u009f]*$";
 
+/// Keyword of a request field in which `null` differs from absence. Its value says how.
+pub const NULL_MEANING: &str = "x-null-meaning";
+/// Keyword of a request that lists the fields which narrow it. If it has some of them, one must have a value.
+pub const FILTERS: &str = "x-filters";
+/// Keyword that lists all types of a value. Several in `type` would become an empty class in OpenAPI Generator's Spring clients.
+pub const ACCEPTED_TYPES: &str = "x-accepted-types";
+
 /// Limits a text to the name of a campaign or an API key.
 pub fn identifier(schema: &mut Schema) {
     limit_text(schema, limits::CAMPAIGN_ID_BYTES, "^[A-Za-z0-9_][A-Za-z0-9_.-]*$");
@@ -14,9 +21,15 @@ pub fn identifier(schema: &mut Schema) {
 
 /// Limits a value to the name of an order.
 pub fn order_number(schema: &mut Schema) {
-    schema.insert("type".into(), serde_json::json!(["string", "integer"]));
+    schema.insert("type".into(), "string".into());
+    schema.insert(ACCEPTED_TYPES.into(), json!(["string", "integer"]));
     schema.insert("minLength".into(), 1.into());
     schema.insert("maxLength".into(), limits::ORDER_BYTES.into());
+}
+
+/// Marks a `rank` that selects one of a user's wins.
+pub fn selecting_rank(schema: &mut Schema) {
+    schema.insert(NULL_MEANING.into(), "`null` is rejected if the user has several wins.".into());
 }
 
 /// Limits a text to a user id.

@@ -14,22 +14,6 @@ use serde_with::skip_serializing_none;
 
 use crate::{Time, schema};
 
-/// Settings that cannot be `null` in a new campaign. For the others, `null` means the default.
-pub const NOT_NULL: [Setting; 12] = [
-    Setting::Stock,
-    Setting::ImportedCodes,
-    Setting::HoldSeconds,
-    Setting::Waitlist,
-    Setting::ClaimAgainAfterCancel,
-    Setting::ServiceConfirms,
-    Setting::DrawSeconds,
-    Setting::ValidDays,
-    Setting::Data,
-    Setting::Draft,
-    Setting::Note,
-    Setting::Labels,
-];
-
 /// Values by their settings. `PLACE` tells which settings can occur.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(transparent)]
@@ -112,13 +96,8 @@ impl<const PLACE: u8> JsonSchema for Settings<PLACE> {
         for setting in Self::all() {
             let mut member = schema_of(setting, generator);
             member["description"] = describe(setting).into();
-            if PLACE == IN_CHANGE || PLACE == IN_CREATION && !NOT_NULL.contains(&setting) {
-                member["type"] = json!([member["type"], "null"]);
-                member
-                    .get_mut("enum")
-                    .and_then(Value::as_array_mut)
-                    .into_iter()
-                    .for_each(|all| all.push(Value::Null));
+            if PLACE == IN_CHANGE && setting.info().kind == Kind::End {
+                member[schema::NULL_MEANING] = "`null` removes the end.".into();
             }
             members.insert(setting.name(), member);
         }
@@ -157,7 +136,7 @@ pub fn json_of(setting: Setting, value: campaign::Value) -> Value {
 
 /// Caps the units for each combination of its keys.
 #[derive(JsonSchema)]
-#[schemars(deny_unknown_fields, transform = schema::without_null)]
+#[schemars(deny_unknown_fields)]
 #[expect(dead_code, reason = "only its schema is used: the model reads limits")]
 struct Limit {
     /// Its keys: `user`, `round`, periods, choices and facts.
@@ -181,7 +160,7 @@ enum Maximum {
 /// When a campaign opens again.
 #[skip_serializing_none]
 #[derive(Serialize, JsonSchema)]
-#[schemars(deny_unknown_fields, title = "Rounds", transform = schema::without_null)]
+#[schemars(deny_unknown_fields, title = "Rounds")]
 struct Rounds {
     /// Time from the start of a round to that of the next one.
     every_seconds: Option<u32>,
@@ -220,7 +199,7 @@ enum Condition {
 /// Bounds of a fact, the values that it must not have, or its kind.
 #[skip_serializing_none]
 #[derive(Serialize, JsonSchema)]
-#[schemars(deny_unknown_fields, transform = schema::without_null)]
+#[schemars(deny_unknown_fields)]
 struct Range {
     /// Smallest allowed number.
     min: Option<i64>,
@@ -237,6 +216,7 @@ struct Range {
 
 fn schema_of(setting: Setting, generator: &mut SchemaGenerator) -> Value {
     let text = |min: usize, max: usize, pattern: &str| json!({ "type": "string", "minLength": min, "maxLength": max, "pattern": pattern });
+    let scalar = json!({ schema::ACCEPTED_TYPES: ["string", "integer", "boolean"] });
     match (setting.info().kind, setting) {
         (Kind::Flag, _) => json!({ "type": "boolean" }),
         (Kind::U32(min, max), _) => json!({ "type": "integer", "minimum": min, "maximum": max }),
@@ -248,14 +228,14 @@ fn schema_of(setting: Setting, generator: &mut SchemaGenerator) -> Value {
         (Kind::Text(bytes), _) => text(0, bytes, schema::ONE_LINE),
         (Kind::OneOf(names), _) => json!({ "type": "string", "enum": names }),
         (Kind::Object, _) => {
-            json!({ "type": "object", "additionalProperties": { "type": ["string", "integer", "boolean"] } })
+            json!({ "type": "object", "additionalProperties": scalar })
         }
         (Kind::Json, Setting::Limits) => {
             json!({ "type": "array", "items": generator.subschema_for::<Limit>(), "maxItems": limits::LIMITS })
         }
         (Kind::Json, Setting::Rounds) => Rounds::json_schema(generator).into(),
         (Kind::Json, Setting::Choices) => {
-            json!({ "type": "object", "additionalProperties": { "type": "array", "items": { "type": ["string", "integer", "boolean"] } } })
+            json!({ "type": "object", "additionalProperties": { "type": "array", "items": scalar } })
         }
         (Kind::Json, _) => {
             json!({ "type": "object", "additionalProperties": generator.subschema_for::<Condition>() })

@@ -18,6 +18,7 @@ import { html } from './html.js';
 const CONSTRAINTS = new Map([
   ['enum', 'values'],
   ['x-extensible-enum', 'values'],
+  ['x-null-meaning', 'note'],
   ['default', 'default'],
   ['minimum', 'minimum'],
   ['maximum', 'maximum'],
@@ -35,13 +36,16 @@ export const Prose = (text = '') => text.split('`').map((part, n) => (n % 2 ? ht
 /** @type {(items: unknown[], separator: string) => unknown[]} */
 export const joined = (items, separator) => items.map((item, n) => [n > 0 && separator, item]);
 
+/** @param {Schema & { 'x-accepted-types'?: string[] }} schema */
+const acceptedTypes = (schema) => schema['x-accepted-types'];
+
 /** @type {(schema: Schema) => unknown} */
 export function Type(schema) {
   const name = referencedName(schema);
   if (name) return html`<a href="#type-${name}">${name}</a>`;
   if (schema.oneOf) return joined(schema.oneOf.map(Type), ' or ');
   const { items, additionalProperties: values } = schema;
-  const kinds = [schema.type ?? 'any'].flat().map((kind) => {
+  const kinds = [acceptedTypes(schema) ?? schema.type ?? 'any'].flat().map((kind) => {
     if (kind === 'array' && items) return ['array of ', Type(items)];
     if (kind === 'object' && typeof values === 'object') return ['map of ', Type(values)];
     return kind === 'string' && schema.format ? `string (${schema.format})` : kind;
@@ -79,4 +83,4 @@ const listMembers = ({ properties = {}, required = [] }, prefix = '') =>
 
 /** @param {Schema} schema */
 export const Definition = (schema) =>
-  schema.properties ? Members(listMembers(schema)) : html`<p>${Type(schema)} ${Constraints(schema)}</p>`;
+  schema.properties && !schema.oneOf ? Members(listMembers(schema)) : html`<p>${Type(schema)} ${Constraints(schema)}</p>`;

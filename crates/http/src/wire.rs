@@ -2,8 +2,10 @@
 
 pub mod bell;
 pub mod extract;
+mod members;
 pub mod names;
 pub mod problem;
 pub mod request_id;
 pub mod response;
 pub mod text;
+mod unset;

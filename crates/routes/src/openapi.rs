@@ -5,6 +5,7 @@
 
 mod problems;
 mod schemas;
+mod webhooks;
 
 use std::collections::BTreeSet;
 
@@ -24,11 +25,14 @@ use crate::{
 /// Examples by operation, for its request and its statuses. A test holds them against the schemas.
 const EXAMPLES: &str = include_str!("openapi/examples.json");
 
+/// Second tag of the operations that a shop's backend calls.
+const BACKEND_TAG: &str = "backend";
+
 /// The text of the document.
 pub fn openapi_document() -> String {
     let examples: Value = serde_json::from_str(EXAMPLES).expect("the examples are JSON");
     let (mut schemas, mut responses) = (Schemas::new(), Map::new());
-    let (mut paths, mut tags) = (json!({}), BTreeSet::new());
+    let (mut paths, mut tags) = (json!({}), BTreeSet::from([webhooks::TAG]));
     for route in routes().filter(|route| !route.operation.id.is_empty()) {
         let mut operation = operation(&route, &examples[route.operation.id], &mut schemas);
         for (status, name, response) in problems::responses(&route) {
@@ -39,6 +43,11 @@ pub fn openapi_document() -> String {
         paths[route.path][route.method.as_str().to_lowercase()] = operation;
         tags.insert(route.operation.tag);
     }
+    let mut tags = Vec::from_iter(tags.into_iter().map(|name| json!({ "name": name })));
+    let description = "What a shop's backend calls. Generate only these operations for a small client.";
+    tags.push(json!({ "name": BACKEND_TAG, "description": description }));
+    let mut schemas = schemas.finish();
+    let webhooks = webhooks::describe(&mut schemas);
     let document = json!({
         "openapi": "3.1.0",
         "info": {
@@ -51,9 +60,10 @@ pub fn openapi_document() -> String {
             "license": { "name": "Apache-2.0", "identifier": "Apache-2.0" },
         },
         "servers": [{ "url": "/" }],
-        "tags": Value::from_iter(tags.into_iter().map(|name| json!({ "name": name }))),
+        "tags": tags,
         "paths": paths,
-        "components": { "securitySchemes": security_schemes(), "schemas": schemas.finish(), "responses": responses },
+        "webhooks": webhooks,
+        "components": { "securitySchemes": security_schemes(), "schemas": schemas, "responses": responses },
     });
     let mut text = String::new();
     write_json(&document, "\n", &mut text);
@@ -85,7 +95,7 @@ fn operation(route: &Route, examples: &Value, schemas: &mut Schemas) -> Value {
     let with_role = |roles: &[dibs_keys::Role]| json!({ "api_key": Value::from_iter(roles.iter().map(|role| role.name())) });
     let mut operation = json!({
         "operationId": about.id,
-        "tags": [about.tag],
+        "tags": Value::from_iter([about.tag].into_iter().chain(about.is_for_backend.then_some(BACKEND_TAG))),
         "summary": about.summary,
         "parameters": parameters(route, schemas),
         "security": match route.access {

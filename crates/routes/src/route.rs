@@ -92,6 +92,7 @@ pub(crate) struct Operation {
     pub(crate) problems: Vec<ProblemType>,
     pub(crate) is_revised: bool,
     pub(crate) is_before_creation: bool,
+    pub(crate) is_for_backend: bool,
 }
 
 pub(crate) fn route<T: 'static>(
@@ -142,6 +143,11 @@ impl Route {
     /// Generated clients call their classes and methods after `tag` and `id`, so both are stable.
     pub(crate) fn named(self, tag: &'static str, id: &'static str, summary: &'static str) -> Route {
         self.set(|operation| (operation.tag, operation.id, operation.summary) = (tag, id, summary))
+    }
+
+    /// A shop's backend calls it, so it is part of a small generated client.
+    pub(crate) fn for_backend(self) -> Route {
+        self.set(|operation| operation.is_for_backend = true)
     }
 
     pub(crate) fn note(self, note: &'static str) -> Route {

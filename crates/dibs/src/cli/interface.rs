@@ -128,7 +128,8 @@ fn add_schema(at: &str, schema: &Value, known @ (api, released): (&Value, &Lines
         }
     }
     let types = schema["type"].as_array().cloned().unwrap_or_else(|| vec![schema["type"].clone()]);
-    for kind in types.iter().filter_map(Value::as_str) {
+    let accepted = schema[dibs_api::schema::ACCEPTED_TYPES].as_array().into_iter().flatten();
+    for kind in types.iter().chain(accepted).filter_map(Value::as_str) {
         lines.insert(format!("{at}: {kind}"));
     }
     let listed = ["enum", "x-extensible-enum"].into_iter().filter_map(|keyword| schema[keyword].as_array());

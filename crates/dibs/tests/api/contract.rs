@@ -147,10 +147,12 @@ pub(crate) fn validate(schema: &'static Value, value: &Value, at: &str) -> Resul
     for (keyword, want) in schema.as_object().into_iter().flatten() {
         let all = || want.as_array().expect("a list").iter();
         let holds = match keyword.as_str() {
-            "title" | "description" | "default" | "example" | "readOnly" => true,
+            "title" | "description" | "default" | "example" | "readOnly" | "x-null-meaning" | "x-filters" => {
+                true
+            }
             "$ref" => validate(resolve(schema), value, at).map(|()| true)?,
             "x-problem-types" => all().any(|uri| value["type"] == *uri),
-            "type" if want.is_array() => all().any(|name| is_type(name, value)),
+            "type" | "x-accepted-types" if want.is_array() => all().any(|name| is_type(name, value)),
             "type" => is_type(want, value),
             "const" => value == want,
             "enum" | "x-extensible-enum" => all().any(|w| w == value),
@@ -162,6 +164,7 @@ pub(crate) fn validate(schema: &'static Value, value: &Value, at: &str) -> Resul
             // Not checked. The only pattern is for campaign IDs, and the server validates them itself.
             "pattern" => value.is_string(),
             "format" if want == "double" => value.is_number(),
+            "format" if want == "int64" => value.is_i64(),
             "format" => value.as_str().is_some_and(|s| s.len() == 24 && s.parse::<jiff::Timestamp>().is_ok()),
             "required" => all().all(|name| value.get(name.as_str().unwrap()).is_some()),
             "additionalProperties" => {

@@ -1,6 +1,7 @@
 //! Tests of the events that a server publishes.
 
 use std::{
+    collections::BTreeSet,
     io::{BufRead, BufReader, Write},
     net::TcpListener,
     path::Path,
@@ -11,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::{
     cli::stdout,
-    contract::{Api, validate},
+    contract::{Api, OPENAPI, validate},
     server::{Server, run_dibs, wait_until},
 };
 
@@ -133,7 +134,37 @@ fn answer(listener: &TcpListener, status: &str) -> (Vec<String>, Value) {
     let mut body = vec![0; length.parse().unwrap()];
     std::io::Read::read_exact(&mut reader, &mut body).unwrap();
     write!(stream, "HTTP/1.1 {status}\r\ncontent-length: 0\r\nconnection: close\r\n\r\n").unwrap();
-    (head, serde_json::from_slice(&body).unwrap())
+    let body = serde_json::from_slice(&body).unwrap();
+    check_webhook(&head, &body);
+    (head, body)
+}
+
+/// Checks a request against the `webhooks` of the OpenAPI document.
+fn check_webhook(head: &[String], body: &Value) {
+    let name = if body["data"].get("rank").is_some() { "couponEvent" } else { "campaignEvent" };
+    let operation = &OPENAPI["webhooks"][name]["post"];
+    for parameter in operation["parameters"].as_array().unwrap() {
+        let start = format!("{}: ", parameter["name"].as_str().unwrap());
+        assert!(head.iter().any(|line| line.starts_with(&start)), "{start}is not in {head:?}");
+    }
+    // The validator expects three decimals, as in responses.
+    let mut body = body.clone();
+    body["timestamp"] =
+        format!("{:.3}", body["timestamp"].as_str().unwrap().parse::<jiff::Timestamp>().unwrap()).into();
+    validate(&operation["requestBody"]["content"]["application/json"]["schema"], &body, "")
+        .unwrap_or_else(|e| panic!("{e}: {body}"));
+}
+
+#[test]
+fn the_webhooks_of_the_openapi_document_have_the_event_types_of_the_docs() {
+    let page = include_str!("../../../../docs/events.md").split("| `ce_type` |").nth(1).unwrap();
+    let first_cells = page.lines().skip(2).map_while(|row| row.split('|').nth(1));
+    let documented = BTreeSet::from_iter(first_cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)));
+    let types = |name: &str| {
+        OPENAPI["components"]["schemas"][name]["properties"]["type"]["x-extensible-enum"].as_array()
+    };
+    let described = ["CouponEvent", "CampaignEvent"].into_iter().flat_map(|name| types(name).unwrap());
+    assert_eq!(BTreeSet::from_iter(described.filter_map(Value::as_str)), documented);
 }
 
 fn start_with_webhook(folder: &Path) -> (Server, TcpListener) {

@@ -87,12 +87,11 @@ fn invalid_numbers_and_times_get_422() {
     for number in wrong {
         expect_invalid(&api, CREATE, format!(r#"{{"id":"n","stock":{number}}}"#));
         expect_invalid(&api, RESTOCK, format!(r#"{{"units":{number}}}"#));
-        for field in ["hold_seconds", "waitlist"] {
-            expect_invalid(&api, CREATE, format!(r#"{{"id":"n","stock":1,"{field}":{number}}}"#));
-        }
         if number != "null" {
             // These fields are optional, so null is valid.
-            expect_invalid(&api, CREATE, format!(r#"{{"id":"n","stock":1,"per_user_limit":{number}}}"#));
+            for field in ["hold_seconds", "waitlist", "per_user_limit"] {
+                expect_invalid(&api, CREATE, format!(r#"{{"id":"n","stock":1,"{field}":{number}}}"#));
+            }
             expect_invalid(&api, CONFIRM, format!(r#"{{"rank":{number}}}"#));
         }
     }

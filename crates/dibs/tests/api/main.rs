@@ -30,6 +30,7 @@ mod event_metrics;
 mod event_page;
 mod events;
 mod gateway;
+mod generated_clients;
 mod grants;
 mod http;
 mod https;

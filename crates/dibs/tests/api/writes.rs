@@ -109,6 +109,25 @@ impl Walk<'_> {
         body.to_string().into()
     }
 
+    /// The sample with `null` in every other field, as a generated client may send it. `None` if the body has no fields.
+    fn with_unset_fields(&self) -> Option<Vec<u8>> {
+        let schema = resolve(&self.operation["requestBody"]["content"]["application/json"]["schema"]);
+        let mut body = serde_json::from_slice(&self.sample.body).unwrap_or(json!({}));
+        let filters = schema["x-filters"].as_array().cloned().unwrap_or_default();
+        let has_filter = filters.iter().any(|name| body.get(name.as_str().unwrap()).is_some());
+        for (name, field) in schema["properties"].as_object()? {
+            let is_guarded = filters.contains(&json!(name)) && !has_filter;
+            if body.get(name).is_none() && !is_guarded {
+                body[name] = if field["readOnly"] == true && field["type"] == "array" {
+                    json!([])
+                } else {
+                    Value::Null
+                };
+            }
+        }
+        Some(body.to_string().into())
+    }
+
     fn probe(&self) -> Option<Value> {
         let mut answer = self.api.get_as_admin(self.sample.probe.as_ref()?).json();
         answer["request_id"].take();
@@ -155,8 +174,9 @@ impl Walk<'_> {
                 refuse("", broken.as_bytes());
             }
         }
-        for selector in ["rank", "order", "by"].into_iter().filter(|name| members.contains(name)) {
-            refuse("", &self.with_member(selector, Value::Null));
+        // The sample's user has several wins.
+        if members.contains("rank") && self.sample.path.contains("/claims/") {
+            refuse("", &self.with_member("rank", Value::Null));
         }
         refuse("?dry_run=yes", &self.sample.body);
         self.send("", Some(("dry-run", "true")), &self.sample.body).expect_problem(422, "invalid_request");
@@ -421,6 +441,20 @@ fn codes_of_an_interrupted_removal_can_be_imported_again() {
         let answer = import(&world, query).expect_status(200);
         assert_eq!((&answer["imported"], &answer["total"]), (&json!(2), &json!(3)), "{query}");
     }
+}
+
+#[test]
+fn every_route_takes_null_as_an_unset_field() {
+    let (world, coverage) = (World::start(), Coverage::default());
+    walk(&world, &coverage, |route| {
+        let Some(body) = route.with_unset_fields() else { return };
+        let query = if route.kind == RouteKind::Write { "?dry_run=true" } else { "" };
+        let response = route.send(query, Some(("prefer", "handling=strict")), &body);
+        assert!(response.status < 300, "{}: {}", String::from_utf8_lossy(&body), response.text());
+        if route.kind == RouteKind::Write {
+            assert_eq!(response.json()["trial"], route.send(query, None, &route.sample.body).json()["trial"]);
+        }
+    });
 }
 
 #[test]

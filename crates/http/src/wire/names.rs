@@ -5,25 +5,23 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
-    fmt,
     sync::LazyLock,
 };
 
 use axum::extract::Query;
+use dibs_api::schema::FILTERS;
 use hyper::{
     HeaderMap, Method, Uri,
     header::{self, HeaderName},
-};
-use serde::{
-    Deserialize, Deserializer,
-    de::{MapAccess, Visitor},
 };
 use serde_json::{Value, value::RawValue};
 
 use super::{
     extract::{parse, request_key},
+    members::Members,
     problem::Problem,
     response::add_member,
+    unset::{Shape, resolve},
 };
 
 /// The OpenAPI 3.1 document, as `dibs-routes` generates it from the table of routes.
@@ -31,12 +29,6 @@ pub const OPENAPI: &str = include_str!("../openapi.json");
 
 /// The name that asks for a trial.
 pub const DRY_RUN: &str = "dry_run";
-/// Released programs send `null` for these, although their types have none. Every other member is refused then, because it may be a
-/// variable that was never set, and the write would concern something else.
-const NULL_IS_ABSENT: &str = "after benefit cancel_reason choice color conditions description facts language limit link logo names pay per \
-                              picture quantity restock seconds shop steps title to url user";
-/// These can be `null`, but not all of those that are sent: the request would concern every dead letter.
-const FILTERS: [&str; 5] = ["cause", "key", "headers", "since", "until"];
 /// Most foreign names of a request.
 const FOREIGN_NAMES: usize = 100;
 
@@ -54,8 +46,11 @@ struct Document {
 pub struct Names {
     path: String,
     query: BTreeSet<String>,
-    /// The members of its body, each with whether it can be `null`. `None` if the body is a file, or belongs to the shop.
-    members: Option<BTreeMap<String, bool>>,
+    /// The members of its body. `None` if the body is a file, or belongs to the shop.
+    members: Option<BTreeSet<String>>,
+    /// The members that narrow what the request acts on.
+    filters: Vec<String>,
+    shape: Shape,
     takes_if_match: bool,
 }
 
@@ -68,7 +63,7 @@ pub struct Checked {
     pub query: Vec<(String, String)>,
     /// The members that the route takes. `None` if the body has no members that Dibs reads.
     pub members: Option<BTreeMap<String, Box<RawValue>>>,
-    /// The body without `dry_run`, if it had one. An empty text for a body that says nothing.
+    /// The body without `dry_run` and unset fields, if it may have had any. An empty text for a body that says nothing.
     pub new_body: Option<String>,
     /// Whether the route has a revision.
     pub takes_if_match: bool,
@@ -110,9 +105,7 @@ impl Names {
     }
 
     fn read<'d>(document: &'d Value, path: &str, operation: &'d Value) -> Names {
-        let resolve = |value: &'d Value| {
-            value["$ref"].as_str().and_then(|to| document.pointer(&to[1..])).unwrap_or(value)
-        };
+        let resolve = |value: &'d Value| resolve(document, value);
         let mut names = Names { path: path.to_owned(), ..Names::default() };
         for parameter in operation["parameters"].as_array().into_iter().flatten().map(resolve) {
             names.takes_if_match |= parameter["name"] == "If-Match";
@@ -120,14 +113,14 @@ impl Names {
                 .query
                 .extend(parameter["name"].as_str().filter(|_| parameter["in"] == "query").map(str::to_owned));
         }
-        let properties =
-            &resolve(&operation["requestBody"]["content"]["application/json"]["schema"])["properties"];
-        if properties.is_object() || operation["requestBody"].is_null() {
-            let is_nullable = |schema: &Value| schema.to_string().contains(r#""null""#);
-            let sent = members_of(properties).filter(|(_, schema)| resolve(schema)["readOnly"] != true);
-            names.members =
-                Some(sent.map(|(name, schema)| (name.clone(), is_nullable(resolve(schema)))).collect());
+        let body = resolve(&operation["requestBody"]["content"]["application/json"]["schema"]);
+        if body["properties"].is_object() || operation["requestBody"].is_null() {
+            let sent = members_of(&body["properties"]).filter(|(_, schema)| schema["readOnly"] != true);
+            names.members = Some(sent.map(|(name, _)| name.clone()).collect());
         }
+        let filters = body[FILTERS].as_array().into_iter().flatten();
+        names.filters = filters.filter_map(Value::as_str).map(str::to_owned).collect();
+        names.shape = Shape::read(document, body);
         names
     }
 
@@ -136,7 +129,7 @@ impl Names {
     }
 
     fn taken(&self) -> impl Iterator<Item = &str> {
-        self.query.iter().chain(self.members.iter().flat_map(BTreeMap::keys)).map(String::as_str)
+        self.query.iter().chain(self.members.iter().flatten()).map(String::as_str)
     }
 
     /// Checks a request. A read has no body.
@@ -179,7 +172,7 @@ impl Names {
 
     fn check_body(
         &self,
-        members: &BTreeMap<String, bool>,
+        members: &BTreeSet<String>,
         body: &[u8],
         uri: &Uri,
         checked: &mut Checked,
@@ -190,36 +183,36 @@ impl Names {
             return Ok(());
         }
         let Members(all) = parse(body)?;
+        let mut has_unset = false;
         for (name, value) in &all {
-            match members.get(name) {
-                _ if name == DRY_RUN && self.query.contains(DRY_RUN) => checked.set_dry_run(value.get())?,
-                Some(false)
-                    if value.get() == "null" && !NULL_IS_ABSENT.split(' ').any(|known| known == name) =>
-                {
-                    return Err(refusal(name, "it is null. Send a value, or leave it out"));
+            let is_unset = self.shape.is_unset(name, value);
+            // The text may also be part of a string. Writing the body again does no harm then.
+            has_unset |= is_unset || value.get().contains("null");
+            if name == DRY_RUN && self.query.contains(DRY_RUN) {
+                if !is_unset {
+                    checked.set_dry_run(value.get())?;
                 }
-                Some(_) if taken.insert(name.clone(), (*value).to_owned()).is_some() => {
+            } else if members.contains(name) {
+                if taken.insert(name.clone(), (*value).to_owned()).is_some() {
                     return Err(refusal(name, "the body has it twice"));
                 }
-                Some(_) => {}
-                None => {
-                    let text = serde_json::from_str::<String>(value.get()).ok();
-                    self.pass_over(name.clone(), text.as_deref(), uri, checked)?;
-                }
+            } else if !is_unset {
+                let text = serde_json::from_str::<String>(value.get()).ok();
+                self.pass_over(name.clone(), text.as_deref(), uri, checked)?;
             }
         }
-        let filters = || taken.iter().filter(|(name, _)| FILTERS.contains(&name.as_str()) && members[*name]);
+        // A variable that was never set must not turn a request for one record into a request for all.
+        let filters = || taken.iter().filter(|(name, _)| self.filters.contains(name));
         if let Some((name, _)) =
             filters().next().filter(|_| filters().all(|(name, value)| selects_all(name, value)))
         {
             return Err(refusal(
                 name,
-                "it is null or empty, so the request would concern all letters. Send a value, or leave it out",
+                "it is null or empty, so the request would act on everything. Send a value, or leave it out",
             ));
         }
-        if all.iter().any(|(name, _)| name == DRY_RUN) {
-            let others: BTreeMap<_, _> = all.into_iter().filter(|(name, _)| name != DRY_RUN).collect();
-            checked.new_body = Some(serde_json::to_string(&others).expect("members are JSON"));
+        if has_unset || all.iter().any(|(name, _)| name == DRY_RUN) {
+            checked.new_body = Some(self.shape.write_object(all.iter().filter(|(name, _)| name != DRY_RUN)));
         }
         checked.members = Some(taken);
         Ok(())
@@ -324,29 +317,5 @@ fn is_strict(headers: &HeaderMap) -> bool {
 pub fn list_ignored(object: &mut Vec<u8>, names: &[String]) {
     if !names.is_empty() {
         add_member(object, "ignored", &names.into());
-    }
-}
-
-/// The members of an object, in order and with their repetitions.
-struct Members<'b>(Vec<(String, &'b RawValue)>);
-
-impl<'b> Deserialize<'b> for Members<'b> {
-    fn deserialize<D: Deserializer<'b>>(deserializer: D) -> Result<Members<'b>, D::Error> {
-        deserializer.deserialize_map(Members(Vec::new()))
-    }
-}
-
-impl<'b> Visitor<'b> for Members<'b> {
-    type Value = Members<'b>;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an object")
-    }
-
-    fn visit_map<A: MapAccess<'b>>(mut self, mut map: A) -> Result<Members<'b>, A::Error> {
-        while let Some(member) = map.next_entry()? {
-            self.0.push(member);
-        }
-        Ok(self)
     }
 }

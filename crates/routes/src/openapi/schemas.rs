@@ -1,6 +1,6 @@
 //! The schemas of the document, in the form that client generators understand.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use dibs_api::{journal::Trial, plan::CampaignPlan, problem::Problem, schema::without_null};
 use schemars::{
@@ -62,11 +62,12 @@ impl Schemas {
         members.into_iter().map(parameter).collect()
     }
 
-    /// All named schemas. A type that goes both ways has the schema of an answer.
+    /// All named schemas. A type that goes both ways has the schema of an answer, with the `null` of a request.
     pub(super) fn finish(mut self) -> Map<String, Value> {
         self.answers.subschema_for::<Problem>();
         let trial = self.answers.subschema_for::<Trial>();
         let plan = self.answers.subschema_for::<CampaignPlan>();
+        let sent = Vec::from_iter(self.requests.definitions().keys().cloned());
         let requests = self
             .requests
             .take_definitions(false)
@@ -78,6 +79,11 @@ impl Schemas {
             .into_iter()
             .map(|(name, schema)| (name, tidy(schema, without_null)));
         let mut all = Map::from_iter(requests.chain(answers));
+        for name in sent {
+            let schema = <&mut Schema>::try_from(&mut all[&name]).expect("it was a schema");
+            RecursiveTransform(with_null).transform(schema);
+        }
+        merge_variant_enums(&mut all);
         for name in ["Campaign", "Applied"] {
             all[name]["properties"]["plan"] = json!({
                 "description": "The definition that would result. Only present after `dry_run` of create, apply, change and publish.",
@@ -108,6 +114,50 @@ fn name_of(schema: &Value) -> Option<&str> {
 fn with_maximum(schema: &mut Schema) {
     if schema.get("format").is_some_and(|format| format == "uint32") && schema.get("maximum").is_none() {
         schema.insert("maximum".into(), u32::MAX.into());
+    }
+}
+
+/// Lets each optional field of a request be `null`. Generated Java clients then leave an unset field out.
+fn with_null(schema: &mut Schema) {
+    let required = schema.get("required").and_then(Value::as_array).cloned().unwrap_or_default();
+    let fields = schema.get_mut("properties").and_then(Value::as_object_mut).into_iter().flatten();
+    for (_, field) in fields.filter(|(name, _)| !required.contains(&json!(name))) {
+        let Some(field) = field.as_object_mut() else { continue };
+        if let Some(target) = field.remove("$ref") {
+            field.insert("oneOf".into(), json!([{ "$ref": target }]));
+        }
+        if let Some(only @ Value::String(_)) = field.get_mut("type") {
+            *only = json!([only]);
+        }
+        for (keyword, null) in
+            [("type", json!("null")), ("enum", Value::Null), ("oneOf", json!({ "type": "null" }))]
+        {
+            if let Some(Value::Array(values)) = field.get_mut(keyword)
+                && !values.contains(&null)
+            {
+                values.push(null);
+            }
+        }
+    }
+}
+
+/// Gives each `oneOf` of objects the field that tells them apart, with the values of all variants.
+///
+/// OpenAPI Generator's Spring clients merge the variants into one class. Its enum would have only the values of the last variant.
+fn merge_variant_enums(all: &mut Map<String, Value>) {
+    let variants = all.clone();
+    for schema in all.values_mut() {
+        let mut enums = BTreeMap::<&String, Vec<&Vec<Value>>>::new();
+        for name in schema["oneOf"].as_array().into_iter().flatten().filter_map(name_of) {
+            for (name, field) in variants[name]["properties"].as_object().into_iter().flatten() {
+                enums.entry(name).or_default().extend(field["enum"].as_array());
+            }
+        }
+        for (name, lists) in enums.into_iter().filter(|(_, lists)| lists.len() > 1) {
+            let values = BTreeSet::from_iter(lists.into_iter().flatten().filter_map(Value::as_str));
+            schema["properties"][name] =
+                json!({ "description": "Tells the variants apart.", "type": "string", "enum": values });
+        }
     }
 }
 

@@ -146,6 +146,7 @@ pub(crate) async fn unredeem(write: Arc<Write>) -> Result<Plan, Problem> {
     refuse_misspelt(others.keys().chain(nested), "the body has order and by, and the query has user")?;
     let by = by.map(|by| check_text("by", by, REDEEMER_BYTES)).transpose()?;
     let (id, rank) = find(&write.app, &write.caller, write.peer, &write.variable, &write.query()?)?;
+    refuse_null_order(&write, &id, rank)?;
     if order.is_none() && write.first.as_ref().is_some_and(|first| first.outcome == Outcome::Done) {
         // The log forgets the keys of an erased owner, but the journal does not.
         let answer = Done::of_json(shown(&write.app, &id, rank, Some(Verdict::Unredeemed { rank })));
@@ -193,6 +194,16 @@ pub(crate) async fn unredeem(write: Arc<Write>) -> Result<Plan, Problem> {
     };
     let changes = write.foresee(id.as_str(), &command)?.is_none().then_some(Status::Won);
     Ok(Plan::new(work_on(&write, "unredeem", &id, rank, changes)?, step(true), step(false)).forget_answer())
+}
+
+/// Rejects `"order": null` for a coupon that an order has redeemed. A variable that was never set would undo another order's use.
+fn refuse_null_order(write: &Write, id: &CampaignId, rank: Rank) -> Result<(), Problem> {
+    let is_null = write.optional_body::<Value>()?.get("order").is_some_and(Value::is_null);
+    if is_null && write.campaign(id.as_str(), |campaign| campaign.order(rank).is_some())? {
+        let why = "order: it is null, and an order has redeemed the coupon. Send the order, or leave it out";
+        return Err(Problem::invalid(why).field("order"));
+    }
+    Ok(())
 }
 
 /// Work that gives a coupon another status, or leaves it as it is. The rank names the coupon, and no erasure needs to change that.

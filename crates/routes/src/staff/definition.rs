@@ -10,7 +10,7 @@ mod tests;
 
 use std::{collections::BTreeMap, fmt, sync::LazyLock};
 
-use dibs_api::{Time, settings::NOT_NULL};
+use dibs_api::Time;
 use dibs_flow::now;
 use dibs_model::{
     Allotment, CampaignId, CampaignSpec, RULES, Rule, Setting, SpecChange, SpecError, Timestamp, Verdict,
@@ -41,9 +41,6 @@ impl<'de> Deserialize<'de> for Create {
             LazyLock::new(|| ["id"].into_iter().chain(Setting::ALL.iter().map(|s| s.name())).collect());
         let (id, members) = from.deserialize_map(BodyVisitor { names: &NAMES })?;
         let id = id.ok_or_else(|| Error::missing_field("id"))?;
-        if let Some(null) = NOT_NULL.iter().find(|setting| matches!(members.get(setting), Some(None))) {
-            return Err(Error::custom(format!("{} cannot be null", null.name())));
-        }
         // The id stands in for a title.
         let is_required = |s: &&Setting| s.info().default == Fallback::Required && **s != Setting::Title;
         match Setting::ALL.iter().filter(is_required).find(|setting| !members.contains_key(setting)) {

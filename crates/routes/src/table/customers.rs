@@ -37,9 +37,11 @@ fn pages() -> Vec<Route> {
     vec![
         read(Anyone, "/v1/campaigns/{id}/status", event_page::status)
             .named("campaigns", "showStatus", "Show what everybody may know of a campaign, for event pages")
+            .for_backend()
             .answers::<CampaignStatus>(),
         read(Anyone, "/v1/campaigns/{id}/choices", customers::choices::show)
             .named("campaigns", "listChoices", "List what customers can choose, and what is sold out in the open or the next round")
+            .for_backend()
             .note("A parameter with the name of a choice, such as `?store=gangnam`, fixes that choice. Caches may keep the answer for a second.")
             .query::<LaterRound>()
             .answers::<Choices>(),
@@ -66,6 +68,7 @@ fn claims() -> Vec<Route> {
     vec![
         route(Claim, claims::ACCESS, POST, claims::PATH, claims::routed)
             .named("claims", "claim", "Claim a coupon")
+            .for_backend()
             .body::<ClaimRequest>()
             .answers::<ClaimOfUser>()
             .status(200, "The user already has this win.")
@@ -77,10 +80,12 @@ fn claims() -> Vec<Route> {
             .problems(&[NotEligible, SoldOut, Cancelled, LimitReached, DrawPending, Closed, Paused, NotOpen]),
         read(User(READ_USER), "/v1/campaigns/{id}/claims/{user}", claims::show)
             .named("claims", "showClaim", "Show a user's latest win or place on the waitlist")
+            .for_backend()
             .answers::<ClaimOfUser>()
             .problems(&[NoClaim]),
         route(Command, User(ACT_FOR_USER), POST, "/v1/campaigns/{id}/claims/{user}/confirm", wins::confirm)
             .named("claims", "confirm", "Confirm a win")
+            .for_backend()
             .body::<Confirm>()
             .optional()
             .answers::<Win>()
@@ -88,12 +93,14 @@ fn claims() -> Vec<Route> {
             .problems(&[AdminKeyRequired, NoSuchWin, Expired, CouponExpired, Recalled, AlreadyConfirmed, CancellationPending]),
         route(Command, Key(ACT_FOR_USER), POST, "/v1/campaigns/{id}/claims/{user}/extend", wins::extend)
             .named("claims", "extend", "Give a reservation more time, for a slow payment")
+            .for_backend()
             .body::<Extend>()
             .answers::<Win>()
             .appends()
             .problems(&[NoSuchWin, Expired, HoldLimit, CouponExpired, Recalled, CancellationPending]),
         route(Command, User(ACT_FOR_USER), POST, "/v1/campaigns/{id}/claims/{user}/cancel", wins::cancel)
             .named("claims", "cancel", "Cancel a win or a place on the waitlist")
+            .for_backend()
             .body::<WhichWin>()
             .optional()
             .answers::<CancelledClaim>()
@@ -101,6 +108,7 @@ fn claims() -> Vec<Route> {
             .problems(&[NoSuchWin, DrawPending, InUse, Expired, NotCancellable, CancellationPending]),
         read(User(READ_USER), "/v1/users/{user}/coupons", coupons::of_user)
             .named("coupons", "couponsOfUser", "List a user's coupons of all campaigns")
+            .for_backend()
             .query::<coupons::PageOfUser>()
             .answers::<Coupons>(),
     ]
@@ -110,6 +118,7 @@ fn checkout() -> Vec<Route> {
     vec![
         read(Key(READ), "/v1/coupons/{code}", coupons::show)
             .named("coupons", "showCoupon", "Show a coupon")
+            .for_backend()
             .query::<CouponScope>()
             .query::<AtStore>()
             .answers::<Win>()
@@ -117,6 +126,7 @@ fn checkout() -> Vec<Route> {
             .problems(&[WrongStore]),
         route(Command, Key(REDEEM), POST, "/v1/coupons/{code}/redeem", checkout::redeem)
             .named("coupons", "redeem", "Redeem a coupon. Each coupon can be redeemed once")
+            .for_backend()
             .query::<CouponScope>()
             .query::<AtStore>()
             .body::<Redeem>()
@@ -139,6 +149,7 @@ fn checkout() -> Vec<Route> {
             ]),
         write(Key(REDEEM), POST, "/v1/coupons/{code}/unredeem", checkout::unredeem)
             .named("coupons", "unredeem", "Undo the redemption of a coupon")
+            .for_backend()
             .query::<CouponScope>()
             .body::<Unredeem>()
             .optional()
@@ -148,6 +159,7 @@ fn checkout() -> Vec<Route> {
             .problems(&[NotRedeemed, NoSuchWin]),
         write(Key(CANCEL), POST, "/v1/coupons/{code}/cancel", checkout::cancel)
             .named("coupons", "cancelCoupon", "Cancel an unused coupon. It is safe to repeat this")
+            .for_backend()
             .query::<CouponScope>()
             .body::<CancelCoupon>()
             .optional()

@@ -8,7 +8,6 @@ fn a_body_with_a_wrong_member_is_refused_with_its_name() {
     assert!(create(r#"{"id":"c"}"#).starts_with("missing field `stock`"));
     assert!(create(r#"{"stock":1}"#).starts_with("missing field `id`"));
     assert!(create(r#"{"id":"c","stock":1,"stock":2}"#).starts_with("duplicate field `stock`"));
-    assert!(create(r#"{"id":"c","stock":1,"waitlist":null}"#).starts_with("waitlist cannot be null"));
     assert!(
         create(r#"{"id":"c","stok":1}"#).starts_with("unknown field `stok`, expected one of `id`, `title`")
     );
