@@ -158,8 +158,11 @@ pub struct WinDetails {
     pub redeemed_by: Option<String>,
     /// Time of the redemption.
     pub redeemed_at: Option<Time>,
-    /// The order that has redeemed the coupon. Shown to staff only.
+    /// The order that has redeemed the coupon. Not shown to customers, and not in the response to a claim.
     pub order: Option<String>,
+    /// The order that has confirmed the win. It stays after a cancellation, so that you can refund it. Not shown to customers and
+    /// tills, and not in the response to a claim.
+    pub confirming_order: Option<String>,
     /// Name of the API key that redeemed or cancelled the coupon. Shown to staff only.
     pub api_key: Option<String>,
     /// Why staff have cancelled the coupon. Shown to staff only.

@@ -43,7 +43,10 @@ impl Outbox {
                 audit.published += 1;
                 continue;
             };
-            if let Some(what) = describe::event(event, &row.without_trace()) {
+            let row = row.without_trace();
+            if let Some(what) = describe::event(event, &row)
+                && event.without_later_order() != Some(row)
+            {
                 audit.differ(format!("outbox: {}: {what}", describe::name(event)));
             }
         }

@@ -144,7 +144,7 @@ pub async fn invalid_change_rolls_back_the_batch<D: Database>(database: &D) {
         (redeemed(77), missing),
         (Change::Cancelled { campaign: "winter".into(), rank: 1, notes: Notes::default() }, missing),
         (redeemed(1), |p| *p == Poison::Status(CouponStatus::Redeemed)),
-        (Change::Unredeemed { campaign: summer.clone(), rank: 2 }, |p| {
+        (Change::Unredeemed { campaign: summer.clone(), rank: 2, order: None }, |p| {
             *p == Poison::Status(CouponStatus::Issued)
         }),
         (late(4, "again"), |p| *p == Poison::HasCode),
@@ -271,7 +271,7 @@ pub async fn coupon_changes_reach_rows_counts_and_outbox<D: Database>(database: 
                 notes: Notes::default(),
             },
         ),
-        (23, Change::Unredeemed { campaign: id.clone(), rank: 1 }),
+        (23, Change::Unredeemed { campaign: id.clone(), rank: 1, order: None }),
         (
             24,
             Change::Redeemed {

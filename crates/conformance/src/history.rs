@@ -158,7 +158,7 @@ impl History {
                 coupon.status = CouponStatus::Issued;
                 coupon.redeemed_by = None;
                 coupon.redeemed_at = None;
-                Change::Unredeemed { campaign, rank }
+                Change::Unredeemed { campaign, rank, order: None }
             }
             CouponStatus::Cancelled => return,
         };

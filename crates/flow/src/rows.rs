@@ -49,8 +49,7 @@ pub(crate) fn ledger_changes(
             };
             let row = coupon(campaign, rank, partition, codes);
             if let Some(kind) = how {
-                let notes =
-                    Notes { order: campaign.confirming_order(rank).map(Into::into), ..Notes::default() };
+                let notes = notes(campaign, rank);
                 put(Change::Event(OutboxRow::new(offset, kind, &Coupon { notes, ..row.clone() })));
             }
             let notes = Notes { grant: grant_note(campaign, rank), ..Notes::default() };
@@ -81,7 +80,9 @@ pub(crate) fn ledger_changes(
                 notes: notes(campaign, rank),
             });
         }
-        Event::Unredeem { rank } => put(Change::Unredeemed { campaign: id(), rank }),
+        Event::Unredeem { rank } => {
+            put(Change::Unredeemed { campaign: id(), rank, order: shop_order(campaign.undone_order(rank)) })
+        }
         Event::Remind { rank } => {
             let row = coupon(campaign, rank, partition, codes);
             put(Change::Event(OutboxRow::new(offset, EventKind::Expiring, &row)));
@@ -182,7 +183,9 @@ pub fn noted_row(campaign: &Campaign, rank: Rank, partition: u32, codes: &Codes)
 fn notes(campaign: &Campaign, rank: Rank) -> Notes {
     let cancellation = campaign.cancellation(rank).filter(|_| !campaign.is_withdrawing_rank(rank));
     Notes {
-        order: campaign.published_order(rank).filter(|order| !order.starts_with(TILL_ORDERS)).map(Into::into),
+        order: shop_order(campaign.published_order(rank)),
+        confirming_order: campaign.confirming_order(rank).map(Into::into),
+        undone_order: shop_order(campaign.undone_order(rank)),
         cancelled_at: cancellation.map(|cancellation| cancellation.at),
         cancelled_by: cancellation.and_then(|cancellation| cancellation.by),
         grant: grant_note(campaign, rank),
@@ -191,6 +194,11 @@ fn notes(campaign: &Campaign, rank: Rank) -> Notes {
 
 fn grant_note(campaign: &Campaign, rank: Rank) -> Option<(GrantReason, Option<Rank>)> {
     campaign.granted(rank).map(|grant| (grant.reason, grant.replaces))
+}
+
+/// The order of a redemption, unless the console's till has made it up.
+fn shop_order(order: Option<&str>) -> Option<Box<str>> {
+    order.filter(|order| !order.starts_with(TILL_ORDERS)).map(Into::into)
 }
 
 /// The coupon of a campaign that needs the most room in a table, if it is won at this time. It has no user.

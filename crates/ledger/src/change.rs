@@ -92,6 +92,8 @@ pub enum Change {
         campaign: Arc<str>,
         /// Rank of the coupon.
         rank: Rank,
+        /// The order of that redemption.
+        order: Option<Box<str>>,
     },
     /// The coupon was cancelled. Its row stays.
     Cancelled {
@@ -165,7 +167,7 @@ impl Change {
             Change::Waits(_) | Change::WaitEnded { .. } => None,
             Change::Rewritten { coupon, .. } => Some((&coupon.campaign, coupon.rank)),
             Change::Redeemed { campaign, rank, .. }
-            | Change::Unredeemed { campaign, rank }
+            | Change::Unredeemed { campaign, rank, .. }
             | Change::Cancelled { campaign, rank, .. }
             | Change::CodeAssigned { campaign, rank, .. } => Some((campaign, *rank)),
         }
@@ -255,11 +257,11 @@ impl Coupon {
                 self.redeemed_by = Some(by.clone());
                 self.redeemed_at = Some(*at);
             }
-            (Change::Unredeemed { .. }, CouponStatus::Redeemed) => {
+            (Change::Unredeemed { order, .. }, CouponStatus::Redeemed) => {
                 self.status = CouponStatus::Issued;
                 self.redeemed_by = None;
                 self.redeemed_at = None;
-                self.notes = Notes::default();
+                self.notes = Notes { undone_order: order.clone(), ..Notes::default() };
             }
             (Change::Cancelled { notes, .. }, CouponStatus::Issued) => {
                 self.status = CouponStatus::Cancelled;

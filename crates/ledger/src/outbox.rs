@@ -93,6 +93,13 @@ impl OutboxRow {
         }
     }
 
+    /// The event as earlier releases wrote it: `cancelled` and `unredeemed` had no order. `None` for other events.
+    pub fn without_later_order(&self) -> Option<OutboxRow> {
+        [EventKind::Cancelled, EventKind::Unredeemed].into_iter().find(|kind| kind.name() == &*self.kind)?;
+        let payload: Payload<'_> = serde_json::from_str(&self.payload).ok()?;
+        Some(OutboxRow { payload: to_json(&Payload { order: None, ..payload }), ..self.clone() })
+    }
+
     /// Creates the row for an event of a campaign. `campaign` must already contain the change.
     pub fn of_campaign(offset: Offset, kind: EventKind, campaign: &Campaign) -> OutboxRow {
         OutboxRow::of_round(offset, kind, campaign, 0)
@@ -352,11 +359,12 @@ impl Payload<'_> {
 
     /// The order of an erased winner would lead to that person.
     fn noted(kind: EventKind, coupon: &Coupon) -> Payload<'_> {
-        let order = coupon
-            .notes
-            .order
-            .as_deref()
-            .filter(|_| matches!(kind, EventKind::Confirmed | EventKind::Redeemed));
+        let order = match kind {
+            EventKind::Confirmed | EventKind::Cancelled => coupon.notes.confirming_order.as_deref(),
+            EventKind::Redeemed => coupon.notes.order.as_deref(),
+            EventKind::Unredeemed => coupon.notes.undone_order.as_deref(),
+            _ => None,
+        };
         let cancelled_by = coupon.notes.cancelled_by.filter(|_| kind == EventKind::Cancelled);
         let grant = coupon.notes.grant.filter(|_| kind == EventKind::Issued);
         Payload {

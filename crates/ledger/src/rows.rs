@@ -81,8 +81,12 @@ pub struct Coupon {
 /// The circumstances of the latest change of a coupon.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Notes {
-    /// The order that has redeemed it. In the event of a confirmation, the one that has paid.
+    /// The order that has redeemed it.
     pub order: Option<Box<str>>,
+    /// The order that has confirmed the win. Only events carry it.
+    pub confirming_order: Option<Box<str>>,
+    /// The order whose redemption was undone. Only events carry it.
+    pub undone_order: Option<Box<str>>,
     /// When it was cancelled.
     pub cancelled_at: Option<Timestamp>,
     /// Who has cancelled it.

@@ -35,13 +35,15 @@ pub(super) struct Orders {
     senders: BTreeMap<Rank, Box<str>>,
     /// Request key and order of each confirmation. Both can be empty.
     confirming: BTreeMap<Rank, (Box<str>, Box<str>)>,
+    /// The published order of the latest redemption that was undone. It is only for events, and changes no verdict.
+    undone: BTreeMap<Rank, Box<str>>,
     /// What is known about orders that do not have the coupon. A fact holds if its value is [`YES`].
     facts: RequestHistory,
 }
 
 const YES: u32 = 1;
 
-encode_fields!(Orders { redeeming, senders, confirming, facts });
+encode_fields!(Orders { redeeming, senders, confirming, undone, facts });
 
 impl Campaign {
     /// The order that has redeemed the coupon with this rank.
@@ -57,6 +59,11 @@ impl Campaign {
     /// The order that has confirmed the win with this rank.
     pub fn confirming_order(&self, rank: Rank) -> Option<&str> {
         self.orders.confirming.get(&rank).map(|(_, order)| &**order).filter(|order| !order.is_empty())
+    }
+
+    /// The [`Campaign::published_order`] of the latest redemption of this coupon that was undone.
+    pub fn undone_order(&self, rank: Rank) -> Option<&str> {
+        self.orders.undone.get(&rank).map(|order| &**order)
     }
 
     /// Ranks of the wins that an order with this name has redeemed or confirmed. It reads all orders.
@@ -167,6 +174,10 @@ impl Campaign {
 
     /// Forgets the order of a redemption that is undone. That order may redeem the coupon again.
     pub(super) fn forget_order(&mut self, rank: Rank, by: &str) {
+        match self.published_order(rank).map(Box::from) {
+            Some(order) => self.orders.undone.insert(rank, order),
+            None => self.orders.undone.remove(&rank),
+        };
         self.orders.senders.remove(&rank);
         if let Some(order) = self.orders.redeeming.remove(&rank) {
             self.note_presented(rank, self.till_name(rank, by), &order);

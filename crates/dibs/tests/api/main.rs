@@ -49,6 +49,7 @@ mod offers;
 mod old_campaigns;
 mod operate;
 mod order;
+mod orders;
 mod outbound;
 mod outbox;
 mod overload;

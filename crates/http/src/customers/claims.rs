@@ -425,7 +425,7 @@ pub async fn show(
             .wins_of(&user)
             .next()
             .filter(|win| position.is_none() || campaign.round_of(win) == campaign.round());
-        (win.map(|win| WinView::new(campaign, win)), position)
+        (win.map(|win| WinView::for_caller(&caller, campaign, win)), position)
     };
     if let Some(mut win) = win {
         win.waitlist_position = position;

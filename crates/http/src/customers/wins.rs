@@ -55,7 +55,7 @@ fn checked_rank(
 }
 
 /// Answers that a win stands, unless it is being cancelled or can never be confirmed. A shop takes a payment for this answer.
-fn promise(app: &App, id: &str, rank: Rank, verdict: Verdict) -> Result<Response, Problem> {
+fn promise(app: &App, caller: &Caller, id: &str, rank: Rank, verdict: Verdict) -> Result<Response, Problem> {
     let partition = app.flow.partition(id);
     let state = partition.state();
     let campaign = state.campaign(id).expect("a decided campaign exists");
@@ -74,7 +74,7 @@ fn promise(app: &App, id: &str, rank: Rank, verdict: Verdict) -> Result<Response
             Problem::new(ProblemType::CouponExpired).with(|members| members.valid_until = Some(Time(at)))
         );
     }
-    let win = WinView::new(campaign, win);
+    let win = WinView::for_caller(caller, campaign, win);
     drop(state);
     Ok(json_response(StatusCode::OK, win.to_json(&app.flow, partition, Some(verdict))))
 }
@@ -115,7 +115,7 @@ pub async fn confirm(
         verdict @ Verdict::CouponExpired { at, .. } => {
             Err(Problem::verdict(verdict).with(|members| members.valid_until = Some(Time(at))))
         }
-        verdict @ Verdict::Confirmed { rank } => promise(&app, &id, rank, verdict),
+        verdict @ Verdict::Confirmed { rank } => promise(&app, &caller, &id, rank, verdict),
         other => Err(Problem::verdict(other)),
     }
 }
@@ -138,7 +138,7 @@ pub async fn extend(
     let command = Command::Extend { user: user.into(), rank, seconds, key: request_key(&headers)?.into() };
     match app.send(&id, &command, &caller.key, None).await?.0 {
         verdict @ (Verdict::Extended { rank } | Verdict::Confirmed { rank }) => {
-            promise(&app, &id, rank, verdict)
+            promise(&app, &caller, &id, rank, verdict)
         }
         other => Err(Problem::verdict(other)),
     }
@@ -180,7 +180,7 @@ pub async fn cancel(
             Some(rank) => campaign.win_by_rank(rank),
             None => campaign.cancelled_win(&user, key),
         };
-        win.map(|win| WinView::new(campaign, win))
+        win.map(|win| WinView::for_caller(&caller, campaign, win))
     };
     Ok(match win {
         Some(win) => {

@@ -15,6 +15,8 @@ use dibs_model::{
     command::{write_json_number, write_json_string},
 };
 
+use crate::caller::access::Caller;
+
 /// A copy of a win. Code and receipt are made from it after the state was released, because the decider needs the
 /// state.
 pub struct WinView {
@@ -45,8 +47,10 @@ pub struct WinView {
     pub(crate) waitlist_position: Option<u64>,
     /// Name of the API key that redeemed or cancelled the coupon. Shown to staff only.
     api_key: Option<Box<str>>,
-    /// The order that has redeemed the coupon. Shown to staff only.
+    /// The order that has redeemed the coupon. Not shown to customers.
     order: Option<Box<str>>,
+    /// The order that has confirmed the win. Not shown to customers and tills.
+    pub confirming_order: Option<Box<str>>,
     /// Shown to staff only.
     cancellation: Option<Cancellation>,
     /// Shown to staff only.
@@ -148,6 +152,7 @@ impl WinView {
             waitlist_position: None,
             api_key: None,
             order: None,
+            confirming_order: None,
             cancellation: None,
             grant: None,
             replaced_by: None,
@@ -157,15 +162,31 @@ impl WinView {
         }
     }
 
+    /// The win as a caller of a user's routes sees it. Only the shop sees the orders, because a personal link can be passed on.
+    pub fn for_caller(caller: &Caller, campaign: &Campaign, win: Win<'_>) -> WinView {
+        if caller.reads_users() && caller.proven_user().is_none() {
+            WinView::with_orders(campaign, win)
+        } else {
+            WinView::new(campaign, win)
+        }
+    }
+
+    fn with_orders(campaign: &Campaign, win: Win<'_>) -> WinView {
+        WinView {
+            order: campaign.order(win.rank).map(Into::into),
+            confirming_order: campaign.confirming_order(win.rank).map(Into::into),
+            ..WinView::new(campaign, win)
+        }
+    }
+
     /// Also has who used or cancelled the coupon, and why.
     pub fn for_staff(flow: &Flow, campaign: &Campaign, win: Win<'_>) -> WinView {
         WinView {
             api_key: campaign.actor(win.rank).map(Into::into),
-            order: campaign.order(win.rank).map(Into::into),
             cancellation: cancellation(flow, campaign, &win),
             grant: campaign.granted(win.rank),
             replaced_by: campaign.replaced_by(win.rank),
-            ..WinView::new(campaign, win)
+            ..WinView::with_orders(campaign, win)
         }
     }
 
@@ -314,6 +335,7 @@ impl WinView {
             self.cancellation.as_ref().map(|cancellation| Time::from_ms(cancellation.at).to_string());
         let fields = [
             (r#","order":"#, self.order.as_deref()),
+            (r#","confirming_order":"#, self.confirming_order.as_deref()),
             (r#","api_key":"#, self.api_key.as_deref()),
             (r#","cancel_reason":"#, self.cancellation.as_ref().map(|cancellation| &*cancellation.reason)),
             (r#","cancelled_at":"#, cancelled_at.as_deref()),

@@ -220,8 +220,7 @@ fn sample(status: CouponStatus) -> Coupon {
         notes: Notes {
             order: is_redeemed.then(|| "1".into()),
             cancelled_at: (status == CouponStatus::Cancelled).then_some(now),
-            cancelled_by: None,
-            grant: None,
+            ..Notes::default()
         },
     }
 }

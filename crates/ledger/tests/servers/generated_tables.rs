@@ -302,7 +302,7 @@ async fn live(mut shop: Shop, variants: &[Variant], users: &str, checkout: &str)
     let notes = Notes { order: Some("1001".into()), ..Notes::default() };
     shop.write([Change::Redeemed { campaign: "c".into(), rank: 1, by: "web".into(), at: END, notes }]).await;
     shop.expect(variants, 1).await;
-    shop.write([Change::Unredeemed { campaign: "c".into(), rank: 1 }]).await;
+    shop.write([Change::Unredeemed { campaign: "c".into(), rank: 1, order: Some("1001".into()) }]).await;
     shop.expect(variants, 0).await;
     shop.admin
         .run(&format!("UPDATE {} SET {checkout} WHERE NOT ({})", shop.table, variants[0].holds[0]))

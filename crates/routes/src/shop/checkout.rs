@@ -17,7 +17,7 @@ use hyper::StatusCode;
 use serde_json::Value;
 
 use super::{
-    coupons::{find, refuse_misspelt, shown, staff_view},
+    coupons::{find, refuse_misspelt, shown},
     stores,
 };
 use crate::{
@@ -64,7 +64,7 @@ pub(crate) async fn redeem(
         verdict @ Verdict::Redeemed { .. } => {
             // Another store can repeat the request of the right one.
             stores::check_any(&app, &id, rank, &at)?;
-            Ok(json_response(StatusCode::OK, shown(&app, &id, rank, Some(verdict))))
+            Ok(json_response(StatusCode::OK, shown(&app, &caller, &id, rank, Some(verdict))))
         }
         verdict @ Verdict::AlreadyRedeemed { at, .. } => {
             let state = partition.state();
@@ -110,7 +110,12 @@ async fn check_table(app: &Arc<Office>, id: &CampaignId, rank: Rank) -> Result<O
             )
         });
     }
-    let read = async || app.read_uses(&[staff_view(app, id, rank).1]).await[0].usage;
+    let coupon = || {
+        let state = app.flow.partition(id.as_str()).state();
+        let campaign = state.campaign(id.as_str())?;
+        app.coupon_to_read(campaign, &campaign.win_by_rank(rank)?)
+    };
+    let read = async || app.read_uses(&[coupon()]).await[0].usage;
     let mut usage = if refusal.is_some() { Usage::Unused } else { read().await };
     if usage == Usage::Used {
         // The row may still show a redemption that the log has undone.
@@ -149,7 +154,8 @@ pub(crate) async fn unredeem(write: Arc<Write>) -> Result<Plan, Problem> {
     refuse_null_order(&write, &id, rank)?;
     if order.is_none() && write.first.as_ref().is_some_and(|first| first.outcome == Outcome::Done) {
         // The log forgets the keys of an erased owner, but the journal does not.
-        let answer = Done::of_json(shown(&write.app, &id, rank, Some(Verdict::Unredeemed { rank })));
+        let answer =
+            Done::of_json(shown(&write.app, &write.caller, &id, rank, Some(Verdict::Unredeemed { rank })));
         return Ok(Plan::idle(work_on(&write, "unredeem", &id, rank, None)?, answer).forget_answer());
     }
     let command = write.keyed(id.as_str(), |key| match (order.clone(), by.clone()) {
@@ -185,6 +191,7 @@ pub(crate) async fn unredeem(write: Arc<Write>) -> Result<Plan, Problem> {
             };
             let answer = Done::of_json(shown(
                 &write.app,
+                &write.caller,
                 &id,
                 rank,
                 Some(verdict).filter(|_| !is_trial || refusal.is_some()),
@@ -245,7 +252,7 @@ pub(crate) async fn cancel(write: Arc<Write>) -> Result<Plan, Problem> {
                 (status == Status::Won && is_kept_by_shop(&write.app, &id, rank).await?)
                     .then_some(Verdict::InUse),
             )?;
-            Ok(Done::of_json(shown(&write.app, &id, rank, None)))
+            Ok(Done::of_json(shown(&write.app, &write.caller, &id, rank, None)))
         }
     };
     let work = work_on(&write, "cancel", &id, rank, Some(Status::Cancelled))?;
@@ -260,7 +267,7 @@ pub(crate) async fn cancel(write: Arc<Write>) -> Result<Plan, Problem> {
                 .await?;
         }
         refuse(write.send(id.as_str(), &command).await?)?;
-        Ok(Done::of_json(shown(&write.app, &id, rank, Some(Verdict::Cancelled)))
+        Ok(Done::of_json(shown(&write.app, &write.caller, &id, rank, Some(Verdict::Cancelled)))
             .changed(status != Status::Cancelled))
     });
     Ok(plan.forget_answer())

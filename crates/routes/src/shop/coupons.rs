@@ -115,16 +115,26 @@ pub(crate) fn look_up(app: &Office, code: &str, within: &CouponScope) -> Result<
 }
 
 /// The view of a win, and its coupon if the shop's table decides whether it is used.
-pub(super) fn staff_view(app: &Office, id: &CampaignId, rank: Rank) -> (WinView, Option<Coupon>) {
+fn staff_view(app: &Office, caller: &Caller, id: &CampaignId, rank: Rank) -> (WinView, Option<Coupon>) {
     let state = app.flow.partition(id.as_str()).state();
     let campaign = state.campaign(id.as_str()).expect("a found campaign exists");
     let win = campaign.win_by_rank(rank).expect("a found win exists");
-    app.view_to_read(campaign, &win, WinView::for_staff(&app.flow, campaign, win))
+    let mut view = WinView::for_staff(&app.flow, campaign, win);
+    if !caller.reads_users() {
+        view.confirming_order = None;
+    }
+    app.view_to_read(campaign, &win, view)
 }
 
 /// A win as the log has it.
-pub(super) fn shown(app: &Office, id: &CampaignId, rank: Rank, verdict: Option<Verdict>) -> Vec<u8> {
-    staff_view(app, id, rank).0.to_json(&app.flow, app.flow.partition(id.as_str()), verdict)
+pub(super) fn shown(
+    app: &Office,
+    caller: &Caller,
+    id: &CampaignId,
+    rank: Rank,
+    verdict: Option<Verdict>,
+) -> Vec<u8> {
+    staff_view(app, caller, id, rank).0.to_json(&app.flow, app.flow.partition(id.as_str()), verdict)
 }
 
 /// `GET /v1/coupons/{code}`
@@ -138,7 +148,7 @@ pub(crate) async fn show(
 ) -> Result<Response, Problem> {
     let (id, rank) = find(&app, &caller, peer, &code, &within)?;
     stores::check(&app, &id, rank, &at)?;
-    let win = app.show_uses(vec![staff_view(&app, &id, rank)]).await.remove(0);
+    let win = app.show_uses(vec![staff_view(&app, &caller, &id, rank)]).await.remove(0);
     Ok(json_response(StatusCode::OK, win.to_json(&app.flow, app.flow.partition(id.as_str()), None)))
 }
 
@@ -169,8 +179,12 @@ pub(crate) async fn of_user(
                 let is_listed = win.issued || win.status == Status::Reserved;
                 (
                     format!("{}:{}", campaign.id(), win.rank),
-                    is_listed
-                        .then(|| (partition, app.view_to_read(campaign, &win, WinView::new(campaign, win)))),
+                    is_listed.then(|| {
+                        (
+                            partition,
+                            app.view_to_read(campaign, &win, WinView::for_caller(&caller, campaign, win)),
+                        )
+                    }),
                 )
             });
             wins.extend(own);

@@ -61,6 +61,7 @@ fn claim(user: &str, PersonClaim { details: win, decided_at, .. }: PersonClaim) 
         replaced_by_rank: None,
         redeemed_at: win.redeemed_at,
         order: None,
+        confirming_order: None,
         api_key: win.api_key,
         cancel_reason: None,
         cancelled_at: None,
