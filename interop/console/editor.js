@@ -310,6 +310,33 @@ await test('each example is saved without a change, and its copy has the same ru
   await page.finish();
 });
 
+await test('the editor asks for each field that the coupon table needs, and a copy keeps the values', async () => {
+  const [ledger, table] = ['shop.db', 'table.toml'].map((name) => join(server.folder, name));
+  const createTable = 'import sqlite3, sys; sqlite3.connect(sys.argv[1]).execute(sys.argv[2])';
+  execFileSync('python3', ['-c', createTable, ledger, 'CREATE TABLE wallet (code TEXT, policy INTEGER, brand TEXT)']);
+  const columns = 'code = "code"\npolicy = "data.policy_id"\nbrand = "data.brand"';
+  writeFileSync(table, `table = "wallet"\nkey = ["code"]\n[columns]\n${columns}`);
+  const shop = await serve(['--ledger', `sqlite:${ledger}`, '--coupon-table', table]);
+  const [POLICY, BRAND] = ['쿠폰 테이블의 policy_id', '쿠폰 테이블의 brand'];
+  const page = await openEditor(shop, '#kind=once');
+  await shown(page, '쇼핑몰에 쿠폰이 저장되지 않습니다');
+  await fill(page, { '고객이 받는 것': '3,000원 할인', [BRAND]: '007' });
+  await press(page, '임시 저장');
+  await refusedAt(page, POLICY, '쿠폰 테이블에 맞는 값');
+  await fill(page, { [POLICY]: 17 });
+  await inspect(page, 'editor-table-data');
+  await showMore(page);
+  await fill(page, { '개발팀용 데이터 (JSON)': '{"channel":"app"}' });
+  const id = await finish(page);
+  equal((await shop.api(`campaigns/${id}`)).data, { brand: '007', channel: 'app', policy_id: 17 });
+  await page.finish();
+
+  const copy = await openEditor(shop, `#copy=${id}`);
+  const values = [POLICY, BRAND, '개발팀용 데이터 (JSON)'].map((label) => field(copy, label).inputValue());
+  equal(await Promise.all(values), ['17', '007', '{"channel":"app"}']);
+  await copy.finish();
+});
+
 await test('2,000 stores are pasted with their own quantities', async () => {
   const page = await openEditor(server, '#kind=choice');
   await fill(page, { '고객이 받는 것': '텀블러' });

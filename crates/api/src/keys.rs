@@ -91,6 +91,8 @@ pub struct Session {
     pub users: Option<Users>,
     /// Whether the server fetches the seeds of draws (`--beacon`).
     pub draws_by_itself: Option<bool>,
+    /// The fields that the shop's coupon table needs in the `data` of a campaign. Absent if the server has no such table.
+    pub table_data_fields: Option<Vec<String>>,
 }
 
 /// Opens `GET …/live` and `GET …/opening` of one campaign without a login.

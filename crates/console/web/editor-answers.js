@@ -24,6 +24,7 @@ import {
 } from './rules-rounds.js';
 import { textOf } from './campaign-texts.js';
 import { hasGeneratedDescription, isSame, unitOf } from './rules.js';
+import { me } from './ui.js';
 
 const SHOP_FIELDS = ['shop', 'link', 'sign_in_page', 'color', 'logo'];
 const MOMENTS = ['closes_at', 'hold_until', 'cancel_until', 'valid_from', 'valid_until'];
@@ -151,6 +152,16 @@ function validityAnswers({ valid_days: days, valid_until: until, valid_for_round
   };
 }
 
+// Each field that the coupon table needs has its own question. The others stay JSON.
+function dataAnswers(data) {
+  const names = me.table_data_fields ?? [];
+  const others = Object.entries(data).filter(([name]) => !names.includes(name));
+  return {
+    tableData: names.map((name) => ({ name, text: String(data[name] ?? ''), stored: data[name] })),
+    data: others.length ? JSON.stringify(Object.fromEntries(others)) : '',
+  };
+}
+
 function pageAnswers(campaign, page, lang) {
   const answers = { page, lang, urlPrefix: '' };
   for (const [field, name] of Object.entries(PAGE_TEXTS)) answers[name] = textOf(page[field], lang);
@@ -194,7 +205,7 @@ export function answersOf(campaign, page, keepsKeys = false) {
     max_redemptions: text(campaign.max_redemptions),
     codes: campaign.imported_codes ? 'file' : 'auto',
     code_pattern: campaign.code_pattern ?? '',
-    data: campaign.data ? JSON.stringify(campaign.data) : '',
+    ...dataAnswers(campaign.data ?? {}),
     note: campaign.note ?? '',
     labels: campaign.labels?.join(', ') ?? '',
   };

@@ -181,12 +181,28 @@ function validityOf(answers) {
   };
 }
 
-function dataOf(text) {
+// A stored value keeps its type. A typed one is a number if that changes no character, so "007" stays a string.
+function tableValueOf({ text, stored }) {
+  if (stored !== undefined && String(stored) === text) return stored;
+  const typed = text.trim();
+  return Number.isSafeInteger(Number(typed)) && String(Number(typed)) === typed ? Number(typed) : typed;
+}
+
+// `undefined` if the free part is not a JSON object.
+function dataOf({ data, tableData }) {
+  const filled = tableData.filter(({ text }) => text.trim()).map((row) => [row.name, tableValueOf(row)]);
   try {
-    return JSON.parse(text.trim() || '{}');
+    const free = JSON.parse(data.trim() || '{}');
+    return free?.constructor === Object ? { ...free, ...Object.fromEntries(filled) } : undefined;
   } catch {
     return undefined;
   }
+}
+
+// The question for the first field that the coupon table needs and does not get.
+export function missingTableData(answers) {
+  const index = answers.tableData.findIndex(({ name }) => dataOf(answers)?.[name] === undefined);
+  return index < 0 || !dataOf(answers) ? undefined : `tableData.${index}.text`;
 }
 
 export function idOf({ id, title, kind, start, suffix }) {
@@ -228,7 +244,7 @@ export function definitionOf(answers) {
     ...validityOf(answers),
     imported_codes: answers.codes === 'file',
     code_pattern: (answers.codes === 'auto' && answers.code_pattern.trim()) || undefined,
-    data: dataOf(answers.data),
+    data: dataOf(answers),
     note: answers.note.trim(),
     labels: split(answers.labels, ','),
   };
@@ -259,7 +275,7 @@ export function gapOf(answers) {
     limits: answers.limits.some(isUnclear),
     require: hasTwice(requireOf(answers).map(([fact]) => fact)) || answers.require.some(isBlank),
     grade: answers.audience === 'grade' && !answers.grade.trim(),
-    data: dataOf(answers.data) == null,
+    data: dataOf(answers) == null,
   };
   return Object.keys(gaps).find((question) => gaps[question]);
 }

@@ -27,6 +27,7 @@ import {
   idOf,
   isDivided,
   isDrawn,
+  missingTableData,
   personPeriod,
   stated,
   sumOfShares,
@@ -214,17 +215,23 @@ const Audience = (form) =>
     (form.answers.require.length > 0 || !isFixed(form, 'require')) && More(form, 'audience', Conditions(form)),
   );
 
+const TableData = (form) => [
+  form.answers.tableData.map(({ name }, i) => Text(form, `tableData.${i}.text`, { label: form.t.tableField(name) })),
+  missingTableData(form.answers) && Warning(form.t.lacksTableData),
+];
+
 const Coupons = (form) =>
   Group(
     form,
     'codes',
     Options(form, 'codes'),
     form.answers.codes === 'file' && Codes(form),
+    TableData(form),
     More(form, 'codes', [
       form.answers.codes === 'auto' && Text(form, 'code_pattern', { placeholder: '####-####-####' }),
       Text(form, 'id', { placeholder: idOf(form.answers) }),
       Pair(Text(form, 'labels'), Text(form, 'note')),
-      Text(form, 'data', { placeholder: '{"policy_id":17}' }),
+      Text(form, 'data', { placeholder: '{"channel":"app"}' }),
     ]),
   );
 
@@ -258,6 +265,7 @@ export function questionOf(field, answers) {
     valid_until: isOther ? 'valid_until' : 'validity',
     valid_zone: 'wholeDays',
     imported_codes: 'codes',
+    data: missingTableData(answers) ?? (answers.tableData.length && !answers.data ? 'tableData.0.text' : 'data'),
   };
   return questions[field] ?? field;
 }

@@ -24,6 +24,7 @@ const SETTINGS = {
   grade: 'require',
   codes: 'imported_codes',
   wholeDays: 'valid_zone',
+  tableData: 'data',
 };
 // The answers that say what kind of event it is.
 const SHAPE = ['repeat', 'choose', 'limitPer'];

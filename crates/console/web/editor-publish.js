@@ -6,7 +6,7 @@ import { lacksPayPage, noPayPage } from './campaign-texts.js';
 import { problemText } from './common-words.js';
 import { timeWords } from './dates.js';
 import { missingCodes, reusesCodes } from './editor-codes.js';
-import { gapOf, offerOf } from './editor-definition.js';
+import { gapOf, missingTableData, offerOf } from './editor-definition.js';
 import { questionOf } from './editor-form.js';
 import { refusal } from './editor-save.js';
 import { exitOf, reflect, showProblem } from './editor-view.js';
@@ -86,6 +86,7 @@ function publicationEffects(t, work, campaign) {
     campaign.imported_codes && t.effects.codes(count(work.codeCount)),
     t.effects.fixed,
     campaign.hold_seconds && !campaign.service_confirms && t.confirmsUnpaid,
+    missingTableData(work.answers) && t.lacksTableData,
     me.users === 'body' && t.noButton,
     campaign.draw_seconds && !me.draws_by_itself && t.manualDraw,
   ];

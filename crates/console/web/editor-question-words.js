@@ -85,6 +85,7 @@ const ko = {
     id: ['이벤트 ID', '링크와 API에 쓰는 이름입니다.'],
     labels: ['라벨', '쉼표로 구분합니다. 고객에게는 보이지 않습니다.'],
     note: ['메모', '동료에게만 보입니다.'],
+    'tableData.text': ['', '쇼핑몰 쿠폰 테이블에 함께 저장하는 값입니다. 모르면 개발팀에 확인해 주세요.'],
     data: ['개발팀용 데이터 (JSON)', '쿠폰과 외부 연동에 함께 담깁니다. 당첨자도 볼 수 있습니다.'],
   },
   options: {
@@ -155,7 +156,7 @@ const ko = {
     code_pattern: '영문, 숫자, -, _와 #만 쓸 수 있습니다. 수량이 많으면 #을 늘려 주세요.',
     id: '영문, 숫자, -, _로 64자까지 입력해 주세요.',
     labels: '라벨은 10개까지, 하나에 한글 13자까지 쓸 수 있습니다.',
-    data: '쿠폰 테이블에 맞는 512바이트 이내의 JSON 객체여야 합니다. 개발팀에 확인해 주세요.',
+    data: '쿠폰 테이블에 맞는 값이어야 하고, 데이터 전체는 512바이트 이내의 JSON 객체여야 합니다. 개발팀에 확인해 주세요.',
     other: '쓸 수 없는 값입니다. 너무 길거나 크지 않은지 확인해 주세요.',
   },
 };
@@ -248,6 +249,7 @@ const en = {
     id: ['Event ID', 'The name in links and in the API.'],
     labels: ['Labels', 'Separated by commas. Customers do not see them.'],
     note: ['Note', 'Only colleagues see it.'],
+    'tableData.text': ['', 'Your shop stores this value with each coupon. If you do not know it, ask your developers.'],
     data: ['Data for developers (JSON)', 'Coupons and integrations carry it. Winners can see it.'],
   },
   options: {
@@ -313,7 +315,7 @@ const en = {
     code_pattern: 'Use letters, digits, -, _ and #. A larger quantity needs more #.',
     id: 'Use up to 64 letters, digits, - and _.',
     labels: 'Use up to 10 labels of 40 characters.',
-    data: 'This must be a JSON object of up to 512 bytes that fits your coupon table. Ask your developers.',
+    data: 'The values must fit your coupon table, and all data must be a JSON object of up to 512 bytes. Ask your developers.',
     other: 'This value cannot be used. Check that it is not too long or too large.',
   },
 };

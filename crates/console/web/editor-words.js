@@ -99,6 +99,8 @@ const ko = {
   isPast: '이미 지난 시각입니다. 이대로 두면 즉시 오픈합니다.',
   noButton:
     '고객 로그인이 연동되지 않아 이벤트 페이지에 받기 버튼이 나오지 않습니다. 개발팀에 연동을 요청하거나, 게시한 뒤 개인 링크를 보내 주세요.',
+  tableField: (name) => `쿠폰 테이블의 ${name}`,
+  lacksTableData: '쿠폰 테이블에 필요한 값이 비어 있어 쇼핑몰에 쿠폰이 저장되지 않습니다.',
   confirmsUnpaid: '고객이 결제하지 않고도 직접 확정해 쿠폰을 받을 수 있습니다.',
   countTheSame: (span) => `처음 ${span} 동안은 언제 눌러도 같은 기회`,
   manualDraw: '이 서버는 자동으로 추첨하지 않습니다. 응모가 끝나면 할 일 화면에서 직접 추첨해 주세요.',
@@ -299,6 +301,8 @@ const en = {
   isPast: 'This time has passed, so the event would open at once.',
   noButton:
     'The event page will have no button, because customers cannot sign in to it. Ask your developers, or send personal links.',
+  tableField: (name) => `${name} for your coupon table`,
+  lacksTableData: 'A value for your coupon table is missing, so the coupons will not reach your shop.',
   confirmsUnpaid: 'Customers can confirm by themselves, and get the coupon without paying.',
   countTheSame: (span) => `Presses in the first ${span} count the same`,
   manualDraw: 'This server does not draw by itself. When the entries end, start the draw under "To decide".',

@@ -62,6 +62,9 @@ fn shown(app: &Office, caller: Option<&Caller>) -> Session {
         reads_users: caller.map(Caller::reads_users),
         users: caller.map(|_| app.page_users()),
         draws_by_itself: caller.map(|_| app.host.ask_beacon.is_some()),
+        table_data_fields: caller
+            .and(app.host.coupon_table.as_ref())
+            .map(|table| Vec::from_iter(BTreeSet::from_iter(table.data_fields().map(str::to_owned)))),
     }
 }
 
