@@ -21,6 +21,7 @@ CREATE TABLE member_coupon (
     expires_at       DATETIME NOT NULL,
     used_at          DATETIME,
     order_no         CHAR(36),
+    version          BIGINT NOT NULL DEFAULT 0,
     KEY (member_id, coupon_policy_id),
     KEY (coupon_policy_id, status)
 );

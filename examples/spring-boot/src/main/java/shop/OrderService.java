@@ -19,10 +19,12 @@ class OrderService {
     record Order(long memberCouponId, int amount) {}
 
     private final JdbcClient database;
+    private final Coupons coupons;
     private final DibsCheckout dibs;
 
-    OrderService(JdbcClient database, DibsCheckout dibs) {
+    OrderService(JdbcClient database, Coupons coupons, DibsCheckout dibs) {
         this.database = database;
+        this.coupons = coupons;
         this.dibs = dibs;
     }
 
@@ -35,7 +37,7 @@ class OrderService {
         database.sql("INSERT INTO orders (order_no, member_id, member_coupon_id, amount, ordered_at) VALUES (?, ?, ?, ?, NOW())")
                 .params(orderNo, memberId, couponId, amount).update();
         if (dibs.manages(policy.id())) dibs.redeem(policy.id(), memberId, orderNo);
-        else useCoupon(couponId, orderNo);
+        else coupons.use(couponId, orderNo);
         pay(memberId, amount);
         return orderNo;
     }
@@ -48,7 +50,7 @@ class OrderService {
                 .orElseThrow(() -> new ResponseStatusException(HttpStatus.NOT_FOUND, "You have no such order, or it is already cancelled."));
         database.sql("UPDATE orders SET cancelled_at = NOW() WHERE order_no = ?").param(orderNo).update();
         Policy policy = findPolicy(memberId, order.memberCouponId());
-        if (!dibs.manages(policy.id())) returnCoupon(order.memberCouponId(), orderNo);
+        if (!dibs.manages(policy.id())) coupons.giveBack(order.memberCouponId(), orderNo);
         database.sql("UPDATE member SET point = point + ? WHERE id = ?").params(order.amount(), memberId).update();
     }
 
@@ -58,24 +60,6 @@ class OrderService {
                 WHERE c.id = ? AND c.member_id = ?""")
                 .params(couponId, memberId).query(Policy.class).optional()
                 .orElseThrow(() -> new ResponseStatusException(HttpStatus.NOT_FOUND, "You have no such coupon."));
-    }
-
-    private void useCoupon(long couponId, String orderNo) {
-        int rows = database.sql("""
-                UPDATE member_coupon SET status = 'USED', used_at = NOW(), order_no = ?
-                WHERE id = ? AND status = 'ISSUED' AND expires_at > NOW()""").params(orderNo, couponId).update();
-        if (rows != 1) {
-            throw new ResponseStatusException(HttpStatus.CONFLICT, "This coupon cannot be used.");
-        }
-    }
-
-    private void returnCoupon(long couponId, String orderNo) {
-        int rows = database.sql("""
-                UPDATE member_coupon SET status = 'ISSUED', used_at = NULL, order_no = NULL
-                WHERE id = ? AND status = 'USED' AND order_no = ?""").params(couponId, orderNo).update();
-        if (rows != 1) {
-            throw new ResponseStatusException(HttpStatus.CONFLICT, "This order no longer has its coupon. Contact support.");
-        }
     }
 
     private void pay(long memberId, int amount) {

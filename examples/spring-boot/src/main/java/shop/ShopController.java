@@ -4,8 +4,11 @@ import jakarta.servlet.http.HttpServletRequest;
 import java.time.LocalDateTime;
 import java.util.List;
 import java.util.Map;
+import org.springframework.dao.OptimisticLockingFailureException;
 import org.springframework.http.HttpStatus;
+import org.springframework.http.ProblemDetail;
 import org.springframework.jdbc.core.simple.JdbcClient;
+import org.springframework.web.bind.annotation.ExceptionHandler;
 import org.springframework.web.bind.annotation.GetMapping;
 import org.springframework.web.bind.annotation.PathVariable;
 import org.springframework.web.bind.annotation.PostMapping;
@@ -45,5 +48,11 @@ class ShopController {
     @ResponseStatus(HttpStatus.NO_CONTENT)
     void cancelOrder(@PathVariable String orderNo, HttpServletRequest request) {
         orders.cancel(login.memberId(request), orderNo);
+    }
+
+    /** With JPA, the commit fails if the coupon has changed since it was loaded. */
+    @ExceptionHandler(OptimisticLockingFailureException.class)
+    ProblemDetail rejectChangedCoupon() {
+        return ProblemDetail.forStatusAndDetail(HttpStatus.CONFLICT, "This coupon has changed meanwhile. Try again.");
     }
 }

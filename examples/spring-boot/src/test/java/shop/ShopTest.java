@@ -12,6 +12,7 @@ import java.util.List;
 import java.util.concurrent.Future;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Nested;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import shop.Stack.Member;
@@ -151,6 +152,45 @@ class ShopTest {
 
         Winner next = Winner.add(stack, 0);
         eventually(() -> assertThat(next.notifications()).containsExactly("issued"));
+    }
+
+    /** JUnit runs these after the tests above. */
+    @Nested
+    class WithJpa {
+        @BeforeAll
+        static void start() throws Exception {
+            stack.startShop("--spring.profiles.active=jpa");
+        }
+
+        @Test
+        void a_cancellation_between_load_and_save_gives_one_discount_for_one_unit() throws Exception {
+            stack.database.sql("INSERT INTO coupon_policy VALUES (18, 'single', 5000)").update();
+            assertThat(stack.admin.post("/v1/campaigns", """
+                    {"id":"single","stock":1,"valid_days":30,"data":{"policy_id":18}}""").status()).isEqualTo(201);
+            Winner first = Winner.add(stack, "single", 100_000);
+            Future<Http.Answer> order;
+            try (Connection lock = first.blockPayment()) {
+                order = first.orderInBackground();
+                awaitStatement("UPDATE member SET point");
+                assertThat(stack.admin.post("/v1/coupons/" + first.code() + "/cancel", "").status()).isEqualTo(200);
+                assertThat(Winner.add(stack, "single", 100_000).order().status()).isEqualTo(201);
+            }
+            assertThat(order.get().status()).isEqualTo(409);
+            assertThat(first.status()).isEqualTo("CANCELLED");
+            assertThat(first.orders()).isEmpty();
+            assertThat(first.points()).isEqualTo(100_000);
+            assertThat(stack.audit()).containsPattern("differences +0\\b");
+        }
+
+        @Test
+        void a_saved_coupon_can_be_neither_cancelled_nor_used_until_its_order_is_cancelled() throws Exception {
+            Winner winner = Winner.add(stack, 100_000);
+            Http.Answer order = winner.order();
+            assertThat(stack.admin.post("/v1/coupons/" + winner.code() + "/cancel", "").status()).isEqualTo(409);
+            assertThat(winner.order().status()).isEqualTo(409);
+            assertThat(winner.cancel(order).status()).isEqualTo(204);
+            assertThat(winner.order().status()).isEqualTo(201);
+        }
     }
 
     /** Waits until MariaDB runs a statement that starts with this text. */

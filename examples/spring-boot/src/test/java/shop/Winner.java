@@ -13,8 +13,12 @@ import tools.jackson.databind.JsonNode;
 /** A member whose coupon is in member_coupon. */
 record Winner(Stack stack, Member member, String code, long couponId) {
     static Winner add(Stack stack, int points) throws Exception {
+        return add(stack, "summer", points);
+    }
+
+    static Winner add(Stack stack, String campaign, int points) throws Exception {
         Member member = stack.addMember(points);
-        String code = member.jwt().post("/dibs/v1/campaigns/summer/claims", "").json().get("code").asString();
+        String code = member.jwt().post("/dibs/v1/campaigns/" + campaign + "/claims", "").json().get("code").asString();
         return new Winner(stack, member, code, awaitCoupon(member).get("id").asLong());
     }
 
@@ -37,7 +41,7 @@ record Winner(Stack stack, Member member, String code, long couponId) {
         return member.jwt().post("/orders/" + order.json().get("orderNo").asString() + "/cancel", "");
     }
 
-    /** Locks the member's points until the connection closes. An order then stops after it has used the coupon. */
+    /** Locks the member's points until the connection closes. An order then stops after it has used the coupon, or loaded it with JPA. */
     Connection blockPayment() throws Exception {
         Connection connection = stack.dataSource.getConnection();
         connection.setAutoCommit(false);
