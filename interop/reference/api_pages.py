@@ -18,7 +18,7 @@ BOUNDS = (("minimum", "maximum", ""), ("minLength", "maxLength", "Length: "), ("
 INTRODUCTION = """\
 Each route has a request and the answer that a real server gave. `…` marks where a long list, map or text is cut.
 `$KEY` stands for an API key. A running server shows its routes at `/console/reference`, and serves the OpenAPI document
-at `/v1/openapi.json`. In a request body, `null` in an optional field means that it is unset, unless the field says otherwise.
+at `/v1/openapi.json`. In a request body, `null` leaves an optional field unset, unless the field says otherwise.
 
 See also [access](#access), [shared parameters](#shared-parameters), [problems](#problems) and [types](api-types.md)."""
 

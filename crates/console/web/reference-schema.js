@@ -83,4 +83,6 @@ const listMembers = ({ properties = {}, required = [] }, prefix = '') =>
 
 /** @param {Schema} schema */
 export const Definition = (schema) =>
-  schema.properties && !schema.oneOf ? Members(listMembers(schema)) : html`<p>${Type(schema)} ${Constraints(schema)}</p>`;
+  schema.properties && !schema.oneOf
+    ? Members(listMembers(schema))
+    : html`<p>${Type(schema)} ${Constraints(schema)}</p>`;

@@ -116,8 +116,9 @@ impl Walk<'_> {
         let filters = schema["x-filters"].as_array().cloned().unwrap_or_default();
         let has_filter = filters.iter().any(|name| body.get(name.as_str().unwrap()).is_some());
         for (name, field) in schema["properties"].as_object()? {
-            let is_guarded = filters.contains(&json!(name)) && !has_filter;
-            if body.get(name).is_none() && !is_guarded {
+            let is_special =
+                field["x-null-meaning"].is_string() || filters.contains(&json!(name)) && !has_filter;
+            if body.get(name).is_none() && !is_special {
                 body[name] = if field["readOnly"] == true && field["type"] == "array" {
                     json!([])
                 } else {

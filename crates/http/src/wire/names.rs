@@ -115,7 +115,8 @@ impl Names {
         }
         let body = resolve(&operation["requestBody"]["content"]["application/json"]["schema"]);
         if body["properties"].is_object() || operation["requestBody"].is_null() {
-            let sent = members_of(&body["properties"]).filter(|(_, schema)| schema["readOnly"] != true);
+            let sent =
+                members_of(&body["properties"]).filter(|(_, schema)| resolve(schema)["readOnly"] != true);
             names.members = Some(sent.map(|(name, _)| name.clone()).collect());
         }
         let filters = body[FILTERS].as_array().into_iter().flatten();

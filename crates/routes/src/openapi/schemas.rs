@@ -83,7 +83,6 @@ impl Schemas {
             let schema = <&mut Schema>::try_from(&mut all[&name]).expect("it was a schema");
             RecursiveTransform(with_null).transform(schema);
         }
-        merge_variant_enums(&mut all);
         for name in ["Campaign", "Applied"] {
             all[name]["properties"]["plan"] = json!({
                 "description": "The definition that would result. Only present after `dry_run` of create, apply, change and publish.",
@@ -103,6 +102,7 @@ impl Schemas {
                 });
             }
         }
+        merge_variant_enums(&mut all);
         all
     }
 }
