@@ -1,33 +1,36 @@
 import org.openapitools.client.ApiClient;
-import org.openapitools.client.ApiException;
-import org.openapitools.client.api.CampaignsApi;
-import org.openapitools.client.api.ClaimsApi;
-import org.openapitools.client.api.CouponsApi;
+import org.openapitools.client.api.BackendApi;
+import org.openapitools.client.model.CancelledClaim;
+import org.openapitools.client.model.ClaimOfUser;
 import org.openapitools.client.model.ClaimRequest;
-import org.openapitools.client.model.CreateCampaign;
+import org.openapitools.client.model.Confirm;
 import org.openapitools.client.model.Redeem;
+import org.openapitools.client.model.Unredeem;
+import org.openapitools.client.model.WhichWin;
 import org.openapitools.client.model.Win;
+import org.springframework.web.client.RestClientResponseException;
 
-/** Runs a small event with the generated Java client. */
+/** Sells a seat and refunds it, with the generated Spring client. */
 public class Client {
-    public static void main(String[] args) throws ApiException {
-        ApiClient dibs = new ApiClient();
-        dibs.updateBaseUri(System.getenv("DIBS_URL"));
-        dibs.setRequestInterceptor(request -> request.header("Authorization", "Bearer " + System.getenv("DIBS_ADMIN_KEY")));
+    public static void main(String[] args) {
+        ApiClient client = new ApiClient().setBasePath(System.getenv("DIBS_URL"))
+                .addDefaultHeader("Authorization", "Bearer " + System.getenv("DIBS_ADMIN_KEY"));
+        BackendApi dibs = new BackendApi(client);
 
-        new CampaignsApi(dibs).createCampaign(new CreateCampaign().id("java").stock(1), null, null);
-        ClaimsApi claims = new ClaimsApi(dibs);
-        Win win = claims.claim("java", new ClaimRequest().user("kim"), null).getWin();   // or getWaiting()
+        ClaimOfUser reservation = dibs.claim("spring", new ClaimRequest().user("kim"), null);
+        Win win = dibs.confirm("spring", "kim", null, new Confirm().rank(reservation.getRank()).order("PAY-77"));
         System.out.println(win.getUser() + " has won " + win.getCode());
-        System.out.println("state: " + claims.showClaim("java", "kim").getWin().getState());
-
-        CouponsApi coupons = new CouponsApi(dibs);
-        coupons.redeem(win.getCode(), new Redeem().by("till 7"), null, null, null, null);
-        System.out.println("redeemed by " + coupons.showCoupon(win.getCode(), null, null, null).getRedeemedBy());
         try {
-            claims.claim("java", new ClaimRequest().user("lee"), null);
-        } catch (ApiException refusal) {
-            System.out.println("lee: " + refusal.getCode() + " " + refusal.getResponseBody());
+            dibs.claim("spring", new ClaimRequest().user("lee"), null);
+        } catch (RestClientResponseException refusal) {
+            System.out.println("lee: " + refusal.getStatusCode().value() + " " + refusal.getResponseBodyAsString());
         }
+
+        Win used = dibs.redeem(win.getCode(), new Redeem().by("till 7").order("1001"), null, null, null, null);
+        System.out.println("redeemed by " + used.getRedeemedBy() + " for order " + used.getOrder());
+        dibs.unredeem(win.getCode(), null, null, null, null, new Unredeem().order("1001"));
+
+        CancelledClaim cancelled = dibs.cancel("spring", "kim", null, new WhichWin());
+        System.out.println("refund " + cancelled.getConfirmingOrder());
     }
 }
