@@ -1,6 +1,7 @@
 package shop;
 
 import jakarta.persistence.EntityManager;
+import jakarta.persistence.PersistenceContext;
 import org.springframework.context.annotation.Profile;
 import org.springframework.stereotype.Component;
 
@@ -8,11 +9,8 @@ import org.springframework.stereotype.Component;
 @Component
 @Profile("jpa")
 class JpaCoupons implements Coupons {
-    private final EntityManager entities;
-
-    JpaCoupons(EntityManager entities) {
-        this.entities = entities;
-    }
+    @PersistenceContext
+    private EntityManager entities;
 
     @Override
     public void use(long couponId, String orderNo) {

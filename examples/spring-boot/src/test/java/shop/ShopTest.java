@@ -159,7 +159,8 @@ class ShopTest {
     class WithJpa {
         @BeforeAll
         static void start() throws Exception {
-            stack.startShop("--spring.profiles.active=jpa");
+            // The stack's copy of application.properties overrides the properties of the profile.
+            stack.startShop("--spring.profiles.active=jpa", "--spring.autoconfigure.exclude=");
         }
 
         @Test
