@@ -28,6 +28,8 @@ import { me } from './ui.js';
 
 const SHOP_FIELDS = ['shop', 'link', 'sign_in_page', 'color', 'logo'];
 const MOMENTS = ['closes_at', 'hold_until', 'cancel_until', 'valid_from', 'valid_until'];
+// It outlasts a night, and a seat still reaches three people a day.
+const OFFER_SECONDS = 8 * 3600;
 
 const text = (number) => (number ? String(number) : '');
 const span = (seconds, unit = 60) =>
@@ -171,6 +173,12 @@ function pageAnswers(campaign, page, lang) {
   return hasGeneratedDescription(campaign, page) ? { ...answers, description: '' } : answers;
 }
 
+// An event that gets its first waitlist or payment also gets a time for offers, if its rules allow one.
+function offerSecondsOf({ offer_seconds: own, hold_seconds: hold, waitlist, can_change: canChange }) {
+  const isNew = !(hold && waitlist) && (canChange?.offer_seconds ?? 'freely') === 'freely';
+  return own || (isNew ? OFFER_SECONDS : 0);
+}
+
 function kindOf({ draw, hold_seconds: hold, rounds, choices }) {
   return draw ? 'draw' : hold ? 'pay' : rounds ? 'daily' : choices ? 'choice' : 'once';
 }
@@ -200,6 +208,7 @@ export function answersOf(campaign, page, keepsKeys = false) {
     service_confirms: Boolean(campaign.service_confirms),
     service_cancels: Boolean(campaign.service_cancels),
     waitlist: text(campaign.waitlist),
+    offer: span(offerSecondsOf(campaign), 3600),
     claim_again_after_cancel: Boolean(campaign.claim_again_after_cancel),
     unused_coupons: campaign.unused_coupons ?? 'keep',
     max_redemptions: text(campaign.max_redemptions),

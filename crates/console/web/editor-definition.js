@@ -19,6 +19,7 @@ const split = (text, separator) =>
     .filter(Boolean);
 const instant = (local, zone) => (Number.isNaN(Date.parse(local)) ? null : new Date(timeIn(local, zone)).toISOString());
 const seconds = ({ amount, unit }) => Math.round(amount * unit);
+export const hasOffers = ({ hold, waitlist }) => Number(hold.amount) > 0 && Number(waitlist) > 0;
 const isEmpty = (value) => value == null || (typeof value === 'object' && !Object.keys(value).length);
 const withoutEmpty = (object) => Object.fromEntries(Object.entries(object).filter(([, value]) => !isEmpty(value)));
 
@@ -240,6 +241,7 @@ export function definitionOf(answers) {
     service_cancels: answers.service_cancels,
     cancel_until: instant(answers.cancel_until),
     waitlist: Number(answers.waitlist),
+    offer_seconds: hasOffers(answers) ? seconds(answers.offer) : 0,
     claim_again_after_cancel: answers.claim_again_after_cancel,
     ...validityOf(answers),
     imported_codes: answers.codes === 'file',

@@ -15,6 +15,7 @@ const SETTINGS = {
   openFor: 'rounds',
   entry: 'draw_seconds',
   hold: 'hold_seconds',
+  offer: 'offer_seconds',
   choose: 'choices',
   share: 'limits',
   limitPer: 'limits',
