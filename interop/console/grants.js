@@ -29,6 +29,8 @@ await test('support grants a coupon after the sell-out, and must agree to add a 
   equal([stock, won, waitlisted], [2, 2, 1]);
   await page.goto(`${server.url}/console/attention`);
   await see(page, '직접 발급: gala');
+  await page.goto(`${server.url}/console/results#campaign=gala`);
+  for (const text of ['직접 발급 1장 포함', '직접 발급(불만 보상)']) await see(page, text);
   await page.finish();
 });
 

@@ -51,6 +51,9 @@ pub struct Audit {
     pub campaigns: u64,
     /// Number of issued coupons according to the log.
     pub coupons: u64,
+    /// Number of coupons that staff have granted.
+    #[serde(default)]
+    pub granted: u64,
     /// Coupons written to the ledger.
     pub rows: u64,
     /// Events that the log has caused.

@@ -7,6 +7,7 @@ use serde_with::skip_serializing_none;
 use crate::{
     Time,
     claims::{CancelReason, Terms},
+    grants::GrantReason,
 };
 
 /// Selects the choice of a report.
@@ -54,6 +55,8 @@ pub struct Tally {
     pub expired: u64,
     /// Were cancelled.
     pub cancelled: u64,
+    /// The part of `won` that staff have granted, including replacements. Absent if there is none.
+    pub granted: Option<u64>,
     /// Units of open reservations.
     pub held: u64,
     /// Units of reservations that have ended without a coupon.
@@ -141,6 +144,8 @@ pub struct Winner {
     pub cancelled_at: Option<Time>,
     /// Why staff have cancelled it.
     pub cancel_reason: Option<CancelReason>,
+    /// Present if staff have granted it.
+    pub grant_reason: Option<GrantReason>,
     /// The key that has redeemed or cancelled the coupon.
     pub api_key: Option<String>,
 }

@@ -45,6 +45,8 @@ pub struct Audit {
     pub campaigns: u64,
     /// Coupons that the log says are issued.
     pub coupons: u64,
+    /// Coupons that staff have granted.
+    pub granted: u64,
     /// Coupon rows in the ledger.
     pub rows: u64,
     /// Events that the log has caused.
@@ -78,6 +80,7 @@ impl Audit {
             records,
             campaigns,
             coupons,
+            granted,
             rows,
             events,
             published,
@@ -96,6 +99,7 @@ impl Audit {
             records,
             campaigns,
             coupons,
+            granted,
             rows,
             events,
             published,
@@ -176,6 +180,8 @@ pub async fn audit<L: Ledger>(store: &Arc<Store>, ledger: &L, codes: &Codes) -> 
         audit.records += replay.records;
         audit.not_yet_issued += replay.not_yet_issued;
         audit.campaigns += replay.state.campaign_count() as u64;
+        audit.granted +=
+            replay.state.campaigns().iter().map(|listing| listing.load().grant_count()).sum::<u64>();
         let sums = compare_coupons(&replay, &tables.waiting, ledger, &mut audit).await?;
         tables.waiting.report(&mut audit);
         tables.compare(&replay, &sums, &mut audit);

@@ -5,7 +5,8 @@ import { count } from './html.js';
 /** @typedef {{ title: string, yes: string, user: string, effects: (campaign: Campaign) => (string | false)[] }} Question */
 /**
  * @typedef {Record<'lead' | 'reason' | 'quantity' | 'addUnit' | 'skipWaitlist' | 'done', string>
- *   & Record<'grant' | 'replace', Question> & Record<'reasons' | 'refusals', Record<string, string>>} Words
+ *   & Record<'grant' | 'replace', Question> & Record<'reasons' | 'refusals', Record<string, string>>
+ *   & { granted: (reason: string) => string }} Words
  */
 
 /** @type {Record<string, Words>} */
@@ -34,6 +35,7 @@ const words = {
     },
     reason: '발급 사유',
     reasons: { complaint: '불만 보상', sponsor: '협찬', leaked_code: '번호 유출', transfer: '양도', other: '기타' },
+    granted: (reason) => `직접 발급(${reason})`,
     quantity: '수량',
     addUnit: '총수량을 늘려서 발급합니다',
     skipWaitlist: '대기 중인 고객보다 먼저 발급합니다',
@@ -82,6 +84,7 @@ const words = {
       transfer: 'Transfer',
       other: 'Other',
     },
+    granted: (reason) => `Granted: ${reason}`,
     quantity: 'Units',
     addUnit: 'Add it to the stock',
     skipWaitlist: 'Pass the waitlist',

@@ -2,6 +2,7 @@
 import { api, apiUrl, campaignPath } from './api.js';
 import { nameOf } from './campaign-texts.js';
 import { reasonWords } from './coupon-cancel.js';
+import { grantWords } from './coupon-grant-words.js';
 import { dayWords, timeWords, zone, zoneWords } from './dates.js';
 import { count, html, Icon, Select, Switch } from './html.js';
 import { Pager, Search } from './results-parts.js';
@@ -31,6 +32,8 @@ export const ListDownload = (t, { campaign, list, winners }) =>
 
 const shortTime = (at) => at && `${day(at)} ${clockTime(at, 0).slice(0, 5)}`;
 
+const grantOf = ({ grant_reason: reason }) => reason && grantWords().granted(grantWords().reasons[reason]);
+
 function lastChange({ state, redeemed_at: usedAt, redeemed_by: place, cancelled_at: at, cancel_reason: reason }) {
   if (state === 'used') return [shortTime(usedAt), place];
   return state === 'cancelled' ? [shortTime(at), reason && reasonWords(reason)] : [];
@@ -59,7 +62,7 @@ function Winner(t, terms, winner) {
       <td class="code">${code}</td>
       ${terms.map(([, text]) => html`<td class="term">${text(winner)}</td>`)}
       <td class="outcome" id="state-${rank}" tabindex="-1"><span class="status ${state}">${t.states[state]}</span></td>
-      <td class="change soft">${lastChange(winner).filter(Boolean).join(' · ')}</td>
+      <td class="change soft">${[grantOf(winner), ...lastChange(winner)].filter(Boolean).join(' · ')}</td>
       <td class="action">${state === 'unused' && code && canCancel() && Cancel}</td>
     </tr>`;
 }

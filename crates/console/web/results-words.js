@@ -25,10 +25,11 @@ const ko = {
   people: (n) => `${count(n)}명`,
   coupons: (n) => `${count(n)}장`,
   pressedNote: '중복을 뺀 인원',
-  wonNote: ({ stock, remaining }, { cancelled, held }) =>
+  wonNote: ({ stock, remaining }, { cancelled, granted, held }) =>
     joined(
       `준비한 ${count(stock)}장 중 ${count(remaining)}장 남음`,
       cancelled && `취소 ${count(cancelled)}장 포함`,
+      granted && `직접 발급 ${count(granted)}장 포함`,
       held && `결제 대기 ${count(held)}장 별도`,
     ),
   usedNote: ({ unused, expired, unknown }) =>
@@ -153,10 +154,11 @@ const en = {
   people: count,
   coupons: count,
   pressedNote: 'people, each counted once',
-  wonNote: ({ stock, remaining }, { cancelled, held }) =>
+  wonNote: ({ stock, remaining }, { cancelled, granted, held }) =>
     joined(
       `${count(remaining)} of ${count(stock)} left`,
       cancelled && `includes ${count(cancelled)} cancelled`,
+      granted && `includes ${count(granted)} granted by staff`,
       held && `${count(held)} more await payment`,
     ),
   usedNote: ({ unused, expired, unknown }) =>

@@ -95,6 +95,9 @@ fn print_report(report: &operations::Audit) {
         println!("{name:<16} {count}");
     }
     report.named.iter().for_each(|difference| println!("  {difference}"));
+    if report.granted > 0 {
+        println!("{:<16} {}", "granted", report.granted);
+    }
     if report.changed_in_shop > 0 {
         println!("{:<16} {}", "changed in shop", report.changed_in_shop);
         report.shop_changes.iter().for_each(|change| println!("  {change}"));

@@ -274,7 +274,7 @@ pub(crate) async fn cancel(write: Arc<Write>) -> Result<Plan, Problem> {
 }
 
 /// Whether the shop's table would refuse to withdraw a coupon.
-async fn is_kept_by_shop(app: &Arc<Office>, id: &CampaignId, rank: Rank) -> Result<bool, Problem> {
+pub(crate) async fn is_kept_by_shop(app: &Arc<Office>, id: &CampaignId, rank: Rank) -> Result<bool, Problem> {
     let partition = app.flow.partition(id.as_str());
     let written = {
         let state = partition.state();

@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use super::{campaigns::no_effect, codes};
 use crate::{
+    shop::checkout::is_kept_by_shop,
     view::WinView,
     wire::problem::{Problem, ProblemType},
     write::{Done, Plan, Write, difference, work},
@@ -33,7 +34,7 @@ pub(crate) async fn grant(write: Arc<Write>) -> Result<Plan, Problem> {
         check_row_fits(&write, &user, &grant)?;
     }
     let work = write.campaign(&id, |campaign| describe(campaign, &grant))?;
-    Ok(Plan::checked(work, Done::new(GrantResult { coupon: None }), async move {
+    Ok(Plan::new(work, dry_run(write.clone(), grant.replaces), async move {
         let rank = issue(&write, &command).await?;
         let (flow, id) = (&write.app.flow, &write.variable);
         let view = write.campaign(id, |campaign| {
@@ -43,6 +44,16 @@ pub(crate) async fn grant(write: Arc<Write>) -> Result<Plan, Problem> {
         Ok(Done::new(GrantResult { coupon }).personal().changed(write.has_appended()))
     })
     .safe_to_repeat())
+}
+
+async fn dry_run(write: Arc<Write>, replaced: Option<Rank>) -> Result<Done, Problem> {
+    let id = write.campaign(&write.variable, |campaign| campaign.id().clone())?;
+    if let Some(rank) = replaced
+        && is_kept_by_shop(&write.app, &id, rank).await?
+    {
+        return Err(explain(Verdict::InUse));
+    }
+    Ok(Done::new(GrantResult { coupon: None }))
 }
 
 fn read_grant(request: &GrantCoupon, campaign: &Campaign) -> Result<Grant, Problem> {

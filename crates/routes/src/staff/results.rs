@@ -27,7 +27,10 @@ const STEP_MS: i64 = 15 * 60_000;
 /// Most pairs of a round and a value. Nobody can read a larger table.
 const CELLS: usize = 20_000;
 
-fn add_to(tally: &mut Tally, state: WinnerState, units: u64, at: Timestamp) {
+fn add_to(tally: &mut Tally, state: WinnerState, units: u64, at: Timestamp, is_granted: bool) {
+    if is_granted {
+        *tally.granted.get_or_insert(0) += units;
+    }
     *match state {
         WinnerState::Used => tally.used.get_or_insert(0),
         WinnerState::Unknown => tally.unknown.get_or_insert(0),
@@ -72,12 +75,14 @@ impl Report {
         let (state, units, at) =
             (state_of(campaign, win, reading, now), campaign.quantity(win).into(), campaign.won_at(win));
         let round = campaign.round_of(win);
-        add_to(&mut self.total, state, units, at);
-        add_to(self.rounds.entry(round).or_default(), state, units, at);
+        let is_granted = campaign.granted(win.rank).is_some();
+        let add = |tally: &mut Tally| add_to(tally, state, units, at, is_granted);
+        add(&mut self.total);
+        add(self.rounds.entry(round).or_default());
         if let Some(value) = axis.and_then(|axis| campaign.value_of(win, axis)) {
-            add_to(self.values.entry(value).or_default(), state, units, at);
+            add(self.values.entry(value).or_default());
             if self.cells.len() <= CELLS {
-                add_to(self.cells.entry((round, value)).or_default(), state, units, at);
+                add(self.cells.entry((round, value)).or_default());
             }
         }
         let times =

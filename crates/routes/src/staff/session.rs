@@ -1,6 +1,6 @@
 //! Signs a browser in: an API key becomes a cookie, so that no script of a page can read it.
 
-use std::{net::IpAddr, sync::Arc};
+use std::{collections::BTreeSet, net::IpAddr, sync::Arc};
 
 use axum::{
     Extension, Json,

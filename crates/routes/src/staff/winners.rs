@@ -72,6 +72,7 @@ fn winner(app: &Office, campaign: &Campaign, win: &Win<'_>, reading: Reading, no
         redeemed_by: redemption.map(|used| used.by.to_string()),
         cancelled_at: cancellation.as_ref().map(|cancellation| Time::from_ms(cancellation.at)),
         cancel_reason: cancellation.and_then(|cancellation| CancelReason::parse(&cancellation.reason)),
+        grant_reason: campaign.granted(win.rank).map(|grant| grant.reason.into()),
         api_key: campaign.actor(win.rank).map(Into::into),
     }
 }

@@ -25,7 +25,7 @@ pub(crate) fn run(api: &ApiClient, id: &str, round: Option<u32>) -> anyhow::Resu
         bail!("{id} was not drawn yet. `dibs campaign draw {id}` tells when it can be")
     };
     let winners = draw.winners.context("the server is older than this program")?;
-    let skipped = draw.first_rank.map_or(0, |first| first.saturating_sub(1));
+    let mut skipped = draw.first_rank.map_or(0, |first| first.saturating_sub(1));
     let verification = verify(&campaign, draw, seed).context("the server has sent no valid draw")?;
     let is_forged = verification == Verification::NotVerified && draw.signature.is_some();
     let list = api.get(&format!("{path}/draw/entries{}", query(draw.campaign_round)))?.into_body()?;
@@ -44,6 +44,11 @@ pub(crate) fn run(api: &ApiClient, id: &str, round: Option<u32>) -> anyhow::Resu
     loop {
         let page = api.get(&format!("{path}/winners?limit=1000&after={after}"))?.read::<WinnerPage>()?;
         for win in page.winners.iter().filter(|win| win.terms.round == draw.campaign_round) {
+            // Staff choose who gets a grant, so it has no place in the order of the draw.
+            if win.grant_reason.is_some() {
+                skipped += 1;
+                continue;
+            }
             let is_reservation = matches!(win.state, WinnerState::Held | WinnerState::Lapsed);
             *if is_reservation { &mut reservations } else { &mut coupons } +=
                 u64::from(win.draw_entry.is_some());

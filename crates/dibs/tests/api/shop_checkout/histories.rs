@@ -77,6 +77,8 @@ const ACTIONS: &[(&str, usize, Action)] = &[
     ("load", 4, History::load),
     ("save", 4, History::save),
     ("cancel", 6, History::cancel),
+    ("grant", 1, History::grant),
+    ("transfer", 3, History::transfer),
     ("extend the campaign", 2, History::extend_campaign),
     ("recall", 1, History::recall),
 ];
@@ -201,6 +203,27 @@ impl History {
             ["cancel?dry_run=true", "cancel"].map(|action| self.post_to_coupon(user, action, &Value::Null));
         assert_eq!(foretold, status, "{:?}", self.story);
         assert!(status == 200 || !is_cancellable, "{status} after {:?}", self.story);
+    }
+
+    fn grant(&mut self, _: &str) {
+        let adds_unit = self.story.len().is_multiple_of(2);
+        self.grant_to_new_user(json!({ "grant_reason": "complaint", "add_unit": adds_unit }));
+    }
+
+    /// It prefers the coupon that a checkout has loaded.
+    fn transfer(&mut self, user: &str) {
+        let user = self.loaded.as_ref().map_or(user, |(loaded, _)| loaded);
+        let rank = self.shop.get(&format!("campaigns/c/claims/{user}"))["rank"].take();
+        self.grant_to_new_user(json!({ "grant_reason": "transfer", "replaces_rank": rank }));
+    }
+
+    fn grant_to_new_user(&mut self, mut body: Value) {
+        let user = format!("user{}", self.story.len());
+        body["user"] = user.as_str().into();
+        let [foretold, response] = ["grants?dry_run=true", "grants"]
+            .map(|path| self.shop.api().post(&format!("/v1/campaigns/c/{path}"), &body));
+        assert_eq!(foretold.status, response.status, "{:?}", self.story);
+        self.codes.extend(response.json()["coupon"]["code"].as_str().map(|code| (user, code.to_owned())));
     }
 
     fn extend_campaign(&mut self, _: &str) {
@@ -332,6 +355,14 @@ impl History {
             }
         }
         let total = shop.get("campaigns/c/results")["total"].take();
+        let granted =
+            winners["winners"].as_array().unwrap().iter().filter(|winner| winner["grant_reason"].is_string());
+        let granted = Some(granted.count() as u64);
+        assert_eq!(
+            [total["granted"].as_u64().or(Some(0)), shop.audit()["granted"].as_u64()],
+            [granted; 2],
+            "{story:?}"
+        );
         for (state, count) in &counts {
             let matching = shop.get(&format!("campaigns/c/winners?state={state}"))["matching"].as_u64();
             assert_eq!(
