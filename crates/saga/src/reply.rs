@@ -26,10 +26,12 @@ pub(crate) enum RulesVersion {
     V1,
     /// Also reads the headers of NestJS, objects that were serialised twice, nested fields and `false`.
     V2,
+    /// A declared refusal takes precedence over the default error. A mark with `equals` gives the whole reply as the reason.
+    V3,
 }
 
 impl RulesVersion {
-    pub(crate) const LATEST: RulesVersion = RulesVersion::V2;
+    pub(crate) const LATEST: RulesVersion = RulesVersion::V3;
 }
 
 /// How a service answered.
@@ -80,11 +82,13 @@ impl<'a> Reply<'a> {
                 };
             }
         };
-        let find = |mark: &Option<Mark>| self.find(mark.as_ref()?, &json);
-        if let Some(reason) = find(&rules.error) {
+        let find = |mark: &Option<Mark>| self.reason(mark.as_ref()?, &json);
+        let refusal = find(&rules.refused);
+        let is_refusal_first = self.version >= RulesVersion::V3 && rules.declares_only_refusal();
+        if let Some(reason) = find(&rules.error).filter(|_| !is_refusal_first || refusal.is_none()) {
             return Outcome::Failed(shorten(&reason));
         }
-        if let Some(reason) = find(&rules.refused) {
+        if let Some(reason) = refusal {
             return Outcome::Refused(shorten(&reason));
         }
         if let Some(exception) = self.nest_header(NEST_ERROR_HEADER) {
@@ -111,6 +115,13 @@ impl<'a> Reply<'a> {
     fn is_declared_body(&self, rules: &ReplyRules) -> bool {
         let marks = [&rules.success, &rules.refused, &rules.error].into_iter().flatten();
         marks.filter_map(|mark| mark.body.as_ref()).any(|body| body.as_bytes() == self.body)
+    }
+
+    /// Returns the reason of a failure, if the reply has its mark. A value that the definition prescribes explains nothing.
+    fn reason(&self, mark: &Mark, json: &Value) -> Option<String> {
+        let value = self.find(mark, json)?;
+        let is_prescribed = self.version >= RulesVersion::V3 && mark.equals.is_some();
+        Some(if is_prescribed && !self.body.is_empty() { self.describe(mark, json) } else { value })
     }
 
     /// Returns the marked value, if the reply has the mark.

@@ -39,6 +39,11 @@ impl ReplyRules {
         }
     }
 
+    /// Whether the refusal differs from its default, and the error does not. A stored definition includes the defaults.
+    pub(crate) fn declares_only_refusal(&self) -> bool {
+        self.refused != DEFAULT_RULES.refused && self.error == DEFAULT_RULES.error
+    }
+
     /// Checks that each mark names exactly one part of a reply.
     pub(crate) fn validate(&self) -> Result<(), String> {
         for (name, mark) in [("success", &self.success), ("refused", &self.refused), ("error", &self.error)] {

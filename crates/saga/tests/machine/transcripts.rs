@@ -6,8 +6,8 @@
 //! `TIME pause TOPIC`, `TIME resume TOPIC`, or `TIME retry|skip|done|compensate ID`. `snapshot` restores the machine from
 //! its snapshot. Lines that start with `#` are comments. Indented lines are the output.
 //!
-//! A script begins with rules version 1, until `TIME upgrade`. An ID such as `order:a` names its saga, and the default is
-//! `fulfil`. `TIME nest-error CORRELATION TEXT` and `TIME nest-end CORRELATION` are the empty replies of NestJS.
+//! A script begins with rules version 1, until `TIME upgrade` or `TIME upgrade V2`. An ID such as `order:a` names its saga, and
+//! the default is `fulfil`. `TIME nest-error CORRELATION TEXT` and `TIME nest-end CORRELATION` are the empty replies of NestJS.
 
 use std::{fmt::Write, fs, path::Path};
 
@@ -25,7 +25,8 @@ fn record(line: &str) -> LogRecord {
         "reply" => LogRecord::reply(first, json.into()),
         "nest-error" => empty_nest_reply(first, Some(json)),
         "nest-end" => empty_nest_reply(first, None),
-        "upgrade" => LogRecord::upgrade(),
+        "upgrade" if first.is_empty() => LogRecord::upgrade(),
+        "upgrade" => LogRecord { value: format!("\"{first}\"").into(), ..LogRecord::upgrade() },
         "tick" => LogRecord::tick(),
         "pause" => LogRecord::pause(first),
         "resume" => LogRecord::resume(first),
