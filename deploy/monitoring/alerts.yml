@@ -50,7 +50,7 @@ groups:
       - alert: DibsEventsNotTaken
         expr: max by (job) (dibs_relay_failing_seconds) > 900
         annotations:
-          summary: "The topic or webhook has taken no events for 15 minutes. They wait in the outbox."
+          summary: "The database, topic or webhook of the relay has been failing for 15 minutes. Events wait in the outbox."
       - alert: DibsCodesGuessed
         expr: sum by (job, api_key) (increase(dibs_unknown_codes_total[5m])) > 1000
         annotations:

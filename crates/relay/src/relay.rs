@@ -91,13 +91,23 @@ pub struct Relay {
     refused: Refused,
     /// Since when the target takes no events, and how often it was asked.
     failing: Option<(Instant, u32)>,
+    /// Since when the outbox cannot be read.
+    unreadable_since: Option<Instant>,
 }
 
 impl Relay {
     /// Prepares a relay.
     pub fn new(outbox: Outbox, target: Target) -> Relay {
         let (published, refused) = (Vec::new(), Refused::default());
-        Relay { outbox, target, knowledge: Knowledge::default(), published, refused, failing: None }
+        Relay {
+            outbox,
+            target,
+            knowledge: Knowledge::default(),
+            published,
+            refused,
+            failing: None,
+            unreadable_since: None,
+        }
     }
 
     /// Sets a function that returns the JSON of a payload as the service wrote it, or `None` to keep the text. MySQL changes the
@@ -144,6 +154,8 @@ impl Relay {
                 Err(error @ RelayError::Table(_)) if self.outbox.table.is_some() => return Err(error),
                 Err(error) => error,
             };
+            self.unreadable_since.get_or_insert_with(Instant::now);
+            self.report_failing();
             tracing::warn!(%error, "events wait in the outbox, trying again");
             tokio::select! {
                 () = sleep(RETRY) => {}
@@ -157,6 +169,10 @@ impl Relay {
     async fn relay(&mut self, stop: &mut watch::Receiver<bool>) -> Result<(), RelayError> {
         let Some(mut source) = Source::open(&self.outbox, self.knowledge.clone()).await? else {
             gauge!("dibs_relay_active").set(0);
+            // The active relay reports the target.
+            self.failing = None;
+            self.unreadable_since = None;
+            self.report_failing();
             tokio::select! {
                 () = sleep(RETRY) => {}
                 () = stopped(stop) => {}
@@ -164,9 +180,7 @@ impl Relay {
             return Ok(());
         };
         gauge!("dibs_relay_active").set(1);
-        if self.failing.is_none() {
-            gauge!("dibs_relay_failing_seconds").set(0);
-        }
+        self.report_failing();
         tracing::info!("this relay publishes the events of the outbox");
         let result = self.publish(&mut source, stop).await;
         let completed = self.complete_published(&mut source).await;
@@ -220,6 +234,7 @@ impl Relay {
         let mut waiting = self.refused.waiting_aggregates();
         let mut due = self.refused.due_rows();
         let mut batch = source.read(None, &waiting).await?;
+        self.recover_outbox();
         while !batch.is_empty() {
             let goes_on = source.goes_on() && !*stop.borrow() && self.refused.len() < MAX_REFUSED;
             let after = batch.last().filter(|_| goes_on).map(|last| &*last.row.id);
@@ -336,6 +351,19 @@ impl Relay {
             tracing::warn!(reason, "the target takes no events now. Next attempt in {seconds} s");
         }
         pause
+    }
+
+    /// Reports for how long the outbox or the target has been failing.
+    fn report_failing(&self) {
+        let since = self.failing.map(|(since, _)| since).into_iter().chain(self.unreadable_since).min();
+        gauge!("dibs_relay_failing_seconds").set(since.map_or(0.0, |since| since.elapsed().as_secs_f64()));
+    }
+
+    /// Reports that the outbox can be read again.
+    fn recover_outbox(&mut self) {
+        if self.unreadable_since.take().is_some() {
+            self.report_failing();
+        }
     }
 
     /// Reports that the target takes events again.

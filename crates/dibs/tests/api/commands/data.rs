@@ -116,3 +116,28 @@ fn a_relay_marks_rows_and_exports_metrics_or_warns_that_it_deletes() {
     wait_until("it warns", || running.log().contains("deletes each row").then_some(()));
     running.stop();
 }
+
+#[test]
+fn a_relay_without_its_database_reports_that_it_fails() {
+    let shell = Shell::new();
+    // It closes each connection at once.
+    let database = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = database.local_addr().unwrap();
+    std::thread::spawn(move || database.incoming().for_each(drop));
+    shell.write("secret", "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw");
+    let running = shell.start(&format!(
+        "relay --from postgres://shop@{address}/shop --to http://{address}/ --webhook-secret-file secret --metrics 127.0.0.1:0"
+    ));
+    let address = wait_until("the metrics have an address", || {
+        Some(running.log().split_once("metrics are at http://")?.1.split_once('/')?.0.to_owned())
+    });
+    wait_until("the time of the failure grows", || {
+        let metrics = Api::new(&address).get("/metrics");
+        let seconds = metrics
+            .text()
+            .lines()
+            .find_map(|line| line.strip_prefix("dibs_relay_failing_seconds ")?.parse::<f64>().ok());
+        (seconds >= Some(1.0)).then_some(())
+    });
+    running.stop();
+}
