@@ -130,6 +130,11 @@ impl HashDialect {
     }
 
     pub(crate) fn time_literal(&self, ms: i64, kind: Kind) -> Option<String> {
+        self.exact_time_literal(ms, 0, kind)
+    }
+
+    /// A literal for a time that is `microseconds` after a millisecond.
+    pub(crate) fn exact_time_literal(&self, ms: i64, microseconds: u32, kind: Kind) -> Option<String> {
         if ms.abs() == INFINITY && self.is_postgres() {
             return Some(if ms > 0 { "'infinity'" } else { "'-infinity'" }.to_owned());
         }
@@ -146,7 +151,17 @@ impl HashDialect {
         };
         let zone =
             if matches!(kind, Kind::Time(Clock::Moment, _)) && self.is_postgres() { "+00" } else { "" };
-        is_possible.then(|| format!("'{}{zone}'", local.strftime("%Y-%m-%d %H:%M:%S.%3f")))
+        let rest = if microseconds > 0 { format!("{microseconds:03}") } else { String::new() };
+        is_possible.then(|| format!("'{}{rest}{zone}'", local.strftime("%Y-%m-%d %H:%M:%S.%3f")))
+    }
+
+    /// Expression for the microseconds after the millisecond of a time, as a text.
+    pub(crate) fn microseconds(&self, column: &str) -> String {
+        let column = self.quote(column);
+        match self.sql {
+            Dialect::Postgres => format!("(extract(microseconds FROM {column})::bigint % 1000)::text"),
+            _ => format!("CONVERT(MICROSECOND({column}) % 1000 USING utf8mb4)"),
+        }
     }
 
     /// Quotes the name of a column.

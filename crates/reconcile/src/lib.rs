@@ -84,6 +84,11 @@ pub enum ReconcileError {
 }
 
 impl ReconcileError {
+    /// Whether the database rejects a statement because of its columns or values.
+    pub fn is_rejected(&self) -> bool {
+        matches!(self, ReconcileError::Database { error: SqlError::Refused(_) | SqlError::Broken(_), .. })
+    }
+
     /// Whether the same comparison can succeed later.
     pub fn is_transient(&self) -> bool {
         match self {

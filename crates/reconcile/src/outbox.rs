@@ -2,29 +2,40 @@
 
 use std::str::FromStr;
 
-use dibs_sql::{Column, Dialect};
+use dibs_relay::{is_marker, recognize_column};
+use dibs_sql::{Column, ColumnRules, Dialect};
 use futures_util::future::BoxFuture;
 
 use crate::{
     Difference, Options, ReconcileError, Side,
     changes::{Change, comment, key_comment, read_changes},
     compare::connect,
-    kind::Kind,
+    dialect::HashDialect,
+    kind::{Clock, Kind},
     table::TableSource,
 };
 
-/// The columns that an event fills, besides `id`.
-const COLUMNS: [&str; 4] = ["aggregatetype", "aggregateid", "type", "payload"];
+/// The form of an [`Outbox`].
+const FORM: &str = "TABLE?aggregatetype=TEXT&type=TEXT&set.COLUMN=VALUE";
+/// The columns and types of Debezium's outbox, which are assumed for a table that cannot be inspected.
+const ASSUMED: [(&str, &str); 5] = [
+    ("id", "uuid"),
+    ("aggregatetype", "text"),
+    ("aggregateid", "text"),
+    ("type", "text"),
+    ("payload", "json"),
+];
 
-/// An outbox table with the columns `id`, `aggregatetype`, `aggregateid`, `type` and `payload`:
-/// `TABLE?aggregatetype=TEXT&type=TEXT`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// An outbox table whose columns the relay recognises: `TABLE?aggregatetype=TEXT&type=TEXT&set.COLUMN=VALUE`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Outbox {
     table: String,
     /// Decides the topic. The default is the name of the left table.
     aggregate_type: Option<String>,
-    /// Type of the events.
-    event_type: String,
+    /// Type of the events. The default is `reconciled`.
+    event_type: Option<String>,
+    /// Names and values of further columns.
+    constants: Vec<(String, String)>,
 }
 
 impl FromStr for Outbox {
@@ -35,31 +46,83 @@ impl FromStr for Outbox {
         if table.is_empty() {
             return Err("the name of the table is missing".to_owned());
         }
-        let mut outbox =
-            Outbox { table: table.to_owned(), aggregate_type: None, event_type: "reconciled".to_owned() };
+        let mut outbox = Outbox { table: table.to_owned(), ..Outbox::default() };
         for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
             match parameter.split_once('=') {
                 Some(("aggregatetype", value)) => outbox.aggregate_type = Some(value.to_owned()),
-                Some(("type", value)) => value.clone_into(&mut outbox.event_type),
-                _ => return Err(format!("{parameter} is unknown: TABLE?aggregatetype=TEXT&type=TEXT")),
+                Some(("type", value)) => outbox.event_type = Some(value.to_owned()),
+                Some((name, value)) if let Some(column) = name.strip_prefix("set.") => {
+                    outbox.constants.push((column.to_owned(), value.to_owned()));
+                }
+                _ => return Err(format!("{parameter} is unknown: {FORM}")),
             }
         }
         Ok(outbox)
     }
 }
 
+/// The columns that an event fills.
+struct Layout<'a> {
+    aggregate_id: Option<&'a Column>,
+    payload: &'a Column,
+    /// The others, with their expressions. These are the same for all events.
+    common: Vec<(&'a Column, String)>,
+}
+
 impl Outbox {
-    /// Checks the columns of the table, and returns the kind of `id` if it has one.
-    fn check(&self, columns: &[Column]) -> Result<Option<Kind>, ReconcileError> {
-        let find = |name: &str| columns.iter().find(|column| column.name.eq_ignore_ascii_case(name));
-        match COLUMNS.into_iter().find(|name| find(name).is_none()) {
-            Some(missing) => Err(ReconcileError::Table(format!(
-                "the outbox table {} has no column {missing}. It needs: {}",
-                self.table,
-                COLUMNS.join(", ")
-            ))),
-            None => Ok(find("id").map(Kind::of)),
+    /// Decides what each column of the table gets.
+    fn layout<'a>(
+        &self,
+        left: &TableSource,
+        columns: &'a [Column],
+        rules: &[ColumnRules],
+    ) -> Result<Layout<'a>, ReconcileError> {
+        let (table, sql) = (&self.table, left.dialect.sql);
+        let missing =
+            |name: &str| ReconcileError::Table(format!("the outbox table {table} has no column {name}"));
+        let find = |part: &str| {
+            recognize_column(part, columns).map_err(|[one, other]| {
+                ReconcileError::Table(format!(
+                    "{one} and {other} of the outbox table {table} can both be the {part}"
+                ))
+            })
+        };
+        let payload = find("payload")?.ok_or_else(|| missing("payload"))?;
+        let mut common =
+            Vec::from_iter(find("id")?.and_then(|id| Some((id, new_id(sql, Kind::of(id))?.to_owned()))));
+        let types = [
+            ("aggregatetype", &self.aggregate_type, &*left.table.name),
+            ("type", &self.event_type, "reconciled"),
+        ];
+        for (part, given, default) in types {
+            match find(part)? {
+                Some(column) => common.push((column, sql.quote_text(given.as_deref().unwrap_or(default)))),
+                None if given.is_some() => return Err(missing(part)),
+                None => {}
+            }
         }
+        // JPA sets these in Java, so its tables have no defaults.
+        let time = find("time")?;
+        let is_required =
+            |column: &&Column| rules.iter().any(|rules| rules.name == column.name && rules.is_required);
+        for column in columns.iter().filter(is_required) {
+            if time == Some(column) {
+                common.extend(left.now(Kind::of(column)).map(|now| (column, now)));
+            } else if is_marker(column) && (Kind::of(column) == Kind::Bool || column.kind == "tinyint(1)") {
+                common.push((column, "false".to_owned()));
+            }
+        }
+        for (name, value) in &self.constants {
+            let column = columns
+                .iter()
+                .find(|column| column.name.eq_ignore_ascii_case(name))
+                .ok_or_else(|| missing(name))?;
+            // MySQL would take a digit in quotes for the bits of its character.
+            let bits = left.dialect.literal(Some(value), Kind::Bits).filter(|_| column.base_kind() == "bit");
+            common.retain(|(other, _)| *other != column);
+            common.push((column, bits.unwrap_or_else(|| sql.quote_text(value))));
+        }
+        Ok(Layout { aggregate_id: find("aggregateid")?, payload, common })
     }
 }
 
@@ -90,13 +153,17 @@ pub fn outbox_statements<'a>(
         let changes =
             read_changes(&mut left, &mut right, &pairs.columns, differences, options.max_changes).await?;
         let left = left.table("an outbox")?;
-        let columns = left.columns_of(&outbox.table).await?;
+        let (mut columns, rules) = left.columns_of(&outbox.table).await?;
         // A read-only user can print statements for a table that MySQL hides from them.
         let is_hidden = columns.is_empty();
-        let id = if is_hidden { Some(Kind::Uuid) } else { outbox.check(&columns)? };
-        let id = id.and_then(|kind| new_id(left.dialect.sql, kind));
+        if is_hidden {
+            let constants = outbox.constants.iter().map(|(name, _)| (name.as_str(), "text"));
+            let column = |(name, kind): (&str, &str)| Column { name: name.to_owned(), kind: kind.to_owned() };
+            columns.extend(ASSUMED.into_iter().chain(constants).map(column));
+        }
+        let layout = outbox.layout(left, &columns, &rules)?;
         let mut statements: Vec<String> =
-            changes.iter().map(|change| left.event(outbox, id, change)).collect();
+            changes.iter().map(|change| left.event(outbox, &layout, change)).collect();
         if is_hidden {
             statements.push(comment(&format!(
                 "the table {} does not exist, or this user cannot see it. These statements assume that its id is a UUID",
@@ -108,7 +175,20 @@ pub fn outbox_statements<'a>(
 }
 
 impl TableSource {
-    fn event(&self, outbox: &Outbox, id: Option<&str>, change: &Change<'_>) -> String {
+    /// A literal for the current time. `None` if the column is no time, or if its zone is unknown.
+    fn now(&self, kind: Kind) -> Option<String> {
+        let ms = jiff::Timestamp::now().as_millisecond();
+        match kind {
+            Kind::Time(Clock::Moment, _) => Some("CURRENT_TIMESTAMP(6)".to_owned()),
+            Kind::Time(_, precision) => {
+                let dialect = HashDialect { sql: self.dialect.sql, zone: Some(self.zone()?) };
+                dialect.time_literal(ms, Kind::Time(Clock::Zoned, precision))
+            }
+            _ => None,
+        }
+    }
+
+    fn event(&self, outbox: &Outbox, layout: &Layout<'_>, change: &Change<'_>) -> String {
         let name = &self.table.name;
         let (dialect, Difference { key, left, right }) = (&self.dialect, change.difference);
         let text = |text: &str| dialect.sql.quote_text(text);
@@ -129,6 +209,10 @@ impl TableSource {
             _ => text(&key.to_string()),
         };
         let payload = match dialect.sql {
+            // Hibernate stores `@Lob` as a large object.
+            Dialect::Postgres if layout.payload.kind == "oid" => {
+                "lo_from_bytea(0, convert_to(row_to_json(sent)::text, 'UTF8'))".to_owned()
+            }
             Dialect::Postgres => "row_to_json(sent)".to_owned(),
             _ => {
                 let pair = |(column, kind): (&str, Kind)| {
@@ -138,11 +222,14 @@ impl TableSource {
                 format!("JSON_OBJECT({})", pairs.join(", "))
             }
         };
-        let aggregate_type = text(outbox.aggregate_type.as_deref().unwrap_or(name));
-        let values = [aggregate_type, aggregate_id, text(&outbox.event_type), payload];
-        let id = id.map(|id| ("id", id.to_owned()));
+        let aggregate_id =
+            layout.aggregate_id.map(|column| match dialect.is_postgres() && !Kind::of(column).is_text() {
+                true => (column, format!("CAST({aggregate_id} AS {})", column.kind)),
+                false => (column, aggregate_id),
+            });
+        let all = layout.common.iter().cloned().chain(aggregate_id).chain([(layout.payload, payload)]);
         let (columns, values): (Vec<_>, Vec<_>) =
-            id.into_iter().chain(COLUMNS.into_iter().zip(values)).unzip();
+            all.map(|(column, value)| (dialect.quote(&column.name), value)).unzip();
         format!(
             "INSERT INTO {} ({}) SELECT {} FROM {} AS sent WHERE {is_key};",
             dialect.quote_table(&outbox.table),
@@ -161,10 +248,7 @@ mod tests {
     fn an_outbox_has_a_table_and_optional_types() {
         let outbox: Outbox = "shop.outbox?aggregatetype=user&type=UserCreated".parse().unwrap();
         assert_eq!((&*outbox.table, outbox.aggregate_type.as_deref()), ("shop.outbox", Some("user")));
-        assert_eq!(
-            (outbox.event_type.as_str(), "outbox".parse::<Outbox>().unwrap().event_type.as_str()),
-            ("UserCreated", "reconciled")
-        );
+        assert_eq!(outbox.event_type.as_deref(), Some("UserCreated"));
         assert!("outbox?topic=x".parse::<Outbox>().is_err() && "?type=x".parse::<Outbox>().is_err());
     }
 }

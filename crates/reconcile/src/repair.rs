@@ -10,6 +10,8 @@ use crate::{
     compare::connect,
     key::Key,
     kind::{Kind, Pair, uuid},
+    rows::Values,
+    side::Source,
     table::TableSource,
 };
 
@@ -30,11 +32,17 @@ pub fn repair_statements<'a>(
         right.table("a repair")?;
         let changes =
             read_changes(&mut left, &mut right, &pairs.columns, differences, options.max_changes).await?;
+        let keys = Vec::from_iter(differences.iter().filter(|row| row.left == 1).map(|row| row.key.clone()));
+        let microseconds = match &mut left {
+            Source::Table(table) => table.microseconds(&keys).await?,
+            Source::Stream(_) => HashMap::new(),
+        };
         let right = right.table("a repair")?;
         let stored_uuids = right.stored_uuids().await?;
         let pairs = [pairs.key, pairs.columns].concat();
         let (statements, deleted) =
-            Repair { table: right, pairs: &pairs, stored_uuids: &stored_uuids }.statements(&changes);
+            Repair { table: right, pairs: &pairs, stored_uuids: &stored_uuids, microseconds }
+                .statements(&changes);
         if !options.allow_mass_delete {
             reject_mass_delete(right, deleted).await?;
         }
@@ -56,6 +64,8 @@ struct Repair<'a> {
     pairs: &'a [Pair],
     /// See [`TableSource::stored_uuids`].
     stored_uuids: &'a [Option<String>],
+    /// See [`TableSource::microseconds`], of the left side.
+    microseconds: HashMap<Key, Values>,
 }
 
 impl Repair<'_> {
@@ -144,7 +154,7 @@ impl Repair<'_> {
             let rules = self.table.rules(name);
             if !rules.is_generated {
                 names.push(self.table.dialect.quote(name));
-                literals.push(self.literal(index, name, value)?);
+                literals.push(self.literal(change, index, name, value)?);
                 counts |= rules.is_identity;
             }
         }
@@ -169,7 +179,7 @@ impl Repair<'_> {
             set.push(format!(
                 "{} = {}",
                 self.table.dialect.quote(name),
-                self.literal(self.table.key.len() + index, name, value)?
+                self.literal(change, self.table.key.len() + index, name, value)?
             ));
         }
         // Other columns can change them.
@@ -177,7 +187,13 @@ impl Repair<'_> {
     }
 
     /// A literal in the spelling of the table. `index` counts the columns of the key first.
-    fn literal(&self, index: usize, name: &str, value: Option<&str>) -> Result<String, String> {
+    fn literal(
+        &self,
+        change: &Change<'_>,
+        index: usize,
+        name: &str,
+        value: Option<&str>,
+    ) -> Result<String, String> {
         let pair = self.pairs[index];
         if value.is_some() && pair.zone_is_assumed {
             return Err(format!(
@@ -188,11 +204,23 @@ impl Repair<'_> {
         if value.is_some() && !pair.can_write() {
             return Err(refused());
         }
+        if let Some(ms) = value.filter(|_| pair.right.is_time()) {
+            let microseconds = self.microseconds(&change.difference.key, index, name);
+            let literal = |ms| self.table.dialect.exact_time_literal(ms, microseconds, pair.right);
+            return ms.parse().ok().and_then(literal).ok_or_else(refused);
+        }
         let spelled = match (value, &self.stored_uuids[index]) {
             (Some(value), Some(stored)) if pair.right == Kind::UuidText => Some(spell_like(value, stored)),
             _ => value.map(str::to_owned),
         };
         self.table.dialect.literal(spelled.as_deref(), pair.right).ok_or_else(refused)
+    }
+
+    /// The microseconds of a left time that the right column can store. More digits could be rounded to another millisecond.
+    fn microseconds(&self, key: &Key, index: usize, name: &str) -> u32 {
+        let all =
+            self.microseconds.get(key).and_then(|row| row[index].as_ref()?.parse().ok()).unwrap_or(0_u32);
+        all - all % 10_u32.pow(6_u32.saturating_sub(self.table.fraction_digits(name)))
     }
 
     /// Changes the spelling of a key, if it is the same key for the database.
@@ -212,7 +240,7 @@ impl Repair<'_> {
             key.push(format!(
                 "{} = {}",
                 self.table.dialect.quote(name),
-                self.literal(index, name, Some(wanted))?
+                self.literal(change, index, name, Some(wanted))?
             ));
         }
         let all = Change {
@@ -270,7 +298,12 @@ mod tests {
         let columns = if amount.is_some() { &columns[..] } else { &[] };
         let table = TableSource::without_server(url, Kind::Text, columns).await;
         let pairs = [Pair::new(Kind::Text, Kind::Text), Pair::new(Kind::Decimal, Kind::Decimal)];
-        let repair = Repair { table: &table, pairs: &pairs, stored_uuids: &[None, None] };
+        let repair = Repair {
+            table: &table,
+            pairs: &pairs,
+            stored_uuids: &[None, None],
+            microseconds: HashMap::new(),
+        };
         let difference = Difference { key: id.into(), left, right };
         let values = amount.map(|amount| Some(amount.to_owned())).into_iter().collect();
         let differs = vec![true; columns.len()];

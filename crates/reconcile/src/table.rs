@@ -1,6 +1,9 @@
 //! A table in a database server. The server hashes its rows.
 
-use std::{collections::HashSet, fmt};
+use std::{
+    collections::{HashMap, HashSet},
+    fmt,
+};
 
 use dibs_sql::{Column as TableColumn, ColumnRules, Connection, DatabaseUrl, SqlError, TextRow};
 
@@ -8,7 +11,7 @@ use crate::{
     ReconcileError,
     dialect::{Column, GROUPS, HashDialect, Hashing, TextHash, select_rows},
     key::Key,
-    kind::{Clock, Kind},
+    kind::{Clock, Kind, Precision},
     rows::{Selection, Sum, Values},
     url::Url,
     zone::Zone,
@@ -275,10 +278,46 @@ impl TableSource {
         count.parse().map_err(|_| self.unexpected(&count))
     }
 
-    /// Returns the columns of another table of this database. Empty if the user cannot see it.
-    pub(crate) async fn columns_of(&mut self, table: &str) -> Result<Vec<TableColumn>, ReconcileError> {
-        let columns = self.connection.columns(&dibs_sql::Table::parse(table)).await;
-        columns.map_err(|error| ReconcileError::Database { side: self.table.to_string(), error })
+    /// Returns the columns of another table of this database, and their rules. Empty if the user cannot see it.
+    pub(crate) async fn columns_of(
+        &mut self,
+        table: &str,
+    ) -> Result<(Vec<TableColumn>, Vec<ColumnRules>), ReconcileError> {
+        let failed = |error| ReconcileError::Database { side: self.table.to_string(), error };
+        let table = dibs_sql::Table::parse(table);
+        let columns = self.connection.columns(&table).await.map_err(failed)?;
+        Ok((columns, self.connection.column_rules(&table).await.map_err(failed)?))
+    }
+
+    /// Number of digits that a column has after the second. 0 if it is no time.
+    pub(crate) fn fraction_digits(&self, name: &str) -> u32 {
+        let column = self.types.iter().find(|column| column.name == name);
+        let Some(column) =
+            column.filter(|column| matches!(Kind::of(column), Kind::Time(_, Precision::Milliseconds)))
+        else {
+            return 0;
+        };
+        // Only PostgreSQL has fractions without a declared precision.
+        column.kind.split(['(', ')']).nth(1).and_then(|digits| digits.parse().ok()).unwrap_or(6)
+    }
+
+    /// Returns what a comparison leaves out: the microseconds after the millisecond, for the key and each compared column.
+    pub(crate) async fn microseconds(
+        &mut self,
+        keys: &[Key],
+    ) -> Result<HashMap<Key, Values>, ReconcileError> {
+        let expression =
+            |(name, _): &Column| (self.fraction_digits(name) > 3).then(|| self.dialect.microseconds(name));
+        let expressions: Vec<Option<String>> = self.key.iter().chain(&self.columns).map(expression).collect();
+        if expressions.iter().all(Option::is_none) {
+            return Ok(HashMap::new());
+        }
+        let list = Vec::from_iter(expressions.iter().map(|sql| sql.as_deref().unwrap_or("NULL"))).join(", ");
+        let (key, table) = (self.dialect.texts(&self.key), self.dialect.quote_table(&self.table.name));
+        let rows = self
+            .query_keys(keys, |condition| format!("SELECT {key}, {list} FROM {table} WHERE {condition}"))
+            .await?;
+        Ok(rows.into_iter().collect())
     }
 
     /// Runs statements in one transaction.

@@ -277,7 +277,7 @@ fn is_state(column: &dibs_sql::Column) -> bool {
 }
 
 /// Whether relays use the column to remember what they have published.
-fn is_marker(column: &dibs_sql::Column) -> bool {
+pub fn is_marker(column: &dibs_sql::Column) -> bool {
     let name = simple(&column.name);
     let stem = name.strip_prefix("is").unwrap_or(&name);
     let stem = ["at", "on", "date", "time"].iter().find_map(|end| stem.strip_suffix(end)).unwrap_or(stem);

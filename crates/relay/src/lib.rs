@@ -40,9 +40,10 @@ mod zone;
 pub use errors::{BlockedEvent, Errors, RefusalCause};
 pub use event::Event;
 pub use kafka::{Envelope, KafkaTarget, RecordKey};
+pub use layout::is_marker;
 pub use refused_events::{RefusedEvents, RetriedEvent, Retry};
 pub use relay::{MAX_DUPLICATES, Relay, Target};
-pub use table::{Columns, Outbox};
+pub use table::{Columns, Outbox, recognize_column};
 pub use webhook::{WebhookSecret, WebhookTarget};
 
 use dibs_sql::SqlError;

@@ -135,7 +135,11 @@ pub(crate) fn find_columns(
                 Some(column.ok_or_else(missing)?)
             }
             None if part == ORDER => None,
-            None => find(part, table, all)?,
+            None => recognize_column(part, all).map_err(|[one, other]| {
+                RelayError::Table(format!(
+                    "{one} and {other} of the table {table} can both be the {part}. Name the right one with --columns {part}=COLUMN"
+                ))
+            })?,
         };
         found.extend(column.map(|column| (part, Column::new(dialect, column))));
     }
@@ -150,12 +154,14 @@ pub(crate) fn find_columns(
     Ok(found)
 }
 
-/// Finds a column by its usual names.
-fn find<'a>(
+/// Finds the column for a part of an event, such as `aggregateid`, by its usual names.
+///
+/// # Errors
+/// The names of two columns that both fit.
+pub fn recognize_column<'a>(
     part: &str,
-    table: &str,
     all: &'a [dibs_sql::Column],
-) -> Result<Option<&'a dibs_sql::Column>, RelayError> {
+) -> Result<Option<&'a dibs_sql::Column>, [&'a str; 2]> {
     if let Some(column) = all.iter().find(|column| simple(&column.name) == part) {
         return Ok(Some(column));
     }
@@ -166,10 +172,7 @@ fn find<'a>(
         (Some(_), Some(_)) if part == "time" => {
             Ok(names.iter().find_map(|name| all.iter().find(|column| simple(&column.name) == *name)))
         }
-        (Some(one), Some(other)) => Err(RelayError::Table(format!(
-            "{} and {} of the table {table} can both be the {part}. Name the right one with --columns {part}=COLUMN",
-            one.name, other.name
-        ))),
+        (Some(one), Some(other)) => Err([&one.name, &other.name]),
         (column, _) => Ok(column),
     }
 }

@@ -325,6 +325,8 @@ fn classify(error: &Error, account: &str, opts: &Opts) -> SqlError {
         1048 | 1264 | 1265 | 1292 | 1366 | 1406 | 1452 | 1644 | 3140 | 3819 | 4025 => {
             SqlError::Refused(detail.into())
         }
+        // An INSERT leaves out a column that has no default. Its SQLSTATE is the general one.
+        1364 => SqlError::Broken(detail.into()),
         code => {
             let detail = format!("{detail} (error {code})");
             match server.state.get(..2) {

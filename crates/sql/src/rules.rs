@@ -19,6 +19,8 @@ pub struct ColumnRules {
     pub ignores_case: bool,
     /// MariaDB's `json` is a text with a constraint.
     pub is_json_text: bool,
+    /// `NOT NULL` without a default, so an `INSERT` must give it a value.
+    pub is_required: bool,
 }
 
 impl Connection {
@@ -40,6 +42,7 @@ impl Connection {
                     is_identity: is_true(2),
                     ignores_case: is_true(3),
                     is_json_text: is_true(4),
+                    is_required: is_true(5),
                     name: row.into_iter().next().and_then(Value::into_text).unwrap_or_default(),
                 }
             };
@@ -52,7 +55,8 @@ fn rules_query(dialect: Dialect, table: &Table) -> Sql<'_> {
     if dialect == Dialect::Postgres {
         return Sql::new(
             "SELECT attname::text, attgenerated <> '', attidentity = 'a', \
-             COALESCE(NOT collisdeterministic, false) OR format_type(atttypid, NULL) = 'citext', false \
+             COALESCE(NOT collisdeterministic, false) OR format_type(atttypid, NULL) = 'citext', false, \
+             attnotnull AND NOT atthasdef AND attidentity = '' \
              FROM pg_attribute LEFT JOIN pg_collation ON pg_collation.oid = attcollation \
              WHERE attnum > 0 AND NOT attisdropped AND attrelid = to_regclass(",
         )
@@ -60,7 +64,7 @@ fn rules_query(dialect: Dialect, table: &Table) -> Sql<'_> {
         .text(") ORDER BY attnum");
     }
     if dialect == Dialect::Sqlite {
-        return Sql::new("SELECT name, hidden > 1, 0, 0, 0 FROM pragma_table_xinfo(")
+        return Sql::new("SELECT name, hidden > 1, 0, 0, 0, [notnull] AND dflt_value IS NULL AND NOT pk FROM pragma_table_xinfo(")
             .param(table.name.as_str())
             .text(")");
     }
@@ -74,8 +78,9 @@ fn rules_query(dialect: Dialect, table: &Table) -> Sql<'_> {
     };
     let sql = Sql::new(format!(
         "SELECT column_name, COALESCE(generation_expression, '') <> '', 0, \
-         COALESCE(RIGHT(collation_name, 3) = '_ci', 0), {is_json} FROM information_schema.columns AS columns \
-         WHERE table_schema = "
+         COALESCE(RIGHT(collation_name, 3) = '_ci', 0), {is_json}, \
+         is_nullable = 'NO' AND column_default IS NULL AND LOCATE('auto_increment', extra) = 0 \
+         AND COALESCE(generation_expression, '') = '' FROM information_schema.columns AS columns WHERE table_schema = "
     ));
     sql.append(table.mysql_schema())
         .text(" AND table_name = ")

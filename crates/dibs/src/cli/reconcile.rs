@@ -62,7 +62,7 @@ pub(crate) struct ReconcileCommand {
     sql: bool,
 
     /// Print SQL that sends the left rows again: it inserts an event for each of them into this table of the left database.
-    /// TABLE?aggregatetype=TEXT&type=TEXT
+    /// TABLE?aggregatetype=TEXT&type=TEXT&set.COLUMN=VALUE
     #[arg(long, value_name = "TABLE", conflicts_with = "json", group = "repair")]
     outbox: Option<Outbox>,
 
@@ -205,7 +205,16 @@ impl ReconcileCommand {
             eprintln!("Nothing was changed. Run it again with --execute to do it.");
             return Ok(Outcome::Failure);
         }
-        let count = execute(changed, password, &statements).await?;
+        let count = match execute(changed, password, &statements).await {
+            Err(error) if error.is_rejected() => {
+                let advice = match self.outbox {
+                    Some(_) => "add &set.COLUMN=VALUE to --outbox",
+                    None => "add it to --columns. A repair writes only the key and these columns",
+                };
+                anyhow::bail!("{error}. Nothing was changed. If a column lacks its value, {advice}");
+            }
+            count => count?,
+        };
         eprintln!("{count} statements were executed in {changed}.");
         // The others are comments: a person must decide.
         Ok(if count == statements.len() { Outcome::Success } else { Outcome::Failure })

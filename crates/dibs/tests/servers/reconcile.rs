@@ -185,6 +185,6 @@ fn the_relay_delivers_a_missing_row_from_each_form_of_outbox() {
             }
         }
         let (_, why) = db.reconcile("member_id", &["--outbox", "T_right"], 3);
-        assert!(why.contains("has no column aggregatetype"), "{why}");
+        assert!(why.contains("has no column payload"), "{why}");
     }
 }
