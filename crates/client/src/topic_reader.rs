@@ -80,6 +80,37 @@ impl TopicReader {
         self
     }
 
+    /// Leaves out the records of one partition up to this offset. Call it before reading.
+    pub fn skip(&mut self, partition: &TopicPartition, last: i64) {
+        for range in self.ranges.iter_mut().filter(|range| range.partition == *partition) {
+            range.start = range.start.max(last.saturating_add(1));
+        }
+        self.ranges.retain(|range| range.start < range.end);
+    }
+
+    /// The partitions that are not read to their end, each with its next offset.
+    pub fn unread(&self) -> impl Iterator<Item = (&TopicPartition, i64)> {
+        self.ranges.iter().map(|range| (&range.partition, range.start))
+    }
+
+    /// Like [`TopicReader::read_next`], for a partition of the caller's choice. If `each` breaks, it gets that record again in
+    /// the next call.
+    ///
+    /// # Errors
+    /// If the partition cannot be read.
+    pub async fn read_partition(
+        &mut self,
+        partition: &TopicPartition,
+        each: impl FnMut(&TopicPartition, &Record<'_>) -> ControlFlow<()>,
+    ) -> Result<bool, ClientError> {
+        let Some(index) = self.ranges.iter().position(|range| range.partition == *partition) else {
+            return Ok(false);
+        };
+        self.ranges.swap(0, index);
+        self.is_assigned &= index == 0;
+        self.read_first(each).await
+    }
+
     /// Passes the next records to `each`, about a megabyte as stored. Returns false if there are no more.
     ///
     /// It is safe to drop this future: the next call continues where it was.
@@ -89,6 +120,17 @@ impl TopicReader {
     pub async fn read_next(
         &mut self,
         mut each: impl FnMut(&TopicPartition, &Record<'_>),
+    ) -> Result<bool, ClientError> {
+        self.read_first(|partition, record| {
+            each(partition, record);
+            ControlFlow::Continue(())
+        })
+        .await
+    }
+
+    async fn read_first(
+        &mut self,
+        mut each: impl FnMut(&TopicPartition, &Record<'_>) -> ControlFlow<()>,
     ) -> Result<bool, ClientError> {
         let Some(range) = self.ranges.front_mut() else { return Ok(false) };
         if !self.is_assigned {
@@ -109,20 +151,30 @@ impl TopicReader {
             }
             fetched => fetched?,
         };
+        let mut declined = None;
         fetched.for_each(|_, record| {
             if record.offset as i64 >= range.end {
                 return ControlFlow::Break(());
             }
-            each(&fetched.partition, record);
-            ControlFlow::Continue(())
+            let flow = each(&fetched.partition, record);
+            if flow.is_break() {
+                declined.get_or_insert(record.offset as i64);
+            }
+            flow
         })?;
-        range.start = fetched.next;
-        self.position = Some((fetched.partition, fetched.next.min(range.end) - 1));
-        if fetched.next >= range.end {
+        range.start = declined.unwrap_or(fetched.next);
+        self.is_assigned = declined.is_none();
+        self.position = Some((fetched.partition, range.start.min(range.end) - 1));
+        if range.start >= range.end {
             self.ranges.pop_front();
             self.is_assigned = false;
         }
         Ok(true)
+    }
+
+    /// The last offset that was read. `None` if nothing was read.
+    pub fn last_read(&self) -> Option<&(TopicPartition, i64)> {
+        self.position.as_ref()
     }
 
     /// The last offset that was read, to continue after it. `None` if everything was read, or nothing.

@@ -20,6 +20,8 @@ const PREFIXES: [&str; 8] = [
 ];
 /// Header in which Spring Kafka names the consumer group that failed.
 pub(crate) const GROUP_HEADER: &str = "kafka_dlt-original-consumer-group";
+/// Header that Dibs adds to the dead letters of an intake topic.
+pub(crate) const INTAKE_HEADER: &str = "dibs-intake-key";
 
 /// Names of the headers that one framework writes. The first one that a letter has counts.
 pub(crate) struct HeaderNames {

@@ -1,6 +1,6 @@
 //! Counts letters by original topic and cause.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use dibs_api::{Time, events::DeadLetterGroup};
 
@@ -8,6 +8,8 @@ use crate::letter::Letter;
 
 /// Longest cause and message in a group, in characters. Headers can be a megabyte long.
 const TEXT_CHARS: usize = 500;
+/// Most consumer groups that a group names.
+const CONSUMER_GROUPS: usize = 20;
 
 /// Letters with the same original topic and cause.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +26,8 @@ pub struct Group {
     pub last: i64,
     /// Message of the latest letter.
     pub message: String,
+    /// The consumer groups that failed, as far as headers name them.
+    pub consumer_groups: BTreeSet<String>,
 }
 
 impl Group {
@@ -69,7 +73,11 @@ impl Groups {
             first: time,
             last: time,
             message: String::new(),
+            consumer_groups: BTreeSet::new(),
         });
+        if group.consumer_groups.len() < CONSUMER_GROUPS {
+            group.consumer_groups.extend(letter.consumer_group().map(|name| shorten(name).to_owned()));
+        }
         group.count += 1;
         group.first = group.first.min(time);
         if time >= group.last {

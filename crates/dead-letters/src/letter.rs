@@ -9,7 +9,7 @@ use dibs_api::{
 use dibs_client::{TopicPartition, batch::Record};
 
 use crate::{
-    failure::{FRAMEWORKS, GROUP_HEADER, HeaderNames, spring_original},
+    failure::{FRAMEWORKS, GROUP_HEADER, HeaderNames, INTAKE_HEADER, spring_original},
     original::Original,
 };
 
@@ -115,6 +115,17 @@ impl Letter {
         self.number(self.names().partition)?.try_into().ok()
     }
 
+    /// The timestamp of the original record in ms, or that of the letter if no header has it.
+    pub(crate) fn original_timestamp(&self) -> i64 {
+        let original = self.names().timestamp.and_then(|name| self.number(name));
+        original.filter(|timestamp| *timestamp >= 0).unwrap_or(self.timestamp)
+    }
+
+    /// Whether the record is a request from the intake topic of a campaign.
+    pub(crate) fn is_claim(&self) -> bool {
+        self.header(INTAKE_HEADER).is_some()
+    }
+
     /// Kafka Connect and Kafka Streams write numbers as strings, Spring as 4 or 8 bytes.
     fn number(&self, name: &str) -> Option<i64> {
         let bytes = self.header(name)?;
@@ -138,7 +149,7 @@ impl Letter {
     }
 
     /// The consumer group that failed, if a header names it.
-    pub(crate) fn consumer_group(&self) -> Option<&str> {
+    pub fn consumer_group(&self) -> Option<&str> {
         self.text(GROUP_HEADER)
     }
 

@@ -12,6 +12,7 @@
 //! A dead-letter topic can have millions of records, so everything works on a few of them at a time. Only the
 //! fingerprints of replayed records (`original`) stay in memory. [`DryRun`] shows what a replay would send, and to whom.
 
+mod cursor;
 mod dry_run;
 mod failure;
 mod filter;
@@ -24,13 +25,14 @@ mod original;
 mod replay;
 mod transform;
 
+pub use cursor::Cursor;
 pub use dry_run::DryRun;
 pub use failure::is_dead_letter_topic;
 pub use filter::Filter;
 pub use groups::{Group, Groups};
 pub use handled::{HANDLED_TOPIC, Handled, Outcome};
 pub use letter::{Letter, LetterId, format_time};
-pub use letters::{Letters, dead_letter_topics};
+pub use letters::{Letters, Order, dead_letter_topics};
 pub use original::Original;
 pub use replay::{Limits, Replay, ReplayError, Replayed};
 pub use transform::{FILTER_COMMAND, Transform, TransformError, run_filter_process};

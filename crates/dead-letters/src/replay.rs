@@ -1,9 +1,6 @@
 //! Sends dead letters to their original topics.
 
-use std::{
-    collections::{BTreeMap, HashMap},
-    time::Duration,
-};
+use std::{collections::HashMap, time::Duration};
 
 use dibs_client::{
     ClientError, Cluster, TopicPartition,
@@ -11,9 +8,10 @@ use dibs_client::{
     partition_for_key,
 };
 use futures_util::future::BoxFuture;
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use crate::{
+    cursor::Cursor,
     failure::{describes_failure, spring_original},
     handled::{Handled, Outcome},
     letter::{Letter, LetterId, now_ms},
@@ -72,7 +70,7 @@ pub struct Replayed {
     /// Number of letters that were sent.
     pub count: usize,
     /// Where to continue. `None` if all letters were read, or none.
-    pub next: Option<LetterId>,
+    pub next: Option<Cursor>,
     /// Why the next letter was not sent.
     pub error: Option<ReplayError>,
 }
@@ -80,7 +78,7 @@ pub struct Replayed {
 /// Sends letters to their original topics, and adds them to the list of handled letters. Of the dead letters of one
 /// original record, it sends the first.
 ///
-/// After a failure, the last letters may be sent again: up to 500 of one partition.
+/// After a failure, the last letters may be sent again: up to 500.
 pub struct Replay<'a> {
     cluster: &'a Cluster,
     handled: &'a Handled,
@@ -91,6 +89,8 @@ pub struct Replay<'a> {
     /// Partition counts of the original topics.
     counts: HashMap<String, u32>,
     next: Instant,
+    /// Timestamp of the latest batch, in ms.
+    written_at: i64,
 }
 
 impl<'a> Replay<'a> {
@@ -101,7 +101,15 @@ impl<'a> Replay<'a> {
         transform: Option<&'a Transform>,
         rate: Option<u32>,
     ) -> Replay<'a> {
-        Replay { cluster, handled, transform, rate, counts: HashMap::new(), next: Instant::now() }
+        Replay {
+            cluster,
+            handled,
+            transform,
+            rate,
+            counts: HashMap::new(),
+            next: Instant::now(),
+            written_at: 0,
+        }
     }
 
     /// Sends the selected letters until a limit is reached, one cannot be sent, or all were read. Calls `each` with those
@@ -157,7 +165,7 @@ impl<'a> Replay<'a> {
                     return Ok(());
                 }
                 let sent = self.send_next(&rest[..rest.len().min(limits.letters - replayed.count)]).await?;
-                replayed.next = Some(rest[sent - 1].id());
+                rest[..sent].iter().for_each(|letter| letters.advance(&mut replayed.next, letter.id()));
                 replayed.count += sent;
                 each(&rest[..sent]);
                 rest = &rest[sent..];
@@ -177,11 +185,11 @@ impl<'a> Replay<'a> {
         if let Some(transform) = self.transform {
             step = transform.apply(step).await?;
         }
-        let mut by_target: BTreeMap<TopicPartition, Vec<Letter>> = BTreeMap::new();
+        let mut runs = Vec::new();
         let mut count = 0;
         for letter in step {
             match self.target(&letter).await {
-                Ok(target) => by_target.entry(target).or_default().push(letter),
+                Ok(target) => add_to_run(&mut runs, target, letter),
                 // The next call starts with this letter, and reports it.
                 Err(_) if count > 0 => break,
                 Err(error) => return Err(error),
@@ -189,9 +197,10 @@ impl<'a> Replay<'a> {
             count += 1;
         }
         sleep_until(self.next).await;
-        for (target, letters) in by_target {
-            self.write(&target, &letters).await?;
-        }
+        let mut sent = Vec::new();
+        let written = self.write(runs, &mut sent).await;
+        sent.sort_unstable_by(|a, b| (&a.partition, a.offset).cmp(&(&b.partition, b.offset)));
+        written.and(self.handled.add(&sent, Outcome::Replayed).await)?;
         if let Some(rate) = self.rate {
             let pause = Duration::from_secs_f64(count as f64 / f64::from(rate));
             self.next = self.next.max(Instant::now()) + pause;
@@ -210,20 +219,24 @@ impl<'a> Replay<'a> {
         letters.iter().take(most).take_while(fits).count().max(letters.len().min(1))
     }
 
-    /// Writes letters to a partition, and marks them as handled.
-    async fn write(&self, target: &TopicPartition, letters: &[Letter]) -> Result<(), ClientError> {
-        let mut rest = letters;
-        while !rest.is_empty() {
-            let (mut count, mut batch) = (0, BatchBuilder::new());
-            // A transformation can make the letters larger.
-            while count < rest.len() && batch.size() < STEP_BYTES {
-                push(&mut batch, &rest[count]);
-                count += 1;
+    /// Writes the runs one after the other. Moves each letter that is written to `sent`.
+    async fn write(&mut self, runs: Vec<Run>, sent: &mut Vec<Letter>) -> Result<(), ClientError> {
+        for (target, mut letters) in runs {
+            // A campaign merges its partitions by timestamp, so two runs of claims must not share one.
+            while letters[0].is_claim() && now_ms() == self.written_at {
+                sleep(Duration::from_micros(100)).await;
             }
-            let (sent, later) = rest.split_at(count);
-            self.cluster.write_batch(target, batch.finish(now_ms()).into()).await?;
-            self.handled.add(sent, Outcome::Replayed).await?;
-            rest = later;
+            while !letters.is_empty() {
+                let (mut count, mut batch) = (0, BatchBuilder::new());
+                // A transformation can make the letters larger.
+                while count < letters.len() && batch.size() < STEP_BYTES {
+                    push(&mut batch, &letters[count]);
+                    count += 1;
+                }
+                self.written_at = now_ms();
+                self.cluster.write_batch(&target, batch.finish(self.written_at).into()).await?;
+                sent.extend(letters.drain(..count));
+            }
         }
         Ok(())
     }
@@ -246,6 +259,18 @@ impl<'a> Replay<'a> {
         let by_key = || letter.key.as_deref().map_or(0, |key| partition_for_key(key, count));
         let original = letter.original_partition().filter(|partition| (0..count as i32).contains(partition));
         Ok(TopicPartition::new(topic, original.unwrap_or_else(by_key)))
+    }
+}
+
+/// Letters that are written to one partition together.
+type Run = (TopicPartition, Vec<Letter>);
+
+/// Adds a letter to a run of its target. Claims compete across partitions, so a claim must not overtake the letters of another run.
+fn add_to_run(runs: &mut Vec<Run>, target: TopicPartition, letter: Letter) {
+    let reach = if letter.is_claim() { 1 } else { runs.len() };
+    match runs.iter_mut().rev().take(reach).find(|(partition, _)| *partition == target) {
+        Some((_, letters)) => letters.push(letter),
+        None => runs.push((target, vec![letter])),
     }
 }
 

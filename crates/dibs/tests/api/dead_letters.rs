@@ -234,3 +234,17 @@ fn a_replay_in_pages_sends_each_original_record_once() {
     );
     assert_eq!(api.get("/v1/dead-letters").expect_status(200)["groups"], json!([]));
 }
+
+#[test]
+fn list_and_show_name_the_consumer_group_that_failed() {
+    let mut server = Server::start(&["--kafka-listen", "127.0.0.1:0"]);
+    let kafka = server.kafka_address();
+    let lines = ["billing", "mail"].map(|group| format!("kafka_dlt-original-consumer-group:{group}\t1\n"));
+    run_tool(
+        &kafka,
+        &["produce", "--topic", "refunds-dlt", "--property", "parse.headers=true"],
+        &lines.concat(),
+    );
+    assert!(run_tool(&kafka, &["dead-letter", "list"], "").contains(" billing,mail"));
+    assert!(run_tool(&kafka, &["dead-letter", "show"], "").contains("  group    mail\n"));
+}

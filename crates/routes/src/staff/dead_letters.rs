@@ -19,7 +19,7 @@ use dibs_api::{
 };
 use dibs_client::{ClientConfig, ClientError, Cluster, ResponseError};
 use dibs_dead_letters::{
-    DryRun, Filter, Group, Groups, Letter, LetterId, Letters, Limits, Outcome, Replay, ReplayError,
+    Cursor, DryRun, Filter, Group, Groups, Letter, Letters, Limits, Order, Outcome, Replay, ReplayError,
     Transform, TransformError, dead_letter_topics,
 };
 use dibs_flow::Work;
@@ -69,7 +69,12 @@ impl DeadLetters {
     }
 
     /// Selects letters of one topic, or of all.
-    async fn letters(&self, topic: Option<&str>, request: &Request) -> Result<Letters, Problem> {
+    async fn letters(
+        &self,
+        topic: Option<&str>,
+        request: &Request,
+        order: Order,
+    ) -> Result<Letters, Problem> {
         let (filter, after) = (request.filter(topic)?, request.after()?);
         let cluster = self.cluster().await?;
         let all = within(cluster.topics(None, false)).await?.map_err(kafka_failed)?;
@@ -78,7 +83,7 @@ impl DeadLetters {
         if let Some(topic) = topic.filter(|_| topics.is_empty()) {
             return Err(unknown_topic(format!("there is no topic with dead letters of {topic}")));
         }
-        within(Letters::open(cluster, &topics, filter, after.as_ref())).await?.map_err(kafka_failed)
+        within(Letters::open(cluster, &topics, filter, order, after)).await?.map_err(kafka_failed)
     }
 }
 
@@ -161,7 +166,7 @@ impl Request {
         })
     }
 
-    fn after(&self) -> Result<Option<LetterId>, Problem> {
+    fn after(&self) -> Result<Option<Cursor>, Problem> {
         let after = self.selection.after.as_deref().map(str::parse).transpose();
         after.map_err(|e| Problem::invalid(format!("after: {e}")))
     }
@@ -181,7 +186,7 @@ impl Request {
 async fn read_page(
     letters: &mut Letters,
     mut each: impl FnMut(Letter) -> bool,
-) -> Result<Option<LetterId>, Problem> {
+) -> Result<Option<Cursor>, Problem> {
     let end = Instant::now() + CALL_TIME;
     let mut last = None;
     while let Some(next) = within(letters.next()).await?.map_err(kafka_failed)? {
@@ -190,7 +195,7 @@ async fn read_page(
             if !each(letter) {
                 return Ok(last);
             }
-            last = Some(id);
+            letters.advance(&mut last, id);
         }
         last = letters.position();
         if Instant::now() >= end {
@@ -200,8 +205,8 @@ async fn read_page(
     Ok(last)
 }
 
-fn cursor(next: Option<LetterId>) -> Option<String> {
-    next.map(|id| id.to_string())
+fn cursor(next: Option<Cursor>) -> Option<String> {
+    next.map(|cursor| cursor.to_string())
 }
 
 /// `GET /v1/dead-letters`: counts letters by original topic and cause.
@@ -213,7 +218,7 @@ pub(crate) async fn list(
     let request = Request::from_query(query)?;
     let mut groups = Groups::new(request.limit(1_000, 1_000)?);
     let _permit = within(app.dead_letters.readers.acquire()).await?;
-    let mut letters = app.dead_letters.letters(topic.as_deref(), &request).await?;
+    let mut letters = app.dead_letters.letters(topic.as_deref(), &request, Order::Partitions).await?;
     let next = read_page(&mut letters, |letter| groups.add(&letter)).await?;
     Ok(Json(DeadLetterGroups { groups: groups.iter().map(Group::shown).collect(), next: cursor(next) }))
 }
@@ -227,7 +232,7 @@ pub(crate) async fn show(
     let request = Request::from_query(query)?;
     let limit = request.limit(50, 1_000)?;
     let _permit = within(app.dead_letters.readers.acquire()).await?;
-    let mut letters = app.dead_letters.letters(Some(&topic), &request).await?;
+    let mut letters = app.dead_letters.letters(Some(&topic), &request, Order::Partitions).await?;
     let (mut shown, mut bytes) = (Vec::new(), 0);
     let add = |letter: Letter| {
         let fits = shown.len() < limit && bytes < PAGE_BYTES;
@@ -281,7 +286,7 @@ async fn preview(
 ) -> Result<Done, Problem> {
     let _permit = within(app.dead_letters.readers.acquire()).await?;
     let transform = transform(filter).await?;
-    let mut letters = app.dead_letters.letters(Some(topic), request).await?;
+    let mut letters = app.dead_letters.letters(Some(topic), request, Order::OriginalTime).await?;
     let mut dry_run = DryRun::default();
     let next = read_page(&mut letters, |letter| dry_run.add(letter, limit)).await?;
     let result = dry_run.finish(app.dead_letters.cluster().await?, transform.as_ref()).await;
@@ -305,7 +310,7 @@ async fn execute_replay(
 ) -> Result<Done, Problem> {
     let _changes = within(app.dead_letters.changes.lock()).await?;
     let transform = transform(filter).await?;
-    let mut letters = app.dead_letters.letters(Some(topic), request).await?;
+    let mut letters = app.dead_letters.letters(Some(topic), request, Order::OriginalTime).await?;
     let handled = letters.handled();
     let cluster = app.dead_letters.cluster().await?;
     let mut replay = Replay::new(cluster, &handled, transform.as_ref(), rate);
@@ -342,7 +347,8 @@ async fn drop_letters(
     execute: bool,
 ) -> Result<Done, Problem> {
     let _changes = within(write.app.dead_letters.changes.lock()).await?;
-    let mut letters = write.app.dead_letters.letters(Some(&write.variable), &request).await?;
+    let mut letters =
+        write.app.dead_letters.letters(Some(&write.variable), &request, Order::Partitions).await?;
     let mut dropped = Vec::new();
     let next = read_page(&mut letters, |letter| {
         let fits = dropped.len() < limit;
@@ -369,7 +375,11 @@ mod tests {
     #[tokio::test]
     async fn kafka_that_cannot_be_reached_is_a_problem() {
         let config = ClientConfig::new(Some("127.0.0.1:1"), &mut Properties::default()).unwrap();
-        let problem = DeadLetters::new(config).letters(None, &Request::default()).await.err().unwrap();
+        let problem = DeadLetters::new(config)
+            .letters(None, &Request::default(), Order::Partitions)
+            .await
+            .err()
+            .unwrap();
         assert!(problem.is(ProblemType::KafkaFailed));
     }
 }

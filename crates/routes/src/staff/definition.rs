@@ -255,7 +255,8 @@ pub(crate) fn too_late(setting: Setting, spec: &CampaignSpec, is_fixed_by_intake
              restock or reduce"
         }
         (_, Changes::UntilFirstWin) => {
-            "cannot change after the first win or entry. Close this campaign, and create a new one"
+            "cannot change after the first win or entry. Correct the producer, and send the invalid records again with dibs dead-letter \
+             replay --transform. In a new campaign, the winners could win again"
         }
         (_, Changes::OnlyLonger) => "can only make coupons valid for longer after the opening",
         _ => "cannot change after the opening, because people have pressed under these conditions",

@@ -4,7 +4,7 @@ use clap::Subcommand;
 use dibs_api::events::{ReceivingGroup, ReplayExample, Replayed};
 use dibs_client::{Cluster, TopicDescription};
 use dibs_dead_letters::{
-    DryRun, Filter, Group, Groups, Letter, Letters, Limits, Outcome as Handling, Replay, ReplayError,
+    DryRun, Filter, Group, Groups, Letter, Letters, Limits, Order, Outcome as Handling, Replay, ReplayError,
     Transform, TransformError, dead_letter_topics, format_time,
 };
 use serde_json::json;
@@ -140,7 +140,10 @@ pub(crate) fn run(
     block_on(async {
         let cluster = connection.connect(properties).await?;
         let topics = selection.topics(&cluster).await?;
-        let mut letters = Letters::open(&cluster, &topics, filter, None).await.map_err(with_exit_code)?;
+        let is_replay = matches!(command, DeadLetterCommand::Replay { .. });
+        let order = if is_replay { Order::OriginalTime } else { Order::Partitions };
+        let mut letters =
+            Letters::open(&cluster, &topics, filter, order, None).await.map_err(with_exit_code)?;
         match command {
             DeadLetterCommand::List { .. } => {
                 let mut groups = Groups::new(usize::MAX);
@@ -300,18 +303,21 @@ fn print_groups(groups: &Groups, json: bool) -> anyhow::Result<()> {
     let cells = |group: &Group| {
         let (first, last) = (format_time(group.first), format_time(group.last));
         let (topic, cause) = (group.topic.clone(), group.cause.clone());
-        vec![topic, cause, group.count.to_string(), first, last, shorten(&group.message)]
+        let failed = Vec::from_iter(group.consumer_groups.iter().map(String::as_str)).join(",");
+        let failed = if failed.is_empty() { "-".to_owned() } else { shorten(&failed) };
+        vec![topic, cause, group.count.to_string(), first, last, failed, shorten(&group.message)]
     };
     let rows: Vec<Vec<String>> = groups.iter().map(cells).collect();
-    print(&format_table(&["TOPIC", "CAUSE", "COUNT", "FIRST", "LAST", "LAST MESSAGE"], &rows))
+    print(&format_table(&["TOPIC", "CAUSE", "COUNT", "FIRST", "LAST", "GROUPS", "LAST MESSAGE"], &rows))
 }
 
 fn print_letter(letter: &Letter) -> anyhow::Result<()> {
     let text = |bytes: &Option<Vec<u8>>| {
         bytes.as_deref().map_or("null".into(), |bytes| String::from_utf8_lossy(bytes).into_owned())
     };
+    let group = letter.consumer_group().map(|group| format!("  group    {group}\n")).unwrap_or_default();
     print(&format!(
-        "{}  {}\n  cause    {}\n  message  {}\n  key      {}\n  value    {}\n\n",
+        "{}  {}\n  cause    {}\n  message  {}\n{group}  key      {}\n  value    {}\n\n",
         letter.id(),
         format_time(letter.timestamp),
         letter.cause(),
