@@ -367,7 +367,7 @@ fn list_campaigns(api: &ApiClient, label: Option<&str>, with_old: bool) -> anyho
             ]);
             cells
         };
-        let titles = ["ID", "STATE", "STOCK", "WON", "REMAINING", "ISSUED", "OPENS_AT", "TITLE"];
+        let titles = ["ID", "STATE", "STOCK", "WON", "REMAINING", "EVER_ISSUED", "OPENS_AT", "TITLE"];
         format_table(&titles, &Vec::from_iter(all.iter().map(row)))
     })
 }
