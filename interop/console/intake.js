@@ -1,7 +1,7 @@
 // An event that takes its claims from a Kafka topic.
 import { execFileSync } from 'node:child_process';
 import { equal, open, serve, test } from './kit.js';
-import { inspectBoth, see, until } from './staff-kit.js';
+import { inspectBoth, lacks, see, until } from './staff-kit.js';
 
 await test('an event shows what it has read from its topic, and why nobody wins', async () => {
   const server = await serve(['--kafka-listen', '127.0.0.1:0']);
@@ -25,5 +25,38 @@ await test('an event shows what it has read from its topic, and why nobody wins'
   await page.locator('.intake').waitFor();
   equal(await figures(), ['3', '1', '2', '0', '0']);
   await page.finish();
+  await server.stop();
+});
+
+// Starts a server with the event `summer`, which has read these requests.
+async function feed(requests) {
+  const server = await serve(['--kafka-listen', '127.0.0.1:0']);
+  await server.api('campaigns', { id: 'summer', stock: 2, intake_topic: 'requests' });
+  const input = requests.map((request) => `${JSON.stringify(request)}\n`).join('');
+  execFileSync(process.env.DIBS, ['produce', '--topic', 'requests', '--bootstrap-server', server.kafka], { input });
+  await until(async () => (await server.api('campaigns/summer')).intake.read === requests.length);
+  return server;
+}
+
+await test('support is not told that a loser from a topic never pressed', async () => {
+  const server = await feed([{ userId: 1 }, { userId: 2 }, { userId: 3 }, { memberId: 4 }]);
+  const page = await open(`${server.url}/console/person#find=3&campaign=summer`);
+  await see(page, /Kafka 토픽\(requests\).*끝까지 읽었습니다.*1건.*소진되었습니다/u);
+  await lacks(page, '누른 기록');
+  await inspectBoth(page, 'person-intake');
+  await page.finish();
+  await server.stop();
+});
+
+await test('requests that fail after good ones show on every screen', async () => {
+  const server = await feed([{ userId: 1 }, { memberId: 2 }, { memberId: 3 }, { memberId: 4 }]);
+  for (const screen of ['attention', 'live', 'campaigns']) {
+    const page = await open(`${server.url}/console/${screen}#campaign=summer`);
+    await see(page, '최근 요청이 계속 형식 오류로 접수되지 않음');
+    await lacks(page, '영향을 받지 않습니다');
+    await lacks(page, '--links-only');
+    await inspectBoth(page, `${screen}-intake-failing`);
+    await page.finish();
+  }
   await server.stop();
 });

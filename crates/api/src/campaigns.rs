@@ -226,6 +226,8 @@ pub struct CampaignSearch {
     pub label: Option<String>,
     /// Only campaigns whose draw is in this state. `due` waits for its seed.
     pub draw: Option<DrawState>,
+    /// `true` selects the published campaigns whose check `intake` fails, and adds their `intake`.
+    pub intake_failing: Option<bool>,
     /// Most campaigns. The default is 50.
     #[schemars(range(min = 1, max = 200))]
     pub limit: Option<usize>,

@@ -8,7 +8,7 @@ names! {
     /// The most serious finding about an intake topic.
     IntakeState {
         Ok = "ok", Ended = "ended", Unreadable = "unreadable", Overlap = "overlap", NoTopic = "no_topic", AllInvalid = "all_invalid",
-        SomeInvalid = "some_invalid", NoMatch = "no_match",
+        SomeInvalid = "some_invalid", NoMatch = "no_match", LatestInvalid = "latest_invalid",
     }
 }
 
@@ -41,7 +41,12 @@ pub struct IntakeStatus {
 impl IntakeStatus {
     /// Whether claims are lost, delayed or taken twice. A missing topic alone is no failure, because producers can create it.
     pub fn is_failing(&self) -> bool {
-        matches!(self.state, IntakeState::Unreadable | IntakeState::Overlap | IntakeState::AllInvalid)
-            || self.similar_topic.is_some()
+        matches!(
+            self.state,
+            IntakeState::Unreadable
+                | IntakeState::Overlap
+                | IntakeState::AllInvalid
+                | IntakeState::LatestInvalid
+        ) || self.similar_topic.is_some()
     }
 }

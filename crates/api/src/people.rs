@@ -103,7 +103,8 @@ pub struct OfUser {
 pub struct PressesOfUser {
     /// In the order of their arrival.
     pub presses: Vec<PressOfUser>,
-    /// Since when all presses are recorded. Before this time, some may be missing. `null` if none are recorded.
+    /// Since when all presses are recorded. Before this time, some may be missing. `null` if none are recorded, or if the campaign
+    /// has an intake topic, whose records are not listed.
     #[serialize_always]
     pub complete_since: Option<Time>,
     /// Use as `after` for the next page. Absent on the last page.

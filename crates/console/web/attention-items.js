@@ -1,6 +1,7 @@
 // What waits for a decision, as items of one form.
 import { api } from './api.js';
 import { linkTo } from './campaign-texts.js';
+import { intakeProblem } from './campaigns-intake.js';
 import { count } from './html.js';
 import { millis } from './times.js';
 
@@ -12,8 +13,11 @@ const pause = (ms) =>
     setTimeout(resolve, ms);
   });
 
+// Whether dead letters are requests of customers, from an intake topic.
+export const areClaims = ({ cause }) => cause === 'dibs.MalformedUser';
+
 // An item says what happened and why, how to try one, how to do the rest, and what else is possible.
-export const itemsOf = (t, { events, sagas, letters, draws, ledger, server, paused }) => [
+export const itemsOf = (t, { events, sagas, letters, draws, ledger, server, paused, intakes }) => [
   ...(server
     ? [
         {
@@ -26,6 +30,15 @@ export const itemsOf = (t, { events, sagas, letters, draws, ledger, server, paus
       ]
     : []),
   ...(ledger ? [ledgerItem(t, ledger)] : []),
+  ...intakes.map((campaign) => ({
+    id: `intake-${campaign.id}`,
+    urgent: true,
+    title: t.intake.title(campaign.title),
+    cause: intakeProblem(campaign),
+    facts: campaign.intake.last_error ? [[t.intake.lastError, campaign.intake.last_error]] : [],
+    link: linkTo('campaigns', campaign.id),
+    words: t.intake,
+  })),
   ...paused.map(({ id, title, since, may_be_missing: missing }) => ({
     id: `paused-${id}`,
     urgent: true,
@@ -133,6 +146,7 @@ function letterItem(t, { topic, cause, count: total, first, message }) {
   const replayed = (parts) => parts.reduce((sum, part) => sum + part.replayed, 0);
   return {
     id: `letter-${topic}-${cause}`,
+    urgent: areClaims({ cause }),
     since: first,
     total,
     title: words.title(total, topic),

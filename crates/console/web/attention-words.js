@@ -30,6 +30,11 @@ export const words = {
       missing: '빠졌을 수 있는 당첨(최대)',
       go: '이벤트 보기',
     },
+    intake: {
+      title: (name) => `‘${name}’ 이벤트의 고객 요청이 제대로 접수되지 않고 있습니다`,
+      lastError: '마지막 오류',
+      go: '이벤트 보기',
+    },
     draw: {
       title: (name) => `‘${name}’ 추첨을 기다리고 있습니다`,
       cause: '응모가 마감되었습니다. 추첨하면 당첨자가 정해집니다.',
@@ -46,7 +51,7 @@ export const words = {
       skipped: '건너뛰었습니다',
     },
     sagas: {
-      title: (n, step) => `주문 ${count(n)}건이 ‘${step}’ 단계에서 멈췄습니다`,
+      title: (n, step) => `주문 ${count(n)}건의 ‘${step}’ 단계를 되돌리지 못했습니다`,
       cause: (error) => `마지막 응답: ${error}`,
       noError: '응답이 없습니다.',
       example: '주문',
@@ -57,7 +62,7 @@ export const words = {
       rest: (n) => `나머지 ${count(n)}건 다시 시도`,
       other: '1건 완료로 처리',
       ask: (id) =>
-        `주문 ${id}의 이 단계를 직접 처리한 것으로 기록하고 다음 단계로 넘어갑니다. 서비스에는 요청하지 않습니다.`,
+        `주문 ${id}의 이 단계를 직접 되돌린 것으로 기록하고 다음 단계로 넘어갑니다. 서비스에는 요청하지 않습니다.`,
       skipped: '완료로 처리했습니다',
     },
     letters: {
@@ -163,6 +168,11 @@ export const words = {
       missing: 'Wins missing at most',
       go: 'Open the event',
     },
+    intake: {
+      title: (name) => `Requests of customers for “${name}” are not handled correctly`,
+      lastError: 'Last error',
+      go: 'Open the event',
+    },
     draw: {
       title: (name) => `“${name}” waits for its draw`,
       cause: 'Entries have closed. The draw decides who wins.',
@@ -179,7 +189,7 @@ export const words = {
       skipped: 'Skipped',
     },
     sagas: {
-      title: (n, step) => `${count(n)} ${n === 1 ? 'order' : 'orders'} stopped at the step “${step}”`,
+      title: (n, step) => `The step “${step}” could not be undone for ${count(n)} ${n === 1 ? 'order' : 'orders'}`,
       cause: (error) => `The last answer: ${error}`,
       noError: 'There was no answer.',
       example: 'Order',
@@ -189,7 +199,7 @@ export const words = {
       tryOne: 'Retry one',
       rest: (n) => `Retry the other ${count(n)}`,
       other: 'Mark one as done',
-      ask: (id) => `Records that you have done this step of ${id} yourself, and goes on. The service gets no request.`,
+      ask: (id) => `Records that you have undone this step of ${id} yourself, and goes on. The service gets no request.`,
       skipped: 'Marked as done',
     },
     letters: {

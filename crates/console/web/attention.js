@@ -1,7 +1,7 @@
 // Everything that waits for a person's decision, most urgent first.
 import { find, say } from './actions.js';
 import { optional, serverNow } from './api.js';
-import { itemsOf } from './attention-items.js';
+import { areClaims, itemsOf } from './attention-items.js';
 import { RestoreWarning } from './attention-restore.js';
 import { words } from './attention-words.js';
 import { problemText } from './common-words.js';
@@ -80,8 +80,9 @@ function view(t, data) {
   const { found, restore, log, progress } = data;
   const items = itemsOf(t, found);
   if (items.length === 0) return Calm(t, data);
-  // People wait for a draw or a paused event, and a server that is behind answers nobody.
-  const isUnnoticed = !found.server && found.draws.length === 0 && found.paused.length === 0;
+  // People wait for a draw, a paused event or the result of a request, and a server that is behind answers nobody.
+  const noticed = [found.draws, found.paused, found.intakes, found.letters.filter(areClaims)];
+  const isUnnoticed = !found.server && noticed.flat().length === 0;
   return html`
     <main id="main" class="page">
       <div class="verdict">

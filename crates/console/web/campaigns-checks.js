@@ -14,8 +14,12 @@ const REHEARSAL_SCRIPTS = 1_000;
 // A server that believes the user id in a request cannot know who opens the page.
 const hasButton = () => me.users !== 'body';
 
-export const NoButton = (t) =>
+// Without a button, an event with an intake topic needs no page and no link.
+export const isOnlyByTopic = (campaign) => Boolean(campaign.intake_topic) && !hasButton();
+
+export const NoButton = (t, campaign) =>
   !hasButton() &&
+  !isOnlyByTopic(campaign) &&
   html`
   <div class="warning">
     <b>${Icon('alert')}${t.noButton}</b>
@@ -23,10 +27,10 @@ export const NoButton = (t) =>
     <p>${t.noButtonAsk} <code>--links-only</code>, <code>--user-header</code>, <code>--jwt-issuer</code> (docs/event-page.md)</p>
   </div>`;
 
-function verdict(t, { ready, checks }, state) {
+function verdict(t, { ready, checks }, campaign) {
   if (!ready) return t.fix(checks.filter(({ ok }) => !ok).length);
-  if (!hasButton()) return t.readyWithoutButton;
-  return state === 'scheduled' ? t.ready : t.server;
+  if (!hasButton() && !isOnlyByTopic(campaign)) return t.readyWithoutButton;
+  return campaign.state === 'scheduled' ? t.ready : t.server;
 }
 
 // The checks of the server know neither the next round nor the link for payments.
@@ -45,7 +49,7 @@ export function Checks(t, data) {
     </li>`;
   return html`
     <section aria-label="${t.checks}">
-      <h2>${verdict(t, checks, data.campaign.state)}</h2>
+      <h2>${verdict(t, checks, data.campaign)}</h2>
       <ul class="checks">${checks.checks.toSorted((a, b) => a.ok - b.ok).map(Check)}</ul>
       ${Plan(data.checks.plan, data.page)}
     </section>`;

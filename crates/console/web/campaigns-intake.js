@@ -1,5 +1,6 @@
 // What an event has read from its Kafka topic.
 /** @import { Campaign, Schemas } from './api-types.js' */
+import { optional } from './api.js';
 import { count, Figure, html } from './html.js';
 
 /** @typedef {Schemas['IntakeStatus']} Status */
@@ -18,6 +19,7 @@ const ko = {
     overlap: `${other} 이벤트도 같은 요청을 접수함. intake_filter로 구분하거나 한쪽을 종료하세요`,
     no_topic: similar ? `토픽 없음. ${similar}의 오타인지 확인하세요` : '토픽이 아직 없음',
     all_invalid: '형식 오류로 접수된 요청이 없음. 마지막 오류를 개발팀에 전달하세요',
+    latest_invalid: '최근 요청이 계속 형식 오류로 접수되지 않음. 마지막 오류를 개발팀에 전달하세요',
     some_invalid: '일부 요청에 형식 오류가 있음',
     no_match: '지금까지의 요청을 모두 건너뜀. intake_filter를 확인하세요',
   }),
@@ -35,6 +37,7 @@ const en = {
     overlap: `${other} takes the same requests. Give each an intake_filter, or end one`,
     no_topic: similar ? `does not exist. Did you mean ${similar}?` : 'does not exist yet',
     all_invalid: 'no request was valid. Show the last error to your developers',
+    latest_invalid: 'the latest requests were invalid. Show the last error to your developers',
     some_invalid: 'some requests were invalid',
     no_match: 'all requests so far were skipped. Check intake_filter',
   }),
@@ -44,6 +47,16 @@ const words = () => (document.documentElement.lang === 'ko' ? ko : en);
 
 /** The result of the check `intake`. @param {{ intake: Status }} value */
 export const intakeCheck = ({ intake }) => words().states(intake)[intake.state];
+
+/** The events whose requests are lost, delayed or taken twice. @param {string} find @returns {Promise<Campaign[]>} */
+export async function failingIntakes(find = '') {
+  const query = new URLSearchParams({ intake_failing: 'true', limit: '200', find });
+  return (await optional(`overview?${query}`))?.campaigns ?? [];
+}
+
+/** What is wrong with the topic of an event. @param {Campaign} campaign */
+export const intakeProblem = ({ intake, intake_topic: topic }) =>
+  intake && `${words().title} ${topic}: ${intakeCheck({ intake })}`;
 
 /** @param {Campaign} campaign */
 export function Intake({ intake, intake_topic: topic }) {

@@ -96,7 +96,7 @@ export function Published(t, data) {
           <h1 tabindex="-1">${t.published}</h1>
         </div>
         <p class="under">${Opening(t, campaign)}</p>
-        ${NoButton(t)}
+        ${NoButton(t, campaign)}
         ${Share(t, data)}
         <p class="row next">
           <a href="${linkTo('', campaign.id)}">${t.toChecks}</a>

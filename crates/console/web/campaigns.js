@@ -6,7 +6,7 @@ import { adjusted } from './campaign-adjusted.js';
 import { askToBrake, Braked, Brakes, followRecall } from './campaign-brakes.js';
 import { linkTo, nameOf, stateWords, textOf } from './campaign-texts.js';
 import { askForAddress } from './campaigns-address.js';
-import { Checks, NoButton, Rehearsal, rehearse } from './campaigns-checks.js';
+import { Checks, isOnlyByTopic, NoButton, Rehearsal, rehearse } from './campaigns-checks.js';
 import { Codes, forgetCodes, readCodes } from './campaigns-codes.js';
 import { Draw, drawUnverified, sendSignature } from './campaigns-draw.js';
 import { Intake } from './campaigns-intake.js';
@@ -195,6 +195,7 @@ const NoLink = (t) => html`<section><h2>${t.link}</h2><p class="soft">${t.noLink
 function One(t, data) {
   const { campaign: c, share } = data;
   const isOver = c.state === 'closed';
+  const hasPage = !isOnlyByTopic(c);
   const Action = (action) => ActionButton(t, action, c.id, { isMain: action === 'publish' || action === 'resume' });
   return html`
     ${Heading(t, data)}
@@ -204,10 +205,10 @@ function One(t, data) {
         ${Figures(t, c)}
         ${canOperate() && !isOver && html`<p class="row actions">${ACTIONS[stateOf(c)].map(Action)}</p>`}
         ${Intake(c)}
-        ${!isOver && NoButton(t)}
+        ${!isOver && NoButton(t, c)}
         ${c.draw && !c.draft && Draw(t, c)}
-        ${share ? (share.link || !isOver) && Share(t, data) : !isOver && NoLink(t)}
-        ${canOperate() && share && Links(data)}
+        ${hasPage && (share ? (share.link || !isOver) && Share(t, data) : !isOver && NoLink(t))}
+        ${hasPage && canOperate() && share && Links(data)}
         ${canOperate() && c.imported_codes && !isOver && Codes(t, data)}
         ${Brakes(data)}
         ${History(t, data)}
@@ -215,7 +216,7 @@ function One(t, data) {
       <div>
         ${!isOver && Checks(t, data)}
         ${canOperate() && ['draft', 'scheduled'].includes(c.state) && Rehearsal(t, data.rehearsal)}
-        ${share?.link && Messenger(t, data)}
+        ${hasPage && share?.link && Messenger(t, data)}
       </div>
     </div>`;
 }

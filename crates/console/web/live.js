@@ -3,6 +3,7 @@ import { copy, find, say } from './actions.js';
 import { api, campaignPath, optional, params, Problem, repeat, serverNow, setClock } from './api.js';
 import { askTo } from './campaign-actions.js';
 import { linkTo } from './campaign-texts.js';
+import { failingIntakes, intakeProblem } from './campaigns-intake.js';
 import { html, Icon, Select } from './html.js';
 import { figures, moments } from './live-figures.js';
 import { put, putHero, scenes, turnTo } from './live-scenes.js';
@@ -16,6 +17,8 @@ import { canOperate, isWall, mount, setOffline } from './ui.js';
 // A link for a wall opens only what this page needs.
 const hasPass = params().has('pass');
 
+const INTAKE_MS = 5000;
+
 const path = (data, name) => `${campaignPath(data.id)}/${name}`;
 
 async function load(asked) {
@@ -27,8 +30,17 @@ async function load(asked) {
   return data;
 }
 
+// Only staff see why requests from a topic fail. Kafka may be slow, so the screen does not wait for it.
+async function refreshIntake(data) {
+  if (hasPass || isWall || Date.now() < data.intakeDue) return;
+  data.intakeDue = Date.now() + INTAKE_MS;
+  const failing = await failingIntakes(data.id).catch(() => undefined);
+  if (failing) data.failing = failing.find(({ id }) => id === data.id);
+}
+
 // Reads what has changed. The record of the opening is large, so it is not read before the last coupon has gone.
 async function refresh(data) {
+  refreshIntake(data);
   const sent = Date.now();
   data.live = await api(path(data, 'live?lean=true'));
   const { campaign, now, last_win_at: lastWin } = data.live;
@@ -120,6 +132,7 @@ function view(t, data) {
         <h1 tabindex="-1">${title}</h1>
         <p>${(draw ? t.drawnStock : t.stock)(stock)} ${isFilm && film.from && t.missing(clockTime(film.from))}</p>
         ${!isWall && !hasPass && Actions(t, data)}
+        ${data.failing && html`<p class="hint problem" role="alert">${Icon('alert')}${intakeProblem(data.failing)}</p>`}
       </header>
       <div class="moment">
         <p class="hero"><span>${label}</span> <b id="hero">${value}</b><small id="unit">${unit}</small></p>
@@ -152,7 +165,7 @@ function pauseOf(data) {
 }
 
 // If this changes, the page is drawn again. Otherwise only its numbers change, so that a film goes on.
-function frameOf({ scene, live: { campaign }, film, crowd, stores }) {
+function frameOf({ scene, live: { campaign }, film, crowd, stores, failing }) {
   const { state, stock, round, draw } = campaign;
   return [
     scene,
@@ -164,6 +177,7 @@ function frameOf({ scene, live: { campaign }, film, crowd, stores }) {
     film?.presses.length,
     !crowd,
     stores?.left.order,
+    failing?.intake.state,
   ].join();
 }
 

@@ -155,6 +155,11 @@ const answers = {
       '고객님의 아이디로 접수된 기록은 없었어요. 참여 조건에 맞지 않으면 접수되지 않아요.',
       KO_ACCOUNT,
     ],
+    by_topic: (p) => [
+      p.lag > 0 ? '아직 처리 중인 요청이 있어 결과를 확인할 수 없어요.' : '고객님의 아이디로 당첨된 기록은 없었어요.',
+      p.soldOutAt && `준비한 쿠폰은 ${koTime(p.soldOutAt)}에 모두 나갔어요.`,
+      KO_ACCOUNT,
+    ],
     none: () => ['고객님의 아이디로 당첨된 기록은 없었어요.', KO_ACCOUNT],
   },
   en: {
@@ -247,6 +252,11 @@ const answers = {
     never: () => ['We checked every request that this event accepted, and found none from your account.', EN_ACCOUNT],
     not_accepted: () => [
       'We have no request from your account. The event accepts only those that meet its conditions.',
+      EN_ACCOUNT,
+    ],
+    by_topic: (p) => [
+      p.lag > 0 ? 'We are still processing requests.' : 'We did not find your account among the winners.',
+      p.soldOutAt && `The last coupon went at ${enTime(p.soldOutAt)}.`,
       EN_ACCOUNT,
     ],
     none: () => ['We did not find your account among the winners.', EN_ACCOUNT],

@@ -135,6 +135,12 @@ function ofSilence({ campaign, campaigns, presses_searched: isSearched, record, 
   return { verdict: hasConditions(campaign) ? 'not_accepted' : 'never', facts: { since } };
 }
 
+// A request from an intake topic leaves a record only if it wins or waits.
+function ofTopic({ campaign, last_win_at: lastWin }) {
+  const soldOutAt = campaign.all_taken && !campaign.draw ? lastWin : undefined;
+  return { verdict: 'by_topic', facts: { ...campaign.intake, topic: campaign.intake_topic, soldOutAt } };
+}
+
 // Whether any event knows the person. If not, the server has only picked the latest event.
 export const hasTrace = ({ found_by: foundBy, campaigns, claims, coupons = [], record }) =>
   foundBy !== 'user' ||
@@ -164,5 +170,6 @@ export function judge(data) {
   const isInLaterRound = press && IN_TIME.includes(press.verdict) && roundAt(data, press.at).number > latest?.round;
   if (latest && !isInLaterRound) return ofCoupon(data, latest);
   if (press) return ofPress(data, press);
-  return restoredAt(data) ? { verdict: 'restored', facts: {} } : ofSilence(data);
+  if (restoredAt(data)) return { verdict: 'restored', facts: {} };
+  return data.campaign.intake_topic ? ofTopic(data) : ofSilence(data);
 }

@@ -14,6 +14,7 @@ import {
   koUsed,
   lastMoment,
 } from './person-answers.js';
+import { enByTopic, koByTopic } from './person-topic-words.js';
 import { spanText } from './times.js';
 
 // Not every press has a number in the line.
@@ -39,6 +40,7 @@ export const words = {
     ],
     nowhereHints: [
       '고객 ID가 맞다면, 위에서 고객이 말한 이벤트를 고르세요. 보낼 답변이 나옵니다.',
+      'Kafka 토픽으로 요청했다가 당첨되지 않은 고객은 검색되지 않습니다.',
       '쿠폰을 사용한 주문의 번호로는 찾을 수 없습니다. Dibs가 사가로 처리한 주문만 주문 번호로 찾습니다.',
       '개인정보를 삭제한 고객은 쿠폰 번호로만 찾을 수 있습니다.',
     ],
@@ -179,6 +181,7 @@ export const words = {
         '이 이벤트에 접수된 기록이 없습니다',
         (p) => `‘${p.event}’에서 누르지 않았거나, 참여 조건에 맞지 않아 접수되지 않았습니다.`,
       ],
+      by_topic: ['이 이벤트의 당첨 기록이 없습니다', koByTopic],
       none: [
         '이 이벤트의 당첨 기록이 없습니다',
         (p) =>
@@ -263,6 +266,7 @@ export const words = {
     ],
     nowhereHints: [
       'If the user id is right, choose the customer’s event above to get an answer to send.',
+      'A customer who sent a request by a Kafka topic and lost is not found.',
       'The order number of a redemption cannot be searched. Only orders that Dibs runs as sagas can.',
       'Erased users can be found only by a coupon code.',
     ],
@@ -389,6 +393,7 @@ export const words = {
         'No request in this event',
         (p) => `Did not press in “${p.event}”, or did not meet its conditions.`,
       ],
+      by_topic: ['No win in this event', enByTopic],
       none: [
         'Did not win in this event',
         (p) =>

@@ -1,13 +1,14 @@
 // What waits for a person's decision, from all sources. The attention page shows it, and every menu its number.
 import { api, optional } from './api.js';
 import { latestRestore, pausedEvents } from './attention-restore.js';
+import { failingIntakes } from './campaigns-intake.js';
 
 const KEPT_MS = 30_000;
 
 // Draws without their number, refused events, sagas that gave up, records that could not be processed, a ledger that is
-// behind, a server that answers no claims, and events that a restore has paused.
+// behind, a server that answers no claims, failing intake topics, and events that a restore has paused.
 export async function decisions() {
-  const [events, sagas, letters, ledger, draws, restore] = await Promise.all([
+  const [events, sagas, letters, ledger, draws, restore, intakes] = await Promise.all([
     optional('refused-events'),
     optional('sagas?state=needs_attention&limit=1000'),
     // Kafka may not answer. The other sources still count.
@@ -15,6 +16,7 @@ export async function decisions() {
     optional('ledger'),
     optional('overview?draw=due'),
     latestRestore(),
+    failingIntakes(),
   ]);
   return {
     events: events?.causes ?? [],
@@ -29,13 +31,14 @@ export async function decisions() {
     server: ledger?.node_failure,
     // People who pressed in time wait for the random number.
     draws: draws?.campaigns ?? [],
+    intakes,
     restore,
     paused: await pausedEvents(restore),
   };
 }
 
-export const numberOf = ({ events, sagas, letters, draws, paused, ledger, server }) =>
-  [events, sagas, letters, draws, paused, ledger, server].flat().filter(Boolean).length;
+export const numberOf = ({ events, sagas, letters, draws, paused, ledger, server, intakes }) =>
+  [events, sagas, letters, draws, paused, ledger, server, intakes].flat().filter(Boolean).length;
 
 // The number for the menu. All pages of a tab share it for a while.
 export async function waiting() {

@@ -6,6 +6,7 @@ use crate::{
     cli::{stderr, stdout},
     contract::Api,
     dead_letters::run_tool,
+    offers::put_page,
     producer::{Message, Producer, message},
     server::{Server, run_dibs, wait_until},
 };
@@ -249,4 +250,117 @@ fn reading_continues_after_the_dead_letter_topic_is_deleted_and_partitions_are_a
     shop.producer.send("requests", [message("park"), message("{")]);
     assert_eq!(counts(&shop.drain("c")), [6, 3, 0, 3]);
     assert_eq!(shop.winners("c"), ["kim", "lee", "park"]);
+}
+
+#[test]
+fn the_presses_of_a_campaign_with_a_topic_are_never_called_complete() {
+    let shop = Shop::start();
+    shop.create("c", &json!({}));
+    let found = shop.api.get("/v1/campaigns/c/presses?user=7").expect_status(200);
+    assert_eq!(found, json!({"presses": [], "complete_since": null}));
+}
+
+/// Creates the campaign `c`. User 0 wins, and then the producer renames its field for this number of users.
+fn rename_field_after_a_win(shop: &Shop, users: u64) {
+    shop.producer.create_topic("requests", 3);
+    shop.create("c", &json!({}));
+    let renamed = (1..=users).map(|user| message(json!({"memberId": user}).to_string()));
+    shop.producer.send("requests", [request(1, 0)].into_iter().chain(renamed));
+    assert_eq!(counts(&shop.drain("c")), [users + 1, 1, 0, users]);
+}
+
+const RENAME: &str = "{userId: .memberId}";
+
+#[test]
+fn a_replay_keeps_the_order_of_requests_across_partitions() {
+    let shop = Shop::start();
+    rename_field_after_a_win(&shop, 150);
+    let refusal = shop.change("c", &json!({"intake_user_field": "memberId"}), 409);
+    assert!(refusal["detail"].as_str().unwrap().contains("replay --transform"), "{refusal}");
+    shop.api.post("/v1/campaigns/c/pause", &Value::Null).expect_status(200);
+    run_tool(
+        &shop.kafka,
+        &["dead-letter", "replay", "--topic", "requests", "--transform", RENAME, "--execute"],
+        "",
+    );
+    shop.api.post("/v1/campaigns/c/resume", &Value::Null).expect_status(200);
+    shop.drain("c");
+    assert_eq!(shop.winners("c"), ids(0..100));
+}
+
+#[test]
+fn the_pages_of_a_replay_keep_the_order_across_partitions() {
+    let shop = Shop::start();
+    rename_field_after_a_win(&shop, 20);
+    shop.api.post("/v1/campaigns/c/pause", &Value::Null).expect_status(200);
+    for execute in [false, true] {
+        let mut request = json!({"transform": RENAME, "limit": 1, "execute": execute});
+        let mut pages = Vec::new();
+        while pages.is_empty() || request["after"].is_string() {
+            let mut page = shop.api.post("/v1/dead-letters/requests/replay", &request).expect_status(200);
+            pages.push(page["replayed"].take());
+            request["after"] = page["next"].take();
+            request["limit"] = 8.into();
+        }
+        assert_eq!(pages, [1, 8, 8, 3]);
+    }
+    shop.api.post("/v1/campaigns/c/resume", &Value::Null).expect_status(200);
+    shop.drain("c");
+    assert_eq!(shop.winners("c"), ids(0..=20));
+}
+
+#[test]
+fn the_check_fails_while_the_latest_records_are_invalid() {
+    let shop = Shop::start();
+    rename_field_after_a_win(&shop, 3);
+    let failing = || shop.api.get("/v1/overview?intake_failing=true").expect_status(200)["campaigns"].take();
+    assert_eq!(shop.check("c")["ok"], false);
+    assert_eq!(failing()[0]["intake"]["state"], "latest_invalid");
+    assert!(shop.api.get("/metrics").text().contains("dibs_intake_failing{campaign=\"c\"} 1\n"));
+
+    // The other partitions still end with an invalid record.
+    wait_until("a later record is accepted", || {
+        shop.producer.send("requests", [request(1, 9)]);
+        (shop.drain("c")["state"] == "some_invalid").then_some(())
+    });
+    assert_eq!(failing(), json!([]));
+}
+
+#[test]
+fn the_metrics_have_the_delay_from_a_record_to_its_verdict() {
+    let shop = Shop::start();
+    shop.producer.create_topic("requests", 1);
+    shop.create("c", &json!({"stock": 1}));
+    shop.api.post("/v1/campaigns/c/pause", &Value::Null).expect_status(200);
+    shop.producer.send("requests", [request(1, 1), request(1, 2)]);
+    let sent = dibs_flow::real_now().0;
+    wait_until("the records are 10 ms old", || (dibs_flow::real_now().0 > sent + 10).then_some(()));
+    shop.api.post("/v1/campaigns/c/resume", &Value::Null).expect_status(200);
+    shop.drain("c");
+    let metrics = shop.api.get("/metrics");
+    let value =
+        |name| metrics.text().lines().find_map(|line| line.strip_prefix(name)?.trim().parse::<u64>().ok());
+    assert_eq!(value("dibs_intake_verdicts_total"), Some(2));
+    assert!(value("dibs_intake_delay_milliseconds_total") >= Some(20));
+}
+
+#[test]
+fn a_campaign_that_only_a_backend_feeds_has_no_checks_of_its_page() {
+    let server = crate::users::start_with_args(&["--backend-only"]);
+    let api = Api::new(&server.address);
+    for (campaign, expected) in [
+        (json!({"id": "fed", "stock": 1, "intake_topic": "requests"}), 0),
+        (json!({"id": "plain", "stock": 1}), 2),
+    ] {
+        let id = campaign["id"].as_str().unwrap();
+        api.post("/v1/campaigns", &campaign).expect_status(201);
+        put_page(&api, id, &json!({"title": "Coffee"})).expect_status(200);
+        let checks = api.get_as_admin(&format!("/v1/campaigns/{id}/checks")).expect_status(200);
+        let of_page = checks["checks"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .filter(|check| check["name"] == "page" || check["name"] == "link");
+        assert_eq!(of_page.count(), expected, "{checks}");
+    }
 }

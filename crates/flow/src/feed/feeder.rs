@@ -13,6 +13,7 @@ use futures_util::{
     FutureExt,
     future::{join_all, select_all},
 };
+use metrics::{Counter, counter};
 use tokio::{
     sync::watch,
     time::{sleep, timeout},
@@ -52,6 +53,30 @@ pub(super) struct Feeder {
     unanswered: VecDeque<(TopicClaim, Waiter)>,
     /// The intake's count of abandoned commands, from before the first unanswered claim.
     abandoned: u64,
+    delays: Delays,
+}
+
+/// Sums up the time from the timestamp of a record to its verdict.
+struct Delays {
+    verdicts: Counter,
+    milliseconds: Counter,
+}
+
+impl Delays {
+    fn new() -> Delays {
+        Delays {
+            verdicts: counter!("dibs_intake_verdicts_total"),
+            milliseconds: counter!("dibs_intake_delay_milliseconds_total"),
+        }
+    }
+
+    fn record(&self, claim: &TopicClaim) {
+        // Producers without a clock write -1, and the clock of others can be ahead.
+        if claim.timestamp.0 >= 0 {
+            self.verdicts.increment(1);
+            self.milliseconds.increment(u64::try_from(crate::real_now().0 - claim.timestamp.0).unwrap_or(0));
+        }
+    }
 }
 
 /// Why a step ends early.
@@ -90,6 +115,7 @@ impl Feeder {
             sources,
             unanswered: VecDeque::new(),
             abandoned: 0,
+            delays: Delays::new(),
         })
     }
 
@@ -200,7 +226,9 @@ impl Feeder {
             // The producer does not retry, so the claim waits for the end of the pause.
             Submitted::Refused(Verdict::Paused) => return Err(Interruption::Retry),
             // Decided before, too early or too late, as for a claim over HTTP.
-            Submitted::Refused(_) => drop(source.claims.pop_front()),
+            Submitted::Refused(_) => {
+                source.claims.pop_front().iter().for_each(|claim| self.delays.record(claim))
+            }
             Submitted::Appended(waiter) => {
                 self.unanswered.extend(source.claims.pop_front().map(|claim| (claim, waiter)));
             }
@@ -249,6 +277,7 @@ impl Feeder {
                 }
                 return Err(Interruption::Retry);
             }
+            self.delays.record(&claim);
         }
         Ok(())
     }

@@ -24,6 +24,11 @@ pub struct Progress {
     pub(super) settings: Option<String>,
     pub(super) counts: Counts,
     pub(super) last_error: Option<RecordError>,
+    /// Invalid records since the last accepted one.
+    #[serde(default)]
+    pub(super) invalid_in_a_row: u64,
+    /// Timestamp of the last accepted record in ms.
+    pub(super) accepted_at: Option<i64>,
     /// Why reading has stopped here.
     pub(super) failure: Option<String>,
 }

@@ -112,6 +112,7 @@ impl Source {
         let form = reading.flow.partition(campaign).form(campaign);
         let partition = self.partition;
         let mut counts = self.read_to.progress.counts;
+        let mut invalid_in_a_row = self.read_to.progress.invalid_in_a_row;
         let mut claims = Vec::new();
         let mut last_error = None;
         // Locked from the first invalid record until the flush.
@@ -123,10 +124,12 @@ impl Source {
                 Ok(None) => counts.skipped += 1,
                 Ok(Some(claim)) => {
                     counts.accepted += 1;
+                    invalid_in_a_row = 0;
                     claims.push(claim);
                 }
                 Err(why) => {
                     counts.dead_lettered += 1;
+                    invalid_in_a_row += 1;
                     if slot.is_none() {
                         let open =
                             slot.insert(self.writer.lock().unwrap_or_else(PoisonError::into_inner)).take();
@@ -157,6 +160,10 @@ impl Source {
         if let Some(error) = last_error {
             self.report(reading, counts.dead_lettered - self.read_to.progress.counts.dead_lettered, error);
         }
+        if let Some(last) = claims.last() {
+            self.read_to.progress.accepted_at = Some(last.timestamp.0);
+        }
+        self.read_to.progress.invalid_in_a_row = invalid_in_a_row;
         self.claims.extend(claims);
         self.may_have_backlog = self.reader.has_backlog();
         self.read_to.next = next;

@@ -20,6 +20,8 @@ pub struct TopicStatus {
     pub lag: u64,
     /// The latest invalid record.
     pub last_error: Option<RecordError>,
+    /// Invalid records at the ends of the partitions that have one after the latest accepted record of the topic.
+    pub invalid_in_a_row: u64,
     /// Why the waiting records are not read.
     pub failure: Option<String>,
 }
@@ -35,6 +37,7 @@ impl Subscription {
             let Some(topic) = topics.find(&self.intake.topic).await? else { return Ok(None) };
             let positions = self.positions(flow, topics, &topic).await?;
             let mut status = TopicStatus::default();
+            let accepted_at = positions.iter().filter_map(|position| position.progress.accepted_at).max();
             for (position, end) in positions.into_iter().zip(topics.ends(&topic).await?) {
                 let lag = end.saturating_sub(position.next);
                 let progress = position.progress;
@@ -42,6 +45,9 @@ impl Subscription {
                 status.counts.accepted += progress.counts.accepted;
                 status.counts.skipped += progress.counts.skipped;
                 status.counts.dead_lettered += progress.counts.dead_lettered;
+                if progress.last_error.as_ref().map(|error| error.timestamp) >= accepted_at {
+                    status.invalid_in_a_row += progress.invalid_in_a_row;
+                }
                 status.last_error = status
                     .last_error
                     .into_iter()

@@ -1,15 +1,19 @@
 //! Diagnoses the intake topic of a campaign, for the campaign's view, its checks and the metrics.
 
-use std::time::Duration;
+use std::{collections::HashMap, time::Duration};
 
 use dibs_api::intake::{IntakeState, IntakeStatus};
 use dibs_client::similar;
 use dibs_flow::feed::{Counts, Subscription, TopicStatus};
+use dibs_model::CampaignId;
+use futures_util::future::join_all;
 
 use crate::Office;
 
 /// Longest wait for Kafka.
 const TIMEOUT: Duration = Duration::from_secs(3);
+/// Invalid records in a row from which the check fails. A stray one only warns.
+const INVALID_IN_A_ROW: u64 = 3;
 
 /// The result of looking up a topic.
 enum Lookup {
@@ -54,6 +58,26 @@ pub(super) async fn fetch_status(app: &Office, campaign: &str) -> Option<IntakeS
     })
 }
 
+/// The status of each published campaign whose check `intake` fails.
+pub(super) async fn fetch_failing(app: &Office) -> HashMap<CampaignId, IntakeStatus> {
+    let mut ids = Vec::new();
+    for partition in app.flow.partitions() {
+        let state = partition.state();
+        ids.extend(
+            state
+                .with_intake()
+                .filter(|campaign| !campaign.spec().draft)
+                .map(|campaign| campaign.id().clone()),
+        );
+    }
+    ids.retain(|id| Subscription::of(&app.flow, id.as_str()).is_some_and(|own| !own.has_ended(&app.flow)));
+    let statuses = join_all(ids.iter().map(|id| fetch_status(app, id.as_str()))).await;
+    ids.into_iter()
+        .zip(statuses)
+        .filter_map(|(id, status)| Some((id, status.filter(IntakeStatus::is_failing)?)))
+        .collect()
+}
+
 async fn look_up(app: &Office, subscription: &Subscription) -> Result<Lookup, String> {
     if let Some(found) = subscription.fetch_status(&app.flow, &*app.intake_topics).await? {
         return Ok(Lookup::Found(found));
@@ -93,6 +117,10 @@ fn diagnose(
             Counts { accepted: 0, dead_lettered: 1.., .. } => (
                 IntakeState::AllInvalid,
                 format!("no record was accepted, and the invalid ones are in {topic}-dlt. Correct the producer or the intake settings"),
+            ),
+            _ if found.invalid_in_a_row >= INVALID_IN_A_ROW => (
+                IntakeState::LatestInvalid,
+                format!("the latest records were invalid, and are in {topic}-dlt. Correct the producer, and replay them with --transform"),
             ),
             Counts { dead_lettered: 1.., .. } => {
                 (IntakeState::SomeInvalid, format!("some records were invalid. See dibs dead-letter list --topic {topic}"))

@@ -8,6 +8,7 @@ use dibs_decide::Listing;
 use dibs_flow::{Partition, now};
 use dibs_model::Timestamp;
 
+use super::intake;
 use crate::{
     Office,
     view::{campaign_state, draw, with_note},
@@ -64,10 +65,16 @@ pub(crate) async fn show(
     if !(1..=200).contains(&limit) {
         return Err(Problem::invalid("limit must be 1 to 200"));
     }
+    let mut failing = match search.intake_failing {
+        Some(true) => Some(intake::fetch_failing(&app).await),
+        _ => None,
+    };
     let (text, now) = (search.find.to_lowercase(), now());
     let (mut counts, mut found, mut older) = (BTreeMap::<&str, usize>::new(), Vec::new(), 0);
     let mut see = |campaign: &Listing, decided: Timestamp| {
-        if !matches(&search, campaign, &text) {
+        if !matches(&search, campaign, &text)
+            || failing.as_ref().is_some_and(|failing| !failing.contains_key(campaign.id()))
+        {
             return;
         }
         let state = campaign_state(campaign.display_phase_at(now.max(decided)));
@@ -86,6 +93,11 @@ pub(crate) async fn show(
     }
     found.sort();
     let page = found.iter().skip(search.skip).take(limit);
-    let campaigns = page.map(|(_, id)| with_note(&app, id.as_str())).collect::<Result<_, _>>()?;
+    let mut campaigns = Vec::new();
+    for (_, id) in page {
+        let mut campaign = with_note(&app, id.as_str())?;
+        campaign.intake = failing.as_mut().and_then(|failing| failing.remove(id));
+        campaigns.push(campaign);
+    }
     Ok(Json(Overview { matching: found.len(), older, states: counts, campaigns }))
 }

@@ -8,6 +8,7 @@ use dibs_api::{
     claims::values_of,
     people::{OfUser, PressOfUser, PressesOfUser},
 };
+use dibs_flow::feed::Subscription;
 use dibs_model::Timestamp;
 
 use crate::{
@@ -69,9 +70,11 @@ pub(crate) async fn of_user(
         sold_out_at: (index < EXPLAINED).then(|| sold_out_at(press)).flatten(),
         count: press.count,
     });
+    // The records of an intake topic leave no presses.
+    let has_intake = Subscription::of(&app.flow, &id).is_some();
     Ok(Json(PressesOfUser {
         presses: presses.collect(),
-        complete_since: found.complete_since_us.map(Time::from_us),
+        complete_since: found.complete_since_us.filter(|_| !has_intake).map(Time::from_us),
         next,
     }))
 }
