@@ -122,7 +122,7 @@ fn spring() -> Vec<Shape> {
         (PAID, vec![(None, Vec::new())], Fails("got an empty reply")),
         (FLAG, typed(r#"{"success":true}"#), Ships),
         (FLAG, typed(r#"{"success":false,"message":"잔액 부족"}"#), Fails("잔액 부족")),
-        (either, typed(r#"{"success":false}"#), Refuses("false")),
+        (either, typed(r#"{"success":false}"#), Refuses(r#"{"success":false}"#)),
         (nested, typed(r#"{"code":200,"data":{"status":"PAID"}}"#), Ships),
         (nested, typed(r#"{"code":500,"data":null}"#), Fails("500")),
         (TEXT, body("OK"), Ships),
