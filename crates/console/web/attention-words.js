@@ -201,7 +201,8 @@ export const words = {
       tryOne: 'Retry one',
       rest: (n) => `Retry the other ${count(n)}`,
       other: 'Mark one as done',
-      ask: (id) => `Records that you have undone this step of ${id} yourself, and goes on. The service gets no request.`,
+      ask: (id) =>
+        `Records that you have undone this step of ${id} yourself, and goes on. The service gets no request.`,
       skipped: 'Marked as done',
     },
     letters: {

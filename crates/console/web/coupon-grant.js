@@ -13,7 +13,9 @@ import { keyName } from './rules.js';
 /** The choices of a campaign, and the facts whose values its limits list. @param {Campaign} campaign */
 function keysOf(campaign) {
   const choice = Object.keys(campaign.choices ?? {});
-  const { limits = [], rounds } = /** @type {{ limits?: { per: string[] }[], rounds?: { periods?: object } }} */ (campaign);
+  const { limits = [], rounds } = /** @type {{ limits?: { per: string[] }[], rounds?: { periods?: object } }} */ (
+    campaign
+  );
   const known = ['round', ...choice, ...Object.keys(rounds?.periods ?? {})];
   const others = [...new Set(limits.flatMap(({ per }) => per))].filter((key) => !known.includes(key));
   return { choice, facts: others.filter((key) => valuesOf(campaign, key).length > 0) };
