@@ -313,7 +313,12 @@ await test('each example is saved without a change, and its copy has the same ru
 await test('the editor asks for each field that the coupon table needs, and a copy keeps the values', async () => {
   const [ledger, table] = ['shop.db', 'table.toml'].map((name) => join(server.folder, name));
   const createTable = 'import sqlite3, sys; sqlite3.connect(sys.argv[1]).execute(sys.argv[2])';
-  execFileSync('python3', ['-c', createTable, ledger, 'CREATE TABLE wallet (code TEXT, policy INTEGER, brand TEXT)']);
+  execFileSync('python3', [
+    '-c',
+    createTable,
+    ledger,
+    'CREATE TABLE wallet (code TEXT, policy INTEGER NOT NULL, brand TEXT)',
+  ]);
   const columns = 'code = "code"\npolicy = "data.policy_id"\nbrand = "data.brand"';
   writeFileSync(table, `table = "wallet"\nkey = ["code"]\n[columns]\n${columns}`);
   const shop = await serve(['--ledger', `sqlite:${ledger}`, '--coupon-table', table]);

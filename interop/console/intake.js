@@ -55,6 +55,7 @@ await test('requests that fail after good ones show on every screen', async () =
     await see(page, '최근 요청이 계속 형식 오류로 접수되지 않음');
     await lacks(page, '영향을 받지 않습니다');
     await lacks(page, '--links-only');
+    await lacks(page, '재전송 미리 보기');
     await inspectBoth(page, `${screen}-intake-failing`);
     await page.finish();
   }

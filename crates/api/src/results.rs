@@ -45,8 +45,8 @@ pub struct Results {
 pub struct Tally {
     /// Units of all coupons: the sum of `used`, `unused`, `expired`, `cancelled` and `unknown`.
     pub won: u64,
-    /// Were used. It is absent instead of 0 if some units are `unknown`.
-    pub used: Option<u64>,
+    /// Are known to be used.
+    pub used: u64,
     /// May have been used. The shop's table cannot be read, is still being read, or no longer has their rows. Absent if there are none.
     pub unknown: Option<u64>,
     /// Can still be used.

@@ -61,7 +61,7 @@ export const itemsOf = (t, { events, sagas, letters, draws, ledger, server, paus
   })),
   ...sagas.map((group) => sagaItem(t, group)),
   ...events.map((cause) => eventItem(t, cause)),
-  ...letters.map((group) => letterItem(t, group)),
+  ...letters.map((group) => (areClaims(group) ? claimLetterItem : letterItem)(t, group)),
 ];
 
 function ledgerItem(t, { fenced, reason, records_behind: behind }) {
@@ -130,6 +130,22 @@ function sagaItem(t, sagas) {
   };
 }
 
+// A request that is replayed unchanged fails again, and loses its place in the line. So this item has no replay button.
+function claimLetterItem(t, { topic, cause, count: total, first, message }) {
+  const command = `dibs dead-letter replay --topic ${topic} --transform '…' --execute`;
+  return {
+    id: `letter-${topic}-${cause}`,
+    urgent: true,
+    since: first,
+    total,
+    title: t.letters.title(total, topic),
+    cause: t.letters.cause(cause, message),
+    facts: [[t.claimLetters.repair, command]],
+    link: 'campaigns',
+    words: t.claimLetters,
+  };
+}
+
 function letterItem(t, { topic, cause, count: total, first, message }) {
   const words = t.letters;
   const path = `dead-letters/${encodeURIComponent(topic)}`;
@@ -146,7 +162,6 @@ function letterItem(t, { topic, cause, count: total, first, message }) {
   const replayed = (parts) => parts.reduce((sum, part) => sum + part.replayed, 0);
   return {
     id: `letter-${topic}-${cause}`,
-    urgent: areClaims({ cause }),
     since: first,
     total,
     title: words.title(total, topic),

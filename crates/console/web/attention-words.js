@@ -35,6 +35,7 @@ export const words = {
       lastError: '마지막 오류',
       go: '이벤트 보기',
     },
+    claimLetters: { repair: '개발팀이 형식을 고쳐 재전송', go: '이벤트 목록' },
     draw: {
       title: (name) => `‘${name}’ 추첨을 기다리고 있습니다`,
       cause: '응모가 마감되었습니다. 추첨하면 당첨자가 정해집니다.',
@@ -175,6 +176,7 @@ export const words = {
       lastError: 'Last error',
       go: 'Open the event',
     },
+    claimLetters: { repair: 'Your developers repair and replay them', go: 'Open the events' },
     draw: {
       title: (name) => `“${name}” waits for its draw`,
       cause: 'Entries have closed. The draw decides who wins.',

@@ -60,6 +60,9 @@ export const koUse = (p) => `${p.redeemed_at ? `${koTime(p.redeemed_at)}에 ` : 
 export const enUse = (p) =>
   p.redeemed_at ? `at ${enTime(p.redeemed_at)} (${p.redeemed_by ?? 'in the shop'})` : 'in the shop';
 
+// A request that is unread or dead-lettered can still win.
+const isUndecided = (p) => p.lag > 0 || (['all_invalid', 'latest_invalid'].includes(p.state) && !p.soldOutAt);
+
 const KO_SORRY = '아쉽게 놓치셔서 저희도 안타까워요.';
 const EN_SORRY = 'We are sorry that you missed it.';
 const KO_ACCOUNT = '혹시 다른 아이디로 참여하셨다면 그 아이디를 알려 주세요. 다시 확인해 드릴게요.';
@@ -162,7 +165,9 @@ const answers = {
       KO_ACCOUNT,
     ],
     by_topic: (p) => [
-      p.lag > 0 ? '아직 처리 중인 요청이 있어 결과를 확인할 수 없어요.' : '고객님의 아이디로 당첨된 기록은 없었어요.',
+      isUndecided(p)
+        ? '아직 처리 중인 요청이 있어 결과를 확인할 수 없어요.'
+        : '고객님의 아이디로 당첨된 기록은 없었어요.',
       p.soldOutAt && `준비한 쿠폰은 ${koTime(p.soldOutAt)}에 모두 나갔어요.`,
       KO_ACCOUNT,
     ],
@@ -262,7 +267,7 @@ const answers = {
       EN_ACCOUNT,
     ],
     by_topic: (p) => [
-      p.lag > 0 ? 'We are still processing requests.' : 'We did not find your account among the winners.',
+      isUndecided(p) ? 'We are still processing requests.' : 'We did not find your account among the winners.',
       p.soldOutAt && `The last coupon went at ${enTime(p.soldOutAt)}.`,
       EN_ACCOUNT,
     ],

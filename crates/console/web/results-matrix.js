@@ -16,7 +16,7 @@ const sumOf = (tallies, field) => tallies.reduce((sum, tally) => sum + tally[fie
 // A sum is unknown if one of its parts is.
 const knownSum = (tallies, field) =>
   tallies.length > 0 && tallies.every((tally) => tally[field] !== undefined) ? sumOf(tallies, field) : undefined;
-// Like the server, it gives no number instead of 0 if some uses are unknown.
+// It gives no number instead of 0 if some uses are unknown.
 function usedSum(tallies) {
   const sum = tallies.reduce((sum, { used = 0 }) => sum + used, 0);
   return sum === 0 && tallies.some(({ used }) => used === undefined) ? undefined : sum;

@@ -24,6 +24,9 @@ async function readResults(id, by) {
   if (results.total.pressed === 0 && hasWinners({ results })) {
     for (const tally of [results.total, ...results.rounds]) delete tally.pressed;
   }
+  // Without the unknown units, "0 used" would look like a fact.
+  const tallies = [results.total, results.rounds, results.values ?? [], results.cells ?? []].flat();
+  for (const tally of tallies) if (tally.unknown && !tally.used) delete tally.used;
   return results;
 }
 

@@ -208,14 +208,19 @@ impl ReconcileCommand {
         let count = match execute(changed, password, &statements).await {
             Err(error) if error.is_rejected() => {
                 let advice = match self.outbox {
-                    Some(_) => "add &set.COLUMN=VALUE to --outbox",
+                    Some(_) => {
+                        "add &set.COLUMN=VALUE to --outbox. An id from a sequence needs that sequence as its default"
+                    }
                     None => "add it to --columns. A repair writes only the key and these columns",
                 };
                 anyhow::bail!("{error}. Nothing was changed. If a column lacks its value, {advice}");
             }
             count => count?,
         };
-        eprintln!("{count} statements were executed in {changed}.");
+        match self.outbox {
+            Some(_) => eprintln!("{count} events were written to the outbox table."),
+            None => eprintln!("{count} statements were executed in {changed}."),
+        }
         // The others are comments: a person must decide.
         Ok(if count == statements.len() { Outcome::Success } else { Outcome::Failure })
     }

@@ -12,6 +12,7 @@ use crate::{
     contract::Api,
     draws::write_log,
     endpoint::{Endpoint, Tls},
+    intake::Shop,
     overload::limit_file_size,
     server::{ADMIN_KEY, Server, fixture, wait_until},
     take_over::back_up,
@@ -95,13 +96,13 @@ fn ruin_an_opening(served: &mut Served) {
 }
 
 fn read_a_topic_twice(served: &mut Served) {
-    let server = Server::start(&[]);
+    let shop = Shop::start();
+    shop.producer.create_topic("requests", 1);
     for id in ["a", "b"] {
-        Api::new(&server.address)
-            .post("/v1/campaigns", &json!({"id": id, "stock": 5, "intake_topic": "requests"}))
-            .expect_status(201);
+        shop.create(id, &json!({}));
     }
-    served.expect(&server, "dibs_intake_failing", is_positive);
+    served.expect(&shop.server, "dibs_intake_failing", is_positive);
+    served.expect(&shop.server, "dibs_intake_delay_milliseconds_total", is_zero);
 }
 
 fn lose_the_identity_provider(served: &mut Served) {

@@ -182,7 +182,7 @@ fn unknown_paths_get_404_and_wrong_methods_405() {
         expect_undocumented_problem(&response, 404, "no_such_route");
     }
     for (method, path) in
-        [("DELETE", "/v1/campaigns/c"), ("PUT", "/v1/campaigns"), ("PURGE", "/healthz"), ("GET", CLAIM)]
+        [("PATCH", "/v1/campaigns/c"), ("PUT", "/v1/campaigns"), ("PURGE", "/healthz"), ("GET", CLAIM)]
     {
         let response = target.send_raw(format!("{method} {path} HTTP/1.1\r\nhost: x\r\n\r\n")).unwrap();
         assert!([404, 405].contains(&response.status), "{method} {path}");

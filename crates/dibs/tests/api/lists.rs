@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// Operations whose lists have a bound, and that bound.
-const BOUNDED: [(&str, &str); 11] = [
+const BOUNDED: [(&str, &str); 12] = [
     ("campaignChanges", "200 changes; the journal has all"),
     ("checkCampaign", "one entry for each check"),
     ("findPerson", "20 campaigns and 20 claims"),
@@ -22,6 +22,7 @@ const BOUNDED: [(&str, &str); 11] = [
     ("listRefusedEvents", "50 reasons"),
     ("showOpening", "1,500 presses"),
     ("showSaga", "the history of one saga"),
+    ("showSession", "the columns of the coupon table"),
 ];
 
 /// Operations whose pages need another server, or have no cursor. The tests of their features turn those pages.

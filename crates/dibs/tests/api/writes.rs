@@ -453,7 +453,16 @@ fn every_route_takes_null_as_an_unset_field() {
         let response = route.send(query, Some(("prefer", "handling=strict")), &body);
         assert!(response.status < 300, "{}: {}", String::from_utf8_lossy(&body), response.text());
         if route.kind == RouteKind::Write {
-            assert_eq!(response.json()["trial"], route.send(query, None, &route.sample.body).json()["trial"]);
+            let [with_nulls, without] =
+                [response, route.send(query, None, &route.sample.body)].map(|response| {
+                    let mut trial = response.json()["trial"].take();
+                    // The clock moves between the two requests.
+                    if let Some(changes) = trial["changes"].as_array_mut() {
+                        changes.retain(|change| change["field"] != "now");
+                    }
+                    trial
+                });
+            assert_eq!(with_nulls, without);
         }
     });
 }

@@ -252,8 +252,8 @@ pub(crate) fn too_late(setting: Setting, spec: &CampaignSpec, is_fixed_by_intake
              restock or reduce"
         }
         (_, Changes::UntilFirstWin) => {
-            "cannot change after the first win or entry. Correct the producer, and send the invalid records again with dibs dead-letter \
-             replay --transform. In a new campaign, the winners could win again"
+            "cannot change after the first win or entry. Send the invalid records again with dibs dead-letter replay --transform, \
+             and then correct the producer. In a new campaign, the winners could win again"
         }
         (_, Changes::OnlyLonger) => "can only make coupons valid for longer after the opening",
         _ => "cannot change after the opening, because people have pressed under these conditions",

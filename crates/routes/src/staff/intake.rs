@@ -120,7 +120,7 @@ fn diagnose(
             ),
             _ if found.invalid_in_a_row >= INVALID_IN_A_ROW => (
                 IntakeState::LatestInvalid,
-                format!("the latest records were invalid, and are in {topic}-dlt. Correct the producer, and replay them with --transform"),
+                format!("the latest records were invalid, and are in {topic}-dlt. Replay them with --transform, and then correct the producer"),
             ),
             Counts { dead_lettered: 1.., .. } => {
                 (IntakeState::SomeInvalid, format!("some records were invalid. See dibs dead-letter list --topic {topic}"))

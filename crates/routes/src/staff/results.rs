@@ -32,7 +32,7 @@ fn add_to(tally: &mut Tally, state: WinnerState, units: u64, at: Timestamp, is_g
         *tally.granted.get_or_insert(0) += units;
     }
     *match state {
-        WinnerState::Used => tally.used.get_or_insert(0),
+        WinnerState::Used => &mut tally.used,
         WinnerState::Unknown => tally.unknown.get_or_insert(0),
         WinnerState::Unused => &mut tally.unused,
         WinnerState::Expired => &mut tally.expired,
@@ -40,15 +40,8 @@ fn add_to(tally: &mut Tally, state: WinnerState, units: u64, at: Timestamp, is_g
         WinnerState::Held => &mut tally.held,
         WinnerState::Lapsed => &mut tally.lapsed,
     } += units;
-    tally.won =
-        tally.used.unwrap_or(0) + tally.unknown.unwrap_or(0) + tally.unused + tally.expired + tally.cancelled;
+    tally.won = tally.used + tally.unknown.unwrap_or(0) + tally.unused + tally.expired + tally.cancelled;
     tally.last_win_at = tally.last_win_at.max(Some(Time(at)));
-}
-
-/// A tally as the response has it. It says that no unit is used only if every use is known.
-fn finish(tally: Option<&Tally>) -> Tally {
-    let tally = tally.cloned().unwrap_or_default();
-    Tally { used: tally.used.or(tally.unknown.is_none().then_some(0)), ..tally }
 }
 
 #[derive(Default)]
@@ -100,6 +93,7 @@ impl Report {
         now: Timestamp,
     ) -> Results {
         let spec = campaign.spec();
+        let or_empty = |tally: Option<&Tally>| tally.cloned().unwrap_or_default();
         let pressed = |round| crowd.map(|crowd| crowd.people.get(&round).copied().unwrap_or(0));
         let last_round = spec.round_at(now.min(campaign.summary().closes_at));
         let rounds = (last_round.saturating_sub(CELLS as u32) + 1..=last_round).map(|round| Tally {
@@ -107,17 +101,13 @@ impl Report {
             opens_at: Some(Time(spec.round_start(round))),
             capacity: capacity(campaign, round, None),
             pressed: pressed(round),
-            ..finish(self.rounds.get(&round))
+            ..or_empty(self.rounds.get(&round))
         });
         let step = |(at, &[won, used]): (&i64, &[u64; 2])| ResultStep { at: Time::from_ms(*at), won, used };
         let mut shown = Results {
             at: Time(now),
             uses_read_at: None,
-            total: Tally {
-                capacity: Some(campaign.stock()),
-                pressed: pressed(0),
-                ..finish(Some(&self.total))
-            },
+            total: Tally { capacity: Some(campaign.stock()), pressed: pressed(0), ..self.total.clone() },
             rounds: rounds.collect(),
             by: None,
             values: None,
@@ -129,7 +119,7 @@ impl Report {
         shown.by = Some(spec.allotment.axes()[axis].name().into());
         let of_value = |(index, (value, _)): (u32, (&str, u32))| Tally {
             value: Some(value.into()),
-            ..finish(self.values.get(&index))
+            ..or_empty(self.values.get(&index))
         };
         shown.values = Some(values().map(of_value).collect());
         let rounds = u32::from(spec.allotment.rounds().is_some())..=last_round;
@@ -139,7 +129,7 @@ impl Report {
                 round: (round > 0).then_some(round),
                 value: Some(value.into()),
                 capacity: capacity(campaign, round, Some((axis, part))),
-                ..finish(self.cells.get(&(round, index)))
+                ..or_empty(self.cells.get(&(round, index)))
             });
             shown.cells = Some(cells.collect());
         }

@@ -68,10 +68,11 @@ fn manage_a_campaign(shell: &Shell, at: &str) {
         ("grant summer kim --reason complaint --choice store=b --dry-run", "won", 0.into()),
         ("grant summer kim --reason complaint --choice store=b --add-unit", "stock", 5.into()),
         ("grant summer lee --reason transfer --replaces 1", "won", 1.into()),
-        ("recall summer --reason Sorry", "recall", serde_json::json!({"reason": "Sorry", "pending": 0})),
+        ("recall summer --reason Sorry", "recall/reason", "Sorry".into()),
     ] {
         shell.run(&format!("campaign {command} {at}"));
-        assert_eq!(shell.json(&format!("campaign show summer {at}"))[member], expected, "{command}");
+        let shown = shell.json(&format!("campaign show summer {at}"));
+        assert_eq!(shown.pointer(&format!("/{member}")).unwrap_or(&Value::Null), &expected, "{command}");
     }
     shell.run(&format!("campaign create typo --stock 1 --draft {at}"));
     shell.expect(&format!("campaign delete typo {at}"), "Deleted the draft typo");
