@@ -28,7 +28,7 @@ await test('support grants a coupon after the sell-out, and must agree to add a 
   const { stock, won, waitlisted } = await stored('gala');
   equal([stock, won, waitlisted], [2, 2, 1]);
   await page.goto(`${server.url}/console/attention`);
-  await see(page, '직접 발급: gala');
+  await see(page, '직접 발급 (1): gala');
   await page.goto(`${server.url}/console/results#campaign=gala`);
   for (const text of ['직접 발급 1장 포함', '직접 발급(불만 보상)']) await see(page, text);
   await page.finish();

@@ -35,8 +35,9 @@ fn lists() -> Vec<(&'static str, &'static Value, &'static str)> {
     for (path, methods) in OPENAPI["paths"].as_object().unwrap() {
         let answer = resolve(&methods["get"]["responses"]["200"]["content"]["application/json"]["schema"]);
         let members = answer["properties"].as_object().into_iter().flatten();
+        let is_array = |kind: &Value| kind == "array" || kind[0] == "array";
         let mut arrays =
-            members.filter(|(_, member)| member["type"] == "array" && member["readOnly"] != true);
+            members.filter(|(_, member)| is_array(&member["type"]) && member["readOnly"] != true);
         let is_campaign = answer["properties"].get("created_offset").is_some();
         if let Some((name, _)) = arrays.next().filter(|_| !is_campaign) {
             found.push((path.as_str(), &methods["get"], name.as_str()));

@@ -318,7 +318,7 @@ impl Twin {
             }
             None => panic!("{shortage:?} names a counter that has room"),
         };
-        assert_eq!((u64::from(shortage.max), u64::from(shortage.left)), (max, max - used));
+        assert_eq!((u64::from(shortage.max), u64::from(shortage.left)), (max, max.saturating_sub(used)));
         let helps = |round: &i64| {
             let next = Asked {
                 keys: asked.keys.clone().into_iter().chain(time_keys(*round)).collect(),
