@@ -11,7 +11,6 @@ use serde_with::skip_serializing_none;
 use crate::{
     Time,
     campaigns::Draw,
-    grants::GrantReason,
     schema::{order_number, selecting_rank, user_id},
 };
 
@@ -83,6 +82,24 @@ names! {
 names! {
     /// The state of a win.
     WinState { Won = "won", Held = "held", Redeemed = "redeemed", Cancelled = "cancelled", Expired = "expired" }
+}
+
+names! {
+    /// Why staff issue a coupon. Free text would collect personal data that no erasure finds.
+    GrantReason { Sponsor = "sponsor", Complaint = "complaint", LeakedCode = "leaked_code", Transfer = "transfer", Other = "other" }
+}
+
+impl From<GrantReason> for dibs_model::GrantReason {
+    fn from(reason: GrantReason) -> dibs_model::GrantReason {
+        let same = dibs_model::GrantReason::ALL.into_iter().find(|own| own.name() == reason.name());
+        same.expect("both types have the same names")
+    }
+}
+
+impl From<dibs_model::GrantReason> for GrantReason {
+    fn from(reason: dibs_model::GrantReason) -> GrantReason {
+        GrantReason::parse(reason.name()).expect("both types have the same names")
+    }
 }
 
 names! {

@@ -8,25 +8,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_with::skip_serializing_none;
 
-use crate::{claims::Rank, schema::user_id};
-
-names! {
-    /// Why staff issue a coupon. Free text would collect personal data that no erasure finds.
-    GrantReason { Sponsor = "sponsor", Complaint = "complaint", LeakedCode = "leaked_code", Transfer = "transfer", Other = "other" }
-}
-
-impl From<GrantReason> for dibs_model::GrantReason {
-    fn from(reason: GrantReason) -> dibs_model::GrantReason {
-        let same = dibs_model::GrantReason::ALL.into_iter().find(|own| own.name() == reason.name());
-        same.expect("both types have the same names")
-    }
-}
-
-impl From<dibs_model::GrantReason> for GrantReason {
-    fn from(reason: dibs_model::GrantReason) -> GrantReason {
-        GrantReason::parse(reason.name()).expect("both types have the same names")
-    }
-}
+use crate::{
+    claims::{GrantReason, Rank},
+    schema::user_id,
+};
 
 /// Issues a coupon to one user.
 #[skip_serializing_none]

@@ -6,8 +6,7 @@ use serde_with::skip_serializing_none;
 
 use crate::{
     Time,
-    claims::{CancelReason, Terms},
-    grants::GrantReason,
+    claims::{CancelReason, GrantReason, Terms},
 };
 
 /// Selects the choice of a report.

@@ -82,7 +82,7 @@ const listMembers = ({ properties = {}, required = [] }, prefix = '') =>
     ]);
 
 /** @param {Schema} schema */
-export const Definition = (schema) =>
-  schema.properties && !schema.oneOf
-    ? Members(listMembers(schema))
-    : html`<p>${Type(schema)} ${Constraints(schema)}</p>`;
+export const Definition = (schema) => [
+  (schema.oneOf || !schema.properties) && html`<p>${Type(schema)} ${Constraints(schema)}</p>`,
+  schema.properties && Members(listMembers(schema)),
+];

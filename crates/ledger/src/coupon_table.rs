@@ -14,6 +14,7 @@ mod key;
 mod layout;
 mod life;
 mod listed;
+mod placement;
 mod rows;
 mod sequence;
 mod settings;

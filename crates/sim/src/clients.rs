@@ -240,7 +240,9 @@ impl Clients {
             }
             Ok(Response::Shown { campaign: exists, user }) => {
                 self.log_step(format!("{campaign} {:?}: campaign {exists}, user {user}", request.action));
-                if !exists && expected.campaign || !user && expected.user {
+                // A draft can be deleted, unless it has a winner.
+                let must_exist = expected.campaign && !self.drafts.contains(&campaign);
+                if !exists && must_exist || !user && expected.user {
                     self.contradict(request, "a coupon that a client knows is not found");
                 }
             }

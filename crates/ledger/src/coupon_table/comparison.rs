@@ -6,10 +6,10 @@ use dibs_sql::TextRow;
 use super::{
     column::{Cell, Column},
     layout::TableLayout,
+    placement::Placement,
     rows::{Before, Lookup, Update},
     source::Source,
     usage::Usage,
-    written::Placement,
 };
 use crate::rows::{Coupon, CouponStatus};
 

@@ -17,8 +17,8 @@ use dibs_sql::{Dialect, TextRow};
 use super::{
     column::{Cell, Column, Kind, Members},
     layout::TableLayout,
+    placement::Placement,
     source::{Source, scalar_text},
-    written::Placement,
 };
 use crate::{
     change::{Change, LedgerBatch, Repeat},

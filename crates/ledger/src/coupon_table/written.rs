@@ -6,13 +6,13 @@
 use std::collections::BTreeMap;
 
 use dibs_sql::TextRow;
-use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_64;
 
 use super::{
     column::{Cell, Column, Members},
     layout::TableLayout,
     listed::Listed,
+    placement::{Placement, Written},
     rows::{Lookup, Update},
     source::Source,
 };
@@ -24,46 +24,6 @@ pub(crate) const PLACED: &str = "placed_coupons";
 /// The hash of a value, which has the same size for every value. This is a stored format.
 pub(super) fn digest(value: Option<&str>) -> String {
     value.map_or_else(String::new, |value| format!("{:016x}", XxHash3_64::oneshot(value.as_bytes())))
-}
-
-/// The JSON in the column `written` of [`PLACED`]. All values are digests.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Written {
-    /// The table and the names of its key.
-    place: String,
-    /// Whether the log knows every use of the row, so that another table can get the coupon too.
-    is_movable: bool,
-    /// The generated id of the row.
-    pub(super) id: Option<String>,
-    /// By the names of the [remembered](Column::is_remembered) columns.
-    pub(super) columns: BTreeMap<String, String>,
-}
-
-/// What [`PLACED`] says about a coupon.
-#[derive(Clone, PartialEq, Eq)]
-pub(super) enum Placement {
-    /// It has got no row, as far as this ledger knows. Earlier releases listed only coupons that the shop could use by itself.
-    Absent,
-    /// It has got a row from an earlier release.
-    Unrecorded,
-    /// It has got a row in another table, or under another key.
-    Elsewhere { is_movable: bool },
-    /// It has got this row.
-    Here(Written),
-}
-
-impl Placement {
-    /// Whether a coupon without a row gets one. The shop may have used and archived a missing row, or removed its member.
-    pub(super) fn needs_row(&self) -> bool {
-        matches!(self, Placement::Absent | Placement::Elsewhere { is_movable: true })
-    }
-
-    pub(super) fn written(&self) -> Option<&Written> {
-        match self {
-            Placement::Here(written) => Some(written),
-            _ => None,
-        }
-    }
 }
 
 impl Column {

@@ -2,8 +2,8 @@
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use dibs_api::{
-    claims::Rank,
-    grants::{GrantCoupon, GrantReason},
+    claims::{GrantReason, Rank},
+    grants::GrantCoupon,
 };
 
 use crate::cli::{

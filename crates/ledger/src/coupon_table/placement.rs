@@ -1,0 +1,45 @@
+//! What the ledger remembers about the row of a coupon (docs/decisions/0046).
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+/// The JSON in the column `written` of `placed_coupons`. All values are digests.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Written {
+    /// The table and the names of its key.
+    pub(super) place: String,
+    /// Whether the log knows every use of the row, so that another table can get the coupon too.
+    pub(super) is_movable: bool,
+    /// The generated id of the row.
+    pub(super) id: Option<String>,
+    /// By the names of the remembered columns.
+    pub(super) columns: BTreeMap<String, String>,
+}
+
+/// What `placed_coupons` says about a coupon.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) enum Placement {
+    /// It has got no row, as far as this ledger knows. Earlier releases listed only coupons that the shop could use by itself.
+    Absent,
+    /// It has got a row from an earlier release.
+    Unrecorded,
+    /// It has got a row in another table, or under another key.
+    Elsewhere { is_movable: bool },
+    /// It has got this row.
+    Here(Written),
+}
+
+impl Placement {
+    /// Whether a coupon without a row gets one. The shop may have used and archived a missing row, or removed its member.
+    pub(super) fn needs_row(&self) -> bool {
+        matches!(self, Placement::Absent | Placement::Elsewhere { is_movable: true })
+    }
+
+    pub(super) fn written(&self) -> Option<&Written> {
+        match self {
+            Placement::Here(written) => Some(written),
+            _ => None,
+        }
+    }
+}
