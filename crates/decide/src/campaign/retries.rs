@@ -29,8 +29,8 @@ impl Campaign {
         let (mut latest_counted, mut latest_spent) = (None, None);
         for win in self.winners.wins_of(user) {
             let counts = self.counts_for_owner(&win);
-            // Without a key, a claim after a spent win is a new attempt.
-            if win.key == key && (counts || !key.is_empty()) {
+            // Without a key, a claim after a spent win is a new attempt. No claim has won a granted coupon.
+            if win.key == key && (!key.is_empty() || counts && self.granted(win.rank).is_none()) {
                 return Some(win);
             }
             let (count, latest) =

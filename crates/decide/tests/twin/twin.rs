@@ -22,6 +22,7 @@ pub(crate) const DAY_MS: i64 = 86_400_000;
 struct TwinWin {
     user: String,
     key: String,
+    is_granted: bool,
     /// Place in the order of the log, from 1. 0 for a rank that is set aside.
     ordinal: usize,
     status: Status,
@@ -170,6 +171,7 @@ impl Twin {
         TwinWin {
             user,
             key,
+            is_granted: false,
             ordinal,
             status,
             won_at,
@@ -577,7 +579,9 @@ impl Twin {
             Status::Cancelled => !spec.claim_again_after_cancel,
             _ => true,
         };
-        let same = |i: &&usize| self.wins[**i].key == key && (counts(i) || !key.is_empty());
+        let same = |i: &&usize| {
+            self.wins[**i].key == key && !self.wins[**i].is_granted && (counts(i) || !key.is_empty())
+        };
         if let Some(i) = mine.iter().rev().find(same) {
             return Verdict::AlreadyWon { rank: *i as u32 + 1 };
         }

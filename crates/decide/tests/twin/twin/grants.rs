@@ -111,7 +111,7 @@ impl Twin {
 
     /// Returns the index of the new coupon. A claim that still waits stays the user's latest one.
     fn issue(&mut self, user: &str) -> usize {
-        self.wins.push(TwinWin { status: Status::Won, ..self.new_win(user, "") });
+        self.wins.push(TwinWin { status: Status::Won, is_granted: true, ..self.new_win(user, "") });
         self.give_code(self.wins.len());
         let waiting = self.claims.iter().position(|claim| claim.0 == user && claim.1 == ClaimState::Waiting);
         let index = self.wins.len() - 1;
