@@ -90,6 +90,8 @@ pub(crate) struct Clients {
     created: HashSet<Arc<str>>,
     /// Campaigns that clients have ever made a draft. Claims may not find them.
     drafts: HashSet<Arc<str>>,
+    /// Campaigns that clients have asked to delete.
+    deletions: HashSet<Arc<str>>,
     /// Campaign and user of every acknowledged win.
     winners: HashSet<(Arc<str>, String)>,
     /// Ranks of acknowledged wins by campaign, user and request key.
@@ -114,6 +116,7 @@ impl Clients {
             retries: Vec::new(),
             answered: Vec::new(),
             created: HashSet::new(),
+            deletions: HashSet::new(),
             winners: HashSet::new(),
             ranks: HashMap::new(),
             history: History::new(mutation),
@@ -172,6 +175,9 @@ impl Clients {
             Some(command) => {
                 if matches!(&command, Command::Change { change, .. } if change.has(Setting::Draft)) {
                     self.drafts.insert(campaign.clone());
+                }
+                if matches!(command, Command::DeleteDraft) {
+                    self.deletions.insert(campaign.clone());
                 }
                 Request::command(campaign, command)
             }
@@ -240,9 +246,8 @@ impl Clients {
             }
             Ok(Response::Shown { campaign: exists, user }) => {
                 self.log_step(format!("{campaign} {:?}: campaign {exists}, user {user}", request.action));
-                // A draft can be deleted, unless it has a winner.
-                let must_exist = expected.campaign && !self.drafts.contains(&campaign);
-                if !exists && must_exist || !user && expected.user {
+                let may_be_deleted = self.drafts.contains(&campaign) && self.deletions.contains(&campaign);
+                if !exists && expected.campaign && !may_be_deleted || !user && expected.user {
                     self.contradict(request, "a coupon that a client knows is not found");
                 }
             }

@@ -68,12 +68,15 @@ fn manage_a_campaign(shell: &Shell, at: &str) {
         ("grant summer kim --reason complaint --choice store=b --dry-run", "won", 0.into()),
         ("grant summer kim --reason complaint --choice store=b --add-unit", "stock", 5.into()),
         ("grant summer lee --reason transfer --replaces 1", "won", 1.into()),
-        ("recall summer --reason Sorry", "recall/reason", "Sorry".into()),
     ] {
         shell.run(&format!("campaign {command} {at}"));
-        let shown = shell.json(&format!("campaign show summer {at}"));
-        assert_eq!(shown.pointer(&format!("/{member}")).unwrap_or(&Value::Null), &expected, "{command}");
+        assert_eq!(shell.json(&format!("campaign show summer {at}"))[member], expected, "{command}");
     }
+    shell.run(&format!("campaign recall summer --reason Sorry {at}"));
+    wait_until("the recall has reached the granted coupon", || {
+        let recall = shell.json(&format!("campaign show summer {at}"))["recall"].take();
+        (recall == serde_json::json!({"reason": "Sorry", "pending": 0})).then_some(())
+    });
     shell.run(&format!("campaign create typo --stock 1 --draft {at}"));
     shell.expect(&format!("campaign delete typo {at}"), "Deleted the draft typo");
     shell.expect(&format!("campaign list {at}"), "summer");
