@@ -76,9 +76,11 @@ class Stack implements AutoCloseable {
         environment.putAll(Map.of("JWT_SECRET", Base64.getEncoder().encodeToString(secret), "DB_PASSWORD", "shop",
                 "DIBS_LEDGER_PASSWORD", "change-me", "DIBS_ADMIN_KEY", adminKey, "DIBS_URL", admin.url()));
         Files.createDirectory(folder.resolve("dibs"));
-        for (String file : List.of("nginx.conf", "dibs/location.conf", "dibs/dibs.toml", checkout.couponTable, "dibs/summer.json")) {
+        for (String file : List.of("nginx.conf", "dibs/location.conf", "dibs/dibs.toml", "dibs/summer.json")) {
             Files.writeString(folder.resolve(file), read(file));
         }
+        // One test has a campaign for guests, which has no data and so gets no rows.
+        Files.writeString(folder.resolve(checkout.couponTable), "skip_without_data = true\n" + read(checkout.couponTable));
         startMariadb();
         startDibs();
         startShop();
