@@ -16,6 +16,10 @@ export const NumberField = (name, label, value, min, max = MAX_UNITS) => html`
     <input id="${name}" name="${name}" type="number" min="${min}" max="${max}" value="${value}" required>
   </div>`;
 
+/** @type {(name: string, label: string, options: string[][], chosen?: string) => unknown} */
+export const Menu = (name, label, options, chosen) =>
+  html`<div class="field"><span class="label">${label}</span>${Select(name, label, options, chosen)}</div>`;
+
 // The values of a choice, or of a fact that names a group. A key without values identifies a person.
 /** @returns {string[]} */
 export function valuesOf(campaign, key) {
@@ -33,14 +37,18 @@ function keysToRestock(campaign) {
   return [...new Set(limits.filter((keys) => keys.every(isShared)).flat())];
 }
 
+// Selects one value of a choice or fact.
+export function ValueMenu(name, campaign, page, key) {
+  const options = valuesOf(campaign, key).map((value) => [value, nameOf(page, value)]);
+  return Menu(name, keyName(key, page), options);
+}
+
 function Counter(t, campaign, page, key) {
   if (key === 'round') {
     const number = campaign.round?.number ?? 1;
     return NumberField('per-round', t.round, number, number, campaign.round_count);
   }
-  const options = valuesOf(campaign, key).map((value) => [value, nameOf(page, value)]);
-  const name = keyName(key, page);
-  return html`<div class="field"><span class="label">${name}</span>${Select(`per-${key}`, name, options)}</div>`;
+  return ValueMenu(`per-${key}`, campaign, page, key);
 }
 
 // A description that was made from the rules names the stock and the limits. `before` has its lasting adjustments.

@@ -4,13 +4,13 @@
 /** @import { Limit, Rules } from './rules-limits.js' */
 import { ask, find, say } from './actions.js';
 import { api, campaignPath, optional, Problem, randomKey, repeat } from './api.js';
-import { NumberField, unitsForm, updateDescription } from './campaign-actions.js';
+import { Menu, NumberField, unitsForm, updateDescription } from './campaign-actions.js';
 import { readAdjusted } from './campaign-adjusted.js';
 import { words } from './campaign-brakes-words.js';
 import { newLimitWords } from './campaign-changes.js';
 import { nameOf } from './campaign-texts.js';
 import { problemText } from './common-words.js';
-import { html, Icon, Select } from './html.js';
+import { html, Icon } from './html.js';
 import { withNumber } from './rules-limits.js';
 import { canOperate } from './ui.js';
 
@@ -55,10 +55,6 @@ const partName = (t, page, part) =>
   Object.entries(part)
     .map(([key, value]) => (key === 'round' ? t.nthRound(value) : nameOf(page, value)))
     .join(' · ');
-
-/** @type {(name: string, label: string, options: string[][]) => unknown} */
-const Menu = (name, label, options) =>
-  html`<div class="field"><span class="label">${label}</span>${Select(name, label, options)}</div>`;
 
 /** @type {FormOf} */
 const recall = (t) => ({

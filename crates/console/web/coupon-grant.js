@@ -2,11 +2,9 @@
 /** @import { Campaign, Schemas } from './api-types.js' */
 import { ask, say } from './actions.js';
 import { api, campaignPath, optional, randomKey } from './api.js';
-import { NumberField, valuesOf } from './campaign-actions.js';
-import { nameOf } from './campaign-texts.js';
+import { Menu, NumberField, ValueMenu, valuesOf } from './campaign-actions.js';
 import { grantWords } from './coupon-grant-words.js';
-import { html, Select } from './html.js';
-import { keyName } from './rules.js';
+import { html } from './html.js';
 
 /** @typedef {{ rank: number, code?: string }} Replaced */
 
@@ -21,10 +19,6 @@ function keysOf(campaign) {
   return { choice, facts: others.filter((key) => valuesOf(campaign, key).length > 0) };
 }
 
-/** @type {(name: string, label: string, options: string[][], chosen?: string) => unknown} */
-const Menu = (name, label, options, chosen) =>
-  html`<div class="field"><span class="label">${label}</span>${Select(name, label, options, chosen)}</div>`;
-
 /** @type {(name: string, label: string) => unknown} */
 const Check = (name, label) => html`<label class="check"><input type="checkbox" name="${name}">${label}</label>`;
 
@@ -32,10 +26,7 @@ const Check = (name, label) => html`<label class="check"><input type="checkbox" 
 function NewUnits(campaign, page) {
   const t = grantWords();
   /** @type {(key: string) => unknown} */
-  const Values = (key) => {
-    const options = valuesOf(campaign, key).map((value) => [value, nameOf(page, value)]);
-    return Menu(`key-${key}`, keyName(key, page), options);
-  };
+  const Values = (key) => ValueMenu(`key-${key}`, campaign, page, key);
   const { max_quantity: most = 1, waitlisted } = campaign;
   return [
     Object.values(keysOf(campaign)).flat().map(Values),
