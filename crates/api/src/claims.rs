@@ -159,7 +159,7 @@ pub struct WinDetails {
     /// True if the shop uses this coupon in its own table, so that `redeem` is rejected. `state` and `valid_until` then follow its row.
     /// Only the lookups by code, by user and for support read that table and have this field.
     pub checkout_in_shop: Option<bool>,
-    /// True if the shop's table cannot be read or no longer has the row. The coupon may be used, although `state` is `won`.
+    /// True if the shop's table cannot be read or no longer has the row. The shop may already have used the coupon, although `state` is `won`.
     pub use_unknown: Option<bool>,
     /// The `data` of the campaign. Absent if it has none.
     pub data: Option<BTreeMap<String, Value>>,

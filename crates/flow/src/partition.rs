@@ -71,7 +71,7 @@ pub struct Partition {
     pub(crate) archive: Arc<dyn Archive>,
     /// The imported codes of all partitions. Those of old campaigns leave memory with them.
     pub(crate) code_lists: Arc<CodeLists>,
-    /// Locked before the state and the intake.
+    /// Lock order: this, then the state, then the intake.
     queues: Queues,
     intake: Mutex<Intake>,
     /// Notified after each group of records that was decided.

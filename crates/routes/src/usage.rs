@@ -39,7 +39,7 @@ const KEPT_SCANS: usize = 4;
 pub(crate) struct TableReads {
     lookups: Arc<Semaphore>,
     batches: Arc<Semaphore>,
-    /// By campaign. The one that was asked for last is at the end.
+    /// By campaign id, least recently used first.
     scanners: Mutex<VecDeque<(String, Arc<Scanner>)>>,
 }
 

@@ -187,7 +187,7 @@ impl Names {
         let mut has_unset = false;
         for (name, value) in &all {
             let is_unset = self.shape.is_unset(name, value);
-            // The text may also be part of a string. Writing the body again does no harm then.
+            // A nested field can be `null` too. A string that contains the word only causes a harmless rewrite.
             has_unset |= is_unset || value.get().contains("null");
             if name == DRY_RUN && self.query.contains(DRY_RUN) {
                 if !is_unset {

@@ -111,7 +111,7 @@ async fn check_table(app: &Arc<Office>, id: &CampaignId, rank: Rank) -> Result<O
         });
     }
     let coupon = || {
-        let state = app.flow.partition(id.as_str()).state();
+        let state = partition.state();
         let campaign = state.campaign(id.as_str())?;
         app.coupon_to_read(campaign, &campaign.win_by_rank(rank)?)
     };

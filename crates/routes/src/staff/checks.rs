@@ -92,7 +92,7 @@ enum Finding {
     Intake(IntakeStatus),
     /// Only with a coupon table: what it would refuse.
     CouponTable(Result<(), String>),
-    /// Instead of it: what can go wrong, although the table fits.
+    /// A risk in a coupon table that otherwise fits the campaign.
     TableWarning(String),
     /// Only if customers can cancel with their own login, at any time.
     Cancellation,

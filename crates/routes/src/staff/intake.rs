@@ -12,7 +12,7 @@ use crate::Office;
 
 /// Longest wait for Kafka.
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// Invalid records in a row from which the check fails. A stray one only warns.
+/// The check fails after this many consecutive invalid records. Fewer only cause a warning.
 const INVALID_IN_A_ROW: u64 = 3;
 
 /// The result of looking up a topic.

@@ -102,7 +102,7 @@ impl Write {
         Ok(Some(self.append(id, command).await?).filter(|verdict| !verdict.is_accepted()))
     }
 
-    /// Like [`Write::send`], also if an earlier try has sent the command. Returns its verdict.
+    /// Appends a command and returns its verdict. Unlike [`Write::send`], it appends again on a retry.
     pub(crate) async fn append(&self, id: &str, command: &Command<'_>) -> Result<Verdict, Problem> {
         let revision = self.expect_revision(self.revision(id))?;
         let (verdict, offset) = self.app.send(id, command, &self.caller.key, revision).await?;
