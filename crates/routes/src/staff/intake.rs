@@ -123,7 +123,7 @@ fn diagnose(
                 format!("the latest records were invalid, and are in {topic}-dlt. Replay them with --transform, and then correct the producer"),
             ),
             Counts { dead_lettered: 1.., .. } => {
-                (IntakeState::SomeInvalid, format!("some records were invalid. See dibs dead-letter list --topic {topic}"))
+                (IntakeState::SomeInvalid, format!("some earlier records were invalid. dibs dead-letter list --topic {topic} shows those that are not replayed or dropped yet"))
             }
             Counts { accepted: 0, skipped: 1.., .. } if found.lag == 0 && has_begun() => (
                 IntakeState::NoMatch,
