@@ -110,7 +110,7 @@ pub struct CouponOfCampaign {
     /// A reservation is no coupon.
     #[schemars(extend("enum" = ["won", "redeemed", "cancelled", "expired"]))]
     pub state: WinState,
-    /// True if the shop's table cannot be read or no longer has the row. The coupon may be used, although `state` is `won`.
+    /// True if the shop's table cannot be read or no longer has the row. The shop may already have used the coupon, although `state` is `won`.
     pub use_unknown: Option<bool>,
     /// Time of the claim in the log.
     pub claimed_at: Time,
