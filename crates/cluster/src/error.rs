@@ -1,6 +1,9 @@
 //! Why a node cannot use a cluster.
 
+use std::fmt::Display;
+
 use dibs_client::ClientError;
+use dibs_sql::SqlError;
 
 /// Why a node cannot start on a cluster, or cannot erase in it.
 #[derive(Debug, thiserror::Error)]
@@ -67,7 +70,62 @@ pub enum ClusterError {
         "the cluster does not delete records: {0}. docs/cluster.md lists the permissions that an erasure needs"
     )]
     Deletion(ClientError),
+    /// The database with the log cannot be reached, or rejects a statement.
+    #[error("the database of the log cannot be used: {0}")]
+    Database(#[from] SqlError),
+    /// The database has no tables of a log.
+    #[error(
+        "{0} has no log of Dibs. Check the URL; `dibs migrate` copies a log from a data folder to a database"
+    )]
+    NoLog(String),
+    /// The tables were written by a later release.
+    #[error("the log in the database has format {0}, which needs a newer version of Dibs")]
+    NewerFormat(i64),
+    /// The first block cannot be decrypted.
+    #[error(
+        "the log in the database was written with another secret. Give every node the same --secret-file"
+    )]
+    OtherSecret,
+    /// A later block cannot be decrypted or decoded.
+    #[error(
+        "the row with stream {stream} and number {number} in log_blocks was changed, so the log cannot be read"
+    )]
+    Damaged {
+        /// The row's stream.
+        stream: i64,
+        /// The row's number.
+        number: i64,
+    },
+    /// `dibs migrate` has not copied the whole log.
+    #[error(
+        "the migration to this database is not finished. Stop the old server, and run `dibs migrate` again"
+    )]
+    Migrating,
+    /// The data folder has records that the database lacks.
+    #[error(
+        "the database has lost commits: it lacks records that this node has read, so their wins could be given out again. Stop all \
+         nodes, keep their data folders, and restore the records with `dibs migrate --from DIR --to URL` (docs/database-log.md)"
+    )]
+    LostCommits,
+    /// A migration finds records in the database that its data folder lacks.
+    #[error(
+        "the log in the database has records that the data folder lacks, so nothing was copied. If that log is not needed, drop the \
+         tables log_head, log_streams, log_blocks and log_nodes, and run this again"
+    )]
+    NoPrefix,
+    /// A migration into a folder finds records there that the database lacks.
+    #[error("the folder has records that the log in the database lacks. Copy to an empty folder")]
+    UsedFolder,
+    /// A block was appended while batches with fixed offsets were being copied.
+    #[error("another process writes to the log in the database. Stop all nodes, and run this again")]
+    OtherWriter,
     /// A thread cannot be started.
     #[error("cannot start a thread: {0}")]
     Thread(#[from] std::io::Error),
+}
+
+impl ClusterError {
+    pub(crate) fn copy(why: impl Display) -> ClusterError {
+        ClusterError::Copy(why.to_string())
+    }
 }

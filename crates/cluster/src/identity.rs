@@ -1,28 +1,42 @@
 //! Remembers which log the data folder copies. A copy must never continue from another log.
 
-use dibs_client::TopicDescription;
 use dibs_flow::CLAIMS_TOPIC;
 use dibs_log::{Store, folder::COPIED_TOPICS_FILE};
+use uuid::Uuid;
 
 use crate::ClusterError;
 
-/// Creates the local topics. Refuses a folder with another log.
-pub(crate) fn prepare(store: &Store, topics: &[TopicDescription]) -> Result<(), ClusterError> {
-    let failed = |why: &dyn std::fmt::Display| ClusterError::Copy(why.to_string());
-    let lines = topics.iter().map(|t| format!("{} {}\n", t.name, t.id.unwrap_or_default()));
-    let current: String = lines.collect();
-    match store.get(COPIED_TOPICS_FILE).map_err(|e| failed(&e))? {
+/// A topic of the shared log.
+pub(crate) struct CopiedTopic {
+    pub(crate) name: String,
+    pub(crate) id: Uuid,
+    pub(crate) partitions: u32,
+}
+
+/// Refuses a folder with another log. Otherwise records the topics, and creates their copies.
+pub(crate) fn prepare(store: &Store, topics: &[CopiedTopic]) -> Result<(), ClusterError> {
+    let current: String = topics.iter().map(|t| format!("{} {}\n", t.name, t.id)).collect();
+    match store.get(COPIED_TOPICS_FILE).map_err(ClusterError::copy)? {
         Some(copied) if copied == current.as_bytes() => {}
         Some(copied) => {
             return Err(ClusterError::OtherLog(String::from_utf8_lossy(&copied).trim().replace('\n', ", ")));
         }
         None if store.topic(CLAIMS_TOPIC).is_some() => return Err(ClusterError::OwnLog),
-        None => store.put(COPIED_TOPICS_FILE, current.as_bytes()).map_err(|e| failed(&e))?,
+        None => store.put(COPIED_TOPICS_FILE, current.as_bytes()).map_err(ClusterError::copy)?,
     }
-    for topic in topics {
-        if store.topic(&topic.name).is_none() {
-            store.create_topic(&topic.name, topic.partitions.len() as u32).map_err(|e| failed(&e))?;
-        }
-    }
-    Ok(())
+    create_topics(store, topics)
+}
+
+/// Creates the topics that the folder lacks.
+pub(crate) fn create_topics(store: &Store, topics: &[CopiedTopic]) -> Result<(), ClusterError> {
+    topics
+        .iter()
+        .try_for_each(|topic| store.create_topic(&topic.name, topic.partitions).map_err(ClusterError::copy))
+}
+
+/// The id of the shared `dibs.claims` that the folder copies. `None` if the folder copies none.
+pub(crate) fn copied_id(store: &Store) -> Result<Option<Uuid>, ClusterError> {
+    let copied = store.get(COPIED_TOPICS_FILE).map_err(ClusterError::copy)?.unwrap_or_default();
+    let id = |line: &str| line.strip_prefix(CLAIMS_TOPIC)?.strip_prefix(' ')?.parse().ok();
+    Ok(String::from_utf8_lossy(&copied).lines().find_map(id))
 }

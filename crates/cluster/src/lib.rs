@@ -1,40 +1,32 @@
-//! Apache Kafka as the log of `dibs serve`.
+//! The log that several nodes of `dibs serve` share: in Apache Kafka, or in the shop's database.
 //!
-//! Kafka replicates the log and elects leaders. Each node copies Dibs' topics into its data folder: the same batches at the
-//! same offsets. So the pipeline reads a log in files, as without a cluster, and a restarted node goes on where its copy
-//! ends. Only what the pipeline appends goes to Kafka, and comes back with the copy.
+//! Each node copies Dibs' topics into its data folder: the same batches at the same offsets. So the pipeline reads a log in
+//! files, as without a cluster, and a restarted node goes on where its copy ends. What the pipeline appends goes to the shared
+//! log, and comes back with the copy.
 //!
-//! ```text
-//! intake ─ sender ─> KAFKA ─ copier ─> data folder ─> decider, issuer, audit
-//!                      ├── ends: is the copy up to date?
-//!                      └── member: which partitions does this node issue?
-//! ```
+//! `kafka` and `database` both implement [`dibs_flow::RemoteLog`]. They share the `queue` of commands, the `identity` of a copy,
+//! and the `barrier` record of an erasure.
 //!
 //! `gate` counts the nodes in Redis, so that they share the limit of claims in flight. `redis` keeps its connection.
-//!
-//! `history` replaces the beginning of the log by a converted copy, and `renewal` makes the copies of the nodes again.
 
-mod copier;
-mod ends;
+mod barrier;
+mod database;
 mod error;
-mod fetch;
 mod gate;
-mod history;
 mod identity;
-mod intake;
-mod log;
-mod member;
-mod migrate;
+mod kafka;
+mod local;
+mod queue;
 mod redis;
-mod renewal;
-mod sender;
-mod topics;
+mod thread;
 
+pub use database::{
+    ConvertBatch, Database, DatabaseLog, DatabaseLogConfig, LogRewriter, NoIntakeTopics, copy_from_database,
+    copy_to_database,
+};
 pub use error::ClusterError;
-pub use fetch::bounds;
 pub use gate::SharedGate;
-pub use history::{Convert, HISTORY_TOPIC, HistoryWriter, Replaced};
-pub use intake::KafkaTopics;
-pub use log::{KafkaLog, KafkaLogConfig};
-pub use migrate::{copy_from_cluster, copy_to_cluster};
-pub use topics::prepare_history;
+pub use kafka::{
+    Convert, HISTORY_TOPIC, HistoryWriter, KafkaLog, KafkaLogConfig, KafkaTopics, Replaced, bounds,
+    copy_from_cluster, copy_to_cluster, prepare_history,
+};

@@ -6,43 +6,34 @@ mod partitions;
 mod segments;
 mod session;
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc};
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, bail};
 use dibs_client::{ClientConfig, TopicDescription, TopicPartition, batch::Record};
 use dibs_cluster::{HISTORY_TOPIC, HistoryWriter, Replaced};
 use dibs_dead_letters::{Handled, is_dead_letter_topic};
 use dibs_decide::State;
 use dibs_flow::{CLAIMS_TOPIC, CODES_TOPIC, Flow, SETTINGS_TOPIC, now};
-use dibs_ledger::{AnyLedger, Ledger, LedgerError};
+use dibs_ledger::Ledger;
 use dibs_log::batch::DEAD_LETTER_SUFFIX;
-use dibs_model::{CampaignSpec, Offset, Timestamp};
 use dibs_presses::PRESSES_TOPIC;
 use dibs_saga::{
     SAGAS_TOPIC, TextPlace,
     runtime::{SNAPSHOTS_TOPIC, replace_texts},
 };
-use futures_util::future::{LocalBoxFuture, try_join_all};
-use tokio::time::{Instant, sleep};
+use futures_util::future::LocalBoxFuture;
 
 use self::partitions::{Edit, Truncation};
 pub use self::session::ClusterErasure;
 use crate::{
     eraser::{Eraser, UNCHANGED},
     files,
+    online::{await_ledger, check_openings, survey_and_cancel},
     records::Erasure,
     report::{Erased, RecordCounts, Remarks, Report},
-    request::{QUIET_MINUTES, Request},
-    survey::Survey,
+    request::Request,
     topics::Converter,
 };
-
-/// How long the ledger may stand still before it has passed a barrier. The nodes read the whole log again meanwhile.
-const STALL_TIMEOUT: Duration = Duration::from_secs(600);
-/// Time between two questions to the ledger.
-const INTERVAL: Duration = Duration::from_millis(100);
-/// Cancellations that are in flight at once.
-const CANCELLATIONS_AT_ONCE: usize = 1_000;
 
 /// What a node knows about its cluster.
 #[derive(Clone)]
@@ -123,29 +114,6 @@ pub fn erase_in_cluster<'a>(
         cluster.end(result.is_ok()).await;
         result
     })
-}
-
-/// Gives up the places and reservations of the selected users. Returns the survey after that, and their number.
-async fn survey_and_cancel(flow: Arc<Flow>, request: &Request) -> anyhow::Result<(Survey, usize)> {
-    let survey = async || {
-        flow.catch_up(None).await?;
-        // On another thread, because this one sends the heartbeats that exclude other erasures.
-        let (store, request) = (flow.store().clone(), request.clone());
-        tokio::task::spawn_blocking(move || Survey::of(&store, &request)).await?
-    };
-    let first = survey().await?;
-    let cancelled = first.cancellations.len();
-    if request.dry_run || cancelled == 0 {
-        return Ok((first, cancelled));
-    }
-    // Commands of a group may be appended in any order, so places and reservations never share one.
-    let kinds = first.cancellations.chunk_by(|a, b| a.is_of_reservation() == b.is_of_reservation());
-    for group in kinds.flat_map(|kind| kind.chunks(CANCELLATIONS_AT_ONCE)) {
-        let sent = group.iter().map(|c| flow.partition(&c.campaign).command(&c.campaign, &c.command, ""));
-        try_join_all(sent).await.context("cannot cancel the reservations and places of the users")?;
-    }
-    drop(first);
-    Ok((survey().await?, cancelled))
 }
 
 struct Steps<'a> {
@@ -247,7 +215,7 @@ impl<'a> Steps<'a> {
             writers.push((number, writer));
         }
         if !writers.is_empty() {
-            check_openings(&converters, began)?;
+            check_openings(&states_of(&converters), began)?;
         }
         // All barriers within a moment, so that the nodes pause only once.
         for (number, writer) in &mut writers {
@@ -270,10 +238,7 @@ impl<'a> Steps<'a> {
                     replaced.push(part);
                 }
             }
-            let states = (0..)
-                .zip(converters)
-                .filter_map(|(number, converter)| Some((number, converter.state(number)?)));
-            let rows = self.eraser.rename_winners(&ledger, &states.collect::<Vec<_>>()).await?;
+            let rows = self.eraser.rename_winners(&ledger, &states_of(converters)).await?;
             for part in &replaced {
                 part.delete(self.cluster.cluster()).await?;
             }
@@ -325,52 +290,7 @@ impl<'a> Steps<'a> {
     }
 }
 
-/// Refuses the pause near an opening. The conversion of a large log takes long, so the check before it is not enough.
-fn check_openings(converters: &[Converter<'_>], since: Timestamp) -> anyhow::Result<()> {
-    let until = now().plus_seconds(QUIET_MINUTES * 60);
-    let states = (0..).zip(converters).filter_map(|(number, converter)| converter.state(number));
-    match states.flat_map(State::campaigns).find(|campaign| opens_between(campaign.spec(), since, until)) {
-        Some(campaign) => bail!("{} opens at about this time. The nodes can pause after that", campaign.id()),
-        None => Ok(()),
-    }
-}
-
-/// Whether the campaign or one of its rounds opens in this time.
-fn opens_between(spec: &CampaignSpec, since: Timestamp, until: Timestamp) -> bool {
-    spec.next_opening(Timestamp(since.0 - 1)).is_some_and(|at| at <= until)
-}
-
-/// Waits until the ledger has all records of a partition before `end`.
-async fn await_ledger(ledger: &AnyLedger, partition: u32, end: Offset) -> anyhow::Result<()> {
-    let (mut reached, mut moved_at) = (0, Instant::now());
-    loop {
-        match ledger.next_offset(partition).await {
-            Ok(Some(next)) if next >= end => return Ok(()),
-            Ok(Some(next)) if next > reached => (reached, moved_at) = (next, Instant::now()),
-            Ok(_) | Err(LedgerError::Transient { .. }) => {}
-            Err(error) => return Err(error.into()),
-        }
-        ensure!(
-            moved_at.elapsed() < STALL_TIMEOUT,
-            "no node writes the coupons of partition {partition} to the ledger"
-        );
-        sleep(INTERVAL).await;
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use dibs_model::Command;
-
-    use super::*;
-
-    #[test]
-    fn a_later_round_counts_as_an_opening() {
-        let create =
-            br#"{"type":"create","rules":6,"title":"t","stock":9,"opens_at":0,"campaign_rounds":{"every_seconds":60,"count":2}}"#;
-        let Ok(Command::Create(spec)) = Command::decode(create) else { panic!("the definition is valid") };
-        let opens = |since, until| opens_between(&spec, Timestamp(since), Timestamp(until));
-        assert!(opens(0, 1) && opens(1, 60_000));
-        assert!(!opens(1, 59_999) && !opens(60_001, 600_000));
-    }
+/// The state of each partition that has records. `converters` has one entry for each partition.
+fn states_of<'a>(converters: &'a [Converter<'_>]) -> Vec<(u32, &'a State)> {
+    (0..).zip(converters).filter_map(|(number, converter)| Some((number, converter.state(number)?))).collect()
 }

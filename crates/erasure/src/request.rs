@@ -59,8 +59,8 @@ impl Request {
         Ok(())
     }
 
-    /// Refuses what only a cluster needs.
-    pub fn check_for_folder(&self) -> anyhow::Result<()> {
+    /// Refuses what only a Kafka cluster needs.
+    pub fn check_without_kafka(&self) -> anyhow::Result<()> {
         ensure!(
             self.truncate.is_empty(),
             "--truncate is for a running node of a Kafka cluster. Here, events are converted without it"

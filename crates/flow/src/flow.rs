@@ -86,7 +86,7 @@ impl Flow {
         Flow::open(store, secret, config)?.start_deciders()
     }
 
-    /// Like [`Flow::start`], for a log in a Kafka cluster. `store` has a copy of it, which the caller keeps up to date. The
+    /// Like [`Flow::start`], for a shared log. `store` has a copy of it, which the caller keeps up to date. The
     /// copies of `dibs.settings` and `dibs.codes` must be complete.
     pub fn start_in_cluster(
         store: Arc<Store>,
@@ -121,7 +121,7 @@ impl Flow {
         Flow::open_with(store, None, secret, config)
     }
 
-    /// Like [`Flow::open`], for a log in a Kafka cluster.
+    /// Like [`Flow::open`], for a shared log.
     pub fn open_in_cluster(
         store: Arc<Store>,
         cluster: Arc<dyn RemoteLog>,
@@ -218,9 +218,9 @@ impl Flow {
             .map_or_else(|| self.store.remove(TAIL_KEY_FILE), |sharing| sharing.tail.save(&self.store))
     }
 
-    /// Reports that the log cannot be read any more. The process must end.
+    /// Reports that the shared log cannot be followed any more. The process must end.
     pub fn fail(&self, why: String) {
-        self.failed.send_replace(Some(format!("{why}. {RESTORE_ADVICE}")));
+        self.failed.send_replace(Some(why));
     }
 
     /// Reports that the ledger has wins which this log cannot take. The process must end.
@@ -337,7 +337,7 @@ impl Flow {
         }
     }
 
-    /// Whether the log is in a Kafka cluster.
+    /// Whether several nodes share the log, in Kafka or in a database.
     pub fn is_in_cluster(&self) -> bool {
         self.cluster.is_some()
     }

@@ -11,6 +11,7 @@
 
 mod archive;
 mod batch_writer;
+mod cipher;
 mod clock;
 mod code_import;
 mod config;
@@ -46,6 +47,7 @@ mod topics;
 mod transit;
 mod wish;
 
+pub use cipher::Cipher;
 pub use clock::{Clock, now, real_now};
 pub use code_import::{ImportError, RemoveCodesError, RemovedCodes, load_codes};
 pub use config::FlowConfig;

@@ -36,7 +36,7 @@ use crate::{
     topics::{CLAIMS_TOPIC, Place},
 };
 
-/// How long a caller waits for the verdict if the log is a Kafka cluster. A new leader is elected in less time.
+/// How long a caller waits for the verdict if the log is shared. Kafka elects a new leader in less time.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(12);
 /// How long the cluster may leave commands without an answer before the node is not ready. Load balancers wait for several
 /// failed checks, and a new leader is elected meanwhile.
@@ -415,5 +415,5 @@ pub(crate) async fn reach_end(
         Some(())
     };
     let done = tokio::time::timeout(CATCH_UP_TIMEOUT, reach).await.ok().flatten();
-    done.ok_or_else(|| CommandError::Unavailable("the Kafka cluster does not answer in time".into()))
+    done.ok_or_else(|| CommandError::Unavailable("the shared log does not respond in time".into()))
 }

@@ -1,4 +1,4 @@
-//! Where records are appended: to the log in the data folder, or to a Kafka cluster.
+//! Where records are appended: to the log in the data folder, or to the shared log of a cluster.
 //!
 //! With a cluster, the data folder has a copy of the log: the same batches at the same offsets. Every step reads the copy,
 //! so that only appends differ.
@@ -9,7 +9,7 @@ use dibs_log::{AppendError, PartitionLog, batch::Header, records::Entry};
 use dibs_model::Offset;
 use futures_util::future::BoxFuture;
 
-/// A Kafka cluster that keeps the log.
+/// The log that the nodes of a cluster share, in Kafka or in a database.
 pub trait RemoteLog: Send + Sync {
     /// Sends a record to a partition of `dibs.claims`, after the records of earlier calls. Does not wait. Records whose
     /// fate is unknown are reported by [`crate::Partition::abandon`].

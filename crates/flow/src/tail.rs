@@ -1,12 +1,6 @@
 //! The end of the log as a shared ledger keeps it: pieces of whole batches, compressed and encrypted (docs/decisions/0040).
-//!
-//! The shop's database must neither read unused codes nor add a command or an API key to the log of a standby.
 
-use std::{
-    io::{self, Read, Write},
-    ops::Range,
-    sync::Arc,
-};
+use std::{io, ops::Range, sync::Arc};
 
 use data_encoding::BASE64;
 use dibs_keys::Secret;
@@ -18,10 +12,9 @@ use dibs_log::{
     records::{CHUNK_BYTES, RecordError},
 };
 use dibs_model::Offset;
-use flate2::{Compression, read::DeflateDecoder, write::DeflateEncoder};
-use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 
 use crate::{
+    cipher::Cipher,
     clock::real_now,
     topics::{CLAIMS_TOPIC, CODES_TOPIC, SETTINGS_TOPIC},
 };
@@ -32,7 +25,7 @@ pub const KEPT_DAYS: u32 = 35;
 /// Makes and opens the pieces of one installation.
 pub struct Tail {
     key: Secret,
-    cipher: LessSafeKey,
+    cipher: Cipher,
     /// Number of erasures that the log has gone through.
     pub erasures: u64,
 }
@@ -65,8 +58,7 @@ impl Tail {
     }
 
     fn with_key(key: Secret, erasures: u64) -> Tail {
-        let cipher = UnboundKey::new(&CHACHA20_POLY1305, &key.derive("cipher", "")).expect("it has 32 bytes");
-        Tail { key, cipher: LessSafeKey::new(cipher), erasures }
+        Tail { cipher: Cipher::new(&key, "cipher"), key, erasures }
     }
 
     /// The tail of a data folder. `None` if its ledger keeps none.
@@ -95,16 +87,7 @@ impl Tail {
 
     /// Makes a piece of any bytes.
     pub fn seal(&self, track: &Track, offsets: Range<Offset>, bytes: &[u8]) -> Piece {
-        let mut encoder = DeflateEncoder::new(Vec::new(), Compression::fast());
-        let mut sealed =
-            encoder.write_all(bytes).and_then(|()| encoder.finish()).expect("memory takes all bytes");
-        let mut nonce = [0; NONCE_LEN];
-        getrandom::fill(&mut nonce).expect("the operating system has random bytes");
-        let place = place_of(track, &offsets, self.erasures);
-        self.cipher
-            .seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), place, &mut sealed)
-            .expect("a piece is far below the cipher's limit");
-        sealed.extend(nonce);
+        let sealed = self.cipher.seal(&place_of(track, &offsets, self.erasures), bytes);
         Piece {
             offsets,
             erasures: self.erasures,
@@ -115,12 +98,8 @@ impl Tail {
 
     /// Returns the bytes of a piece. `None` if it was changed or moved, or belongs to another installation.
     pub fn open(&self, track: &Track, piece: &Piece) -> Option<Vec<u8>> {
-        let mut content = BASE64.decode(piece.content.as_bytes()).ok()?;
-        let (sealed, nonce) = content.split_last_chunk_mut::<NONCE_LEN>()?;
-        let place = place_of(track, &piece.offsets, piece.erasures);
-        let packed = self.cipher.open_in_place(Nonce::assume_unique_for_key(*nonce), place, sealed).ok()?;
-        let mut bytes = Vec::new();
-        DeflateDecoder::new(&*packed).read_to_end(&mut bytes).ok().map(|_| bytes)
+        let sealed = BASE64.decode(piece.content.as_bytes()).ok()?;
+        self.cipher.open(&place_of(track, &piece.offsets, piece.erasures), sealed)
     }
 
     /// Makes a piece of the first batches with these committed offsets. It has about a megabyte at most.
@@ -171,8 +150,8 @@ impl Tail {
 }
 
 /// What a piece is valid for.
-fn place_of(track: &Track, offsets: &Range<Offset>, erasures: u64) -> Aad<String> {
-    Aad::from(format!("{} {} {} {} {erasures}", track.topic, track.partition, offsets.start, offsets.end))
+fn place_of(track: &Track, offsets: &Range<Offset>, erasures: u64) -> String {
+    format!("{} {} {} {} {erasures}", track.topic, track.partition, offsets.start, offsets.end)
 }
 
 /// Appends at least one batch to `bytes`, and returns the offsets of the new ones.

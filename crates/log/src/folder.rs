@@ -51,6 +51,8 @@ pub const SECRET_FILE: &str = "secret.key";
 pub const LEDGER_FILE: &str = "ledger.db";
 /// Only on a node of a cluster: a line `topic id` for each copied topic.
 pub const COPIED_TOPICS_FILE: &str = "copied.topics";
+/// Only on a node whose log is in a database: how far the copy is.
+pub const COPIED_POSITION_FILE: &str = "copied.position";
 /// The time at which a server last used the folder.
 pub const LAST_SEEN: &str = "last-seen";
 /// The latest keys of the identity provider.

@@ -15,6 +15,7 @@ mod opening;
 mod reader;
 mod record;
 mod recorder;
+mod shared;
 mod topic;
 mod writer;
 
@@ -23,5 +24,6 @@ pub use opening::{FirstPress, LastCoupon, Opening, STEP_MS};
 pub use reader::{Crowd, PressReader, UserPresses};
 pub use record::{PRESSES_TOPIC, PressRecord, TokenRefusal};
 pub use recorder::{PressAnswer, PressCounts, Recorder, now_us};
+pub use shared::{SharedPresses, gap_batch};
 pub use topic::TopicLimits;
 pub use writer::Writer;

@@ -14,7 +14,7 @@ use dibs_client::{
 use foldhash::quality::RandomState;
 use tokio::{
     sync::{Mutex as AsyncMutex, OnceCell},
-    time::Instant,
+    time::{Instant, timeout},
 };
 
 use crate::{
@@ -23,11 +23,14 @@ use crate::{
     opening::Opening,
     record::{Gap, PRESSES_TOPIC, PressRecord, TokenRefusal},
     recorder::Recorder,
+    shared::SharedPresses,
     topic::{self, Found, Position},
 };
 
 /// How long the same opening is shown before the topic is read again. Many screens may show it during a rush.
 const SHARED: Duration = Duration::from_secs(1);
+/// Longest wait for the presses of other nodes. The copying continues after it.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(10);
 /// Number of openings that are remembered.
 const OPENINGS: usize = 64;
 
@@ -37,6 +40,7 @@ pub struct PressReader {
     recorder: Arc<Recorder>,
     /// Whether several nodes write to the topic. Each of them numbers its own presses only.
     is_shared: bool,
+    shared: Option<Arc<dyn SharedPresses>>,
     /// Connects on first use.
     cluster: OnceCell<Cluster>,
     openings: Mutex<HashMap<Box<str>, Arc<AsyncMutex<Followed>>>>,
@@ -77,13 +81,27 @@ impl PressReader {
             client,
             recorder,
             is_shared,
+            shared: None,
             cluster: OnceCell::new(),
             openings: Mutex::default(),
             look_up: AsyncMutex::default(),
         }
     }
 
-    async fn cluster(&self) -> Result<&Cluster, ClientError> {
+    /// Updates the topic from `shared` before each question.
+    #[must_use]
+    pub fn with_shared(self, shared: Option<Arc<dyn SharedPresses>>) -> PressReader {
+        PressReader { shared, ..self }
+    }
+
+    /// Returns the connection, as soon as the topic is up to date.
+    async fn refresh(&self) -> Result<&Cluster, ClientError> {
+        if let Some(shared) = &self.shared {
+            timeout(REFRESH_TIMEOUT, shared.refresh()).await.map_err(|_| ClientError::Timeout {
+                what: "the recorded claims are still being read from the database".into(),
+                seconds: REFRESH_TIMEOUT.as_secs(),
+            })?;
+        }
         self.cluster.get_or_try_init(|| Cluster::connect(self.client.clone())).await
     }
 
@@ -129,7 +147,7 @@ impl PressReader {
     /// Adds the records since the last time.
     async fn follow(&self, campaign: &str, followed: &mut Followed) -> Result<(), ClientError> {
         let recorded_until_us = self.recorder.recorded_until_us();
-        let cluster = self.cluster().await?;
+        let cluster = self.refresh().await?;
         if let Some(topic) = cluster.find_topic(PRESSES_TOPIC).await? {
             let (opening, position) = (&mut followed.opening, &mut followed.position);
             let since_ms = opening.opened_at_us / 1_000;
@@ -199,7 +217,7 @@ impl PressReader {
         each: impl FnMut(Found<'_>),
     ) -> Result<(), ClientError> {
         let _turn = self.look_up.lock().await;
-        let cluster = self.cluster().await?;
+        let cluster = self.refresh().await?;
         let Some(topic) = cluster.find_topic(PRESSES_TOPIC).await? else { return Ok(()) };
         topic::read(cluster, topic, Some(campaign), Some(since_us / 1_000), &mut Position::default(), each)
             .await
@@ -213,7 +231,7 @@ impl PressReader {
         mut each: impl FnMut(Found<'_>),
     ) -> Result<bool, ClientError> {
         let _turn = self.look_up.lock().await;
-        let cluster = self.cluster().await?;
+        let cluster = self.refresh().await?;
         let Some(topic) = cluster.find_topic(PRESSES_TOPIC).await? else { return Ok(false) };
         let kept = topic::offset(cluster, OffsetSpec::Earliest).await?
             ..topic::offset(cluster, OffsetSpec::Latest).await?;

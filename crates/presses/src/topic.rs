@@ -23,12 +23,18 @@ const MIN_SEGMENT_BYTES: u64 = 1024 * 1024;
 /// Largest segment of a log.
 const MAX_SEGMENT_BYTES: u64 = 1024 * 1024 * 1024;
 
+impl TopicLimits {
+    /// The limits as Kafka's topic settings.
+    pub fn configs(self) -> [(String, String); 3] {
+        let segment = (self.bytes / 8).clamp(MIN_SEGMENT_BYTES, MAX_SEGMENT_BYTES);
+        [("retention.bytes", self.bytes), ("retention.ms", self.age_ms), ("segment.bytes", segment)]
+            .map(|(name, value)| (name.to_owned(), value.to_string()))
+    }
+}
+
 /// Creates the topic with these limits. If it exists, changes its limits.
 pub(crate) async fn create(cluster: &Cluster, limits: TopicLimits) -> Result<(), ClientError> {
-    let segment = (limits.bytes / 8).clamp(MIN_SEGMENT_BYTES, MAX_SEGMENT_BYTES);
-    let configs =
-        [("retention.bytes", limits.bytes), ("retention.ms", limits.age_ms), ("segment.bytes", segment)]
-            .map(|(name, value)| (name.to_owned(), value.to_string()));
+    let configs = limits.configs();
     let topic = NewTopic {
         name: PRESSES_TOPIC.to_owned(),
         partitions: Some(1),

@@ -18,6 +18,7 @@ use crate::{
     line::Line,
     record::{Gap, PRESSES_TOPIC, PressRecord},
     recorder::{Chunk, LATE_ANSWERS_US, Press, Recorder, now_us},
+    shared::SharedPresses,
     topic::{self, Found, TopicLimits},
 };
 
@@ -42,6 +43,7 @@ pub struct Writer {
     chunks: Receiver<Chunk>,
     client: ClientConfig,
     limits: TopicLimits,
+    shared: Option<Arc<dyn SharedPresses>>,
 }
 
 impl Writer {
@@ -49,7 +51,13 @@ impl Writer {
     pub fn new(client: ClientConfig, limits: TopicLimits) -> (Writer, Arc<Recorder>) {
         let (recorder, chunks) = Recorder::new();
         let recorder = Arc::new(recorder);
-        (Writer { recorder: recorder.clone(), chunks, client, limits }, recorder)
+        (Writer { recorder: recorder.clone(), chunks, client, limits, shared: None }, recorder)
+    }
+
+    /// Writes to `shared` instead of the topic.
+    #[must_use]
+    pub fn with_shared(self, shared: Option<Arc<dyn SharedPresses>>) -> Writer {
+        Writer { shared, ..self }
     }
 
     /// Writes until `stop` is true and all presses are written. `last_end` is the result of the previous process. Without it, a
@@ -67,8 +75,11 @@ impl Writer {
                 output = Output::open(self.client.clone(), self.limits, self.recorder.clone()) => output,
                 _ = stop.wait_for(|s| *s) => return None,
             };
+            output.shared.clone_from(&self.shared);
             let numbers = match numbers {
                 Some(numbers) => numbers,
+                // The other nodes have recorded the gap, and readers number the presses again.
+                None if self.shared.is_some() => HashMap::new(),
                 None => output.recover(self.recorder.started_us()).await,
             };
             let (mut line, mut waiting) = (Line::new(numbers), Vec::new());
@@ -134,6 +145,7 @@ impl Writer {
 struct Output {
     cluster: Cluster,
     partition: TopicPartition,
+    shared: Option<Arc<dyn SharedPresses>>,
     batch: BatchBuilder,
     /// What the batch has.
     contents: Contents,
@@ -163,6 +175,7 @@ impl Output {
                     return Output {
                         cluster,
                         partition,
+                        shared: None,
                         batch: BatchBuilder::new(),
                         contents: Contents::default(),
                         hasher,
@@ -243,11 +256,8 @@ impl Output {
         let batch = std::mem::take(&mut self.batch).finish(now / 1_000);
         let contents = Contents { has_gap: self.gap.is_some(), ..std::mem::take(&mut self.contents) };
         let presses = contents.users.len() as u64;
-        match self.cluster.write_batch(&self.partition, batch.into()).await {
-            Ok(offset) => {
-                let mut index = self.recorder.index();
-                index.add(offset..offset + presses as i64 + i64::from(contents.has_gap), &contents);
-                index.forget_before(offset - self.most_records);
+        match self.store(batch, &contents).await {
+            Ok(()) => {
                 counter!("dibs_presses_recorded_total").increment(presses);
                 (self.gap, self.written_until_us) = (None, now - LATE_ANSWERS_US);
                 true
@@ -258,5 +268,17 @@ impl Output {
                 false
             }
         }
+    }
+
+    async fn store(&self, batch: Vec<u8>, contents: &Contents) -> Result<(), String> {
+        if let Some(shared) = &self.shared {
+            return shared.push(batch).then_some(()).ok_or_else(|| "the database is too slow".to_owned());
+        }
+        let offset =
+            self.cluster.write_batch(&self.partition, batch.into()).await.map_err(|e| e.to_string())?;
+        let mut index = self.recorder.index();
+        index.add(offset..offset + contents.users.len() as i64 + i64::from(contents.has_gap), contents);
+        index.forget_before(offset - self.most_records);
+        Ok(())
     }
 }

@@ -11,8 +11,6 @@ use crate::{Outbox, identity::table};
 /// How long a relay has the lock after it was last active, in milliseconds.
 const VALID_MS: i64 = 10_000;
 const RENEW_AFTER: Duration = Duration::from_secs(2);
-/// The time of the server in milliseconds.
-const NOW: &str = "CAST(UNIX_TIMESTAMP(NOW(3)) * 1000 AS SIGNED)";
 
 /// The right to publish an outbox.
 #[derive(Debug)]
@@ -37,11 +35,12 @@ impl Lease {
     }
 
     async fn write(&self, db: &mut Connection, outbox: &Outbox) -> Result<bool, SqlError> {
+        let now = db.dialect().now_ms();
         let sql = Sql::new(format!("UPDATE {} SET holder = ", table(db, outbox))).param(self.holder.as_str());
         let sql =
-            sql.text(&format!(", held_until = {NOW} + {VALID_MS} WHERE outbox = ")).param(outbox.name());
+            sql.text(&format!(", held_until = {now} + {VALID_MS} WHERE outbox = ")).param(outbox.name());
         let sql = sql.text(" AND (holder IS NULL OR holder = ").param(self.holder.as_str());
-        Ok(db.execute(&sql.text(&format!(" OR held_until < {NOW})"))).await? > 0)
+        Ok(db.execute(&sql.text(&format!(" OR held_until < {now})"))).await? > 0)
     }
 
     /// Gives the lock back. Otherwise it ends by itself.

@@ -8,6 +8,7 @@ mod commands;
 mod coupon_table;
 mod events;
 mod file;
+mod log;
 mod ports;
 mod redacted;
 mod retention;
@@ -24,7 +25,7 @@ use std::{
 use anyhow::{Context, anyhow, bail};
 use dibs_broker::BrokerConfig;
 use dibs_client::Properties;
-use dibs_cluster::{KafkaLogConfig, SharedGate};
+use dibs_cluster::SharedGate;
 use dibs_flow::{CLAIMS_TOPIC, FlowConfig};
 use dibs_http::{ApiConfig, Endpoint, Port, Shop, Timeouts, WebOrigin};
 use dibs_keys::Secret;
@@ -33,15 +34,17 @@ use dibs_presses::TopicLimits;
 use dibs_saga::{Definition, parse_definitions};
 use dibs_sql::DatabaseUrl as LedgerUrl;
 
+pub(crate) use cluster::ClusterConfig;
 pub use cluster::client_config;
 pub use commands::shared_flags;
 pub use coupon_table::read_coupon_table;
 pub(crate) use events::EventsConfig;
 pub use events::{is_webhook, webhook};
+pub use log::{LogPlace, LogSetting};
 use redacted::is_secret_name;
 pub use redacted::{KafkaSetting, LedgerSetting, Redacted};
 pub(crate) use retention::Retention;
-pub use settings::{CLUSTER_SCHEME, ServerSettings};
+pub use settings::ServerSettings;
 
 use crate::{beacon, clock::ConfirmedTime, text_file};
 
@@ -87,6 +90,7 @@ impl ConfigSource {
                     || file.gate.is_some()
                     || file.ledger_password.is_some()
                     || file.ledger.as_ref().is_some_and(LedgerSetting::has_password)
+                    || file.log.as_ref().and_then(LogSetting::as_ledger).is_some_and(|log| log.has_password())
                     || file.kafka_set.iter().any(|setting| setting.is_secret())
                     || !file.kafka_add_scram.is_empty()
             })
@@ -158,8 +162,8 @@ pub(crate) struct ServerConfig {
     pub(crate) missing_wins: Option<u64>,
     /// Whether the server takes its ledger from one that is alive.
     pub(crate) displaces: bool,
-    /// The Kafka cluster that has the log. `None` if the log is in the data folder.
-    pub(crate) cluster: Option<KafkaLogConfig>,
+    /// The log that the nodes share. `None` if the log is in the data folder.
+    pub(crate) cluster: Option<ClusterConfig>,
     /// Shares the limit of claims in flight with the other nodes.
     pub(crate) gate: Option<SharedGate>,
     /// `None` if the secret is in the data folder.
@@ -201,6 +205,8 @@ impl ServerConfig {
         if [timeouts.idle, timeouts.body, timeouts.import].contains(&Duration::ZERO) {
             bail!("--idle-ms, --body-ms and --import-ms must be at least 1");
         }
+        // Before the ledger, whose default comes from it.
+        cluster::check_places(&settings)?;
         let ledger = settings.ledger.as_ref().expect("has a default").url()?;
         let ledger_name =
             dibs_sql::without_password(settings.ledger.as_ref().expect("has a default").reveal());
@@ -213,7 +219,8 @@ impl ServerConfig {
             settings.allow_origin.iter().map(|text| text.parse()).collect();
         let allowed_origins = origins.map_err(|error| anyhow!("--allow-origin: {error}"))?;
         let secret = secret(settings.secret.as_ref().map(Redacted::reveal), settings.secret_file.as_deref())?;
-        let cluster = cluster::config(&settings, &ledger, secret.is_some())?;
+        let cluster =
+            cluster::config(&settings, &ledger, ledger_server.password.as_deref(), secret.as_ref())?;
         let gate = cluster::gate(&settings)?;
         let sagas = settings.sagas.as_deref().map(read_sagas).transpose()?.unwrap_or_default();
         Ok(ServerConfig {
@@ -221,7 +228,7 @@ impl ServerConfig {
             beacon: settings.beacon.as_deref().map(beacon::client).transpose()?,
             coupon_table,
             coupon_table_file: table_file.map(std::path::absolute).transpose()?,
-            presses: press_limits(&settings)?,
+            presses: retention::press_limits(&settings)?,
             retention: Retention::new(&settings)?,
             data: settings.data.expect("has a default"),
             listen,
@@ -308,17 +315,6 @@ fn ledger_options(settings: &ServerSettings, publishes_events: bool) -> anyhow::
         options.connections = (options.connections - 1).max(1);
     }
     Ok(options)
-}
-
-/// Returns how many presses are kept. `None` if presses are not recorded.
-fn press_limits(settings: &ServerSettings) -> anyhow::Result<Option<TopicLimits>> {
-    let megabytes = settings.press_mb.expect("has a default");
-    let days = settings.press_days.expect("has a default");
-    if megabytes > 1_000_000 || !(1..=36_500).contains(&days) {
-        bail!("--press-mb must be 0 to 1000000, and --press-days 1 to 36500");
-    }
-    let limits = TopicLimits { bytes: megabytes * 1_000_000, age_ms: days * 24 * 3_600 * 1_000 };
-    Ok((megabytes > 0).then_some(limits))
 }
 
 /// Reads and validates the definitions of sagas.

@@ -17,7 +17,8 @@ use dibs_log::{
     Damage, DiskStorage, OpenError, STORE_FILES, Store, StoreConfig,
     batch::DEAD_LETTER_SUFFIX,
     folder::{
-        COPIED_TOPICS_FILE, LOCK_FILE, SCRAM_FILE, SECRET_FILE, TAIL_KEY_FILE, TOPICS_FILE, is_snapshot_file,
+        COPIED_POSITION_FILE, COPIED_TOPICS_FILE, LOCK_FILE, SCRAM_FILE, SECRET_FILE, TAIL_KEY_FILE,
+        TOPICS_FILE, is_snapshot_file,
     },
 };
 use dibs_model::Timestamp;
@@ -58,7 +59,10 @@ fn delete_copy(folder: &Path) -> std::io::Result<()> {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         if path.is_dir() && name.starts_with("dibs.") {
             std::fs::remove_dir_all(path)?;
-        } else if STORE_FILES.contains(&&*name) || name == COPIED_TOPICS_FILE || is_snapshot_file(&name) {
+        } else if STORE_FILES.contains(&&*name)
+            || [COPIED_TOPICS_FILE, COPIED_POSITION_FILE].contains(&&*name)
+            || is_snapshot_file(&name)
+        {
             std::fs::remove_file(path)?;
         }
     }
@@ -154,7 +158,10 @@ fn note_restore(folder: &Path, store: &Arc<Store>, clock: &Clock) -> anyhow::Res
 pub fn declare_restored(folder: &Path) -> anyhow::Result<()> {
     check_clock(folder)?;
     if folder.join(COPIED_TOPICS_FILE).exists() {
-        bail!("{} belongs to a node of a cluster, which gets every record from Kafka", folder.display());
+        bail!(
+            "{} belongs to a node of a cluster, which gets every record from the shared log",
+            folder.display()
+        );
     }
     if dibs_backup::may_lack_end(folder) {
         return Ok(());

@@ -7,10 +7,7 @@ use std::{convert::Infallible, fmt, fs, os::unix::net::UnixListener, sync::Arc, 
 
 use anyhow::{Context, bail, ensure};
 use dibs_decide::Summary;
-use dibs_erasure::{
-    ClusterErasure, ClusterSettings, Erased, Eraser, Progress, QUIET_MINUTES, RecordCounts, Request,
-    erase_in_cluster,
-};
+use dibs_erasure::{Erased, Eraser, Progress, QUIET_MINUTES, RecordCounts, Request};
 use dibs_flow::{Flow, Journaled, Outcome, Work, now};
 use dibs_http::App;
 use dibs_ledger::{AnyLedger, Ledger};
@@ -23,6 +20,7 @@ use tokio::{
 };
 
 use crate::{
+    cluster_erasure::ErasedLog,
     config::{Retention, ServerConfig},
     data,
     error::message,
@@ -50,7 +48,7 @@ pub(crate) struct Erasures {
     progress: Progress,
     rests_until: Timestamp,
     /// `None` if the log is in the data folder.
-    cluster: Option<ClusterSettings>,
+    cluster: Option<ErasedLog>,
     /// The erasure that this node runs in its cluster. It lasts through the pause.
     running: Option<oneshot::Receiver<(Task, anyhow::Result<Erased>)>>,
     retries_at: Timestamp,
@@ -103,7 +101,7 @@ impl fmt::Display for Busy {
 enum Begin {
     /// Contains the lock that makes backups wait, and the next configuration.
     Pause(fs::File, Box<ServerConfig>),
-    InCluster(Box<ClusterSettings>),
+    InCluster(ErasedLog),
 }
 
 /// An erasure for which the server stops its services.
@@ -122,10 +120,7 @@ impl Erasures {
             retention: config.retention,
             progress: Progress::load(&config.data),
             rests_until: Timestamp(0),
-            cluster: config.cluster.as_ref().map(|cluster| ClusterSettings {
-                client: cluster.client.clone(),
-                events: config.events.as_ref().map(|events| events.to.clone()),
-            }),
+            cluster: ErasedLog::of(config),
             running: None,
             retries_at: Timestamp(0),
         }
@@ -160,14 +155,14 @@ impl Erasures {
             }
             flow.replayed().await;
             let (mut request, asker) = tokio::select! {
-                           (request, asker) = self.asked() => (request, Some(Asker::Command(asker))),
-                           user = self.queue.next_user() => {
-            (Request { user: vec![user], ..Request::default() }, Some(Asker::Api(self.queue.clone())))
-            }
-                           request = self.due(flow) => (request, None),
-                           () = self.interrupted(flow) => (Request::default(), None),
-                           never = self.remove_old_pages() => match never {},
-                       };
+                (request, asker) = self.asked() => (request, Some(Asker::Command(asker))),
+                user = self.queue.next_user() => {
+                    (Request { user: vec![user], ..Request::default() }, Some(Asker::Api(self.queue.clone())))
+                }
+                request = self.due(flow) => (request, None),
+                () = self.interrupted(flow) => (Request::default(), None),
+                never = self.remove_old_pages() => match never {},
+            };
             let prepare = async {
                 check(&request, flow, ledger, app).await?;
                 if !request.dry_run {
@@ -178,14 +173,14 @@ impl Erasures {
                 let config = next_config().context("the server could not continue after its pause")?;
                 end_links(&mut request, app).await?;
                 anyhow::Ok(match &self.cluster {
-                    Some(cluster) => Begin::InCluster(Box::new(cluster.clone())),
+                    Some(cluster) => Begin::InCluster(cluster.clone()),
                     None => Begin::Pause(self.eraser.hold_backups().await?, Box::new(config)),
                 })
             };
             let (prepared, task) = (prepare.await, Task { request, asker, at: now() });
             match (prepared, task) {
                 (Ok(Begin::Pause(_backups, config)), task) => return (Pause { task, _backups }, *config),
-                (Ok(Begin::InCluster(cluster)), task) => self.spawn(task, *cluster, flow.clone()),
+                (Ok(Begin::InCluster(cluster)), task) => self.spawn(task, cluster, flow.clone()),
                 (Err(error), Task { asker: Some(asker), .. }) => {
                     asker.answer(Err(error.context("nothing was erased")))
                 }
@@ -199,11 +194,11 @@ impl Erasures {
     }
 
     /// Starts an erasure in the cluster. It needs a runtime of its own, because the pause ends that of the services.
-    fn spawn(&mut self, task: Task, cluster: ClusterSettings, flow: Arc<Flow>) {
+    fn spawn(&mut self, task: Task, cluster: ErasedLog, flow: Arc<Flow>) {
         let (eraser, (done, running)) = (self.eraser.clone(), oneshot::channel());
         let erase = move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-            let erasing = erase_in_cluster(cluster, &eraser, flow, &task.request);
+            let erasing = cluster.erase(&eraser, flow, &task.request);
             let result = runtime.map_err(Into::into).and_then(|runtime| runtime.block_on(erasing));
             // An error means that the node has stopped.
             let _ = done.send((task, result));
@@ -216,23 +211,8 @@ impl Erasures {
 
     /// Waits until an erasure in the cluster has ended half-way, and this node is the one to finish it.
     async fn interrupted(&self, flow: &Flow) {
-        let Some(settings) = &self.cluster else { return std::future::pending().await };
-        let mut cluster = None;
-        loop {
-            sleep(INTERVAL).await;
-            if !flow.is_assigned(0) || now() < self.retries_at {
-                continue;
-            }
-            // Other parts of the node report a cluster that does not answer.
-            if cluster.is_none() {
-                cluster = ClusterErasure::connect(settings.client.clone()).await.ok();
-            }
-            if let Some(cluster) = &cluster
-                && cluster.is_interrupted().await.unwrap_or(false)
-            {
-                return;
-            }
-        }
+        let Some(cluster) = &self.cluster else { return std::future::pending().await };
+        cluster.interrupted(|| flow.is_assigned(0) && now() >= self.retries_at).await;
     }
 
     /// Finishes the part of an erasure that another reader of the ledger has prevented.
@@ -361,7 +341,7 @@ async fn end_links(request: &mut Request, app: &App) -> anyhow::Result<()> {
 /// Refuses a pause that would disturb an event or have no result.
 async fn check(request: &Request, flow: &Flow, ledger: &AnyLedger, app: &App) -> anyhow::Result<()> {
     if !flow.is_in_cluster() {
-        request.check_for_folder()?;
+        request.check_without_kafka()?;
         ensure!(
             !request.dry_run,
             "a server does not pause for a dry run. Try it on a copy from `dibs backup`"

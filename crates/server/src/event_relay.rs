@@ -21,11 +21,14 @@ use crate::{
 };
 
 /// Publishes the events of this server, on a thread with a low priority. The thread ends when `stop` is true.
+///
+/// `source` names the installation. Without it, the id of the topic with the claims does.
 pub(crate) fn publish_events(
     flow: &Flow,
     config: &EventsConfig,
     ledger: &LedgerUrl,
     password: Option<String>,
+    source: Option<String>,
     kafka: ClientConfig,
     stop: watch::Receiver<bool>,
 ) -> anyhow::Result<JoinHandle<()>> {
@@ -45,7 +48,10 @@ pub(crate) fn publish_events(
     let publish = move || {
         lower_thread_priority();
         let published = runtime.block_on(async {
-            outbox.source = Some(installation(kafka, stop.clone()).await);
+            outbox.source = match source {
+                None => Some(installation(kafka, stop.clone()).await),
+                given => given,
+            };
             let mut relay = Relay::new(outbox, target).restore_payloads(normalize_payload);
             if let Some(partitions) = times {
                 relay = relay.read_times(move |event| {

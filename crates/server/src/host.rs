@@ -66,6 +66,7 @@ pub(crate) fn host_functions(
             let disk = rustix::fs::statvfs(&folder)?;
             Ok(disk.f_bavail * disk.f_frsize)
         }),
+        has_kafka: true,
         refused_events,
         last_backup: Box::new({
             let folder = config.data.clone();

@@ -15,6 +15,7 @@
 
 mod beacon;
 mod clock;
+mod cluster_erasure;
 pub mod config;
 pub mod data;
 mod erasures;
@@ -31,6 +32,7 @@ mod rehearsal;
 mod reload;
 mod server;
 mod services;
+mod shared_log;
 pub mod socket;
 pub mod standby;
 mod take_over;

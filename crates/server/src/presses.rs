@@ -1,6 +1,6 @@
 //! Records the presses of `dibs serve`, on a thread with a low priority.
 
-use std::{thread::JoinHandle, time::Duration};
+use std::{sync::Arc, thread::JoinHandle, time::Duration};
 
 use anyhow::{Context, anyhow};
 use dibs_client::ClientConfig;
@@ -8,7 +8,7 @@ use dibs_flow::Flow;
 use dibs_http::Presses;
 use dibs_ledger::lower_thread_priority;
 use dibs_log::folder::PRESSES_FILE;
-use dibs_presses::{PressReader, TopicLimits, Writer};
+use dibs_presses::{PressReader, SharedPresses, TopicLimits, Writer};
 use tokio::sync::watch;
 
 /// How long a stopping server waits for the last presses to be written.
@@ -23,12 +23,14 @@ impl PressThread {
         flow: &Flow,
         limits: Option<TopicLimits>,
         kafka: ClientConfig,
+        shared: Option<Arc<dyn SharedPresses>>,
     ) -> anyhow::Result<(PressThread, Option<Presses>)> {
         let store = flow.store().clone();
         let state = store.get(PRESSES_FILE).with_context(|| format!("cannot read {PRESSES_FILE}"))?;
         store.remove(PRESSES_FILE).with_context(|| format!("cannot remove {PRESSES_FILE}"))?;
         let Some(limits) = limits else { return Ok((PressThread(None), None)) };
         let (writer, recorder) = Writer::new(kafka.clone(), limits);
+        let writer = writer.with_shared(shared.clone());
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let (stop, stopped) = watch::channel(false);
         let write = move || {
@@ -41,7 +43,7 @@ impl PressThread {
             runtime.shutdown_background();
         };
         let thread = std::thread::Builder::new().name("dibs-presses".into()).spawn(write)?;
-        let reader = PressReader::new(kafka, recorder.clone(), flow.is_in_cluster());
+        let reader = PressReader::new(kafka, recorder.clone(), flow.is_in_cluster()).with_shared(shared);
         Ok((PressThread(Some((stop, thread))), Some(Presses { recorder, reader })))
     }
 

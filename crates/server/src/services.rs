@@ -7,7 +7,7 @@ use dibs_audit::audit;
 use dibs_backup::Conversion;
 use dibs_broker::Broker;
 use dibs_client::ClientConfig;
-use dibs_cluster::KafkaLog;
+use dibs_cluster::DatabaseLog;
 use dibs_flow::{Answer, Flow, Heartbeat, LocalTopics, feed::IntakeTopics, tail::Tail};
 use dibs_http::{App, Tls};
 use dibs_keys::Secret;
@@ -30,11 +30,12 @@ use crate::{
     erasures::eraser_of,
     error::InvalidConfig,
     event_relay::publish_events,
-    event_topic::publisher,
+    event_topic::{event_source, publisher},
     host::host_functions,
     ledger::{check_table_for_tests, open_ledger},
     memory,
     presses::PressThread,
+    shared_log::SharedLog,
     take_over::{SharedLedger, TakeOver, prepare_folder, save_receipts},
     test_clock::TimedParts,
 };
@@ -52,7 +53,7 @@ pub(crate) struct Services {
     pub(crate) app: Arc<App>,
     pub(crate) office: Arc<Office>,
     pub(crate) broker: Option<Broker>,
-    cluster: Option<Arc<KafkaLog>>,
+    cluster: Option<SharedLog>,
     press_thread: PressThread,
     relaying: Option<std::thread::JoinHandle<()>>,
     sagas: Option<RunningSagas>,
@@ -77,37 +78,39 @@ impl Services {
         let secret = data::load_secret(&store, config.secret.clone())?;
         let ledger =
             Arc::new(open_ledger(&config.ledger, &config.ledger_server, config.coupon_table.clone())?);
-        let remote = config.cluster.as_ref().map(|cluster| cluster.client.clone());
         let cluster = match config.cluster.take() {
-            Some(cluster) => Some(KafkaLog::connect(store.clone(), cluster).await?),
+            Some(cluster) => Some(SharedLog::connect(store.clone(), cluster).await?),
             None => None,
         };
         let flow = Arc::new(match &cluster {
-            Some(cluster) => Flow::start_in_cluster(store.clone(), cluster.clone(), &secret, &config.flow)?,
+            Some(cluster) => Flow::start_in_cluster(store.clone(), cluster.remote(), &secret, &config.flow)?,
             None => start_flow(&store, &secret, shared, &config)?,
         });
         flow.answer_in(&tokio::runtime::Handle::current());
         cluster.iter().for_each(|cluster| cluster.attach(&flow));
         tokio::spawn(watch_clock(flow.clone(), stopped.clone()));
         let taking_over = start_issuing(&flow, &ledger, heartbeat.clone(), &config, stopped.clone()).await?;
-        let broker = match cluster {
-            Some(_) => None,
-            None => Some(Broker::start_beside(store, config.kafka.clone(), data::own_topics(true)).await?),
-        };
-        if let Some(broker) = &broker {
-            add_scram_users(broker, &config.kafka_users)?;
-        }
-        let kafka = kafka_client(broker.as_ref(), remote);
+        let (broker, kafka) = start_broker(store, cluster.as_ref(), &config).await?;
+        let in_database = cluster.as_ref().and_then(SharedLog::database);
         let relaying = match &config.events {
             Some(events) => {
                 let password = config.ledger_server.password.clone();
-                Some(publish_events(&flow, events, &config.ledger, password, kafka.clone(), stopped.clone())?)
+                let source = in_database.map(|log| event_source(log.id()));
+                Some(publish_events(
+                    &flow,
+                    events,
+                    &config.ledger,
+                    password,
+                    source,
+                    kafka.clone(),
+                    stopped.clone(),
+                )?)
             }
             None => None,
         };
         let local_topics = Arc::new(LocalTopics::open(flow.store()));
         let intake_topics: Arc<dyn IntakeTopics> = match &cluster {
-            Some(cluster) => Arc::new(cluster.intake_topics()),
+            Some(cluster) => cluster.intake_topics(),
             None => local_topics.clone(),
         };
         let feeding = tokio::spawn(dibs_flow::feed(flow.clone(), intake_topics.clone(), stopped.clone()));
@@ -127,7 +130,12 @@ impl Services {
         );
         let drawing =
             config.beacon.take().map(|at| tokio::spawn(beacon::run(at, flow.clone(), stopped.clone())));
-        let (press_thread, presses) = PressThread::start(&flow, config.presses, kafka.clone())?;
+        let (press_thread, presses) = PressThread::start(
+            &flow,
+            config.presses,
+            kafka.clone(),
+            in_database.and_then(DatabaseLog::presses),
+        )?;
         let timed_parts = config.flow.has_test_clock.then(|| TimedParts {
             flow: flow.clone(),
             ledger: ledger.clone(),
@@ -137,7 +145,9 @@ impl Services {
             has_event_topic: config.events.as_ref().is_some_and(|events| !is_webhook(&events.to)),
         });
         let test_clock = timed_parts.map(TimedParts::into_test_clock);
-        let host = Host { test_clock, sagas: sagas.as_ref().map(|(_, sagas, _)| sagas.clone()), ..host };
+        let has_kafka = in_database.is_none();
+        let host =
+            Host { test_clock, has_kafka, sagas: sagas.as_ref().map(|(_, sagas, _)| sagas.clone()), ..host };
         let app = App::new(flow.clone(), secret.clone(), config.api, stopped);
         let app = Arc::new(app.with_presses(presses).with_shop(config.shop).with_tls(tls));
         let office = Arc::new(Office::new(app.clone(), host, kafka, intake_topics, metrics));
@@ -293,11 +303,22 @@ pub fn add_scram_users(broker: &Broker, users: &[Redacted]) -> anyhow::Result<()
     users.try_for_each(|user| broker.add_scram(user.reveal()).map_err(|e| anyhow!("--add-scram {e}")))
 }
 
-/// How the services of this process reach Kafka: the cluster with the log, or the built-in broker.
-fn kafka_client(broker: Option<&Broker>, cluster: Option<ClientConfig>) -> ClientConfig {
-    let built_in = broker.map(Broker::in_process);
-    let built_in = built_in.map(|broker| ClientConfig::in_process(move || broker.connect()));
-    cluster.or(built_in).expect("without a cluster, the broker runs in this process")
+/// Starts the built-in broker, unless the log is in Kafka. Also returns how the services of this process reach their topics.
+///
+/// With a log in a database, the broker only lets them read the copies in the data folder.
+async fn start_broker(
+    store: Arc<Store>,
+    cluster: Option<&SharedLog>,
+    config: &ServerConfig,
+) -> anyhow::Result<(Option<Broker>, ClientConfig)> {
+    if let Some(kafka) = cluster.and_then(SharedLog::kafka) {
+        return Ok((None, kafka.clone()));
+    }
+    let broker =
+        Broker::start_beside(store, config.kafka.clone(), data::own_topics(cluster.is_none())).await?;
+    add_scram_users(&broker, &config.kafka_users)?;
+    let built_in = broker.in_process();
+    Ok((Some(broker), ClientConfig::in_process(move || built_in.connect())))
 }
 
 /// Names of the definitions, the sagas, and their task.

@@ -69,6 +69,9 @@ enum Inner {
     Sqlite(SqliteFile),
 }
 
+/// Key of PostgreSQL's advisory lock for creating and migrating the tables of Dibs: "dibs" in ASCII.
+pub const MIGRATION_LOCK: i64 = 0x6469_6273;
+
 /// How long a MySQL session may be idle, in seconds. It waits while another database scans a large table.
 const MYSQL_IDLE_SECONDS: u32 = 8 * 3_600;
 

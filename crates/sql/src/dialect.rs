@@ -37,6 +37,15 @@ impl Dialect {
         }
     }
 
+    /// Expression for the time of the database, in ms since the Unix epoch.
+    pub fn now_ms(self) -> &'static str {
+        match self {
+            Dialect::Postgres => "(extract(epoch FROM clock_timestamp()) * 1000)::bigint",
+            Dialect::Mysql | Dialect::MariaDb => "CAST(UNIX_TIMESTAMP(NOW(3)) * 1000 AS SIGNED)",
+            Dialect::Sqlite => "CAST(unixepoch('subsec') * 1000 AS INTEGER)",
+        }
+    }
+
     /// Expression for the text of a UUID that MySQL stores in 16 bytes, as Hibernate does it. MariaDB has no function for
     /// it.
     pub fn uuid_text(column: &str) -> String {

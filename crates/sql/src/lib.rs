@@ -29,7 +29,7 @@ mod url;
 mod value;
 
 pub use column::Column;
-pub use connection::{Application, ConnectOptions, Connection};
+pub use connection::{Application, ConnectOptions, Connection, MIGRATION_LOCK};
 pub use dialect::Dialect;
 pub use error::{SqlError, TransientCause};
 pub use insert::{IfExists, Insert, Type};

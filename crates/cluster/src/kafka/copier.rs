@@ -10,7 +10,8 @@ use dibs_flow::CLAIMS_TOPIC;
 use dibs_log::{AppendError, PartitionLog};
 use tokio::time::{sleep, timeout};
 
-use crate::{ClusterError, history::Barrier, renewal::any_is_outdated};
+use super::{history::Barrier, renewal::any_is_outdated};
+use crate::ClusterError;
 
 /// Delay before a failed step is repeated.
 const RETRY: Duration = Duration::from_millis(100);

@@ -14,24 +14,20 @@ mod writer;
 
 use dibs_client::{
     ClientError, Cluster, TopicPartition,
-    batch::{Batch, BatchBuilder, BatchHeader, Batches, Header},
+    batch::{Batch, BatchHeader, Batches},
 };
-use dibs_flow::{BARRIER_HEADER, CLAIMS_TOPIC, now};
-use dibs_model::{Command, Offset};
+use dibs_flow::{BARRIER_HEADER, CLAIMS_TOPIC};
+use dibs_model::Offset;
 
 pub(crate) use reader::LogReader;
 pub use replaced::Replaced;
 pub use writer::{Convert, HistoryWriter};
 
-use crate::{
-    ClusterError,
-    fetch::{BatchReader, bounds},
-};
+use super::fetch::{BatchReader, bounds};
+use crate::{ClusterError, barrier};
 
 /// Topic of the converted batches. It has the partitions of `dibs.claims`.
 pub const HISTORY_TOPIC: &str = "dibs.history";
-/// Key of a barrier. It is no valid id, so the command reaches no campaign.
-const BARRIER_KEY: &[u8] = b"(erasure)";
 
 /// A record of `dibs.claims` that replaces all earlier ones by a history. Its header is `OFFSET START ID`, as decimal numbers. This
 /// is a format.
@@ -60,13 +56,8 @@ impl Barrier {
         (barrier.offset == record.offset).then_some(barrier)
     }
 
-    /// Encodes the barrier as a command, because other consumers of the topic expect one.
     fn to_batch(self) -> Vec<u8> {
-        let text = format!("{} {} {}", self.offset, self.start, self.id);
-        let header = Header { name: BARRIER_HEADER, value: Some(text.as_bytes()) };
-        let mut batch = BatchBuilder::new();
-        batch.push_with(Some(BARRIER_KEY), Some(&Command::Open.to_json()), &[header]);
-        batch.finish(now().0)
+        barrier::batch(Some(format!("{} {} {}", self.offset, self.start, self.id).as_bytes()))
     }
 
     /// Finds the last barrier of a partition, at the offset `from` or later.
@@ -120,6 +111,8 @@ pub(crate) fn history(number: u32) -> TopicPartition {
 
 #[cfg(test)]
 mod tests {
+    use dibs_client::batch::{BatchBuilder, Header};
+
     use super::*;
 
     #[test]

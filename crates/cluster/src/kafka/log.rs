@@ -16,28 +16,27 @@ use dibs_log::{
 use dibs_model::Offset;
 use futures_util::future::BoxFuture;
 use tokio::{
-    sync::{mpsc, oneshot, watch},
-    task::{LocalSet, spawn_local},
-    time::{sleep, timeout},
+    sync::{mpsc, watch},
+    task::spawn_local,
+    time::timeout,
 };
 
-use crate::{
-    ClusterError,
+use super::{
     copier::{Copier, Stop},
     ends::Ends,
-    identity,
     intake::KafkaTopics,
     member,
     renewal::renew_if_outdated,
-    sender::{self, CommandQueue, Commands, Outgoing, OutgoingHeader},
-    topics,
+    sender, topics,
+};
+use crate::{
+    ClusterError, identity,
+    queue::{self, CommandQueue, Commands, Outgoing},
+    thread,
 };
 
 /// How long a written batch may need until the copy has it.
 const COPY_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// How often the callers of a node with an outdated copy are told to ask again.
-const ABANDON_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How a node uses a cluster.
 pub struct KafkaLogConfig {
@@ -87,22 +86,10 @@ impl KafkaLog {
         store: Arc<Store>,
         config: KafkaLogConfig,
     ) -> BoxFuture<'static, Result<Arc<KafkaLog>, ClusterError>> {
-        Box::pin(async move {
-            let (started, result) = oneshot::channel();
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-            // Built on the thread, because its parts never leave it.
-            let work = async move || match connect(&store, config).await {
-                Ok((log, node)) => {
-                    if started.send(Ok(Arc::new(log))).is_ok() {
-                        node.run().await;
-                    }
-                }
-                Err(error) => drop(started.send(Err(error))),
-            };
-            let thread = std::thread::Builder::new().name("dibs-kafka".into());
-            thread.spawn(move || runtime.block_on(LocalSet::new().run_until(work())))?;
-            result.await.expect("the thread answers")
-        })
+        Box::pin(thread::start("dibs-kafka", async move || {
+            let (log, node) = connect(&store, config).await?;
+            Ok((Arc::new(log), node.run()))
+        }))
     }
 
     /// Connects the pipeline. Its partitions become ready when they have what the cluster has now.
@@ -141,10 +128,7 @@ impl RemoteLog for KafkaLog {
         value: &[u8],
         headers: &[Header<'_>],
     ) -> Result<(), AppendError> {
-        let header = |h: &Header<'_>| OutgoingHeader { name: h.name.into(), value: h.value.map(Into::into) };
-        let headers = headers.iter().map(header).collect();
-        let record = Outgoing { partition, key: key.into(), value: value.into(), headers };
-        self.commands.add(record)
+        self.commands.add(Outgoing::new(partition, key, value, headers))
     }
 
     fn write(&self, topic: &str, partition: u32, batch: Vec<u8>) -> Result<(), String> {
@@ -167,7 +151,7 @@ impl RemoteLog for KafkaLog {
 async fn connect(store: &Store, config: KafkaLogConfig) -> Result<(KafkaLog, Node), ClusterError> {
     let cluster = Cluster::connect(config.client).await?;
     let topics = topics::prepare(&cluster, config.partitions).await?;
-    identity::prepare(store, &topics)?;
+    identity::prepare(store, &topics::identities(&topics))?;
     renew_if_outdated(&cluster, store).await?;
     let copies = topics.iter().filter_map(|t| store.topic(&t.name)).flat_map(|t| t.partitions().to_vec());
     let (claims, others): (Vec<_>, Vec<_>) = copies.partition(|copy| copy.topic() == CLAIMS_TOPIC);
@@ -184,7 +168,7 @@ async fn connect(store: &Store, config: KafkaLogConfig) -> Result<(KafkaLog, Nod
         copied = copied(&ends, &others) => copied?,
         _ = copying => return Err(ClusterError::Copy("it cannot follow the cluster. Start the node again".into())),
     }
-    let (commands, outgoing) = sender::queue();
+    let (commands, outgoing) = queue::channel();
     let (writes, batches) = mpsc::unbounded_channel();
     spawn_local(write_batches(cluster.clone(), others, batches));
     let (pipeline, attached) = mpsc::unbounded_channel();
@@ -287,18 +271,16 @@ impl Node {
             return flow.fail(error.to_string());
         }
         let copier = Copier::new(&self.cluster, self.copies);
-        let abandon = || flow.partitions().iter().for_each(|partition| partition.abandon());
+        let abandon = || queue::abandon(&flow);
         let copying = async {
             // The deciders commit what was appended.
             if let Stop::Failed(error) = copier.run(|_| {}).await {
-                return flow.fail(format!("{error}. The copy of the log in the data folder cannot go on"));
+                return flow.fail(format!(
+                    "{error}. The copy of the log in the data folder cannot go on; see docs/failure-model.md"
+                ));
             }
             self.is_outdated.send_replace(true);
-            // No verdict will arrive, and waiting callers would delay the renewal.
-            loop {
-                abandon();
-                sleep(ABANDON_INTERVAL).await;
-            }
+            queue::keep_abandoning(&flow).await
         };
         let sending = async {
             if let Err(error) = sender::send(&self.cluster, &self.claims, self.commands, &abandon).await {

@@ -18,14 +18,13 @@ use dibs_model::Offset;
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use tokio::time::Instant;
 
-use crate::{
-    ClusterError,
+use super::{
     copier::{Copier, Stop},
     fetch::bounds,
-    identity,
     renewal::renew_if_outdated,
     topics,
 };
+use crate::{ClusterError, identity};
 
 const SETTINGS: &str = "acks=all\nlinger.ms=5\nbatch.size=262144";
 
@@ -219,7 +218,7 @@ pub fn copy_from_cluster(
         for name in topics::names() {
             topics.push(cluster.topic(&name, false).await?);
         }
-        identity::prepare(store, &topics)?;
+        identity::prepare(store, &topics::identities(&topics))?;
         renew_if_outdated(&cluster, store).await?;
         let copies: Vec<Arc<PartitionLog>> = topics
             .iter()

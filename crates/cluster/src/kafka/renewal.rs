@@ -3,21 +3,24 @@
 //! No copier appends a barrier. So a copy that contains one was made from its history, and any other copy is outdated. This needs no
 //! further file, and holds after every crash.
 
-use std::{fmt::Display, sync::Arc};
+use std::sync::Arc;
 
 use dibs_client::{
     Cluster, TopicPartition,
     batch::{Batch, BatchBuilder},
 };
-use dibs_flow::{CLAIMS_TOPIC, now, remove_snapshots};
-use dibs_log::{AppendError, PartitionLog, Store};
+use dibs_flow::{CLAIMS_TOPIC, remove_snapshots};
+use dibs_log::{PartitionLog, Store, batch::set_base_offset};
 use dibs_model::Offset;
 
-use crate::{
-    ClusterError,
+use super::{
     fetch::bounds,
     history::{self, Barrier, LogReader},
     topics,
+};
+use crate::{
+    ClusterError,
+    local::{append, commit},
 };
 
 /// Empty records in a batch that stands for deleted dead letters.
@@ -62,10 +65,13 @@ pub(crate) async fn renew_if_outdated(cluster: &Cluster, store: &Store) -> Resul
             }
         }
         // First, because a snapshot of the old log would fit the offsets of the new one.
-        remove_snapshots(store).map_err(failed)?;
+        remove_snapshots(store).map_err(ClusterError::copy)?;
         for name in [&letters, &claims] {
             let partitions = copies(store, name).len() as u32;
-            store.delete_topic(name).and_then(|()| store.create_topic(name, partitions)).map_err(failed)?;
+            store
+                .delete_topic(name)
+                .and_then(|()| store.create_topic(name, partitions))
+                .map_err(ClusterError::copy)?;
         }
         for (number, barrier, reader) in readers {
             copy_history(&copies(store, &claims)[number as usize], reader, barrier).await?;
@@ -89,7 +95,7 @@ async fn copy_history(
 ) -> Result<(), ClusterError> {
     let mut add = |batch: &Batch<'_>| append(copy, batch.bytes);
     while reader.next_offset() <= barrier && reader.read(barrier + 1, &mut add).await?.is_none() {}
-    copy.commit(now().0).map(drop).map_err(failed)
+    commit(copy)
 }
 
 /// Fills an empty copy with empty records, because its offsets must begin at 0.
@@ -98,28 +104,14 @@ fn fill_until(copy: &PartitionLog, end: Offset) -> Result<(), ClusterError> {
         let mut records = BatchBuilder::new();
         (from..end.min(from + FILLER_RECORDS)).for_each(|_| records.push(None, None));
         let mut batch = records.finish(0);
-        // The checksum covers neither the offset nor the leader epoch. −1 is an unknown epoch.
-        batch[..8].copy_from_slice(&from.to_be_bytes());
+        set_base_offset(&mut batch, from);
+        // The checksum does not cover the leader epoch. −1 is an unknown epoch.
         batch[12..16].copy_from_slice(&(-1_i32).to_be_bytes());
         append(copy, &batch)?;
     }
-    copy.commit(now().0).map(drop).map_err(failed)
-}
-
-fn append(copy: &PartitionLog, batch: &[u8]) -> Result<(), ClusterError> {
-    match copy.append_copy(batch) {
-        Err(AppendError::Full) => {
-            copy.commit(now().0).map_err(failed)?;
-            copy.append_copy(batch).map_err(failed)
-        }
-        appended => appended.map_err(failed),
-    }
+    commit(copy)
 }
 
 async fn first_kept(cluster: &Cluster, copy: &PartitionLog) -> Result<Offset, ClusterError> {
     Ok(bounds(cluster, &TopicPartition::new(copy.topic(), copy.partition() as i32)).await?.start)
-}
-
-fn failed(why: impl Display) -> ClusterError {
-    ClusterError::Copy(why.to_string())
 }

@@ -2,21 +2,13 @@
 //!
 //! No command overtakes a lost one. The claims of an intake topic depend on this, because they are sent again from the lost one on.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering},
-};
+use dibs_client::{Cluster, Producer, ProducerConfig, ProducerRecord, Properties, TopicDescription};
+use tokio::time::{Duration, Instant, sleep};
 
-use dibs_client::{
-    Cluster, Producer, ProducerConfig, ProducerRecord, Properties, TopicDescription, batch::Header,
+use crate::{
+    ClusterError,
+    queue::{CommandQueue, Outgoing},
 };
-use dibs_log::AppendError;
-use tokio::{
-    sync::mpsc,
-    time::{Duration, Instant, sleep},
-};
-
-use crate::ClusterError;
 
 /// Settings of the producer. Records wait for nothing but the request before. Meanwhile they fill the next batch, because
 /// many small requests would keep the brokers busy.
@@ -24,61 +16,6 @@ const SETTINGS: &str = "acks=all\nlinger.ms=0\nmax.in.flight.requests.per.connec
      delivery.timeout.ms=30000\nrequest.timeout.ms=5000";
 /// Delay before a failed step is repeated.
 const RETRY: Duration = Duration::from_millis(100);
-
-/// A record of `dibs.claims`.
-pub(crate) struct Outgoing {
-    pub(crate) partition: u32,
-    pub(crate) key: Box<[u8]>,
-    pub(crate) value: Box<[u8]>,
-    pub(crate) headers: Vec<OutgoingHeader>,
-}
-
-pub(crate) struct OutgoingHeader {
-    pub(crate) name: Box<str>,
-    pub(crate) value: Option<Box<[u8]>>,
-}
-
-/// Takes the records to send.
-pub(crate) struct Commands {
-    records: mpsc::UnboundedSender<Outgoing>,
-    is_discarding: Arc<AtomicBool>,
-}
-
-/// The records that wait for the producer.
-pub(crate) struct CommandQueue {
-    records: mpsc::UnboundedReceiver<Outgoing>,
-    is_discarding: Arc<AtomicBool>,
-}
-
-/// Returns both ends of an empty queue.
-pub(crate) fn queue() -> (Commands, CommandQueue) {
-    let (sender, receiver) = mpsc::unbounded_channel();
-    let is_discarding = Arc::new(AtomicBool::new(false));
-    (
-        Commands { records: sender, is_discarding: is_discarding.clone() },
-        CommandQueue { records: receiver, is_discarding },
-    )
-}
-
-impl Commands {
-    /// Adds a record. The caller holds the lock of its partition's intake.
-    pub(crate) fn add(&self, record: Outgoing) -> Result<(), AppendError> {
-        if self.is_discarding.load(Ordering::SeqCst) {
-            return Err(AppendError::Unavailable);
-        }
-        self.records.send(record).map_err(|_| AppendError::Closed)
-    }
-}
-
-impl CommandQueue {
-    /// Drops exactly the records whose callers `abandon` has told. It takes the lock of each intake, so no record arrives after it.
-    fn discard(&mut self, abandon: &dyn Fn()) {
-        self.is_discarding.store(true, Ordering::SeqCst);
-        abandon();
-        while self.records.try_recv().is_ok() {}
-        self.is_discarding.store(false, Ordering::SeqCst);
-    }
-}
 
 /// Sends records until nobody can add any more. `abandon` tells the callers of all partitions that their outcome is unknown.
 pub(crate) async fn send(
@@ -118,8 +55,7 @@ pub(crate) async fn send(
 }
 
 fn push(producer: &mut Producer, record: &Outgoing) {
-    let headers: Vec<Header<'_>> =
-        record.headers.iter().map(|h| Header { name: &h.name, value: h.value.as_deref() }).collect();
+    let headers = record.headers();
     let pushed = producer.push(&ProducerRecord {
         partition: Some(record.partition as i32),
         key: Some(&record.key),
@@ -134,11 +70,13 @@ fn push(producer: &mut Producer, record: &Outgoing) {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use dibs_broker::{Broker, BrokerConfig};
     use dibs_client::ClientConfig;
     use dibs_flow::CLAIMS_TOPIC;
     use dibs_log::{
-        MemoryStorage, Store, StoreConfig,
+        AppendError, MemoryStorage, Store, StoreConfig,
         records::{Isolation, RecordReader},
     };
     use tokio::sync::Notify;
@@ -146,7 +84,7 @@ mod tests {
     use super::*;
 
     fn record(value: &[u8]) -> Outgoing {
-        Outgoing { partition: 0, key: (*b"c").into(), value: value.into(), headers: Vec::new() }
+        Outgoing::new(0, b"c", value, &[])
     }
 
     #[tokio::test]
@@ -161,7 +99,7 @@ mod tests {
         let topic = cluster.topic(CLAIMS_TOPIC, false).await.unwrap();
         let log = store.partition(CLAIMS_TOPIC, 0).unwrap();
 
-        let ((commands, queue), abandoned) = (queue(), Notify::new());
+        let ((commands, queue), abandoned) = (crate::queue::channel(), Notify::new());
         for value in [&b"first"[..], &[b'x'; 2_000], b"in the producer"] {
             commands.add(record(value)).unwrap();
         }

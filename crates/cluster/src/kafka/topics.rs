@@ -7,10 +7,8 @@ use dibs_flow::{CLAIMS_TOPIC, CODES_TOPIC, SETTINGS_TOPIC};
 use dibs_log::batch::DEAD_LETTER_SUFFIX;
 use futures_util::future::BoxFuture;
 
-use crate::{
-    ClusterError,
-    history::{self, HISTORY_TOPIC},
-};
+use super::history::{self, HISTORY_TOPIC};
+use crate::{ClusterError, identity::CopiedTopic};
 
 /// Replicas of each partition, if the cluster has as many brokers.
 const REPLICAS: usize = 3;
@@ -35,6 +33,16 @@ const SET_BY_SERVICES: [&str; 2] = ["min.insync.replicas", "unclean.leader.elect
 pub(crate) fn names() -> [String; 4] {
     let dead_letters = format!("{CLAIMS_TOPIC}{DEAD_LETTER_SUFFIX}");
     [CLAIMS_TOPIC.to_owned(), dead_letters, CODES_TOPIC.to_owned(), SETTINGS_TOPIC.to_owned()]
+}
+
+/// What a data folder remembers of these topics.
+pub(crate) fn identities(topics: &[TopicDescription]) -> Vec<CopiedTopic> {
+    let identity = |topic: &TopicDescription| CopiedTopic {
+        name: topic.name.clone(),
+        id: topic.id.unwrap_or_default(),
+        partitions: topic.partitions.len() as u32,
+    };
+    topics.iter().map(identity).collect()
 }
 
 /// Creates the topics that are missing, and checks the others. Returns all of them. `partitions` is for a new

@@ -159,11 +159,11 @@ impl EraseCommand {
     fn eraser(&self, folder: &Path, request: &Request) -> anyhow::Result<Eraser> {
         if self.data.join(COPIED_TOPICS_FILE).exists() && !self.cluster_copy {
             bail!(
-                "{} is a copy of a Kafka cluster, which would keep the ids. Run this beside a running node, with its --data",
+                "{} is a copy of the log of a cluster, which would keep the ids. Run this beside a running node, with its --data",
                 self.data.display()
             );
         }
-        request.check_for_folder()?;
+        request.check_without_kafka()?;
         let url = match &self.ledger {
             Some(url) => url.parse().map_err(|error| anyhow!("--ledger: {error}"))?,
             None => memory::default_ledger(folder)?,

@@ -1,4 +1,4 @@
-//! `dibs migrate`: moves the log between a data folder and a Kafka cluster.
+//! `dibs migrate`: moves the log between a data folder and the shared log of a cluster.
 
 use std::{
     collections::BTreeMap,
@@ -8,28 +8,42 @@ use std::{
 
 use anyhow::{Context, bail};
 use dibs_backup::{Known, Source, Target};
-use dibs_log::{OpenError, folder::SECRET_FILE};
+use dibs_cluster::{ClusterError, Database};
+use dibs_keys::Secret;
+use dibs_log::{OpenError, Store, folder::SECRET_FILE};
 use dibs_server::{
-    config::{CLUSTER_SCHEME, client_config},
+    config::{self, LogPlace, LogSetting, client_config},
     data,
 };
+use dibs_sql::DatabaseUrl;
 
-use super::process::StopSignals;
+use super::{ledger::LedgerLogin, outcome::InvalidConfig, process::StopSignals};
 
 /// `dibs migrate`
 #[derive(clap::Args)]
 pub(crate) struct MigrateCommand {
-    /// Data folder of a server, running or stopped, or a cluster as kafka://HOST:PORT,HOST:PORT,...
+    /// Data folder of a server, running or stopped, or the --log of a cluster: postgres://..., mysql://... or kafka://...
     #[arg(long, value_name = "DIR|URL")]
-    from: String,
+    from: LogSetting,
 
-    /// The cluster to copy to, or a folder for a copy of the cluster's log
+    /// The --log of the cluster to copy to, or a folder for a copy of the cluster's log
     #[arg(long, value_name = "URL|DIR")]
-    to: String,
+    to: LogSetting,
 
     /// File with settings for the connection to the Kafka cluster, in the format of Kafka's client.properties
     #[arg(long, env = "DIBS_LOG_CONFIG", value_name = "FILE")]
     log_config: Option<PathBuf>,
+
+    /// File with the secret, which encrypts a log in a database [default: secret.key in the folder of --from]
+    #[arg(long, env = "DIBS_SECRET_FILE", value_name = "FILE")]
+    secret_file: Option<PathBuf>,
+
+    /// The secret itself, as 64 hexadecimal digits
+    #[arg(long, env = "DIBS_SECRET", value_name = "HEX", hide_env_values = true)]
+    secret: Option<String>,
+
+    #[command(flatten)]
+    login: LedgerLogin,
 }
 
 /// A copy of the data folder of a running server. It is like the disk after a power cut, so opening it repairs the last
@@ -69,65 +83,127 @@ fn is_in_use(error: &anyhow::Error) -> bool {
     matches!(error.downcast_ref(), Some(OpenError::Locked { .. }))
 }
 
-pub(crate) fn run(command: &MigrateCommand) -> anyhow::Result<()> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    // From now on, Ctrl-C ends the copying, so that a copy of the data folder is deleted.
-    let mut stop_signals = runtime.block_on(async { StopSignals::new() })?;
-    let client = |address: &str| client_config(address, command.log_config.as_deref());
-    match (command.from.strip_prefix(CLUSTER_SCHEME), command.to.strip_prefix(CLUSTER_SCHEME)) {
-        (None, Some(cluster)) => {
-            let (data, client) = (Path::new(&command.from), client(cluster)?);
-            let (store, copy) = match data::open_existing(data) {
-                Err(error) if is_in_use(&error) => {
-                    let copy = FolderCopy::create(data).context("cannot copy the data folder")?;
-                    (data::open_existing(&copy.0)?, Some(copy))
-                }
-                opened => (opened?, None),
-            };
-            data::check_kind(&store, data, false)?;
-            let is_stopped = copy.is_none();
-            let copied = runtime.block_on(async {
-                tokio::select! {
-                    copied = dibs_cluster::copy_to_cluster(&store, client, is_stopped) => Ok(copied?),
-                    () = stop_signals.recv() => bail!("interrupted. Run this command again: it copies the rest"),
-                }
-            })?;
-            store.close()?;
-            println!("copied {copied} records");
-            if is_stopped && !data.join(SECRET_FILE).exists() {
-                println!(
-                    "The cluster has the whole log. Start the nodes with --log {} and the same secret as before",
-                    command.to
-                );
-            } else if is_stopped {
-                println!(
-                    "The cluster has the whole log. Start the nodes with --log {} and the secret of this server: \
-                     --secret-file with a copy of {}",
-                    command.to,
-                    data.join(SECRET_FILE).display()
-                );
-            } else {
-                println!(
-                    "The server is still running. Stop it, and run this command again: it copies the rest in a moment"
-                );
+/// Runs the copying until Ctrl-C, which then lets the temporary copy of a data folder be deleted.
+struct Copying {
+    runtime: tokio::runtime::Runtime,
+    stop_signals: StopSignals,
+}
+
+impl Copying {
+    fn new() -> anyhow::Result<Copying> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let stop_signals = runtime.block_on(async { StopSignals::new() })?;
+        Ok(Copying { runtime, stop_signals })
+    }
+
+    fn run(&mut self, copy: impl Future<Output = Result<u64, ClusterError>>) -> anyhow::Result<u64> {
+        self.runtime.block_on(async {
+            tokio::select! {
+                copied = copy => Ok(copied?),
+                () = self.stop_signals.recv() => bail!("interrupted. Run this command again: it copies the rest"),
             }
-        }
-        (Some(cluster), None) => {
+        })
+    }
+}
+
+pub(crate) fn run(command: &MigrateCommand) -> anyhow::Result<()> {
+    let from = command.from.place().context("--from").context(InvalidConfig)?;
+    let to = command.to.place().context("--to").context(InvalidConfig)?;
+    let mut copying = Copying::new()?;
+    let client = |address: &str| client_config(address, command.log_config.as_deref());
+    match (from, to) {
+        (LogPlace::Folder(data), LogPlace::Kafka(cluster)) => {
             let client = client(cluster)?;
-            let store = data::open(Path::new(&command.to), BTreeMap::new())?;
-            data::check_kind(&store, Path::new(&command.to), false)?;
-            let copied = runtime.block_on(async {
-                tokio::select! {
-                    copied = dibs_cluster::copy_from_cluster(client, &store) => Ok(copied?),
-                    () = stop_signals.recv() => bail!("interrupted. Run this command again: it copies the rest"),
+            command.copy_folder(Path::new(data), |store, is_stopped| {
+                copying.run(dibs_cluster::copy_to_cluster(store, client, is_stopped))
+            })
+        }
+        (LogPlace::Folder(data), LogPlace::Database(url)) => {
+            command.copy_folder(Path::new(data), |store, is_stopped| {
+                let secret = data::load_secret(store, command.secret()?)?;
+                if dibs_flow::read_fingerprint(store)?.is_some_and(|own| own != secret.fingerprint()) {
+                    bail!("{data} belongs to another secret. Set --secret-file as for `dibs serve`");
                 }
+                copying.run(dibs_cluster::copy_to_database(
+                    store,
+                    &command.database(url, secret)?,
+                    is_stopped,
+                ))
+            })
+        }
+        (LogPlace::Kafka(cluster), LogPlace::Folder(data)) => {
+            let client = client(cluster)?;
+            fill_folder(Path::new(data), |store| copying.run(dibs_cluster::copy_from_cluster(client, store)))
+        }
+        (LogPlace::Database(url), LogPlace::Folder(data)) => {
+            let secret = command.secret()?.context("the log in a database is encrypted: set --secret-file");
+            let database = command.database(url, secret.context(InvalidConfig)?)?;
+            fill_folder(Path::new(data), |store| {
+                copying.run(dibs_cluster::copy_from_database(&database, store))
             })?;
-            store.close()?;
-            println!("copied {copied} records. {} has the log up to the start of this command", command.to);
+            println!(
+                "To move there, stop all nodes and run this command again. Then start one server with --data {data}, and with their \
+                 secret and ledger"
+            );
+            Ok(())
         }
         _ => bail!(
-            "one of --from and --to must be a cluster, such as kafka://k1:9092, and the other one a folder"
+            "one of --from and --to must be a cluster, such as postgres://dibs@db/shop or kafka://k1:9092, and the other one a folder"
         ),
     }
+}
+
+impl MigrateCommand {
+    fn secret(&self) -> anyhow::Result<Option<Secret>> {
+        config::secret(self.secret.as_deref(), self.secret_file.as_deref()).context(InvalidConfig)
+    }
+
+    fn database(&self, url: DatabaseUrl, secret: Secret) -> anyhow::Result<Database> {
+        Ok(Database { url, password: self.login.password()?, secret })
+    }
+
+    /// Copies the log of a server. `copy` also gets whether the server is stopped.
+    fn copy_folder(
+        &self,
+        data: &Path,
+        copy: impl FnOnce(&Store, bool) -> anyhow::Result<u64>,
+    ) -> anyhow::Result<()> {
+        let (store, snapshot) = match data::open_existing(data) {
+            Err(error) if is_in_use(&error) => {
+                let snapshot = FolderCopy::create(data).context("cannot copy the data folder")?;
+                (data::open_existing(&snapshot.0)?, Some(snapshot))
+            }
+            opened => (opened?, None),
+        };
+        data::check_kind(&store, data, false)?;
+        let is_stopped = snapshot.is_none();
+        let copied = copy(&store, is_stopped)?;
+        store.close()?;
+        println!("copied {copied} records");
+        let secret_file = data.join(SECRET_FILE);
+        let secret = match secret_file.exists() {
+            true => {
+                format!("the secret of this server: --secret-file with a copy of {}", secret_file.display())
+            }
+            false => "the same secret as before".to_owned(),
+        };
+        if is_stopped {
+            println!("The cluster has the whole log. Start the nodes with --log {} and {secret}", self.to);
+        } else {
+            println!(
+                "The server is still running. Stop it, and run this command again: it copies the rest in a moment"
+            );
+        }
+        Ok(())
+    }
+}
+
+/// Copies the log of a cluster into a folder.
+fn fill_folder(data: &Path, copy: impl FnOnce(&Store) -> anyhow::Result<u64>) -> anyhow::Result<()> {
+    let store = data::open(data, BTreeMap::new())?;
+    data::check_kind(&store, data, false)?;
+    let copied = copy(&store)?;
+    store.close()?;
+    println!("copied {copied} records. {} has the log up to the start of this command", data.display());
     Ok(())
 }

@@ -8,7 +8,7 @@ use std::{collections::BTreeSet, ffi::OsStr};
 use clap::{Arg, ArgMatches, CommandFactory, FromArgMatches, error::ErrorKind, parser::ValueSource};
 use dibs_log::folder::COPIED_TOPICS_FILE;
 use dibs_server::{
-    config::{CLUSTER_SCHEME, ServerSettings},
+    config::{LogSetting, ServerSettings},
     memory::{has_coupon_table, has_ledger_elsewhere},
 };
 
@@ -99,7 +99,8 @@ fn command_risks(command: &Command) -> Vec<Risk> {
 
 /// `given` has the settings of the flags, the other variables and the file.
 fn server_risks(given: &ServerSettings) -> Vec<Risk> {
-    let is_node = given.log.as_deref().is_some_and(|log| log.starts_with(CLUSTER_SCHEME));
+    let is_node = given.log.as_ref().is_some_and(|log| log.folder().is_none());
+    let has_kafka = given.log.as_ref().is_some_and(LogSetting::is_kafka);
     let folder = given.clone().with_defaults().data.expect("has a default");
     let has_folder = given.data.is_some() || given.log.is_some() && !is_node;
     let was_node = folder.join(COPIED_TOPICS_FILE).exists();
@@ -120,7 +121,7 @@ fn server_risks(given: &ServerSettings) -> Vec<Risk> {
         ("DIBS_LEDGER", (given.ledger.is_none() && has_other_ledger).then_some(OTHER_LEDGER)),
         ("DIBS_COUPON_TABLE", loses_table.then_some("your coupon table would get no more rows")),
         ("DIBS_EVENTS", has_no_webhook.then_some("events would go to a topic instead of your webhook")),
-        ("DIBS_LOG_CONFIG", (is_node && given.log_config.is_none()).then_some(NO_TLS)),
+        ("DIBS_LOG_CONFIG", (has_kafka && given.log_config.is_none()).then_some(NO_TLS)),
         ("DIBS_KAFKA_CONFIG", has_open_broker.then_some("Kafka clients would need no login")),
         ("DIBS_ADMIN_KEY", no_key),
         ("DIBS_CONFIG", no_key),

@@ -162,9 +162,7 @@ impl App {
             let replayed = Box::pin(tokio::time::timeout(REPLAY_WAIT, self.flow.replayed())).await;
             replayed.map_err(|_| Problem::not_ready())?;
             if !self.flow.is_replayed() {
-                return Err(
-                    Problem::not_ready().detail("the Kafka cluster does not answer: ask another node")
-                );
+                return Err(Problem::not_ready().detail("the shared log does not respond: ask another node"));
             }
         }
         if self.flow.is_in_cluster()

@@ -1,6 +1,6 @@
 //! Creates and updates the tables. Any number of processes may start at the same time.
 
-use dibs_sql::{Connection, DatabaseUrl, Dialect, Sql, SqlError, TransientCause, Value};
+use dibs_sql::{Connection, DatabaseUrl, Dialect, MIGRATION_LOCK, Sql, SqlError, TransientCause, Value};
 
 use super::tables::quoted;
 use crate::error::{LedgerError, OpenError};
@@ -41,9 +41,6 @@ const MYSQL_STEPS: &[&str] = &[
 
 /// The end of MySQL's message if a repeated step adds a column again.
 const DUPLICATE_COLUMN: &str = "(error 1060)";
-
-/// Key of PostgreSQL's advisory lock for migrations: "dibs" in ASCII.
-const MIGRATION_LOCK: i64 = 0x6469_6273;
 
 /// Creates or updates the tables at a URL.
 pub(super) struct Migration<'a> {

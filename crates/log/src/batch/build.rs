@@ -131,6 +131,16 @@ pub fn set_producer(batch: &mut [u8], id: i64, epoch: i16, sequence: i32) {
     set_crc(batch);
 }
 
+/// Moves a finished batch to another offset. The CRC does not cover it.
+pub fn set_base_offset(batch: &mut [u8], offset: Offset) {
+    batch[0..8].copy_from_slice(&offset.to_be_bytes());
+}
+
+/// Gives all records of a finished batch this `LogAppendTime`, in ms.
+pub fn set_append_time(batch: &mut [u8], append_time: i64) {
+    stamp_batch(batch, append_time, true, false);
+}
+
 /// Starts a batch at the end of `out`. [`seal_batch`] and [`stamp_batch`] complete its header.
 pub(crate) fn open_batch(out: &mut Vec<u8>) {
     let at = out.len();

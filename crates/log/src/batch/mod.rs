@@ -17,7 +17,7 @@ mod read;
 
 #[cfg(test)]
 pub(crate) use build::set_crc;
-pub use build::{BatchBuilder, set_producer};
+pub use build::{BatchBuilder, set_append_time, set_base_offset, set_producer};
 pub(crate) use build::{
     open_batch, put_record, rebuild, recompress, record_size, seal_batch, set_max_timestamp, stamp_batch,
 };

@@ -269,6 +269,11 @@ fn check_write(
     request: Request,
     execute: Option<bool>,
 ) -> Result<(Arc<Request>, usize, bool), Problem> {
+    if !write.app.host.has_kafka {
+        return Err(Problem::invalid(
+            "dead letters cannot be replayed or dropped while the log is in a database",
+        ));
+    }
     let (limit, is_trial) = (request.limit(10_000, 10_000)?, execute != Some(true));
     if is_trial && write.dry_run == Some(false) {
         return Err(Problem::invalid("dry_run is false, so send execute as true").field("execute"));

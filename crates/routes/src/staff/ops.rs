@@ -52,7 +52,7 @@ pub(crate) fn failure(app: &Office) -> Option<String> {
             Some("the log cannot be written any more: restart the server, which verifies it".to_owned())
         }
         None if !app.flow.is_answering() => {
-            Some("the Kafka cluster accepts no claims: the log of this server names the cause".to_owned())
+            Some("the shared log accepts no claims: the log of this server names the cause".to_owned())
         }
         None if lacks_jwt_keys(app) => Some(
             "the keys of users' JWTs were not fetched yet: the log of this server names the cause".to_owned(),

@@ -1,66 +1,128 @@
-//! Settings for a log in a Kafka cluster.
+//! Settings for a log that several nodes share.
 
 use std::path::Path;
 
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, anyhow, bail, ensure};
 use dibs_client::{ClientConfig, Properties};
-use dibs_cluster::{KafkaLogConfig, SharedGate};
+use dibs_cluster::{Database, DatabaseLogConfig, KafkaLogConfig, SharedGate};
+use dibs_keys::Secret;
 use dibs_sql::DatabaseUrl as LedgerUrl;
 
-use super::settings::{CLUSTER_SCHEME, ServerSettings};
+use super::{
+    events::is_webhook,
+    log::{LogPlace, LogSetting},
+    retention::press_limits,
+    settings::ServerSettings,
+};
 use crate::text_file;
 
-/// Returns how to connect to the cluster. `None` if the log is in a folder.
+/// How a node reaches the shared log.
+pub(crate) enum ClusterConfig {
+    Kafka(Box<KafkaLogConfig>),
+    Database(Box<DatabaseLogConfig>),
+}
+
+/// Rejects a `--log` or `--data` that would become the name of a folder by mistake.
+pub(super) fn check_places(settings: &ServerSettings) -> anyhow::Result<()> {
+    settings.log.as_ref().map(LogSetting::place).transpose().context("--log")?;
+    let is_url = |data: &&Path| data.to_string_lossy().contains("://") && !data.exists();
+    ensure!(
+        settings.data.as_deref().filter(is_url).is_none(),
+        "--data must be a folder. Give a URL to --log"
+    );
+    Ok(())
+}
+
+/// Returns how to reach the shared log. `None` if the log is in a folder.
 pub(super) fn config(
     settings: &ServerSettings,
     ledger: &LedgerUrl,
-    has_secret: bool,
-) -> anyhow::Result<Option<KafkaLogConfig>> {
-    let Some(log) = &settings.log else {
-        return match settings.log_config {
-            Some(_) => bail!("--log-config needs --log kafka://HOST:PORT"),
-            None => Ok(None),
-        };
-    };
-    let Some(bootstrap) = log.strip_prefix(CLUSTER_SCHEME) else {
-        if settings.data.as_deref().is_some_and(|data| data != log.as_str()) {
+    ledger_password: Option<&str>,
+    secret: Option<&Secret>,
+) -> anyhow::Result<Option<ClusterConfig>> {
+    let partitions = settings.partitions.expect("has a default");
+    match settings.log.as_ref().map(LogSetting::place).transpose()? {
+        Some(LogPlace::Kafka(bootstrap)) => {
+            check_node(settings, ledger, secret)?;
+            let client = client_config(bootstrap, settings.log_config.as_deref()).context("--log")?;
+            Ok(Some(ClusterConfig::Kafka(Box::new(KafkaLogConfig { client, partitions }))))
+        }
+        Some(LogPlace::Database(url)) => {
+            check_without_kafka(settings)?;
+            let secret = check_node(settings, ledger, secret)?.clone();
+            // The password of the ledger goes to no other database.
+            let password =
+                ledger_password.filter(|_| url.to_string() == ledger.to_string()).map(str::to_owned);
+            let (database, presses) = (Database { url, password, secret }, press_limits(settings)?);
+            Ok(Some(ClusterConfig::Database(Box::new(DatabaseLogConfig { database, partitions, presses }))))
+        }
+        Some(LogPlace::Folder(log)) if settings.data.as_deref().is_some_and(|data| data != log) => {
             bail!(
                 "--log and --data name different folders: the log is in the data folder, so set only one of them"
-            );
+            )
         }
-        return Ok(None);
-    };
-    if !has_secret {
+        None if settings.log_config.is_some() => bail!("--log-config needs --log kafka://HOST:PORT"),
+        Some(LogPlace::Folder(_)) | None => Ok(None),
+    }
+}
+
+/// Checks what every node of a cluster needs. Returns the secret.
+fn check_node<'a>(
+    settings: &ServerSettings,
+    ledger: &LedgerUrl,
+    secret: Option<&'a Secret>,
+) -> anyhow::Result<&'a Secret> {
+    let Some(secret) = secret else {
         bail!(
             "all nodes of a cluster need the same secret: write the output of `openssl rand -hex 32` into a file, and set \
              --secret-file"
         );
-    }
+    };
     if matches!(ledger, LedgerUrl::Sqlite(_)) {
         bail!(
             "all nodes of a cluster write to the same ledger: set --ledger postgres://USER@HOST/DATABASE or \
              mysql://USER@HOST/DATABASE"
         );
     }
-    if settings.kafka_listen.is_some()
-        || settings.kafka_config.is_some()
-        || !settings.kafka_set.is_empty()
-        || !settings.kafka_add_scram.is_empty()
-    {
+    if has_broker_settings(settings) {
         bail!(
             "Kafka clients connect to the cluster of --log, so --kafka-listen, --kafka-set, --kafka-config and \
              --kafka-add-scram do not apply"
         );
     }
-    let client = client_config(bootstrap, settings.log_config.as_deref()).context("--log")?;
-    Ok(Some(KafkaLogConfig { client, partitions: settings.partitions.expect("has a default") }))
+    Ok(secret)
+}
+
+fn has_broker_settings(settings: &ServerSettings) -> bool {
+    settings.kafka_listen.is_some()
+        || settings.kafka_config.is_some()
+        || !settings.kafka_set.is_empty()
+        || !settings.kafka_add_scram.is_empty()
+}
+
+/// Rejects the settings that need Kafka topics, which a log in a database does not have.
+fn check_without_kafka(settings: &ServerSettings) -> anyhow::Result<()> {
+    const ADVICE: &str = "The log is in a database, which has no Kafka topics. For these, use one server, or --log kafka://HOST:PORT";
+    ensure!(
+        !has_broker_settings(settings),
+        "--kafka-listen and the other --kafka settings need Kafka. {ADVICE}"
+    );
+    ensure!(settings.sagas.is_none(), "--sagas needs Kafka. {ADVICE}");
+    ensure!(settings.log_config.is_none(), "--log-config needs --log kafka://HOST:PORT");
+    ensure!(
+        settings.events.as_deref().is_none_or(|to| to == "off" || is_webhook(to)),
+        "--events names a topic, and the log is in a database. Give it a webhook, or publish the outbox to Kafka with `dibs relay`"
+    );
+    Ok(())
 }
 
 /// Returns what shares the limit of claims in flight between the nodes.
 pub(super) fn gate(settings: &ServerSettings) -> anyhow::Result<Option<SharedGate>> {
     let Some(url) = &settings.gate else { return Ok(None) };
-    if !settings.log.as_deref().is_some_and(|log| log.starts_with(CLUSTER_SCHEME)) {
-        bail!("--gate needs --log kafka://HOST:PORT: a single node has nothing to share");
+    if settings.log.as_ref().is_none_or(|log| log.folder().is_some()) {
+        bail!(
+            "--gate needs --log kafka://HOST:PORT, or a log in a database: a single node has nothing to share"
+        );
     }
     let gate = SharedGate::new(url.reveal()).map_err(|error| anyhow!("--gate: {error}"))?;
     Ok(Some(gate))
@@ -82,29 +144,83 @@ pub fn client_config(bootstrap: &str, file: Option<&Path>) -> anyhow::Result<Cli
 
 #[cfg(test)]
 mod tests {
-    use super::super::{ServerConfig, ServerSettings};
+    use super::{super::ServerConfig, *};
+
+    fn with_log(log: &str) -> ServerSettings {
+        ServerSettings { log: Some(log.to_owned().into()), ..Default::default() }
+    }
+
+    fn error_of(settings: &ServerSettings) -> String {
+        format!("{:#}", ServerConfig::new(settings.clone()).map(|_| ()).unwrap_err())
+    }
 
     #[test]
     fn a_cluster_needs_a_common_secret_and_ledger() {
-        let error_of = |settings: &ServerSettings| {
-            ServerConfig::new(settings.clone()).map(|_| ()).unwrap_err().to_string()
-        };
-        let mut settings = ServerSettings { log: Some("kafka://a:9092,b:9092".into()), ..Default::default() };
+        let mut settings = with_log("kafka://a:9092,b:9092");
         assert!(error_of(&settings).contains("--secret-file"));
         settings.secret = Some("ab".repeat(32).into());
         assert!(error_of(&settings).contains("--ledger"));
         settings.ledger = Some("postgres://dibs@127.0.0.1/dibs".to_owned().into());
         let config = ServerConfig::new(settings.clone()).unwrap();
-        assert_eq!(config.cluster.unwrap().client.bootstrap, ["a:9092", "b:9092"]);
+        assert!(
+            matches!(config.cluster, Some(ClusterConfig::Kafka(log)) if log.client.bootstrap == ["a:9092", "b:9092"])
+        );
         settings.kafka_listen = Some("127.0.0.1:0".into());
         assert!(error_of(&settings).contains("--kafka-listen"));
     }
 
     #[test]
     fn a_log_in_a_folder_is_the_data_folder() {
-        let settings = ServerSettings { log: Some("events".into()), ..Default::default() };
+        let settings = with_log("events");
         assert_eq!(ServerConfig::new(settings.clone()).unwrap().data.to_str(), Some("events"));
         let both = ServerSettings { data: Some("other".into()), ..settings };
         assert!(ServerConfig::new(both).is_err());
+    }
+
+    #[test]
+    fn a_url_never_becomes_a_folder_and_its_password_is_not_shown() {
+        for url in [
+            "redis://u:marker@h/0",
+            "postgress://u:marker@h/d",
+            "sqlite:///tmp/log",
+            "mysql://u:marker@h",
+            "s3://marker",
+        ] {
+            let error = error_of(&with_log(url));
+            assert!(error.starts_with("--log: ") && !error.contains("marker"), "{error}");
+        }
+        assert!(
+            error_of(&ServerSettings { data: Some("postgres://h/d".into()), ..Default::default() })
+                .contains("--log")
+        );
+        assert!(!with_log("postgres://u:marker@h/d").with_defaults().to_toml().unwrap().contains("marker"));
+    }
+
+    #[test]
+    fn a_log_in_a_database_has_the_ledger_too_and_rejects_what_needs_kafka() {
+        assert!(error_of(&with_log("postgres://h/shop")).contains("--secret-file"));
+        let (secret, ledger_password) = (Some("ab".repeat(32).into()), Some("p".to_owned().into()));
+        let node = ServerSettings { secret, ledger_password, ..with_log("postgres://h/shop") };
+        let password_of = |settings: ServerSettings| match ServerConfig::new(settings).unwrap().cluster {
+            Some(ClusterConfig::Database(log)) => log.database.password,
+            _ => panic!("the log is not in a database"),
+        };
+        let config = ServerConfig::new(node.clone()).unwrap();
+        assert_eq!(
+            (config.ledger.to_string().as_str(), config.data.to_str()),
+            ("postgres://h/shop", Some("dibs-data"))
+        );
+        assert_eq!(password_of(node.clone()).as_deref(), Some("p"));
+        assert_eq!(
+            password_of(ServerSettings { ledger: Some("mysql://other/d".to_owned().into()), ..node.clone() }),
+            None
+        );
+        for needs_kafka in [
+            ServerSettings { kafka_listen: Some("127.0.0.1:0".into()), ..node.clone() },
+            ServerSettings { sagas: Some("sagas.toml".into()), ..node.clone() },
+            ServerSettings { events: Some("coupons".into()), ..node.clone() },
+        ] {
+            assert!(error_of(&needs_kafka).contains("in a database"));
+        }
     }
 }

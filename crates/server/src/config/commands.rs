@@ -12,12 +12,13 @@ use super::{Redacted, file, settings::ServerSettings};
 pub fn shared_flags(path: &Path) -> anyhow::Result<Vec<(&'static str, OsString)>> {
     let given = file::read(path)?;
     let (url, data) = (url_of(&given), given.clone().with_defaults().data);
+    let ledger = given.ledger.clone().or_else(|| given.log.as_ref()?.as_ledger());
     let reveal = |secret: &Option<Redacted>| secret.as_ref().map(|secret| secret.reveal().into());
     let flags = [
         ("url", url.map(Into::into)),
         ("admin-key", reveal(&given.admin_key)),
         ("data", data.map(Into::into)),
-        ("ledger", given.ledger.as_ref().map(|ledger| ledger.reveal().into())),
+        ("ledger", ledger.map(|ledger| ledger.reveal().into())),
         ("ledger-password", reveal(&given.ledger_password)),
         ("ledger-password-file", given.ledger_password_file.map(Into::into)),
         ("coupon-table", given.coupon_table.filter(|file| file.as_os_str() != "off").map(Into::into)),

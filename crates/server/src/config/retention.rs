@@ -1,7 +1,8 @@
 //! When the user ids of a closed campaign are erased.
 
-use anyhow::{anyhow, ensure};
+use anyhow::{anyhow, bail, ensure};
 use dibs_model::Timestamp;
+use dibs_presses::TopicLimits;
 
 use super::settings::ServerSettings;
 
@@ -39,6 +40,17 @@ fn time_of_day(text: &str) -> anyhow::Result<Timestamp> {
             "--erase-at must be a time of day with its offset from UTC, such as 04:00+09:00, and is {text:?}"
         )
     })
+}
+
+/// Returns how many presses are kept. `None` if presses are not recorded.
+pub(super) fn press_limits(settings: &ServerSettings) -> anyhow::Result<Option<TopicLimits>> {
+    let megabytes = settings.press_mb.expect("has a default");
+    let days = settings.press_days.expect("has a default");
+    if megabytes > 1_000_000 || !(1..=36_500).contains(&days) {
+        bail!("--press-mb must be 0 to 1000000, and --press-days 1 to 36500");
+    }
+    let limits = TopicLimits { bytes: megabytes * 1_000_000, age_ms: days * 24 * 3_600 * 1_000 };
+    Ok((megabytes > 0).then_some(limits))
 }
 
 #[cfg(test)]

@@ -8,10 +8,10 @@ use dibs_ledger::ServerOptions;
 use dibs_log::folder::LEDGER_FILE;
 use serde::{Deserialize, Serialize};
 
-use super::redacted::{KafkaSetting, LedgerSetting, Redacted};
-
-/// How `--log` begins if it names a Kafka cluster, and not a folder.
-pub const CLUSTER_SCHEME: &str = "kafka://";
+use super::{
+    log::LogSetting,
+    redacted::{KafkaSetting, LedgerSetting, Redacted},
+};
 
 /// Settings of a server, not validated. `None` if a setting is not given.
 #[derive(clap::Args, Deserialize, Serialize, Default, Clone, Debug)]
@@ -21,9 +21,10 @@ pub struct ServerSettings {
     #[arg(long, env = "DIBS_DATA", value_name = "DIR", help_heading = "Data")]
     pub data: Option<PathBuf>,
 
-    /// Where the log is: a folder, or a Kafka cluster as kafka://HOST:PORT,HOST:PORT,... [default: the data folder]
-    #[arg(long, env = "DIBS_LOG", value_name = "DIR|URL", help_heading = "Data")]
-    pub log: Option<String>,
+    /// Where the log is: a folder, or for several nodes postgres://USER@HOST/DATABASE, mysql://USER@HOST/DATABASE or
+    /// kafka://HOST:PORT,HOST:PORT,... [default: the data folder]
+    #[arg(long, env = "DIBS_LOG", value_name = "DIR|URL", hide_env_values = true, help_heading = "Data")]
+    pub log: Option<LogSetting>,
 
     /// File with settings for the connection to the Kafka cluster, in the format of Kafka's client.properties
     #[arg(long, env = "DIBS_LOG_CONFIG", value_name = "FILE", help_heading = "Data")]
@@ -72,7 +73,7 @@ pub struct ServerSettings {
     pub kafka_add_scram: Vec<Redacted>,
 
     /// Database of issued coupons: sqlite:PATH, postgres://USER@HOST/DATABASE or mysql://USER@HOST/DATABASE [default:
-    /// ledger.db in the data folder]
+    /// the database of --log, or ledger.db in the data folder]
     #[arg(long, env = "DIBS_LEDGER", value_name = "URL", hide_env_values = true, help_heading = "Ledger")]
     pub ledger: Option<LedgerSetting>,
 
@@ -81,7 +82,7 @@ pub struct ServerSettings {
     #[serde(skip)]
     pub has_default_ledger: bool,
 
-    /// Password for the ledger. Other users of this machine can see flags, so use the variable or a file
+    /// Password for the ledger, and for a log in the same database. Other users of this machine can see flags, so use the variable or a file
     #[arg(
         long,
         env = "DIBS_LEDGER_PASSWORD",
@@ -116,7 +117,7 @@ pub struct ServerSettings {
     pub coupon_table: Option<PathBuf>,
 
     /// Where events such as "issued" and "sold_out" go: a topic, or a webhook as https://... With "off" they stay in the
-    /// ledger's outbox table, for a relay of your own [default: dibs.coupons]
+    /// ledger's outbox table, for a relay of your own [default: dibs.coupons, or off if the log is in a database]
     #[arg(long, env = "DIBS_EVENTS", value_name = "TOPIC|URL|off", help_heading = "Events and pages")]
     pub events: Option<String>,
 
@@ -403,9 +404,13 @@ impl ServerSettings {
     /// Fills in the defaults.
     pub fn with_defaults(mut self) -> ServerSettings {
         let flow = FlowConfig::default();
-        let folder = self.log.as_deref().filter(|log| !log.starts_with(CLUSTER_SCHEME));
+        let folder = self.log.as_ref().and_then(LogSetting::folder);
         let data = self.data.get_or_insert_with(|| folder.unwrap_or("dibs-data").into()).clone();
         self.listen.get_or_insert_with(|| "127.0.0.1:8080".into());
+        if let Some(database) = self.log.as_ref().and_then(LogSetting::as_ledger) {
+            self.ledger.get_or_insert(database);
+            self.events.get_or_insert_with(|| "off".into());
+        }
         self.has_default_ledger |= self.ledger.is_none();
         self.ledger.get_or_insert_with(|| data.join(LEDGER_FILE).to_string_lossy().into_owned().into());
         self.ledger_connections.get_or_insert(ServerOptions::default().connections);
@@ -448,6 +453,7 @@ impl ServerSettings {
         // All secrets have the same text in the tables, so they are compared here.
         let secrets = [
             ("admin_key", self.admin_key != other.admin_key),
+            ("log", self.log != other.log),
             ("ledger", self.ledger != other.ledger),
             ("ledger_password", self.ledger_password != other.ledger_password),
             ("secret", self.secret != other.secret),

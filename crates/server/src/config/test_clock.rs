@@ -6,7 +6,7 @@ use anyhow::{bail, ensure};
 use dibs_broker::BrokerConfig;
 use dibs_http::Port;
 
-use super::{CLUSTER_SCHEME, ServerSettings, events::is_webhook};
+use super::{ServerSettings, events::is_webhook};
 
 /// The first Kafka setting of a server with a test clock. Producers do not know that clock, so the records of an intake topic would
 /// seem older than their campaign.
@@ -29,8 +29,8 @@ pub(super) fn check(
         );
     }
     ensure!(
-        !settings.log.as_ref().is_some_and(|log| log.starts_with(CLUSTER_SCHEME)),
-        "--test-clock cannot move the time of a Kafka cluster. Remove --log"
+        settings.log.as_ref().is_none_or(|log| log.folder().is_some()),
+        "--test-clock cannot move the time of a Kafka cluster or a database. Remove --log"
     );
     ensure!(
         settings.events.as_deref().is_none_or(|to| !is_webhook(to) || dibs_outbound::is_on_this_machine(to)),

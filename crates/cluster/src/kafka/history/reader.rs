@@ -11,7 +11,7 @@ use dibs_model::Offset;
 use super::{Barrier, claims, history, part_key};
 use crate::{
     ClusterError,
-    fetch::{BatchReader, bounds},
+    kafka::fetch::{BatchReader, bounds},
 };
 
 /// Gets the batches of the log, in order.

@@ -11,7 +11,7 @@ use dibs_model::Offset;
 use futures_util::future::LocalBoxFuture;
 
 use super::{Barrier, LogReader, claims, history, part_key};
-use crate::{ClusterError, fetch::bounds};
+use crate::{ClusterError, kafka::fetch::bounds};
 
 /// Size of a record of `dibs.history`. Kafka accepts 1 MB by default.
 const PART_BYTES: usize = 512 << 10;

@@ -1,0 +1,109 @@
+//! Moves the log between a data folder and a database. Every batch keeps its bytes, and so its offsets and its time.
+
+use std::sync::Arc;
+
+use dibs_flow::CLAIMS_TOPIC;
+use dibs_log::{PartitionLog, Store, batch::Batches};
+use dibs_model::Offset;
+use futures_util::future::LocalBoxFuture;
+use uuid::Uuid;
+
+use super::{
+    block::{FULL_BYTES, Layout, Slot},
+    copy::{LocalCopy, has_batch},
+    reader::Position,
+    session::Database,
+    tables::Tables,
+    writer::CopyWriter,
+};
+use crate::{ClusterError, identity};
+
+/// Copies the records of `store` that the database lacks, and returns their number. This also restores lost commits from the
+/// folder of a node.
+///
+/// It can be interrupted and repeated. With `is_complete`, the log will get no more records from here, and nodes can start.
+///
+/// # Errors
+/// [`ClusterError::NoPrefix`] if the database has a record that the folder lacks.
+pub fn copy_to_database<'a>(
+    store: &'a Store,
+    database: &'a Database,
+    is_complete: bool,
+) -> LocalBoxFuture<'a, Result<u64, ClusterError>> {
+    Box::pin(async move {
+        let claims =
+            store.topic(CLAIMS_TOPIC).ok_or_else(|| ClusterError::copy("the data folder has no claims"))?;
+        let (partitions, mut tables) = (claims.partitions().len() as u32, Tables::new(database));
+        let log_id = identity::copied_id(store)?.unwrap_or(Uuid::from_bytes(claims.id().0));
+        let head = match tables.find_head().await? {
+            Some(head) => head,
+            None => tables.create(log_id, partitions, false).await?,
+        };
+        if head.partitions != partitions {
+            return Err(ClusterError::NoPrefix);
+        }
+        let layout = Layout::new(partitions);
+        // A server creates its dead-letter topic only when it reaches its ledger.
+        let logs = Vec::from_iter(layout.slots().map(|(topic, partition)| store.partition(topic, partition)));
+        let compare = async |_: &mut Tables, slot: Slot, batch: &[u8]| match &logs[slot] {
+            Some(log) if has_batch(log, batch)? == Some(true) => Ok(()),
+            _ => Err(ClusterError::NoPrefix),
+        };
+        let mut position = Position::start(head.stream, &layout);
+        position.read_to_end(&mut tables, compare).await?;
+
+        let mut writer = CopyWriter::new(head.stream, position.last().expect("a stream has a block"));
+        let mut copied = 0;
+        for (slot, (log, from)) in logs.iter().zip(position.ends).enumerate() {
+            let Some(log) = log else { continue };
+            copied += copy_partition(&mut tables, &mut writer, slot, log, from).await?;
+        }
+        writer.flush(&mut tables).await?;
+        if is_complete {
+            tables.set_open().await?;
+        }
+        Ok(copied)
+    })
+}
+
+async fn copy_partition(
+    tables: &mut Tables,
+    writer: &mut CopyWriter,
+    slot: Slot,
+    log: &Arc<PartitionLog>,
+    from: Offset,
+) -> Result<u64, ClusterError> {
+    let mut next = from;
+    while next < log.high_watermark() {
+        let mut bytes = Vec::new();
+        if log.read(next, FULL_BYTES, &mut bytes).map_err(ClusterError::copy)? == 0 {
+            return Err(ClusterError::copy(format!("{} has no record at offset {next}", log.topic())));
+        }
+        for batch in Batches::new(&bytes) {
+            let batch = batch.map_err(ClusterError::copy)?;
+            writer.push(tables, slot, batch.bytes).await?;
+            next = batch.header.next_offset();
+        }
+    }
+    Ok(next - from)
+}
+
+/// Copies the log into a folder, on which a single server can start. Returns the number of records that were missing there. It can
+/// be interrupted and repeated.
+pub fn copy_from_database<'a>(
+    database: &'a Database,
+    store: &'a Store,
+) -> LocalBoxFuture<'a, Result<u64, ClusterError>> {
+    Box::pin(async move {
+        if identity::copied_id(store)?.is_some() {
+            return Err(ClusterError::UsedFolder);
+        }
+        let mut tables = Tables::new(database);
+        let mut copy = LocalCopy::open(store, tables.head().await?)?;
+        let before: Offset = copy.logs.iter().map(|log| log.high_watermark()).sum();
+        match copy.catch_up(&mut tables).await {
+            Err(ClusterError::LostCommits) => Err(ClusterError::UsedFolder),
+            copied => copied.map(|()| copy.position.ends.iter().sum::<Offset>() - before),
+        }
+    })
+}

@@ -1,0 +1,263 @@
+//! The recorded presses of all nodes. A node writes at most one block a second, and reads blocks only when staff ask.
+//!
+//! A block is a sequence of batches. The topic `dibs.presses` in the data folder is a cache of the blocks, with offsets of its own.
+
+use std::{
+    collections::VecDeque,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use dibs_log::{
+    PartitionLog, Store,
+    batch::{Batches, set_base_offset},
+};
+use dibs_presses::{PRESSES_TOPIC, SharedPresses, TopicLimits};
+use dibs_sql::{Sql, SqlError};
+use futures_util::future::BoxFuture;
+use tokio::{
+    sync::{mpsc, oneshot, watch},
+    time::{Instant, sleep, sleep_until},
+};
+
+use super::{
+    schema::BLOCKS,
+    session::numbers,
+    tables::{BACKGROUND_PAUSE, Block, NewBlock, PRESSES_STREAM, Placement, Tables},
+};
+use crate::{ClusterError, local};
+
+const WRITE_INTERVAL: Duration = Duration::from_secs(1);
+/// Size from which a block takes no further batch: about 40,000 presses.
+const BLOCK_BYTES: usize = 4 << 20;
+/// Most bytes that wait for the database. Further presses are dropped.
+const QUEUE_BYTES: usize = 32 << 20;
+/// Most blocks and bytes that one statement reads.
+const PAGE_BLOCKS: i64 = 10_000;
+const PAGE_BYTES: i64 = 32 << 20;
+/// Longest time between two deletions of old blocks.
+const CLEANING_INTERVAL: Duration = Duration::from_secs(3_600);
+
+/// The side of the writer and the reader of presses.
+pub(super) struct PressQueue {
+    batches: Mutex<VecDeque<Vec<u8>>>,
+    refreshes: mpsc::UnboundedSender<oneshot::Sender<()>>,
+}
+
+impl PressQueue {
+    fn batches(&self) -> MutexGuard<'_, VecDeque<Vec<u8>>> {
+        self.batches.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Takes the content of the next block. It is empty if nothing waits.
+    fn take(&self) -> Vec<u8> {
+        let (mut batches, mut content) = (self.batches(), Vec::new());
+        while content.len() < BLOCK_BYTES
+            && let Some(batch) = batches.pop_front()
+        {
+            content.extend(batch);
+        }
+        content
+    }
+}
+
+impl SharedPresses for PressQueue {
+    fn push(&self, batch: Vec<u8>) -> bool {
+        let mut batches = self.batches();
+        let has_room = batches.iter().map(Vec::len).sum::<usize>() < QUEUE_BYTES;
+        batches.extend(has_room.then_some(batch));
+        has_room
+    }
+
+    fn refresh(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let (done, refreshed) = oneshot::channel();
+            // Both fail only when the node stops, and it answers no more questions then.
+            let _ = self.refreshes.send(done);
+            let _ = refreshed.await;
+        })
+    }
+}
+
+/// The side of the database.
+pub(super) struct PressExchange {
+    tables: Tables,
+    queue: Arc<PressQueue>,
+    refreshes: mpsc::UnboundedReceiver<oneshot::Sender<()>>,
+    waiting: Vec<oneshot::Sender<()>>,
+    cache: Arc<PartitionLog>,
+    /// Number of the last block in the cache.
+    cached: i64,
+    limits: TopicLimits,
+    /// A block whose append has failed.
+    unwritten: Option<NewBlock>,
+    cleans_at: Instant,
+    /// Bytes that this node has written since the last cleaning.
+    written: u64,
+}
+
+impl PressExchange {
+    /// Creates the cache. Call [`delete_cache`] first.
+    pub(super) fn new(
+        tables: Tables,
+        store: &Store,
+        limits: TopicLimits,
+    ) -> Result<(PressExchange, Arc<PressQueue>), ClusterError> {
+        store.create_topic_with(PRESSES_TOPIC, 1, limits.configs().into()).map_err(ClusterError::copy)?;
+        let (sender, refreshes) = mpsc::unbounded_channel();
+        let queue = Arc::new(PressQueue { batches: Mutex::default(), refreshes: sender });
+        let exchange = PressExchange {
+            tables,
+            queue: queue.clone(),
+            refreshes,
+            waiting: Vec::new(),
+            cache: store.partition(PRESSES_TOPIC, 0).expect("the topic was created"),
+            cached: -1,
+            limits,
+            unwritten: None,
+            cleans_at: Instant::now(),
+            written: 0,
+        };
+        Ok((exchange, queue))
+    }
+
+    /// Runs until `stop` is true and the queue is written.
+    pub(super) async fn run(mut self, mut stop: watch::Receiver<bool>) {
+        let (mut writes_at, mut reported) = (Instant::now() + WRITE_INTERVAL, String::new());
+        loop {
+            let step = tokio::select! {
+                biased;
+                () = async { drop(stop.wait_for(|stop| *stop).await) } => break,
+                () = sleep_until(writes_at) => {
+                    let written = self.write().await;
+                    writes_at = Instant::now() + WRITE_INTERVAL;
+                    async { written?; self.clean_if_due().await }.await
+                }
+                () = std::future::ready(()), if !self.waiting.is_empty() => self.read_page().await,
+                Some(done) = self.refreshes.recv() => {
+                    self.waiting.push(done);
+                    Ok(())
+                }
+            };
+            if let Err(error) = step
+                && std::mem::replace(&mut reported, error.to_string()) != reported
+            {
+                tracing::warn!(%error, "the recorded claims cannot be written or read, trying again");
+            }
+        }
+        while self.write().await.unwrap_or(false) {}
+    }
+
+    /// Appends one block. Returns false if nothing was waiting.
+    async fn write(&mut self) -> Result<bool, SqlError> {
+        if self.unwritten.is_none() {
+            let content = self.queue.take();
+            self.written += content.len() as u64;
+            self.unwritten = (!content.is_empty()).then(|| self.tables.seal(PRESSES_STREAM, &content));
+        }
+        let Some(block) = &self.unwritten else { return Ok(false) };
+        append(&mut self.tables, block).await?;
+        self.unwritten = None;
+        Ok(true)
+    }
+
+    /// Copies the next blocks into the cache. After the last one, the waiting readers go on.
+    async fn read_page(&mut self) -> Result<(), ClusterError> {
+        while let Ok(done) = self.refreshes.try_recv() {
+            self.waiting.push(done);
+        }
+        self.waiting.retain(|done| !done.is_closed());
+        let page = read_page(&mut self.tables, self.cached).await;
+        let copied = page.map_err(ClusterError::from).and_then(|(blocks, is_last)| {
+            blocks.into_iter().try_for_each(|block| self.add(block))?;
+            local::commit(&self.cache)?;
+            if is_last {
+                self.waiting.drain(..).for_each(|done| _ = done.send(()));
+            }
+            Ok(())
+        });
+        sleep(BACKGROUND_PAUSE).await;
+        copied
+    }
+
+    fn add(&mut self, block: Block) -> Result<(), ClusterError> {
+        let number = block.id.number;
+        if number > self.cached + 1 {
+            self.note_deleted()?;
+        }
+        for batch in Batches::new(&self.tables.open(PRESSES_STREAM, block)?) {
+            let mut batch = batch.map_err(ClusterError::copy)?.bytes.to_vec();
+            set_base_offset(&mut batch, self.cache.log_end_offset());
+            local::append(&self.cache, &batch)?;
+        }
+        self.cached = number;
+        Ok(())
+    }
+
+    /// Empties the cache, and moves its start past offset 0. That tells readers that earlier presses were deleted.
+    fn note_deleted(&self) -> Result<(), ClusterError> {
+        local::commit(&self.cache)?;
+        let filler = self.cache.append(None, None).map_err(ClusterError::copy)?;
+        local::commit(&self.cache)?;
+        self.cache.maintenance().delete_before(filler + 1).map_err(ClusterError::copy)
+    }
+
+    /// Deletes the blocks that are beyond the limits of age or size.
+    async fn clean_if_due(&mut self) -> Result<(), ClusterError> {
+        let TopicLimits { bytes, age_ms } = self.limits;
+        if Instant::now() < self.cleans_at && self.written < bytes / 8 {
+            return Ok(());
+        }
+        (self.cleans_at, self.written) = (Instant::now() + CLEANING_INTERVAL, 0);
+        let session = &mut self.tables.session;
+        let sql = format!(
+            "SELECT MAX(number) FROM (SELECT number, written_ms, size, SUM(size) OVER (ORDER BY number DESC) AS total FROM {} \
+             WHERE stream = {PRESSES_STREAM}) newest WHERE size > 0 AND (total > {bytes} OR written_ms < {} - {age_ms})",
+            session.table(BLOCKS),
+            session.now_ms()
+        );
+        let Some(last) = session.number(&Sql::new(sql)).await? else { return Ok(()) };
+        // A stream always needs a block, to which the next one is appended.
+        let empty = self.tables.seal(PRESSES_STREAM, &[]);
+        append(&mut self.tables, &empty).await?;
+        Ok(self.tables.delete_until(PRESSES_STREAM, last).await?)
+    }
+}
+
+/// Deletes the cache of an earlier start, because an erasure may have changed the blocks.
+pub(super) fn delete_cache(store: &Store) -> Result<(), ClusterError> {
+    match store.topic(PRESSES_TOPIC) {
+        Some(_) => store.delete_topic(PRESSES_TOPIC).map_err(ClusterError::copy),
+        None => Ok(()),
+    }
+}
+
+/// Appends a block, unless an earlier attempt has stored it.
+async fn append(tables: &mut Tables, block: &NewBlock) -> Result<(), SqlError> {
+    let last = tables.last(PRESSES_STREAM).await?;
+    let last =
+        last.ok_or_else(|| SqlError::Broken(format!("{BLOCKS} has no stream {PRESSES_STREAM}").into()))?;
+    tables.append(block, Placement::Behind(last)).await.map(drop)
+}
+
+/// Reads the blocks after a number. Also returns whether these are the last ones.
+pub(super) async fn read_page(tables: &mut Tables, after: i64) -> Result<(Vec<Block>, bool), SqlError> {
+    let table = tables.session.table(BLOCKS);
+    let sql =
+        Sql::new(format!("SELECT number, size FROM {table} WHERE stream = {PRESSES_STREAM} AND number > "));
+    let sizes = tables
+        .session
+        .query(&sql.param(after).text(&format!(" ORDER BY number LIMIT {PAGE_BLOCKS}")))
+        .await?;
+    let (mut last, mut bytes) = (after, 0);
+    for row in &sizes {
+        let [number, size] = numbers(row)?;
+        (last, bytes) = (number, bytes + size);
+        if bytes >= PAGE_BYTES {
+            break;
+        }
+    }
+    let mut blocks = if last > after { tables.read(PRESSES_STREAM, after, last).await? } else { Vec::new() };
+    blocks.retain(|block| block.id.number > after);
+    Ok((blocks, bytes < PAGE_BYTES && (sizes.len() as i64) < PAGE_BLOCKS))
+}

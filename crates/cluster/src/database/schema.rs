@@ -1,0 +1,86 @@
+//! Creates the tables of the log. They are a format.
+
+use dibs_sql::{Dialect, MIGRATION_LOCK, Sql, SqlError};
+
+use super::session::Session;
+
+/// Version of the tables and of the blocks in them.
+pub(super) const FORMAT: i64 = 1;
+
+/// The blocks of all streams. `size` is that of the content before compression.
+pub(super) const BLOCKS: &str = "log_blocks";
+/// A row for each stream. Appends queue on its lock. Only PostgreSQL keeps `last_number` up to date.
+pub(super) const STREAMS: &str = "log_streams";
+/// The lease of each running node.
+pub(super) const NODES: &str = "log_nodes";
+/// One row that describes the log.
+pub(super) const HEAD: &str = "log_head";
+
+/// Creates the tables that are missing. Several nodes may do so at once.
+pub(super) async fn create(session: &mut Session) -> Result<(), SqlError> {
+    let (bytes, engine) =
+        if session.is_postgres() { ("BYTEA", "") } else { ("LONGBLOB", " ENGINE = InnoDB") };
+    let blocks = format!(
+        "stream BIGINT NOT NULL, number BIGINT NOT NULL, tag BIGINT NOT NULL UNIQUE, written_ms BIGINT NOT NULL, \
+         size BIGINT NOT NULL, content {bytes} NOT NULL, PRIMARY KEY (stream, number)"
+    );
+    let tables = [
+        (BLOCKS, blocks.as_str()),
+        (STREAMS, "stream BIGINT NOT NULL PRIMARY KEY, last_number BIGINT NOT NULL"),
+        (
+            NODES,
+            "id BIGINT NOT NULL PRIMARY KEY, joined_ms BIGINT NOT NULL, seen_ms BIGINT NOT NULL, issued TEXT NOT NULL",
+        ),
+        (
+            HEAD,
+            "id BIGINT NOT NULL PRIMARY KEY, format BIGINT NOT NULL, partitions BIGINT NOT NULL, stream BIGINT NOT NULL, \
+             is_open BIGINT NOT NULL, replaced_ms BIGINT NOT NULL, log_id TEXT NOT NULL",
+        ),
+    ];
+    let statements = tables.map(|(name, columns)| {
+        format!("CREATE TABLE IF NOT EXISTS {} ({columns}){engine}", session.table(name))
+    });
+    if !session.is_postgres() {
+        for statement in &statements {
+            session.run(statement).await?;
+        }
+        return Ok(());
+    }
+    let schema = Dialect::Postgres.quote(&session.url().own_table("").schema.unwrap_or_default());
+    // IF NOT EXISTS alone needs the privilege to create a schema.
+    let exists = Sql::new("SELECT to_regnamespace(").param(schema.as_str()).text(") IS NOT NULL");
+    let create_schema = match session.number(&exists).await? {
+        Some(1) => String::new(),
+        _ => format!("CREATE SCHEMA IF NOT EXISTS {schema};"),
+    };
+    // One message is one transaction.
+    session
+        .run(&format!(
+            "SELECT pg_advisory_xact_lock({MIGRATION_LOCK}); {create_schema} {}",
+            statements.join("; ")
+        ))
+        .await
+}
+
+/// Whether the tables exist.
+pub(super) async fn exists(session: &mut Session) -> Result<bool, SqlError> {
+    let table = session.url().own_table(HEAD);
+    let sql = match session.is_postgres() {
+        true => Sql::new("SELECT to_regclass(").param(session.table(HEAD)).text(") IS NOT NULL"),
+        false => Sql::new("SELECT count(*) FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name = ")
+            .param(table.name),
+    };
+    Ok(session.number(&sql).await?.is_some_and(|count| count > 0))
+}
+
+/// Warns of a setting with which the server loses commits in a crash.
+pub(super) async fn warn_of_unsafe_commits(session: &mut Session) -> Result<(), SqlError> {
+    let (is_safe, setting) = match session.is_postgres() {
+        true => ("SELECT current_setting('fsync') = 'on'", "fsync = on"),
+        false => ("SELECT @@innodb_flush_log_at_trx_commit IN (1, 3)", "innodb_flush_log_at_trx_commit = 1"),
+    };
+    if session.number(&Sql::new(is_safe)).await? != Some(1) {
+        tracing::warn!("the database can lose acknowledged wins in a crash: set {setting}");
+    }
+    Ok(())
+}

@@ -1,0 +1,145 @@
+//! A connection to the primary server that reconnects, and gives up statements that hang.
+
+use std::time::Duration;
+
+use dibs_keys::Secret;
+use dibs_sql::{Connection, DatabaseUrl, Dialect, Sql, SqlError, TransientCause, Value};
+use tokio::time::timeout;
+
+/// Time limit of a statement. It is longer than the wait for a lock.
+const SHORTEST_LIMIT: Duration = Duration::from_secs(6);
+const LONGEST_LIMIT: Duration = Duration::from_secs(60);
+
+/// The database that has the log.
+#[derive(Clone)]
+pub struct Database {
+    /// A PostgreSQL, MySQL or MariaDB server.
+    pub url: DatabaseUrl,
+    /// Replaces the password in the URL.
+    pub password: Option<String>,
+    /// Encrypts the log.
+    pub secret: Secret,
+}
+
+pub(super) type Row = Vec<Value<'static>>;
+
+/// Runs statements in autocommit mode. So no lock outlives a round trip, and a suspended node blocks no other one.
+pub(super) struct Session {
+    url: DatabaseUrl,
+    password: Option<String>,
+    /// `None` before the first statement and after a failed one.
+    connection: Option<Connection>,
+    /// Doubles after each timeout, until a write succeeds. Each write that was given up can keep a session of the server busy.
+    limit: Duration,
+}
+
+impl Session {
+    pub(super) fn new(database: &Database) -> Session {
+        let (url, password) = (database.url.clone(), database.password.clone());
+        Session { url, password, connection: None, limit: SHORTEST_LIMIT }
+    }
+
+    pub(super) fn url(&self) -> &DatabaseUrl {
+        &self.url
+    }
+
+    pub(super) fn is_postgres(&self) -> bool {
+        self.url.dialect() == Dialect::Postgres
+    }
+
+    /// The quoted name of a table.
+    pub(super) fn table(&self, name: &str) -> String {
+        self.url.own_table(name).quoted(self.url.dialect())
+    }
+
+    /// Expression for the time of the database, in ms.
+    pub(super) fn now_ms(&self) -> &'static str {
+        self.url.dialect().now_ms()
+    }
+
+    pub(super) async fn query(&mut self, sql: &Sql<'_>) -> Result<Vec<Row>, SqlError> {
+        self.with_connection(async |db| db.query(sql).await).await
+    }
+
+    /// Runs a query for one number. `None` if it returns no row, or NULL.
+    pub(super) async fn number(&mut self, sql: &Sql<'_>) -> Result<Option<i64>, SqlError> {
+        let rows = self.query(sql).await?;
+        Ok(match rows.first().and_then(|row| row.first()) {
+            Some(Value::Int(number)) => Some(*number),
+            _ => None,
+        })
+    }
+
+    /// Returns the number of changed rows. It is 0 for a row whose key exists.
+    pub(super) async fn execute(&mut self, sql: &Sql<'_>) -> Result<u64, SqlError> {
+        let execute = async |db: &mut Connection| match db.execute(sql).await {
+            Err(SqlError::Duplicate(_)) => Ok(0),
+            changed => changed,
+        };
+        let changed = self.with_connection(execute).await?;
+        self.limit = SHORTEST_LIMIT;
+        Ok(changed)
+    }
+
+    pub(super) async fn run(&mut self, sql: &str) -> Result<(), SqlError> {
+        self.with_connection(async |db| db.run(sql).await).await
+    }
+
+    async fn with_connection<T>(
+        &mut self,
+        statement: impl AsyncFnOnce(&mut Connection) -> Result<T, SqlError>,
+    ) -> Result<T, SqlError> {
+        // Taken out, so that a failed or cancelled statement closes it.
+        let (open, limit) = (self.connection.take(), self.limit);
+        let attempt = async {
+            let mut db = match open {
+                Some(db) => db,
+                None => connect(&self.url, self.password.as_deref()).await?,
+            };
+            statement(&mut db).await.map(|result| (db, result))
+        };
+        let Ok(finished) = timeout(limit, attempt).await else {
+            self.limit = LONGEST_LIMIT.min(2 * limit);
+            return Err(unavailable(format!("no response within {} s", limit.as_secs())));
+        };
+        let (db, result) = finished?;
+        self.connection = Some(db);
+        Ok(result)
+    }
+}
+
+/// Refuses a replica. It can lag, and a node would take that for lost commits.
+async fn connect(url: &DatabaseUrl, password: Option<&str>) -> Result<Connection, SqlError> {
+    let mut db = Connection::open(url, password).await?;
+    let is_read_only = match db.dialect() {
+        Dialect::Postgres => "SELECT current_setting('transaction_read_only') = 'on'",
+        _ => "SELECT @@read_only OR @@innodb_read_only",
+    };
+    match db.query(&Sql::new(is_read_only)).await? == [[Value::Int(0)]] {
+        true => Ok(db),
+        false => Err(unavailable(format!("{url} is read-only, and the log needs the primary server"))),
+    }
+}
+
+fn unavailable(detail: String) -> SqlError {
+    SqlError::Transient { cause: TransientCause::Io, detail: detail.into() }
+}
+
+/// The first columns of a row, as numbers.
+pub(super) fn numbers<const N: usize>(row: &Row) -> Result<[i64; N], SqlError> {
+    let mut numbers = [0; N];
+    for (index, number) in numbers.iter_mut().enumerate() {
+        let Some(Value::Int(value)) = row.get(index) else {
+            return Err(SqlError::Broken(
+                "a table of the log has other columns than Dibs has created".into(),
+            ));
+        };
+        *number = *value;
+    }
+    Ok(numbers)
+}
+
+/// A random id for a row.
+pub(super) fn random_id() -> i64 {
+    (getrandom::u64().expect("the operating system has random bytes") >> 1).cast_signed()
+}

@@ -1,0 +1,28 @@
+//! Apache Kafka as the shared log. Kafka replicates it and elects leaders.
+//!
+//! ```text
+//! intake ─ sender ─> KAFKA ─ copier ─> data folder ─> decider, issuer, audit
+//!                      ├── ends: is the copy up to date?
+//!                      └── member: which partitions does this node issue?
+//! ```
+//!
+//! `history` replaces the beginning of the log by a converted copy, and `renewal` makes the copies of the nodes again.
+
+mod copier;
+mod ends;
+mod fetch;
+mod history;
+mod intake;
+mod log;
+mod member;
+mod migrate;
+mod renewal;
+mod sender;
+mod topics;
+
+pub use fetch::bounds;
+pub use history::{Convert, HISTORY_TOPIC, HistoryWriter, Replaced};
+pub use intake::KafkaTopics;
+pub use log::{KafkaLog, KafkaLogConfig};
+pub use migrate::{copy_from_cluster, copy_to_cluster};
+pub use topics::prepare_history;

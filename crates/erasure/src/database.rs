@@ -1,0 +1,101 @@
+//! Erases users while the nodes run on a log in a database (docs/decisions/0049). Each step can be repeated.
+
+use std::sync::Arc;
+
+use anyhow::Context;
+use dibs_cluster::{Database, LogRewriter};
+use dibs_decide::State;
+use dibs_flow::{Flow, now};
+use dibs_ledger::Ledger;
+use futures_util::future::LocalBoxFuture;
+
+use crate::{
+    eraser::{Eraser, UNCHANGED},
+    files,
+    online::{await_ledger, check_openings, survey_and_cancel},
+    records::Erasure,
+    report::Erased,
+    request::Request,
+    topics::Converter,
+};
+
+/// Runs one erasure, from the connection to the report.
+pub fn erase_in_database<'a>(
+    database: &'a Database,
+    eraser: &'a Eraser,
+    flow: Arc<Flow>,
+    request: &'a Request,
+) -> LocalBoxFuture<'a, anyhow::Result<Erased>> {
+    Box::pin(async move {
+        request.check_without_kafka().context(UNCHANGED)?;
+        let mut log = LogRewriter::connect(database).await.context(UNCHANGED)?;
+        let (survey, cancelled) = survey_and_cancel(flow, request).await.context(UNCHANGED)?;
+        let erasure = Erasure::new(survey);
+        let erased = erase(&mut log, eraser, &erasure, request.dry_run).await;
+        log.discard_copy().await;
+        let (mut converter, rows) =
+            erased.context("the erasure is not finished. Remove this cause, and run it again")?;
+        files::report_others(&eraser.folder, None, &erasure.search, &mut converter.report)?;
+        let result = eraser.describe(request, rows, cancelled) + &converter.remarks.describe(&erasure.survey);
+        Ok(Erased { report: converter.report, result })
+    })
+}
+
+/// Returns the converter with the report, and the number of changed rows in the ledger.
+async fn erase<'a>(
+    log: &mut LogRewriter,
+    eraser: &Eraser,
+    erasure: &'a Erasure,
+    is_dry_run: bool,
+) -> anyhow::Result<(Converter<'a>, usize)> {
+    let (partitions, began) = (log.partitions(), now());
+    let mut converter = Converter::new(erasure, partitions);
+    log.convert(&mut |topic, partition, batch| converter.convert(topic, partition, batch)).await?;
+    // Before the log is replaced, because that makes the nodes drop their caches of the presses.
+    let mut presses = Converter::new(erasure, partitions);
+    log.convert_presses(&mut |topic, partition, batch| presses.convert(topic, partition, batch), is_dry_run)
+        .await?;
+    let mut rows = 0;
+    if !is_dry_run {
+        if converter.has_erased() || presses.has_erased() {
+            converter = Converter::new(erasure, partitions);
+            log.begin_copy().await?;
+            log.convert(&mut |topic, partition, batch| converter.convert(topic, partition, batch)).await?;
+            check_openings(&states_of(&converter, partitions), began)?;
+            log.commit(&mut |topic, partition, batch| converter.convert(topic, partition, batch)).await?;
+        }
+        rows = finish_log(log, eraser, &states_of(&converter, partitions)).await?;
+        // The nodes have written their last presses when they paused.
+        log.convert_presses(&mut |topic, partition, batch| presses.convert(topic, partition, batch), false)
+            .await?;
+    }
+    presses.report.iter().for_each(|(topic, counts)| counts.add_to(&mut converter.report, topic));
+    converter.remarks.add(&presses.remarks);
+    Ok((converter, rows))
+}
+
+fn states_of<'a>(converter: &'a Converter<'_>, partitions: u32) -> Vec<(u32, &'a State)> {
+    (0..partitions).filter_map(|number| Some((number, converter.state(number)?))).collect()
+}
+
+/// Renames the winners in the ledger, and deletes the replaced log. Returns the number of changed rows.
+async fn finish_log(
+    log: &mut LogRewriter,
+    eraser: &Eraser,
+    states: &[(u32, &State)],
+) -> anyhow::Result<usize> {
+    let ends = log.append_barriers().await?.unwrap_or_default();
+    let ledger = eraser.open_ledger().await?;
+    let rename = async {
+        for (partition, end) in (0..).zip(ends) {
+            // From then on, no issuer can write old names. It also proves that a node can read the new log.
+            await_ledger(&ledger, partition, end).await?;
+        }
+        eraser.rename_winners(&ledger, states).await
+    };
+    let rows = rename.await;
+    ledger.close().await;
+    let rows = rows?;
+    log.delete_replaced().await?;
+    Ok(rows)
+}

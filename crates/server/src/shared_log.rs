@@ -1,0 +1,83 @@
+//! The log that the nodes of a cluster share, wherever it is.
+
+use std::sync::Arc;
+
+use dibs_client::ClientConfig;
+use dibs_cluster::{DatabaseLog, KafkaLog, NoIntakeTopics};
+use dibs_flow::{Flow, RemoteLog, feed::IntakeTopics};
+use dibs_log::Store;
+
+use crate::config::ClusterConfig;
+
+/// The connection of a node to the shared log.
+pub(crate) enum SharedLog {
+    Kafka(Arc<KafkaLog>, Box<ClientConfig>),
+    Database(Arc<DatabaseLog>),
+}
+
+impl SharedLog {
+    /// Connects, and copies into `store` what the pipeline needs to start.
+    pub(crate) async fn connect(store: Arc<Store>, config: ClusterConfig) -> anyhow::Result<SharedLog> {
+        Ok(match config {
+            ClusterConfig::Kafka(config) => {
+                let client = Box::new(config.client.clone());
+                SharedLog::Kafka(KafkaLog::connect(store, *config).await?, client)
+            }
+            ClusterConfig::Database(config) => {
+                SharedLog::Database(DatabaseLog::connect(store, *config).await?)
+            }
+        })
+    }
+
+    pub(crate) fn remote(&self) -> Arc<dyn RemoteLog> {
+        match self {
+            SharedLog::Kafka(log, _) => log.clone(),
+            SharedLog::Database(log) => log.clone(),
+        }
+    }
+
+    /// How to reach the Kafka cluster that has the log.
+    pub(crate) fn kafka(&self) -> Option<&ClientConfig> {
+        match self {
+            SharedLog::Kafka(_, client) => Some(client),
+            SharedLog::Database(_) => None,
+        }
+    }
+
+    pub(crate) fn database(&self) -> Option<&DatabaseLog> {
+        match self {
+            SharedLog::Kafka(..) => None,
+            SharedLog::Database(log) => Some(log),
+        }
+    }
+
+    pub(crate) fn intake_topics(&self) -> Arc<dyn IntakeTopics> {
+        match self {
+            SharedLog::Kafka(log, _) => Arc::new(log.intake_topics()),
+            SharedLog::Database(_) => Arc::new(NoIntakeTopics),
+        }
+    }
+
+    pub(crate) fn attach(&self, flow: &Arc<Flow>) {
+        match self {
+            SharedLog::Kafka(log, _) => log.attach(flow),
+            SharedLog::Database(log) => log.attach(flow),
+        }
+    }
+
+    /// Waits until an erasure has replaced the log.
+    pub(crate) async fn outdated(&self) {
+        match self {
+            SharedLog::Kafka(log, _) => log.outdated().await,
+            SharedLog::Database(log) => log.outdated().await,
+        }
+    }
+
+    /// Lets the other nodes take over. Call it after [`Flow::stop`].
+    pub(crate) async fn stop(&self) {
+        match self {
+            SharedLog::Kafka(log, _) => log.stop().await,
+            SharedLog::Database(log) => log.stop().await,
+        }
+    }
+}
