@@ -29,7 +29,7 @@ pub struct RushArgs {
     pub url: String,
 
     /// Address for the pages and presses, if customers have one of their own, such as that of --public-listen. Several, with commas
-    /// between them, share the connections [default: --url]
+    /// between them, share the connections. If one refuses a connection, the next one gets it [default: --url]
     #[arg(long, value_name = "URL")]
     pub public_url: Option<String>,
 

@@ -24,6 +24,8 @@ const CONNECTIONS: u64 = 256;
 pub struct ServerHandle {
     /// Address, such as `http://127.0.0.1:8080`.
     pub url: String,
+    /// Address of a second node, which gets half of the connections.
+    pub other_url: Option<String>,
     /// Admin key, if the server has one.
     pub admin_key: Option<String>,
     /// Process id, to measure its memory.
@@ -47,7 +49,7 @@ pub fn demo<'a>(
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         let mut rush = RushArgs {
             url: server.url.clone(),
-            public_url: None,
+            public_url: server.other_url.as_ref().map(|other| format!("{},{other}", server.url)),
             // The data folder may contain earlier demo campaigns.
             campaign: format!("demo-{}", now.as_secs()),
             create_stock: Some(args.stock),

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use crate::api::{excerpt, retry_delay};
-use crate::client::HttpClient;
+use crate::client::{HttpClient, WireError};
 use crate::identity::Identity;
 use crate::order::Press;
 use crate::outcome::Outcome;
@@ -43,6 +43,8 @@ pub(crate) struct Worker {
     rush: Arc<Rush>,
     tally: Arc<Mutex<Tally>>,
     pub(crate) client: HttpClient,
+    /// Selects the address among those for customers.
+    node: usize,
     requests: ClaimRequests,
     rng: fastrand::Rng,
     retries: BinaryHeap<Reverse<Job>>,
@@ -62,6 +64,7 @@ impl Worker {
         }
         Worker {
             client: HttpClient::new(target),
+            node: number as usize,
             requests,
             rng: fastrand::Rng::with_seed(
                 plan.seed ^ number.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15),
@@ -176,6 +179,11 @@ impl Worker {
             }
             Err(why) => {
                 lock(&self.tally).last_error = Some(why.to_string());
+                if matches!(why, WireError::Connect(_)) {
+                    // As a load balancer does.
+                    self.node += 1;
+                    self.client = HttpClient::new(self.rush.plan.customers_at(self.node));
+                }
                 (Outcome::Lost, None, None)
             }
         };

@@ -1,5 +1,7 @@
 //! `dibs demo`: starts a server, sends the claims of many users, and checks the result.
 
+mod cluster;
+
 use std::{
     fs::DirBuilder,
     io::{BufRead, BufReader, IsTerminal},
@@ -14,7 +16,13 @@ use dibs_api::operations::Audit;
 use dibs_rush::{DemoArgs, Row, ServerHandle, progress_for};
 use serde_json::json;
 
-use super::{api_client::ApiClient, audit, outcome::Outcome, process::StopSignals};
+use self::cluster::{DemoTables, Killer};
+use super::{
+    api_client::ApiClient,
+    audit,
+    outcome::{InvalidConfig, Outcome},
+    process::StopSignals,
+};
 
 /// Time until the campaign opens.
 const OPENS_IN: Duration = Duration::from_secs(2);
@@ -27,6 +35,11 @@ const TEST_CLOCK: &str = "--test-clock";
 pub(crate) struct DemoCommand {
     #[command(flatten)]
     rush: DemoArgs,
+
+    /// Run two nodes with their log in this database, and kill one during the rush: postgres://USER@HOST/DATABASE or
+    /// mysql://USER@HOST/DATABASE. The demo creates tables of its own, and deletes them
+    #[arg(long, value_name = "URL", conflicts_with_all = ["draw", "keep"])]
+    log: Option<String>,
 
     /// Print only the report, as JSON
     #[arg(long)]
@@ -51,7 +64,11 @@ struct ServerProcess {
 }
 
 impl ServerProcess {
-    async fn start(data: &Path, arguments: &[String]) -> anyhow::Result<ServerProcess> {
+    async fn start(
+        data: &Path,
+        arguments: &[String],
+        tables: Option<&DemoTables>,
+    ) -> anyhow::Result<ServerProcess> {
         let mut command = Command::new(dibs_server::own_program());
         // They are for other servers, whose database the demo must not touch.
         for (name, _) in std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"DIBS_"))
@@ -62,6 +79,7 @@ impl ServerProcess {
             .args(["serve", "--listen", "127.0.0.1:0", "--data"])
             .arg(data)
             .args(arguments)
+            .envs(tables.iter().flat_map(|tables| tables.variables()))
             .env("RUST_LOG", "warn")
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
@@ -122,11 +140,13 @@ impl Drop for DemoFolder {
 
 pub(crate) fn run(command: &DemoCommand) -> anyhow::Result<Outcome> {
     let mut folder = DemoFolder::create().context("cannot create a data folder")?;
+    let tables =
+        command.log.as_deref().map(DemoTables::new).transpose().context("--log").context(InvalidConfig)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let result = runtime.block_on(async {
         let mut stop_signals = StopSignals::new()?;
         let (server, outcome) = tokio::select! {
-            result = run_demo(command, &folder.path) => result?,
+            result = run_demo(command, &folder.path, tables.as_ref()) => result?,
             // Returning drops the server process and the data folder.
             () = stop_signals.recv() => bail!("interrupted; the server was stopped and its data deleted"),
         };
@@ -135,22 +155,35 @@ pub(crate) fn run(command: &DemoCommand) -> anyhow::Result<Outcome> {
         }
         Ok((server, outcome))
     });
+    folder.is_kept = command.rush.keep && result.is_ok();
+    let outcome = result.and_then(|(server, outcome)| server.stop().map(|()| outcome));
+    if let Some(Err(error)) = tables.map(|tables| runtime.block_on(tables.delete())) {
+        tracing::warn!("{error:#}");
+    }
     // Does not wait for requests that are still open after an interruption.
     runtime.shutdown_background();
-    let (server, outcome) = result?;
-    folder.is_kept = command.rush.keep;
-    server.stop()?;
-    Ok(outcome)
+    outcome
 }
 
 /// Starts a server, sends it the claims, audits it and prints the report. Returns the running server.
-async fn run_demo(command: &DemoCommand, folder: &Path) -> anyhow::Result<(ServerProcess, Outcome)> {
+async fn run_demo(
+    command: &DemoCommand,
+    folder: &Path,
+    tables: Option<&DemoTables>,
+) -> anyhow::Result<(ServerProcess, Outcome)> {
     let mut arguments = command.serve.clone();
     // The demo skips the time until the draw.
     if command.rush.scripts.draw && !arguments.iter().any(|argument| argument == TEST_CLOCK) {
         arguments.push(TEST_CLOCK.to_owned());
     }
-    let server = ServerProcess::start(folder, &arguments).await?;
+    // The older node writes the coupons, so it is the one to kill.
+    let (victim, data) = match tables {
+        Some(_) => {
+            (Some(ServerProcess::start(&folder.join("1"), &arguments, tables).await?), folder.join("2"))
+        }
+        None => (None, folder.to_owned()),
+    };
+    let server = ServerProcess::start(&data, &arguments, tables).await?;
     let api =
         ApiClient { url: server.url.clone(), admin_key: None, json: false, _config: Default::default() };
     if !command.json {
@@ -170,22 +203,39 @@ async fn run_demo(command: &DemoCommand, folder: &Path) -> anyhow::Result<(Serve
         if let Some(scripts) = command.rush.scripts.scripts {
             eprintln!("{} scripts press before them\n", dibs_rush::count(scripts));
         }
+        if let Some(victim) = &victim {
+            eprintln!("Half of them use a second node on {}, which is killed during the rush\n", victim.url);
+        }
     }
-    let handle = ServerHandle { url: server.url.clone(), admin_key: None, pid: server.process.id() };
+    let other_url = victim.as_ref().map(|victim| victim.url.clone());
+    let handle =
+        ServerHandle { url: server.url.clone(), other_url, admin_key: None, pid: server.process.id() };
     let opens_in = if command.has_audience() { OPENS_IN_FOR_PEOPLE } else { OPENS_IN };
-    let report = dibs_rush::demo(&command.rush, opens_in, &handle, &*progress_for(command.json)).await?;
+    let progress = progress_for(command.json);
+    let killer = Killer::new(&*progress, victim);
+    let report = dibs_rush::demo(&command.rush, opens_in, &handle, &killer).await?;
+    let killed_after = tables.map(|_| killer.killed_after());
     let audit_report = tokio::task::spawn_blocking(move || api.audit()).await??.typed;
     let exact = report.exact && audit_report.exact;
     if command.json {
-        println!("{}", json!({ "report": report, "audit": audit_report, "exact": exact }));
+        let mut result = json!({ "report": report, "audit": audit_report, "exact": exact });
+        killed_after.into_iter().for_each(|claims| result["node_killed_after_claims"] = claims.into());
+        println!("{result}");
     } else {
-        dibs_rush::print(&report, &audit_rows(&audit_report))?;
+        let rows = killed_after.map(kill_row).into_iter().chain(audit_rows(&audit_report));
+        dibs_rush::print(&report, &Vec::from_iter(rows))?;
     }
     if command.rush.keep || command.has_audience() {
         let fate = if command.rush.keep { "stays" } else { "is deleted then" };
         print_next_steps(&server.url, folder, fate, &report.campaign);
     }
     Ok((server, if exact { Outcome::Success } else { Outcome::Failure }))
+}
+
+/// `claims` were sent before the kill.
+fn kill_row(claims: Option<u64>) -> Row {
+    let when = claims.map(|claims| format!("after {} claims", dibs_rush::count(claims)));
+    Row::new("node killed", when.unwrap_or_else(|| "no, the rush was too short".to_owned()))
 }
 
 fn audit_rows(audit_report: &Audit) -> Vec<Row> {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::{
     broker::{Kafka, expect_exit, run_with_input},
-    contract::Api,
+    nodes::{claim, erase, ready, wait_for_exact_ledger},
     server::{Server, files_with, run_dibs, wait_until},
 };
 
@@ -103,32 +103,10 @@ impl Installation {
     }
 }
 
-fn ready(node: &Server) -> Api<'static> {
-    let api = Api::new(&node.address);
-    wait_until("the node is ready", || (api.get("/readyz").status == 200).then_some(()));
-    api
-}
-
-/// Repeats a claim until it has a verdict, as clients do during a pause.
-fn claim(node: &Server, campaign: &str, user: &str) -> Value {
-    wait_until("a verdict", || {
-        Some(Api::new(&node.address).claim(campaign, user)).filter(|r| r.status != 503)
-    })
-    .json()
-}
-
 fn sagas(node: &Server) -> Vec<Value> {
     let list =
         wait_until("the sagas", || Some(ready(node).get("/v1/sagas")).filter(|list| list.status == 200));
     list.json()["sagas"].as_array().unwrap().clone()
-}
-
-fn wait_for_exact_ledger(node: &Server) {
-    wait_until("the ledger has all coupons", || {
-        let audit = ready(node).post("/v1/audit", &Value::Null);
-        (audit.status == 200 && audit.json()["not_yet_issued"] == 0)
-            .then(|| assert_eq!(audit.json()["exact"], true))
-    });
 }
 
 /// Waits until a node has renewed its copy of the log.
@@ -137,13 +115,6 @@ fn wait_for_files_without(node: &Server, text: &str) {
         (node.log().contains("copying it again") && ready(node).get("/readyz").status == 200).then_some(())
     });
     assert_eq!(files_with(node.folder(), text), [] as [PathBuf; 0]);
-}
-
-#[track_caller]
-fn erase(node: &Server, args: &[&str], code: i32) -> String {
-    let output = run_dibs(&[&["erase", "--data", node.folder().to_str().unwrap()], args].concat());
-    let (stdout, stderr) = expect_exit(&output, code);
-    stdout + &stderr
 }
 
 /// `GONE` has rank 1 of 3, and `STAYS` rank 2. Returns the first win.

@@ -5,7 +5,9 @@
 mod cluster_erasure;
 mod cluster_intake;
 mod cluster_limits;
+mod database_log;
 mod gate;
+mod nodes;
 mod pgbouncer;
 mod reconcile;
 mod releases;
@@ -16,6 +18,9 @@ mod broker;
 #[expect(dead_code, reason = "shared with the tests of the API")]
 #[path = "../api/contract.rs"]
 mod contract;
+#[expect(dead_code, reason = "shared with the tests of the API")]
+#[path = "../api/endpoint.rs"]
+mod endpoint;
 #[expect(dead_code, reason = "shared with the tests of the API")]
 #[path = "../api/http.rs"]
 mod http;

@@ -233,7 +233,12 @@ async fn the_report_can_be_printed_as_table_and_json() {
 #[tokio::test(flavor = "multi_thread")]
 async fn demo_creates_a_campaign_and_checks_it() {
     let fake = FakeServer::start(Fault::None).await;
-    let server = ServerHandle { url: fake.url.clone(), admin_key: Some("k".into()), pid: std::process::id() };
+    let server = ServerHandle {
+        url: fake.url.clone(),
+        other_url: None,
+        admin_key: Some("k".into()),
+        pid: std::process::id(),
+    };
     let args = DemoArgs {
         users: 1_000,
         stock: 20,
