@@ -33,7 +33,7 @@ pub(crate) fn signal(folder: &Path, signal: Signal) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A PostgreSQL or Redis server. Dropping it stops the server.
+/// A database or Redis server. Dropping it stops the server.
 pub(crate) struct Service {
     script: &'static str,
     start: &'static [&'static str],
@@ -44,6 +44,10 @@ pub(crate) struct Service {
 impl Service {
     pub(crate) fn postgres(folder: PathBuf) -> anyhow::Result<Service> {
         Service::launch("database", &["start", "postgres"], folder)
+    }
+
+    pub(crate) fn mariadb(folder: PathBuf) -> anyhow::Result<Service> {
+        Service::launch("database", &["start", "mariadb"], folder)
     }
 
     pub(crate) fn redis(folder: PathBuf) -> anyhow::Result<Service> {

@@ -103,7 +103,7 @@ impl Judge {
         }
     }
 
-    /// Repeats the claims of acknowledged wins. The server must return the same rank and code.
+    /// Repeats the claims of acknowledged wins. The server must return the same rank, and know each payment and redemption.
     fn check_wins(&mut self, server: &Server, indices: &[usize]) -> anyhow::Result<()> {
         let wins = &self.wins;
         let lost = thread::scope(|scope| {
@@ -150,8 +150,10 @@ impl Judge {
     /// If a win was lost, duplicated or beyond the stock.
     pub(crate) fn report(&self, what: &str) -> anyhow::Result<()> {
         println!(
-            "{what}, {} acknowledged wins, {} lost, {} twice, {} over",
+            "{what}, {} acknowledged wins ({} paid, {} redeemed), {} lost, {} twice, {} over",
             self.wins.len(),
+            self.wins.iter().filter(|win| win.claim.campaign.hold_seconds > 0 && win.code.is_some()).count(),
+            self.wins.iter().filter(|win| win.is_redeemed).count(),
             self.lost,
             self.twice,
             self.over
@@ -167,8 +169,10 @@ fn count_lost<'w>(server: &Server, wins: impl Iterator<Item = &'w Win>) -> anyho
     let mut lost = 0;
     for win in wins {
         let reply = send_until_answered(&win.claim, &mut connection)?;
-        let is_same = parse_win(&win.claim, &reply, Instant::now())
-            .is_some_and(|r| !r.is_new && r.rank == win.rank && (win.code.is_none() || win.code == r.code));
+        let is_same = parse_win(&win.claim, &reply, Instant::now()).is_some_and(|now| {
+            let has_code = win.code.is_none() || win.code == now.code;
+            !now.is_new && now.rank == win.rank && has_code && (now.is_redeemed || !win.is_redeemed)
+        });
         if !is_same {
             println!("LOST: {win:?} is now {} {}", reply.status, reply.body);
             lost += 1;

@@ -12,7 +12,7 @@ use std::{
 };
 
 use anyhow::ensure;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::http::{Connection, Reply};
 
@@ -89,6 +89,8 @@ pub(crate) struct Win {
     pub(crate) rank: u64,
     /// Coupon code. Absent until the win is confirmed.
     pub(crate) code: Option<String>,
+    /// Whether a redemption was acknowledged.
+    pub(crate) is_redeemed: bool,
     /// When the response was read.
     pub(crate) at: Instant,
     /// Whether this claim won. Otherwise the user had already won before.
@@ -239,28 +241,41 @@ impl Client {
             self.result.unknown.push(claim.clone());
         }
         self.connection = Some(connection);
-        if let Some(win) = win {
-            if win.is_new && claim.campaign.hold_seconds > 0 {
-                self.confirm_or_cancel(&claim);
+        if let Some(mut win) = win {
+            if win.is_new {
+                self.follow_up(&mut win);
             }
             self.result.wins.push(win);
         }
         !matches!(reply.status, 429 | 503)
     }
 
-    /// Confirms half of the reservations, cancels a quarter, and lets the others expire.
-    fn confirm_or_cancel(&mut self, claim: &Claim) {
-        let action = match self.random.u32(..4) {
-            0 | 1 => "confirm",
-            2 => "cancel",
-            _ => return,
-        };
-        let path = format!("/v1/campaigns/{}/claims/{}/{action}", claim.campaign.id, claim.user);
-        if let Some(mut connection) = self.connection.take()
-            && connection.call("POST", &path, "", None).is_ok()
-        {
-            self.connection = Some(connection);
+    /// Confirms half of the reservations, cancels a quarter, and lets the others expire. Redeems a tenth of the other coupons.
+    /// Adds what the server has acknowledged to the win.
+    fn follow_up(&mut self, win: &mut Win) {
+        let Claim { campaign, user, .. } = &win.claim;
+        let of_claim = |action| format!("/v1/campaigns/{}/claims/{user}/{action}", campaign.id);
+        match (&win.code, self.random.u32(..20)) {
+            (None, 0..10) => {
+                let confirmed =
+                    self.post(&of_claim("confirm"), None).filter(|reply| reply.body["rank"] == win.rank);
+                win.code = confirmed.and_then(|reply| Some(reply.body["code"].as_str()?.to_owned()));
+            }
+            (None, 10..15) => drop(self.post(&of_claim("cancel"), None)),
+            (Some(code), 0..2) => {
+                let path = format!("/v1/coupons/{code}/redeem?campaign={}", campaign.id);
+                win.is_redeemed = self.post(&path, Some(&json!({"by": "till"}))).is_some();
+            }
+            _ => {}
         }
+    }
+
+    /// Returns the response if it is a success.
+    fn post(&mut self, path: &str, body: Option<&Value>) -> Option<Reply> {
+        let mut connection = self.connection.take()?;
+        let reply = connection.call("POST", path, "", body).ok()?;
+        self.connection = Some(connection);
+        (reply.status == 200).then_some(reply)
     }
 }
 
@@ -271,5 +286,6 @@ pub(crate) fn parse_win(claim: &Claim, reply: &Reply, at: Instant) -> Option<Win
     }
     let rank = reply.body["rank"].as_u64()?;
     let code = reply.body["code"].as_str().map(String::from);
-    Some(Win { claim: claim.clone(), rank, code, at, is_new: reply.body["verdict"] == "won" })
+    let is_redeemed = reply.body["state"] == "redeemed";
+    Some(Win { claim: claim.clone(), rank, code, is_redeemed, at, is_new: reply.body["verdict"] == "won" })
 }

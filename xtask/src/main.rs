@@ -16,6 +16,7 @@ mod load;
 mod nginx;
 mod package;
 mod power_cut;
+mod proxy;
 mod relay_faults;
 mod server;
 mod stack;
@@ -79,6 +80,8 @@ enum Bench {
     Ledger(bench::ledger::Args),
     /// Measure claims with one to three nodes, next to the embedded log and to Kafka itself
     Cluster(bench::cluster::Args),
+    /// Measure a crowd with the log embedded, in a database and in Kafka, and pgbench beside it
+    Logs(bench::logs::Args),
     /// Measure what traces, backups and hyper cost, next to a server without them
     Extras(bench::extras::Args),
     /// Measure publishing an outbox in PostgreSQL, next to a plain read and delete
@@ -137,6 +140,7 @@ fn main() -> anyhow::Result<()> {
         Command::Bench(Bench::Routes(args)) => bench::routes::run(&args),
         Command::Bench(Bench::Ledger(args)) => bench::ledger::run(&args),
         Command::Bench(Bench::Cluster(args)) => bench::cluster::run(&args),
+        Command::Bench(Bench::Logs(args)) => bench::logs::run(&args),
         Command::Bench(Bench::Extras(args)) => bench::extras::run(&args),
         Command::Bench(Bench::Relay(args)) => bench::relay::run(&args),
         Command::Bench(Bench::Broker(args)) => bench::broker::run(&args),

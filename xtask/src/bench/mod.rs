@@ -13,6 +13,7 @@ pub(crate) mod growth;
 pub(crate) mod http;
 pub(crate) mod ledger;
 mod limits;
+pub(crate) mod logs;
 pub(crate) mod process;
 pub(crate) mod reconcile;
 pub(crate) mod relay;

@@ -123,7 +123,7 @@ fn test(
 
 /// The longest time between two wins of a campaign. Leaves out campaigns with reservations, because their stock is
 /// mostly reserved.
-fn longest_gap(result: &LoadResult) -> Duration {
+pub(super) fn longest_gap(result: &LoadResult) -> Duration {
     let mut times: HashMap<&str, Vec<Instant>> = HashMap::new();
     for win in result.wins.iter().filter(|win| win.is_new && win.claim.campaign.hold_seconds == 0) {
         times.entry(&win.claim.campaign.id).or_default().push(win.at);
