@@ -1,0 +1,68 @@
+# Two Dibs nodes with their log in PostgreSQL, behind a load balancer. Kill one with `docker compose kill dibs1`.
+# In production, each node has its own machine, and the database has a synchronous replica (docs/database-log.md).
+name: dibs-database
+
+x-dibs: &dibs
+  image: dibs
+  build:
+    context: ..
+    dockerfile: deploy/Dockerfile
+  environment:
+    DIBS_LOG: postgres://dibs@postgres/dibs
+    DIBS_LEDGER_PASSWORD_FILE: /run/secrets/ledger-password
+    DIBS_SECRET_FILE: /run/secrets/dibs-secret
+    DIBS_ADMIN_KEY: ${DIBS_ADMIN_KEY:?deploy/README.md explains how to create it}
+  secrets: [dibs-secret, ledger-password]
+  # A copy of the log. A node makes it again if it is missing.
+  volumes: [/var/lib/dibs]
+  depends_on:
+    postgres:
+      condition: service_healthy
+  restart: always
+  # The server answers open requests and writes the remaining coupons, for at most 10 s each.
+  stop_grace_period: 30s
+  ulimits:
+    nofile: 65536
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+
+services:
+  dibs1: *dibs
+  dibs2: *dibs
+
+  postgres:
+    image: postgres:17-alpine
+    environment:
+      POSTGRES_USER: dibs
+      POSTGRES_PASSWORD_FILE: /run/secrets/ledger-password
+    secrets: [ledger-password]
+    volumes:
+      - postgres:/var/lib/postgresql/data
+    healthcheck:
+      # Over TCP: while the image initialises a new database, the server only listens on its socket.
+      test: [CMD, pg_isready, --host=127.0.0.1, --username=dibs]
+      interval: 2s
+      start_period: 60s
+    restart: always
+    stop_grace_period: 60s
+
+  haproxy:
+    image: haproxy:3.2-alpine
+    ports:
+      - 127.0.0.1:8080:8080
+    volumes:
+      - ./haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro
+    restart: always
+    # HAProxy derives its connection limit from this: about half as many connections.
+    ulimits:
+      nofile: 65536
+
+secrets:
+  dibs-secret:
+    file: ./secrets/dibs-secret
+  ledger-password:
+    file: ./secrets/ledger-password
+
+volumes:
+  postgres:
