@@ -95,7 +95,7 @@ impl Connection {
         })
     }
 
-    /// Connects to a server, or opens an SQLite file that exists. MySQL closes the session after 15 s without a statement.
+    /// Connects to a server, or opens an SQLite file that exists. MySQL closes the session after 7 s without a statement.
     ///
     /// # Errors
     ///
@@ -221,7 +221,7 @@ impl Connection {
     }
 
     /// Starts a transaction that waits at most 5 s for a lock. If this process is suspended, the server ends the transaction
-    /// and releases its locks. Finish it with `run("COMMIT")` or `run("ROLLBACK")`.
+    /// after 7 s, so that another node can write its coupons within 10 s. Finish it with `run("COMMIT")` or `run("ROLLBACK")`.
     ///
     /// # Errors
     ///
@@ -230,7 +230,7 @@ impl Connection {
         self.run(match self.dialect {
             Dialect::Postgres => {
                 "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = '5s'; \
-                 SET LOCAL idle_in_transaction_session_timeout = '10s'"
+                 SET LOCAL idle_in_transaction_session_timeout = '7s'"
             }
             // The session has the limits already.
             Dialect::Mysql | Dialect::MariaDb => "START TRANSACTION",

@@ -24,7 +24,7 @@ const ROWS_PER_INSERT: [usize; 4] = [512, 64, 8, 1];
 const SETUP: [&str; 4] = [
     // A server can ignore the character set of the handshake, or replace it in `init_connect`.
     "SET NAMES utf8mb4",
-    "SET SESSION sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION', wait_timeout = 15, autocommit = 1",
+    "SET SESSION sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION', wait_timeout = 7, autocommit = 1",
     OWN_TIMES,
     "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
 ];

@@ -22,7 +22,7 @@ use crate::{
 
 /// Unused connections are closed after this time. It is shorter than the server's time-outs, so that the server does not
 /// close a connection just before its next use.
-const MAX_IDLE: Duration = Duration::from_secs(10);
+const MAX_IDLE: Duration = Duration::from_secs(5);
 /// Time until a refused connection is tried again, if the pool has others.
 const RETRY_REFUSED: Duration = Duration::from_secs(10);
 
