@@ -127,26 +127,17 @@ fn a_standby_takes_back_what_a_shared_ledger_knows() {
     let (copy, ledger) = (folder.path().join("copy"), folder.path().join("shared.db"));
     let mut first = start_first(&["--ledger", text(&ledger)], 3);
     let api = Api::new(&first.address);
+    // `dibs erase` rejects a ledger that the issuer has not acquired yet.
+    wait_for_exact_ledger(&api);
     let has_backup = || api.get("/metrics").text().contains("\ndibs_backup_age_seconds ");
     assert!(!has_backup());
     back_up(&first, &copy);
     assert!(has_backup());
     // A dry run leaves it a copy.
-    assert!(
-        run_dibs(&[
-            "erase",
-            "--data",
-            text(&copy),
-            "--user",
-            "early",
-            "--dry-run",
-            "--ledger",
-            text(&ledger)
-        ])
-        .status
-        .success()
-    );
-    let erased = run_dibs(&["erase", "--data", text(&copy), "--user", "early", "--ledger", text(&ledger)]);
+    let erase = ["erase", "--data", text(&copy), "--user", "early", "--ledger", text(&ledger)];
+    let dry_run = run_dibs(&[&erase[..], &["--dry-run"]].concat());
+    assert!(dry_run.status.success(), "{}", String::from_utf8_lossy(&dry_run.stderr));
+    let erased = run_dibs(&erase);
     assert!(String::from_utf8_lossy(&erased.stderr).contains("Start `dibs serve` on it first"));
     assert!(dibs_backup::is_copy(&copy));
     api.post("/v1/campaigns", &json!({ "id": "newer", "stock": 3 })).expect_status(201);
