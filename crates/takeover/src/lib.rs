@@ -51,7 +51,7 @@ pub enum TakeOverError {
     /// The ledger has something that the log cannot take. A person must decide.
     #[error(
         "{0}. The ledger stays as it is, so check --ledger. If this server has started without it, restore the copy again into an \
-         empty folder, and start there. See docs/backup.md"
+         empty folder, and start there. See docs/disaster-recovery.md"
     )]
     Conflict(String),
 }
