@@ -1,4 +1,4 @@
-//! Signs of life of a server in a shared ledger, so that a restore drill does not displace it (docs/decisions/0040).
+//! Signs of life of a server in a shared ledger, so that no standby, clone or restore drill displaces it (docs/decisions/0040).
 
 use std::time::Duration;
 
@@ -6,10 +6,10 @@ use dibs_ledger::{Ledger, LedgerError, Piece, TailChange, Track};
 use dibs_model::Timestamp;
 use tokio::{
     sync::{Mutex, watch},
-    time::{Instant, sleep},
+    time::{Instant, sleep, timeout},
 };
 
-use crate::{clock::real_now, identity::Mismatch, tail::last_piece};
+use crate::{identity::Mismatch, tail::last_piece};
 
 /// Time between two beats.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -20,77 +20,216 @@ const POLL: Duration = Duration::from_millis(200);
 
 /// The beats of this server.
 pub struct Heartbeat {
-    /// Names the machine and the data folder. It has no space.
+    /// Names the machine and the data folder. It has no space. A clone of the machine has the same name.
     holder: String,
     /// Whether this server may use the ledger.
     is_free: watch::Sender<bool>,
     /// Held while the beat of another server is watched.
     watching: Mutex<()>,
+    /// Held while a beat is written, so that no beat overwrites the clean stop.
+    has_ended: Mutex<bool>,
 }
 
 fn track() -> Track {
     Track { topic: "heartbeat".into(), partition: 0 }
 }
 
-/// The latest beat. It is empty after a clean stop.
-async fn read<L: Ledger>(ledger: &L) -> Result<Box<str>, LedgerError> {
-    Ok(last_piece(ledger, &track()).await?.map(|piece| piece.content).unwrap_or_default())
+/// Returns the latest beat. It is empty after a clean stop, and `None` if no server has written one.
+async fn read<L: Ledger>(ledger: &L) -> Result<Option<Box<str>>, LedgerError> {
+    Ok(last_piece(ledger, &track()).await?.map(|piece| piece.content))
 }
 
-async fn write<L: Ledger>(ledger: &L, beat: String) -> Result<(), LedgerError> {
-    let piece = Piece { offsets: 0..1, erasures: 0, written_at: Timestamp(0), content: beat.into() };
+async fn write<L: Ledger>(ledger: &L, content: Box<str>) -> Result<(), LedgerError> {
+    let piece = Piece { offsets: 0..1, erasures: 0, written_at: Timestamp(0), content };
     ledger.change_tail(track(), vec![TailChange::Put(piece)]).await
 }
 
+fn holder_of(beat: &str) -> &str {
+    beat.split_once(' ').map_or(beat, |(holder, _)| holder)
+}
+
 impl Heartbeat {
-    /// `holder` must be the same only for servers that cannot run at the same time. With `may_displace`, other servers do not count.
+    /// `holder` names this server in the messages of others. With `may_displace`, other servers do not count.
     pub fn new(holder: &str, may_displace: bool) -> Heartbeat {
-        let holder = holder.replace(|c: char| !c.is_ascii_graphic(), "_");
-        Heartbeat { holder, is_free: watch::Sender::new(may_displace), watching: Mutex::new(()) }
+        Heartbeat {
+            holder: holder.replace(|c: char| !c.is_ascii_graphic(), "_"),
+            is_free: watch::Sender::new(may_displace),
+            watching: Mutex::new(()),
+            has_ended: Mutex::new(false),
+        }
     }
 
-    /// Returns [`Mismatch::Alive`] if another server uses the ledger. The first call after that server's death takes a few seconds.
+    /// Returns [`Mismatch::Alive`] if another server uses the ledger. The first call after a crash takes a few seconds.
     pub async fn find_rival<L: Ledger>(&self, ledger: &L) -> Result<Option<Mismatch>, LedgerError> {
+        self.watch(ledger, false).await
+    }
+
+    /// Like [`Heartbeat::find_rival`], but returns [`Mismatch::Stopped`] after a clean stop. A standby replaces only a failed server.
+    pub async fn find_rival_of_standby<L: Ledger>(
+        &self,
+        ledger: &L,
+    ) -> Result<Option<Mismatch>, LedgerError> {
+        self.watch(ledger, true).await
+    }
+
+    async fn watch<L: Ledger>(&self, ledger: &L, is_standby: bool) -> Result<Option<Mismatch>, LedgerError> {
         let _watching = self.watching.lock().await;
         if *self.is_free.borrow() {
             return Ok(None);
         }
-        let (first, start) = (read(ledger).await?, Instant::now());
-        let other = first.split_once(' ').map(|(holder, _)| holder).filter(|holder| *holder != self.holder);
-        while let Some(holder) = other.filter(|_| start.elapsed() < SILENCE) {
-            sleep(POLL).await;
-            match read(ledger).await? {
-                beat if beat.is_empty() => break,
-                beat if beat != first => return Ok(Some(Mismatch::Alive(holder.into()))),
-                _ => {}
+        let mut latest = read(ledger).await?;
+        let mut changed_at = None;
+        let start = Instant::now();
+        while let Some(mut expected) = latest.clone().filter(|beat| !beat.is_empty())
+            && changed_at.unwrap_or(start).elapsed() < SILENCE
+        {
+            // After a crash, a server announces its restart. Otherwise a standby would see the same silence, and both would start.
+            // It only listens afterwards, because its beat can overwrite that of a rival.
+            if !is_standby && start.elapsed() < INTERVAL && holder_of(&expected) == self.holder {
+                expected = self.beat(ledger).await?;
             }
+            sleep(POLL).await;
+            latest = read(ledger).await?;
+            if let Some(other) = latest.as_deref().filter(|beat| !beat.is_empty() && **beat != *expected) {
+                // A single change can be the delayed last beat of a dead server.
+                if changed_at.is_some() {
+                    return Ok(Some(Mismatch::Alive(holder_of(other).into())));
+                }
+                changed_at = Some(Instant::now());
+            }
+        }
+        if is_standby && latest.as_deref() == Some("") {
+            return Ok(Some(Mismatch::Stopped));
         }
         self.is_free.send_replace(true);
         Ok(None)
     }
 
-    /// Beats from the moment at which [`Heartbeat::find_rival`] has found none, until `stopped` is true.
-    pub async fn run<L: Ledger>(&self, ledger: &L, mut stopped: watch::Receiver<bool>) {
-        let beating = async {
-            drop(self.is_free.subscribe().wait_for(|is_free| *is_free).await);
-            for count in real_now().0.. {
-                // The issuer reports a ledger that is not available.
-                let _ = write(ledger, format!("{} {count}", self.holder)).await;
-                sleep(INTERVAL).await;
+    /// Writes a beat that differs from all others, and returns it.
+    async fn beat<L: Ledger>(&self, ledger: &L) -> Result<Box<str>, LedgerError> {
+        let nonce = getrandom::u64().expect("the operating system has random bytes");
+        let beat: Box<str> = format!("{} {nonce}", self.holder).into();
+        write(ledger, beat.clone()).await.map(|()| beat)
+    }
+
+    /// Beats from the moment at which [`Heartbeat::find_rival`] has found none, until [`Heartbeat::end`].
+    ///
+    /// The beats continue during a stop, because open requests can take longer than the silence of a dead server.
+    pub async fn run<L: Ledger>(&self, ledger: &L) {
+        drop(self.is_free.subscribe().wait_for(|is_free| *is_free).await);
+        loop {
+            let has_ended = self.has_ended.lock().await;
+            if *has_ended {
+                return;
             }
-        };
-        tokio::select! {
-            () = beating => {}
-            _ = stopped.wait_for(|is_stopped| *is_stopped) => {}
+            // The issuer reports a ledger that is not available.
+            let _ = self.beat(ledger).await;
+            drop(has_ended);
+            sleep(INTERVAL).await;
         }
     }
 
-    /// Spares the next server the wait for silence, if the ledger answers soon.
+    /// Records a clean stop, if the ledger answers soon. The next start then does not wait, and no standby takes over.
     pub async fn end<L: Ledger>(&self, ledger: &L) {
-        let clear = async {
-            let is_own = read(ledger).await?.split(' ').next() == Some(&self.holder);
-            if is_own { write(ledger, String::new()).await } else { Ok(()) }
+        let record = async {
+            *self.has_ended.lock().await = true;
+            let has_beaten = *self.is_free.borrow();
+            if has_beaten && read(ledger).await?.is_none_or(|beat| holder_of(&beat) == self.holder) {
+                write(ledger, "".into()).await?;
+            }
+            Ok::<_, LedgerError>(())
         };
-        let _ = tokio::time::timeout(INTERVAL, clear).await;
+        if !matches!(timeout(SILENCE, record).await, Ok(Ok(()))) {
+            tracing::warn!("the ledger has not recorded this stop, so a standby can take it for a failure");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{future::poll_fn, pin::pin, thread};
+
+    use dibs_ledger::SqliteLedger;
+    use tokio::{join, runtime::Builder, select};
+
+    use super::*;
+
+    /// Runs a test on a paused clock, with a ledger in which the server `a` has crashed.
+    fn after_crash(test: impl AsyncFnOnce(&SqliteLedger)) {
+        let runtime = || Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
+        let ledger = SqliteLedger::open_in_memory().unwrap();
+        runtime().block_on(Heartbeat::new("a", true).beat(&ledger)).unwrap();
+        let mut test = pin!(test(&ledger));
+        runtime().block_on(poll_fn(|context| {
+            let polled = test.as_mut().poll(context);
+            // The clock would jump while the ledger's thread works. That thread answers in order, so this waits until it is idle.
+            thread::scope(|scope| drop(scope.spawn(|| runtime().block_on(read(&ledger)))));
+            polled
+        }));
+    }
+
+    #[test]
+    fn a_changing_beat_is_a_rival_whatever_its_name() {
+        for name in ["a", "b"] {
+            after_crash(async |ledger| {
+                let (live, second) = (Heartbeat::new("a", true), Heartbeat::new(name, false));
+                select! {
+                    found = second.find_rival(ledger) => assert!(matches!(found, Ok(Some(Mismatch::Alive(_))))),
+                    () = live.run(ledger) => unreachable!(),
+                }
+                second.end(ledger).await;
+                assert_ne!(read(ledger).await.unwrap().as_deref(), Some(""), "{name}");
+            });
+        }
+    }
+
+    #[test]
+    fn the_delayed_last_beat_of_a_dead_server_is_no_rival() {
+        after_crash(async |ledger| {
+            let (dead, restarted) = (Heartbeat::new("a", true), Heartbeat::new("a", false));
+            let last_beat = async {
+                sleep(POLL / 2).await;
+                dead.beat(ledger).await.unwrap();
+            };
+            assert!(matches!(join!(restarted.find_rival(ledger), last_beat), (Ok(None), ())));
+        });
+    }
+
+    #[test]
+    fn a_standby_yields_to_a_server_that_restarts_after_a_crash() {
+        for polls in [0, 3, 6, 15] {
+            after_crash(async |ledger| {
+                let (restarted, standby) = (Heartbeat::new("a", false), Heartbeat::new("b", false));
+                let restart = async {
+                    assert!(matches!(restarted.find_rival(ledger).await, Ok(None)));
+                    restarted.run(ledger).await;
+                };
+                let watch = async {
+                    sleep(POLL * polls).await;
+                    standby.find_rival_of_standby(ledger).await
+                };
+                select! {
+                    found = watch => assert!(matches!(found, Ok(Some(Mismatch::Alive(_)))), "{polls}"),
+                    () = restart => unreachable!(),
+                }
+            });
+        }
+    }
+
+    #[test]
+    fn a_standby_replaces_a_crashed_server_but_no_stopped_one() {
+        after_crash(async |ledger| {
+            assert!(matches!(Heartbeat::new("b", false).find_rival_of_standby(ledger).await, Ok(None)));
+
+            let (first, standby) = (Heartbeat::new("a", true), Heartbeat::new("b", false));
+            let stop = async {
+                sleep(POLL / 2).await;
+                first.end(ledger).await;
+            };
+            let (during_stop, (), ()) = join!(standby.find_rival_of_standby(ledger), first.run(ledger), stop);
+            assert!(matches!(during_stop, Ok(Some(Mismatch::Stopped))));
+            assert!(matches!(standby.find_rival_of_standby(ledger).await, Ok(Some(Mismatch::Stopped))));
+            assert!(matches!(Heartbeat::new("a", false).find_rival(ledger).await, Ok(None)));
+        });
     }
 }

@@ -22,7 +22,7 @@ const EARLIER_RECORDS: u64 = 100_000;
 /// What to do with a ledger that may have wins which the log lacks.
 const NEXT_STEP: &str = "Leave the ledger as it is: it may have the only record of some wins. Check --ledger and --data: is the data \
                          disk mounted? If this folder is an older state of the server that wrote the ledger, run \
-                         `dibs take-over declare` and start again. See docs/backup.md";
+                         `dibs take-over declare` and start again. See docs/disaster-recovery.md";
 
 /// A restore that is this far in the future was made with a wrong clock, in days.
 pub const WRONG_CLOCK_DAYS: u32 = 1;
@@ -79,15 +79,21 @@ pub enum Mismatch {
     #[error(
         "the ledger keeps records of {0} that this log lacks, and the log has gone on without them, as in a drill. Nothing was \
          changed. Restore the copy again into an empty folder, which then gets them. For an older snapshot of the disk, run \
-         `dibs take-over declare` first. See docs/backup.md"
+         `dibs take-over declare` first. See docs/disaster-recovery.md"
     )]
     Records(Box<str>),
     /// Another server writes its heartbeat to the ledger.
     #[error(
         "another server is using this ledger right now: {0}. Nothing was changed. To take over, stop that server, or add --displace. \
-         For a drill, give this one a ledger of its own. See docs/backup.md"
+         For a drill, give this one a ledger of its own. See docs/disaster-recovery.md"
     )]
     Alive(Box<str>),
+    /// The server of the ledger has stopped cleanly, so a standby has no failure to recover from.
+    #[error(
+        "the server of this ledger has stopped cleanly, as for an upgrade, and its folder has the whole log. Nothing was changed. \
+         Start that server again. To continue on this copy instead, start once with --displace. See docs/disaster-recovery.md"
+    )]
+    Stopped,
     /// A ledger without an identity has campaigns in a partition that the log does not have.
     #[error(
         "the ledger belongs to another installation: it has campaigns in partition {0}, which this log does not have. Nothing was \
@@ -135,6 +141,7 @@ impl Mismatch {
             | Mismatch::TakenOver(_)
             | Mismatch::Records(_)
             | Mismatch::Alive(_)
+            | Mismatch::Stopped
             | Mismatch::Partition(_) => None,
         }
     }

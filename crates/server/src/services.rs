@@ -275,8 +275,8 @@ async fn start_issuing(
         checked => checked?,
     };
     if let Some(heartbeat) = heartbeat {
-        let (ledger, stopped) = (ledger.clone(), stopped.clone());
-        tokio::spawn(async move { heartbeat.run(&*ledger, stopped).await });
+        let ledger = ledger.clone();
+        tokio::spawn(async move { heartbeat.run(&*ledger).await });
     }
     let take_over =
         TakeOver { flow: flow.clone(), ledger: ledger.clone(), missing_wins: config.missing_wins, is_shared };

@@ -82,11 +82,17 @@ impl Standby<'_> {
         if self.refuses_empty_ledger && !origin.is_named() {
             bail!(
                 "this ledger is empty, and the first server has used another one, which has the end of the log. Nothing was changed. \
-                 Check --ledger. If that ledger is lost for good, delete {}, and start again. See docs/backup.md",
+                 Check --ledger. If that ledger is lost for good, delete {}, and start again. See docs/disaster-recovery.md",
                 self.folder.join(OTHER_LEDGER_FILE).display()
             );
         }
-        if let Some(rival) = self.heartbeat.find_rival(ledger).await? {
+        // An operator has declared any other folder restored, or its take-over has begun already.
+        let rival = if dibs_backup::is_copy(self.folder) && data::needs_tail(self.folder) {
+            self.heartbeat.find_rival_of_standby(ledger).await?
+        } else {
+            self.heartbeat.find_rival(ledger).await?
+        };
+        if let Some(rival) = rival {
             bail!(rival);
         }
         let tail = Tail::new(secret, Conversion::of(self.folder).count()?);
@@ -96,11 +102,11 @@ impl Standby<'_> {
             Fit::Gap(what) if !self.accepts_gap => bail!(
                 "neither this copy nor the ledger has {what}. The copy is older than {KEPT_DAYS} days, or the ledger was rebuilt or \
                  restored since. Nothing was changed. Restore a newer copy. If there is none, start with --missing-wins N: only \
-                 coupons come back then. See docs/backup.md"
+                 coupons come back then. See docs/disaster-recovery.md"
             ),
             Fit::NoRecords | Fit::Gap(_) => {
                 tracing::warn!(
-                    "the ledger lacks the records that follow this copy, so only its coupons come back. See docs/backup.md"
+                    "the ledger lacks the records that follow this copy, so only its coupons come back. See docs/disaster-recovery.md"
                 );
                 Ok(false)
             }

@@ -1,4 +1,4 @@
-//! The start of a server on a copy (docs/backup.md).
+//! The start of a server on a copy (docs/disaster-recovery.md).
 
 use std::{fmt::Display, os::unix::fs::MetadataExt, sync::Arc, time::Duration};
 
@@ -51,7 +51,6 @@ fn heartbeat_of(config: &ServerConfig) -> anyhow::Result<Option<Arc<Heartbeat>>>
         return Ok(None);
     }
     data::create_folder(&config.data)?;
-    // The lock of the folder allows one server at a time.
     let folder = config.data.metadata().with_context(|| format!("cannot read {}", config.data.display()))?;
     let (machine, path) = (rustix::system::uname(), std::path::absolute(&config.data)?);
     let holder = format!("{}:{}#{}", machine.nodename().to_string_lossy(), path.display(), folder.ino());

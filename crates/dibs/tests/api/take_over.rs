@@ -281,13 +281,24 @@ impl Pair {
         win
     }
 
+    /// Takes over at once, also after a clean stop.
     fn take_over(&self, args: &[&str]) -> Server {
-        Server::start_in(&self.copy, &[&["--ledger", text(&self.ledger)], args].concat())
+        Server::start_in(&self.copy, &[&["--ledger", text(&self.ledger), "--displace"], args].concat())
     }
 
     fn execute(&self, sql: &str) {
         rusqlite::Connection::open(&self.ledger).unwrap().execute_batch(sql).unwrap();
     }
+}
+
+#[test]
+fn a_standby_does_not_take_over_while_the_first_server_is_stopped_for_an_upgrade() {
+    let mut pair = Pair::new(&[]);
+    pair.first.stop();
+    assert!(refusal_with(&pair.copy, &pair.ledger, &["--missing-wins", "0"]).contains("has stopped cleanly"));
+    assert!(dibs_backup::is_copy(&pair.copy));
+    let upgraded = Server::start_in(pair.first.folder(), &["--ledger", text(&pair.ledger)]);
+    Api::new(&upgraded.address).claim("c", "kim").expect_status(201);
 }
 
 #[test]
@@ -347,7 +358,8 @@ fn missing_or_changed_records_need_the_operator_and_a_ledger_without_any_gives_i
         let lost = pair.lose("kim");
         pair.execute(&change);
         if is_refused {
-            assert!(refusal(&pair.copy, &pair.ledger).contains("Restore a newer copy"), "{change}");
+            let refused = refusal_with(&pair.copy, &pair.ledger, &["--displace"]);
+            assert!(refused.contains("Restore a newer copy"), "{change}");
             assert!(dibs_backup::is_copy(&pair.copy));
         }
         let second = pair.take_over(if is_refused { &["--missing-wins", "0"] } else { &[] });
@@ -390,7 +402,7 @@ fn a_later_copy_after_a_take_over_is_refused_and_gives_receipts_for_its_wins() {
     pair.first.kill();
     drop(lock);
     pair.take_over(&[]).stop();
-    let refused = refusal(&later, &pair.ledger);
+    let refused = refusal_with(&later, &pair.ledger, &["--displace"]);
     let receipts = refused.trim().rsplit(' ').next().unwrap();
     let second = pair.take_over(&[]);
     assert!(
@@ -496,7 +508,7 @@ fn a_second_take_over_names_what_the_first_one_may_lack() {
         shown
     };
     let first = shown(pair.take_over(&[]));
-    let second = shown(Server::start_in(&again, &["--ledger", text(&pair.ledger)]));
+    let second = shown(Server::start_in(&again, &["--ledger", text(&pair.ledger), "--displace"]));
     assert_eq!(
         second["earlier"],
         json!([{ "complete_until": first["complete_until"], "restored_at": first["restored_at"] }])
@@ -561,7 +573,7 @@ fn a_ledger_that_returns_gives_back_all_wins_or_stops_the_standby_whose_wins_the
         if matches!(meanwhile, ImportLostCodes | WinBeyondNewCodes) {
             assert_eq!(standby.wait().code(), Some(3), "{meanwhile:?}");
             assert!(standby.log().contains("restore the copy again"), "{}", standby.log());
-            standby = Server::start_in(&again, &["--ledger", text(&pair.ledger)]);
+            standby = Server::start_in(&again, &["--ledger", text(&pair.ledger), "--displace"]);
             give_receipts(&pair.copy, &standby);
         }
         let api = Api::new(&standby.address);
@@ -589,7 +601,7 @@ fn a_replaced_server_leaves_receipts_of_the_wins_that_its_successor_lacks() {
     let lost = Api::new(&pair.first.address).claim("c", "kim").expect_status(201);
     pair.first.kill();
     drop(lock);
-    let second = pair.take_over(&[]);
+    let second = Server::start_in(&pair.copy, &["--ledger", text(&pair.ledger)]);
     let api = Api::new(&second.address);
     wait_for_exact_ledger(&api);
     wait_until("the successor writes", || {

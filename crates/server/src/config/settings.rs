@@ -267,7 +267,7 @@ pub struct ServerSettings {
     #[arg(long, env = "DIBS_MISSING_WINS", value_name = "N", help_heading = "Data")]
     pub missing_wins: Option<u64>,
 
-    /// Take the ledger over although another server is using it. That server then stops
+    /// Take the ledger over although its server has not failed: it is running, or has stopped cleanly. A running server then stops
     #[arg(long, help_heading = "Data")]
     #[serde(skip)]
     pub displace: bool,
