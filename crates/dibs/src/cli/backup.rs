@@ -113,7 +113,7 @@ impl Backup<'_> {
         ensure!(self.command.since.is_none(), "a folder remembers what it has: omit --since");
         let mut target = Target::open(to)?;
         self.run(self.source(target.known()?), &mut |step| target.apply(step), &mut |_| Ok(()))?;
-        eprintln!("To use the copy: {}", read::serve_command(to, self.command.config.path.as_deref())?);
+        eprintln!("{}", read::start_advice(to, self.command.config.path.as_deref())?);
         Ok(())
     }
 

@@ -29,10 +29,9 @@ fn nothing_goes_on_without_the_ledger_and_the_table_until_others_are_named() {
     }
     assert!(run_dibs(&["backup", "--data", &data, "--to", &file]).status.success());
     let next_step = String::from_utf8(run_dibs(&["restore", &file, "--data", &copy]).stdout).unwrap();
-    assert!(
-        next_step.contains(&format!("dibs serve --data {copy} --ledger {ledger} --coupon-table {table}")),
-        "{next_step}"
-    );
+    // With only the settings that a copy knows, a server would start without its logins and webhooks.
+    assert!(next_step.contains(&format!("dibs serve --data {copy} --config FILE\n")), "{next_step}");
+    assert!(next_step.contains(&format!("were --ledger {ledger} --coupon-table {table}")), "{next_step}");
 
     // A server that does not refuse fails at this port, and does not run for ever.
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();

@@ -36,7 +36,10 @@ pub(crate) struct RestoreCommand {
 pub(crate) fn restore(command: &RestoreCommand) -> anyhow::Result<()> {
     raise_open_file_limit();
     if let Some(folder) = command.files.iter().find(|file| file.is_dir()) {
-        bail!("{0} is a folder, and a server can use it as it is: dibs serve --data {0}", folder.display());
+        bail!(
+            "{0} is a folder, and a server can use it as it is. Start it with the original's settings and --data {0}",
+            folder.display()
+        );
     }
     let mut target = Target::open(&command.data)?;
     let mark = apply_files(&command.files, &mut target)?;
@@ -46,8 +49,8 @@ pub(crate) fn restore(command: &RestoreCommand) -> anyhow::Result<()> {
     let data = command.data.display();
     println!("{data} is complete up to {}: {records} records in dibs.claims", time(&mark));
     let config = command.config.path.as_deref();
-    println!("Start it with: {}", serve_command(&command.data, config)?);
-    println!("That takes over from the original. docs/backup.md has the flags for a drill");
+    println!("{}", start_advice(&command.data, config)?);
+    println!("That takes over from the original. docs/disaster-recovery.md has the flags for a drill");
     if let Some(used) =
         memory::sqlite_ledger_elsewhere(&command.data).filter(|_| command.data.join(LEDGER_FILE).exists())
     {
@@ -63,19 +66,37 @@ pub(crate) fn restore(command: &RestoreCommand) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The command that starts a server on a copy.
-pub(super) fn serve_command(copy: &Path, config: Option<&Path>) -> anyhow::Result<String> {
+/// Tells how to start a server on a copy.
+///
+/// A copy knows only a few settings of its server. A command with just these would start without logins and webhooks, so the
+/// command always names a configuration file.
+pub(super) fn start_advice(copy: &Path, config: Option<&Path>) -> anyhow::Result<String> {
     let has_test_clock = dibs_flow::read_test_clock(&data::view_copy(copy)?.0)?.is_some();
-    Ok(format!("dibs serve{} {}", if has_test_clock { " --test-clock" } else { "" }, flags_for(copy, config)))
+    let test_clock = if has_test_clock { " --test-clock" } else { "" };
+    let mut advice = format!(
+        "Start it with: dibs serve{test_clock} {}\n\
+         A copy lacks the server's settings, such as logins and webhooks. Use the original's configuration file, flags and variables",
+        flags_for(copy, config.or(Some(Path::new("FILE"))))
+    );
+    let known = memory::needed_flags(copy);
+    if config.is_none() && !known.is_empty() {
+        advice += &format!("\nAmong its settings were {}", format_flags(&known));
+    }
+    Ok(advice)
 }
 
-/// The flags that name a copy, its ledger and its coupon table, as a shell reads them.
+/// The flags that name a copy, its ledger and its coupon table.
 fn flags_for(copy: &Path, config: Option<&Path>) -> String {
     let mut flags = vec![("data", copy.display().to_string())];
     flags.extend(
         config
             .map_or_else(|| memory::needed_flags(copy), |file| vec![("config", file.display().to_string())]),
     );
+    format_flags(&flags)
+}
+
+/// Writes flags as a shell reads them.
+fn format_flags(flags: &[(&str, String)]) -> String {
     let quote = |text: &str| match text.chars().all(|c| c.is_alphanumeric() || "/.:@_-".contains(c)) {
         true => text.to_owned(),
         false => format!("'{}'", text.replace('\'', r"'\''")),
