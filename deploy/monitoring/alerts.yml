@@ -68,6 +68,11 @@ groups:
         expr: min by (job) (dibs_backup_age_seconds) > 26 * 3600
         annotations:
           summary: "The last successful backup is older than 26 hours. Run `dibs backup` by hand, and read its message."
+      - alert: DibsStandbyBehind
+        expr: dibs_standby_age_seconds > 60
+        for: 1m
+        annotations:
+          summary: "The standby of {{ $labels.instance }} has stopped following. Start `dibs backup --follow` again, or delete .last-followed in the data folder."
       - alert: DibsWaitsAfterRestore
         expr: max by (job) (dibs_restore_waiting_campaigns) > 0
         annotations:

@@ -89,6 +89,8 @@ tests:
         values: 1x60
       - series: dibs_backup_age_seconds{job="dibs", instance="a"}
         values: 93000+15x60
+      - series: dibs_standby_age_seconds{job="dibs", instance="a"}
+        values: 0+60x60
       - series: dibs_restore_waiting_campaigns{job="dibs", instance="a"}
         values: 2x60
       - series: dibs_clock_jump_seconds{job="dibs", instance="a"}
@@ -130,6 +132,8 @@ tests:
           - labels: '{alertname="DibsCouponsRefused"}'
             value: 1
           - labels: '{alertname="DibsBackupOld"}'
+            value: 1
+          - labels: '{alertname="DibsStandbyBehind", instance="a"}'
             value: 1
           - labels: '{alertname="DibsWaitsAfterRestore"}'
             value: 1

@@ -41,7 +41,7 @@ pub use view::View;
 use std::{fs, io, path::Path};
 
 use dibs_log::folder::{
-    COPY_STATE, INCOMING, LAST_COPY, PRIVATE, READY, RESTORED, TOPICS_FILE, replace_file,
+    COPY_STATE, INCOMING, LAST_COPY, LAST_FOLLOWED, PRIVATE, READY, RESTORED, TOPICS_FILE, replace_file,
 };
 use serde::{Deserialize, Serialize};
 
@@ -104,16 +104,29 @@ pub fn forget_restore(folder: &Path) -> io::Result<()> {
 
 /// The mark of the latest successful copy of a data folder. `None` if there is no readable note of one.
 pub fn last_good_copy(folder: &Path) -> Option<Mark> {
-    serde_json::from_slice(&fs::read(folder.join(LAST_COPY)).ok()?).ok()
+    read_mark(&folder.join(LAST_COPY))
 }
 
-/// Leaves the note for [`last_good_copy`]. A folder that is a copy itself stays unchanged.
-pub fn note_good_copy(folder: &Path, mark: &Mark) -> io::Result<()> {
+/// Like [`last_good_copy`], but only of copies that follow the folder. A daily backup must not hide that a standby has stopped.
+pub fn last_followed_copy(folder: &Path) -> Option<Mark> {
+    read_mark(&folder.join(LAST_FOLLOWED))
+}
+
+fn read_mark(file: &Path) -> Option<Mark> {
+    serde_json::from_slice(&fs::read(file).ok()?).ok()
+}
+
+/// Leaves the notes for [`last_good_copy`] and [`last_followed_copy`]. A folder that is a copy itself stays unchanged.
+pub fn note_good_copy(folder: &Path, mark: &Mark, follows: bool) -> io::Result<()> {
     if is_copy(folder) {
         return Ok(());
     }
-    // The backup may run as root, and the server must read the note.
-    replace_file(&folder.join(LAST_COPY), &serde_json::to_vec(mark)?, 0o644)
+    let mark = serde_json::to_vec(mark)?;
+    for name in [LAST_COPY].into_iter().chain(follows.then_some(LAST_FOLLOWED)) {
+        // The backup may run as root, and the server must read the note.
+        replace_file(&folder.join(name), &mark, 0o644)?;
+    }
+    Ok(())
 }
 
 /// One step of a copy. File names are relative to the data folder and use `/`. No step has an effect before its mark.

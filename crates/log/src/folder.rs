@@ -102,6 +102,8 @@ pub const READY: &str = "copy.ready";
 pub const RECEIPTS_FILE: &str = "copy.receipts";
 /// The mark of the latest successful copy of this folder.
 pub const LAST_COPY: &str = ".last-copy";
+/// The latest mark of `dibs backup --follow`. An operator deletes it when no standby follows any more.
+pub const LAST_FOLLOWED: &str = ".last-followed";
 
 // For each partition of `dibs.claims`
 

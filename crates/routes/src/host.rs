@@ -37,6 +37,8 @@ pub struct Host {
     pub free_bytes: Box<dyn Fn() -> io::Result<u64> + Send + Sync>,
     /// Time of the latest successful backup. `None` if there was none.
     pub last_backup: Box<dyn Fn() -> Option<Timestamp> + Send + Sync>,
+    /// Time up to which a standby has the log. `None` if none has followed this server.
+    pub last_followed: Box<dyn Fn() -> Option<Timestamp> + Send + Sync>,
     /// Events that their target refuses. `None` if this server publishes none.
     pub refused_events: Option<RefusedEvents>,
     /// Id of the event that issued a coupon, from its partition, offset and rank.

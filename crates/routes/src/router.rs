@@ -193,6 +193,7 @@ mod tests {
             read_rows: Box::new(|_| unreachable!()),
             free_bytes: Box::new(|| unreachable!()),
             last_backup: Box::new(|| unreachable!()),
+            last_followed: Box::new(|| unreachable!()),
             refused_events: None,
             issued_event: |_, _, _| unreachable!(),
             rehearse: Box::new(|_| unreachable!()),

@@ -71,6 +71,10 @@ pub(crate) fn host_functions(
             let folder = config.data.clone();
             move || dibs_backup::last_good_copy(&folder).map(|mark| dibs_model::Timestamp(mark.time))
         }),
+        last_followed: Box::new({
+            let folder = config.data.clone();
+            move || dibs_backup::last_followed_copy(&folder).map(|mark| dibs_model::Timestamp(mark.time))
+        }),
         issued_event: |partition, offset, rank| event_id(partition, offset, EventKind::Issued, rank),
         rehearse: rehearse(settings, config),
         sagas: None,

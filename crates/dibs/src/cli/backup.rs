@@ -234,7 +234,7 @@ impl Backup<'_> {
             if is_last || confirmed.is_none_or(|at: Instant| at.elapsed() > NOTE_INTERVAL) {
                 confirm(source.known())?;
                 confirmed = Some(Instant::now());
-                if let (Err(error), false) = (dibs_backup::note_good_copy(data, &mark), has_warned) {
+                if let (Err(error), false) = (dibs_backup::note_good_copy(data, &mark, *follow), has_warned) {
                     eprintln!(
                         "The copy is good, but the server cannot report it: cannot write in {}: {error}",
                         data.display()

@@ -14,7 +14,7 @@ use crate::{
     endpoint::{Endpoint, Tls},
     intake::Shop,
     overload::limit_file_size,
-    server::{ADMIN_KEY, Server, fixture, wait_until},
+    server::{ADMIN_KEY, Server, dibs_command, fixture, wait_until},
     take_over::back_up,
     users::{claim, hs256, token, valid_claims},
 };
@@ -123,6 +123,12 @@ fn fill_the_disk(served: &mut Served) {
     api.claim("c", "kim").expect_status(201);
     served.expect(&server, "dibs_sagas{", is_positive);
     back_up(&server, &copy);
+    assert!(!api.get("/metrics").text().contains("dibs_standby_age_seconds"), "a backup is no standby");
+    let [data, to] = [server.folder(), &copy].map(|path| path.to_str().unwrap());
+    let mut follower = dibs_command(&["backup", "--follow", "--data", data, "--to", to]).spawn().unwrap();
+    served.expect(&server, "dibs_standby_age_seconds", |seconds| seconds >= 0.0);
+    follower.kill().unwrap();
+    follower.wait().unwrap();
     for healthy in ["dibs_backup_missing", "dibs_log_damaged", "dibs_log_broken", "dibs_protections_lost"] {
         served.expect(&server, healthy, is_zero);
     }

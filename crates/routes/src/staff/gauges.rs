@@ -95,9 +95,16 @@ impl Office {
             "1 when a server without a cluster has never been backed up.",
             is_missing.into(),
         );
+        let age = |at: dibs_model::Timestamp| (dibs_flow::real_now().0 - at.0).max(0) / 1_000;
         if let Some(at) = last_backup {
-            let age = (dibs_flow::real_now().0 - at.0).max(0) / 1_000;
-            gauge("dibs_backup_age_seconds", "Age of the latest successful backup.", age);
+            gauge("dibs_backup_age_seconds", "Age of the latest successful backup.", age(at));
+        }
+        if let Some(at) = (self.host.last_followed)() {
+            gauge(
+                "dibs_standby_age_seconds",
+                "Age of the latest copy that `dibs backup --follow` has sent.",
+                age(at),
+            );
         }
     }
 }
