@@ -305,6 +305,12 @@ pub struct Resume {
     pub missing_wins: Option<Value>,
 }
 
+impl Resume {
+    /// What an operator must know before a campaign continues after a restore.
+    pub const WARNING: &str = "Repeat lost payments first, because reservations expire after the resume and their units are sold \
+        again. Kept units count in the stock, but in no limit of a choice or a round, so add the receipts first too";
+}
+
 /// Has `signature`, `seed` or both.
 #[skip_serializing_none]
 #[derive(Serialize, Deserialize, JsonSchema)]

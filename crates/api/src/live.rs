@@ -33,6 +33,7 @@ names! {
         Log = "log", Events = "events", Page = "page", Certificate = "certificate", CouponTable = "coupon_table",
         Cancellation = "cancellation", Login = "login", Beacon = "beacon", Issuing = "issuing", Backup = "backup",
         Protections = "protections", Link = "link", SignIn = "sign_in", Confirmation = "confirmation", Intake = "intake",
+        Withheld = "withheld",
     }
 }
 
@@ -64,6 +65,8 @@ pub struct CheckValue {
     pub stock: Option<u64>,
     /// `codes`: how many more the coupons need, also in place of those of cancelled coupons. Absent if none.
     pub missing_codes: Option<u64>,
+    /// `withheld`: units that stay unsold for wins that a restore may have lost.
+    pub withheld: Option<u64>,
     /// `page`: whether the event page knows its users.
     pub has_button: Option<bool>,
     /// `link`: the address of the page for customers. Absent if it is unknown.

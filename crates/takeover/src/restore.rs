@@ -8,7 +8,7 @@ use dibs_flow::{
     ACTOR_HEADER, CLAIMS_TOPIC, CODES_TOPIC, CommandError, Flow, Place, latest_state, partition_of, places,
 };
 use dibs_log::{Store, batch::Header};
-use dibs_model::{CampaignId, CodeSource, Command, LostRanks, Rank, Timestamp};
+use dibs_model::{CampaignId, CampaignSpec, CodeSource, Command, LostRanks, Rank, Timestamp};
 
 use crate::{TakeOverError, commands::ACTOR};
 
@@ -128,7 +128,12 @@ fn missing_codes(campaign: &Campaign) -> u64 {
     }
 }
 
-/// Lets every campaign that waits continue. Each keeps this many units for missing wins.
+/// Whether the schedule in the copy lets claims win by this time.
+fn is_winnable_by(spec: &CampaignSpec, time: Timestamp) -> bool {
+    spec.has_begun(time) && spec.draw_end(1).is_none_or(|first_draw| first_draw <= time)
+}
+
+/// Lets every campaign that waits continue. Each keeps this many units for missing wins, unless its first win was due after the restore.
 ///
 /// With `codes_may_return`, a campaign that lacks imported codes still waits. A new win would get the code of a lost win.
 pub async fn settle_all(flow: &Flow, units: u64, codes_may_return: bool) -> Result<(), CommandError> {
@@ -136,7 +141,14 @@ pub async fn settle_all(flow: &Flow, units: u64, codes_may_return: bool) -> Resu
     let can_continue =
         |campaign: &Unsettled| campaign.waits && !(codes_may_return && campaign.missing_codes > 0);
     for Unsettled { id, .. } in unsettled(flow).into_iter().filter(can_continue) {
-        flow.partition(id.as_str()).command(id.as_str(), &Command::Settle { units }, ACTOR).await?;
+        let (id, partition) = (id.as_str(), flow.partition(id.as_str()));
+        let may_lack_wins = {
+            let state = partition.state();
+            let restored_at = state.restores().next_back().map_or(state.now(), |restore| restore.at);
+            state.listing(id).is_some_and(|campaign| is_winnable_by(campaign.spec(), restored_at))
+        };
+        let units = if may_lack_wins { units } else { 0 };
+        partition.command(id, &Command::Settle { units }, ACTOR).await?;
     }
     Ok(())
 }

@@ -110,6 +110,8 @@ pub(crate) enum CampaignCommand {
         /// After a restore: how many units stay unsold, for wins that the copy lacks. Count each win with its quantity. See `dibs take-over show`
         #[arg(long, value_name = "N")]
         missing_wins: Option<u64>,
+        #[command(flatten)]
+        confirm: Confirm,
     },
     /// End a campaign. It cannot be opened again
     Close {
@@ -239,7 +241,11 @@ pub(crate) fn run_campaign(command: &CampaignCommand, api: &ApiClient) -> anyhow
             drawn
         }
         CampaignCommand::Pause { id } => post_action(id, "pause")?,
-        CampaignCommand::Resume { id, missing_wins } => {
+        CampaignCommand::Resume { id, missing_wins, confirm } => {
+            if missing_wins.is_some() {
+                eprintln!("{}.", Resume::WARNING);
+                confirm.ask(|| Ok(format!("Resume {id} now?")))?;
+            }
             let request = Resume { missing_wins: missing_wins.map(Into::into) };
             api.post(&format!("/v1/campaigns/{}/resume", encode_segment(id)), None, &request)?
         }

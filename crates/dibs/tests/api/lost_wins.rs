@@ -1,8 +1,13 @@
 //! The units and the codes that a standby keeps for wins that its copy may lack.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
-use crate::{contract::Api, server::Server, take_over::back_up};
+use crate::{
+    checks::{check, create_campaign},
+    contract::Api,
+    server::{Server, run_dibs},
+    take_over::back_up,
+};
 
 #[test]
 fn recovered_reservations_that_end_keep_their_units_until_the_missing_wins_are_lowered() {
@@ -77,4 +82,47 @@ fn a_code_that_a_lost_win_may_have_is_imported_only_after_its_removal() {
         send(&api, "/c/codes/remove", codes).expect_status(200);
         send(&api, "/other/codes", codes).expect_status(200);
     }
+}
+
+#[test]
+fn the_flag_for_missing_wins_keeps_no_units_of_a_campaign_whose_first_win_is_still_to_come() {
+    let (first, folder) = (Server::start(&[]), tempfile::tempdir().unwrap());
+    let (api, copy) = (Api::new(&first.address), folder.path().join("copy"));
+    let now = jiff::Timestamp::now().to_string();
+    for definition in [
+        json!({ "id": "open", "stock": 5 }),
+        json!({ "id": "summer", "stock": 5, "opens_at": "2099-01-01T00:00:00Z" }),
+        json!({ "id": "draft", "stock": 5, "draft": true }),
+        json!({ "id": "draw", "stock": 5, "opens_at": now, "draw_seconds": 3_600 }),
+    ] {
+        api.post("/v1/campaigns", &definition).expect_status(201);
+    }
+    back_up(&first, &copy);
+    let second = Server::start_in(&copy, &["--missing-wins", "2"]);
+    let api = Api::new(&second.address);
+    assert_eq!(
+        api.get("/v1/take-over").json()["campaigns"],
+        json!([{ "id": "open", "waits": false, "may_be_missing": 5, "withheld": 2, "missing_codes": 0 }])
+    );
+
+    assert_eq!(check(&second, "withheld"), Value::Null);
+    for (units, is_ok) in [(4, true), (5, false)] {
+        api.post("/v1/campaigns/summer/resume", &json!({ "missing_wins": units })).expect_status(200);
+        let found = check(&second, "withheld");
+        assert_eq!((&found["ok"], &found["value"]["withheld"]), (&json!(is_ok), &json!(units)));
+        assert_eq!(found["warning"] == true, is_ok);
+    }
+}
+
+#[test]
+fn resume_with_missing_wins_warns_of_lost_payments_and_of_limits() {
+    let (first, folder) = (Server::start(&[]), tempfile::tempdir().unwrap());
+    let copy = folder.path().join("copy");
+    create_campaign(&first);
+    back_up(&first, &copy);
+    let second = Server::start_in(&copy, &["--missing-wins", "0"]);
+    let resumed = run_dibs(&["campaign", "resume", "summer", "--missing-wins", "1", "--url", &second.url()]);
+    let warning = String::from_utf8_lossy(&resumed.stderr);
+    assert!(resumed.status.success(), "{warning}");
+    assert!(warning.contains("Repeat lost payments first") && warning.contains("in no limit"), "{warning}");
 }

@@ -80,7 +80,9 @@ pub(crate) fn check_standby(coverage: &Coverage) {
         json!([{ "id": "c", "waits": true, "may_be_missing": 3, "withheld": 0, "missing_codes": 0 }])
     );
     let resume = |body: Value| api.post("/v1/campaigns/c/resume", &body);
-    assert_eq!(resume(Value::Null).expect_problem(409, "wins_may_be_missing")["may_be_missing"], 3);
+    let rejected = resume(Value::Null).expect_problem(409, "wins_may_be_missing");
+    assert_eq!(rejected["may_be_missing"], 3);
+    assert!(rejected["detail"].as_str().unwrap().contains("Repeat lost payments first"), "{rejected}");
     resume(json!({ "missing_wins": -1 })).expect_problem(422, "invalid_request");
 
     api.post("/v1/take-over/receipts", &json!({})).expect_problem(422, "invalid_request");

@@ -58,6 +58,11 @@ enum Finding {
         stock: u64,
         needed: u64,
     },
+    /// Only if units stay unsold for missing wins. `is_all`: no other unit is left.
+    Withheld {
+        units: u64,
+        is_all: bool,
+    },
     /// Log time never decreases. After the clock was set back, the log waits for it, and campaigns open by the log.
     Clock {
         log_ahead_ms: i64,
@@ -140,6 +145,7 @@ impl Finding {
                 matches!(phase, Phase::Scheduled | Phase::Open | Phase::SoldOut)
             }
             Finding::Codes { imported, needed, .. } => imported >= needed,
+            Finding::Withheld { is_all, .. } => !is_all,
             Finding::Page { has_button } => has_button,
             Finding::Certificate { lasts, .. } => lasts,
             Finding::Clock { log_ahead_ms, jump_seconds } => log_ahead_ms <= CLOCK_MS && jump_seconds == 0,
@@ -177,6 +183,7 @@ impl Finding {
             | Finding::Login(LoginHealth::Untested)
             | Finding::Beacon(None)
             | Finding::TableWarning(_)
+            | Finding::Withheld { .. }
             | Finding::Issuing { .. }
             | Finding::Protections { .. } => true,
             _ => false,
@@ -217,6 +224,9 @@ impl Finding {
                     CheckName::Codes,
                     CheckValue { imported: Some(imported), stock: Some(stock), missing_codes, ..none },
                 )
+            }
+            Finding::Withheld { units, .. } => {
+                (CheckName::Withheld, CheckValue { withheld: Some(units), ..none })
             }
             Finding::Page { has_button } => {
                 (CheckName::Page, CheckValue { has_button: Some(has_button), ..none })
@@ -297,6 +307,7 @@ pub(crate) async fn show(
     if let Some((id, stock, needed)) = codes_needed {
         findings.push(Finding::Codes { imported: codes::count(&app, &id), stock, needed });
     }
+    findings.extend(withheld(&app, &id));
     if uses_page(&app, &spec) && app.flow.settings().page(&id).1.is_some() {
         findings.push(Finding::Page { has_button: app.page_users() != Users::Body });
     }
@@ -334,6 +345,13 @@ pub(crate) async fn show(
         checks: findings.into_iter().map(Finding::check).collect(),
         plan: outline::of_campaign(&app, &id)?,
     }))
+}
+
+fn withheld(app: &Office, id: &str) -> Option<Finding> {
+    let state = app.flow.partition(id).state();
+    let campaign = state.campaign(id)?;
+    let units = campaign.withheld();
+    (units > 0).then(|| Finding::Withheld { units, is_all: units >= campaign.uncertain_units() })
 }
 
 /// Whether each coupon gets a row, in a table whose columns fit.

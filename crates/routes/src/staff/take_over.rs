@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 use axum::{Json, extract::State};
 use dibs_api::{
     Page, Time,
+    campaigns::Resume,
     operations::{self as api, LostReceipts, ReceiptOutcomes, Recovery, TakeOver, UnsettledCampaign},
 };
 use dibs_decide::Status;
@@ -64,7 +65,8 @@ pub(super) fn wins_may_be_missing(id: &str, units: u64) -> Problem {
     Problem::new(ProblemType::WinsMayBeMissing)
         .detail(format!(
             "up to {units} more units may have been won. Say how many stay unsold, and count each win with its quantity: \
-             `dibs campaign resume {id} --missing-wins N`, or missing_wins in the body"
+             `dibs campaign resume {id} --missing-wins N`, or missing_wins in the body. {}",
+            Resume::WARNING
         ))
         .with(|members| members.may_be_missing = Some(units))
 }

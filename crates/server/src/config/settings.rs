@@ -262,7 +262,7 @@ pub struct ServerSettings {
     #[arg(long, env = "DIBS_CONFIRM_TIME", value_name = "DATE", help_heading = "Data")]
     pub confirm_time: Option<String>,
 
-    /// After a start on a copy, let campaigns continue at once. Each keeps this many units unsold, for wins that the copy lacks
+    /// After a start on a copy, let campaigns continue at once. Each one that has opened keeps this many units unsold, for wins that the copy lacks
     /// [default: campaigns wait for `dibs campaign resume --missing-wins`]
     #[arg(long, env = "DIBS_MISSING_WINS", value_name = "N", help_heading = "Data")]
     pub missing_wins: Option<u64>,
