@@ -194,6 +194,7 @@ mod tests {
             free_bytes: Box::new(|| unreachable!()),
             last_backup: Box::new(|| unreachable!()),
             has_kafka: true,
+            last_followed: Box::new(|| unreachable!()),
             refused_events: None,
             issued_event: |_, _, _| unreachable!(),
             rehearse: Box::new(|_| unreachable!()),

@@ -113,7 +113,7 @@ impl Backup<'_> {
         ensure!(self.command.since.is_none(), "a folder remembers what it has: omit --since");
         let mut target = Target::open(to)?;
         self.run(self.source(target.known()?), &mut |step| target.apply(step), &mut |_| Ok(()))?;
-        eprintln!("To use the copy: {}", read::serve_command(to, self.command.config.path.as_deref())?);
+        eprintln!("{}", read::start_advice(to, self.command.config.path.as_deref())?);
         Ok(())
     }
 
@@ -234,7 +234,7 @@ impl Backup<'_> {
             if is_last || confirmed.is_none_or(|at: Instant| at.elapsed() > NOTE_INTERVAL) {
                 confirm(source.known())?;
                 confirmed = Some(Instant::now());
-                if let (Err(error), false) = (dibs_backup::note_good_copy(data, &mark), has_warned) {
+                if let (Err(error), false) = (dibs_backup::note_good_copy(data, &mark, *follow), has_warned) {
                     eprintln!(
                         "The copy is good, but the server cannot report it: cannot write in {}: {error}",
                         data.display()
