@@ -20,7 +20,7 @@ const POLL: Duration = Duration::from_millis(200);
 
 /// The beats of this server.
 pub struct Heartbeat {
-    /// Names the machine and the data folder. It has no space. A clone of the machine has the same name.
+    /// Names the machine, its boot and the data folder. It has no space.
     holder: String,
     /// Whether this server may use the ledger.
     is_free: watch::Sender<bool>,
@@ -49,7 +49,7 @@ fn holder_of(beat: &str) -> &str {
 }
 
 impl Heartbeat {
-    /// `holder` names this server in the messages of others. With `may_displace`, other servers do not count.
+    /// `holder` must be the same only for servers that cannot run at the same time. With `may_displace`, other servers do not count.
     pub fn new(holder: &str, may_displace: bool) -> Heartbeat {
         Heartbeat {
             holder: holder.replace(|c: char| !c.is_ascii_graphic(), "_"),
@@ -59,7 +59,7 @@ impl Heartbeat {
         }
     }
 
-    /// Returns [`Mismatch::Alive`] if another server uses the ledger. The first call after a crash takes a few seconds.
+    /// Returns [`Mismatch::Alive`] if another server uses the ledger. The first call after that server's death takes a few seconds.
     pub async fn find_rival<L: Ledger>(&self, ledger: &L) -> Result<Option<Mismatch>, LedgerError> {
         self.watch(ledger, false).await
     }
@@ -80,14 +80,10 @@ impl Heartbeat {
         let mut latest = read(ledger).await?;
         let mut changed_at = None;
         let start = Instant::now();
-        while let Some(mut expected) = latest.clone().filter(|beat| !beat.is_empty())
+        while let Some(expected) =
+            latest.clone().filter(|beat| !beat.is_empty() && holder_of(beat) != self.holder)
             && changed_at.unwrap_or(start).elapsed() < SILENCE
         {
-            // After a crash, a server announces its restart. Otherwise a standby would see the same silence, and both would start.
-            // It only listens afterwards, because its beat can overwrite that of a rival.
-            if !is_standby && start.elapsed() < INTERVAL && holder_of(&expected) == self.holder {
-                expected = self.beat(ledger).await?;
-            }
             sleep(POLL).await;
             latest = read(ledger).await?;
             if let Some(other) = latest.as_deref().filter(|beat| !beat.is_empty() && **beat != *expected) {
@@ -105,11 +101,10 @@ impl Heartbeat {
         Ok(None)
     }
 
-    /// Writes a beat that differs from all others, and returns it.
-    async fn beat<L: Ledger>(&self, ledger: &L) -> Result<Box<str>, LedgerError> {
+    /// Writes a beat that differs from all others.
+    async fn beat<L: Ledger>(&self, ledger: &L) -> Result<(), LedgerError> {
         let nonce = getrandom::u64().expect("the operating system has random bytes");
-        let beat: Box<str> = format!("{} {nonce}", self.holder).into();
-        write(ledger, beat.clone()).await.map(|()| beat)
+        write(ledger, format!("{} {nonce}", self.holder).into()).await
     }
 
     /// Beats from the moment at which [`Heartbeat::find_rival`] has found none, until [`Heartbeat::end`].
@@ -169,24 +164,31 @@ mod tests {
     }
 
     #[test]
-    fn a_changing_beat_is_a_rival_whatever_its_name() {
-        for name in ["a", "b"] {
-            after_crash(async |ledger| {
-                let (live, second) = (Heartbeat::new("a", true), Heartbeat::new(name, false));
-                select! {
-                    found = second.find_rival(ledger) => assert!(matches!(found, Ok(Some(Mismatch::Alive(_))))),
-                    () = live.run(ledger) => unreachable!(),
-                }
-                second.end(ledger).await;
-                assert_ne!(read(ledger).await.unwrap().as_deref(), Some(""), "{name}");
-            });
-        }
+    fn a_changing_beat_is_a_rival() {
+        after_crash(async |ledger| {
+            let (live, second) = (Heartbeat::new("a", true), Heartbeat::new("b", false));
+            select! {
+                found = second.find_rival(ledger) => assert!(matches!(found, Ok(Some(Mismatch::Alive(_))))),
+                () = live.run(ledger) => unreachable!(),
+            }
+            second.end(ledger).await;
+            assert_ne!(read(ledger).await.unwrap().as_deref(), Some(""));
+        });
+    }
+
+    #[test]
+    fn a_crashed_process_restarts_without_waiting() {
+        after_crash(async |ledger| {
+            let began = Instant::now();
+            assert!(matches!(Heartbeat::new("a", false).find_rival(ledger).await, Ok(None)));
+            assert_eq!(began.elapsed(), Duration::ZERO, "the clock is paused");
+        });
     }
 
     #[test]
     fn the_delayed_last_beat_of_a_dead_server_is_no_rival() {
         after_crash(async |ledger| {
-            let (dead, restarted) = (Heartbeat::new("a", true), Heartbeat::new("a", false));
+            let (dead, restarted) = (Heartbeat::new("a", true), Heartbeat::new("rebooted", false));
             let last_beat = async {
                 sleep(POLL / 2).await;
                 dead.beat(ledger).await.unwrap();

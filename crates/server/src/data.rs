@@ -72,7 +72,7 @@ fn delete_copy(folder: &Path) -> std::io::Result<()> {
 fn open_with(folder: &Path, config: StoreConfig) -> anyhow::Result<Arc<Store>> {
     if needs_tail(folder) {
         bail!(
-            "{} is a copy, and its ledger has the end of its log. Start `dibs serve` on it first (docs/backup.md)",
+            "{} is a copy, and its ledger has the end of its log. Start `dibs serve` on it first (docs/disaster-recovery.md)",
             folder.display()
         );
     }

@@ -53,7 +53,13 @@ fn heartbeat_of(config: &ServerConfig) -> anyhow::Result<Option<Arc<Heartbeat>>>
     data::create_folder(&config.data)?;
     let folder = config.data.metadata().with_context(|| format!("cannot read {}", config.data.display()))?;
     let (machine, path) = (rustix::system::uname(), std::path::absolute(&config.data)?);
-    let holder = format!("{}:{}#{}", machine.nodename().to_string_lossy(), path.display(), folder.ino());
+    // The lock of the folder allows one server at a time under one running kernel. A clone of the machine has another boot id.
+    let boot = match std::fs::read_to_string("/proc/sys/kernel/random/boot_id") {
+        Ok(id) => id.trim().to_owned(),
+        Err(_) => getrandom::u64()?.to_string(),
+    };
+    let name = machine.nodename().to_string_lossy();
+    let holder = format!("{name}:{}#{}-{}-{boot}", path.display(), folder.dev(), folder.ino());
     Ok(Some(Arc::new(Heartbeat::new(&holder, config.displaces))))
 }
 
