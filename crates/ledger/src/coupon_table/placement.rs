@@ -9,6 +9,9 @@ use serde::{Deserialize, Serialize};
 pub(super) struct Written {
     /// The table and the names of its key.
     pub(super) place: String,
+    /// The table alone. Empty in a record of an earlier release.
+    #[serde(default)]
+    pub(super) table: String,
     /// Whether the log knows every use of the row, so that another table can get the coupon too.
     pub(super) is_movable: bool,
     /// The generated id of the row.
@@ -24,7 +27,7 @@ pub(super) enum Placement {
     Absent,
     /// It has got a row from an earlier release.
     Unrecorded,
-    /// It has got a row in another table, or under another key.
+    /// It has got a row in another table, or one that may lack the values of the present key.
     Elsewhere { is_movable: bool },
     /// It has got this row.
     Here(Written),

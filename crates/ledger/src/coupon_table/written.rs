@@ -69,6 +69,17 @@ impl TableLayout {
         digest(Some(&Vec::from_iter([&*self.name].into_iter().chain(key)).join(" ")))
     }
 
+    /// Whether Dibs has written the present key into a row that it has recorded under another one. `cells` are the values that the
+    /// log says.
+    fn has_written_key(&self, written: &Written, cells: &[Cell]) -> bool {
+        let is_written = |(column, cell): (&Column, &Cell)| {
+            column.source == Source::User
+                || written.columns.get(&column.name) == Some(&digest(cell.as_deref()))
+        };
+        written.table == digest(Some(&self.name))
+            && self.columns[..self.key.len()].iter().zip(cells).all(is_written)
+    }
+
     /// Selects those of the coupons that are in [`PLACED`], whose quoted name is `table`.
     pub(super) fn placed_query<'c>(
         &self,
@@ -88,12 +99,14 @@ impl Lookup<'_> {
     pub(super) fn set_placements(&mut self, placed: &[TextRow]) {
         let place = self.layout.place();
         let by_win: BTreeMap<&[Cell], &Cell> = placed.iter().map(|row| (&row[..3], &row[3])).collect();
-        for (Update { coupon, placement, .. }, _) in &mut self.rows {
+        for (Update { coupon, placement, .. }, cells) in &mut self.rows {
             let win = [coupon.campaign.to_string(), coupon.rank.to_string(), coupon.timestamp.0.to_string()]
                 .map(Some);
             let Some(record) = by_win.get(&win[..]) else { continue };
             *placement = match record.as_deref().and_then(|text| serde_json::from_str::<Written>(text).ok()) {
-                Some(written) if written.place == place => Placement::Here(written),
+                Some(written) if written.place == place || self.layout.has_written_key(&written, cells) => {
+                    Placement::Here(written)
+                }
                 Some(Written { is_movable, .. }) => Placement::Elsewhere { is_movable },
                 None => Placement::Unrecorded,
             };
@@ -115,6 +128,7 @@ impl Lookup<'_> {
     pub(crate) fn record(&self, table: &str, found: &[TextRow]) -> Option<String> {
         let (layout, found, dialect) = (self.layout, self.by_key(found), self.layout.dialect());
         let (place, is_movable) = (layout.place(), !layout.has_uses_of_its_own());
+        let shop_table = digest(Some(&layout.name));
         let value = |(update, cells): &(Update, Vec<Cell>)| {
             let stored = found.get(&cells[..layout.key.len()])?.first()?;
             let remember = |(column, (cell, stored)): (&Column, (&Cell, &Cell))| {
@@ -125,9 +139,15 @@ impl Lookup<'_> {
                 };
                 Some((column.name.clone(), own))
             };
-            let columns = layout.columns.iter().zip(cells.iter().zip(stored)).skip(layout.key.len());
+            let columns = layout.columns.iter().zip(cells.iter().zip(stored));
             let columns = columns.filter(|(column, _)| column.is_remembered()).filter_map(remember).collect();
-            let written = Written { place: place.clone(), is_movable, id: layout.id_of(stored), columns };
+            let written = Written {
+                place: place.clone(),
+                table: shop_table.clone(),
+                is_movable,
+                id: layout.id_of(stored),
+                columns,
+            };
             (update.placement.written() != Some(&written)).then(|| {
                 let json = serde_json::to_string(&written).expect("it has only strings");
                 let Coupon { campaign, rank, timestamp, .. } = &update.coupon;

@@ -103,6 +103,32 @@ fn the_shops_changes_survive_the_migration_of_an_earlier_ledger_and_new_settings
 }
 
 #[test]
+fn a_deleted_row_stays_the_shops_change_after_a_new_key_and_a_recall() {
+    for shape in [0, 1] {
+        let columns = format!("{}\ncode = \"code\"", SHAPES[shape].settings);
+        let mut shop = Shop::open(&columns);
+        shop.create(&json!({ "id": "c", "stock": 2 }));
+        let _codes = ["kim", "lee"].map(|user| shop.win("c", user));
+        shop.run("DELETE FROM wallet WHERE member = 'lee'");
+        shop.restart_with(&(HEAD.replace(r#"["member", "sale"]"#, r#"["code"]"#) + &columns));
+        shop.api().post("/v1/campaigns/c/recall", &json!({ "recall_reason": "Sorry" })).expect_status(200);
+        let audit = shop.audit();
+        let deleted = json!(["c rank 2: wallet: the row was deleted"]);
+        assert_eq!((&audit["named"], &audit["shop_changes"]), (&json!([]), &deleted));
+    }
+}
+
+#[test]
+fn the_audit_fails_for_rows_that_lack_a_new_key_or_are_missing_in_a_new_table() {
+    for head in [HEAD.replace(r#"["member", "sale"]"#, r#"["code"]"#), HEAD.replace("wallet", "purse")] {
+        let mut shop = with_two_coupons(0, "keep");
+        shop.run("CREATE TABLE purse (member TEXT, sale TEXT, state TEXT, code TEXT)");
+        shop.restart_with(&format!("{head}code = \"code\"\n{}", SHAPES[0].settings));
+        assert_eq!(shop.audit()["differences"], 2);
+    }
+}
+
+#[test]
 fn another_table_gets_the_coupons_if_the_log_has_every_use() {
     let mut shop = with_two_coupons(1, "keep");
     shop.run("CREATE TABLE purse (member TEXT, sale TEXT, state TEXT)");
