@@ -158,7 +158,7 @@ pub async fn audit<L: Ledger>(store: &Arc<Store>, ledger: &L, codes: &Codes) -> 
     let mut audit = Audit::default();
     for place in places(store) {
         let number = place.number;
-        let tables = SmallTables::read(ledger, number).await?;
+        let mut tables = SmallTables::read(ledger, number).await?;
         let log = store.partition(CLAIMS_TOPIC, number).expect("the topic has this partition");
         if tables.reached > log.high_watermark() {
             audit.differ(format!(
@@ -182,7 +182,7 @@ pub async fn audit<L: Ledger>(store: &Arc<Store>, ledger: &L, codes: &Codes) -> 
         audit.campaigns += replay.state.campaign_count() as u64;
         audit.granted +=
             replay.state.campaigns().iter().map(|listing| listing.load().grant_count()).sum::<u64>();
-        let sums = compare_coupons(&replay, &tables.waiting, ledger, &mut audit).await?;
+        let sums = compare_coupons(&replay, &mut tables.waiting, ledger, &mut audit).await?;
         tables.waiting.report(&mut audit);
         tables.compare(&replay, &sums, &mut audit);
     }
@@ -339,9 +339,11 @@ impl Sums {
 /// Compares every coupon row of a partition with the log.
 ///
 /// Reads the rows in the order of their claims. This also finds rows whose campaign does not exist.
+///
+/// Removes the cancelled coupons without a row from `waiting`. No customer misses such a row, and it may never fit the table.
 async fn compare_coupons<L: Ledger>(
     replay: &Replay,
-    waiting: &WaitingCoupons,
+    waiting: &mut WaitingCoupons,
     ledger: &L,
     audit: &mut Audit,
 ) -> Result<Sums, AuditError> {
@@ -352,7 +354,7 @@ async fn compare_coupons<L: Ledger>(
     let mut sums = Sums { counts: vec![Counts::default(); campaigns.len()], windows: BTreeMap::new() };
     let mut seen: Vec<Vec<bool>> = campaigns.iter().map(|c| vec![false; c.win_count() as usize]).collect();
     let mut row_counts: Vec<_> = campaigns.iter().map(|_| RowCount::default()).collect();
-    let (mut from, mut newer, mut skipped) = (0, 0, 0);
+    let (mut from, mut newer, mut skipped, mut unwritten) = (0, 0, 0, 0);
     loop {
         let page = ledger.coupons_claimed(number, from, PAGE).await?;
         let Some(last) = page.last() else { break };
@@ -412,6 +414,9 @@ async fn compare_coupons<L: Ledger>(
             if !waiting.has(&row.campaign, row.rank) {
                 sums.add(i, &row);
                 audit.differ(describe::missing(&row));
+            } else if row.status == CouponStatus::Cancelled {
+                waiting.0.remove(&(row.campaign, row.rank));
+                unwritten += 1;
             }
         }
     }
@@ -420,6 +425,7 @@ async fn compare_coupons<L: Ledger>(
         (withdrawing, "with the coupon table, which has yet to cancel them"),
         (newer as u64, "that were redeemed or changed meanwhile"),
         (skipped, "with the coupon table, because their campaign has no data or their winner was erased"),
+        (unwritten, "that are cancelled, and whose rows the database has never accepted"),
     ];
     let parts = parts.into_iter().filter(|(count, _)| *count > 0);
     audit
