@@ -10,7 +10,7 @@ use crate::{
     audit::Window,
     change::{Lease, LedgerBatch},
     coupon_table::{CouponTable, TableComparison, TableLayout, Withdrawal},
-    error::OpenError,
+    error::{OpenError, Poison},
     ledger::{Ledger, LedgerFuture},
     outbox::OutboxRow,
     remote::RemoteLedger,
@@ -99,6 +99,16 @@ impl AnyLedger {
         match &self.0 {
             Inner::Sqlite(ledger) => Box::pin(ledger.inspect_table(coupon)),
             Inner::Remote(ledger) => Box::pin(ledger.inspect_table(coupon)),
+        }
+    }
+
+    /// Writes these issued or cancelled coupons to the shop's table, in their order, and rolls back. Returns why the table refuses one.
+    ///
+    /// Only a write finds every unique index, foreign key and trigger. It can use up a generated id.
+    pub fn try_rows(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, Option<Poison>> {
+        match &self.0 {
+            Inner::Sqlite(ledger) => Box::pin(ledger.try_rows(coupons)),
+            Inner::Remote(ledger) => ledger.try_rows(coupons),
         }
     }
 

@@ -23,7 +23,7 @@ use crate::{
     audit::Window,
     change::{Lease, LedgerBatch},
     coupon_table::{CouponTable, TableComparison, TableLayout, Withdrawal},
-    error::{LedgerError, OpenError},
+    error::{LedgerError, OpenError, Poison},
     ledger::{Ledger, LedgerFuture},
     outbox::{OutboxRow, id_range},
     priority::lower_thread_priority,
@@ -102,6 +102,12 @@ impl RemoteLedger {
         let core = self.core.clone();
         let inspected = self.run(Box::pin(async move { Ok(core.inspect_table(&coupon).await) }));
         inspected.await.map_err(|error| self.core.open_error(error))?
+    }
+
+    /// See [`crate::AnyLedger::try_rows`].
+    pub(crate) fn try_rows(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, Option<Poison>> {
+        let core = self.core.clone();
+        self.run(Box::pin(async move { core.try_rows(&coupons).await }))
     }
 
     fn runtime(&self) -> &Runtime {

@@ -32,7 +32,7 @@ use crate::{
     audit::Window,
     change::{Lease, LedgerBatch},
     coupon_table::{CouponTable, TableComparison, TableLayout, Withdrawal},
-    error::{LedgerError, OpenError},
+    error::{LedgerError, OpenError, Poison},
     ledger::{Ledger, LedgerFuture},
     outbox::OutboxRow,
     rows::{Campaign, Counts, Coupon, Identity},
@@ -139,6 +139,20 @@ impl SqliteLedger {
                 .and_then(|(_, problem)| problem.map_or(Ok(true), |problem| Err(settings.misfit(problem)))))
         };
         self.writer.run(inspect).await.map_err(|error| OpenError::Prepare { ledger, error })?
+    }
+
+    /// See [`crate::AnyLedger::try_rows`].
+    pub(crate) async fn try_rows(&self, coupons: Vec<Coupon>) -> Result<Option<Poison>, LedgerError> {
+        self.ready().await?;
+        let table = self.table.clone();
+        let write = move |db: &mut Connection| {
+            let written = table.get().map_or(Ok(()), |layout| coupon_table::try_rows(db, layout, &coupons));
+            match written.map_err(|fault| fault.at_offset(0)) {
+                Err(LedgerError::Permanent { reason, .. }) => Ok(Some(reason)),
+                other => other.map(|()| None),
+            }
+        };
+        self.writer.run(write).await
     }
 
     /// Limits the size of the database file, in bytes. The write-ahead log is not included. A batch that

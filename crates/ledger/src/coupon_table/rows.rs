@@ -120,6 +120,14 @@ fn is_erased_in(column: &Column, coupon: &Coupon) -> bool {
 pub(crate) struct Updates(BTreeMap<(Arc<str>, Rank), Update>);
 
 impl Updates {
+    /// Issues one coupon, or cancels it if that is its status.
+    pub(crate) fn of_one(coupon: &Coupon) -> Updates {
+        let is_new = coupon.status == CouponStatus::Issued;
+        let update =
+            Update { is_new, is_first_write: is_new, ..Update::of(coupon.clone(), Before::unused(coupon)) };
+        Updates(BTreeMap::from([((coupon.campaign.clone(), coupon.rank), update)]))
+    }
+
     /// Adds a change. `coupon` already contains it, and a new coupon has no `was`.
     pub(crate) fn add(
         &mut self,

@@ -8,7 +8,7 @@ use crate::{
         CouponTable, Judged, LISTS, Lookup, PLACED, ROWS_PER_STATEMENT, TableComparison, TableLayout,
         Updates, Withdrawal, catalog_query,
     },
-    error::{LedgerError, OpenError},
+    error::{LedgerError, OpenError, Poison},
     rows::Coupon,
 };
 
@@ -113,6 +113,38 @@ impl Core {
             db.stop_acting().await?;
         }
         written
+    }
+
+    /// See [`crate::AnyLedger::try_rows`].
+    pub(super) async fn try_rows(&self, coupons: &[Coupon]) -> Result<Option<Poison>, LedgerError> {
+        self.prepare().await?;
+        let Some(layout) = self.coupon_table() else { return Ok(None) };
+        // A value of the wrong type is found even while the database is down.
+        if let Some(reason) = coupons.iter().find_map(|coupon| layout.lookups(Updates::of_one(coupon)).err())
+        {
+            return Ok(Some(reason));
+        }
+        let _permit = self.writers.acquire().await.expect("the semaphore is never closed");
+        match self.write_and_roll_back(layout, coupons).await {
+            Ok(()) => Ok(None),
+            Err(Fault::Row(reason)) => Ok(Some(reason)),
+            Err(Fault::Table(SqlError::Broken(reason))) => {
+                self.probe_table().await.map(|()| Some(Poison::Refused(reason)))
+            }
+            Err(Fault::Table(error)) => Err(error.into()),
+            Err(Fault::Ledger(error)) => Err(error),
+        }
+    }
+
+    async fn write_and_roll_back(&self, layout: &TableLayout, coupons: &[Coupon]) -> Result<(), Fault> {
+        let mut db = self.session().await?;
+        db.begin().await?;
+        for coupon in coupons {
+            self.write_table(&mut db, layout, Updates::of_one(coupon)).await?;
+        }
+        db.run("ROLLBACK").await?;
+        db.release();
+        Ok(())
     }
 
     /// Fails unless the table takes statements that concern no row.

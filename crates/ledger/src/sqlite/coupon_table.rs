@@ -9,7 +9,7 @@ use super::faults::{Fault, name_of, open_error};
 use crate::{
     coupon_table::{
         CouponTable, Judged, LISTS, Lookup, PLACED, ROWS_PER_STATEMENT, TableComparison, TableLayout,
-        Withdrawal, catalog_query,
+        Updates, Withdrawal, catalog_query,
     },
     error::{LedgerError, OpenError},
     rows::Coupon,
@@ -79,6 +79,17 @@ fn try_withdraw(
     record.iter().try_for_each(|record| tx.execute_batch(record))?;
     tx.commit()?;
     Ok(outcomes)
+}
+
+/// See [`crate::AnyLedger::try_rows`].
+pub(super) fn try_rows(db: &mut Connection, layout: &TableLayout, coupons: &[Coupon]) -> Result<(), Fault> {
+    let tx = db.transaction_with_behavior(TransactionBehavior::Immediate)?;
+    for coupon in coupons {
+        for lookup in layout.lookups(Updates::of_one(coupon)).map_err(Fault::Poison)? {
+            write(&tx, lookup)?;
+        }
+    }
+    Ok(tx.rollback()?)
 }
 
 /// Writes coupons to the shop's table.

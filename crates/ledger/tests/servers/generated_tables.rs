@@ -321,7 +321,10 @@ async fn live(mut shop: Shop, variants: &[Variant], users: &str, checkout: &str)
     shop.write([Change::Cancelled { campaign: "c".into(), rank: 1, notes }]).await;
     assert_eq!(shop.ledger.compare_table(cancelled[..1].to_vec()).await.unwrap().differences, [""; 0]);
     assert!(shop.ledger.inspect_table(won(3)).await.unwrap());
+    assert_eq!(shop.ledger.try_rows(vec![won(3)]).await.unwrap(), None);
+    assert!(shop.ledger.compare_table(vec![won(3)]).await.unwrap().differences[0].contains("no row"));
     let long = Coupon { campaign: "a-long-sale".into(), ..won(3) };
+    assert!(shop.ledger.try_rows(vec![long.clone()]).await.unwrap().is_some());
     assert!(shop.ledger.inspect_table(long).await.unwrap_err().to_string().contains("the column sale"));
 }
 
