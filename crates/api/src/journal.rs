@@ -34,6 +34,8 @@ pub struct Trial {
     pub count: Option<u64>,
     /// For a brake: number of people who have a coupon or a place on the waitlist that it concerns.
     pub people: Option<u64>,
+    /// True if `count` and `people` of a recall are unknown, because the shop's table could not be read.
+    pub use_unknown: Option<bool>,
     /// The fields that get another value.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<Difference>,

@@ -37,6 +37,9 @@ pub struct Work {
     /// The number of customers whom it concerns.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub people: Option<u64>,
+    /// Whether both numbers are unknown, because the shop's table could not be read.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_use_unknown: bool,
     /// The fields that get another value.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<Difference>,

@@ -67,8 +67,10 @@ pub(crate) async fn recall(write: Arc<Write>) -> Result<Plan, Problem> {
         count(&write, |_, win| win.is_unused() && uses.of(win).usage == Usage::Unused).await?;
     let people = holders + write.campaign(id, Campaign::waiting_without_unused_win)?;
     // A table that cannot be read must not prevent the recall.
-    let known = |number| (!matches!(uses, Uses::Unknown)).then_some(number);
-    let mut work = Work { count: known(wins), people: known(people), ..work("recall", Some(id)) };
+    let is_use_unknown = matches!(uses, Uses::Unknown);
+    let known = |number| (!is_use_unknown).then_some(number);
+    let mut work =
+        Work { count: known(wins), people: known(people), is_use_unknown, ..work("recall", Some(id)) };
     if !is_recalled {
         work.changes.push(difference("recall_reason", Value::Null, &*reason));
         work.changes.extend((!is_closed).then(|| difference("closed", false, true)));

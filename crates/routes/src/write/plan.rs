@@ -231,8 +231,10 @@ pub(crate) fn difference(field: &str, from: impl Into<Value>, to: impl Into<Valu
 }
 
 /// Work as the API shows it. The journal stores a format of its own.
-pub(crate) fn shown_work(Work { action, campaign, subject, count, people, changes }: Work) -> Trial {
+pub(crate) fn shown_work(work: Work) -> Trial {
+    let Work { action, campaign, subject, count, people, is_use_unknown, changes } = work;
     let changes =
         changes.into_iter().map(|Difference { field, from, to }| api::Difference { field, from, to });
-    Trial { action, campaign, subject, count, people, changes: changes.collect() }
+    let use_unknown = is_use_unknown.then_some(true);
+    Trial { action, campaign, subject, count, people, use_unknown, changes: changes.collect() }
 }

@@ -149,7 +149,11 @@ pub(super) fn run(command: &BrakeCommand, api: &ApiClient) -> anyhow::Result<()>
             .count
             .filter(|_| trial.action != "reduce")
             .map_or(String::new(), |count| format!(" Unused coupons: {count}."));
-        let (campaign, people) = (describe(&fetch(api, &target.id)?.typed), trial.people.unwrap_or(0));
+        let campaign = describe(&fetch(api, &target.id)?.typed);
+        let people = match trial.people {
+            _ if trial.use_unknown == Some(true) => "unknown, because the coupon table cannot be read".into(),
+            people => people.map_or("unknown".into(), |people| people.to_string()),
+        };
         anyhow::Ok((
             json!(trial),
             format!("This would {deed} {campaign}. People affected: {people}.{coupons}"),

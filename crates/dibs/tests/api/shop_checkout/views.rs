@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{HEAD, SHAPES, Shop};
+use crate::server::{ADMIN_KEY, run_dibs};
 
 /// A campaign in which `kim` has used her coupon in the shop, and `lee` has not. Returns their paths.
 fn with_one_use(shop: &Shop) -> [String; 2] {
@@ -38,7 +39,11 @@ fn views_say_unknown_while_the_table_cannot_be_read() {
     ] {
         assert_eq!(coupon["use_unknown"], true, "{coupon}");
     }
-    assert!(try_recall(&shop, "?dry_run=true").expect_status(200)["trial"]["count"].is_null());
+    let trial = try_recall(&shop, "?dry_run=true").expect_status(200)["trial"].take();
+    assert!(trial["count"].is_null() && trial["use_unknown"] == true, "{trial}");
+    let recall = ["campaign", "recall", "c", "--reason", "Sorry", "--dry-run"];
+    let output = run_dibs(&[&recall[..], &["--url", &shop.server.url(), "--admin-key", ADMIN_KEY]].concat());
+    assert!(String::from_utf8_lossy(&output.stdout).contains("People affected: unknown"), "{output:?}");
     shop.run("ALTER TABLE away RENAME TO wallet");
     assert_eq!(total()["used"], 1);
 }
