@@ -34,7 +34,7 @@ pub struct ClaimRequest {
 }
 
 /// Number of the win in the campaign, from 1. Never assigned twice.
-#[derive(Clone, Copy, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Rank(#[schemars(range(min = 1))] pub u32);
 
 /// Selects one of a user's wins.

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
-use crate::Time;
+use crate::{Time, claims::Rank};
 
 /// Defines [`ProblemType`] from one table: name, HTTP status, title, and the seconds of `Retry-After`.
 macro_rules! problem_types {
@@ -105,6 +105,10 @@ problem_types! {
     LimitReached("limit_reached", 409, "This person has reached a limit")
     /// A grant would pass people on the waitlist. Send `skip_waitlist` to allow that.
     PassesWaitlist("passes_waitlist", 409, "Other people are ahead on the waitlist")
+    /// The key of the shop's table allows one row for each user, and this user has one. Nothing was changed.
+    RowExists("row_exists", 409, "The user already has a row in the shop's table")
+    /// The shop's table would refuse the row of the new coupon. `detail` says why. Nothing was changed.
+    RowRefused("row_refused", 409, "The shop's table would refuse this coupon")
     /// A fact of the customer is missing or not allowed.
     NotEligible("not_eligible", 403, "This customer cannot take part")
     /// This claim was cancelled on the waitlist. To claim again, use a new `Idempotency-Key`.
@@ -117,6 +121,8 @@ problem_types! {
     Expired("expired", 409, "The hold has run out")
     /// The coupon has been redeemed, or the shop's table does not have it as unused.
     InUse("in_use", 409, "The coupon has been used")
+    /// Staff have replaced the coupon, so nothing was cancelled. Cancel the coupon with `current_rank` instead.
+    Replaced("replaced", 409, "Another coupon has replaced this one")
     /// Customers cannot cancel this coupon, or no longer. See `service_cancels` and `cancel_until`.
     NotCancellable("not_cancellable", 409, "Only the shop can cancel this coupon")
     /// The shop's table has yet to say whether the coupon is unused. If it is, the coupon will be cancelled. Repeat the request to find out.
@@ -186,7 +192,7 @@ problem_types! {
     /// The event is not refused, or this server publishes no events.
     UnknownEvent("unknown_event", 404, "There is no such refused event")
     /// The database with the events or the shop's table does not answer.
-    LedgerUnavailable("ledger_unavailable", 503, "The database with the events does not answer", retry after 2)
+    LedgerUnavailable("ledger_unavailable", 503, "The database does not answer", retry after 2)
     /// Another erasure has not ended yet.
     ErasureRunning("erasure_running", 409, "Another erasure has not ended yet")
     /// Another node has it, or the server was restarted. Erase the user again.
@@ -242,6 +248,10 @@ pub struct Problem {
     pub redeemed_by: Option<String>,
     /// With `already_redeemed`: when it was accepted.
     pub redeemed_at: Option<Time>,
+    /// With `replaced`: the coupon that has taken its place.
+    pub current_rank: Option<Rank>,
+    /// With `replaced`: the owner of that coupon. Only for callers with an API key.
+    pub current_user: Option<String>,
     /// With `wrong_store`: the store of the coupon, as the value of its choice.
     pub store: Option<String>,
     /// With `coupon_expired`: the end of the coupon.

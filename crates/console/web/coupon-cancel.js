@@ -20,6 +20,7 @@ const words = {
       in_use:
         '이미 사용한 쿠폰이라 취소할 수 없습니다. 잘못 사용 처리했다면 사용한 곳(매장이나 온라인 주문)에서 먼저 되돌려야 합니다.',
       cancellation_pending: '쇼핑몰 데이터베이스에서 사용 여부를 확인하고 있습니다. 사용하지 않았다면 곧 취소됩니다.',
+      replaced: '이미 재발급된 쿠폰입니다. 화면을 새로고침한 뒤 새 쿠폰을 취소해 주세요.',
       expired: '이미 기한이 지난 쿠폰이라 취소할 필요가 없습니다.',
       draw_pending: '추첨을 앞두고 있어 지금은 취소할 수 없습니다. 추첨이 끝난 뒤에 다시 시도해 주세요.',
       unknown_coupon: '이 쿠폰을 찾을 수 없습니다. 화면을 새로고침해 주세요.',
@@ -42,6 +43,7 @@ const words = {
       in_use:
         'This coupon has been used, so it cannot be cancelled. To undo a mistake, start at the till or the online order.',
       cancellation_pending: 'The shop’s database has not answered yet. If the coupon is unused, it will be cancelled.',
+      replaced: 'This coupon has been replaced. Reload the page, and cancel the new one.',
       expired: 'This coupon has expired, so there is nothing to cancel.',
       draw_pending: 'The draw is about to take place. Try again after it.',
       unknown_coupon: 'This coupon cannot be found. Reload the page.',

@@ -14,7 +14,7 @@ use dibs_coupon::{CodeIndex, CodeLists, Codes};
 use dibs_decide::{Archive, Campaign, Listing, State};
 use dibs_ledger::Ledger;
 use dibs_log::PartitionLog;
-use dibs_model::{CampaignId, Command, Offset, Rank, Timestamp, Verdict};
+use dibs_model::{CampaignId, Command, Offset, Rank, Timestamp, Verdict, alias::without_entry};
 use tokio::{
     runtime::Handle,
     sync::{Notify, oneshot},
@@ -354,6 +354,18 @@ impl Partition {
             || self.state().campaign(campaign).map_or(verdict, |found| found.withdrawal_verdict(rank));
         let _ = tokio::time::timeout(WITHDRAWAL_TIMEOUT, self.moved_until(|| result() != verdict)).await;
         result()
+    }
+
+    /// Rank and user of the live coupon that has replaced this one, directly or through other replacements.
+    ///
+    /// The log accepts the `cancel` of a replaced coupon as a repeat. So ask this after that verdict, which is final.
+    pub fn live_successor(&self, campaign: &str, rank: Rank) -> Option<(Rank, String)> {
+        let state = self.state();
+        let campaign = state.campaign(campaign)?;
+        let last =
+            std::iter::successors(campaign.replaced_by(rank), |rank| campaign.replaced_by(*rank)).last()?;
+        let win = campaign.win_by_rank(last).filter(|win| win.status.is_live())?;
+        Some((last, without_entry(win.user).to_owned()))
     }
 
     /// Like [`Partition::command`], but appends at once. So several commands in flight keep their order.

@@ -12,10 +12,14 @@ use dibs_api::{
 };
 use dibs_decide::{Campaign, Leeway, Phase, Record, State, Stop};
 use dibs_flow::now;
-use dibs_model::{CampaignSpec, Command, Setting, Timestamp, Verdict, campaign::Audience};
+use dibs_model::{CampaignSpec, Command, Rank, Setting, Timestamp, Verdict, campaign::Audience};
 pub use win::{WinView, cancellation, status_of, valid_until, win_state};
 
-use crate::{App, wire::problem::Problem};
+use crate::{
+    App,
+    caller::access::Caller,
+    wire::problem::{Problem, ProblemType},
+};
 
 /// The settings that a lean campaign lacks.
 const LARGE_SETTINGS: [Setting; 4] = [Setting::Choices, Setting::Limits, Setting::Rounds, Setting::Require];
@@ -178,6 +182,17 @@ pub fn recalled(app: &App, id: &str) -> Problem {
         .campaign(id)
         .and_then(|campaign| campaign.recall_reason().map(String::from));
     Problem::verdict(Verdict::Recalled).with(|members| members.recall_reason = reason)
+}
+
+/// Rejects the cancellation of a replaced coupon while its successor is live. A refund must not leave that one usable.
+pub fn check_not_replaced(app: &App, caller: &Caller, id: &str, rank: Rank) -> Result<(), Problem> {
+    let Some((current, user)) = app.flow.partition(id).live_successor(id, rank) else { return Ok(()) };
+    Err(Problem::new(ProblemType::Replaced)
+        .detail(format!("nothing was cancelled. The current coupon has rank {current}"))
+        .with(|members| {
+            members.current_rank = Some(dibs_api::claims::Rank(current));
+            members.current_user = caller.is_shop().then_some(user);
+        }))
 }
 
 /// When the latest win was claimed.

@@ -343,7 +343,13 @@ fn cancel_coupon(flow: Arc<Flow>) -> CancelCoupon {
                 answer.map_err(|error| CancelError::Unavailable(error.to_string()))?;
             match partition.finish_cancel(&coupon.campaign, verdict).await {
                 // The unit of an expired win has already gone to the next user.
-                Verdict::Cancelled | Verdict::Expired { .. } => Ok(()),
+                Verdict::Expired { .. } => Ok(()),
+                Verdict::Cancelled => match partition.live_successor(&coupon.campaign, coupon.rank) {
+                    Some((rank, _)) => {
+                        Err(CancelError::Refused(format!("the coupon: replaced by rank {rank}")))
+                    }
+                    None => Ok(()),
+                },
                 Verdict::Withdrawing { .. } => {
                     Err(CancelError::Unavailable("the coupon table does not answer".into()))
                 }

@@ -35,6 +35,8 @@ pub(crate) fn check_rejections(api: &Api<'_>) {
     to("guest", json!({"facts": {"phone": "010-1234-5678"}})).expect_problem(422, "invalid_request");
     to("guest", json!({"grant_reason": "a friend of Kim"})).expect_problem(422, "invalid_request");
     to("guest", json!({"add_unit": true, "skip_waitlist": true})).expect_status(200);
+    to("friend", json!({"replaces_rank": 2})).expect_status(200);
+    api.post("/v1/campaigns/granting/claims/guest/cancel", &Value::Null).expect_problem(409, "replaced");
     post("recall", json!({"recall_reason": "Sorry"}));
     to("late", json!({"add_unit": true})).expect_problem(410, "recalled");
     grant(api, "none", "guest", &Value::Null).expect_problem(404, "unknown_campaign");

@@ -114,6 +114,11 @@ impl Caller {
         self.role.is_some_and(|role| READ_USER.contains(&role))
     }
 
+    /// Whether the caller is the shop itself, and does not pass the response on to one customer.
+    pub(crate) fn is_shop(&self) -> bool {
+        self.reads_users() && self.user.is_none()
+    }
+
     /// The user that a header or a JWT names.
     pub(crate) fn proven_user(&self) -> Option<&str> {
         self.user.as_deref()

@@ -20,7 +20,7 @@ use serde_json::Value;
 use crate::{
     App,
     caller::access::Caller,
-    view::WinView,
+    view::{WinView, check_not_replaced},
     wire::{
         extract::{Body, Path, parse, request_key},
         problem::{Problem, ProblemType},
@@ -169,21 +169,25 @@ pub async fn cancel(
     };
     let by = Some(if caller.proven_user().is_some() { Canceller::Customer } else { Canceller::Backend });
     let command = Command::Cancel { user: user.as_str().into(), rank, key: key.into(), by };
-    match app.send(&id, &command, &caller.key, None).await?.0 {
-        Verdict::Cancelled => {}
-        other => return Err(Problem::verdict(other)),
-    }
+    let offset = match app.send(&id, &command, &caller.key, None).await? {
+        (Verdict::Cancelled, Some(offset)) => offset,
+        (other, _) => return Err(Problem::verdict(other)),
+    };
     let win = {
         let state = partition.state();
         let campaign = state.campaign(&id).ok_or(CommandError::Unknown)?;
         let win = match rank {
             Some(rank) => campaign.win_by_rank(rank),
-            None => campaign.cancelled_win(&user, key),
+            // A replacement that was pending has given the user a later win since.
+            None => campaign.cancelled_win(&user, key).and_then(|latest| {
+                campaign.wins_of(&user).find(|win| win.rank <= latest.rank && win.decided <= offset)
+            }),
         };
-        win.map(|win| WinView::for_caller(&caller, campaign, win))
+        win.map(|win| (win.rank, WinView::for_caller(&caller, campaign, win)))
     };
     Ok(match win {
-        Some(win) => {
+        Some((rank, win)) => {
+            check_not_replaced(&app, &caller, &id, rank)?;
             json_response(StatusCode::OK, win.to_json(&app.flow, partition, Some(Verdict::Cancelled)))
         }
         None => left_waitlist(&id, &user),

@@ -164,11 +164,7 @@ impl WinView {
 
     /// The win as a caller of a user's routes sees it. Only the shop sees the orders, because a personal link can be passed on.
     pub fn for_caller(caller: &Caller, campaign: &Campaign, win: Win<'_>) -> WinView {
-        if caller.reads_users() && caller.proven_user().is_none() {
-            WinView::with_orders(campaign, win)
-        } else {
-            WinView::new(campaign, win)
-        }
+        if caller.is_shop() { WinView::with_orders(campaign, win) } else { WinView::new(campaign, win) }
     }
 
     fn with_orders(campaign: &Campaign, win: Win<'_>) -> WinView {

@@ -10,7 +10,7 @@ use dibs_api::{
 use dibs_decide::{Campaign, Status, Till};
 use dibs_flow::{
     Outcome, Work, now,
-    rows::{Checkout, Usage, noted_row},
+    rows::{Checkout, Coupon, Reading, Usage, noted_row},
 };
 use dibs_model::{CampaignId, Canceller, Command, Rank, Timestamp, Verdict, limits::REDEEMER_BYTES};
 use hyper::StatusCode;
@@ -248,6 +248,10 @@ pub(crate) async fn cancel(write: Arc<Write>) -> Result<Plan, Problem> {
         let (write, id, refusal) = (write.clone(), id.clone(), write.foresee(id.as_str(), &command)?);
         async move {
             refuse(refusal)?;
+            if write.campaign(id.as_str(), |campaign| is_being_replaced(campaign, rank))? {
+                return Err(Problem::new(ProblemType::CancellationPending));
+            }
+            view::check_not_replaced(&write.app, &write.caller, id.as_str(), rank)?;
             refuse(
                 (status == Status::Won && is_kept_by_shop(&write.app, &id, rank).await?)
                     .then_some(Verdict::InUse),
@@ -267,30 +271,42 @@ pub(crate) async fn cancel(write: Arc<Write>) -> Result<Plan, Problem> {
                 .await?;
         }
         refuse(write.send(id.as_str(), &command).await?)?;
+        view::check_not_replaced(&write.app, &write.caller, id.as_str(), rank)?;
         Ok(Done::of_json(shown(&write.app, &write.caller, &id, rank, Some(Verdict::Cancelled)))
             .changed(status != Status::Cancelled))
     });
     Ok(plan.forget_answer())
 }
 
+/// Whether the replacement of a coupon waits for the shop's table.
+fn is_being_replaced(campaign: &Campaign, rank: Rank) -> bool {
+    campaign.is_withdrawing_rank(rank)
+        && campaign.cancellation(rank).is_some_and(|cancellation| cancellation.by == Some(Canceller::Grant))
+}
+
 /// Whether the shop's table would refuse to withdraw a coupon.
 pub(crate) async fn is_kept_by_shop(app: &Arc<Office>, id: &CampaignId, rank: Rank) -> Result<bool, Problem> {
-    let partition = app.flow.partition(id.as_str());
-    let written = {
+    let is_checkout_in_shop = app.flow.partition(id.as_str()).state().is_checkout_in_shop();
+    let coupon = written_row(app, id.as_str(), rank).filter(|_| is_checkout_in_shop);
+    Ok(read_row(app, coupon).await?.is_kept)
+}
+
+/// A coupon, if the ledger has it.
+pub(crate) fn written_row(app: &Office, id: &str, rank: Rank) -> Option<Coupon> {
+    let partition = app.flow.partition(id);
+    let coupon = {
         let state = partition.state();
-        let campaign = state.campaign(id.as_str()).filter(|_| state.is_checkout_in_shop());
-        let is_written = |campaign: &&Campaign| {
-            campaign.win_by_rank(rank).is_some_and(|win| win.decided < partition.issuance.next_offset())
-        };
-        campaign
-            .filter(is_written)
-            .and_then(|campaign| noted_row(campaign, rank, partition.number, app.flow.codes()))
+        let campaign = state.campaign(id)?;
+        campaign.win_by_rank(rank).filter(|win| win.decided < partition.issuance.next_offset())?;
+        noted_row(campaign, rank, partition.number, app.flow.codes())
     };
-    let Some(coupon) = written.filter(|_| !partition.issuance.is_refused(id.as_str(), rank)) else {
-        return Ok(false);
-    };
-    let readings = app.try_read_uses(&[Some(coupon)]).await;
-    Ok(readings.map_err(|why| Problem::new(ProblemType::LedgerUnavailable).detail(why))?[0].is_kept)
+    coupon.filter(|_| !partition.issuance.is_refused(id, rank))
+}
+
+/// What the shop's table says about a result of [`written_row`].
+pub(crate) async fn read_row(app: &Arc<Office>, coupon: Option<Coupon>) -> Result<Reading, Problem> {
+    let readings = app.try_read_uses(&[coupon]).await;
+    Ok(readings.map_err(|why| Problem::new(ProblemType::LedgerUnavailable).detail(why))?[0])
 }
 
 #[cfg(test)]

@@ -25,7 +25,7 @@ use crate::{
         AdminKeyRequired, AlreadyConfirmed, AlreadyRedeemed, CancellationPending, Cancelled, CheckoutInShop,
         Closed, CouponExpired, DrawPending, Expired, HoldLimit, InUse, KafkaFailed, LedgerUnavailable,
         LimitReached, NoClaim, NoSuchWin, NotCancellable, NotEligible, NotOpen, NotRedeemed, NotYetValid,
-        Paused, Recalled, RedemptionsStopped, SoldOut, TooManyStreams, WrongStore,
+        Paused, Recalled, RedemptionsStopped, Replaced, SoldOut, TooManyStreams, WrongStore,
     },
 };
 
@@ -105,7 +105,7 @@ fn claims() -> Vec<Route> {
             .optional()
             .answers::<CancelledClaim>()
             .appends()
-            .problems(&[NoSuchWin, DrawPending, InUse, Expired, NotCancellable, CancellationPending]),
+            .problems(&[NoSuchWin, DrawPending, InUse, Replaced, Expired, NotCancellable, CancellationPending]),
         read(User(READ_USER), "/v1/users/{user}/coupons", coupons::of_user)
             .named("coupons", "couponsOfUser", "List a user's coupons of all campaigns")
             .for_backend()
@@ -166,6 +166,6 @@ fn checkout() -> Vec<Route> {
             .answers::<Win>()
             .appends()
             .problems(BY_CODE)
-            .problems(&[InUse, DrawPending, Expired, CancellationPending, LedgerUnavailable]),
+            .problems(&[InUse, Replaced, DrawPending, Expired, CancellationPending, LedgerUnavailable]),
     ]
 }

@@ -97,6 +97,8 @@ struct History {
     /// The expiries that the shop has set.
     extended: BTreeMap<String, i64>,
     deleted: BTreeSet<String>,
+    /// The new owner of each transferred coupon, by the old one.
+    successors: BTreeMap<String, String>,
     valid_days: u32,
 }
 
@@ -115,6 +117,7 @@ impl History {
             loaded: None,
             extended: BTreeMap::new(),
             deleted: BTreeSet::new(),
+            successors: BTreeMap::new(),
             valid_days: 10,
         }
     }
@@ -202,7 +205,15 @@ impl History {
         let [foretold, status] =
             ["cancel?dry_run=true", "cancel"].map(|action| self.post_to_coupon(user, action, &Value::Null));
         assert_eq!(foretold, status, "{:?}", self.story);
-        assert!(status == 200 || !is_cancellable, "{status} after {:?}", self.story);
+        let owner =
+            std::iter::successors(self.successors.get(user), |user| self.successors.get(*user)).last();
+        if owner.is_some_and(|owner| {
+            self.shop.get(&format!("campaigns/c/claims/{owner}"))["state"] != "cancelled"
+        }) {
+            assert_eq!(status, 409, "{:?}", self.story);
+        } else {
+            assert!(status == 200 || !is_cancellable, "{status} after {:?}", self.story);
+        }
     }
 
     fn grant(&mut self, _: &str) {
@@ -212,18 +223,21 @@ impl History {
 
     /// It prefers the coupon that a checkout has loaded.
     fn transfer(&mut self, user: &str) {
-        let user = self.loaded.as_ref().map_or(user, |(loaded, _)| loaded);
+        let user = self.loaded.as_ref().map_or(user, |(loaded, _)| loaded).to_owned();
         let rank = self.shop.get(&format!("campaigns/c/claims/{user}"))["rank"].take();
-        self.grant_to_new_user(json!({ "grant_reason": "transfer", "replaces_rank": rank }));
+        let owner = self.grant_to_new_user(json!({ "grant_reason": "transfer", "replaces_rank": rank }));
+        self.successors.extend(owner.map(|owner| (user, owner)));
     }
 
-    fn grant_to_new_user(&mut self, mut body: Value) {
+    /// Returns the user, if the grant has succeeded.
+    fn grant_to_new_user(&mut self, mut body: Value) -> Option<String> {
         let user = format!("user{}", self.story.len());
         body["user"] = user.as_str().into();
         let [foretold, response] = ["grants?dry_run=true", "grants"]
             .map(|path| self.shop.api().post(&format!("/v1/campaigns/c/{path}"), &body));
         assert_eq!(foretold.status, response.status, "{:?}", self.story);
-        self.codes.extend(response.json()["coupon"]["code"].as_str().map(|code| (user, code.to_owned())));
+        self.codes.insert(user.clone(), response.json()["coupon"]["code"].as_str()?.to_owned());
+        Some(user)
     }
 
     fn extend_campaign(&mut self, _: &str) {
