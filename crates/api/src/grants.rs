@@ -9,6 +9,7 @@ use serde_json::Value;
 use serde_with::skip_serializing_none;
 
 use crate::{
+    Time,
     claims::{GrantReason, Rank},
     schema::user_id,
 };
@@ -44,4 +45,8 @@ pub struct GrantCoupon {
 pub struct GrantResult {
     /// The new coupon. Absent in a dry run.
     pub coupon: Option<crate::claims::Win>,
+    /// When the new coupon expires, also in a dry run. Absent if it never does.
+    pub valid_until: Option<Time>,
+    /// When the replaced coupon would have expired, with the shop's own change of its row. Absent if it had no expiry.
+    pub replaced_valid_until: Option<Time>,
 }

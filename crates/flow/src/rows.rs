@@ -7,7 +7,8 @@ use dibs_decide::{Campaign, CampaignIndex, ChangeKind, Event, State, Status, Win
 use dibs_ledger::{CampaignState, Change, CouponStatus, EventKind, Notes, OutboxRow, Renumbering, Repeat};
 pub use dibs_ledger::{Checkout, Coupon, CouponTable, Reading, Usage};
 use dibs_model::{
-    CodeSource, GrantReason, Keys, Offset, Rank, Terms, Timestamp, UnusedCoupons, allotment::Axis,
+    CodeSource, Grant, GrantReason, Keys, Offset, Rank, Terms, Timestamp, UnusedCoupons, Wish,
+    allotment::Axis,
 };
 
 /// Days after the closing time during which an event still tells of it.
@@ -233,6 +234,46 @@ pub fn largest_row(campaign: &Campaign, codes: &Codes, at: Timestamp) -> Coupon 
         terms: Some(Box::new(terms)),
         data: data_of(campaign),
         notes: Notes::default(),
+    }
+}
+
+/// The coupon that a grant would issue at this time. It has the last rank and code, so that a concurrent claim does not get the same.
+pub fn granted_row(campaign: &Campaign, user: &str, grant: &Grant, codes: &Codes, at: Timestamp) -> Coupon {
+    let (spec, rank) = (campaign.spec(), (campaign.stock() as Rank).max(campaign.ranks() + 1));
+    let terms = match grant.replaces {
+        Some(old) => campaign.win_by_rank(old).and_then(|win| campaign.terms(&win)),
+        None => {
+            let Wish { choice, facts, quantity } = grant.wish.as_ref().unwrap_or(Wish::PLAIN).clone();
+            let round = Some(campaign.draw_number()).filter(|round| *round > 0);
+            Some(Terms { round, round_rank: round.map(|_| rank), choice, quantity, facts })
+        }
+    };
+    let round = terms.as_ref().and_then(|terms| terms.round).unwrap_or(0);
+    let number = if spec.codes == CodeSource::Imported { codes.imported(campaign.id()) as u32 } else { rank };
+    Coupon {
+        campaign: campaign.id().as_str().into(),
+        rank,
+        user: user.into(),
+        code: codes.code_of(campaign.id(), &spec.codes, campaign.era(), number).map(Into::into),
+        status: CouponStatus::Issued,
+        partition: 0,
+        offset: 0,
+        timestamp: at,
+        redeemed_by: None,
+        redeemed_at: None,
+        valid_until: Some(spec.coupon_end(round, at)).filter(|end| *end != Timestamp::NEVER),
+        terms: terms.map(Box::new),
+        data: data_of(campaign),
+        notes: Notes::default(),
+    }
+}
+
+/// A coupon as it is after a cancellation at this time.
+pub fn cancelled_row(coupon: Coupon, at: Timestamp) -> Coupon {
+    Coupon {
+        status: CouponStatus::Cancelled,
+        notes: Notes { cancelled_at: Some(at), ..coupon.notes },
+        ..coupon
     }
 }
 

@@ -27,12 +27,14 @@ pub struct Host {
     pub misfit: Misfit,
     /// Whether that table takes the whole life of a coupon. `None` without such a table.
     pub inspect_table: OfCoupon<Option<Result<(), String>>>,
+    /// Writes coupons to that table, and rolls back. Returns why it refuses one. The error says why it cannot be asked.
+    pub try_rows: OfCoupons<Option<String>>,
     /// What a person should check in the settings of that table.
     pub table_warning: Box<dyn Fn() -> Option<String> + Send + Sync>,
     /// The settings of that table.
     pub coupon_table: Option<CouponTable>,
-    /// Reads the rows of coupons in that table. Only the module `usage` calls it.
-    pub read_rows: ReadRows,
+    /// Reads the rows of coupons in that table, with one reading for each. Only the module `usage` calls it.
+    pub read_rows: OfCoupons<Vec<Reading>>,
     /// Free bytes on the disk of the log.
     pub free_bytes: Box<dyn Fn() -> io::Result<u64> + Send + Sync>,
     /// Time of the latest successful backup. `None` if there was none.
@@ -100,8 +102,8 @@ pub type AskBeacon = Box<dyn Fn(CampaignSpec) -> BoxFuture<'static, Result<(), S
 /// Asks the database about a coupon.
 type OfCoupon<T> = Box<dyn Fn(Coupon) -> BoxFuture<'static, T> + Send + Sync>;
 
-/// Returns one reading for each coupon.
-type ReadRows = Box<dyn Fn(Vec<Coupon>) -> BoxFuture<'static, Result<Vec<Reading>, String>> + Send + Sync>;
+/// Asks the database about several coupons.
+type OfCoupons<T> = Box<dyn Fn(Vec<Coupon>) -> BoxFuture<'static, Result<T, String>> + Send + Sync>;
 
 /// Takes the `data` of a campaign as JSON.
 pub type Misfit = Box<dyn Fn(&str) -> Option<String> + Send + Sync>;

@@ -188,6 +188,7 @@ mod tests {
             ping_ledger: Box::new(|| unreachable!()),
             misfit: Box::new(|_| unreachable!()),
             inspect_table: Box::new(|_| unreachable!()),
+            try_rows: Box::new(|_| unreachable!()),
             table_warning: Box::new(|| unreachable!()),
             coupon_table: None,
             read_rows: Box::new(|_| unreachable!()),

@@ -43,6 +43,16 @@ pub(crate) fn host_functions(
                 })
             }
         }),
+        try_rows: Box::new({
+            let ledger = ledger.clone();
+            move |coupons| {
+                let ledger = ledger.clone();
+                Box::pin(async move {
+                    let refusal = ledger.try_rows(coupons).await.map_err(|error| error.to_string())?;
+                    Ok(refusal.map(|reason| reason.to_string()))
+                })
+            }
+        }),
         table_warning: Box::new({
             let ledger = ledger.clone();
             move || ledger.table_warning()

@@ -1,6 +1,7 @@
 //! A shop that uses coupons in its own table, without telling Dibs. No way of giving a unit back sells a used one again.
 
 mod changes;
+mod grants;
 mod histories;
 mod keys;
 mod versions;
@@ -441,6 +442,7 @@ fn a_rewrite_keeps_an_order_that_the_log_does_not_know() {
 /// Causes the answers of a table that is away, and those of a campaign that keeps customers from cancelling.
 pub(crate) fn check_answers(coverage: &Coverage) {
     check_pending_withdrawals(coverage);
+    grants::check_rejections(coverage);
     let mut shop = Shop::open(SHAPES[2].settings);
     let api = Api::with_coverage(&shop.server.address, coverage);
     let check = |api: &Api<'_>, name: &str| {

@@ -55,7 +55,11 @@ fn a_final_command_asks_on_a_terminal_and_changes_nothing_without_a_yes() {
     for (args, question) in [
         (&*format!("coupon cancel {code}"), "Cancel the coupon of kim in open"),
         ("campaign restock open 1000", "Add 1000 coupons to open"),
-        ("campaign close open", "Close open (\"여름 쿠폰\", open, 0 of 1005 won)?"),
+        (
+            "campaign grant open lee --reason sponsor",
+            "The new coupon never expires. Grant it to lee in open?",
+        ),
+        ("campaign close open", "Close open (\"여름 쿠폰\", open, 1 of 1005 won)?"),
         ("campaign publish draft 2>errors", "Open draft"),
         ("campaign create old --stock 1 --opens-at 2020-01-01T00:00:00Z", "--opens-at is in the past"),
         ("campaign apply - <ends.json", "old: will be changed and ended"),

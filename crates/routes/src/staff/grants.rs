@@ -2,16 +2,24 @@
 
 use std::sync::Arc;
 
-use dibs_api::grants::{GrantCoupon, GrantResult};
+use dibs_api::{
+    Time,
+    grants::{GrantCoupon, GrantResult},
+};
 use dibs_decide::Campaign;
-use dibs_flow::Work;
+use dibs_flow::{
+    Work, now,
+    rows::{Coupon, cancelled_row, granted_row},
+};
 use dibs_model::{CodeSource, Command, Grant, Keys, Rank, Verdict, Wish, allotment::text_of};
 use serde_json::Value;
+use tokio::time::timeout;
 
 use super::{campaigns::no_effect, codes};
 use crate::{
-    shop::checkout::is_kept_by_shop,
-    view::WinView,
+    shop::checkout::{is_kept_by_shop, read_row, written_row},
+    usage::WAIT,
+    view::{self, WinView},
     wire::problem::{Problem, ProblemType},
     write::{Done, Plan, Write, difference, work},
 };
@@ -28,32 +36,55 @@ pub(crate) async fn grant(write: Arc<Write>) -> Result<Plan, Problem> {
         key,
         grant: grant.clone().into(),
     });
-    if !write.has_sent(&id, &command) {
+    let is_new = !write.has_sent(&id, &command);
+    if is_new {
         write.foresee(&id, &command)?.map_or(Ok(()), |refusal| Err(explain(refusal)))?;
         check_code_is_left(&write)?;
-        check_row_fits(&write, &user, &grant)?;
+        check_key_is_free(&write, &user, &grant)?;
     }
+    let row = write
+        .campaign(&id, |campaign| granted_row(campaign, &user, &grant, write.app.flow.codes(), now()))?;
+    let valid_until = row.valid_until.map(Time);
+    if is_new {
+        check_table_accepts(&write, row, grant.replaces).await?;
+    }
+    let replaced_valid_until = match grant.replaces {
+        Some(rank) => read_expiry(&write, rank).await?,
+        None => None,
+    };
+    let preview = GrantResult { coupon: None, valid_until, replaced_valid_until };
     let work = write.campaign(&id, |campaign| describe(campaign, &grant))?;
-    Ok(Plan::new(work, dry_run(write.clone(), grant.replaces), async move {
+    Ok(Plan::new(work, dry_run(write.clone(), grant.replaces, preview), async move {
         let rank = issue(&write, &command).await?;
         let (flow, id) = (&write.app.flow, &write.variable);
-        let view = write.campaign(id, |campaign| {
-            WinView::for_staff(flow, campaign, campaign.win_by_rank(rank).expect("a granted win exists"))
+        let (view, valid_until) = write.campaign(id, |campaign| {
+            let win = campaign.win_by_rank(rank).expect("a granted win exists");
+            (WinView::for_staff(flow, campaign, win), campaign.valid_until(&win).map(Time))
         })?;
         let coupon = Some(view.to_type(flow, flow.partition(id)));
-        Ok(Done::new(GrantResult { coupon }).personal().changed(write.has_appended()))
+        let result = GrantResult { coupon, valid_until, replaced_valid_until };
+        Ok(Done::new(result).personal().changed(write.has_appended()))
     })
     .safe_to_repeat())
 }
 
-async fn dry_run(write: Arc<Write>, replaced: Option<Rank>) -> Result<Done, Problem> {
+async fn dry_run(write: Arc<Write>, replaced: Option<Rank>, preview: GrantResult) -> Result<Done, Problem> {
     let id = write.campaign(&write.variable, |campaign| campaign.id().clone())?;
     if let Some(rank) = replaced
         && is_kept_by_shop(&write.app, &id, rank).await?
     {
         return Err(explain(Verdict::InUse));
     }
-    Ok(Done::new(GrantResult { coupon: None }))
+    Ok(Done::new(preview))
+}
+
+/// The expiry of a coupon, which the shop may have changed in its table.
+async fn read_expiry(write: &Write, rank: Rank) -> Result<Option<Time>, Problem> {
+    let (app, id) = (&write.app, &write.variable);
+    let in_log = write.campaign(id, |campaign| campaign.valid_until(&campaign.win_by_rank(rank)?))?;
+    let has_table = write.campaign(id, |campaign| app.host.table_of(campaign.spec()).is_some())?;
+    let reading = read_row(app, written_row(app, id, rank).filter(|_| has_table)).await?;
+    Ok(view::valid_until(in_log, reading).map(Time))
 }
 
 fn read_grant(request: &GrantCoupon, campaign: &Campaign) -> Result<Grant, Problem> {
@@ -123,7 +154,7 @@ fn check_code_is_left(write: &Write) -> Result<(), Problem> {
 }
 
 /// Rejects a coupon whose row would have the key of an earlier row in the shop's table. That table would never take it.
-fn check_row_fits(write: &Write, user: &str, grant: &Grant) -> Result<(), Problem> {
+fn check_key_is_free(write: &Write, user: &str, grant: &Grant) -> Result<(), Problem> {
     let collides = write.campaign(&write.variable, |campaign| {
         let Some(table) = write.app.host.table_of(campaign.spec()) else { return false };
         let replaced = grant.replaces.and_then(|rank| campaign.terms(&campaign.win_by_rank(rank)?));
@@ -137,12 +168,34 @@ fn check_row_fits(write: &Write, user: &str, grant: &Grant) -> Result<(), Proble
         })
     })?;
     if collides {
-        return Err(no_effect(
+        return Err(Problem::new(ProblemType::RowExists).detail(
             "your coupon table has one row for each user and campaign, and this user has a row already. Change that row in your \
-             shop, or add code or rank to the key of the table",
+             shop, or add code or rank to the key of the table and to its unique index",
         ));
     }
     Ok(())
+}
+
+/// Rejects a coupon whose row the shop's table refuses.
+///
+/// If the table cannot be asked, a new coupon waits for it like a claim. A replacement is rejected, because it could cost the old coupon.
+async fn check_table_accepts(write: &Write, new: Coupon, replaced: Option<Rank>) -> Result<(), Problem> {
+    let (app, id) = (&write.app, &write.variable);
+    if write.campaign(id, |campaign| app.host.table_of(campaign.spec()).is_none())? {
+        return Ok(());
+    }
+    // A unique index may leave out cancelled rows.
+    let old =
+        replaced.and_then(|rank| written_row(app, id, rank)).map(|old| cancelled_row(old, new.timestamp));
+    let tried = timeout(WAIT, (app.host.try_rows)(old.into_iter().chain([new]).collect())).await;
+    match tried.unwrap_or_else(|_| Err(format!("no response within {} s", WAIT.as_secs()))) {
+        Ok(Some(reason)) => Err(Problem::new(ProblemType::RowRefused).detail(format!(
+            "{reason}. Nothing was changed. Check the user id, or change your coupon table"
+        ))),
+        Err(why) if replaced.is_some() => Err(Problem::new(ProblemType::LedgerUnavailable)
+            .detail(format!("your coupon table cannot be checked, so nothing was replaced: {why}"))),
+        Ok(None) | Err(_) => Ok(()),
+    }
 }
 
 /// Sends the grant, unless an earlier attempt has. Waits for the shop's table to cancel a replaced coupon.

@@ -36,9 +36,9 @@ use crate::{
     },
     wire::problem::ProblemType::{
         AdminKeyRequired, AuditFailed, CampaignConflict, CancellationPending, Closed, CodesInUse,
-        CodesMissing, DrawPending, InUse, KafkaFailed, LimitReached, NoDraw, NoEffect, NoRehearsalNow,
-        NoSuchWin, NotOpen, OutcomeUnknown, PassesWaitlist, Recalled, SoldOut, StockLimit, TooLate,
-        Unconfirmed, UnknownCampaign, WinsMayBeMissing,
+        CodesMissing, DrawPending, InUse, KafkaFailed, LedgerUnavailable, LimitReached, NoDraw, NoEffect,
+        NoRehearsalNow, NoSuchWin, NotOpen, OutcomeUnknown, PassesWaitlist, Recalled, RowExists, RowRefused,
+        SoldOut, StockLimit, TooLate, Unconfirmed, UnknownCampaign, WinsMayBeMissing,
     },
 };
 
@@ -140,7 +140,8 @@ fn running() -> Vec<Route> {
             .answers::<GrantResult>()
             .appends()
             .problems(&[SoldOut, PassesWaitlist, LimitReached, NoSuchWin, InUse, Unconfirmed, DrawPending, NoEffect])
-            .problems(&[Closed, Recalled, CodesMissing, StockLimit, CancellationPending]),
+            .problems(&[Closed, Recalled, CodesMissing, StockLimit, CancellationPending])
+            .problems(&[RowExists, RowRefused, LedgerUnavailable]),
         write(Key(OPERATE), POST, "/v1/campaigns/{id}/pause", campaigns::pause)
             .named("campaigns", "pause", "Pause a campaign. Claims are refused until it is resumed")
             .answers::<Campaign>()

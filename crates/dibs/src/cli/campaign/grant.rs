@@ -5,10 +5,13 @@ use dibs_api::{
     claims::{GrantReason, Rank},
     grants::GrantCoupon,
 };
+use serde_json::Value;
 
 use crate::cli::{
     api_client::{ApiClient, encode_segment},
+    confirm::Confirm,
     fields::{format_fields, parse_pair, print_body},
+    local_time::local_time,
 };
 
 /// Issue a coupon to one user, optionally in place of an existing one
@@ -42,9 +45,11 @@ pub(crate) struct GrantArgs {
     /// Idempotency key. A retry with the same key issues no second coupon
     #[arg(long)]
     key: Option<String>,
-    /// Check the grant, and change nothing
+    /// Check the grant, show when its coupon would expire, and change nothing
     #[arg(long)]
     dry_run: bool,
+    #[command(flatten)]
+    confirm: Confirm,
 }
 
 fn reasons() -> impl TypedValueParser<Value = GrantReason> {
@@ -64,13 +69,31 @@ pub(super) fn run(args: &GrantArgs, api: &ApiClient) -> anyhow::Result<()> {
         quantity: args.quantity,
         facts: by_name(&args.fact),
     };
-    let path = format!("/v1/campaigns/{}/grants?dry_run={}", encode_segment(&args.id), args.dry_run);
-    let body = api.post(&path, args.key.as_deref(), &request)?.into_body()?;
+    let send = |dry_run: bool| {
+        let path = format!("/v1/campaigns/{}/grants?dry_run={dry_run}", encode_segment(&args.id));
+        api.post(&path, args.key.as_deref(), &request)?.into_body()
+    };
+    let GrantArgs { id, user, .. } = args;
     if args.dry_run {
-        print_body(api, &body["trial"], |_| {
-            format!("{} can get this coupon. Nothing was changed.\n", args.user)
-        })
-    } else {
-        print_body(api, &body["coupon"], format_fields)
+        return print_body(api, &send(true)?, |body| {
+            format!("{user} can get this coupon. {} Nothing was changed.\n", describe_expiry(args, body))
+        });
     }
+    args.confirm
+        .ask(|| Ok(format!("{} Grant it to {user} in {id}?", describe_expiry(args, &send(true)?))))?;
+    let mut body = send(false)?;
+    let mut coupon = body["coupon"].take();
+    if let Some(expiry) = body.get("replaced_valid_until") {
+        coupon["replaced_valid_until"] = expiry.clone();
+    }
+    print_body(api, &coupon, format_fields)
+}
+
+/// When the new coupon of a dry run expires, and the one that it replaces.
+fn describe_expiry(args: &GrantArgs, body: &Value) -> String {
+    let expiry = |field: &str| {
+        body[field].as_str().map_or("never expires".into(), |time| format!("expires at {}", local_time(time)))
+    };
+    let old = args.replaces.map(|_| format!(" The replaced one {}.", expiry("replaced_valid_until")));
+    format!("The new coupon {}.{}", expiry("valid_until"), old.unwrap_or_default())
 }
