@@ -14,13 +14,15 @@ await test('support grants a coupon after the sell-out, and must agree to add a 
   const page = await at('person#find=park&campaign=gala', { size: 'phone' });
   await press(page, '직접 발급');
   const dialog = page.getByRole('dialog');
-  await press(dialog, '직접 발급');
+  await press(dialog, '다음');
   await see(dialog, '남은 수량이 없습니다');
   await dialog.getByLabel('총수량을 늘려서 발급합니다').check();
-  await press(dialog, '직접 발급');
+  await press(dialog, '다음');
   await see(dialog, '대기 중인 고객이 있습니다');
   await dialog.getByLabel('대기 중인 고객보다 먼저 발급합니다').check();
   await inspect(page, 'grant-dialog');
+  await press(dialog, '다음');
+  await see(dialog, '새 쿠폰은 사용 기한이 없습니다');
   await press(dialog, '직접 발급');
   await see(page, '담당자가 발급한 쿠폰입니다');
   await see(page, `고객님께 쿠폰을 발급해 드렸어요. 쿠폰 번호는 다음과 같아요: ${(await winOf('gala', 'park')).code}`);
@@ -35,13 +37,21 @@ await test('support grants a coupon after the sell-out, and must agree to add a 
 });
 
 await test('support transfers a coupon to another customer', async () => {
-  await create(server, { id: 'seat', title: '좌석', stock: 1 });
+  await create(server, { id: 'seat', title: '좌석', stock: 1, valid_until: '2099-03-15T12:34:00Z' });
   await claim(server, 'seat', 'kim');
   const page = await at('person#find=kim&campaign=seat');
   await press(page, '재발급');
   const dialog = page.getByRole('dialog');
+  const dryRun = /grants\?dry_run=true$/;
+  await page.route(dryRun, (route) => route.fulfill({ status: 409, json: { type: 'urn:dibs:problem:row_exists' } }));
+  await press(dialog, '다음');
+  await see(dialog, '쇼핑몰에서 기존 쿠폰을 직접 수정하거나');
+  await page.unroute(dryRun);
   await field(dialog, '새 쿠폰을 받을 고객 ID').fill('lee');
   await dialog.getByRole('combobox').selectOption({ label: '양도' });
+  await press(dialog, '다음');
+  for (const text of ['새 쿠폰은 2099년 3월 15일', '기존 쿠폰의 기한은 2099년 3월 15일']) await see(dialog, text);
+  await inspect(page, 'grant-confirmation');
   await press(dialog, '재발급');
   await see(page, 'lee · 좌석');
   equal([(await winOf('seat', 'kim')).state, (await winOf('seat', 'lee')).state], ['cancelled', 'won']);
@@ -59,6 +69,7 @@ await test('a sponsor gets a coupon for one store before the opening', async () 
   const dialog = page.getByRole('dialog');
   await field(dialog, '고객 ID').fill('sponsor');
   await dialog.getByRole('combobox').last().selectOption('yeonnam');
+  await press(dialog, '다음');
   await press(dialog, '직접 발급');
   await see(page, '담당자가 발급한 쿠폰입니다');
   equal([(await winOf('soon', 'sponsor')).choice, (await stored('soon')).stock], [{ store: 'yeonnam' }, 9]);

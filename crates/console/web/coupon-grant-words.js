@@ -1,11 +1,13 @@
 // Texts of grants.
 /** @import { Campaign } from './api-types.js' */
+import { endWords } from './dates.js';
 import { count } from './html.js';
 
 /** @typedef {{ title: string, yes: string, user: string, effects: (campaign: Campaign) => (string | false)[] }} Question */
 /**
- * @typedef {Record<'lead' | 'reason' | 'quantity' | 'addUnit' | 'skipWaitlist' | 'done', string>
+ * @typedef {Record<'lead' | 'transfer' | 'next' | 'reason' | 'quantity' | 'addUnit' | 'skipWaitlist' | 'done', string>
  *   & Record<'grant' | 'replace', Question> & Record<'reasons' | 'refusals', Record<string, string>>
+ *   & Record<'expiry' | 'replacedExpiry', (end?: string | null) => string>
  *   & { granted: (reason: string) => string }} Words
  */
 
@@ -27,12 +29,13 @@ const words = {
       title: '쿠폰을 재발급하시겠습니까?',
       yes: '재발급',
       user: '새 쿠폰을 받을 고객 ID',
-      effects: () => [
-        '지금 쿠폰은 취소되고 새 쿠폰 번호가 나옵니다. 되돌릴 수 없습니다.',
-        '양도하려면 받을 고객의 ID를 입력하세요.',
-        '남은 수량은 그대로입니다.',
-      ],
+      effects: () => ['지금 쿠폰은 취소되고 새 쿠폰 번호가 나옵니다. 되돌릴 수 없습니다.', '남은 수량은 그대로입니다.'],
     },
+    transfer: '양도하려면 받을 고객의 ID를 입력하세요.',
+    next: '다음',
+    expiry: (end) => (end ? `새 쿠폰은 ${endWords(end)}까지 쓸 수 있습니다.` : '새 쿠폰은 사용 기한이 없습니다.'),
+    replacedExpiry: (end) =>
+      end ? `기존 쿠폰의 기한은 ${endWords(end)}까지입니다.` : '기존 쿠폰은 사용 기한이 없습니다.',
     reason: '발급 사유',
     reasons: { complaint: '불만 보상', sponsor: '협찬', leaked_code: '번호 유출', transfer: '양도', other: '기타' },
     granted: (reason) => `직접 발급(${reason})`,
@@ -45,6 +48,16 @@ const words = {
       passes_waitlist:
         '대기 중인 고객이 있습니다. 그래도 발급하려면 ‘대기 중인 고객보다 먼저 발급합니다’를 선택해 주세요.',
       limit_reached: '이 고객은 이미 1인 한도만큼 받았습니다. 번호를 바꾸려면 그 쿠폰을 재발급해 주세요.',
+      row_exists:
+        '쇼핑몰 쿠폰 테이블에는 이 이벤트의 쿠폰을 고객당 한 장만 저장할 수 있어 같은 고객에게 다시 발급할 수 없습니다. 쇼핑몰에서 기존 쿠폰을 직접 수정하거나, 개발 담당자에게 테이블의 키와 유니크 인덱스에 쿠폰 번호를 추가해 달라고 요청해 주세요.',
+      row_refused:
+        '쇼핑몰 쿠폰 테이블에 저장할 수 없어 발급하지 않았습니다. 고객 ID가 쇼핑몰의 회원 ID와 같은지 확인해 주세요. ID가 맞다면 개발 담당자에게 테이블의 제약 조건을 확인해 달라고 요청해 주세요.',
+      ledger_unavailable:
+        '쇼핑몰 데이터베이스를 확인할 수 없어 지금은 재발급할 수 없습니다. 잠시 뒤에 다시 시도해 주세요.',
+      no_effect:
+        '지금은 발급할 수 없습니다. 이벤트가 임시 저장 상태이거나 복구 후 멈춰 있는지, 이 쿠폰이 취소 중인지 확인해 주세요.',
+      unconfirmed: '아직 확정되지 않은 당첨이라 재발급할 수 없습니다.',
+      stock_limit: '이 이벤트에서 만들 수 있는 쿠폰 번호를 모두 썼습니다. 새 이벤트를 만들어 주세요.',
       in_use: '이미 사용한 쿠폰이라 재발급할 수 없습니다.',
       no_such_win: '이미 취소된 쿠폰입니다. 화면을 새로고침해 주세요.',
       closed: '쿠폰 사용 기한이 지났습니다. 기한을 먼저 연장해 주세요.',
@@ -73,10 +86,14 @@ const words = {
       user: 'User id of the new coupon',
       effects: () => [
         'This coupon is cancelled, and the new one has another code. This cannot be undone.',
-        'For a transfer, enter the id of the new owner.',
         'The number of units left stays the same.',
       ],
     },
+    transfer: 'For a transfer, enter the id of the new owner.',
+    next: 'Next',
+    expiry: (end) => (end ? `The new coupon is valid until ${endWords(end)}.` : 'The new coupon never expires.'),
+    replacedExpiry: (end) =>
+      end ? `The old coupon is valid until ${endWords(end)}.` : 'The old coupon never expires.',
     reason: 'Reason',
     reasons: {
       complaint: 'Complaint',
@@ -94,6 +111,16 @@ const words = {
       sold_out: 'No unit is left. Select “Add it to the stock”.',
       passes_waitlist: 'Other customers are waiting. To grant the coupon anyway, select “Pass the waitlist”.',
       limit_reached: 'This customer has reached the limit for one person. For a new code, replace their coupon.',
+      row_exists:
+        'The shop’s table has one coupon of this event for each customer, so this one cannot get another. Change the coupon in the shop, or ask a developer to add the code to the table’s key and unique index.',
+      row_refused:
+        'The shop’s table cannot store this coupon, so none was issued. Check that the user id is the shop’s member id. If it is, ask a developer to check the table’s constraints.',
+      ledger_unavailable:
+        'The shop’s database cannot be checked, so the coupon cannot be replaced now. Try again later.',
+      no_effect:
+        'No coupon can be issued now. Check whether the event is a draft or waits after a restore, or this coupon is being cancelled.',
+      unconfirmed: 'This win is not confirmed yet, so it cannot be replaced.',
+      stock_limit: 'This event has used all its possible codes. Create a new event.',
       in_use: 'This coupon has been used, so it cannot be replaced.',
       no_such_win: 'This coupon is already cancelled. Reload the page.',
       closed: 'The coupons of this event have expired. Extend their validity first.',

@@ -60,28 +60,50 @@ export async function askToGrant(id, user = '', replaced = undefined) {
   const path = campaignPath(id);
   const [campaign, page] = await Promise.all([api(path), optional(`${path}/page`)]);
   const question = replaced ? t.replace : t.grant;
-  // A repeated request has the same key, so it issues one coupon.
-  const key = randomKey();
+  /** @type {(problem: { status: number, name: string }) => string | undefined} */
+  const explain = ({ status, name }) => t.refusals[status === 0 ? 'lost' : name];
+  const grants = /** @type {const} */ (`${path}/grants`);
+  /** @type {Record<string, unknown>} */
+  let body = {};
   /** @type {Schemas['GrantResult']} */
   let result = {};
-  await ask({
+  const isPossible = await ask({
     title: question.title,
-    yes: question.yes,
+    yes: t.next,
     body: html`
       <p class="quote"><b>${campaign.title}</b>${replaced?.code}</p>
       <div class="field">
         <label for="user">${question.user}</label>
         <input id="user" name="user" value="${user}" pattern=".*\\S.*" autocomplete="off" autocapitalize="off" required>
+        ${replaced && html`<p class="hint">${t.transfer}</p>`}
       </div>
       ${Menu('reason', t.reason, Object.entries(t.reasons), replaced ? 'leaked_code' : 'complaint')}
-      ${!replaced && NewUnits(campaign, page)}
-      <ul class="effects">${question.effects(campaign).map((effect) => effect && html`<li>${effect}</li>`)}</ul>`,
+      ${!replaced && NewUnits(campaign, page)}`,
     async send(fields) {
       const units = replaced ? { replaces_rank: replaced.rank } : readNewUnits(campaign, fields);
-      const body = { user: fields.get('user'), grant_reason: fields.get('reason'), ...units };
-      result = await api(/** @type {const} */ (`${path}/grants`), { method: 'POST', key, body });
+      body = { user: fields.get('user'), grant_reason: fields.get('reason'), ...units };
+      result = await api(/** @type {const} */ (`${grants}?dry_run=true`), { method: 'POST', body });
     },
-    explain: ({ status, name }) => t.refusals[status === 0 ? 'lost' : name],
+    explain,
+  });
+  if (!isPossible) return undefined;
+  const effects = [
+    t.expiry(result.valid_until),
+    replaced && t.replacedExpiry(result.replaced_valid_until),
+    ...question.effects(campaign),
+  ];
+  // A repeated request has the same key, so it issues one coupon.
+  const key = randomKey();
+  await ask({
+    title: question.title,
+    yes: question.yes,
+    body: html`
+      <p class="quote"><b>${campaign.title}</b>${question.user}: ${body.user}</p>
+      <ul class="effects">${effects.map((effect) => effect && html`<li>${effect}</li>`)}</ul>`,
+    async send() {
+      result = await api(grants, { method: 'POST', key, body });
+    },
+    explain,
   });
   if (result.coupon) say(t.done);
   return result.coupon;
