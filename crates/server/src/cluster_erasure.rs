@@ -13,7 +13,7 @@ use crate::config::{ClusterConfig, ServerConfig};
 
 /// Time between two searches for an interrupted erasure. Each one connects to the database, so it is asked less often.
 const KAFKA_INTERVAL: Duration = Duration::from_secs(5);
-const DATABASE_INTERVAL: Duration = Duration::from_secs(60);
+const DATABASE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Where a node erases.
 #[derive(Clone)]

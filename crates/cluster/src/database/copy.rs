@@ -34,6 +34,9 @@ impl LocalCopy {
                 tracing::info!("an erasure has replaced the log: copying it again");
                 empty(store, head)?;
             }
+            if saved.as_ref().is_some_and(|saved| saved.stream > head.stream) {
+                return Err(ClusterError::LostCommits);
+            }
             let mut copy = LocalCopy::open(store, head)?;
             let start = copy.position.clone();
             // A power cut can have shortened the files.
@@ -80,9 +83,9 @@ impl LocalCopy {
         let logs = &self.logs;
         let copy = async |_: &mut Tables, slot: usize, batch: &[u8]| {
             let log = &logs[slot];
-            match has_batch(log, batch)? {
-                Some(true) => Ok(()),
-                Some(false) => Err(ClusterError::LostCommits),
+            match own_batch(log, batch)? {
+                Some(own) if own == batch => Ok(()),
+                Some(_) => Err(ClusterError::LostCommits),
                 None => append(log, batch),
             }
         };
@@ -94,15 +97,15 @@ impl LocalCopy {
     }
 }
 
-/// Whether a log has the same batch at the batch's offset. `None` if the log ends before it.
-pub(super) fn has_batch(log: &PartitionLog, batch: &[u8]) -> Result<Option<bool>, ClusterError> {
+/// Reads what a log has at the offset of a batch. `None` if the log ends before it.
+pub(super) fn own_batch(log: &PartitionLog, batch: &[u8]) -> Result<Option<Vec<u8>>, ClusterError> {
     let offset = BatchHeader::parse(batch).map_err(ClusterError::copy)?.base_offset;
     if offset >= log.high_watermark() {
         return Ok(None);
     }
     let mut own = Vec::new();
     log.read(offset, 1, &mut own).map_err(ClusterError::copy)?;
-    Ok(Some(own == batch))
+    Ok(Some(own))
 }
 
 fn topics_of(head: Head) -> Vec<CopiedTopic> {
@@ -121,7 +124,7 @@ fn empty(store: &Store, head: Head) -> Result<(), ClusterError> {
     topics_of(head).iter().try_for_each(|topic| store.delete_topic(&topic.name).map_err(ClusterError::copy))
 }
 
-fn load_position(store: &Store) -> Option<Position> {
+pub(super) fn load_position(store: &Store) -> Option<Position> {
     serde_json::from_slice(&store.get(COPIED_POSITION_FILE).ok()??).ok()
 }
 

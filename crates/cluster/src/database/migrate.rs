@@ -3,14 +3,17 @@
 use std::sync::Arc;
 
 use dibs_flow::CLAIMS_TOPIC;
-use dibs_log::{PartitionLog, Store, batch::Batches};
+use dibs_log::{
+    PartitionLog, Store,
+    batch::{BatchHeader, Batches},
+};
 use dibs_model::Offset;
 use futures_util::future::LocalBoxFuture;
 use uuid::Uuid;
 
 use super::{
     block::{FULL_BYTES, Layout, Slot},
-    copy::{LocalCopy, has_batch},
+    copy::{LocalCopy, load_position, own_batch},
     reader::Position,
     session::Database,
     tables::Tables,
@@ -45,25 +48,51 @@ pub fn copy_to_database<'a>(
         let layout = Layout::new(partitions);
         // A server creates its dead-letter topic only when it reaches its ledger.
         let logs = Vec::from_iter(layout.slots().map(|(topic, partition)| store.partition(topic, partition)));
+        // The database was restored from a backup that is older than an erasure.
+        let later_stream =
+            load_position(store).map(|saved| saved.stream).filter(|stream| *stream > head.stream);
+        let is_same = if later_stream.is_some() { has_same_place } else { <[u8]>::eq };
         let compare = async |_: &mut Tables, slot: Slot, batch: &[u8]| match &logs[slot] {
-            Some(log) if has_batch(log, batch)? == Some(true) => Ok(()),
+            Some(log) if own_batch(log, batch)?.is_some_and(|own| is_same(&own, batch)) => Ok(()),
             _ => Err(ClusterError::NoPrefix),
         };
         let mut position = Position::start(head.stream, &layout);
         position.read_to_end(&mut tables, compare).await?;
+        let last = position.last().expect("a stream has a block");
 
-        let mut writer = CopyWriter::new(head.stream, position.last().expect("a stream has a block"));
+        let (mut writer, starts) = match later_stream {
+            None => (CopyWriter::new(head.stream, last), position.ends),
+            Some(stream) => {
+                // An interrupted attempt may have left it.
+                tables.delete_stream(stream).await?;
+                let first = tables.create_stream(stream).await?.ok_or(ClusterError::OtherWriter)?;
+                (CopyWriter::new(stream, first), vec![0; logs.len()])
+            }
+        };
         let mut copied = 0;
-        for (slot, (log, from)) in logs.iter().zip(position.ends).enumerate() {
+        for (slot, (log, from)) in logs.iter().zip(starts).enumerate() {
             let Some(log) = log else { continue };
             copied += copy_partition(&mut tables, &mut writer, slot, log, from).await?;
         }
         writer.flush(&mut tables).await?;
+        // A node finishes this erasure in the ledger, as it does an interrupted one.
+        if later_stream.is_some() && !writer.replace(&mut tables, head.stream, last).await? {
+            return Err(ClusterError::OtherWriter);
+        }
         if is_complete {
             tables.set_open().await?;
         }
         Ok(copied)
     })
+}
+
+/// Whether two batches have the same offsets and time. An erasure keeps these.
+fn has_same_place(one: &[u8], other: &[u8]) -> bool {
+    let place = |batch| {
+        BatchHeader::parse(batch)
+            .map(|header| (header.base_offset, header.next_offset(), header.max_timestamp))
+    };
+    place(one) == place(other)
 }
 
 async fn copy_partition(

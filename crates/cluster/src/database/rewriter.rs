@@ -11,7 +11,7 @@ use dibs_presses::PRESSES_TOPIC;
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 
 use super::{
-    block::{BlockBuilder, Layout, Slot, replaced_by},
+    block::{BlockBuilder, Layout, Slot},
     presses,
     reader::Position,
     session::Database,
@@ -145,10 +145,8 @@ impl LogRewriter {
             for _ in 0..ATTEMPTS {
                 self.convert(convert).await?;
                 let copy = self.copy.take().expect("the copy has begun");
-                let (old, last) = (self.head.stream, self.position.last().expect("a stream has a block"));
-                let end = self.tables.seal(old, &replaced_by(copy.stream));
-                if self.tables.append(&end, Placement::NextTo(last)).await? {
-                    self.tables.note_replacement(old, copy.stream).await?;
+                let last = self.position.last().expect("a stream has a block");
+                if copy.replace(&mut self.tables, self.head.stream, last).await? {
                     self.head.stream = copy.stream;
                     self.position = Position::start(copy.stream, &self.layout);
                     return Ok(());

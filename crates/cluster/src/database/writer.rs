@@ -1,7 +1,7 @@
 //! Appends batches that already have their offsets, for a migration or an erasure.
 
 use super::{
-    block::{BlockBuilder, FULL_BYTES, Slot},
+    block::{BlockBuilder, FULL_BYTES, Slot, replaced_by},
     tables::{BlockId, Placement, Tables},
 };
 use crate::ClusterError;
@@ -39,5 +39,20 @@ impl CopyWriter {
         }
         *self = CopyWriter::new(self.stream, BlockId { number: self.last.number + 1, tag: block.tag });
         Ok(())
+    }
+
+    /// Ends another stream after its block `last`, and makes this one the log. Returns false if that stream has a later block.
+    pub(super) async fn replace(
+        &self,
+        tables: &mut Tables,
+        old: i64,
+        last: BlockId,
+    ) -> Result<bool, ClusterError> {
+        let end = tables.seal(old, &replaced_by(self.stream));
+        let is_replaced = tables.append(&end, Placement::NextTo(last)).await?;
+        if is_replaced {
+            tables.note_replacement(old, self.stream).await?;
+        }
+        Ok(is_replaced)
     }
 }

@@ -220,6 +220,38 @@ fn lost_commits_stop_a_node_and_its_folder_restores_them() {
 }
 
 #[test]
+fn a_folder_restores_a_database_from_before_an_erasure_and_the_user_stays_erased() {
+    let cluster = Installation::new("DIBS_TEST_POSTGRES");
+    let mut node = cluster.start("a", &[]);
+    create(&node, &json!({"id": "c", "stock": 2}));
+    claim(&node, "c", GONE);
+    wait_for_exact_ledger(&node);
+    let schema = cluster.log.rsplit('=').next().unwrap();
+    let tables = cluster.sql(&format!("SELECT tablename::text FROM pg_tables WHERE schemaname = '{schema}'"));
+    assert!(node.stop().success());
+    for table in &tables {
+        cluster.sql(&format!("CREATE TABLE @dump_{table} AS TABLE @{table}"));
+    }
+    let mut node = cluster.start("a", &[]);
+    erase(&node, &["--user", GONE], 0);
+    let later = claim(&node, "c", "later");
+    assert!(node.stop().success());
+    for table in &tables {
+        cluster.sql(&format!("DELETE FROM @{table}"));
+        cluster.sql(&format!("INSERT INTO @{table} OVERRIDING SYSTEM VALUE TABLE @dump_{table}"));
+    }
+
+    assert!(cluster.fail_to_start("a", SECRET).contains("has lost commits"));
+    cluster.migrate(&cluster.path("a"), &cluster.log, 0);
+    let node = cluster.start("a", &[]);
+    assert_eq!(claim(&node, "c", "later")["code"], later["code"]);
+    cluster.sql("UPDATE @log_head SET replaced_ms = 0");
+    node.wait_for_log("user ids were erased");
+    assert!(cluster.sql("SELECT user_id FROM @coupons ORDER BY rank_no")[0].starts_with("erased:"));
+    wait_for_exact_ledger(&node);
+}
+
+#[test]
 fn a_node_never_takes_other_records_for_those_that_it_has_decided() {
     let cluster = Installation::new("DIBS_TEST_POSTGRES");
     // It has a ledger of its own, which would notice the difference too.
