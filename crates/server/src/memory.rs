@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail};
 use dibs_log::{
     Store,
-    folder::{COUPON_TABLE_FILE, LEDGER_FILE, OTHER_LEDGER_FILE, TOPICS_FILE},
+    folder::{COUPON_TABLE_FILE, LEDGER_FILE, MOVED_FILE, OTHER_LEDGER_FILE, TOPICS_FILE},
 };
 use dibs_sql::DatabaseUrl;
 
@@ -71,8 +71,17 @@ pub fn needed_flags(folder: &Path) -> Vec<(&'static str, String)> {
         .collect()
 }
 
-/// Refuses settings that do not mention the folder's ledger or its coupon table. Changes nothing.
+/// Refuses a folder whose log has moved, and settings that do not mention its ledger or its coupon table. Changes nothing.
 pub(crate) fn check(config: &ServerConfig) -> anyhow::Result<()> {
+    let moved = config.data.join(MOVED_FILE);
+    if let Ok(url) = std::fs::read_to_string(&moved) {
+        bail!(
+            "the log of {} has moved to {url}, and this server would give out the same coupons as the nodes there. Start with --log and \
+             an empty --data. If no node has used that log, you can undo the move: delete {}",
+            config.data.display(),
+            moved.display()
+        );
+    }
     if config.has_default_ledger {
         default_ledger(&config.data)?;
     }

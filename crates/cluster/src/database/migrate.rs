@@ -6,6 +6,7 @@ use dibs_flow::CLAIMS_TOPIC;
 use dibs_log::{
     PartitionLog, Store,
     batch::{BatchHeader, Batches},
+    folder::MOVED_FILE,
 };
 use dibs_model::Offset;
 use futures_util::future::LocalBoxFuture;
@@ -24,7 +25,8 @@ use crate::{ClusterError, identity};
 /// Copies the records of `store` that the database lacks, and returns their number. This also restores lost commits from the
 /// folder of a node.
 ///
-/// It can be interrupted and repeated. With `is_complete`, the log will get no more records from here, and nodes can start.
+/// It can be interrupted and repeated. With `is_complete`, the log will get no more records from here, and nodes can start. The folder
+/// is then marked, so that its server cannot sell the same coupons.
 ///
 /// # Errors
 /// [`ClusterError::NoPrefix`] if the database has a record that the folder lacks.
@@ -37,7 +39,8 @@ pub fn copy_to_database<'a>(
         let claims =
             store.topic(CLAIMS_TOPIC).ok_or_else(|| ClusterError::copy("the data folder has no claims"))?;
         let (partitions, mut tables) = (claims.partitions().len() as u32, Tables::new(database));
-        let log_id = identity::copied_id(store)?.unwrap_or(Uuid::from_bytes(claims.id().0));
+        let copied_id = identity::copied_id(store)?;
+        let log_id = copied_id.unwrap_or(Uuid::from_bytes(claims.id().0));
         let head = match tables.find_head().await? {
             Some(head) => head,
             None => tables.create(log_id, partitions, false).await?,
@@ -80,6 +83,9 @@ pub fn copy_to_database<'a>(
             return Err(ClusterError::OtherWriter);
         }
         if is_complete {
+            if copied_id.is_none() {
+                store.put(MOVED_FILE, database.url.to_string().as_bytes()).map_err(ClusterError::copy)?;
+            }
             tables.set_open().await?;
         }
         Ok(copied)
@@ -131,8 +137,10 @@ pub fn copy_from_database<'a>(
         let mut copy = LocalCopy::open(store, tables.head().await?)?;
         let before: Offset = copy.logs.iter().map(|log| log.high_watermark()).sum();
         match copy.catch_up(&mut tables).await {
-            Err(ClusterError::LostCommits) => Err(ClusterError::UsedFolder),
-            copied => copied.map(|()| copy.position.ends.iter().sum::<Offset>() - before),
+            Err(ClusterError::LostCommits) => return Err(ClusterError::UsedFolder),
+            copied => copied?,
         }
+        store.remove(MOVED_FILE).map_err(ClusterError::copy)?;
+        Ok(copy.position.ends.iter().sum::<Offset>() - before)
     })
 }

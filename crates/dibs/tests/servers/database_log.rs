@@ -281,7 +281,8 @@ fn an_installation_moves_into_a_database_and_back() {
     claim(&server, "c", "second");
     assert!(server.stop().success());
     cluster.migrate(&old, &cluster.log, 0);
-    assert!(cluster.fail_to_start("old", SECRET).contains("a log of its own"));
+    let restarted = run_dibs(&[&["serve", "--listen", "127.0.0.1:0", "--data", &old], &single[..]].concat());
+    assert!(expect_exit(&restarted, 2).1.contains("has moved"));
 
     let check = |server: &Server, user: &str, rank: u64| {
         let again = claim(server, "c", "first");
