@@ -33,7 +33,7 @@ names! {
         Log = "log", Events = "events", Page = "page", Certificate = "certificate", CouponTable = "coupon_table",
         Cancellation = "cancellation", Login = "login", Beacon = "beacon", Issuing = "issuing", Backup = "backup",
         Protections = "protections", Link = "link", SignIn = "sign_in", Confirmation = "confirmation", Intake = "intake",
-        Withheld = "withheld",
+        Withheld = "withheld", Nodes = "nodes",
     }
 }
 
@@ -67,6 +67,8 @@ pub struct CheckValue {
     pub missing_codes: Option<u64>,
     /// `withheld`: units that stay unsold for wins that a restore may have lost.
     pub withheld: Option<u64>,
+    /// `nodes`: number of running nodes. Only if the log is in a database.
+    pub nodes: Option<u64>,
     /// `page`: whether the event page knows its users.
     pub has_button: Option<bool>,
     /// `link`: the address of the page for customers. Absent if it is unknown.

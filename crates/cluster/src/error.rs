@@ -109,8 +109,8 @@ pub enum ClusterError {
     LostCommits,
     /// A migration finds records in the database that its data folder lacks.
     #[error(
-        "the log in the database has records that the data folder lacks, so nothing was copied. If that log is not needed, drop the \
-         tables log_head, log_streams, log_blocks and log_nodes, and run this again"
+        "the log in the database has records that the data folder lacks, so nothing was copied. To restore lost commits, go on with \
+         the folders of the other nodes. To move a server, use a database or a schema without a log"
     )]
     NoPrefix,
     /// A migration into a folder finds records there that the database lacks.

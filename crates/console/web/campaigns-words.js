@@ -149,6 +149,7 @@ const ko = {
     intake: '접수 토픽',
     issuing: '쿠폰 저장',
     backup: '백업',
+    nodes: '서버 이중화',
     withheld: '복원 후 남겨 둔 수량',
     protections: '빠진 보호 설정',
   },
@@ -168,6 +169,7 @@ const ko = {
     intake: intakeCheck,
     issuing: ({ refused, error }) => (error ? '데이터베이스에 저장되지 않음' : `${count(refused)}장 거부됨`),
     backup: ({ backed_up_at: at }) => (at ? `${timeWords(at)}에 마지막 백업` : '백업한 적 없음'),
+    nodes: ({ nodes }) => (nodes > 1 ? `서버 ${nodes}대 실행 중` : '서버가 한 대뿐이라 멈추면 이벤트도 멈춤'),
     withheld: ({ withheld }) => `${count(withheld)}장은 유실됐을 수 있는 당첨 몫이라 발급하지 않음`,
     protections: ({ lost, file }) => `${lost.join(', ')}. 의도한 변경이면 ${file} 삭제`,
     link({ url, error }) {
@@ -421,6 +423,7 @@ const en = {
     intake: 'Intake topic',
     issuing: 'Writing coupons',
     backup: 'Backup',
+    nodes: 'Redundancy',
     withheld: 'Kept after a restore',
     protections: 'Lost protections',
   },
@@ -436,6 +439,7 @@ const en = {
     intake: intakeCheck,
     issuing: ({ refused, error }) => error ?? `${count(refused)} refused by the database`,
     backup: ({ backed_up_at: at }) => (at ? `latest: ${timeWords(at)}` : 'never made'),
+    nodes: ({ nodes }) => (nodes > 1 ? `${nodes} servers are running` : 'only one server, so its failure stops the event'),
     withheld: ({ withheld }) => `${count(withheld)} unsold, for wins that may be lost`,
     protections: ({ lost, file }) => `${lost.join(', ')}. If this is intended, delete ${file}`,
     link({ url, error }) {

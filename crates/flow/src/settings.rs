@@ -4,7 +4,10 @@
 mod attachments;
 mod journal;
 
-use std::sync::{Arc, Mutex, RwLock, RwLockReadGuard};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, RwLock, RwLockReadGuard},
+};
 
 use dibs_keys::{ApiKey, KeyRing, Role, Secret, Token, TokenHash, WrongSecret};
 use dibs_log::{
@@ -40,6 +43,8 @@ const TEST_CLOCK: &str = "test-clock";
 const TEST_MARK: &str = "test-clock:";
 /// An API key's record key is this and the name of the API key.
 const API_KEY: &str = "api-key/";
+/// The record key of a note that nodes share is this and the name of the note.
+const NODE_NOTE: &str = "node/";
 
 /// Version of the defaults that a new installation gets. Existing installations keep theirs, so that an update does not
 /// change what they accept or answer. Version 1 refuses JWTs for an audience that is not configured. Version 2 leaves old campaigns
@@ -100,6 +105,7 @@ struct Current {
     partitions: Option<usize>,
     test_clock_ahead_ms: i64,
     keys: KeyRing,
+    node_notes: BTreeMap<String, String>,
     attachments: Attachments,
     journal: Journal,
 }
@@ -150,6 +156,19 @@ impl Settings {
             Some(first) if first != count => Err(FlowError::Partitions { first, now: count }),
             _ => Ok(()),
         }
+    }
+
+    /// What the latest node has noted under this name.
+    pub fn node_note(&self, name: &str) -> Option<String> {
+        self.current().node_notes.get(name).cloned()
+    }
+
+    /// Leaves a note for nodes that start later, or removes it. Blocks for a write if that changes it.
+    pub fn set_node_note(&self, name: &str, note: Option<&str>) -> Result<(), String> {
+        if self.node_note(name).as_deref() == note {
+            return Ok(());
+        }
+        self.write(&format!("{NODE_NOTE}{name}"), note.as_ref())
     }
 
     /// All API keys, by name.
@@ -283,6 +302,11 @@ impl Current {
                 // An unreadable key must not keep the rights of the one that it replaces.
                 _ => self.keys.remove(&name),
             }
+        } else if let Some(name) = key.strip_prefix(NODE_NOTE) {
+            match value.and_then(|v| serde_json::from_slice(v).ok()) {
+                Some(note) => self.node_notes.insert(name.to_owned(), note),
+                None => self.node_notes.remove(name),
+            };
         } else if let Some(id) = key.strip_prefix(journal::PREFIX) {
             self.journal.apply(id, record);
         } else {

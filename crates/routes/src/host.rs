@@ -41,6 +41,8 @@ pub struct Host {
     pub last_backup: Box<dyn Fn() -> Option<Timestamp> + Send + Sync>,
     /// Whether the server has Kafka topics that can be written. It has none if its log is in a database.
     pub has_kafka: bool,
+    /// Number of running nodes. `None` unless the log is in a database.
+    pub count_nodes: Option<Box<dyn Fn() -> u64 + Send + Sync>>,
     /// Time up to which a standby has the log. `None` if none has followed this server.
     pub last_followed: Box<dyn Fn() -> Option<Timestamp> + Send + Sync>,
     /// Events that their target refuses. `None` if this server publishes none.

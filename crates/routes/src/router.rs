@@ -195,6 +195,7 @@ mod tests {
             free_bytes: Box::new(|| unreachable!()),
             last_backup: Box::new(|| unreachable!()),
             has_kafka: true,
+            count_nodes: None,
             last_followed: Box::new(|| unreachable!()),
             refused_events: None,
             issued_event: |_, _, _| unreachable!(),

@@ -77,6 +77,7 @@ pub(crate) fn host_functions(
             Ok(disk.f_bavail * disk.f_frsize)
         }),
         has_kafka: true,
+        count_nodes: None,
         refused_events,
         last_backup: Box::new({
             let folder = config.data.clone();

@@ -1,15 +1,21 @@
 //! What a data folder remembers of its ledger and its coupon table. Copies of the folder remember it too.
+//!
+//! A node of a cluster can start on an empty folder, so it gets a part of this memory from the shared log.
 
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
+use dibs_flow::Flow;
 use dibs_log::{
     Store,
-    folder::{COUPON_TABLE_FILE, LEDGER_FILE, MOVED_FILE, OTHER_LEDGER_FILE, TOPICS_FILE},
+    folder::{COUPON_TABLE_FILE, LEDGER_FILE, MOVED_FILE, OTHER_LEDGER_FILE, PROTECTIONS_FILE, TOPICS_FILE},
 };
 use dibs_sql::DatabaseUrl;
 
-use crate::config::ServerConfig;
+use crate::{config::ServerConfig, error::InvalidConfig};
+
+/// The files that the nodes of a cluster share.
+const SHARED_FILES: [&str; 2] = [COUPON_TABLE_FILE, PROTECTIONS_FILE];
 
 /// Whether the folder has a coupon table of the shop.
 pub fn has_coupon_table(folder: &Path) -> bool {
@@ -126,4 +132,25 @@ pub(crate) fn note(store: &Store, config: &ServerConfig) -> anyhow::Result<()> {
         noted.with_context(|| format!("cannot change {name} in {}", config.data.display()))?;
     }
     Ok(())
+}
+
+/// Gives the folder of a node the shared files that it lacks, and refuses settings that do not fit them.
+pub(crate) fn adopt_shared(flow: &Flow, config: &ServerConfig) -> anyhow::Result<()> {
+    for name in SHARED_FILES {
+        if let (None, Some(note)) = (flow.store().get(name)?, flow.settings().node_note(name)) {
+            flow.store().put(name, note.as_bytes())?;
+        }
+    }
+    check(config).context(InvalidConfig)
+}
+
+/// Lets later nodes know the shared files of this one. A failure is only logged, because the next start repeats this.
+pub(crate) fn share(flow: &Flow) {
+    for name in SHARED_FILES {
+        let file = flow.store().get(name).map_err(|error| error.to_string());
+        let text = file.map(|bytes| bytes.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()));
+        if let Err(error) = text.and_then(|text| flow.settings().set_node_note(name, text.as_deref())) {
+            tracing::warn!(%error, "new nodes will not know {name} of this one");
+        }
+    }
 }

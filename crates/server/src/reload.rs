@@ -10,6 +10,7 @@ use dibs_http::{App, UserSource, Verifier};
 
 use crate::{
     config::{Config, ConfigSource, ServerConfig, ServerSettings},
+    memory,
     protections::{self, KafkaAccess, Setup},
 };
 
@@ -55,6 +56,9 @@ impl ConfigReloader {
         let shares_users = self.jwt_verifier.as_ref().is_some_and(|verifier| verifier.shares_users());
         let setup = Setup { settings: &self.in_effect, kafka: self.kafka_access, shares_users };
         protections::note(flow.store(), self.in_effect.data.as_ref().expect("has a default"), &setup);
+        if flow.is_in_cluster() {
+            memory::share(flow);
+        }
     }
 
     /// Applies the reloadable settings, and logs which changes need a restart. An invalid configuration changes

@@ -87,7 +87,10 @@ impl Services {
             None => start_flow(&store, &secret, shared, &config)?,
         });
         flow.answer_in(&tokio::runtime::Handle::current());
-        cluster.iter().for_each(|cluster| cluster.attach(&flow));
+        if let Some(cluster) = &cluster {
+            memory::adopt_shared(&flow, &config)?;
+            cluster.attach(&flow);
+        }
         tokio::spawn(watch_clock(flow.clone(), stopped.clone()));
         let taking_over = start_issuing(&flow, &ledger, heartbeat.clone(), &config, stopped.clone()).await?;
         let (broker, kafka) = start_broker(store, cluster.as_ref(), &config).await?;
@@ -145,9 +148,14 @@ impl Services {
             has_event_topic: config.events.as_ref().is_some_and(|events| !is_webhook(&events.to)),
         });
         let test_clock = timed_parts.map(TimedParts::into_test_clock);
-        let has_kafka = in_database.is_none();
-        let host =
-            Host { test_clock, has_kafka, sagas: sagas.as_ref().map(|(_, sagas, _)| sagas.clone()), ..host };
+        let (has_kafka, count_nodes) = (in_database.is_none(), in_database.map(DatabaseLog::node_counter));
+        let host = Host {
+            test_clock,
+            has_kafka,
+            count_nodes,
+            sagas: sagas.as_ref().map(|(_, sagas, _)| sagas.clone()),
+            ..host
+        };
         let app = App::new(flow.clone(), secret.clone(), config.api, stopped);
         let app = Arc::new(app.with_presses(presses).with_shop(config.shop).with_tls(tls));
         let office = Arc::new(Office::new(app.clone(), host, kafka, intake_topics, metrics));

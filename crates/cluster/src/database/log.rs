@@ -3,7 +3,11 @@
 use std::{
     cell::OnceCell,
     rc::Rc,
-    sync::{Arc, Mutex, PoisonError, mpsc as blocking},
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicU64, Ordering},
+        mpsc as blocking,
+    },
     time::Duration,
 };
 
@@ -56,6 +60,7 @@ pub struct DatabaseLog {
     commands: Commands,
     requests: mpsc::UnboundedSender<Request>,
     last_read: LastRead,
+    running_nodes: Arc<AtomicU64>,
     presses: Option<Arc<dyn SharedPresses>>,
     /// The pipeline, once it has started.
     flow: mpsc::UnboundedSender<Arc<Flow>>,
@@ -95,6 +100,12 @@ impl DatabaseLog {
     /// Identifies the installation, as the id of the topic `dibs.claims` does elsewhere.
     pub fn id(&self) -> Uuid {
         self.id
+    }
+
+    /// Returns a function that tells how many nodes were running at the last renewal of the lease.
+    pub fn node_counter(&self) -> Box<dyn Fn() -> u64 + Send + Sync> {
+        let nodes = self.running_nodes.clone();
+        Box::new(move || nodes.load(Ordering::Relaxed))
     }
 
     /// The presses of all nodes. `None` if this node records none.
@@ -172,9 +183,10 @@ async fn connect(store: Arc<Store>, config: DatabaseLogConfig) -> Result<(Databa
     let (flow, is_outdated) = (Rc::new(OnceCell::new()), watch::Sender::new(false));
     let (layout, last_read) = (Layout::new(head.partitions), Arc::new(Mutex::new(Instant::now())));
     let inputs = Inputs { commands: outgoing, requests: asked, flow: flow.clone() };
+    let running_nodes = Arc::new(AtomicU64::new(1));
     let node = Node {
         follower: Follower::new(tables, layout.clone(), copy, store, inputs, last_read.clone()),
-        member: Member::new(Session::new(&config.database), presses.clone()),
+        member: Member::new(Session::new(&config.database), presses.clone(), running_nodes.clone()),
         attached,
         flow,
         stop: stopped,
@@ -186,6 +198,7 @@ async fn connect(store: Arc<Store>, config: DatabaseLogConfig) -> Result<(Databa
         commands,
         requests,
         last_read,
+        running_nodes,
         presses,
         flow: pipeline,
         stop,

@@ -2,7 +2,14 @@
 //!
 //! Two nodes can briefly disagree. The ledger does not depend on the leases: its epoch keeps a replaced node from writing.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeSet,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
 
 use dibs_flow::Flow;
 use dibs_presses::{SharedPresses, gap_batch};
@@ -70,11 +77,17 @@ pub(super) struct Member {
     id: i64,
     presses: Option<Arc<dyn SharedPresses>>,
     assigned: BTreeSet<u32>,
+    /// Takes the number of leases that have not expired.
+    running_nodes: Arc<AtomicU64>,
 }
 
 impl Member {
-    pub(super) fn new(session: Session, presses: Option<Arc<dyn SharedPresses>>) -> Member {
-        Member { session, id: random_id(), presses, assigned: BTreeSet::new() }
+    pub(super) fn new(
+        session: Session,
+        presses: Option<Arc<dyn SharedPresses>>,
+        running_nodes: Arc<AtomicU64>,
+    ) -> Member {
+        Member { session, id: random_id(), presses, assigned: BTreeSet::new(), running_nodes }
     }
 
     /// Renews the lease, and assigns partitions to the pipeline. Starts when that has replayed the log.
@@ -108,6 +121,8 @@ impl Member {
             .query(&Sql::new(format!("SELECT id, joined_ms, seen_ms, {now}, issued FROM {table}")))
             .await?;
         let leases = rows.into_iter().map(Lease::of).collect::<Result<Vec<_>, _>>()?;
+        self.running_nodes
+            .store(leases.iter().filter(|lease| !lease.has_expired()).count() as u64, Ordering::Relaxed);
         let (owners, mut own) = (owners(&leases), BTreeSet::new());
         for (partition, owner) in flow.partitions().iter().zip(owners.iter().cycle()) {
             if owner.id == self.id {

@@ -143,6 +143,18 @@ fn run_an_event(variable: &str) {
     wait_until("the webhook has all coupons", || {
         ["PARTNER-A", "PARTNER-B", "PARTNER-C"].into_iter().all(is_sent).then_some(())
     });
+    let forgetful = [
+        "serve",
+        "--listen",
+        "127.0.0.1:0",
+        "--log",
+        &cluster.log,
+        "--secret",
+        SECRET,
+        "--data",
+        &cluster.path("x"),
+    ];
+    assert!(expect_exit(&run_dibs(&forgetful), 2).1.contains("--coupon-table"));
     let new = cluster.start("new", &flags);
     assert_eq!(claim(&new, "c", "third")["code"], "PARTNER-C");
     assert_eq!(wait_for_press(&new, "late")["presses"][0]["number"], 4);
@@ -193,6 +205,33 @@ fn nodes_behind_pgbouncer_hold_a_draw_and_reject_an_intake_topic() {
 
     create(&nodes[0], &json!({"id": "fed", "stock": 1, "intake_topic": "requests"}));
     assert!(ready(&nodes[1]).get("/v1/campaigns/fed").text().contains("intake topics need Kafka"));
+}
+
+#[test]
+fn the_checks_notice_a_new_node_without_a_protection_and_a_missing_node() {
+    let cluster = Installation::new("DIBS_TEST_MARIADB");
+    let mut first = cluster.start("first", &["--issue-rate", "100/s"]);
+    create(&first, &json!({"id": "c", "stock": 1}));
+    let second = cluster.start("second", &[]);
+    let check = |name: &str| {
+        let checks = ready(&second).get("/v1/campaigns/c/checks").json();
+        checks["checks"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .find(|check| check["name"] == name)
+            .cloned()
+            .unwrap_or_default()
+    };
+    assert_eq!(check("protections")["value"]["lost"], json!(["issue_rate"]));
+    let with_nodes = |count: u64| {
+        wait_until("the number of nodes", || {
+            Some(check("nodes")).filter(|check| check["value"]["nodes"] == count)
+        })
+    };
+    assert_ne!(with_nodes(2)["warning"], true);
+    first.kill();
+    assert_eq!(with_nodes(1)["warning"], true);
 }
 
 #[test]

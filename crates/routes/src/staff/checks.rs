@@ -118,6 +118,8 @@ enum Finding {
     },
     /// Only without a cluster: time of the latest backup.
     Backup(Option<Timestamp>),
+    /// Only if the log is in a database: number of running nodes.
+    Nodes(u64),
     /// Only if some are lost.
     Protections {
         lost: Vec<String>,
@@ -161,7 +163,10 @@ impl Finding {
             Finding::Login(health) => !matches!(health, LoginHealth::Refusing(_)),
             Finding::Beacon(ref answer) => !matches!(answer, Some(Err(_))),
             Finding::Issuing { failure, .. } => failure.is_none(),
-            Finding::Backup(_) | Finding::Protections { .. } | Finding::TableWarning(_) => true,
+            Finding::Backup(_)
+            | Finding::Nodes(_)
+            | Finding::Protections { .. }
+            | Finding::TableWarning(_) => true,
             // A server need not be able to reach its own gateway.
             Finding::Link(_) | Finding::SignIn | Finding::Confirmation => true,
             Finding::Cancellation | Finding::Claimers { .. } | Finding::Events(Events::Off) => true,
@@ -176,6 +181,7 @@ impl Finding {
             Finding::Certificate { valid_until, .. } => valid_until < now.plus_days(CERTIFICATE_DAYS),
             Finding::Intake(ref status) => status.problem.is_some(),
             Finding::Backup(at) => at.is_none_or(|at| at.plus_seconds(BACKUP_SECONDS) < now),
+            Finding::Nodes(nodes) => nodes < 2,
             Finding::Cancellation
             | Finding::Confirmation
             | Finding::SignIn
@@ -268,6 +274,7 @@ impl Finding {
                 let error = failure.map(str::to_owned);
                 (CheckName::Issuing, CheckValue { refused: Some(refused), error, ..none })
             }
+            Finding::Nodes(nodes) => (CheckName::Nodes, CheckValue { nodes: Some(nodes), ..none }),
             Finding::Backup(at) => (CheckName::Backup, CheckValue { backed_up_at: at.map(Time), ..none }),
             Finding::Protections { lost, file } => {
                 (CheckName::Protections, CheckValue { lost: Some(lost), file: Some(file), ..none })
@@ -337,7 +344,9 @@ pub(crate) async fn show(
     let has_logins = matches!(app.users, UserSource::Header(_) | UserSource::Jwt(_) | UserSource::Link);
     findings.extend(left_to_customers(&spec).into_iter().flatten().filter(|_| has_logins).chain(link));
     let backup = (!app.flow.is_in_cluster()).then(|| Finding::Backup((app.host.last_backup)()));
-    findings.extend([login(&app), beacon, issuing(&app), backup, protections(&app)].into_iter().flatten());
+    let nodes = app.host.count_nodes.as_ref().map(|count| Finding::Nodes(count()));
+    findings
+        .extend([login(&app), beacon, issuing(&app), backup, nodes, protections(&app)].into_iter().flatten());
     let ready = findings.iter().all(Finding::is_ok);
     Ok(Json(CampaignChecks {
         at: Time(now()),
