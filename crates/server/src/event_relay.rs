@@ -14,7 +14,7 @@ use dibs_sql::DatabaseUrl as LedgerUrl;
 use tokio::sync::watch;
 
 use crate::{
-    config::{EventsConfig, is_webhook, webhook},
+    config::{ServerConfig, is_webhook, webhook},
     error::InvalidConfig,
     event_topic::event_source,
     ledger::outbox_of,
@@ -22,16 +22,16 @@ use crate::{
 
 /// Publishes the events of this server, on a thread with a low priority. The thread ends when `stop` is true.
 ///
-/// `source` names the installation. Without it, the id of the topic with the claims does.
+/// `source` names the installation. Without it, the id of the topic with the claims does. Returns `None` if events are off.
 pub(crate) fn publish_events(
     flow: &Flow,
-    config: &EventsConfig,
-    ledger: &LedgerUrl,
-    password: Option<String>,
+    server: &ServerConfig,
     source: Option<String>,
     kafka: ClientConfig,
     stop: watch::Receiver<bool>,
-) -> anyhow::Result<JoinHandle<()>> {
+) -> anyhow::Result<Option<JoinHandle<()>>> {
+    let Some(config) = &server.events else { return Ok(None) };
+    let (ledger, password) = (&server.ledger, server.ledger_server.password.clone());
     let target = if is_webhook(&config.to) {
         webhook(&config.to, config.webhook_secret_file.as_deref(), config.webhook_ca_file.as_deref())
             .context(InvalidConfig)?
@@ -67,7 +67,7 @@ pub(crate) fn publish_events(
         }
         runtime.shutdown_background();
     };
-    Ok(std::thread::Builder::new().name("dibs-relay".into()).spawn(publish)?)
+    Ok(Some(std::thread::Builder::new().name("dibs-relay".into()).spawn(publish)?))
 }
 
 /// Reports whenever the ledger gets new rows.

@@ -95,22 +95,8 @@ impl Services {
         let taking_over = start_issuing(&flow, &ledger, heartbeat.clone(), &config, stopped.clone()).await?;
         let (broker, kafka) = start_broker(store, cluster.as_ref(), &config).await?;
         let in_database = cluster.as_ref().and_then(SharedLog::database);
-        let relaying = match &config.events {
-            Some(events) => {
-                let password = config.ledger_server.password.clone();
-                let source = in_database.map(|log| event_source(log.id()));
-                Some(publish_events(
-                    &flow,
-                    events,
-                    &config.ledger,
-                    password,
-                    source,
-                    kafka.clone(),
-                    stopped.clone(),
-                )?)
-            }
-            None => None,
-        };
+        let source = in_database.map(|log| event_source(log.id()));
+        let relaying = publish_events(&flow, &config, source, kafka.clone(), stopped.clone())?;
         let local_topics = Arc::new(LocalTopics::open(flow.store()));
         let intake_topics: Arc<dyn IntakeTopics> = match &cluster {
             Some(cluster) => cluster.intake_topics(),
