@@ -44,13 +44,15 @@ await test('support transfers a coupon to another customer', async () => {
   const dialog = page.getByRole('dialog');
   const dryRun = /grants\?dry_run=true$/;
   await page.route(dryRun, (route) => route.fulfill({ status: 409, json: { type: 'urn:dibs:problem:row_exists' } }));
+  equal(await dialog.getByRole('combobox').inputValue(), '');
+  await dialog.getByRole('combobox').selectOption({ label: '양도' });
   await press(dialog, '다음');
   await see(dialog, '쇼핑몰에서 기존 쿠폰을 직접 수정하거나');
   await page.unroute(dryRun);
   await field(dialog, '새 쿠폰을 받을 고객 ID').fill('lee');
-  await dialog.getByRole('combobox').selectOption({ label: '양도' });
   await press(dialog, '다음');
   for (const text of ['새 쿠폰은 2099년 3월 15일', '기존 쿠폰의 기한은 2099년 3월 15일']) await see(dialog, text);
+  await see(dialog, '발급 사유: 양도');
   await inspect(page, 'grant-confirmation');
   await press(dialog, '재발급');
   await see(page, 'lee · 좌석');
@@ -58,18 +60,26 @@ await test('support transfers a coupon to another customer', async () => {
   await page.goto(`${server.url}/console/person#find=kim&campaign=seat`);
   await see(page, '재발급으로 취소');
   await lacks(page, '직접 취소하지 않으셨다면');
+  await inspect(page, 'grant-replaced');
+  await page.getByRole('link', { name: '재발급된 쿠폰 보기(lee)' }).click();
+  await see(page, 'lee · 좌석');
+  await page.goto(`${server.url}/console/results#campaign=seat`);
+  await see(page, '직접 발급 1장 포함');
+  await lacks(page, '취소 1장 포함');
   await page.finish();
 });
 
 await test('a sponsor gets a coupon for one store before the opening', async () => {
   const [choices, limits] = [{ store: ['seongsu', 'yeonnam'] }, [{ per: ['store'], max: 5 }]];
-  await create(server, { id: 'soon', title: '곧 오픈', stock: 9, choices, limits, opens_at: '2099-01-01T00:00:00Z' });
+  const times = { opens_at: '2099-01-01T00:00:00Z', valid_days: 7 };
+  await create(server, { id: 'soon', title: '곧 오픈', stock: 9, choices, limits, ...times });
   const page = await at('campaigns#campaign=soon');
   await press(page, '직접 발급');
   const dialog = page.getByRole('dialog');
   await field(dialog, '고객 ID').fill('sponsor');
   await dialog.getByRole('combobox').last().selectOption('yeonnam');
   await press(dialog, '다음');
+  await see(dialog, '이벤트가 시작되기 전에 이 쿠폰의 기한이 끝납니다');
   await press(dialog, '직접 발급');
   await see(page, '담당자가 발급한 쿠폰입니다');
   equal([(await winOf('soon', 'sponsor')).choice, (await stored('soon')).stock], [{ store: 'yeonnam' }, 9]);

@@ -171,6 +171,8 @@ pub struct WinDetails {
     pub replaces_rank: Option<Rank>,
     /// The coupon that has replaced this one. Shown to staff only.
     pub replaced_by_rank: Option<Rank>,
+    /// The owner of that coupon. Shown to staff only.
+    pub replaced_by_user: Option<String>,
     /// Name given at redemption.
     pub redeemed_by: Option<String>,
     /// Time of the redemption.

@@ -56,6 +56,8 @@ pub struct Tally {
     pub cancelled: u64,
     /// The part of `won` that staff have granted, including replacements. Absent if there is none.
     pub granted: Option<u64>,
+    /// The part of `cancelled` whose units have gone to a replacement, which `won` counts too. Absent if there is none.
+    pub replaced: Option<u64>,
     /// Units of open reservations.
     pub held: u64,
     /// Units of reservations that have ended without a coupon.

@@ -439,7 +439,8 @@ const en = {
     intake: intakeCheck,
     issuing: ({ refused, error }) => error ?? `${count(refused)} refused by the database`,
     backup: ({ backed_up_at: at }) => (at ? `latest: ${timeWords(at)}` : 'never made'),
-    nodes: ({ nodes }) => (nodes > 1 ? `${nodes} servers are running` : 'only one server, so its failure stops the event'),
+    nodes: ({ nodes }) =>
+      nodes > 1 ? `${nodes} servers are running` : 'only one server, so its failure stops the event',
     withheld: ({ withheld }) => `${count(withheld)} unsold, for wins that may be lost`,
     protections: ({ lost, file }) => `${lost.join(', ')}. If this is intended, delete ${file}`,
     link({ url, error }) {

@@ -5,10 +5,10 @@ import { count } from './html.js';
 
 /** @typedef {{ title: string, yes: string, user: string, effects: (campaign: Campaign) => (string | false)[] }} Question */
 /**
- * @typedef {Record<'lead' | 'transfer' | 'next' | 'reason' | 'quantity' | 'addUnit' | 'skipWaitlist' | 'done', string>
+ * @typedef {Record<'lead' | 'transfer' | 'next' | 'reason' | 'quantity' | 'addUnit' | 'skipWaitlist' | 'done' | 'expiresEarly', string>
  *   & Record<'grant' | 'replace', Question> & Record<'reasons' | 'refusals', Record<string, string>>
  *   & Record<'expiry' | 'replacedExpiry', (end?: string | null) => string>
- *   & { granted: (reason: string) => string }} Words
+ *   & Record<'granted' | 'successor', (text: string) => string>} Words
  */
 
 /** @type {Record<string, Words>} */
@@ -36,6 +36,8 @@ const words = {
     expiry: (end) => (end ? `새 쿠폰은 ${endWords(end)}까지 쓸 수 있습니다.` : '새 쿠폰은 사용 기한이 없습니다.'),
     replacedExpiry: (end) =>
       end ? `기존 쿠폰의 기한은 ${endWords(end)}까지입니다.` : '기존 쿠폰은 사용 기한이 없습니다.',
+    expiresEarly: '주의: 이벤트가 시작되기 전에 이 쿠폰의 기한이 끝납니다.',
+    successor: (user) => `재발급된 쿠폰 보기(${user})`,
     reason: '발급 사유',
     reasons: { complaint: '불만 보상', sponsor: '협찬', leaked_code: '번호 유출', transfer: '양도', other: '기타' },
     granted: (reason) => `직접 발급(${reason})`,
@@ -53,7 +55,7 @@ const words = {
       row_refused:
         '쇼핑몰 쿠폰 테이블에 저장할 수 없어 발급하지 않았습니다. 고객 ID가 쇼핑몰의 회원 ID와 같은지 확인해 주세요. ID가 맞다면 개발 담당자에게 테이블의 제약 조건을 확인해 달라고 요청해 주세요.',
       ledger_unavailable:
-        '쇼핑몰 데이터베이스를 확인할 수 없어 지금은 재발급할 수 없습니다. 잠시 뒤에 다시 시도해 주세요.',
+        '쇼핑몰 데이터베이스를 확인할 수 없어 지금은 발급할 수 없습니다. 잠시 뒤에 다시 시도해 주세요.',
       no_effect:
         '지금은 발급할 수 없습니다. 이벤트가 임시 저장 상태이거나 복구 후 멈춰 있는지, 이 쿠폰이 취소 중인지 확인해 주세요.',
       unconfirmed: '아직 확정되지 않은 당첨이라 재발급할 수 없습니다.',
@@ -94,6 +96,8 @@ const words = {
     expiry: (end) => (end ? `The new coupon is valid until ${endWords(end)}.` : 'The new coupon never expires.'),
     replacedExpiry: (end) =>
       end ? `The old coupon is valid until ${endWords(end)}.` : 'The old coupon never expires.',
+    expiresEarly: 'Warning: this coupon expires before the event opens.',
+    successor: (user) => `Show the replacement (${user})`,
     reason: 'Reason',
     reasons: {
       complaint: 'Complaint',
@@ -115,8 +119,7 @@ const words = {
         'The shop’s table has one coupon of this event for each customer, so this one cannot get another. Change the coupon in the shop, or ask a developer to add the code to the table’s key and unique index.',
       row_refused:
         'The shop’s table cannot store this coupon, so none was issued. Check that the user id is the shop’s member id. If it is, ask a developer to check the table’s constraints.',
-      ledger_unavailable:
-        'The shop’s database cannot be checked, so the coupon cannot be replaced now. Try again later.',
+      ledger_unavailable: 'The shop’s database cannot be checked, so no coupon can be issued now. Try again later.',
       no_effect:
         'No coupon can be issued now. Check whether the event is a draft or waits after a restore, or this coupon is being cancelled.',
       unconfirmed: 'This win is not confirmed yet, so it cannot be replaced.',

@@ -2,9 +2,9 @@
 /** @import { Campaign, Schemas } from './api-types.js' */
 import { ask, say } from './actions.js';
 import { api, campaignPath, optional, randomKey } from './api.js';
-import { Menu, NumberField, ValueMenu, valuesOf } from './campaign-actions.js';
+import { NumberField, ValueMenu, valuesOf } from './campaign-actions.js';
 import { grantWords } from './coupon-grant-words.js';
-import { html } from './html.js';
+import { html, Select } from './html.js';
 
 /** @typedef {{ rank: number, code?: string }} Replaced */
 
@@ -67,6 +67,8 @@ export async function askToGrant(id, user = '', replaced = undefined) {
   let body = {};
   /** @type {Schemas['GrantResult']} */
   let result = {};
+  // A leaked code and a transfer are equally usual, so a replacement has no default.
+  const reasons = [...(replaced ? [['', '']] : []), ...Object.entries(t.reasons)];
   const isPossible = await ask({
     title: question.title,
     yes: t.next,
@@ -77,7 +79,10 @@ export async function askToGrant(id, user = '', replaced = undefined) {
         <input id="user" name="user" value="${user}" pattern=".*\\S.*" autocomplete="off" autocapitalize="off" required>
         ${replaced && html`<p class="hint">${t.transfer}</p>`}
       </div>
-      ${Menu('reason', t.reason, Object.entries(t.reasons), replaced ? 'leaked_code' : 'complaint')}
+      <div class="field">
+        <span class="label">${t.reason}</span>
+        ${Select('reason', t.reason, reasons, replaced ? '' : 'complaint', html`required`)}
+      </div>
       ${!replaced && NewUnits(campaign, page)}`,
     async send(fields) {
       const units = replaced ? { replaces_rank: replaced.rank } : readNewUnits(campaign, fields);
@@ -88,7 +93,9 @@ export async function askToGrant(id, user = '', replaced = undefined) {
   });
   if (!isPossible) return undefined;
   const effects = [
+    `${t.reason}: ${t.reasons[String(body.grant_reason)]}`,
     t.expiry(result.valid_until),
+    result.expires_before_opening && t.expiresEarly,
     replaced && t.replacedExpiry(result.replaced_valid_until),
     ...question.effects(campaign),
   ];

@@ -78,11 +78,11 @@ function grantStep(s, { claim, code, issuance, grant_reason: reason }) {
 }
 
 function cancelStep(s, claim, actor) {
-  const { code, cancelled_at: at } = claim;
+  const { code, cancelled_at: at, replaced_by_user: successor } = claim;
   if (at) return step(at, s.cancelled, [code, reasonWords(claim.cancel_reason), actor], 'minus');
   const lastKnown = claim.decided_at ?? claim.claim.timestamp;
   const what = claim.replaced_by_rank ? s.replaced : s.cancelled;
-  return claim.state === 'cancelled' && untimed(lastKnown, what, [code, actor], 'minus');
+  return claim.state === 'cancelled' && untimed(lastKnown, what, [code, successor && `→ ${successor}`, actor], 'minus');
 }
 
 // A recall has no time until it has reached the coupon.

@@ -148,11 +148,13 @@ function Coupon(t, data) {
     coupon.code &&
     (canOperate() || can('backend', 'service'));
   const mayReplace = mayCancel && canOperate() && !isErased(data.user);
+  const successor = coupon.replaced_by_user;
   return html`
     <div class="coupon">
       <p><b>${benefitOf(data)}</b><span>${termsOf(t, page, coupon)}</span></p>
       ${shopOrderOf(coupon) && html`<p>${t.steps.order(coupon.order)}</p>`}
       ${coupon.cancel_reason && !coupon.recall_reason && html`<p>${t.reason(reasonWords(coupon.cancel_reason))}</p>`}
+      ${successor && html`<a class="button quiet" href="#${query({ find: successor, campaign: data.campaign.id })}">${grantWords().successor(successor)}</a>`}
       ${mayCancel && html`<button class="button quiet" data-do="cancel">${t.cancel}</button>`}
       ${mayReplace && html`<button class="button quiet" data-do="replace">${grantWords().replace.yes}</button>`}
     </div>`;

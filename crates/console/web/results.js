@@ -27,6 +27,11 @@ async function readResults(id, by) {
   // Without the unknown units, "0 used" would look like a fact.
   const tallies = [results.total, results.rounds, results.values ?? [], results.cells ?? []].flat();
   for (const tally of tallies) if (tally.unknown && !tally.used) delete tally.used;
+  // A replaced coupon and its replacement are one unit. Counting both would look like overselling.
+  for (const tally of tallies) {
+    tally.won -= tally.replaced ?? 0;
+    tally.cancelled -= tally.replaced ?? 0;
+  }
   return results;
 }
 

@@ -55,8 +55,8 @@ pub struct WinView {
     cancellation: Option<Cancellation>,
     /// Shown to staff only.
     grant: Option<Granted>,
-    /// Shown to staff only.
-    replaced_by: Option<Rank>,
+    /// Rank and owner of the replacement. Shown to staff only.
+    replaced_by: Option<(Rank, Box<str>)>,
     /// See [`claims::WinDetails::checkout_in_shop`].
     pub is_checkout_in_shop: bool,
     /// See [`claims::WinDetails::use_unknown`].
@@ -181,7 +181,9 @@ impl WinView {
             api_key: campaign.actor(win.rank).map(Into::into),
             cancellation: cancellation(flow, campaign, &win),
             grant: campaign.granted(win.rank),
-            replaced_by: campaign.replaced_by(win.rank),
+            replaced_by: campaign
+                .replaced_by(win.rank)
+                .and_then(|new| Some((new, campaign.win_by_rank(new)?.user.into()))),
             ..WinView::with_orders(campaign, win)
         }
     }
@@ -344,8 +346,10 @@ impl WinView {
         if let Some(rank) = self.grant.and_then(|grant| grant.replaces) {
             write_json_number(r#","replaces_rank":"#, rank, out);
         }
-        if let Some(rank) = self.replaced_by {
-            write_json_number(r#","replaced_by_rank":"#, rank, out);
+        if let Some((rank, user)) = &self.replaced_by {
+            write_json_number(r#","replaced_by_rank":"#, *rank, out);
+            out.extend_from_slice(br#","replaced_by_user":"#);
+            write_json_string(user, out);
         }
     }
 

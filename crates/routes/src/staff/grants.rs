@@ -52,7 +52,9 @@ pub(crate) async fn grant(write: Arc<Write>) -> Result<Plan, Problem> {
         Some(rank) => read_expiry(&write, rank).await?,
         None => None,
     };
-    let preview = GrantResult { coupon: None, valid_until, replaced_valid_until };
+    let opens_at = write.campaign(&id, |campaign| campaign.spec().opens_at)?;
+    let expires_before_opening = valid_until.is_some_and(|end| end.0 <= opens_at).then_some(true);
+    let preview = GrantResult { coupon: None, valid_until, replaced_valid_until, expires_before_opening };
     let work = write.campaign(&id, |campaign| describe(campaign, &grant))?;
     Ok(Plan::new(work, dry_run(write.clone(), grant.replaces, preview), async move {
         let rank = issue(&write, &command).await?;
@@ -62,7 +64,7 @@ pub(crate) async fn grant(write: Arc<Write>) -> Result<Plan, Problem> {
             (WinView::for_staff(flow, campaign, win), campaign.valid_until(&win).map(Time))
         })?;
         let coupon = Some(view.to_type(flow, flow.partition(id)));
-        let result = GrantResult { coupon, valid_until, replaced_valid_until };
+        let result = GrantResult { coupon, valid_until, replaced_valid_until, expires_before_opening };
         Ok(Done::new(result).personal().changed(write.has_appended()))
     })
     .safe_to_repeat())
@@ -176,9 +178,7 @@ fn check_key_is_free(write: &Write, user: &str, grant: &Grant) -> Result<(), Pro
     Ok(())
 }
 
-/// Rejects a coupon whose row the shop's table refuses.
-///
-/// If the table cannot be asked, a new coupon waits for it like a claim. A replacement is rejected, because it could cost the old coupon.
+/// Rejects a coupon whose row the shop's table refuses, or cannot be asked about.
 async fn check_table_accepts(write: &Write, new: Coupon, replaced: Option<Rank>) -> Result<(), Problem> {
     let (app, id) = (&write.app, &write.variable);
     if write.campaign(id, |campaign| app.host.table_of(campaign.spec()).is_none())? {
@@ -192,9 +192,9 @@ async fn check_table_accepts(write: &Write, new: Coupon, replaced: Option<Rank>)
         Ok(Some(reason)) => Err(Problem::new(ProblemType::RowRefused).detail(format!(
             "{reason}. Nothing was changed. Check the user id, or change your coupon table"
         ))),
-        Err(why) if replaced.is_some() => Err(Problem::new(ProblemType::LedgerUnavailable)
-            .detail(format!("your coupon table cannot be checked, so nothing was replaced: {why}"))),
-        Ok(None) | Err(_) => Ok(()),
+        Err(why) => Err(Problem::new(ProblemType::LedgerUnavailable)
+            .detail(format!("your coupon table cannot be checked, so nothing was granted: {why}"))),
+        Ok(None) => Ok(()),
     }
 }
 

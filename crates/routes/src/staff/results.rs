@@ -27,10 +27,7 @@ const STEP_MS: i64 = 15 * 60_000;
 /// Most pairs of a round and a value. Nobody can read a larger table.
 const CELLS: usize = 20_000;
 
-fn add_to(tally: &mut Tally, state: WinnerState, units: u64, at: Timestamp, is_granted: bool) {
-    if is_granted {
-        *tally.granted.get_or_insert(0) += units;
-    }
+fn add_to(tally: &mut Tally, state: WinnerState, units: u64, at: Timestamp) {
     *match state {
         WinnerState::Used => &mut tally.used,
         WinnerState::Unknown => tally.unknown.get_or_insert(0),
@@ -69,7 +66,15 @@ impl Report {
             (state_of(campaign, win, reading, now), campaign.quantity(win).into(), campaign.won_at(win));
         let round = campaign.round_of(win);
         let is_granted = campaign.granted(win.rank).is_some();
-        let add = |tally: &mut Tally| add_to(tally, state, units, at, is_granted);
+        let is_replaced = campaign.replaced_by(win.rank).is_some();
+        let add = |tally: &mut Tally| {
+            add_to(tally, state, units, at);
+            for (part, applies) in [(&mut tally.granted, is_granted), (&mut tally.replaced, is_replaced)] {
+                if applies {
+                    *part.get_or_insert(0) += units;
+                }
+            }
+        };
         add(&mut self.total);
         add(self.rounds.entry(round).or_default());
         if let Some(value) = axis.and_then(|axis| campaign.value_of(win, axis)) {
@@ -78,8 +83,10 @@ impl Report {
                 add(self.cells.entry((round, value)).or_default());
             }
         }
-        let times =
-            [win.issued.then_some(at), campaign.redemption(win.rank).map(|used| used.at).or(reading.used_at)];
+        let times = [
+            (win.issued && !is_replaced).then_some(at),
+            campaign.redemption(win.rank).map(|used| used.at).or(reading.used_at),
+        ];
         for (kind, at) in times.into_iter().enumerate().filter_map(|(kind, at)| Some((kind, at?))) {
             self.steps.entry(at.0 - at.0.rem_euclid(STEP_MS)).or_default()[kind] += units;
         }

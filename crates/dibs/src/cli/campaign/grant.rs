@@ -71,7 +71,11 @@ pub(super) fn run(args: &GrantArgs, api: &ApiClient) -> anyhow::Result<()> {
     };
     let send = |dry_run: bool| {
         let path = format!("/v1/campaigns/{}/grants?dry_run={dry_run}", encode_segment(&args.id));
-        api.post(&path, args.key.as_deref(), &request)?.into_body()
+        let body = api.post(&path, args.key.as_deref(), &request)?.into_body()?;
+        if body["expires_before_opening"] == true {
+            eprintln!("Warning: this coupon expires before the campaign opens.");
+        }
+        anyhow::Ok(body)
     };
     let GrantArgs { id, user, .. } = args;
     if args.dry_run {

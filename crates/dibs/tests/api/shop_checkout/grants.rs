@@ -52,8 +52,9 @@ fn a_grant_whose_row_the_table_would_refuse_changes_nothing() {
     grant(&api, "c", "hong@example.com", &Value::Null).expect_problem(409, "row_refused");
     shop.run("ALTER TABLE wallet RENAME TO away");
     replace(&api, 1, "2").expect_problem(503, "ledger_unavailable");
-    grant(&api, "c", "2", &Value::Null).expect_status(200);
+    grant(&api, "c", "2", &Value::Null).expect_problem(503, "ledger_unavailable");
     shop.run("ALTER TABLE away RENAME TO wallet");
+    grant(&api, "c", "2", &Value::Null).expect_status(200);
     api.advance(0);
     assert_eq!(shop.number("SELECT count(*) FROM wallet WHERE state = 'ISSUED'"), 2);
 

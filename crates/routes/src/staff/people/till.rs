@@ -59,6 +59,7 @@ fn claim(user: &str, PersonClaim { details: win, decided_at, .. }: PersonClaim) 
         grant_reason: None,
         replaces_rank: None,
         replaced_by_rank: None,
+        replaced_by_user: None,
         redeemed_at: win.redeemed_at,
         order: None,
         confirming_order: None,
