@@ -96,9 +96,10 @@ pub enum ClusterError {
         /// The row's number.
         number: i64,
     },
-    /// `dibs migrate` has not copied the whole log.
+    /// A single server has the log.
     #[error(
-        "the migration to this database is not finished. Stop the old server, and run `dibs migrate` again"
+        "the log belongs to a single server: its move to this database is not finished, or it was moved back. Stop that server, and \
+         run `dibs migrate --from DIR --to URL`"
     )]
     Migrating,
     /// The data folder has records that the database lacks.

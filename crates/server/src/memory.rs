@@ -79,15 +79,17 @@ pub fn needed_flags(folder: &Path) -> Vec<(&'static str, String)> {
 
 /// Refuses a folder whose log has moved, and settings that do not mention its ledger or its coupon table. Changes nothing.
 pub(crate) fn check(config: &ServerConfig) -> anyhow::Result<()> {
-    let moved = config.data.join(MOVED_FILE);
-    if let Ok(url) = std::fs::read_to_string(&moved) {
+    if let (None, Ok(url)) = (&config.cluster, std::fs::read_to_string(config.data.join(MOVED_FILE))) {
         bail!(
-            "the log of {} has moved to {url}, and this server would give out the same coupons as the nodes there. Start with --log and \
-             an empty --data. If no node has used that log, you can undo the move: delete {}",
-            config.data.display(),
-            moved.display()
+            "{} is only a copy of the log in {url}. On its own, this server would give out the same coupons as the nodes there. Start \
+             with --log, or move the log with `dibs migrate` (docs/database-log.md)",
+            config.data.display()
         );
     }
+    check_settings(config)
+}
+
+fn check_settings(config: &ServerConfig) -> anyhow::Result<()> {
     if config.has_default_ledger {
         default_ledger(&config.data)?;
     }
@@ -141,7 +143,7 @@ pub(crate) fn adopt_shared(flow: &Flow, config: &ServerConfig) -> anyhow::Result
             flow.store().put(name, note.as_bytes())?;
         }
     }
-    check(config).context(InvalidConfig)
+    check_settings(config).context(InvalidConfig)
 }
 
 /// Lets later nodes know the shared files of this one. A failure is only logged, because the next start repeats this.

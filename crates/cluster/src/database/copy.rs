@@ -3,7 +3,11 @@
 use std::sync::Arc;
 
 use dibs_flow::remove_snapshots;
-use dibs_log::{PartitionLog, Store, batch::BatchHeader, folder::COPIED_POSITION_FILE};
+use dibs_log::{
+    PartitionLog, Store,
+    batch::BatchHeader,
+    folder::{COPIED_POSITION_FILE, MOVED_FILE},
+};
 
 use super::{
     block::Layout,
@@ -29,6 +33,7 @@ impl LocalCopy {
         loop {
             let head = tables.head().await?;
             identity::prepare(store, &topics_of(head))?;
+            mark_as_copy(store, tables)?;
             let saved = load_position(store);
             if saved.as_ref().is_some_and(|saved| saved.stream < head.stream) {
                 tracing::info!("an erasure has replaced the log: copying it again");
@@ -95,6 +100,11 @@ impl LocalCopy {
         let is_whole = logs.iter().zip(&self.position.ends).all(|(log, end)| log.high_watermark() == *end);
         if is_whole { Ok(()) } else { Err(ClusterError::LostCommits) }
     }
+}
+
+/// Keeps a single server from starting on a folder. It would give out the same coupons as the nodes.
+pub(super) fn mark_as_copy(store: &Store, tables: &Tables) -> Result<(), ClusterError> {
+    store.put(MOVED_FILE, tables.session.url().to_string().as_bytes()).map_err(ClusterError::copy)
 }
 
 /// Reads what a log has at the offset of a batch. `None` if the log ends before it.

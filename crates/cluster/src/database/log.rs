@@ -216,7 +216,13 @@ async fn find_or_create(tables: &mut Tables, store: &Store, partitions: u32) -> 
             return Err(ClusterError::NoLog(format!("the data folder is a copy of a shared log, but {url}")));
         }
         None if store.topic(CLAIMS_TOPIC).is_some() => return Err(ClusterError::OwnLog),
-        None => tables.create(Uuid::from_bytes(TopicId::random()?.0), partitions, true).await?,
+        None => {
+            let table = tables.session.table(schema::HEAD);
+            tracing::warn!(
+                "creating a new installation, because {table} is empty. To join other nodes, use their --log"
+            );
+            tables.create(Uuid::from_bytes(TopicId::random()?.0), partitions, true).await?
+        }
     };
     if head.is_open { Ok(head) } else { Err(ClusterError::Migrating) }
 }

@@ -71,6 +71,17 @@ fn owners(leases: &[Lease]) -> Vec<&Lease> {
     owners
 }
 
+/// Whether any node has a lease that has not expired.
+pub(super) async fn any_is_running(session: &mut Session) -> Result<bool, SqlError> {
+    Ok(read_leases(session).await?.iter().any(|lease| !lease.has_expired()))
+}
+
+async fn read_leases(session: &mut Session) -> Result<Vec<Lease>, SqlError> {
+    let sql =
+        format!("SELECT id, joined_ms, seen_ms, {}, issued FROM {}", session.now_ms(), session.table(NODES));
+    session.query(&Sql::new(sql)).await?.into_iter().map(Lease::of).collect()
+}
+
 /// This node among the others.
 pub(super) struct Member {
     session: Session,
@@ -115,12 +126,7 @@ impl Member {
 
     async fn step(&mut self, flow: &Flow) -> Result<(), SqlError> {
         self.renew(flow).await?;
-        let (table, now) = (self.session.table(NODES), self.session.now_ms());
-        let rows = self
-            .session
-            .query(&Sql::new(format!("SELECT id, joined_ms, seen_ms, {now}, issued FROM {table}")))
-            .await?;
-        let leases = rows.into_iter().map(Lease::of).collect::<Result<Vec<_>, _>>()?;
+        let leases = read_leases(&mut self.session).await?;
         self.running_nodes
             .store(leases.iter().filter(|lease| !lease.has_expired()).count() as u64, Ordering::Relaxed);
         let (owners, mut own) = (owners(&leases), BTreeSet::new());

@@ -1,4 +1,6 @@
 //! Moves the log between a data folder and a database. Every batch keeps its bytes, and so its offsets and its time.
+//!
+//! Only one side may be served. A move is complete when its source is stopped: that side is then closed, and the other one opened.
 
 use std::sync::Arc;
 
@@ -14,7 +16,8 @@ use uuid::Uuid;
 
 use super::{
     block::{FULL_BYTES, Layout, Slot},
-    copy::{LocalCopy, load_position, own_batch},
+    copy::{LocalCopy, load_position, mark_as_copy, own_batch},
+    member,
     reader::Position,
     session::Database,
     tables::Tables,
@@ -25,8 +28,7 @@ use crate::{ClusterError, identity};
 /// Copies the records of `store` that the database lacks, and returns their number. This also restores lost commits from the
 /// folder of a node.
 ///
-/// It can be interrupted and repeated. With `is_complete`, the log will get no more records from here, and nodes can start. The folder
-/// is then marked, so that its server cannot sell the same coupons.
+/// It can be interrupted and repeated. With `is_complete`, the log will get no more records from here, and nodes can start.
 ///
 /// # Errors
 /// [`ClusterError::NoPrefix`] if the database has a record that the folder lacks.
@@ -39,8 +41,7 @@ pub fn copy_to_database<'a>(
         let claims =
             store.topic(CLAIMS_TOPIC).ok_or_else(|| ClusterError::copy("the data folder has no claims"))?;
         let (partitions, mut tables) = (claims.partitions().len() as u32, Tables::new(database));
-        let copied_id = identity::copied_id(store)?;
-        let log_id = copied_id.unwrap_or(Uuid::from_bytes(claims.id().0));
+        let log_id = identity::copied_id(store)?.unwrap_or(Uuid::from_bytes(claims.id().0));
         let head = match tables.find_head().await? {
             Some(head) => head,
             None => tables.create(log_id, partitions, false).await?,
@@ -83,10 +84,8 @@ pub fn copy_to_database<'a>(
             return Err(ClusterError::OtherWriter);
         }
         if is_complete {
-            if copied_id.is_none() {
-                store.put(MOVED_FILE, database.url.to_string().as_bytes()).map_err(ClusterError::copy)?;
-            }
-            tables.set_open().await?;
+            mark_as_copy(store, &tables)?;
+            tables.set_open(true).await?;
         }
         Ok(copied)
     })
@@ -123,24 +122,36 @@ async fn copy_partition(
     Ok(next - from)
 }
 
-/// Copies the log into a folder, on which a single server can start. Returns the number of records that were missing there. It can
-/// be interrupted and repeated.
+/// Copies the log into a folder. It can be interrupted and repeated.
+///
+/// Returns the number of records that were missing there, and whether the log has moved. It has if no node is running.
 pub fn copy_from_database<'a>(
     database: &'a Database,
     store: &'a Store,
-) -> LocalBoxFuture<'a, Result<u64, ClusterError>> {
+) -> LocalBoxFuture<'a, Result<(u64, bool), ClusterError>> {
     Box::pin(async move {
         if identity::copied_id(store)?.is_some() {
             return Err(ClusterError::UsedFolder);
         }
         let mut tables = Tables::new(database);
-        let mut copy = LocalCopy::open(store, tables.head().await?)?;
-        let before: Offset = copy.logs.iter().map(|log| log.high_watermark()).sum();
-        match copy.catch_up(&mut tables).await {
-            Err(ClusterError::LostCommits) => return Err(ClusterError::UsedFolder),
-            copied => copied?,
+        let head = tables.head().await?;
+        if store.topics().is_empty() {
+            mark_as_copy(store, &tables)?;
         }
-        store.remove(MOVED_FILE).map_err(ClusterError::copy)?;
-        Ok(copy.position.ends.iter().sum::<Offset>() - before)
+        let mut copy = LocalCopy::open(store, head)?;
+        let before: Offset = copy.logs.iter().map(|log| log.high_watermark()).sum();
+        let mut catch_up = async |tables: &mut Tables| match copy.catch_up(tables).await {
+            Err(ClusterError::LostCommits) => Err(ClusterError::UsedFolder),
+            copied => copied,
+        };
+        catch_up(&mut tables).await?;
+        let has_moved = !member::any_is_running(&mut tables.session).await?;
+        if has_moved {
+            tables.set_open(false).await?;
+            // The last node may have stopped during the first pass.
+            catch_up(&mut tables).await?;
+            store.remove(MOVED_FILE).map_err(ClusterError::copy)?;
+        }
+        Ok((copy.position.ends.iter().sum::<Offset>() - before, has_moved))
     })
 }

@@ -31,7 +31,7 @@ pub(super) struct Head {
     pub(super) partitions: u32,
     /// The stream that has the log. It can end in a block that names the next one.
     pub(super) stream: i64,
-    /// False while `dibs migrate` has not copied everything.
+    /// False while the log belongs to a single server: before a move here has finished, and after a move back.
     pub(super) is_open: bool,
 }
 
@@ -123,9 +123,10 @@ impl Tables {
         self.head().await
     }
 
-    /// Lets nodes start on the log.
-    pub(super) async fn set_open(&mut self) -> Result<(), SqlError> {
-        let sql = Sql::new(format!("UPDATE {} SET is_open = 1", self.session.table(HEAD)));
+    /// Lets nodes start on the log, or keeps them from starting.
+    pub(super) async fn set_open(&mut self, is_open: bool) -> Result<(), SqlError> {
+        let sql =
+            Sql::new(format!("UPDATE {} SET is_open = {}", self.session.table(HEAD), i64::from(is_open)));
         self.session.execute(&sql).await.map(drop)
     }
 

@@ -96,7 +96,7 @@ impl Copying {
         Ok(Copying { runtime, stop_signals })
     }
 
-    fn run(&mut self, copy: impl Future<Output = Result<u64, ClusterError>>) -> anyhow::Result<u64> {
+    fn run<T>(&mut self, copy: impl Future<Output = Result<T, ClusterError>>) -> anyhow::Result<T> {
         self.runtime.block_on(async {
             tokio::select! {
                 copied = copy => Ok(copied?),
@@ -138,13 +138,21 @@ pub(crate) fn run(command: &MigrateCommand) -> anyhow::Result<()> {
         (LogPlace::Database(url), LogPlace::Folder(data)) => {
             let secret = command.secret()?.context("the log in a database is encrypted: set --secret-file");
             let database = command.database(url, secret.context(InvalidConfig)?)?;
+            let mut has_moved = false;
             fill_folder(Path::new(data), |store| {
-                copying.run(dibs_cluster::copy_from_database(&database, store))
+                let copied;
+                (copied, has_moved) = copying.run(dibs_cluster::copy_from_database(&database, store))?;
+                Ok(copied)
             })?;
-            println!(
-                "To move there, stop all nodes and run this command again. Then start one server with --data {data}, and with their \
-                 secret and ledger"
-            );
+            if has_moved {
+                println!(
+                    "The log has moved, and nodes no longer start. Start one server with --data {data}, and their secret and ledger"
+                );
+            } else {
+                println!(
+                    "Nodes are still running. To move to this folder, stop them, and run this command again"
+                );
+            }
             Ok(())
         }
         _ => bail!(

@@ -128,7 +128,7 @@ enum Command {
     },
     /// Erase user ids from the log and the ledger
     Erase(erase::EraseCommand),
-    /// Move the log from a data folder to a Kafka cluster, or copy a cluster's log into a folder
+    /// Move the log between a data folder and a cluster, whose log is in a database or in Kafka
     Migrate(migrate::MigrateCommand),
     /// Find the rows that differ between two tables, also in different databases
     Reconcile(Box<reconcile::ReconcileCommand>),

@@ -320,8 +320,12 @@ fn an_installation_moves_into_a_database_and_back() {
     claim(&server, "c", "second");
     assert!(server.stop().success());
     cluster.migrate(&old, &cluster.log, 0);
-    let restarted = run_dibs(&[&["serve", "--listen", "127.0.0.1:0", "--data", &old], &single[..]].concat());
-    assert!(expect_exit(&restarted, 2).1.contains("has moved"));
+    let refuses_single = |folder: &str| {
+        let alone =
+            run_dibs(&[&["serve", "--listen", "127.0.0.1:0", "--data", folder], &single[..]].concat());
+        assert!(expect_exit(&alone, 2).1.contains("only a copy"), "{folder}");
+    };
+    refuses_single(&old);
 
     let check = |server: &Server, user: &str, rank: u64| {
         let again = claim(server, "c", "first");
@@ -330,11 +334,14 @@ fn an_installation_moves_into_a_database_and_back() {
         wait_for_exact_ledger(server);
     };
     let mut node = cluster.start("node", &[]);
-    cluster.migrate(&cluster.log, &back, 0);
     check(&node, "third", 3);
+    assert!(cluster.migrate(&cluster.log, &back, 0).contains("still running"));
+    refuses_single(&back);
     assert!(node.stop().success());
+    refuses_single(&cluster.path("node"));
     assert!(cluster.migrate(&old, &cluster.log, 3).contains("nothing was copied"));
-    cluster.migrate(&cluster.log, &back, 0);
+    assert!(cluster.migrate(&cluster.log, &back, 0).contains("has moved"));
+    assert!(cluster.fail_to_start("node", SECRET).contains("moved back"));
     check(&Server::start_in(back.as_ref(), &single), "fourth", 4);
 }
 
