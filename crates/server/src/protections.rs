@@ -275,6 +275,11 @@ fn compare<'t>(setup: &Setup<'_>, latest: &'t str, lost: &'t str) -> Vec<(&'t st
     PROTECTIONS.iter().flat_map(of).collect()
 }
 
+/// Describes the protections in `theirs` that the setup lacks. `theirs` is the [`PROTECTIONS_FILE`] of another node.
+pub(crate) fn describe_lacking(setup: &Setup<'_>, theirs: &str) -> Vec<String> {
+    compare(setup, theirs, "").iter().map(|(line, effect)| format!("{line} ({effect})")).collect()
+}
+
 /// Logs the lost protections, and records them with the present ones. A full disk must not stop the server, so errors are only logged.
 pub(crate) fn note(store: &Store, folder: &Path, setup: &Setup<'_>) {
     if let Err(error) = try_note(store, folder, setup) {

@@ -7,6 +7,7 @@ use std::{
 
 use dibs_flow::Flow;
 use dibs_http::{App, UserSource, Verifier};
+use dibs_log::folder::{LOST_PROTECTIONS_FILE, PROTECTIONS_FILE};
 
 use crate::{
     config::{Config, ConfigSource, ServerConfig, ServerSettings},
@@ -51,11 +52,33 @@ impl ConfigReloader {
         ConfigReloader { source, in_effect: settings, initial_kafka, kafka_access, jwt_verifier }
     }
 
+    fn setup(&self) -> Setup<'_> {
+        let shares_users = self.jwt_verifier.as_ref().is_some_and(|verifier| verifier.shares_users());
+        Setup { settings: &self.in_effect, kafka: self.kafka_access, shares_users }
+    }
+
+    /// Refuses a node that lacks a protection of the one that has started last. Behind a load balancer, one such node opens the cluster.
+    pub(crate) fn check_against_other_nodes(&self, flow: &Flow) -> anyhow::Result<()> {
+        if self.in_effect.drop_protections {
+            return Ok([PROTECTIONS_FILE, LOST_PROTECTIONS_FILE]
+                .iter()
+                .try_for_each(|name| flow.store().remove(name))?);
+        }
+        let lacking = protections::describe_lacking(
+            &self.setup(),
+            &flow.settings().node_note(PROTECTIONS_FILE).unwrap_or_default(),
+        );
+        anyhow::ensure!(
+            lacking.is_empty(),
+            "the other nodes have protections that this one lacks: {}. Correct the settings. If you intend this, start with --drop-protections",
+            lacking.join(", ")
+        );
+        Ok(())
+    }
+
     /// Compares the settings in effect with the protections that the data folder remembers.
     pub(crate) fn note_protections(&self, flow: &Flow) {
-        let shares_users = self.jwt_verifier.as_ref().is_some_and(|verifier| verifier.shares_users());
-        let setup = Setup { settings: &self.in_effect, kafka: self.kafka_access, shares_users };
-        protections::note(flow.store(), self.in_effect.data.as_ref().expect("has a default"), &setup);
+        protections::note(flow.store(), self.in_effect.data.as_ref().expect("has a default"), &self.setup());
         if flow.is_in_cluster() {
             memory::share(flow);
         }

@@ -20,10 +20,10 @@ use tokio::{
 };
 
 use crate::{
-    config::{Config, ConfigSource, ServerConfig, ServerSettings},
+    config::{ClusterConfig, Config, ConfigSource, ServerConfig, ServerSettings},
     data,
     erasures::{Erasures, Pause},
-    error::message,
+    error::{InvalidConfig, message},
     reload::ConfigReloader,
     services::Services,
     standby::LedgerAway,
@@ -184,8 +184,14 @@ impl Lasting {
         let (stop, stopped) = watch::channel(false);
         let reloader = ConfigReloader::new(self.source.clone(), self.settings.clone(), &config);
         let (metrics, erasures) = (self.metrics.clone(), self.erasures.queue.clone());
+        // Not after the pause for an erasure, which may come in the middle of a rolling change.
+        let is_joining =
+            self.listeners.is_empty() && matches!(config.cluster, Some(ClusterConfig::Database(_)));
         let services =
             Services::start(&self.settings, config, metrics, erasures, self.tls.clone(), stopped).await?;
+        if is_joining {
+            reloader.check_against_other_nodes(&services.flow).context(InvalidConfig)?;
+        }
         reloader.note_protections(&services.flow);
         if let Some(verifier) = reloader.jwt_verifier.clone() {
             tokio::spawn(verifier.renew_keys(stop.subscribe()));

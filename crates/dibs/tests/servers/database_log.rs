@@ -1,6 +1,6 @@
 //! Nodes whose log is in a database. `cargo xtask failover database` injects faults under load.
 
-use std::{fs, path::PathBuf};
+use std::{fs, path::PathBuf, process::Output};
 
 use dibs_sql::{Connection, DatabaseUrl};
 use serde_json::{Value, json};
@@ -44,10 +44,8 @@ impl Installation {
         node
     }
 
-    /// Returns the error of a node that must not start.
-    #[track_caller]
-    fn fail_to_start(&self, name: &str, secret: &str) -> String {
-        let args = [
+    fn serve(&self, name: &str, secret: &str) -> Output {
+        run_dibs(&[
             "serve",
             "--listen",
             "127.0.0.1:0",
@@ -57,8 +55,19 @@ impl Installation {
             secret,
             "--data",
             &self.path(name),
-        ];
-        expect_exit(&run_dibs(&args), 3).1
+        ])
+    }
+
+    /// Returns the error of a node that must not start.
+    #[track_caller]
+    fn fail_to_start(&self, name: &str, secret: &str) -> String {
+        expect_exit(&self.serve(name, secret), 3).1
+    }
+
+    /// Returns why a node without further settings is rejected.
+    #[track_caller]
+    fn refuse_settings(&self, name: &str) -> String {
+        expect_exit(&self.serve(name, SECRET), 2).1
     }
 
     #[track_caller]
@@ -143,18 +152,7 @@ fn run_an_event(variable: &str) {
     wait_until("the webhook has all coupons", || {
         ["PARTNER-A", "PARTNER-B", "PARTNER-C"].into_iter().all(is_sent).then_some(())
     });
-    let forgetful = [
-        "serve",
-        "--listen",
-        "127.0.0.1:0",
-        "--log",
-        &cluster.log,
-        "--secret",
-        SECRET,
-        "--data",
-        &cluster.path("x"),
-    ];
-    assert!(expect_exit(&run_dibs(&forgetful), 2).1.contains("--coupon-table"));
+    assert!(cluster.refuse_settings("forgetful").contains("--coupon-table"));
     let new = cluster.start("new", &flags);
     assert_eq!(claim(&new, "c", "third")["code"], "PARTNER-C");
     assert_eq!(wait_for_press(&new, "late")["presses"][0]["number"], 4);
@@ -208,11 +206,15 @@ fn nodes_behind_pgbouncer_hold_a_draw_and_reject_an_intake_topic() {
 }
 
 #[test]
-fn the_checks_notice_a_new_node_without_a_protection_and_a_missing_node() {
+fn a_node_needs_the_protections_of_the_others_and_the_checks_notice_a_missing_node() {
     let cluster = Installation::new("DIBS_TEST_MARIADB");
     let mut first = cluster.start("first", &["--issue-rate", "100/s"]);
     create(&first, &json!({"id": "c", "stock": 1}));
-    let second = cluster.start("second", &[]);
+    // Twice, as a service manager does.
+    for _ in 0..2 {
+        assert!(cluster.refuse_settings("second").contains("issue_rate"));
+    }
+    let second = cluster.start("second", &["--drop-protections"]);
     let check = |name: &str| {
         let checks = ready(&second).get("/v1/campaigns/c/checks").json();
         checks["checks"]
@@ -223,7 +225,7 @@ fn the_checks_notice_a_new_node_without_a_protection_and_a_missing_node() {
             .cloned()
             .unwrap_or_default()
     };
-    assert_eq!(check("protections")["value"]["lost"], json!(["issue_rate"]));
+    assert_eq!(check("protections"), Value::Null);
     let with_nodes = |count: u64| {
         wait_until("the number of nodes", || {
             Some(check("nodes")).filter(|check| check["value"]["nodes"] == count)

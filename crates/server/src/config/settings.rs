@@ -273,6 +273,11 @@ pub struct ServerSettings {
     #[serde(skip)]
     pub displace: bool,
 
+    /// With a log in a database: start although this node lacks a protection of the others, such as --backend-only
+    #[arg(long, help_heading = "Data")]
+    #[serde(skip)]
+    pub drop_protections: bool,
+
     /// Maximum number of open connections of each port. Further clients wait until one is closed, or has been idle for a second
     /// [default: as many as open files and memory allow]
     #[arg(long, env = "DIBS_CONNECTIONS", value_name = "N", help_heading = "Network")]
@@ -387,6 +392,7 @@ impl ServerSettings {
             confirm_time: self.confirm_time.or(fallback.confirm_time),
             missing_wins: self.missing_wins.or(fallback.missing_wins),
             displace: self.displace,
+            drop_protections: self.drop_protections,
             connections: self.connections.or(fallback.connections),
             event_streams: self.event_streams.or(fallback.event_streams),
             idle_ms: self.idle_ms.or(fallback.idle_ms),
