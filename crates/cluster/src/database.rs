@@ -31,4 +31,5 @@ pub use intake::NoIntakeTopics;
 pub use log::{DatabaseLog, DatabaseLogConfig};
 pub use migrate::{copy_from_database, copy_to_database};
 pub use rewriter::{ConvertBatch, LogRewriter};
+pub use schema::has_open_log;
 pub use session::Database;

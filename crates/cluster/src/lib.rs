@@ -22,7 +22,7 @@ mod thread;
 
 pub use database::{
     ConvertBatch, Database, DatabaseLog, DatabaseLogConfig, LogRewriter, NoIntakeTopics, copy_from_database,
-    copy_to_database,
+    copy_to_database, has_open_log,
 };
 pub use error::ClusterError;
 pub use gate::SharedGate;

@@ -1,6 +1,6 @@
 //! What a data folder remembers of its ledger and its coupon table. Copies of the folder remember it too.
 //!
-//! A node of a cluster can start on an empty folder, so it gets a part of this memory from the shared log.
+//! A part of this memory is also in the log. So a node on an empty folder has it, and so does a log that has moved.
 
 use std::path::{Path, PathBuf};
 
@@ -14,7 +14,7 @@ use dibs_sql::DatabaseUrl;
 
 use crate::{config::ServerConfig, error::InvalidConfig};
 
-/// The files that the nodes of a cluster share.
+/// The files that the log remembers too.
 const SHARED_FILES: [&str; 2] = [COUPON_TABLE_FILE, PROTECTIONS_FILE];
 
 /// Whether the folder has a coupon table of the shop.
@@ -136,7 +136,7 @@ pub(crate) fn note(store: &Store, config: &ServerConfig) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Gives the folder of a node the shared files that it lacks, and refuses settings that do not fit them.
+/// Gives the folder the shared files that it lacks, and refuses settings that do not fit them.
 pub(crate) fn adopt_shared(flow: &Flow, config: &ServerConfig) -> anyhow::Result<()> {
     for name in SHARED_FILES {
         if let (None, Some(note)) = (flow.store().get(name)?, flow.settings().node_note(name)) {
@@ -146,13 +146,13 @@ pub(crate) fn adopt_shared(flow: &Flow, config: &ServerConfig) -> anyhow::Result
     check_settings(config).context(InvalidConfig)
 }
 
-/// Lets later nodes know the shared files of this one. A failure is only logged, because the next start repeats this.
+/// Records the shared files in the log. A failure is only logged, because the next start repeats this.
 pub(crate) fn share(flow: &Flow) {
     for name in SHARED_FILES {
         let file = flow.store().get(name).map_err(|error| error.to_string());
         let text = file.map(|bytes| bytes.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()));
         if let Err(error) = text.and_then(|text| flow.settings().set_node_note(name, text.as_deref())) {
-            tracing::warn!(%error, "new nodes will not know {name} of this one");
+            tracing::warn!(%error, "the log does not remember {name}");
         }
     }
 }

@@ -59,29 +59,23 @@ impl ConfigReloader {
 
     /// Refuses a node that lacks a protection of the one that has started last. Behind a load balancer, one such node opens the cluster.
     pub(crate) fn check_against_other_nodes(&self, flow: &Flow) -> anyhow::Result<()> {
-        if self.in_effect.drop_protections {
-            return Ok([PROTECTIONS_FILE, LOST_PROTECTIONS_FILE]
-                .iter()
-                .try_for_each(|name| flow.store().remove(name))?);
-        }
         let lacking = protections::describe_lacking(
             &self.setup(),
             &flow.settings().node_note(PROTECTIONS_FILE).unwrap_or_default(),
         );
         anyhow::ensure!(
-            lacking.is_empty(),
+            lacking.is_empty() || self.in_effect.drop_protections,
             "the other nodes have protections that this one lacks: {}. Correct the settings. If you intend this, start with --drop-protections",
             lacking.join(", ")
         );
-        Ok(())
+        // The log knows better than this folder what the nodes have given up.
+        Ok([PROTECTIONS_FILE, LOST_PROTECTIONS_FILE].iter().try_for_each(|name| flow.store().remove(name))?)
     }
 
     /// Compares the settings in effect with the protections that the data folder remembers.
     pub(crate) fn note_protections(&self, flow: &Flow) {
         protections::note(flow.store(), self.in_effect.data.as_ref().expect("has a default"), &self.setup());
-        if flow.is_in_cluster() {
-            memory::share(flow);
-        }
+        memory::share(flow);
     }
 
     /// Applies the reloadable settings, and logs which changes need a restart. An invalid configuration changes

@@ -7,7 +7,7 @@ use dibs_audit::audit;
 use dibs_backup::Conversion;
 use dibs_broker::Broker;
 use dibs_client::ClientConfig;
-use dibs_cluster::DatabaseLog;
+use dibs_cluster::{DatabaseLog, has_open_log};
 use dibs_flow::{Answer, Flow, Heartbeat, LocalTopics, feed::IntakeTopics, tail::Tail};
 use dibs_http::{App, Tls};
 use dibs_keys::Secret;
@@ -87,10 +87,8 @@ impl Services {
             None => start_flow(&store, &secret, shared, &config)?,
         });
         flow.answer_in(&tokio::runtime::Handle::current());
-        if let Some(cluster) = &cluster {
-            memory::adopt_shared(&flow, &config)?;
-            cluster.attach(&flow);
-        }
+        memory::adopt_shared(&flow, &config)?;
+        cluster.iter().for_each(|cluster| cluster.attach(&flow));
         tokio::spawn(watch_clock(flow.clone(), stopped.clone()));
         let taking_over = start_issuing(&flow, &ledger, heartbeat.clone(), &config, stopped.clone()).await?;
         let (broker, kafka) = start_broker(store, cluster.as_ref(), &config).await?;
@@ -222,6 +220,7 @@ impl Services {
 async fn open_folder(config: &mut ServerConfig) -> anyhow::Result<(Arc<Store>, Option<SharedLedger>)> {
     let (folder, wants_test_clock) = (&config.data, config.flow.has_test_clock);
     memory::check(config).context(InvalidConfig)?;
+    check_ledger_has_no_nodes(config).await.context(InvalidConfig)?;
     let last_seen = check_start(folder, config.confirmed_time)?;
     // Opening a copy takes it over, which cannot be undone. The start reports a copy that cannot be read.
     if dibs_backup::is_copy(folder)
@@ -245,6 +244,23 @@ async fn open_folder(config: &mut ServerConfig) -> anyhow::Result<(Arc<Store>, O
     }
     config.flow.last_seen = last_seen.map(|real_ms| dibs_model::Timestamp(real_ms + dibs_clock::ahead_ms()));
     Ok((store, shared))
+}
+
+/// Refuses a single server whose ledger belongs to nodes that keep their log beside it. The ledger's own checks would take
+/// them for a failed server, and suggest a take-over. A ledger that does not respond is checked later, as usual.
+async fn check_ledger_has_no_nodes(config: &ServerConfig) -> anyhow::Result<()> {
+    let url = &config.ledger;
+    if config.cluster.is_some() || matches!(url, LedgerUrl::Sqlite(_)) {
+        return Ok(());
+    }
+    let asked = has_open_log(url, config.ledger_server.password.as_deref());
+    if matches!(tokio::time::timeout(LEDGER_OPEN_TIMEOUT, asked).await, Ok(Ok(true))) {
+        bail!(
+            "{url} has the shared log of a cluster. To join it, give this URL to --log, and use an empty --data. To run one \
+             server, move the log with `dibs migrate` (docs/database-log.md)"
+        );
+    }
+    Ok(())
 }
 
 /// Starts the pipeline on the log in the data folder.

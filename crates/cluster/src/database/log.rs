@@ -186,7 +186,11 @@ async fn connect(store: Arc<Store>, config: DatabaseLogConfig) -> Result<(Databa
     let running_nodes = Arc::new(AtomicU64::new(1));
     let node = Node {
         follower: Follower::new(tables, layout.clone(), copy, store, inputs, last_read.clone()),
-        member: Member::new(Session::new(&config.database), presses.clone(), running_nodes.clone()),
+        member: Member::new(
+            Session::new(&config.database.url, config.database.password.as_deref()),
+            presses.clone(),
+            running_nodes.clone(),
+        ),
         attached,
         flow,
         stop: stopped,

@@ -1,6 +1,7 @@
 //! Creates the tables of the log. They are a format.
 
-use dibs_sql::{Dialect, MIGRATION_LOCK, Sql, SqlError};
+use dibs_sql::{DatabaseUrl, Dialect, MIGRATION_LOCK, Sql, SqlError};
+use futures_util::future::BoxFuture;
 
 use super::session::Session;
 
@@ -71,6 +72,18 @@ pub(super) async fn exists(session: &mut Session) -> Result<bool, SqlError> {
             .param(table.name),
     };
     Ok(session.number(&sql).await?.is_some_and(|count| count > 0))
+}
+
+/// Whether a database has a log on which nodes can start.
+pub fn has_open_log<'a>(
+    url: &'a DatabaseUrl,
+    password: Option<&'a str>,
+) -> BoxFuture<'a, Result<bool, SqlError>> {
+    Box::pin(async move {
+        let mut session = Session::new(url, password);
+        let is_open = Sql::new(format!("SELECT is_open FROM {}", session.table(HEAD)));
+        Ok(exists(&mut session).await? && session.number(&is_open).await? == Some(1))
+    })
 }
 
 /// Warns of a setting with which the server loses commits in a crash.

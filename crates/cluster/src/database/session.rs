@@ -34,9 +34,13 @@ pub(super) struct Session {
 }
 
 impl Session {
-    pub(super) fn new(database: &Database) -> Session {
-        let (url, password) = (database.url.clone(), database.password.clone());
-        Session { url, password, connection: None, limit: SHORTEST_LIMIT }
+    pub(super) fn new(url: &DatabaseUrl, password: Option<&str>) -> Session {
+        Session {
+            url: url.clone(),
+            password: password.map(str::to_owned),
+            connection: None,
+            limit: SHORTEST_LIMIT,
+        }
     }
 
     pub(super) fn url(&self) -> &DatabaseUrl {

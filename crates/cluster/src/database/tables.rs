@@ -78,7 +78,7 @@ impl Tables {
     /// Connects on first use.
     pub(super) fn new(database: &Database) -> Tables {
         let cipher = Cipher::new(&database.secret, "dibs shared log 1");
-        Tables { session: Session::new(database), cipher }
+        Tables { session: Session::new(&database.url, database.password.as_deref()), cipher }
     }
 
     /// Returns `None` if the database has no log.

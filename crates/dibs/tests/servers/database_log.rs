@@ -314,7 +314,8 @@ fn an_installation_moves_into_a_database_and_back() {
     let cluster = Installation::new("DIBS_TEST_MARIADB");
     let (old, back) = (cluster.path("old"), cluster.path("back"));
     let single = ["--secret", SECRET, "--ledger", &cluster.log, "--partitions", "2"];
-    let mut server = Server::start_in(old.as_ref(), &single);
+    let rate = ["--issue-rate", "100/s"];
+    let mut server = Server::start_in(old.as_ref(), &[&single[..], &rate].concat());
     create(&server, &json!({"id": "c", "stock": 4}));
     let first = claim(&server, "c", "first");
     assert!(cluster.migrate(&old, &cluster.log, 0).contains("still running"));
@@ -335,7 +336,12 @@ fn an_installation_moves_into_a_database_and_back() {
         assert_eq!(claim(server, "c", user)["rank"], rank);
         wait_for_exact_ledger(server);
     };
-    let mut node = cluster.start("node", &[]);
+    assert!(cluster.refuse_settings("node").contains("issue_rate"));
+    let mut node = cluster.start("node", &rate);
+    let stray = run_dibs(
+        &[&["serve", "--listen", "127.0.0.1:0", "--data", &cluster.path("stray")], &single[..]].concat(),
+    );
+    assert!(expect_exit(&stray, 2).1.contains("give this URL to --log"));
     check(&node, "third", 3);
     assert!(cluster.migrate(&cluster.log, &back, 0).contains("still running"));
     refuses_single(&back);
@@ -344,7 +350,9 @@ fn an_installation_moves_into_a_database_and_back() {
     assert!(cluster.migrate(&old, &cluster.log, 3).contains("nothing was copied"));
     assert!(cluster.migrate(&cluster.log, &back, 0).contains("has moved"));
     assert!(cluster.fail_to_start("node", SECRET).contains("moved back"));
-    check(&Server::start_in(back.as_ref(), &single), "fourth", 4);
+    let server = Server::start_in(back.as_ref(), &single);
+    server.wait_for_log("PROTECTION LOST");
+    check(&server, "fourth", 4);
 }
 
 #[test]

@@ -10,7 +10,7 @@ use dibs_log::{
 use dibs_model::{Offset, Rank};
 use serde::{Deserialize, Serialize};
 
-use super::{Settings, journal};
+use super::{NODE_NOTE, Settings, journal};
 use crate::{
     identity::read_record,
     records::{self, REVISION_HEADER},
@@ -87,7 +87,7 @@ impl Settings {
         if key.starts_with(journal::PREFIX.as_bytes()) {
             return journal::typed_text(value).map(Cow::Owned);
         }
-        (![PICTURE, CANCELLATION, LINK, LINK_KIND, HOLDERS]
+        (![PICTURE, CANCELLATION, LINK, LINK_KIND, HOLDERS, NODE_NOTE]
             .iter()
             .any(|prefix| key.starts_with(prefix.as_bytes())))
         .then_some(value.into())
