@@ -273,14 +273,15 @@ proptest! {
 
     #[test]
     fn a_trial_foresees_the_verdict_of_every_command_of_staff(steps in schedule()) {
-        let Command::Create(spec) = &steps[0].command else { unreachable!("a schedule begins so") };
-        let create = Command::Create(Box::new(CampaignSpec { rules: dibs_model::RULES, ..(**spec).clone() }));
         let mut state = State::new(7);
-        apply(&mut state, &Step { command: create, ..steps[0] });
-        for step in &steps[1..] {
+        for mut step in steps {
+            // A trial is for the newest rules, also if a deleted draft is created again.
+            if let Command::Create(spec) = &mut step.command {
+                spec.rules = dibs_model::RULES;
+            }
             let now = state.now().max(Timestamp(step.time));
             let foreseen = state.campaign("c").and_then(|campaign| campaign.refusal(&step.command, now));
-            let (verdict, _) = apply(&mut state, step);
+            let (verdict, _) = apply(&mut state, &step);
             let kinds = ["grant", "delete_draft", "brake", "restock", "change", "draw", "pause", "resume", "close", "settle", "recover", "unredeem", "unredeem_for"];
             if kinds.contains(&step.command.kind().name()) || matches!(step.command, Command::Cancel { rank: Some(_), .. }) {
                 let accepted = ["done", "granted", "restocked", "cancelled", "cancellation_pending", "unredeemed", "unknown_campaign"].contains(&verdict.name());

@@ -16,7 +16,7 @@ use tempfile::TempDir;
 use crate::{
     contract::{Api, Coverage},
     http::Response,
-    server::{ADMIN_KEY, Server, wait_until},
+    server::{ADMIN_KEY, Server, run_dibs, wait_until},
 };
 
 /// How a table records a use.
@@ -259,11 +259,11 @@ const UPHEAVALS: [fn(&mut Shop, &Shape); 8] = [
     },
     |shop, _| {
         shop.server.stop();
-        // As on a new node of a cluster.
+        // As on a new node of a cluster. The log remembers the table.
         fs::remove_file(shop.folder.path().join("coupon-table.used")).unwrap();
-        shop.server = Shop::start_with(&shop.folder, &[]);
-        as_customer(&shop.api(), "kim", "c/claims/me/cancel").expect_problem(503, "cancellation_pending");
-        shop.server.stop();
+        let data = shop.folder.path().to_str().unwrap();
+        let start = run_dibs(&["serve", "--listen", "127.0.0.1:0", "--test-clock", "--data", data]);
+        assert!(String::from_utf8_lossy(&start.stderr).contains("set --coupon-table"), "{start:?}");
         shop.server = Shop::start(&shop.folder);
     },
 ];
