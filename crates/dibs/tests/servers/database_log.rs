@@ -143,6 +143,8 @@ fn run_an_event(variable: &str) {
     assert_eq!(claim(&first, "c", "third")["rank"], 3);
     assert_eq!(claim(&first, "c", "late")["verdict"], "sold_out");
     assert_eq!(wait_for_press(&second, "late")["presses"][0]["verdict"], "sold_out");
+    // Each node records its claims at its own pace.
+    assert_eq!(wait_for_press(&first, "linked")["presses"][0]["number"], 2);
 
     first.kill();
     wait_for_exact_ledger(&second);
