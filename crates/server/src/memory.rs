@@ -86,23 +86,24 @@ pub(crate) fn check(config: &ServerConfig) -> anyhow::Result<()> {
             config.data.display()
         );
     }
-    check_settings(config)
-}
-
-fn check_settings(config: &ServerConfig) -> anyhow::Result<()> {
     if config.has_default_ledger {
         default_ledger(&config.data)?;
     }
+    check_coupon_table(config)?;
+    if has_own_ledger(config) && has_ledger_elsewhere(&config.data) {
+        tracing::warn!(
+            "the coupons of this log are not in {LEDGER_FILE} yet. If you use a database server, add --ledger"
+        );
+    }
+    Ok(())
+}
+
+fn check_coupon_table(config: &ServerConfig) -> anyhow::Result<()> {
     if has_coupon_table(&config.data) && config.flow.is_checkout_in_shop.is_none() {
         bail!(
             "{} fills a coupon table of your shop: set --coupon-table. With --coupon-table off, that table gets no more changes, and \
              cancellations no longer ask it",
             config.data.display()
-        );
-    }
-    if has_own_ledger(config) && has_ledger_elsewhere(&config.data) {
-        tracing::warn!(
-            "the coupons of this log are not in {LEDGER_FILE} yet. If you use a database server, add --ledger"
         );
     }
     Ok(())
@@ -143,7 +144,7 @@ pub(crate) fn adopt_shared(flow: &Flow, config: &ServerConfig) -> anyhow::Result
             flow.store().put(name, note.as_bytes())?;
         }
     }
-    check_settings(config).context(InvalidConfig)
+    check_coupon_table(config).context(InvalidConfig)
 }
 
 /// Records the shared files in the log. A failure is only logged, because the next start repeats this.
