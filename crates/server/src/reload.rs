@@ -57,7 +57,7 @@ impl ConfigReloader {
         Setup { settings: &self.in_effect, kafka: self.kafka_access, shares_users }
     }
 
-    /// Refuses a node that lacks a protection of the one that has started last. Behind a load balancer, one such node opens the cluster.
+    /// Rejects a node that lacks a protection recorded in the log. Behind a load balancer, one such node exposes the whole cluster.
     pub(crate) fn check_against_other_nodes(&self, flow: &Flow) -> anyhow::Result<()> {
         let lacking = protections::describe_lacking(
             &self.setup(),
@@ -68,7 +68,7 @@ impl ConfigReloader {
             "the other nodes have protections that this one lacks: {}. Correct the settings. If you intend this, start with --drop-protections",
             lacking.join(", ")
         );
-        // The log knows better than this folder what the nodes have given up.
+        // The list in the log is authoritative. This folder's list may name protections that were dropped since.
         Ok([PROTECTIONS_FILE, LOST_PROTECTIONS_FILE].iter().try_for_each(|name| flow.store().remove(name))?)
     }
 

@@ -86,7 +86,7 @@ impl Standby<'_> {
                 self.folder.join(OTHER_LEDGER_FILE).display()
             );
         }
-        // An operator has declared any other folder restored, or its take-over has begun already.
+        // Only an unopened backup counts as a standby. Other folders were declared restored, or have begun to take over.
         let rival = if dibs_backup::is_copy(self.folder) && data::needs_tail(self.folder) {
             self.heartbeat.find_rival_of_standby(ledger).await?
         } else {
