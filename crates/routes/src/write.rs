@@ -69,6 +69,12 @@ pub(crate) struct Write {
     offsets: Mutex<Vec<Offset>>,
 }
 
+/// Undoes what a compressing proxy does to an ETag. nginx turns `"7"` into `W/"7"`, and Caddy and Apache turn it into `"7-gzip"`.
+fn original_tag(tag: &str) -> &str {
+    let tag = tag.trim().trim_start_matches("W/").trim_matches('"');
+    tag.split_once('-').map_or(tag, |(revision, _coding)| revision)
+}
+
 impl Write {
     async fn read(app: Arc<Office>, mut request: Request) -> Result<Write, Problem> {
         let variables = request.extract_parts::<RawPathParams>().await;
@@ -123,9 +129,7 @@ impl Write {
     /// Compares `If-Match` with a revision, which is 0 if nothing exists. Returns the revision that the log must still have.
     pub(crate) fn expect_revision(&self, current: u64) -> Result<Option<u64>, Problem> {
         let Some(tags) = &self.if_match else { return Ok(None) };
-        // A gateway that compresses makes a tag weak.
-        let tags: Vec<_> =
-            tags.split(',').map(|tag| tag.trim().trim_start_matches("W/").trim_matches('"')).collect();
+        let tags: Vec<_> = tags.split(',').map(original_tag).collect();
         match tags[..] {
             ["*"] if current > 0 => Ok(None),
             _ if tags.iter().any(|tag| tag.parse() == Ok(current)) => Ok(Some(current)),

@@ -582,6 +582,20 @@ fn of_many_writes_for_one_revision_one_succeeds_and_one_key_has_one_effect() {
 }
 
 #[test]
+fn a_revision_survives_a_compressing_proxy() {
+    let server = Server::start(&[]);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 5})).expect_status(201);
+    for (prefix, suffix) in [("W/", ""), ("", "-gzip"), ("", "-zstd"), ("W/", "-br")] {
+        let shown = api.get("/v1/campaigns/c");
+        let tag = format!("{prefix}\"{}{suffix}\"", shown.header("etag").unwrap().trim_matches('"'));
+        let restock = || api.call("POST", "/v1/campaigns/c/restock", &[("if-match", &tag)], br#"{"units":1}"#);
+        restock().expect_status(200);
+        restock().expect_problem(412, "changed_meanwhile");
+    }
+}
+
+#[test]
 fn two_callers_can_use_one_key_and_a_problem_is_found_in_the_log() {
     let server = Server::start(&["--admin-key", ADMIN_KEY]);
     let api = Api::new(&server.address);
