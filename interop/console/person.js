@@ -408,3 +408,27 @@ await test('people who were not drawn have lost, also in an earlier round', asyn
 });
 
 await draws.stop();
+
+await test('support sees who has a personal link before the opening, and copies it', async () => {
+  const shop = await serve(['--links-only', '--public-url', 'https://events.example.com']);
+  await create(shop, { id: 'vip', title: '단골 쿠폰', stock: 5, opens_at: inMs(3_600_000) });
+  const linkOf = async (user) => (await shop.api('campaigns/vip/links', { link_users: [user] })).links[0].url;
+  const sent = await linkOf('010-2345-6789');
+  const page = await open(`${shop.url}/console/person#find=01023456789`, { ignore: /status of 4/ });
+  await see(page, '이 고객에게 만든 링크가 있습니다');
+  await press(page, '링크 복사');
+  await see(page, sent);
+  await inspectBoth(page, 'person-link');
+
+  await shop.api('campaigns/vip/links/withdraw', { link_users: ['010-2345-6789'] });
+  await page.goto(`${shop.url}/console/person?lang=ko#find=010-2345-6789`);
+  await press(page, '새 링크 복사');
+  await see(page, await linkOf('010-2345-6789'));
+  await lacks(page, sent);
+
+  await page.goto(`${shop.url}/console/person?lang=ko#find=010-2345-0001&campaign=vip`);
+  await see(page, '이 고객에게 만든 링크가 없습니다');
+  await lacks(page, '링크 복사');
+  await page.finish();
+  await shop.stop();
+});

@@ -30,7 +30,7 @@ pub struct Person {
     pub user_of_order: Option<String>,
     /// The user id. For the role `till`, only its beginning.
     pub user: String,
-    /// At most 20 campaigns: first those in which the user has a place, then those that opened last.
+    /// At most 20 campaigns: first those in which the user has a place or a link, then those that opened last.
     pub campaigns: Vec<CampaignOfPerson>,
     /// Whether the presses of all campaigns were searched. If not, the user may have pressed in a campaign that is not listed.
     pub presses_searched: Option<bool>,
@@ -56,6 +56,8 @@ pub struct CampaignOfPerson {
     pub has_place: bool,
     /// Whether a press of the user is recorded.
     pub has_pressed: bool,
+    /// Whether a personal link was made for the user.
+    pub has_link: bool,
 }
 
 /// A campaign, and the claims of a customer in it.
@@ -72,8 +74,20 @@ pub struct PersonInCampaign {
     pub waitlist_position: Option<u64>,
     /// The entry of the user in the current draw, before and after it.
     pub draw_entry: Option<String>,
+    /// The user's personal link. Absent if the campaign has no personal links.
+    pub link: Option<PersonLink>,
     /// The user's latest 20 wins in this campaign, newest first.
     pub claims: Vec<PersonClaim>,
+}
+
+/// The state of a customer's personal link. The link itself is a credential, so only `POST …/links` returns it.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+pub struct PersonLink {
+    /// Whether a link was made for this customer.
+    pub exists: bool,
+    /// Time of the latest withdrawal. Links that were made before it are rejected.
+    pub withdrawn_at: Option<Time>,
 }
 
 /// A win as support sees it.

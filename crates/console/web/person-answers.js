@@ -150,7 +150,7 @@ const answers = {
     ],
     token_expired: (p) => [`${koCame(p)} 로그인이 만료되어 요청이 접수되지 않았어요.`],
     link_ended: (p) => [`${koCame(p)} 이벤트와 쿠폰의 기간이 끝나 링크가 열리지 않았어요.`],
-    link_withdrawn: (p) => [`${koCame(p)} 저희가 링크를 회수한 뒤라 열리지 않았어요.`],
+    link_withdrawn: (p) => [`${koCame(p)} 저희가 링크를 폐기한 뒤라 열리지 않았어요.`],
     not_open: (p) => [koPressed(p), '이벤트가 열리기 전이었고, 열린 뒤에 누르신 기록은 찾지 못했어요.'],
     between: (p) => [koPressed(p), '그때는 열려 있는 회차가 없었어요.'],
     paused: (p) => [koPressed(p), '그때는 이벤트가 잠시 중단되어 있었어요. 불편을 드려 죄송해요.'],

@@ -144,7 +144,7 @@ function ofTopic({ campaign, last_win_at: lastWin }) {
 // Whether any event knows the person. If not, the server has only picked the latest event.
 export const hasTrace = ({ found_by: foundBy, campaigns, claims, coupons = [], record }) =>
   foundBy !== 'user' ||
-  campaigns.some((place) => place.has_place || place.has_pressed) ||
+  campaigns.some((place) => place.has_place || place.has_pressed || place.has_link) ||
   [claims, coupons, record?.presses ?? []].some((list) => list.length > 0);
 
 // The latest refusal of a login or a link, unless it is the verdict. A winner needs only one that came after the win.

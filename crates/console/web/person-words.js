@@ -169,7 +169,7 @@ export const words = {
         (p) => `${koTime(p.pressedAt)}에는 이벤트와 쿠폰의 기간이 모두 끝나 있었습니다.`,
       ],
       link_withdrawn: [
-        '회수된 링크로 접속했습니다',
+        '폐기된 링크로 접속했습니다',
         (p) => `${koTime(p.pressedAt)}에 거절되었습니다. 참여하려면 새 링크가 필요합니다.`,
       ],
       not_open: ['오픈 전에만 눌렀습니다', '오픈한 뒤에는 이 고객이 누른 기록이 없습니다.'],
@@ -199,7 +199,7 @@ export const words = {
       soldOut: '소진',
       refused: '접속 거절',
       refusedAgain: (n) => `${n === 1 ? '한 ' : count(n)}번 더 거절`,
-      refusals: { token_expired: '로그인 만료', link_ended: '기간이 끝난 링크', link_withdrawn: '회수된 링크' },
+      refusals: { token_expired: '로그인 만료', link_ended: '기간이 끝난 링크', link_withdrawn: '폐기된 링크' },
       round: (n) => `${n}회차`,
       nth: koNth,
       used: (p) => `다른 고객이 쓴 ${koUsed(p)}`,

@@ -6,12 +6,11 @@ import { askToGrant } from './coupon-grant.js';
 import { grantWords } from './coupon-grant-words.js';
 import { timeWords } from './dates.js';
 import { flag, html, Icon, Select } from './html.js';
-import { askToWithdraw } from './link-withdraw.js';
-import { linkWords } from './link-words.js';
 import { answerOf } from './person-answers.js';
 import { askToErase, Erasure, followErasure } from './person-erase.js';
 import { History } from './person-history.js';
 import { hasTrace, judge, refusalOf, restoredAt } from './person-judge.js';
+import { Link, linkActions } from './person-link.js';
 import { words } from './person-words.js';
 import { benefitOf, choicesOf, couponVerdict, offerOf, shopOrderOf } from './till-offer.js';
 import { can, canOperate, me, mount } from './ui.js';
@@ -211,15 +210,6 @@ function Grant({ campaign }) {
     </section>`;
 }
 
-function Link({ withdrawn }) {
-  const t = linkWords();
-  return html`
-    <section class="erase">
-      <div><h2>${t.title}</h2><p class="${!withdrawn && 'soft'}">${withdrawn ?? t.ofPerson}</p></div>
-      <button class="button quiet" data-do="withdraw">${t.withdraw}</button>
-    </section>`;
-}
-
 const toUser = (user) => ({ to: { find: user }, name: user });
 const Similar = (t, { similar = [], user_of_order: buyer }) => [
   Rows(t.sameOrder, buyer ? [toUser(buyer)] : []),
@@ -249,7 +239,7 @@ function Result(t, data) {
     ${Rows(t.coupons, couponRows(t, data))}
     ${Rows(data.presses_searched ? t.events : t.knownEvents, eventRows(data))}
     ${Similar(t, data)}
-    ${canOperate() && !isErased(user) && [Grant(data), Link(data), Erase(t)]}`;
+    ${!isErased(user) && [Link(data, canOperate()), canOperate() && [Grant(data), Erase(t)]]}`;
 }
 
 function Nowhere(t, data) {
@@ -355,15 +345,7 @@ mount({
     },
     grant: (button, t, page) => grant(page),
     replace: (button, t, page) => grant(page, page.data.coupon),
-    async withdraw(button, t, page) {
-      const { data } = page;
-      const result = await askToWithdraw(data.campaign, { user: data.user });
-      if (!result || page.data !== data) return;
-      data.withdrawn = result;
-      page.draw();
-      say(result);
-      find('[data-do=withdraw]').focus();
-    },
+    ...linkActions,
     erase: askToErase,
   },
 });

@@ -589,7 +589,8 @@ fn a_revision_survives_a_compressing_proxy() {
     for (prefix, suffix) in [("W/", ""), ("", "-gzip"), ("", "-zstd"), ("W/", "-br")] {
         let shown = api.get("/v1/campaigns/c");
         let tag = format!("{prefix}\"{}{suffix}\"", shown.header("etag").unwrap().trim_matches('"'));
-        let restock = || api.call("POST", "/v1/campaigns/c/restock", &[("if-match", &tag)], br#"{"units":1}"#);
+        let restock =
+            || api.call("POST", "/v1/campaigns/c/restock", &[("if-match", &tag)], br#"{"units":1}"#);
         restock().expect_status(200);
         restock().expect_problem(412, "changed_meanwhile");
     }

@@ -103,7 +103,8 @@ impl App {
         format!("notes/{campaign}")
     }
 
-    fn links_withdrawn_at(&self, campaign: &str, user: &str) -> i64 {
+    /// Time of the latest withdrawal that covers this link, in ms. 0 if there was none.
+    pub fn links_withdrawn_at(&self, campaign: &str, user: &str) -> i64 {
         let of = |user| self.flow.settings().links_withdrawn_at(&self.link_mark(campaign, user));
         of(Some(user)).max(of(None)).max(self.flow.settings().links_withdrawn_at(&self.user_link_mark(user)))
     }

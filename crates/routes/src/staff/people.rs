@@ -9,7 +9,7 @@ use dibs_api::{
     Time,
     claims::Win,
     coupons::CouponScope,
-    people::{CampaignOfPerson, FoundBy, Person, PersonClaim, PersonInCampaign, PersonSearch},
+    people::{CampaignOfPerson, FoundBy, Person, PersonClaim, PersonInCampaign, PersonLink, PersonSearch},
     sagas::Saga,
 };
 use dibs_decide::Campaign;
@@ -186,9 +186,9 @@ async fn pressed_in(app: &Office, user: &str) -> Option<HashMap<String, i64>> {
     within(app.presses.as_ref()?.reader.campaigns_of([user, Spelling::new(user).canonical()])).await.ok()
 }
 
-/// The campaigns in which the user has a place or has pressed, latest first. Then those that opened last.
-fn campaigns_of(app: &Office, user: &str, pressed: &HashMap<String, i64>) -> Vec<CampaignOfPerson> {
-    let user = Spelling::new(user);
+/// The campaigns in which the user has a place, a link or an attempt, latest first. Then those that opened last.
+fn campaigns_of(app: &Office, given: &str, pressed: &HashMap<String, i64>) -> Vec<CampaignOfPerson> {
+    let user = Spelling::new(given);
     let mut found = Vec::new();
     for partition in app.flow.partitions() {
         let state = partition.state();
@@ -200,18 +200,21 @@ fn campaigns_of(app: &Office, user: &str, pressed: &HashMap<String, i64>) -> Vec
             };
             let has_place = claimed.is_some() || own.is_some_and(takes_part);
             let pressed = pressed.get(campaign.id().as_str()).map(|us| Timestamp(us / 1_000));
-            let started = || campaign.summary().started_at.filter(|at| *at <= dibs_flow::now());
+            let has_link = app.link_holder(campaign.id().as_str(), given).is_some();
+            // Links are sent before the opening.
+            let started = || campaign.summary().started_at.filter(|at| has_link || *at <= dibs_flow::now());
             let Some(at) = claimed.max(pressed).or_else(started) else { continue };
             let (id, title, has_pressed) =
                 (campaign.id().to_string(), campaign.spec().title.to_string(), pressed.is_some());
             found.push((
-                Reverse((has_place || has_pressed, at)),
+                Reverse((has_place || has_pressed || has_link, at)),
                 CampaignOfPerson {
                     id,
                     title,
                     opens_at: Time(campaign.spec().opens_at),
                     has_place,
                     has_pressed,
+                    has_link,
                 },
             ));
         }
@@ -250,6 +253,7 @@ async fn claims_of(
             last_win_at: last_win_at(campaign),
             waitlist_position: campaign.position_of(user),
             draw_entry: campaign.draw_entry(user),
+            link: link_of(app, id, user),
             claims: Vec::new(),
         }
     };
@@ -259,6 +263,14 @@ async fn claims_of(
         found.claims.push(PersonClaim { details, receipt: Some(receipt), decided_at });
     }
     Ok((found, events))
+}
+
+fn link_of(app: &Office, campaign: &str, user: &str) -> Option<PersonLink> {
+    app.link_kind(campaign)?;
+    let holder = app.link_holder(campaign, user);
+    let withdrawn_at =
+        holder.as_ref().map(|user| app.links_withdrawn_at(campaign, user)).filter(|at| *at > 0);
+    Some(PersonLink { exists: holder.is_some(), withdrawn_at: withdrawn_at.map(|at| Time(Timestamp(at))) })
 }
 
 /// Winners of a campaign whose ids differ from this one by a character, or spell the same person. Similar phone numbers are other people.

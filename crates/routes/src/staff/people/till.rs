@@ -15,6 +15,7 @@ pub(super) fn person(user: &str, found: PersonInCampaign) -> Person {
         last_win_at: found.last_win_at,
         waitlist_position: found.waitlist_position,
         draw_entry: None,
+        link: None,
         claims: found.claims.into_iter().map(|found| claim(&user, found)).collect(),
     };
     Person {
