@@ -1,7 +1,7 @@
 // From the link to the till: the customers' address, personal links, safe defaults, and what support says.
 import { execFileSync } from 'node:child_process';
 import { createHmac } from 'node:crypto';
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { field, fill, goTo, openEditor, saveDraft, showMore, upload } from './editor-kit.js';
 import { equal, inspect, open, secretFile, serve, test } from './kit.js';
 import { create, heading, inspectBoth, lacks, press, see, until } from './staff-kit.js';
@@ -21,6 +21,7 @@ const answersOf = (page) => page.locator('.texts p').allTextContents();
 const includes = (text, part) => equal(text.includes(part), true, `${part} in ${text}`);
 const savedId = (page) => page.url().split('=').at(-1);
 
+const CUSTOMERS = `${process.env.EXAMPLES}/../crates/sheets/testdata/customers.xlsx`;
 const UNZIP =
   'import sys, zipfile; z = zipfile.ZipFile(sys.argv[1]); print(*(z.read(n).decode() for n in z.namelist()))';
 
@@ -38,32 +39,20 @@ await test('a list of customers comes back with links that win, and links are wi
   await see(dialog, 'https://로 시작하는');
   await field(dialog, '이벤트 페이지 주소').fill(server.url);
   await press(dialog, '주소 저장');
-  await press(page, '전화번호');
+  await field(page, '값의 종류').selectOption('전화번호');
   await see(page, '고객 1명의 링크를 만듭니다');
   equal(await field(page, '이벤트 링크').inputValue(), `${server.url}/e/gift`);
 
-  const rows = [
-    '이름,회원,전화번호',
-    '<b>김</b>,m1,010-1111-2222',
-    '이,m2,010-3333-4444',
-    '박,m3,',
-    '김,m4,010-1111-2222',
-    '이,m5,010-3333-4444',
-  ];
-  await upload(page, '고객 명단', '단골.csv', `${rows.join('\n')}\n`);
+  await upload(page, '고객 명단', '단골.xlsx', readFileSync(CUSTOMERS));
   await press(page, '명단 확인');
-  await press(page, '2열 회원');
-  await press(page, '이 행: 새 링크 만들기');
-  await see(page, '6행');
-  await press(page, '이런 행 모두 그대로 받기');
+  for (const text of ['<b>김</b>', '1990-01-05']) await see(page, text);
+  await field(page, '제목 행').selectOption('3행');
+  await field(page, '고객을 구별할 열').selectOption('B 회원');
   await see(page, '고객 5명의 링크를 만듭니다');
-  await field(page, '고객을 구별할 열').selectOption('3열 전화번호');
-  await see(page, '4행: 고객 칸이 비어 있거나');
-  await press(page, '이런 행은 빼기');
-  await see(page, '두 사람이 쿠폰 하나를');
-  await press(page, '이런 행은 빼기');
-  for (const text of ['고객 2명의 링크를 만듭니다', '같은 행 1개', '빠지는 행 2개', '전화번호로 고객을'])
-    await see(page, text);
+  await field(page, '고객을 구별할 열').selectOption('C 전화번호1');
+  await see(page, '고객 2명의 링크를 만듭니다');
+  const leftOut = await page.locator('.left-out :is(summary, p:last-child)').allTextContents();
+  equal(leftOut, ['빈칸 1개', '6행', '쓸 수 없는 값 1개', '8행', '중복 1개', '7행', '숨긴 행 1개', '9행']);
   await inspect(page, 'links-preview');
   const [file] = await Promise.all([page.waitForEvent('download'), press(page, '링크 파일 내려받기')]);
   await see(page, '고객 2명의 링크를 내려받았습니다');

@@ -1,5 +1,7 @@
 //! Personal links: each lets one customer take part in one campaign, without a login.
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
@@ -8,25 +10,26 @@ use serde_with::skip_serializing_none;
 pub const USERS: usize = 1_000;
 
 names! {
-    /// What names the customers of a campaign's links: a phone number, an e-mail address, or any other id, which is compared exactly.
+    /// What names the customers of a campaign's links: a phone number, an e-mail address, or any other id.
     IdKind { Phone = "phone", Email = "email", Member = "member" }
 }
 
 names! {
-    /// Why a row may give a link to the wrong person, or two links to one.
+    /// Why a row gets no link: `empty_cell`, `not_a_user`, `changed_by_excel`, `shared_id` (a duplicate) or `hidden_rows`. The other
+    /// values are never sent.
     Doubt {
         Total = "total",
         Hidden = "hidden_rows",
         OpenQuote = "open_quote",
         Shifted = "shifted_cells",
         ChangedByExcel = "changed_by_excel",
-        Nobody = "empty_cell",
-        Unfit = "not_a_user",
+        Empty = "empty_cell",
+        Invalid = "not_a_user",
         ChangedId = "changed_id",
         OtherColumn = "other_column",
         SimilarId = "similar_id",
         ChangedRow = "changed_row",
-        SharedId = "shared_id",
+        Duplicate = "shared_id",
     }
 }
 
@@ -35,10 +38,10 @@ names! {
 pub struct ListOptions {
     /// The first links of a campaign fix it. It can be left out if the ids leave no doubt.
     pub id_kind: Option<IdKind>,
-    /// Rows that were refused for these reasons get no link. Separate the reasons by commas.
+    /// Accepted for compatibility. It has no effect.
     pub leave_out: Option<String>,
-    /// Rows that were refused for these reasons are right, and get their links. Separate the reasons by commas. `changed_row:17`
-    /// accepts only line 17.
+    /// Gives links to `hidden_rows`, and to ids that are `changed_by_excel` only in their format. Separate the reasons by commas.
+    /// `hidden_rows:17` accepts only line 17.
     pub accept_rows: Option<String>,
 }
 
@@ -52,7 +55,7 @@ pub struct MakeLinks {
     /// The first links of a campaign fix it. It can be left out if the ids leave no doubt.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub id_kind: Option<IdKind>,
-    /// Says that member ids which look alike, such as `A001` and `a001`, are different people.
+    /// Accepted for compatibility. It has no effect.
     #[serde(default)]
     pub allow_similar: bool,
 }
@@ -88,24 +91,37 @@ pub struct LinkSheet {
     pub columns: Vec<String>,
     /// The column with the user ids, from 1.
     pub column: usize,
+    /// The first ten rows of the file, with its header.
+    pub first_rows: Vec<FileRow>,
     /// The first three customers.
     pub first: Vec<CustomerInFile>,
-    /// The first 20 rows whose user id an earlier row has. They get the same link.
+    /// The first 20 rows whose user id an earlier row has. Only the earlier row gets the link.
     pub repeated: Vec<CustomerInFile>,
     /// Number of all such rows.
     pub repeated_count: usize,
-    /// The first 1,000 rows that get no link. The workbook does not have them.
+    /// The rows that get no link, up to 1,000 for each reason.
     pub left_out: Vec<DoubtedRow>,
     /// Number of all such rows.
     pub left_out_count: usize,
+    /// The same number by reason.
+    pub left_out_counts: BTreeMap<&'static str, usize>,
     /// The first 1,000 rows that get a link only because of `accept_rows`.
     pub accepted: Vec<DoubtedRow>,
     /// Number of all such rows.
     pub accepted_count: usize,
-    /// Number of cells with more than 200 bytes. The workbook has only their beginning.
+    /// Number of cells with more than the 32,767 characters that Excel allows. The workbook has only their beginning.
     pub shortened_cells: usize,
-    /// An Excel workbook in base64: the list as texts, and a last column with the links. A trial has none.
+    /// An Excel workbook in base64: all rows of the list, and a last column with the links. A dry run has none.
     pub workbook: Option<String>,
+}
+
+/// A row of a file.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct FileRow {
+    /// From 1.
+    pub line: usize,
+    /// Up to 200 bytes of each cell.
+    pub cells: Vec<String>,
 }
 
 /// A customer and their place.
@@ -117,14 +133,14 @@ pub struct CustomerInFile {
     pub user: String,
 }
 
-/// A row of a list, and what is doubtful about it.
+/// A row of a list, and the reason to leave it out.
 #[derive(Clone, Serialize, JsonSchema)]
 pub struct DoubtedRow {
     /// From 1.
     pub line: usize,
     /// Its cell in the column of the user ids.
     pub cell: String,
-    /// The first doubt.
+    /// The first reason that applies.
     pub reason: Doubt,
 }
 

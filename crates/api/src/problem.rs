@@ -275,6 +275,8 @@ pub struct Problem {
     pub cell: Option<String>,
     /// With `reason`: the columns or sheets of the file.
     pub choices: Option<Vec<String>>,
+    /// For a list of customers that could be read: its first ten rows.
+    pub first_rows: Option<Vec<crate::links::FileRow>>,
 }
 
 const FILE_REASONS: [&str; 28] = [

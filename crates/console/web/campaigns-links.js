@@ -12,9 +12,10 @@ import { linkWords } from './link-words.js';
 /** @typedef {{ data: { campaign: Campaign }, load: () => Promise<void> }} Page */
 
 const WORKBOOK = 'application/vnd.openxmlformats-officedocument.spreadsheetml.sheet';
-const SHOWN_ROWS = 5;
+/** Longer lists of lines are folded. */
+const SHOWN_LINES = 10;
 
-/** The list that is being looked at, and the answers to the questions about it. @type {{ body: Blob | string, name: string, query: Query } | undefined} */
+/** The list that is being looked at, and what the user has declared about it. @type {{ body: Blob | string, name: string, query: Query } | undefined} */
 let list;
 
 function Form() {
@@ -52,78 +53,92 @@ export function Links({ campaign }) {
 /** @param {unknown} markup */
 function show(markup) {
   if (!find('#links-answer')) return;
-  redraw('#links-answer', markup);
-  find('#links-answer').focus();
+  redraw('#links-answer', html`<div class="link-list">${markup}</div>`);
+  if (!find('#links-answer :focus')) find('#links-answer').focus();
 }
 
 /** @type {(icon: string, text: unknown) => unknown} */
 const Result = (icon, text) => html`<p class="hint problem">${Icon(icon)}${text}</p>`;
-/** @type {(label: string, answer: Query) => unknown} */
-const Answer = (label, answer) =>
-  html`<button class="button quiet" data-do="answerLinks" value="${JSON.stringify(answer)}">${label}</button>`;
+/** The letters of a column in a spreadsheet, for its number from 1. @param {number} n @returns {string} */
+const lettersOf = (n) => (n ? lettersOf(Math.floor((n - 1) / 26)) + String.fromCharCode(65 + ((n - 1) % 26)) : '');
+
+/** A select for a parameter of the query. @param {string} name @param {string[][]} options */
+function Choice(name, options, chosen = '') {
+  const t = linkWords();
+  const all = chosen ? options : [['', t.choose], ...options];
+  return html`
+    <div class="field">
+      <label for="link-${name}">${t.labels[name]}</label>${Select(`link-${name}`, t.labels[name], all, chosen)}
+    </div>`;
+}
+
+/** The first rows, and the choices of header, column and kind. @param {Schemas['FileRow'][]} rows @param {Schemas['LinkSheet']} [sheet] */
+function Declaration(rows, sheet) {
+  const t = linkWords();
+  const [{ line: top, cells }] = rows;
+  const hasHeader = sheet ? sheet.columns.length > 0 : cells.length > 1;
+  const header = Number(list?.query.skip_lines ?? (hasHeader ? top : 0));
+  const column = cells.length > 1 ? list?.query.column : '1';
+  const titles = rows.find(({ line }) => line === header)?.cells;
+  const headers = [['0', t.noHeader], ...rows.map(({ line }) => [String(line), t.line(line)])];
+  const columns = cells.map((_, i) => [String(i + 1), `${lettersOf(i + 1)} ${titles?.[i] ?? ''}`.trim()]);
+  /** @param {Schemas['FileRow']} row */
+  const Row = (row) => html`
+    <tr class="${row.line < header && 'above'} ${row.line === header && 'titles'}">
+      <th scope="row">${row.line}</th>
+      ${row.cells.map((cell, i) => html`<td class="${row.line > header && i + 1 === Number(column) && 'ids'}">${cell}</td>`)}
+    </tr>`;
+  return html`
+    <div class="scroll" role="group" aria-label="${t.firstRows}" tabindex="0">
+      <table>
+        <tr><td></td>${cells.map((_, i) => html`<th scope="col">${lettersOf(i + 1)}</th>`)}</tr>
+        ${rows.map(Row)}
+      </table>
+    </div>
+    <div class="declared">
+      ${Choice('skip_lines', headers, String(header))}
+      ${Choice('column', columns, column)}
+      ${Choice('id_kind', Object.entries(t.kinds), sheet?.id_kind ?? list?.query.id_kind)}
+    </div>`;
+}
 
 /** @param {Problem} problem */
 function Refusal(problem) {
   const t = linkWords();
-  const { reason = problem.name, field = '', line, cell, choices = [] } = problem.more;
-  const place = line ? `${t.line(line)}${cell ? ` ‘${cell}’` : ''}: ` : '';
+  const { reason = problem.name, field = '', line, choices = [], first_rows: rows } = problem.more;
   const text = (problem.name === 'no_effect' ? t.obstacles[field] : t.reasons[reason]) ?? problemText(problem);
-  const answers = choices.map((name, i) =>
-    reason === 'sheet' ? Answer(name, { sheet: name }) : Answer(t.nthColumn(i + 1, name), { column: String(i + 1) }),
-  );
-  /** @param {string} name */
-  const adding = (name, answer = reason) => ({ [name]: [list?.query[name], answer].filter(Boolean).join(',') });
-  if (t.doubts[reason] && reason !== 'open_quote') answers.push(Answer(t.leaveOut, adding('leave_out')));
-  if (t.accept[reason] && cell) {
-    answers.push(Answer(t.thisRow(t.accept[reason]), adding('accept_rows', `${reason}:${line}`)));
-    answers.push(Answer(t.acceptAll, adding('accept_rows')));
-  }
-  if (reason === 'id_kind')
-    answers.push(...Object.entries(t.kinds).map(([kind, name]) => Answer(name, { id_kind: kind })));
-  if (reason === 'member_ids') answers.push(Answer(t.areMembers, { id_kind: 'member' }));
-  return html`${Result('alert', place + text)}${answers.length > 0 && html`<p class="row">${answers}</p>`}`;
+  const sheets = choices.map((name) => [name, name]);
+  if (reason === 'sheet') return Choice('sheet', sheets);
+  return html`${rows && Declaration(rows)}${Result('alert', line ? `${t.line(line)}: ${text}` : text)}`;
 }
 
-/** @param {string} title @param {Schemas['DoubtedRow'][]} rows */
-function Doubted(title, rows) {
+/** The lines without a link, by reason. @param {Schemas['LinkSheet']} sheet */
+function LeftOut({ left_out: rows, left_out_count: total, left_out_counts: counts }) {
   const t = linkWords();
-  const items = rows.map(
-    ({ line, cell, reason }) =>
-      html`<div><dt>${t.line(line)}</dt><dd>${cell && `${cell} · `}${t.doubts[reason]}</dd></div>`,
-  );
-  const List = html`<dl class="quote preview">${items}</dl>`;
-  if (rows.length > SHOWN_ROWS) return html`<details><summary>${title}</summary>${List}</details>`;
-  return rows.length > 0 && html`<p>${title}</p>${List}`;
+  const groups = Object.entries(t.leftOutAs).map(([reason, [name, hint]]) => {
+    const lines = rows.filter((row) => row.reason === reason).map(({ line }) => line);
+    if (lines.length === 0) return '';
+    return html`
+      <details ${lines.length <= SHOWN_LINES && 'open'}>
+        <summary>${t.group(name, counts[reason])}</summary>
+        <p class="hint">${hint}</p>
+        <p>${t.lines(lines)}${counts[reason] > lines.length && ' …'}</p>
+      </details>`;
+  });
+  return total > 0 && html`<p>${t.leftOut(total)}</p><div class="quote left-out">${groups}</div>`;
 }
 
 /** @param {Schemas['LinkSheet']} sheet */
 function Preview(sheet) {
-  const { count, columns, column, first, repeated, repeated_count: repeatedCount, shortened_cells: cut } = sheet;
   const t = linkWords();
-  /** @param {Schemas['CustomerInFile'][]} rows */
-  const Rows = (rows) => html`
-    <dl class="quote preview">
-      ${rows.slice(0, SHOWN_ROWS).map(({ line, user }) => html`<div><dt>${t.line(line)}</dt><dd>${user}</dd></div>`)}
-    </dl>`;
-  const options = columns.map((name, i) => [String(i + 1), t.nthColumn(i + 1, name)]);
-  const Columns = html`
-    <div class="field">
-      <label for="link-column">${t.column}</label>${Select('link-column', t.column, options, String(column))}
-    </div>`;
   return html`
-    <h3>${t.people(count)}</h3>
-    ${columns.length > 1 && Columns}
-    ${Rows(first)}
-    ${repeatedCount > 0 && html`<p>${t.repeated(repeatedCount)}</p>${Rows(repeated)}`}
-    ${Doubted(t.leftOut(sheet.left_out_count), sheet.left_out)}
-    ${Doubted(t.accepted(sheet.accepted_count), sheet.accepted)}
-    <p class="soft">${t.fixedKind(t.kinds[sheet.id_kind])}</p>
-    ${cut > 0 && html`<p>${t.shortened(cut)}</p>`}
+    ${Declaration(sheet.first_rows, sheet)}
+    <p class="hint">${t.identity}</p>
+    <h3>${t.people(sheet.count)}</h3>
+    ${LeftOut(sheet)}
+    ${sheet.shortened_cells > 0 && html`<p>${t.shortened(sheet.shortened_cells)}</p>`}
     <p class="soft">${t.effect}</p>
-    <p class="row">
-      <button class="button" data-do="downloadLinks">${Icon('download')}${t.download}</button>
-      ${first[0]?.line === 1 && count > 1 && Answer(t.isHeader, { skip_lines: '1' })}
-    </p>`;
+    <p class="row"><button class="button" data-do="downloadLinks">${Icon('download')}${t.download}</button></p>`;
 }
 
 /**
@@ -148,13 +163,9 @@ async function send(page, isTrial) {
   }
 }
 
-/** @param {Page} page @param {Query} answer */
-async function preview(page, answer) {
-  // What was confirmed for one column or sheet does not hold for another.
-  const kept = { ...list?.query };
-  if (answer.column ?? answer.sheet) for (const name of ['id_kind', 'leave_out', 'accept_rows']) delete kept[name];
-  list &&= { ...list, query: { ...kept, ...answer } };
-  redraw('#links-answer', '');
+/** @param {Page} page */
+async function preview(page) {
+  find('[data-do=downloadLinks]')?.setAttribute('disabled', '');
   const sheet = await send(page, true);
   if (sheet) show(Preview(sheet));
 }
@@ -168,12 +179,20 @@ export async function readLinks(form, _, page) {
   if (file && !bytes) return show(Result('alert', linkWords().reasons.unreadable));
   const name = file?.name.replace(/\.\w+$/, '') ?? page.data.campaign.id;
   list = { body: bytes ? new Blob([bytes]) : form.list.value, name, query: {} };
-  return preview(page, {});
+  return preview(page);
 }
 
 /** The list comes from the file or from the text, whichever was given last. @param {HTMLInputElement} control @param {Page} page */
 export function changeLinks({ id, name, value, form }, page) {
-  if (id === 'link-column') return preview(page, { column: value });
+  if (list && id.startsWith('link-')) {
+    /** @type {Query} */
+    const query = { ...list.query, [id.replace('link-', '')]: value };
+    if (id !== 'link-sheet') query.skip_lines = find('#link-skip_lines').value;
+    // The kind of one column does not hold for another.
+    if (id === 'link-column' && list.query.column) delete query.id_kind;
+    list = { ...list, query };
+    return preview(page);
+  }
   if (form) form[name === 'file' ? 'list' : 'file'].value = '';
   list = undefined;
   return redraw('#links-answer', '');
@@ -181,7 +200,6 @@ export function changeLinks({ id, name, value, form }, page) {
 
 /** @type {Record<string, (button: HTMLButtonElement, t: unknown, page: Page) => Promise<void>>} */
 export const linkActions = {
-  answerLinks: ({ value }, _, page) => preview(page, JSON.parse(value)),
   async downloadLinks(button, _, page) {
     button.disabled = true;
     const sheet = await send(page, false);
@@ -189,7 +207,7 @@ export const linkActions = {
     const bytes = Uint8Array.from(atob(sheet.workbook), (character) => character.charCodeAt(0));
     download(`${list?.name}-links.xlsx`, new Blob([bytes], { type: WORKBOOK }));
     const t = linkWords();
-    show(html`${Result('check', t.done(sheet.count))}${Doubted(t.leftOut(sheet.left_out_count), sheet.left_out)}`);
+    show(html`${Result('check', t.done(sheet.count))}${LeftOut(sheet)}`);
   },
   async withdrawLinks({ value }, _, page) {
     const result = await askToWithdraw(page.data.campaign, { all: value === 'all' });

@@ -9,6 +9,7 @@ mod formats;
 mod joined;
 mod layout;
 mod lines;
+mod original;
 mod package;
 mod row;
 mod sheet;
@@ -23,10 +24,10 @@ mod workbook;
 
 use std::{collections::BTreeMap, fmt};
 
-use self::{column::Column, layout::Layout, row::Row, workbook::Workbook};
+use self::{column::Column, layout::Layout, original::Keep, row::Row, workbook::Workbook};
 pub use self::{
     column::LeftOut,
-    customers::{Customer, CustomerList, Flaw},
+    customers::{Customer, CustomerList, Damage, IdColumn},
     unclear::Unclear,
 };
 
@@ -75,7 +76,8 @@ impl CodeFile {
     /// If it is not clear what the codes are, or the file is past a limit.
     pub fn read(bytes: &[u8], options: &CodeFileOptions) -> Result<CodeFile, Unclear> {
         let mut table = Table { options, sample: Vec::new(), sample_bytes: 0, rows: 0, column: None };
-        let hidden_columns = read_rows(bytes, options.sheet.as_deref(), &mut |row| table.add(row))?;
+        let SheetInfo { hidden_columns, .. } =
+            read_rows(bytes, options.sheet.as_deref(), Keep::Cleaned, &mut |row| table.add(row))?;
         table.choose_column()?;
         let mut column = table.column.ok_or_else(column::no_codes)?;
         let hidden = column.check(hidden_columns[column.layout.column], options.column.is_some())?;
@@ -117,14 +119,22 @@ impl fmt::Display for CodeFile {
     }
 }
 
-/// Passes on the rows of a text or of a sheet. Returns which columns are hidden.
+/// What applies to all rows of a file.
+struct SheetInfo {
+    hidden_columns: [bool; bounds::COLUMNS],
+    /// Whether dates count their days from 1904, as in old workbooks from a Mac.
+    is_1904: bool,
+}
+
+/// Passes on the rows of a text or of a sheet.
 fn read_rows(
     bytes: &[u8],
     sheet: Option<&str>,
+    keep: Keep,
     each: &mut dyn FnMut(Row) -> Result<(), Unclear>,
-) -> Result<[bool; bounds::COLUMNS], Unclear> {
+) -> Result<SheetInfo, Unclear> {
     if workbook::is_workbook(bytes) {
-        let mut workbook = Workbook::open(bytes)?;
+        let mut workbook = Workbook::open(bytes, keep)?;
         if let Some(sheet) = workbook.choose(sheet)? {
             return workbook.read(sheet, &mut |row| each(row).map(|()| true));
         }
@@ -134,9 +144,9 @@ fn read_rows(
             "the file is no Excel workbook, so it has no sheets. Leave out --sheet",
         ));
     } else {
-        text::read(bytes, each)?;
+        text::read(bytes, keep, each)?;
     }
-    Ok([false; bounds::COLUMNS])
+    Ok(SheetInfo { hidden_columns: [false; bounds::COLUMNS], is_1904: false })
 }
 
 /// Keeps the first rows until they tell the column, and then passes each row on.

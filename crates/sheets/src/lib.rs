@@ -5,6 +5,6 @@ mod code_file;
 mod text_file;
 mod workbook;
 
-pub use code_file::{CodeFile, CodeFileOptions, Customer, CustomerList, Flaw, LeftOut, Unclear};
+pub use code_file::{CodeFile, CodeFileOptions, Customer, CustomerList, Damage, IdColumn, LeftOut, Unclear};
 pub use text_file::decode_text;
-pub use workbook::{Cell, Workbook};
+pub use workbook::{Cell, NumberFormat, Workbook};

@@ -3,11 +3,13 @@
 //! CSV cannot do this job: Excel rounds long numbers in it, drops leading zeros, and runs what begins with `=`. Here each cell has a type.
 
 use std::{
+    collections::HashMap,
     fmt::Write as _,
     io::{self, Write},
 };
 
 use jiff::civil::{DateTime, date};
+use quick_xml::escape::escape;
 use zip::{
     CompressionMethod, ZipWriter,
     write::{SimpleFileOptions, StreamWriter},
@@ -24,20 +26,33 @@ const PACKAGE: &str = "http://schemas.openxmlformats.org/package/2006";
 const RELATIONS: &str = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
 const TYPES: &str = "application/vnd.openxmlformats-officedocument.spreadsheetml";
 
-/// The cell formats: 0 is the default, 1 is text, 2 is a time, and 3 is bold. A text stays one also after somebody edits it.
-const STYLES: &str = concat!(
-    r#"<numFmts count="1"><numFmt numFmtId="164" formatCode="yyyy\-mm\-dd\ hh:mm:ss"/></numFmts>"#,
+/// The part of the styles that all cell formats share.
+const FONTS_AND_BORDERS: &str = concat!(
     r#"<fonts count="2"><font><sz val="11"/><name val="Calibri"/></font>"#,
     r#"<font><b/><sz val="11"/><name val="Calibri"/></font></fonts>"#,
     r#"<fills count="2"><fill><patternFill patternType="none"/></fill>"#,
     r#"<fill><patternFill patternType="gray125"/></fill></fills>"#,
     r#"<borders count="1"><border><left/><right/><top/><bottom/><diagonal/></border></borders>"#,
     r#"<cellStyleXfs count="1"><xf numFmtId="0" fontId="0" fillId="0" borderId="0"/></cellStyleXfs>"#,
-    r#"<cellXfs count="4"><xf numFmtId="0" fontId="0" fillId="0" borderId="0" xfId="0"/>"#,
+);
+/// The cell formats: 0 is the default, 1 is text, 2 is a time, and 3 is bold. A text stays one also after somebody edits it.
+const STYLES: [&str; 4] = [
+    r#"<xf numFmtId="0" fontId="0" fillId="0" borderId="0" xfId="0"/>"#,
     r#"<xf numFmtId="49" fontId="0" fillId="0" borderId="0" xfId="0" applyNumberFormat="1"/>"#,
     r#"<xf numFmtId="164" fontId="0" fillId="0" borderId="0" xfId="0" applyNumberFormat="1"/>"#,
-    r#"<xf numFmtId="49" fontId="1" fillId="0" borderId="0" xfId="0" applyFont="1"/></cellXfs>"#,
-);
+    r#"<xf numFmtId="49" fontId="1" fillId="0" borderId="0" xfId="0" applyFont="1"/>"#,
+];
+/// The first number format that is not built in.
+const TIME_FORMAT: usize = 164;
+
+/// How a spreadsheet shows a number.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum NumberFormat {
+    /// The id of a format that Excel knows, such as 14 for a date in the reader's locale.
+    BuiltIn(u32),
+    /// A format code, such as `000-0000-0000`.
+    Custom(String),
+}
 
 /// The content of a cell.
 #[derive(Clone, Copy, Debug)]
@@ -50,6 +65,10 @@ pub enum Cell<'a> {
     Number(u32),
     /// A local time.
     Time(DateTime),
+    /// A number or a date from another workbook.
+    Formatted(f64, &'a NumberFormat),
+    /// TRUE or FALSE.
+    Bool(bool),
 }
 
 /// A workbook that is being written. It is valid only after [`Workbook::finish`].
@@ -62,31 +81,57 @@ pub struct Workbook<W: Write> {
     rows: usize,
     sheet_rows: usize,
     xml: String,
+    /// The cell format of each number format in use. They follow [`STYLES`].
+    styles: HashMap<NumberFormat, usize>,
+    /// Whether the dates of [`Cell::Formatted`] count from 1904.
+    pub(crate) is_1904: bool,
 }
 
 impl<W: Write> Workbook<W> {
-    /// Begins the first sheet.
+    /// Begins the first sheet. It has no header if all titles are empty. A column of width 0 is hidden.
     pub fn new(out: W, columns: Vec<(String, u8)>) -> io::Result<Workbook<W>> {
         let zip = ZipWriter::new_stream(out);
-        let mut book =
-            Workbook { zip, columns, sheets: 0, rows: 0, sheet_rows: SHEET_ROWS, xml: String::new() };
+        let mut book = Workbook {
+            zip,
+            columns,
+            sheets: 0,
+            rows: 0,
+            sheet_rows: SHEET_ROWS,
+            xml: String::new(),
+            styles: HashMap::new(),
+            is_1904: false,
+        };
         book.begin_sheet().map(|()| book)
     }
 
     /// Appends a row. Each million rows get a sheet of their own.
     pub fn push<'a>(&mut self, cells: impl IntoIterator<Item = Cell<'a>>) -> io::Result<()> {
+        self.push_row(cells, false)
+    }
+
+    pub(crate) fn push_row<'a>(
+        &mut self,
+        cells: impl IntoIterator<Item = Cell<'a>>,
+        is_hidden: bool,
+    ) -> io::Result<()> {
         if self.rows == self.sheet_rows {
             self.end_sheet()?;
             self.begin_sheet()?;
         }
         self.rows += 1;
-        self.xml.push_str("<row>");
+        self.xml.push_str(if is_hidden { r#"<row hidden="1">"# } else { "<row>" });
         for cell in cells {
             match cell {
                 Cell::Empty => self.xml.push_str("<c/>"),
                 Cell::Text(text) => push_text(&mut self.xml, 1, text),
                 Cell::Number(number) => _ = write!(self.xml, "<c><v>{number}</v></c>"),
                 Cell::Time(time) => _ = write!(self.xml, r#"<c s="2"><v>{:.8}</v></c>"#, days_of(time)),
+                Cell::Formatted(number, format) => {
+                    let next = STYLES.len() + self.styles.len();
+                    let style = self.styles.entry(format.clone()).or_insert(next);
+                    _ = write!(self.xml, r#"<c s="{style}"><v>{number}</v></c>"#);
+                }
+                Cell::Bool(value) => _ = write!(self.xml, r#"<c t="b"><v>{}</v></c>"#, u8::from(value)),
             }
         }
         self.xml.push_str("</row>");
@@ -111,6 +156,7 @@ impl<W: Write> Workbook<W> {
         let rels = r#"<Default Extension="rels" ContentType="application/vnd.openxmlformats-package.relationships+xml"/>"#;
         let sheets = each(&|n| format!(r#"<sheet name="Sheet{n}" sheetId="{n}" r:id="s{n}"/>"#));
         let targets = each(&|n| relation(&format!("s{n}"), "worksheet", &format!("worksheets/sheet{n}.xml")));
+        let dates = if self.is_1904 { r#"<workbookPr date1904="1"/>"# } else { "" };
         let parts = [
             (
                 "[Content_Types].xml",
@@ -120,11 +166,11 @@ impl<W: Write> Workbook<W> {
             (
                 "xl/workbook.xml",
                 format!(
-                    r#"<workbook xmlns="{MAIN}" xmlns:r="{RELATIONS}"><sheets>{sheets}</sheets></workbook>"#
+                    r#"<workbook xmlns="{MAIN}" xmlns:r="{RELATIONS}">{dates}<sheets>{sheets}</sheets></workbook>"#
                 ),
             ),
             ("xl/_rels/workbook.xml.rels", relations(targets + &relation("styles", "styles", "styles.xml"))),
-            ("xl/styles.xml", format!(r#"<styleSheet xmlns="{MAIN}">{STYLES}</styleSheet>"#)),
+            ("xl/styles.xml", format!(r#"<styleSheet xmlns="{MAIN}">{}</styleSheet>"#, self.styles_xml())),
         ];
         for (name, content) in parts {
             self.begin_part(name)?;
@@ -132,6 +178,30 @@ impl<W: Write> Workbook<W> {
             self.flush()?;
         }
         Ok(self.zip.finish()?.into_inner())
+    }
+
+    fn styles_xml(&self) -> String {
+        let define =
+            |id: usize, code: &str| format!(r#"<numFmt numFmtId="{id}" formatCode="{}"/>"#, escape(code));
+        let mut codes = vec![define(TIME_FORMAT, r"yyyy\-mm\-dd\ hh:mm:ss")];
+        let mut styles = Vec::from(STYLES.map(String::from));
+        styles.resize(STYLES.len() + self.styles.len(), String::new());
+        for (format, &style) in &self.styles {
+            let id = match format {
+                NumberFormat::BuiltIn(id) => *id as usize,
+                NumberFormat::Custom(code) => {
+                    codes.push(define(TIME_FORMAT + style, code));
+                    TIME_FORMAT + style
+                }
+            };
+            styles[style] = format!(
+                r#"<xf numFmtId="{id}" fontId="0" fillId="0" borderId="0" xfId="0" applyNumberFormat="1"/>"#
+            );
+        }
+        let list = |tag: &str, items: &[String]| {
+            format!(r#"<{tag} count="{}">{}</{tag}>"#, items.len(), items.concat())
+        };
+        list("numFmts", &codes) + FONTS_AND_BORDERS + &list("cellXfs", &styles)
     }
 
     fn begin_part(&mut self, name: &str) -> io::Result<()> {
@@ -151,11 +221,18 @@ impl<W: Write> Workbook<W> {
         );
         self.xml.push_str("</sheetView></sheetViews><cols>");
         for (number, (_, width)) in (1..).zip(&self.columns) {
-            _ = write!(self.xml, r#"<col min="{number}" max="{number}" width="{width}" customWidth="1"/>"#);
+            let hidden = if *width == 0 { r#" hidden="1""# } else { "" };
+            _ = write!(
+                self.xml,
+                r#"<col min="{number}" max="{number}" width="{width}" customWidth="1"{hidden}/>"#
+            );
         }
-        self.xml.push_str("</cols><sheetData><row>");
-        self.columns.iter().for_each(|(title, _)| push_text(&mut self.xml, 3, title));
-        self.xml.push_str("</row>");
+        self.xml.push_str("</cols><sheetData>");
+        if self.columns.iter().any(|(title, _)| !title.is_empty()) {
+            self.xml.push_str("<row>");
+            self.columns.iter().for_each(|(title, _)| push_text(&mut self.xml, 3, title));
+            self.xml.push_str("</row>");
+        }
         Ok(())
     }
 

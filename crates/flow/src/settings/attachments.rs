@@ -1,7 +1,11 @@
 //! What staff attach to campaigns and coupons: pages, pictures, marks of links, and the reasons for cancellations. No verdict depends on them, and none
 //! of them may have personal data, because an erasure does not change this topic.
 
-use std::{borrow::Cow, collections::HashMap, sync::Arc};
+use std::{
+    borrow::Cow,
+    collections::{HashMap, HashSet},
+    sync::Arc,
+};
 
 use dibs_log::{
     batch::{BatchBuilder, Header},
@@ -26,7 +30,7 @@ const LINK_KIND: &str = "link-kind/";
 /// Most notes of a record. A record of a Kafka cluster has at most 1 MB.
 const RECORD_NOTES: usize = 50_000;
 
-/// What is known of somebody with a personal link, as keyed hashes: 8 bytes for the subject, and 4 for its value.
+/// Keyed hashes that say that a user has got a personal link to a campaign.
 pub type LinkNote = ([u8; 8], [u8; 4]);
 
 /// Why staff have cancelled a coupon.
@@ -50,7 +54,7 @@ pub(super) struct Attachments {
     withdrawals: HashMap<Box<str>, i64>,
     latest_withdrawal: i64,
     pub(super) link_kinds: HashMap<Box<str>, Arc<str>>,
-    link_notes: HashMap<[u8; 8], [u8; 4]>,
+    link_notes: HashSet<LinkNote>,
 }
 
 impl Attachments {
@@ -70,7 +74,7 @@ impl Attachments {
             self.link_kinds.entry(campaign.into()).or_insert_with(|| String::from_utf8_lossy(value).into());
         } else if key.starts_with(HOLDERS) {
             for &[ref subject @ .., a, b, c, d] in value.as_chunks::<12>().0 {
-                self.link_notes.entry(*subject).or_insert([a, b, c, d]);
+                self.link_notes.insert((*subject, [a, b, c, d]));
             }
         } else if let (Some(coupon), Ok(read)) =
             (key.strip_prefix(CANCELLATION), serde_json::from_slice(value))
@@ -139,21 +143,21 @@ impl Settings {
         Ok(self.link_kind(campaign).as_deref() == Some(kind))
     }
 
-    /// The first value that was stored for a subject.
-    pub fn link_note(&self, subject: [u8; 8]) -> Option<[u8; 4]> {
-        self.current().attachments.link_notes.get(&subject).copied()
+    /// Whether the log has this note.
+    pub fn has_link_note(&self, note: LinkNote) -> bool {
+        self.current().attachments.link_notes.contains(&note)
     }
 
-    /// Stores the notes whose subjects are new. Returns whether all subjects have these values now.
-    pub fn add_link_notes(&self, notes: &[LinkNote]) -> Result<bool, String> {
-        let new = Vec::from_iter(notes.iter().filter(|(subject, _)| self.link_note(*subject).is_none()));
+    /// Stores the notes that are new.
+    pub fn add_link_notes(&self, notes: &[LinkNote]) -> Result<(), String> {
+        let new = Vec::from_iter(notes.iter().filter(|note| !self.has_link_note(**note)));
         for chunk in new.chunks(RECORD_NOTES) {
             let bytes = Vec::from_iter(
                 chunk.iter().flat_map(|(subject, value)| subject.iter().chain(value)).copied(),
             );
             self.write_bytes(&format!("{HOLDERS}{:x}", u64::from_be_bytes(chunk[0].0)), Some(&bytes))?;
         }
-        Ok(notes.iter().all(|(subject, value)| self.link_note(*subject) == Some(*value)))
+        Ok(())
     }
 
     /// When the personal links with this mark were last withdrawn, or 0. Each withdrawal has a later time than all before it, also

@@ -49,31 +49,31 @@ impl App {
         IdKind::parse(&self.flow.settings().link_kind(&self.link_scope(campaign))?)
     }
 
-    /// A note about the links of a campaign. `purpose` tells kinds of notes apart.
-    pub fn link_note(&self, campaign: &str, purpose: &str, subject: &str, value: &str) -> LinkNote {
-        let subject = format!("{}\0{purpose}\0{subject}", self.link_scope(campaign));
-        let key = self.secret.derive("link notes", &subject);
-        let value = self.secret.derive("link values", &format!("{subject}\0{value}"));
-        (*key.first_chunk().expect("a key is longer"), *value.first_chunk().expect("a key is longer"))
-    }
-
     /// The note that a user has got a link.
     pub fn holder_note(&self, campaign: &str, user: &str) -> LinkNote {
-        self.link_note(campaign, "holder", user, "")
+        let subject = format!("{}\0holder\0{user}", self.link_scope(campaign));
+        let key = self.secret.derive("link notes", &subject);
+        let value = self.secret.derive("link values", &format!("{subject}\0"));
+        (*key.first_chunk().expect("a key is longer"), *value.first_chunk().expect("a key is longer"))
     }
 
     /// The user id of the link that a campaign has made for this id, in any spelling.
     pub fn link_holder(&self, campaign: &str, given: &str) -> Option<String> {
         let user = person_of(self.link_kind(campaign)?, given)?;
-        self.flow.settings().link_note(self.holder_note(campaign, &user).0).map(|_| user)
+        // A link of an earlier release can be for `7001.0` itself.
+        [given.to_owned(), user]
+            .into_iter()
+            .find(|user| self.flow.settings().has_link_note(self.holder_note(campaign, user)))
     }
 
     /// The user ids under which a person has links. An id that can be a member number stands only for itself.
     ///
     /// A restore can have lost the notes. With `or_lost`, each id counts for which a link may exist.
     pub fn link_users(&self, given: &str, or_lost: bool) -> Vec<String> {
-        let respelt =
-            evident_kind(given).and_then(|kind| person_of(kind, given)).filter(|user| user != given);
+        let respelt = evident_kind(given)
+            .filter(|kind| *kind != IdKind::Member)
+            .and_then(|kind| person_of(kind, given))
+            .filter(|user| user != given);
         let has_link = |user: &String| {
             self.flow.partitions().iter().any(|partition| {
                 let state = partition.state();

@@ -13,33 +13,20 @@ pub fn person_of(kind: IdKind, user: &str) -> Option<String> {
     match kind {
         IdKind::Phone => phone_number(&plain(user)),
         IdKind::Email => mailbox(&plain(user)),
-        IdKind::Member => (!has_several_cells(user)).then(|| user.into()),
+        IdKind::Member => (!user.contains([',', ';', '\t'])).then(|| member_id(user).into()),
     }
 }
 
-/// Whether cells have run together: with a separator, or as a name beside a phone number or an address.
-fn has_several_cells(user: &str) -> bool {
-    let text = plain(user);
-    let has_words = text.contains([' ', '(', '/']) || !text.is_ascii();
-    let mut numbers = text.split(|char: char| !char.is_ascii_digit() && !"+-. ".contains(char));
-    let is_phone = |part: &str| evident_kind(part.trim_matches([' ', '-', '.'])) == Some(IdKind::Phone);
-    let is_contact = |word: &str| is_phone(word) || mailbox(word).is_some();
-    user.contains([',', ';', '\t'])
-        || has_words
-            && contact_of(user).is_none()
-            && (numbers.any(is_phone) || text.split([' ', '(', ')', '/']).any(is_contact))
+/// Removes what exports add to a member number, as in `'7001` and `7001.0`.
+fn member_id(user: &str) -> &str {
+    let id = user.trim_start_matches('\'');
+    id.strip_suffix(".0").filter(|number| number.bytes().all(|byte| byte.is_ascii_digit())).unwrap_or(id)
 }
 
 /// The phone number or the e-mail address that an id can be.
 pub fn contact_of(user: &str) -> Option<String> {
     let text = plain(user);
     mailbox(&text).or_else(|| phone_number(&text))
-}
-
-/// The same for ids that differ only as typing or a spreadsheet changes them: in capitals, punctuation or first zeros.
-pub fn likeness_of(user: &str) -> String {
-    let text = contact_of(user).unwrap_or_else(|| plain(user));
-    letters_of(text.strip_suffix(".0").unwrap_or(&text)).trim_start_matches('0').into()
 }
 
 /// The kind of an id. `None` if it can be a phone number as well as a member number, or is a damaged address.

@@ -83,22 +83,24 @@ pub(super) async fn read_file<T: Send + 'static>(
         drop(answer.send(read(&body, &CodeFileOptions { column, skip_lines, sheet, as_is })));
     });
     reader.map_err(Problem::unavailable)?;
-    result.await.expect("reading does not panic").map_err(|unclear| {
-        // The options are parameters of the query here.
-        let detail = [
-            ("--as-is", "?as_is=true"),
-            ("--skip-lines ", "?skip_lines="),
-            ("--skip-lines", "?skip_lines"),
-            ("--column", "?column"),
-            ("--sheet", "?sheet"),
-        ]
-        .into_iter()
-        .fold(unclear.to_string(), |text, (flag, parameter)| text.replace(flag, parameter));
-        Problem::invalid(detail).with(|members| {
-            members.reason = Some(unclear.reason.into());
-            (members.line, members.cell) = unclear.place.unzip();
-            members.choices = Some(unclear.choices).filter(|choices| !choices.is_empty());
-        })
+    result.await.expect("reading does not panic").map_err(file_problem)
+}
+
+pub(super) fn file_problem(unclear: Unclear) -> Problem {
+    // The options are parameters of the query here.
+    let detail = [
+        ("--as-is", "?as_is=true"),
+        ("--skip-lines ", "?skip_lines="),
+        ("--skip-lines", "?skip_lines"),
+        ("--column", "?column"),
+        ("--sheet", "?sheet"),
+    ]
+    .into_iter()
+    .fold(unclear.to_string(), |text, (flag, parameter)| text.replace(flag, parameter));
+    Problem::invalid(detail).with(|members| {
+        members.reason = Some(unclear.reason.into());
+        (members.line, members.cell) = unclear.place.unzip();
+        members.choices = Some(unclear.choices).filter(|choices| !choices.is_empty());
     })
 }
 

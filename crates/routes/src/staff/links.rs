@@ -2,20 +2,29 @@
 
 mod roll;
 
-use std::{collections::HashSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, HashSet},
+    sync::Arc,
+};
 
 use data_encoding::BASE64;
 use dibs_api::{
     codes::FileOptions,
-    links::{CustomerInFile, Link, LinkSheet, Links, MakeLinks, USERS, WithdrawLinks, WithdrawnLinks},
+    links::{
+        CustomerInFile, Doubt, FileRow, Link, LinkSheet, Links, ListOptions, MakeLinks, USERS, WithdrawLinks,
+        WithdrawnLinks,
+    },
 };
 use dibs_console::Language;
 use dibs_flow::{Work, now};
 use dibs_http::App;
-use dibs_sheets::{Customer, CustomerList};
+use dibs_sheets::{Customer, CustomerList, IdColumn};
 
-use self::roll::{Answers, Roll, is_link};
-use super::{campaigns::no_effect, codes::read_file};
+use self::roll::{Outcome, Overrides, Roll, doubted};
+use super::{
+    campaigns::no_effect,
+    codes::{file_problem, read_file},
+};
 use crate::{
     LINK_BYTES,
     caller::person::contact_of,
@@ -27,7 +36,7 @@ use crate::{
 pub(crate) const USERS_BYTES: usize = 256 * 1024;
 /// Most repeated rows that an answer lists.
 const LISTED: usize = 20;
-/// Most doubtful rows that an answer lists.
+/// Most rows that a response lists for one reason.
 const LISTED_DOUBTS: usize = 1_000;
 
 /// Refuses links with which nobody could win.
@@ -63,13 +72,11 @@ fn user_ids(write: &Write, users: &[String]) -> Result<Vec<String>, Problem> {
     users.iter().map(|user| Ok(write.app.named_user(&write.variable, user)?.into_owned())).collect()
 }
 
-/// Stores the notes of a roll. Fails if another request has stored other ones meanwhile.
+/// Stores the notes of a roll. Fails if another request has stored another kind meanwhile.
 async fn remember(write: &Write, roll: &Arc<Roll>) -> Result<(), Problem> {
     let roll = roll.clone();
     let is_stored = write.app.with_settings(move |settings| roll.store(settings)).await?;
-    is_stored
-        .then_some(())
-        .ok_or_else(|| no_effect("somebody has just made other links for these customers. Try again"))
+    is_stored.then_some(()).ok_or_else(|| no_effect("somebody has just made links with another id_kind"))
 }
 
 fn address(page: &str, token: &str) -> String {
@@ -82,16 +89,24 @@ fn making(write: &Write, people: usize) -> Work {
 
 /// `POST /v1/campaigns/{id}/links`
 pub(crate) async fn make(write: Arc<Write>) -> Result<Plan, Problem> {
-    let MakeLinks { link_users, id_kind, allow_similar } = write.body()?;
+    let MakeLinks { link_users, id_kind, .. } = write.body()?;
     let users = user_ids(&write, &link_users)?;
     check_usable(&write).await?;
     let customers = (1..).zip(&users).map(|(line, id)| Customer { line, id, ..Customer::default() });
-    let roll = Arc::new(Roll::check(
-        &write.app,
-        &write.variable,
-        customers,
-        &Answers::for_users(id_kind, allow_similar),
-    )?);
+    let roll = Arc::new(Roll::check(&write.app, &write.variable, customers, id_kind, &Overrides::default())?);
+    let holders = (1..).zip(&users).zip(&roll.outcomes).map(|((line, id), outcome)| match outcome {
+        Outcome::Link(user) | Outcome::Duplicate(user) => Ok(user.clone()),
+        Outcome::LeftOut(reason) => {
+            let kind = roll.kind.name();
+            let why = format!("user {line}: \"{id}\" is no valid id of the kind {kind}. Correct it");
+            Err(Problem::invalid(why).with(|members| {
+                members.reason = Some(reason.name().into());
+                members.line = Some(line);
+                members.cell = Some(id.clone());
+            }))
+        }
+    });
+    let users = holders.collect::<Result<Vec<_>, _>>()?;
     Ok(Plan::checked(making(&write, users.len()), Done::new(Links { links: Vec::new() }), async move {
         remember(&write, &roll).await?;
         let page = write.app.offer(&write.variable).url;
@@ -99,7 +114,7 @@ pub(crate) async fn make(write: Arc<Write>) -> Result<Plan, Problem> {
             let token = write.app.link_token(&write.variable, &user);
             Link { url: page.as_deref().map(|page| address(page, &token)), user, token }
         };
-        Ok(Done::new(Links { links: roll.users.values().cloned().map(link).collect() }).personal())
+        Ok(Done::new(Links { links: users.into_iter().map(link).collect() }).personal())
     })
     .safe_to_repeat())
 }
@@ -117,23 +132,27 @@ pub(crate) async fn make_sheet(write: Arc<Write>) -> Result<Plan, Problem> {
     let title = if offer.language.unwrap_or_default() == Language::Ko { "참여 링크" } else { "Link" };
     let turn = write.app.link_sheet.clone().lock_owned().await;
     let options: FileOptions = write.query()?;
-    let answers = Answers::for_file(write.query()?, options.as_is)?;
-    let read =
-        |bytes: &[u8], options: &_| CustomerList::read(bytes, options, |cell| contact_of(cell).is_some());
-    let list = read_file(&write.app, options, write.bytes.clone(), read).await?;
+    let ListOptions { id_kind, accept_rows, .. } = write.query()?;
+    let overrides = Overrides::parse(&accept_rows.unwrap_or_default(), options.as_is)?;
+    let list = read_file(&write.app, options, write.bytes.clone(), CustomerList::read).await?;
+    let rows = first_rows(&list);
     let id = write.variable.clone();
     let checked = write.app.scan(move |app| {
-        let roll = Roll::check(app, &id, list.customers(), &answers)?;
-        Ok::<_, Problem>((describe(&list, &roll), list, Arc::new(roll)))
+        let ids = list.id_column(|cell| contact_of(cell).is_some()).map_err(file_problem)?;
+        let roll = Roll::check(app, &id, list.customers(ids), id_kind, &overrides)?;
+        Ok::<_, Problem>((describe(&list, ids, &roll)?, list, ids, Arc::new(roll)))
     });
-    let (sheet, list, roll) = checked.await?;
+    let (sheet, list, ids, roll) =
+        checked.await.map_err(|problem| problem.with(|members| members.first_rows = Some(rows)))?;
     Ok(Plan::checked(making(&write, sheet.count), Done::new(&sheet), async move {
         remember(&write, &roll).await?;
         let id = write.variable.clone();
         let workbook = write.app.scan(move |app| {
-            list.with_column(title, is_link, |line| {
-                Some(address(&page, &app.link_token(&id, roll.users.get(&line)?)))
-            })
+            let links = roll.outcomes.iter().map(|outcome| match outcome {
+                Outcome::Link(user) => Some(address(&page, &app.link_token(&id, user))),
+                Outcome::Duplicate(_) | Outcome::LeftOut(_) => None,
+            });
+            list.with_links(ids, title, links)
         });
         let workbook = BASE64.encode(&workbook.await.map_err(Problem::unavailable)?);
         let room = write.app.link_bytes.clone().acquire_many_owned(workbook.len().min(LINK_BYTES) as u32);
@@ -144,29 +163,53 @@ pub(crate) async fn make_sheet(write: Arc<Write>) -> Result<Plan, Problem> {
     .safe_to_repeat())
 }
 
-fn describe(list: &CustomerList, roll: &Roll) -> LinkSheet {
-    let (mut seen, mut first, mut repeated) = (HashSet::new(), Vec::new(), Vec::new());
-    for (line, user) in &roll.users {
-        let (rows, most) = if seen.insert(user) { (&mut first, 3) } else { (&mut repeated, LISTED) };
-        if rows.len() < most {
-            rows.push(CustomerInFile { line: *line, user: user.clone() });
-        }
+fn first_rows(list: &CustomerList) -> Vec<FileRow> {
+    list.first_rows().map(|(line, cells)| FileRow { line, cells }).collect()
+}
+
+/// Summarises a list. Fails if no row gets a link.
+fn describe(list: &CustomerList, ids: IdColumn, roll: &Roll) -> Result<LinkSheet, Problem> {
+    let (mut first, mut repeated, mut left_out) = (Vec::new(), Vec::new(), Vec::new());
+    let mut left_out_counts = BTreeMap::new();
+    for (customer, outcome) in list.customers(ids).zip(&roll.outcomes) {
+        let listed = |user: &str| CustomerInFile { line: customer.line, user: user.into() };
+        let reason = match outcome {
+            Outcome::Link(user) => {
+                first.extend((first.len() < 3).then(|| listed(user)));
+                continue;
+            }
+            Outcome::Duplicate(user) => {
+                repeated.extend((repeated.len() < LISTED).then(|| listed(user)));
+                Doubt::Duplicate
+            }
+            Outcome::LeftOut(reason) => *reason,
+        };
+        let count = left_out_counts.entry(reason.name()).or_insert(0);
+        *count += 1;
+        left_out.extend((*count <= LISTED_DOUBTS).then(|| doubted(&customer, reason)));
     }
-    LinkSheet {
-        count: seen.len(),
+    if first.is_empty() {
+        let reasons = Vec::from_iter(left_out_counts.into_keys()).join(", ");
+        let why = format!("all rows are left out ({reasons}). Check ?column and ?id_kind");
+        return Err(Problem::invalid(why).with(|members| members.reason = Some("all_left_out".into())));
+    }
+    Ok(LinkSheet {
+        count: roll.count(),
         id_kind: roll.kind,
-        columns: list.columns.clone(),
-        column: list.column + 1,
+        columns: list.titles(ids),
+        column: ids.index + 1,
+        first_rows: first_rows(list),
         first,
         repeated,
-        repeated_count: roll.users.len() - seen.len(),
-        left_out: roll.left_out.iter().take(LISTED_DOUBTS).cloned().collect(),
-        left_out_count: roll.left_out.len(),
+        repeated_count: left_out_counts.get(Doubt::Duplicate.name()).copied().unwrap_or(0),
+        left_out,
+        left_out_count: roll.outcomes.len() - roll.count(),
+        left_out_counts,
         accepted: roll.accepted.iter().take(LISTED_DOUBTS).cloned().collect(),
         accepted_count: roll.accepted.len(),
         shortened_cells: list.shortened_cells(),
         workbook: None,
-    }
+    })
 }
 
 /// `POST /v1/campaigns/{id}/links/withdraw`

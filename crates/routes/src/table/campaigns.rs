@@ -232,7 +232,7 @@ fn personal_links() -> Vec<Route> {
             .problems(&[NoEffect]),
         write(Key(OPERATE), POST, "/v1/campaigns/{id}/links/sheet", links::make_sheet)
             .named("campaigns", "makeLinkSheet", "Add a personal link to each row of a list of customers")
-            .note("`column` names the user ids. A doubtful row is refused with a `reason`, until `leave_out` or `accept_rows` has it. `as_is` accepts `hidden_rows` and `changed_by_excel`, and leaves out `empty_cell`.")
+            .note("`skip_lines` is the line of the header, `column` has the user ids, and `id_kind` says what they are. Empty, invalid, duplicate and hidden rows get no link. `as_is` stands for `accept_rows=hidden_rows,changed_by_excel`.")
             .query::<FileOptions>()
             .query::<ListOptions>()
             .file(IMPORT_BYTES, "One user id per line, a CSV file or an Excel workbook, with at most 100,000 customers.")

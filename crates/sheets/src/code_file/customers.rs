@@ -1,16 +1,14 @@
 //! Reads a list of customers with all its columns, and writes it again with one more.
 
-use std::{collections::BTreeMap, io};
+use std::io;
 
 use super::{
-    CodeFileOptions,
-    joined::is_like,
+    CodeFileOptions, SheetInfo,
     layout::find_column,
+    original::{Keep, Original},
     read_rows,
-    row::{Row, has_digit, is_cut},
-    titles::Role,
+    row::{Row, has_digit, is_shortened},
     unclear::Unclear,
-    workbook::is_workbook,
 };
 use crate::{Cell, Workbook};
 
@@ -20,44 +18,16 @@ const ROWS: usize = 100_000;
 const BYTES: usize = 64 << 20;
 /// Most rows before the first customer.
 const HEADER_ROWS: usize = 10;
-/// Words in the name of a column with customers, in lower case.
-const NAME_WORDS: [&str; 19] = [
-    "id",
-    "user",
-    "member",
-    "customer",
-    "name",
-    "phone",
-    "mobile",
-    "mail",
-    "아이디",
-    "회원",
-    "고객",
-    "이름",
-    "전화",
-    "연락처",
-    "휴대폰",
-    "핸드폰",
-    "메일",
-    "번호",
-    "성명",
-];
+/// Empty lines are written up to this one. A file can claim any line number.
+const LAST_PADDED_LINE: usize = 4 * ROWS;
 
-/// What the form of a row says against the id in it.
+/// What a spreadsheet has done to an id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Flaw {
-    /// It has the sums of other rows.
-    Total,
-    /// The workbook does not show it.
-    Hidden,
-    /// A later quotation mark has closed a forgotten one, so a cell has the rows between them.
-    OpenQuote,
-    /// It has more or fewer cells than the table, so another cell may be in the column.
-    Shifted,
-    /// A spreadsheet may show another id than it has stored.
+pub enum Damage {
+    /// It shows something else than it stores, such as `007001` for 7001.
     Reformatted,
-    /// The cell is the header again, a date, a formula or a number that has lost digits.
-    NoText,
+    /// The cell is a date, a formula without a result, or a number that has lost digits.
+    Lost,
 }
 
 /// A row of a list.
@@ -67,41 +37,37 @@ pub struct Customer<'a> {
     pub line: usize,
     /// The cell in the column of the user ids.
     pub id: &'a str,
-    /// The other cells that are not empty.
-    pub others: Vec<&'a str>,
-    /// The one of them whose column has names, by its title.
-    pub name: Option<&'a str>,
-    /// The first of them that is a birthday or an address, by its title.
-    pub detail: Option<&'a str>,
-    /// Those that only one person has: member numbers by their title, phone numbers and addresses.
-    pub keys: Vec<&'a str>,
-    /// Empty for an ordinary row.
-    pub flaws: Vec<Flaw>,
+    /// Whether the row is hidden or filtered out.
+    pub is_hidden: bool,
+    /// `None` for an ordinary id.
+    pub damage: Option<Damage>,
 }
 
-/// The rows of a file that each name a customer.
+/// Where the user ids of a list are.
+#[derive(Clone, Copy)]
+pub struct IdColumn {
+    /// From 0.
+    pub index: usize,
+    /// Number of rows before the first customer.
+    header_rows: usize,
+}
+
+/// The rows of a file of customers.
 pub struct CustomerList {
-    /// The name of each column. Empty without a header.
-    pub columns: Vec<String>,
-    /// Index of the column with the user ids.
-    pub column: usize,
     rows: Vec<Row>,
-    shape: Shape,
-    is_contact: fn(&str) -> bool,
+    width: usize,
+    sheet: SheetInfo,
+    options: CodeFileOptions,
 }
 
 impl CustomerList {
-    /// Finds the customers. A table with several columns needs `options.column`. `is_contact` tells phone numbers and addresses.
+    /// Reads all rows.
     ///
     /// # Errors
-    /// If it is not clear who the customers are, or the file is past a limit.
-    pub fn read(
-        bytes: &[u8],
-        options: &CodeFileOptions,
-        is_contact: fn(&str) -> bool,
-    ) -> Result<CustomerList, Unclear> {
+    /// If the file is unreadable, empty or past a limit.
+    pub fn read(bytes: &[u8], options: &CodeFileOptions) -> Result<CustomerList, Unclear> {
         let (mut rows, mut size) = (Vec::new(), 0);
-        read_rows(bytes, options.sheet.as_deref(), &mut |row| {
+        let sheet = read_rows(bytes, options.sheet.as_deref(), Keep::Originals, &mut |row| {
             size += row.bytes();
             rows.push(row);
             let why = || {
@@ -118,174 +84,113 @@ impl CustomerList {
         })?;
         let width = rows.iter().map(|row| row.cells.len()).max().ok_or_else(no_customers)?;
         refuse_document(&rows[0])?;
-        let first_full = rows
-            .iter()
-            .take(HEADER_ROWS)
-            .position(|row| row.cells.len() == width && row.cells.iter().all(|cell| !cell.is_empty()));
-        let names = &rows[first_full.unwrap_or(0)];
-        let names = Vec::from_iter((0..width).map(|column| names.cell(column)));
-        let column = match options.column.as_deref() {
-            Some(name) => find_column(&rows, name, width)?,
-            None if width == 1 => 0,
+        Ok(CustomerList { rows, width, sheet, options: options.clone() })
+    }
+
+    /// The lines and cells from which the user chooses the header and the column.
+    pub fn first_rows(&self) -> impl Iterator<Item = (usize, Vec<String>)> {
+        self.rows.iter().take(HEADER_ROWS).map(|row| (row.line, self.display(row)))
+    }
+
+    fn display(&self, row: &Row) -> Vec<String> {
+        let date = |column| row.original(column)?.date(self.sheet.is_1904);
+        (0..self.width).map(|column| date(column).unwrap_or_else(|| row.cell(column).into())).collect()
+    }
+
+    /// Applies the options `column` and `skip_lines`. `is_contact` tells phone numbers and addresses.
+    ///
+    /// # Errors
+    /// If a table lacks the option or the column, or no row follows the header.
+    pub fn id_column(&self, is_contact: fn(&str) -> bool) -> Result<IdColumn, Unclear> {
+        let index = match &self.options.column {
+            Some(name) => find_column(&self.rows, name, self.width)?,
+            None if self.width == 1 => 0,
             None => {
-                return Err(Unclear::new(
-                    "column",
-                    "choose the column that tells customers apart, with --column",
-                )
-                .among(&names));
+                let why = "choose the column that tells customers apart, with --column";
+                return Err(Unclear::new("column", why).among(&self.display(&self.rows[0])));
             }
         };
-        let header = match options.skip_lines {
-            Some(lines) => rows.partition_point(|row| row.line <= lines),
-            None => header_rows(&rows, (first_full.unwrap_or(0), column), options.column.as_deref()),
+        let header_rows = match self.options.skip_lines {
+            Some(lines) => self.rows.partition_point(|row| row.line <= lines),
+            None => self.default_header(index, is_contact).map_or(0, |row| row + 1),
         };
-        let (titles, [first, ..]) = rows.split_at(header) else { return Err(no_customers()) };
-        let joining = titles.iter().find(|row| joins_customers(row, column, first.cell(column), is_contact));
-        if let Some(row) = joining.filter(|_| options.skip_lines.is_none()) {
-            let why = "a quotation mark joins customers to the header. Remove it, or say where the header ends with --skip-lines";
-            return Err(Unclear::at("open_quote", row.line, "", why));
-        }
-        let columns = rows.drain(..header).next_back().map_or(Vec::new(), |row| row.cells);
-        let shape = Shape::of(&columns, &rows, !is_workbook(bytes));
-        let list = CustomerList { columns, column, rows, shape, is_contact };
-        if list.is_side_by_side() {
-            let why = "the customers seem to be in several columns. Put them into one, or give the other columns other names";
-            return Err(Unclear::new("side_by_side", why));
-        }
-        Ok(list)
+        if header_rows == self.rows.len() { Err(no_customers()) } else { Ok(IdColumn { index, header_rows }) }
     }
 
-    /// The name of the column with the user ids.
-    fn title(&self) -> Option<&str> {
-        self.columns.get(self.column).map(String::as_str).filter(|title| !title.is_empty())
+    /// The header for a caller that leaves out `skip_lines`: the row with the given title, or else the top of the column.
+    fn default_header(&self, column: usize, is_contact: fn(&str) -> bool) -> Option<usize> {
+        let mut cells = self.rows.iter().take(HEADER_ROWS).map(|row| row.cell(column));
+        let name = self.options.column.as_deref().map(str::trim);
+        if let Some(title) = name.filter(|name| name.parse() != Ok(column + 1)) {
+            return cells.position(|cell| cell.to_lowercase() == title.to_lowercase());
+        }
+        let (row, top) = cells.by_ref().enumerate().find(|(_, cell)| !cell.is_empty())?;
+        let is_id = is_contact(top) || top.is_ascii() && has_digit(top);
+        (!is_id && (self.width > 1 || cells.next().is_some_and(is_contact))).then_some(row)
     }
 
-    fn is_side_by_side(&self) -> bool {
-        let first = &self.rows[0].cells[..filled_width(&self.rows[0].cells)];
-        let is_like_first =
-            |cell: &String| (self.is_contact)(cell) && cell.contains('@') == first[0].contains('@');
-        match self.title() {
-            Some(title) => self.columns.iter().filter(|name| *name == title).count() > 1,
-            None => first.len() > 1 && first.iter().all(is_like_first),
-        }
+    /// The title of each column. Empty without a header.
+    pub fn titles(&self, ids: IdColumn) -> Vec<String> {
+        self.rows[..ids.header_rows].last().map_or(Vec::new(), |row| self.display(row))
     }
 
     /// The rows after the header.
-    pub fn customers(&self) -> impl Iterator<Item = Customer<'_>> + Clone {
-        let roles = Vec::from_iter(self.columns.iter().map(|title| Role::of(title)));
-        self.rows.iter().map(move |row| {
-            let others = row
-                .cells
-                .iter()
-                .enumerate()
-                .filter(|(column, cell)| *column != self.column && !cell.is_empty());
-            let others = others.map(|(column, cell)| (roles.get(column).copied(), cell.as_str()));
-            let [name, detail] = [Role::Name, Role::Detail]
-                .map(|wanted| others.clone().find(|(role, _)| *role == Some(wanted)).map(|(_, cell)| cell));
-            let keys =
-                others.clone().filter(|(role, cell)| *role == Some(Role::Key) || (self.is_contact)(cell));
-            let keys = keys.map(|(_, cell)| cell).collect();
-            let others = Vec::from_iter(others.map(|(_, cell)| cell));
-            Customer {
-                line: row.line,
-                id: row.cell(self.column),
-                flaws: self.flaws(row, &others),
-                others,
-                name,
-                detail,
-                keys,
-            }
+    pub fn customers(&self, ids: IdColumn) -> impl Iterator<Item = Customer<'_>> + Clone {
+        self.rows[ids.header_rows..].iter().map(move |row| {
+            let id = row.cell(ids.index);
+            // The reader of sheets describes a cell without a string in parentheses.
+            let damage = if is_shortened(id) || id.starts_with('(') && id.ends_with(')') && !has_digit(id) {
+                Some(Damage::Lost)
+            } else {
+                row.doubt(ids.index).map(|_| Damage::Reformatted)
+            };
+            Customer { line: row.line, id, is_hidden: row.is_hidden, damage }
         })
     }
 
-    /// Number of cells of which only the beginning was read.
+    /// Number of cells that are longer than Excel allows.
     pub fn shortened_cells(&self) -> usize {
-        self.rows.iter().flat_map(|row| &row.cells).filter(|cell| is_cut(cell)).count()
+        let originals = self.rows.iter().flat_map(|row| &row.originals);
+        originals.filter(|(_, cell)| matches!(cell, Original::Text { is_cut: true, .. })).count()
     }
 
-    fn flaws(&self, row: &Row, others: &[&str]) -> Vec<Flaw> {
-        let id = row.cell(self.column);
-        let is_only_contact = || (self.is_contact)(id) && !others.iter().any(|cell| (self.is_contact)(cell));
-        let has_rows = |cell: &&str| {
-            cell.lines().skip(1).any(|line| line.split([',', ';', '\t', '|']).count() >= row.cells.len())
-        };
-        let has_lost_digits = row.doubt(self.column).is_some_and(|why| why.contains("E+"));
-        let flaws = [
-            (Flaw::Total, row.cells.len() > 1 && row.is_total(self.column) && !(self.is_contact)(id)),
-            (Flaw::Hidden, row.is_hidden),
-            (
-                Flaw::OpenQuote,
-                others.iter().any(has_rows) || joins_customers(row, self.column, id, self.is_contact),
-            ),
-            (Flaw::Shifted, !id.is_empty() && !self.shape.fits(row, self.column) && !is_only_contact()),
-            (Flaw::Reformatted, row.doubt(self.column).is_some()),
-            (
-                Flaw::NoText,
-                has_lost_digits || self.title() == Some(id) || id.starts_with('(') && id.ends_with(')'),
-            ),
-        ];
-        flaws.into_iter().filter_map(|(flaw, has_it)| has_it.then_some(flaw)).collect()
-    }
-
-    /// The list as a workbook, with a last column that has this title, and a text for each line. It leaves out lines without one,
-    /// and a column whose texts `is_earlier` knows from an earlier call.
-    pub fn with_column(
+    /// Writes the list as a workbook, with a last column that has `title`, and one of `links` for each customer.
+    ///
+    /// Rows keep their lines, except that a list without a header gets one. The links of an earlier call are replaced, because they may be withdrawn.
+    pub fn with_links(
         &self,
+        ids: IdColumn,
         title: &str,
-        is_earlier: fn(&str) -> bool,
-        text_of: impl Fn(usize) -> Option<String>,
+        links: impl Iterator<Item = Option<String>>,
     ) -> io::Result<Vec<u8>> {
-        let width = self.rows.iter().map(|row| row.cells.len()).fold(self.columns.len(), usize::max);
-        let kept = Vec::from_iter(
-            (0..width).filter(|column| !self.rows.iter().any(|row| is_earlier(row.cell(*column)))),
-        );
-        let titles = kept.iter().map(|&column| (self.columns.get(column).cloned().unwrap_or_default(), 18));
-        let mut book = Workbook::new(Vec::new(), titles.chain([(title.into(), 90)]).collect())?;
-        for row in &self.rows {
-            let Some(added) = text_of(row.line) else { continue };
-            book.push(kept.iter().map(|&column| row.cell(column)).chain([&*added]).map(Cell::Text))?;
+        let has_links = |column: usize| {
+            let mut cells = self.rows.iter().map(|row| row.cell(column));
+            cells.any(|cell| cell == title) && cells.any(|cell| cell.contains("#token="))
+        };
+        let kept = Vec::from_iter((0..self.width).filter(|column| !has_links(*column)));
+        let columns = kept
+            .iter()
+            .map(|&column| (String::new(), if self.sheet.hidden_columns[column] { 0 } else { 18 }));
+        let new_header = if ids.header_rows == 0 { title } else { "" };
+        let mut book = Workbook::new(Vec::new(), columns.chain([(new_header.into(), 90)]).collect())?;
+        book.is_1904 = self.sheet.is_1904;
+        let header = (1..=ids.header_rows).map(|row| (row == ids.header_rows).then(|| title.to_owned()));
+        let mut line = 1;
+        for (row, added) in self.rows.iter().zip(header.chain(links)) {
+            while line < row.line.min(LAST_PADDED_LINE) {
+                book.push([])?;
+                line += 1;
+            }
+            let cells = kept.iter().map(|&column| match (row.original(column), row.cell(column)) {
+                (Some(original), _) => original.cell(),
+                (None, "") => Cell::Empty,
+                (None, text) => Cell::Text(text),
+            });
+            book.push_row(cells.chain(added.as_deref().map(Cell::Text)), row.is_hidden && added.is_none())?;
+            line += 1;
         }
         book.finish()
     }
-}
-
-/// How wide the rows of a table are.
-struct Shape {
-    /// Number of columns up to the last one with a name. Without a header, that of most rows.
-    filled: usize,
-    /// Number of cells that most lines of a text have. A workbook does not store empty cells.
-    cells: Option<usize>,
-}
-
-impl Shape {
-    fn of(header: &[String], rows: &[Row], is_text: bool) -> Shape {
-        let lines = || rows.iter().map(|row| &*row.cells).chain((!header.is_empty()).then_some(header));
-        let cells = is_text.then(|| commonest(lines().map(<[String]>::len)));
-        let filled = match header {
-            [] => cells.unwrap_or_else(|| commonest(lines().map(filled_width))),
-            names => filled_width(names),
-        };
-        Shape { filled, cells }
-    }
-
-    /// A missing cell cannot move the first column.
-    fn fits(&self, row: &Row, column: usize) -> bool {
-        filled_width(&row.cells) <= self.filled.max(column + 1)
-            && self
-                .cells
-                .is_none_or(|cells| row.cells.len() == cells || column == 0 && row.cells.len() < cells)
-    }
-}
-
-fn filled_width(cells: &[String]) -> usize {
-    cells.iter().rposition(|cell| !cell.is_empty()).map_or(0, |last| last + 1)
-}
-
-/// The smallest of the widths that occur most often.
-fn commonest(widths: impl Iterator<Item = usize>) -> usize {
-    let mut counts = BTreeMap::new();
-    widths.for_each(|width| *counts.entry(width).or_insert(0) += 1);
-    counts.into_iter().rev().max_by_key(|(_, count)| *count).map_or(0, |(width, _)| width)
 }
 
 /// Refuses a document that reads as text, because any of its lines could be a member id. Shops export HTML under the name `.xls`.
@@ -314,53 +219,14 @@ fn refuse_document(first: &Row) -> Result<(), Unclear> {
     Ok(())
 }
 
-/// Whether the lines of a row have another id of the kind of `known`. Logins have any form, so only their line tells them from a note.
-fn joins_customers(row: &Row, column: usize, known: &str, is_contact: fn(&str) -> bool) -> bool {
-    let is_id = |text: &str| {
-        if is_contact(known) { is_contact(text) } else { row.joined.has_cells && text.is_ascii() }
-    };
-    row.joined.in_column(column).any(|text| is_like(text, known) || is_id(text))
-}
-
 fn no_customers() -> Unclear {
     Unclear::new("no_codes", "the file has no customers")
-}
-
-/// The number of rows before the first customer. In doubt a row is a customer, because a link too many does no harm.
-fn header_rows(rows: &[Row], (first_full, column): (usize, usize), name: Option<&str>) -> usize {
-    let is_named = |row: &Row| {
-        name.is_some_and(|name| {
-            name.trim().parse::<usize>().is_err()
-                && row.cell(column).to_lowercase() == name.trim().to_lowercase()
-        })
-    };
-    if let Some(index) = rows.iter().take(HEADER_ROWS).position(is_named) {
-        return index + 1;
-    }
-    let is_title = |cell: &String| {
-        let cell = cell.to_lowercase();
-        let is_word = |word: &&str| {
-            if word.is_ascii() {
-                cell.split([' ', '_', '-']).any(|part| part.strip_prefix('e').unwrap_or(part) == *word)
-            } else {
-                cell.contains(word)
-            }
-        };
-        NAME_WORDS.iter().any(is_word)
-    };
-    let is_header = |index: &usize| {
-        let cells = &rows[*index].cells;
-        cells.iter().all(|cell| !has_digit(cell) && !cell.contains('@')) && cells.iter().any(is_title)
-    };
-    // A column may lack its name, and a row with a cell too many is the first full one.
-    let names_columns = |index: &usize| filled_width(&rows[*index].cells) > 1;
-    let earlier = (0..first_full).filter(names_columns);
-    earlier.chain([first_full, 0]).find(is_header).map_or(0, |index| index + 1)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::NumberFormat;
 
     fn is_phone(cell: &str) -> bool {
         cell.starts_with("010-") && cell.len() == 13
@@ -368,8 +234,9 @@ mod tests {
 
     fn read(bytes: &[u8], column: Option<&str>) -> Result<Vec<String>, &'static str> {
         let options = CodeFileOptions { column: column.map(Into::into), ..CodeFileOptions::default() };
-        let list = CustomerList::read(bytes, &options, is_phone).map_err(|unclear| unclear.reason)?;
-        Ok(list.customers().filter(|row| row.flaws.is_empty()).map(|row| row.id.into()).collect())
+        let list = CustomerList::read(bytes, &options).map_err(|unclear| unclear.reason)?;
+        let ids = list.id_column(is_phone).map_err(|unclear| unclear.reason)?;
+        Ok(list.customers(ids).map(|row| row.id.into()).collect())
     }
 
     #[test]
@@ -378,17 +245,12 @@ mod tests {
         for (text, column) in [
             ("010-1111-2222\n010-3333-4444", None),
             ("\u{feff}전화번호\r\n010-1111-2222\r\n\r\n 010-3333-4444 \r\n", None),
-            ("이름,연락처\n김,010-1111-2222\n이,010-3333-4444\n합계,2\n", Some("연락처")),
+            ("이름,연락처\n김,010-1111-2222\n이,010-3333-4444\n", Some("연락처")),
             ("VIP;\nName;Phone\nKim;010-1111-2222\nLee;010-3333-4444\n", Some("2")),
-            ("이름,전화\n김,010-1111-2222,VIP\n이,010-3333-4444,VIP\n", Some("2")),
+            ("주소1,전화1\n김,010-1111-2222,VIP\n이,010-3333-4444,VIP\n", Some("2")),
             ("kim\t010-1111-2222\nlee\t010-3333-4444\n", Some("2")),
         ] {
             assert_eq!(read(text.as_bytes(), column), phones, "{text}");
-            let options = CodeFileOptions { column: column.map(Into::into), ..CodeFileOptions::default() };
-            let list = CustomerList::read(text.as_bytes(), &options, is_phone).unwrap();
-            let id_in = |line| list.customers().find(|row| row.line == line).map(|row| row.id.into());
-            let book = list.with_column("Link", |_| false, id_in).unwrap();
-            assert_eq!(read(&book, Some("link")), phones, "{text}");
         }
         assert_eq!(read(b"david\nheidi\n", None).unwrap(), ["david", "heidi"]);
     }
@@ -396,35 +258,44 @@ mod tests {
     #[test]
     fn a_file_without_a_clear_list_is_refused() {
         for (text, reason) in
-            [("kim,1\nlee,2\n", "column"), ("phone\n", "no_codes"), (&"u\n".repeat(ROWS + 11), "too_large")]
+            [("kim,1\nlee,2\n", "column"), ("\n", "no_codes"), (&"u\n".repeat(ROWS + 11), "too_large")]
         {
             assert_eq!(read(text.as_bytes(), None), Err(reason));
-        }
-        for text in
-            ["전화,이름,전화,이름\n010-1111-2222,김,010-3333-4444,이\n", "010-1111-2222,010-3333-4444"]
-        {
-            assert_eq!(read(text.as_bytes(), Some("1")), Err("side_by_side"));
         }
     }
 
     #[test]
-    fn a_row_whose_id_may_be_wrong_has_a_flaw() {
-        for (text, column, flaw) in [
-            ("a,x,1001\nb,x, 101,1002\n", "3", Flaw::Shifted),
-            ("name,city,id,memo\nb,x, 101,1002,\n", "3", Flaw::Shifted),
-            ("name,city,id,\na,x,1001,\nb,x,101,1002\n", "3", Flaw::Shifted),
-            ("name,id,age\na,1001,30\n1002,40\n", "2", Flaw::Shifted),
-            ("a,010-1111-2222,\"VIP\nb,010-3333-4444,\"x\"\n", "2", Flaw::OpenQuote),
-            ("id,memo\nlee22,\"\nparkminsu,\"\n", "1", Flaw::OpenQuote),
-            ("id,memo,age\nlee22,\",3\npark.minsu,\",4\n", "1", Flaw::OpenQuote),
-            ("id,name,memo\nsunny_lee,이,\"VIP\npark,박\"\n", "1", Flaw::OpenQuote),
-            ("a,010-1111-2222,\"\nb, 101,010-3333-4444,\"\n", "2", Flaw::OpenQuote),
-            ("id\n1001\nid\n", "1", Flaw::NoText),
-            ("1.01111E+15\n", "1", Flaw::NoText),
-        ] {
-            let options = CodeFileOptions { column: Some(column.into()), ..CodeFileOptions::default() };
-            let list = CustomerList::read(text.as_bytes(), &options, is_phone).unwrap();
-            assert_eq!(list.customers().last().unwrap().flaws.last(), Some(&flaw), "{text}");
+    fn a_workbook_comes_back_with_the_same_cells_and_one_column_of_links() {
+        let (date, won) = (NumberFormat::BuiltIn(14), NumberFormat::Custom("#,##0\"원\"".into()));
+        let memo = format!(" ={}\n", "메모".repeat(100));
+        let write = |link: Option<&str>| {
+            let widths = [18, 18, 0, 18].into_iter().chain(link.map(|_| 90));
+            let mut book =
+                Workbook::new(Vec::new(), widths.map(|width| (String::new(), width)).collect()).unwrap();
+            book.is_1904 = true;
+            book.push([Cell::Text("VIP"), Cell::Formatted(1.0, &date), Cell::Empty, Cell::Empty]).unwrap();
+            book.push([]).unwrap();
+            book.push(
+                ["id", "생일", "금액", "주소1"].into_iter().chain(link.map(|_| "Link")).map(Cell::Text),
+            )
+            .unwrap();
+            let kim = [
+                Cell::Text("'007"),
+                Cell::Formatted(32_878.5, &date),
+                Cell::Formatted(1e3, &won),
+                Cell::Text(&memo),
+            ];
+            book.push(kim.into_iter().chain(link.map(Cell::Text))).unwrap();
+            book.push_row([Cell::Text("008"), Cell::Bool(true), Cell::Empty, Cell::Empty], true).unwrap();
+            book.finish().unwrap()
+        };
+        let options = CodeFileOptions { column: Some("id".into()), ..CodeFileOptions::default() };
+        for earlier in [None, Some("#token=old")] {
+            let list = CustomerList::read(&write(earlier), &options).unwrap();
+            assert_eq!(list.first_rows().next().unwrap().1[1], "1904-01-02");
+            let links = [Some("#token=new".into()), None].into_iter();
+            let returned = list.with_links(list.id_column(is_phone).unwrap(), "Link", links).unwrap();
+            assert_eq!(returned, write(Some("#token=new")));
         }
     }
 }

@@ -1,18 +1,21 @@
 //! The number formats of a workbook (ECMA-376, part 1, 18.8.30 and 18.8.31). They can show a cell as something else.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, sync::Arc};
 
 use super::{
     bounds,
     package::{Node, Package, too_many_parts},
     unclear::Unclear,
 };
+use crate::NumberFormat;
 
 #[derive(Default)]
 pub(super) struct Formats {
     /// The id of the format of each cell style.
     of_styles: Vec<u32>,
     by_id: HashMap<u32, Format>,
+    /// The formats as the workbook has them, by id.
+    originals: HashMap<u32, Arc<NumberFormat>>,
 }
 
 /// What a format does to the value of a cell.
@@ -28,19 +31,22 @@ pub(super) struct Format {
 impl Formats {
     pub(super) fn read(package: &mut Package<'_>, path: &str) -> Result<Formats, Unclear> {
         let by_id = (0..=58).filter_map(|id| Some((id, Format::new(built_in(id)?.into())))).collect();
-        let (mut formats, mut list) = (Formats { of_styles: Vec::new(), by_id }, "");
+        let (mut formats, mut list) = (Formats { by_id, ..Formats::default() }, "");
         package.visit(path, &mut |node| {
             match (node, list) {
                 (Node::Open("numFmts", _), _) => list = "formats",
                 (Node::Open("cellXfs", _), _) => list = "styles",
                 (Node::Close("numFmts" | "cellXfs"), _) => list = "",
                 (Node::Open("numFmt", format), "formats") => {
-                    formats
-                        .by_id
-                        .extend(format.number("numFmtId").zip(format.text("formatCode").map(Format::new)));
+                    if let Some((id, code)) = format.number("numFmtId").zip(format.text("formatCode")) {
+                        formats.originals.insert(id, Arc::new(NumberFormat::Custom(code.clone())));
+                        formats.by_id.insert(id, Format::new(code));
+                    }
                 }
                 (Node::Open("xf", style), "styles") => {
-                    formats.of_styles.push(style.number("numFmtId").unwrap_or(0))
+                    let id = style.number("numFmtId").unwrap_or(0);
+                    formats.originals.entry(id).or_insert_with(|| Arc::new(NumberFormat::BuiltIn(id)));
+                    formats.of_styles.push(id);
                 }
                 _ => {}
             }
@@ -50,6 +56,12 @@ impl Formats {
             if formats.by_id.len() > bounds::PARTS { Err(too_many_parts()) } else { Ok(true) }
         })?;
         Ok(formats)
+    }
+
+    pub(super) fn original(&self, style: usize) -> Arc<NumberFormat> {
+        self.of_styles
+            .get(style)
+            .map_or_else(|| Arc::new(NumberFormat::BuiltIn(0)), |id| self.originals[id].clone())
     }
 
     pub(super) fn of_style(&self, style: usize) -> Option<&Format> {

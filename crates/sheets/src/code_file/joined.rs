@@ -13,8 +13,6 @@ const VALUE_BYTES: usize = 128;
 pub(super) struct Joined {
     /// The codes and ids that the lines would have as rows of their own, each with its possible columns.
     values: Vec<(RangeInclusive<usize>, String)>,
-    /// Whether a later line has a separator within the quotation marks.
-    pub(super) has_cells: bool,
 }
 
 impl Joined {
@@ -38,11 +36,7 @@ impl Joined {
                 }
             }
         }
-        let has_cells = lines
-            .lines()
-            .skip(1)
-            .any(|line| line.split('"').next().is_some_and(|quoted| quoted.contains(separator)));
-        Joined { values, has_cells }
+        Joined { values }
     }
 
     /// Adds the values of a header, which has no code to compare them with.

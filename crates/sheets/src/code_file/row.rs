@@ -2,7 +2,7 @@
 
 use dibs_model::limits;
 
-use super::{bounds::CELL_BYTES, joined::Joined};
+use super::{bounds::CELL_BYTES, joined::Joined, original::Original};
 
 /// What tables call a row of sums, in lower case.
 const TOTALS: [&str; 9] =
@@ -20,6 +20,8 @@ pub(super) struct Row {
     /// Whether the workbook does not show it.
     pub(super) is_hidden: bool,
     pub(super) joined: Joined,
+    /// By column. Empty unless the reader keeps them.
+    pub(super) originals: Vec<(usize, Original)>,
 }
 
 impl Row {
@@ -34,13 +36,15 @@ impl Row {
             is_unfinished: false,
             is_hidden: false,
             joined: Joined::default(),
+            originals: Vec::new(),
         })
     }
 
     /// About the memory that it needs.
     pub(super) fn bytes(&self) -> usize {
         let texts = self.cells.iter().chain(self.doubts.iter().map(|(_, why)| why));
-        texts.chain(self.joined.texts()).map(|text| size_of::<String>() + text.len()).sum()
+        let originals = self.originals.iter().filter_map(|(_, original)| original.text()).map(str::len);
+        texts.chain(self.joined.texts()).map(|text| size_of::<String>() + text.len()).chain(originals).sum()
     }
 
     /// The text of a cell. A row can end before the column.
@@ -54,6 +58,10 @@ impl Row {
         let cell = self.cell(column);
         let has_code = is_code(cell) && has_digit(cell) && cell.parse::<u32>().is_err();
         !has_code && self.cells.iter().find(|cell| !cell.is_empty()).is_some_and(is_word)
+    }
+
+    pub(super) fn original(&self, column: usize) -> Option<&Original> {
+        self.originals.iter().find(|(own, _)| *own == column).map(|(_, original)| original)
     }
 
     pub(super) fn doubt(&self, column: usize) -> Option<&str> {
@@ -83,13 +91,8 @@ pub(super) fn clean(cell: &str) -> String {
     }
 }
 
-/// Whether [`clean`] has cut the cell.
-pub(super) fn is_cut(cell: &str) -> bool {
-    cell.len() > CELL_BYTES - char::MAX_LEN_UTF8 && cell.ends_with('…')
-}
-
 /// Whether the cell is a number such as `1.23457E+15`.
-fn is_shortened(cell: &str) -> bool {
+pub(super) fn is_shortened(cell: &str) -> bool {
     cell.contains("E+") && cell.starts_with(|char: char| char.is_ascii_digit())
 }
 

@@ -3,6 +3,7 @@
 use super::{
     bounds,
     formats::Formats,
+    original::{Keep, Original},
     package::{Attributes, Node, unreadable},
     row::{Row, clean},
     strings::{RichText, SharedTexts},
@@ -19,12 +20,14 @@ const LEAST_WIDTH: f64 = 0.5;
 pub(super) struct SheetReader<'a> {
     shared: &'a SharedTexts,
     formats: &'a Formats,
+    keep: Keep,
     pub(super) hidden_columns: [bool; bounds::COLUMNS],
     /// From 1.
     line: usize,
     is_row_hidden: bool,
     cells: Vec<String>,
     doubts: Vec<(usize, String)>,
+    originals: Vec<(usize, Original)>,
     cell: Cell,
 }
 
@@ -40,15 +43,17 @@ struct Cell {
 }
 
 impl<'a> SheetReader<'a> {
-    pub(super) fn new(shared: &'a SharedTexts, formats: &'a Formats) -> SheetReader<'a> {
+    pub(super) fn new(shared: &'a SharedTexts, formats: &'a Formats, keep: Keep) -> SheetReader<'a> {
         SheetReader {
             shared,
             formats,
+            keep,
             hidden_columns: [false; bounds::COLUMNS],
             line: 0,
             is_row_hidden: false,
             cells: Vec::new(),
             doubts: Vec::new(),
+            originals: Vec::new(),
             cell: Cell::default(),
         }
     }
@@ -97,6 +102,13 @@ impl<'a> SheetReader<'a> {
         let format = self.formats.of_style(style);
         let number = matches!(&**kind, "" | "n").then(|| value.trim().parse::<f64>().ok()).flatten();
         let is_empty = !has_value || value.is_empty() && kind != "str";
+        let value = if kind == "s" && !is_empty {
+            let shared = value.trim().parse().ok().and_then(|index| self.shared.get(index));
+            shared.ok_or_else(|| unreadable("a cell names no text"))?
+        } else {
+            &value
+        };
+        let is_date = format.is_some_and(|format| format.is_date);
         // What cannot be a code gets a text that is none.
         let (text, is_changed) = match (&**kind, number) {
             // Libraries that write workbooks do not compute formulas. They store no result, or 0.
@@ -106,17 +118,9 @@ impl<'a> SheetReader<'a> {
             _ if is_empty => return Ok(()),
             ("b", _) => (format!("({})", value != "0"), false),
             ("d", _) => ("(a date)".into(), false),
-            (_, Some(_)) if format.is_some_and(|format| format.is_date) => ("(a date)".into(), false),
+            (_, Some(_)) if is_date => ("(a date)".into(), false),
             (_, Some(number)) => (text_of(number), format.is_some_and(|format| format.changes_numbers)),
-            (kind, None) => {
-                let shared = || self.shared.get(value.trim().parse().ok()?);
-                let text = if kind == "s" {
-                    shared().ok_or_else(|| unreadable("a cell names no text"))?
-                } else {
-                    &value
-                };
-                (clean(text), format.is_some_and(|format| format.changes_texts))
-            }
+            (_, None) => (clean(value), format.is_some_and(|format| format.changes_texts)),
         };
         if text.is_empty() || column == 0 {
             return Ok(());
@@ -132,6 +136,17 @@ impl<'a> SheetReader<'a> {
             );
             self.doubts.push((column - 1, why));
         }
+        if self.keep == Keep::Originals {
+            let original = match number.filter(|number| number.is_finite()) {
+                Some(value) => {
+                    Some(Original::Number { value, format: self.formats.original(style), is_date })
+                }
+                None if kind == "b" => Some(Original::Bool(value != "0")),
+                None => Original::of_text(value, &text),
+            };
+            self.originals.retain(|(own, _)| *own != column - 1);
+            self.originals.extend(original.map(|original| (column - 1, original)));
+        }
         self.cells.resize(self.cells.len().max(column), String::new());
         self.cells[column - 1] = text;
         Ok(())
@@ -141,7 +156,7 @@ impl<'a> SheetReader<'a> {
         let doubts = std::mem::take(&mut self.doubts);
         let mut row = Row::new(self.line, std::mem::take(&mut self.cells))?;
         row.doubts.extend(doubts);
-        Some(Row { is_hidden: self.is_row_hidden, ..row })
+        Some(Row { is_hidden: self.is_row_hidden, originals: std::mem::take(&mut self.originals), ..row })
     }
 }
 

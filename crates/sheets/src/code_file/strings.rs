@@ -2,6 +2,7 @@
 
 use super::{
     bounds,
+    original::Keep,
     package::{Node, Package, too_long_text},
     row::clean,
     unclear::Unclear,
@@ -24,10 +25,11 @@ struct Page {
 }
 
 impl SharedTexts {
-    pub(super) fn read(package: &mut Package<'_>, path: &str) -> Result<SharedTexts, Unclear> {
+    pub(super) fn read(package: &mut Package<'_>, path: &str, keep: Keep) -> Result<SharedTexts, Unclear> {
         let (mut shared, mut text) = (SharedTexts::default(), RichText::default());
         package.visit(path, &mut |node| {
             match node {
+                Node::Close("si") if keep == Keep::Originals => shared.push(&text.take())?,
                 Node::Close("si") => shared.push(&clean(&text.take()))?,
                 node => text.add(&node)?,
             }

@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use super::{row::has_digit, titles::Role, unclear::Unclear};
+use super::{row::has_digit, titles::is_about_customers, unclear::Unclear};
 
 /// What exports write for a missing value, in lower case.
 const PLACEHOLDERS: [&str; 6] = ["null", "none", "nan", "undefined", "true", "false"];
@@ -30,7 +30,7 @@ pub(super) fn find(name: Option<&str>, rows: &[(usize, String)]) -> Option<Uncle
             || PLACEHOLDERS.iter().any(is)
             || !code.bytes().any(|byte| byte.is_ascii_alphanumeric())
     };
-    let title = rows.first().filter(|(_, code)| Role::of(code) != Role::Other);
+    let title = rows.first().filter(|(_, code)| is_about_customers(code));
     if let Some((line, code)) = title.or_else(|| rows.iter().find(|(_, code)| is_no_code(code))) {
         let why = format!("{code:?} looks like a header or a missing value. Remove the line");
         return Some(Unclear::at("word", *line, code, why));

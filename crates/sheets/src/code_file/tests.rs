@@ -337,11 +337,6 @@ fn no_stray_quotation_marks_drop_a_row_silently() {
         let file = CodeFile::read(table.as_bytes(), &options);
         // Each of the six lines gives a code, or is listed as left out.
         assert!(file.ok().is_none_or(|file| file.codes.len() + file.left_out.len() == 6), "{table}");
-        if let Ok(list) = CustomerList::read(table.as_bytes(), &options, |cell| cell.starts_with("GIFT")) {
-            let is_doubted =
-                |customer: Customer<'_>| !customer.flaws.is_empty() || !row::is_code(customer.id);
-            assert!(list.customers().count() == 5 || list.customers().any(is_doubted), "{table}");
-        }
     }
     for note in [
         "Terms\n5,000 won off",

@@ -8,6 +8,7 @@ use super::{
     bounds,
     joined::Joined,
     lines::{Lines, encoding_of_table, too_long_row},
+    original::{Keep, Original},
     row::{Row, clean},
     unclear::Unclear,
 };
@@ -22,7 +23,11 @@ const CELLS: usize = 16_384;
 const HEAD_BYTES: usize = 64 * 1024;
 
 /// Splits a text into rows and cells. Leaves out empty rows.
-pub(super) fn read(bytes: &[u8], each: &mut dyn FnMut(Row) -> Result<(), Unclear>) -> Result<(), Unclear> {
+pub(super) fn read(
+    bytes: &[u8],
+    keep: Keep,
+    each: &mut dyn FnMut(Row) -> Result<(), Unclear>,
+) -> Result<(), Unclear> {
     let encoding = encoding_of_table(bytes);
     check_kind(bytes, encoding)?;
     let separator = separator(Lines::new(bytes, encoding))?.unwrap_or(NO_SEPARATOR);
@@ -37,7 +42,7 @@ pub(super) fn read(bytes: &[u8], each: &mut dyn FnMut(Row) -> Result<(), Unclear
         let line = if line.contains('"') { spaced_quote.replace_all(line, "$1\"") } else { line.into() };
         let is_whole = !line.is_empty() && record.add(line.as_bytes())? || record.add(b"\n")?;
         record.line.get_or_insert(lines.number);
-        if is_whole && let Some(row) = record.take()? {
+        if is_whole && let Some(row) = record.take(keep)? {
             each(Row { is_unfinished: lines.is_unfinished, ..row })?;
         }
     }
@@ -46,7 +51,7 @@ pub(super) fn read(bytes: &[u8], each: &mut dyn FnMut(Row) -> Result<(), Unclear
         return Err(record.too_long());
     }
     record.add(b"")?;
-    record.take()?.map_or(Ok(()), |row| each(Row { is_unfinished: lines.is_unfinished, ..row }))
+    record.take(keep)?.map_or(Ok(()), |row| each(Row { is_unfinished: lines.is_unfinished, ..row }))
 }
 
 fn check_kind(bytes: &[u8], encoding: &'static Encoding) -> Result<(), Unclear> {
@@ -135,19 +140,28 @@ impl Record {
         }
     }
 
-    fn take(&mut self) -> Result<Option<Row>, Unclear> {
+    fn take(&mut self, keep: Keep) -> Result<Option<Row>, Unclear> {
         let ends = &self.ends[..std::mem::take(&mut self.cells)];
         let ranges = std::iter::once(&0).chain(ends).zip(ends);
-        let mut cells = ranges.map(|(start, end)| clean(&String::from_utf8_lossy(&self.text[*start..*end])));
+        let texts = ranges.map(|(start, end)| String::from_utf8_lossy(&self.text[*start..*end]));
+        let mut cells = texts.clone().map(|text| clean(&text));
         let kept: Vec<String> = cells.by_ref().take(bounds::COLUMNS).collect();
         if cells.any(|cell| !cell.is_empty()) {
             return Err(too_wide());
         }
+        let originals = match keep {
+            Keep::Cleaned => Vec::new(),
+            Keep::Originals => texts
+                .zip(&kept)
+                .enumerate()
+                .filter_map(|(column, (text, cleaned))| Some((column, Original::of_text(&text, cleaned)?)))
+                .collect(),
+        };
         let lines = Some(&*self.written).filter(|lines| lines.trim_ascii_end().contains(&b'\n'));
         let joined = Joined::of(&String::from_utf8_lossy(lines.unwrap_or_default()), self.separator, &kept);
         self.written.clear();
         self.length = 0;
-        Ok(self.line.take().and_then(|line| Row::new(line, kept)).map(|row| Row { joined, ..row }))
+        Ok(self.line.take().and_then(|line| Row::new(line, kept)).map(|row| Row { joined, originals, ..row }))
     }
 
     fn too_long(&self) -> Unclear {

@@ -1,8 +1,9 @@
 //! Finds the sheet with the codes in an Excel workbook (xlsx).
 
 use super::{
-    bounds,
+    SheetInfo,
     formats::Formats,
+    original::Keep,
     package::Package,
     row::{Row, clean},
     sheet::SheetReader,
@@ -24,6 +25,8 @@ pub(super) struct Workbook<'a> {
     sheets: Vec<Sheet>,
     shared: SharedTexts,
     formats: Formats,
+    keep: Keep,
+    is_1904: bool,
 }
 
 struct Sheet {
@@ -40,7 +43,7 @@ struct Link {
 }
 
 impl<'a> Workbook<'a> {
-    pub(super) fn open(bytes: &'a [u8]) -> Result<Workbook<'a>, Unclear> {
+    pub(super) fn open(bytes: &'a [u8], keep: Keep) -> Result<Workbook<'a>, Unclear> {
         if is_old_or_encrypted(bytes) {
             return Err(Unclear::new(
                 "unreadable",
@@ -68,9 +71,11 @@ impl<'a> Workbook<'a> {
             paths.into_iter().find(|path| package.find(path).is_some())
         });
         let shared =
-            shared.map(|path| SharedTexts::read(&mut package, &path)).transpose()?.unwrap_or_default();
+            shared.map(|path| SharedTexts::read(&mut package, &path, keep)).transpose()?.unwrap_or_default();
         let formats = styles.map(|path| Formats::read(&mut package, &path)).transpose()?.unwrap_or_default();
-        Ok(Workbook { package, sheets, shared, formats })
+        let systems = package.list(&main, "workbookPr", |properties| properties.text("date1904"))?;
+        let is_1904 = systems.iter().any(|flag| flag == "1" || flag == "true");
+        Ok(Workbook { package, sheets, shared, formats, keep, is_1904 })
     }
 
     /// The index of the named sheet, or else of the only visible sheet that has a row. `None` if all sheets are empty.
@@ -107,16 +112,16 @@ impl<'a> Workbook<'a> {
         }
     }
 
-    /// Passes the rows of a sheet to `each`, while it returns true. Returns which columns are hidden.
+    /// Passes the rows of a sheet to `each`, while it returns true.
     pub(super) fn read(
         &mut self,
         sheet: usize,
         each: &mut dyn FnMut(Row) -> Result<bool, Unclear>,
-    ) -> Result<[bool; bounds::COLUMNS], Unclear> {
-        let mut reader = SheetReader::new(&self.shared, &self.formats);
+    ) -> Result<SheetInfo, Unclear> {
+        let mut reader = SheetReader::new(&self.shared, &self.formats, self.keep);
         self.package
             .visit(&self.sheets[sheet].path, &mut |node| reader.read(&node)?.map_or(Ok(true), &mut *each))?;
-        Ok(reader.hidden_columns)
+        Ok(SheetInfo { hidden_columns: reader.hidden_columns, is_1904: self.is_1904 })
     }
 }
 

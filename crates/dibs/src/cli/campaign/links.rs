@@ -23,8 +23,8 @@ pub(crate) enum LinkCommand {
         /// What the ids are. The first links of a campaign fix it. Needed if the ids leave a doubt
         #[arg(long, value_name = "KIND", value_parser = ["phone", "email", "member"])]
         id_kind: Option<String>,
-        /// Member ids that look alike, such as A001 and a001, are different people
-        #[arg(long)]
+        /// Accepted for compatibility. It has no effect
+        #[arg(long, hide = true)]
         allow_similar: bool,
     },
     /// Withdraw personal links. Coupons stay, and a link that is made afterwards is a new one
