@@ -59,6 +59,11 @@ for (const size of ['phone', 'desk']) {
     await heading(page, '사용 가능');
     for (const text of ['딸기 라떼 1잔 무료', '매장 주문 시, 레귤러 사이즈', '2장', code]) await see(page, text);
     await lacks(page, 'user-');
+    equal(
+      /성수점.*기한.*유의사항\s+매장 주문 시/s.test(await page.locator('.till-body').innerText()),
+      true,
+      'terms come last',
+    );
     await inspect(page, `till-usable-${size}`);
     await press(page, '사용 처리');
     await heading(page, '처리 완료');

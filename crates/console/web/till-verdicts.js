@@ -35,7 +35,7 @@ const verdicts = {
     tone: 'yes',
     icon: 'check',
     lead: benefitOf(shown.offer),
-    text: shown.offer.page.conditions?.map((text) => textOf(text)).join('\n'),
+    conditions: shown.offer.page.conditions?.map((text) => html`<li>${textOf(text)}</li>`),
     facts: [...terms(t, shown), [t.end, until(t, shown.coupon)]],
     actions: canRedeem()
       ? [Button('scan', t.leave, 'text'), Button('redeem', t.redeem)]
@@ -151,6 +151,7 @@ export function Verdict(t, shown, till) {
     <p class="lead">${lead && html`<b>${lead}</b>`} ${text}</p>
     ${refused && html`<p class="refused">${Icon('alert')}${refused === '/redeem' ? t.notRedeemed : t.notUndone}</p>`}
     ${more}
-    ${facts && Facts([...facts, [t.code, coupon?.code ?? code]])}`;
+    ${facts && Facts([...facts, [t.code, coupon?.code ?? code]])}
+    ${own.conditions && html`<div class="conditions"><h2>${t.conditions}</h2><ul>${own.conditions}</ul></div>`}`;
   return { tone, body, actions };
 }
