@@ -153,7 +153,7 @@ await test('a draft is published, paused, resumed, restocked and ended, each aft
   await server.api('campaigns/dawn/page', { description }, 'PUT');
   await act(page, 'Restock', (dialog) => dialog.getByLabel('Coupons to add').fill('5'));
   equal((await now()).stock, 25);
-  equal((await server.api('campaigns/dawn/page')).description.ko.match(/선착순 \d+장/)[0], '선착순 25장');
+  equal((await server.api('campaigns/dawn/page')).description.ko, '선착순 25명 · 1인 1장');
   await press(page, 'Restock');
   await page.getByRole('dialog').waitFor();
   await server.api('campaigns/dawn/restock', { units: 10 });

@@ -76,7 +76,7 @@ for (const size of ['desk', 'phone']) {
     await fill(page, { 시작일: '2099-03-09', 종료일: '2099-03-15', '브랜드 색': '#d6284b' });
     await pick(page, '매장');
     await fill(page, { '매장 1 이름': '성수점', '매장 2 이름': '연남점', '매장별 하루 수량': 20 });
-    const rules = '매일 오전 10시에 매장마다 20장, 한 사람은 하루 1장';
+    const rules = '매일 오전 10시에 매장마다 20장, 1인 하루 1장';
     equal((await summary(page))[0], rules);
     await upload(page, '이미지 올리기', 'latte.png', '<svg onload="alert(1)"/>');
     await refusedAt(page, '대표 이미지', '이미지로 읽을 수 없는 파일입니다');
@@ -112,7 +112,7 @@ for (const size of ['desk', 'phone']) {
       [offer.conditions, offer.names, offer.color],
       [['매장 주문 시', '레귤러 사이즈'], { store: '매장' }, '#d6284b'],
     );
-    equal(offer.description.ko, '매일 오전 10시에 매장마다 20~30장, 모두 350장, 한 사람은 하루 1장');
+    equal(offer.description.ko, '매일 오전 10시 · 하루 선착순 50명 · 1인 하루 1장 · 2099년 3월 15일(일)까지');
     equal((await fetch(`${server.url}/dibs-picture-${offer.picture}`)).headers.get('content-type'), 'image/jpeg');
     await page.finish();
   });
@@ -178,7 +178,7 @@ const hardEvents = {
       await addCondition(page, 'stickers', '숫자 범위', { 최소: 17 });
       await allowAgain(page);
     },
-    '매일 오전 7시에 매장·상품마다 20장, 한 사람은 일주일에 5장, 대상은 stickers 17 이상',
+    '매일 오전 7시에 매장·상품마다 20장, 1인 일주일에 5장, 대상은 stickers 17 이상',
   ],
   chicken: [
     'daily',
@@ -191,7 +191,7 @@ const hardEvents = {
       await fill(page, { '받은 뒤 사용 기간': 1 });
       await field(page, '마지막 날 자정까지 사용').check();
     },
-    '매일 오후 5시·오후 7시에 회차당 선착순 5,000장, 한 사람은 기간 중 1장',
+    '매일 오후 5시·오후 7시에 회차당 선착순 5,000장, 1인 기간 중 1장',
   ],
   'city-vouchers': [
     'once',
@@ -210,8 +210,8 @@ const hardEvents = {
       await addCondition(page, 'birth_parity', '다음 값 중 하나', { 값: 'even, odd' });
       await allowAgain(page);
     },
-    '2030년 5월 1일(수) 오전 9시부터 2회 열어 기간 중 선착순 3,500,000장, 회차당 birth_parity마다 1,750,000~3,500,000장, ' +
-      '한 사람은 기간 중 1번, 대상은 birth_parity 값이 even·odd인 고객',
+    '2030년 5월 1일(수) 오전 9시부터 2회 오픈, 기간 중 선착순 3,500,000장, 회차당 birth_parity마다 1,750,000~3,500,000장, ' +
+      '1인 기간 중 1번, 대상은 birth_parity 값이 even·odd인 고객',
   ],
   trains: [
     'pay',
@@ -231,7 +231,7 @@ const hardEvents = {
       await field(page, '결제 서버만 확정 가능').check();
       await allowAgain(page);
     },
-    '2030년 8월 20일(화) 오전 7시에 train마다 900장, 한 사람은 12장, 대상은 guest 값이 true 외인 고객, ' +
+    '2030년 8월 20일(화) 오전 7시에 train마다 900장, 1인 12장, 대상은 guest 값이 true 외인 고객, ' +
       '2030년 8월 24일(토)까지 결제하면 확정',
   ],
   lodging: [
@@ -244,7 +244,7 @@ const hardEvents = {
       await field(page, '쓰지 않고 만료된 쿠폰').selectOption({ label: '누구에게나 다시 발급' });
       await addCondition(page, 'adult', '다음 값 중 하나', { 값: 'true' });
     },
-    '매일 오전 10시에 기간 중 선착순 320,000장, 한 사람은 기간 중 1장, 대상은 adult 값이 true인 고객',
+    '매일 오전 10시에 기간 중 선착순 320,000장, 1인 기간 중 1장, 대상은 adult 값이 true인 고객',
   ],
 };
 
@@ -756,7 +756,7 @@ await test('the editor offers a draw against scripts, also with choices, quantit
   await paste(page, '매장', '성수점\n연남점');
   await shown(page, '추첨이 없으면 사람보다 빠른 매크로가 쿠폰을 가져갑니다');
   await field(page, '처음 10초 동안은 언제 눌러도 같은 기회').check();
-  await shown(page, '10초 동안 응모받아 매장마다 추첨으로 20장');
+  await shown(page, '10초 동안 응모받아 매장마다 20장 추첨');
   await pick(page, '미당첨');
   await shown(page, '예비 순번대로 드려요');
   await inspect(page, 'editor-draw-ko');

@@ -61,6 +61,20 @@ export function dailyPattern({ at, daily, zone, from = '', days = 0 } = {}) {
   return isDaily ? { start, end, times } : undefined;
 }
 
+/**
+ * The openings of the first day and the last opening of all, in ms, if the rounds are the same every day.
+ * @param {{ rounds?: Rounds, opens_at?: string, closes_at?: string }} campaign
+ */
+export function dailyOpenings({ rounds, opens_at: opening = '', closes_at: closing = '' }) {
+  const pattern = dailyPattern(rounds);
+  const isRegular = rounds?.every_seconds === 86_400 && !opensAtOnce({ opens_at: opening });
+  if (!pattern && !isRegular) return undefined;
+  const times = pattern?.times.map((time) => timeIn(`${pattern.start}T${time}`, pattern.zone)) ?? [Date.parse(opening)];
+  const planned = pattern ? daysBetween(pattern.start, pattern.end) + 1 : (rounds?.count ?? Infinity);
+  const days = Math.min(planned, Math.ceil((Date.parse(closing) - times[0]) / DAY_MS) || Infinity);
+  return { times, last: days < Infinity ? Math.max(...times) + (days - 1) * DAY_MS : undefined };
+}
+
 /** The hour of the first round on the day after a pattern, as a time of the browser.
  * @param {{ end: string, times: string[], zone?: string }} pattern */
 export const dayAfter = ({ end, times, zone }) => localTime(timeIn(`${addDays(end, 1)}T${times[0]}`, zone));

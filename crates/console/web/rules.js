@@ -2,11 +2,11 @@
 import { textOf } from './campaign-texts.js';
 import { dayWords, endWords, hourWords, timeWords, zoneWords } from './dates.js';
 import { count } from './html.js';
-import { isPeriod, limitsAfter, numbersOf } from './rules-limits.js';
+import { isPeriod, limitsAfter, numbersOf, ownerOf } from './rules-limits.js';
 import {
+  dailyOpenings,
   dailyPattern,
   dayAfter,
-  daysBetween,
   localTime,
   namedCount,
   namedTimes,
@@ -18,7 +18,7 @@ import { words } from './rules-words.js';
 const root = document.documentElement;
 const phrases = () => words[root.lang];
 const DESCRIPTION_CHARS = 200;
-const LISTED = 4;
+export const LISTED = 4;
 
 export const isSame = (a, b) => JSON.stringify(a) === JSON.stringify(b);
 export const sum = (numbers) => numbers.reduce((total, n) => total + n, 0);
@@ -42,7 +42,9 @@ function openingParts(campaign, t) {
   if (pattern && pattern.times.length > LISTED) [text, after] = [t.timesADay(pattern.times.length), t.afterRounds];
   else if (pattern) text = t.daily(times.slice(0, pattern.times.length).map(hourWords).join('·'));
   else if (times.length > 1) [text, after] = [t.listed(text, times.length), t.afterRounds];
-  else if (rounds?.every_seconds) [text, after] = [t.every(text, spanWords(rounds.every_seconds)), t.afterRounds];
+  else if (dailyOpenings(campaign) && !t.isFormer) text = t.daily(hourWords(opening));
+  else if (rounds?.every_seconds)
+    [text, after] = [t.every(isAtOnce ? t.fromNow : text, spanWords(rounds.every_seconds)), t.afterRounds];
   const seconds = drawSeconds(campaign);
   const rest = seconds ? t.draw({ text: spanWords(seconds), field: 'draw_seconds' }) : [after];
   return [{ text, field: 'opens_at' }, ...rest];
@@ -85,7 +87,7 @@ function limitWords(limit, campaign, page, t) {
     period === 'round' && !per.includes('user') && namedTimes(campaign.rounds) && hasOneRoundADay(campaign);
   const undrawn = keys.length || per.includes('user') ? amount : t.firstCome(amount);
   const won = isShare(per, campaign) && drawSeconds(campaign) ? t.drawn(amount) : undrawn;
-  return t.limit(isSaid ? '' : periodWords(period, campaign, t), keys.join('·'), won);
+  return t.limit(isSaid ? '' : periodWords(period, campaign, t), keys.join('·'), won, per.includes('user'));
 }
 
 // Whether a limit with one number for all its counters adds up to the stock.
@@ -107,11 +109,14 @@ function supplyClauses(campaign, page, t) {
   ];
 }
 
+const ownLimits = ({ limits = /** @type {any[]} */ ([]), per_user_limit: max }) => [
+  ...limits.filter(({ per }) => per.includes('user')),
+  ...(max ? [{ per: ['user'], max }] : []),
+];
+
 function personClauses(campaign, page, t) {
-  const { limits = [], per_user_limit: max } = campaign;
-  const own = [...limits.filter(({ per }) => per.includes('user')), ...(max ? [{ per: ['user'], max }] : [])];
   const part = (limit) => ({ text: limitWords(limit, campaign, page, t), field: 'per_user_limit' });
-  return own.map((limit, i) => (i ? [part(limit)] : [t.person, part(limit)]));
+  return ownLimits(campaign).map((limit, i) => (i ? [part(limit)] : [t.person, part(limit)]));
 }
 
 function conditionWords([key, test], page, t) {
@@ -134,12 +139,10 @@ function paymentWords({ hold_seconds: seconds, hold_until: until, hold_for_round
   return until ? t.payBy(endWords(until)) : (isForRound ? t.payInRound : t.payWithin)(spanWords(seconds));
 }
 
-function clauses(campaign, page, isPublic = false) {
-  const t = phrases();
+function clauses(campaign, page, t = phrases()) {
   const conditions = Object.entries(campaign.require ?? {}).map((entry) => conditionWords(entry, page, t));
   const rest = {
-    // The API shows the conditions only to staff.
-    require: conditions.length && (isPublic ? t.eligible : t.only(conditions.join(', '))),
+    require: conditions.length && t.only(conditions.join(', ')),
     hold_seconds: paymentWords(campaign, t),
     max_redemptions: campaign.max_redemptions && t.redemptions(campaign.max_redemptions),
   };
@@ -173,7 +176,7 @@ export function details(campaign, page) {
   const { rounds, choices = {}, valid_until: until, valid_days: days } = campaign;
   const pattern = dailyPattern(rounds);
   return [
-    pattern && t.days(dayWords(`${pattern.start}T12:00`), daysBetween(pattern.start, pattern.end) + 1),
+    pattern && t.days(dayWords(`${pattern.start}T12:00`), dayWords(`${pattern.end}T12:00`)),
     pattern?.zone && zoneWords(pattern.zone) !== zoneWords() && t.inZone(zoneWords(pattern.zone)),
     rounds?.count && t.rounds(rounds.count),
     rounds?.open_seconds && t.openFor(spanWords(rounds.open_seconds)),
@@ -190,23 +193,70 @@ export function details(campaign, page) {
   ].filter(Boolean);
 }
 
-// The sentence for customers, in both languages. A long one loses whole clauses, so that the rest stays true.
-// It leaves out the numbers of rounds that have begun, because it stays after them.
-export function description(campaign, page) {
+// The units that a limit allows for all choices together. Infinity if that is no single number.
+function capacityOf({ per, max, counts }, campaign) {
+  const keys = per.filter((key) => key !== 'round');
+  if (counts === 'wins' || !keys.every((key) => Array.isArray(campaign.choices?.[key]))) return Infinity;
+  const counters = keys.reduce((product, key) => product * campaign.choices[key].length, 1);
+  if (typeof max !== 'object') return max * counters;
+  const values = campaign.choices?.[ownerOf(max, per, campaign)] ?? [];
+  return (sum(values.map((value) => Number(max[value] ?? max['*']))) * counters) / values.length || Infinity;
+}
+
+// How many can win: in a round if that is one number, or else in the whole event.
+function winnerWords(campaign, t) {
+  const { stock, limits = [] } = campaign;
+  const least = (some) => Math.min(stock, ...some.map((limit) => capacityOf(limit, campaign)));
+  const units = least(limits);
+  const period = units < least(limits.filter(({ per }) => !per.includes('round'))) ? 'round' : undefined;
+  const allowsOne = ({ per, max }) => max === 1 && per.every((key) => key === 'user' || key === period);
+  const isOneEach = !(campaign.max_quantity > 1) && ownLimits(campaign).some(allowsOne);
+  const amount = (isOneEach ? t.people : t.units)(count(units));
+  return t.limit(periodWords(period, campaign, t), '', (drawSeconds(campaign) ? t.drawn : t.firstCome)(amount));
+}
+
+function cardPhrases(campaign, page) {
+  const t = phrases();
+  const [{ text: opening }] = openingParts(campaign, t);
+  const isAhead = /draft|scheduled/.test(campaign.state ?? 'draft') && !opensAtOnce(campaign);
+  const daily = dailyOpenings(campaign);
+  return [
+    campaign.rounds ? (namedTimes(campaign.rounds) || !opensAtOnce(campaign)) && opening : isAhead && t.opens(opening),
+    winnerWords(campaign, t),
+    personClauses(campaign, page, t).map(plain).join(', '),
+    daily?.last && t.until(dayWords(daily.last)),
+    // The API shows the conditions only to staff.
+    Object.keys(campaign.require ?? {}).length && t.eligible,
+    campaign.max_redemptions && t.redemptions(campaign.max_redemptions),
+  ].filter(Boolean);
+}
+
+// A long text loses whole phrases, so that the rest stays true. The numbers of rounds that have begun are left out.
+function describe(campaign, lang, separator, phrasesOf) {
   const shown = root.lang;
-  const ahead = { ...campaign, limits: limitsAfter(campaign) };
-  const inLanguage = (lang) => {
-    // Dates take their language from the document.
-    root.lang = lang;
-    const texts = clauses(ahead, page, true).map(plain);
-    while (texts.length > 1 && texts.join(', ').length > DESCRIPTION_CHARS) texts.pop();
-    return [...texts.join(', ')].slice(0, DESCRIPTION_CHARS).join('');
-  };
+  // Dates take their language from the document.
+  root.lang = lang;
   try {
-    return { ko: inLanguage('ko'), en: inLanguage('en') };
+    const texts = phrasesOf({ ...campaign, limits: limitsAfter(campaign) });
+    while (texts.length > 1 && texts.join(separator).length > DESCRIPTION_CHARS) texts.pop();
+    return [...texts.join(separator)].slice(0, DESCRIPTION_CHARS).join('');
   } finally {
     root.lang = shown;
   }
+}
+
+// The line on a messenger's card, such as `선착순 46명 · 1인 1장`, in both languages.
+export function description(campaign, page) {
+  const [ko, en] = ['ko', 'en'].map((lang) => describe(campaign, lang, ' · ', (ahead) => cardPhrases(ahead, page)));
+  return { ko, en: en[0].toUpperCase() + en.slice(1) };
+}
+
+// Earlier releases stored the whole sentence in these words. Such a description must follow the rules too.
+function formerDescription(campaign, page) {
+  const t = { ...words.ko, isFormer: true, fromNow: '즉시', afterRounds: ' 열어 ', person: '한 사람은 ' };
+  t.drawn = (amount) => `추첨으로 ${amount}`;
+  t.only = () => t.eligible;
+  return describe(campaign, 'ko', ', ', (ahead) => clauses(ahead, page, t).map(plain));
 }
 
 // Whether the description of the page was made from these rules. A date names its year only in another year.
@@ -214,5 +264,6 @@ export function hasGeneratedDescription(campaign, page) {
   const withoutYears = (text) => textOf(text, 'ko').replace(/\d{4}년 /g, '');
   // Publishing turns "at once" into a time.
   const versions = [campaign, { ...campaign, state: 'draft' }].flatMap((one) => [one, { ...one, opens_at: undefined }]);
-  return versions.some((version) => withoutYears(page.description) === withoutYears(description(version, page)));
+  const texts = versions.flatMap((version) => [description(version, page), formerDescription(version, page)]);
+  return texts.map(withoutYears).includes(withoutYears(page.description));
 }
