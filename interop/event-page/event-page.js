@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { browser, equal, finish, inspect, open, serve, sizes, test } from './kit.js';
-import { clientScript, jwt, SECRET } from './customer-kit.js';
+import { clientScript, jwt, PHONE, SECRET } from './customer-kit.js';
 import { gateway } from './gateway.js';
 
 const KEY = '0123456789abcdef';
@@ -398,7 +398,7 @@ await test('a choice that is sold out leaves the others open', async () => {
   ]) {
     await choose(page, wish);
     if (expected === 'partly_sold_out') {
-      await page.getByRole('button', { name: '먼저 골라 주세요' }).waitFor();
+      await page.getByRole('button', { name: '매장 선택하기' }).waitFor();
       await call(page, 'claim');
     } else if (expected === 'limit_reached') await call(page, 'claim');
     else await press(page);
@@ -456,7 +456,7 @@ async function scan(page) {
 }
 
 async function pictureOf(color) {
-  const page = await browser.newPage({ viewport: { width: 600, height: 400 } });
+  const page = await browser.newPage({ viewport: { width: 600, height: 600 } });
   await page.setContent(`<body style="background: radial-gradient(#fff, ${color})">`);
   const picture = await page.screenshot();
   await page.close();
@@ -488,7 +488,7 @@ await test('a customer reads the offer, chooses, and shows a coupon that decoder
     await server.api(`campaigns/${id}/page`, offer, 'PUT');
     const page = await open(at(id), { context: await customer('bom', { viewport: sizes[size] }), ignore: refusals });
     await page.getByRole('heading', { name: '딸기 라떼 1잔 무료' }).waitFor();
-    for (const text of ['매장 주문 시', '하루 매장마다 2장', '받은 뒤 7일간', /^1일 2시간$/])
+    for (const text of ['매장 주문 시', '매장마다 하루 2장', '받은 뒤 7일간', /^1일 2시간$/])
       await page.getByText(text).last().waitFor();
     await inspect(page, `offer-${size}`);
     await server.api(`campaigns/${id}/change`, { opens_at: later(0) });
@@ -516,6 +516,52 @@ await test('a customer reads the offer, chooses, and shows a coupon that decoder
   }
 });
 
+await test('the page scrolls from the whole picture to the terms, and a forced dark mode spares the symbols', async () => {
+  await create({ id: 'long', stock: 9, choices: { store: ['성수점', '연남점', '망원점', '판교점'] } });
+  const conditions = Array(7).fill('다른 쿠폰이나 제휴 할인과 중복 사용할 수 없습니다.');
+  await server.api('campaigns/long/page', { conditions, picture: await pictureOf('pink') }, 'PUT');
+  const page = await open(at('long'), { context: await customer('long', { viewport: PHONE }), ignore: refusals });
+  const boxes = (...parts) => Promise.all(parts.map((part) => page.locator(part).boundingBox()));
+  const follow = (all) => all.every(({ y }, i) => y >= (i && all[i - 1].y + all[i - 1].height));
+  await page.getByRole('button', { name: '매장 선택하기' }).waitFor();
+  await page.locator('.picture').evaluate((picture) => picture.decode());
+  const offer = await boxes('.picture', 'h1', 'fieldset', 'text=유의사항', 'ul');
+  equal([offer[0].height, follow(offer)], [PHONE.width, true]);
+  await press(page, '매장 선택하기');
+  equal(follow(await boxes('fieldset', '.dock')), true, 'the choices are on the screen');
+  await page.keyboard.press('Space');
+  await press(page, '성수점 쿠폰 받기');
+  await page.locator('.qr').waitFor();
+  equal(follow(await boxes('h2', '.ticket', 'ul')), true, 'the coupon begins at the top');
+  const devtools = await page.context().newCDPSession(page);
+  await devtools.send('Emulation.setAutoDarkModeOverride', { enabled: true });
+  const won = await code(page);
+  equal(await scan(page), [`CODE-128:${won}`, `QR-Code:${won}`]);
+  await page.finish();
+});
+
+await test('a daily event names its hours and its last day, and no other schedule does', async () => {
+  const opening = (day) => `2099-03-${day}T10:00:00+09:00`;
+  const page = await visit('reader', 'none');
+  for (const [id, rounds, ...expected] of [
+    ['week', { at: [10, 11, 12].map(opening) }, ' ~ 2099년 3월 12일(목)', '매일 오전 10시'],
+    [
+      'twice',
+      { daily: ['10:00', '14:00'], zone: 'Asia/Seoul', from: '2099-03-10', days: 2 },
+      ' ~ 2099년 3월 11일(수)',
+      '매일 오전 10시, 오후 2시',
+    ],
+    ['endless', { every_seconds: 86_400 }, '부터', '매일 오전 10시'],
+    ['gap', { at: [10, 11, 13].map(opening) }, ' 오전 10시부터', '모두 9장'],
+  ]) {
+    await create({ id, stock: 9, opens_at: opening(10), rounds });
+    await page.goto(at(id));
+    await state(page, 'scheduled');
+    equal((await page.locator('dd').allInnerTexts()).slice(0, 2), [`2099년 3월 10일(화)${expected[0]}`, expected[1]]);
+  }
+  await page.finish();
+});
+
 await test('a long number of a partner has a barcode, and a coupon ends while its page is open', async () => {
   const number = '0044001200019876543';
   await server.api('campaigns/partner/codes', number);
@@ -540,7 +586,7 @@ await test('a customer finds one of many stores, asks for two, and keeps both co
   await page.getByRole('searchbox', { name: '매장 검색' }).fill('<123');
   equal(await page.getByRole('radio', { name: '호점' }).count(), 1);
   await page.getByRole('radio', { name: '<123>호점' }).check();
-  await page.getByRole('button', { name: '먼저 골라 주세요' }).waitFor();
+  await page.getByRole('button', { name: '상품 선택하기' }).waitFor();
   await page.getByRole('radio', { name: '머그' }).check();
   await press(page, '한 장 더하기');
   await inspect(page, 'many');
@@ -598,7 +644,7 @@ await test('the page states the numbers of the round, the time to pay and the li
   equal(await page.locator('legend').allInnerTexts(), ['매장 선택', '상품 선택']);
   equal(await page.getByText('640장 남음').count(), 0);
   const facts = await page.locator('.facts dd').allInnerTexts();
-  equal(facts.slice(-3), ['한 사람당 회차마다 1장', '받은 뒤 10분 안에', '먼저 쓰는 50장까지']);
+  equal(facts.slice(-3), ['1인 회차당 1장', '받은 뒤 10분 안에', '먼저 쓰는 50장까지']);
   await page.finish();
 });
 
@@ -614,6 +660,10 @@ await test('staff who are signed in to the console press like everybody else', a
 
 await test('without scripts, a form gets the coupon', async () => {
   await create({ id: 'plain', stock: 1 });
+  await create({ id: 'plain-draw', stock: 1, opens_at: later(0), draw_seconds: 600 });
+  await server.api('campaigns/plain-draw/page', { conditions: ['<매장>'] }, 'PUT');
+  const source = await (await fetch(at('plain-draw'))).text();
+  equal(/추첨 이벤트예요.*유의사항.*&lt;매장&gt;.*응모하기/.test(source), true, source);
   for (const [user, expected] of [
     ['plain', '쿠폰을 받았어요'],
     ['plain', '쿠폰을 받았어요'],

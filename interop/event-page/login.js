@@ -215,7 +215,6 @@ await test('a personal link works without a login, is remembered, and says when 
   await press(page, '더 받기');
   await press(page, '쿠폰 받기');
   await state(page, 'won');
-  equal(page.url(), `${small.url}/e/c`);
   await page.finish();
   const tab = await visit('c', page.context(), small);
   await state(tab, 'won');
@@ -232,6 +231,24 @@ await test('a personal link works without a login, is remembered, and says when 
   await tab.reload();
   await see(tab, '기간이 끝난 링크예요');
   await tab.finish();
+  await small.stop();
+});
+
+await test('a personal link survives "open in another browser", and a shop without a login asks for none', async () => {
+  const small = await serve(['--links-only', '--public-url', 'http://127.0.0.1'], KEY);
+  await create(small, { id: 'c', stock: 9 }, { link: 'https://shop.example' });
+  const { links } = await small.api('campaigns/c/links', { link_users: ['kim'] });
+  const messenger = await visit(`c#token=${links[0].token}`, undefined, small);
+  await press(messenger, '쿠폰 받기');
+  const won = await code(messenger);
+  await link(messenger, 'English').click();
+  await see(messenger, 'You got a coupon');
+  const other = await visit('c', undefined, small);
+  await see(other, '받으신 링크로 열어 주세요');
+  equal(await other.getByText('로그인').count(), 0);
+  await other.goto(messenger.url());
+  equal(await code(other), won);
+  await Promise.all([messenger.finish(), other.finish()]);
   await small.stop();
 });
 

@@ -30,29 +30,23 @@ export async function readScene() {
   };
 }
 
-// Runs in the page. Returns the parts that need scrolling, with normal and with large text.
-export async function findHidden() {
+// Runs in the page. Returns the parts that should need no scrolling and do, with normal and with large text.
+export function findHidden() {
   const root = document.querySelector('dibs-button').shadowRoot;
   const page = document.documentElement;
   const isSeen = (part) => {
     const { left, right, top, bottom } = part.getBoundingClientRect();
-    const cover = part.closest('.dock')
-      ? null
-      : (root.querySelector('.fit4 .dock > .button:last-child') ?? root.querySelector('.dock'));
-    const isInside = top >= 0 && bottom <= Math.min(page.clientHeight, cover?.getBoundingClientRect().top || Infinity);
-    return isInside && part.contains(root.elementFromPoint((left + right) / 2, (top + bottom) / 2));
+    return [top + 1, bottom - 1].every((y) => part.contains(root.elementFromPoint((left + right) / 2, y)));
   };
-  const hiddenAt = async (fontSize, selector) => {
-    page.style.fontSize = fontSize;
-    for (let frames = 0; frames < 3; frames++) await new Promise(requestAnimationFrame);
-    const hidden = [...root.querySelectorAll(selector)].filter((part) => !isSeen(part));
-    const names = hidden.map((part) => part.textContent || part.getAttribute('class'));
-    if (page.scrollWidth > page.clientWidth) names.push('the right edge');
-    return names.map((name) => `not visible at ${fontSize}: ${name}`);
-  };
-  const always = 'h2, .dock > .button:last-child, .qr, .valid .code, #time, fieldset:first-of-type .choice:first-child';
-  const large = await hiddenAt('200%', always);
-  return [...large, ...(await hiddenAt('100%', `${always}, .choice, .barcode, .dock .button`))];
+  return Object.entries({ '200%': '.dock .button', '100%': '.dock .button, .answer h2, .qr' }).flatMap(
+    ([size, selector]) => {
+      page.style.fontSize = size;
+      const hidden = [...root.querySelectorAll(selector)].filter((part) => !isSeen(part));
+      const names = hidden.map((part) => part.textContent || part.className);
+      if (page.scrollWidth > page.clientWidth) names.push('the right edge');
+      return names.map((name) => `not visible at ${size}: ${name}`);
+    },
+  );
 }
 
 const has = (state) => (truth) => truth.wins.some((win) => win.state === state && !win.has_ended);
@@ -64,12 +58,15 @@ const isChosenGone = ({ gone }, { choices }) =>
 
 // Each heading needs a line here. The other lines are sentences that people have read at the wrong time.
 const SENTENCES = [
-  [/오픈까지|곧 열려요/, ({ opensAt }, { until }) => until === opensAt],
+  [/오픈까지|곧 열려요|곧 응모가/, ({ opensAt }, { until }) => until === opensAt],
   [/에 열려요/, ({ opensAt }) => opensAt],
   [/지금 열렸어요/, (truth) => is(/open/)(truth) && !/open|due/.test(truth.status.draw)],
   [/지금 응모할 수 있어요/, ({ status }) => status.draw === 'open' && status.state === 'open'],
   [/^응모했어요/m, ({ own }) => own.draw],
   [/추첨을 기다리고|응모가 마감/, ({ status }) => status.draw === 'due'],
+  [/추첨이 끝났어요/, ({ status }) => status.draw === 'drawn'],
+  [/선착순 \d|도착|번째로|놓쳤어요/, ({ status }) => !status.draw],
+  [/장 남음|받기$/m, ({ status }) => status.draw !== 'open'],
   [/당첨되지 않았어요|예비 순번/, isLoser],
   [/대기 신청했어요|내 대기 순서|대기 취소/, (truth) => truth.hasPlace && !isLoser(truth)],
   [/쿠폰을 받았어요|쓸 수 있어요|이 화면을 보여 주세요/, has('won')],

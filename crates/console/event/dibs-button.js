@@ -5,7 +5,7 @@
 // `choice`, such as `store=a&item=b`; `quantity`. What has `slot="coupon"` is shown with a coupon. With `offer`, which
 // the event page sets, the element shows the offer, lets the customer choose, and keeps a copy of the coupons.
 import { Dibs } from './dibs.js';
-import { countdown, draw, fitScene, inOrder } from './dibs-scenes.js';
+import { countdown, draw, inOrder, paintSymbols } from './dibs-scenes.js';
 import { allowsSeveral, LAST_SECONDS, viewOf } from './dibs-view.js';
 import { Visitor } from './dibs-visitor.js';
 import words from './dibs-words.js';
@@ -158,8 +158,11 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     root.innerHTML = `<link rel="stylesheet" href="${style}"><div id="view"></div><p id="say" role="status"></p>`;
     root.addEventListener('click', (/** @type {any} */ event) => this.#act(event.target.closest('[data-do]')));
     root.addEventListener('input', (event) => this.#input(event.target));
-    // Fitting changes the size, which an observer must not do itself.
-    const sizes = new ResizeObserver(() => requestAnimationFrame(() => fitScene(root, Boolean(this.#offer))));
+    // A personal link stays in the address of the other language.
+    const other = this.#offer && document.querySelector('header a[lang]');
+    other?.addEventListener('click', () => (other.hash = location.hash));
+    // Painting changes the size, which an observer must not do itself.
+    const sizes = new ResizeObserver(() => requestAnimationFrame(() => paintSymbols(root)));
     sizes.observe(/** @type {any} */ (root.getElementById('view')));
     return root;
   }
@@ -190,7 +193,6 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     actions[button?.dataset.do]?.();
   }
 
-  // With large text, a choice can be below the fold.
   #showChoice() {
     const open = this.#root.querySelector('fieldset:not(:has(:checked:enabled))');
     open?.scrollIntoView({ block: 'center' });
@@ -362,7 +364,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     this.#showTime();
   }
 
-  // Keeps the focus, the searches and the positions of the lists.
+  // Keeps the focus, the searches and the positions of the lists. A new answer is read from the top of the page.
   #replace(markup) {
     const root = this.#root,
       focused = root.activeElement;
@@ -371,14 +373,17 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
       value,
       scrollTop,
     }));
+    const answerOf = () => [...root.querySelectorAll('.answer h2, .code')].map((part) => part.textContent).join();
+    const before = answerOf();
     root.getElementById('view').innerHTML = this.#shown = markup;
+    if (this.#offer && answerOf() !== before) scrollTo(0, 0);
     for (const { id, value, scrollTop } of kept) {
       const part = root.getElementById(id);
       if (part && value) this.#input(Object.assign(part, { value }));
       if (part) part.scrollTop = scrollTop;
     }
     if (focused) (root.getElementById(focused.id) ?? root.querySelector('h2')).focus({ preventScroll: true });
-    fitScene(root, Boolean(this.#offer));
+    paintSymbols(root);
   }
 
   // Ticks follow the server's clock, so that the seconds change at the same moment on all pages.

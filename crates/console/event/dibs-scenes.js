@@ -2,7 +2,7 @@
 //
 // Before the press, the offer comes first, and after it the answer. The main button is always last, and has the brand
 // colour only if it leads to a coupon. Every function takes a view: see dibs-view.js. The view of the preview has no
-// `has` and no `next`. A scene's parts with the class `key` must be visible without scrolling.
+// `has` and no `next`.
 
 const DAY = 86_400_000;
 // More values than this get a field to search them.
@@ -66,21 +66,21 @@ const waiting = (label, kind = '') =>
 const link = (address, label, kind = '') =>
   /^https?:/.test(address) && text('a', label, `class="button ${kind}" href="${escape(address)}"`);
 const note = (content) => text('p', content, 'class="note"');
-const answer = (words) =>
-  tag('div', [text('h2', words[0], 'tabindex="-1"'), text('p', words[1])], 'class="answer key"');
+const answer = (words) => tag('div', [text('h2', words[0], 'tabindex="-1"'), text('p', words[1])], 'class="answer"');
 const picture = ({ offer }, kind = '') =>
   offer?.picture && `<img class="${kind}" src="${escape(offer.picture)}" alt="">`;
-const conditions = ({ offer }) => (offer?.conditions ?? []).map((line) => text('p', line));
 const toShop = ({ t, offer, links }, kind) => link(links.shop, offer?.shop ? fill(t.browse, offer) : t.login, kind);
+
+// The steps or the conditions of the offer, under their heading.
+function listOf({ t, offer }, name, kind) {
+  const items = offer?.[name]?.map((line) => text('li', line));
+  return items?.length > 0 && tag('div', [text('b', t[name]), tag(kind, items)], `class="${name}"`);
+}
 
 function hero(view) {
   const { title, benefit, picture: file } = view.offer ?? {},
     heading = benefit ?? title;
-  const lines = [
-    benefit && text('p', title),
-    text('h1', heading, heading?.length > 14 ? 'class="long"' : ''),
-    conditions(view),
-  ];
+  const lines = [benefit && text('p', title), text('h1', heading, heading?.length > 14 ? 'class="long"' : '')];
   return [picture(view, 'picture'), tag('div', lines, `class="offer ${file ? '' : 'poster'}"`)];
 }
 
@@ -93,9 +93,6 @@ function smallOffer(view) {
   );
 }
 
-const isDaily = ({ campaign }) =>
-  Date.parse(campaign?.round?.next_opens_at) - Date.parse(campaign?.round?.opens_at) === DAY;
-
 // The names of the choices, as the page asks for them: a store comes before an item.
 export const inOrder = (names, choices) =>
   [...names].sort(
@@ -106,28 +103,37 @@ export const inOrder = (names, choices) =>
 function limitWords(view, isPersonal) {
   const { t, offer, pick } = view,
     persons = ['user', 'device', 'card', 'address', 'household'];
-  const isShared = (key) => ['round', 'day', 'week'].includes(key) || pick.options?.order.includes(key);
+  const isPeriod = (key) => ['round', 'day', 'week'].includes(key);
+  const isShared = (key) => isPeriod(key) || pick.options?.order.includes(key);
   const isWanted = ({ per }) => (isPersonal ? per.some((key) => persons.includes(key)) : per.every(isShared));
   const limits = [
     ...offer.rules.limits,
     ...(offer.rules.per_user_limit ? [{ per: ['user'], max: offer.rules.per_user_limit }] : []),
   ];
   return limits.filter(isWanted).map(({ per, max, counts_wins: countsWins }) => {
-    const keys = per.map(
+    const keys = [...per.filter((key) => !isPeriod(key)), ...per.filter(isPeriod)].map(
       (key) =>
-        own(t.per, key === 'round' && isDaily(view) ? 'day' : key) ?? fill(t.per.other, { name: nameOf(view, key) }),
+        own(t.per, key === 'round' && offer.rules.daily?.length === 1 ? 'day' : key) ??
+        fill(t.per.other, { name: nameOf(view, key) }),
     );
     const amount = fill(countsWins ? t.times : t.units, { n: max });
     return join(t.halves ? [keys, amount] : [amount, keys], ' ');
   });
 }
 
+// A daily event ends on the day of its last opening, although that round can stay open into the next day.
+function period(view, { opens_at: start, closes_at: end, daily, last_opens_at: lastStart }) {
+  const lastDay = daily && lastStart && day(view, lastStart);
+  const from = start && (daily ? day : when)(view, start);
+  const to = lastDay && !(end && day(view, end) === lastDay) ? lastDay : end && last(view, end);
+  return from && to ? `${from} ~ ${to}` : (from || to) && fill(to ? view.t.upTo : view.t.from, { time: to || from });
+}
+
 // How to pay and use a coupon is only shown to people who can still get one.
-function terms(view, names = ['period', 'stock', 'limit', 'pay', 'use']) {
+function terms(view, names = ['period', 'daily', 'entry', 'stock', 'limit', 'pay', 'use']) {
   const { t, offer } = view,
     rules = offer?.rules;
   if (!rules) return '';
-  const [from, to] = [rules.opens_at && when(view, rules.opens_at), rules.closes_at && last(view, rules.closes_at)];
   const days = !rules.valid_zone ? t.days : rules.valid_days === 1 ? t.sameDay : t.wholeDays;
   const use = [
     rules.valid_from && fill(t.from, { time: when(view, rules.valid_from) }),
@@ -136,10 +142,18 @@ function terms(view, names = ['period', 'stock', 'limit', 'pay', 'use']) {
     rules.valid_for_round && t.inRound,
     rules.max_redemptions && fill(t.firstUsed, { n: rules.max_redemptions }),
   ];
-  const whole = rules.has_rounds ? t.inAll : rules.draw_seconds ? t.drawn : t.firstCome;
+  const whole = rules.has_rounds || rules.draw_seconds ? t.inAll : t.firstCome;
+  const amount = join([limitWords(view, false)], ', ') || fill(whole, { n: rules.stock });
+  // What a draw leaves goes to those who press first.
+  const willDraw = rules.draw_seconds && (rules.has_rounds || view.campaign?.draw !== 'drawn');
+  const deadline = !rules.has_rounds && view.campaign?.draw_until;
   const rows = {
-    period: from && to ? `${from} ~ ${to}` : to ? fill(t.upTo, { time: to }) : from && fill(t.from, { time: from }),
-    stock: join([limitWords(view, false)], ', ') || fill(whole, { n: rules.stock }),
+    period: period(view, rules),
+    daily: rules.daily && fill(t.daily, { time: rules.daily.map((time) => hour(view, time)).join(', ') }),
+    entry: deadline
+      ? fill(t.upTo, { time: last(view, deadline) })
+      : willDraw && fill(t.enterWithin, { time: duration(t, rules.draw_seconds) }),
+    stock: willDraw ? fill(t.drawn, { amount }) : amount,
     limit: join([limitWords(view, true)], ', '),
     pay: rules.hold_until
       ? fill(t.upTo, { time: when(view, rules.hold_until) })
@@ -179,7 +193,8 @@ function choices(view, name) {
     const input = `<input type="radio" id="${escape(name)}-${index}" name="${escape(name)}" value="${escape(value)}" ${state}>`;
     const none = isPaused(view, name, value) ? t.onHold : canWaitFor(view, name, value) ? t.canWait : t.gone;
     const amount = left
-      ? left < wholeOf(view, name) && fill(view.state === 'scheduled' ? t.ready : t.left, { n: left })
+      ? left < wholeOf(view, name) &&
+        fill(view.state === 'scheduled' || /open|due/.test(view.campaign?.draw) ? t.ready : t.left, { n: left })
       : none;
     return tag('label', [input, text('b', nameOf(view, value)), amount && text('small', amount)], 'class="choice"');
   };
@@ -188,7 +203,7 @@ function choices(view, name) {
     values.length > FEW_CHOICES &&
     `<input type="search" id="find-${escape(name)}" aria-label="${hint}" placeholder="${hint}">`;
   const list = tag('div', values.map(option), `class="choices" id="list-${escape(name)}"`);
-  return tag('fieldset', [text('legend', fill(t.legend, label)), search, list], 'class="key"');
+  return tag('fieldset', [text('legend', fill(t.legend, label)), search, list]);
 }
 
 function quantity({ t, offer, pick }) {
@@ -215,15 +230,21 @@ const isShort = ({ pick: { options, choice, quantity: n } }, least = n) =>
   options?.order.some((name) => options.remaining[name][options.choices[name].indexOf(choice[name])] < least);
 const joinsWaitlist = (view) => view.next?.hasWaitlist && isShort(view) && !hasPausedChoice(view);
 
+// While a choice is missing or sold out, the button leads to it.
+function toChoice(view, kind) {
+  const { options, choice } = view.pick;
+  const missing = options?.order.find((name) => {
+    const index = options.choices[name].indexOf(choice[name]);
+    return index < 0 || !(options.remaining[name][index] || canWaitFor(view, name, choice[name]));
+  });
+  return missing && button(fill(view.t.chooseFirst, { name: nameOf(view, missing) }), 'choose', kind);
+}
+
 function press(view, label) {
-  const {
-    t,
-    pick: { options, choice, quantity: n },
-  } = view;
-  const renewal = view.next?.mustRenew && signIn(view, t.renew, '');
-  if (renewal) return renewal;
-  const isOpen = options?.order.some((name) => !options.choices[name].includes(choice[name]));
-  if (isOpen || (isShort(view, 1) && !joinsWaitlist(view))) return button(t.chooseFirst, 'choose', 'waiting');
+  const { t } = view;
+  const { choice, quantity: n } = view.pick;
+  const first = (view.next?.mustRenew && signIn(view, t.renew, '')) || toChoice(view);
+  if (first) return first;
   const values = { choice: picked(view, choice), n };
   if (joinsWaitlist(view)) return button(fill(t.joinFor, values), 'claim');
   const words =
@@ -255,13 +276,13 @@ function before(view, words, status, action) {
     view.nextRoundAt &&
     `${view.t.nextRound}: ${when(view, view.nextRoundAt)}`;
   const title = tag('div', [text('h2', words[0], 'tabindex="-1"'), next && text('small', next)]);
-  const top = tag('div', [title, status], 'class="status key"');
+  const top = tag('div', [title, status], 'class="status"');
   const canOnlyWait = view.state === 'waitlist' || view.campaign?.draw === 'due';
   const hasEnded = view.next?.mustRenew && view.state !== 'scheduled';
   const pickers = view.pick.options?.order.map((name) => choices(view, name));
   return {
     words,
-    body: [hero(view), top, pickers, terms(view, canOnlyWait ? ['period', 'stock', 'limit'] : undefined)],
+    body: [hero(view), top, pickers, terms(view, canOnlyWait ? ['period', 'daily', 'stock', 'limit'] : undefined)],
     dock: [quantity(view), note(hasEnded ? view.t.signInAgain : words[1]), action],
   };
 }
@@ -312,15 +333,14 @@ function wishOf(view, { choice, quantity: n }) {
 function ticket(view, win, kind, stub) {
   const { offer } = view;
   const detail = wishOf(view, win) || (offer?.benefit && offer.title);
-  const top = [picture(view), text('p', detail), text('h1', offer?.benefit ?? offer?.title), conditions(view)];
-  return `<div class="ticket ${kind}"><div>${join(top)}<slot name="coupon"></slot></div>${tag('div', stub, kind === 'spent' ? '' : 'class="key"')}</div>`;
+  const top = [picture(view), text('p', detail), text('h1', offer?.benefit ?? offer?.title)];
+  return `<div class="ticket ${kind}"><div>${join(top)}<slot name="coupon"></slot></div>${tag('div', stub)}</div>`;
 }
 
-// Decoders need bars of whole pixels. The element sets the size when it knows its own.
+// Forced dark modes change the colours of SVG and CSS, but not those of a canvas. `paintSymbols` fills it.
 function symbol(label, kind, { width, path }) {
-  const box = `viewBox="0 0 ${width} ${kind === 'qr' ? width : 1}" preserveAspectRatio="none"`;
-  const attributes = `class="${kind}" role="img" aria-label="${label}" ${box} shape-rendering="crispEdges"`;
-  return tag('svg', `<path d="${escape(path)}"/>`, attributes);
+  const size = `width="${width}" height="${kind === 'qr' ? width : 1}"`;
+  return `<canvas class="${kind}" role="img" aria-label="${label}" ${size} data-path="${escape(path)}"></canvas>`;
 }
 
 // A scene without a ticket adds the `wish`.
@@ -383,6 +403,8 @@ function dots(number, stock) {
 
 function soldOut(view) {
   const { t, campaign, answer: own } = view;
+  const words = view.nextRoundAt ? t.round_sold_out : t.sold_out;
+  if (campaign.draw) return after(view, words, '', toShop(view));
   // The log notes the last coupon a moment after it arrived. So only a press that is clearly later has a distance.
   const late = (Date.parse(own?.pressed_at) - Date.parse(campaign.last_win_at ?? own?.last_win_at)) / 1_000;
   const near = late >= 0.1 && late < 60 && [fill(t.late[0], { seconds: late.toFixed(1) }), t.late[1]];
@@ -391,7 +413,7 @@ function soldOut(view) {
     dots(own.number, view.offer?.rules?.stock),
   ];
   const place = tag('div', arrived, 'class="panel"');
-  return after(view, near || (view.nextRoundAt ? t.round_sold_out : t.sold_out), place, toShop(view));
+  return after(view, near || words, place, toShop(view));
 }
 
 function openWords(view) {
@@ -403,15 +425,15 @@ function openWords(view) {
 
 // A coupon that can be used.
 function valid(view, words, dock) {
-  const { t, answer: win, symbols, offer } = view;
+  const { t, answer: win, symbols } = view;
   const marks = ['qr', 'barcode'].map((kind) => symbols?.[kind] && symbol(t[kind], kind, symbols[kind]));
-  const list = tag(
-    'ol',
-    offer?.steps?.map((step) => text('li', step)),
-  );
-  const steps = list && tag('div', [text('b', t.steps), list], 'class="steps"');
   const card = ticket(view, win, 'valid', [marks, text('b', win.code, 'class="code"')]);
-  return coupon(view, words, [card, steps, '<slot name="steps"></slot>'], [dock, button(t.copy, 'copy')]);
+  return coupon(
+    view,
+    words,
+    [card, listOf(view, 'steps', 'ol'), '<slot name="steps"></slot>'],
+    [dock, button(t.copy, 'copy')],
+  );
 }
 
 // No countdown runs, because the press at its end would be refused.
@@ -425,7 +447,8 @@ function signedOut(view) {
   const title = view.campaign?.state === 'closed' ? t.closed[0] : asks;
   const opening = !next.canPress && next.opensAt && fill(t.opensOn, { time: when(view, next.opensAt) });
   const how = links.signIn ? t.comesBack : links.shop || !view.offer ? t.user_unknown[1] : t.openLink;
-  const words = [title, join(isOver ? [t.signInToSee, !links.signIn && how] : [opening, how], ' ')];
+  const line = join(isOver ? [t.signInToSee, !links.signIn && how] : [opening, how], ' ');
+  const words = view.offer?.links_only && !links.signIn ? t.link_missing : [title, line];
   return { words, body: [hero(view), answer(words), !isOver && terms(view)], dock: signIn(view, t.signIn, '') };
 }
 
@@ -434,12 +457,12 @@ const scenes = {
     const { t, now, next } = view;
     const at = next?.opensAt ?? view.campaign.opens_at;
     if (Date.parse(at) - now <= 600_000) {
-      const action = next?.mustRenew && signIn(view, t.renew, '');
+      const action = (next?.mustRenew && signIn(view, t.renew, '')) || toChoice(view, '');
       const words = next?.mustRenew ? [t.scheduled[0], t.endsBefore] : t.scheduled;
       return before(view, words, timer('', at), action || waiting(fill(t.opensAt, { time: hour(view, at) })));
     }
     const words = [fill(t.opensIn, { time: when(view, at) }), t.scheduled[1]];
-    const status = tag('div', [text('h2', words[0], 'tabindex="-1"'), timer('', at)], 'class="status far key"');
+    const status = tag('div', [text('h2', words[0], 'tabindex="-1"'), timer('', at)], 'class="status far"');
     return { words, body: [hero(view), status, terms(view)], dock: [note(words[1]), calendar(view, at, '')] };
   },
   open(view) {
@@ -451,7 +474,8 @@ const scenes = {
     }
     const words = openWords(view);
     const status = view.next?.isSoon ? timer('', view.next.opensAt) : words === t.open && leftNow(view);
-    if (campaign.draw !== 'open') return before(view, words, status, press(view));
+    if (campaign.draw !== 'open')
+      return before(view, words === t.open && toChoice(view) ? [words[0]] : words, status, press(view));
     return before(
       view,
       t.draw_open,
@@ -566,7 +590,10 @@ function others(view) {
 }
 
 // Returns the markup of a view, and what a screen reader says about it.
-export function draw(view) {
+export function draw(given) {
+  const { t, campaign } = given;
+  const ofEntries = campaign?.draw === 'open' && { again: t.enter, more: t.enter };
+  const view = campaign?.draw ? { ...given, t: { ...t, ...t.ofDraw, ...ofEntries } } : given;
   const { words, body, dock } = (scenes[view.state] ?? refusal)(view);
   const back = view.isAside && button(view.t.back, 'back', 'text');
   // Above an offer, one row is seen at once. More of them would push the choices away.
@@ -574,28 +601,21 @@ export function draw(view) {
   const above = view.showsWin ? [] : rows.splice(0, 1);
   const warning = view.hasOtherAccount && view.t.otherAccount;
   const actions = tag('div', [text('p', warning, 'class="warning"'), back, dock], 'class="dock"');
-  return { markup: tag('div', [above, body, rows, actions], 'class="scene"'), speech: join([warning, words], ' ') };
+  const parts = [above, body, rows, listOf(view, 'conditions', 'ul'), actions];
+  return { markup: tag('div', parts, 'class="scene"'), speech: join([warning, words], ' ') };
 }
 
-// Gives each module of a symbol the same number of the screen's pixels.
-export function fitSymbols(root) {
-  for (const svg of root.querySelectorAll('.qr, .barcode')) {
-    const modules = svg.viewBox.baseVal.width,
-      room = svg.matches('.qr') ? (svg.closest('.fit2') ? 148 : 176) : svg.parentElement.clientWidth - 8;
-    const pixels = Math.floor((room * devicePixelRatio) / modules);
-    svg.style.width = `${(pixels * modules) / devicePixelRatio}px`;
-  }
-}
-
-// On its own page, a scene gets denser until its key parts end above the dock. Media queries cannot do this, because
-// it depends on the texts, the number of choices and the size of the font.
-export function fitScene(root, isPage) {
-  const view = root.getElementById('view');
-  const bottom = (part) => part.getBoundingClientRect().bottom + scrollY;
-  for (const density of ['', 'fit1', 'fit1 fit2', 'fit1 fit2 fit3', 'fit1 fit2 fit3 fit4']) {
-    view.className = density;
-    fitSymbols(root);
-    const room = document.documentElement.clientHeight - (root.querySelector('.dock')?.offsetHeight ?? 0);
-    if (!isPage || [...root.querySelectorAll('.key')].every((part) => bottom(part) <= room - 8)) return;
+// Decoders need the same number of the screen's pixels for each module.
+export function paintSymbols(root) {
+  for (const canvas of root.querySelectorAll('canvas')) {
+    const room = canvas.matches('.qr') ? 176 : canvas.parentElement.clientWidth - 8;
+    const pixels = Math.floor((room * devicePixelRatio) / canvas.width);
+    canvas.style.width = `${(pixels * canvas.width) / devicePixelRatio}px`;
+    // This keeps the pixels out of the GPU's memory, which a phone clears in the background.
+    const context = canvas.getContext('2d', { willReadFrequently: true });
+    context.fillStyle = '#fff';
+    context.fillRect(0, 0, canvas.width, canvas.height);
+    context.fillStyle = '#000';
+    context.fill(new Path2D(canvas.dataset.path));
   }
 }

@@ -109,24 +109,25 @@ export class Visitor {
 
   /** Gives this tab to the person of a token from the address. @param {string} token */
   #open(token) {
-    const { user, isJwt } = readToken(token);
+    const { user, isJwt, isLink } = readToken(token);
     attempt(() => {
       if (!isJwt) return sessionStorage.removeItem(TOKEN);
       switchAccount(user);
       forget(sessionStorage);
       sessionStorage.setItem(TOKEN, token);
     });
-    // A token in the address is in no log of a server. It is removed at once, so that nobody shares it with the link.
-    // Without storage, it stays there for the next reload.
-    if (this.#writeTab(isJwt ? { user } : { user, token, isNew: token !== this.#read().link }))
-      changeAddress((address) => (address.hash = ''));
+    const tab = token === this.#tab.token ? this.#tab : { user, token, isNew: token !== this.#read().link };
+    const isStored = this.#writeTab(isJwt ? { user } : tab);
+    // A token leaves the address once it is stored, so that nobody shares it. A personal link stays on the event page,
+    // because "open in another browser" of a messenger passes on only the address.
+    if (isStored && !(isLink && this.#isEventPage)) changeAddress((address) => (address.hash = ''));
   }
 
   /** Returns the token of this tab's person. */
   #find() {
     const found = tokenInAddress(this.#isEventPage);
-    if (found) this.#open(found);
     this.#tab = attempt(() => JSON.parse(sessionStorage.getItem(this.#name) ?? '')) ?? this.#tab;
+    if (found) this.#open(found);
     /** @type {Tab | undefined} */
     const entry = found ? undefined : history.state?.[this.#name];
     if (entry?.user && entry.user !== this.#tab.user) this.#tab = { ...entry, isNew: true };

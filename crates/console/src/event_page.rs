@@ -25,6 +25,8 @@ pub struct Event<'a> {
     pub title: &'a str,
     /// How the server knows who presses.
     pub users: Users,
+    /// Whether personal links are the only way to take part.
+    pub is_links_only: bool,
     /// Its texts and pictures.
     pub offer: Offer,
     /// Its dates and limits, which the script puts into words.
@@ -96,8 +98,15 @@ impl<'a> Page<'a> {
         texts.iter().map(|text| text.get(self.language)).collect()
     }
 
+    /// The words of this name. A draw replaces those that are true only of a race.
+    fn words(&self, name: &str) -> &'static Value {
+        let all = self.language.words();
+        let is_draw = self.event.rules["draw_seconds"].as_u64() > Some(0);
+        all["ofDraw"].get(name).filter(|_| is_draw).unwrap_or(&all[name])
+    }
+
     fn word(&self, name: &str) -> &'static str {
-        self.language.words()[name].as_str().unwrap_or_default()
+        self.words(name).as_str().unwrap_or_default()
     }
 
     fn title(&self) -> &'a str {
@@ -196,7 +205,7 @@ impl<'a> Page<'a> {
         json!({
             "title": self.title(), "benefit": self.text(&offer.benefit), "shop": self.text(&offer.shop), "picture": self.picture(),
             "conditions": self.texts(&offer.conditions), "steps": self.texts(&offer.steps), "names": Value::from_iter(names),
-            "rules": self.event.rules,
+            "rules": self.event.rules, "links_only": self.event.is_links_only,
         })
     }
 
@@ -207,24 +216,28 @@ impl<'a> Page<'a> {
             || format!("<h1>{title}</h1>"),
             |benefit| format!("<p>{title}</p><h1>{benefit}</h1>"),
         );
-        let conditions: String = self
-            .texts(&self.offer.conditions)
-            .into_iter()
-            .map(|text| format!("<p>{}</p>", escape(text)))
-            .collect();
         match self.picture() {
             Some(file) => format!(
-                r#"<img class="picture" src="{}" alt=""><div class="offer">{heading}{conditions}</div>"#,
+                r#"<img class="picture" src="{}" alt=""><div class="offer">{heading}</div>"#,
                 escape(&file)
             ),
-            None => format!(r#"<div class="offer poster">{heading}{conditions}</div>"#),
+            None => format!(r#"<div class="offer poster">{heading}</div>"#),
         }
+    }
+
+    /// A list under its heading. `name` is both its class and the name of the heading.
+    fn list(&self, name: &str, tag: &str, texts: &'a [Text]) -> String {
+        if texts.is_empty() {
+            return String::new();
+        }
+        let items: String =
+            self.texts(texts).into_iter().map(|text| format!("<li>{}</li>", escape(text))).collect();
+        format!(r#"<div class="{name}"><b>{}</b><{tag}>{items}</{tag}></div>"#, self.word(name))
     }
 
     /// The form, or the answer to it.
     fn answer(&self, state: &str, answer: &Value) -> String {
-        let line =
-            |index: usize| fill(self.language.words()[state][index].as_str().unwrap_or_default(), answer);
+        let line = |index: usize| fill(self.words(state)[index].as_str().unwrap_or_default(), answer);
         let mut html = format!(r#"<div class="answer"><h2>{}</h2><p>{}</p></div>"#, line(0), line(1));
         let without_script = match self.event.users {
             Users::Jwt => Some(self.word("noscript")),
@@ -239,21 +252,15 @@ impl<'a> Page<'a> {
                 self.word("code"),
                 escape(code)
             );
-            let steps: String = self
-                .texts(&self.offer.steps)
-                .into_iter()
-                .map(|step| format!("<li>{}</li>", escape(step)))
-                .collect();
-            if !steps.is_empty() {
-                html += &format!(r#"<div class="steps"><b>{}</b><ol>{steps}</ol></div>"#, self.word("steps"));
-            }
+            html += &self.list("steps", "ol", &self.offer.steps);
         }
         if let Some(pay) = self.offer.pay.as_deref().filter(|_| state == "held") {
             html += &format!(r#"<a class="button main" href="{}">{}</a>"#, escape(pay), self.word("pay"));
         }
+        html += &self.list("conditions", "ul", &self.offer.conditions);
         let label = match state {
             _ if self.event.users != Users::Header => return html,
-            "form" | "early" | "paused" | "busy" => self.word("press"),
+            "form" | "early" | "paused" | "busy" => self.word("submit"),
             "expired" | "draw_pending" => self.word("again"),
             _ => return html,
         };
@@ -308,7 +315,14 @@ mod tests {
     }
 
     fn event(shop: &Shop, users: Users) -> Event<'static> {
-        Event { id: "c", title: "c", users, offer: shop.offer("c", None), rules: Value::Null }
+        Event {
+            id: "c",
+            title: "c",
+            users,
+            is_links_only: false,
+            offer: shop.offer("c", None),
+            rules: Value::Null,
+        }
     }
 
     #[test]

@@ -2,11 +2,12 @@
 import { api, serverNow } from './api.js';
 import { textOf } from './campaign-texts.js';
 import { html } from './html.js';
-import { hasOneRoundADay } from './rules.js';
+import { dailyOpenings } from './rules-rounds.js';
+import { hasOneRoundADay, LISTED } from './rules.js';
 
 // The server sends these from the folder above the console.
 const fileOf = (name) => new URL(`../${name}`, import.meta.url).href;
-const [{ draw, countdown, fitSymbols, inOrder }, { default: words }] = await Promise.all(
+const [{ draw, countdown, inOrder, paintSymbols }, { default: words }] = await Promise.all(
   ['dibs-scenes.js', 'dibs-words.js'].map((name) => import(fileOf(name))),
 );
 
@@ -24,6 +25,7 @@ function offerOf(campaign, offer, language) {
   const text = (value) => textOf(value, language) || undefined;
   const limits = campaign.limits ?? [];
   const namesUser = limits.some(({ per }) => per.includes('user'));
+  const daily = dailyOpenings(campaign);
   return {
     title: text(offer.title) ?? campaign.title ?? '',
     benefit: text(offer.benefit),
@@ -34,6 +36,9 @@ function offerOf(campaign, offer, language) {
     names: Object.fromEntries(Object.entries(offer.names ?? {}).map(([key, name]) => [key, text(name)])),
     rules: {
       ...campaign,
+      opens_at: daily?.times[0] ?? campaign.opens_at,
+      daily: daily && daily.times.length <= LISTED && daily.times,
+      last_opens_at: daily?.last,
       has_rounds: Boolean(campaign.rounds),
       per_user_limit: campaign.per_user_limit ?? (namesUser ? 0 : (campaign.max_quantity ?? 1)),
       limits: limits
@@ -61,7 +66,7 @@ function optionsOf({ choices = {}, limits = [] }) {
 
 function viewOf({ id, campaign, offer, state }) {
   const language = offer.language ?? document.documentElement.lang;
-  const opensAt = Math.max(Date.parse(campaign.opens_at) || 0, serverNow());
+  const opensAt = Math.max(dailyOpenings(campaign)?.times[0] || Date.parse(campaign.opens_at) || 0, serverNow());
   const now = state === 'scheduled' ? Math.min(serverNow(), opensAt - 3_600_000) : opensAt;
   const after = (ms) => new Date(opensAt + ms).toISOString();
   const options = optionsOf(campaign);
@@ -95,13 +100,12 @@ function viewOf({ id, campaign, offer, state }) {
     offer: offerOf(campaign, offer, language),
     campaign: {
       opens_at: after(0),
-      round: isDaily && { opens_at: after(0), next_opens_at: after(DAY) },
       draw: drawEnd && 'open',
       draw_until: drawEnd,
       remaining: campaign.rounds ? undefined : campaign.stock,
     },
     links: { pay: offer.pay, shop: offer.link },
-    pick: { options, choice, quantity: 1 },
+    pick: { options, choice: {}, quantity: 1 },
   };
 }
 
@@ -129,9 +133,13 @@ export async function showPreview(place, event) {
   if (root.getElementById('color').href !== style) root.getElementById('color').href = style;
   const page = root.querySelector('.page');
   const Logo = logo && html`<img src="${fileOf(`dibs-picture-${logo}`)}" alt="">`;
+  if (page.dataset.state !== event.state) place.parentElement.scrollTop = 0;
+  page.dataset.state = event.state;
+  page.lang = view.t.locale;
   page.classList.toggle('dark', Boolean(event.dark));
-  page.innerHTML = html`<header><span>${Logo}${view.offer.shop}</span></header>` + draw(view).markup;
+  page.innerHTML =
+    html`<header><span>${Logo}${view.offer.shop}</span><a>${view.t.other}</a></header>` + draw(view).markup;
   const time = root.getElementById('time');
   if (time) time.innerHTML = countdown(view.t, time.dataset.until - view.now);
-  fitSymbols(root);
+  paintSymbols(root);
 }

@@ -18,7 +18,7 @@ use data_encoding::HEXLOWER;
 use dibs_console::{Event, Language, PICTURE_FILE, Shop, cookie};
 use dibs_decide::{Campaign, Phase};
 use dibs_flow::now;
-use dibs_model::{Setting, Timestamp};
+use dibs_model::{CampaignSpec, Setting, Timestamp, limits::ROUNDS};
 use hyper::{
     Method, StatusCode,
     header::{self, HeaderValue},
@@ -199,6 +199,7 @@ fn state(status: StatusCode, answer: &Value) -> &str {
         (Some(state), _) => state,
         (_, Some("sold_out")) if is_partly_sold_out(&answer["limit"]) => "partly_sold_out",
         (_, Some("sold_out")) if answer["next_round"].is_number() => "round_sold_out",
+        (_, Some("waitlisted")) if answer["draw_entry"].is_string() => "not_drawn",
         (_, Some("not_open")) => "early",
         (_, Some(verdict)) => verdict,
         _ if status == StatusCode::UNAUTHORIZED => "user_unknown",
@@ -229,7 +230,15 @@ fn with_event(
     };
     match found {
         Some((title, rules)) => {
-            show(&Event { id, title: &title, users: app.page_users(), offer: app.offer(id), rules })
+            let is_links_only = matches!(app.users, UserSource::Link);
+            show(&Event {
+                id,
+                title: &title,
+                users: app.page_users(),
+                is_links_only,
+                offer: app.offer(id),
+                rules,
+            })
         }
         None => unknown(app, id, lang),
     }
@@ -242,8 +251,14 @@ fn rules(campaign: &Campaign) -> Value {
     let limits = spec.allotment.limits().iter().filter_map(|limit| {
         Some(json!({ "per": limit.per(), "max": limit.common_max()?, "counts_wins": limit.amount(2) == 1 }))
     });
+    let last = spec.round_at(spec.ends_at());
+    // Rounds without a count go on for centuries.
+    let end = |at: Timestamp| time(at).filter(|_| last < ROUNDS);
+    // A correction can have moved the hour of the rounds to come.
+    let daily = [1, spec.round_at(now()) + 1].into_iter().find_map(|first| daily_openings(spec, first, last));
     json!({
-        "opens_at": time(spec.opens_at), "closes_at": time(spec.ends_at()), "stock": campaign.stock(),
+        "opens_at": time(spec.opens_at), "closes_at": end(spec.ends_at()), "stock": campaign.stock(),
+        "daily": daily, "last_opens_at": end(spec.round_start(last)),
         "has_rounds": spec.allotment.rounds().is_some(), "limits": Value::from_iter(limits), "per_user_limit": spec.per_user_limit,
         "max_quantity": spec.allotment.max_quantity(), "draw_seconds": spec.draw_seconds, "hold_seconds": spec.hold_seconds,
         "valid_until": time(spec.validity.until), "valid_days": spec.validity.days, "valid_for_round": spec.valid_for_round,
@@ -256,10 +271,32 @@ fn rules(campaign: &Campaign) -> Value {
     })
 }
 
+/// The openings of one day, if the rounds from `first` to `last` repeat them every day.
+fn daily_openings(spec: &CampaignSpec, first: u32, last: u32) -> Option<Vec<Time>> {
+    /// Most hours that the page lists.
+    const LISTED: u32 = 4;
+    let is_list = spec.allotment.rounds()?.first_listed().is_some();
+    // Two regular rounds tell the distance of all.
+    let last = if is_list { last } else { last.min(first + 1) };
+    let repeats_after = |step: &u32| {
+        let is_repeated =
+            |round| spec.round_start(round).plus_seconds(86_400) == spec.round_start(round + step);
+        first + step <= last && (first..=last - step).all(is_repeated)
+    };
+    let per_day = (1..=LISTED).find(repeats_after)?;
+    Some((first..first + per_day).map(|round| Time(spec.round_start(round))).collect())
+}
+
 fn unknown(app: &App, id: &str, lang: Option<Language>) -> Response {
     // Without a user, the page has no form. The offer of a draft is a secret.
-    let event =
-        Event { id, title: "Dibs", users: Users::Body, offer: app.shop.offer("", None), rules: Value::Null };
+    let event = Event {
+        id,
+        title: "Dibs",
+        users: Users::Body,
+        is_links_only: false,
+        offer: app.shop.offer("", None),
+        rules: Value::Null,
+    };
     let mut response = app.shop.answer(&event, lang, "unknown_campaign", &Value::Null).map(Body::new);
     *response.status_mut() = StatusCode::NOT_FOUND;
     response
