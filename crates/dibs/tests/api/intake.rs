@@ -348,10 +348,9 @@ fn the_metrics_have_the_delay_from_a_record_to_its_verdict() {
 fn a_campaign_that_only_a_backend_feeds_has_no_checks_of_its_page() {
     let server = crate::users::start_with_args(&["--backend-only"]);
     let api = Api::new(&server.address);
-    for (campaign, expected) in [
-        (json!({"id": "fed", "stock": 1, "intake_topic": "requests"}), 0),
-        (json!({"id": "plain", "stock": 1}), 2),
-    ] {
+    for campaign in
+        [json!({"id": "fed", "stock": 1, "intake_topic": "requests"}), json!({"id": "plain", "stock": 1})]
+    {
         let id = campaign["id"].as_str().unwrap();
         api.post("/v1/campaigns", &campaign).expect_status(201);
         put_page(&api, id, &json!({"title": "Coffee"})).expect_status(200);
@@ -361,6 +360,6 @@ fn a_campaign_that_only_a_backend_feeds_has_no_checks_of_its_page() {
             .unwrap()
             .iter()
             .filter(|check| check["name"] == "page" || check["name"] == "link");
-        assert_eq!(of_page.count(), expected, "{checks}");
+        assert_eq!(of_page.count(), 0, "{checks}");
     }
 }

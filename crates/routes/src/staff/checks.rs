@@ -315,7 +315,7 @@ pub(crate) async fn show(
         findings.push(Finding::Codes { imported: codes::count(&app, &id), stock, needed });
     }
     findings.extend(withheld(&app, &id));
-    if uses_page(&app, &spec) && app.flow.settings().page(&id).1.is_some() {
+    if !app.is_backend_only() && app.flow.settings().page(&id).1.is_some() {
         findings.push(Finding::Page { has_button: app.page_users() != Users::Body });
     }
     if let Some(valid) = app.tls.as_ref().map(|tls| tls.validity()) {
@@ -334,7 +334,7 @@ pub(crate) async fn show(
     let draw = will_draw.then(|| spec.clone());
     let inspecting = tokio::time::timeout(TABLE_TIMEOUT, (app.host.inspect_table)(largest));
     let (inspected, beacon, link, intake) =
-        tokio::join!(inspecting, beacon(&app, draw), link(&app, &id, &spec), intake::fetch_status(&app, &id));
+        tokio::join!(inspecting, beacon(&app, draw), link(&app, &id), intake::fetch_status(&app, &id));
     findings.extend(intake.map(Finding::Intake));
     let unanswered = |_| Some(Err(format!("no answer within {} s", TABLE_TIMEOUT.as_secs())));
     findings.extend(inspected.unwrap_or_else(unanswered).map(|fit| match fit {
@@ -397,15 +397,10 @@ fn left_to_customers(spec: &CampaignSpec) -> [Option<Finding>; 2] {
     ]
 }
 
-/// Whether customers are meant to come to the event page. Otherwise the shop's backend sends their requests to a topic.
-fn uses_page(app: &Office, spec: &CampaignSpec) -> bool {
-    spec.intake.is_none() || !app.is_backend_only()
-}
-
 /// Follows the link that customers get.
-async fn link(app: &Office, id: &str, spec: &CampaignSpec) -> Vec<Finding> {
+async fn link(app: &Office, id: &str) -> Vec<Finding> {
     let offer = app.offer(id);
-    if !uses_page(app, spec) || offer.url.is_none() && app.flow.settings().page(id).1.is_none() {
+    if app.is_backend_only() || offer.url.is_none() && app.flow.settings().page(id).1.is_none() {
         return Vec::new();
     }
     let followed = match offer.url {
