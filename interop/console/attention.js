@@ -75,7 +75,7 @@ await test('after a restore, paused events wait for a decision, and the list of 
   for (const text of ['take-over', '영향을 받지 않습니다']) await lacks(page, text);
   await inspectBoth(page, 'attention-restored');
   await page.getByRole('link', { name: '접근 권한' }).click();
-  await see(page, '다시 회수해 주세요');
+  await see(page, '다시 폐기해 주세요');
   await inspect(page, 'access-restored');
   await page.finish();
 });

@@ -22,7 +22,7 @@ export const words = {
     rest: (n) => `나머지 ${count(n)}건 보내기`,
     failed: (why) => `다시 실패했습니다: ${why}`,
     slow: '아직 응답이 없습니다. 잠시 뒤 다시 확인해 주세요.',
-    restored: '그 뒤의 사용 처리, 쿠폰 취소, 링크와 권한 회수를 확인하고, 빠진 것은 다시 처리해 주세요.',
+    restored: '그 뒤의 사용 처리, 쿠폰 취소, 링크와 키 폐기를 확인하고, 빠진 것은 다시 처리해 주세요.',
     paused: {
       title: (name) => `‘${name}’ 이벤트가 복원 후 멈춰 있습니다`,
       cause:
@@ -114,7 +114,7 @@ export const words = {
       close_part: '일부 종료',
       reduce: '수량 줄이기',
       make_links: '개인 링크 생성',
-      withdraw_links: '개인 링크 회수',
+      withdraw_links: '개인 링크 폐기',
       draw: '추첨',
       sold_out: '소진',
       retry_events: '거절된 외부 연동을 다시 보냄',
