@@ -23,6 +23,7 @@ import {
   upload,
 } from './editor-kit.js';
 import { equal, inspect, open, serve, test } from './kit.js';
+import { amend } from './staff-kit.js';
 
 const server = await serve();
 const stored = (id, part = '') => server.api(`campaigns/${id}${part}`);
@@ -734,12 +735,19 @@ await test('the question names the real end, a missing payment page, and only wh
   await page.finish();
 });
 
-await test('a draw is created, and needs an opening time', async () => {
+async function addBeacon(page) {
+  await shown(page, '--beacon');
+  await amend(page, '**/v1/session', { draws_by_itself: true });
+  await page.reload();
+}
+
+await test('a draw needs a server that draws by itself, and an opening time', async () => {
   const page = await openEditor(server, '#kind=draw');
+  equal(await page.locator('#form, [href="#kind=draw"]').count(), 0);
+  await addBeacon(page);
   await fill(page, { '고객이 받는 것': '홈카페 세트', '응모 시간': 5 });
   await field(page, '응모 시간 단위').selectOption({ label: '초' });
-  const warnings = await page.getByText('자동으로 추첨하지 않습니다').count();
-  equal(warnings, (await server.api('session')).draws_by_itself ? 0 : 1);
+  equal(await page.getByText('--beacon').count(), 0);
   await fill(page, { '응모 시간': '' });
   await field(page, '게시하면 즉시 오픈').check();
   await fill(page, { '응모 시간': 5 });
@@ -752,6 +760,8 @@ await test('a draw is created, and needs an opening time', async () => {
 
 await test('the editor offers a draw against scripts, also with choices, quantities and a limit per card', async () => {
   const page = await openEditor(server, '#kind=choice');
+  equal(await page.getByLabel(/같은 기회|응모 시간/).count(), 0);
+  await addBeacon(page);
   await fill(page, { '고객이 받는 것': '한정판 운동화', 오픈일: '2099-08-03', '1인 한도': 2, '한 번에 최대': 2 });
   await paste(page, '매장', '성수점\n연남점');
   await shown(page, '추첨이 없으면 사람보다 빠른 매크로가 쿠폰을 가져갑니다');

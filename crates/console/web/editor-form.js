@@ -122,6 +122,7 @@ function Validity(form) {
 function FairStart(form) {
   const { t, answers } = form;
   if (isFixed(form, 'entry')) return '';
+  if (!me.draws_by_itself) return html`<p class="hint">${t.noDraws}</p>`;
   const label = t.countTheSame(spanWords(definitionOf(answers).draw_seconds || FAIR_START_SECONDS));
   return Check({ ...form, answers: { fairStart: isDrawn(answers) } }, 'fairStart', label);
 }
@@ -151,7 +152,7 @@ function Schedule(form) {
     Validity(form),
     More(form, 'schedule', [
       Pair(hasRounds(answers) && Span(form, 'openFor'), When(form, 'closes_at', 'datetime-local')),
-      answers.kind !== 'draw' && Span(form, 'entry'),
+      answers.kind !== 'draw' && me.draws_by_itself && Span(form, 'entry'),
       answers.kind !== 'pay' && Payment,
       When(form, 'hold_until', 'datetime-local'),
       hasRounds(answers) && Check(form, 'hold_for_round'),
@@ -243,7 +244,7 @@ export function Form(t, work) {
   return html`
     <div class="warnings">
       ${hasOpened && html`<p class="warning">${Icon('lock')}${hasEnded ? t.hasEnded : t.hasOpened}</p>`}
-      ${me.users === 'body' && Warning(t.noButton)}
+      ${me.users === 'body' && !me.backend_only && Warning(t.noButton)}
     </div>
     ${[Benefit, Schedule, Quantities, Audience, Coupons].map((Part) => Part(form))}`;
 }

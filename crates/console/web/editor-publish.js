@@ -2,7 +2,7 @@
 import { ask, find, say } from './actions.js';
 import { Problem, serverNow } from './api.js';
 import { CORRECTED, correctionWords } from './campaign-changes.js';
-import { lacksPayPage, noPayPage } from './campaign-texts.js';
+import { lacksPayPage, noPayPage, textOf } from './campaign-texts.js';
 import { problemText } from './common-words.js';
 import { timeWords } from './dates.js';
 import { missingCodes, reusesCodes } from './editor-codes.js';
@@ -87,20 +87,31 @@ function publicationEffects(t, work, campaign) {
     t.effects.fixed,
     campaign.hold_seconds && !campaign.service_confirms && t.confirmsUnpaid,
     missingTableData(work.answers) && t.lacksTableData,
-    me.users === 'body' && t.noButton,
+    me.users === 'body' && !me.backend_only && t.noButton,
     campaign.draw_seconds && !me.draws_by_itself && t.manualDraw,
   ];
+}
+
+const labelOf = (t, { answers }, field) =>
+  t.changed[field] ?? [t.questions[questionOf(field, answers).split('.')[0]]].flat()[0];
+
+function CouponChanges(t, work) {
+  const text = (given) => textOf(given, work.answers.lang) || t.notSet;
+  const Change = ({ field, from, to }) =>
+    html`<li><b>${labelOf(t, work, field)}${['benefit', 'pageTitle'].includes(field) && `: ${text(from)} → ${text(to)}`}</b></li>`;
+  return html`<ul class="effects">${work.couponChanges.map(Change)}</ul><p>${t.keepWon}</p>`;
 }
 
 function changeEffects(t, work, offer) {
   const { campaign, trialChanges: changes } = work;
   const hasOpened = work.canChange.stock === 'not_now';
   const fields = changes.map(({ field }) => field).filter((field) => !(hasOpened && CORRECTED.includes(field)));
-  const labelOf = (field) => t.changed[field] ?? [t.questions[questionOf(field, work.answers).split('.')[0]]].flat()[0];
   const changesPage = Object.keys(work.pageChanges).some(
     (field) => field !== 'description' || work.answers.description,
   );
-  const names = [...new Set(fields.map(labelOf)), changesPage && t.pageTexts].filter(Boolean);
+  const names = [...new Set(fields.map((field) => labelOf(t, work, field))), changesPage && t.pageTexts].filter(
+    Boolean,
+  );
   const effects = [
     ...(hasOpened ? correctionWords(campaign, changes, offer) : []),
     names.length > 0 && t.effects.changes(names.join(', ')),
@@ -113,11 +124,13 @@ function confirm(t, work) {
   const [campaign, offer] = [work.preliminary, offerOf(work.answers)];
   const effects = work.isPublished ? changeEffects(t, work, offer) : publicationEffects(t, work, campaign);
   if (lacksPayPage(campaign, offer)) effects.push(noPayPage());
+  const changesCoupons = work.won > 0 && work.couponChanges.length > 0;
   return ask({
-    title: work.isPublished ? t.askSave : t.askPublish,
+    title: changesCoupons ? t.askWon(count(work.won)) : work.isPublished ? t.askSave : t.askPublish,
     yes: work.isPublished ? t.save : t.publish,
     no: t.keepEditing,
     body: html`
+      ${changesCoupons && CouponChanges(t, work)}
       <p class="quote">
         <b>${work.answers.benefit || campaign.title}</b>${sentence(campaign, offer)}
         <small class="soft">${details(campaign, offer).join(' · ')}</small>

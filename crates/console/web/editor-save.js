@@ -6,6 +6,8 @@ import { definitionOf, difference, offerOf, scheduleOf, stated, unclearList } fr
 import { correctedLimits } from './editor-limits.js';
 import { description, isSame } from './rules.js';
 
+const COUPON_SETTINGS = ['valid_from', 'valid_until', 'valid_days', 'max_redemptions'];
+
 /** A refusal that the editor finds itself. `name` selects its text. @param {string} field */
 export const refusal = (field, name = 'invalid', more = {}) => new Problem(422, { type: name, field, ...more });
 
@@ -37,6 +39,8 @@ export class Work {
   outline;
   /** What a save would change, as of the latest question. @type {NonNullable<Schemas['Trial']['changes']>} */
   trialChanges = [];
+  // Coupons that customers have, as of the latest check.
+  won = 0;
   // Whether the form shows limits with their restocks and reductions.
   isAdjusted = false;
   // Whether the page is in the language of the console, because nobody has chosen one.
@@ -104,6 +108,25 @@ export class Work {
 
   get pageChanges() {
     return difference(this.#savedOffer, offerOf(this.answers));
+  }
+
+  /** What a save changes on the coupons that customers have. They show the event's current page. */
+  get couponChanges() {
+    /** @type {(page: Schemas['EventPage'], title?: string) => Record<string, unknown>} */
+    const face = (page, title) => ({
+      benefit: page.benefit,
+      pageTitle: page.title ?? title,
+      conditions: page.conditions,
+      steps: page.steps,
+      picture: page.picture,
+      choices: Object.values(this.campaign?.choices ?? {}).flatMap((all) =>
+        all.map((one) => page.names?.[String(one)]),
+      ),
+    });
+    const before = face(this.#savedOffer, this.#savedDefinition?.title);
+    const after = face(offerOf(this.answers), definitionOf(this.answers).title);
+    const texts = Object.entries(difference(before, after)).map(([field, to]) => ({ field, from: before[field], to }));
+    return [...texts, ...this.trialChanges.filter(({ field }) => COUPON_SETTINGS.includes(field))];
   }
 
   // The definition, with its end if the server has told it.
@@ -192,6 +215,7 @@ export class Work {
     const hasOtherRules = revisionOf(campaign) !== revisionOf(this.campaign);
     if (hasOtherRules || differsIn(parts, page, this.#storedPage)) throw refusal('', 'changed_meanwhile');
     this.#storedPage = page;
+    this.won = campaign.won;
   }
 
   /** Sends a write with a key of its own, until it has an answer. So the form always knows what it has changed.

@@ -3,10 +3,10 @@ import { api, campaignPath, optional } from './api.js';
 import { readAdjusted } from './campaign-adjusted.js';
 import { html, Icon } from './html.js';
 import { details, sentence } from './rules.js';
-import { Bar } from './ui.js';
+import { Bar, me } from './ui.js';
 
 // Each kind has a picture in dots: x has a coupon, o has none, . is not yet confirmed.
-export const KINDS = {
+const KINDS = {
   once: ['xxxxxxxoooooooooo', 'xxxxxxxoooooooooo', 'xxxxxxxoooooooooo'],
   daily: ['xx xx xx xx xx xx', 'xx xx xx xx xx xx', 'oo oo oo oo oo oo'],
   choice: ['xxxxxxxxxxxxooooo', 'xxxxooooooooooooo', 'xxxxxxxxooooooooo'],
@@ -15,6 +15,9 @@ export const KINDS = {
 };
 const COPY = ['xxxoooo   xxxoooo', 'xxxoooo   xxxoooo', 'xxxoooo   xxxoooo'];
 const DOTS = { x: ['full', 7], o: ['ring', 6], '.': ['full', 3] };
+
+// Without a beacon, a draw stalls its event until staff paste a signature.
+export const offeredKinds = () => Object.keys(KINDS).filter((kind) => kind !== 'draw' || me.draws_by_itself);
 
 // Events with their pages. Those that open around now come first.
 export async function loadEvents(query) {
@@ -48,9 +51,10 @@ export const Kinds = (t, { events, matching }) => html`
     <h1 tabindex="-1">${t.whichKind}</h1>
     <p class="under">${t.whichKindHint}</p>
     <ul class="kinds">
-      ${Object.entries(KINDS).map(([kind, rows]) => Kind(`#kind=${kind}`, rows, t.kinds[kind]))}
+      ${offeredKinds().map((kind) => Kind(`#kind=${kind}`, KINDS[kind], t.kinds[kind]))}
       ${Kind('#past', COPY, t.kinds.copy)}
     </ul>
+    ${!me.draws_by_itself && html`<p class="under"><small>${t.noDraws}</small></p>`}
     ${events.map((event) => Draft(t, event))}
     ${matching > events.length && html`<p class="under"><a href="campaigns">${t.otherDrafts}</a></p>`}
   </main>`;

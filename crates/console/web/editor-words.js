@@ -103,7 +103,9 @@ const ko = {
   lacksTableData: '쿠폰 테이블에 필요한 값이 비어 있어 쇼핑몰에 쿠폰이 저장되지 않습니다.',
   confirmsUnpaid: '고객이 결제하지 않고도 직접 확정해 쿠폰을 받을 수 있습니다.',
   countTheSame: (span) => `처음 ${span} 동안은 언제 눌러도 같은 기회`,
-  manualDraw: '이 서버는 자동으로 추첨하지 않습니다. 응모가 끝나면 할 일 화면에서 직접 추첨해 주세요.',
+  noDraws: '추첨을 쓰려면 개발팀에 서버의 자동 추첨 설정(--beacon)을 요청해 주세요.',
+  manualDraw:
+    '이 서버는 자동으로 추첨하지 않아, 직접 추첨할 때까지 이벤트가 멈춥니다. 개발팀에 --beacon 설정을 요청하거나 오픈 전에 응모 시간을 비워 주세요.',
   file: {
     upload: 'CSV나 엑셀 파일 올리기',
     another: '다른 파일 올리기',
@@ -154,6 +156,8 @@ const ko = {
   savedDraft: '임시 저장했습니다. 고객에게는 보이지 않습니다.',
   askPublish: '이대로 게시하시겠습니까?',
   askSave: '이대로 바꾸시겠습니까?',
+  askWon: (n) => `고객이 이미 받은 쿠폰 ${n}장도 바꾸시겠습니까?`,
+  keepWon: '받은 쿠폰을 그대로 두려면 이 이벤트를 복사해 새로 열어 주세요.',
   askLeave: '저장하지 않고 나가시겠습니까?',
   leaveEffect: '저장하지 않은 내용은 사라집니다.',
   leave: '나가기',
@@ -305,7 +309,9 @@ const en = {
   lacksTableData: 'A value for your coupon table is missing, so the coupons will not reach your shop.',
   confirmsUnpaid: 'Customers can confirm by themselves, and get the coupon without paying.',
   countTheSame: (span) => `Presses in the first ${span} count the same`,
-  manualDraw: 'This server does not draw by itself. When the entries end, start the draw under "To decide".',
+  noDraws: 'To use draws, ask your developers to start the server with --beacon.',
+  manualDraw:
+    'The event will stall until staff draw by hand. Ask your developers for --beacon, or clear the entry time before it opens.',
   file: {
     upload: 'Upload CSV or Excel',
     another: 'Upload another file',
@@ -356,6 +362,8 @@ const en = {
   savedDraft: 'The draft is saved. Customers do not see it.',
   askPublish: 'Publish this event?',
   askSave: 'Save these changes?',
+  askWon: (n) => `Also change the coupons that customers already have (${n})?`,
+  keepWon: 'To leave their coupons as they are, copy this event instead.',
   askLeave: 'Leave without saving?',
   leaveEffect: 'What you have not saved is lost.',
   leave: 'Leave',

@@ -19,7 +19,7 @@ import { questionOf } from './editor-form.js';
 import { uploadPicture } from './editor-picture.js';
 import { explain, finish, saveDraft } from './editor-publish.js';
 import { planDraft, refusal, Work } from './editor-save.js';
-import { Kinds, KINDS, loadEvents, Past } from './editor-start.js';
+import { Kinds, loadEvents, offeredKinds, Past } from './editor-start.js';
 import { Editor, jump, reflect } from './editor-view.js';
 import { words } from './editor-words.js';
 import { html } from './html.js';
@@ -79,7 +79,7 @@ async function load(asked) {
   current = undefined;
   const id = asked.get('campaign') ?? asked.get('copy');
   if (id) return (current = await loadStored(id, !asked.has('campaign')));
-  if (Object.hasOwn(KINDS, asked.get('kind'))) return (current = await loadNew(asked.get('kind'), t));
+  if (offeredKinds().includes(asked.get('kind'))) return (current = await loadNew(asked.get('kind'), t));
   if (!asked.has('past')) return loadEvents({ state: 'draft', limit: 5 });
   return { text: asked.get('past'), ...(await loadEvents({ find: asked.get('past'), limit: 20 })) };
 }
