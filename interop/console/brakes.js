@@ -33,7 +33,8 @@ for (const size of ['desk', 'phone']) {
     await create(server, { id, title: '가격이 틀린 쿠폰', stock: 9 });
     const wins = await Promise.all(['a', 'b', 'c'].map((user) => claim(server, id, user)));
     if (size === 'phone') await server.api(`campaigns/${id}/close`, {});
-    const page = await at(`campaigns#campaign=${id}`, { size });
+    const page = await at(`campaigns#campaign=${id}&tab=emergency`, { size });
+    await see(page.locator('.warning', { hasText: '되돌릴 수 없는 조치' }), '쿠폰 회수');
     let dialog = await openDialog(page, '쿠폰 사용 중지');
     await see(dialog, '고객 3명의 쿠폰 3건을');
     equal((await stored(id)).redemptions_stopped, undefined, 'a trial run');
@@ -56,7 +57,7 @@ for (const size of ['desk', 'phone']) {
     await page.unrouteAll({ behavior: 'wait' });
     await see(page, '취소 처리를 모두 마쳤습니다');
     equal([(await stored(id)).state, (await redeem(wins[1].code)).recall_reason], ['closed', '할인 금액 <오류>']);
-    await lacks(page, '운영 중 조치');
+    await lacks(page, '긴급 조치');
     await inspectBoth(page, `brakes-recalled-${size}`);
     await page.goto(`${server.url}/console/attention`);
     for (const action of ['쿠폰 사용 중지', '쿠폰 사용 재개', '쿠폰 회수']) await see(page, `${action}: ${id}`);
@@ -68,7 +69,7 @@ for (const size of ['desk', 'phone']) {
     const limits = [{ per: ['store'], max: { seongsu: 1, yeonnam: 5 } }];
     await create(server, { id, title: '매장 쿠폰', stock: 20, choices: STORES, limits, waitlist: 5 }, NAMES);
     for (const user of ['a', 'b']) await inStore(id, user, 'seongsu');
-    const page = await at(`campaigns#campaign=${id}`, { size });
+    const page = await at(`campaigns#campaign=${id}&tab=emergency`, { size });
     let dialog = await openDialog(page, '매장 일시정지');
     await see(dialog, '대기 중인 고객 1명은 순서를 유지한 채');
     await confirm(dialog, '일시정지');
@@ -78,6 +79,7 @@ for (const size of ['desk', 'phone']) {
     await confirm(await openDialog(page, '다시 열기 : 성수점'), '다시 열기');
     equal((await stored(id)).stopped_parts, undefined);
 
+    await press(page, '수량');
     dialog = await openDialog(page, '수량 줄이기');
     await see(dialog, '줄일 수 있는 수량이 없습니다');
     await dialog.getByRole('combobox').selectOption({ label: '연남점' });
@@ -97,10 +99,13 @@ for (const size of ['desk', 'phone']) {
     await confirm(dialog, '추가');
     equal((await server.api(`campaigns/${id}/choices`)).remaining.store, [0, 3, 4]);
 
+    await press(page, '긴급 조치');
     dialog = await openDialog(page, '매장 종료');
     await see(dialog, '대기 중인 고객 1명은 쿠폰을 받지 못합니다');
     await confirm(dialog, '종료');
+    await press(page, '변경 내역');
     for (const text of ['성수점 종료됨', '일부 종료 · 성수점', '수량 줄이기 · 연남점 · 2']) await see(page, text);
+    await press(page, '긴급 조치');
     await see(await openDialog(page, '매장 일시정지'), '이미 종료되었습니다');
     await page.finish();
   });
@@ -114,7 +119,7 @@ await test('a round ends for one store or for all, and a restock without room is
     { id: 'hours', stock: 8, opens_at: new Date().toISOString(), rounds, choices: STORES, limits },
     NAMES,
   );
-  const page = await at('campaigns#campaign=hours');
+  const page = await at('campaigns#campaign=hours&tab=emergency');
   for (const [label, round] of [
     ['연남점', '2'],
     ['회차 전체', '3'],
@@ -130,17 +135,20 @@ await test('a round ends for one store or for all, and a restock without room is
     (await stored('hours')).stopped_parts.map(({ per }) => per),
     [{ round: '2', store: 'yeonnam' }, { round: '3' }],
   );
+  await press(page, '수량');
   let dialog = await openDialog(page, '매장 추가');
   await fill(dialog, { 이름: '망원점' });
   await see(dialog, '망원점 1장. 지금부터');
   await confirm(dialog, '추가');
+  await press(page, '변경 내역');
   await see(page, '변경 · 고를 항목');
+  await press(page, '긴급 조치');
   await see(await openDialog(page, '일시정지'), '1회차의 남은 3장은');
   await page.keyboard.press('Escape');
   equal((await inStore('hours', 'a', '망원점')).verdict, 'won');
 
   await create(server, { id: 'full', stock: 2, choices: STORES, limits: [{ per: ['store'], max: 1 }] });
-  await page.goto(`${server.url}/console/campaigns#campaign=full`);
+  await page.goto(`${server.url}/console/campaigns#campaign=full&tab=stock`);
   await heading(page, 'full');
   dialog = await openDialog(page, '수량 추가');
   await dialog.getByRole('combobox', { name: '매장' }).waitFor();
@@ -154,7 +162,7 @@ await test('an event whose rest is in a paused store is not shown as paused, and
   await create(server, { id: 'rest', stock: 2, choices: STORES, limits: [{ per: ['store'], max: 1 }] }, NAMES);
   await inStore('rest', 'kim', 'seongsu');
   await server.api('campaigns/rest/parts/pause', { per: { store: 'yeonnam' } });
-  const page = await at('campaigns#campaign=rest');
+  const page = await at('campaigns#campaign=rest&tab=emergency');
   await see(page, '남은 수량만 일시정지');
   await page.locator('[data-do=act][value=pause]').waitFor();
 });

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { equal, inspect, open, serve, test } from './kit.js';
-import { amend, inspectBoth } from './staff-kit.js';
+import { amend, create, inspectBoth, lacks, see } from './staff-kit.js';
 
 const KEY = '0123456789abcdef';
 const LATER = '2099-08-03T01:00:00Z';
@@ -44,6 +44,7 @@ for (const size of ['desk', 'phone']) {
     const ofDesk = size === 'desk' && { url: link, picture: await addPicture(page) };
     await server.api(`campaigns/${id}/page`, { ...offer, ...ofDesk }, 'PUT');
     await page.getByRole('link', { name: `딸기 <b>위크</b> ${size}`, exact: true }).click();
+    await press(page, '공유');
     await seen(page, '아직 열리는 링크가 없습니다');
     await act(page, '게시', (dialog) => seen(dialog, '2099년 8월 3일(월) 오전 10시에 열립니다.'));
     await page.getByRole('heading', { name: '게시했습니다' }).waitFor();
@@ -71,8 +72,16 @@ for (const size of ['desk', 'phone']) {
       const [, content] = new RegExp(`og:${tag}" content="([^"]*)`).exec(source);
       await page.getByText(content.replaceAll('&lt;', '<').replaceAll('&gt;', '>'), { exact: true }).waitFor();
     }
-    await page.getByRole('link', { name: '오픈 전 점검과 리허설' }).click();
-    await seen(page, '버튼 있음');
+    await lacks(page, '고객 명단');
+    await press(page, '개인 링크 관리');
+    await page.reload();
+    await see(page, '링크로 한 번, 로그인해서 또 한 번');
+    await page.getByRole('heading', { name: '개인 링크' }).waitFor();
+    await press(page, '개요');
+    await see(page, size === 'desk' ? '링크가 이 이벤트로 연결되지 않습니다' : '점검을 통과했습니다');
+    await lacks(page, '디스크');
+    await page.getByText('개발팀용 점검 내역').click();
+    await see(page, '버튼 있음');
     await inspect(page, `campaign-${size}`);
     await page.finish();
   });
@@ -107,6 +116,8 @@ for (const size of ['desk', 'phone']) {
     await seen(dialog, '쿠폰 번호가 3개 부족합니다');
     await press(dialog, '돌아가기');
 
+    await see(page, '수량 탭에서 등록해 주세요');
+    await press(page, '수량');
     await page.getByLabel('붙여 넣기').fill('A-1001\n1.23457E+15');
     await press(page, '번호 확인');
     await seen(page, '2행 ‘1.23457E+15’: 엑셀이 바꾼 값으로 보입니다');
@@ -128,7 +139,7 @@ for (const size of ['desk', 'phone']) {
     await seen(page, '번호 1개를 등록했습니다. 1개는 이미 등록한 번호입니다.');
     equal(await codes(), [one, two, three]);
     await act(page, '게시');
-    await seen(page, '지금 진행 중입니다.');
+    await seen(page, '진행 중');
     await page.finish();
   });
 }
@@ -144,13 +155,14 @@ await test('a draft is published, paused, resumed, restocked and ended, each aft
   await page.getByRole('link', { name: 'Dawn', exact: true }).click();
   await act(page, 'Publish');
   equal((await now()).state, 'open');
-  await page.getByRole('link', { name: 'Checks and rehearsal' }).click();
+  await press(page, 'Emergency');
   await act(page, 'Pause', () => inspect(page, 'campaign-pause'));
   equal((await now()).state, 'paused');
   await act(page, 'Resume');
   equal((await now()).state, 'open');
   const description = { ko: '즉시 열어 선착순 20장, 한 사람은 1장', en: 'The first 20 coupons' };
   await server.api('campaigns/dawn/page', { description }, 'PUT');
+  await press(page, 'Stock');
   await act(page, 'Restock', (dialog) => dialog.getByLabel('Coupons to add').fill('5'));
   equal((await now()).stock, 25);
   equal((await server.api('campaigns/dawn/page')).description.ko, '선착순 25명 · 1인 1장');
@@ -161,10 +173,12 @@ await test('a draft is published, paused, resumed, restocked and ended, each aft
   await seen(page.getByRole('dialog'), 'the event was changed elsewhere');
   await page.keyboard.press('Escape');
   equal((await now()).stock, 35);
+  await press(page, 'Emergency');
   await act(page, 'End event');
   equal((await now()).state, 'closed');
   await page.getByRole('button', { name: 'End event' }).waitFor({ state: 'detached' });
   await inspect(page, 'campaign-ended');
+  await press(page, 'Overview');
   await page.getByRole('link', { name: 'autumn' }).click();
   await page.getByRole('link', { name: /Results.*Dawn/ }).waitFor();
   await page.finish();
@@ -174,7 +188,7 @@ await test('a draft whose end has passed is not published, and the dialog says w
   const times = { opens_at: '2020-01-01T00:00:00Z', closes_at: '2020-01-02T00:00:00Z' };
   await server.api('campaigns', { id: 'stale', stock: 3, hold_seconds: 600, draft: true, ...times });
   const page = await open(at('campaigns#campaign=stale'), { ignore: /422/ });
-  await seen(page, '없음, 결제 버튼이 나오지 않음');
+  await seen(page, '결제 버튼이 나오지 않습니다');
   await press(page, '게시');
   await seen(page.getByRole('dialog'), '결제 페이지 주소가 없어');
   await press(page.getByRole('dialog'), '게시');
@@ -201,7 +215,7 @@ await test('a restock raises the limit of one store in one round, or none', asyn
     'PUT',
   );
   const limits = async () => (await server.api('campaigns/stores/results')).cells.map(({ capacity }) => capacity);
-  const page = await open(at('campaigns#campaign=stores'), { size: 'phone' });
+  const page = await open(at('campaigns#campaign=stores&tab=stock'), { size: 'phone' });
   await act(page, '수량 추가', async (dialog) => {
     await dialog.getByLabel('추가할 수량').fill('5');
     await dialog.getByRole('combobox', { name: '매장' }).selectOption('판교점');
@@ -209,7 +223,9 @@ await test('a restock raises the limit of one store in one round, or none', asyn
     await inspect(page, 'campaign-restock');
   });
   equal(await limits(), [2, 7]);
+  await press(page, '변경 내역');
   await seen(page, '수량 추가 · 1회차 · 판교점 · 5');
+  await press(page, '수량');
   await act(page, '수량 추가', async (dialog) => {
     await dialog.getByRole('checkbox').uncheck();
     await seen(dialog, '한도가 찬 곳에서는 추가한 수량을 받을 수 없습니다');
@@ -231,7 +247,8 @@ await test('an event whose round is sold out shows its next round, and can be pa
   const page = await open(at('campaigns#find=daily'));
   for (const text of ['1회차 소진', `2회차 ${next}`, '일시정지']) await seen(page.getByRole('table'), text);
   await page.getByRole('link', { name: 'daily', exact: true }).click();
-  await seen(page.getByRole('region', { name: '오픈 전 점검' }), next);
+  await press(page, '긴급 조치');
+  await seen(page, next);
   await act(page, '일시정지');
   equal((await server.api('campaigns/daily')).state, 'paused');
   await page.finish();
@@ -240,7 +257,7 @@ await test('an event whose round is sold out shows its next round, and can be pa
 await test('after a restore, resuming asks how many coupons stay unsold', async () => {
   await server.api('campaigns', { id: 'restored', stock: 20 });
   const json = { ...(await server.api('campaigns/restored/pause', {})), may_be_missing: 7 };
-  const page = await open(at('campaigns#campaign=restored'));
+  const page = await open(at('campaigns#campaign=restored&tab=history'));
   let sent;
   // The tests of the API restore a real backup.
   await page.route('**/v1/campaigns/restored', (route) => route.fulfill({ json }));
@@ -325,8 +342,8 @@ await test('a draw without verification says what is lost, and asks first', asyn
 });
 
 await test('many events are found by name and state', async () => {
-  const create = (_, n) => server.api('campaigns', { id: `many-${n}`, stock: 1, opens_at: LATER, draft: n === 110 });
-  await Promise.all(Array.from({ length: 120 }, create));
+  const add = (_, n) => server.api('campaigns', { id: `many-${n}`, stock: 1, opens_at: LATER, draft: n === 110 });
+  await Promise.all(Array.from({ length: 120 }, add));
   const page = await open(at('campaigns'));
   const hasRows = (n) => page.waitForFunction((n) => document.querySelectorAll('tbody tr').length === n, n);
   await hasRows(50);
@@ -358,7 +375,7 @@ await test('old events are counted, and found by name', async () => {
 await server.stop();
 rmSync(folder, { recursive: true });
 
-await test('a page without a button is never called ready, and a viewer changes nothing', async () => {
+await test('a viewer sees only failed checks, in plain words, and changes nothing', async () => {
   const guarded = await serve([], KEY);
   await guarded.api('campaigns', { id: 'summer', title: '여름 쿠폰', stock: 10, opens_at: LATER });
   const { key } = await guarded.api('api-keys', { name: 'viewer', role: 'viewer' });
@@ -366,7 +383,7 @@ await test('a page without a button is never called ready, and a viewer changes 
   const changes = () =>
     page
       .getByRole('main')
-      .getByText(/^(새 이벤트|내용 수정|수량 추가|종료|리허설 시작)/)
+      .getByText(/^(새 이벤트|내용 수정|수량$|긴급 조치|리허설 시작)/)
       .count();
   await page.getByLabel('API 키', { exact: true }).fill(key);
   await press(page, '로그인');
@@ -374,12 +391,27 @@ await test('a page without a button is never called ready, and a viewer changes 
   await event.waitFor();
   equal(await changes(), 0, 'in the list');
   await event.click();
-  await seen(page, '개발팀에 쇼핑몰 로그인 연동을 요청해 주세요');
-  equal([await page.getByText('오픈할 준비가 되었습니다').count(), await changes()], [0, 0]);
-  await guarded.api('campaigns/summer/page', { benefit: '10% 할인' }, 'PUT');
+  await seen(page, '점검을 통과했습니다');
+  equal(await changes(), 0);
+  await amend(page, '**/checks', { checks: [{ name: 'disk', ok: false, value: { error: 'EIO' } }] });
   await page.reload();
-  await seen(page, '버튼 없음, 로그인 연동 필요. 개인 링크만 쓴다면 --links-only');
-  await inspect(page, 'campaign-no-button');
+  await see(page, '멈출 수 있습니다. 개발팀에 ‘디스크’ 점검을 요청해 주세요');
+  equal(await page.getByText('EIO').count(), 0);
   await page.finish();
   await guarded.stop();
+});
+
+await test('a server without a login offers no common link, and its checks ask for none', async () => {
+  for (const flag of ['', '--links-only', '--backend-only']) {
+    const shop = await serve(flag ? [flag] : []);
+    await create(shop, { id: 'gift', stock: 1 }, { benefit: '커피', url: `${shop.url}/e/gift` });
+    const page = await open(`${shop.url}/console/campaigns#campaign=gift&published`);
+    await see(page, '게시했습니다');
+    const ways = [page.locator('.qr, #link'), page.getByRole('heading', { name: '개인 링크' })];
+    equal(await Promise.all(ways.map((way) => way.count())), [0, flag === '--backend-only' ? 0 : 1], flag);
+    await press(page, '개요');
+    await see(page, '점검을 통과했습니다');
+    await page.finish();
+    await shop.stop();
+  }
 });

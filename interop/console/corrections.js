@@ -1,7 +1,7 @@
 // The numbers of an event that was corrected: what the editor asks and sends, its sentence, and its copy.
 import { field, fill, goTo, openEditor, saveDraft } from './editor-kit.js';
 import { equal, inspect, serve, test } from './kit.js';
-import { create, lacks, press, see } from './staff-kit.js';
+import { claim, create, lacks, press, see } from './staff-kit.js';
 
 const NAMES = { names: { store: '매장', seongsu: '성수점', yeonnam: '연남점' } };
 const choices = { store: ['seongsu', 'yeonnam'] };
@@ -63,6 +63,7 @@ await test('a running event is edited again and again: each question and each nu
   await addStore(4, '합정점');
   equal(await save(), opened('합정점', 7, 90));
 
+  await press(page, '수량');
   await press(page, '매장 추가');
   await fill(dialog, { 이름: '공덕점', '한도 (회차 · 매장)': 6 });
   await press(dialog, '추가');
@@ -133,6 +134,20 @@ await test('an edit before the opening keeps the restock of a store', async () =
   await fill(page, { '매장 2 수량': 6 });
   await save();
   equal([await left('soon'), (await stored('soon')).stock], [[10, 6, 5], 32]);
+});
+
+await test('an edit that changes coupons already won says how many, and another edit does not', async () => {
+  await create(server, { id: 'won', title: '감사 이벤트', stock: 9, choices }, { ...NAMES, benefit: '5만원권' });
+  await visit('editor', 'campaign=won');
+  for (const user of ['kim', 'lee']) await claim(server, 'won', user, { choice: { store: 'seongsu' } });
+  await addStore(3, '망원점');
+  await press(page, '저장하기');
+  await see(dialog, '이대로 바꾸시겠습니까?');
+  await press(dialog, '더 수정하기');
+  await fill(page, { '고객이 받는 것': '5천원권', '사용 조건': '평일만' });
+  await press(page, '저장하기');
+  for (const text of ['이미 받은 쿠폰 2장도', '5만원권 → 5천원권', '사용 조건']) await see(dialog, text);
+  equal((await stored('won', '/page')).benefit, '5만원권');
 });
 
 await page.finish();

@@ -73,7 +73,7 @@ await test('a sponsor gets a coupon for one store before the opening', async () 
   const [choices, limits] = [{ store: ['seongsu', 'yeonnam'] }, [{ per: ['store'], max: 5 }]];
   const times = { opens_at: '2099-01-01T00:00:00Z', valid_days: 7 };
   await create(server, { id: 'soon', title: '곧 오픈', stock: 9, choices, limits, ...times });
-  const page = await at('campaigns#campaign=soon');
+  const page = await at('campaigns#campaign=soon&tab=stock');
   await press(page, '직접 발급');
   const dialog = page.getByRole('dialog');
   await field(dialog, '고객 ID').fill('sponsor');

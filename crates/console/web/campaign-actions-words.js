@@ -82,7 +82,7 @@ const ko = {
   },
   close: {
     title: '이벤트를 종료하시겠습니까?',
-    yes: '종료',
+    yes: '이벤트 종료',
     done: '종료했습니다',
     effects: (c) => [
       `${c.rounds ? '남은 회차까지 모두' : '이벤트가'} 끝나고, 더는 신청을 받지 않습니다. 다시 열 수 없습니다.`,
@@ -92,7 +92,7 @@ const ko = {
   },
   codesMissing: (imported, stock) =>
     `쿠폰 번호가 ${stock ? `${count(stock - imported)}개 ` : ''}부족합니다. 등록된 번호는 ${count(imported)}개입니다. ` +
-    '이벤트 화면에서 번호를 먼저 등록해 주세요.',
+    '이벤트의 수량 탭에서 번호를 먼저 등록해 주세요.',
   refusals: {
     changed_meanwhile:
       '그사이 다른 곳에서 이벤트를 바꿔서 처리하지 않았습니다. 화면을 새로고침해 확인한 뒤 다시 시도해 주세요.',
@@ -195,7 +195,7 @@ const en = {
   },
   codesMissing: (imported, stock) =>
     `There are too few coupon codes: ${count(imported)}${stock ? ` of ${count(stock)}` : ''}. ` +
-    'Add codes to the event first.',
+    'Add codes in the event’s Stock tab first.',
   refusals: {
     changed_meanwhile: 'Nothing was done, because the event was changed elsewhere. Reload the page, and look again.',
     closes_at: 'The end has passed. Edit the dates, then publish.',

@@ -4,7 +4,7 @@ import { api, campaignPath, optional, Problem, randomKey, revisionOf, serverNow 
 import { words } from './campaign-actions-words.js';
 import { readAdjusted } from './campaign-adjusted.js';
 import { lacksPayPage, nameOf, noPayPage } from './campaign-texts.js';
-import { html, Select } from './html.js';
+import { html, Icon, Select } from './html.js';
 import { listedIn } from './rules-limits.js';
 import { description, hasGeneratedDescription, keyName } from './rules.js';
 
@@ -114,7 +114,7 @@ export async function askTo(action, id) {
   const key = randomKey();
   const isDone = await ask({
     title: t.title,
-    yes: t.yes,
+    yes: html`${['close', 'delete'].includes(action) && Icon('alert')}${t.yes}`,
     no: all.no,
     body: html`
       <p class="quote"><b>${campaign.title}</b></p>

@@ -6,11 +6,11 @@ import { count } from './html.js';
 /** @typedef {{ title: string, yes: string, done: string, effects: (campaign: Campaign, facts: Facts) => unknown[] }} Question */
 /** @typedef {(text: string) => string} Phrase */
 /**
- * @typedef {Record<'title' | 'lead' | 'no' | 'some' | 'or' | 'addOption' | 'reason' | 'reasonHint' | 'round' | 'wholeRound'
+ * @typedef {Record<'temporary' | 'final' | 'pause' | 'close' | 'no' | 'some' | 'or' | 'addOption' | 'reason' | 'reasonHint' | 'round' | 'wholeRound'
  *   | 'choice' | 'name' | 'incomplete' | 'counting' | 'recalled' | 'stopped', string>
  *   & Record<'pauseOne' | 'closeOne' | 'addOne' | 'nthRound' | 'limitOf' | 'because' | 'noEffect', Phrase>
  *   & Record<'roundHint' | 'pending', (n: number) => string>
- *   & Record<'lower' | 'refusals', Record<string, string>>
+ *   & Record<'hints' | 'lower' | 'refusals', Record<string, string>>
  *   & { keys: Map<string, string>, parts: Record<string, Phrase>, brakes: Record<string, Question> }} Words
  */
 
@@ -39,8 +39,16 @@ const KO_DETAILS = [
 
 /** @type {Words} */
 const ko = {
-  title: '운영 중 조치',
-  lead: '실행하기 전에 영향을 받는 고객 수를 먼저 보여 드립니다.',
+  temporary: '잠시 멈추기',
+  final: '되돌릴 수 없는 조치',
+  pause: '일시정지',
+  close: '이벤트 종료',
+  hints: {
+    pause: '다시 열 때까지 신청을 받지 않습니다.',
+    stop: '재개할 때까지 받은 쿠폰을 쓸 수 없습니다.',
+    close: '신청을 끝냅니다. 받은 쿠폰은 그대로입니다.',
+    recall: '사용하지 않은 쿠폰을 모두 취소하고 종료합니다.',
+  },
   no: '돌아가기',
   keys: new Map(
     Object.entries({ store: '매장', item: '상품', round: '회차', user: '한 사람', day: '하루', week: '일주일' }),
@@ -169,8 +177,16 @@ const ko = {
 
 /** @type {Words} */
 const en = {
-  title: 'Corrections',
-  lead: 'Each one first shows how many people it affects.',
+  temporary: 'Stop for a while',
+  final: 'Cannot be undone',
+  pause: 'Pause',
+  close: 'End event',
+  hints: {
+    pause: 'Nobody can claim until you resume.',
+    stop: 'Nobody can use a coupon until you resume.',
+    close: 'Claims end. Customers keep their coupons.',
+    recall: 'Cancels all unused coupons, and ends the event.',
+  },
   no: 'Go back',
   keys: new Map(),
   some: 'part',

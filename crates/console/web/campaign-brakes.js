@@ -244,7 +244,7 @@ export async function askToBrake(brake, id, part = {}) {
   const key = randomKey();
   const isDone = await ask({
     title: t.brakes[brake].title,
-    yes: t.brakes[brake].yes,
+    yes: html`${['recall', 'close_part'].includes(brake) && Icon('alert')}${t.brakes[brake].yes}`,
     no: t.no,
     body: html`<p class="quote"><b>${campaign.title}</b></p>${form.fields}<ul class="effects" aria-live="polite"></ul>`,
     onInput: trialRunner(brake, campaign, form),
@@ -292,28 +292,49 @@ export function Braked({ campaign, page }) {
   return rows.length > 0 && html`<div class="warning">${rows}</div>`;
 }
 
-/** The buttons of the brakes that can have an effect. @param {{ campaign: Campaign, page: Page }} data */
-export function Brakes({ campaign, page }) {
-  if (!canOperate() || campaign.draft || campaign.recall) return '';
+/** Until then, the editor changes everything. @param {Campaign} campaign */
+const hasBegun = (campaign) => campaign.can_change?.stock !== 'freely';
+
+/** @param {{ campaign: Campaign, page: Page }} data */
+export function StockButtons({ campaign, page }) {
   const t = own();
-  const keys = Object.keys(choicesOf(campaign));
-  const runs = campaign.state !== 'closed';
-  // Until then, the editor changes everything.
-  const hasBegun = campaign.can_change?.stock !== 'freely';
-  const parts = [...keys, ...(campaign.rounds ? ['round'] : [])].map((key) => choiceName(t, page, key));
-  const names = parts.length > 2 ? t.some : parts.join(t.or);
-  const buttons = [
-    runs && parts.length > 0 && [Button('pause_part', t.pauseOne(names)), Button('close_part', t.closeOne(names))],
-    runs && hasBegun && Button('reduce'),
-    campaign.can_change?.choices === 'from_next_round' &&
-      keys.length > 0 &&
-      Button('add_value', keys.length > 1 ? t.addOption : t.addOne(parts[0])),
-    hasBegun && [!campaign.redemptions_stopped && Button('stop_redemptions'), Button('recall')],
+  const keys = campaign.can_change?.choices === 'from_next_round' ? Object.keys(choicesOf(campaign)) : [];
+  return [
+    hasBegun(campaign) && Button('reduce'),
+    keys.length > 0 && Button('add_value', keys.length > 1 ? t.addOption : t.addOne(choiceName(t, page, keys[0]))),
   ];
-  return (
+}
+
+/** The emergency controls that can have an effect. @param {{ campaign: Campaign, page: Page }} data @param {string} state */
+export function Emergency({ campaign, page }, state) {
+  const t = own();
+  const runs = state !== 'closed';
+  const parts = runs ? [...Object.keys(choicesOf(campaign)), ...(campaign.rounds ? ['round'] : [])] : [];
+  const names = parts.length > 2 ? t.some : parts.map((key) => choiceName(t, page, key)).join(t.or);
+  /** @param {'pause' | 'close'} action */
+  const Whole = (action) =>
+    html`<button class="button quiet" data-do="act" value="${action}" data-id="${campaign.id}">${t[action]}</button>`;
+  /** @type {(hint: string, ...buttons: unknown[]) => unknown} */
+  const Control = (hint, ...buttons) =>
     buttons.some(Boolean) &&
-    html`<section><h2>${t.title}</h2><p class="soft">${t.lead}</p><p class="row actions brakes">${buttons}</p></section>`
-  );
+    html`<div class="field"><p class="row actions">${buttons}</p><p class="hint">${hint}</p></div>`;
+  const temporary = [
+    Control(
+      t.hints.pause,
+      ['scheduled', 'open'].includes(state) && Whole('pause'),
+      names && Button('pause_part', t.pauseOne(names)),
+    ),
+    Control(t.hints.stop, hasBegun(campaign) && !campaign.redemptions_stopped && Button('stop_redemptions')),
+  ];
+  return html`
+    <div class="emergency">
+      ${temporary.some(Boolean) && html`<div class="form"><h2>${t.temporary}</h2>${temporary}</div>`}
+      <div class="form warning">
+        <h2>${Icon('alert')}${t.final}</h2>
+        ${Control(t.hints.close, runs && Whole('close'), names && Button('close_part', t.closeOne(names)))}
+        ${Control(t.hints.recall, hasBegun(campaign) && Button('recall'))}
+      </div>
+    </div>`;
 }
 
 /** Counts a recall down in place. Returns what stops that. @param {Campaign} [campaign] */

@@ -1,57 +1,44 @@
 // Whether an event can open: the checks of the server, and a rehearsal.
 import { find, say } from './actions.js';
 import { api, campaignPath } from './api.js';
-import { lacksPayPage } from './campaign-texts.js';
+import { lacksPayPage, noPayPage } from './campaign-texts.js';
 import { problemText } from './common-words.js';
 import { count, Figure, html, Icon } from './html.js';
 import { Plan } from './plan.js';
 import { millis, seconds } from './times.js';
-import { me } from './ui.js';
+import { canOperate } from './ui.js';
 
 const REHEARSAL_USERS = 100_000;
 const REHEARSAL_SCRIPTS = 1_000;
 
-// A server that believes the user id in a request cannot know who opens the page.
-const hasButton = () => me.users !== 'body';
+// The header shows the state. The share tab offers no link to a page without a button, and asks for a missing address.
+const isShownElsewhere = ({ name, value }) => ['opening', 'page'].includes(name) || (name === 'link' && !value.url);
 
-// Without a button, an event with an intake topic needs no page and no link.
-export const isOnlyByTopic = (campaign) => Boolean(campaign.intake_topic) && !hasButton();
-
-export const NoButton = (t, campaign) =>
-  !hasButton() &&
-  !isOnlyByTopic(campaign) &&
-  html`
-  <div class="warning">
-    <b>${Icon('alert')}${t.noButton}</b>
-    <p>${t.noButtonWhy}</p>
-    <p>${t.noButtonAsk} <code>--links-only</code>, <code>--user-header</code>, <code>--jwt-issuer</code> (docs/event-page.md)</p>
-  </div>`;
-
-function verdict(t, { ready, checks }, campaign) {
-  if (!ready) return t.fix(checks.filter(({ ok }) => !ok).length);
-  if (!hasButton() && !isOnlyByTopic(campaign)) return t.readyWithoutButton;
-  return campaign.state === 'scheduled' ? t.ready : t.server;
-}
-
-// The checks of the server know neither the next round nor the link for payments.
-function completeChecks({ checks: { ready, checks }, campaign, page }) {
-  const next = campaign.next_opening;
-  const all = checks.map((one) => (one.name === 'opening' ? { ...one, value: { ...one.value, next } } : one));
-  if (!lacksPayPage(campaign, page)) return { ready, checks: all };
-  return { ready: false, checks: [...all, { name: 'pay', ok: false }] };
-}
-
-export function Checks(t, data) {
-  const checks = completeChecks(data);
-  const Check = ({ name, ok, warning, value }) => html`
-    <li class="${!ok && 'bad'}">
-      ${Icon(ok && !warning ? 'check' : 'alert')}<span>${t.checkNames[name]}</span><span>${t.check[name](value)}</span>
+// A check with a text in `todo` is the marketer's to fix. Any other one concerns them only if it fails.
+export function Checks(t, { checks: { checks, plan }, campaign, page }) {
+  const problems = checks
+    .filter((check) => !isShownElsewhere(check))
+    .filter(({ name, ok, warning }) => !ok || (warning && t.todo[name]))
+    .map(({ name, value }) => t.todo[name]?.(value) ?? `${t.harm[name] ?? t.harm.other} ${t.tell(t.checkNames[name])}`);
+  if (lacksPayPage(campaign, page)) problems.push(noPayPage());
+  const found = problems.length + (plan?.mistakes.length ?? 0);
+  const details = checks.filter(({ name }) => t.check[name]);
+  const isBad = ({ ok, warning }) => Number(!ok || Boolean(warning));
+  const Check = (check) => html`
+    <li class="${!check.ok && 'bad'}">
+      ${Icon(isBad(check) ? 'alert' : 'check')}<span>${t.checkNames[check.name]}</span><span>${t.check[check.name](check.value)}</span>
     </li>`;
+  const Details = html`
+    <details>
+      <summary>${t.details(details.filter(isBad).length)}</summary>
+      <ul class="checks">${details.toSorted((a, b) => isBad(b) - isBad(a)).map(Check)}</ul>
+    </details>`;
   return html`
-    <section aria-label="${t.checks}">
-      <h2>${verdict(t, checks, data.campaign)}</h2>
-      <ul class="checks">${checks.checks.toSorted((a, b) => a.ok - b.ok).map(Check)}</ul>
-      ${Plan(data.checks.plan, data.page)}
+    <section class="outline" aria-label="${t.checks}">
+      <h2>${found ? t.fix(found) : t.ready}</h2>
+      ${problems.map((text) => html`<p class="hint problem">${Icon('alert')}${text}</p>`)}
+      ${Plan(plan, page)}
+      ${canOperate() && Details}
     </section>`;
 }
 

@@ -69,6 +69,7 @@ export function Intake({ intake, intake_topic: topic }) {
   return html`
     <section class="intake" aria-labelledby="intake-title">
       <h2 id="intake-title">${t.title} <code>${topic}</code></h2>
+      <p>${intakeCheck({ intake })}</p>
       <dl class="figures">${figures}</dl>
       ${intake.last_error && html`<p class="soft">${t.lastError}: <span lang="en">${intake.last_error}</span></p>`}
     </section>`;

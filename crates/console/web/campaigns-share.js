@@ -1,15 +1,18 @@
-// The link of an event, its QR code, and its card in a messenger.
+// How customers get to an event on this server: by its link, by personal links, or through the shop's backend.
+/** @import { Schemas } from './api-types.js' */
+/** @import { Data, Part, Words } from './campaigns-event.js' */
 import { copy, download } from './actions.js';
-import { api } from './api.js';
-import { linkTo, textOf } from './campaign-texts.js';
-import { NoButton } from './campaigns-checks.js';
+import { api, params } from './api.js';
+import { textOf } from './campaign-texts.js';
+import { Links } from './campaigns-links.js';
 import { timeWords } from './dates.js';
 import { html, Icon } from './html.js';
-import { canOperate, canRedeem } from './ui.js';
+import { canOperate, me } from './ui.js';
 
 // Pixels of a module in the download. The smallest QR code is then about 8 cm wide at 300 dpi.
 const MODULE_PIXELS = 32;
 
+/** @param {Data['page']} page */
 export async function readShare({ url: link }) {
   if (!link) return {};
   // A very long link has no QR code. The rest of the screen works without it.
@@ -17,7 +20,7 @@ export async function readShare({ url: link }) {
   return { link, qr: symbols?.qr };
 }
 
-// It is black on white in the dark too, because scanners need that.
+/** Black on white in the dark too, because scanners need that. @param {Words} t @param {Schemas['Symbol']} qr */
 const Qr = (t, { width, path }) => html`
   <div class="print">
     <svg class="qr" viewBox="0 0 ${width} ${width}" role="img" aria-label="${t.qrOfLink}"><path d="${path}"/></svg>
@@ -28,11 +31,8 @@ const Qr = (t, { width, path }) => html`
     </div>
   </div>`;
 
-// A server that knows its customers only by personal links gives no coupon through the shared one.
-const hasOnlyLinks = ({ checks }) =>
-  checks.some(({ name, value }) => name === 'claimers' && value.proven_by === 'link');
-
-const Link = (t, { link, qr }) => html`
+/** @type {Part} */
+const Link = (t, { share: { link = '', qr } }) => html`
   <div class="field">
     <label for="link">${t.link}</label>
     <div class="joined">
@@ -43,6 +43,7 @@ const Link = (t, { link, qr }) => html`
   </div>
   ${qr ? Qr(t, qr) : html`<p class="hint">${t.noQr}</p>`}`;
 
+/** @param {Words} t */
 const NoAddress = (t) => html`
   <div class="warning">
     <b>${Icon('alert')}${t.noAddress}</b>
@@ -50,20 +51,10 @@ const NoAddress = (t) => html`
     ${canOperate() && html`<p class="row"><button class="button" data-do="address">${t.enterAddress}</button></p>`}
   </div>`;
 
-export const Share = (t, { share, campaign, checks }) => html`
-  <section class="share">
-    ${share.link ? Link(t, share) : NoAddress(t)}
-    ${hasOnlyLinks(checks) && html`<p class="hint">${t.onlyLinks}</p>`}
-    <p class="row links">
-      <a href="${share.link ?? `../e/${encodeURIComponent(campaign.id)}`}" target="_blank"
-        rel="noreferrer">${share.link ? t.openPage : t.previewPage}</a>
-      ${canRedeem() && html`<a href="till">${t.openTill}</a>`}
-    </p>
-  </section>`;
-
-// It has the texts of the page's Open Graph tags.
-export function Messenger(t, { campaign, page, share: { link } }) {
-  const text = (given) => textOf(given, page.language);
+/** It has the texts of the page's Open Graph tags. @type {Part} */
+function Messenger(t, { campaign, page, share: { link = '' } }) {
+  /** @param {unknown} given */
+  const text = (given) => textOf(given, page.language ?? undefined);
   const title = text(page.title) || campaign.title;
   const heading = [text(page.benefit) || title, text(page.shop)].filter(Boolean).join(' | ');
   const description = text(page.description) || [title, ...(page.conditions ?? []).map(text)].join(' · ');
@@ -79,39 +70,46 @@ export function Messenger(t, { campaign, page, share: { link } }) {
     </section>`;
 }
 
-function Opening(t, campaign) {
-  const next = campaign.next_opening;
-  if (!next) return t.publishedStates[campaign.state];
-  const [before, after] = t.opensBySelf;
-  return html`${before}<b>${timeWords(next.at)}</b>${after}<br>${t.untilThen}`;
+/** @type {Part} */
+function Published(t, { campaign: { next_opening: next, state } }) {
+  const text = state === 'scheduled' && next && t.opensBySelf(timeWords(next.at));
+  return params().has('published') && html`<div class="quote"><h2>${t.published}</h2>${text}</div>`;
 }
 
-export function Published(t, data) {
-  const { campaign } = data;
+/** A login and a personal link with different ids are two users, and both can win. @type {Part} */
+const LinksBesideLogin = (t, data) =>
+  params().has('links')
+    ? html`<div class="warning" id="two-users" tabindex="-1"><b>${Icon('alert')}${t.twoUsers}</b><p>${t.twoUsersWhy}</p></div>${Links(data)}`
+    : html`<p><button class="button quiet" data-do="showTab" value="share&links">${t.alsoLinks}</button></p>`;
+
+/** @type {Part} */
+export function Share(t, data) {
+  const { campaign, checks, share } = data;
+  if (me.backend_only) return html`<div>${Published(t, data)}<p>${t.onlyBackend}</p></div>`;
+  if (campaign.draft) return html`<p class="soft">${t.noLink}</p>`;
+  const address = share.link ?? `../e/${encodeURIComponent(campaign.id)}`;
+  const Preview = html`<p><a href="${address}" target="_blank" rel="noreferrer">${t.previewPage}</a></p>`;
+  if (me.users === 'body' || checks.checks.some(({ value }) => value.proven_by === 'link')) {
+    return html`
+      <div>${Published(t, data)}${canOperate() && Links(data)}</div>
+      <div class="soft"><p>${t.onlyLinks}</p>${me.users === 'body' && html`<p>${t.noLogin}</p>`}${Preview}</div>`;
+  }
   return html`
-    <div class="published">
-      <div>
-        <div class="verdict">
-          <p class="soft">${campaign.title}</p>
-          <h1 tabindex="-1">${t.published}</h1>
-        </div>
-        <p class="under">${Opening(t, campaign)}</p>
-        ${NoButton(t, campaign)}
-        ${Share(t, data)}
-        <p class="row next">
-          <a href="${linkTo('', campaign.id)}">${t.toChecks}</a>
-          <a href="${linkTo('live', campaign.id)}">${t.live}</a>
-          ${canOperate() && html`<a href="${linkTo('editor', campaign.id)}">${t.edit}</a>`}
-        </p>
-      </div>
-      ${data.share.link && Messenger(t, data)}
-    </div>`;
+    <div>
+      ${Published(t, data)}${share.link ? Link(t, data) : NoAddress(t)}${Preview}
+      ${canOperate() && LinksBesideLogin(t, data)}
+    </div>
+    ${share.link && Messenger(t, data)}`;
 }
 
+/** @typedef {(button: HTMLElement, t: Words, page: { data: Data }) => void} Action */
+
+/** @type {Action} */
 export const copyLink = (button, t, { data }) => copy(button, data.share.link);
 
+/** @type {Action} */
 export function saveQr(button, t, { data: { campaign, share } }) {
-  const { width, path } = share.qr;
+  const { width, path } = /** @type {Schemas['Symbol']} */ (share.qr);
   const side = width * MODULE_PIXELS;
   const canvas = Object.assign(document.createElement('canvas'), { width: side, height: side });
   const pen = /** @type {CanvasRenderingContext2D} */ (canvas.getContext('2d'));

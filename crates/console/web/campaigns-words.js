@@ -1,5 +1,4 @@
 // Texts of the list of events, and of one event.
-import { stateWords } from './campaign-texts.js';
 import { intakeCheck } from './campaigns-intake.js';
 import { endWords, timeWords } from './dates.js';
 import { count } from './html.js';
@@ -33,14 +32,13 @@ const ko = {
   back: '이벤트 목록',
   live: '라이브로 보기',
   results: '결과 보기',
-  edit: '내용 수정',
+  editor: '내용 수정',
   copy: '이 이벤트 복사',
   actions: {
     publish: '게시',
     pause: '일시정지',
     resume: '다시 열기',
     restock: '수량 추가',
-    close: '종료',
     delete: '삭제',
   },
   held: '결제 대기',
@@ -53,10 +51,13 @@ const ko = {
     const parts = [from && `${timeWords(from)}부터`, until && `${endWords(until)}까지`, days && span];
     return `쿠폰 사용 기한: ${parts.filter(Boolean).join(', ')}`;
   },
-  history: '변경 내역',
+  /** @type {Record<string, string>} */
+  tabs: { overview: '개요', share: '공유', stock: '수량', history: '변경 내역', emergency: '긴급 조치' },
   key: (name) => `API 키 ${name}`,
   byRestore: '백업 복원',
+  /** @type {Record<string, string>} */
   settings: { choices: '고를 항목', limits: '한도', rounds: '회차', closes_at: '종료 시각' },
+  /** @type {Record<string, string>} */
   changes: {
     create: '생성',
     change: '변경',
@@ -85,56 +86,59 @@ const ko = {
     cancel: '쿠폰 취소',
     grant: '직접 발급',
     make_links: '개인 링크 생성',
-    withdraw_links: '개인 링크 회수',
+    withdraw_links: '개인 링크 폐기',
   },
 
   published: '게시했습니다',
-  opensBySelf: ['', '에 자동으로 열립니다.'],
-  untilThen: '그때까지 고객에게는 혜택과 남은 시간이 보입니다.',
-  publishedStates: {
-    open: '지금 진행 중입니다.',
-    paused: '지금은 일시정지 중입니다.',
-    sold_out: '지금은 쿠폰이 소진되었습니다.',
-    closed: '이미 종료되었습니다.',
-  },
+  opensBySelf: (time) => `${time}에 자동으로 열립니다. 그때까지 고객에게는 혜택과 남은 시간이 보입니다.`,
   link: '이벤트 링크',
-  noLink: '임시 저장한 이벤트에는 아직 열리는 링크가 없습니다. 게시하면 링크와 QR 코드가 여기에 나옵니다.',
+  noLink: '임시 저장한 이벤트에는 아직 열리는 링크가 없습니다. 게시한 뒤에 공유할 수 있습니다.',
   staffLink: '콘솔과 같은 주소입니다. 고객도 이 주소에 접속할 수 있는지 확인해 주세요.',
   noAddress: '이벤트 링크가 아직 없습니다',
   noAddressWhy: '고객이 접속하는 주소를 모릅니다. 주소를 입력하면 링크와 QR 코드가 나옵니다.',
   enterAddress: '주소 입력',
-  previewPage: '직원용 주소로 미리 보기',
-  onlyLinks: '이 서버에서는 개인 링크로만 쿠폰을 받을 수 있습니다. 이벤트 링크에서는 안내만 보입니다.',
+  previewPage: '고객 페이지 미리 보기',
+  onlyLinks: '고객 페이지에서는 개인 링크로만 쿠폰을 받을 수 있습니다. 포스터에 넣을 공용 링크나 QR 코드는 없습니다.',
   copyLink: '링크 복사',
   qr: 'QR 코드',
   qrOfLink: '이벤트 링크의 QR 코드',
   qrHint: '포스터나 매장 안내문에 넣어 주세요.',
   noQr: 'QR 코드를 만들지 못했습니다. 링크가 300자보다 길면 만들 수 없습니다.',
   saveQr: '이미지 내려받기',
-  openPage: '고객 페이지 열기',
-  openTill: '매장용 쿠폰 확인 열기',
-  toChecks: '오픈 전 점검과 리허설',
   messenger: '메신저에서는 이렇게 보입니다',
   noPicture: '사진을 넣으면 카드에도 보입니다.',
-  noButton: '고객 페이지에 쿠폰 받기 버튼이 없습니다',
-  noButtonWhy:
-    '서버가 페이지를 연 고객이 누구인지 알 수 없어서, 이벤트 링크로는 쿠폰을 받을 수 없습니다. 개인 링크나 쇼핑몰 서버를 거쳐야 합니다.',
-  noButtonAsk:
-    '링크를 알리기 전에 개발팀에 쇼핑몰 로그인 연동을 요청해 주세요. 로그인 없이 개인 링크만 써도 됩니다. 다음 중 하나를 설정합니다:',
+  noLogin:
+    '공용 링크가 필요하면 개발팀에 로그인 연동을 요청해 주세요. 쇼핑몰에서 직접 신청을 받는다면 링크는 필요 없습니다.',
+  onlyBackend: '고객은 쇼핑몰의 앱이나 사이트에서 신청합니다. 그 화면의 주소를 공유해 주세요.',
+  alsoLinks: '개인 링크 관리',
+  twoUsers: '한 사람이 링크로 한 번, 로그인해서 또 한 번 받을 수 있습니다',
+  twoUsersWhy:
+    '명단의 값이 로그인의 회원 ID와 다르면 서로 다른 고객으로 셉니다. 전화번호나 이메일 대신 회원 ID로 링크를 만들어 주세요.',
 
-  checks: '오픈 전 점검',
-  ready: '오픈할 준비가 되었습니다',
-  readyWithoutButton: '서버는 정상이지만 고객 페이지에 버튼이 없습니다',
-  server: '서버 점검',
+  checks: '점검',
+  ready: '점검을 통과했습니다',
+  details: (n) => `개발팀용 점검 내역${n ? ` (주의 ${n}개)` : ''}`,
+  todo: {
+    codes: ({ missing_codes: n }) => `쿠폰 번호가 ${count(n)}개 부족합니다. 수량 탭에서 등록해 주세요.`,
+    link: () => '링크가 이 이벤트로 연결되지 않습니다. 내용 수정에서 이벤트 페이지 주소를 확인해 주세요.',
+    sign_in: () => '로그인하러 간 고객이 돌아오지 못합니다. 내용 수정에서 로그인 페이지 주소를 입력해 주세요.',
+    confirmation: () => '고객이 결제 없이 확정할 수 있습니다. 이벤트를 복사해 ‘결제 서버만 확정 가능’을 켜 주세요.',
+    withheld: ({ withheld }) => `${count(withheld)}장은 백업 복원 때 빠졌을 수 있는 당첨자 몫이라 발급하지 않습니다.`,
+  },
+  harm: {
+    certificate: '고객이 페이지를 열지 못할 수 있습니다.',
+    clock: '정해진 시각에 열리지 않을 수 있습니다.',
+    login: '고객이 로그인할 수 없습니다.',
+    beacon: '자동 추첨이 되지 않습니다.',
+    intake: '쇼핑몰이 보낸 신청이 제대로 접수되지 않습니다.',
+    events: '당첨 내역이 다른 시스템에 전달되지 않을 수 있습니다.',
+    other: '쿠폰 발급이 늦어지거나 멈출 수 있습니다.',
+  },
+  tell: (name) => `개발팀에 ‘${name}’ 점검을 요청해 주세요.`,
   fix: (n) => `확인할 항목이 ${n}개 있습니다`,
   checkNames: {
-    opening: '오픈 시각',
-    codes: '쿠폰 번호',
     page: '고객 페이지',
     link: '링크 접속',
-    sign_in: '로그인 페이지',
-    confirmation: '결제 없는 확정',
-    pay: '결제 페이지 주소',
     certificate: 'HTTPS 인증서',
     clock: '서버 시계',
     disk: '디스크',
@@ -150,12 +154,9 @@ const ko = {
     issuing: '쿠폰 저장',
     backup: '백업',
     nodes: '서버 이중화',
-    withheld: '복원 후 남겨 둔 수량',
     protections: '빠진 보호 설정',
   },
   check: {
-    opening: ({ state, next }) =>
-      next ? timeWords(next.at) : state === 'draft' ? '게시해야 열립니다' : stateWords(state),
     coupon_table: ({ error }) => error ?? '정상',
     cancellation: () => '기한 없이 가능, 환불 규정 확인 필요',
     login({ is_tested: isTested, error }) {
@@ -170,17 +171,8 @@ const ko = {
     issuing: ({ refused, error }) => (error ? '데이터베이스에 저장되지 않음' : `${count(refused)}장 거부됨`),
     backup: ({ backed_up_at: at }) => (at ? `${timeWords(at)}에 마지막 백업` : '백업한 적 없음'),
     nodes: ({ nodes }) => (nodes > 1 ? `서버 ${nodes}대 실행 중` : '서버가 한 대뿐이라 멈추면 이벤트도 멈춤'),
-    withheld: ({ withheld }) => `${count(withheld)}장은 유실됐을 수 있는 당첨 몫이라 발급하지 않음`,
     protections: ({ lost, file }) => `${lost.join(', ')}. 의도한 변경이면 ${file} 삭제`,
-    link({ url, error }) {
-      if (!url) return '고객이 접속하는 주소를 모름, 주소 입력 필요';
-      return error ? `링크가 이 이벤트로 연결되지 않음, 주소 확인 필요: ${error}` : '정상';
-    },
-    sign_in: () => '없음, 로그인하러 간 고객이 돌아오지 못함. 내용 수정에서 주소 입력 필요',
-    confirmation: () => '고객이 직접 확정할 수 있음. 이벤트를 복사해 ‘결제 서버만 확정 가능’을 켜 주세요',
-    pay: () => '없음, 결제 버튼이 나오지 않음',
-    codes: ({ imported, stock, missing_codes: missing }) =>
-      `${count(stock)}장에 ${count(imported)}개 등록${missing ? `, ${count(missing)}개 부족` : ''}`,
+    link: ({ url, error }) => error ?? (url ? '정상' : '주소 없음 (--public-url)'),
     page: ({ has_button: hasButton }) =>
       hasButton ? '버튼 있음' : '버튼 없음, 로그인 연동 필요. 개인 링크만 쓴다면 --links-only',
     certificate: ({ valid_until: until }) => `${until.slice(0, 10)} 만료`,
@@ -307,14 +299,13 @@ const en = {
   back: 'All events',
   live: 'Watch live',
   results: 'Results',
-  edit: 'Edit',
+  editor: 'Edit',
   copy: 'Copy this event',
   actions: {
     publish: 'Publish',
     pause: 'Pause',
     resume: 'Resume',
     restock: 'Restock',
-    close: 'End event',
     delete: 'Delete',
   },
   held: 'Awaiting payment',
@@ -328,7 +319,7 @@ const en = {
     const ends = [from && `from ${timeWords(from)}`, until && `until ${endWords(until)}`, days && span];
     return `Coupons can be used ${ends.filter(Boolean).join(', ')}.`;
   },
-  history: 'History',
+  tabs: { overview: 'Overview', share: 'Share', stock: 'Stock', history: 'History', emergency: 'Emergency' },
   key: (name) => `API key ${name}`,
   byRestore: 'Restore from a backup',
   settings: { choices: 'Choices', limits: 'Limits', rounds: 'Rounds', closes_at: 'Closing time' },
@@ -364,51 +355,56 @@ const en = {
   },
 
   published: 'Published',
-  opensBySelf: ['It opens by itself on ', '.'],
-  untilThen: 'Until then, customers see the offer and a countdown.',
-  publishedStates: {
-    open: 'It is open now.',
-    paused: 'It is paused now.',
-    sold_out: 'It is sold out now.',
-    closed: 'It has ended.',
-  },
+  opensBySelf: (time) => `It opens by itself on ${time}. Until then, customers see the offer and a countdown.`,
   link: 'Link to the event',
-  noLink: 'A draft has no working link yet. Publish it to get the link and its QR code.',
+  noLink: 'A draft has no working link yet. Publish it first.',
   staffLink: 'This is the address of the console. Check that customers can reach it.',
   noAddress: 'The event has no link yet',
   noAddressWhy: 'The address at which customers open it is unknown. Enter it to get the link and its QR code.',
   enterAddress: 'Enter the address',
-  previewPage: 'Preview at the staff’s address',
-  onlyLinks: 'On this server, only personal links give coupons. The link to the event only shows the offer.',
+  previewPage: 'Preview the customer’s page',
+  onlyLinks: 'The customer’s page gives coupons only through personal links. There is no common link or QR code.',
   copyLink: 'Copy link',
   qr: 'QR code',
   qrOfLink: 'QR code of the link',
   qrHint: 'For a poster, or a sign in the store.',
   noQr: 'The QR code could not be made. A link of more than 300 characters has none.',
   saveQr: 'Download picture',
-  openPage: 'Open the customer’s page',
-  openTill: 'Open the till',
-  toChecks: 'Checks and rehearsal',
   messenger: 'How it looks in a messenger',
   noPicture: 'Add a picture, and the card shows it too.',
-  noButton: 'The customer’s page has no button',
-  noButtonWhy: 'The server cannot tell who opens the page. Customers need a personal link, or your shop’s backend.',
-  noButtonAsk:
-    'Before you share the link, ask your developers to connect the shop’s login, or use only personal links. The server needs one of these:',
+  noLogin:
+    'For a common link, ask your developers to connect the login. If your shop sends the claims, you need no link.',
+  onlyBackend: 'Customers claim in your shop’s own app or site. Share the address of that page.',
+  alsoLinks: 'Manage personal links',
+  twoUsers: 'One person could win twice: with the link, and after signing in',
+  twoUsersWhy:
+    'They count as two customers unless your list has the login’s member ids. Use these, not phone numbers or e-mail.',
 
-  checks: 'Checks before opening',
-  ready: 'Ready to open',
-  readyWithoutButton: 'The server is fine, but the page has no button',
-  server: 'State of the server',
+  checks: 'Checks',
+  ready: 'The checks have passed',
+  details: (n) => `Details for developers${n ? ` (warnings: ${n})` : ''}`,
+  todo: {
+    codes: ({ missing_codes: n }) => `Coupon codes are missing: ${count(n)}. Add them under Stock.`,
+    link: () => 'The link does not lead to this event. Check the page’s address under Edit.',
+    sign_in: () => 'Customers who sign in do not come back. Enter the sign-in page under Edit.',
+    confirmation: () =>
+      'Customers can confirm without paying. Copy the event, and let only the payment server confirm.',
+    withheld: ({ withheld }) => `Coupons kept for wins that a restore may have lost: ${count(withheld)}.`,
+  },
+  harm: {
+    certificate: 'Customers may be unable to open the page.',
+    clock: 'The event may not open on time.',
+    login: 'Customers cannot sign in.',
+    beacon: 'The draw cannot run by itself.',
+    intake: 'Claims from your shop do not arrive properly.',
+    events: 'Your other systems may not hear of wins.',
+    other: 'Coupons may be issued late, or not at all.',
+  },
+  tell: (name) => `Ask your developers to check “${name}”.`,
   fix: (n) => `${n} to look at`,
   checkNames: {
-    opening: 'Opening time',
-    codes: 'Coupon codes',
     page: 'Customer’s page',
     link: 'Shared link',
-    sign_in: 'Sign-in page',
-    confirmation: 'Confirming without paying',
-    pay: 'Payment page',
     certificate: 'HTTPS certificate',
     clock: 'Server clock',
     disk: 'Disk',
@@ -424,12 +420,9 @@ const en = {
     issuing: 'Writing coupons',
     backup: 'Backup',
     nodes: 'Redundancy',
-    withheld: 'Kept after a restore',
     protections: 'Lost protections',
   },
   check: {
-    opening: ({ state, next }) =>
-      next ? timeWords(next.at) : state === 'draft' ? 'publish it first' : stateWords(state),
     coupon_table: ({ error }) => error ?? 'good',
     cancellation: () => 'at any time, whatever your refund rules say',
     login: ({ is_tested: isTested, error }) =>
@@ -441,17 +434,8 @@ const en = {
     backup: ({ backed_up_at: at }) => (at ? `latest: ${timeWords(at)}` : 'never made'),
     nodes: ({ nodes }) =>
       nodes > 1 ? `${nodes} servers are running` : 'only one server, so its failure stops the event',
-    withheld: ({ withheld }) => `${count(withheld)} unsold, for wins that may be lost`,
     protections: ({ lost, file }) => `${lost.join(', ')}. If this is intended, delete ${file}`,
-    link({ url, error }) {
-      if (!url) return 'the customers’ address is unknown, so enter it';
-      return error ? `does not lead to this event, so check the address: ${error}` : 'good';
-    },
-    sign_in: () => 'none, so customers who sign in do not come back. Enter it under Edit',
-    confirmation: () => 'customers can confirm by themselves. Copy the event, and let only the payment server confirm',
-    pay: () => 'no address, so no button to pay',
-    codes: ({ imported, stock, missing_codes: missing }) =>
-      `${count(imported)} for a stock of ${count(stock)}${missing ? `, ${count(missing)} more needed` : ''}`,
+    link: ({ url, error }) => error ?? (url ? 'good' : 'no address (--public-url)'),
     page: ({ has_button: hasButton }) =>
       hasButton ? 'has its button' : 'no button without a login, or --links-only for personal links',
     certificate: ({ valid_until: until }) => `valid until ${until.slice(0, 10)}`,

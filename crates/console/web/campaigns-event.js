@@ -1,0 +1,165 @@
+// The page of one event: a header with its state and main action, and tabs. `#campaign=ID&tab=share` opens a tab.
+/** @import { Campaign, Schemas } from './api-types.js' */
+import { params } from './api.js';
+import { adjusted } from './campaign-adjusted.js';
+import { Braked, Emergency, StockButtons } from './campaign-brakes.js';
+import { linkTo, nameOf, stateWords, textOf } from './campaign-texts.js';
+import { Checks, Rehearsal } from './campaigns-checks.js';
+import { Codes } from './campaigns-codes.js';
+import { Draw } from './campaigns-draw.js';
+import { Intake } from './campaigns-intake.js';
+import { Share } from './campaigns-share.js';
+import { grantWords } from './coupon-grant-words.js';
+import { timeWords } from './dates.js';
+import { count, Figure, html, Icon } from './html.js';
+import { limitsAfter } from './rules-limits.js';
+import { sentence } from './rules.js';
+import { clockTime, day } from './times.js';
+import { canOperate } from './ui.js';
+
+/** @typedef {typeof import('./campaigns-words.js').words.ko} Words */
+/**
+ * @typedef {{ campaign: Campaign, page: Schemas['EventPage'], checks: Schemas['CampaignChecks'],
+ *   changes: Schemas['CampaignChange'][], share: { link?: string, qr?: Schemas['Symbol'] }, rehearsal?: object }} Data
+ */
+/** @typedef {(t: Words, data: Data) => unknown} Part */
+
+// The server records the steps of a restore under this name, which is no API key.
+const RESTORE_ACTOR = 'take-over';
+
+/** The API says `sold_out` also if only the current round is, and `paused` if only the rest is. @param {Campaign} campaign */
+export const stateOf = ({ state, next_opening: next, only_parts_paused: goesOn }) =>
+  (state === 'sold_out' && next) || goesOn ? 'open' : state;
+
+/** @param {Words} t @param {Campaign} campaign */
+export function State(t, campaign) {
+  const state = stateOf(campaign);
+  const detail = () => (campaign.only_parts_paused ? t.restIsPaused : t.roundSoldOut(campaign.round?.number));
+  const text = state === campaign.state ? stateWords(state) : detail();
+  return html`<span class="state ${state}">${Icon(state)}${text}</span>`;
+}
+
+/** Between rounds, people ask for the next opening. @param {Words} t @param {Campaign} campaign */
+export function opening(t, { opens_at: first, draft, next_opening: next }) {
+  if (next?.round && next.round > 1) return t.roundOpens({ round: next.round, at: next.at });
+  return Date.parse(first) > 0 ? timeWords(first) : draft ? t.whenPublished : t.atOnce;
+}
+
+/** @param {Words} t @param {keyof Words['actions']} action @param {string} id */
+export const ActionButton = (t, action, id, { isMain = false, suffix = '' } = {}) => html`
+  <button class="button ${!isMain && 'quiet'}" data-do="act" value="${action}"
+    data-id="${id}">${t.actions[action]}${suffix}</button>`;
+
+/** The likely next step is a button. The event's other screens are links. @type {Part} */
+function Header(t, { campaign: c }) {
+  const state = stateOf(c);
+  const action = canOperate() && (c.draft ? 'publish' : state === 'paused' && 'resume');
+  const main = !action && !c.draft && (['sold_out', 'closed'].includes(state) ? 'results' : 'live');
+  /** @param {'live' | 'results' | 'editor'} screen */
+  const Link = (screen) => screen !== main && html`<a href="${linkTo(screen, c.id)}">${t[screen]}</a>`;
+  return html`
+    <p><a class="back" href="#">${Icon('back')}${t.back}</a></p>
+    <div class="title event">
+      <div>
+        <h1 tabindex="-1">${c.title}</h1>
+        <p class="row"><b>${State(t, c)}</b><span class="soft">${opening(t, c)}</span></p>
+      </div>
+      <div class="row">
+        ${!c.draft && [Link('live'), Link('results')]}${canOperate() && Link('editor')}
+        ${action && ActionButton(t, action, c.id, { isMain: true })}
+        ${main && html`<a class="button" href="${linkTo(main, c.id)}">${t[main]}</a>`}
+      </div>
+    </div>`;
+}
+
+/** @param {Words} t @param {Campaign} c */
+const Figures = (t, c) => html`
+  <dl class="figures">
+    ${Figure({ label: t.won, value: count(c.won), unit: `/ ${count(c.stock)}` })}
+    ${Boolean(c.hold_seconds) && Figure({ label: t.held, value: count(c.held), unit: t.couponUnit })}
+    ${Boolean(c.waitlist || (c.draw?.state === 'drawn' && c.waitlisted)) && Figure({ label: t.waitlisted, value: count(c.waitlisted), unit: t.peopleUnit })}
+    ${c.per_user_limit > 0 && Figure({ label: t.limit, value: count(c.per_user_limit), unit: t.couponUnit })}
+  </dl>`;
+
+/** @type {Part} */
+function Overview(t, data) {
+  const { campaign: c, page, checks } = data;
+  const rules = adjusted(c, checks.plan);
+  // Rounds that are over have their numbers in the results.
+  const limits = limitsAfter(rules, c.state === 'closed' ? 0 : (c.round?.number ?? 1) - 1);
+  /** @param {string} label */
+  const Label = (label) => html`<a class="tag" href="#${new URLSearchParams({ find: label })}">${label}</a>`;
+  return html`
+    <div>
+      <p class="under">${page.benefit && html`<b>${textOf(page.benefit)}</b><br>`}${sentence({ ...rules, limits }, page)}</p>
+      ${Figures(t, c)}
+      ${Boolean(c.valid_from || c.valid_until || c.valid_days) && html`<p>${t.valid(rules)}</p>`}
+      ${c.note && html`<p class="soft">${c.note}</p>`}
+      ${Intake(c)}
+      ${c.draw && !c.draft && Draw(t, { draw: c.draw })}
+      <p class="row">
+        <code>${c.id}</code>${c.labels?.map(Label)}
+        ${canOperate() && html`<a href="${linkTo('editor', c.id, 'copy')}">${t.copy}</a>`}
+        ${canOperate() && c.draft && ActionButton(t, 'delete', c.id)}
+      </p>
+    </div>
+    <div>
+      ${c.state !== 'closed' && Checks(t, data)}
+      ${canOperate() && ['draft', 'scheduled'].includes(c.state) && Rehearsal(t, data.rehearsal)}
+    </div>`;
+}
+
+/** @type {Part} */
+function Stock(t, data) {
+  const { campaign: c } = data;
+  const runs = c.state !== 'closed';
+  const Grant = html`<button class="button quiet" data-do="grant">${grantWords().grant.yes}</button>`;
+  return html`
+    <div>
+      ${Figures(t, c)}
+      ${!c.draft && html`<p class="row actions">${runs && [ActionButton(t, 'restock', c.id), StockButtons(data)]}${Grant}</p>`}
+      ${c.imported_codes && runs && Codes(t, data)}
+    </div>`;
+}
+
+/** @type {Part} */
+function History(t, { changes, page }) {
+  /** @param {Schemas['CampaignChange']} entry */
+  const Change = ({ at, change, units, imported, removed, per = {}, changes: fields = [], api_key: key }) => {
+    const amount = units ?? imported ?? removed;
+    const counter = Object.entries(per).map(([name, value]) =>
+      name === 'round' ? t.nthRound(value) : nameOf(page, value),
+    );
+    const settings = change === 'change' ? fields.map(({ field }) => t.settings[field]) : [];
+    const text = [t.changes[change], ...settings, ...counter, amount !== undefined && count(amount)]
+      .filter(Boolean)
+      .join(' · ');
+    const actor = key === RESTORE_ACTOR ? t.byRestore : key && t.key(key);
+    return html`<li><time datetime="${at}">${day(at)} ${clockTime(at, 0)}</time><b>${text}</b><span>${actor}</span></li>`;
+  };
+  return html`<ul class="log">${changes.toReversed().map(Change)}</ul>`;
+}
+
+/** @type {Part} */
+export function One(t, data) {
+  const { campaign: c } = data;
+  const canChange = canOperate() && !c.recall;
+  /** @type {Record<string, Part>} */
+  const tabs = {
+    overview: Overview,
+    share: Share,
+    ...(canChange && (!c.draft || c.imported_codes) && { stock: Stock }),
+    history: History,
+    ...(canChange && !c.draft && { emergency: () => Emergency(data, stateOf(c)) }),
+  };
+  const asked = params().has('published') ? 'share' : params().get('tab');
+  const shown = Object.keys(tabs).find((name) => name === asked) ?? 'overview';
+  /** @param {string} name */
+  const Tab = (name) =>
+    html`<button data-do="showTab" value="${name}" aria-pressed="${String(name === shown)}">${t.tabs[name]}</button>`;
+  return html`
+    ${Header(t, data)}
+    ${Braked(data)}
+    <nav class="tabs sections" aria-label="${c.title}">${Object.keys(tabs).map(Tab)}</nav>
+    <div class="split">${tabs[shown](t, data)}</div>`;
+}
