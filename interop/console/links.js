@@ -27,9 +27,9 @@ const UNZIP =
 
 await test('a list of customers comes back with links that win, and links are withdrawn', async () => {
   await create(server, { id: 'gift', title: '단골 쿠폰', stock: 9 });
-  const page = await at('campaigns#campaign=gift');
+  const page = await at('campaigns#campaign=gift&tab=share');
   const dialog = page.getByRole('dialog');
-  for (const text of ['이벤트 링크가 아직 없습니다', '개인 링크로 확인', '개인 링크로만']) await see(page, text);
+  await see(page, '개인 링크로만');
   equal(await page.locator('.qr').count(), 0, 'QR codes with the address of the staff');
 
   await page.getByLabel('한 줄에 하나씩').fill('010-1111-2222\n1011112222');
@@ -41,7 +41,7 @@ await test('a list of customers comes back with links that win, and links are wi
   await press(dialog, '주소 저장');
   await field(page, '값의 종류').selectOption('전화번호');
   await see(page, '고객 1명의 링크를 만듭니다');
-  equal(await field(page, '이벤트 링크').inputValue(), `${server.url}/e/gift`);
+  equal((await server.api('campaigns/gift/page')).url, `${server.url}/e/gift`);
 
   await upload(page, '고객 명단', '단골.xlsx', readFileSync(CUSTOMERS));
   await press(page, '명단 확인');
@@ -60,25 +60,25 @@ await test('a list of customers comes back with links that win, and links are wi
   const [kim, lee] = new Set(cells.match(/(?<=\/e\/gift#token=)dl_[\w.-]+/g));
   equal([file.suggestedFilename(), (await claimWith(kim, 'gift')).user], ['단골-links.xlsx', '010-1111-2222']);
 
-  await press(page, '한 사람 링크 회수');
+  await press(page, '한 사람 링크 폐기');
   await field(dialog, '전화번호나 고객 ID').fill('김민지');
-  await press(dialog, '링크 회수');
-  await see(dialog, '아무것도 회수하지 않았습니다');
+  await press(dialog, '링크 폐기');
+  await see(dialog, '아무것도 폐기하지 않았습니다');
   await field(dialog, '전화번호나 고객 ID').fill(' 01011112222 ');
-  await press(dialog, '링크 회수');
-  await see(page.getByRole('main'), '01011112222 고객의 링크를 회수했습니다');
+  await press(dialog, '링크 폐기');
+  await see(page.getByRole('main'), '01011112222 고객의 링크를 폐기했습니다');
   equal(
     [(await claimWith(kim, 'gift')).refused_token, (await claimWith(lee, 'gift')).verdict],
     ['link_withdrawn', 'won'],
   );
-  await press(page, '모든 링크 회수');
-  await press(dialog, '모든 링크 회수');
-  await see(page.getByRole('main'), '모든 링크를 회수했습니다');
+  await press(page, '모든 링크 폐기');
+  await press(dialog, '모든 링크 폐기');
+  await see(page.getByRole('main'), '모든 링크를 폐기했습니다');
   equal((await claimWith(lee, 'gift')).refused_token, 'link_withdrawn');
   await lacks(page, 'undefined');
   await inspectBoth(page, 'links');
   await page.goto(`${server.url}/console/attention`);
-  for (const text of ['개인 링크 생성', '개인 링크 회수']) await see(page, text);
+  for (const text of ['개인 링크 생성', '개인 링크 폐기']) await see(page, text);
   await page.finish();
 });
 
@@ -86,7 +86,7 @@ await test('a winner of an event that has ended can get a new link', async () =>
   await create(server, { id: 'over', stock: 2 }, { url: `${server.url}/e/over` });
   await claimWith(await tokenOf('over', 'han'), 'over');
   await server.api('campaigns/over/close', {});
-  const page = await at('campaigns#campaign=over');
+  const page = await at('campaigns#campaign=over&tab=share');
   await page.getByLabel('한 줄에 하나씩').fill('han');
   await press(page, '명단 확인');
   await see(page, '고객 1명의 링크를 만듭니다');
@@ -97,6 +97,7 @@ await test('an event that needs facts says why it has no links', async () => {
   await create(server, { id: 'gold', stock: 1, require: { grade: ['gold'] } }, { url: `${server.url}/e/gift` });
   const page = await at('campaigns#campaign=gold', { lang: 'en', size: 'phone' });
   await see(page, 'does not lead to this event');
+  await press(page, 'Share');
   await page.getByLabel('paste one phone number').fill('kim');
   await press(page, 'Check list');
   await see(page, 'which a link cannot carry');
@@ -121,14 +122,14 @@ await test('support names the store and when it sold out, and withdraws a link',
 
   await page.goto(`${server.url}/console/person#find=eve&campaign=latte`);
   await see(page, 'eve · 라떼');
-  await press(page, '링크 회수');
-  await press(page.getByRole('dialog'), '링크 회수');
-  await see(page.getByRole('main'), 'eve 고객의 링크를 회수했습니다');
+  await press(page, '링크 폐기');
+  await press(page.getByRole('dialog'), '링크 폐기');
+  await see(page.getByRole('main'), '에 링크를 폐기했습니다');
   await claimWith(eve, 'latte', { choice: { store: 'yeonnam' } });
   await recorded('latte', 'eve', 'link_withdrawn');
   await page.reload();
-  await heading(page, '회수된 링크로 접속했습니다');
-  includes((await answersOf(page))[0], '저희가 링크를 회수한 뒤라');
+  await heading(page, '폐기된 링크로 접속했습니다');
+  includes((await answersOf(page))[0], '저희가 링크를 폐기한 뒤라');
   await page.finish();
 });
 
@@ -149,7 +150,7 @@ await test('an expired login is in the checks and in the reply, and a new event 
   await heading(page, '로그인이 만료되어 거절되었습니다');
   includes((await answersOf(page))[1], 'your login had expired');
   await page.goto(`${shop.url}/console/campaigns#campaign=pay`);
-  for (const text of ['로그인하러 간 고객이 돌아오지 못함', '고객이 직접 확정할 수 있음']) await see(page, text);
+  for (const text of ['로그인하러 간 고객이 돌아오지 못합니다', '결제 없이 확정할 수 있습니다']) await see(page, text);
   await page.goto(`${shop.url}/console/editor#copy=pay`);
   await see(page, '고객이 결제하지 않고도');
   await showMore(page);
