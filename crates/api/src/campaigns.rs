@@ -37,10 +37,14 @@ pub struct Campaign {
     pub state: CampaignState,
     /// Number of coupons, including restocks.
     pub stock: u64,
-    /// Current wins, including unconfirmed ones.
+    /// Current wins, including queued and unconfirmed ones.
     pub won: u64,
     /// Wins that are not confirmed yet.
     pub held: u64,
+    /// Wins that wait for their turn. Only with a pace.
+    pub queued: Option<u64>,
+    /// The highest `queue_number` whose turn has come. Only with a pace.
+    pub admitted: Option<u32>,
     /// Coupons that can still be won.
     pub remaining: u64,
     /// Coupons written to the ledger.
@@ -344,6 +348,10 @@ pub struct CampaignStatus {
     pub remaining: Option<u64>,
     /// Units that can still be redeemed. Only with `max_redemptions`.
     pub redeemable: Option<u64>,
+    /// Wins that are admitted per minute. Absent if there is no limit.
+    pub pace_per_minute: Option<u32>,
+    /// The highest `queue_number` whose turn has come. Absent if there is no pace and no queued win.
+    pub admitted: Option<u32>,
     /// Whether the waitlist has room.
     pub waitlist: bool,
     /// How the server knows who the user is. With `body`, it believes every request, so the event page offers no button.

@@ -75,13 +75,13 @@ names! {
     /// What a request has done with a win.
     WinVerdict {
         Won = "won", AlreadyWon = "already_won", Held = "held", Confirmed = "confirmed", Cancelled = "cancelled",
-        Redeemed = "redeemed", Unredeemed = "unredeemed", NotRedeemed = "not_redeemed", Extended = "extended",
+        Redeemed = "redeemed", Unredeemed = "unredeemed", NotRedeemed = "not_redeemed", Extended = "extended", Queued = "queued",
     }
 }
 
 names! {
     /// The state of a win.
-    WinState { Won = "won", Held = "held", Redeemed = "redeemed", Cancelled = "cancelled", Expired = "expired" }
+    WinState { Won = "won", Held = "held", Redeemed = "redeemed", Cancelled = "cancelled", Expired = "expired", Queued = "queued" }
 }
 
 names! {
@@ -121,7 +121,7 @@ pub struct Win {
 #[skip_serializing_none]
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct WinDetails {
-    /// Result of this request. For a GET request, `held` or `won`.
+    /// Result of this request. For a GET request, `queued`, `held` or `won`.
     pub verdict: WinVerdict,
     /// ID of the campaign.
     pub campaign: String,
@@ -129,14 +129,16 @@ pub struct WinDetails {
     pub user: String,
     /// Identifies the win in its campaign.
     pub rank: Rank,
-    /// `held` is a reservation.
+    /// `held` is a reservation. A `queued` win waits for its turn in a campaign with `pace_per_minute`.
     pub state: WinState,
     /// What was won.
     #[serde(flatten)]
     pub terms: Terms,
+    /// Number in line of a `queued` win. Its turn has come when `admitted` of the campaign's status reaches it.
+    pub queue_number: Option<u32>,
     /// Time until which the win must be confirmed.
     pub confirm_by: Option<Time>,
-    /// Code of the coupon. Absent until the win is confirmed.
+    /// Code of the coupon. Absent until the win is admitted and confirmed.
     pub code: Option<String>,
     /// The record of the claim.
     pub claim: LogPosition,

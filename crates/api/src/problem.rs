@@ -131,6 +131,8 @@ problem_types! {
     AlreadyConfirmed("already_confirmed", 409, "Another payment has confirmed the win")
     /// The reservation cannot last that long. Nothing was changed.
     HoldLimit("hold_limit", 409, "The hold cannot be extended that far")
+    /// The win waits for its turn. Nothing was changed.
+    Queued("queued", 425, "The win is still queued")
     /// The win is not confirmed yet.
     Unconfirmed("unconfirmed", 409, "The win is not confirmed yet")
     /// The coupon does not exist.

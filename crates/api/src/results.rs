@@ -60,7 +60,9 @@ pub struct Tally {
     pub replaced: Option<u64>,
     /// Units of open reservations.
     pub held: u64,
-    /// Units of reservations that have ended without a coupon.
+    /// Units of wins that wait for their turn. Absent if there are none.
+    pub queued: Option<u64>,
+    /// Units of reservations and queued wins that have ended without a coupon.
     pub lapsed: u64,
     /// Time of the latest win.
     pub last_win_at: Option<Time>,
@@ -89,7 +91,7 @@ pub struct ResultStep {
 
 names! {
     /// What has become of a win, as staff say it.
-    WinnerState { Unused = "unused", Used = "used", Expired = "expired", Cancelled = "cancelled", Held = "held", Lapsed = "lapsed", Unknown = "unknown" }
+    WinnerState { Unused = "unused", Used = "used", Expired = "expired", Cancelled = "cancelled", Held = "held", Lapsed = "lapsed", Unknown = "unknown", Queued = "queued" }
 }
 
 /// Selects winners.

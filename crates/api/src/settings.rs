@@ -96,8 +96,8 @@ impl<const PLACE: u8> JsonSchema for Settings<PLACE> {
         for setting in Self::all() {
             let mut member = schema_of(setting, generator);
             member["description"] = describe(setting).into();
-            if PLACE == IN_CHANGE && setting.info().kind == Kind::End {
-                member[schema::NULL_MEANING] = "`null` removes the end.".into();
+            if PLACE == IN_CHANGE && setting.info().kind.null().is_some() {
+                member[schema::NULL_MEANING] = "`null` removes it.".into();
             }
             members.insert(setting.name(), member);
         }
@@ -106,8 +106,10 @@ impl<const PLACE: u8> JsonSchema for Settings<PLACE> {
         let mut schema = json_schema!({ "type": "object", "properties": members, "required": required });
         if PLACE == IN_CHANGE {
             schema.insert("additionalProperties".into(), false.into());
-            schema
-                .insert("description".into(), "`null` removes an end, and keeps every other setting.".into());
+            schema.insert(
+                "description".into(),
+                "`null` removes an end or the pace, and keeps every other setting.".into(),
+            );
         }
         schema
     }
@@ -117,6 +119,7 @@ impl<const PLACE: u8> JsonSchema for Settings<PLACE> {
 pub fn json_of(setting: Setting, value: campaign::Value) -> Value {
     match value {
         campaign::Value::Time(Timestamp::NEVER) => Value::Null,
+        _ if setting.info().kind.null().as_ref() == Some(&value) => Value::Null,
         campaign::Value::Text(text) if text.is_empty() => Value::Null,
         campaign::Value::Text(text) if setting == Setting::ValidZone => Zone::name_in(&text).into(),
         campaign::Value::Flag(flag) => flag.into(),
@@ -221,6 +224,7 @@ fn schema_of(setting: Setting, generator: &mut SchemaGenerator) -> Value {
         (Kind::Flag, _) => json!({ "type": "boolean" }),
         (Kind::U32(min, max), _) => json!({ "type": "integer", "minimum": min, "maximum": max }),
         (Kind::U64(min, max), _) => json!({ "type": "integer", "minimum": min, "maximum": max }),
+        (Kind::Rate(max), _) => json!({ "type": "integer", "minimum": 0, "maximum": max }),
         (Kind::Time | Kind::End, _) => generator.subschema_for::<Time>().into(),
         (Kind::Text(bytes), Setting::Title) => text(1, bytes, schema::ONE_LINE),
         (Kind::Text(bytes), Setting::IntakeTopic) => text(1, bytes, "^[A-Za-z0-9._-]+$"),
@@ -279,6 +283,9 @@ fn describe(setting: Setting) -> &'static str {
         Setting::HoldUntil => "Every reservation lasts at least until this time.",
         Setting::HoldForRound => "Reservations end with their round at the latest.",
         Setting::Waitlist => "Maximum number of claims on the waitlist.",
+        Setting::PacePerMinute => {
+            "Wins that are admitted per minute. The others are `queued`, and keep their units. 0 holds all. Without it, every win is admitted at once."
+        }
         Setting::OfferSeconds => {
             "Seconds in which a win from the waitlist must be confirmed. 0 means `hold_seconds`, which the winners of a draw always have."
         }

@@ -19,6 +19,7 @@ mod limits;
 mod lost;
 mod orders;
 mod outlook;
+mod pace;
 mod parts;
 mod recall;
 mod reservations;
@@ -55,9 +56,10 @@ pub use self::{
 };
 use self::{
     codes::ImportedCodes, coupons::Coupons, definition::Definition, draw::Draws, grants::Grants,
-    history::History, limits::Counters, lost::Lost, orders::Orders, outlook::Outlook, parts::Parts,
-    recall::Recall, reservations::Reservations, returns::Returns, rounds::Rounds, schedule::Schedule,
-    serving::Parking, stock::Restocks, terms::WinTerms, validity::Ends, withdrawals::Withdrawals,
+    history::History, limits::Counters, lost::Lost, orders::Orders, outlook::Outlook, pace::Pace,
+    parts::Parts, recall::Recall, reservations::Reservations, returns::Returns, rounds::Rounds,
+    schedule::Schedule, serving::Parking, stock::Restocks, terms::WinTerms, validity::Ends,
+    withdrawals::Withdrawals,
 };
 use crate::{
     code_numbers::CodeNumbers, encoding::encode_fields, event::Event, queue::Queue, record::Context,
@@ -78,6 +80,7 @@ pub struct Campaign {
     winners: Winners,
     terms: WinTerms,
     counters: Counters,
+    pace: Pace,
     reservations: Reservations,
     coupons: Coupons,
     orders: Orders,
@@ -110,6 +113,7 @@ encode_fields!(Campaign {
     winners,
     terms,
     counters,
+    pace,
     reservations,
     coupons,
     orders,
@@ -149,6 +153,7 @@ impl Campaign {
             counters: Counters::new(seed),
             ends: Ends::default(),
             winners: Winners::new(seed),
+            pace: Pace::default(),
             reservations: Reservations::default(),
             coupons: Coupons::default(),
             orders: Orders::default(),
@@ -247,6 +252,7 @@ impl Campaign {
                 Verdict::Done
             }
             Command::Sweep => self.sweep(context, emit),
+            Command::Dequeue => self.dequeue(context, emit),
             Command::Open => self.open(context, emit),
             Command::End => self.end(context, emit),
             Command::Remind => self.remind(context, emit),
@@ -262,13 +268,13 @@ impl Campaign {
         }
     }
 
-    /// The first time at which `open`, `end`, `close`, `expire`, `remind` or `sweep` has something to do. [`Timestamp::NEVER`] if there is none.
+    /// The first time at which `open`, `end`, `close`, `expire`, `remind`, `sweep` or `dequeue` has something to do. [`Timestamp::NEVER`] if there is none.
     pub(crate) fn due_at(&self) -> Timestamp {
         self.due_times().into_iter().fold(Timestamp::NEVER, Timestamp::min)
     }
 
     /// The first such time for each of these commands.
-    pub(crate) fn due_times(&self) -> [Timestamp; 6] {
+    pub(crate) fn due_times(&self) -> [Timestamp; 7] {
         let deadline = self.first_deadline().map_or(Timestamp::NEVER, |(_, time)| time);
         [
             self.next_opening_or_end(),
@@ -277,6 +283,7 @@ impl Campaign {
             self.next_close(),
             self.next_turn(),
             self.next_sweep(),
+            self.next_dequeue(),
         ]
     }
 }

@@ -41,6 +41,11 @@ pub enum Event {
         /// Last number, included.
         to: u32,
     },
+    /// The win waits for its turn. If it ends before that, it has no further event.
+    Queue {
+        /// Rank of the win.
+        rank: Rank,
+    },
     /// The win is a reservation (a hold, in the API). It must be confirmed before it gets a coupon.
     Hold {
         /// Rank of the win.

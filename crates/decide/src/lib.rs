@@ -28,6 +28,7 @@ mod restore;
 mod snapshot;
 mod state;
 mod summary;
+mod token_bucket;
 mod winners;
 
 pub use campaign::{

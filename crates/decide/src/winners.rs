@@ -25,6 +25,8 @@ pub enum Status {
     Cancelled = 3,
     /// The reservation was not confirmed in time, or the coupon has returned unused. Its units were released.
     Expired = 4,
+    /// The win has its units, and waits until the pace admits it.
+    Queued = 5,
 }
 
 impl Status {
@@ -36,16 +38,22 @@ impl Status {
             Status::Redeemed => "redeemed",
             Status::Cancelled => "cancelled",
             Status::Expired => "expired",
+            Status::Queued => "queued",
         }
     }
 
     /// Whether the win uses a unit of the stock.
     pub fn is_live(self) -> bool {
-        matches!(self, Status::Reserved | Status::Won | Status::Redeemed)
+        matches!(self, Status::Queued | Status::Reserved | Status::Won | Status::Redeemed)
+    }
+
+    /// Whether the win has its units, but no coupon yet.
+    pub fn is_pending(self) -> bool {
+        matches!(self, Status::Queued | Status::Reserved)
     }
 
     fn from_byte(byte: u8) -> Option<Status> {
-        [Status::Reserved, Status::Won, Status::Redeemed, Status::Cancelled, Status::Expired]
+        [Status::Reserved, Status::Won, Status::Redeemed, Status::Cancelled, Status::Expired, Status::Queued]
             .into_iter()
             .find(|s| *s as u8 == byte)
     }
@@ -66,7 +74,7 @@ pub struct Win<'a> {
     pub offset: Offset,
     /// Append time of the claim, from the log.
     pub timestamp: Timestamp,
-    /// Offset of the record that issued the coupon: the claim, its `confirm`, or the record that released a
+    /// Offset of the record that issued the coupon: the claim, its `confirm`, a `dequeue`, or the record that released a
     /// unit to the waitlist. For a reservation, the record that created it. The ledger has the coupon once
     /// the issuer has passed this offset.
     pub decided: Offset,
@@ -74,6 +82,8 @@ pub struct Win<'a> {
     pub status: Status,
     /// Whether a coupon was ever issued, so that the ledger has a row for it.
     pub issued: bool,
+    /// Whether the claim waited on the waitlist or for a draw before it won.
+    pub is_promoted: bool,
 }
 
 /// Fixed part of a win, 40 bytes. With its share of `by_user` (at most 9 × 16/7 bytes), a win needs at most
@@ -90,7 +100,7 @@ struct Slot {
     user_len: u8,
     key_len: u8,
     status: Status,
-    /// Bit set of [`ISSUED`] and [`LEFT_WAITLIST`].
+    /// Bit set of [`ISSUED`], [`LEFT_WAITLIST`] and [`PROMOTED`].
     flags: u8,
 }
 
@@ -98,6 +108,8 @@ struct Slot {
 const ISSUED: u8 = 1;
 /// A later claim of this user left the waitlist without a win.
 const LEFT_WAITLIST: u8 = 2;
+/// See [`Win::is_promoted`].
+const PROMOTED: u8 = 4;
 
 const _: () = assert!(size_of::<Slot>() <= 40);
 
@@ -305,6 +317,8 @@ impl Winners {
         }
         self.live += u64::from(status.is_live());
         self.issued += u64::from(status == Status::Won);
+        let issued = if status == Status::Won { ISSUED } else { 0 };
+        let promoted = if claim.0 < decided { PROMOTED } else { 0 };
         self.slots.push(Slot {
             text,
             offset: claim.0,
@@ -314,7 +328,7 @@ impl Winners {
             user_len: user.len() as u8,
             key_len: key.len() as u8,
             status,
-            flags: if status == Status::Won { ISSUED } else { 0 },
+            flags: issued | promoted,
         });
     }
 
@@ -349,6 +363,7 @@ impl Winners {
             decided: slot.decided,
             status: slot.status,
             issued: slot.flags & ISSUED != 0,
+            is_promoted: slot.flags & PROMOTED != 0,
         }
     }
 

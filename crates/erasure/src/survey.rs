@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-use dibs_decide::{Campaign, State, Status};
+use dibs_decide::{Campaign, State};
 use dibs_flow::{CLAIMS_TOPIC, Place, initial_state, now, places};
 use dibs_log::{
     Store,
@@ -134,8 +134,8 @@ impl Survey {
             self.pending_draws.extend((!waiting.is_empty()).then(|| id.to_owned()));
             return;
         }
-        let reserved = campaign.wins_after(0).filter(|win| win.status == Status::Reserved);
-        let reserved = reserved.filter(|win| self.selection.contains(id, win.user));
+        let pending = campaign.wins_after(0).filter(|win| win.status.is_pending());
+        let pending = pending.filter(|win| self.selection.contains(id, win.user));
         let cancel = |user: &str, rank| {
             let command = Command::cancel(user.to_owned(), rank, "");
             Cancellation { partition, campaign: id.to_owned(), command }
@@ -144,7 +144,7 @@ impl Survey {
         let cancellations: Vec<_> = waiting
             .iter()
             .map(|user| cancel(user, None))
-            .chain(reserved.map(|win| cancel(win.user, Some(win.rank))))
+            .chain(pending.map(|win| cancel(win.user, Some(win.rank))))
             .collect();
         self.cancellations.extend(cancellations);
     }

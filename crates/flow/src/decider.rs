@@ -344,6 +344,7 @@ impl Decider {
             Command::End => !campaign.has_ended(),
             Command::Close { .. } => !campaign.is_closed(),
             Command::Sweep => campaign.is_due_to_sweep(self.partition.issuance.next_offset()),
+            Command::Dequeue => campaign.is_due_to_dequeue(self.checked),
             Command::Remind => campaign.is_due_to_remind(self.checked),
             _ => campaign.is_due_to_open(self.checked) || campaign.is_behind(self.checked),
         };

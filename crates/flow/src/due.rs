@@ -1,4 +1,4 @@
-//! The commands that time makes due: `open`, `end`, `close`, `remind`, `sweep` and `expire`.
+//! The commands that time makes due: `open`, `end`, `close`, `remind`, `sweep`, `dequeue` and `expire`.
 
 use dibs_decide::State;
 use dibs_model::{CampaignId, Command, Offset, Timestamp};
@@ -23,6 +23,7 @@ pub(crate) fn due_commands(
             (campaign.is_due_to_close(now), Command::Close { key: "".into() }),
             (campaign.is_due_to_remind(now), Command::Remind),
             (campaign.is_due_to_sweep(issued), Command::Sweep),
+            (campaign.is_due_to_dequeue(now), Command::Dequeue),
         ];
         let changes = changes.into_iter().filter(|(is_due, _)| *is_due).map(|(_, command)| command);
         let expired =

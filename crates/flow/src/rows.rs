@@ -42,7 +42,7 @@ pub(crate) fn ledger_changes(
             put(Change::Event(OutboxRow::of_round(offset, kind, &campaign_row(campaign, partition), number)));
         }
         Event::Issue { rank } => {
-            let how = match (campaign.spec().hold_seconds, is_promoted(campaign, rank, offset)) {
+            let how = match (campaign.spec().hold_seconds, is_promoted(campaign, rank)) {
                 _ if campaign.granted(rank).is_some() => None,
                 (0, false) => None,
                 (0, true) => Some(EventKind::Promoted),
@@ -57,8 +57,9 @@ pub(crate) fn ledger_changes(
             put(Change::Issued(Coupon { notes, ..row }));
             sold_out(campaign, rank, offset, partition).into_iter().for_each(put);
         }
+        Event::Queue { rank } => sold_out(campaign, rank, offset, partition).into_iter().for_each(put),
         Event::Hold { rank } => {
-            let promoted = is_promoted(campaign, rank, offset).then_some(EventKind::Promoted);
+            let promoted = is_promoted(campaign, rank).then_some(EventKind::Promoted);
             for kind in promoted.into_iter().chain([EventKind::Reserved]) {
                 put(reservation(campaign, offset, kind, rank, partition));
             }
@@ -306,15 +307,15 @@ fn campaign_events(campaign: &Campaign) -> impl Iterator<Item = EventKind> {
 }
 
 /// Whether the win got a unit that became free after its claim.
-fn is_promoted(campaign: &Campaign, rank: Rank, offset: Offset) -> bool {
-    campaign.win_by_rank(rank).is_some_and(|win| win.offset < offset)
+fn is_promoted(campaign: &Campaign, rank: Rank) -> bool {
+    campaign.win_by_rank(rank).is_some_and(|win| win.is_promoted)
 }
 
 /// An event if the claim at `offset` has won the last free unit of the campaign or of its round.
 fn sold_out(campaign: &Campaign, rank: Rank, offset: Offset, partition: u32) -> Option<Change> {
     let has_taken_free_unit = match campaign.granted(rank) {
         Some(grant) => grant.replaces.is_none() && !grant.has_added_unit && campaign.has_opened(),
-        None => !is_promoted(campaign, rank, offset),
+        None => campaign.win_by_rank(rank).is_some_and(|win| win.offset == offset),
     };
     let is_last = has_taken_free_unit && campaign.available(campaign.round()) == 0;
     let event = || {

@@ -103,6 +103,8 @@ fn described(
         stock: campaign.stock(),
         won: campaign.live(),
         held: campaign.reserved(),
+        queued: campaign.is_paced().then(|| campaign.queued()),
+        admitted: campaign.is_paced().then(|| campaign.admitted()),
         remaining: campaign.free(),
         issued,
         issuing: if is_stalled { Issuing::Stalled } else { Issuing::Running },

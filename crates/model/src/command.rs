@@ -194,6 +194,8 @@ pub enum Command<'a> {
     },
     /// Cancels the next coupons of a recall. Dibs sends it.
     Sweep,
+    /// Admits the queued wins that the pace allows. Dibs sends it.
+    Dequeue,
     /// Records that the opening time has come, that a round has begun or ended, or that unused coupons return. Dibs sends it, so
     /// that others learn of it. Claims do not need it.
     Open,
@@ -380,6 +382,7 @@ command_kinds! {
     Settle = "settle",
     Brake = "brake",
     Sweep = "sweep",
+    Dequeue = "dequeue",
     Grant = "grant",
     DeleteDraft = "delete_draft",
     Outage = "outage",

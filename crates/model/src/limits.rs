@@ -63,6 +63,10 @@ pub const VALID_DAYS: u32 = 3_650;
 pub const NOTE_BYTES: usize = 500;
 /// Longest reason of a recall.
 pub const REASON_BYTES: usize = 500;
+/// Queued wins that one `dequeue` looks at. It is a part of the rules.
+pub const DEQUEUED_WINS: u32 = 10_000;
+/// Highest `pace_per_minute`. One `dequeue` admits one second's worth.
+pub const PACE_PER_MINUTE: u32 = 60 * DEQUEUED_WINS;
 /// Wins that one `sweep` of a recall looks at.
 pub const SWEPT_WINS: usize = 1_000;
 /// Most paused and ended parts of a campaign.

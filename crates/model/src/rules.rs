@@ -4,7 +4,7 @@
 /// log always gives the same verdicts. A `create` without a version means version 1.
 pub const RULES: u32 = 8;
 
-/// A behaviour that only campaigns with newer rules have. Decisions 0011, 0021, 0028, 0033, 0037, 0041, 0042, 0045 and 0047 give the reasons.
+/// A behaviour that only campaigns with newer rules have. Decisions 0011, 0021, 0028, 0033, 0037, 0041, 0042, 0045, 0047 and 0050 give the reasons.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
     /// Wins and restocks end where the code pattern has no more safe codes.
@@ -53,6 +53,8 @@ pub enum Rule {
     CancelledReservationIsFree,
     /// A win from the waitlist can have its own time to confirm.
     WaitlistOffers,
+    /// Wins can wait in a queue, which admits them at `pace_per_minute`.
+    PacedWins,
 }
 
 impl Rule {
@@ -74,7 +76,10 @@ impl Rule {
             | Rule::LocalValidity
             | Rule::Corrections
             | Rule::WholeDraws => 7,
-            Rule::DeclaredIntake | Rule::CancelledReservationIsFree | Rule::WaitlistOffers => 8,
+            Rule::DeclaredIntake
+            | Rule::CancelledReservationIsFree
+            | Rule::WaitlistOffers
+            | Rule::PacedWins => 8,
         }
     }
 }

@@ -117,6 +117,8 @@ pub enum Verdict {
         /// Rank of the win.
         rank: Rank,
     },
+    /// `confirm`, `extend`: the win still waits for its turn.
+    Queued,
     /// `extend`: the reservation cannot last that long.
     HoldLimit {
         /// Its latest possible deadline.
@@ -267,4 +269,5 @@ verdicts! {
     Verdict::Recalled => 46 "recalled",
     Verdict::Granted { .. } => 47 "granted",
     Verdict::PassesWaitlist { .. } => 48 "passes_waitlist",
+    Verdict::Queued => 49 "queued",
 }

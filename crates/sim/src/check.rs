@@ -24,7 +24,7 @@ use dibs_model::{
     limits::MAX_CLOCK_SKEW_MS,
 };
 
-use crate::{ledger::FaultyLedger, mutation::Mutation};
+use crate::{ledger::FaultyLedger, mutation::Mutation, pace::Admissions};
 
 /// A verdict from the log, as a client received it.
 pub(crate) struct ClientAnswer {
@@ -120,6 +120,7 @@ fn replay(history: &mut History, number: u32, log: &PartitionLog) -> Result<Stat
     let mut refusals = refusals.into_iter().peekable();
     let (mut buffer, mut events) = (Vec::new(), Vec::new());
     let mut effective = HashSet::new();
+    let mut admissions = Admissions::default();
     loop {
         while let Some(refused) = refusals.next_if(|r| r.at == state.next_offset()) {
             check_refusal(&state, refused)?;
@@ -145,6 +146,10 @@ fn replay(history: &mut History, number: u32, log: &PartitionLog) -> Result<Stat
                 let changed = !events.is_empty() || waitlist_length(&state, record.key) != before;
                 if let Some(Ok(command)) = record.value.filter(|_| !events.is_empty()).map(Command::decode) {
                     history.with_events.insert((number, record.offset), command.kind());
+                    // A recovered win has had its turn in the lost log.
+                    if command.kind() != CommandKind::Recover {
+                        admissions.check(&state, &events)?;
+                    }
                 }
                 events.clear();
                 check_rules_2(

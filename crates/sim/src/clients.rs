@@ -130,9 +130,9 @@ impl Clients {
     /// What has happened so far.
     pub(crate) fn totals(&self) -> Summary {
         let count = |kind| self.history.with_events.values().filter(|k| **k == kind).count() as u64;
-        let [draws, changes, reminders] =
-            [CommandKind::Draw, CommandKind::Change, CommandKind::Remind].map(count);
-        Summary { draws, changes, reminders, ..self.summary }
+        let [draws, changes, reminders, admissions] =
+            [CommandKind::Draw, CommandKind::Change, CommandKind::Remind, CommandKind::Dequeue].map(count);
+        Summary { draws, changes, reminders, admissions, ..self.summary }
     }
 
     pub(crate) fn log_step(&mut self, what: String) {

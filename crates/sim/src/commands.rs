@@ -55,6 +55,8 @@ fn random_value(random: &mut Rng, setting: Setting) -> Value {
         Setting::ImportedCodes => Value::Flag(random.u32(..4) == 0),
         Setting::HoldSeconds | Setting::Waitlist => Value::Number(pick(random, &[0, 0, 1, 4])),
         Setting::OfferSeconds => Value::Number(pick(random, &[0, 0, 0, 6])),
+        Setting::PacePerMinute if random.u32(..3) == 0 => Value::UNLIMITED,
+        Setting::PacePerMinute => Value::Number(pick(random, &[0, 12, 30, 30, 90])),
         // Nobody reads the topic, but it fixes the opening time.
         Setting::IntakeTopic => Value::text("users"),
         Setting::IntakeFilter => Value::text(pick(random, &["", "key=1"])),
@@ -149,6 +151,7 @@ fn weight(kind: CommandKind) -> usize {
         | CommandKind::End
         | CommandKind::Remind
         | CommandKind::Sweep
+        | CommandKind::Dequeue
         | CommandKind::Release
         | CommandKind::Keep
         | CommandKind::Restore
@@ -200,6 +203,7 @@ pub fn random_command(random: &mut Rng, user: String) -> Option<Command<'static>
         CommandKind::Resume => Command::Resume { key },
         CommandKind::Brake => Command::Brake { brake: random_brake(random), key },
         CommandKind::Sweep => Command::Sweep,
+        CommandKind::Dequeue => Command::Dequeue,
         CommandKind::Grant => {
             let grant = Grant {
                 reason: pick(random, &GrantReason::ALL),

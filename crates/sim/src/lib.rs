@@ -14,6 +14,7 @@ mod kafka;
 pub mod ledger;
 mod mutation;
 pub mod nodes;
+mod pace;
 mod process;
 mod report;
 pub mod storage;

@@ -25,6 +25,8 @@ pub struct Summary {
     pub changes: u64,
     /// Number of commands that reminded of coupons.
     pub reminders: u64,
+    /// Number of commands that admitted queued wins.
+    pub admissions: u64,
 }
 
 impl std::ops::AddAssign for Summary {
@@ -39,6 +41,7 @@ impl std::ops::AddAssign for Summary {
         self.draws += other.draws;
         self.changes += other.changes;
         self.reminders += other.reminders;
+        self.admissions += other.admissions;
     }
 }
 

@@ -72,7 +72,8 @@ fn run_healthy(world: World, seeds: u64) {
     println!("{number} worlds: {total:?}");
     // The test is useless if clients win nothing or no faults happen.
     let is_useful = total.wins > number && total.unknown > number && total.restarts > number;
-    let has_rare_commands = total.draws.min(total.changes).min(total.reminders) > number / 50;
+    let has_rare_commands =
+        total.draws.min(total.changes).min(total.reminders).min(total.admissions) > number / 50;
     assert!(is_useful && has_rare_commands || from_env("SEED").is_some());
 }
 

@@ -83,7 +83,7 @@ fn may_have_lost_wins(campaign: &Listing, since: Timestamp) -> bool {
     let summary = campaign.summary();
     // The waitlist and reservations outlast the closing time.
     let has_open_claims =
-        || campaign.is_in_memory() && campaign.load().waiting() + campaign.load().reserved() > 0;
+        || campaign.is_in_memory() && campaign.load().waiting() + campaign.load().pending_units() > 0;
     !summary.is_closed && (since < summary.closes_at || has_open_claims())
 }
 

@@ -39,7 +39,7 @@ impl Campaign {
 
     /// Number of imported codes that its wins have or can still get. A cancelled coupon keeps its code, so this can exceed the stock.
     pub fn needed_codes(&self) -> u64 {
-        let unconfirmed = if self.spec().has(Rule::CodeComesWithCoupon) { self.reserved() } else { 0 };
+        let unconfirmed = if self.spec().has(Rule::CodeComesWithCoupon) { self.pending_units() } else { 0 };
         self.codes.numbers.given() + self.free() + unconfirmed
     }
 

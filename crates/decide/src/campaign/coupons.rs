@@ -48,13 +48,13 @@ impl Campaign {
             Some(Status::Expired) if let Some(at) = self.returned_at(rank) => {
                 Verdict::CouponExpired { rank, at }
             }
-            Some(Status::Cancelled | Status::Reserved)
+            Some(Status::Cancelled | Status::Queued | Status::Reserved)
                 if self.winners.get(rank).is_some_and(|win| self.is_recalled(&win)) =>
             {
                 Verdict::Recalled
             }
             None | Some(Status::Cancelled | Status::Expired) => Verdict::NoSuchWin,
-            Some(Status::Reserved) => Verdict::Unconfirmed,
+            Some(Status::Queued | Status::Reserved) => Verdict::Unconfirmed,
             Some(Status::Redeemed) => {
                 let earlier = &self.coupons.redemptions[&rank];
                 if !key.is_empty() && *earlier.key == *key && *earlier.by == *by && self.is_sender(rank, till)

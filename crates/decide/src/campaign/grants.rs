@@ -92,7 +92,7 @@ impl Campaign {
             None => self.check_new_units(user, grant, now),
             Some((rank, _)) if self.is_withdrawing_rank(rank) => Err(Verdict::Conflict),
             Some((rank, Some(Status::Won))) => self.check_replacement(user, rank, now),
-            Some((_, Some(Status::Reserved))) => Err(Verdict::Unconfirmed),
+            Some((_, Some(Status::Queued | Status::Reserved))) => Err(Verdict::Unconfirmed),
             Some((_, Some(Status::Redeemed))) => Err(Verdict::InUse),
             Some(_) => Err(Verdict::NoSuchWin),
         }

@@ -52,9 +52,9 @@ impl Campaign {
         self.lost.waits
     }
 
-    /// Most coupons that a lost end of the log can have issued from this stock: free units and reservations.
+    /// Most coupons that a lost end of the log can have issued from this stock: free units and pending wins.
     pub fn uncertain_units(&self) -> u64 {
-        self.stock - self.live() + self.reserved()
+        self.stock - self.live() + self.pending_units()
     }
 
     /// Units that are kept for wins that nobody has proved yet.
@@ -90,7 +90,8 @@ impl Campaign {
         let last = self.winners.last_used();
         let ranks = to.min(self.definition.max_rank).saturating_sub(last);
         if ranks > 0 && self.spec().codes == CodeSource::Imported {
-            if self.spec().hold_seconds == 0 {
+            // Pending wins get their codes later or never, so their ranks do not tell them.
+            if self.spec().hold_seconds == 0 && !self.is_paced() {
                 self.note_lost_codes(last, ranks);
             }
             self.set_codes_aside(ranks);
@@ -172,7 +173,9 @@ impl Campaign {
         let lacks_coupon = match known {
             None if self.is_set_aside(rank) => true,
             Some((true, status)) => {
-                matches!(status, Status::Reserved | Status::Expired) && lost.confirmed && !is_issued
+                matches!(status, Status::Queued | Status::Reserved | Status::Expired)
+                    && lost.confirmed
+                    && !is_issued
             }
             _ => return Err(Verdict::Conflict),
         };
@@ -250,6 +253,7 @@ impl Campaign {
 
     fn issue_lost_coupon(&mut self, context: Context<'_>, lost: &LostWin, emit: &mut impl FnMut(Event)) {
         let rank = lost.rank;
+        self.leave_queue(rank);
         self.end_reservation(rank);
         self.uncount(rank);
         self.winners.set(rank, Status::Won, Some(context.offset));

@@ -27,9 +27,9 @@ pub(super) struct Recall {
 encode_fields!(Recall { reason, swept, again, offset });
 
 impl Win<'_> {
-    /// Whether it is an unused coupon or a reservation.
+    /// Whether it is an unused coupon or a pending win.
     pub fn is_unused(&self) -> bool {
-        matches!(self.status, Status::Won | Status::Reserved)
+        self.status == Status::Won || self.status.is_pending()
     }
 }
 

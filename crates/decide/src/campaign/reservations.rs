@@ -87,11 +87,12 @@ impl Campaign {
             return Verdict::NoSuchWin;
         };
         match status {
-            Status::Reserved | Status::Cancelled
+            Status::Queued | Status::Reserved | Status::Cancelled
                 if self.winners.get(rank).is_some_and(|win| self.is_recalled(&win)) =>
             {
                 Verdict::Recalled
             }
+            Status::Queued => Verdict::Queued,
             Status::Reserved if self.is_overdue(rank, context.now) => self.expire(context, rank, emit),
             Status::Reserved
                 if self.spec().has(Rule::CouponsAreUsable)
@@ -134,6 +135,7 @@ impl Campaign {
         match self.find_win(user, earlier.or(rank), |status| status == Status::Reserved) {
             None | Some((_, Status::Cancelled)) => Verdict::NoSuchWin,
             Some((rank, Status::Won | Status::Redeemed)) => Verdict::Confirmed { rank },
+            Some((_, Status::Queued)) => Verdict::Queued,
             Some((rank, Status::Expired)) => Verdict::Expired { rank },
             Some((rank, Status::Reserved)) if self.is_overdue(rank, context.now) => Verdict::Expired { rank },
             Some((rank, Status::Reserved)) if earlier.is_some() => Verdict::Extended { rank },

@@ -108,7 +108,7 @@ impl Campaign {
             Status::Expired => win.issued && self.spec().unused_coupons == UnusedCoupons::Forfeit,
             Status::Cancelled if !win.issued && self.spec().has(Rule::CancelledReservationIsFree) => false,
             Status::Cancelled => !self.spec().claim_again_after_cancel && !self.is_reissued(win),
-            Status::Reserved | Status::Won | Status::Redeemed => true,
+            Status::Queued | Status::Reserved | Status::Won | Status::Redeemed => true,
         }
     }
 }

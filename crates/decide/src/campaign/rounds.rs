@@ -71,6 +71,7 @@ impl Campaign {
         }
         self.return_unused(context, emit);
         if self.next_round_start() <= context.now {
+            while self.expire_first_queued(context.now, emit) {}
             self.expire_overdue(context.now, emit);
             self.empty_waitlist();
             let round = self.spec().round_at(context.now);

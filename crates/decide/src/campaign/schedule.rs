@@ -106,6 +106,7 @@ impl Campaign {
         let spec = self.spec();
         self.free() == 0
             && self.reserved() == 0
+            && (spec.hold_seconds == 0 || self.queued() == 0)
             && spec.waitlist == 0
             && spec.unused_coupons == UnusedCoupons::Keep
     }

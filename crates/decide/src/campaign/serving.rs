@@ -54,6 +54,7 @@ impl Parking {
                 | Command::Cancel { .. }
                 | Command::Release { .. }
                 | Command::Expire { .. }
+                | Command::Dequeue
                 | Command::Redeem { .. }
                 | Command::RedeemFor { .. }
         );

@@ -85,7 +85,7 @@ impl Campaign {
         }
     }
 
-    /// Assigns the next rank, in the current round, either with a coupon or as a reservation. `claimed` is the offset and time of the
+    /// Assigns the next rank, in the current round, and admits or queues the win. `claimed` is the offset and time of the
     /// claim. A claim from the waitlist is older than `context`.
     pub(super) fn add_win(
         &mut self,
@@ -96,27 +96,48 @@ impl Campaign {
         emit: &mut impl FnMut(Event),
     ) -> Rank {
         assert!(self.live() + u64::from(demand.quantity) <= self.stock, "a win without free units");
-        let hold = self.spec().hold_seconds;
-        let status = if hold == 0 { Status::Won } else { Status::Reserved };
+        let is_admitted = self.queued() == 0 && self.take_turn(context.now);
+        let status = if is_admitted { self.admitted_status() } else { Status::Queued };
         let rank = self.winners.push(claim.user, claim.key, claimed, context.offset, status);
         self.add_terms(self.round(), demand);
         self.count(rank);
         if claimed.1 != context.now {
             self.set_won_at(rank, context.now);
         }
-        if hold == 0 {
+        let is_offer = claimed.0 < context.offset && !context.is_draw;
+        if is_admitted {
+            self.issue_or_reserve(rank, is_offer, context.now, emit);
+        } else {
+            self.enqueue(rank, is_offer);
+            emit(Event::Queue { rank });
+        }
+        rank
+    }
+
+    pub(super) fn admitted_status(&self) -> Status {
+        if self.spec().hold_seconds == 0 { Status::Won } else { Status::Reserved }
+    }
+
+    /// Gives an admitted win its coupon, or starts its reservation. An offer is a win from the waitlist.
+    pub(super) fn issue_or_reserve(
+        &mut self,
+        rank: Rank,
+        is_offer: bool,
+        now: Timestamp,
+        emit: &mut impl FnMut(Event),
+    ) {
+        if self.spec().hold_seconds == 0 {
             self.give_code(rank);
             emit(Event::Issue { rank });
         } else {
             self.give_code_to_reservation(rank);
-            if claimed.0 < context.offset && !context.is_draw && self.spec().offer_seconds > 0 {
-                self.offer(rank, context.now);
+            if is_offer && self.spec().offer_seconds > 0 {
+                self.offer(rank, now);
             } else {
-                self.reserve(rank, context.now);
+                self.reserve(rank, now);
             }
             emit(Event::Hold { rank });
         }
-        rank
     }
 
     pub(super) fn cancel(
@@ -169,7 +190,7 @@ impl Campaign {
                 Some(Verdict::NotCancellable)
             }
             Some((_, Status::Expired)) => Some(Verdict::Expired { rank }),
-            Some((_, Status::Reserved | Status::Won | Status::Cancelled)) => None,
+            Some((_, Status::Queued | Status::Reserved | Status::Won | Status::Cancelled)) => None,
         }
     }
 
@@ -218,13 +239,17 @@ impl Campaign {
         emit: &mut impl FnMut(Event),
     ) {
         self.keep_out_of_draw(rank, now);
-        let issued = !self.end_reservation(rank);
+        let was_queued = self.leave_queue(rank).is_some();
+        let was_reserved = self.end_reservation(rank);
+        let issued = !was_queued && !was_reserved;
         self.uncount(rank);
         self.winners.set(rank, status, None);
         self.count(rank);
         self.note_returned(rank);
         self.withhold_if_lost(rank, issued);
-        emit(Event::Release { rank, issued });
+        if !was_queued {
+            emit(Event::Release { rank, issued });
+        }
     }
 
     /// Finds the user's win with this rank. Without a rank: the latest win that `wanted` accepts, or else the

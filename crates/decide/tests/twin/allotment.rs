@@ -43,9 +43,10 @@ fn create() -> impl Strategy<Value = Value> {
     let rounds = option::weighted(0.8, (select(&[3, 5][..]), 2..8));
     let ends = (select(&[0, 0, 2][..]), 0..4, 0..4, select(&["keep", "return", "forfeit"][..]));
     let numbers = (3..16, select(&[0, 3, 5, 9][..]), 1..4, select(&[0, 2, 9][..]), select(&[0, 0, 3][..]));
-    (rounds, proptest::collection::vec(limit(), 0..4), ends, numbers, any::<bool>()).prop_filter_map(
+    let pace = option::weighted(0.4, select(&[20, 60, 90][..]));
+    (rounds, proptest::collection::vec(limit(), 0..4), ends, numbers, any::<bool>(), pace).prop_filter_map(
         "an invalid definition",
-        |(rounds, limits, (hold, hold_end, coupon_end, unused), (stock, per_user, quantity, waitlist, uses), again)| {
+        |(rounds, limits, (hold, hold_end, coupon_end, unused), (stock, per_user, quantity, waitlist, uses), again, pace)| {
             let rounds = rounds.map(|(open, count)| json!({"every_seconds": 5, "open_seconds": open, "count": count, "periods": {"week": 2}}));
             let create = json!({
                 "type": "create", "rules": RULES, "title": "t", "stock": stock, "opens_at": 1_000, "per_user_limit": per_user,
@@ -54,7 +55,7 @@ fn create() -> impl Strategy<Value = Value> {
                 "hold_seconds": hold, "hold_for_round": hold > 0 && hold_end == 0, "hold_until": (hold > 0 && hold_end == 1).then_some(9_000),
                 "valid_for_round": coupon_end < 2, "valid_until": (coupon_end == 2).then_some(14_000),
                 "campaign_valid_from": (stock % 3 == 0).then_some(if coupon_end < 2 { 3_500 } else { 9_000 }),
-                "unused_coupons": if coupon_end < 3 { unused } else { "keep" },
+                "unused_coupons": if coupon_end < 3 { unused } else { "keep" }, "pace_per_minute": pace,
             });
             Command::decode(create.to_string().as_bytes()).is_ok().then_some(create)
         },
@@ -137,6 +138,7 @@ fn command() -> impl Strategy<Value = Command<'static>> {
         }),
         1 => (1u64..4, per).prop_map(|(units, per)| Command::Restock { units, key: "".into(), per }),
         1 => Just(Command::Open),
+        5 => Just(Command::Dequeue),
     ]
 }
 
@@ -213,6 +215,8 @@ fn schedules_reach_every_answer_and_every_way_back() {
         "restocked",
         "expired",
         "a return",
+        "queued",
+        "a queued win that expires",
         "a promotion",
         "a claim that is passed",
         "a claim that is dropped",

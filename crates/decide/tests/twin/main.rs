@@ -2,6 +2,7 @@
 //! order of commands, both must return the same verdicts.
 
 mod allotment;
+mod meter;
 mod schedules;
 mod twin;
 
@@ -50,6 +51,7 @@ fn with_key(mut command: Command<'static>, new: String) -> Command<'static> {
         | Command::End
         | Command::Remind
         | Command::Sweep
+        | Command::Dequeue
         | Command::RedeemFor { .. }
         | Command::Checkout { .. }
         | Command::Release { .. }
@@ -98,6 +100,10 @@ fn compare_states(state: &State, twin: &Twin) {
     assert!(!twin.is_anything_due() || state.due(state.now()).count() == 1, "the decider would not wake up");
     let deadline = |win: Win<'_>| Some((win.rank, campaign.confirm_by(win.rank)?.0));
     assert_eq!(Vec::from_iter(campaign.wins_after(0).filter_map(deadline)), twin.deadlines());
+    let queued = Vec::from_iter(campaign.wins_after(0).filter(|win| win.status == Status::Queued));
+    assert_eq!(Vec::from_iter(queued.iter().map(|win| win.rank as usize - 1)), twin.queue());
+    assert_eq!(campaign.queued(), queued.len() as u64);
+    assert_eq!(campaign.admitted(), queued.first().map_or(campaign.win_count(), |win| win.ordinal - 1));
     assert_eq!(state.has_reservations(), !twin.deadlines().is_empty());
     assert!(campaign.deadlines().is_sorted_by_key(|(_, at)| at), "a reservation would expire late");
     assert_eq!(
@@ -144,6 +150,7 @@ fn schedules_reach_draws_reminders_ends_and_every_change() {
                     reached.extend(["a blocked order"])
                 }
                 Command::Sweep if !events.is_empty() => reached.extend(["a sweep"]),
+                Command::Dequeue if !events.is_empty() => reached.extend(["an admission"]),
                 Command::End if !events.is_empty() => reached.extend(["an end"]),
                 Command::Outage { .. } if campaign.first_deadline() != deadline => {
                     reached.extend(["an outage"])
@@ -174,6 +181,8 @@ fn schedules_reach_draws_reminders_ends_and_every_change() {
         "not_cancellable",
         "a release",
         "a sweep",
+        "an admission",
+        "queued",
         "recalled",
         "redemptions_stopped",
         "a blocked order",
@@ -364,6 +373,7 @@ proptest! {
                     | Command::Release { .. }
                     | Command::Remind
                     | Command::Sweep
+                    | Command::Dequeue
                     | Command::End
                     | Command::SetAside(_)
                     | Command::Recover(_)

@@ -30,6 +30,9 @@ fn value(setting: Setting) -> BoxedStrategy<Value> {
         Setting::HoldSeconds => number(&[0, 0, 1, 2]),
         Setting::Waitlist => number(&[0, 1, 2, 3]),
         Setting::OfferSeconds => number(&[0, 0, 0, 4]),
+        Setting::PacePerMinute => {
+            prop_oneof![1 => Just(Value::UNLIMITED), 2 => number(&[0, 7, 20, 90])].boxed()
+        }
         Setting::IntakeTopic => text(&["users", "members"]),
         Setting::IntakeFilter => text(&["", "", "", "key=1", "field:coupon=1"]),
         Setting::IntakeUserField => text(&["", "", "", "member"]),
@@ -103,6 +106,7 @@ pub(crate) fn spec() -> impl Strategy<Value = CampaignSpec> {
         }
         if rules < Rule::WaitlistOffers.since() {
             values.remove(&Setting::OfferSeconds);
+            values.remove(&Setting::PacePerMinute);
         }
         let has_intake = intake < if rules >= Rule::DeclaredIntake.since() { 5 } else { 1 };
         values.retain(|setting, _| has_intake || !setting.is_of_intake());
@@ -246,6 +250,7 @@ fn commands_of(kind: CommandKind) -> (u32, BoxedStrategy<Command<'static>>) {
         CommandKind::Brake => {
             (10, (brake(), key()).prop_map(|(brake, key)| Command::Brake { brake, key }).boxed())
         }
+        CommandKind::Dequeue => (8, Just(Command::Dequeue).boxed()),
         CommandKind::Sweep => (8, Just(Command::Sweep).boxed()),
         CommandKind::Grant => (16, grant().boxed()),
         CommandKind::DeleteDraft => (1, Just(Command::DeleteDraft).boxed()),

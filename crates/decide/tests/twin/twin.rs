@@ -6,6 +6,7 @@ mod grants;
 mod keys;
 mod lost;
 mod orders;
+mod pace;
 
 use std::collections::BTreeSet;
 
@@ -16,6 +17,8 @@ use dibs_model::{
 };
 use sha2::{Digest, Sha256};
 
+use crate::meter::Meter;
+
 pub(crate) const DAY_MS: i64 = 86_400_000;
 
 #[derive(Clone)]
@@ -23,6 +26,7 @@ struct TwinWin {
     user: String,
     key: String,
     is_granted: bool,
+    is_offer: bool,
     /// Place in the order of the log, from 1. 0 for a rank that is set aside.
     ordinal: usize,
     status: Status,
@@ -58,6 +62,7 @@ pub(crate) struct Twin {
     pub(crate) spec: Option<CampaignSpec>,
     now: i64,
     stock: u64,
+    meter: Meter,
     paused: bool,
     closed: bool,
     opened: bool,
@@ -172,6 +177,7 @@ impl Twin {
             user,
             key,
             is_granted: false,
+            is_offer: false,
             ordinal,
             status,
             won_at,
@@ -189,11 +195,9 @@ impl Twin {
         }
     }
 
-    fn win(&mut self, user: &str, key: &str) -> u32 {
-        self.wins.push(self.new_win(user, key));
-        if self.wins[self.wins.len() - 1].status == Status::Won || self.rules() < 3 {
-            self.give_code(self.wins.len());
-        }
+    fn win(&mut self, user: &str, key: &str, is_offer: bool) -> u32 {
+        self.wins.push(TwinWin { status: Status::Queued, is_offer, ..self.new_win(user, key) });
+        self.try_admit(self.wins.len() - 1);
         self.wins.len() as u32
     }
 
@@ -214,10 +218,10 @@ impl Twin {
     }
 
     fn serve_waitlist(&mut self) {
-        self.serve_with_offers_of(self.spec.as_ref().unwrap().offer_seconds);
+        self.serve(true);
     }
 
-    fn serve_with_offers_of(&mut self, seconds: u32) {
+    fn serve(&mut self, makes_offers: bool) {
         if self.is_too_late_to_win() {
             return;
         }
@@ -228,13 +232,8 @@ impl Twin {
             && !self.waitlist.is_empty()
         {
             let (user, key, _) = self.waitlist.remove(0);
-            let rank = self.win(&user, &key);
+            let rank = self.win(&user, &key, makes_offers);
             self.set_waiting_claim(&user, ClaimState::Won(rank as usize - 1));
-            if seconds > 0 {
-                let offer = &mut self.wins[rank as usize - 1];
-                offer.deadline = self.now + i64::from(seconds) * 1_000;
-                offer.extended = Some(offer.deadline);
-            }
         }
     }
 
@@ -322,6 +321,7 @@ impl Twin {
             Command::Close { key } => self.set_phase("close", key, Twin::close),
             Command::Brake { brake, .. } => self.brake(&spec, brake),
             Command::Sweep => self.sweep(),
+            Command::Dequeue => self.dequeue(),
             Command::Grant { user, key, grant } => self.grant(&spec, user, key, grant),
             Command::DeleteDraft if !spec.draft || !self.in_order(None).is_empty() => Verdict::Conflict,
             Command::DeleteDraft => self.set_phase("close", "", Twin::close),
@@ -411,10 +411,10 @@ impl Twin {
         !self.ended && !self.closed && self.is_after_closing_time()
     }
 
-    /// Whether `open`, `end`, `remind` or `expire` would do something now.
+    /// Whether `open`, `end`, `remind`, `dequeue` or `expire` would do something now.
     pub(crate) fn is_anything_due(&self) -> bool {
         let is_win_due = self.next_to_remind().is_some() || self.wins.iter().any(|win| self.is_overdue(win));
-        self.is_due_to_open() && !self.ended || self.is_due_to_end() || is_win_due
+        self.is_due_to_open() && !self.ended || self.is_due_to_end() || is_win_due || self.can_dequeue()
     }
 
     fn is_overdue(&self, win: &TwinWin) -> bool {
@@ -501,7 +501,7 @@ impl Twin {
         }
         self.seed = Some(seed.into());
         self.events.push(Event::Campaign);
-        self.serve_with_offers_of(0);
+        self.serve(false);
         Verdict::Done
     }
 
@@ -602,7 +602,7 @@ impl Twin {
             return verdict;
         }
         if self.free() > 0 && !self.awaits_draw() {
-            let rank = self.win(user, key);
+            let rank = self.win(user, key, false);
             self.claims.push((user.into(), ClaimState::Won(rank as usize - 1)));
             return Verdict::Won { rank };
         }
@@ -648,6 +648,7 @@ impl Twin {
         let rank = i as u32 + 1;
         match self.wins[i].status {
             _ if self.is_recalled(i) => Verdict::Recalled,
+            Status::Queued => Verdict::Queued,
             Status::Reserved if self.is_overdue(&self.wins[i]) => self.expire(i),
             Status::Reserved if self.rules() >= 5 && self.now >= self.end_of(&self.wins[i]) => {
                 Verdict::CouponExpired { rank, at: Timestamp(self.end_of(&self.wins[i])) }
@@ -712,7 +713,7 @@ impl Twin {
             Status::Redeemed => Verdict::InUse,
             Status::Expired => Verdict::Expired { rank: i as u32 + 1 },
             Status::Cancelled => Verdict::Cancelled,
-            Status::Reserved | Status::Won => {
+            Status::Queued | Status::Reserved | Status::Won => {
                 self.end_win(i, Status::Cancelled);
                 Verdict::Cancelled
             }
@@ -759,7 +760,7 @@ impl Twin {
                     Verdict::AlreadyRedeemed { rank, at }
                 }
             }
-            Status::Reserved => Verdict::Unconfirmed,
+            Status::Queued | Status::Reserved => Verdict::Unconfirmed,
             _ => Verdict::NoSuchWin,
         }
     }
@@ -828,6 +829,9 @@ fn set(spec: &mut CampaignSpec, setting: Setting, value: &Value) -> Limit {
         Setting::ClosesAt => (spec.closes_at = time, Limit::BeforeClose),
         Setting::Waitlist => (spec.waitlist = number, Limit::BeforeClose),
         Setting::OfferSeconds => (spec.offer_seconds = number as u32, Limit::BeforeClose),
+        Setting::PacePerMinute => {
+            (spec.pace_per_minute = (*value != Value::UNLIMITED).then_some(number as u32), Limit::None)
+        }
         Setting::ValidUntil => (spec.validity.until = time, Limit::None),
         Setting::ValidDays => (spec.validity.days = number as u32, Limit::None),
         Setting::RemindDays => (spec.validity.remind_days = number as u32, Limit::None),

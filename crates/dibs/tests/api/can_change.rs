@@ -29,6 +29,7 @@ fn new_values(api: &Api<'_>, setting: Setting, is_draft: bool, age_days: i64) ->
         | Setting::MaxQuantity
         | Setting::HoldSeconds
         | Setting::OfferSeconds
+        | Setting::PacePerMinute
         | Setting::Waitlist
         | Setting::ValidDays
         | Setting::RemindDays

@@ -43,7 +43,7 @@ pub(crate) fn read_events(kafka: &str, count: usize) -> Vec<Value> {
     })
 }
 
-fn header<'a>(record: &'a Value, name: &str) -> &'a str {
+pub(crate) fn header<'a>(record: &'a Value, name: &str) -> &'a str {
     let headers = record["headers"].as_array().unwrap();
     headers.iter().find(|header| header[0] == name).unwrap()[1].as_str().unwrap()
 }

@@ -53,6 +53,7 @@ mod orders;
 mod outbound;
 mod outbox;
 mod overload;
+mod pace;
 mod pages;
 mod partner_codes;
 mod payments;

@@ -78,6 +78,7 @@ fn every_documented_response_occurs() {
     event_page::check_status(&coverage);
     take_over::check_standby(&coverage);
     test_clock::check_answers(&coverage);
+    crate::pace::check_responses(&coverage);
     crate::links::check_answers(&coverage);
     writes::try_every_route(&coverage);
     call_with_too_many_streams(&coverage);

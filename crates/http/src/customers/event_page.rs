@@ -76,6 +76,8 @@ fn status_of(campaign: &Campaign, now: Timestamp, users: Users) -> CampaignStatu
         remaining: (phase != Phase::Closed).then(|| campaign.left(number).unpaused),
         redeemable: (spec.max_redemptions > 0)
             .then(|| spec.max_redemptions.saturating_sub(campaign.redeemed())),
+        pace_per_minute: spec.pace_per_minute,
+        admitted: campaign.is_paced().then(|| campaign.admitted()),
         waitlist: campaign.has_waitlist_room(),
         users,
         needs_choice: spec.allotment.choices().next().map(|_| true),

@@ -76,6 +76,7 @@ pub fn cancellation(flow: &Flow, campaign: &Campaign, win: &Win<'_>) -> Option<C
 /// A status as the API calls it.
 pub fn win_state(status: Status) -> WinState {
     match status {
+        Status::Queued => WinState::Queued,
         Status::Reserved => WinState::Held,
         Status::Won => WinState::Won,
         Status::Redeemed => WinState::Redeemed,
@@ -217,7 +218,7 @@ impl WinView {
             terms: self.terms.clone(),
         });
         let verdict =
-            verdict.map_or(if self.status == Status::Reserved { "held" } else { "won" }, Verdict::name);
+            verdict.map_or(if self.status.is_pending() { self.status.name() } else { "won" }, Verdict::name);
         let mut fields = Vec::new();
         self.terms.iter().for_each(|terms| terms.write_fields(&mut fields));
         self.with_receipt(flow, partition, verdict, &fields, |out| out.extend_from_slice(receipt.as_bytes()))
@@ -251,6 +252,9 @@ impl WinView {
         out.extend_from_slice(br#","state":"#);
         write_json_string(self.status.name(), &mut out);
         out.extend_from_slice(terms);
+        if self.status == Status::Queued {
+            write_json_number(r#","queue_number":"#, self.ordinal, &mut out);
+        }
         if let Some(deadline) = self.confirm_by {
             write!(out, r#","confirm_by":"{}""#, Time(deadline)).expect(INFALLIBLE);
         }

@@ -213,6 +213,7 @@ pub(crate) fn type_of(verdict: Verdict) -> ProblemType {
         Verdict::NotCancellable => ProblemType::NotCancellable,
         Verdict::Withdrawing { .. } => ProblemType::CancellationPending,
         Verdict::HoldLimit { .. } => ProblemType::HoldLimit,
+        Verdict::Queued => ProblemType::Queued,
         Verdict::Unconfirmed => ProblemType::Unconfirmed,
         Verdict::NotRedeemed => ProblemType::NotRedeemed,
         Verdict::AlreadyRedeemed { .. } => ProblemType::AlreadyRedeemed,

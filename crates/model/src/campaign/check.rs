@@ -183,6 +183,7 @@ impl CampaignSpec {
 fn check_value(info: &SettingInfo, value: &Value) -> Result<(), SpecError> {
     let field = info.name;
     match (info.kind, value) {
+        (Kind::Rate(_), _) if *value == Value::UNLIMITED => Ok(()),
         (kind, Value::Number(number)) => {
             kind.range().map_or(Ok(()), |(min, max)| check_range(field, *number, min, max))
         }

@@ -36,6 +36,17 @@ plain_field!(u64, Number, Value::Number);
 plain_field!(Timestamp, Time, Value::Time);
 plain_field!(Box<str>, Text, Value::text);
 
+/// A rate. `None` is unlimited.
+impl Field<1> for Option<u32> {
+    fn from_values([value]: [Option<Value>; 1]) -> Result<Option<u32>, SpecError> {
+        optional(value.filter(|value| *value != Value::UNLIMITED))
+    }
+
+    fn to_values(&self) -> [Option<Value>; 1] {
+        [Some(self.map_or(Value::UNLIMITED, |rate| Value::Number(rate.into())))]
+    }
+}
+
 /// Reads a setting that has a value.
 pub(super) fn plain<T: Field<1>>(value: Option<Value>) -> Result<T, SpecError> {
     T::from_values([value])

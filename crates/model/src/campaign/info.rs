@@ -37,6 +37,8 @@ pub enum Kind {
     U32(u32, u32),
     /// A number from the first to the second.
     U64(u64, u64),
+    /// A number from 0 to this one, or [`Value::UNLIMITED`].
+    Rate(u32),
     /// A time.
     Time,
     /// A time, or [`Timestamp::NEVER`].
@@ -59,6 +61,16 @@ impl Kind {
         match self {
             Kind::U32(min, max) => Some((min.into(), max.into())),
             Kind::U64(min, max) => Some((min, max)),
+            Kind::Rate(max) => Some((0, max.into())),
+            _ => None,
+        }
+    }
+
+    /// The value that the API writes as `null`. A change to it removes the setting.
+    pub fn null(self) -> Option<Value> {
+        match self {
+            Kind::End => Some(Value::Time(Timestamp::NEVER)),
+            Kind::Rate(_) => Some(Value::UNLIMITED),
             _ => None,
         }
     }
@@ -71,7 +83,9 @@ impl<'de> DeserializeSeed<'de> for Kind {
     fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<Option<Value>, D::Error> {
         Ok(match self {
             Kind::Flag => Option::deserialize(from)?.map(Value::Flag),
-            Kind::U32(..) => Option::<u32>::deserialize(from)?.map(|number| Value::Number(number.into())),
+            Kind::U32(..) | Kind::Rate(_) => {
+                Option::<u32>::deserialize(from)?.map(|number| Value::Number(number.into()))
+            }
             Kind::U64(..) => Option::deserialize(from)?.map(Value::Number),
             Kind::Time | Kind::End => Option::deserialize(from)?.map(|ms| Value::Time(Timestamp(ms))),
             Kind::Json => Option::deserialize(from)?.as_ref().map(Value::json),
@@ -96,6 +110,9 @@ pub enum Value {
 }
 
 impl Value {
+    /// A [`Kind::Rate`] without a limit.
+    pub const UNLIMITED: Value = Value::Number(u32::MAX as u64);
+
     /// Makes the value of a setting of [`Kind::Json`]. Fields are sorted, so that a retry describes the same campaign.
     pub fn json(json: &serde_json::Value) -> Value {
         let text = json.to_string();

@@ -274,6 +274,19 @@ settings! {
         }
     }
 
+    /// Wins that are admitted per minute. `None` admits every win at once.
+    pace_per_minute: Option<u32> {
+        PacePerMinute {
+            name: "pace_per_minute",
+            help: "Winners that get their coupon per minute, while the others wait in a queue. 0 holds all, and unlimited admits all",
+            kind: Kind::Rate(limits::PACE_PER_MINUTE),
+            default: Fallback::Implied(Value::UNLIMITED),
+            changes: Changes::Always,
+            since: Rule::PacedWins.since(),
+            audience: Audience::Public,
+        }
+    }
+
     /// Topic of the shop that also supplies claims.
     intake: Option<IntakeTopic> {
         IntakeTopic {

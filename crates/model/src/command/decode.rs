@@ -192,6 +192,7 @@ impl<'a> RawCommand<'a> {
             CommandKind::Resume => Command::Resume { key: self.key_or_empty() },
             CommandKind::Brake => Command::Brake { brake: brake(json)?, key: self.key()? },
             CommandKind::Sweep => Command::Sweep,
+            CommandKind::Dequeue => Command::Dequeue,
             CommandKind::Open => Command::Open,
             CommandKind::End => Command::End,
             CommandKind::Remind => Command::Remind,

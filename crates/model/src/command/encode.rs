@@ -55,7 +55,12 @@ impl Command<'_> {
             Command::Change { change, key } => write_change(o, change).key(key),
             Command::Pause { key } | Command::Resume { key } | Command::Close { key } => o.key(key),
             Command::Brake { brake, key } => o.fields_of(brake).key(key),
-            Command::Open | Command::End | Command::Remind | Command::Sweep | Command::DeleteDraft => o,
+            Command::Open
+            | Command::End
+            | Command::Remind
+            | Command::Sweep
+            | Command::Dequeue
+            | Command::DeleteDraft => o,
             Command::Draw { seed, signature } if signature.is_empty() => o.text("seed", seed),
             Command::Draw { seed, signature } => o.text("seed", seed).text("beacon_signature", signature),
             Command::Restore { since } | Command::Outage { since } => o.number("since", since.0),

@@ -120,6 +120,7 @@ fn the_json_of_brakes_is_a_format() {
         r#"{"type":"brake","brake":"close_part","per":{"round":"2","store":"a"}}"#,
         r#"{"type":"brake","brake":"reduce","units":5,"per":{}}"#,
         r#"{"type":"sweep"}"#,
+        r#"{"type":"dequeue"}"#,
     ] {
         assert_eq!(Command::decode(line.as_bytes()).unwrap().to_json(), line.as_bytes());
     }
@@ -192,7 +193,7 @@ fn invalid_request_key_is_ignored_only_where_old_logs_may_contain_one() {
 #[test]
 fn the_longest_create_fits_into_a_command() {
     let longest = |kind| match kind {
-        Kind::Flag | Kind::U32(..) | Kind::U64(..) | Kind::Time | Kind::End => 20,
+        Kind::Flag | Kind::U32(..) | Kind::U64(..) | Kind::Rate(_) | Kind::Time | Kind::End => 20,
         Kind::Text(bytes) => 2 * bytes,
         Kind::OneOf(names) => names.iter().map(|name| name.len()).max().unwrap(),
         Kind::Labels => 2 * limits::LABELS * (limits::LABEL_BYTES + 1),

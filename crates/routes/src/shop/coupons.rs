@@ -176,7 +176,7 @@ pub(crate) async fn of_user(
         {
             let from = wins.len();
             let own = campaign.wins_of(user).map(|win| {
-                let is_listed = win.issued || win.status == Status::Reserved;
+                let is_listed = win.issued || win.status.is_pending();
                 (
                     format!("{}:{}", campaign.id(), win.rank),
                     is_listed.then(|| {

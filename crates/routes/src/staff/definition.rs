@@ -128,10 +128,9 @@ impl<'de> Deserialize<'de> for Change {
 }
 
 impl Change {
-    /// `null` removes an end, and keeps every other setting.
+    /// `null` removes an end or the pace, and keeps every other setting.
     pub(crate) fn spec(self) -> Result<SpecChange, Problem> {
-        let for_null = |kind| (kind == Kind::End).then_some(Value::Time(Timestamp::NEVER));
-        values(self.0, for_null).map(SpecChange::new)
+        values(self.0, Kind::null).map(SpecChange::new)
     }
 }
 
@@ -346,7 +345,7 @@ fn read_member<'de, A: MapAccess<'de>>(map: &mut A, kind: Kind) -> Result<Option
         Kind::Labels => map.next_value::<Option<_>>()?.map(Member::Labels),
         Kind::Json => map.next_value::<Option<_>>()?.map(Member::Json),
         Kind::Object => map.next_value::<Option<_>>()?.map(|members| Member::Plain(object(&members))),
-        Kind::Flag | Kind::U32(..) | Kind::U64(..) | Kind::Text(_) | Kind::OneOf(_) => {
+        Kind::Flag | Kind::U32(..) | Kind::U64(..) | Kind::Rate(_) | Kind::Text(_) | Kind::OneOf(_) => {
             map.next_value_seed(kind)?.map(Member::Plain)
         }
     })

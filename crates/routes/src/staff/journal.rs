@@ -112,7 +112,10 @@ pub(crate) async fn changes(
         let state = partition.state();
         let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
         let last_win = campaign.win_by_rank(campaign.ranks()).filter(|_| campaign.free() == 0);
-        (Vec::from_iter(campaign.changes().cloned()), last_win.map(|win| win.decided))
+        (
+            Vec::from_iter(campaign.changes().cloned()),
+            last_win.map(|win| if win.is_promoted { win.decided } else { win.offset }),
+        )
     };
     let entries = || entries.iter().rev().map(|(_, entry)| entry);
     let fields = |entry: &Journaled| shown_work(entry.work.clone()).changes;

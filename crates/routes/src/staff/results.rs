@@ -34,6 +34,7 @@ fn add_to(tally: &mut Tally, state: WinnerState, units: u64, at: Timestamp) {
         WinnerState::Unused => &mut tally.unused,
         WinnerState::Expired => &mut tally.expired,
         WinnerState::Cancelled => &mut tally.cancelled,
+        WinnerState::Queued => tally.queued.get_or_insert(0),
         WinnerState::Held => &mut tally.held,
         WinnerState::Lapsed => &mut tally.lapsed,
     } += units;

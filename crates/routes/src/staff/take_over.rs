@@ -119,7 +119,7 @@ fn reservation_advice(app: &Office, receipt: &api::ReceiptOutcome) -> Option<&'s
     let campaign = state.campaign(id).filter(|campaign| campaign.spec().hold_seconds > 0)?;
     match campaign.win_by_rank(receipt.rank?).map(|win| (win.status, win.issued)) {
         // A trial adds no win.
-        None | Some((Status::Reserved, _)) => {
+        None | Some((Status::Queued | Status::Reserved, _)) => {
             Some("the win is a reservation. If the customer has paid, confirm it again, or it will expire")
         }
         Some((Status::Expired, false)) => Some(

@@ -29,6 +29,7 @@ use crate::{
 
 pub(super) fn state_of(campaign: &Campaign, win: &Win<'_>, reading: Reading, now: Timestamp) -> WinnerState {
     match view::status_of(win.status, reading) {
+        Status::Queued => WinnerState::Queued,
         Status::Reserved => WinnerState::Held,
         _ if !win.issued => WinnerState::Lapsed,
         Status::Redeemed => WinnerState::Used,

@@ -25,7 +25,7 @@ use crate::{
         AdminKeyRequired, AlreadyConfirmed, AlreadyRedeemed, CancellationPending, Cancelled, CheckoutInShop,
         Closed, CouponExpired, DrawPending, Expired, HoldLimit, InUse, KafkaFailed, LedgerUnavailable,
         LimitReached, NoClaim, NoSuchWin, NotCancellable, NotEligible, NotOpen, NotRedeemed, NotYetValid,
-        Paused, Recalled, RedemptionsStopped, Replaced, SoldOut, TooManyStreams, WrongStore,
+        Paused, Queued, Recalled, RedemptionsStopped, Replaced, SoldOut, TooManyStreams, WrongStore,
     },
 };
 
@@ -90,14 +90,14 @@ fn claims() -> Vec<Route> {
             .optional()
             .answers::<Win>()
             .appends()
-            .problems(&[AdminKeyRequired, NoSuchWin, Expired, CouponExpired, Recalled, AlreadyConfirmed, CancellationPending]),
+            .problems(&[AdminKeyRequired, NoSuchWin, Queued, Expired, CouponExpired, Recalled, AlreadyConfirmed, CancellationPending]),
         route(Command, Key(ACT_FOR_USER), POST, "/v1/campaigns/{id}/claims/{user}/extend", wins::extend)
             .named("claims", "extend", "Give a reservation more time, for a slow payment")
             .for_backend()
             .body::<Extend>()
             .answers::<Win>()
             .appends()
-            .problems(&[NoSuchWin, Expired, HoldLimit, CouponExpired, Recalled, CancellationPending]),
+            .problems(&[NoSuchWin, Queued, Expired, HoldLimit, CouponExpired, Recalled, CancellationPending]),
         route(Command, User(ACT_FOR_USER), POST, "/v1/campaigns/{id}/claims/{user}/cancel", wins::cancel)
             .named("claims", "cancel", "Cancel a win or a place on the waitlist")
             .for_backend()

@@ -1,6 +1,6 @@
 //! The commands that give one campaign what its rows in the ledger say.
 
-use dibs_decide::{Campaign, CampaignChange, ChangeKind, Status, Win};
+use dibs_decide::{Campaign, CampaignChange, ChangeKind, Win};
 use dibs_flow::rows::campaign_row;
 use dibs_ledger::{CampaignState, Coupon, CouponStatus};
 use dibs_model::{
@@ -171,10 +171,10 @@ impl LostEnd<'_> {
         // A cancelled win needs its units for a moment.
         let needed = new.iter().filter(|row| !is_cancelled(row)).map(units).sum::<u64>();
         let needed = needed.max(new.iter().map(units).max().unwrap_or(0));
-        // Reservations have no rows. If units are lacking, some of them have ended in the lost end.
+        // Pending wins have no rows. If units are lacking, some of them have ended in the lost end.
         let mut surplus = (campaign.live() + needed).saturating_sub(stock + freed);
         let is_ended = |win: &Win<'_>| {
-            win.status == Status::Reserved
+            win.status.is_pending()
                 && win.offset < self.restore.offset
                 && known.binary_search_by_key(&win.rank, |row| row.rank).is_err()
         };

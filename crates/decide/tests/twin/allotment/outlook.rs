@@ -65,7 +65,7 @@ pub(super) fn hold_against_claims(state: &State) {
         );
     }
     // Time alone gives no units back here, so the next opening is the first one at which somebody can win.
-    let is_still = campaign.reserved() == 0
+    let is_still = campaign.pending_units() == 0
         && spec.unused_coupons == dibs_model::UnusedCoupons::Keep
         && spec.validity.until == Timestamp::NEVER;
     if phase == Phase::SoldOut

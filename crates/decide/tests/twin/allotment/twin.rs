@@ -2,12 +2,15 @@
 
 mod brakes;
 mod grants;
+mod pace;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use dibs_decide::{Campaign, Status};
 use dibs_model::{Command, Counter, Keys, Shortage, Verdict, Wish};
 use serde_json::{Value, json};
+
+use crate::meter::Meter;
 
 /// A claim with a value for every key that a limit can name.
 #[derive(Clone)]
@@ -37,6 +40,7 @@ pub(super) struct Twin {
     /// The round of the last claim or `open`.
     round: i64,
     claims: usize,
+    meter: Meter,
     wins: Vec<TwinWin>,
     waitlist: Vec<Asked>,
     /// Claims that have left the waitlist. A key is kept only if the claim left before its round ended.
@@ -84,6 +88,7 @@ impl Twin {
             now: 0,
             round: 0,
             claims: 0,
+            meter: Meter::default(),
             wins,
             waitlist,
             left,
@@ -166,20 +171,20 @@ impl Twin {
     }
 
     fn win(&mut self, asked: Asked) -> u32 {
-        let (hold, round_end) = (self.number("/hold_seconds"), self.round_end(self.round));
-        let latest = if self.create["hold_for_round"] == true { round_end - 1 } else { i64::MAX };
-        let deadline = (self.now + hold * 1_000).max(self.number("/hold_until")).min(latest);
+        let (round_end, is_first) = (self.round_end(self.round), self.first_queued().is_none());
         let end = if self.create["valid_for_round"] == true { round_end } else { self.valid_until() };
-        let status = if hold > 0 { Status::Reserved } else { Status::Won };
         self.wins.push(TwinWin {
             asked,
-            status,
-            is_issued: hold == 0,
-            deadline,
+            status: Status::Queued,
+            is_issued: false,
+            deadline: 0,
             end,
             replaces: None,
             is_reissued: false,
         });
+        if is_first {
+            self.admit_first();
+        }
         self.wins.len() as u32
     }
 
@@ -209,6 +214,7 @@ impl Twin {
 
     fn catch_up(&mut self) {
         let (is_new_round, returns) = (self.begun() > self.round, self.create["unused_coupons"] != "keep");
+        while is_new_round && self.expire_first() {}
         for win in &mut self.wins {
             let has_ended = win.status == Status::Won && returns && win.end <= self.now;
             self.reached.extend(has_ended.then_some("a return"));
@@ -240,6 +246,7 @@ impl Twin {
             Command::Brake { brake, .. } => self.brake(brake),
             Command::Change { change, .. } => self.correct(change),
             Command::Grant { user, grant, .. } => self.grant(user, grant),
+            Command::Dequeue => self.dequeue(),
             _ => "done",
         };
         assert_eq!(verdict.name(), expected, "{command:?} at {now}: {verdict:?}");
@@ -363,7 +370,7 @@ impl Twin {
             Status::Redeemed => "in_use",
             Status::Expired => "expired",
             Status::Cancelled => "cancelled",
-            Status::Reserved | Status::Won => {
+            Status::Queued | Status::Reserved | Status::Won => {
                 self.wins[index].status = Status::Cancelled;
                 self.serve();
                 "cancelled"
@@ -378,6 +385,7 @@ impl Twin {
             return "no_such_win";
         };
         match win.status {
+            Status::Queued => "queued",
             Status::Reserved if win.deadline < self.now => self.expire(index),
             Status::Reserved if win.end <= self.now => "coupon_expired",
             Status::Reserved => {
@@ -415,7 +423,7 @@ impl Twin {
                 "redeemed"
             }
             Status::Redeemed => "already_redeemed",
-            Status::Reserved => "unconfirmed",
+            Status::Queued | Status::Reserved => "unconfirmed",
             Status::Cancelled | Status::Expired => "no_such_win",
         }
     }

@@ -52,7 +52,7 @@ impl Twin {
             }
             match self.wins[i].status {
                 Status::Won if self.is_checkout_in_shop => _ = self.withdrawing.insert(rank),
-                Status::Won | Status::Reserved => self.end_win(i, Status::Cancelled),
+                Status::Won | Status::Queued | Status::Reserved => self.end_win(i, Status::Cancelled),
                 _ => continue,
             }
             self.recalled.insert(rank);
@@ -63,7 +63,7 @@ impl Twin {
     /// Whether a reservation or a cancelled win answers with the recall.
     pub(super) fn is_recalled(&self, i: usize) -> bool {
         match self.wins.get(i).map(|win| win.status) {
-            Some(Status::Reserved) => self.recall.is_some(),
+            Some(Status::Queued | Status::Reserved) => self.recall.is_some(),
             Some(Status::Cancelled) => self.recalled.contains(&(i as u32 + 1)),
             _ => false,
         }

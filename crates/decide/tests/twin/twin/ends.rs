@@ -22,6 +22,7 @@ impl Twin {
             (i as u32 + 1, self.now + i64::from(seconds) * 1_000, self.wins[i].deadline + 3_600_000);
         match self.wins[i].status {
             Status::Cancelled => Verdict::NoSuchWin,
+            Status::Queued => Verdict::Queued,
             Status::Expired => Verdict::Expired { rank },
             Status::Won | Status::Redeemed => Verdict::Confirmed { rank },
             Status::Reserved if self.is_overdue(&self.wins[i]) => Verdict::Expired { rank },

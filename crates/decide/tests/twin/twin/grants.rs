@@ -79,7 +79,7 @@ impl Twin {
         match self.wins.get(i).map(|win| win.status) {
             _ if self.withdrawing.contains(&old) => return Err(Verdict::Conflict),
             Some(Status::Won) => self.check_grant(user, Some(i))?,
-            Some(Status::Reserved) => return Err(Verdict::Unconfirmed),
+            Some(Status::Queued | Status::Reserved) => return Err(Verdict::Unconfirmed),
             Some(Status::Redeemed) => return Err(Verdict::InUse),
             _ => return Err(Verdict::NoSuchWin),
         }

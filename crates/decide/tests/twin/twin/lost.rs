@@ -43,10 +43,10 @@ impl Twin {
                 *units += 1;
             }
         }
-        if self.wins[i].status != Status::Reserved && self.owed > 0 {
+        if !self.wins[i].status.is_pending() && self.owed > 0 {
             (self.owed, self.withheld) = (self.owed - 1, self.withheld + 1);
         }
-        self.wins[i].is_unpaid = self.wins[i].status == Status::Reserved;
+        self.wins[i].is_unpaid = self.wins[i].status.is_pending();
         self.wins[i].status = status;
         if may_be_paid && self.spec.as_ref().unwrap().rules >= 7 {
             self.withheld = (self.withheld + 1).min(self.uncertain());
@@ -63,9 +63,11 @@ impl Twin {
                 && self.last_given() == self.wins.len() as u64;
             let unused = (self.last_given() + 1..=self.codes).filter(|number| !self.removed.contains(number));
             let unused = Vec::from_iter(unused.take(ranks));
-            if spec.hold_seconds == 0 && spec.rules >= 7 {
+            let issues_at_once =
+                spec.hold_seconds == 0 && spec.pace_per_minute.is_none() && self.queue().is_empty();
+            if issues_at_once && spec.rules >= 7 {
                 self.lost_codes.extend((last + 1..).zip(unused.clone()));
-            } else if spec.hold_seconds == 0 && is_plain {
+            } else if issues_at_once && is_plain {
                 self.lost_codes = (1..).zip(1..=self.codes).collect();
             }
             self.removed.extend(unused);
@@ -101,7 +103,9 @@ impl Twin {
         else {
             return Verdict::Conflict;
         };
-        if win.user.is_empty() || lost.confirmed && matches!(win.status, Status::Reserved | Status::Expired) {
+        if win.user.is_empty()
+            || lost.confirmed && matches!(win.status, Status::Queued | Status::Reserved | Status::Expired)
+        {
             if self
                 .given
                 .iter()

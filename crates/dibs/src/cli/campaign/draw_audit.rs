@@ -49,7 +49,8 @@ pub(crate) fn run(api: &ApiClient, id: &str, round: Option<u32>) -> anyhow::Resu
                 skipped += 1;
                 continue;
             }
-            let is_reservation = matches!(win.state, WinnerState::Held | WinnerState::Lapsed);
+            let is_reservation =
+                matches!(win.state, WinnerState::Queued | WinnerState::Held | WinnerState::Lapsed);
             *if is_reservation { &mut reservations } else { &mut coupons } +=
                 u64::from(win.draw_entry.is_some());
             if !order.accept(win.rank.saturating_sub(skipped).into(), win.draw_entry.as_deref()) {

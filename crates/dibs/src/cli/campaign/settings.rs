@@ -59,6 +59,7 @@ fn option(setting: Setting) -> Arg {
         Kind::Flag => arg.action(ArgAction::SetTrue),
         Kind::U32(..) => arg.value_name(unit).value_parser(value_parser!(u32)),
         Kind::U64(..) => arg.value_name(unit).value_parser(value_parser!(u64)),
+        Kind::Rate(_) => arg.value_name(unit).value_parser(parse_rate),
         Kind::Time | Kind::End => arg.value_name("TIME"),
         Kind::Text(_) => arg.value_name(last_word),
         Kind::Object | Kind::Json => {
@@ -68,6 +69,13 @@ fn option(setting: Setting) -> Arg {
         Kind::Labels => {
             arg.long(info.name.trim_end_matches('s')).value_name("TEXT").action(ArgAction::Append)
         }
+    }
+}
+
+fn parse_rate(text: &str) -> Result<Json, &'static str> {
+    match text {
+        "unlimited" => Ok(Json::Null),
+        _ => text.parse::<u32>().map(Json::from).map_err(|_| "expected a whole number, or unlimited"),
     }
 }
 
@@ -115,6 +123,7 @@ fn create_option(setting: Setting) -> Arg {
     match (setting, &info.default) {
         (Setting::Title, _) => with_default(arg, "the ID"),
         (Setting::OpensAt, _) => with_default(arg, "now"),
+        (Setting::PacePerMinute, _) => with_default(arg, "unlimited"),
         (Setting::RemindDays, _) => with_default(arg, "3"),
         (Setting::PerUserLimit, _) => with_default(arg, "one claim"),
         (Setting::CodePattern, _) => arg.conflicts_with(Setting::ImportedCodes.name()),
@@ -141,7 +150,7 @@ fn member(matches: &ArgMatches, setting: Setting) -> Option<Json> {
         Kind::End if text()? == "never" => Json::Null,
         // The default of `create`. With the present time, a retry would describe another campaign.
         Kind::Time | Kind::End | Kind::Text(_) | Kind::OneOf(_) => json!(text()?),
-        Kind::Object | Kind::Json => matches.get_one::<Json>(name)?.clone(),
+        Kind::Rate(_) | Kind::Object | Kind::Json => matches.get_one::<Json>(name)?.clone(),
         // `--label ""` removes all.
         Kind::Labels => {
             matches.get_many::<String>(name)?.filter(|label| !label.is_empty()).cloned().collect()

@@ -230,5 +230,7 @@ fn new_in(app: &Office, id: &CampaignId, file: &CodeFile) -> Vec<usize> {
 
 /// Reservations and the waitlist can get codes after the end.
 fn needs_no_codes(campaign: &Campaign) -> bool {
-    campaign.display_phase_at(now()) == Phase::Closed && campaign.reserved() == 0 && campaign.waiting() == 0
+    campaign.display_phase_at(now()) == Phase::Closed
+        && campaign.pending_units() == 0
+        && campaign.waiting() == 0
 }

@@ -56,7 +56,12 @@ fn values_of(setting: Setting) -> Option<BoxedStrategy<Json>> {
             Some(number(4))
         }
         Setting::ServiceCancels => Some(any::<bool>().prop_map(Json::from).boxed()),
-        Setting::Title | Setting::Note | Setting::Labels | Setting::Data | Setting::OfferSeconds => None,
+        Setting::Title
+        | Setting::Note
+        | Setting::Labels
+        | Setting::Data
+        | Setting::OfferSeconds
+        | Setting::PacePerMinute => None,
         _ => {
             assert!(
                 matches!(

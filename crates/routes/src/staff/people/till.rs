@@ -41,6 +41,7 @@ fn claim(user: &str, PersonClaim { details: win, decided_at, .. }: PersonClaim) 
         rank: win.rank,
         state: win.state,
         terms: Terms { round, round_rank: None, choice, quantity, facts: None },
+        queue_number: win.queue_number,
         confirm_by: win.confirm_by,
         code: win.code,
         claim: win.claim,

@@ -120,6 +120,7 @@ impl Format {
             WinnerState::Used => self.word("사용 완료", "Used"),
             WinnerState::Expired => self.word("기한 만료", "Expired"),
             WinnerState::Cancelled => self.word("취소됨", "Cancelled"),
+            WinnerState::Queued => self.word("입장 대기", "Queued"),
             WinnerState::Held => self.word("결제 대기", "Awaiting payment"),
             WinnerState::Lapsed => self.word("미결제", "Not paid"),
             WinnerState::Unknown => self.word("확인 불가", "Unknown"),

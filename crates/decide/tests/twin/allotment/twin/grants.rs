@@ -13,7 +13,7 @@ impl Twin {
         let mut asked = match old.map(|index| self.wins.get(index)) {
             None => self.asked_by_staff(grant.wish.as_ref().unwrap()),
             Some(Some(win)) if win.status == Status::Won => win.asked.clone(),
-            Some(Some(win)) if win.status == Status::Reserved => return "unconfirmed",
+            Some(Some(win)) if win.status.is_pending() => return "unconfirmed",
             Some(Some(win)) if win.status == Status::Redeemed => return "in_use",
             Some(_) => return "no_such_win",
         };

@@ -1,0 +1,84 @@
+//! Paced winners: the race ends at once, and wins are admitted at a rate.
+
+use serde_json::{Value, json};
+
+use crate::{
+    checks::check,
+    contract::{Api, Coverage},
+    events::{header, read_events},
+    server::{Server, run_dibs, wait_until},
+    take_over::wait_for_exact_ledger,
+};
+
+fn set_pace(api: &Api<'_>, pace: Option<u32>) {
+    api.post("/v1/campaigns/summer/change", &json!({"pace_per_minute": pace})).expect_status(200);
+}
+
+fn wait_for_turn(api: &Api<'_>, user: &str) -> Value {
+    wait_until("the win is admitted", || {
+        let win = api.get(&format!("/v1/campaigns/summer/claims/{user}")).expect_status(200);
+        (win["state"] != "queued").then_some(win)
+    })
+}
+
+/// A queued win cannot be paid, and its deadline starts with its turn.
+pub(crate) fn check_responses(coverage: &Coverage) {
+    let server = Server::start(&["--test-clock"]);
+    let api = Api::with_coverage(&server.address, coverage);
+    api.post(
+        "/v1/campaigns",
+        &json!({"id": "summer", "stock": 1, "hold_seconds": 600, "pace_per_minute": 0}),
+    )
+    .expect_status(201);
+    assert_eq!(api.claim("summer", "kim").expect_status(201)["confirm_by"], Value::Null);
+    let confirm = || api.post("/v1/campaigns/summer/claims/kim/confirm", &Value::Null);
+    confirm().expect_problem(425, "queued");
+    api.post("/v1/campaigns/summer/claims/kim/extend", &json!({"hold_seconds": 60}))
+        .expect_problem(425, "queued");
+    api.advance(7_200);
+    set_pace(&api, Some(1));
+    assert_eq!(wait_for_turn(&api, "kim")["state"], "held");
+    assert!(confirm().expect_status(200)["code"].is_string());
+}
+
+#[test]
+fn a_queued_win_survives_a_crash_and_gets_code_row_and_event_at_its_turn() {
+    let (folder, args) = (tempfile::tempdir().unwrap(), ["--kafka-listen", "127.0.0.1:0"]);
+    let mut server = Server::start_in(folder.path(), &args);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "summer", "stock": 2, "waitlist": 1, "pace_per_minute": 0}))
+        .expect_status(201);
+    for (number, user) in [(1, "ann"), (2, "bob")] {
+        let win = api.claim("summer", user).expect_status(201);
+        assert_eq!(json!([win["state"], win["queue_number"], win["code"]]), json!(["queued", number, null]));
+    }
+    api.claim("summer", "eve").expect_status(202);
+    api.claim("summer", "late").expect_problem(409, "sold_out");
+    api.post("/v1/campaigns/summer/claims/ann/cancel", &Value::Null).expect_status(200);
+    server.kill();
+
+    let mut server = Server::start_in(folder.path(), &args);
+    let (api, kafka) = (Api::new(&server.address), server.kafka_address());
+    assert_eq!(api.claim("summer", "eve").expect_status(200)["queue_number"], 3);
+    assert_eq!(wait_for_exact_ledger(&api)["rows"], 0);
+    let status = api.get("/v1/campaigns/summer/status").expect_status(200);
+    assert_eq!(json!([status["pace_per_minute"], status["admitted"]]), json!([0, 1]));
+    let change = ["campaign", "change", "summer", "--pace-per-minute", "unlimited", "--url", &server.url()];
+    assert!(run_dibs(&change).status.success());
+    assert!(wait_for_turn(&api, "eve")["code"].is_string());
+    assert_eq!(wait_for_exact_ledger(&api)["rows"], 2);
+    let events = read_events(&kafka, 7);
+    let kinds = Vec::from_iter(events.iter().map(|event| header(event, "ce_type")));
+    assert_eq!(kinds, ["created", "opened", "sold_out", "changed", "issued", "promoted", "issued"]);
+}
+
+#[test]
+fn the_checks_warn_if_coupons_expire_before_their_turn() {
+    let server = Server::start(&[]);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "summer", "stock": 10_000, "valid_days": 1})).expect_status(201);
+    for (pace, warns) in [(Some(6), true), (Some(8), false), (Some(0), true), (None, false)] {
+        set_pace(&api, pace);
+        assert_eq!(!check(&server, "pace").is_null(), warns, "{pace:?}");
+    }
+}
