@@ -33,7 +33,7 @@ names! {
         Log = "log", Events = "events", Page = "page", Certificate = "certificate", CouponTable = "coupon_table",
         Cancellation = "cancellation", Login = "login", Beacon = "beacon", Issuing = "issuing", Backup = "backup",
         Protections = "protections", Link = "link", SignIn = "sign_in", Confirmation = "confirmation", Intake = "intake",
-        Withheld = "withheld", Nodes = "nodes",
+        Withheld = "withheld", Nodes = "nodes", Pace = "pace", TokenLifetime = "token_lifetime",
     }
 }
 
@@ -67,6 +67,10 @@ pub struct CheckValue {
     pub missing_codes: Option<u64>,
     /// `withheld`: units that stay unsold for wins that a restore may have lost.
     pub withheld: Option<u64>,
+    /// `pace`: how long the last winner would wait. Absent at a pace of 0. `token_lifetime`: how long tokens should last.
+    pub wait_seconds: Option<u64>,
+    /// `token_lifetime`: the longest remaining lifetime of a token that this node has accepted. Absent before the first one.
+    pub token_seconds: Option<u64>,
     /// `nodes`: number of running nodes. Only if the log is in a database.
     pub nodes: Option<u64>,
     /// `page`: whether the event page knows its users.
@@ -77,7 +81,7 @@ pub struct CheckValue {
     pub log_ahead_ms: Option<i64>,
     /// `clock`: how far the machine's clock has jumped ahead of the server's own time. Absent without a jump.
     pub jump_seconds: Option<u64>,
-    /// `certificate`: its end.
+    /// `certificate`: its expiry. `pace`: that of the coupons.
     pub valid_until: Option<Time>,
     /// `disk`: room for the log.
     pub free_bytes: Option<u64>,
@@ -168,6 +172,17 @@ pub struct RehearsalResult {
     pub exact: bool,
     /// Present if the rehearsal had scripts.
     pub scripts: Option<ScriptWins>,
+    /// Present if the campaign has a pace.
+    pub pace: Option<RehearsedPace>,
+}
+
+/// How a rehearsal has admitted its winners.
+#[derive(Serialize, JsonSchema)]
+pub struct RehearsedPace {
+    /// The campaign's `pace_per_minute`.
+    pub per_minute: u32,
+    /// Whether the winners were admitted at that rate.
+    pub kept: bool,
 }
 
 /// What the scripts of a rehearsal have won.

@@ -125,6 +125,8 @@ pub struct RehearsalPlan {
     pub scripts: Option<u64>,
     /// Whether a draw chooses the winners.
     pub has_draw: bool,
+    /// The campaign's `pace_per_minute`.
+    pub pace: Option<u32>,
 }
 
 /// Rehearses an opening.

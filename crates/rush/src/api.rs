@@ -74,6 +74,13 @@ pub(crate) struct CampaignJson {
     pub(crate) waitlisted: u64,
     #[serde(default)]
     pub(crate) hold_for_round: bool,
+    #[serde(default)]
+    pub(crate) valid_for_round: bool,
+    pub(crate) pace_per_minute: Option<u64>,
+    /// Only with a pace.
+    pub(crate) admitted: Option<u64>,
+    #[serde(default)]
+    pub(crate) queued: u64,
     pub(crate) draw: Option<DrawJson>,
     /// The open or the next round.
     pub(crate) round: Option<RoundJson>,
@@ -121,8 +128,11 @@ struct CouponPage {
 
 impl CampaignJson {
     /// Number of coupons that the ledger will contain at the end. Unconfirmed wins have no coupon yet.
-    /// With quantities, it is only a lower bound, because `won` counts units.
+    /// With quantities, it is only a lower bound, because `won` counts units. With a pace, only the list of coupons tells it.
     pub(crate) fn issuable(&self) -> u64 {
+        if self.admitted.is_some() {
+            return 0;
+        }
         self.won.saturating_sub(self.held).div_ceil(self.terms.max_quantity.max(1).into())
     }
 
@@ -182,6 +192,12 @@ impl Api {
     pub(crate) async fn advance_clock(&mut self, to: &str) -> Result<(), ApiError> {
         let reply = self.call("POST", "/v1/clock/advance", Some(&json!({"to": to}).to_string())).await?;
         if reply.status == 200 { Ok(()) } else { Err(refused("advance the test clock", &reply)) }
+    }
+
+    pub(crate) async fn remove_pace(&mut self, id: &CampaignId) -> Result<(), ApiError> {
+        let path = format!("/v1/campaigns/{}/change", encode_segment(id.as_str()));
+        let reply = self.call("POST", &path, Some(r#"{"pace_per_minute":null}"#)).await?;
+        if reply.status == 200 { Ok(()) } else { Err(refused(&format!("remove the pace of {id}"), &reply)) }
     }
 
     /// Draws with this seed, unless the server has drawn with that of its beacon.

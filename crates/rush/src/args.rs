@@ -178,6 +178,10 @@ pub struct DemoArgs {
     #[command(flatten)]
     pub scripts: ScriptArgs,
 
+    /// Winners that get their coupon per minute [default: all at once]
+    #[arg(long, value_name = "N")]
+    pub pace_per_minute: Option<u32>,
+
     /// Keep the data folder after the demo
     #[arg(long)]
     pub keep: bool,

@@ -10,8 +10,8 @@ use crate::terms::parse_time;
 /// Allows for a server whose clock is behind.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(1);
 
-/// Waits for the time of the seed, and draws. Returns the user of each coupon, or `None` if that time is beyond the patience.
-pub(crate) async fn draw(rush: &Rush, draw: &DrawJson) -> Result<Option<Vec<u32>>, ApiError> {
+/// Waits for the time of the seed, and draws. Returns false if that time is beyond the patience.
+pub(crate) async fn draw(rush: &Rush, draw: &DrawJson) -> Result<bool, ApiError> {
     let plan = &rush.plan;
     let mut api = Api::new(&plan.target, plan.patience);
     if plan.owns_clock {
@@ -19,11 +19,17 @@ pub(crate) async fn draw(rush: &Rush, draw: &DrawJson) -> Result<Option<Vec<u32>
     } else {
         let left =
             parse_time(&draw.seed_at).map(|at| at.duration_since(SystemTime::now()).unwrap_or_default());
-        let Some(left) = left.ok().filter(|left| *left <= plan.patience) else { return Ok(None) };
+        let Some(left) = left.ok().filter(|left| *left <= plan.patience) else { return Ok(false) };
         tokio::time::sleep(left + CLOCK_TOLERANCE).await;
     }
     api.draw(&plan.campaign, &format!("{:032x}", plan.seed)).await?;
-    let coupons = api.coupons(&plan.campaign).await?;
+    Ok(true)
+}
+
+/// Returns the user of each coupon after a draw.
+pub(crate) async fn fetch_winners(rush: &Rush) -> Result<Vec<u32>, ApiError> {
+    let plan = &rush.plan;
+    let coupons = Api::new(&plan.target, plan.patience).coupons(&plan.campaign).await?;
     let numbers =
         coupons.iter().filter_map(|coupon| coupon.user.strip_prefix(&plan.user_prefix)?.parse().ok());
     let winners: Vec<u32> = numbers.filter(|user| *user < plan.users).collect();
@@ -32,5 +38,5 @@ pub(crate) async fn draw(rush: &Rush, draw: &DrawJson) -> Result<Option<Vec<u32>
         let answers = &rush.answers[user as usize];
         answers.store(answers.load(Relaxed) & !answer::WAITLISTED | answer::UNKNOWN, Relaxed);
     }
-    Ok(Some(winners))
+    Ok(winners)
 }

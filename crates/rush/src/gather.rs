@@ -31,7 +31,7 @@ pub(crate) struct Stocktaking {
     pub(crate) presses_per_user: u16,
     /// Whether a restock may have raised limits.
     pub(crate) is_restocked: bool,
-    /// Whether the rush was too short for one of its reservations to expire.
+    /// Whether the rush was too short for one of its reservations or queued wins to expire.
     pub(crate) reservations_last: bool,
 }
 
@@ -53,7 +53,7 @@ pub(crate) struct Evidence {
     pub(crate) before: CampaignJson,
     /// Campaign after the ledger has caught up.
     pub(crate) after: CampaignJson,
-    /// Number of live coupons in the list right after the load. 0 in a plain campaign.
+    /// Number of live coupons in the list right after the load. 0 in a plain campaign without a pace.
     pub(crate) listed: u64,
     /// Acknowledged wins. Repeated responses are included.
     pub(crate) wins: Vec<Win>,

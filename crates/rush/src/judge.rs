@@ -30,6 +30,8 @@ pub(crate) enum ProblemKind {
     Order,
     /// Users were refused although coupons are left.
     UnderIssued,
+    /// Winners were admitted faster or much slower than the pace.
+    Pace,
     /// Coupons are missing in the ledger.
     Unsettled,
     /// The counts of the campaign are inconsistent.
@@ -51,6 +53,7 @@ impl ProblemKind {
             ProblemKind::NotEligible => "not_eligible",
             ProblemKind::Order => "ranks_out_of_order",
             ProblemKind::UnderIssued => "under_issued",
+            ProblemKind::Pace => "pace_not_kept",
             ProblemKind::Unsettled => "not_in_the_ledger",
             ProblemKind::Accounts => "accounts",
             ProblemKind::Unexpected => "unexpected_answers",

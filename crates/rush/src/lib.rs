@@ -8,13 +8,14 @@
 //! 1. [`RushArgs`]: the arguments as typed.
 //! 2. [`RushPlan`]: the validated arguments.
 //! 3. `order`, `pace`, `identity`, `terms`, `scripts`, `wishes`, `wire`, `state`, `worker`, `pages`, `crowd`, `load`, `tally` and `draw`: the load.
-//! 4. `gather`: reads what the server shows afterwards.
-//! 5. `judge` and `recount`: find every difference.
+//! 4. `monitor` and `gather`: read what the server shows meanwhile and afterwards.
+//! 5. `judge`, `recount` and `admissions`: find every difference.
 //! 6. [`Report`] and [`table`]: the result.
 //!
 //! This crate only uses the public HTTP interface (`docs/api.md`). Apart from the limits in `dibs-model` and the authorities of TLS, it
 //! shares no code with the server, so that both cannot have the same bug.
 
+mod admissions;
 mod api;
 mod args;
 mod client;
@@ -25,6 +26,7 @@ mod gather;
 mod identity;
 mod judge;
 mod load;
+mod monitor;
 mod order;
 mod outcome;
 mod pace;
@@ -46,6 +48,7 @@ mod wire;
 mod wishes;
 mod worker;
 
+pub use admissions::PaceReport;
 pub use api::ApiError;
 pub use args::{DemoArgs, Mode, RushArgs};
 pub use demo::{ServerHandle, demo, memory_of};

@@ -96,7 +96,7 @@ pub(crate) enum Pace {
 #[derive(Clone, Debug)]
 pub(crate) struct Create {
     /// A JSON object.
-    definition: Value,
+    pub(crate) definition: Value,
     opens_in: Duration,
 }
 
@@ -112,16 +112,18 @@ impl Create {
 }
 
 /// Reads a definition. Its rounds keep their number and their periods, and follow each other every `round_seconds`.
+/// All choices open at once.
 fn read_definition(file: &Path, round_seconds: u32) -> Result<Value, String> {
     let name = file.display();
     let bytes = std::fs::read(file).map_err(|error| format!("cannot read {name}: {error}"))?;
     let mut definition: serde_json::Map<String, Value> =
         serde_json::from_slice(&bytes).map_err(|error| format!("{name} is no JSON object: {error}"))?;
+    definition.remove("choice_times");
     if let Some(Value::Object(rounds)) = definition.get_mut("rounds") {
         let length = |list: Value| list.as_array().map(|list| list.len() as u64);
         let (listed, daily) = (rounds.remove("at").and_then(length), rounds.remove("daily").and_then(length));
         let days = rounds.remove("days").and_then(|days| days.as_u64());
-        rounds.retain(|field, _| !matches!(field.as_str(), "zone" | "from" | "open_seconds"));
+        rounds.retain(|field, _| !matches!(field.as_str(), "zone" | "from" | "weekdays" | "open_seconds"));
         rounds.insert("every_seconds".to_owned(), round_seconds.into());
         if let Some(count) = listed.or(daily.zip(days).map(|(daily, days)| daily.saturating_mul(days))) {
             rounds.insert("count".to_owned(), count.into());

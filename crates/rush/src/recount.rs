@@ -73,7 +73,7 @@ impl<'a> Recount<'a> {
     fn number_of(&self, coupon: &ListedCoupon) -> Option<u32> {
         // A claim from before the rush may have been confirmed, or served from the waitlist.
         let is_older = coupon.rank <= self.taken.last_rank_before
-            || self.evidence.before.held + self.evidence.before.waitlisted > 0;
+            || self.evidence.before.held + self.evidence.before.queued + self.evidence.before.waitlisted > 0;
         let number = coupon.user.strip_prefix(&self.evidence.user_prefix)?.parse().ok()?;
         (!is_older && (number as usize) < self.evidence.answers.len()).then_some(number)
     }
@@ -137,8 +137,8 @@ impl<'a> Recount<'a> {
     }
 
     fn check_ranks(&self, found: &mut Findings) {
-        // Unknown reservations leave gaps.
-        if self.evidence.after.hold_seconds > 0 {
+        // Unknown reservations and queued wins leave gaps.
+        if self.evidence.after.hold_seconds > 0 || self.evidence.before.queued > 0 {
             return;
         }
         let mut last = self.taken.last_rank_before;
@@ -290,7 +290,7 @@ impl<'a> Recount<'a> {
     fn check_completeness(&self, found: &mut Findings) -> bool {
         let (known, won) = (self.live_units(), self.evidence.after.won);
         let has_releases = self.wins.values().any(|win| !win.is_live);
-        if self.evidence.after.hold_seconds > 0
+        if (self.evidence.after.hold_seconds > 0 || self.evidence.before.queued > 0)
             && (has_releases || known != won || !self.taken.reservations_last)
         {
             found.notes.push(

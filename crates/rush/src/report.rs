@@ -6,6 +6,7 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 use serde::Serialize;
 
+use crate::admissions::PaceReport;
 use crate::judge::{Findings, ProblemKind};
 use crate::outcome::Outcome;
 use crate::scripts::ScriptReport;
@@ -149,6 +150,9 @@ pub struct Report {
     /// What the scripts have won, with `--scripts`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scripts: Option<ScriptReport>,
+    /// The admissions of a campaign with `pace_per_minute`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pace: Option<PaceReport>,
 
     /// Stock of the campaign.
     pub stock: u64,

@@ -6,33 +6,25 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant, SystemTime};
 
 use futures_util::future::BoxFuture;
-use tokio::task::JoinSet;
-use tokio::time::{MissedTickBehavior, interval, timeout};
 
+use crate::admissions::{self, PaceReport};
 use crate::api::{Api, ApiError, CampaignJson};
-use crate::draw::draw;
+use crate::draw::{draw, fetch_winners};
 use crate::gather::{Evidence, Stocktaking};
 use crate::judge::{Findings, ProblemKind, judge};
-use crate::load::{self, Tallies};
+use crate::load;
+use crate::monitor::Monitor;
 use crate::order::presses;
 use crate::outcome::Outcome;
 use crate::pace::Schedule;
 use crate::plan::{PlanError, RushPlan};
-use crate::progress::{Phase, Progress, Snapshot};
+use crate::progress::{Phase, Progress};
 use crate::recount::recount;
-use crate::report::{Latency, Report};
+use crate::report::Report;
 use crate::state::Rush;
-use crate::tally::{Tally, histogram, lock};
+use crate::tally::{Tally, lock};
 use crate::terms::Terms;
 use crate::wishes::Wishes;
-
-/// Interval at which the campaign is read. It limits the accuracy of `sold_out_after_ms` and
-/// `ledger_after_ms`.
-const POLL_INTERVAL: Duration = Duration::from_millis(25);
-/// Number of polls between two updates of the display.
-const POLLS_PER_UPDATE: u32 = 10;
-/// Time limit for reading the campaign once.
-const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Why a load test could not run. Problems of the server are not errors. They are part of the [`Report`].
 #[derive(Debug, thiserror::Error)]
@@ -83,11 +75,13 @@ pub fn run(plan: RushPlan, progress: &dyn Progress) -> BoxFuture<'_, Result<Repo
         let mut monitor = Monitor::new(&rush, &tallies, before, progress);
         monitor.watch_load(threads).await;
         drop(guard);
-        let drawn = match monitor.before.draw.as_ref().filter(|_| plan.draws) {
+        let is_drawn = match monitor.before.draw.as_ref().filter(|_| plan.draws) {
             Some(due) => draw(&rush, due).await?,
-            None => None,
+            None => false,
         };
-        if rush.wishes.is_some() {
+        let queue_note = monitor.watch_queue().await?;
+        let drawn = if is_drawn { Some(fetch_winners(&rush).await?) } else { None };
+        if rush.wishes.is_some() || monitor.current.admitted.is_some() {
             taken.last_rank_after_load = monitor.count_coupons().await;
         }
         monitor.wait_for_ledger().await;
@@ -100,6 +94,7 @@ pub fn run(plan: RushPlan, progress: &dyn Progress) -> BoxFuture<'_, Result<Repo
         });
         let tally = tally.expect("there is at least one thread");
         let mut report = load_report(&rush, &monitor, &tally);
+        report.notes.extend(queue_note);
         if plan.keys && rush.key_count == 0 {
             report.notes.push("--keys has no effect: the campaign allows one coupon per user".to_owned());
         }
@@ -202,161 +197,6 @@ impl Drop for StopOnDrop {
     }
 }
 
-/// Reads the campaign regularly, to update the display and to measure when it sells out.
-struct Monitor<'a> {
-    rush: &'a Rush,
-    tallies: &'a Tallies,
-    progress: &'a dyn Progress,
-    api: Api,
-    before: CampaignJson,
-    current: CampaignJson,
-    /// Number of live coupons after the load. Only the list tells it if wins have quantities.
-    listed: Option<u64>,
-    /// Why the list cannot be read.
-    list_error: Option<ApiError>,
-    sold_out_after: Option<Duration>,
-    ledger_after: Option<Duration>,
-    /// Number of verdicts at the last update of the display, and its time.
-    last_update: (u64, Instant),
-}
-
-impl<'a> Monitor<'a> {
-    fn new(
-        rush: &'a Rush,
-        tallies: &'a Tallies,
-        before: CampaignJson,
-        progress: &'a dyn Progress,
-    ) -> Monitor<'a> {
-        let api = Api::new(&rush.plan.target, POLL_TIMEOUT);
-        Monitor {
-            rush,
-            tallies,
-            progress,
-            api,
-            current: before.clone(),
-            before,
-            listed: None,
-            list_error: None,
-            sold_out_after: None,
-            ledger_after: None,
-            last_update: (0, rush.schedule.start),
-        }
-    }
-
-    /// Monitors the campaign until all load threads have ended.
-    async fn watch_load(&mut self, mut threads: JoinSet<()>) {
-        let mut ticks = interval(POLL_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        for poll in 0u32.. {
-            tokio::select! {
-                ended = threads.join_next() => match ended {
-                    None => return,
-                    Some(Err(error)) => std::panic::resume_unwind(error.into_panic()),
-                    Some(Ok(())) => continue,
-                },
-                _ = ticks.tick() => {}
-            }
-            let is_open = self.rush.has_opened();
-            // After the last coupon is in the ledger, the campaign does not change any more.
-            if is_open && self.ledger_after.is_none() {
-                self.read_campaign(false).await;
-            }
-            if poll.is_multiple_of(POLLS_PER_UPDATE) {
-                self.show(if is_open { Phase::Rushing } else { Phase::Waiting });
-            }
-        }
-    }
-
-    /// Counts the coupons that the ledger must get. Returns the highest rank.
-    async fn count_coupons(&mut self) -> u32 {
-        let plan = &self.rush.plan;
-        match Api::new(&plan.target, plan.patience).coupons(&plan.campaign).await {
-            Ok(coupons) => {
-                self.listed = Some(coupons.iter().filter(|coupon| !coupon.is_void()).count() as u64);
-                coupons.last().map_or(0, |coupon| coupon.rank)
-            }
-            Err(error) => {
-                self.list_error = Some(error);
-                0
-            }
-        }
-    }
-
-    fn is_issued(&self, campaign: &CampaignJson) -> bool {
-        campaign.issued >= campaign.issuable().max(self.listed.unwrap_or(0))
-    }
-
-    /// Waits until the ledger contains every coupon. Gives up if it makes no progress for as long as
-    /// `patience`.
-    async fn wait_for_ledger(&mut self) {
-        let (mut issued, mut last_progress) = (u64::MAX, Instant::now());
-        for poll in 0u32.. {
-            let is_current = self.read_campaign(true).await;
-            if is_current && self.is_issued(&self.current) {
-                return;
-            }
-            if self.current.issued != issued {
-                (issued, last_progress) = (self.current.issued, Instant::now());
-            }
-            if last_progress.elapsed() > self.rush.plan.patience {
-                return;
-            }
-            if poll.is_multiple_of(POLLS_PER_UPDATE) {
-                self.show(Phase::Settling);
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-    }
-
-    /// Reads the campaign. Returns false after an error, because the next poll follows soon. `all_sent`: all
-    /// claims have a result.
-    async fn read_campaign(&mut self, all_sent: bool) -> bool {
-        let Ok(Ok(campaign)) = timeout(POLL_TIMEOUT, self.api.campaign(&self.rush.plan.campaign)).await
-        else {
-            return false;
-        };
-        let after = self.rush.opening().elapsed();
-        if campaign.remaining == 0 && self.sold_out_after.is_none() {
-            self.sold_out_after = Some(after);
-        }
-        let no_more_wins = campaign.remaining == 0 || all_sent;
-        let is_counted = campaign.terms.max_quantity <= 1 || self.listed.is_some();
-        if no_more_wins && is_counted && self.is_issued(&campaign) && self.ledger_after.is_none() {
-            self.ledger_after = Some(after);
-        }
-        self.current = campaign;
-        true
-    }
-
-    fn show(&mut self, phase: Phase) {
-        let mut verdicts = histogram();
-        let mut pressed = 0;
-        for tally in self.tallies {
-            let tally = lock(tally);
-            pressed += tally.pressed;
-            verdicts += &tally.verdicts;
-        }
-        let now = Instant::now();
-        let latency = Latency::of(&verdicts);
-        let (last_count, last_time) = std::mem::replace(&mut self.last_update, (latency.count, now));
-        let seconds = now.duration_since(last_time).as_secs_f64().max(0.001);
-        let schedule = &self.rush.schedule;
-        self.progress.show(&Snapshot {
-            phase,
-            elapsed: now.duration_since(schedule.start),
-            opens_in: schedule.opening.saturating_duration_since(now),
-            pressed,
-            presses: self.rush.press_count(),
-            rate: latency.count.saturating_sub(last_count) as f64 / seconds,
-            stock: self.current.stock,
-            remaining: self.current.remaining,
-            issued: self.current.issued,
-            p50_us: latency.p50_us,
-            p99_us: latency.p99_us,
-        });
-    }
-}
-
 /// Creates the report with the results of the load. [`check`] adds the rest.
 fn load_report(rush: &Rush, monitor: &Monitor<'_>, tally: &Tally) -> Report {
     let ms = |time: Option<Duration>| time.map(|time| time.as_millis() as u64);
@@ -448,6 +288,7 @@ async fn check(
             check_limits(rush, &evidence, Stocktaking { refusals: tally.refusals, ..taken }, &mut found).await
         }
     }
+    report.pace = check_pace(monitor, &mut found);
     found.add(ProblemKind::Unexpected, tally.unexpected_count, || tally.unexpected.join("; "));
     let has_no_verdicts = (tally.pressed > 0 || plan.is_crowd()) && tally.verdicts.is_empty();
     found.add(ProblemKind::Unverified, u64::from(has_no_verdicts), || {
@@ -460,6 +301,19 @@ async fn check(
     report.fill_findings(found);
 }
 
+fn check_pace(monitor: &Monitor<'_>, found: &mut Findings) -> Option<PaceReport> {
+    let report = admissions::judge(&monitor.samples)?;
+    // A win that expires in the queue moves `admitted` too.
+    if monitor.before.valid_for_round || monitor.before.hold_for_round {
+        found.notes.push("queued wins expire with their round: the pace was not checked".to_owned());
+        return None;
+    }
+    if let Some(problem) = &report.problem {
+        found.add(ProblemKind::Pace, 1, || problem.clone());
+    }
+    Some(report)
+}
+
 /// Counts the limits again, unless the campaign is plain.
 async fn check_limits(rush: &Rush, evidence: &Evidence, mut taken: Stocktaking, found: &mut Findings) {
     let Some(wishes) = &rush.wishes else { return };
@@ -467,7 +321,11 @@ async fn check_limits(rush: &Rush, evidence: &Evidence, mut taken: Stocktaking, 
         return found.add(ProblemKind::Unverified, 1, || error.to_string());
     }
     let hold = Duration::from_secs(evidence.after.hold_seconds.into());
-    taken.reservations_last = !evidence.after.hold_for_round && rush.schedule.start.elapsed() < hold;
+    taken.reservations_last = if hold.is_zero() {
+        !evidence.after.valid_for_round
+    } else {
+        !evidence.after.hold_for_round && rush.schedule.start.elapsed() < hold
+    };
     taken.presses_per_user = rush.plan.press * rush.round_count();
     recount(evidence, &taken, wishes, found);
 }

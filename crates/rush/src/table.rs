@@ -107,6 +107,10 @@ fn rows(report: &Report) -> Vec<Row> {
     if report.remaining > 0 {
         rows.push(Row::new("left", count(report.remaining)));
     }
+    if let Some(pace) = &report.pace {
+        let label = format!("most admitted in 10 s, at {} a minute", count(pace.per_minute));
+        rows.push(Row::judged(label, count(pace.most_in_10_s), pace.problem.is_none()));
+    }
     if let Some(crowd) = &report.crowd {
         rows.push(Row::new("everybody pressed within", format!("{} ms", count(crowd.pressed_within_ms))));
         if let (Some(passed), Some(lead), 1..) = (crowd.passed, crowd.passed_by_us, crowd.winners) {

@@ -7,7 +7,7 @@ use std::{
 };
 
 use anyhow::{Context, ensure};
-use dibs_api::live::{RehearsalResult, ScriptWins};
+use dibs_api::live::{RehearsalResult, RehearsedPace, ScriptWins};
 use dibs_routes::{RehearsalPlan, Rehearse};
 use serde_json::Value;
 
@@ -52,13 +52,14 @@ fn run_demo(
     limits: &[String],
     data: &Path,
     connections: usize,
-    RehearsalPlan { stock, users, scripts, has_draw }: RehearsalPlan,
+    RehearsalPlan { stock, users, scripts, has_draw, pace }: RehearsalPlan,
 ) -> anyhow::Result<RehearsalResult> {
     let demo = Command::new(own_program())
         .args(["demo", "--crowd", "--json", "--connections", &connections.to_string()])
         .args(["--stock", &stock.to_string(), "--users", &users.to_string()])
         .args(scripts.map(|scripts| format!("--scripts={scripts}")))
         .args(has_draw.then_some("--draw"))
+        .args(pace.map(|pace| format!("--pace-per-minute={pace}")))
         .arg("--")
         .args(limits)
         // The disk of the log is the one to rehearse.
@@ -79,6 +80,10 @@ fn run_demo(
         passed: report["crowd"]["passed"].as_u64().unwrap_or(0),
         connections: number("connections"),
         exact: result["exact"] == true,
+        pace: pace.map(|per_minute| RehearsedPace {
+            per_minute,
+            kept: report["pace"].is_object() && report["pace"]["problem"].is_null(),
+        }),
         scripts: scripts.map(|count| ScriptWins {
             count,
             won: report["scripts"]["won"].as_u64().unwrap_or(0),

@@ -6,8 +6,9 @@ use crate::{
     checks::check,
     contract::{Api, Coverage},
     events::{header, read_events},
-    server::{Server, run_dibs, wait_until},
+    server::{ADMIN_KEY, Server, fixture, run_dibs, wait_until},
     take_over::wait_for_exact_ledger,
+    users::{hs256, token, valid_claims},
 };
 
 fn set_pace(api: &Api<'_>, pace: Option<u32>) {
@@ -81,4 +82,33 @@ fn the_checks_warn_if_coupons_expire_before_their_turn() {
         set_pace(&api, pace);
         assert_eq!(!check(&server, "pace").is_null(), warns, "{pace:?}");
     }
+}
+
+#[test]
+fn the_checks_ask_for_tokens_that_outlast_the_wait() {
+    let server = Server::start(&["--admin-key", ADMIN_KEY, "--jwt-hmac-secret-file", &fixture("hs256.txt")]);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "summer", "stock": 6_000, "pace_per_minute": 100}))
+        .expect_status(201);
+    assert_eq!(check(&server, "token_lifetime")["value"], json!({"wait_seconds": 4_200}));
+    for (seconds, warns) in [(3_600, true), (7_200, false)] {
+        let mut claims = valid_claims("kim");
+        claims["exp"] = (jiff::Timestamp::now().as_second() + seconds).into();
+        crate::links::call(&api, &token("HS256", &claims, &hs256()), "GET", "/v1/campaigns/summer/claims/me")
+            .expect_status(404);
+        assert_eq!(!check(&server, "token_lifetime").is_null(), warns, "{seconds} s");
+    }
+}
+
+#[test]
+fn a_rehearsal_verifies_the_pace_and_then_all_coupons() {
+    let server = Server::start(&[]);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "summer", "stock": 50, "pace_per_minute": 12}))
+        .expect_status(201);
+    let result =
+        api.post("/v1/campaigns/summer/rehearsal", &json!({"users": 100})).expect_status(200)["result"]
+            .take();
+    assert_eq!(result["pace"], json!({"per_minute": 12, "kept": true}));
+    assert_eq!(json!([result["exact"], result["won"]]), json!([true, 50]));
 }

@@ -19,7 +19,7 @@ use std::{
     path::{Path, PathBuf},
     sync::{
         Arc, Mutex, MutexGuard, Once, OnceLock, PoisonError, RwLock,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::{Duration, Instant},
 };
@@ -128,6 +128,8 @@ struct Trusted {
     shares_users: Option<bool>,
     /// New keys or settings begin with none.
     accepted: Accepted,
+    /// The longest remaining lifetime of an accepted token, in seconds.
+    longest_lifetime: AtomicU64,
 }
 
 struct Source {
@@ -179,6 +181,11 @@ impl Verifier {
     /// Whether the settings accept the tokens of customers.
     pub fn health(&self) -> LoginHealth {
         self.outcomes.health()
+    }
+
+    /// The longest remaining lifetime that an accepted token has had, in seconds. `None` before the first one.
+    pub fn token_seconds(&self) -> Option<u64> {
+        Some(self.trusted().longest_lifetime.load(Ordering::Relaxed)).filter(|seconds| *seconds > 0)
     }
 
     /// Whether an id is the same user at all issuers.
@@ -461,6 +468,7 @@ impl Trusted {
             login: Login::default(),
             shares_users: None,
             accepted: Accepted::new(),
+            longest_lifetime: AtomicU64::new(0),
         }
     }
 
@@ -485,8 +493,11 @@ impl Trusted {
         let claims = if self.accepted.contains(fingerprint, jsonwebtoken::get_current_timestamp()) {
             Claims::of_verified(token)?
         } else {
-            Token::verify(token, &self.keys)
-                .inspect(|claims| self.accepted.insert(fingerprint, claims.expires()))?
+            let claims = Token::verify(token, &self.keys)?;
+            self.accepted.insert(fingerprint, claims.expires());
+            let lifetime = claims.expires().saturating_sub(jsonwebtoken::get_current_timestamp());
+            self.longest_lifetime.fetch_max(lifetime, Ordering::Relaxed);
+            claims
         };
         if !self.has_audience {
             claims.audience().map_or(Ok(()), judge_audience)?;

@@ -1,5 +1,7 @@
 //! The checks before an opening: what would make customers wait, or leave them without an answer.
 
+mod waits;
+
 use std::{sync::Arc, time::Duration};
 
 use axum::{Json, extract::State};
@@ -351,7 +353,7 @@ pub(crate) async fn show(
     Ok(Json(CampaignChecks {
         at: Time(now()),
         ready,
-        checks: findings.into_iter().map(Finding::check).collect(),
+        checks: findings.into_iter().map(Finding::check).chain(waits::warnings(&app, &id)).collect(),
         plan: outline::of_campaign(&app, &id)?,
     }))
 }

@@ -20,8 +20,9 @@ const QUIET_SECONDS: u32 = 120;
 /// `POST /v1/campaigns/{id}/rehearsal`
 pub(crate) async fn rehearse(write: Arc<Write>) -> Result<Plan, Problem> {
     let app = write.app.clone();
-    let (stock, has_draw) =
-        write.campaign(&write.variable, |campaign| (campaign.stock(), campaign.spec().draw_seconds > 0))?;
+    let (stock, has_draw, pace) = write.campaign(&write.variable, |campaign| {
+        (campaign.stock(), campaign.spec().draw_seconds > 0, campaign.spec().pace_per_minute)
+    })?;
     let Rehearse { users, scripts } = write.body()?;
     if !(1..=Rehearse::USERS).contains(&users) {
         return Err(Problem::invalid(format!("users must be 1 to {}", Rehearse::USERS)));
@@ -29,7 +30,7 @@ pub(crate) async fn rehearse(write: Arc<Write>) -> Result<Plan, Problem> {
     if scripts.is_some_and(|scripts| !(1..=Rehearse::SCRIPTS).contains(&scripts)) {
         return Err(Problem::invalid(format!("scripts must be 1 to {}", Rehearse::SCRIPTS)));
     }
-    let plan = RehearsalPlan { stock, users, scripts, has_draw: has_draw && scripts.is_some() };
+    let plan = RehearsalPlan { stock, users, scripts, has_draw: has_draw && scripts.is_some(), pace };
     let refused = |why: String| Problem::new(ProblemType::NoRehearsalNow).detail(why);
     if let Some(next) = app.flow.next_opening(QUIET_SECONDS) {
         return Err(refused(format!("the campaign {:?} opens within {QUIET_SECONDS} s", next.as_str())));

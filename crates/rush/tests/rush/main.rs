@@ -240,6 +240,7 @@ async fn demo_creates_a_campaign_and_checks_it() {
         pid: std::process::id(),
     };
     let args = DemoArgs {
+        pace_per_minute: None,
         users: 1_000,
         stock: 20,
         press: 2,

@@ -1,0 +1,67 @@
+//! Warns of coupons and tokens that expire while their customers wait.
+
+use dibs_api::{
+    Time,
+    live::{CampaignCheck, CheckName, CheckValue},
+};
+use dibs_decide::Campaign;
+use dibs_flow::now;
+use dibs_model::Timestamp;
+
+use crate::{Office, caller::user::UserSource};
+
+/// How long before an opening customers sign in.
+const EARLY_SECONDS: u64 = 600;
+
+pub(super) fn warnings(app: &Office, id: &str) -> Vec<CampaignCheck> {
+    let state = app.flow.partition(id).state();
+    let Some(campaign) = state.campaign(id) else { return Vec::new() };
+    let round = campaign.round_to_show(now());
+    // The worst case is a sell-out at once, with one unit for each winner.
+    let winners = campaign.queued() + if campaign.is_over(now()) { 0 } else { campaign.available(round) };
+    if winners == 0 {
+        return Vec::new();
+    }
+    let wait =
+        campaign.spec().pace_per_minute.map_or(Some(0), |pace| (winners * 60).checked_div(pace.into()));
+    let found = [
+        (CheckName::Pace, expiring_coupons(campaign, round, wait)),
+        (CheckName::TokenLifetime, expiring_tokens(app, wait.unwrap_or(0))),
+    ];
+    let warning =
+        |(name, value): (_, Option<_>)| Some(CampaignCheck { name, ok: true, warning: true, value: value? });
+    found.into_iter().filter_map(warning).collect()
+}
+
+/// `wait` is that of the last winner in seconds, or `None` if the queue stands still.
+fn expiring_coupons(campaign: &Campaign, round: u32, wait: Option<u64>) -> Option<CheckValue> {
+    let spec = campaign.spec();
+    spec.pace_per_minute?;
+    let first_queued = campaign.nth_win(campaign.admitted() + 1);
+    let start = if first_queued.is_some() {
+        now()
+    } else {
+        spec.draw_end(round).unwrap_or(spec.round_start(round)).max(now())
+    };
+    let (round, won_at) =
+        first_queued.map_or((round, start), |win| (campaign.round_of(&win), campaign.won_at(&win)));
+    let hold_end = if spec.hold_for_round { spec.round_end(round) } else { Timestamp::NEVER };
+    let expiry = Time::if_ever(spec.coupon_end(round, won_at).min(hold_end))?;
+    let last_turn =
+        wait.and_then(|wait| wait.try_into().ok()).map_or(Timestamp::NEVER, |wait| start.plus_seconds(wait));
+    (expiry.0 <= last_turn).then(|| CheckValue {
+        wait_seconds: wait,
+        valid_until: Some(expiry),
+        ..CheckValue::default()
+    })
+}
+
+fn expiring_tokens(app: &Office, wait: u64) -> Option<CheckValue> {
+    let UserSource::Jwt(verifier) = &app.users else { return None };
+    let (needed, token_seconds) = (EARLY_SECONDS + wait, verifier.token_seconds());
+    token_seconds.map_or(wait > 0, |lifetime| lifetime < needed).then(|| CheckValue {
+        wait_seconds: Some(needed),
+        token_seconds,
+        ..CheckValue::default()
+    })
+}
