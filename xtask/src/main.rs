@@ -82,6 +82,8 @@ enum Bench {
     Cluster(bench::cluster::Args),
     /// Measure a crowd with the log embedded, in a database and in Kafka, and pgbench beside it
     Logs(bench::logs::Args),
+    /// Compare a rush with and without a pace, and watch the queue on three nodes through kill -9
+    Pace(bench::pace::Args),
     /// Measure what traces, backups and hyper cost, next to a server without them
     Extras(bench::extras::Args),
     /// Measure publishing an outbox in PostgreSQL, next to a plain read and delete
@@ -141,6 +143,7 @@ fn main() -> anyhow::Result<()> {
         Command::Bench(Bench::Ledger(args)) => bench::ledger::run(&args),
         Command::Bench(Bench::Cluster(args)) => bench::cluster::run(&args),
         Command::Bench(Bench::Logs(args)) => bench::logs::run(&args),
+        Command::Bench(Bench::Pace(args)) => bench::pace::run(&args),
         Command::Bench(Bench::Extras(args)) => bench::extras::run(&args),
         Command::Bench(Bench::Relay(args)) => bench::relay::run(&args),
         Command::Bench(Bench::Broker(args)) => bench::broker::run(&args),

@@ -14,6 +14,7 @@ pub(crate) mod http;
 pub(crate) mod ledger;
 mod limits;
 pub(crate) mod logs;
+pub(crate) mod pace;
 pub(crate) mod process;
 pub(crate) mod reconcile;
 pub(crate) mod relay;
