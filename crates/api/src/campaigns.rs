@@ -376,11 +376,17 @@ pub struct CampaignStatus {
 pub struct Choices {
     /// The values of each choice.
     pub choices: BTreeMap<String, Vec<String>>,
-    /// Those values that have no unit left, whatever else is chosen.
+    /// Those values that have no unit left, whatever else is chosen, and the closed ones. A value that is not open yet is not among them.
     pub sold_out: BTreeMap<String, Vec<String>>,
     /// Those of `sold_out` that are only paused. Absent if there are none.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub paused: BTreeMap<String, Vec<String>>,
+    /// Those of `sold_out` whose own times are over. Absent if there are none.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub closed: BTreeMap<String, Vec<String>>,
+    /// When each value that has nothing now will have units. Absent if there are none.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub opens_at: BTreeMap<String, BTreeMap<String, Time>>,
     /// For each choice, the units that each value can still get, in the order of `choices`.
     pub remaining: BTreeMap<String, Vec<u64>>,
     /// The names of all choices, in the order in which a page asks for them.

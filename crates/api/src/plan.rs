@@ -83,6 +83,8 @@ pub struct StatementValue {
     pub valid_zone: Option<String>,
     /// `coupon_end`: the time before which no coupon can be used.
     pub valid_from: Option<Time>,
+    /// `coupon_end`: true if `choice_times` gives some values a validity of their own. `at` is then the latest expiry.
+    pub differs_by_choice: Option<bool>,
     /// `coupon_end`, `hold`: true if it ends with its round.
     pub ends_with_round: Option<bool>,
 }

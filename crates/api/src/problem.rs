@@ -97,7 +97,7 @@ problem_types! {
     NotOpen("not_open", 425, "Not open yet")
     /// The campaign is paused.
     Paused("paused", 423, "Paused", retry after 1)
-    /// The campaign or its coupons have ended.
+    /// The campaign, the chosen value or its coupons have ended.
     Closed("closed", 410, "Closed")
     /// No coupon is left, or the campaign has reached `max_redemptions`.
     SoldOut("sold_out", 409, "Sold out")

@@ -128,13 +128,39 @@ pub fn json_of(setting: Setting, value: campaign::Value) -> Value {
         campaign::Value::Text(text) if setting.info().kind == Kind::Labels => text.split(',').collect(),
         campaign::Value::Text(text) if matches!(setting.info().kind, Kind::Object | Kind::Json) => {
             let mut json: Value = serde_json::from_str(&text).unwrap_or_default();
-            let times =
-                json.get_mut("at").filter(|_| setting == Setting::Rounds).and_then(Value::as_array_mut);
-            times.into_iter().flatten().for_each(|at| *at = json!(Time::from_ms(at.as_i64().unwrap_or(0))));
+            let times = match setting {
+                Setting::Rounds => {
+                    json.get_mut("at").and_then(Value::as_array_mut).into_iter().flatten().collect()
+                }
+                Setting::ChoiceTimes => {
+                    fields_of(&mut json).flat_map(fields_of).flat_map(fields_of).collect()
+                }
+                _ => Vec::new(),
+            };
+            times.into_iter().for_each(|at| *at = json!(Time::from_ms(at.as_i64().unwrap_or(0))));
             json
         }
         campaign::Value::Text(text) => text.into(),
     }
+}
+
+fn fields_of(json: &mut Value) -> impl Iterator<Item = &mut Value> {
+    json.as_object_mut().into_iter().flat_map(|fields| fields.values_mut())
+}
+
+/// The times of one value. They narrow those of the campaign.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+#[schemars(deny_unknown_fields)]
+struct ChoiceTimes {
+    /// Earlier claims get `not_open`.
+    opens_at: Option<Time>,
+    /// From this time on, claims get `closed`.
+    closes_at: Option<Time>,
+    /// Time from which its coupons can be redeemed.
+    valid_from: Option<Time>,
+    /// Expiry of its coupons. The value also closes then.
+    valid_until: Option<Time>,
 }
 
 /// Caps the units for each combination of its keys.
@@ -177,8 +203,10 @@ struct Rounds {
     zone: Option<String>,
     /// With `daily`: the first day, such as `2027-05-01`.
     from: Option<String>,
-    /// With `daily`: number of days.
+    /// With `daily`: number of calendar days.
     days: Option<u32>,
+    /// With `daily`: the days that have rounds, of `mon`, `tue`, `wed`, `thu`, `fri`, `sat` and `sun`. The default is all.
+    weekdays: Option<Vec<String>>,
     /// How long each round is open.
     open_seconds: Option<u32>,
     /// Keys for groups of rounds: their length, or the first round of each group.
@@ -241,6 +269,11 @@ fn schema_of(setting: Setting, generator: &mut SchemaGenerator) -> Value {
         (Kind::Json, Setting::Choices) => {
             json!({ "type": "object", "additionalProperties": { "type": "array", "items": scalar } })
         }
+        (Kind::Json, Setting::ChoiceTimes) => {
+            let values =
+                json!({ "type": "object", "additionalProperties": generator.subschema_for::<ChoiceTimes>() });
+            json!({ "type": "object", "additionalProperties": values })
+        }
         (Kind::Json, _) => {
             json!({ "type": "object", "additionalProperties": generator.subschema_for::<Condition>() })
         }
@@ -269,6 +302,10 @@ fn describe(setting: Setting) -> &'static str {
         }
         Setting::Choices => r#"A list of values for each choice, such as `{"item":["mug","bag"]}`."#,
         Setting::Limits => "A claim wins only if all of these have room.",
+        Setting::ChoiceTimes => {
+            "Times of single values, by the name of a choice or a listed fact, and then by value. A change replaces all of them. Once \
+             a value has opened, its opening stays, and its validity can only grow."
+        }
         Setting::MaxQuantity => "Most units of one claim.",
         Setting::Require => {
             "For each fact: a value, a list of values, `min` and `max`, `not`, or `is`. Only staff see it."

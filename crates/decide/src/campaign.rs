@@ -7,8 +7,10 @@
 mod admission;
 mod brakes;
 mod checks;
+mod choice_times;
 mod codes;
 mod coupons;
+mod dated;
 mod definition;
 mod draw;
 mod futility;
@@ -17,6 +19,7 @@ mod history;
 mod leeway;
 mod limits;
 mod lost;
+mod openings;
 mod orders;
 mod outlook;
 mod pace;
@@ -55,10 +58,10 @@ pub use self::{
     withdrawals::Cancellation,
 };
 use self::{
-    codes::ImportedCodes, coupons::Coupons, definition::Definition, draw::Draws, grants::Grants,
-    history::History, limits::Counters, lost::Lost, orders::Orders, outlook::Outlook, pace::Pace,
-    parts::Parts, recall::Recall, reservations::Reservations, returns::Returns, rounds::Rounds,
-    schedule::Schedule, serving::Parking, stock::Restocks, terms::WinTerms, validity::Ends,
+    choice_times::Boundaries, codes::ImportedCodes, coupons::Coupons, dated::Dated, definition::Definition,
+    draw::Draws, grants::Grants, history::History, limits::Counters, lost::Lost, orders::Orders,
+    outlook::Outlook, pace::Pace, parts::Parts, recall::Recall, reservations::Reservations, returns::Returns,
+    rounds::Rounds, schedule::Schedule, serving::Parking, stock::Restocks, terms::WinTerms, validity::Ends,
     withdrawals::Withdrawals,
 };
 use crate::{
@@ -77,6 +80,8 @@ pub struct Campaign {
     draws: Draws,
     ends: Ends,
     returns: Returns,
+    dated: Dated,
+    boundaries: Boundaries,
     winners: Winners,
     terms: WinTerms,
     counters: Counters,
@@ -110,6 +115,8 @@ encode_fields!(Campaign {
     draws,
     ends,
     returns,
+    dated,
+    boundaries,
     winners,
     terms,
     counters,
@@ -149,6 +156,8 @@ impl Campaign {
             rounds: Rounds::default(),
             draws: Draws::default(),
             returns: Returns::default(),
+            dated: Dated::default(),
+            boundaries: Boundaries::default(),
             terms: WinTerms::new(seed),
             counters: Counters::new(seed),
             ends: Ends::default(),

@@ -4,7 +4,7 @@
 
 use alloc::{
     boxed::Box,
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     vec::Vec,
 };
 
@@ -211,6 +211,17 @@ impl<T: Encoded> Encoded for VecDeque<T> {
         let mut list = VecDeque::new();
         from.read_each(|item| list.push_back(item))?;
         Some(list)
+    }
+}
+
+impl<T: Encoded + Ord> Encoded for BTreeSet<T> {
+    fn put(&self, out: &mut Vec<u8>) {
+        (self.len() as u64).put(out);
+        self.iter().for_each(|item| item.put(out));
+    }
+
+    fn read(from: &mut Reader<'_>) -> Option<BTreeSet<T>> {
+        Vec::read(from).map(BTreeSet::from_iter)
     }
 }
 

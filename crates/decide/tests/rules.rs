@@ -283,5 +283,5 @@ fn a_reduction_of_one_store_never_takes_from_another_after_a_lower_limit() {
     let reduce = r#"{"type":"brake","brake":"reduce","units":8,"per":{"round":"2","store":"a"}}"#;
     let change = format!(r#"{{"type":"change",{}}}"#, limits(r#"{"by":"round","1":10,"*":3}"#));
     assert_eq!([log.apply(1, reduce), log.apply(1, &change)], [Verdict::Done; 2]);
-    assert_eq!((log.campaign().available(2), log.campaign().left(2).all), (3, 3));
+    assert_eq!((log.campaign().available(2), log.campaign().left(Timestamp(0), 2).all), (3, 3));
 }

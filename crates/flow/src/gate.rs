@@ -48,7 +48,7 @@ pub fn judge(
         }
     }
     match admission {
-        // The next round begins, or coupons return. The state shows neither before the log has a record of that time.
+        // The next round begins, a value opens or ends, or coupons return. The state shows none of it before the log has a record of that time.
         _ if is_next_near => {}
         early if early == too_early && admit(latest) != too_early => {}
         Admission::Refuse(verdict) => return Gate::Refuse(verdict),

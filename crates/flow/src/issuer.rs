@@ -579,7 +579,9 @@ fn plain_event((_, change): &(Offset, Change)) -> Option<&OutboxRow> {
 /// Whether a record changes what the coupons of its campaign carry.
 fn changes_coupons(entry: &Entry<'_>) -> bool {
     let Some(Ok(Command::Change { change, .. })) = entry.value.map(Command::decode) else { return false };
-    [Setting::ValidUntil, Setting::ValidDays, Setting::Data].into_iter().any(|setting| change.has(setting))
+    [Setting::ValidUntil, Setting::ValidDays, Setting::ChoiceTimes, Setting::Data]
+        .into_iter()
+        .any(|setting| change.has(setting))
 }
 
 /// A batch without changes that keeps the ledger's position.

@@ -231,7 +231,8 @@ pub fn largest_row(campaign: &Campaign, codes: &Codes, at: Timestamp) -> Coupon 
         timestamp: at,
         redeemed_by: None,
         redeemed_at: None,
-        valid_until: Some(spec.coupon_end(round.unwrap_or(0), at)).filter(|end| *end != Timestamp::NEVER),
+        valid_until: Some(spec.coupon_end(round.unwrap_or(0), at).min(spec.allotment.span().valid_until))
+            .filter(|end| *end != Timestamp::NEVER),
         terms: Some(Box::new(terms)),
         data: data_of(campaign),
         notes: Notes::default(),
@@ -250,6 +251,8 @@ pub fn granted_row(campaign: &Campaign, user: &str, grant: &Grant, codes: &Codes
         }
     };
     let round = terms.as_ref().and_then(|terms| terms.round).unwrap_or(0);
+    let cell = terms.as_ref().and_then(|terms| spec.allotment.cell(&terms.choice, &terms.facts).ok());
+    let of_choice = cell.map_or(Timestamp::NEVER, |cell| spec.allotment.times_of(cell).valid_until);
     let number = if spec.codes == CodeSource::Imported { codes.imported(campaign.id()) as u32 } else { rank };
     Coupon {
         campaign: campaign.id().as_str().into(),
@@ -262,7 +265,7 @@ pub fn granted_row(campaign: &Campaign, user: &str, grant: &Grant, codes: &Codes
         timestamp: at,
         redeemed_by: None,
         redeemed_at: None,
-        valid_until: Some(spec.coupon_end(round, at)).filter(|end| *end != Timestamp::NEVER),
+        valid_until: Some(spec.coupon_end(round, at).min(of_choice)).filter(|end| *end != Timestamp::NEVER),
         terms: terms.map(Box::new),
         data: data_of(campaign),
         notes: Notes::default(),

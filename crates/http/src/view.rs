@@ -12,7 +12,7 @@ use dibs_api::{
 };
 use dibs_decide::{Campaign, Leeway, Phase, Record, State, Stop};
 use dibs_flow::now;
-use dibs_model::{CampaignSpec, Command, Rank, Setting, Timestamp, Verdict, campaign::Audience};
+use dibs_model::{CampaignSpec, Command, Opening, Rank, Setting, Timestamp, Verdict, campaign::Audience};
 pub use win::{WinView, cancellation, status_of, valid_until, win_state};
 
 use crate::{
@@ -22,7 +22,8 @@ use crate::{
 };
 
 /// The settings that a lean campaign lacks.
-const LARGE_SETTINGS: [Setting; 4] = [Setting::Choices, Setting::Limits, Setting::Rounds, Setting::Require];
+const LARGE_SETTINGS: [Setting; 5] =
+    [Setting::Choices, Setting::ChoiceTimes, Setting::Limits, Setting::Rounds, Setting::Require];
 
 /// What of a campaign is shown.
 #[derive(Clone, Copy)]
@@ -121,7 +122,7 @@ fn described(
         ends_at: Time::if_ever(spec.ends_at()),
         next_opening: campaign
             .awaited_opening(now)
-            .map(|(round, at)| NextOpening { at: Time(at), round: (round > 0).then_some(round) }),
+            .map(|Opening { round, at }| NextOpening { at: Time(at), round: (round > 0).then_some(round) }),
         all_taken: campaign.is_all_taken(now).then_some(true),
         only_parts_paused: (campaign.display_phase_at(now) == Phase::Paused && !campaign.is_paused())
             .then_some(true),

@@ -16,23 +16,26 @@ mod require;
 mod rounds;
 #[cfg(test)]
 mod tests;
+mod times;
 
 use alloc::{boxed::Box, format, string::String, vec::Vec};
 
+use self::times::Timetable;
 pub use self::{
     axis::Axis,
     json::text_of,
     limit::Limit,
     require::{Condition, Identifier},
     rounds::Rounds,
+    times::Times,
 };
 use crate::{Keys, SpecError, Wish, limits};
 
-/// The settings `rounds`, `choices`, `limits`, `max_quantity` and `require`, checked against each other.
+/// The settings `rounds`, `choices`, `limits`, `max_quantity`, `require` and `choice_times`, checked against each other.
 #[derive(Debug)]
 pub struct Allotment {
-    /// The JSON of rounds, choices, limits and conditions. Everything below follows from it.
-    texts: [Box<str>; 4],
+    /// The JSON of rounds, choices, limits, conditions and times. Everything below follows from it.
+    texts: [Box<str>; 5],
     max_quantity: u32,
     rounds: Option<Rounds>,
     /// The choices, then the listed facts.
@@ -41,6 +44,7 @@ pub struct Allotment {
     persons: Vec<Box<str>>,
     limits: Vec<Limit>,
     conditions: Vec<Condition>,
+    timetable: Timetable,
 }
 
 impl PartialEq for Allotment {
@@ -90,8 +94,8 @@ pub struct Part {
 }
 
 impl Allotment {
-    pub(crate) fn new(texts: [Box<str>; 4], max_quantity: u32) -> Result<Allotment, SpecError> {
-        const FIELDS: [&str; 4] = ["rounds", "choices", "limits", "require"];
+    pub(crate) fn new(texts: [Box<str>; 5], max_quantity: u32) -> Result<Allotment, SpecError> {
+        const FIELDS: [&str; 5] = ["rounds", "choices", "limits", "require", "choice_times"];
         let error = |index: usize| {
             move |problem: String| SpecError::Text {
                 field: FIELDS[index],
@@ -99,10 +103,10 @@ impl Allotment {
             }
         };
         if texts.iter().map(|text| text.len()).sum::<usize>() > limits::ALLOTMENT_BYTES {
-            let longest = (0..4).max_by_key(|index| texts[*index].len()).unwrap_or(0);
+            let longest = (0..FIELDS.len()).max_by_key(|index| texts[*index].len()).unwrap_or(0);
             let most = limits::ALLOTMENT_BYTES / 1024;
             return Err(error(longest)(format!(
-                "rounds, choices, limits and require can have {most} KiB together"
+                "rounds, choices, limits, require and choice_times can have {most} KiB together"
             )));
         }
         let parse = |index: usize| json::parse(&texts[index]).map_err(error(index));
@@ -112,17 +116,20 @@ impl Allotment {
         let mut keys =
             limit::KeySet { rounds: rounds.as_ref(), conditions: &conditions, axes, persons: Vec::new() };
         let limits = keys.parse_limits(parse(2)?.as_ref()).map_err(error(2))?;
+        let times = parse(4)?;
+        keys.add_timed_facts(times.as_ref()).map_err(error(4))?;
         let limit::KeySet { axes, persons, .. } = keys;
+        let timetable = Timetable::parse(times.as_ref(), &axes).map_err(error(4))?;
         if limits.iter().any(|limit| limit.forbids(max_quantity)) {
             return Err(SpecError::Combination {
                 field: "max_quantity",
                 problem: "is more than a limit allows one person",
             });
         }
-        Ok(Allotment { texts, max_quantity, rounds, axes, persons, limits, conditions })
+        Ok(Allotment { texts, max_quantity, rounds, axes, persons, limits, conditions, timetable })
     }
 
-    pub(crate) fn texts(&self) -> [&str; 4] {
+    pub(crate) fn texts(&self) -> [&str; 5] {
         self.texts.each_ref().map(|text| &**text)
     }
 

@@ -16,3 +16,4 @@ pub use fields::{CodeSource, UnusedCoupons, Validity};
 pub use info::{Audience, Changes, Fallback, Kind, SettingInfo, Value};
 pub use intake::{IntakeFilter, IntakeFormat, IntakeTopic, RecordPart};
 pub use settings::{CampaignSpec, Setting, SettingValues};
+pub use times::Opening;

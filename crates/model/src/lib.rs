@@ -24,7 +24,8 @@ mod zone;
 pub use allotment::Allotment;
 pub use beacon::{Beacon, Round};
 pub use campaign::{
-    CampaignSpec, CodeSource, IntakeFormat, IntakeTopic, Setting, SpecChange, UnusedCoupons, Validity,
+    CampaignSpec, CodeSource, IntakeFormat, IntakeTopic, Opening, Setting, SpecChange, UnusedCoupons,
+    Validity,
 };
 pub use command::{
     Brake, Canceller, Command, CommandKind, Grant, GrantReason, LostRanks, LostWin, Malformed,

@@ -4,7 +4,7 @@
 /// log always gives the same verdicts. A `create` without a version means version 1.
 pub const RULES: u32 = 8;
 
-/// A behaviour that only campaigns with newer rules have. Decisions 0011, 0021, 0028, 0033, 0037, 0041, 0042, 0045, 0047 and 0050 give the reasons.
+/// A behaviour that only campaigns with newer rules have. Decisions 0011, 0021, 0028, 0033, 0037, 0041, 0042, 0045, 0047, 0050 and 0051 give the reasons.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
     /// Wins and restocks end where the code pattern has no more safe codes.
@@ -55,6 +55,8 @@ pub enum Rule {
     WaitlistOffers,
     /// Wins can wait in a queue, which admits them at `pace_per_minute`.
     PacedWins,
+    /// A value can have its own times. It is not open in a round that gives it no units, and a refusal names only a round with room.
+    ChoiceTimes,
 }
 
 impl Rule {
@@ -79,7 +81,8 @@ impl Rule {
             Rule::DeclaredIntake
             | Rule::CancelledReservationIsFree
             | Rule::WaitlistOffers
-            | Rule::PacedWins => 8,
+            | Rule::PacedWins
+            | Rule::ChoiceTimes => 8,
         }
     }
 }

@@ -221,8 +221,9 @@ fn check_rules_2(
         effective.retain(|(id, command)| id != key || !has_lost(command));
     }
     // A claim also does what time has made due, and can wait again in the next round. `check_answers` checks its wins.
-    let catches_up =
-        campaign.spec().allotment.rounds().is_some() || campaign.spec().unused_coupons != UnusedCoupons::Keep;
+    let catches_up = campaign.spec().allotment.rounds().is_some()
+        || campaign.spec().unused_coupons != UnusedCoupons::Keep
+        || campaign.spec().allotment.has_times();
     if changed && text.contains(r#","key":""#) && !(catches_up && text.starts_with(r#"{"type":"claim""#)) {
         let first = effective.insert((key.into(), value.into()));
         ensure!(first, "the retry at offset {} changed something: {text}", record.offset);
@@ -230,6 +231,19 @@ fn check_rules_2(
     let last_win = campaign.win_by_rank(campaign.ranks()).filter(|_| campaign.spec().rules >= 5);
     let is_unusable = last_win.is_some_and(|win| campaign.won_at(&win) >= campaign.spec().validity.until);
     ensure!(!is_unusable, "offset {}: a win of a coupon that has ended", record.offset);
+    if let Verdict::Won { rank } = verdict
+        && let Some(terms) = campaign.win_by_rank(rank).and_then(|win| campaign.terms(&win))
+    {
+        let is_open = |(name, value)| {
+            let times = campaign.spec().allotment.times_of_value(name, value);
+            times.is_some_and(|times| (times.opens_at..times.claims_end()).contains(&state.now()))
+        };
+        ensure!(
+            terms.choice.iter().all(is_open),
+            "offset {}: a win outside the times of its choice",
+            record.offset
+        );
+    }
     let stopped = campaign.is_closed() || campaign.is_paused();
     let is_claim = text.starts_with(r#"{"type":"claim""#);
     ensure!(

@@ -31,6 +31,24 @@ fn json(random: &mut Rng, all: &[&str]) -> Value {
     Value::json(&pick(random, all).parse().expect("these texts are JSON"))
 }
 
+/// Times for the stores, or none.
+fn random_times(random: &mut Rng) -> Value {
+    let mut of_store = || {
+        let fields = [
+            ("opens_at", [3_000, 8_000]),
+            ("closes_at", [9_000, 20_000]),
+            ("valid_from", [2_000, 7_000]),
+            ("valid_until", [12_000, DAY_MS + 9_000]),
+        ];
+        let given = fields.iter().filter_map(|(name, times)| {
+            Some(format!(r#""{name}":{}"#, BEGIN + times.get(random.usize(..4))?))
+        });
+        Vec::from_iter(given).join(",")
+    };
+    let times = format!(r#"{{"store":{{"a":{{{}}},"b":{{{}}}}}}}"#, of_store(), of_store());
+    json(random, &["{}", &times])
+}
+
 /// A wish that mostly fits the definition.
 pub fn random_wish(random: &mut Rng, spec: &CampaignSpec) -> Option<Box<Wish>> {
     let mut keys = |name: &str, all: &[&str]| (name.to_owned(), pick(random, all).to_owned());
@@ -76,6 +94,7 @@ fn random_value(random: &mut Rng, setting: Setting) -> Value {
         Setting::DrawBeacon => Value::text(""),
         Setting::Rounds => json(random, ROUNDS),
         Setting::Choices => json(random, &["{}", r#"{"store":["a","b"]}"#, r#"{"store":["c","a","b"]}"#]),
+        Setting::ChoiceTimes => random_times(random),
         Setting::Limits => json(random, LIMITS),
         // It is checked before the log.
         Setting::Require => json(random, &["{}", r#"{"grade":["gold"]}"#]),

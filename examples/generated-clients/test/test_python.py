@@ -83,6 +83,8 @@ class PythonClient(unittest.TestCase):
         self.assertEqual(win.state, "won")
         self.assertEqual(win.to_dict().get("choice"), recipe.claim.get("choice"))
 
+        if win.valid_from:
+            expect(MovedClock, advance_clock.sync_detailed(client=dibs, body=AdvanceClock(to=win.valid_from)))
         assert win.code
         coupon = expect(Win, redeem.sync_detailed(win.code, client=dibs, body=Redeem(by="till 7")))
         self.assertEqual(coupon.state, "redeemed")

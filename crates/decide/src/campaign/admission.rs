@@ -57,7 +57,7 @@ impl Campaign {
         self.free().saturating_add(self.free_places())
     }
 
-    fn demand<'a>(&self, claim: Claim<'a>) -> Result<Demand<'a>, Verdict> {
+    pub(super) fn demand<'a>(&self, claim: Claim<'a>) -> Result<Demand<'a>, Verdict> {
         let spec = self.spec();
         if claim.wish.is_none() && spec.allotment.is_plain() || !spec.has(Rule::Allotment) {
             return Ok(Demand::PLAIN);
@@ -78,9 +78,12 @@ impl Campaign {
         let round = self.spec().round_at(now);
         match self.phase_at(now) {
             _ if self.spec().draft => return Admission::Refuse(Verdict::UnknownCampaign),
-            Phase::Draft | Phase::Scheduled => return Admission::Refuse(Verdict::NotOpen),
             Phase::Paused => return Admission::Refuse(Verdict::Paused),
             Phase::Closed => return Admission::Refuse(Verdict::Closed),
+            _ if let Some(refusal) = self.refusal_by_times(demand.cell, now) => {
+                return Admission::Refuse(refusal);
+            }
+            Phase::Draft | Phase::Scheduled => return Admission::Refuse(Verdict::NotOpen),
             _ if round > self.round() && self.is_held_by_draw() => {
                 return Admission::Refuse(Verdict::DrawPending);
             }
@@ -92,10 +95,11 @@ impl Campaign {
         if let Some(verdict) = self.verdict_of_entrant(user, demand) {
             return Admission::Refuse(verdict);
         }
-        let refusal = match self.with_stop(self.shortage(user, demand, round), round, demand.cell) {
+        let refusal = self.with_stop(self.shortage(user, demand, round), round, demand.cell);
+        let refusal = match refusal.map(|refusal| self.with_next_room(refusal, demand, round)) {
             None if !self.awaits_draw() => return Admission::Win,
             Some(refusal)
-                if matches!(refusal, Verdict::LimitReached(_))
+                if matches!(refusal, Verdict::LimitReached(_) | Verdict::NotOpen)
                     || self.stop_of(round, demand.cell).is_some() =>
             {
                 return Admission::Refuse(refusal);

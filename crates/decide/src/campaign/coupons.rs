@@ -88,13 +88,13 @@ impl Campaign {
 
     /// Why an unused coupon cannot be redeemed at this time.
     pub fn refuse_redemption(&self, rank: Rank, now: Timestamp) -> Option<Verdict> {
-        let from = self.spec().valid_from;
+        let from = self.winners.get(rank).and_then(|win| self.valid_from(&win));
         match self.ended_at(rank, now) {
             _ if self.recall_reason().is_some() => Some(Verdict::Recalled),
             Some(at) => Some(Verdict::CouponExpired { rank, at }),
             _ if self.is_withdrawing_rank(rank) => Some(Verdict::Withdrawing { rank }),
             _ if self.are_redemptions_stopped() => Some(Verdict::RedemptionsStopped),
-            _ if from != Timestamp::NEVER && now < from => Some(Verdict::NotYetValid { at: from }),
+            _ if let Some(at) = from.filter(|from| now < *from) => Some(Verdict::NotYetValid { at }),
             _ => self.exceeds_redemptions(rank).then_some(Verdict::SoldOut),
         }
     }

@@ -117,7 +117,9 @@ impl Campaign {
             self.stopped_parts().map(|(part, _)| part.round).chain(self.restocked_rounds(spec.round_at(now)));
         let is_moved = spec.allotment != changed.allotment
             && marked.any(|round| round > 0 && !spec.keeps_round(changed, round));
-        spec.broken_promise(changed, now).or(is_moved.then_some(Setting::Rounds))
+        spec.broken_promise(changed, now)
+            .or(is_moved.then_some(Setting::Rounds))
+            .or_else(|| self.shortens_early_coupon(&changed.allotment, now).then_some(Setting::ChoiceTimes))
     }
 
     pub(super) fn change(
@@ -154,6 +156,9 @@ impl Campaign {
                 != (&self.spec().allotment, self.spec().unused_coupons)
             {
                 self.recount();
+            }
+            if self.spec().moves_expiries_of(&before) {
+                self.reschedule_dated();
             }
             self.definition.first_spec.get_or_insert_with(|| before.into());
             self.record_change(context, ChangeKind::Change);

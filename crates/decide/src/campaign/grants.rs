@@ -6,7 +6,9 @@
 use alloc::{boxed::Box, collections::BTreeMap};
 
 use dibs_model::{
-    Canceller, Grant, GrantReason, Rank, Timestamp, Verdict, Wish, allotment::Demand, limits::STOCK,
+    Canceller, Grant, GrantReason, Rank, Timestamp, Verdict, Wish,
+    allotment::{Demand, Times},
+    limits::STOCK,
 };
 
 use super::{Campaign, history::ChangeKind};
@@ -98,14 +100,17 @@ impl Campaign {
         }
     }
 
-    /// Checks that the campaign can issue a usable coupon of this round.
-    fn check_issuing(&self, round: u32, now: Timestamp) -> Result<(), Verdict> {
+    /// Checks that the campaign can issue a usable coupon of this round, for a choice with these times.
+    fn check_issuing(&self, round: u32, times: Times, now: Timestamp) -> Result<(), Verdict> {
         let obstacles = [
             (self.recall_reason().is_some(), Verdict::Recalled),
             (self.spec().draft, Verdict::NotOpen),
             (self.awaits_settlement(), Verdict::Paused),
             (self.is_list_fixed(now), Verdict::DrawPending),
-            (self.spec().coupon_end(round, now) <= now, Verdict::Closed),
+            (
+                self.spec().coupon_end(round, now).min(times.valid_until) <= now.max(times.valid_from),
+                Verdict::Closed,
+            ),
             (self.unused_ranks() == 0, Verdict::StockLimit),
         ];
         obstacles.into_iter().find(|(applies, _)| *applies).map_or(Ok(()), |(_, verdict)| Err(verdict))
@@ -113,7 +118,7 @@ impl Campaign {
 
     fn check_replacement(&self, user: &str, old: Rank, now: Timestamp) -> Result<(), Verdict> {
         let win = self.winners.get(old).expect("the caller has found it");
-        self.check_issuing(self.round_of(&win), now)?;
+        self.check_issuing(self.round_of(&win), self.times_of(&win), now)?;
         let demand = Demand {
             cell: self.share(&win).map_or(0, |share| share.cell),
             quantity: self.quantity(&win),
@@ -124,8 +129,13 @@ impl Campaign {
 
     fn check_new_units(&self, user: &str, grant: &Grant, now: Timestamp) -> Result<(), Verdict> {
         let round = self.draw_number();
-        self.check_issuing(round, now)?;
-        let demand = self.demand_of_grant(grant)?;
+        let demand = self.demand_of_grant(grant);
+        self.check_issuing(
+            round,
+            demand.map_or(Times::ALWAYS, |demand| self.spec().allotment.times_of(demand.cell)),
+            now,
+        )?;
+        let demand = demand?;
         self.check_user_limits(user, &demand, round, 0)?;
         let units = u64::from(demand.quantity);
         if !grant.adds_unit && self.narrowest_barrier(round, demand.cell, demand.quantity).is_some() {
@@ -248,6 +258,7 @@ impl Campaign {
         self.count(rank);
         assert!(self.live() <= self.stock, "a grant without free units");
         self.grants.granted.insert(rank, granted);
+        self.add_if_dated(rank);
         self.give_code(rank);
         self.exclude_wins_from_draw();
         emit(Event::Issue { rank });

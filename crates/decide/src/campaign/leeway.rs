@@ -25,7 +25,7 @@ pub enum Leeway {
 impl Campaign {
     /// How a setting can change at this time. It foresees [`Campaign::refusal`], without the cost of a new definition.
     pub fn leeway(&self, setting: Setting, now: Timestamp) -> Leeway {
-        use Setting::{Choices, Limits, MaxQuantity, OpensAt, Require, Rounds};
+        use Setting::{ChoiceTimes, Choices, Limits, MaxQuantity, OpensAt, Require, Rounds};
         let (spec, info) = (self.spec(), setting.info());
         if !spec.can_change(setting) || info.since > spec.rules || setting == OpensAt && spec.intake.is_some()
         {
@@ -35,7 +35,7 @@ impl Campaign {
         let change = SpecChange::new([(setting, Value::Flag(false))]);
         let is_refused = self.is_closed() && !change.is_allowed_after_closing()
             || self.safeguard(&Command::Change { change, key: "".into() }, now).is_some();
-        let redivides = matches!(setting, Rounds | Choices | Limits | MaxQuantity | Require)
+        let redivides = matches!(setting, Rounds | Choices | Limits | MaxQuantity | Require | ChoiceTimes)
             && self.win_count() > 0
             && !spec.has_begun(now);
         match info.changes {

@@ -59,7 +59,7 @@ impl Tally {
     }
 
     fn used(&self, slot: u32, key: (u32, Person)) -> u32 {
-        self.used.get(&key).filter(|_| slot == self.slot).copied().unwrap_or(0)
+        if slot == self.slot { self.used.get(&key).copied().unwrap_or(0) } else { 0 }
     }
 
     fn set(&mut self, key: (u32, Person), change: impl FnOnce(u32) -> u32) {
@@ -119,6 +119,38 @@ impl Campaign {
         let mut full = self.shared_limits().filter(|limit| self.left_of(*limit, round) == 0);
         let next = full.try_fold(round, |next, (_, limit)| Some(next.max(limit.next_round(round)?)));
         next.filter(|_| self.free() > 0)
+    }
+
+    /// Like [`Campaign::first_round_with_room`], for a quantity and the limits that count only by the fixed axes of a cell.
+    pub(super) fn round_after_full_limits(
+        &self,
+        round: u32,
+        cell: u32,
+        fixed: u32,
+        quantity: u32,
+    ) -> Option<u32> {
+        let mut next = round;
+        for (limit, counter @ (index, slot, cell)) in self.fixed_counters(round, cell, fixed) {
+            if self.left_in(counter) < quantity.into() {
+                let can_fit = limit.max(slot, cell) >= quantity
+                    || !limit.is_constant_from(slot)
+                    || self.last_restocked_slot(index) > slot;
+                next = next.max(limit.next_round(round).filter(|_| can_fit)?);
+            }
+        }
+        Some(next)
+    }
+
+    /// Whether the definition gives these values no units in a round, and no restock does.
+    pub(super) fn has_zero_limit(&self, round: u32, cell: u32, fixed: u32) -> bool {
+        self.fixed_counters(round, cell, fixed)
+            .any(|(limit, counter @ (_, slot, cell))| limit.max(slot, cell) == 0 && self.max_of(counter) == 0)
+    }
+
+    fn fixed_counters(&self, round: u32, cell: u32, fixed: u32) -> impl Iterator<Item = (&Limit, CounterId)> {
+        self.shared_limits()
+            .filter(move |(_, limit)| limit.axes().all(|axis| fixed & 1 << axis != 0))
+            .map(move |(index, limit)| (limit, (index, limit.slot(round), limit.cell(cell))))
     }
 
     /// The maximum of a counter, with restocks and reductions.

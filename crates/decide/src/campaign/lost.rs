@@ -240,6 +240,7 @@ impl Campaign {
         let claim = (context.offset, Timestamp(lost.claimed_at));
         self.winners.insert(lost.rank, (&lost.user, ""), claim, context.offset, Status::Reserved);
         self.add_lost_terms(lost.rank, lost.terms.as_ref(), self.spec().round_at(context.now));
+        self.add_if_dated(lost.rank);
         self.count(lost.rank);
         if self.spec().hold_seconds == 0 || lost.confirmed {
             self.issue_lost_coupon(context, lost, emit);

@@ -1,11 +1,11 @@
-//! What could be won, how many units, and when next. The status, the choices and the refusals all ask here.
+//! What could be won, and how many units. The status, the choices and the refusals all ask here.
 //!
 //! A number is 0 exactly if no claim could win a unit. It is exact if the limits nest, as those per store and per store and item do.
 //! Where they cross, fewer units may be possible.
 
 use alloc::vec::Vec;
 
-use dibs_model::{Timestamp, allotment::Part};
+use dibs_model::{Opening, Timestamp};
 use once_cell::sync::OnceCell;
 
 use super::{Campaign, parts::Stop};
@@ -13,14 +13,13 @@ use crate::encoding::{Encoded, Reader};
 
 /// Most cells that one question looks at. With more, only the limits of the fixed choices count.
 const CELLS: u64 = 250_000;
-/// Most rounds in which the next chance is searched.
-const ROUNDS: u64 = 1_000;
 
-/// The first answers since the last command, each with its round. Everybody asks the same while a rush is refused.
+/// The first answers since the last command, each with its round or the time until which it holds. Everybody asks the same while a rush is refused.
 #[derive(Default)]
 pub(super) struct Outlook {
-    left: OnceCell<(u32, Left)>,
-    next: OnceCell<(u32, Option<u32>)>,
+    left: OnceCell<((u32, Timestamp), Left)>,
+    pub(super) next: OnceCell<(Timestamp, Option<Opening>)>,
+    pub(super) opens_later: OnceCell<(Timestamp, bool)>,
 }
 
 impl Encoded for Outlook {
@@ -46,43 +45,46 @@ impl Left {
     }
 }
 
-fn remembered<T: Copy>(cell: &OnceCell<(u32, T)>, round: u32, find: impl Fn() -> T) -> T {
-    let (own, answer) = *cell.get_or_init(|| (round, find()));
-    if own == round { answer } else { find() }
+pub(super) fn remembered<K: Copy + Eq, T: Copy>(cell: &OnceCell<(K, T)>, key: K, find: impl Fn() -> T) -> T {
+    let (own, answer) = *cell.get_or_init(|| (key, find()));
+    if own == key { answer } else { find() }
 }
 
 impl Campaign {
-    /// What can still be won in a round, by whatever choice.
-    pub fn left(&self, round: u32) -> Left {
-        remembered(&self.outlook.left, round, || self.left_with(round, 0, 0))
+    /// What can still be won in a round, by whatever choice. It counts the values that are open now, or at the start of a later round.
+    pub fn left(&self, now: Timestamp, round: u32) -> Left {
+        let until = self.spec().allotment.next_boundary(now);
+        remembered(&self.outlook.left, (round, until), || self.left_with(now, round, 0, 0))
     }
 
     /// Like [`Campaign::left_with`], for customers at this time. After the end, nothing is left for them.
     pub fn offered(&self, now: Timestamp, round: u32, cell: u32, fixed: u32) -> Left {
         match fixed {
             _ if self.is_over(now) => Left::default(),
-            0 => self.left(round),
-            _ => self.left_with(round, cell, fixed),
+            0 => self.left(now, round),
+            _ => self.left_with(now, round, cell, fixed),
         }
     }
 
     /// What can still be won in a round with the values that `cell` has in some axes. `fixed` has a bit for each of them.
-    pub fn left_with(&self, round: u32, cell: u32, fixed: u32) -> Left {
-        let mut open = self.open_axes(fixed);
-        // The caller may ask for each value of an axis.
-        if self.cells(&self.open_axes(0)) > CELLS {
-            open.clear();
-        }
-        self.add_up(round, cell, fixed, &open, self.available(round))
+    pub fn left_with(&self, now: Timestamp, round: u32, cell: u32, fixed: u32) -> Left {
+        let at = now.max(self.spec().round_start(round));
+        self.add_up((round, at), cell, fixed, &self.axes_to_try(fixed), self.available(round))
     }
 
-    /// The axes that a limit without a person or a stop names, apart from the fixed ones. Those of wider limits come first.
+    pub(super) fn axes_to_try(&self, fixed: u32) -> Vec<usize> {
+        // The caller may ask for each value of an axis.
+        if self.cells(&self.open_axes(0)) > CELLS { Vec::new() } else { self.open_axes(fixed) }
+    }
+
+    /// The axes that a limit without a person, a stop or `choice_times` names, apart from the fixed ones. Those of wider limits come first.
     fn open_axes(&self, fixed: u32) -> Vec<usize> {
         let allotment = &self.spec().allotment;
         let width = |axis: usize| {
             let limits = self.shared_limits().filter(|(_, limit)| limit.axes().any(|own| own == axis));
-            let is_stopped = self.has_stops() && !allotment.axes()[axis].is_fact();
-            limits.map(|(_, limit)| limit.axes().count()).chain(is_stopped.then_some(usize::MAX)).min()
+            let can_be_shut =
+                self.has_stops() && !allotment.axes()[axis].is_fact() || allotment.is_timed(axis);
+            limits.map(|(_, limit)| limit.axes().count()).chain(can_be_shut.then_some(usize::MAX)).min()
         };
         let mut open: Vec<usize> = (0..allotment.axes().len())
             .filter(|axis| fixed & 1 << axis == 0 && width(*axis).is_some())
@@ -95,15 +97,22 @@ impl Campaign {
         axes.iter().map(|axis| u64::from(self.spec().allotment.axes()[*axis].len())).product()
     }
 
-    fn add_up(&self, round: u32, cell: u32, fixed: u32, open: &[usize], most: u64) -> Left {
+    fn add_up(
+        &self,
+        (round, at): (u32, Timestamp),
+        cell: u32,
+        fixed: u32,
+        open: &[usize],
+        most: u64,
+    ) -> Left {
+        let times = self.spec().allotment.times_with(cell, fixed);
+        if self.spec().allotment.has_times() && !(times.opens_at..times.claims_end()).contains(&at) {
+            return Left::default();
+        }
         let axes = self.spec().allotment.axes();
         let is_fixed = |axis: usize| fixed & 1 << axis != 0;
         let most = most.min(self.available_in(round, cell, is_fixed));
-        let values = (0..axes.len())
-            .filter(|axis| self.has_stops() && is_fixed(*axis))
-            .map(|axis| Some((axis as u8, axes[axis].part_in(cell))));
-        let stop =
-            values.chain([None]).filter_map(|value| Some(self.stop_of_part(Part { round, value })?.0)).max();
+        let stop = self.stop_with(round, cell, fixed);
         let mut sum = Left { all: most, unpaused: most };
         if let Some((axis, rest)) = open.split_first().filter(|_| stop != Some(Stop::Closed)) {
             sum = Left::default();
@@ -111,7 +120,7 @@ impl Campaign {
                 if sum.unpaused >= most || stop.is_some() && sum.all >= most {
                     break;
                 }
-                let left = self.add_up(round, cell + part, fixed | 1 << axis, rest, most);
+                let left = self.add_up((round, at), cell + part, fixed | 1 << axis, rest, most);
                 sum = Left { all: sum.all + left.all, unpaused: sum.unpaused + left.unpaused };
             }
         }
@@ -122,20 +131,10 @@ impl Campaign {
         }
     }
 
-    /// The first round from this one on that has units, as things are.
-    pub fn first_round_with_units(&self, from: u32) -> Option<u32> {
-        remembered(&self.outlook.next, from, || {
-            let tries = (CELLS / self.cells(&self.open_axes(0))).clamp(8, ROUNDS) as usize;
-            let rounds = (self.first_round_with_room(from)?..)
-                .take_while(|round| self.spec().round_start(*round) != Timestamp::NEVER);
-            rounds.take(tries).find(|round| self.left_with(*round, 0, 0).all > 0)
-        })
-    }
-
     /// The round for which customers press or wait at this time. Between rounds, it passes over those without units.
     pub fn round_to_show(&self, now: Timestamp) -> u32 {
         let round = self.spec().round_to_claim(now);
         let is_coming = round > self.spec().round_at(now);
-        is_coming.then(|| self.first_round_with_units(round)).flatten().unwrap_or(round)
+        is_coming.then(|| self.next_units(now, 0, 0)).flatten().map_or(round, |opening| opening.round)
     }
 }

@@ -96,6 +96,16 @@ impl Campaign {
         stops.max_by_key(|(stop, part)| (*stop, part.round == 0))
     }
 
+    /// The strongest stop of the values that a cell has in the fixed axes.
+    pub(super) fn stop_with(&self, round: u32, cell: u32, fixed: u32) -> Option<Stop> {
+        if !self.has_stops() {
+            return None;
+        }
+        let axes = (0..self.spec().allotment.axes().len() as u8).filter(|axis| fixed & 1 << axis != 0);
+        let values = axes.map(|axis| Some(self.value_in(axis, cell)));
+        values.chain([None]).filter_map(|value| Some(self.stop_of_part(Part { round, value })?.0)).max()
+    }
+
     /// The refusal of a claim by its part, or else `shortage`. It names no next round that has ended for the claim.
     pub(super) fn with_stop(&self, shortage: Option<Verdict>, round: u32, cell: u32) -> Option<Verdict> {
         let skip_closed = |shortage: Shortage, from: u32| {

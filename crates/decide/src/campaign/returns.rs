@@ -9,7 +9,7 @@ use crate::{encoding::encode_fields, event::Event, record::Context, winners::Sta
 
 #[derive(Default)]
 pub(super) struct Returns {
-    /// [Ordinal](crate::Win::ordinal) of the last win whose coupon has ended. Later wins end later.
+    /// [Ordinal](crate::Win::ordinal) of the last win whose coupon has ended. Later wins end later, unless they are dated.
     checked: u32,
     /// Earlier wins whose redemption was undone afterwards.
     undone: Vec<Rank>,
@@ -24,7 +24,9 @@ impl Campaign {
             Timestamp::NEVER
         } else if self.returns.undone.is_empty() {
             let next = self.winners.nth(self.returns.checked + 1);
-            next.and_then(|win| self.valid_until(&win)).unwrap_or(Timestamp::NEVER)
+            next.and_then(|win| self.valid_until(&win))
+                .unwrap_or(Timestamp::NEVER)
+                .min(self.dated.next_return())
         } else {
             Timestamp(0)
         }
@@ -32,20 +34,28 @@ impl Campaign {
 
     pub(super) fn return_unused(&mut self, context: Context<'_>, emit: &mut impl FnMut(Event)) {
         while self.next_return() <= context.now {
-            let rank = self.returns.undone.pop().unwrap_or_else(|| {
-                self.returns.checked += 1;
-                self.winners.nth(self.returns.checked).expect("it was due").rank
-            });
-            if self.is_unused_coupon(rank) {
+            let due = self.dated.pop_return(context.now).or_else(|| self.returns.undone.pop());
+            if let Some(rank) = due.or_else(|| self.advance_returns())
+                && self.is_unused_coupon(rank)
+            {
                 let by = self.spec().has(Rule::ExpiryIsNamed).then_some(Canceller::Expiry);
                 self.withdraw(context, rank, (Status::Expired, by), emit);
             }
         }
     }
 
+    /// Moves the cursor to the next win, and returns it unless it is dated.
+    fn advance_returns(&mut self) -> Option<Rank> {
+        self.returns.checked += 1;
+        let rank = self.winners.nth(self.returns.checked).expect("it was due").rank;
+        (!self.dated.contains(rank)).then_some(rank)
+    }
+
     /// Notes that a coupon is unused again.
     pub(super) fn return_if_ended(&mut self, rank: Rank) {
-        if self.winners.get(rank).is_some_and(|win| win.ordinal <= self.returns.checked) {
+        if self.dated.contains(rank) {
+            self.schedule_dated(rank);
+        } else if self.winners.get(rank).is_some_and(|win| win.ordinal <= self.returns.checked) {
             self.returns.undone.push(rank);
         }
     }

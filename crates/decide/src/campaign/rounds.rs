@@ -23,14 +23,14 @@ impl Campaign {
         self.rounds.current
     }
 
-    /// Whether an `open` at this time would begin or end a round, or return unused coupons.
+    /// Whether an `open` at this time would begin or end a round, pass a time of a value, or return unused coupons.
     pub fn is_behind(&self, now: Timestamp) -> bool {
         self.next_turn() <= now
     }
 
     /// The next time from which a claim may win although the state refuses it. [`Timestamp::NEVER`] if there is none.
     pub fn next_chance(&self) -> Timestamp {
-        self.next_round_start().min(self.next_return())
+        self.next_round_start().min(self.next_return()).min(self.next_boundary())
     }
 
     pub(super) fn next_turn(&self) -> Timestamp {
@@ -62,6 +62,7 @@ impl Campaign {
 
     /// Does what time has made due. A round that has passed without a record has no events.
     pub(super) fn catch_up(&mut self, context: Context<'_>, emit: &mut impl FnMut(Event)) {
+        self.pass_boundaries(context.now);
         if self.round_closing() <= context.now {
             self.rounds.is_open = false;
             emit(Event::Round { number: self.round(), is_open: false });

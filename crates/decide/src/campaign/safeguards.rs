@@ -25,7 +25,7 @@ impl Campaign {
             Command::Change { change, .. } if change.has(Setting::Waitlist) => if_list_is_fixed(),
             Command::Change { change, .. }
                 if self.spec().has(Rule::WholeDraws)
-                    && [Setting::Rounds, Setting::Choices, Setting::Limits]
+                    && [Setting::Rounds, Setting::Choices, Setting::Limits, Setting::ChoiceTimes]
                         .into_iter()
                         .any(|s| change.has(s)) =>
             {

@@ -1,6 +1,6 @@
 //! When claims can win: the opening, pauses and the end.
 
-use dibs_model::{Rule, Timestamp, UnusedCoupons, Verdict};
+use dibs_model::{Opening, Rule, Timestamp, UnusedCoupons, Verdict};
 
 use super::{Campaign, history::ChangeKind, outlook::Left};
 use crate::{
@@ -15,7 +15,7 @@ use crate::{
 pub enum Phase {
     /// Only staff know of the campaign.
     Draft,
-    /// The campaign is not open yet, or waits for its next round.
+    /// The campaign is not open yet, or waits for its next round or value.
     Scheduled,
     /// Claims can win.
     Open,
@@ -61,7 +61,7 @@ impl Campaign {
             // Rules 1 check the opening time first, and a pause before the closing time.
             false if now < self.spec().opens_at => Phase::Scheduled,
             false if self.is_paused() && !self.schedule.closed => Phase::Paused,
-            _ if self.spec().has(Rule::CouponsAreUsable) && self.is_worthless(now) => Phase::Closed,
+            _ if self.spec().has(Rule::CouponsAreUsable) && self.has_run_out(now) => Phase::Closed,
             _ => self.scheduled_phase_at(now),
         }
     }
@@ -70,9 +70,10 @@ impl Campaign {
     /// paused before it opens is displayed as such, and one whose coupons have ended as closed.
     pub fn display_phase_at(&self, now: Timestamp) -> Phase {
         match self.scheduled_phase_at(now) {
-            _ if self.is_worthless(now) => Phase::Closed,
+            _ if self.has_run_out(now) => Phase::Closed,
             Phase::Scheduled if self.spec().round_at(now) > 0 && self.is_exhausted() => Phase::SoldOut,
-            Phase::Open => match self.left(self.spec().round_at(now)) {
+            Phase::Open => match self.left(now, self.spec().round_at(now)) {
+                Left { all: 0, .. } if self.opens_later(now, 0, 0) => Phase::Scheduled,
                 Left { all: 0, .. } => Phase::SoldOut,
                 Left { unpaused: 0, .. } => Phase::Paused,
                 _ => Phase::Open,
@@ -81,15 +82,15 @@ impl Campaign {
         }
     }
 
-    /// The round that customers wait for, and its start. `None` if a claim can win now, or if no opening would help.
-    pub fn awaited_opening(&self, now: Timestamp) -> Option<(u32, Timestamp)> {
+    /// The opening that customers wait for. `None` if a claim can win now, or if no opening would help.
+    pub fn awaited_opening(&self, now: Timestamp) -> Option<Opening> {
         let spec = self.spec();
-        let round = match self.display_phase_at(now) {
-            Phase::Scheduled => self.round_to_show(now),
-            Phase::SoldOut => self.first_round_with_units(spec.round_at(now) + 1)?,
-            _ => return None,
-        };
-        Some((round, spec.round_start(round))).filter(|(_, start)| now < *start && *start != Timestamp::NEVER)
+        let planned = || spec.opening_from(spec.allotment.span(), now).filter(|opening| now < opening.at);
+        match self.display_phase_at(now) {
+            Phase::Scheduled => self.next_units(now, 0, 0).or_else(planned),
+            Phase::SoldOut => self.next_units(now, 0, 0),
+            _ => None,
+        }
     }
 
     /// Whether the campaign is sold out as a whole, or has closed with all units won.
@@ -113,12 +114,12 @@ impl Campaign {
 
     /// Whether the campaign is displayed as closed at this time.
     pub fn is_over(&self, now: Timestamp) -> bool {
-        self.schedule.closed || now >= self.closes_at() || self.is_worthless(now)
+        self.schedule.closed || now >= self.closes_at() || self.has_run_out(now)
     }
 
-    /// Whether a coupon that is won now could never be used.
-    fn is_worthless(&self, now: Timestamp) -> bool {
-        self.have_coupons_ended(now) && !self.spec().draft
+    /// Whether a coupon that is won now could never be used, or all values have closed. A change can undo both.
+    fn has_run_out(&self, now: Timestamp) -> bool {
+        (self.have_coupons_ended(now) || self.spec().have_values_closed(now)) && !self.spec().draft
     }
 
     /// Phase without regard to limits and to the end of the coupons.

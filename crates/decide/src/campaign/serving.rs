@@ -157,7 +157,7 @@ impl Campaign {
         barrier.map_or_else(|| self.free(), |(index, cell)| self.left_in((index, slot(index), cell)))
     }
 
-    /// A line that an operator has stopped is parked nowhere, because only another brake can let it go on.
+    /// A line that an operator has stopped is parked nowhere, because only another brake can let it go on. So is an expired one.
     fn serve_or_park(
         &mut self,
         context: Context<'_>,
@@ -166,6 +166,8 @@ impl Campaign {
     ) {
         match self.narrowest_barrier(self.round(), shape.cell, shape.quantity) {
             Some(barrier) => self.parking.park(shape, barrier, ticket),
+            // The result of a draw must follow from its list and its seed, however late that comes.
+            None if !context.is_draw && self.has_cell_expired(shape.cell, context.now) => {}
             None if self.stop_of(self.round(), shape.cell).is_none() => {
                 self.serve_first(context, shape, emit)
             }

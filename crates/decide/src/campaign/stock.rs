@@ -115,15 +115,19 @@ impl Campaign {
         self.restocks.of_counters.get(&(limit, slot)).map_or(0, |added| added.total)
     }
 
+    /// The last slot of a limit that a restock or a reduction has named, or 0.
+    pub(super) fn last_restocked_slot(&self, limit: u8) -> u32 {
+        self.restocks
+            .of_counters
+            .range((limit, 0)..=(limit, u32::MAX))
+            .next_back()
+            .map_or(0, |((_, slot), _)| *slot)
+    }
+
     /// The first round of each later round or period that a restock or a reduction has named.
     pub(super) fn restocked_rounds(&self, after: u32) -> impl Iterator<Item = u32> {
         self.shared_limits().flat_map(move |(index, limit)| {
-            let last = self
-                .restocks
-                .of_counters
-                .range((index, 0)..=(index, u32::MAX))
-                .next_back()
-                .map_or(0, |((_, slot), _)| *slot);
+            let last = self.last_restocked_slot(index);
             let rounds = core::iter::successors(limit.next_round(after), |round| limit.next_round(*round));
             rounds
                 .take_while(move |round| limit.slot(*round) <= last)

@@ -5,12 +5,7 @@ use alloc::{collections::BTreeMap, vec::Vec};
 use dibs_model::{Rank, Rule, Timestamp, Validity, Verdict, limits::REMINDERS};
 
 use super::Campaign;
-use crate::{
-    encoding::encode_fields,
-    event::Event,
-    record::Context,
-    winners::{Status, Win},
-};
+use crate::{encoding::encode_fields, event::Event, record::Context, winners::Win};
 
 #[derive(Default)]
 pub(super) struct Ends {
@@ -33,13 +28,19 @@ impl Campaign {
 
     /// First time at which this coupon can no longer be redeemed. `None` if it always can.
     pub fn valid_until(&self, win: &Win<'_>) -> Option<Timestamp> {
-        Some(self.spec().coupon_end(self.round_of(win), self.won_at(win)))
+        Some(self.spec().coupon_end(self.round_of(win), self.won_at(win)).min(self.times_of(win).valid_until))
             .filter(|end| *end != Timestamp::NEVER)
+    }
+
+    /// First time at which this coupon can be redeemed. `None` if it can be at once.
+    pub fn valid_from(&self, win: &Win<'_>) -> Option<Timestamp> {
+        let of_campaign = Some(self.spec().valid_from).filter(|from| *from != Timestamp::NEVER);
+        of_campaign.max(Some(self.times_of(win).valid_from).filter(|from| *from > Timestamp(0)))
     }
 
     /// Whether a coupon that is won at this time could never be redeemed.
     pub fn have_coupons_ended(&self, now: Timestamp) -> bool {
-        now >= self.spec().validity.until
+        now >= self.spec().validity.until.min(self.spec().allotment.span().valid_until)
     }
 
     /// Whether Dibs must append a `close`. Up to rules 4, nothing else keeps coupons that have ended from the waitlist.
@@ -63,7 +64,7 @@ impl Campaign {
         self.next_reminder() <= now
     }
 
-    /// When the next coupon in the order of the log needs a reminder.
+    /// When the next coupon needs a reminder.
     pub(super) fn next_reminder(&self) -> Timestamp {
         let next = || {
             self.winners
@@ -73,29 +74,35 @@ impl Campaign {
         if self.spec().validity.remind_days == 0 {
             Timestamp::NEVER
         } else {
-            next().unwrap_or(Timestamp::NEVER)
+            next().unwrap_or(Timestamp::NEVER).min(self.dated.next_reminder())
         }
     }
 
-    /// Reminds of the next coupons in the order of the log. Later wins end later.
+    /// Reminds of the next coupons that are due.
     pub(super) fn remind(&mut self, context: Context<'_>, emit: &mut impl FnMut(Event)) -> Verdict {
         for _ in 0..REMINDERS {
             if !self.is_due_to_remind(context.now) {
                 break;
             }
-            self.ends.reminded += 1;
-            let win = self.winners.nth(self.ends.reminded).expect("it was due");
-            let Win { rank, status, .. } = win;
+            let Some(rank) = self.pop_dated_reminder(context.now).or_else(|| self.advance_reminders()) else {
+                continue;
+            };
             // Too late after a long pause of the server.
-            if status == Status::Won
+            if self.is_unused_coupon(rank)
                 && self.recall_reason().is_none()
                 && self.ended_at(rank, context.now).is_none()
-                && !self.was_reminded(&win)
             {
                 emit(Event::Remind { rank });
             }
         }
         Verdict::Done
+    }
+
+    /// Moves the cursor to the next win, and returns it if it needs this reminder. Later wins expire later, unless they are dated.
+    fn advance_reminders(&mut self) -> Option<Rank> {
+        self.ends.reminded += 1;
+        let win = self.winners.nth(self.ends.reminded).expect("it was due");
+        (!self.dated.contains(win.rank) && !self.was_reminded(&win)).then_some(win.rank)
     }
 
     pub(super) fn set_won_at(&mut self, rank: Rank, at: Timestamp) {

@@ -104,6 +104,7 @@ impl Campaign {
         if claimed.1 != context.now {
             self.set_won_at(rank, context.now);
         }
+        self.add_if_dated(rank);
         let is_offer = claimed.0 < context.offset && !context.is_draw;
         if is_admitted {
             self.issue_or_reserve(rank, is_offer, context.now, emit);

@@ -27,6 +27,7 @@ fn limit() -> impl Strategy<Value = Value> {
         json!({"per": ["round"], "max": {"1": 2, "3": 0, "*": 4}}),
         json!({"per": ["week", "store", "item"], "max": {"a": 3, "*": 2}}),
         json!({"per": ["round"], "max": {"1": 2, "*": 4}}),
+        json!({"per": ["round", "item"], "max": {"1": 0, "2": 1, "4": 0, "*": 2}}),
         json!({"per": ["region"], "max": {"north": 3, "south": 5}}),
         json!({"per": ["user", "round"], "max": 3}),
         json!({"per": ["user", "week", "item"], "max": 3}),
@@ -38,15 +39,39 @@ fn limit() -> impl Strategy<Value = Value> {
     ])
 }
 
+/// The values that can get times. The fact needs a limit that lists it.
+const TIMED_VALUES: [(&str, &str); 4] =
+    [("store", "a"), ("store", "b"), ("item", "bag"), ("region", "north")];
+
+fn choice_times() -> impl Strategy<Value = Value> {
+    let time = select(vec![
+        ("opens_at", 2_500),
+        ("opens_at", 9_500),
+        ("closes_at", 5_000),
+        ("closes_at", 12_000),
+        ("valid_from", 7_500),
+        ("valid_until", 7_000),
+        ("valid_until", 12_500),
+        ("valid_until", 20_000),
+    ]);
+    proptest::collection::vec((select(&TIMED_VALUES[..]), time), 1..5).prop_map(|entries| {
+        let mut times = json!({});
+        for ((name, value), (field, at)) in entries {
+            times[name][value][field] = at.into();
+        }
+        times
+    })
+}
+
 /// A valid `create`, as the log has it.
 fn create() -> impl Strategy<Value = Value> {
     let rounds = option::weighted(0.8, (select(&[3, 5][..]), 2..8));
     let ends = (select(&[0, 0, 2][..]), 0..4, 0..4, select(&["keep", "return", "forfeit"][..]));
-    let numbers = (3..16, select(&[0, 3, 5, 9][..]), 1..4, select(&[0, 2, 9][..]), select(&[0, 0, 3][..]));
+    let numbers = (3..16, select(&[0, 3, 5, 9][..]), 1..4, select(&[0, 2, 9][..]), select(&[0, 1, 3][..]));
     let pace = option::weighted(0.4, select(&[20, 60, 90][..]));
-    (rounds, proptest::collection::vec(limit(), 0..4), ends, numbers, any::<bool>(), pace).prop_filter_map(
+    (rounds, proptest::collection::vec(limit(), 0..4), ends, numbers, any::<bool>(), pace, option::weighted(0.6, choice_times())).prop_filter_map(
         "an invalid definition",
-        |(rounds, limits, (hold, hold_end, coupon_end, unused), (stock, per_user, quantity, waitlist, uses), again, pace)| {
+        |(rounds, limits, (hold, hold_end, coupon_end, unused), (stock, per_user, quantity, waitlist, uses), again, pace, times)| {
             let rounds = rounds.map(|(open, count)| json!({"every_seconds": 5, "open_seconds": open, "count": count, "periods": {"week": 2}}));
             let create = json!({
                 "type": "create", "rules": RULES, "title": "t", "stock": stock, "opens_at": 1_000, "per_user_limit": per_user,
@@ -55,7 +80,8 @@ fn create() -> impl Strategy<Value = Value> {
                 "hold_seconds": hold, "hold_for_round": hold > 0 && hold_end == 0, "hold_until": (hold > 0 && hold_end == 1).then_some(9_000),
                 "valid_for_round": coupon_end < 2, "valid_until": (coupon_end == 2).then_some(14_000),
                 "campaign_valid_from": (stock % 3 == 0).then_some(if coupon_end < 2 { 3_500 } else { 9_000 }),
-                "unused_coupons": if coupon_end < 3 { unused } else { "keep" }, "pace_per_minute": pace,
+                "unused_coupons": if coupon_end < 3 || times.is_some() { unused } else { "keep" }, "pace_per_minute": pace,
+                "choice_times": times,
             });
             Command::decode(create.to_string().as_bytes()).is_ok().then_some(create)
         },
@@ -96,13 +122,14 @@ fn stop() -> impl Strategy<Value = Brake> {
     })
 }
 
-/// A change of the choices or the limits. Most of them would alter the past.
+/// A change of the choices, their times or the limits. Most of them would alter the past.
 fn correction() -> impl Strategy<Value = Command<'static>> {
     let choices = select(vec![
         json!({"store": ["c", "b", "a"], "item": ["bag", "cap", "mug"]}),
         json!({"store": ["a"], "item": ["mug", "bag"]}),
     ]);
     let change = prop_oneof![
+        choice_times().prop_map(|times| json!({"type": "change", "choice_times": times})),
         choices.prop_map(|choices| json!({"type": "change", "campaign_choices": choices})),
         proptest::collection::vec(limit(), 1..3)
             .prop_map(|limits| json!({"type": "change", "campaign_limits": limits})),
@@ -131,7 +158,7 @@ fn command() -> impl Strategy<Value = Command<'static>> {
         2 => rank().prop_map(|rank| Command::Unredeem { rank, key: "".into() }),
         1 => (1u64..3, per.clone()).prop_map(|(units, per)| Command::Brake { brake: Brake::Reduce { units, per }, key: "".into() }),
         2 => stop().prop_map(|brake| Command::Brake { brake, key: "".into() }),
-        1 => correction(),
+        2 => correction(),
         5 => (user(), option::of(rank()), wish(), any::<[bool; 2]>()).prop_map(|(user, replaces, wish, [adds_unit, skips_waitlist])| {
             let grant = Grant { reason: GrantReason::Other, replaces, wish: Some(wish), adds_unit, skips_waitlist };
             Command::Grant { user: user.into(), key: "".into(), grant: grant.into() }
@@ -226,6 +253,8 @@ fn schedules_reach_every_answer_and_every_way_back() {
         "a reduction",
         "an ended part",
         "a correction",
+        "new times",
+        "a place for an expired value",
         "granted",
         "passes_waitlist",
         "a replacement",

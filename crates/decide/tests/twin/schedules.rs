@@ -62,6 +62,12 @@ fn value(setting: Setting) -> BoxedStrategy<Value> {
             r#"[{"per":["store"],"max":2}]"#,
             r#"[{"per":["round"],"max":2},{"per":["device"],"max":2}]"#,
         ]),
+        Setting::ChoiceTimes => json(&[
+            "{}",
+            "{}",
+            r#"{"store":{"a":{"opens_at":15000},"b":{"closes_at":14000,"valid_until":30000}}}"#,
+            r#"{"store":{"a":{"valid_from":14000,"valid_until":90000000},"b":{"valid_until":35000}}}"#,
+        ]),
         Setting::Require => json(&["{}", r#"{"grade":"gold"}"#]),
         Setting::MaxQuantity => number(&[1, 1, 2]),
         Setting::ValidZone => text(&["", "Asia/Seoul 0:540"]),
@@ -83,7 +89,8 @@ fn value(setting: Setting) -> BoxedStrategy<Value> {
 /// The settings of an allotment, or all others.
 pub(crate) fn settings(of_allotment: bool) -> impl Iterator<Item = Setting> {
     Setting::ALL.iter().copied().filter(move |setting| {
-        (Rule::Allotment.since()..Rule::DeclaredIntake.since()).contains(&setting.info().since)
+        ((Rule::Allotment.since()..Rule::DeclaredIntake.since()).contains(&setting.info().since)
+            || *setting == Setting::ChoiceTimes)
             == of_allotment
     })
 }

@@ -846,6 +846,7 @@ fn set(spec: &mut CampaignSpec, setting: Setting, value: &Value) -> Limit {
         | Setting::Limits
         | Setting::MaxQuantity
         | Setting::Require
+        | Setting::ChoiceTimes
         | Setting::HoldUntil
         | Setting::HoldForRound
         | Setting::ValidForRound

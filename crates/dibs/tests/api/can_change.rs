@@ -40,6 +40,9 @@ fn new_values(api: &Api<'_>, setting: Setting, is_draft: bool, age_days: i64) ->
             json!({ "every_seconds": DAY, "count": 20 }),
         ],
         Setting::Choices => both(json!({ "item": ["mug"] })),
+        Setting::ChoiceTimes => {
+            days([20, 35]).map(|until| json!({ "item": { "mug": { "valid_until": until } } }))
+        }
         Setting::Limits => ["user", "round"].map(|key| json!([{ "per": [key], "max": 1 }])),
         Setting::Require => both(json!({ "grade": "gold" })),
         Setting::CodePattern => both(json!("X-########")),
@@ -68,6 +71,10 @@ fn definition(api: &Api<'_>, id: &str, setting: Setting, kind: &str) -> Value {
     });
     if setting.is_of_intake() && kind != "draft" {
         campaign["intake_topic"] = "requests".into();
+    }
+    if setting == Setting::ChoiceTimes {
+        campaign["choices"] = json!({ "item": ["mug"] });
+        campaign["choice_times"] = json!({ "item": { "mug": { "valid_until": api.time_in(30 * DAY) } } });
     }
     // It excludes the other ends of a coupon.
     if setting != Setting::ValidForRound {

@@ -13,6 +13,7 @@ mod brakes;
 mod can_change;
 mod checkout;
 mod checks;
+mod choice_times;
 mod cli;
 mod clock;
 mod commands;

@@ -20,7 +20,7 @@ fn press_at_once(
         start.wait();
         let answer =
             api.post_with_key(&format!("/v1/campaigns/{campaign}/claims"), &format!("tab-{tab}"), &body);
-        assert!([200, 201, 202, 403, 409].contains(&answer.status), "{campaign}: {}", answer.text());
+        assert!([200, 201, 202, 403, 409, 425].contains(&answer.status), "{campaign}: {}", answer.text());
         if answer.status == 201 { answer.json()["quantity"].as_u64().unwrap_or(1) } else { 0 }
     };
     std::thread::scope(|scope| {
@@ -99,6 +99,9 @@ fn every_event_is_one_request_and_gives_out_exactly_what_its_rules_allow() {
         ("trains", 12),
         ("workshop", 8),
         ("raffle", 0),
+        ("marathon", 4),
+        ("pop-up", 12),
+        ("flash-sale", 24),
         ("scarce", 5),
         ("bonus-cards", 12),
     ];

@@ -122,7 +122,10 @@ impl Partition {
     /// Whether records that this node has not decided yet can change the answer. The user may have confirmed or cancelled a win
     /// at another node a moment ago. Nobody has won before the first opening.
     fn may_be_outdated(&self, campaign: &str, refusal: Verdict) -> bool {
-        let has_begun = |campaign: &Campaign| campaign.spec().round_at(self.clock.now()) > 0;
+        let has_begun = |campaign: &Campaign| {
+            let (spec, now) = (campaign.spec(), self.clock.now());
+            spec.round_at(now) > 0 || spec.allotment.has_times() && spec.has_begun(now)
+        };
         refusal != Verdict::NotOpen || self.state().campaign(campaign).is_some_and(has_begun)
     }
 

@@ -3,9 +3,13 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use axum::{extract::State, response::Response};
-use dibs_api::campaigns::{Choices, LaterRound};
-use dibs_decide::Left;
+use dibs_api::{
+    Time,
+    campaigns::{Choices, LaterRound},
+};
+use dibs_decide::{Campaign, Left};
 use dibs_flow::now;
+use dibs_model::Timestamp;
 
 use crate::{
     App,
@@ -15,6 +19,33 @@ use crate::{
         response::cacheable_json,
     },
 };
+
+/// What one value offers.
+#[derive(Default)]
+struct Availability {
+    left: Left,
+    opens_at: Option<Time>,
+    /// Whether it has yet to open, as opposed to being sold out until `opens_at`.
+    is_early: bool,
+    is_closed: bool,
+}
+
+impl Availability {
+    fn find(campaign: &Campaign, now: Timestamp, round: u32, cell: u32, fixed: u32) -> Availability {
+        let spec = campaign.spec();
+        let times = spec.allotment.times_with(cell, fixed);
+        let has_opened = times.opens_at <= now;
+        let left = if has_opened { campaign.offered(now, round, cell, fixed) } else { Left::default() };
+        let at = if has_opened { now.max(spec.round_start(round)) } else { now };
+        let is_closed = spec.allotment.has_times() && spec.opening_from(times, at).is_none();
+        if left.all > 0 || campaign.is_over(now) {
+            return Availability { left, is_closed, ..Availability::default() };
+        }
+        let opens_at = campaign.next_units(at, cell, fixed).map(|opening| Time(opening.at));
+        let is_early = opens_at.is_some() && campaign.opens_later(at, cell, fixed);
+        Availability { left, opens_at, is_early, is_closed }
+    }
+}
 
 /// `GET /v1/campaigns/{id}/choices?store=gangnam`: the same for everybody. It describes the open round, or else the next one.
 pub async fn show(
@@ -46,19 +77,23 @@ pub async fn show(
     };
     for (index, axis) in axes.iter().enumerate().filter(|(index, axis)| !axis.is_fact() && !is_given(*index))
     {
-        let (name, left) =
-            (axis.name(), |part: u32| campaign.offered(now, round, cell + part, fixed | 1 << index));
-        let left: Vec<(&str, Left)> = axis.parts().map(|(value, part)| (value, left(part))).collect();
-        let values = |is_listed: fn(&Left) -> bool| {
-            Vec::from_iter(
-                left.iter().filter(|(_, left)| is_listed(left)).map(|(value, _)| value.to_string()),
-            )
+        let name = axis.name();
+        let find = |part: u32| Availability::find(campaign, now, round, cell + part, fixed | 1 << index);
+        let all = Vec::from_iter(axis.parts().map(|(value, part)| (value, find(part))));
+        let values = |is_listed: fn(&Availability) -> bool| {
+            Vec::from_iter(all.iter().filter(|(_, own)| is_listed(own)).map(|(value, _)| value.to_string()))
         };
-        let paused = values(|left| left.unpaused == 0 && left.all > 0);
+        let paused = values(|own| own.left.unpaused == 0 && own.left.all > 0);
         shown.paused.extend((!paused.is_empty()).then(|| (name.into(), paused)));
-        shown.sold_out.insert(name.into(), values(|left| left.unpaused == 0));
+        let closed = values(|own| own.is_closed);
+        shown.closed.extend((!closed.is_empty()).then(|| (name.into(), closed)));
+        let openings = BTreeMap::from_iter(
+            all.iter().filter_map(|(value, own)| Some((value.to_string(), own.opens_at?))),
+        );
+        shown.opens_at.extend((!openings.is_empty()).then(|| (name.into(), openings)));
+        shown.sold_out.insert(name.into(), values(|own| own.left.unpaused == 0 && !own.is_early));
         shown.choices.insert(name.into(), values(|_| true));
-        shown.remaining.insert(name.into(), left.iter().map(|(_, left)| left.unpaused).collect());
+        shown.remaining.insert(name.into(), all.iter().map(|(_, own)| own.left.unpaused).collect());
     }
     drop(state);
     Ok(cacheable_json(&shown))

@@ -14,7 +14,7 @@ use axum::{Extension, extract::State, http::HeaderMap, response::Response};
 use bytes::Bytes;
 use dibs_decide::Claim;
 use dibs_flow::{Arrival, Asked, ClaimOutcome, CommandError, Form, Given, Partition};
-use dibs_model::{CampaignId, Rank, Timestamp, Verdict, Wish};
+use dibs_model::{CampaignId, Opening, Rank, Timestamp, Verdict, Wish};
 use dibs_presses::now_us;
 use dibs_trace::Trace;
 use hyper::{Method, StatusCode, Uri, header};
@@ -371,9 +371,10 @@ fn refused(
         Verdict::NotOpen => {
             let state = partition().state();
             let campaign = state.campaign(id).expect(EXISTS);
-            let round = campaign.round_to_show(decided.unwrap_or_else(|| dibs_flow::now().max(state.now())));
+            let Opening { round, at } =
+                campaign.opening_for(claim, decided.unwrap_or_else(|| dibs_flow::now().max(state.now())));
             Err(Problem::verdict(verdict).with(|members| {
-                members.opens_at = Some(Time(campaign.spec().round_start(round)));
+                members.opens_at = Some(Time(at));
                 members.next_round = (round > 0).then_some(round);
             }))
         }

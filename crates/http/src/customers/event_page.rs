@@ -60,20 +60,28 @@ pub async fn status(State(app): State<Arc<App>>, Path(id): Path<String>) -> Resu
 
 fn status_of(campaign: &Campaign, now: Timestamp, users: Users) -> CampaignStatus {
     let (spec, phase) = (campaign.spec(), campaign.display_phase_at(now));
-    let number = if phase == Phase::SoldOut { spec.round_at(now) } else { campaign.round_to_show(now) };
+    let awaited = campaign.awaited_opening(now);
+    let (number, opens_at) = match (phase, awaited) {
+        (Phase::Scheduled, Some(opening)) => (opening.round, opening.at),
+        _ => {
+            let number =
+                if phase == Phase::SoldOut { spec.round_at(now) } else { campaign.round_to_show(now) };
+            (number, spec.round_start(number))
+        }
+    };
     let mut round = view::round(spec, number);
     // No page must count down to a round that has nothing to give.
     if let Some(round) = round.as_mut().filter(|_| campaign.is_exhausted()) {
         (round.closes_at, round.next_opens_at) = (None, None);
     }
-    if let (Some(round), Phase::SoldOut, Some((_, at))) = (&mut round, phase, campaign.awaited_opening(now)) {
-        round.next_opens_at = Some(Time(at));
+    if let (Some(round), Phase::SoldOut, Some(opening)) = (&mut round, phase, awaited) {
+        round.next_opens_at = Some(Time(opening.at));
     }
     CampaignStatus {
         now: Time(now),
         state: view::campaign_state(phase),
-        opens_at: Time(spec.round_start(number)),
-        remaining: (phase != Phase::Closed).then(|| campaign.left(number).unpaused),
+        opens_at: Time(opens_at),
+        remaining: (phase != Phase::Closed).then(|| campaign.left(now.max(opens_at), number).unpaused),
         redeemable: (spec.max_redemptions > 0)
             .then(|| spec.max_redemptions.saturating_sub(campaign.redeemed())),
         pace_per_minute: spec.pace_per_minute,

@@ -143,7 +143,7 @@ impl WinView {
                 .map(|at| at.min(campaign.valid_until(&win).unwrap_or(at))),
             redemption: campaign.redemption(win.rank).cloned(),
             valid_until: campaign.valid_until(&win),
-            valid_from: Time::if_ever(campaign.spec().valid_from),
+            valid_from: campaign.valid_from(&win).map(Time),
             are_redemptions_stopped: win.status == Status::Won && campaign.are_redemptions_stopped(),
             recall_reason: campaign.recall_reason().filter(|_| campaign.is_recalled(&win)).map(Into::into),
             exceeds_redemptions: win.status == Status::Won && campaign.exceeds_redemptions(win.rank),

@@ -38,6 +38,8 @@ pub struct Limit {
     pub(super) max: Max,
     /// The sum of all counters, if it is the same in every round.
     capacity: Option<u64>,
+    /// The last slot that `max` names, or 0.
+    last_named_slot: u32,
     /// Two keys whose values an object of `max` could name. It counts by the first.
     rivals: Option<[String; 2]>,
 }
@@ -117,6 +119,11 @@ impl Limit {
         }
     }
 
+    /// Whether all later slots have the maximums of this one.
+    pub fn is_constant_from(&self, slot: u32) -> bool {
+        slot > self.last_named_slot
+    }
+
     /// The sum of the maximums of a slot, without restocks.
     pub fn capacity(&self, slot: u32) -> u64 {
         let cells = self.axes.iter().map(|(_, digit)| u64::from(digit.len)).product();
@@ -171,9 +178,14 @@ impl Max {
         }
     }
 
+    fn last_named_slot(&self) -> u32 {
+        let Max::ByValue { axis, values, others } = self else { return 0 };
+        let own = values.keys().next_back().filter(|_| axis.is_none()).copied().unwrap_or(0);
+        values.values().chain([&**others]).map(Max::last_named_slot).fold(own, u32::max)
+    }
+
     pub(super) fn depends_on_time(&self) -> bool {
-        let Max::ByValue { axis, values, others } = self else { return false };
-        axis.is_none() || values.values().chain([&**others]).any(Max::depends_on_time)
+        self.last_named_slot() > 0
     }
 }
 
@@ -235,6 +247,22 @@ impl KeySet<'_> {
                 false => Axis::push(&mut self.axes, name, true, values.into_iter().collect())?,
             }
         }
+        self.check_fact_count()
+    }
+
+    /// A fact that `require` lists is also an axis if only `choice_times` names it.
+    pub(super) fn add_timed_facts(&mut self, times: Option<&Json>) -> Parsed<()> {
+        for condition in self.conditions {
+            let fact = condition.fact();
+            let is_new = times.is_some_and(|times| times.get(fact).is_some()) && self.axis(fact).is_none();
+            if let Some(values) = condition.values().filter(|_| is_new) {
+                Axis::push(&mut self.axes, fact, true, values.iter().cloned().collect())?;
+            }
+        }
+        self.check_fact_count()
+    }
+
+    fn check_fact_count(&self) -> Parsed<()> {
         if self.persons.len().max(self.axes.iter().filter(|axis| axis.is_fact()).count()) > limits::FACTS {
             return Err(format!("they can name {0} facts with listed values and {0} others", limits::FACTS));
         }
@@ -320,8 +348,18 @@ impl KeySet<'_> {
         if matches!(max, Max::Number(0)) {
             return Err("with max 0, nobody could win".into());
         }
-        let mut limit =
-            Limit { per, period, axes, names_user, persons, counts_wins, max, capacity: None, rivals };
+        let mut limit = Limit {
+            per,
+            period,
+            axes,
+            names_user,
+            persons,
+            counts_wins,
+            last_named_slot: max.last_named_slot(),
+            max,
+            capacity: None,
+            rivals,
+        };
         limit.capacity = (!limit.max.depends_on_time()).then(|| limit.capacity(0));
         Ok(limit)
     }

@@ -36,9 +36,19 @@ pub(super) enum Period {
 
 impl Rounds {
     pub(super) fn parse(json: &Json) -> Parsed<Rounds> {
-        // The last four only record how people have written `at`.
-        let known =
-            ["every_seconds", "count", "at", "open_seconds", "periods", "daily", "zone", "from", "days"];
+        // The last five only record how people have written `at`.
+        let known = [
+            "every_seconds",
+            "count",
+            "at",
+            "open_seconds",
+            "periods",
+            "daily",
+            "zone",
+            "from",
+            "days",
+            "weekdays",
+        ];
         let fields = object(json, &known)?;
         let field =
             |name: &str, most: u32| fields.get(name).map(|json| number(json, name, 1..=most)).transpose();

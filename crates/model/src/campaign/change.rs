@@ -39,8 +39,9 @@ impl SpecChange {
     pub fn fixed_setting(&self, spec: &CampaignSpec) -> Option<Setting> {
         let promised = spec.values();
         let with = |changes| self.0.iter().filter(move |(setting, _)| setting.info().changes == changes);
-        let shortened =
-            with(Changes::OnlyLonger).filter(|(setting, new)| is_shorter(new, &promised[setting]));
+        let shortened = with(Changes::OnlyLonger).filter(|(setting, new)| {
+            **setting != Setting::ChoiceTimes && is_shorter(new, &promised[setting])
+        });
         let too_old = with(Changes::FromNextRound).filter(|_| !spec.has(Rule::Corrections));
         with(Changes::UntilOpening).chain(too_old).chain(shortened).map(|(setting, _)| *setting).next()
     }
@@ -57,6 +58,25 @@ impl CampaignSpec {
         let distance = |other: u32| changed.round_start(other).0.abs_diff(self.round_start(round).0);
         distance(round) == 0
             || [round - 1, round + 1].into_iter().all(|other| distance(round) < distance(other))
+    }
+
+    /// Whether a coupon can expire, be reminded of or return at another time than under `before`.
+    pub fn moves_expiries_of(&self, before: &CampaignSpec) -> bool {
+        (
+            self.validity,
+            &self.valid_zone,
+            self.valid_for_round,
+            self.unused_coupons,
+            self.opens_at,
+            &self.allotment,
+        ) != (
+            before.validity,
+            &before.valid_zone,
+            before.valid_for_round,
+            before.unused_coupons,
+            before.opens_at,
+            &before.allotment,
+        )
     }
 
     /// The setting in which `changed` alters the conditions under which people can have pressed by this time.
@@ -92,6 +112,8 @@ impl CampaignSpec {
             Some(Setting::Rounds)
         } else if !after.has_choices_of(before) {
             Some(Setting::Choices)
+        } else if !after.keeps_times_of(before, now) {
+            Some(Setting::ChoiceTimes)
         } else {
             (!after.has_limits_of(before, begun)).then_some(Setting::Limits)
         }

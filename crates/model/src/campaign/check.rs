@@ -37,7 +37,7 @@ impl CampaignSpec {
         if self.validity.until <= self.opens_at {
             return Err(SpecError::Validity);
         }
-        if self.validity.remind_days > 0 && !self.validity.has_end() {
+        if self.validity.remind_days > 0 && !self.validity.has_end() && !self.allotment.has_expiries() {
             return Err(SpecError::Reminder);
         }
         if let CodeSource::Pattern(pattern) = &self.codes {
@@ -45,6 +45,7 @@ impl CampaignSpec {
         }
         self.check_allotment()?;
         self.check_local_validity()?;
+        self.check_times_of_draw()?;
         if self.longest_command() > limits::COMMAND_BYTES && !self.data.is_empty() {
             let problem = "data and the other texts of the campaign are too long together";
             return Err(SpecError::Text { field: "data", problem: problem.into() });
@@ -111,7 +112,10 @@ impl CampaignSpec {
             ),
             (self.valid_for_round && has_own_end, "valid_for_round", "excludes valid_until and valid_days"),
             (
-                self.unused_coupons != UnusedCoupons::Keep && !has_own_end && !self.valid_for_round,
+                self.unused_coupons != UnusedCoupons::Keep
+                    && !has_own_end
+                    && !self.valid_for_round
+                    && !allotment.has_expiries(),
                 "unused_coupons",
                 "needs coupons that end: set valid_for_round, valid_until or valid_days",
             ),
@@ -142,6 +146,29 @@ impl CampaignSpec {
                 field: "valid_from",
                 problem: "must be before the end of the first coupons",
             });
+        }
+        Ok(())
+    }
+
+    /// A value must not open after the start of a draw, because the fastest would get it. It must not expire before the seed.
+    fn check_times_of_draw(&self) -> Result<(), SpecError> {
+        let is_inside_round =
+            |at| at < self.ends_at() && !self.is_before_round(at) && self.round_start(self.round_at(at)) < at;
+        let is_before_seed = |at| {
+            let round = self.round_at(at);
+            self.round_start(round) < at
+                && self.draw_end(round).is_some_and(|end| at <= self.beacon().round_after(end).at)
+        };
+        for (name, value, times) in self.allotment.timed_values().filter(|_| self.draw_seconds > 0) {
+            let why = if is_inside_round(times.opens_at) {
+                "would miss the draw. Let it open with the campaign, or at the start of a round"
+            } else if is_before_seed(times.valid_until) {
+                "would expire before its draw. Set a later valid_until"
+            } else {
+                continue;
+            };
+            let problem = format!("choice_times: {name} {value:?} {why}").into();
+            return Err(SpecError::Text { field: "choice_times", problem });
         }
         Ok(())
     }

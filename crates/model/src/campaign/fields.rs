@@ -153,17 +153,17 @@ impl Field<1> for Option<Zone> {
     }
 }
 
-impl Field<5> for Arc<Allotment> {
+impl Field<6> for Arc<Allotment> {
     fn from_values(
-        [rounds, choices, limits, max_quantity, require]: [Option<Value>; 5],
+        [rounds, choices, limits, max_quantity, require, times]: [Option<Value>; 6],
     ) -> Result<Self, SpecError> {
-        let texts = [plain(rounds)?, plain(choices)?, plain(limits)?, plain(require)?];
+        let texts = [plain(rounds)?, plain(choices)?, plain(limits)?, plain(require)?, plain(times)?];
         Ok(Arc::new(Allotment::new(texts, plain(max_quantity)?)?))
     }
 
-    fn to_values(&self) -> [Option<Value>; 5] {
-        let [rounds, choices, limits, require] = self.texts().map(Value::text);
-        [rounds, choices, limits, Value::Number(self.max_quantity().into()), require].map(Some)
+    fn to_values(&self) -> [Option<Value>; 6] {
+        let [rounds, choices, limits, require, times] = self.texts().map(Value::text);
+        [rounds, choices, limits, Value::Number(self.max_quantity().into()), require, times].map(Some)
     }
 }
 

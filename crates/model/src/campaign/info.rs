@@ -162,7 +162,7 @@ pub enum Changes {
     /// Until an operator closes the campaign.
     UntilClosed,
     /// Always, but after the opening time coupons can only get longer. As a number, 0 is the longest. An object can only get
-    /// more members.
+    /// more members. [`CampaignSpec::broken_promise`](super::CampaignSpec::broken_promise) judges `choice_times`.
     OnlyLonger,
     /// Always.
     Always,

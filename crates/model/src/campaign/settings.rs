@@ -185,6 +185,15 @@ settings! {
             since: Rule::Allotment.since(),
             audience: Audience::Staff,
         }
+        ChoiceTimes {
+            name: "choice_times",
+            help: "Opening, closing and validity of single values, such as {\"course\":{\"full\":{\"opens_at\":\"2027-05-02T10:00:00+09:00\"}}}",
+            kind: Kind::Json,
+            default: EMPTY,
+            changes: Changes::OnlyLonger,
+            since: Rule::ChoiceTimes.since(),
+            audience: Audience::Public,
+        }
     }
 
     /// Source of the coupon codes.

@@ -1,7 +1,16 @@
 //! The times that follow from a definition. Rounds count from 1. A campaign without rounds has the one round 0.
 
 use super::settings::CampaignSpec;
-use crate::Timestamp;
+use crate::{Timestamp, allotment::Times};
+
+/// The start of a period in which claims can win.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Opening {
+    /// Its round.
+    pub round: u32,
+    /// The start of that round, or the later opening of a value.
+    pub at: Timestamp,
+}
 
 impl CampaignSpec {
     /// Whether people can have pressed by this time.
@@ -52,13 +61,30 @@ impl CampaignSpec {
         round + u32::from(waits && self.round_start(round + 1) != Timestamp::NEVER)
     }
 
-    /// The next time after `now` at which the campaign or a round opens.
+    /// The next time after `now` at which the campaign, a round or a value opens.
     pub fn next_opening(&self, now: Timestamp) -> Option<Timestamp> {
         let round = self.allotment.rounds().map_or(0, |_| self.round_at(now) + 1);
-        Some(self.round_start(round)).filter(|start| now < *start && *start != Timestamp::NEVER)
+        let of_value = Some(self.allotment.next_opening(now)).filter(|at| *at < self.ends_at());
+        let starts = of_value.into_iter().chain([self.round_start(round)]);
+        starts.filter(|start| now < *start && *start != Timestamp::NEVER).min()
     }
 
-    /// First time at which a coupon can no longer be redeemed. [`Timestamp::NEVER`] if it always can.
+    /// The opening of a cell with these times that is in effect at `from`, or else its next one. `None` if it never opens again.
+    pub fn opening_from(&self, times: Times, from: Timestamp) -> Option<Opening> {
+        let from = from.max(times.opens_at).max(self.opens_at);
+        let round = self.round_at(from) + u32::from(self.is_before_round(from));
+        let at = self.round_start(round).max(times.opens_at);
+        let end = times.claims_end().min(self.closes_at).min(self.validity.until);
+        (at.max(from) < end).then_some(Opening { round, at })
+    }
+
+    /// Whether `choice_times` lets no value be open from this time on.
+    #[inline]
+    pub fn have_values_closed(&self, now: Timestamp) -> bool {
+        self.allotment.has_times() && self.opening_from(self.allotment.span(), now).is_none()
+    }
+
+    /// First time at which a coupon can no longer be redeemed, apart from the times of its choice. [`Timestamp::NEVER`] if it always can.
     pub fn coupon_end(&self, round: u32, won_at: Timestamp) -> Timestamp {
         if self.valid_for_round {
             self.round_end(round)

@@ -1,5 +1,6 @@
 //! The definition of a campaign and its changes, as people write them. The members are those of the table of settings.
 
+mod choice_times;
 mod effects;
 mod past;
 #[cfg(test)]
@@ -177,7 +178,9 @@ fn with_reminder(change: SpecChange, spec: &CampaignSpec) -> SpecChange {
 fn has_end(values: &SettingValues) -> bool {
     let is_set =
         |setting: Setting| values.get(&setting).is_some_and(|v| Some(v) != setting.info().default.value());
-    is_set(Setting::ValidUntil) || is_set(Setting::ValidDays)
+    is_set(Setting::ValidUntil)
+        || is_set(Setting::ValidDays)
+        || matches!(values.get(&Setting::ChoiceTimes), Some(Value::Text(text)) if choice_times::has_expiry(text))
 }
 
 /// Completes the change that publishes a draft as `spec`. Refuses a draft whose times have passed meanwhile.
@@ -190,6 +193,7 @@ pub(crate) fn with_publication(
         (Setting::ClosesAt, spec.closes_at <= now, "nobody could win"),
         (Setting::Rounds, spec.ends_at() <= now, "nobody could win"),
         (Setting::ValidUntil, spec.validity.until <= now, "no coupon could be used"),
+        (Setting::ChoiceTimes, spec.have_values_closed(now), "nobody could win"),
         (Setting::OpensAt, spec.draw_seconds > 0 && spec.opens_at <= now, "people would miss the draw"),
     ];
     if let Some((setting, _, effect)) = passed.into_iter().find(|(_, has_passed, _)| *has_passed) {
@@ -250,6 +254,10 @@ pub(crate) fn too_late(setting: Setting, spec: &CampaignSpec, is_fixed_by_intake
             "can only change from the next round or period on, if there is one. Each limit and its keys must stay. For the others, use a \
              restock or reduce"
         }
+        (Setting::ChoiceTimes, _) => {
+            "cannot change like this. An opening or closing that has passed stays. A value that has opened or has coupons can only \
+             become valid for longer. Send the times of all values, because a change replaces them"
+        }
         (_, Changes::UntilFirstWin) => {
             "cannot change after the first win or entry. Send the invalid records again with dibs dead-letter replay --transform, \
              and then correct the producer. In a new campaign, the winners could win again"
@@ -285,6 +293,10 @@ pub(crate) fn conflict(wanted: &CampaignSpec, existing: &CampaignSpec) -> Proble
 /// Names the wrong member, so that a form can show the problem beside it.
 fn invalid_field(field: &str, detail: impl ToString) -> Problem {
     Problem::invalid(detail).field(field)
+}
+
+fn invalid_times(why: String) -> Problem {
+    invalid_field("choice_times", format!("choice_times: {why}"))
 }
 
 /// The members of a body. `None` is `null`.
@@ -368,6 +380,9 @@ fn values(members: Members, for_null: fn(Kind) -> Option<Value>) -> Result<Setti
                     rounds::for_log(json).map_err(|why| invalid_field("rounds", format!("rounds: {why}")))?;
                 end_of_days = end;
                 Some(Value::json(&rounds))
+            }
+            Some(Member::Json(json)) if setting == Setting::ChoiceTimes => {
+                Some(Value::json(&choice_times::for_log(json).map_err(invalid_times)?))
             }
             Some(Member::Json(json)) => Some(Value::json(&json)),
             Some(Member::Labels(labels)) => Some(Value::text(joined(&labels)?)),

@@ -14,7 +14,7 @@ use dibs_api::{
 use dibs_flow::now;
 use dibs_model::{
     CampaignSpec, Keys, Rule, Timestamp,
-    allotment::{CounterId, Limit},
+    allotment::{CounterId, Limit, Times},
     limits,
 };
 
@@ -152,7 +152,8 @@ fn duration(seconds: u32) -> String {
 
 /// Time of the first possible win. `None` for at once.
 fn first_opening(spec: &CampaignSpec) -> Option<Timestamp> {
-    Some(spec.round_start(spec.allotment.rounds().map_or(0, |_| 1))).filter(|at| *at != Timestamp(0))
+    Some(spec.round_start(spec.allotment.rounds().map_or(0, |_| 1)).max(spec.allotment.span().opens_at))
+        .filter(|at| *at != Timestamp(0))
 }
 
 /// Whether regular rounds have neither a count nor a closing time.
@@ -161,9 +162,10 @@ fn has_endless_rounds(spec: &CampaignSpec) -> bool {
         && spec.allotment.rounds().is_some_and(|rounds| rounds.count() == limits::ROUNDS)
 }
 
-/// The end of the claims by `closes_at` and the rounds.
+/// The end of the claims by `closes_at`, the rounds and the last value.
 fn planned_end(spec: &CampaignSpec) -> Timestamp {
-    if has_endless_rounds(spec) { Timestamp::NEVER } else { spec.ends_at() }
+    let end = if has_endless_rounds(spec) { Timestamp::NEVER } else { spec.ends_at() };
+    end.min(spec.allotment.span().claims_end())
 }
 
 fn opening(spec: &CampaignSpec) -> PlanStatement {
@@ -303,7 +305,9 @@ fn after_cancel(spec: &CampaignSpec) -> PlanStatement {
 }
 
 fn coupon_end(spec: &CampaignSpec) -> PlanStatement {
-    let (at, days) = (Time::if_ever(spec.validity.until), Some(spec.validity.days).filter(|days| *days > 0));
+    let until = spec.validity.until.min(spec.allotment.span().valid_until);
+    let differs = spec.allotment.timed_values().any(|(.., times)| !times.covers_validity_of(Times::ALWAYS));
+    let (at, days) = (Time::if_ever(until), Some(spec.validity.days).filter(|days| *days > 0));
     let (from, zone) =
         (Time::if_ever(spec.valid_from), spec.valid_zone.as_ref().map(|zone| zone.name().to_owned()));
     let by_days = days.map(|days| match &zone {
@@ -319,11 +323,20 @@ fn coupon_end(spec: &CampaignSpec) -> PlanStatement {
         (None, None) => "Coupons never end.".into(),
     };
     text.extend(from.map(|from| format!(" None can be used before {from}.")));
+    text.extend(differs.then_some(" The times of a choice can shorten this."));
     let ends_with_round = spec.valid_for_round.then_some(true);
     state(
         Kind::CouponEnd,
         text,
-        Value { at, days, ends_with_round, valid_from: from, valid_zone: zone, ..Value::default() },
+        Value {
+            at,
+            days,
+            ends_with_round,
+            valid_from: from,
+            valid_zone: zone,
+            differs_by_choice: differs.then_some(true),
+            ..Value::default()
+        },
     )
 }
 

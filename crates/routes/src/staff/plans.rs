@@ -187,14 +187,15 @@ impl CheckedChange {
         let (broken_promise, is_over) = write.campaign(id.as_str(), |campaign| {
             (
                 campaign.broken_promise(&after, now()),
-                !campaign.is_closed() && campaign.have_coupons_ended(now()),
+                !campaign.is_closed()
+                    && (campaign.have_coupons_ended(now()) || before.have_values_closed(now())),
             )
         })?;
         if change.has(Setting::Limits) && broken_promise.is_none() {
             write.campaign(id.as_str(), |campaign| check_reductions(campaign, &after))??;
         }
         // Its unused codes may have moved to another campaign.
-        if is_over && now() < after.validity.until.min(after.ends_at()) {
+        if is_over && now() < after.validity.until.min(after.ends_at()) && !after.have_values_closed(now()) {
             check_codes(&write.app, &id, &CampaignSpec { stock, ..after.clone() })?;
         }
         let is_published = before.draft && !after.draft;
@@ -341,7 +342,9 @@ fn applied(
     wanted: &CampaignSpec,
 ) -> Done {
     let (now, is_changed) = (now(), result != ApplyResult::Unchanged);
-    let is_over = |spec: &CampaignSpec| !spec.draft && spec.ends_at().min(spec.validity.until) <= now;
+    let is_over = |spec: &CampaignSpec| {
+        !spec.draft && (spec.ends_at().min(spec.validity.until) <= now || spec.have_values_closed(now))
+    };
     let ends_now = is_over(wanted) && !earlier.is_some_and(is_over);
     let opens_now =
         wanted.has_begun(now) && !is_over(wanted) && !earlier.is_some_and(|spec| spec.has_begun(now));

@@ -32,7 +32,7 @@ pub(super) fn hold_against_claims(state: &State) {
     let campaign = state.campaign("c").unwrap();
     let (spec, phase) = (campaign.spec(), campaign.display_phase_at(now));
     assert_eq!(phase == Phase::Open, claim_all(&state, now, &Keys::new()) > 0, "it shows {phase:?}");
-    if matches!(phase, Phase::Scheduled | Phase::Closed) {
+    if phase == Phase::Closed || spec.is_before_round(now) {
         return;
     }
     // The numbers are exact if of any two limits, one has all keys of the other.
@@ -57,8 +57,10 @@ pub(super) fn hold_against_claims(state: &State) {
             .zip(spec.allotment.axes())
             .filter_map(|(index, axis)| Some((1 << index, axis.part(Some(fixed.get(axis.name())?)).ok()?)));
         let (bits, cell) = axes.fold((0, 0), |(bits, cell), (bit, part)| (bits | bit, cell + part));
-        let (shown, won) =
-            (campaign.left_with(spec.round_at(now), cell, bits).unpaused, claim_all(&state, now, &fixed));
+        let (shown, won) = (
+            campaign.left_with(now, spec.round_at(now), cell, bits).unpaused,
+            claim_all(&state, now, &fixed),
+        );
         assert!(
             shown == won || !nests && won > 0 && shown > won,
             "{fixed:?}: it shows {shown}, and gives {won}"
@@ -68,14 +70,17 @@ pub(super) fn hold_against_claims(state: &State) {
     let is_still = campaign.pending_units() == 0
         && spec.unused_coupons == dibs_model::UnusedCoupons::Keep
         && spec.validity.until == Timestamp::NEVER;
-    if phase == Phase::SoldOut
+    if matches!(phase, Phase::SoldOut | Phase::Scheduled)
         && is_still
         && campaign.stopped_parts().all(|(_, stop)| stop == dibs_decide::Stop::Closed)
     {
         let starts = (spec.round_at(now) + 1..)
             .map(|round| spec.round_start(round))
             .take_while(|at| *at != Timestamp::NEVER);
+        let of_values =
+            spec.allotment.timed_values().map(|(.., times)| times.opens_at).filter(|at| now < *at);
+        let starts = std::collections::BTreeSet::from_iter(starts.chain(of_values));
         let first = starts.into_iter().find(|at| claim_all(&state, *at, &Keys::new()) > 0);
-        assert_eq!(campaign.awaited_opening(now).map(|(_, at)| at), first);
+        assert_eq!(campaign.awaited_opening(now).map(|opening| opening.at), first);
     }
 }

@@ -3,6 +3,7 @@
 mod brakes;
 mod grants;
 mod pace;
+mod times;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -171,8 +172,8 @@ impl Twin {
     }
 
     fn win(&mut self, asked: Asked) -> u32 {
-        let (round_end, is_first) = (self.round_end(self.round), self.first_queued().is_none());
-        let end = if self.create["valid_for_round"] == true { round_end } else { self.valid_until() };
+        let is_first = self.first_queued().is_none();
+        let end = self.expiry(&asked);
         self.wins.push(TwinWin {
             asked,
             status: Status::Queued,
@@ -197,9 +198,7 @@ impl Twin {
         if self.begun() != self.round || self.now >= self.valid_until() || self.have_wins_ended() {
             return;
         }
-        while let Some(place) = self.waitlist.iter().position(|asked| {
-            self.stop(&asked.keys).is_none() && self.full(asked).iter().all(|(_, limit)| is_personal(limit))
-        }) {
+        while let Some(place) = self.waitlist.iter().position(|asked| self.can_be_served(asked)) {
             let asked = self.waitlist.remove(place);
             self.reached.extend((place > 0).then_some("a claim that is passed"));
             if self.full(&asked).is_empty() {
@@ -213,6 +212,7 @@ impl Twin {
     }
 
     fn catch_up(&mut self) {
+        self.end_expired_places();
         let (is_new_round, returns) = (self.begun() > self.round, self.create["unused_coupons"] != "keep");
         while is_new_round && self.expire_first() {}
         for win in &mut self.wins {
@@ -294,12 +294,13 @@ impl Twin {
             }
             _ if self.wins.iter().any(|win| has_key(&win.asked) || is_repeated(win)) => "already_won",
             _ if self.left.iter().any(has_key) => "cancelled",
-            _ if self.is_over() || self.now >= self.valid_until() => "closed",
-            _ if is_between => "not_open",
+            _ if self.is_over() || self.now >= self.valid_until() || self.has_closed(&asked) => "closed",
+            _ if is_between || self.now < self.latest(&asked, "opens_at") => "not_open",
             Some(own) if has_key(own) && has_same_wish(own) => "waitlisted",
             Some(own) if has_key(own) => "idempotency_key_reused",
             _ if stop == Some(false) => "paused",
             _ if full.iter().any(|(_, limit)| is_personal(limit)) => "limit_reached",
+            _ if self.has_zero_limit(&asked) && self.next_round(&asked).is_some() => "not_open",
             _ if stop == Some(true) => "sold_out",
             _ if full.is_empty() => {
                 assert_eq!(verdict, Verdict::Won { rank: self.win(asked) });
@@ -326,16 +327,7 @@ impl Twin {
             None => panic!("{shortage:?} names a counter that has room"),
         };
         assert_eq!((u64::from(shortage.max), u64::from(shortage.left)), (max, max.saturating_sub(used)));
-        let helps = |round: &i64| {
-            let next = Asked {
-                keys: asked.keys.clone().into_iter().chain(time_keys(*round)).collect(),
-                ..asked.clone()
-            };
-            self.stop(&next.keys) != Some(true)
-                && full.iter().all(|(_, limit)| !next.has_same(asked, &keys_of(limit)))
-        };
-        let next_round = (self.round + 1..=self.number("/campaign_rounds/count")).find(helps);
-        assert_eq!(i64::from(shortage.next_round), next_round.unwrap_or(0));
+        assert_eq!(i64::from(shortage.next_round), self.next_round(asked).unwrap_or(0));
     }
 
     fn latest_win(&self, user: &str) -> Option<usize> {
@@ -410,9 +402,11 @@ impl Twin {
         let used: u64 =
             self.wins.iter().filter(|win| win.status == Status::Redeemed).map(|win| win.asked.quantity).sum();
         let (most, from) = (self.number("/max_redemptions") as u64, self.number("/campaign_valid_from"));
+        let from = self.wins.get(index).map_or(from, |win| from.max(self.latest(&win.asked, "valid_from")));
         let Some(win) = self.wins.get_mut(index) else { return "no_such_win" };
         match win.status {
-            Status::Won | Status::Expired if win.is_issued && win.end <= self.now => "coupon_expired",
+            Status::Expired if win.is_issued => "coupon_expired",
+            Status::Won if win.end <= self.now => "coupon_expired",
             Status::Won if self.now < from => "not_yet_valid",
             Status::Won if most > 0 && used + win.asked.quantity > most => {
                 self.reached.insert("the last redemption");
@@ -498,6 +492,7 @@ impl Twin {
                         .chain(terms.facts.iter())
                         .all(|(name, value)| own.asked.keys[name] == value)
             );
+            assert_eq!(campaign.valid_until(&win).map_or(i64::MAX, |end| end.0), own.end);
             assert!(campaign.confirm_by(win.rank).is_none_or(|deadline| deadline.0 == own.deadline));
         }
         for (place, asked) in self.waitlist.iter().enumerate() {

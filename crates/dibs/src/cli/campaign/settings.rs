@@ -93,6 +93,9 @@ fn change_option(setting: Setting) -> Arg {
         Changes::FromNextRound => " [after the opening: from the next round on]",
         Changes::UntilFirstWin => " [until the first win]",
         Changes::UntilClosed => " [until you close the campaign]",
+        Changes::OnlyLonger if setting == Setting::ChoiceTimes => {
+            " [after a value opens: only its closing, and a longer validity]"
+        }
         Changes::OnlyLonger if info.kind == Kind::Object => " [after the opening: only more fields]",
         Changes::OnlyLonger if setting == Setting::MaxRedemptions => " [after the opening: only more]",
         Changes::OnlyLonger => " [after the opening: only longer]",

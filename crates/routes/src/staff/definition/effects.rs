@@ -8,7 +8,7 @@ use dibs_model::{
     allotment::{Limit, Rounds},
 };
 
-use super::invalid_field;
+use super::{choice_times, invalid_field, invalid_times};
 use crate::wire::problem::Problem;
 
 /// Refuses settings that are unclear or that contradict each other. A campaign that has them already keeps them.
@@ -21,6 +21,7 @@ pub(super) fn check_meaning(
     if let Some(why) = spec.allotment.limits().iter().find_map(Limit::ambiguity).filter(|_| is_new) {
         return Err(invalid_field("limits", format!("limits: {why}")));
     }
+    choice_times::check(spec, before, now).map_err(invalid_times)?;
     if before.is_some_and(|before| before.has_begun(now)) {
         return Ok(());
     }
@@ -91,6 +92,13 @@ impl Changed<'_> {
             {
                 "valid_days ends every coupon earlier. Change it too"
             }
+            Setting::ValidUntil
+                if spec.validity.until > before.validity.until
+                    && spec.allotment.span().valid_until <= before.validity.until =>
+            {
+                "choice_times ends every coupon earlier. Change it too"
+            }
+            Setting::ChoiceTimes => return self.why_times_are_idle(),
             Setting::ValidDays if self.keeps_coupon_ends() => {
                 "valid_until ends every coupon earlier. Change it too"
             }
@@ -148,6 +156,22 @@ impl Changed<'_> {
                 format!("the last round ends at {}. A longer campaign needs more rounds", Time(end))
             }
             _ => format!("the coupons end at {}. Change valid_until too", Time(end)),
+        })
+    }
+
+    fn why_times_are_idle(self) -> Option<String> {
+        let Changed { spec, before, .. } = self;
+        spec.allotment.timed_values().find_map(|(name, value, new)| {
+            let old = before.allotment.times_of_value(name, value)?;
+            let is_idle = |cap, old, new| cap <= old && old < new && new != Timestamp::NEVER;
+            let field = if is_idle(spec.validity.until, old.valid_until, new.valid_until) {
+                "valid_until"
+            } else if is_idle(spec.closes_at, old.closes_at, new.closes_at) {
+                "closes_at"
+            } else {
+                return None;
+            };
+            Some(format!("the campaign's {field} is earlier than that of {name} {value:?}. Change it too"))
         })
     }
 

@@ -60,6 +60,7 @@ fn values_of(setting: Setting) -> Option<BoxedStrategy<Json>> {
         | Setting::Note
         | Setting::Labels
         | Setting::Data
+        | Setting::ChoiceTimes
         | Setting::OfferSeconds
         | Setting::PacePerMinute => None,
         _ => {

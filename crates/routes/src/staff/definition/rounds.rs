@@ -1,5 +1,7 @@
 //! The times of rounds as people write them. The log has a list in ms, because `decide` knows no time zones.
 
+use std::collections::BTreeSet;
+
 use dibs_model::{Timestamp, limits::ROUNDS};
 use jiff::civil::{Date, Time};
 use serde::Deserialize;
@@ -8,7 +10,8 @@ use serde_json::Value;
 /// Longest `days` (10 years).
 const DAYS: usize = 3_660;
 /// The fields of `Daily`. The log keeps them beside its list.
-pub(super) const FIELDS: [&str; 4] = ["daily", "zone", "from", "days"];
+pub(super) const FIELDS: [&str; 5] = ["daily", "zone", "from", "days", "weekdays"];
+const WEEKDAYS: [&str; 7] = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
 
 /// The same local times on each day.
 #[derive(Deserialize)]
@@ -17,6 +20,7 @@ struct Daily {
     zone: String,
     from: String,
     days: usize,
+    weekdays: Option<Vec<String>>,
 }
 
 /// Turns `at` and `daily` into the list of the log. The model checks the rest. Also returns the end of daily rounds whose last one would
@@ -52,7 +56,8 @@ fn listed_times(at: &Value) -> Result<Vec<i64>, String> {
 }
 
 impl Daily {
-    /// The start of each round, and of one more. A time that the clocks skip comes so much later. Of a time that occurs twice, the first counts.
+    /// The start of each round, and the first time of the day after `days`. A time that the clocks skip comes so much later, and
+    /// merges with a round that starts then. Of a time that occurs twice, the first counts.
     fn times(&self) -> Result<Vec<i64>, String> {
         let zone = dibs_api::zone(&self.zone)?;
         let from: Date = self.from.parse().map_err(|_| "from must be a date, such as 2027-05-01")?;
@@ -72,13 +77,26 @@ impl Daily {
             .collect::<Option<_>>()
             .ok_or("daily must have times such as 10:00")?;
         times.sort();
-        let days = from.series(jiff::Span::new().days(1));
-        let local = days.flat_map(|day| times.iter().map(move |time| day.to_datetime(*time)));
-        local
-            .take(self.days * times.len() + 1)
-            .map(|time| {
-                zone.to_timestamp(time).map(|at| at.as_millisecond()).map_err(|error| error.to_string())
-            })
-            .collect()
+        if !times.is_sorted_by(|a, b| a < b) {
+            return Err("daily has a time twice".into());
+        }
+        let dates = self.dates(from)?;
+        let after = from.saturating_add(jiff::Span::new().days(self.days as i64)).to_datetime(times[0]);
+        let local = dates.iter().flat_map(|day| times.iter().map(|time| day.to_datetime(*time)));
+        let starts = local.chain([after]).map(|time| zone.to_timestamp(time).map(|at| at.as_millisecond()));
+        starts.collect::<Result<BTreeSet<i64>, _>>().map(Vec::from_iter).map_err(|error| error.to_string())
+    }
+
+    /// The days that have rounds.
+    fn dates(&self, from: Date) -> Result<Vec<Date>, String> {
+        if let Some(unknown) = self.weekdays.iter().flatten().find(|day| !WEEKDAYS.contains(&day.as_str())) {
+            return Err(format!("weekdays has {unknown:?}. Use {}", WEEKDAYS.join(", ")));
+        }
+        let is_listed = |date: &Date| {
+            let name = WEEKDAYS[date.weekday().to_monday_zero_offset() as usize];
+            self.weekdays.as_ref().is_none_or(|days| days.iter().any(|day| day == name))
+        };
+        let dates = Vec::from_iter(from.series(jiff::Span::new().days(1)).take(self.days).filter(is_listed));
+        if dates.is_empty() { Err("none of the days is one of weekdays".into()) } else { Ok(dates) }
     }
 }

@@ -261,6 +261,10 @@ fn every_recipe_accepts_a_draw() {
         let mut definition: Json = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
         definition.as_object_mut().unwrap().remove("page");
         definition["draw_seconds"] = 10.into();
+        // Each opening needs a round for its draw.
+        if definition["id"] == "marathon" {
+            definition["rounds"] = json!({"every_seconds": 86_400, "count": 3});
+        }
         if definition["rounds"].is_null() {
             definition.as_object_mut().unwrap().entry("opens_at").or_insert("2030-01-01T00:00:00Z".into());
         }

@@ -26,7 +26,13 @@ pub(super) fn in_times(
     let at = |time| Value { at: Some(Time(time)), ..Value::default() };
     let mut found = Vec::new();
     if end.min(until) <= now {
-        let field = if end == spec.closes_at { "closes_at" } else { "rounds" };
+        let field = if end == spec.closes_at {
+            "closes_at"
+        } else if end == spec.ends_at() {
+            "rounds"
+        } else {
+            "choice_times"
+        };
         let field = if until < end { "valid_until" } else { field };
         let text =
             format!("The end in {field} is in the past ({}), so nobody can win.", Time(end.min(until)));
@@ -105,8 +111,9 @@ pub(super) fn in_personal_settings(spec: &CampaignSpec) -> Vec<PlanStatement> {
 
 /// The settings that only a redemption through Dibs obeys.
 pub(super) fn with_checkout_in_shop(spec: &CampaignSpec) -> impl Iterator<Item = PlanStatement> {
-    let settings =
-        [("valid_from", spec.valid_from != Timestamp::NEVER), ("max_redemptions", spec.max_redemptions > 0)];
+    let starts_later = spec.valid_from != Timestamp::NEVER
+        || spec.allotment.timed_values().any(|(.., times)| times.valid_from > Timestamp(0));
+    let settings = [("valid_from", starts_later), ("max_redemptions", spec.max_redemptions > 0)];
     settings.into_iter().filter(|(_, is_set)| *is_set).map(|(field, _)| {
         let text = format!(
             "Your checkout uses coupons in your own table, where Dibs cannot enforce {field}. Check it there."

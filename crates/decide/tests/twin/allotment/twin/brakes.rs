@@ -76,17 +76,24 @@ impl Twin {
         let mut changed = self.create.clone();
         for (setting, value) in change.values() {
             let SettingValue::Text(json) = value else { unreachable!("it is JSON") };
-            changed[if *setting == Setting::Choices { "campaign_choices" } else { "campaign_limits" }] =
-                json.parse().unwrap();
+            let prefix = if *setting == Setting::ChoiceTimes { "" } else { "campaign_" };
+            changed[format!("{prefix}{}", setting.name())] = json.parse().unwrap();
         }
-        if self.is_over() {
+        if self.is_over() && !change.has(Setting::ChoiceTimes) {
             return "closed";
         }
-        if Command::decode(changed.to_string().as_bytes()).is_err() || !self.keeps_the_past(&changed) {
+        if Command::decode(changed.to_string().as_bytes()).is_err()
+            || !self.keeps_the_past(&changed)
+            || !self.keeps_times(&changed)
+        {
             return "conflict";
         }
         self.reached.extend((changed != self.create && !self.wins.is_empty()).then_some("a correction"));
+        self.reached.extend((changed["choice_times"] != self.create["choice_times"]).then_some("new times"));
         self.create = changed;
+        for index in 0..self.wins.len() {
+            self.wins[index].end = self.expiry(&self.wins[index].asked);
+        }
         self.serve();
         "done"
     }

@@ -24,17 +24,15 @@ impl Twin {
             asked.keys.extend(nobody.into_iter().chain([("user".into(), user.into())]));
         }
         (asked.key, asked.number) = (String::new(), self.claims);
-        let is_for_round = self.create["valid_for_round"] == true;
-        let end = if is_for_round {
-            self.round_end(asked.keys["round"].parse().unwrap())
-        } else {
-            self.valid_until()
-        };
+        // An invalid wish has no times.
+        let mut timed = asked.clone();
+        timed.keys.retain(|name, _| name == "round" || self.is_valid(&asked));
+        let end = self.expiry(&timed);
         let rivals = self.waitlist.iter().filter(|other| other.has_same(&asked, &["store", "item"]));
         let passes = rivals.take_while(|other| !other.is_of(user)).count() > 0 && !grant.skips_waitlist;
         let is_full = || !grant.adds_unit && self.full(&asked).iter().any(|(_, limit)| !is_personal(limit));
         match old {
-            _ if end <= self.now => return "closed",
+            _ if end <= self.now.max(self.latest(&timed, "valid_from")) => return "closed",
             None if !self.is_valid(&asked) => return "invalid_wish",
             _ if self.exceeds_limit_of_user(&asked, old) => return "limit_reached",
             None if is_full() => return "sold_out",

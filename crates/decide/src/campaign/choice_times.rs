@@ -1,0 +1,73 @@
+//! Values with their own opening and closing (docs/decisions/0051).
+
+use alloc::vec::Vec;
+
+use dibs_model::{Allotment, Timestamp, Verdict, allotment::Times};
+
+use super::Campaign;
+use crate::{encoding::encode_fields, winners::Win};
+
+/// How far the log has followed the openings, closings and expiries of values.
+#[derive(Default)]
+pub(super) struct Boundaries {
+    passed: Option<Timestamp>,
+}
+
+encode_fields!(Boundaries { passed });
+
+impl Campaign {
+    /// The times of the choice of a win.
+    pub(super) fn times_of(&self, win: &Win<'_>) -> Times {
+        self.share(win).map_or(Times::ALWAYS, |share| self.spec().allotment.times_of(share.cell))
+    }
+
+    /// The verdict for a claim outside the times of its cell.
+    pub(super) fn refusal_by_times(&self, cell: u32, now: Timestamp) -> Option<Verdict> {
+        let spec = Some(self.spec()).filter(|spec| spec.allotment.has_times())?;
+        match spec.opening_from(spec.allotment.times_of(cell), now) {
+            Some(opening) => (now < opening.at).then_some(Verdict::NotOpen),
+            None => Some(Verdict::Closed),
+        }
+    }
+
+    pub(super) fn has_cell_expired(&self, cell: u32, now: Timestamp) -> bool {
+        self.spec().allotment.times_of(cell).valid_until <= now
+    }
+
+    /// When the next value opens, closes or expires. None is due while claims wait for a draw, because its list must stay.
+    pub(super) fn next_boundary(&self) -> Timestamp {
+        let spec = self.spec();
+        if !spec.allotment.has_times() || spec.draft || self.is_closed() || self.is_held_by_draw() {
+            return Timestamp::NEVER;
+        }
+        spec.allotment.next_boundary(self.boundaries.passed.unwrap_or(Timestamp(0)))
+    }
+
+    /// Ends the waitlists of expired values, so that their users can wait for another one.
+    pub(super) fn pass_boundaries(&mut self, now: Timestamp) {
+        if now < self.next_boundary() {
+            return;
+        }
+        self.boundaries.passed = Some(now);
+        for shape in
+            Vec::from_iter(self.waitlist.shapes().filter(|shape| self.has_cell_expired(shape.cell, now)))
+        {
+            while let Some(user) = self.waitlist.first(shape).map(|(_, claim)| claim.user.clone()) {
+                self.leave_waitlist(&user);
+            }
+        }
+    }
+
+    /// Whether new times shorten a coupon that was granted or recovered before its value opens.
+    pub(super) fn shortens_early_coupon(&self, new: &Allotment, now: Timestamp) -> bool {
+        let old = &self.spec().allotment;
+        let is_shortened = |cell: u32| {
+            let times = old.times_of(cell);
+            now < times.opens_at
+                && new.cell_from(old, cell).is_some_and(|cell| !new.times_of(cell).covers_validity_of(times))
+        };
+        old.has_times()
+            && **old != *new
+            && self.wins_after(0).filter_map(|win| self.share(&win)).any(|share| is_shortened(share.cell))
+    }
+}

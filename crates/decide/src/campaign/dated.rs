@@ -1,0 +1,86 @@
+//! Reminders and returns of *dated* wins, whose choice has its own expiry.
+//!
+//! Other wins expire in the order of the log, so a cursor is enough for them. Dated wins need queues that are sorted by time.
+
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    vec::Vec,
+};
+
+use dibs_model::{Rank, Timestamp, UnusedCoupons, Validity};
+
+use super::Campaign;
+use crate::encoding::encode_fields;
+
+#[derive(Default)]
+pub(super) struct Dated {
+    /// Each dated win, with the expiry whose reminder was due. A win stays here if a change removes its expiry.
+    wins: BTreeMap<Rank, Option<Timestamp>>,
+    reminders: BTreeSet<(Timestamp, Rank)>,
+    returns: BTreeSet<(Timestamp, Rank)>,
+}
+
+encode_fields!(Dated { wins, reminders, returns });
+
+impl Dated {
+    pub(super) fn contains(&self, rank: Rank) -> bool {
+        self.wins.contains_key(&rank)
+    }
+
+    pub(super) fn next_reminder(&self) -> Timestamp {
+        self.reminders.first().map_or(Timestamp::NEVER, |(at, _)| *at)
+    }
+
+    pub(super) fn next_return(&self) -> Timestamp {
+        self.returns.first().map_or(Timestamp::NEVER, |(at, _)| *at)
+    }
+
+    pub(super) fn pop_return(&mut self, now: Timestamp) -> Option<Rank> {
+        pop_due(&mut self.returns, now)
+    }
+}
+
+fn pop_due(queue: &mut BTreeSet<(Timestamp, Rank)>, now: Timestamp) -> Option<Rank> {
+    queue.first().filter(|(at, _)| *at <= now)?;
+    queue.pop_first().map(|(_, rank)| rank)
+}
+
+impl Campaign {
+    /// Schedules the reminder and the return of a new win, if it is dated.
+    pub(super) fn add_if_dated(&mut self, rank: Rank) {
+        if self.spec().allotment.has_times()
+            && self.winners.get(rank).is_some_and(|win| self.times_of(&win).valid_until != Timestamp::NEVER)
+        {
+            self.dated.wins.insert(rank, None);
+            self.schedule_dated(rank);
+        }
+    }
+
+    pub(super) fn schedule_dated(&mut self, rank: Rank) {
+        let win = self.winners.get(rank).expect("a dated win exists");
+        let Some(until) = self.valid_until(&win).filter(|_| win.status.is_live()) else { return };
+        let validity = Validity { until, ..self.spec().validity };
+        let reminder = validity.reminder(self.won_at(&win), self.spec().valid_zone.as_ref());
+        if reminder != Timestamp::NEVER && self.dated.wins[&rank] != Some(until) {
+            self.dated.reminders.insert((reminder, rank));
+        }
+        if self.spec().unused_coupons != UnusedCoupons::Keep {
+            self.dated.returns.insert((until, rank));
+        }
+    }
+
+    /// Rebuilds the queues after a change of the definition.
+    pub(super) fn reschedule_dated(&mut self) {
+        self.dated.reminders.clear();
+        self.dated.returns.clear();
+        for rank in Vec::from_iter(self.dated.wins.keys().copied()) {
+            self.schedule_dated(rank);
+        }
+    }
+
+    pub(super) fn pop_dated_reminder(&mut self, now: Timestamp) -> Option<Rank> {
+        let rank = pop_due(&mut self.dated.reminders, now)?;
+        self.dated.wins.insert(rank, self.valid_until(&self.winners.get(rank)?));
+        Some(rank)
+    }
+}
