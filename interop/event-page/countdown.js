@@ -1,12 +1,11 @@
 // The clock of the event page behind nginx, with the cache rules of deploy/nginx.conf.
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { clientScript, freePort } from './customer-kit.js';
+import { clientScript, look } from './customer-kit.js';
 import { equal, open, serve, test } from './kit.js';
+import { startNginx } from './nginx.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'dibs-countdown-'));
 const server = await serve(
@@ -14,32 +13,7 @@ const server = await serve(
   '0123456789abcdef0123456789abcdef',
 );
 
-async function startNginx() {
-  const [rules] = /location ~ \^\/coupons\/[^}]+}/.exec(readFileSync(process.env.NGINX_CONF, 'utf8'));
-  const port = await freePort();
-  const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path temp;`);
-  writeFileSync(
-    join(folder, 'nginx.conf'),
-    `daemon off; master_process off; pid nginx.pid; events {}
-    http {
-      access_log off; ${temporary.join(' ')}
-      proxy_cache_path cache keys_zone=dibs:1m;
-      upstream dibs_customers { server ${new URL(server.url).host}; }
-      server {
-        listen 127.0.0.1:${port};
-        proxy_set_header X-User kim;
-        location ^~ /coupons/ { proxy_pass http://dibs_customers/; ${rules} }
-      }
-    }`,
-  );
-  const nginx = spawn('/usr/sbin/nginx', ['-p', folder, '-c', 'nginx.conf', '-e', 'stderr'], { stdio: 'inherit' });
-  process.on('exit', () => nginx.kill());
-  const url = `http://127.0.0.1:${port}/coupons/`;
-  while (!(await fetch(url).catch(() => false))) equal(nginx.exitCode, null, 'exit code of nginx');
-  return { nginx, url };
-}
-
-const { nginx, url } = await startNginx();
+const { url, stop } = await startNginx(server, { user: 'kim' });
 const later = (seconds) => new Date(Date.now() + seconds * 1_000).toISOString();
 const script = await clientScript(server);
 writeFileSync(join(folder, 'dibs.mjs'), script);
@@ -74,7 +48,6 @@ async function visit(campaign) {
   return page;
 }
 const scheduled = (page) => page.locator('dibs-button[data-state=scheduled]').waitFor();
-const look = (page) => page.evaluate(() => document.querySelector('dibs-button').client.status());
 const lateness = (page) => page.evaluate(() => Date.now() - document.querySelector('dibs-button').client.now());
 // Moves the running time of a page, which stops while a device sleeps.
 const shift = (page, ms) =>
@@ -132,6 +105,5 @@ await test('the cache sends no compressed file to a client that cannot read it',
   equal([await encoding('gzip'), await encoding('identity')], ['gzip', null]);
 });
 
-nginx.kill();
-await Promise.all([once(nginx, 'exit'), server.stop()]);
+await Promise.all([stop(), server.stop()]);
 rmSync(folder, { recursive: true });

@@ -847,7 +847,10 @@ await test('a server that cannot know its users offers no button', async () => {
 
 await import('./draw.js');
 await import('./login.js');
+await import('./login-rush.js');
 await import('./people.js');
+await import('./queue.js');
+await import('./choice-times.js');
 await import('./walk.js');
 
 // The client needs no browser.

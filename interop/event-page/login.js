@@ -1,46 +1,30 @@
 // The way from a link to a coupon: the trip to the shop's login, personal links, and what a phone remembers.
-import { once } from 'node:events';
-import { createServer } from 'node:http';
-import { jwt, newPhone, REFUSALS, serveWithLogin, state } from './customer-kit.js';
+import {
+  expire,
+  jwt,
+  look,
+  mockLogin,
+  newPhone,
+  phoneWithClock,
+  REFUSALS,
+  serveWithLogin,
+  state,
+} from './customer-kit.js';
 import { equal, inspect, open, serve, test } from './kit.js';
 import { create, inMs, KEY, press, see } from './staff-kit.js';
 
-// The shop's login. It notes each `return_to`, and returns the customer with the next token.
-const shop = { trips: [], token: () => jwt('kim') };
-const login = createServer((request, response) => {
-  const back = new URL(request.url, 'http://shop').searchParams.get('return_to');
-  if (!back) return response.writeHead(404).end();
-  shop.trips.push(back);
-  response.writeHead(303, { location: `${back}#token=${shop.token()}` }).end();
-}).listen(0, '127.0.0.1');
-await once(login, 'listening');
-const PAGE = { benefit: '라떼 1잔', sign_in_page: `http://127.0.0.1:${login.address().port}/sign-in?from=event` };
+const shop = await mockLogin();
+const PAGE = { benefit: '라떼 1잔', sign_in_page: `http://127.0.0.1:${shop.port}/sign-in?from=event` };
 
 const server = await serveWithLogin();
 const STORES = { choices: { store: ['성수점', '연남점'] } };
 await create(server, { id: 'other', stock: 9, ...STORES }, PAGE);
 const code = (page) => page.locator('.code').innerText();
-const look = (page) => page.evaluate(() => document.querySelector('dibs-button').client.status());
 const link = (page, name) => page.getByRole('link', { name, exact: true });
 
 async function visit(address, context, { url } = server) {
   shop.trips.length = 0;
   return open(`${url}/e/${address}`, { context: context ?? (await newPhone()), ignore: REFUSALS });
-}
-
-// A phone that renews its token 90 s before an opening, and whose time the test can move.
-async function phoneWithClock() {
-  const context = await newPhone();
-  await context.addInitScript(() => (Math.random = () => 0));
-  await context.clock.install();
-  return context;
-}
-
-// The server refuses the page's tokens from now on, as it does a minute after their end.
-async function expire(page, token) {
-  const isOld = (route) => route.request().headers().authorization === `Bearer ${token}`;
-  const headers = { authorization: `Bearer ${jwt('kim', -3_600)}` };
-  await page.route('**/claims{,/me}', (route) => route.fallback(isOld(route) ? { headers } : {}));
 }
 
 await test('the login returns a customer to the same event, choice and language', async () => {
@@ -266,5 +250,5 @@ await test('only an old browser is told that it is old', async () => {
   await page.finish();
 });
 
-login.close();
+shop.close();
 await server.stop();

@@ -133,7 +133,7 @@ await test('a page claims no order, no arrival and no loss that it does not know
   await (await winner('one'))[0].finish();
   const stranger = await visit(at('one'), await newPhone());
   await state(stranger, 'user_unknown');
-  await see(stranger, '로그인이 필요해요');
+  await see(stranger, '쿠폰이 있다면 로그인하고 볼 수 있어요');
   await stranger.finish();
   await server.api('campaigns/one/claims/kim/cancel', {});
   const page = await visit(at('one', `#token=${jwt('lee')}`), await newPhone());

@@ -16,7 +16,8 @@ export async function readScene() {
       .join('\n'),
     actions: all('[data-do]').map((part) => part.dataset.do),
     links: all('a').map((part) => part.href),
-    choices: all('.choice').map(({ firstChild: { name, value, checked, disabled } }) => ({
+    choices: all('.choice').map(({ firstChild: { name, value, checked, disabled }, children }) => ({
+      note: children[2]?.textContent,
       name,
       value,
       checked,
@@ -56,10 +57,23 @@ const isSignedOut = ({ user }) => !user;
 const isChosenGone = ({ gone }, { choices }) =>
   gone.some((choice) => choices.every(({ checked, name, value }) => !checked || choice[name] === value));
 
+const timeOf = ({ times }, { name, value }, field) => Date.parse(times?.[name]?.[value]?.[field]);
+const hasClosed = (truth, one) => ['closes_at', 'valid_until'].some((field) => timeOf(truth, one, field) <= truth.now);
+const opensLater = (truth, one) => timeOf(truth, one, 'opens_at') > truth.now;
+// The opening of the chosen values, or else that of the campaign or its next round.
+function openingOf(truth, { choices }) {
+  const later = choices.filter((one) => one.checked && opensLater(truth, one));
+  return Math.max(0, ...later.map((one) => timeOf(truth, one, 'opens_at'))) || truth.opensAt;
+}
+
 // Each heading needs a line here. The other lines are sentences that people have read at the wrong time.
 const SENTENCES = [
-  [/오픈까지|곧 열려요|곧 응모가/, ({ opensAt }, { until }) => until === opensAt],
-  [/에 열려요/, ({ opensAt }) => opensAt],
+  [/오픈까지|곧 열려요|곧 응모가/, (truth, scene) => scene.until === openingOf(truth, scene)],
+  [/에 열려요/, openingOf],
+  [/고른 쿠폰은 마감/, (truth, { choices }) => choices.some((one) => one.checked && hasClosed(truth, one))],
+  [/확보했어요|차례를 기다리는/, has('queued')],
+  [/줄이 잠시 멈춰/, ({ status }) => status.pace_per_minute === 0],
+  [/^약 \d|거의 다 왔어요/m, ({ status }) => status.pace_per_minute > 0],
   [/지금 열렸어요/, (truth) => is(/open/)(truth) && !/open|due/.test(truth.status.draw)],
   [/지금 응모할 수 있어요/, ({ status }) => status.draw === 'open' && status.state === 'open'],
   [/^응모했어요/m, ({ own }) => own.draw],
@@ -85,6 +99,7 @@ const SENTENCES = [
   [/^잠시 멈췄어요/m, is(/paused/)],
   [/이벤트가 끝났어요/, is(/closed/)],
   [/로그인/, isSignedOut],
+  [/로그인하기/, ({ status, opensAt }) => !/sold_out|closed/.test(status.state) || status.waitlist || opensAt],
   [/false|undefined|null|NaN|\[object|Invalid Date/, () => false],
 ];
 
@@ -106,15 +121,30 @@ export async function missing(scene, truth, accepts) {
   if (!truth.user) return links('/sign-in?return_to=') ? [] : ['no sign-in'];
   // Within a minute of an opening, its button takes the place of a press for what is left.
   const isOpening = scene.state === 'scheduled' && truth.opensAt - truth.now <= 60_000;
+  const awaitsChoice = scene.choices.some((one) => one.checked && opensLater(truth, one));
   const coupons = truth.wins.filter((win) => win.state === 'won' && !win.has_ended);
   const faults = {
-    'no press': !offers('claim', 'choose', 'startOver') && !isOpening && !truth.hasPlace && (await accepts('claims')),
+    'no press':
+      !offers('claim', 'choose', 'startOver') &&
+      !isOpening &&
+      !awaitsChoice &&
+      !truth.hasPlace &&
+      (await accepts('claims')),
     'no way to leave': truth.hasPlace && !offers('leave') && (await accepts('claims/me/cancel')),
     'no way to pay': has('held')(truth) && !links('/pay'),
     'a coupon is out of reach': coupons.some(({ code }) => !scene.text.includes(code)),
+    'a queued win is out of sight': has('queued')(truth) && !/확보했어요|차례를 기다리는/.test(scene.text),
+    'a closed value does not say so': scene.choices.some(
+      (one) => hasClosed(truth, one) && !(one.disabled && one.note === '마감'),
+    ),
+    'a later value has no time':
+      !is(/paused/)(truth) &&
+      scene.choices.some((one) => opensLater(truth, one) && (one.disabled || !/오픈$/.test(one.note))),
     'no QR code': scene.state === 'won' && !scene.hasQr,
     'a choice with a waitlist is disabled':
-      truth.status.waitlist && /open|waitlist|choice/.test(scene.state) && scene.choices.some((one) => one.disabled),
+      truth.status.waitlist &&
+      /open|waitlist|choice/.test(scene.state) &&
+      scene.choices.some((one) => one.disabled && !hasClosed(truth, one)),
   };
   return Object.keys(faults).filter((name) => faults[name]);
 }

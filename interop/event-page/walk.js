@@ -8,9 +8,22 @@ import { create, until } from './staff-kit.js';
 import { findHidden, missing, readScene, untrue } from './walk-checks.js';
 import { chromiumPhone, webkitPhone } from './walk-phones.js';
 
-const { EXAMPLES, SHOTS, WEBKIT, RECIPE = '' } = process.env;
+const { EXAMPLES, SHOTS, WEBKIT, CROSS, RECIPE = '' } = process.env;
 const CENTURY = 100 * 365 * 86_400;
 const PERSONAL_KEYS = ['user', 'card', 'address', 'device', 'household'];
+
+// Every third recipe gets a pace, and every second one choice times, if it has a choice. `CROSS` walks all combinations.
+function vary(recipe, index) {
+  const canTime = Boolean(recipe.choices && !recipe.choice_times && !recipe.draw_seconds);
+  const variant = (isPaced, isTimed) => ({
+    ...recipe,
+    id: `${recipe.id}${isPaced ? '-paced' : ''}${isTimed ? '-timed' : ''}`,
+    ...(isPaced && { pace_per_minute: 1 }),
+    isTimed,
+  });
+  if (!CROSS) return variant(index % 3 === 0, canTime && index % 2 === 0);
+  return [false, true].flatMap((isPaced) => [...new Set([false, canTime])].map((isTimed) => variant(isPaced, isTimed)));
+}
 
 const folder = join(EXAMPLES, 'events');
 const RECIPES = [
@@ -29,7 +42,9 @@ const RECIPES = [
     valid_days: 7,
   },
   { id: 'endless-draw', title: 'A draw whose coupons have no end', stock: 1, draw_seconds: 900, waitlist: 5 },
-].filter(({ id }) => id.includes(RECIPE));
+]
+  .flatMap(vary)
+  .filter(({ id }) => id.includes(RECIPE));
 
 const combinations = ({ choices = {} }) =>
   Object.entries(choices).reduce(
@@ -38,7 +53,7 @@ const combinations = ({ choices = {} }) =>
   );
 
 // A recipe that a few claims sell out. The clock never goes back, so each recipe gets a year of its own.
-function shrink(recipe, year) {
+function shrink({ isTimed, ...recipe }, year) {
   const small = JSON.parse(JSON.stringify(recipe).replaceAll('"2030-', `"${year}-`));
   const units = small.max_quantity ?? 1;
   const shared = (small.limits ?? []).filter(({ per }) => !per.some((key) => PERSONAL_KEYS.includes(key)));
@@ -49,7 +64,18 @@ function shrink(recipe, year) {
   small.stock = units * (shared.length ? combinations(small).length * (small.rounds ? 4 : 1) : 1);
   if (small.max_redemptions) small.max_redemptions = small.stock;
   if (!small.rounds) small.opens_at ??= `${year}-05-01T10:00:00+09:00`;
+  // The queue stands still until the walk has seen it.
+  if (small.pace_per_minute) small.pace_per_minute = 0;
+  if (isTimed) small.choice_times = timesOf(small);
   return small;
+}
+
+// The last value of a choice opens 20 minutes late, and closes 10 minutes after that.
+function timesOf({ choices, rounds, opens_at: opensAt }) {
+  const [name, values] = Object.entries(choices)[0];
+  const start = Date.parse(opensAt ?? rounds.at?.[0] ?? `${rounds.from}T${rounds.daily[0]}:00+09:00`);
+  const after = (minutes) => new Date(start + minutes * 60_000).toISOString();
+  return { [name]: { [values.at(-1)]: { opens_at: after(20), closes_at: after(30) } } };
 }
 
 // Facts that meet every condition, with a value for each fact that a limit counts.
@@ -141,7 +167,18 @@ class Walk {
     const opensAt = Date.parse(status.state === 'scheduled' ? status.opens_at : status.round?.next_opens_at);
     const wins = [own, ...coupons].filter(({ campaign, rank }) => rank && campaign === this.recipe.id);
     const hasPlace = Boolean(own.position || own.waitlist_position);
-    return { gone: this.gone, user: person.user, own, wins, hasPlace, opensAt, now: Date.parse(status.now), status };
+    const times = this.recipe.choice_times;
+    return {
+      times,
+      gone: this.gone,
+      user: person.user,
+      own,
+      wins,
+      hasPlace,
+      opensAt,
+      now: Date.parse(status.now),
+      status,
+    };
   }
 
   hasWon(person, own) {
@@ -202,7 +239,8 @@ class Walk {
     for (const [person, { state, until: end, main, choices }] of counting) {
       this.expect(end === opensAt && main.tag === 'BUTTON', `no countdown, but ${state}`, name, person);
       const isReady =
-        choices.some((one) => one.checked) && (state !== 'scheduled' || choices.every((one) => !one.disabled));
+        choices.some((one) => one.checked) &&
+        (state !== 'scheduled' || choices.every((one) => !one.disabled || one.note === '마감'));
       this.expect(isReady || !this.recipe.choices, 'the choices are not ready', name, person);
     }
     // A place ends with its round, and so does its row.
@@ -246,6 +284,47 @@ class Walk {
     await this.look('drawn');
   }
 
+  // The queue moves at a pace, and then without one.
+  async admit() {
+    const queued = this.customers.filter(({ scene }) => scene.state === 'queued');
+    this.expect(queued.length, 'nobody is queued', 'queue', this.winner);
+    await this.staff('change', { pace_per_minute: 1 });
+    await until(async () => (await this.staff('status')).admitted);
+    const rest = async () => (await this.server.api(this.path)).queued;
+    if (await rest()) await this.look('first turn');
+    await this.staff('change', { pace_per_minute: null });
+    await until(async () => !(await rest()));
+    await this.look('admitted');
+    for (const person of queued) this.expect(/won|held/.test(person.scene.state), 'no turn', 'admitted', person);
+    // Later winners, from the waitlist or the next round, are queued again.
+    await this.staff('change', { pace_per_minute: 0 });
+  }
+
+  // The loser chooses a value that opens later, and wins it. Then the first value with a closing closes.
+  async followChoiceTimes() {
+    const { loser } = this;
+    const values = Object.entries(this.recipe.choice_times).flatMap(([name, all]) =>
+      Object.entries(all).map(([value, times]) => ({ name, value, ...times })),
+    );
+    const now = async () => Date.parse((await this.staff('status')).now);
+    const start = await now();
+    const later = values.find((value) => Date.parse(value.opens_at) > start);
+    if (later) {
+      await loser.phone.run(tap, '[data-do=startOver]');
+      await loser.phone.run(readScene);
+      await loser.phone.run(tap, `[name="${later.name}"][value="${later.value}"]`);
+      await this.look('a later value');
+      this.expect(loser.scene.until === Date.parse(later.opens_at), 'no countdown', 'a later value', loser);
+      await this.moveTo(later.opens_at);
+      await this.look('its opening');
+      await this.press(loser, 'its opening');
+      this.expect((await this.staff('claims/loser')).rank, 'no win', 'its opening', loser);
+    }
+    const end = Math.min(...values.map((value) => Date.parse(value.closes_at ?? value.valid_until) || Infinity));
+    if (end < Infinity && end > (await now())) await this.moveTo(end);
+    await this.look('a value has closed');
+  }
+
   // An entry must not hide the coupon of an earlier round.
   async enterAgain() {
     for (const person of [this.winner, this.loser]) await this.press(person, 'round 2');
@@ -265,11 +344,13 @@ class Walk {
     }
     await this.opening('the opening', Date.parse(opensAt), () => true);
     await (this.recipe.draw_seconds ? this.draw() : this.race());
+    if (this.recipe.pace_per_minute === 0) await this.admit();
     const holder = this.customers.find(({ scene }) => scene.state === 'held');
     if (holder) {
       await this.moveTo(Date.parse((await this.staff(`claims/${holder.user}`)).confirm_by) + 1_000);
       await this.look('not paid');
     }
+    if (this.recipe.choice_times) await this.followChoiceTimes();
     const { round } = await this.staff('status');
     if (round?.next_opens_at) await this.opening('round 2', Date.parse(round.next_opens_at), ({ hasWon }) => !hasWon);
     if (round && this.recipe.draw_seconds) await this.enterAgain();

@@ -4,9 +4,9 @@
 // page; `lang`; `sign-in`, `pay` and `shop`, links; `url`, the address of Dibs, if this script comes from elsewhere;
 // `choice`, such as `store=a&item=b`; `quantity`. What has `slot="coupon"` is shown with a coupon. With `offer`, which
 // the event page sets, the element shows the offer, lets the customer choose, and keeps a copy of the coupons.
-import { Dibs } from './dibs.js';
+import { Dibs, hasTurn } from './dibs.js';
 import { countdown, draw, inOrder, paintSymbols } from './dibs-scenes.js';
-import { allowsSeveral, LAST_SECONDS, viewOf } from './dibs-view.js';
+import { allowsSeveral, LAST_SECONDS, openingOfChoice, viewOf } from './dibs-view.js';
 import { Visitor } from './dibs-visitor.js';
 import words from './dibs-words.js';
 
@@ -45,6 +45,8 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
   // Whether the user has left an answer to press again, and the time of the last answer to a press.
   #isChoosing = false;
   #answeredAt;
+  // When the countdown began to lead the page.
+  #countsSince;
   #symbols = new Map();
   // What each kind of data was last read for.
   #loaded = {};
@@ -234,7 +236,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
 
   get #view() {
     const { client } = this,
-      { campaign, answer, nextRoundAt } = client;
+      { campaign, answer, nextRoundAt, choiceOpensAt } = client;
     const [offer, visitor] = [this.#offer, this.#visitor];
     const now = campaign ? client.now() : Date.now();
     const wish = { choice: this.choice ?? {}, quantity: this.quantity ?? 1 };
@@ -245,6 +247,9 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
       state: this.state,
       answer,
       nextRoundAt,
+      choiceOpensAt,
+      countsSince: this.#countsSince,
+      hadPlace: visitor.hasPlace,
       wish,
       wins: this.#ownWins,
       copy: offer && visitor.copy,
@@ -260,6 +265,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     return {
       ...view,
       t: this.#words,
+      waitOf: (win) => client.waitOf(win),
       hasOtherAccount: visitor.hasOtherAccount,
       id: this.getAttribute('campaign'),
       offer,
@@ -278,9 +284,12 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
 
   // The client only watches the coupon of its state. The others are read at random times, but not when an opening is near.
   #planList({ has, next, isAside = false }) {
-    const { state, answer } = this.client;
+    const { state, answer, campaign } = this.client;
+    const isAdmitted = (win) => win.rank !== answer?.rank && hasTurn(win, campaign);
+    if (this.#loaded.turns !== campaign && has.usable.some(isAdmitted)) this.#listReads++;
+    this.#loaded.turns = campaign;
     if (document.hidden || Date.now() < this.#listDue) return;
-    const isWatched = ({ rank }) => rank === answer?.rank && /^(won|held)$/.test(state);
+    const isWatched = (win) => win.state === 'queued' || (win.rank === answer?.rank && /^(won|held)$/.test(state));
     const isQuiet = next.opensIn <= LAST_SECONDS || /asking|user_unknown/.test(state);
     if (this.#listDue && !isQuiet && (isAside || !has.usable.every(isWatched))) this.#listReads++;
     this.#listDue = Date.now() + (0.5 + Math.random()) * COUPONS_MS;
@@ -301,7 +310,8 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
         [this.#wins, this.#winBeforeList, this.#loaded.copied] = [wins, win, undefined];
       return wins;
     });
-    if (!offer || !campaign?.needs_choice || state === 'asking') return;
+    if (!offer || !campaign?.needs_choice || /asking|user_unknown/.test(state)) return;
+    if (state === 'queued' && this.#options) return;
     const age = Math.floor(Date.parse(campaign.now) / CHOICES_MS);
     const given = this.#options?.order.length > 1 && this.getAttribute('choice');
     this.#load('choices', `${age} ${given} ${state} ${next.round}`, () => this.#readChoices(next));
@@ -315,10 +325,8 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     all.order = inOrder(all.order, all.choices);
     const earlier = all.order.slice(0, -1).map((name) => [name, this.choice?.[name]]);
     if (earlier.length && earlier.every(([, value]) => value)) {
-      Object.assign(
-        all.remaining,
-        (await this.client.choices({ ...Object.fromEntries(earlier), ...later }))?.remaining,
-      );
+      const last = await this.client.choices({ ...Object.fromEntries(earlier), ...later });
+      for (const part of ['remaining', 'sold_out', 'opens_at', 'closed']) all[part] = { ...all[part], ...last?.[part] };
     }
     this.#options = all;
     return true;
@@ -335,6 +343,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     for (const win of [client.win, ...this.#wins])
       if (win && !this.#confirmed.has(win)) this.#confirmed.set(win, { at: client.now(), local: Date.now() });
     if (answer && answer.status !== 401 && client.campaign) this.#visitor.accept();
+    if (answer && !/asking|user_unknown/.test(state)) this.#visitor.hasPlace = /waitlisted|entered/.test(state);
     const seen = [answer, client.win];
     if (!this.#offer || !answer || seen.every((part, index) => part === this.#loaded.copied?.[index])) return;
     if (state !== 'user_unknown') this.#visitor.keepCopy(this.#ownWins, this.#confirmation?.at);
@@ -344,10 +353,12 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
 
   #draw() {
     if (this.#offer) this.#dropUnknownChoices();
+    if (this.#options) this.client.choiceOpensAt = openingOfChoice(this.#options, this.choice);
     this.#remember();
     const view = this.#view,
       { markup, speech } = draw(view),
       root = this.#root;
+    this.#countsSince = view.state === 'scheduled' ? (this.#countsSince ?? view.now) : undefined;
     const isSameState = this.dataset.state === view.state;
     // A new field would break the syllable that is being typed.
     if (markup !== this.#shown && !(isSameState && root.activeElement?.type === 'search')) {

@@ -57,6 +57,18 @@ function duration(t, seconds) {
   return seconds / [86_400, 3_600, 60, 1][unit] + t.spans[unit];
 }
 
+// The wait for the turn of a queued win. Rounding changes it by less than 10 %, or by at most 10 s.
+function waitWords({ t, waitOf }, win) {
+  const seconds = waitOf(win) / 1_000;
+  if (seconds === Infinity) return t.onHold;
+  if (seconds < 10) return t.shortly;
+  const step = seconds < 330 ? 10 : 60;
+  const rounded = Math.round(seconds / step) * step;
+  const parts = [rounded / 3_600, (rounded / 60) % 60, rounded % 60].map(Math.floor);
+  const spans = parts.map((n, unit) => n && join([n, t.spans[unit + 1]], t.halves ? '' : ' '));
+  return fill(t.about, { time: join(spans, ' ') });
+}
+
 const big = (label, value) => tag('p', [text('span', label), value], 'class="big"');
 const timer = (label, end) => big(label, `<b id="time" data-until="${new Date(end).getTime()}"></b>`);
 const button = (label, action, kind = 'main') =>
@@ -129,10 +141,30 @@ function period(view, { opens_at: start, closes_at: end, daily, last_opens_at: l
   return from && to ? `${from} ~ ${to}` : (from || to) && fill(to ? view.t.upTo : view.t.from, { time: to || from });
 }
 
+// The rules with the times of the chosen values, which narrow those of the campaign.
+function rulesOfChoice({ offer: { rules }, pick }) {
+  const all = [rules, ...Object.entries(pick.choice).map(([name, value]) => own(own(rules.choice_times, name), value))];
+  const sorted = (field) =>
+    all.flatMap((times) => times?.[field] ?? []).sort((one, other) => +new Date(one) - +new Date(other));
+  const [opens_at, valid_from] = ['opens_at', 'valid_from'].map((field) => sorted(field).at(-1));
+  const [closes_at, valid_until] = ['closes_at', 'valid_until'].map((field) => sorted(field)[0]);
+  return { ...rules, valid_from, valid_until, ...(!rules.daily && { opens_at, closes_at }) };
+}
+
+function dailyWords(view, { daily, rounds }) {
+  const { t } = view;
+  const days = Object.keys(t.weekdays).filter((name) => rounds?.weekdays?.includes(name));
+  const time = daily.map((at) => hour(view, at)).join(', ');
+  return fill(days.length % 7 ? t.weekly : t.daily, {
+    time,
+    days: days.map((name) => t.weekdays[name]).join(t.halves ? '·' : ', '),
+  });
+}
+
 // How to pay and use a coupon is only shown to people who can still get one.
 function terms(view, names = ['period', 'daily', 'entry', 'stock', 'limit', 'pay', 'use']) {
   const { t, offer } = view,
-    rules = offer?.rules;
+    rules = offer?.rules && rulesOfChoice(view);
   if (!rules) return '';
   const days = !rules.valid_zone ? t.days : rules.valid_days === 1 ? t.sameDay : t.wholeDays;
   const use = [
@@ -149,7 +181,7 @@ function terms(view, names = ['period', 'daily', 'entry', 'stock', 'limit', 'pay
   const deadline = !rules.has_rounds && view.campaign?.draw_until;
   const rows = {
     period: period(view, rules),
-    daily: rules.daily && fill(t.daily, { time: rules.daily.map((time) => hour(view, time)).join(', ') }),
+    daily: rules.daily && dailyWords(view, rules),
     entry: deadline
       ? fill(t.upTo, { time: last(view, deadline) })
       : willDraw && fill(t.enterWithin, { time: duration(t, rules.draw_seconds) }),
@@ -166,6 +198,8 @@ function terms(view, names = ['period', 'daily', 'entry', 'stock', 'limit', 'pay
 }
 
 const isPaused = ({ pick }, name, value) => own(pick.options?.paused, name)?.includes(value);
+const isClosed = ({ pick }, name, value) => own(pick.options?.closed, name)?.includes(value);
+const hasClosedChoice = (view) => Object.entries(view.pick.choice).some(([name, value]) => isClosed(view, name, value));
 // A pause of the whole campaign lists all values too, and leaves nothing else to choose.
 const hasPausedChoice = (view) =>
   Object.entries(view.pick.choice).some(
@@ -178,7 +212,22 @@ function wholeOf({ campaign, offer, next }, name) {
   return next?.isLaterRound ? 0 : (campaign?.remaining ?? Infinity);
 }
 // Each choice has its own waitlist.
-const canWaitFor = (view, name, value) => view.next?.hasWaitlist && !isPaused(view, name, value);
+const canWaitFor = (view, name, value) =>
+  view.next?.hasWaitlist && !isPaused(view, name, value) && !isClosed(view, name, value);
+
+// What a value has: units, a later opening, or a reason for having none.
+function supply(view, name, value, left) {
+  const { t, pick } = view;
+  if (isClosed(view, name, value)) return t.hasClosed;
+  if (!left) return isPaused(view, name, value) ? t.onHold : canWaitFor(view, name, value) ? t.canWait : t.gone;
+  const opensAt = own(own(pick.options.opens_at, name), value);
+  if (view.now < Date.parse(opensAt)) return fill(t.valueOpens, { time: when(view, opensAt) });
+  const isOnSale = view.state !== 'scheduled' || (view.next?.phase === 'open' && !view.next.isLaterRound);
+  return (
+    left < wholeOf(view, name) &&
+    fill(isOnSale && !/open|due/.test(view.campaign?.draw) ? t.left : t.ready, { n: left })
+  );
+}
 
 function choices(view, name) {
   const {
@@ -191,11 +240,7 @@ function choices(view, name) {
     const left = options.remaining[name][index],
       state = `${choice[name] === value ? 'checked' : ''} ${left || canWaitFor(view, name, value) ? '' : 'disabled'}`;
     const input = `<input type="radio" id="${escape(name)}-${index}" name="${escape(name)}" value="${escape(value)}" ${state}>`;
-    const none = isPaused(view, name, value) ? t.onHold : canWaitFor(view, name, value) ? t.canWait : t.gone;
-    const amount = left
-      ? left < wholeOf(view, name) &&
-        fill(view.state === 'scheduled' || /open|due/.test(view.campaign?.draw) ? t.ready : t.left, { n: left })
-      : none;
+    const amount = supply(view, name, value, left);
     return tag('label', [input, text('b', nameOf(view, value)), amount && text('small', amount)], 'class="choice"');
   };
   const hint = escape(fill(t.search, label));
@@ -228,7 +273,8 @@ const picked = (view, choice = {}) =>
 
 const isShort = ({ pick: { options, choice, quantity: n } }, least = n) =>
   options?.order.some((name) => options.remaining[name][options.choices[name].indexOf(choice[name])] < least);
-const joinsWaitlist = (view) => view.next?.hasWaitlist && isShort(view) && !hasPausedChoice(view);
+const joinsWaitlist = (view) =>
+  view.next?.hasWaitlist && isShort(view) && !hasPausedChoice(view) && !hasClosedChoice(view);
 
 // While a choice is missing or sold out, the button leads to it.
 function toChoice(view, kind) {
@@ -319,7 +365,7 @@ function calendar(view, time, kind) {
 
 function nextRound(view) {
   const { t, nextRoundAt: at, state } = view;
-  if (!at || /user_unknown|not_eligible|held|entered/.test(state)) return '';
+  if (!at || /user_unknown|not_eligible|held|queued|entered/.test(state)) return '';
   const words = tag('span', [text('small', t.nextRound), text('b', when(view, at))]);
   return tag('p', [words, calendar(view, at, 'quiet')], 'class="line"');
 }
@@ -418,6 +464,7 @@ function soldOut(view) {
 
 function openWords(view) {
   const { t } = view;
+  if (hasClosedChoice(view)) return t.choice_closed;
   if (hasPausedChoice(view)) return t.choice_paused;
   const words = isShort(view, 1) ? t.choice_sold_out : isShort(view) ? t.partly_sold_out : t.open;
   return joinsWaitlist(view) ? [words[0], t.waitlist[1]] : words;
@@ -436,20 +483,33 @@ function valid(view, words, dock) {
   );
 }
 
+const willRetryLogin = ({ next, links }) => next.isLoginBusy && next.mayRenew && links.signIn;
+
 // No countdown runs, because the press at its end would be refused.
 function signedOut(view) {
   const { t, answer: refusal, next, links } = view;
   const ofLink = view.isLink || /^link_/.test(refusal.refused_token) ? t[refusal.refused_token ?? 'link_damaged'] : '';
   if (ofLink) return after(view, ofLink, '', link(links.signIn, t.signIn) || toShop(view));
-  const isOver = !next.canPress && !next.opensAt && /closed|sold_out/.test(view.campaign?.state);
-  // "Sold out" could be wrong for this person, who may have a coupon or a reservation.
+  const scene = (words, dock) => ({ words, body: [hero(view), answer(words), !next.isGone && terms(view)], dock });
+  if (view.offer?.links_only && !links.signIn) return scene(t.link_missing, signIn(view, t.signIn, ''));
+  // It has no link, because each tap would add to the rush.
+  if (willRetryLogin(view))
+    return { ...after(view, t.login_busy, '', waiting(t.awaitingLogin, 'busy')), saysBusy: true };
   const asks = refusal.refused_token ? t.signInAgain : t.user_unknown[0];
-  const title = view.campaign?.state === 'closed' ? t.closed[0] : asks;
   const opening = !next.canPress && next.opensAt && fill(t.opensOn, { time: when(view, next.opensAt) });
   const how = links.signIn ? t.comesBack : links.shop || !view.offer ? t.user_unknown[1] : t.openLink;
-  const line = join(isOver ? [t.signInToSee, !links.signIn && how] : [opening, how], ' ');
-  const words = view.offer?.links_only && !links.signIn ? t.link_missing : [title, line];
-  return { words, body: [hero(view), answer(words), !isOver && terms(view)], dock: signIn(view, t.signIn, '') };
+  const toSee = [t.signInToSee, !links.signIn && how];
+  // "Sold out" would frighten a person who has a win or a place.
+  if (view.has.hasStake && next.isGone) return scene([asks, join(toSee, ' ')], signIn(view, t.signIn, ''));
+  if (next.isGone) {
+    const [title] = next.phase === 'closed' ? t.closed : opening ? t.round_sold_out : t.sold_out;
+    return scene([title, join([opening, toSee], ' ')], [link(links.signIn, t.seeMine, 'text'), toShop(view)]);
+  }
+  const canOnlyWait = next.phase === 'sold_out' && next.canPress && !view.has.hasStake;
+  const words = canOnlyWait
+    ? [t.waitlist[0], join([t.signInToWait, !links.signIn && how], ' ')]
+    : [asks, join([opening, how], ' ')];
+  return scene(words, signIn(view, t.signIn, ''));
 }
 
 const scenes = {
@@ -460,6 +520,12 @@ const scenes = {
       const action = (next?.mustRenew && signIn(view, t.renew, '')) || toChoice(view, '');
       const words = next?.mustRenew ? [t.scheduled[0], t.endsBefore] : t.scheduled;
       return before(view, words, timer('', at), action || waiting(fill(t.opensAt, { time: hour(view, at) })));
+    }
+    // Values with times of their own stay in reach, because another one may be open.
+    const { opens_at: openings = {} } = view.pick.options ?? {};
+    if (Object.keys(openings).length || (view.pick.options && next?.canPress)) {
+      const line = `${fill(t.opensOn, { time: when(view, at) })} ${t.scheduled[1]}`;
+      return before(view, [t.untilOpen, line], timer('', at), toChoice(view, '') || calendar(view, at, ''));
     }
     const words = [fill(t.opensIn, { time: when(view, at) }), t.scheduled[1]];
     const status = tag('div', [text('h2', words[0], 'tabindex="-1"'), timer('', at)], 'class="status far"');
@@ -511,6 +577,13 @@ const scenes = {
     const action = has.isSaved ? signIn(view, view.next.canPress ? t.signInForMore : t.refresh, 'text') : again(view);
     return valid(view, [t.saved[0], join(line, ' ')], action);
   },
+  queued(view) {
+    const { t, answer: win, offer } = view;
+    const card = ticket(view, win, 'held queued', big(t.turnIn, text('b', waitWords(view, win))));
+    // A shop's own page does not know whether a deadline starts at the turn.
+    const hint = !offer ? t.staysOpen : offer.rules.hold_seconds ? t.payAtTurn : t.mayLeave;
+    return coupon(view, view.waitOf(win) === Infinity ? t.queue_held : t.queued, card, [note(hint), again(view)]);
+  },
   held(view) {
     const { t, answer: win, links } = view;
     const dock = [again(view), link(links.pay, t.pay, 'main') || toShop(view)];
@@ -523,7 +596,9 @@ const scenes = {
       'ended',
       view.answer.valid_until && fill(view.t.endedAt, { time: last(view, view.answer.valid_until) }),
     ),
-  expired: (view) => (view.answer.code ? scenes.ended(view) : spent(view, 'expired')),
+  // A coupon that has expired in the queue has no code either.
+  expired: (view) =>
+    view.answer.code || view.offer?.rules.hold_seconds === 0 ? scenes.ended(view) : spent(view, 'expired'),
   cancelled: (view) => (view.answer.recall_reason ? recalled(view) : spent(view, 'cancelled')),
   entered(view) {
     const { t, answer: own } = view;
@@ -564,7 +639,8 @@ function refusal(view) {
   // The limit of a group, such as a region, is full. No choice helps, only a coupon that comes back.
   if (isGone && !pick.options)
     return after(view, t.group_sold_out, '', [canPress && button(t.again, 'claim', 'text'), toShop(view)]);
-  const canChange = /partly|invalid|limit/.test(state) && (pick.options || offer?.rules?.max_quantity > 1);
+  const canChange =
+    /partly|invalid|limit|choice_closed/.test(state) && (pick.options || offer?.rules?.max_quantity > 1);
   const action = canPress && (canChange ? button(t.chooseOther, 'startOver') : isOffered && button(t.again, 'claim'));
   const words = isGone ? t.choice_sold_out : t[state];
   return after(view, words, state === 'limit_reached' && terms(view, ['limit']), [
@@ -579,6 +655,8 @@ function others(view) {
   const line = (label, value, action) =>
     tag('p', [tag('span', [text('small', label), text('b', value)]), action], 'class="line own"');
   const row = (win) => {
+    if (win.state === 'queued')
+      return line(join([t.mineQueued, picked(view, win.choice)], ' · '), waitWords(view, win));
     const isHeld = win.state === 'held';
     const show = text('button', t.show, `class="button quiet" data-do="show" value="${win.rank}"`);
     const value = isHeld ? fill(t.upTo, { time: when(view, win.confirm_by) }) : win.code;
@@ -594,12 +672,13 @@ export function draw(given) {
   const { t, campaign } = given;
   const ofEntries = campaign?.draw === 'open' && { again: t.enter, more: t.enter };
   const view = campaign?.draw ? { ...given, t: { ...t, ...t.ofDraw, ...ofEntries } } : given;
-  const { words, body, dock } = (scenes[view.state] ?? refusal)(view);
+  const { words, body, dock, saysBusy } = (scenes[view.state] ?? refusal)(view);
   const back = view.isAside && button(view.t.back, 'back', 'text');
   // Above an offer, one row is seen at once. More of them would push the choices away.
   const rows = others(view).flat().filter(Boolean);
   const above = view.showsWin ? [] : rows.splice(0, 1);
-  const warning = view.hasOtherAccount && view.t.otherAccount;
+  const busy = view.next?.isLoginBusy && !saysBusy && (willRetryLogin(view) ? t.busyRetrying : t.busyLater);
+  const warning = view.hasOtherAccount ? t.otherAccount : busy;
   const actions = tag('div', [text('p', warning, 'class="warning"'), back, dock], 'class="dock"');
   const parts = [above, body, rows, listOf(view, 'conditions', 'ul'), actions];
   return { markup: tag('div', parts, 'class="scene"'), speech: join([warning, words], ' ') };

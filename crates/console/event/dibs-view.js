@@ -12,15 +12,17 @@ import { stateAt } from './dibs.js';
 /** @typedef {CancelRules & { limits: Limit[], per_user_limit: number, unused_coupons?: string }} Rules */
 // Only the event page knows the rules.
 /** @typedef {{ campaign?: Schemas['CampaignStatus'], rules?: Rules, options?: Schemas['Choices'] }} Event */
-// The state of the client, its latest answer, and the next round that a refusal leaves open.
-/** @typedef {{ state: string, answer?: Record<string, any>, nextRoundAt?: string }} Client */
+// The state of the client, its latest answer, the next round that a refusal leaves open, and the opening of the choice.
+/** @typedef {{ state: string, answer?: Record<string, any>, nextRoundAt?: string, choiceOpensAt?: string }} Client */
 // The coupons, the latest first; those that this browser has saved; and their last confirmation, if it is too old.
 /** @typedef {{ wins: Win[], copy?: { wins: Win[], at: number }, unconfirmedSince?: number | false }} Coupons */
 // The rank of the coupon that the person has opened, whether the person has left an answer to press again, and when a
 // press in this page was answered.
 /** @typedef {{ opened?: number, isChoosing: boolean, answeredAt?: number }} Steps */
-// Whether the person came by a link; the end of the token, and how long before an opening it is renewed.
-/** @typedef {{ isLink?: boolean, login?: { endsAt?: number, lead: number } }} Login */
+// `share` is this page's random point in the time for renewals, from 0 to 1. `isBusy`: the login has sent it back.
+/** @typedef {{ issuedAt?: number, endsAt?: number, share: number, isBusy?: boolean }} Token */
+// Whether the person came by a link, or had a place before the token expired; and since when the countdown runs.
+/** @typedef {{ isLink?: boolean, hadPlace?: boolean, countsSince?: number, login?: Token }} Login */
 /** @typedef {Client & Coupons & Steps & Login & { wish: { choice: Record<string, string>, quantity: number } }} Person */
 /** @typedef {ReturnType<typeof hasOf>} Has */
 /** @typedef {ReturnType<typeof nextOf>} Next */
@@ -30,11 +32,15 @@ const MINUTE = 60_000;
 const OPENING = 10 * MINUTE;
 // No customer is sent away within this time before an opening. A token should also last this long after it.
 export const LAST_SECONDS = 30_000;
+// Renewals are spread until this time before an opening.
+const LAST_RENEWAL = 45_000;
 // The server accepts a token for a minute after its end. The press needs a part of that.
 const LEEWAY = 50_000;
 // States that no opening and no coupon replaces.
 const FIXED = /^(asking|retrying|offline|loading|not_configured|unknown_campaign|not_eligible|entered)$/;
 const OFFERS = /^(open|waitlist|choice_needed)$/;
+// Wins that have no code yet.
+const PENDING = /^(held|queued)$/;
 // States that say nothing about the person, unless they are the answer to a press.
 const GENERAL = /^(open|waitlist|choice_needed|scheduled|sold_out|paused|closed|not_drawn)$/;
 
@@ -63,12 +69,14 @@ function hasRoom(rules, wins, round, at) {
 }
 
 /** What the person has. Without a login, that is the saved copy. @param {Person} person @param {number} now */
-function hasOf({ state, answer, wins, copy, unconfirmedSince }, now) {
+function hasOf({ state, answer, wins, copy, unconfirmedSince, hadPlace }, now) {
   const isSaved = state === 'user_unknown';
   const all = isSaved ? (copy?.wins ?? []) : wins;
-  const usable = all.filter((win) => (isSaved ? /^won$/ : /^(won|held)$/).test(stateAt(win, now)));
+  const usable = all.filter((win) => (isSaved ? /^won$/ : /^(won|held|queued)$/).test(stateAt(win, now)));
   const savedAt = isSaved ? copy?.at : unconfirmedSince;
-  return { wins: all, usable, place: state === 'waitlisted' ? answer : undefined, isSaved, savedAt };
+  // Whether a sign-in has something to show, even when nothing is left.
+  const hasStake = hadPlace || [...all, ...wins].some((win) => /^(won|held|queued)$/.test(stateAt(win, now)));
+  return { wins: all, usable, hasStake, place: state === 'waitlisted' ? answer : undefined, isSaved, savedAt };
 }
 
 /** What the person can do now, and at the next opening. @param {Event} event @param {Person} person @param {Has} has @param {number} now */
@@ -80,11 +88,17 @@ function nextOf({ campaign, rules }, person, has, now) {
   const isOpen = phase === 'open' || (phase === 'sold_out' && Boolean(campaign?.waitlist));
   const canPress = isOpen && campaign?.redeemable !== 0 && hasRoom(rules, has.wins, round, now);
   const first = phase === 'scheduled' ? campaign?.opens_at : undefined;
-  const opening = phase === 'paused' ? undefined : shown ? person.nextRoundAt : first;
-  const opensAt = opening && hasRoom(rules, has.wins, (round ?? 0) + 1, Date.parse(opening)) ? opening : undefined;
+  // A choice can open in the middle of a round.
+  const ofAll = first && first !== shown?.opens_at ? first : person.nextRoundAt;
+  const opening = phase === 'paused' ? undefined : (person.choiceOpensAt ?? ofAll);
+  const at = Date.parse(opening ?? '');
+  const isInRound = round === shown?.number && at < Date.parse(shown?.closes_at ?? '');
+  const opensAt = opening && hasRoom(rules, has.wins, (round ?? 0) + Number(!isInRound), at) ? opening : undefined;
+  const opensIn = Date.parse(opensAt ?? '') - now;
+  const isGone = phase === 'closed' || (phase === 'sold_out' && !isOpen && !(opensIn <= OPENING));
   // Without rules, only an answer that has ended shows that another press can win.
   const isOffered = /^(expired|partly_sold_out|draw_pending)$/.test(person.state) || isOver(person.answer, round);
-  return { phase, round, canPress, isOffered, opensAt, opensIn: Date.parse(opensAt ?? '') - now };
+  return { phase, round, canPress, isOffered, isGone, opensAt, opensIn };
 }
 
 /** @param {Person['answer']} answer @param {number} [round] */
@@ -94,14 +108,29 @@ const isOver = (answer, round = 0) => answer?.round < round;
 const isChoiceGone = ({ options }, { wish }) =>
   Object.entries(wish.choice).some(([name, value]) => options?.sold_out[name]?.includes(value));
 
+/** Whether the page already shows the choices of the next round. @param {Event} event @param {Next} next */
+const looksAhead = ({ options }, { round = 0 }) => (options?.round ?? 0) > round;
+
+/** When a value opens, unless it has had units and sold them. @param {Event['options']} options @param {string} name @param {string} value */
+function openingOf(options, name, value) {
+  const time = options?.opens_at?.[name]?.[value];
+  return typeof time === 'string' && !options?.sold_out[name]?.includes(value) ? time : undefined;
+}
+
+/** When all chosen values are open. @param {Event['options']} options @param {Record<string, string>} [choice] */
+export const openingOfChoice = (options, choice = {}) =>
+  Object.entries(choice)
+    .flatMap(([name, value]) => openingOf(options, name, value) ?? [])
+    .sort((one, other) => Date.parse(other) - Date.parse(one))[0];
+
 /** Whether the next opening leads the scene. @param {Event} event @param {Person} person @param {Next} next @param {number} now */
 function isOpening(event, person, next, now) {
   const { state, answeredAt = -Infinity } = person;
   // People need time to read the answer to their press.
   if (now - answeredAt < (next.opensIn > LAST_SECONDS ? MINUTE : 3_000)) return false;
   const isPressing = next.canPress && next.phase === 'open' && (OFFERS.test(state) || person.isChoosing);
-  if (isPressing && !isChoiceGone(event, person)) return false;
-  return next.opensIn <= (next.canPress || state === 'held' ? MINUTE : OPENING);
+  if (isPressing && !isChoiceGone(event, person) && !looksAhead(event, next)) return false;
+  return next.opensIn <= (next.canPress || PENDING.test(state) ? MINUTE : OPENING);
 }
 
 /** @typedef {{ state: string, answer: Person['answer'], isAside?: boolean }} Scene */
@@ -117,10 +146,12 @@ function sceneOf(event, person, has, next, now) {
     return has.usable[0] && !(next.opensIn <= OPENING) ? coupon(has.usable[0]) : { state, answer };
   if (FIXED.test(state)) return { state, answer };
   if (isOpening(event, person, next, now)) return { state: 'scheduled', answer };
+  const wantsMore = event.rules && (person.isChoosing || (PENDING.test(state) && isOver(answer, next.round)));
+  if (person.choiceOpensAt && next.canPress && (state === 'scheduled' || wantsMore))
+    return { state: 'scheduled', answer };
   if (next.canPress && OFFERS.test(state))
     return { state: event.rules && next.phase === 'sold_out' ? 'waitlist' : state, answer };
-  if (next.canPress && event.rules && (person.isChoosing || (state === 'held' && isOver(answer, next.round))))
-    return { state: next.phase === 'open' ? 'open' : 'waitlist', answer };
+  if (next.canPress && wantsMore) return { state: next.phase === 'open' ? 'open' : 'waitlist', answer };
   if (/^(redeemed|ended)$/.test(state) && has.usable[0]) return coupon(has.usable[0]);
   const isRefusal = answer?.type && answer.verdict === state;
   const hasNothingAhead = OFFERS.test(state) || (state === 'scheduled' && !next.opensAt);
@@ -128,22 +159,43 @@ function sceneOf(event, person, has, next, now) {
   return own && GENERAL.test(state) && !isRefusal ? coupon(own) : { state, answer };
 }
 
-// `mustRenew`: the token ends too early for the next press. `mayRenew`: the page may leave for the login by itself.
-/** @param {Person} person @param {Next} next @param {string} scene @param {number} now */
-function renewalOf({ login }, { opensIn }, scene, now) {
-  const left = (login?.endsAt ?? Infinity) - now;
-  const isLate = opensIn <= LAST_SECONDS;
-  const isShort = left < opensIn + (isLate ? -LEEWAY : LAST_SECONDS);
-  const isEarly = scene === 'scheduled' && opensIn <= (login?.lead ?? 0) && isShort;
-  const mustRenew = isEarly || (OFFERS.test(scene) && left < -LEEWAY);
-  return { mustRenew, mayRenew: !isLate && (isEarly || (scene === 'user_unknown' && left < 0)) };
+// How long before an opening this page renews its token. Pages spread over their whole countdown, as long as the new
+// token has a quarter of its lifetime left at the opening.
+/** @param {Token} token @param {number} countdown */
+function leadOf({ endsAt = 0, issuedAt = endsAt, share }, countdown) {
+  const longest = Math.min(countdown, Math.max(3 * MINUTE, 0.75 * (endsAt - issuedAt)));
+  return longest - share * (longest - LAST_RENEWAL);
 }
 
-/** What is left in an earlier round says nothing about this one. @param {Event['options']} options @param {number} [round] */
+// `mustRenew`: the token ends too early for the next press. `mayRenew`: the page may leave for the login by itself.
+// A token that expires in the queue is renewed at its turn, so the login gets these customers at the pace.
+/** @param {Person} person @param {Has} has @param {Next} next @param {string} scene @param {number} now */
+function renewalOf({ login, countsSince }, has, { opensIn, isGone }, scene, now) {
+  if (!login) return { mustRenew: false, mayRenew: false, isLoginBusy: false };
+  const left = (login.endsAt ?? Infinity) - now;
+  const isLate = opensIn <= LAST_SECONDS;
+  const isShort = left < opensIn + (isLate ? -LEEWAY : LAST_SECONDS);
+  const isDue = login.isBusy || opensIn <= leadOf(login, opensIn + (now - (countsSince ?? now)));
+  const isEarly = scene === 'scheduled' && isDue && isShort;
+  const mustRenew = isEarly || (OFFERS.test(scene) && left < -LEEWAY);
+  const needsLogin = scene === 'user_unknown' && (!isGone || has.hasStake);
+  const mayRenew = login.isBusy ? mustRenew || needsLogin : !isLate && (isEarly || (needsLogin && left < 0));
+  return { mustRenew, mayRenew, isLoginBusy: login.isBusy && (mustRenew || has.isSaved) };
+}
+
+// What was left in an earlier round, or before a value's opening, says nothing about the time after it.
+/** @param {Event['options']} options @param {number} [round] */
 function optionsIn(options, round = 0) {
-  if (!options?.round || options.round >= round) return options;
-  const remaining = Object.entries(options.choices).map(([name, values]) => [name, values.map(() => Infinity)]);
-  return { ...options, sold_out: {}, paused: {}, remaining: Object.fromEntries(remaining) };
+  if (!options) return options;
+  const isOld = (options.round ?? round) < round;
+  /** @param {string} name @param {string} value */
+  const isUnknown = (name, value) =>
+    openingOf(options, name, value) || (isOld && !options.closed?.[name]?.includes(value));
+  const remaining = Object.entries(options.choices).map(([name, values]) => [
+    name,
+    values.map((value, index) => (isUnknown(name, value) ? Infinity : options.remaining[name][index])),
+  ]);
+  return { ...options, ...(isOld && { sold_out: {}, paused: {} }), remaining: Object.fromEntries(remaining) };
 }
 
 /** Returns the view that dibs-scenes.js draws. @param {Event} event @param {Person} person @param {number} now */
@@ -154,8 +206,10 @@ export function viewOf(event, person, now) {
   const scene = sceneOf(event, person, has, next, now);
   if (scene.state === 'won' && has.savedAt) scene.state = 'saved';
   const isAhead = scene.state === 'scheduled';
-  const round = next.round === undefined ? undefined : next.round + Number(isAhead);
-  const showsWin = /^(won|held|saved|redeemed|ended|expired|cancelled)$/.test(scene.state);
+  const isLaterRound = isAhead && next.phase !== 'scheduled' && (!person.choiceOpensAt || looksAhead(event, next));
+  const current = isAhead && next.phase === 'scheduled' ? campaign?.round?.number : next.round;
+  const round = current === undefined ? undefined : current + Number(isLaterRound);
+  const showsWin = /^(won|held|queued|saved|redeemed|ended|expired|cancelled)$/.test(scene.state);
   return {
     ...scene,
     campaign,
@@ -165,12 +219,13 @@ export function viewOf(event, person, now) {
     isLink: person.isLink,
     next: {
       ...next,
-      ...renewalOf(person, next, scene.state, now),
+      ...renewalOf(person, has, next, scene.state, now),
       isSoon: next.opensIn <= OPENING,
       // The round of the choices, and whether the status describes an earlier one.
       round,
-      isLaterRound: isAhead && next.phase !== 'scheduled',
-      hasWaitlist: !isAhead && Boolean(campaign?.waitlist) && campaign?.draw !== 'open',
+      isLaterRound,
+      hasWaitlist:
+        !(isLaterRound || next.phase === 'scheduled') && Boolean(campaign?.waitlist) && campaign?.draw !== 'open',
     },
     nextRoundAt: campaign?.round && next.opensAt,
     others: has.usable.filter(({ rank }) => !showsWin || rank !== scene.answer?.rank),

@@ -7,7 +7,7 @@ import { readToken } from './dibs.js';
 
 /** @typedef {import('./dibs-view.js').Win} Win */
 /** @typedef {{ choice?: Record<string, string>, quantity?: number }} Wish */
-/** @typedef {{ user?: string, link?: string, wish?: Wish, copy?: { wins: Win[], at: number } }} Kept */
+/** @typedef {{ user?: string, link?: string, wish?: Wish, hasPlace?: boolean, copy?: { wins: Win[], at: number } }} Kept */
 // What a tab keeps for an event. `token` is a link, which `isNew` until the server has accepted it.
 /** @typedef {{ user?: string, token?: string, isNew?: boolean, wish?: Wish }} Tab */
 
@@ -20,6 +20,8 @@ const CUT = 'dl_';
 const TRIP = 'dibs-trip';
 // Shortest time between two trips that the page starts by itself.
 const TRIP_PAUSE = 60_000;
+// The fragment with which the shop's rate limit returns a customer. See deploy/nginx.conf.
+const BUSY = '#sign-in-busy';
 
 // Some browsers inside apps have no storage, and throw when it is used.
 /** @template T @param {() => T} use */
@@ -73,9 +75,10 @@ export class Visitor {
   /** @type {string | undefined} */
   #token;
   #wasValid = false;
-  // `lead` is how long before an opening a token is renewed. It is random, so that the shop's login gets no rush.
-  /** @type {{ user: string, endsAt?: number, lead: number, isLink?: boolean }} */
-  login = { user: '', lead: 90_000 + Math.random() * 90_000 };
+  // When to try a busy login again, as `performance.now()`.
+  #retryAt = Infinity;
+  /** @type {import('./dibs-view.js').Token & { user: string, isLink?: boolean }} */
+  login = { user: '', share: Math.random() };
 
   /** @param {string} event The address of the event. @param {boolean} isEventPage */
   constructor(event, isEventPage) {
@@ -147,9 +150,16 @@ export class Visitor {
     attempt(() => history.replaceState({ ...state, [this.#name]: { user, token } }, ''));
   }
 
+  #planRetry() {
+    changeAddress((address) => (address.hash = ''));
+    this.login.isBusy = true;
+    this.#retryAt = performance.now() + 5_000 + Math.random() * 25_000;
+  }
+
   // Returns the visitor's token, and takes only what belongs to that user from the browser.
   /** @param {string} [given] The token that the shop's page has set. An empty one signs the user out. */
   arrive(given) {
+    if (location.hash === BUSY) this.#planRetry();
     const own = given ?? this.#find();
     const { user: owner, isJwt, isLink } = readToken(own);
     if (given && !isLink) attempt(() => switchAccount(owner));
@@ -212,6 +222,15 @@ export class Visitor {
     this.#writeTab({ ...this.#tab, wish });
   }
 
+  // Whether the user was last seen on the waitlist or in a draw.
+  get hasPlace() {
+    return Boolean(this.#kept.hasPlace);
+  }
+
+  set hasPlace(hasPlace) {
+    if (hasPlace !== this.hasPlace) this.#keep({ hasPlace });
+  }
+
   get copy() {
     return this.#kept.copy;
   }
@@ -255,6 +274,7 @@ export class Visitor {
   /** Notes that this tab has had the token before its end. @param {number} now The server's time. */
   noteTime(now) {
     const { endsAt = 0 } = this.login;
+    this.login.issuedAt ??= now;
     if (this.#wasValid || now >= endsAt) return;
     this.#wasValid = true;
     attempt(() => sessionStorage.setItem(TRIP, JSON.stringify({ ...this.#trip, valid: endsAt })));
@@ -263,6 +283,8 @@ export class Visitor {
   // Leaves for the login, unless that could be a loop: each token leaves once, and only if it has been valid here.
   /** @param {string} address */
   renew(address) {
+    if (!navigator.onLine) return;
+    if (this.login.isBusy) return this.#retry(address);
     const { valid, left, at = 0, from = this.login.user } = this.#trip;
     const { endsAt } = this.login;
     if (!valid || valid !== endsAt || left === endsAt || Date.now() - at < TRIP_PAUSE) return;
@@ -270,5 +292,12 @@ export class Visitor {
       sessionStorage.setItem(TRIP, JSON.stringify({ valid, left: endsAt, at: Date.now(), from }));
       location.assign(address);
     });
+  }
+
+  /** @param {string} address */
+  #retry(address) {
+    if (performance.now() < this.#retryAt) return;
+    this.#retryAt = Infinity;
+    location.replace(address);
   }
 }

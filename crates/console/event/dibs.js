@@ -27,28 +27,34 @@ const isWaiting = (answer) => answer?.waitlist_position || answer?.verdict === '
 const isPartlySoldOut = ({ verdict, limit }) =>
   verdict === 'sold_out' && (limit?.remaining > 0 || limit?.per.some((key) => key !== 'round'));
 
-// Returns a digest of what stays the same when a token is renewed, and the end of a JWT. No token is the user ''.
+// Returns a digest of what stays the same when a token is renewed, and the times of a JWT. No token is the user ''.
 export function readToken(token) {
   let name = token || '',
     isJwt = false,
+    issuedAt,
     endsAt;
   try {
     const claims = JSON.parse(atob(token.split('.')[1].replace(/-/g, '+').replace(/_/g, '/')));
     name = JSON.stringify([claims.iss, claims.sub ?? { ...claims, exp: 0, iat: 0, nbf: 0, jti: 0 }]);
-    endsAt = claims.exp < 1e12 ? claims.exp * 1_000 : claims.exp;
+    [issuedAt, endsAt] = [claims.iat, claims.exp].map((time) => (time < 1e12 ? time * 1_000 : time));
     isJwt = true;
   } catch {
     /* not a JWT */
   }
   const hash = (prime) => [...String(name)].reduce((sum, c) => Math.imul(sum ^ c.charCodeAt(0), prime), 1) >>> 0;
-  return { user: name && `${hash(16_777_619)}-${hash(1_540_483_477)}`, endsAt, isJwt, isLink: /^dl_/.test(name) };
+  const user = name && `${hash(16_777_619)}-${hash(1_540_483_477)}`;
+  return { user, issuedAt, endsAt, isJwt, isLink: /^dl_/.test(name) };
 }
 
 // The state of a win. A coupon can end while the page is open. A recall counts before it has reached the win.
 export function stateAt(win, now) {
   if (win.recall_reason) return 'cancelled';
-  return win.state === 'won' && (win.has_ended || Date.parse(win.valid_until) <= now) ? 'ended' : win.state;
+  const hasEnded = win.has_ended || Date.parse(win.valid_until) <= now;
+  return ['won', 'queued'].includes(win.state) && hasEnded ? 'ended' : win.state;
 }
+
+// Whether the status says that a queued win has been admitted.
+export const hasTurn = (win, campaign) => win?.state === 'queued' && !(campaign?.admitted < win.queue_number);
 
 export class Dibs extends EventTarget {
   #id;
@@ -58,6 +64,8 @@ export class Dibs extends EventTarget {
   #tokenShownFor;
   // The token at the last look.
   #lastToken;
+  // The token of the last answered lookup.
+  #askedWith;
   #askedInDraw;
   #memory;
   #claiming;
@@ -67,6 +75,11 @@ export class Dibs extends EventTarget {
   #wish;
   #hasChosenAgain;
   #answerRound;
+  // The opening that a `not_open` has named for this choice or user, and the one that the page has set.
+  #refusedUntil;
+  #choiceOpensAt;
+  // When the latest claim was queued.
+  #queuedAt = 0;
   // Number of changes of the user. An answer for an earlier one is dropped.
   #turn = 0;
   // Increases with each lookup, answer and token. A lookup is dropped if this changed meanwhile.
@@ -120,7 +133,7 @@ export class Dibs extends EventTarget {
     this.#hasLink = isLink;
     if (before === undefined || before === user) return;
     this.#lookupEpoch++;
-    this.answer = this.win = this.#askedInDraw = undefined;
+    this.answer = this.win = this.#askedInDraw = this.#refusedUntil = undefined;
     if (isNewPress) return;
     this.#turn++;
     this.#claiming = undefined;
@@ -153,10 +166,11 @@ export class Dibs extends EventTarget {
     if (answer?.type === 'urn:dibs:problem:unknown_campaign') return 'unknown_campaign';
     if (answer?.draw) return 'entered';
     if (isWaiting(answer) && !this.#isRoundOver) return 'waitlisted';
-    if (answer?.state === 'held') return this.stateOf(answer);
+    if (['held', 'queued'].includes(answer?.state)) return this.stateOf(answer);
     if (answer?.state && !this.#isOutdated) return this.stateOf(answer);
     if (this.#refusal) return this.#refusal;
     if (!campaign || this.#isUnsure) return 'loading';
+    if (this.choiceOpensAt) return 'scheduled';
     if (campaign.draw === 'drawn' && campaign.state === 'sold_out') {
       const known = this.#memory.user && this.#memory.read();
       if (answer?.draw_entry || (known?.hasPressed && known.round === this.#round)) return 'not_drawn';
@@ -166,6 +180,28 @@ export class Dibs extends EventTarget {
 
   stateOf(win) {
     return stateAt(win, this.now());
+  }
+
+  // Estimated milliseconds until the turn of a queued win. `Infinity` while the pace is 0.
+  waitOf(win) {
+    const { now, admitted, pace_per_minute: pace } = this.campaign ?? {};
+    if (pace === undefined || !(admitted < win?.queue_number)) return 0;
+    // A status from before the claim can be from before the opening, when no queue was moving.
+    const elapsed = this.now() - Math.max(Date.parse(now), this.#queuedAt);
+    return Math.max(0, ((win.queue_number - admitted) / pace) * 60_000 - elapsed);
+  }
+
+  // The opening of this user's choice or group, while it is ahead.
+  get choiceOpensAt() {
+    if (['paused', 'closed'].includes(this.#phase)) return undefined;
+    const after = this.#phase === 'scheduled' ? Date.parse(this.campaign.opens_at) : this.now();
+    return [this.#refusedUntil, this.#choiceOpensAt].find((time) => Date.parse(time) > after);
+  }
+
+  set choiceOpensAt(time) {
+    if (time === this.#choiceOpensAt) return;
+    this.#choiceOpensAt = time;
+    this.#plan();
   }
 
   get #phase() {
@@ -200,6 +236,7 @@ export class Dibs extends EventTarget {
     if (!name || this.#isOutdated || this.#phase === 'closed') return undefined;
     if (name === 'limit_reached' || name === 'not_eligible') return name;
     if (this.campaign && !this.#isOpen) return undefined;
+    if (name === 'closed' && this.campaign?.needs_choice) return 'choice_closed';
     if (answer.field === 'choice') return 'choice_needed';
     if (answer.status === 422 && this.#wish) return 'invalid';
     if (isPartlySoldOut(answer)) return 'partly_sold_out';
@@ -218,7 +255,7 @@ export class Dibs extends EventTarget {
   get canClaim() {
     const { state, campaign } = this;
     if (state === 'expired' && !campaign?.round) return campaign?.state === 'open' || campaign?.waitlist === true;
-    if (state === 'held') return this.#isOpen && Boolean(this.#isOutdated);
+    if (state === 'held' || state === 'queued') return this.#isOpen && Boolean(this.#isOutdated);
     return this.#isOpen && ['open', 'waitlist', 'expired', 'partly_sold_out', 'draw_pending'].includes(state);
   }
 
@@ -249,16 +286,22 @@ export class Dibs extends EventTarget {
   }
 
   // Asks for the state of the campaign, and for this user's coupon if there may be one. Returns the state.
-  async status() {
+  status() {
+    return this.#refresh();
+  }
+
+  async #refresh(isPoll = false) {
     const shared = await this.#ask('status');
     if (shared.body?.now) {
       this.#clock.advanceTo(Date.parse(shared.body.now));
       this.campaign = shared.body;
       this.#longestInterval = Infinity;
+      // The whole campaign opens then, and the status tells if staff move that time.
+      if (Date.parse(shared.body.opens_at) >= Date.parse(this.#refusedUntil)) this.#refusedUntil = undefined;
       this.#answerRound ??= this.#round;
       const mustShowToken = this.#markTokenIfDue() || this.#hasDoubtfulToken;
       this.#lastToken = this.#token;
-      if (!this.#claiming && this.#mayHaveNews()) await this.#askForUser();
+      if (!this.#claiming && this.#mayHaveNews(isPoll)) await this.#askForUser();
       else if (mustShowToken || this.#needsClock()) await this.#checkLogin();
     } else if (isFinal(shared)) {
       this.answer = shared.body;
@@ -314,6 +357,7 @@ export class Dibs extends EventTarget {
     const wish = choice || quantity !== undefined ? JSON.stringify({ choice, quantity }) : undefined;
     if (wish === this.#wish) return;
     this.#wish = wish;
+    this.#refusedUntil = undefined;
     this.#hasChosenAgain = true;
     this.#changed();
     // A refusal does not say whether the pause is that of one choice or of the whole campaign.
@@ -354,6 +398,9 @@ export class Dibs extends EventTarget {
       token = undefined;
       // The clocks of two servers can differ a little.
       const isEarly = reply.status === 425 && Date.parse(reply.body?.opens_at) - this.now() < 2_000;
+      // Only the status tells whether the choice or the whole campaign has closed.
+      if (reply.body?.verdict === 'closed' && this.campaign?.needs_choice) await this.status();
+      if (turn !== this.#turn) break;
       if (isFinal(reply) && !isEarly) return this.#accept(reply);
       // Random, because everybody has lost the answer at the same moment.
       const pause = reply.retryAfter + random(0.5, 1) * Math.min(LONGEST_PAUSE, 500 * 2 ** this.lost++);
@@ -375,7 +422,10 @@ export class Dibs extends EventTarget {
     // An earlier try may have won before the token expired. So the press is not over until the user is known again.
     if (status !== 401) this.#memory.write({ hasPressed: true, round: this.#answerRound });
     const state = { sold_out: 'sold_out', paused: 'paused', closed: 'closed', not_open: 'scheduled' }[body.verdict];
-    if (state && this.campaign && !isPartlySoldOut(body)) {
+    this.#refusedUntil = state === 'scheduled' ? body.opens_at : undefined;
+    if (body.state === 'queued') this.#queuedAt = this.now();
+    const isOfChoice = isPartlySoldOut(body) || (this.campaign?.needs_choice && /closed|scheduled/.test(state));
+    if (state && this.campaign && !isOfChoice) {
       this.campaign = { ...this.campaign, state, waitlist: false, opens_at: body.opens_at ?? this.campaign.opens_at };
     }
     if (state === 'sold_out' && this.#isStarted && !body.limit) this.#askForNumber();
@@ -434,14 +484,17 @@ export class Dibs extends EventTarget {
 
   // A million open pages must not ask for a million users. So each browser asks once, and again only while something
   // can change.
-  #mayHaveNews() {
+  #mayHaveNews(isPoll) {
     if (!this.#hasLogin) return false;
+    // A customer signs in elsewhere, and then returns to the page.
+    if (this.state === 'user_unknown') return !isPoll || this.#askedWith !== this.#token;
     // The shared status tells when the draw is over.
     if (this.answer?.draw && this.campaign.draw === 'due' && !this.#isRoundOver) return false;
     // The user may have entered on another device.
     if (this.#askedInDraw !== this.#drawStage) return true;
     if (isWaiting(this.answer) || (this.win?.quantity && this.win.state === 'held')) return true;
-    if (this.answer) return ['won', 'redeemed', 'held', 'entered', 'user_unknown'].includes(this.state);
+    if (hasTurn(this.win, this.campaign)) return true;
+    if (this.answer) return ['won', 'redeemed', 'held', 'entered'].includes(this.state);
     const known = this.#memory.read();
     return (
       this.mustAsk || !known || known.hasPressed || known.key || !['scheduled', 'open'].includes(this.campaign.state)
@@ -453,7 +506,8 @@ export class Dibs extends EventTarget {
   }
 
   get #opensAt() {
-    return Date.parse(this.campaign.state === 'scheduled' ? this.campaign.opens_at : this.nextRoundAt);
+    const { state, opens_at } = this.campaign;
+    return Date.parse(this.choiceOpensAt ?? (state === 'scheduled' ? opens_at : this.nextRoundAt));
   }
 
   // The server remembers a token that it has seen, and then needs less time for the press. So a page shows its token
@@ -498,6 +552,7 @@ export class Dibs extends EventTarget {
     this.#isUnsure = !this.answer && !isFinal(reply);
     if (!isFinal(reply)) return undefined;
     this.#askedInDraw = stage;
+    this.#askedWith = this.#token;
     this.#setAnswer(reply.body);
     const found = reply.status === 200 && { hasPressed: true };
     if (reply.status !== 401) this.#memory.write({ ...this.#memory.read(), ...found });
@@ -544,9 +599,9 @@ export class Dibs extends EventTarget {
     if (!document.hidden) this.#look();
   };
 
-  async #look() {
+  async #look(isPoll = false) {
     clearTimeout(this.#timer);
-    await this.status();
+    await this.#refresh(isPoll);
     this.#plan();
   }
 
@@ -554,26 +609,43 @@ export class Dibs extends EventTarget {
   #plan() {
     clearTimeout(this.#timer);
     if (!this.#isStarted || this.#claiming || globalThis.document?.hidden) return;
-    const opensIn = this.state === 'scheduled' ? Date.parse(this.campaign.opens_at) - this.now() : 0;
-    const pause = random(0.5, 1.5) * Math.min(this.#interval(opensIn), this.#longestInterval);
+    const opensIn = this.state === 'scheduled' ? this.#opensAt - this.now() : 0;
+    const pause = random(0.5, 1.5) * Math.min(this.#interval(opensIn), this.#queueInterval, this.#longestInterval);
     const round = this.#phase !== 'closed' && this.campaign?.round;
-    const changesIn = round
-      ? Math.max(1, Date.parse(this.#round < round.number ? round.opens_at : round.closes_at) - this.now())
-      : opensIn;
-    if (changesIn > 0 && changesIn <= pause) {
+    const roundIn =
+      round && Math.max(1, Date.parse(this.#round < round.number ? round.opens_at : round.closes_at) - this.now());
+    const changesIn = Math.min(...[roundIn, opensIn].filter((ms) => ms > 0));
+    if (changesIn < pause) {
       // The button opens without a request, because at this moment everybody presses.
       this.#timer = setTimeout(() => {
         this.#changed();
         this.#plan();
       }, changesIn);
     } else if (pause < Infinity) {
-      this.#timer = setTimeout(() => this.#look(), pause);
+      this.#timer = setTimeout(() => this.#look(true), pause);
     }
+  }
+
+  // Staff can change the pace at any time, and the time to pay starts at the turn. So even a long wait polls often.
+  get #queueInterval() {
+    const { win, campaign } = this;
+    if (win?.state !== 'queued' || (hasTurn(win, campaign) && this.state !== 'queued')) return Infinity;
+    const isStale = Date.parse(campaign?.now) < this.#queuedAt;
+    return isStale ? 2_000 : Math.max(2_000, Math.min(10_000, this.waitOf(win) / 2));
+  }
+
+  // A signed-out page learns within 30 s that nothing is left.
+  get #signedOutInterval() {
+    if (!this.campaign || this.#phase === 'closed') return Infinity;
+    if (this.#isOpen || this.#phase === 'paused') return 15_000;
+    const opensIn = Date.parse(this.#phase === 'scheduled' ? this.campaign.opens_at : this.nextRoundAt) - this.now();
+    return Math.max(15_000, Math.min(300_000, opensIn / 2 || 60_000));
   }
 
   // Average time between two looks, in milliseconds.
   #interval(opensIn) {
     const { state, campaign } = this;
+    if (state === 'user_unknown') return this.#signedOutInterval;
     if (state === 'scheduled') return Math.min(300_000, Math.max(20_000, opensIn / 2));
     if (state === 'held') return Math.max(1_000, Math.min(15_000, Date.parse(this.answer.confirm_by) - this.now()));
     // The result comes soon after the public value, and not all may ask at once.
@@ -586,11 +658,13 @@ export class Dibs extends EventTarget {
       paused: 5,
       won: 60,
       open: 15,
+      choice_needed: 15,
+      choice_closed: 15,
       waitlist: 30,
       expired: 30,
       sold_out: campaign?.last_win_at ? 60 : 3,
     };
-    const mayChange = this.#refusal || (this.#phase !== 'closed' && campaign?.round && state !== 'user_unknown');
+    const mayChange = this.#refusal || (this.#phase !== 'closed' && campaign?.round);
     return (seconds[state] ?? (mayChange ? (this.canClaim ? 30 : 300) : Infinity)) * 1_000;
   }
 }

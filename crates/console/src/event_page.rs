@@ -237,6 +237,8 @@ impl<'a> Page<'a> {
 
     /// The form, or the answer to it.
     fn answer(&self, state: &str, answer: &Value) -> String {
+        // Without reservations, a win expires only with its coupon, perhaps in the queue.
+        let state = if state == "expired" && self.event.rules["hold_seconds"] == 0 { "ended" } else { state };
         let line = |index: usize| fill(self.words(state)[index].as_str().unwrap_or_default(), answer);
         let mut html = format!(r#"<div class="answer"><h2>{}</h2><p>{}</p></div>"#, line(0), line(1));
         let without_script = match self.event.users {
@@ -261,6 +263,7 @@ impl<'a> Page<'a> {
         let label = match state {
             _ if self.event.users != Users::Header => return html,
             "form" | "early" | "paused" | "busy" => self.word("submit"),
+            "queued_form" | "queue_held" => self.word("checkTurn"),
             "expired" | "draw_pending" => self.word("again"),
             _ => return html,
         };

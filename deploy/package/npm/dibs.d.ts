@@ -3,8 +3,8 @@
 /** What a page should show. */
 export type State =
   | 'loading' | 'scheduled' | 'open' | 'asking' | 'won' | 'held' | 'expired' | 'cancelled' | 'waitlist' | 'waitlisted'
-  | 'redeemed' | 'ended' | 'entered' | 'not_drawn'
-  | 'partly_sold_out' | 'limit_reached' | 'not_eligible' | 'choice_needed' | 'invalid' | 'draw_pending'
+  | 'redeemed' | 'ended' | 'entered' | 'not_drawn' | 'queued'
+  | 'partly_sold_out' | 'limit_reached' | 'not_eligible' | 'choice_needed' | 'choice_closed' | 'invalid' | 'draw_pending'
   | 'sold_out' | 'paused' | 'closed' | 'user_unknown' | 'unknown_campaign' | 'not_configured';
 
 /** What everybody may know of a campaign. Times are in RFC 3339. */
@@ -32,6 +32,10 @@ export interface Campaign {
   redeemable?: number;
   /** End of the entries of the draw. */
   draw_until?: string;
+  /** Wins that are admitted per minute. 0 holds the queue. */
+  pace_per_minute?: number;
+  /** The highest `queue_number` whose turn has come. Missing if there is no pace and no queued win. */
+  admitted?: number;
 }
 
 /** A value for each choice, such as `{ store: 'gangnam' }`. */
@@ -50,6 +54,10 @@ export interface Choices {
   sold_out: Record<string, string[]>;
   /** Those of `sold_out` that are only paused. */
   paused?: Record<string, string[]>;
+  /** Those of `sold_out` whose time is over. */
+  closed?: Record<string, string[]>;
+  /** The opening of each value that has nothing now, and will have units later. */
+  opens_at?: Record<string, Record<string, string>>;
   /** Units that each value can still get, in the order of `choices`. */
   remaining: Record<string, number[]>;
   /** The names of all choices. */
@@ -58,9 +66,9 @@ export interface Choices {
   round?: number;
 }
 
-/** A coupon, or a reservation that must be confirmed. */
+/** A coupon, a reservation that must be confirmed, or a win that waits for its turn. */
 export interface Win extends Wish {
-  verdict: 'won' | 'already_won' | 'held' | 'confirmed' | 'cancelled' | 'redeemed' | 'unredeemed';
+  verdict: 'won' | 'already_won' | 'queued' | 'held' | 'confirmed' | 'cancelled' | 'redeemed' | 'unredeemed';
   campaign: string;
   user: string;
   /** 1 for the first winner. */
@@ -68,8 +76,10 @@ export interface Win extends Wish {
   round?: number;
   /** 1 for the first winner of the round. */
   round_rank?: number;
-  state: 'won' | 'held' | 'redeemed' | 'cancelled' | 'expired';
-  /** Missing until the win is confirmed. */
+  state: 'queued' | 'won' | 'held' | 'redeemed' | 'cancelled' | 'expired';
+  /** The number in line of a queued win. */
+  queue_number?: number;
+  /** Missing until the win is admitted and confirmed. */
   code?: string;
   confirm_by?: string;
   /** Time from which the coupon can be redeemed. */
@@ -160,6 +170,10 @@ export class Dibs extends EventTarget {
   get state(): State;
   /** The state of a win at the server's time. */
   stateOf(win: Win): State;
+  /** Estimated milliseconds until the turn of a queued win. `Infinity` while the pace is 0. */
+  waitOf(win: Win): number;
+  /** The opening of this user's choice or group, while it is ahead. A `not_open` sets it, or you do, from `choices()`. */
+  choiceOpensAt: string | undefined;
   /** Whether the user can press now. */
   get canClaim(): boolean;
   /** Start of the next round. Missing if there is none, or if the limit in `answer` never has room again. */

@@ -190,7 +190,19 @@ pub async fn press(
     if let Some(from) = answer["valid_from"].as_str().and_then(|text| Time::parse(text).ok()) {
         answer["hours"] = ((minutes_until(from) + 59) / 60).into();
     }
+    if let Some(number) = answer["queue_number"].as_u64() {
+        answer["minutes"] = json!(minutes_until_turn(&app, &id, number));
+    }
     show(state(status, &answer), &answer)
+}
+
+/// The wait of a queued win, rounded up. `None` while the pace is 0.
+fn minutes_until_turn(app: &App, id: &str, queue_number: u64) -> Option<u64> {
+    let state = app.flow.partition(id).state();
+    let campaign = state.campaign(id)?;
+    let ahead = queue_number.saturating_sub(u64::from(campaign.admitted())).max(1);
+    let pace = campaign.spec().pace_per_minute.map_or(u64::MAX, u64::from);
+    (pace > 0).then(|| ahead.div_ceil(pace))
 }
 
 fn minutes_until(time: Timestamp) -> i64 {
@@ -206,6 +218,8 @@ fn state(status: StatusCode, answer: &Value) -> &str {
         (Some("won"), _) if answer["redemptions_stopped"] == true => "stopped",
         (Some("won"), _) if answer["not_yet_valid"] == true => "not_yet_valid",
         (Some("expired"), _) if answer["code"].is_string() => "ended",
+        (Some("queued"), _) if answer["minutes"].is_null() => "queue_held",
+        (Some("queued"), _) => "queued_form",
         (Some(state), _) => state,
         (_, Some("sold_out")) if is_partly_sold_out(&answer["limit"]) => "partly_sold_out",
         (_, Some("sold_out")) if answer["next_round"].is_number() => "round_sold_out",

@@ -1,0 +1,79 @@
+// Values of a choice with times of their own, and rounds on some weekdays.
+import { jwt, look, phoneWithClock, REFUSALS, serveWithLogin, state } from './customer-kit.js';
+import { equal, inspect, open, test } from './kit.js';
+import { create, press, see } from './staff-kit.js';
+
+const server = await serveWithLogin(['--test-clock']);
+const YEAR = new Date().getFullYear() + 2;
+const may = (day) => `${YEAR}-05-${day}T10:00:00+09:00`;
+const moveTo = (time, ms = 0) => server.api('clock/advance', { to: new Date(Date.parse(time) + ms).toISOString() });
+const countsTo = (page, time) => page.locator(`#time[data-until="${Date.parse(time)}"]`).waitFor();
+const radio = (page, name) => page.getByRole('radio', { name });
+const visit = async (address, facts) =>
+  open(`${server.url}/e/${address}#token=${jwt('kim', 1e9, facts)}`, {
+    context: await phoneWithClock(),
+    ignore: REFUSALS,
+  });
+
+await test('choice times: each value says when it opens or that it has closed, and the chosen one has the countdown', async () => {
+  const course = { '5km': { closes_at: may(11) }, Full: { opens_at: may(12) } };
+  const definition = { id: 'run', stock: 9, choices: { course: ['5km', 'Half', 'Full'] }, choice_times: { course } };
+  await create(server, definition, { benefit: '마라톤 참가권' });
+  await moveTo(may(10));
+  const page = await visit('run?lang=en');
+  await radio(page, '5km').check();
+  // The page has not seen the closing.
+  await moveTo(may(11));
+  await page.evaluate(() => document.querySelector('dibs-button').client.claim());
+  await see(page, 'That one has closed');
+  await press(page, 'Choose again');
+  equal(await radio(page, '5km Closed').isDisabled(), true);
+  await radio(page, 'Full Opens tomorrow 10:00').check();
+  await countsTo(page, may(12));
+  await inspect(page, 'choice-later-en');
+  await radio(page, 'Half').check();
+  await page.getByRole('button', { name: 'Get coupon: Half' }).waitFor();
+  await radio(page, 'Full').check();
+  await moveTo(may(12), -120_000);
+  await look(page);
+  await see(page, 'Opening soon');
+  // The button turns on without a response.
+  await page.route(/status$|choices/, (route) => route.abort());
+  await moveTo(may(12));
+  await page.clock.fastForward(121_000);
+  await press(page, 'Get coupon: Full');
+  await state(page, 'won');
+  await page.finish();
+});
+
+await test('choice times: a claim before the window of its group leads to a countdown that the status does not end', async () => {
+  const times = { grade: { basic: { opens_at: may(21) } } };
+  await create(server, { id: 'early', stock: 9, require: { grade: ['gold', 'basic'] }, choice_times: times });
+  await moveTo(may(20));
+  const page = await visit('early', { grade: 'basic' });
+  await press(page, '쿠폰 받기');
+  await countsTo(page, may(21));
+  equal(await look(page), 'scheduled');
+  await countsTo(page, may(21));
+  await moveTo(may(21));
+  await look(page);
+  await press(page, '쿠폰 받기');
+  await state(page, 'won');
+  await page.finish();
+});
+
+await test('the terms have the weekdays of the rounds, and the validity of the chosen value', async () => {
+  await moveTo(may(22));
+  const rounds = { daily: ['10:00'], weekdays: ['sat', 'sun'], zone: 'Asia/Seoul', from: `${YEAR}-06-01`, days: 21 };
+  await create(server, { id: 'weekend', stock: 9, rounds });
+  const times = { day: { first: { valid_until: may(23) } } };
+  await create(server, { id: 'slots', stock: 9, choices: { day: ['first', 'second'] }, choice_times: times });
+  const page = await visit('weekend');
+  await see(page, '토·일 오전 10시');
+  await page.goto(`${server.url}/e/slots`);
+  await radio(page, 'first').check();
+  await see(page, '내일 오전 10시까지');
+  await page.finish();
+});
+
+await server.stop();
