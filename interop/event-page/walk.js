@@ -14,7 +14,7 @@ const PERSONAL_KEYS = ['user', 'card', 'address', 'device', 'household'];
 
 // Every third recipe gets a pace, and every second one choice times, if it has a choice. `CROSS` walks all combinations.
 function vary(recipe, index) {
-  const canTime = Boolean(recipe.choices && !recipe.choice_times && !recipe.draw_seconds);
+  const canTime = Boolean(recipe.choices && !recipe.choice_times);
   const variant = (isPaced, isTimed) => ({
     ...recipe,
     id: `${recipe.id}${isPaced ? '-paced' : ''}${isTimed ? '-timed' : ''}`,
@@ -70,12 +70,12 @@ function shrink({ isTimed, ...recipe }, year) {
   return small;
 }
 
-// The last value of a choice opens 20 minutes late, and closes 10 minutes after that.
-function timesOf({ choices, rounds, opens_at: opensAt }) {
+// The last value of a choice opens 20 minutes late, and closes 10 minutes after that. A draw allows no late opening.
+function timesOf({ choices, rounds, opens_at: opensAt, draw_seconds: isDraw }) {
   const [name, values] = Object.entries(choices)[0];
   const start = Date.parse(opensAt ?? rounds.at?.[0] ?? `${rounds.from}T${rounds.daily[0]}:00+09:00`);
   const after = (minutes) => new Date(start + minutes * 60_000).toISOString();
-  return { [name]: { [values.at(-1)]: { opens_at: after(20), closes_at: after(30) } } };
+  return { [name]: { [values.at(-1)]: { ...(!isDraw && { opens_at: after(20) }), closes_at: after(30) } } };
 }
 
 // Facts that meet every condition, with a value for each fact that a limit counts.

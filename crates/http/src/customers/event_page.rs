@@ -278,8 +278,14 @@ fn rules(campaign: &Campaign) -> Value {
     let last = spec.round_at(spec.ends_at());
     // Rounds without a count go on for centuries.
     let end = |at: Timestamp| time(at).filter(|_| last < ROUNDS);
+    let values = spec.values();
+    let json_for =
+        |setting: Setting| values.get(&setting).map_or(Value::Null, |value| json_of(setting, value.clone()));
+    let weekdays = json_for(Setting::Rounds)["weekdays"].clone();
     // A correction can have moved the hour of the rounds to come.
-    let daily = [1, spec.round_at(now()) + 1].into_iter().find_map(|first| daily_openings(spec, first, last));
+    let daily = [1, spec.round_at(now()) + 1]
+        .into_iter()
+        .find_map(|first| daily_openings(spec, first, last, weekdays.is_array()));
     json!({
         "opens_at": time(spec.opens_at), "closes_at": end(spec.ends_at()), "stock": campaign.stock(),
         "daily": daily, "last_opens_at": end(spec.round_start(last)),
@@ -289,22 +295,25 @@ fn rules(campaign: &Campaign) -> Value {
         "claim_again_after_cancel": spec.claim_again_after_cancel, "max_redemptions": spec.max_redemptions,
         "counts_cancelled_reservations": !spec.has(dibs_model::Rule::CancelledReservationIsFree),
         "valid_from": time(spec.valid_from), "valid_zone": spec.valid_zone.as_ref().map(dibs_model::Zone::name),
-        "hold_until": time(spec.hold_until), "unused_coupons": json_of(Setting::UnusedCoupons, spec.values()[&Setting::UnusedCoupons].clone()),
+        "hold_until": time(spec.hold_until), "unused_coupons": json_for(Setting::UnusedCoupons),
         "service_confirms": spec.service_confirms, "service_cancels": spec.service_cancels, "cancel_until": time(spec.cancel_until),
-        "waitlist": spec.waitlist,
+        "waitlist": spec.waitlist, "rounds": { "weekdays": weekdays }, "choice_times": json_for(Setting::ChoiceTimes),
     })
 }
 
-/// The openings of one day, if the rounds from `first` to `last` repeat them every day.
-fn daily_openings(spec: &CampaignSpec, first: u32, last: u32) -> Option<Vec<Time>> {
+/// The openings of one day, if the rounds from `first` to `last` repeat them every day, or on each of their weekdays.
+fn daily_openings(spec: &CampaignSpec, first: u32, last: u32, has_weekdays: bool) -> Option<Vec<Time>> {
     /// Most hours that the page lists.
     const LISTED: u32 = 4;
+    const DAY_MS: i64 = 86_400_000;
     let is_list = spec.allotment.rounds()?.first_listed().is_some();
     // Two regular rounds tell the distance of all.
     let last = if is_list { last } else { last.min(first + 1) };
     let repeats_after = |step: &u32| {
-        let is_repeated =
-            |round| spec.round_start(round).plus_seconds(86_400) == spec.round_start(round + step);
+        let is_repeated = |round: u32| {
+            let distance = spec.round_start(round + step).0 - spec.round_start(round).0;
+            distance == DAY_MS || (has_weekdays && distance % DAY_MS == 0)
+        };
         first + step <= last && (first..=last - step).all(is_repeated)
     };
     let per_day = (1..=LISTED).find(repeats_after)?;
