@@ -309,7 +309,8 @@ class Walk {
     const now = async () => Date.parse((await this.staff('status')).now);
     const start = await now();
     const later = values.find((value) => Date.parse(value.opens_at) > start);
-    if (later) {
+    // Without a limit for each value, the earlier ones have taken the whole stock.
+    if (later && (await this.staff('status')).state !== 'sold_out') {
       await loser.phone.run(tap, '[data-do=startOver]');
       await loser.phone.run(readScene);
       await loser.phone.run(tap, `[name="${later.name}"][value="${later.value}"]`);

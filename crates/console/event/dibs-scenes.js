@@ -524,7 +524,7 @@ const scenes = {
     // Values with times of their own stay in reach, because another one may be open.
     const { opens_at: openings = {} } = view.pick.options ?? {};
     if (Object.keys(openings).length || (view.pick.options && next?.canPress)) {
-      const line = `${fill(t.opensOn, { time: when(view, at) })} ${t.scheduled[1]}`;
+      const line = isShort(view, 1) ? join(openWords(view), '. ') : fill(t.opensOn, { time: when(view, at) });
       return before(view, [t.untilOpen, line], timer('', at), toChoice(view, '') || calendar(view, at, ''));
     }
     const words = [fill(t.opensIn, { time: when(view, at) }), t.scheduled[1]];

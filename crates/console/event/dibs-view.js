@@ -9,7 +9,7 @@ import { stateAt } from './dibs.js';
 /** @typedef {{ per: string[], max: number, counts_wins?: boolean }} Limit */
 // The server sends no comment that has a line of its own, so none of these spans lines.
 /** @typedef {{ claim_again_after_cancel?: boolean, counts_cancelled_reservations?: boolean }} CancelRules */
-/** @typedef {CancelRules & { limits: Limit[], per_user_limit: number, unused_coupons?: string }} Rules */
+/** @typedef {CancelRules & { limits: Limit[], per_user_limit: number, unused_coupons?: string, opens_at?: string }} Rules */
 // Only the event page knows the rules.
 /** @typedef {{ campaign?: Schemas['CampaignStatus'], rules?: Rules, options?: Schemas['Choices'] }} Event */
 // The state of the client, its latest answer, the next round that a refusal leaves open, and the opening of the choice.
@@ -198,8 +198,31 @@ function optionsIn(options, round = 0) {
   return { ...options, ...(isOld && { sold_out: {}, paused: {} }), remaining: Object.fromEntries(remaining) };
 }
 
+// The status is `scheduled` between the openings of two values, but one that has sold out still has its waitlist.
+/** @param {Event} event @param {number} now */
+function canWaitBetween({ campaign, rules, options }, now) {
+  if (campaign?.state !== 'scheduled' || !campaign.waitlist || !options) return false;
+  if (now < Date.parse(campaign.round?.opens_at ?? rules?.opens_at ?? '')) return false;
+  return Object.entries(options.choices).every(([name, values]) =>
+    values.some((value) => !openingOf(options, name, value) && !options.closed?.[name]?.includes(value)),
+  );
+}
+
+/** @param {Event} event @param {Person} person @param {number} now @returns {[Event, Person]} */
+function asOpen(event, person, now) {
+  const opening = openingOfChoice(event.options, person.wish.choice);
+  const choiceOpensAt = now < Date.parse(opening) ? opening : person.choiceOpensAt;
+  const state = person.state === 'scheduled' && !choiceOpensAt ? 'open' : person.state;
+  const campaign = event.campaign && { ...event.campaign, state: /** @type {const} */ ('open'), remaining: undefined };
+  return [
+    { ...event, campaign },
+    { ...person, state, choiceOpensAt },
+  ];
+}
+
 /** Returns the view that dibs-scenes.js draws. @param {Event} event @param {Person} person @param {number} now */
 export function viewOf(event, person, now) {
+  if (canWaitBetween(event, now)) [event, person] = asOpen(event, person, now);
   const { campaign } = event;
   const has = hasOf(person, now);
   const next = nextOf(event, person, has, now);
