@@ -21,6 +21,12 @@ const answersOf = (page) => page.locator('.texts p').allTextContents();
 const includes = (text, part) => equal(text.includes(part), true, `${part} in ${text}`);
 const savedId = (page) => page.url().split('=').at(-1);
 
+async function chooseKind(page, kind) {
+  await see(page, '값의 종류를 골라');
+  await lacks(page, '링크 파일 내려받기');
+  await field(page, '값의 종류').selectOption(kind);
+}
+
 const CUSTOMERS = `${process.env.EXAMPLES}/../crates/sheets/testdata/customers.xlsx`;
 const UNZIP =
   'import sys, zipfile; z = zipfile.ZipFile(sys.argv[1]); print(*(z.read(n).decode() for n in z.namelist()))';
@@ -46,10 +52,14 @@ await test('a list of customers comes back with links that win, and links are wi
   await upload(page, '고객 명단', '단골.xlsx', readFileSync(CUSTOMERS));
   await press(page, '명단 확인');
   for (const text of ['<b>김</b>', '1990-01-05']) await see(page, text);
-  await field(page, '제목 행').selectOption('3행');
+  equal(await field(page, '열 이름이 있는 행').inputValue(), '');
+  await field(page, '열 이름이 있는 행').selectOption('3');
+  await see(page, '고객을 구별할 열을 골라');
   await field(page, '고객을 구별할 열').selectOption('B 회원');
+  await chooseKind(page, 'member');
   await see(page, '고객 5명의 링크를 만듭니다');
   await field(page, '고객을 구별할 열').selectOption('C 전화번호1');
+  await chooseKind(page, 'phone');
   await see(page, '고객 2명의 링크를 만듭니다');
   const leftOut = await page.locator('.left-out :is(summary, p:last-child)').allTextContents();
   equal(leftOut, ['빈칸 1개', '6행', '쓸 수 없는 값 1개', '8행', '중복 1개', '7행', '숨긴 행 1개', '9행']);
@@ -59,6 +69,13 @@ await test('a list of customers comes back with links that win, and links are wi
   const cells = execFileSync('python3', ['-c', UNZIP, await file.path()], { encoding: 'utf8' });
   const [kim, lee] = new Set(cells.match(/(?<=\/e\/gift#token=)dl_[\w.-]+/g));
   equal([file.suggestedFilename(), (await claimWith(kim, 'gift')).user], ['단골-links.xlsx', '010-1111-2222']);
+
+  await page.getByLabel('한 줄에 하나씩').fill('010-3333-4444');
+  await press(page, '명단 확인');
+  await chooseKind(page, 'member');
+  await see(page, /값의 종류가 다릅니다.*종료하고 복사해/);
+  await field(page, '값의 종류').selectOption('phone');
+  await see(page, '당첨자도 또 받을 수 있습니다');
 
   await press(page, '한 사람 링크 폐기');
   await field(dialog, '전화번호나 고객 ID').fill('김민지');
@@ -72,6 +89,7 @@ await test('a list of customers comes back with links that win, and links are wi
     ['link_withdrawn', 'won'],
   );
   await press(page, '모든 링크 폐기');
+  await see(dialog, '종료하고 복사해');
   await press(dialog, '모든 링크 폐기');
   await see(page.getByRole('main'), '모든 링크를 폐기했습니다');
   equal((await claimWith(lee, 'gift')).refused_token, 'link_withdrawn');
@@ -89,6 +107,7 @@ await test('a winner of an event that has ended can get a new link', async () =>
   const page = await at('campaigns#campaign=over&tab=share');
   await page.getByLabel('한 줄에 하나씩').fill('han');
   await press(page, '명단 확인');
+  await chooseKind(page, 'member');
   await see(page, '고객 1명의 링크를 만듭니다');
   await page.finish();
 });

@@ -72,15 +72,20 @@ function Choice(name, options, chosen = '') {
     </div>`;
 }
 
-/** The first rows, and the choices of header, column and kind. @param {Schemas['FileRow'][]} rows @param {Schemas['LinkSheet']} [sheet] */
-function Declaration(rows, sheet) {
+/** The first rows, and the choices of header, column and kind. @param {Schemas['FileRow'][]} rows */
+function Declaration(rows) {
   const t = linkWords();
-  const [{ line: top, cells }] = rows;
-  const hasHeader = sheet ? sheet.columns.length > 0 : cells.length > 1;
-  const header = Number(list?.query.skip_lines ?? (hasHeader ? top : 0));
+  const [{ cells }] = rows;
+  const header = Number(list?.query.skip_lines ?? 0);
   const column = cells.length > 1 ? list?.query.column : '1';
   const titles = rows.find(({ line }) => line === header)?.cells;
-  const headers = [['0', t.noHeader], ...rows.map(({ line }) => [String(line), t.line(line)])];
+  const headers = [
+    ['0', t.noHeader],
+    ...rows.map((row) => [
+      String(row.line),
+      `${t.line(row.line)}: ${row.cells.filter(Boolean).slice(0, 3).join(', ')}`,
+    ]),
+  ];
   const columns = cells.map((_, i) => [String(i + 1), `${lettersOf(i + 1)} ${titles?.[i] ?? ''}`.trim()]);
   /** @param {Schemas['FileRow']} row */
   const Row = (row) => html`
@@ -96,10 +101,17 @@ function Declaration(rows, sheet) {
       </table>
     </div>
     <div class="declared">
-      ${Choice('skip_lines', headers, String(header))}
+      ${Choice('skip_lines', headers, list?.query.skip_lines)}
       ${Choice('column', columns, column)}
-      ${Choice('id_kind', Object.entries(t.kinds), sheet?.id_kind ?? list?.query.id_kind)}
+      ${Choice('id_kind', Object.entries(t.kinds), list?.query.id_kind)}
     </div>`;
+}
+
+/** Asks for the next choice that the user has not made. The server's defaults do not count. @param {Schemas['FileRow'][]} rows */
+function Question(rows) {
+  const needed = ['skip_lines', ...(rows[0].cells.length > 1 ? ['column'] : []), 'id_kind'];
+  const missing = needed.find((name) => !list?.query[name]);
+  return missing && html`${Declaration(rows)}${Result('alert', linkWords().reasons[missing])}`;
 }
 
 /** @param {Problem} problem */
@@ -109,7 +121,10 @@ function Refusal(problem) {
   const text = (problem.name === 'no_effect' ? t.obstacles[field] : t.reasons[reason]) ?? problemText(problem);
   const sheets = choices.map((name) => [name, name]);
   if (reason === 'sheet') return Choice('sheet', sheets);
-  return html`${rows && Declaration(rows)}${Result('alert', line ? `${t.line(line)}: ${text}` : text)}`;
+  return (
+    (rows && Question(rows)) ||
+    html`${rows && Declaration(rows)}${Result('alert', line ? `${t.line(line)}: ${text}` : text)}`
+  );
 }
 
 /** The lines without a link, by reason. @param {Schemas['LinkSheet']} sheet */
@@ -128,15 +143,16 @@ function LeftOut({ left_out: rows, left_out_count: total, left_out_counts: count
   return total > 0 && html`<p>${t.leftOut(total)}</p><div class="quote left-out">${groups}</div>`;
 }
 
-/** @param {Schemas['LinkSheet']} sheet */
-function Preview(sheet) {
+/** @param {Schemas['LinkSheet']} sheet @param {Campaign} campaign */
+function Preview(sheet, { won }) {
   const t = linkWords();
   return html`
-    ${Declaration(sheet.first_rows, sheet)}
+    ${Declaration(sheet.first_rows)}
     <p class="hint">${t.identity}</p>
     <h3>${t.people(sheet.count)}</h3>
     ${LeftOut(sheet)}
     ${sheet.shortened_cells > 0 && html`<p>${t.shortened(sheet.shortened_cells)}</p>`}
+    ${won > 0 && html`<div class="warning"><b>${Icon('alert')}${t.hasWinners}</b><p>${t.winAgain} ${t.startOver}</p></div>`}
     <p class="soft">${t.effect}</p>
     <p class="row"><button class="button" data-do="downloadLinks">${Icon('download')}${t.download}</button></p>`;
 }
@@ -166,8 +182,11 @@ async function send(page, isTrial) {
 /** @param {Page} page */
 async function preview(page) {
   find('[data-do=downloadLinks]')?.setAttribute('disabled', '');
-  const sheet = await send(page, true);
-  if (sheet) show(Preview(sheet));
+  // Somebody may have won since the page was loaded.
+  const known = page.data.campaign;
+  const campaign = await api(campaignPath(known.id)).catch(() => known);
+  const sheet = page.data?.campaign?.id === known.id && (await send(page, true));
+  if (sheet) show(Question(sheet.first_rows) || Preview(sheet, campaign));
 }
 
 /** @param {HTMLFormElement} form @param {unknown} _ @param {Page} page */
@@ -178,7 +197,7 @@ export async function readLinks(form, _, page) {
   const bytes = await file?.arrayBuffer().catch(() => undefined);
   if (file && !bytes) return show(Result('alert', linkWords().reasons.unreadable));
   const name = file?.name.replace(/\.\w+$/, '') ?? page.data.campaign.id;
-  list = { body: bytes ? new Blob([bytes]) : form.list.value, name, query: {} };
+  list = { body: bytes ? new Blob([bytes]) : form.list.value, name, query: bytes ? {} : { skip_lines: '0' } };
   return preview(page);
 }
 
@@ -187,7 +206,6 @@ export function changeLinks({ id, name, value, form }, page) {
   if (list && id.startsWith('link-')) {
     /** @type {Query} */
     const query = { ...list.query, [id.replace('link-', '')]: value };
-    if (id !== 'link-sheet') query.skip_lines = find('#link-skip_lines').value;
     // The kind of one column does not hold for another.
     if (id === 'link-column' && list.query.column) delete query.id_kind;
     list = { ...list, query };

@@ -23,6 +23,7 @@ function UserField() {
 export async function askToWithdraw({ id, title, state }, { user, all = false }) {
   const t = linkWords();
   const effects = [...t.effects, state === 'closed' ? t.obstacles.state : t.canRenew];
+  if (all && state !== 'closed') effects.push(`${t.winAgain} ${t.startOver}`);
   // A repetition has the same key, so it leaves a link alone that was made meanwhile.
   const keys = new Map();
   let named = user ?? '';

@@ -4,6 +4,11 @@ import { count } from './html.js';
 /** @param {number} n @param {string} noun */
 const counted = (n, noun) => `${count(n)} ${noun}${n === 1 ? '' : 's'}`;
 
+const KO_START_OVER =
+  '열을 잘못 골랐는데 이미 참여한 고객이 있다면, 이 이벤트를 종료하고 복사해 새로 열어 주세요. 새 명단에서는 당첨자를 빼 주세요.';
+const EN_START_OVER =
+  'If the column was wrong and customers have taken part, end this event and copy it. Leave its winners out of the new list.';
+
 const ko = {
   title: '개인 링크',
   lead: '고객마다 로그인 없이 열리는 링크를 만들어 카카오톡이나 문자로 보낼 수 있습니다. 링크를 가진 사람은 누구나 그 고객의 쿠폰을 받을 수 있습니다.',
@@ -12,7 +17,12 @@ const ko = {
   read: '명단 확인',
   firstRows: '명단의 앞부분',
   /** @type {Record<string, string>} */
-  labels: { sheet: '명단이 있는 시트', skip_lines: '제목 행', column: '고객을 구별할 열', id_kind: '값의 종류' },
+  labels: {
+    sheet: '명단이 있는 시트',
+    skip_lines: '열 이름이 있는 행',
+    column: '고객을 구별할 열',
+    id_kind: '값의 종류',
+  },
   choose: '선택',
   noHeader: '없음',
   identity: '이 열의 값이 다르면 다른 고객으로 봅니다. 다음 명단에서도 같은 열을 골라 주세요.',
@@ -21,6 +31,9 @@ const ko = {
   people: (/** @type {number} */ n) => `고객 ${count(n)}명의 링크를 만듭니다`,
   shortened: (/** @type {number} */ n) => `엑셀의 한도보다 긴 칸 ${count(n)}개는 앞부분만 담깁니다.`,
   effect: '명단의 마지막 열에 링크를 붙인 엑셀 파일을 드립니다. 메시지는 보내지 않습니다.',
+  hasWinners: '이미 당첨된 고객이 있습니다',
+  winAgain: '이전 명단과 다른 열로 링크를 만들면 모두 새 고객이 되어, 당첨자도 또 받을 수 있습니다.',
+  startOver: KO_START_OVER,
   download: '링크 파일 내려받기',
   done: (/** @type {number} */ n) =>
     `고객 ${count(n)}명의 링크를 내려받았습니다. 개인정보가 있으니 메시지를 보낸 뒤에는 파일을 지워 주세요.`,
@@ -36,9 +49,10 @@ const ko = {
   },
   /** @type {Record<string, string>} */
   reasons: {
-    column: '제목 행을 확인하고, 고객을 구별할 열을 골라 주세요.',
+    skip_lines: '‘이름’, ‘전화번호’ 같은 열 이름이 적힌 행을 골라 주세요.',
+    column: '고객을 구별할 열을 골라 주세요.',
     id_kind: '값의 종류를 골라 주세요. 링크를 만든 뒤에는 바꿀 수 없습니다.',
-    other_kind: '이 이벤트는 다른 값으로 고객을 구별합니다. 이전 명단과 같은 열과 종류를 골라 주세요.',
+    other_kind: `이전 명단과 값의 종류가 다릅니다. 아직 아무도 참여하지 않았다면 모든 링크를 폐기한 뒤 바꿀 수 있습니다. ${KO_START_OVER}`,
     all_left_out:
       '이 열에는 쓸 수 있는 값이 없습니다. 열과 종류를 확인해 주세요. 맞게 골랐다면 CSV로 저장해 올려 보세요.',
     no_codes: '명단에 고객이 없습니다. 파일을 고르거나 명단을 붙여 넣어 주세요.',
@@ -84,7 +98,12 @@ const en = {
   list: 'Or paste one phone number or customer id on each line',
   read: 'Check list',
   firstRows: 'First rows of the list',
-  labels: { sheet: 'Sheet with the list', skip_lines: 'Header row', column: 'Id column', id_kind: 'Kind of id' },
+  labels: {
+    sheet: 'Sheet with the list',
+    skip_lines: 'Row with the column names',
+    column: 'Id column',
+    id_kind: 'Kind of id',
+  },
   choose: 'Choose',
   noHeader: 'None',
   identity: 'Each id in this column is one customer. Choose the same column in later lists.',
@@ -93,6 +112,9 @@ const en = {
   people: (n) => `Links for ${counted(n, 'customer')}`,
   shortened: (n) => `Excel has room for only the beginning of ${counted(n, 'long cell')}.`,
   effect: 'You get your list as a workbook, with the links in a last column. No message is sent.',
+  hasWinners: 'This event already has winners',
+  winAgain: 'Ids from another column than before are new customers, so winners can win again.',
+  startOver: EN_START_OVER,
   download: 'Download the links',
   done: (n) =>
     `The links of ${counted(n, 'customer')} are downloaded. The file has personal data, so delete it after sending.`,
@@ -107,9 +129,10 @@ const en = {
     hidden_rows: ['Hidden', 'To include these rows, unhide them and upload the file again.'],
   },
   reasons: {
-    column: 'Check the header row, and choose the column that identifies a customer.',
+    skip_lines: 'Choose the row with the column names, such as “Name” and “Phone”.',
+    column: 'Choose the column that identifies a customer.',
     id_kind: 'Choose the kind of id. You cannot change it once the event has links.',
-    other_kind: 'This event has another kind of id. Choose the same column and kind as in the earlier list.',
+    other_kind: `The earlier list had another kind of id. Until somebody takes part, withdraw all links to change it. ${EN_START_OVER}`,
     all_left_out:
       'This column has no valid id. Check the column and its kind. If both are right, save the file as CSV.',
     no_codes: 'The list has no customers. Choose a file, or paste them.',
