@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { createHmac } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
-import { field, fill, goTo, openEditor, saveDraft, showMore, upload } from './editor-kit.js';
+import { confirm, field, fill, goTo, openEditor, saveDraft, showMore, upload } from './editor-kit.js';
 import { equal, inspect, open, secretFile, serve, test } from './kit.js';
 import { create, heading, inspectBoth, lacks, press, see, until } from './staff-kit.js';
 
@@ -116,10 +116,19 @@ await test('an event that needs facts says why it has no links', async () => {
   await create(server, { id: 'gold', stock: 1, require: { grade: ['gold'] } }, { url: `${server.url}/e/gift` });
   const page = await at('campaigns#campaign=gold', { lang: 'en', size: 'phone' });
   await see(page, 'does not lead to this event');
+  await see(page, 'Nobody can take part');
   await press(page, 'Share');
   await page.getByLabel('paste one phone number').fill('kim');
   await press(page, 'Check list');
   await see(page, 'which a link cannot carry');
+  await page.goto(`${server.url}/console/editor#copy=gold`);
+  await fill(page, { 'What customers get': 'Gold' });
+  await confirm(page, 'Publish');
+  await see(page.getByRole('dialog'), 'Nobody can take part');
+  await press(page, 'Keep editing');
+  await page.goto(`${server.url}/console/campaigns#campaign=${savedId(page)}`);
+  await press(page, 'Publish');
+  await see(page.getByRole('dialog'), 'Nobody can take part');
   await page.finish();
 });
 

@@ -3,6 +3,7 @@
 /** @import { Data, Part, Words } from './campaigns-event.js' */
 import { copy, download } from './actions.js';
 import { api, params } from './api.js';
+import { isLinksOnly } from './campaign-facts.js';
 import { textOf } from './campaign-texts.js';
 import { Links } from './campaigns-links.js';
 import { timeWords } from './dates.js';
@@ -89,7 +90,7 @@ export function Share(t, data) {
   if (campaign.draft) return html`<p class="soft">${t.noLink}</p>`;
   const address = share.link ?? `../e/${encodeURIComponent(campaign.id)}`;
   const Preview = html`<p><a href="${address}" target="_blank" rel="noreferrer">${t.previewPage}</a></p>`;
-  if (me.users === 'body' || checks.checks.some(({ value }) => value.proven_by === 'link')) {
+  if (me.users === 'body' || isLinksOnly(checks.checks)) {
     return html`
       <div>${Published(t, data)}${canOperate() && Links(data)}</div>
       <div class="soft"><p>${t.onlyLinks}</p>${me.users === 'body' && html`<p>${t.noLogin}</p>`}${Preview}</div>`;

@@ -2,6 +2,7 @@
 import { ask, find, say } from './actions.js';
 import { Problem, serverNow } from './api.js';
 import { CORRECTED, correctionWords } from './campaign-changes.js';
+import { checkLacksFacts, noFacts } from './campaign-facts.js';
 import { lacksPayPage, noPayPage, textOf } from './campaign-texts.js';
 import { problemText } from './common-words.js';
 import { timeWords } from './dates.js';
@@ -140,6 +141,18 @@ function confirm(t, work) {
   });
 }
 
+// Only the checks of a stored event tell whether the server has a login. Returns whether the event is published.
+async function publish(t, work) {
+  let lacksFacts = false;
+  const save = async () => {
+    await work.save();
+    lacksFacts = await checkLacksFacts(work.campaign);
+  };
+  if (!(await attempt(t, work, save))) return false;
+  const warning = { title: t.askAnyway, body: html`<p>${noFacts()}</p>`, yes: t.publishAnyway, no: t.keepEditing };
+  return (!lacksFacts || (await ask(warning))) && attempt(t, work, () => work.publish());
+}
+
 // Publishes a draft, or saves the changes of a published event.
 export async function finish(t, work) {
   const { isPublished } = work;
@@ -154,7 +167,7 @@ export async function finish(t, work) {
   const isUnchanged = isPublished && !work.isUnsaved;
   if (!isUnchanged) {
     if (!(await confirm(t, work))) return;
-    if (!(await attempt(t, work, () => (isPublished ? work.save() : work.publish())))) return;
+    if (!(await (isPublished ? attempt(t, work, () => work.save()) : publish(t, work)))) return;
   }
   location.href = isPublished ? exitOf(work) : `${exitOf(work)}&published`;
 }

@@ -1,4 +1,5 @@
 // What became of a person in one event, and the facts that the texts need. Nothing is concluded from a missing record.
+import { needsFacts } from './campaign-facts.js';
 import { couponVerdict } from './till-offer.js';
 
 // Answers to a press that was in time for a round.
@@ -119,20 +120,14 @@ function ofPress(data, press) {
   }
 }
 
-// The server records no press that it refuses for a condition, or for a fact that a limit needs.
-const hasConditions = ({ require, limits = [], choices = {}, rounds }) =>
-  Boolean(require) ||
-  limits
-    .flatMap(({ per }) => per)
-    .some((key) => !['user', 'round'].includes(key) && !(key in { ...choices, ...rounds?.periods }));
-
 function ofSilence({ campaign, campaigns, presses_searched: isSearched, record, started_at: since }) {
   const { has_pressed: hasPressed, has_place: hasPlace } = campaigns.find(({ id }) => id === campaign.id) ?? {};
   const from = record?.complete_since;
   const isComplete = Date.parse(from) <= Date.parse(since);
   if (!isSearched || !isComplete || hasPressed || hasPlace)
     return { verdict: 'none', facts: { from: !isComplete && from } };
-  return { verdict: hasConditions(campaign) ? 'not_accepted' : 'never', facts: { since } };
+  // The server records no press that it refuses for a condition, or for a fact that a limit needs.
+  return { verdict: needsFacts(campaign) ? 'not_accepted' : 'never', facts: { since } };
 }
 
 // A request from an intake topic leaves a record only if it wins or waits.

@@ -1,0 +1,27 @@
+// Events that need facts about their customers, which a personal link cannot carry.
+/** @import { Campaign, Schemas } from './api-types.js' */
+/** @import { Rules } from './rules-limits.js' */
+import { api, campaignPath } from './api.js';
+import { isPeriod } from './rules-limits.js';
+
+/** Whether a condition or a limit names a fact, such as a grade or a device. @param {Campaign} campaign */
+export function needsFacts(campaign) {
+  const rules = /** @type {Rules} */ (campaign);
+  const keys = rules.limits?.flatMap(({ per }) => per) ?? [];
+  return (
+    Boolean(campaign.require) ||
+    keys.some((key) => key !== 'user' && !isPeriod(key, rules) && !Object.hasOwn(rules.choices ?? {}, key))
+  );
+}
+
+/** @param {Schemas['CampaignChecks']['checks']} checks */
+export const isLinksOnly = (checks) => checks.some(({ value }) => value.proven_by === 'link');
+
+/** Asks the server whether it lacks the facts that a stored event needs. @param {Campaign} campaign */
+export const checkLacksFacts = async (campaign) =>
+  needsFacts(campaign) && isLinksOnly((await api(`${campaignPath(campaign.id)}/checks`)).checks);
+
+export const noFacts = () =>
+  document.documentElement.lang === 'ko'
+    ? '아무도 참여할 수 없습니다. 이 서버는 개인 링크만 쓰므로 고객의 등급이나 기기를 알 수 없습니다. 그 조건과 한도를 빼고, 대상 고객에게만 링크를 보내 주세요. 이미 오픈했다면 이벤트를 복사해 고쳐 주세요.'
+    : 'Nobody can take part. This server uses only personal links, which tell no grade or device. Remove such conditions and limits, and send links only to eligible customers. If the event has opened, copy it first.';
