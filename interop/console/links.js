@@ -112,6 +112,16 @@ await test('a winner of an event that has ended can get a new link', async () =>
   await page.finish();
 });
 
+await test('the history names both benefits, and an ended event has no opening in its header', async () => {
+  await create(server, { id: 'typo', stock: 1 }, { benefit: '5만원권' });
+  await server.api('campaigns/typo/page', { benefit: '5천원권' }, 'PUT');
+  await server.api('campaigns/typo/recall', { recall_reason: '오류' });
+  const page = await at('campaigns#campaign=typo&tab=history');
+  await see(page, '혜택: 5만원권 → 5천원권');
+  equal(await page.locator('.title.event p').textContent(), '종료');
+  await page.finish();
+});
+
 await test('an event that needs facts says why it has no links', async () => {
   await create(server, { id: 'gold', stock: 1, require: { grade: ['gold'] } }, { url: `${server.url}/e/gift` });
   const page = await at('campaigns#campaign=gold', { lang: 'en', size: 'phone' });

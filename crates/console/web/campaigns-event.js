@@ -62,7 +62,7 @@ function Header(t, { campaign: c }) {
     <div class="title event">
       <div>
         <h1 tabindex="-1">${c.title}</h1>
-        <p class="row"><b>${State(t, c)}</b><span class="soft">${opening(t, c)}</span></p>
+        <p class="row"><b>${State(t, c)}</b>${state !== 'closed' && html`<span class="soft">${opening(t, c)}</span>`}</p>
       </div>
       <div class="row">
         ${!c.draft && [Link('live'), Link('results')]}${canOperate() && Link('editor')}
@@ -122,6 +122,12 @@ function Stock(t, data) {
     </div>`;
 }
 
+/** @param {Words} t @param {Schemas['Difference']} difference */
+function differenceWords(t, { field, from, to }) {
+  if (field === 'benefit') return `${t.settings.benefit}: ${[from, to].map((text) => textOf(text ?? '–')).join(' → ')}`;
+  return t.settings[field];
+}
+
 /** @type {Part} */
 function History(t, { changes, page }) {
   /** @param {Schemas['CampaignChange']} entry */
@@ -130,7 +136,7 @@ function History(t, { changes, page }) {
     const counter = Object.entries(per).map(([name, value]) =>
       name === 'round' ? t.nthRound(value) : nameOf(page, value),
     );
-    const settings = change === 'change' ? fields.map(({ field }) => t.settings[field]) : [];
+    const settings = ['change', 'page'].includes(change) ? fields.map((one) => differenceWords(t, one)) : [];
     const text = [t.changes[change], ...settings, ...counter, amount !== undefined && count(amount)]
       .filter(Boolean)
       .join(' · ');

@@ -56,7 +56,7 @@ const ko = {
   key: (name) => `API 키 ${name}`,
   byRestore: '백업 복원',
   /** @type {Record<string, string>} */
-  settings: { choices: '고를 항목', limits: '한도', rounds: '회차', closes_at: '종료 시각' },
+  settings: { benefit: '혜택', choices: '고를 항목', limits: '한도', rounds: '회차', closes_at: '종료 시각' },
   /** @type {Record<string, string>} */
   changes: {
     create: '생성',
@@ -322,7 +322,7 @@ const en = {
   tabs: { overview: 'Overview', share: 'Share', stock: 'Stock', history: 'History', emergency: 'Emergency' },
   key: (name) => `API key ${name}`,
   byRestore: 'Restore from a backup',
-  settings: { choices: 'Choices', limits: 'Limits', rounds: 'Rounds', closes_at: 'Closing time' },
+  settings: { benefit: 'Benefit', choices: 'Choices', limits: 'Limits', rounds: 'Rounds', closes_at: 'Closing time' },
   changes: {
     create: 'Created',
     change: 'Changed',
