@@ -160,6 +160,9 @@ await test('support names the store and when it sold out, and withdraws a link',
 
   await page.goto(`${server.url}/console/person#find=eve&campaign=latte`);
   await see(page, 'eve · 라떼');
+  includes((await answersOf(page))[0], '링크를 다시 보내 드릴게요');
+  await lacks(page, '다른 아이디');
+  await see(page.locator('.answer + section'), '링크 복사');
   await press(page, '링크 폐기');
   await press(page.getByRole('dialog'), '링크 폐기');
   await see(page.getByRole('main'), '에 링크를 폐기했습니다');

@@ -281,22 +281,35 @@ const frames = {
     greeting: (event) => `안녕하세요, 고객님. ‘${event}’ 기록을 확인했어요.`,
     restored:
       '시스템을 복구하면서 일부 당첨 기록이 빠졌을 수 있어요. 당첨 안내를 받으셨다면 그 화면이나 쿠폰 번호를 보내 주세요.',
+    unusedLink: '고객님의 개인 링크로 받으신 쿠폰은 없어요.',
+    resend: '메시지를 받지 못하셨거나 지우셨다면 링크를 다시 보내 드릴게요. 링크를 열고 버튼을 눌러 참여해 주세요.',
     usable: (list) => `지금 사용하실 수 있는 다른 쿠폰도 있어요: ${list}.`,
   },
   en: {
     greeting: (event) => `Hello. We have checked the records of “${event}”.`,
     restored:
       'We restored our system, and some wins may be missing. If you were told that you won, please send us that screen.',
+    unusedLink: 'No coupon has been claimed with your personal link.',
+    resend:
+      'If you cannot find our message, we will send you the link again. Open it and press the button to take part.',
     usable: (list) => `Other coupons that you can use now: ${list}.`,
   },
 };
 
+// A link holder has no other account, but may have lost the message.
+const linkAnswer = (lang, { state, all_taken: isGone }) => [
+  frames[lang].unusedLink,
+  state !== 'closed' && !isGone && frames[lang].resend,
+];
+
 // `usable` names the customer's other coupons. `mayBeLost` says that a restore may have lost a win.
 // `refusal` is that of a login or a link, beside another verdict.
-export const answerOf = (lang, event, { verdict, facts, usable, mayBeLost, refusal }) =>
+export const answerOf = (lang, event, { verdict, facts, usable, mayBeLost, refusal, link, campaign }) =>
   [
     frames[lang].greeting(event),
-    ...answers[lang][verdict](facts),
+    ...(link?.exists && ['never', 'none'].includes(verdict)
+      ? linkAnswer(lang, campaign)
+      : answers[lang][verdict](facts)),
     ...(refusal ? answers[lang][refusal.verdict](refusal) : []),
     mayBeLost && frames[lang].restored,
     usable.length > 0 && frames[lang].usable(usable.join(', ')),

@@ -233,13 +233,13 @@ function Result(t, data) {
       ${coupon && Coupon(t, data)}
     </div>
     <div class="split">
-      ${Answer(t, data)}
+      <div class="reply">${Answer(t, data)}${!isErased(user) && Link(data, canOperate())}</div>
       <section>${History(t, data)}</section>
     </div>
     ${Rows(t.coupons, couponRows(t, data))}
     ${Rows(data.presses_searched ? t.events : t.knownEvents, eventRows(data))}
     ${Similar(t, data)}
-    ${!isErased(user) && [Link(data, canOperate()), canOperate() && [Grant(data), Erase(t)]]}`;
+    ${!isErased(user) && canOperate() && [Grant(data), Erase(t)]}`;
 }
 
 function Nowhere(t, data) {
