@@ -14,6 +14,7 @@ const SUITES = [
   'till',
   'access',
   'live',
+  'pace',
   'attention',
   'test-clock',
   'reference',

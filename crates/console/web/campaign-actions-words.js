@@ -8,6 +8,11 @@ const koLeft = ({ round, remaining }) =>
 const enLeft = ({ round, remaining }) =>
   round ? `${count(round.remaining)} in round ${round.number}` : count(remaining);
 
+const koQueue = (c) =>
+  c.queued && c.pace_per_minute && '입장 대기 중인 당첨자는 계속 입장합니다. 입장은 라이브 화면에서 멈출 수 있습니다.';
+const enQueue = (c) =>
+  c.queued && c.pace_per_minute && 'Queued winners are still admitted. You can hold them on the Live page.';
+
 const ko = {
   no: '돌아가기',
   publish: {
@@ -39,6 +44,7 @@ const ko = {
       '새 신청을 받지 않습니다. 고객에게는 일시정지 중이라고 안내합니다.',
       c.won > c.held && `이미 받은 쿠폰 ${count(c.won - c.held)}장에는 영향이 없습니다.`,
       `${koLeft(c)}은 다시 열 때까지 발급하지 않습니다.`,
+      koQueue(c),
       c.rounds && '일시정지 중에도 회차 시간은 흐릅니다.',
     ],
   },
@@ -88,6 +94,7 @@ const ko = {
       `${c.rounds ? '남은 회차까지 모두' : '이벤트가'} 끝나고, 더는 신청을 받지 않습니다. 다시 열 수 없습니다.`,
       c.won > c.held && `이미 받은 쿠폰 ${count(c.won - c.held)}장에는 영향이 없습니다.`,
       c.waitlisted && `대기 중인 고객 ${count(c.waitlisted)}명은 쿠폰을 받지 못합니다.`,
+      koQueue(c),
     ],
   },
   codesMissing: (imported, stock) =>
@@ -141,6 +148,7 @@ const en = {
       'New claims are refused. Customers are told about the pause.',
       c.won > c.held && `Coupons that customers have (${count(c.won - c.held)}) are not affected.`,
       `The rest (${enLeft(c)}) is kept until you resume.`,
+      enQueue(c),
       c.rounds && 'Rounds begin and end during the pause too.',
     ],
   },
@@ -191,6 +199,7 @@ const en = {
       `Nobody can claim any more${c.rounds ? ', also in later rounds' : ''}. It cannot be opened again.`,
       c.won > c.held && `Coupons that customers have (${count(c.won - c.held)}) are not affected.`,
       c.waitlisted && `People on the waitlist (${count(c.waitlisted)}) get nothing.`,
+      enQueue(c),
     ],
   },
   codesMissing: (imported, stock) =>

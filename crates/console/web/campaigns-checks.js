@@ -5,6 +5,7 @@ import { isLinksOnly, needsFacts, noFacts } from './campaign-facts.js';
 import { lacksPayPage, noPayPage } from './campaign-texts.js';
 import { problemText } from './common-words.js';
 import { count, Figure, html, Icon } from './html.js';
+import { paceText } from './pace-words.js';
 import { Plan } from './plan.js';
 import { millis, seconds } from './times.js';
 import { canOperate } from './ui.js';
@@ -56,9 +57,12 @@ function Outcome(t, { users, stock, result, error, problem }) {
     const refusal = problem && (problem.name === 'no_rehearsal_now' ? t.noRehearsalNow : problemText(problem));
     return html`<h2 tabindex="-1">${Icon('alert')}${t.notRehearsed}</h2><p>${refusal ?? t.rehearsalError(error)}</p>`;
   }
+  const { pace } = result;
+  const hasPassed = result.exact && pace?.kept !== false;
   return html`
-    <h2 tabindex="-1">${Icon(result.exact ? 'check' : 'alert')}${result.exact ? t.passed : t.failed}</h2>
-    <p>${result.exact ? t.rehearsed(count(users), seconds(result.elapsed_ms)) : t.failedWhy}</p>
+    <h2 tabindex="-1">${Icon(hasPassed ? 'check' : 'alert')}${hasPassed ? t.passed : t.failed}</h2>
+    <p>${hasPassed ? t.rehearsed(count(users), seconds(result.elapsed_ms)) : t.failedWhy}</p>
+    ${pace && html`<p>${(pace.kept ? t.paceKept : t.paceMissed)(paceText(pace.per_minute))}</p>`}
     <dl class="figures">
       ${Figure({ label: t.won, value: count(result.won), unit: `/ ${count(stock)}` })}
       ${Figure({ label: t.twice, value: count(result.twice) })}

@@ -12,6 +12,7 @@ import { Share } from './campaigns-share.js';
 import { grantWords } from './coupon-grant-words.js';
 import { timeWords } from './dates.js';
 import { count, Figure, html, Icon } from './html.js';
+import { paceText, paceWords } from './pace-words.js';
 import { limitsAfter } from './rules-limits.js';
 import { sentence } from './rules.js';
 import { clockTime, day } from './times.js';
@@ -76,6 +77,8 @@ function Header(t, { campaign: c }) {
 const Figures = (t, c) => html`
   <dl class="figures">
     ${Figure({ label: t.won, value: count(c.won), unit: `/ ${count(c.stock)}` })}
+    ${c.queued !== undefined && Figure({ label: paceWords().queued, value: count(c.queued), unit: t.peopleUnit })}
+    ${c.pace_per_minute !== undefined && Figure({ label: paceWords().title, value: paceText(c.pace_per_minute) })}
     ${Boolean(c.hold_seconds) && Figure({ label: t.held, value: count(c.held), unit: t.couponUnit })}
     ${Boolean(c.waitlist || (c.draw?.state === 'drawn' && c.waitlisted)) && Figure({ label: t.waitlisted, value: count(c.waitlisted), unit: t.peopleUnit })}
     ${c.per_user_limit > 0 && Figure({ label: t.limit, value: count(c.per_user_limit), unit: t.couponUnit })}
@@ -125,6 +128,7 @@ function Stock(t, data) {
 /** @param {Words} t @param {Schemas['Difference']} difference */
 function differenceWords(t, { field, from, to }) {
   if (field === 'benefit') return `${t.settings.benefit}: ${[from, to].map((text) => textOf(text ?? '–')).join(' → ')}`;
+  if (field === 'pace_per_minute') return `${paceWords().title}: ${paceText(from)} → ${paceText(to)}`;
   return t.settings[field];
 }
 

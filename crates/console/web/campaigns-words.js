@@ -2,9 +2,12 @@
 import { intakeCheck } from './campaigns-intake.js';
 import { endWords, timeWords } from './dates.js';
 import { count } from './html.js';
+import { paceWords } from './pace-words.js';
 import { millis, spanText } from './times.js';
 
 const gigabytes = (bytes) => `${count(Math.floor(bytes / 1e9))} GB`;
+
+const minutes = (seconds) => count(Math.ceil(seconds / 60));
 
 const ko = {
   title: '이벤트',
@@ -123,6 +126,10 @@ const ko = {
     link: () => '링크가 이 이벤트로 연결되지 않습니다. 내용 수정에서 이벤트 페이지 주소를 확인해 주세요.',
     sign_in: () => '로그인하러 간 고객이 돌아오지 못합니다. 내용 수정에서 로그인 페이지 주소를 입력해 주세요.',
     confirmation: () => '고객이 결제 없이 확정할 수 있습니다. 이벤트를 복사해 ‘결제 서버만 확정 가능’을 켜 주세요.',
+    pace: ({ wait_seconds: wait, valid_until: until }) =>
+      `${wait === undefined ? '입장이 멈춰 있습니다' : `마지막 당첨자의 대기 시간은 ${paceWords().minutes(wait / 60)}입니다`}. ${timeWords(until)}까지 입장하지 못한 당첨은 만료됩니다. 입장 속도를 높이거나 기한을 늘려 주세요.`,
+    token_lifetime: ({ wait_seconds: needed, token_seconds: seen }) =>
+      `고객이 기다리는 동안 로그인이 풀릴 수 있습니다. 로그인 토큰이 ${minutes(needed)}분 이상 유지되는지 개발팀에 확인해 주세요.${seen ? ` 지금은 ${minutes(seen)}분입니다.` : ''}`,
     withheld: ({ withheld }) => `${count(withheld)}장은 백업 복원 때 빠졌을 수 있는 당첨자 몫이라 발급하지 않습니다.`,
   },
   harm: {
@@ -208,6 +215,8 @@ const ko = {
   passed: '리허설을 통과했습니다',
   rehearsed: (n, time) =>
     `쿠폰이 정확히 발급되었고, ${n}명 모두 ${time} 안에 응답을 받았습니다. 리허설 데이터는 모두 지웠습니다.`,
+  paceKept: (pace) => `입장 속도를 지켰습니다(${pace}).`,
+  paceMissed: (pace) => `입장 속도를 지키지 못했습니다(${pace}).`,
   overtaken: '먼저 누르고도 놓친 사람',
   scriptsWin: '매크로가 사람보다 먼저 받아 갑니다',
   scriptsWon: (scripts, won, fair) =>
@@ -389,6 +398,10 @@ const en = {
     sign_in: () => 'Customers who sign in do not come back. Enter the sign-in page under Edit.',
     confirmation: () =>
       'Customers can confirm without paying. Copy the event, and let only the payment server confirm.',
+    pace: ({ wait_seconds: wait, valid_until: until }) =>
+      `${wait === undefined ? 'The queue is on hold' : `The last winner waits ${paceWords().minutes(wait / 60)}`}. Wins that are still queued on ${timeWords(until)} expire. Raise the pace, or extend the validity.`,
+    token_lifetime: ({ wait_seconds: needed, token_seconds: seen }) =>
+      `Customers may be signed out while they wait. Ask your developers for login tokens that last at least ${minutes(needed)} min.${seen ? ` They now last ${minutes(seen)} min.` : ''}`,
     withheld: ({ withheld }) => `Coupons kept for wins that a restore may have lost: ${count(withheld)}.`,
   },
   harm: {
@@ -466,6 +479,8 @@ const en = {
   passed: 'Rehearsal passed',
   rehearsed: (n, time) =>
     `The coupons were exact, and all ${n} people got an answer within ${time}. All rehearsal data is deleted.`,
+  paceKept: (pace) => `The pace was kept (${pace}).`,
+  paceMissed: (pace) => `The pace was missed (${pace}).`,
   overtaken: 'Lost to a later press',
   scriptsWin: 'Scripts win before people do',
   scriptsWon: (scripts, won, fair) => `${scripts} scripts won ${won} of the coupons. Their fair share is ${fair}.`,

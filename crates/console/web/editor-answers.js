@@ -207,6 +207,7 @@ export function answersOf(campaign, page, keepsKeys = false) {
     hold_for_round: Boolean(campaign.hold_for_round),
     service_confirms: Boolean(campaign.service_confirms),
     service_cancels: Boolean(campaign.service_cancels),
+    pace_per_minute: String(campaign.pace_per_minute ?? ''),
     waitlist: text(campaign.waitlist),
     offer: span(offerSecondsOf(campaign), 3600),
     claim_again_after_cancel: Boolean(campaign.claim_again_after_cancel),

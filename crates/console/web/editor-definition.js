@@ -240,6 +240,7 @@ export function definitionOf(answers) {
     service_confirms: answers.service_confirms,
     service_cancels: answers.service_cancels,
     cancel_until: instant(answers.cancel_until),
+    pace_per_minute: answers.pace_per_minute === '' ? null : Number(answers.pace_per_minute),
     waitlist: Number(answers.waitlist),
     offer_seconds: hasOffers(answers) ? seconds(answers.offer) : 0,
     claim_again_after_cancel: answers.claim_again_after_cancel,

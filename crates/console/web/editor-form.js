@@ -198,6 +198,8 @@ function Quantities(form) {
     Stock(form),
     changesAhead(form, 'share') && NextRound(form),
     Person,
+    Amount(form, 'pace_per_minute', t.units.people),
+    answers.pace_per_minute === '0' && Warning(t.holdsAll),
     More(form, 'limits', [
       first && !changesAhead(form, 'choices') && Add(form, 'choices', t.add.choices),
       personPeriod(answers) !== 'event' && Amount(form, 'limitInAll', t.units.coupons),

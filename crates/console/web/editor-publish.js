@@ -86,6 +86,7 @@ function publicationEffects(t, work, campaign) {
     t.effects.issues(count(work.outline?.terms.find(({ kind }) => kind === 'units').value.units ?? campaign.stock)),
     campaign.imported_codes && t.effects.codes(count(work.codeCount)),
     t.effects.fixed,
+    campaign.pace_per_minute === 0 && t.holdsAll,
     campaign.hold_seconds && !campaign.service_confirms && t.confirmsUnpaid,
     missingTableData(work.answers) && t.lacksTableData,
     me.users === 'body' && !me.backend_only && t.noButton,
@@ -116,6 +117,7 @@ function changeEffects(t, work, offer) {
   const effects = [
     ...(hasOpened ? correctionWords(campaign, changes, offer) : []),
     names.length > 0 && t.effects.changes(names.join(', ')),
+    fields.includes('pace_per_minute') && work.answers.pace_per_minute === '' && t.admitsAll,
     work.newFile && t.effects.addsCodes(count(work.newFile.found.count)),
   ].filter(Boolean);
   return effects.length ? effects : [t.effects.nothing];

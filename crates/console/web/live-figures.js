@@ -73,8 +73,8 @@ export const moments = {
   }),
 };
 
-const Issued = (t, { won, stock }, icon = '') =>
-  Figure({ id: 'issued', label: t.issued, value: count(won), unit: t.of(stock), icon });
+const Issued = (t, { won, stock, queued }, icon = '') =>
+  Figure({ id: 'issued', label: queued ? t.taken : t.issued, value: count(won), unit: t.of(stock), icon });
 
 // In a cluster, each node counts the presses that it has answered.
 function Presses(t, campaign, presses) {
@@ -97,7 +97,9 @@ function Proof(t, { live: { campaign, proof, ledger, last_win_at: lastWin }, cro
   const over = proof?.over ?? Math.max(0, campaign.won - campaign.stock);
   const isSaved = !ledger.waiting && ledger.latest_issued_at;
   const savedAfter =
-    isSaved && !campaign.draw ? t.savedAfter(spanText(between(lastWin, ledger.latest_issued_at))) : t.coupons;
+    isSaved && !campaign.draw && campaign.admitted === undefined
+      ? t.savedAfter(spanText(between(lastWin, ledger.latest_issued_at)))
+      : t.coupons;
   const served = crowd && (crowd.isCut ? t.inFirstSeconds : t.served(seconds(crowd.until)));
   const audit = proof && (proof.exact ? t.same : t.different(proof.differences));
   return [
@@ -110,7 +112,7 @@ function Proof(t, { live: { campaign, proof, ledger, last_win_at: lastWin }, cro
       label: t.saved,
       value: count(campaign.issued),
       unit: savedAfter,
-      icon: ledger.waiting ? 'clock' : 'check',
+      icon: ledger.waiting || campaign.queued ? 'clock' : 'check',
     }),
     Figure({ id: 'audit', label: t.audit, value: audit, icon: checkIf(proof?.exact) }),
   ];

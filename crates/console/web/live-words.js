@@ -35,7 +35,7 @@ export const words = {
     results: '결과 보기',
     openChart: (n, all) => `쿠폰 ${count(all)}장 중 ${count(n)}장이 발급되었습니다.`,
     gone: (n) => `${count(n)}장이 모두 나가기까지`,
-    goneAlone: '모두 발급되었습니다',
+    goneAlone: '모두 나갔습니다',
     goneChart: (n, time) => `${time} 동안 ${count(n)}명이 쿠폰을 받았습니다.`,
     unrecorded: '버튼을 누른 순서는 기록되지 않아, 당첨된 쿠폰만 표시합니다.',
     pressed: (n) => `누른 고객 ${count(n)}명 가운데`,
@@ -55,6 +55,7 @@ export const words = {
     someBad: (bad) => `${bad}개 확인 필요`,
     clock: '이 컴퓨터와 서버의 시계 차이',
     database: '데이터베이스 응답',
+    taken: '당첨',
     issued: '발급',
     of: (n) => ` / ${count(n)}`,
     answered: {
@@ -160,6 +161,7 @@ export const words = {
     someBad: (bad) => `${bad} to look at`,
     clock: 'This clock and the server’s differ by',
     database: 'Database latency',
+    taken: 'Won',
     issued: 'Issued',
     of: (n) => ` of ${count(n)}`,
     answered: {

@@ -6,11 +6,13 @@ import { linkTo } from './campaign-texts.js';
 import { failingIntakes, intakeProblem } from './campaigns-intake.js';
 import { html, Icon, Select } from './html.js';
 import { figures, moments } from './live-figures.js';
+import { changePace, hasQueue, Queue, QueueFigures, SetPace } from './live-pace.js';
 import { put, putHero, scenes, turnTo } from './live-scenes.js';
 import { isOver, isRace, sceneOf } from './live-state.js';
 import { readStores, StoreList, StoreSection, storesTitle } from './live-stores.js';
 import { words } from './live-words.js';
 import { crowdOf, filmOf, isComplete } from './opening.js';
+import { paceText } from './pace-words.js';
 import { clockTime, day } from './times.js';
 import { canOperate, isWall, mount, setOffline } from './ui.js';
 
@@ -110,7 +112,7 @@ function Actions(t, { id, campaigns, live: { campaign } }) {
       <button class="plain" data-do="link">${Icon('copy')}<span>${t.wallLink}</span></button>
       <button class="plain" data-do="wall">${Icon('wall')}${t.wall}</button>
       <a class="button quiet" href="${linkTo('results', id)}">${t.results}</a>
-      ${canOperate() && Pause(t, campaign)}
+      ${canOperate() && [SetPace(campaign), Pause(t, campaign)]}
     </div>`;
 }
 
@@ -133,6 +135,7 @@ function view(t, data) {
         <p>${(draw ? t.drawnStock : t.stock)(stock)} ${isFilm && film.from && t.missing(clockTime(film.from))}</p>
         ${!isWall && !hasPass && Actions(t, data)}
         ${data.failing && html`<p class="hint problem" role="alert">${Icon('alert')}${intakeProblem(data.failing)}</p>`}
+        ${hasQueue(data.live.campaign) && Queue(data.live.campaign, canOperate())}
       </header>
       <div class="moment">
         <p class="hero"><span>${label}</span> <b id="hero">${value}</b><small id="unit">${unit}</small></p>
@@ -148,7 +151,7 @@ function view(t, data) {
 
 // The first operator who sees the end has it verified, for every screen.
 const mustVerify = ({ scene, live, isVerified }) =>
-  canOperate() && !isVerified && !live.proof && !live.ledger.waiting && isOver(scene);
+  canOperate() && !isVerified && !live.proof && !live.ledger.waiting && !live.campaign.queued && isOver(scene);
 
 async function verify(data) {
   data.isVerified = true;
@@ -161,7 +164,7 @@ function pauseOf(data) {
   if (mustVerify(data)) return 250;
   if (data.scene === 'countdown') return Date.parse(campaign.next_opening?.at) - serverNow() < 5000 ? 250 : 2000;
   if (campaign.state === 'open') return 500;
-  return data.scene === 'behind' ? 1000 : 5000;
+  return data.scene === 'behind' || campaign.queued ? 1000 : 5000;
 }
 
 // If this changes, the page is drawn again. Otherwise only its numbers change, so that a film goes on.
@@ -174,6 +177,8 @@ function frameOf({ scene, live: { campaign }, film, crowd, stores, failing }) {
     round?.number,
     draw?.state,
     campaign.next_opening?.at,
+    campaign.pace_per_minute,
+    hasQueue(campaign),
     film?.presses.length,
     !crowd,
     stores?.left.order,
@@ -187,6 +192,7 @@ function showNumbers(t, data) {
   find('#chart').setAttribute('aria-label', chart);
   find('.figures').innerHTML = html`${figures[data.scene](t, data)}`;
   put('verified', proofText(t, data.live));
+  if (find('.queue')) find('.queue dl').innerHTML = QueueFigures(data.live.campaign);
   if (!showsStores(data)) return;
   put('stores-title', storesTitle(t, data.stores));
   find('#stores').innerHTML = html`${StoreList(data.stores)}`;
@@ -266,6 +272,13 @@ mount({
       await refresh(page.data);
       page.draw();
       find('[data-do=ask]')?.focus();
+    },
+    async pace(button, t, page) {
+      if (!(await changePace(button.value, page.data.live.campaign))) return;
+      await refresh(page.data);
+      page.draw();
+      (find('[data-do=pace][value=change]') ?? find('h1')).focus();
+      say(paceText(page.data.live.campaign.pace_per_minute));
     },
     async link(button, t, { data }) {
       const { pass, ends_at: end } = await api(path(data, 'wall-pass'));

@@ -2,6 +2,7 @@
 // The Korean ones are in 해요체, as the customer's page is.
 import { textOf } from './campaign-texts.js';
 import { count } from './html.js';
+import { paceWords } from './pace-words.js';
 import { words as ruleWords } from './rules-words.js';
 import { clockTime, day, spanText } from './times.js';
 
@@ -102,6 +103,14 @@ const answers = {
       `${koCoupon(p)}은 ${koTime(p.valid_from)}부터 사용하실 수 있어요.`,
       p.valid_until && `사용 기한은 ${koTime(lastMoment(p))}까지예요.`,
     ],
+    queued: (p) => [
+      koWon(p),
+      p.pace === 0
+        ? '지금은 입장을 잠시 멈췄고, 다시 시작하면 순서대로 안내해 드려요.'
+        : `순서대로 입장 중이고, 남은 시간은 ${paceWords('ko').minutes(p.waitMinutes)}이에요.`,
+      '화면을 닫아도 순서는 그대로예요. 차례가 되면 이벤트 페이지에서 확인해 주세요.',
+    ],
+    lapsed: (p) => [koWon(p), '다만 쿠폰이 발급되기 전에 기한이 지나 당첨이 취소되었어요.'],
     held: (p) => [koWon(p), `${koTime(p.confirm_by)}까지 결제해 주시면 쿠폰을 받으실 수 있어요.`],
     expired: (p) => [koWon(p), '다만 제한 시간 안에 결제가 확인되지 않아 당첨이 취소되었어요.'],
     cancelled: (p) => [
@@ -205,6 +214,14 @@ const answers = {
       `${enCoupon(p)} can be used from ${enTime(p.valid_from)}.`,
       p.valid_until && `It is valid until ${enTime(lastMoment(p))}.`,
     ],
+    queued: (p) => [
+      enWon(p),
+      p.pace === 0
+        ? 'We have paused the queue for a moment.'
+        : `Winners enter in order, and your turn comes in ${paceWords('en').minutes(p.waitMinutes)}.`,
+      'You keep your place if you close the page. Please open it again at your turn.',
+    ],
+    lapsed: (p) => [enWon(p), 'Unfortunately, your win expired before a coupon was issued.'],
     held: (p) => [enWon(p), `A coupon is reserved for you. Please pay by ${enTime(p.confirm_by)}.`],
     expired: (p) => [enWon(p), 'No payment was confirmed in time, so the reservation has ended.'],
     cancelled: (p) => [

@@ -3,7 +3,17 @@ import { reasonWords } from './coupon-cancel.js';
 import { grantWords } from './coupon-grant-words.js';
 import { html, Icon } from './html.js';
 import { Line } from './line.js';
-import { chosenIn, hasOneLine, isInDraw, placeOf, REFUSED, restoredAt, roundAt, usedByOther } from './person-judge.js';
+import {
+  chosenIn,
+  hasOneLine,
+  isInDraw,
+  isPaced,
+  placeOf,
+  REFUSED,
+  restoredAt,
+  roundAt,
+  usedByOther,
+} from './person-judge.js';
 import { shopOrderOf, stateOf } from './till-offer.js';
 import { clockTime, day } from './times.js';
 
@@ -47,11 +57,13 @@ function pressSteps(s, data, press) {
 
 // When a claim won, if that is known. Its own time is that of the press. `decided_at` is the time of the win, until a
 // payment replaces it. Only the entries of `claims` have it, and not those that were recovered after a restore.
-function winTime({ campaign, claims, restore }, claim) {
+// Admission from the queue replaces it too.
+function winTime(data, claim) {
+  const { campaign, claims, restore } = data;
   const { timestamp } = claim.claim;
   const isRecovered = restore?.complete_until < timestamp && timestamp < restore.restored_at;
   const isPaid = campaign.hold_seconds > 0 && claim.code;
-  if (claims.includes(claim) && !isPaid && !isRecovered) return claim.decided_at ?? timestamp;
+  if (claims.includes(claim) && !isPaid && !isPaced(data) && !isRecovered) return claim.decided_at ?? timestamp;
   return campaign.waitlist || campaign.draw || claim.draw_entry ? undefined : timestamp;
 }
 
@@ -60,10 +72,11 @@ function winSteps(s, data, claim) {
   const { timestamp } = claim.claim;
   const { rank, isDrawn, isPromoted } = placeOf(data, claim);
   const wonAt = winTime(data, claim);
-  const hasWaited = isPromoted || (!claim.draw_entry && wonAt && wonAt === decidedAt);
+  const hasWaited = isPromoted || (!claim.draw_entry && !isPaced(data) && wonAt && wonAt === decidedAt);
   const what = isDrawn ? s.drawn : hasWaited ? s.promoted : s.won;
   const place = [round && s.round(round), rank && s.place(rank)];
-  const issuedAt = decidedAt ?? (data.campaign.hold_seconds ? undefined : wonAt);
+  const issuedAt =
+    decidedAt ?? (data.campaign.hold_seconds || (isPaced(data) && !data.claims.includes(claim)) ? undefined : wonAt);
   const issued = [code, claim.issuance?.state === 'issued' ? s.saved : s.notSaved];
   return [
     wonAt !== timestamp && step(timestamp, claim.draw_entry ? s.entered : s.accepted, []),
@@ -102,7 +115,11 @@ function claimSteps(s, data, claim) {
   return [
     ...(claim.grant_reason ? [grantStep(s, claim)] : winSteps(s, data, claim)),
     state === 'held' && step(claim.confirm_by, s.held, [], 'clock'),
-    state === 'expired' && untimed(lastKnown, s.expired, [hold && !holdUntil && !isForRound && s.hold(hold)], 'clock'),
+    state === 'queued' && (winTime(data, claim) ? step : untimed)(lastKnown, s.queued, [], 'clock'),
+    state === 'expired' && isPaced(data) && untimed(lastKnown, s.lapsed, [], 'clock'),
+    state === 'expired' &&
+      !isPaced(data) &&
+      untimed(lastKnown, s.expired, [hold && !holdUntil && !isForRound && s.hold(hold)], 'clock'),
     state === 'ended' && step(claim.valid_until, s.ended, [code], 'clock'),
     step(claim.redeemed_at, s.redeemed, [claim.redeemed_by, order && s.order(order), actor]),
     state === 'redeemed' && !claim.redeemed_at && untimed(lastKnown, s.redeemed, [code]),

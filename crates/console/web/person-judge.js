@@ -52,11 +52,20 @@ export function placeOf(data, { rank, round, round_rank: roundRank, draw_entry: 
   };
 }
 
-const ofCoupon = (data, coupon) => ({
-  verdict: couponVerdict(coupon),
-  coupon,
-  facts: { ...coupon, ...placeOf(data, coupon) },
-});
+// Whether the wins of the event may have waited for their turn.
+export const isPaced = ({ campaign, hadPace }) => hadPace || campaign.pace_per_minute !== undefined;
+
+function ofCoupon(data, coupon) {
+  const { admitted = Infinity, pace_per_minute: pace } = data.campaign;
+  const verdict = couponVerdict(coupon);
+  const queuePlace = Math.max(1, coupon.queue_number - admitted);
+  // The API does not tell whether a win has expired in the queue or as a reservation.
+  return {
+    verdict: verdict === 'expired' && isPaced(data) ? 'lapsed' : verdict,
+    coupon,
+    facts: { ...coupon, ...placeOf(data, coupon), queuePlace, pace, waitMinutes: pace ? queuePlace / pace : 0 },
+  };
+}
 
 // An entry stays after its draw, and it has a place on the waitlist before it.
 function ofEntry({ campaign: { draw }, claims, draw_entry: entry, waitlist_position: position }) {

@@ -1,5 +1,6 @@
 // Texts of the Person screen. A verdict is a heading and a sentence.
 import { count } from './html.js';
+import { paceWords } from './pace-words.js';
 import {
   enChosen,
   enPlace,
@@ -86,6 +87,7 @@ export const words = {
       stopped: '사용 중지',
       early: '사용 기간 전',
       cancelled: '취소됨',
+      queued: '입장 대기',
       held: '결제 대기',
       expired: '결제 시간 초과',
     },
@@ -103,6 +105,15 @@ export const words = {
       useless: [
         '사용 한도가 소진되었습니다',
         (p) => `${koWon(p)} 이 이벤트에서 사용할 수 있는 수량이 남아 있지 않습니다.`,
+      ],
+      queued: [
+        '당첨되었고, 입장을 기다립니다',
+        (p) =>
+          `${koWon(p)} 입장 대기 ${koNth(p.queuePlace)}입니다. ${p.pace === 0 ? '지금은 입장이 멈춰 있습니다.' : `남은 시간은 ${paceWords().minutes(p.waitMinutes)}입니다.`}`,
+      ],
+      lapsed: [
+        '쿠폰을 받기 전에 기한이 지났습니다',
+        (p) => `${koWon(p)} 입장이나 결제를 마치기 전에 당첨이 만료되었습니다.`,
       ],
       held: ['결제를 기다리고 있습니다', (p) => `${koWon(p)} ${koTime(p.confirm_by)}까지 결제하지 않으면 취소됩니다.`],
       expired: ['시간 안에 결제하지 않았습니다', (p) => `${koWon(p)} 결제 제한 시간이 지나 취소되었습니다.`],
@@ -217,6 +228,8 @@ export const words = {
       order: (id) => `주문 번호 ${id}`,
       byRestore: '복원 뒤 복구한 기록',
       place: (n) => `당첨 순서 ${count(n)}번`,
+      queued: '입장 대기',
+      lapsed: '발급 전 기한 만료',
       issued: '쿠폰 발급',
       held: '결제 기한',
       expired: '결제 시간 초과',
@@ -316,6 +329,7 @@ export const words = {
       stopped: 'Stopped',
       early: 'Not valid yet',
       cancelled: 'Cancelled',
+      queued: 'Queued',
       held: 'To be paid',
       expired: 'Not paid',
     },
@@ -334,6 +348,15 @@ export const words = {
         (p) => `${enWon(p)} It was not used by ${p.valid_until ? enTime(lastMoment(p)) : 'its end'}.`,
       ],
       useless: ['No uses are left', (p) => `${enWon(p)} The event allows no further redemptions.`],
+      queued: [
+        'Won, and waits for their turn',
+        (p) =>
+          `${enWon(p)} Now number ${count(p.queuePlace)} in the queue. ${p.pace === 0 ? 'The queue is on hold.' : `The wait is ${paceWords().minutes(p.waitMinutes)}.`}`,
+      ],
+      lapsed: [
+        'The win expired without a coupon',
+        (p) => `${enWon(p)} Time ran out before their turn or their payment.`,
+      ],
       held: [
         'Must still pay',
         (p) => `${enWon(p)} Without a payment by ${enTime(p.confirm_by)}, the reservation ends.`,
@@ -440,6 +463,8 @@ export const words = {
       order: (id) => `Order ${id}`,
       byRestore: 'Recovered after a restore',
       place: (n) => `Winner number ${count(n)}`,
+      queued: 'Queued',
+      lapsed: 'Expired before a coupon was issued',
       issued: 'Coupon issued',
       held: 'To be paid by now',
       expired: 'Reservation expired',

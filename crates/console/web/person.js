@@ -45,15 +45,23 @@ async function notFound(text, problem, chosen) {
 
 async function recordsOf({ campaign, user }) {
   if (!me.reads_users) return {};
-  const [record, opening, all, takeOver] = await Promise.all([
+  const [record, opening, all, takeOver, history] = await Promise.all([
     optional(`${campaignPath(campaign.id)}/presses?${query({ user })}`),
     optional(`${campaignPath(campaign.id)}/opening`),
     optional(`users/${encodeURIComponent(user)}/coupons`),
     optional('take-over'),
+    optional(`${campaignPath(campaign.id)}/changes`),
   ]);
   const restore = takeOver?.restored_at ? takeOver : undefined;
-  const history = restore && (await optional(`${campaignPath(campaign.id)}/changes`));
-  return { record, opening, restore, changes: history?.changes, coupons: await withOffers(all?.coupons ?? []) };
+  const hadPace = history?.changes.some(({ changes = [] }) => changes.some(({ field }) => field === 'pace_per_minute'));
+  return {
+    record,
+    opening,
+    restore,
+    hadPace,
+    changes: restore && history?.changes,
+    coupons: await withOffers(all?.coupons ?? []),
+  };
 }
 
 // The draws that the person's wins took part in, by round.

@@ -24,7 +24,7 @@ function usedSum(tallies) {
 const added = (tallies) => ({
   won: sumOf(tallies, 'won'),
   used: usedSum(tallies),
-  held: sumOf(tallies, 'held'),
+  pending: sumOf(tallies, 'pending'),
   capacity: knownSum(tallies, 'capacity'),
 });
 
@@ -61,15 +61,15 @@ function columnsOf(rounds) {
 // Whether a round has as many wins as coupons, also if some were cancelled later. Unknown without a limit.
 function isFilled({ campaign, results }, round) {
   if (campaign.remaining === 0 && round.last_win_at === results.total.last_win_at) return true;
-  return round.capacity === undefined ? undefined : round.won + round.held >= round.capacity;
+  return round.capacity === undefined ? undefined : round.won + round.pending >= round.capacity;
 }
 
 function timeToSellOut(t, data, round) {
   if (!isFilled(data, round)) return round.won === 0 && data.campaign.remaining === 0 ? '–' : t.notSoldOut;
-  const hasRest = round.won - round.cancelled + round.held < round.capacity && data.campaign.remaining > 0;
+  const hasRest = round.won - round.cancelled + round.pending < round.capacity && data.campaign.remaining > 0;
   if (hasRest) return t.cancelledLeft;
   // The last win may have taken a coupon that came back, so it does not tell when the round ran out.
-  const mayHaveReturned = round.cancelled + round.lapsed > 0 || round.won + round.held > round.capacity;
+  const mayHaveReturned = round.cancelled + round.lapsed > 0 || round.won + round.pending > round.capacity;
   if (mayHaveReturned || !round.last_win_at || data.campaign.draw) return t.soldOut;
   const [value, unit] = span(Date.parse(round.last_win_at) - Date.parse(round.opens_at));
   return t.lasted(Math.max(0.1, Math.round(Number(value) * 10) / 10), unit);
@@ -96,12 +96,12 @@ function Footer(t, data, columns, isGrouped) {
 function Table(t, { campaign }, { corner, columns, rows, footer }) {
   const isWide = !footer;
   const shape = isWide ? WIDE : NARROW;
-  const left = ({ capacity = 0, won, held }) => Math.max(0, Math.min(capacity - won - held, campaign.remaining));
+  const left = ({ capacity = 0, won, pending }) => Math.max(0, Math.min(capacity - won - pending, campaign.remaining));
   const tallies = rows.flatMap((row) => row.tallies);
-  const unit = unitFor(Math.max(1, ...tallies.map((tally) => tally.won + tally.held + left(tally))), shape.dots);
+  const unit = unitFor(Math.max(1, ...tallies.map((tally) => tally.won + tally.pending + left(tally))), shape.dots);
   const Cell = (tally) => {
     const { used = 0 } = tally;
-    const amounts = { full: used, small: tally.won - used + tally.held, ring: left(tally) };
+    const amounts = { full: used, small: tally.won - used + tally.pending, ring: left(tally) };
     const hasNumbers = isWide || (unit > 1 && 'value' in rows[0].total);
     const label = hasNumbers ? undefined : t.tally(tally);
     const Numbers = html`<small>${isWide ? t.tally(tally) : t.pair(tally)}</small>`;

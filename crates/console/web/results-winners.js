@@ -51,7 +51,10 @@ function termsOf(t, { campaign, page }) {
   ].filter(Boolean);
 }
 
-function Winner(t, terms, winner) {
+// Without payments, only a queued win can end without a coupon.
+const stateNames = (t, { hold_seconds: hold }) => (hold ? t.states : { ...t.states, lapsed: t.notAdmitted });
+
+function Winner(t, campaign, terms, winner) {
   const { rank, user, code, state } = winner;
   const Cancel = html`
     <button id="cancel-${rank}" class="plain" data-do="cancel" value="${rank}"
@@ -61,7 +64,7 @@ function Winner(t, terms, winner) {
       <th scope="row"><a href="person#${new URLSearchParams({ find: user })}">${user}</a></th>
       <td class="code">${code}</td>
       ${terms.map(([, text]) => html`<td class="term">${text(winner)}</td>`)}
-      <td class="outcome" id="state-${rank}" tabindex="-1"><span class="status ${state}">${t.states[state]}</span></td>
+      <td class="outcome" id="state-${rank}" tabindex="-1"><span class="status ${state}">${stateNames(t, campaign)[state]}</span></td>
       <td class="change soft">${[grantOf(winner), ...lastChange(winner)].filter(Boolean).join(' · ')}</td>
       <td class="action">${state === 'unused' && code && canCancel() && Cancel}</td>
     </tr>`;
@@ -80,7 +83,7 @@ export function WinnerList(t, data) {
           ${titles.map((title) => html`<th scope="col">${title}</th>`)}
           <th scope="col"><span class="hidden">${t.action}</span></th>
         </tr></thead>
-        <tbody>${winners.map((winner) => Winner(t, terms, winner))}</tbody>
+        <tbody>${winners.map((winner) => Winner(t, data.campaign, terms, winner))}</tbody>
       </table>
     </div>
     ${Pager(t, 'winners', { first, size: PAGE, total: matching, hasNext: next !== undefined })}`;
@@ -89,8 +92,9 @@ export function WinnerList(t, data) {
 export function Winners(t, data) {
   const { campaign, results, list } = data;
   const hasPayments = campaign.hold_seconds > 0;
-  const impossible = [...(hasPayments ? [] : ['held', 'lapsed']), ...(results.total.unknown ? [] : ['unknown'])];
-  const states = Object.entries(t.states).filter(([state]) => !impossible.includes(state));
+  const { lapsed, queued = 0, unknown = 0 } = results.total;
+  const occurs = { held: hasPayments, lapsed: hasPayments || lapsed, queued, unknown };
+  const states = Object.entries(stateNames(t, campaign)).filter(([state]) => occurs[state] ?? true);
   const rounds = results.rounds.map(({ round, opens_at: at }) => [
     `${round}`,
     `${t.nthRound(round)} · ${dayWords(at)}`,

@@ -25,11 +25,12 @@ const ko = {
   people: (n) => `${count(n)}명`,
   coupons: (n) => `${count(n)}장`,
   pressedNote: '중복을 뺀 인원',
-  wonNote: ({ stock, remaining }, { cancelled, granted, held }) =>
+  wonNote: ({ stock, remaining }, { cancelled, granted, held, queued }) =>
     joined(
       `준비한 ${count(stock)}장 중 ${count(remaining)}장 남음`,
       cancelled && `취소 ${count(cancelled)}장 포함`,
       granted && `직접 발급 ${count(granted)}장 포함`,
+      queued && `입장 대기 ${count(queued)}장 별도`,
       held && `결제 대기 ${count(held)}장 별도`,
     ),
   usedNote: ({ unused, expired, unknown }) =>
@@ -115,10 +116,12 @@ const ko = {
     unused: '사용 전',
     expired: '기한 만료',
     cancelled: '취소됨',
+    queued: '입장 대기',
     held: '결제 대기',
     lapsed: '미결제',
     unknown: '확인 불가',
   },
+  notAdmitted: '입장 전 종료',
   noMatch: '조건에 맞는 당첨자가 없습니다',
   noMatchWhy: '회원 ID의 일부나 쿠폰 번호 전체로 찾아 주세요. 이름과 전화번호로는 찾을 수 없습니다.',
   pagers: {
@@ -154,11 +157,12 @@ const en = {
   people: count,
   coupons: count,
   pressedNote: 'people, each counted once',
-  wonNote: ({ stock, remaining }, { cancelled, granted, held }) =>
+  wonNote: ({ stock, remaining }, { cancelled, granted, held, queued }) =>
     joined(
       `${count(remaining)} of ${count(stock)} left`,
       cancelled && `includes ${count(cancelled)} cancelled`,
       granted && `includes ${count(granted)} granted by staff`,
+      queued && `${count(queued)} more are queued`,
       held && `${count(held)} more await payment`,
     ),
   usedNote: ({ unused, expired, unknown }) =>
@@ -242,10 +246,12 @@ const en = {
     unused: 'Unused',
     expired: 'Expired',
     cancelled: 'Cancelled',
+    queued: 'Queued',
     held: 'Awaiting payment',
     lapsed: 'Not paid',
     unknown: 'Unknown',
   },
+  notAdmitted: 'Ended in the queue',
   noMatch: 'No winner matches',
   noMatchWhy: 'Search for a part of a user ID, or a whole coupon code. Dibs knows no names or phone numbers.',
   pagers: {

@@ -32,6 +32,8 @@ async function readResults(id, by) {
     tally.won -= tally.replaced ?? 0;
     tally.cancelled -= tally.replaced ?? 0;
   }
+  // These units are taken, but are no coupons yet.
+  for (const tally of tallies) tally.pending = tally.held + (tally.queued ?? 0);
   return results;
 }
 
@@ -84,7 +86,7 @@ const Funnel = (t, { campaign, results: { total } }) => html`
   }
   ${total.won > 0 && total.used !== undefined && Step(t.rate, rateOf(total), '%', t.rateNote)}`;
 
-const hasWinners = ({ results: { total } }) => total.won + total.held + total.lapsed > 0;
+const hasWinners = ({ results: { total } }) => total.won + total.held + (total.queued ?? 0) + total.lapsed > 0;
 
 const Heading = (t, data) => {
   const { campaign, page } = data;

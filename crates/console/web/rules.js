@@ -2,6 +2,7 @@
 import { textOf } from './campaign-texts.js';
 import { dayWords, endWords, hourWords, timeWords, zoneWords } from './dates.js';
 import { count } from './html.js';
+import { paceText, paceWords } from './pace-words.js';
 import { isPeriod, limitsAfter, numbersOf, ownerOf } from './rules-limits.js';
 import {
   dailyOpenings,
@@ -184,6 +185,7 @@ export function details(campaign, page) {
     ...Object.entries(choices).map(([key, values]) => t.choice(key, keyName(key, page), values.length)),
     t.total(campaign.stock),
     campaign.max_quantity > 1 && t.atOneTime(campaign.max_quantity),
+    campaign.pace_per_minute !== undefined && `${paceWords().title}: ${paceText(campaign.pace_per_minute)}`,
     campaign.waitlist && t.waitlist(campaign.waitlist),
     campaign.valid_from && t.validFrom(timeWords(campaign.valid_from)),
     days && (campaign.valid_zone ? t.validWholeDays : t.validDays)(days),

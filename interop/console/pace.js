@@ -1,0 +1,82 @@
+// Paced winners on the screens of the staff.
+import { confirm, field, fill, finish, openEditor, pick } from './editor-kit.js';
+import { equal, inspect, open, serve, test } from './kit.js';
+import { amend, claim, create, heading, inspectBoth, lacks, press, see } from './staff-kit.js';
+
+const server = await serve();
+const url = (address) => `${server.url}/console/${address}`;
+const paceOf = async (id) => (await server.api(`campaigns/${id}`)).pace_per_minute;
+
+await test('queued winners are on every screen, and a phone holds, changes and removes the pace', async () => {
+  await create(server, { id: 'sale', title: '타임 특가', stock: 30, pace_per_minute: 0, valid_days: 1 });
+  for (let i = 1; i <= 30; i++) await claim(server, 'sale', `user${i}`);
+  const page = await open(url('campaigns#campaign=sale'), { size: 'phone' });
+  for (const text of ['입장 대기', '입장이 멈춰 있습니다']) await see(page, text);
+  await page.goto(url('results#campaign=sale'));
+  await see(page, '입장 대기 30장 별도');
+  await pick(page, '입장 대기');
+  await see(page.locator('#winners'), '입장 대기');
+  await page.goto(url('person#find=user30'));
+  await heading(page, '당첨되었고, 입장을 기다립니다');
+  for (const text of ['입장 대기 30번째', '입장을 잠시 멈췄고']) await see(page, text);
+  await inspect(page, 'pace-person');
+
+  await page.goto(url('live#campaign=sale'));
+  await press(page, '입장 재개');
+  await fill(page, { '1분에 입장할 당첨자': 2 });
+  await press(page, '적용');
+  await see(page, /약 \d+분/);
+  await inspectBoth(page, 'pace-live');
+  await press(page, '입장 멈추기');
+  await press(page, '입장 재개');
+  equal([await field(page, '1분에 입장할 당첨자').inputValue(), await paceOf('sale')], ['2', 0]);
+  await press(page, '닫기');
+  await confirm(page, '모두 입장');
+  await page.locator('.queue').waitFor({ state: 'detached' });
+  equal(await paceOf('sale'), undefined);
+
+  await page.goto(url('campaigns#campaign=sale&tab=history'));
+  await see(page, '입장 속도: 입장 멈춤 → 제한 없음');
+  await page.goto(url('person#find=user30'));
+  await heading(page, '당첨되었습니다');
+  await lacks(page, '대기 순서가 되어');
+  await page.finish();
+});
+
+await test('the editor sets a pace, and does not overwrite a later one', async () => {
+  const page = await openEditor(server, '#kind=once');
+  await fill(page, { '고객이 받는 것': '특가', '1분에 입장할 당첨자': 600 });
+  const id = await finish(page);
+  equal(await paceOf(id), 600);
+  await page.goto(url(`editor#campaign=${id}`));
+  await fill(page, { '이벤트 이름': '봄 특가' });
+  await server.api(`campaigns/${id}/change`, { pace_per_minute: 0 });
+  await press(page, '저장하기');
+  await see(page, '저장을 멈췄습니다');
+  equal(await paceOf(id), 0);
+  await page.finish();
+});
+
+await test('short tokens are a problem, and a missed pace fails the rehearsal', async () => {
+  await create(server, { id: 'soon', stock: 1, draft: true });
+  const page = await open(url('campaigns'));
+  await amend(page, '**/soon/checks', {
+    checks: [{ name: 'token_lifetime', ok: true, warning: true, value: { wait_seconds: 1800 } }],
+  });
+  const result = {
+    exact: true,
+    won: 1,
+    twice: 0,
+    over: 0,
+    passed: 0,
+    p99_us: 1,
+    pace: { per_minute: 60, kept: false },
+  };
+  await page.route('**/rehearsal', (route) => route.fulfill({ json: { users: 1, stock: 1, result } }));
+  await page.goto(url('campaigns#campaign=soon'));
+  await press(page, '리허설 시작');
+  for (const text of ['30분 이상', '통과하지 못했습니다', '지키지 못했습니다(1분에 60명)']) await see(page, text);
+  await page.finish();
+});
+
+await server.stop();
