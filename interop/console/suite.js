@@ -15,6 +15,7 @@ const SUITES = [
   'access',
   'live',
   'pace',
+  'choice-times',
   'attention',
   'test-clock',
   'reference',

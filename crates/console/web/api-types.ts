@@ -14,6 +14,7 @@ export interface Rounds {
   zone?: string;
   from?: string;
   days?: number;
+  weekdays?: string[];
 }
 
 type Json<Response> = Response extends { content: { 'application/json': infer Body } } ? Body : never;

@@ -14,7 +14,7 @@ import { timeWords } from './dates.js';
 import { count, Figure, html, Icon } from './html.js';
 import { paceText, paceWords } from './pace-words.js';
 import { limitsAfter } from './rules-limits.js';
-import { sentence } from './rules.js';
+import { choiceTimeWords, sentence } from './rules.js';
 import { clockTime, day } from './times.js';
 import { canOperate } from './ui.js';
 
@@ -43,6 +43,7 @@ export function State(t, campaign) {
 /** Between rounds, people ask for the next opening. @param {Words} t @param {Campaign} campaign */
 export function opening(t, { opens_at: first, draft, next_opening: next }) {
   if (next?.round && next.round > 1) return t.roundOpens({ round: next.round, at: next.at });
+  if (next && Date.parse(next.at) > Date.parse(first)) return timeWords(next.at);
   return Date.parse(first) > 0 ? timeWords(first) : draft ? t.whenPublished : t.atOnce;
 }
 
@@ -84,6 +85,11 @@ const Figures = (t, c) => html`
     ${c.per_user_limit > 0 && Figure({ label: t.limit, value: count(c.per_user_limit), unit: t.couponUnit })}
   </dl>`;
 
+/** @param {Data} data */
+const ChoiceTimes = ({ campaign, page }) =>
+  campaign.choice_times &&
+  html`<ul class="effects">${choiceTimeWords(campaign, page).map((text) => html`<li>${text}</li>`)}</ul>`;
+
 /** @type {Part} */
 function Overview(t, data) {
   const { campaign: c, page, checks } = data;
@@ -97,6 +103,7 @@ function Overview(t, data) {
       <p class="under">${page.benefit && html`<b>${textOf(page.benefit)}</b><br>`}${sentence({ ...rules, limits }, page)}</p>
       ${Figures(t, c)}
       ${Boolean(c.valid_from || c.valid_until || c.valid_days) && html`<p>${t.valid(rules)}</p>`}
+      ${ChoiceTimes(data)}
       ${c.note && html`<p class="soft">${c.note}</p>`}
       ${Intake(c)}
       ${c.draw && !c.draft && Draw(t, { draw: c.draw })}
@@ -121,6 +128,7 @@ function Stock(t, data) {
     <div>
       ${Figures(t, c)}
       ${!c.draft && html`<p class="row actions">${runs && [ActionButton(t, 'restock', c.id), StockButtons(data)]}${Grant}</p>`}
+      ${ChoiceTimes(data)}
       ${c.imported_codes && runs && Codes(t, data)}
     </div>`;
 }

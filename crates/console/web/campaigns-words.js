@@ -59,7 +59,14 @@ const ko = {
   key: (name) => `API 키 ${name}`,
   byRestore: '백업 복원',
   /** @type {Record<string, string>} */
-  settings: { benefit: '혜택', choices: '고를 항목', limits: '한도', rounds: '회차', closes_at: '종료 시각' },
+  settings: {
+    benefit: '혜택',
+    choice_times: '항목별 일정',
+    choices: '고를 항목',
+    limits: '한도',
+    rounds: '회차',
+    closes_at: '종료 시각',
+  },
   /** @type {Record<string, string>} */
   changes: {
     create: '생성',
@@ -331,7 +338,14 @@ const en = {
   tabs: { overview: 'Overview', share: 'Share', stock: 'Stock', history: 'History', emergency: 'Emergency' },
   key: (name) => `API key ${name}`,
   byRestore: 'Restore from a backup',
-  settings: { benefit: 'Benefit', choices: 'Choices', limits: 'Limits', rounds: 'Rounds', closes_at: 'Closing time' },
+  settings: {
+    benefit: 'Benefit',
+    choice_times: 'Times per option',
+    choices: 'Choices',
+    limits: 'Limits',
+    rounds: 'Rounds',
+    closes_at: 'Closing time',
+  },
   changes: {
     create: 'Created',
     change: 'Changed',

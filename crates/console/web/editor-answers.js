@@ -1,6 +1,8 @@
 // Fills the form: for a new event, from a stored one, or from a copy. What no question shows is carried along.
 import { randomKey, serverNow } from './api.js';
+import { TIME_FIELDS, timeRows } from './editor-choice-times.js';
 import {
+  choiceTargets,
   limitKeys,
   listText,
   PAGE_LISTS,
@@ -21,6 +23,7 @@ import {
   moveByDays,
   opensAtOnce,
   periodOfDays,
+  WEEKDAYS,
 } from './rules-rounds.js';
 import { textOf } from './campaign-texts.js';
 import { hasGeneratedDescription, isSame, unitOf } from './rules.js';
@@ -40,7 +43,7 @@ const namesKey = (max) => typeof max.by === 'string';
 const today = () => localDate(serverNow());
 const suffix = () => randomKey().slice(0, 4);
 
-export const newValue = () => ({ name: '', max: '' });
+export const newValue = () => ({ id: randomKey(), name: '', max: '' });
 export const newChoice = (name = '') => ({ id: randomKey(), name, values: [newValue(), newValue()] });
 export const newLimit = () => ({ keys: [], facts: '', max: '1', own: '', countsWins: false });
 export const newCondition = () => ({ fact: '', test: 'oneOf', values: '', min: '', max: '', callingCode: '82' });
@@ -61,6 +64,7 @@ function scheduleAnswers(campaign) {
     end: addDays(first.slice(0, 10), 6),
     times: [first.slice(11)],
     ...pattern,
+    weekdays: rounds?.weekdays ?? WEEKDAYS,
     listed: rounds?.at?.map(localTime) ?? [first],
     every: span(rounds?.every_seconds ?? 3600),
     count: rounds?.every_seconds ? text(rounds.count) : '4',
@@ -93,7 +97,11 @@ function stockAnswers(campaign, nameOf, keepsKeys) {
   const choiceOf = (key) => ({
     id: randomKey(),
     ...named(key),
-    values: choices[key].map((value) => ({ ...named(value), max: key === owner ? String(own.get(value) ?? '') : '' })),
+    values: choices[key].map((value) => ({
+      id: randomKey(),
+      ...named(value),
+      max: key === owner ? String(own.get(value) ?? '') : '',
+    })),
   });
   const order = new Set([owner, ...(share?.per ?? []), ...keys].filter((key) => Object.hasOwn(choices, key)));
   const each = String((own.size ? own.get('*') : share?.max) ?? '');
@@ -145,12 +153,16 @@ function audienceAnswers(campaign) {
   };
 }
 
-function validityAnswers({ valid_days: days, valid_until: until, valid_for_round: isForRound, remind_days: remind }) {
+function validityAnswers(
+  { valid_days: days, valid_until: until, valid_for_round: isForRound, remind_days: remind },
+  choiceTimes,
+) {
   const usual = until ? undefined : { 0: 'none', 7: '7', 30: '30' }[days ?? 0];
   return {
     validity: isForRound ? 'round' : (usual ?? 'other'),
     valid_days: text(days),
-    remind_days: days || until ? String(remind ?? 0) : '',
+    choice_times: choiceTimes,
+    remind_days: days || until || choiceTimes.some((row) => row.valid_until) ? String(remind ?? 0) : '',
   };
 }
 
@@ -192,7 +204,7 @@ export function answersOf(campaign, page, keepsKeys = false) {
     ...frame,
     ...limitAnswers(campaign, rest, frame),
     ...audienceAnswers(campaign),
-    ...validityAnswers(campaign),
+    ...validityAnswers(campaign, timeRows(campaign.choice_times ?? {}, choiceTargets(frame))),
     wholeDays: Boolean(campaign.valid_zone),
     valid_zone: campaign.valid_zone,
     ...pageAnswers(campaign, page, lang),
@@ -242,10 +254,14 @@ export function newAnswers(kind, latest, storeName) {
 // Moves all dates by whole weeks, until the first one is in the future.
 export function copiedAnswers(campaign, page) {
   const answers = answersOf(campaign, { ...page, description: undefined, url: undefined });
-  const dates = [!answers.atOnce && answers.start, ...MOMENTS.map((name) => answers[name])].filter(Boolean).sort();
+  const ofValues = answers.choice_times.flatMap((row) => TIME_FIELDS.map((name) => row[name]));
+  const dates = [...ofValues, !answers.atOnce && answers.start, ...MOMENTS.map((name) => answers[name])]
+    .filter(Boolean)
+    .sort();
   const weeks = dates.length ? Math.max(1, Math.floor(daysBetween(dates[0].slice(0, 10), today()) / 7) + 1) : 0;
   const moved = (local) => local && moveByDays(local, weeks * 7, campaign.rounds?.zone ?? campaign.valid_zone);
   for (const name of MOMENTS) answers[name] = moved(answers[name]);
+  for (const row of answers.choice_times) for (const name of TIME_FIELDS) row[name] = moved(row[name]);
   for (const name of ['start', 'end']) answers[name] = addDays(answers[name], weeks * 7);
   return { ...answers, listed: answers.listed.map(moved), id: '', suffix: suffix(), urlPrefix: urlPrefixOf(page) };
 }

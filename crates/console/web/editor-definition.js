@@ -1,7 +1,8 @@
 // Turns the answers of the form into the definition and the page that the API takes. The server checks the rules.
-import { daysBetween, namedCount, periodOfDays, timeIn } from './rules-rounds.js';
+import { daysBetween, namedCount, firstOpenDay, periodOfDays, timeIn, WEEKDAYS } from './rules-rounds.js';
 import { textOf } from './campaign-texts.js';
 import { zone as browserZone } from './dates.js';
+import { choiceTimesOf } from './editor-choice-times.js';
 import { description, isSame, sum } from './rules.js';
 
 const AT_ONCE = new Date(0).toISOString();
@@ -84,10 +85,12 @@ export function scheduleOf(answers) {
     return { opens_at: at[0] ?? null, closes_at: closing, rounds: { at, open_seconds: open } };
   }
   const [daily, zone] = [times.filter(Boolean).sort(), answers.zone ?? browserZone()];
-  const rounds = { daily, zone, from: start, days: dayCount(answers), open_seconds: open };
+  const chosen = WEEKDAYS.filter((day) => answers.weekdays.includes(day));
+  const weekdays = chosen.length < WEEKDAYS.length ? chosen : undefined;
+  const rounds = { daily, zone, from: start, days: dayCount(answers), weekdays, open_seconds: open };
   // Without a closing time, the server chooses the end of the last day.
   return {
-    opens_at: instant(`${start}T${daily[0]}`, answers.zone),
+    opens_at: instant(`${firstOpenDay(start, weekdays)}T${daily[0]}`, answers.zone),
     closes_at: closing ?? (open ? null : undefined),
     rounds,
   };
@@ -166,17 +169,43 @@ const requireOf = (answers) => [
   ...answers.require.map((row) => [row.fact.trim(), testOf(row)]),
 ];
 
+export const choiceTargets = ({ choices }) =>
+  choices.flatMap((choice) =>
+    namedValues(choice).map((value) => ({
+      id: value.id,
+      key: choiceKey(choice),
+      value: valueKey(value),
+      label: choices.length > 1 ? `${choice.name}: ${value.name}` : value.name,
+    })),
+  );
+
+// The values that can have their own times: those of the choices, and the groups that a condition lists.
+export const timeTargets = (answers) => [
+  ...choiceTargets(answers),
+  ...requireOf(answers).flatMap(([key, test]) =>
+    Array.isArray(test) ? test.map(String).map((value) => ({ key, value, label: value })) : [],
+  ),
+];
+
 function validityOf(answers) {
   const { validity } = answers;
   const days = Number(validity === 'other' ? answers.valid_days : validity) || 0;
   const until = validity === 'other' ? instant(answers.valid_until) : null;
+  const choiceTimes = choiceTimesOf(answers.choice_times, choiceTargets(answers));
+  const expires =
+    days ||
+    until ||
+    Object.values(choiceTimes)
+      .flatMap(Object.values)
+      .some((times) => times.valid_until);
   return {
+    choice_times: choiceTimes,
     valid_days: days,
     valid_until: until,
     valid_from: instant(answers.valid_from),
     valid_zone: days && answers.wholeDays ? (answers.valid_zone ?? answers.zone ?? browserZone()) : null,
     valid_for_round: validity === 'round',
-    remind_days: (days || until) && answers.remind_days !== '' ? Number(answers.remind_days) : undefined,
+    remind_days: expires && answers.remind_days !== '' ? Number(answers.remind_days) : undefined,
     unused_coupons: answers.unused_coupons,
     max_redemptions: Number(answers.max_redemptions),
   };
@@ -272,6 +301,7 @@ export function gapOf(answers) {
     title: !answers.title.trim() && !answers.benefit.trim(),
     start: hasDate && !answers.start,
     end: repeat === 'daily' && !dayCount(answers),
+    weekdays: repeat === 'daily' && !namedCount({ ...scheduleOf(answers).rounds, daily: times }),
     'times.0': hasDate && (repeat === 'daily' ? times : times.slice(0, 1)).includes(''),
     'listed.0': repeat === 'listed' && answers.listed.includes(''),
     choices: hasTwice(answers.choices.map(choiceKey)),

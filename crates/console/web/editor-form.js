@@ -34,7 +34,7 @@ import {
   sumOfShares,
 } from './editor-definition.js';
 import { changesAhead, isFixed } from './editor-locks.js';
-import { Choices, Conditions, Limits, personPeriods, roundWord, Times } from './editor-rows.js';
+import { Choices, ChoiceTimes, Conditions, Limits, personPeriods, roundWord, Times, Weekdays } from './editor-rows.js';
 import { count, html, Icon } from './html.js';
 import { spanWords } from './rules.js';
 import { me } from './ui.js';
@@ -97,7 +97,11 @@ function Opening(form) {
   const First = () => Pair(When(form, 'start', 'date', { label: t.openingDay }), Hour());
   const parts = {
     once: () => [!answers.atOnce && First(), !isDrawn(answers) && Check(form, 'atOnce')],
-    daily: () => [Pair(When(form, 'start', 'date'), When(form, 'end', 'date')), Times(form, 'times', 'time')],
+    daily: () => [
+      Pair(When(form, 'start', 'date'), When(form, 'end', 'date')),
+      Weekdays(form),
+      Times(form, 'times', 'time'),
+    ],
     every: () => [First(), Pair(Span(form, 'every'), Amount(form, 'count', t.units.rounds))],
     listed: () => [Times(form, 'listed', 'datetime-local')],
   };
@@ -198,6 +202,7 @@ function Quantities(form) {
     Stock(form),
     changesAhead(form, 'share') && NextRound(form),
     Person,
+    first && ChoiceTimes(form),
     Amount(form, 'pace_per_minute', t.units.people),
     answers.pace_per_minute === '0' && Warning(t.holdsAll),
     More(form, 'limits', [
@@ -218,6 +223,7 @@ const Audience = (form) =>
     Options(form, 'audience'),
     form.answers.audience === 'grade' && Text(form, 'grade'),
     (form.answers.require.length > 0 || !isFixed(form, 'require')) && More(form, 'audience', Conditions(form)),
+    !form.answers.choices.length && ChoiceTimes(form),
   );
 
 const TableData = (form) => [

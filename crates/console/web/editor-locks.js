@@ -9,6 +9,7 @@ const SETTINGS = {
   times: 'opens_at',
   repeat: 'rounds',
   end: 'rounds',
+  weekdays: 'rounds',
   listed: 'rounds',
   every: 'rounds',
   count: 'rounds',

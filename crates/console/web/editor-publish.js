@@ -13,7 +13,7 @@ import { refusal } from './editor-save.js';
 import { exitOf, reflect, showProblem } from './editor-view.js';
 import { count, html } from './html.js';
 import { Plan } from './plan.js';
-import { details, sentence } from './rules.js';
+import { choiceTimeWords, details, sentence } from './rules.js';
 import { me } from './ui.js';
 
 // The server names a wrong type or a wrong id only in its text.
@@ -126,6 +126,7 @@ function changeEffects(t, work, offer) {
 function confirm(t, work) {
   const [campaign, offer] = [work.preliminary, offerOf(work.answers)];
   const effects = work.isPublished ? changeEffects(t, work, offer) : publicationEffects(t, work, campaign);
+  if (!work.isPublished || 'choice_times' in work.changes) effects.push(...choiceTimeWords(campaign, offer));
   if (lacksPayPage(campaign, offer)) effects.push(noPayPage());
   const changesCoupons = work.won > 0 && work.couponChanges.length > 0;
   return ask({

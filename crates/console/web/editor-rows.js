@@ -1,9 +1,12 @@
 // The questions with any number of rows: times, choices, further limits and conditions.
 import { zoneWords } from './dates.js';
+import { fixedTimes, targetOf, TIME_FIELDS } from './editor-choice-times.js';
 import { Add, Amount, Check, Compound, Lines, Menu, Pair, Remove, Text, When } from './editor-controls.js';
 import { changesAhead, isFixed } from './editor-locks.js';
-import { choiceKey, limitKeys } from './editor-definition.js';
+import { choiceKey, limitKeys, timeTargets } from './editor-definition.js';
 import { count, flag, html, Icon } from './html.js';
+import { WEEKDAYS } from './rules-rounds.js';
+import { weekdayName } from './rules.js';
 
 // A longer list of values is edited as a text.
 const MOST_ROWS = 12;
@@ -17,6 +20,52 @@ export function Times(form, name, type) {
     </div>`;
   };
   return html`<div class="field">${answers[name].map(Row)}${Add(form, name, t.add[name])}</div>`;
+}
+
+export function Weekdays(form) {
+  const Day = (day) => html`
+    <label class="check">
+      <input type="checkbox" id="weekdays-${day}" name="weekdays" value="${day}"
+        ${flag('checked', form.answers.weekdays.includes(day))} ${flag('disabled', isFixed(form, 'weekdays'))}>
+      ${weekdayName(day)}
+    </label>`;
+  return Compound(form, 'weekdays', html`<div class="row keys">${WEEKDAYS.map(Day)}</div>`);
+}
+
+// The values that have no row of times yet.
+export function untimedTargets(answers) {
+  const targets = timeTargets(answers);
+  const timed = answers.choice_times.map((row) => targetOf(row, targets));
+  return targets.filter(({ key, value }) => !timed.some((one) => one?.key === key && one.value === value));
+}
+
+function ValueTimes(form, { id, key, value, label }, i) {
+  const { campaign, loadedAt } = form.work;
+  const path = `choice_times.${i}`;
+  const isRunning = isFixed(form, 'stock') && (!id || campaign.choices[key]?.map(String).includes(value));
+  const fixed = isRunning ? fixedTimes(campaign.choice_times?.[key]?.[value] ?? {}, loadedAt) : [];
+  const locked = { ...form, canChange: { choice_times: 'not_now' } };
+  const fields = TIME_FIELDS.map((field) =>
+    When(fixed.includes(field) ? locked : form, `${path}.${field}`, 'datetime-local'),
+  );
+  const canRemove = fixed.every((field) => !form.answers.choice_times[i][field]);
+  return html`
+    <div class="card" role="group" aria-label="${label}">
+      <div class="card-title"><b>${label}</b>${canRemove && Remove(form, path, form.t.timesOf(label))}</div>
+      ${Pair(fields.slice(0, 2))}${Pair(fields.slice(2))}
+    </div>`;
+}
+
+export function ChoiceTimes(form) {
+  const { t, answers } = form;
+  const targets = timeTargets(answers);
+  const rows = answers.choice_times
+    .map((row) => targetOf(row, targets))
+    .map((target, i) => target && ValueTimes(form, target, i));
+  const canAdd = !isFixed(form, 'choice_times') && untimedTargets(answers).length > 0;
+  const AddTimes = html`
+    <button type="button" class="plain add" id="choice_times-add" data-do="addTimes">${Icon('plus')}${t.addTimes}</button>`;
+  return (canAdd || rows.some(Boolean)) && Compound(form, 'choice_times', html`${rows}${canAdd && AddTimes}`);
 }
 
 function ValueRow(form, index, i) {

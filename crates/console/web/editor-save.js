@@ -1,6 +1,6 @@
 // The event that is being edited, and how it gets to the server. Each step is safe to repeat.
 /** @import { Campaign, Schemas } from './api-types.js' */
-import { adoptRevision, api, campaignPath, Problem, randomKey, revisionOf } from './api.js';
+import { adoptRevision, api, campaignPath, Problem, randomKey, revisionOf, serverNow } from './api.js';
 import { readAdjusted } from './campaign-adjusted.js';
 import { definitionOf, difference, offerOf, scheduleOf, stated, unclearList } from './editor-definition.js';
 import { correctedLimits } from './editor-limits.js';
@@ -45,6 +45,8 @@ export class Work {
   isAdjusted = false;
   // Whether the page is in the language of the console, because nobody has chosen one.
   followsLanguage = false;
+  // The time by which the form locks the times of values.
+  loadedAt = serverNow();
   isBusy = false;
   isJustSaved = false;
   openSections = new Set();

@@ -3,6 +3,7 @@ import { ask, find, say } from './actions.js';
 import { api, campaignPath, optional, Problem } from './api.js';
 import { readAdjusted, readForCopy } from './campaign-adjusted.js';
 import { answersOf, copiedAnswers, newAnswers, newChoice, newCondition, newLimit, newValue } from './editor-answers.js';
+import { newTimes } from './editor-choice-times.js';
 import { readFile } from './editor-codes.js';
 import { read, write } from './editor-controls.js';
 import {
@@ -18,11 +19,12 @@ import {
 import { questionOf } from './editor-form.js';
 import { uploadPicture } from './editor-picture.js';
 import { explain, finish, saveDraft } from './editor-publish.js';
+import { untimedTargets } from './editor-rows.js';
 import { planDraft, refusal, Work } from './editor-save.js';
 import { Kinds, loadEvents, offeredKinds, Past } from './editor-start.js';
 import { Editor, jump, reflect } from './editor-view.js';
 import { words } from './editor-words.js';
-import { html } from './html.js';
+import { html, Select } from './html.js';
 import { addDays, daysBetween } from './rules-rounds.js';
 import { canOperate, mount } from './ui.js';
 
@@ -119,7 +121,8 @@ function answer(answers, { name, type, value, checked }, t) {
   if (name === 'choose') return choose(answers, chosen, t);
   if (name === 'fairStart')
     return write(answers, 'entry', { amount: checked ? `${FAIR_START_SECONDS}` : '', unit: '1' });
-  if (!name.endsWith('.keys')) return write(answers, name, type === 'checkbox' ? checked : chosen);
+  if (!name.endsWith('.keys') && name !== 'weekdays')
+    return write(answers, name, type === 'checkbox' ? checked : chosen);
   const others = read(answers, name).filter((key) => key !== value);
   return write(answers, name, checked ? [...others, value] : others);
 }
@@ -187,11 +190,11 @@ function paste({ dataset }, t, { data: work }) {
   const choice = work.answers.choices[dataset.row];
   const isFirst = dataset.row === '0';
   const send = (fields) => {
-    const keys = new Map(choice.values.map(({ name, key }) => [name, key]));
+    const known = new Map(choice.values.map((value) => [value.name, value]));
     const { rows, skipped } = parseTable(fields.get('list'));
     const unclear = isFirst && rows.find((row) => row.max && !hasQuantity(row));
     if (unclear) throw refusal('list', 'invalid', { row: unclear });
-    const values = rows.map(({ name, max }) => ({ name, key: keys.get(name), max: isFirst ? max : '' }));
+    const values = rows.map(({ name, max }) => ({ ...(known.get(name) ?? newValue()), name, max: isFirst ? max : '' }));
     work.skippedRows.set(choice, skipped);
     if (skipped.length) say(t.skippedRows(skipped));
     change(t, work, () => (choice.values = values.length ? values : [newValue()]));
@@ -212,7 +215,22 @@ function paste({ dataset }, t, { data: work }) {
   });
 }
 
+async function addTimes(_, t, { data: work }) {
+  const rows = work.answers.choice_times;
+  const targets = untimedTargets(work.answers);
+  const options = targets.map(({ label }, i) => [String(i), label]);
+  const send = (fields) => change(t, work, () => rows.push(newTimes(targets[fields.get('target')])));
+  const isAdded = await ask({
+    title: t.whoseTimes,
+    body: Select('target', t.whoseTimes, options, '0'),
+    yes: t.apply,
+    send,
+  });
+  if (isAdded) find(`#form [name^="choice_times.${rows.length - 1}."]:enabled`)?.focus();
+}
+
 const actions = {
+  addTimes,
   save: (_, t, page) => saveDraft(t, page.data),
   finish: (_, t, page) => finish(t, page.data),
   paste,

@@ -2,6 +2,7 @@
 /** @import { Campaign, Schemas } from './api-types.js' */
 import { api, campaignPath, optional } from './api.js';
 import { nameOf, stateWords } from './campaign-texts.js';
+import { timeWords } from './dates.js';
 import { count, html, Icon } from './html.js';
 import { keyName } from './rules.js';
 import { storeChoice } from './stores.js';
@@ -34,11 +35,15 @@ export const storesTitle = (t, stores) => t.leftBy(keyName(keyOf(stores), stores
 export function StoreList(stores) {
   const [{ left, page }, key] = [stores, keyOf(stores)];
   const paused = new Set(left.paused?.[key]);
+  const closed = new Set(left.closed?.[key]);
+  const openings = new Map(Object.entries(left.opens_at?.[key] ?? {}));
+  const soldOut = new Set(left.sold_out?.[key]);
   return left.choices[key].map((value, i) => {
     const units = left.remaining[key][i];
-    const state = paused.has(value) ? 'paused' : 'sold_out';
+    const opening = !soldOut.has(value) && openings.get(value);
+    const state = closed.has(value) ? 'closed' : paused.has(value) ? 'paused' : opening ? 'scheduled' : 'sold_out';
     const Amount = units ? count(units) : html`${Icon(state)}${stateWords(state)}`;
-    return html`<li class="${!units && 'soft'}"><span>${nameOf(page, value)}</span> <b>${Amount}</b></li>`;
+    return html`<li class="${!units && 'soft'}"><span>${nameOf(page, value)}</span> <b>${Amount}</b>${opening && html` <small>${timeWords(opening)}</small>`}</li>`;
   });
 }
 

@@ -107,11 +107,20 @@ function ofSoldOut(data, press, facts) {
   return { verdict: late > 0 ? 'late' : 'sold_out', facts: { ...facts, number: press.number, late } };
 }
 
+// A value can be closed while its event or round is open.
+function mayHaveMissedOwnTimes(data, { verdict, at }) {
+  const { choice_times: times, rounds } = data.campaign;
+  if (times) return ['not_open', 'closed'].includes(verdict);
+  const { number, start } = roundAt(data, at);
+  return verdict === 'not_open' && number > 0 && Date.parse(at) < start + (rounds.open_seconds ?? Infinity) * 1000;
+}
+
 function ofPress(data, press) {
   const { draw, rounds } = data.campaign;
   const facts = { round: roundAt(data, press.at).number, pressedAt: press.at };
   const used = usedByOther(data, press);
   if (used.length > 0) return { verdict: 'used_by_other', facts: { ...facts, used } };
+  if (mayHaveMissedOwnTimes(data, press)) return { verdict: 'outside_times', facts };
   switch (press.verdict) {
     case 'sold_out':
       return ofSoldOut(data, press, facts);

@@ -184,6 +184,7 @@ export const words = {
         (p) => `${koTime(p.pressedAt)}에 거절되었습니다. 참여하려면 새 링크가 필요합니다.`,
       ],
       not_open: ['오픈 전에만 눌렀습니다', '오픈한 뒤에는 이 고객이 누른 기록이 없습니다.'],
+      outside_times: ['신청 기간이 아닐 때 눌렀습니다', '이 이벤트는 항목이나 대상마다 신청 기간이 다릅니다.'],
       between: ['회차가 열려 있지 않을 때 눌렀습니다', '회차가 열린 동안에는 이 고객이 누른 기록이 없습니다.'],
       paused: ['일시정지 중에 눌렀습니다', '그 뒤로는 이 고객이 누른 기록이 없습니다.'],
       closed: ['종료된 뒤에 눌렀습니다', '이벤트가 열린 동안에는 이 고객이 누른 기록이 없습니다.'],
@@ -418,6 +419,10 @@ export const words = {
         (p) => `Was refused at ${enTime(p.pressedAt)}, and needs a new link to take part.`,
       ],
       not_open: ['Pressed only before the opening', 'No later press of this person is recorded.'],
+      outside_times: [
+        'Pressed outside the times for their claim',
+        'In this event, options or groups have their own times.',
+      ],
       between: ['Pressed while no round was open', 'No press of this person is recorded during a round.'],
       paused: ['Pressed during a pause', 'No later press of this person is recorded.'],
       closed: ['Pressed after the end', 'No press of this person is recorded while the event was open.'],

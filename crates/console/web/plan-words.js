@@ -72,8 +72,17 @@ const ko = {
       `당첨 후 ${duration('ko', seconds)} 안에${withRound ? ', 회차가 끝나기 전에' : ''} 확정해야 합니다.${at ? ` ${timeWords(at)}까지는 누구나 확정할 수 있습니다.` : ''}`,
     after_cancel: ({ can_win_again: again }) =>
       again ? '취소된 고객은 다시 받을 수 있습니다.' : '취소된 쿠폰도 1인 한도에 포함합니다.',
-    coupon_end({ at, days, ends_with_round: withRound, valid_zone: zone, valid_from: from }) {
-      const start = from ? ` ${timeWords(from)}부터 쓸 수 있습니다.` : '';
+    coupon_end({
+      at,
+      days,
+      ends_with_round: withRound,
+      valid_zone: zone,
+      valid_from: from,
+      differs_by_choice: differs,
+    }) {
+      const start =
+        (from ? ` ${timeWords(from)}부터 쓸 수 있습니다.` : '') +
+        (differs ? ' 사용 기간을 따로 정한 항목은 그 기간에만 쓸 수 있습니다.' : '');
       if (withRound) return `쿠폰은 회차가 끝나면 만료됩니다.${start}`;
       const lastDay = days === 1 ? '받은 날' : `받은 날부터 ${count(days ?? 0)}일째`;
       const byDays = days && (zone ? `${lastDay} 자정(${zone})` : `받은 지 ${count(days)}일 뒤`);
@@ -126,8 +135,17 @@ const en = {
       `A win must be confirmed within ${duration('en', seconds)}${withRound ? ', and before its round ends' : ''}${at ? `, or until ${timeWords(at)} if that is later` : ''}.`,
     after_cancel: ({ can_win_again: again }) =>
       again ? 'A person whose win was cancelled can win again.' : 'A cancelled win still counts for its owner.',
-    coupon_end({ at, days, ends_with_round: withRound, valid_zone: zone, valid_from: from }) {
-      const start = from ? ` None can be used before ${timeWords(from)}.` : '';
+    coupon_end({
+      at,
+      days,
+      ends_with_round: withRound,
+      valid_zone: zone,
+      valid_from: from,
+      differs_by_choice: differs,
+    }) {
+      const start =
+        (from ? ` None can be used before ${timeWords(from)}.` : '') +
+        (differs ? ' The times of an option can shorten this.' : '');
       if (withRound) return `A coupon ends with its round.${start}`;
       const lastDay = days === 1 ? 'the day of its win' : `day ${count(days ?? 0)}, counted from the day of its win`;
       const byDays = days && (zone ? `with ${lastDay} (${zone})` : `${counted(days, 'day')} after its win`);

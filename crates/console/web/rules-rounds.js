@@ -13,6 +13,20 @@ export const addDays = (date, days) => new Date(Date.parse(date) + days * DAY_MS
 /** @type {(first: string, last: string) => number} */
 export const daysBetween = (first, last) => Math.round((Date.parse(last) - Date.parse(first)) / DAY_MS);
 
+export const WEEKDAYS = ['mon', 'tue', 'wed', 'thu', 'fri', 'sat', 'sun'];
+
+/** Which of the 7 days from a date have rounds, as distances from it. @param {string} date @param {1 | -1} direction */
+function openDays(date, weekdays = WEEKDAYS, direction = 1) {
+  const first = new Date(date).getUTCDay() + 6;
+  return [...WEEKDAYS.keys()].filter((i) => weekdays.includes(WEEKDAYS[(first + direction * i) % 7]));
+}
+
+/** The first day with rounds from a date on. @param {string} date */
+export function firstOpenDay(date, weekdays = WEEKDAYS) {
+  const [distance] = openDays(date, weekdays);
+  return distance ? addDays(date, distance) : date;
+}
+
 /** What the clocks of a zone show at a time, as if it were UTC. @param {number} time @param {string} timeZone */
 function clockIn(time, timeZone) {
   const format = new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' });
@@ -43,8 +57,8 @@ export function moveByDays(local, days, zone) {
 export const opensAtOnce = ({ opens_at: time }) => !time || Date.parse(time) === 0;
 
 /** The times that rounds name: those of the first of several days, or their list. @param {Rounds} [rounds] */
-export function namedTimes({ at, daily, from, days = 0 } = {}) {
-  const first = daily?.map((time) => `${from}T${time}`);
+export function namedTimes({ at, daily, from = '', days = 0, weekdays } = {}) {
+  const first = daily?.map((time) => `${firstOpenDay(from, weekdays)}T${time}`);
   return days > 1 ? first : (at ?? first);
 }
 
@@ -69,10 +83,12 @@ export function dailyOpenings({ rounds, opens_at: opening = '', closes_at: closi
   const pattern = dailyPattern(rounds);
   const isRegular = rounds?.every_seconds === 86_400 && !opensAtOnce({ opens_at: opening });
   if (!pattern && !isRegular) return undefined;
-  const times = pattern?.times.map((time) => timeIn(`${pattern.start}T${time}`, pattern.zone)) ?? [Date.parse(opening)];
-  const planned = pattern ? daysBetween(pattern.start, pattern.end) + 1 : (rounds?.count ?? Infinity);
+  const first = firstOpenDay(pattern?.start ?? '', rounds?.weekdays);
+  const times = pattern?.times.map((time) => timeIn(`${first}T${time}`, pattern.zone)) ?? [Date.parse(opening)];
+  const planned = pattern ? daysBetween(first, pattern.end) + 1 : (rounds?.count ?? Infinity);
   const days = Math.min(planned, Math.ceil((Date.parse(closing) - times[0]) / DAY_MS) || Infinity);
-  return { times, last: days < Infinity ? Math.max(...times) + (days - 1) * DAY_MS : undefined };
+  const [idle = 0] = rounds?.weekdays ? openDays(addDays(first, days - 1), rounds.weekdays, -1) : [];
+  return { times, last: days < Infinity ? Math.max(...times) + (days - 1 - idle) * DAY_MS : undefined };
 }
 
 /** The hour of the first round on the day after a pattern, as a time of the browser.
@@ -80,7 +96,10 @@ export function dailyOpenings({ rounds, opens_at: opening = '', closes_at: closi
 export const dayAfter = ({ end, times, zone }) => localTime(timeIn(`${addDays(end, 1)}T${times[0]}`, zone));
 
 /** The number of rounds that a definition names, if it names one. @param {Rounds} rounds */
-export const namedCount = ({ at, count, daily, days = 0 }) => (daily ? daily.length * days : (at?.length ?? count));
+export function namedCount({ at, count, daily, from = '', days = 0, weekdays }) {
+  if (!daily) return at?.length ?? count;
+  return daily.length * openDays(from, weekdays).reduce((total, first) => total + Math.ceil((days - first) / 7), 0);
+}
 
 /**
  * The rounds of so many days, as `periods` of the API: their number, or the first round of each period.
@@ -90,7 +109,7 @@ export function periodOfDays({ rounds, opens_at: opening }, days) {
   const seconds = days * 86_400;
   if (rounds.every_seconds && seconds % rounds.every_seconds === 0) return seconds / rounds.every_seconds;
   const pattern = dailyPattern(rounds);
-  if (pattern) return pattern.times.length * days;
+  if (pattern) return pattern.times.length * Math.ceil((days * new Set(rounds.weekdays ?? WEEKDAYS).size) / 7);
   const periods = namedTimes(rounds)?.map((time) =>
     Math.floor(daysBetween(localDate(opening), localDate(time)) / days),
   );

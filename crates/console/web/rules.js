@@ -1,5 +1,5 @@
 // The rules of an event as one sentence. `campaign` is an answer of the API, or a definition.
-import { textOf } from './campaign-texts.js';
+import { nameOf, textOf } from './campaign-texts.js';
 import { dayWords, endWords, hourWords, timeWords, zoneWords } from './dates.js';
 import { count } from './html.js';
 import { paceText, paceWords } from './pace-words.js';
@@ -13,6 +13,7 @@ import {
   namedTimes,
   opensAtOnce,
   periodOfDays,
+  WEEKDAYS,
 } from './rules-rounds.js';
 import { words } from './rules-words.js';
 
@@ -35,13 +36,23 @@ const isShare = (per, campaign) =>
 export const hasOneRoundADay = ({ rounds }) =>
   rounds?.every_seconds === 86_400 || dailyPattern(rounds)?.times.length === 1;
 
+export const weekdayName = (day) => phrases().weekdays[WEEKDAYS.indexOf(day)];
+
+function weekdayWords({ weekdays = WEEKDAYS }, t) {
+  const days = WEEKDAYS.filter((day) => weekdays.includes(day));
+  if (isSame(days, WEEKDAYS)) return undefined;
+  return isSame(days, WEEKDAYS.slice(0, 5)) ? t.workdays : t.onDays(days.map(weekdayName));
+}
+
 function openingParts(campaign, t) {
   const { rounds, opens_at: opening } = campaign;
   const [pattern, times = []] = [dailyPattern(rounds), namedTimes(rounds)];
   const isAtOnce = !times.length && opensAtOnce(campaign);
   let [text, after] = isAtOnce ? [t.atOnce, t.afterRounds] : [timeWords(times[0] ?? opening), t.afterTime];
-  if (pattern && pattern.times.length > LISTED) [text, after] = [t.timesADay(pattern.times.length), t.afterRounds];
-  else if (pattern) text = t.daily(times.slice(0, pattern.times.length).map(hourWords).join('·'));
+  if (pattern && pattern.times.length > LISTED)
+    [text, after] = [t.timesADay(pattern.times.length, weekdayWords(rounds, t)), t.afterRounds];
+  else if (pattern)
+    text = t.daily(times.slice(0, pattern.times.length).map(hourWords).join('·'), weekdayWords(rounds, t));
   else if (times.length > 1) [text, after] = [t.listed(text, times.length), t.afterRounds];
   else if (dailyOpenings(campaign) && !t.isFormer) text = t.daily(hourWords(opening));
   else if (rounds?.every_seconds)
@@ -142,7 +153,9 @@ function paymentWords({ hold_seconds: seconds, hold_until: until, hold_for_round
 
 function clauses(campaign, page, t = phrases()) {
   const conditions = Object.entries(campaign.require ?? {}).map((entry) => conditionWords(entry, page, t));
+  const timed = Object.keys(campaign.choice_times ?? {}).map((key) => keyName(key, page));
   const rest = {
+    choice_times: timed.length && t.ownTimes(timed.join(t.and)),
     require: conditions.length && t.only(conditions.join(', ')),
     hold_seconds: paymentWords(campaign, t),
     max_redemptions: campaign.max_redemptions && t.redemptions(campaign.max_redemptions),
@@ -169,6 +182,24 @@ function endingWords({ closes_at: closing, ends_at: end = closing }, pattern, t)
   if (!closing || (pattern && localTime(end) === dayAfter(pattern))) return '';
   const isExtended = pattern && localTime(end) > dayAfter(pattern);
   return isExtended ? t.lastStaysOpen(dayWords(`${pattern.end}T12:00`), timeWords(end)) : t.closes(timeWords(end));
+}
+
+// One phrase for each value with its own times, earliest first.
+export function choiceTimeWords({ choice_times: setting = {} }, page) {
+  const t = phrases();
+  const first = ([, times]) => Math.min(...Object.values(times).map(Date.parse));
+  const phrase = ([value, { opens_at: opening, closes_at: closing, valid_from: from, valid_until: until }]) => {
+    const parts = [
+      opening && t.opens(timeWords(opening)),
+      closing && t.closes(timeWords(closing)),
+      (from || until) && t.validBetween(from && timeWords(from), until && endWords(until)),
+    ];
+    return `${nameOf(page, value)}: ${parts.filter(Boolean).join(', ')}`;
+  };
+  return Object.values(setting)
+    .flatMap(Object.entries)
+    .sort((a, b) => first(a) - first(b))
+    .map(phrase);
 }
 
 // What the sentence leaves out, as short phrases.

@@ -1,0 +1,81 @@
+// Values with their own times, and daily rounds on some weekdays.
+import { field, fill, finish, goTo, group, openEditor, paste, pick, refusedAt, saveDraft } from './editor-kit.js';
+import { equal, inspect, open, serve, test } from './kit.js';
+import { claim, create, heading, inspectBoth, press, see, until } from './staff-kit.js';
+
+const server = await serve();
+const url = (address) => `${server.url}/console/${address}`;
+const saved = (page) => server.api(`campaigns/${page.url().split('=').at(-1)}`);
+
+async function addTimes(page, name, times) {
+  await press(page, '일정 따로 정하기');
+  await page.getByRole('dialog').getByRole('combobox').selectOption(name);
+  await press(page, '적용');
+  await fill(group(page, name), times);
+}
+
+await test('own times follow a renamed value, and a grade can have some', async () => {
+  const page = await openEditor(server, '#kind=choice');
+  await fill(page, { '고객이 받는 것': '방문 예약', 오픈일: '2099-05-01', '매장 1 이름': '성수' });
+  await addTimes(page, '성수', { '신청 시작': '2099-05-02T10:00', '신청 마감': '2099-05-02T09:00' });
+  await press(page, '임시 저장');
+  await refusedAt(page, '항목별 일정', '마감은 시작보다');
+  await fill(page, { '신청 마감': '', '매장 1 이름': '성수점' });
+  await paste(page, '매장', '연남점\n성수점');
+  await pick(page, '특정 등급만');
+  await fill(page, { '등급 이름': 'vip, basic' });
+  await addTimes(page, 'basic', { '신청 시작': '2099-05-02T10:00' });
+  await saveDraft(page);
+  const times = { opens_at: '2099-05-02T01:00:00.000Z' };
+  equal((await saved(page)).choice_times, { grade: { basic: times }, store: { 성수점: times } });
+  await inspect(page, 'times-editor');
+  for (const name of ['basic 일정 삭제', '매장 2 삭제']) await press(page, name);
+  await saveDraft(page);
+  equal((await saved(page)).choice_times, undefined);
+  await page.finish();
+});
+
+await test('a value that opens later is not sold out, and only its opening can move', async () => {
+  const later = '2099-05-02T01:00:00.000Z';
+  const course = { full: { opens_at: '2020-01-01T00:00:00.123Z', valid_from: later }, half: { opens_at: later } };
+  await create(server, { id: 'run', stock: 9, choices: { course: ['full', 'half'] }, choice_times: { course } });
+  const { code } = await claim(server, 'run', 'kim', { choice: { course: 'full' } });
+  await claim(server, 'run', 'lee', { choice: { course: 'half' } });
+  const page = await open(url('live#campaign=run'), { ignore: /status of 4/ });
+  await see(page.locator('#stores'), /half 예정 2099년 5월 2일/);
+  await inspectBoth(page, 'times-live');
+  await page.goto(url('campaigns#campaign=run&tab=stock'));
+  await see(page, 'half: 2099년 5월 2일(토) 오전 10시 오픈');
+  await until(async () => (await server.api('campaigns/run/presses?user=lee')).presses.length);
+  await page.goto(url('person#find=lee'));
+  await heading(page, '신청 기간이 아닐 때 눌렀습니다');
+  await page.goto(url(`person#find=${code}`));
+  await heading(page, '아직 사용 기간이 아닙니다');
+  await page.goto(url('editor#campaign=run'));
+  equal(await field(group(page, 'full'), '신청 시작').isDisabled(), true);
+  await fill(group(page, 'half'), { '신청 시작': '2099-05-03T10:00' });
+  await finish(page, '저장하기');
+  equal((await saved(page)).choice_times.course, { ...course, half: { opens_at: '2099-05-03T01:00:00.000Z' } });
+  await page.finish();
+});
+
+await test('weekdays decide the opening, the stock and the rounds of a week, also in a copy', async () => {
+  const page = await openEditor(server, '#kind=daily');
+  await fill(page, { '고객이 받는 것': '점심 쿠폰', 시작일: '2099-05-02', 종료일: '2099-05-17' });
+  for (const day of '토일') await field(page, day).uncheck();
+  await field(page, '한도 기준').selectOption('일주일');
+  await saveDraft(page);
+  const { id, opens_at: opening, stock, rounds } = await saved(page);
+  equal([opening, stock, rounds.at.length, rounds.periods], ['2099-05-04T01:00:00.000Z', 1000, 10, { week: 5 }]);
+  const { description } = await server.api(`campaigns/${id}/page`);
+  equal(/^월~금 오전 10시.*일주일에 1장.*15일\(금\)까지$/.test(description.ko), true, description.ko);
+  await goTo(page, `copy=${id}`);
+  await saveDraft(page);
+  equal((await saved(page)).rounds.weekdays, rounds.weekdays);
+  for (const day of '토일') await field(page, day).check();
+  await saveDraft(page);
+  equal((await saved(page)).rounds.at.length, 16);
+  await page.finish();
+});
+
+await server.stop();
