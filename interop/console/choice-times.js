@@ -28,7 +28,8 @@ await test('own times follow a renamed value, and a grade can have some', async 
   await saveDraft(page);
   const times = { opens_at: '2099-05-02T01:00:00.000Z' };
   equal((await saved(page)).choice_times, { grade: { basic: times }, store: { 성수점: times } });
-  await inspect(page, 'times-editor');
+  await group(page, 'basic').scrollIntoViewIfNeeded();
+  await inspectBoth(page, 'times-editor');
   for (const name of ['basic 일정 삭제', '매장 2 삭제']) await press(page, name);
   await saveDraft(page);
   equal((await saved(page)).choice_times, undefined);
@@ -49,8 +50,12 @@ await test('a value that opens later is not sold out, and only its opening can m
   await until(async () => (await server.api('campaigns/run/presses?user=lee')).presses.length);
   await page.goto(url('person#find=lee'));
   await heading(page, '신청 기간이 아닐 때 눌렀습니다');
-  await page.goto(url(`person#find=${code}`));
-  await heading(page, '아직 사용 기간이 아닙니다');
+  await page.goto(url('till'));
+  await fill(page, { '계산대 이름': '접수대' });
+  await press(page, '저장하고 시작');
+  await heading(page, '쿠폰을 비춰 주세요');
+  await page.keyboard.type(`${code}\n`);
+  await see(page, '5월 2일(토) 오전 10시부터');
   await page.goto(url('editor#campaign=run'));
   equal(await field(group(page, 'full'), '신청 시작').isDisabled(), true);
   await fill(group(page, 'half'), { '신청 시작': '2099-05-03T10:00' });
@@ -69,6 +74,8 @@ await test('weekdays decide the opening, the stock and the rounds of a week, als
   equal([opening, stock, rounds.at.length, rounds.periods], ['2099-05-04T01:00:00.000Z', 1000, 10, { week: 5 }]);
   const { description } = await server.api(`campaigns/${id}/page`);
   equal(/^월~금 오전 10시.*일주일에 1장.*15일\(금\)까지$/.test(description.ko), true, description.ko);
+  await group(page, '여는 요일').scrollIntoViewIfNeeded();
+  await inspect(page, 'times-weekdays');
   await goTo(page, `copy=${id}`);
   await saveDraft(page);
   equal((await saved(page)).rounds.weekdays, rounds.weekdays);

@@ -27,6 +27,10 @@ await test('queued winners are on every screen, and a phone holds, changes and r
   await press(page, '적용');
   await see(page, /약 \d+분/);
   await inspectBoth(page, 'pace-live');
+  const wall = await open(url('live?wall#campaign=sale'), { size: 'wall' });
+  await see(wall, '입장 대기');
+  equal(await wall.evaluate(() => document.querySelector('main').offsetHeight - innerHeight), 0, 'below the wall');
+  await wall.finish();
   await press(page, '입장 멈추기');
   await press(page, '입장 재개');
   equal([await field(page, '1분에 입장할 당첨자').inputValue(), await paceOf('sale')], ['2', 0]);

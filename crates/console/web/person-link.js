@@ -57,8 +57,8 @@ export const linkActions = {
       output.textContent = url ?? obstacles.url;
       if (url) await copy(button, url);
     } catch (problem) {
-      if (!(problem instanceof Problem && obstacles[problem.more.field])) throw problem;
-      output.textContent = obstacles[problem.more.field];
+      if (!(problem instanceof Problem && obstacles[problem.more.field ?? ''])) throw problem;
+      output.textContent = obstacles[problem.more.field ?? ''];
     }
   },
   async withdrawLink(button, t, page) {

@@ -49,7 +49,7 @@ function offerOf(campaign, offer, language) {
 }
 
 // The choices, before anybody has pressed.
-function optionsOf({ choices = {}, limits = [] }) {
+function optionsOf({ choices = {}, limits = [], choice_times: times = {} }) {
   const names = Object.keys(choices).filter((name) => Array.isArray(choices[name]));
   const order = inOrder(names.sort(), choices);
   const leftOf = (name) => {
@@ -59,9 +59,10 @@ function optionsOf({ choices = {}, limits = [] }) {
       [max, max[value], max['*'], Infinity].find((units) => typeof units === 'number'),
     );
   };
-  return order.length
-    ? { order, choices, remaining: Object.fromEntries(order.map((name) => [name, leftOf(name)])) }
-    : undefined;
+  const openingsOf = (name) =>
+    Object.fromEntries(Object.entries(times[name] ?? {}).map(([value, own]) => [value, own.opens_at]));
+  const byName = (read) => Object.fromEntries(order.map((name) => [name, read(name)]));
+  return order.length ? { order, choices, remaining: byName(leftOf), opens_at: byName(openingsOf) } : undefined;
 }
 
 function viewOf({ id, campaign, offer, state }) {
@@ -73,6 +74,12 @@ function viewOf({ id, campaign, offer, state }) {
   const choice = Object.fromEntries(options?.order.map((name) => [name, options.choices[name][0]]) ?? []);
   const isDaily = hasOneRoundADay(campaign);
   const drawEnd = campaign.draw_seconds && after(campaign.draw_seconds * 1_000);
+  const validities = [
+    campaign,
+    { valid_until: campaign.valid_days && after(campaign.valid_days * DAY) },
+    ...Object.entries(choice).map(([name, value]) => campaign.choice_times?.[name]?.[value]),
+  ];
+  const sorted = (field) => validities.flatMap((times) => times?.[field] || []).sort();
   const answer = {
     rank: 1,
     code: CODE,
@@ -80,7 +87,8 @@ function viewOf({ id, campaign, offer, state }) {
     redeemed_at: after(0),
     draw: { seed_at: drawEnd, until: drawEnd },
     confirm_by: campaign.hold_until ?? after((campaign.hold_seconds ?? 0) * 1_000),
-    valid_until: campaign.valid_days ? after(campaign.valid_days * DAY) : campaign.valid_until,
+    valid_from: sorted('valid_from').at(-1),
+    valid_until: sorted('valid_until')[0],
   };
   // The losers of a draw wait for coupons that come back.
   const loser = state === 'not_drawn' && {
@@ -96,7 +104,7 @@ function viewOf({ id, campaign, offer, state }) {
     ...loser,
     symbols,
     others: [],
-    nextRoundAt: isDaily && after(DAY),
+    nextRoundAt: isDaily && !campaign.rounds.weekdays && after(DAY),
     offer: offerOf(campaign, offer, language),
     campaign: {
       opens_at: after(0),
