@@ -540,6 +540,17 @@ await test('the page scrolls from the whole picture to the terms, and a forced d
   await page.finish();
 });
 
+await test('an open page shows the benefit that staff have corrected', async () => {
+  await create({ id: 'typo', stock: 9 });
+  await server.api('campaigns/typo/page', { benefit: '라떼 2잔' }, 'PUT');
+  const page = await visit('reader', 'typo');
+  await page.getByRole('heading', { name: '라떼 2잔' }).waitFor();
+  await server.api('campaigns/typo/page', { benefit: '<라떼> 1잔' }, 'PUT');
+  await comeBack(page);
+  await page.getByRole('heading', { name: '<라떼> 1잔' }).waitFor();
+  await page.finish();
+});
+
 await test('a daily event names its hours and its last day, and no other schedule does', async () => {
   const opening = (day) => `2099-03-${day}T10:00:00+09:00`;
   const page = await visit('reader', 'none');

@@ -352,10 +352,14 @@ pub struct CampaignStatus {
     pub pace_per_minute: Option<u32>,
     /// The highest `queue_number` whose turn has come. Absent if there is no pace and no queued win.
     pub admitted: Option<u32>,
+    /// Grows when staff edit the event page, so that open pages fetch its texts again. Absent before the first edit.
+    pub page_revision: Option<u64>,
     /// Whether the waitlist has room.
     pub waitlist: bool,
     /// How the server knows who the user is. With `body`, it believes every request, so the event page offers no button.
     pub users: Users,
+    /// Present if personal links are the only way to take part.
+    pub links_only: Option<bool>,
     /// Present if a claim needs a `choice`.
     pub needs_choice: Option<bool>,
     /// Only in a campaign with rounds.

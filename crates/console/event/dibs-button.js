@@ -297,6 +297,8 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
 
   #loadFor({ state, answer, campaign, offer, next }) {
     const { client } = this;
+    const revision = campaign?.page_revision;
+    this.#load('offer', revision > offer?.rules?.page_revision && revision, () => this.#readOffer(revision));
     this.#load('symbols', /^(won|saved)$/.test(state) && answer.code, async () => {
       const symbols = await client.symbols(answer.code);
       return symbols && this.#symbols.set(answer.code, symbols);
@@ -315,6 +317,19 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     const age = Math.floor(Date.parse(campaign.now) / CHOICES_MS);
     const given = this.#options?.order.length > 1 && this.getAttribute('choice');
     this.#load('choices', `${age} ${given} ${state} ${next.round}`, () => this.#readChoices(next));
+  }
+
+  // Fetches the texts that staff have edited. The revision in the address bypasses the cached page.
+  async #readOffer(revision) {
+    const source = await fetch(`?lang=${this.#words.locale}&revision=${revision}`)
+      .then((response) => response.text())
+      .catch(() => '');
+    // Only the element is parsed, because the content security policy rejects the styles of another page.
+    const element = new DOMParser().parseFromString(source.match(/<dibs-button [^>]*>/)?.[0] ?? '', 'text/html');
+    const offer = JSON.parse(element.querySelector('[offer]')?.getAttribute('offer') ?? 'null');
+    const isCurrent = offer?.rules?.page_revision >= revision;
+    if (isCurrent) this.#offer = offer;
+    return isCurrent;
   }
 
   // What is left of the last choice depends on the others.

@@ -36,6 +36,10 @@ export interface Campaign {
   pace_per_minute?: number;
   /** The highest `queue_number` whose turn has come. Missing if there is no pace and no queued win. */
   admitted?: number;
+  /** Whether personal links are the only way to take part. */
+  links_only?: boolean;
+  /** Grows when staff edit the event page. */
+  page_revision?: number;
 }
 
 /** A value for each choice, such as `{ store: 'gangnam' }`. */

@@ -140,6 +140,7 @@ fn nobody_gets_a_link_without_the_shop() {
     for api in [&api, &other] {
         api.post("/v1/campaigns", &json!({"id": "c", "stock": 9})).expect_status(201);
     }
+    assert_eq!(public.get("/v1/campaigns/c/status").expect_status(200)["links_only"], true);
     let own = link(&api, "c", "kim");
     let bytes = BASE64URL_NOPAD.decode(&own.as_bytes()[3..]).unwrap();
     for index in 0..bytes.len() {

@@ -53,6 +53,8 @@ pub async fn status(State(app): State<Arc<App>>, Path(id): Path<String>) -> Resu
     if shown.draw == Some(DrawState::Drawn) {
         shown.draw_verification = app.verifications.verify(app.flow.partition(&id), &id, None);
     }
+    shown.page_revision = Some(app.flow.settings().page(&id).0).filter(|revision| *revision > 0);
+    shown.links_only = matches!(app.users, UserSource::Link).then_some(true);
     // Pages set their clocks by this.
     shown.now = Time(now());
     Ok(cacheable_json(&shown))
@@ -97,6 +99,8 @@ fn status_of(campaign: &Campaign, now: Timestamp, users: Users) -> CampaignStatu
         }),
         draw_until: campaign.draw_end_of(number).filter(|end| now < *end).map(Time),
         draw_verification: None,
+        page_revision: None,
+        links_only: None,
         last_win_at: last_win_at(campaign).filter(|_| phase == Phase::SoldOut),
     }
 }
@@ -253,7 +257,8 @@ fn with_event(
         campaign.map(|campaign| (campaign.spec().title.clone(), rules(campaign)))
     };
     match found {
-        Some((title, rules)) => {
+        Some((title, mut rules)) => {
+            rules["page_revision"] = app.flow.settings().page(id).0.into();
             let is_links_only = matches!(app.users, UserSource::Link);
             show(&Event {
                 id,
