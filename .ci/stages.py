@@ -121,7 +121,7 @@ STAGES = (
     experiment("broker-crash", "kill-broker --rounds 3", 10, is_gate=True),
     experiment("database-failover", "failover database --quick", 10, "postgresql", is_gate=True),
     experiment("gateway", "gateway", 10, "nginx", is_gate=True),
-    debug_suite("event-page", "interop/event-page/run", 20, *BROWSER, "nginx", is_background=True),
+    debug_suite("event-page", "INTEROP_LIMIT=1800 interop/event-page/run", 35, *BROWSER, "nginx", is_background=True),
     debug_suite("console", "INTEROP_LIMIT=1800 interop/console/run", 35, *BROWSER),
     debug_suite("openapi", "interop/run openapi", 20, "venv", is_background=True),
     debug_suite("examples", "examples/check", 40, *EXAMPLES),

@@ -52,6 +52,7 @@ export async function walk(recipe: Recipe): Promise<void> {
   assert.equal(win.state, 'won');
   assert.deepEqual(win.choice, recipe.choice);
 
+  if (win.valid_from) expectData(await dibs.POST('/v1/clock/advance', { body: { to: win.valid_from } }));
   assert(win.code);
   const ofCode = { params: { path: { code: win.code } } };
   const coupon = expectData(await dibs.POST('/v1/coupons/{code}/redeem', { ...ofCode, body: { by: 'till 7' } }));

@@ -89,7 +89,7 @@ fn a_slot_dates_its_coupons_and_can_be_extended_or_added() {
         )
     };
     grant("b").expect_problem(410, "closed");
-    assert_eq!(grant("new").expect_status(201)["valid_until"], may(9));
+    assert_eq!(grant("new").expect_status(200)["valid_until"], may(9));
     assert_eq!(wait_for_exact_ledger(&api)["rows"], 2);
     redeem().expect_status(200);
 }

@@ -46,7 +46,9 @@ fn expiring_coupons(campaign: &Campaign, round: u32, wait: Option<u64>) -> Optio
     let (round, won_at) =
         first_queued.map_or((round, start), |win| (campaign.round_of(&win), campaign.won_at(&win)));
     let hold_end = if spec.hold_for_round { spec.round_end(round) } else { Timestamp::NEVER };
-    let expiry = Time::if_ever(spec.coupon_end(round, won_at).min(hold_end))?;
+    let of_values =
+        spec.allotment.timed_values().map(|(.., times)| times.valid_until).filter(|at| won_at < *at);
+    let expiry = Time::if_ever(of_values.fold(spec.coupon_end(round, won_at).min(hold_end), Timestamp::min))?;
     let last_turn =
         wait.and_then(|wait| wait.try_into().ok()).map_or(Timestamp::NEVER, |wait| start.plus_seconds(wait));
     (expiry.0 <= last_turn).then(|| CheckValue {
