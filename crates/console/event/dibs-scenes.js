@@ -491,7 +491,8 @@ function signedOut(view) {
   const ofLink = view.isLink || /^link_/.test(refusal.refused_token) ? t[refusal.refused_token ?? 'link_damaged'] : '';
   if (ofLink) return after(view, ofLink, '', link(links.signIn, t.signIn) || toShop(view));
   const scene = (words, dock) => ({ words, body: [hero(view), answer(words), !next.isGone && terms(view)], dock });
-  if ((view.offer ?? view.campaign)?.links_only && !links.signIn) return scene(t.link_missing, signIn(view, t.signIn, ''));
+  if ((view.offer ?? view.campaign)?.links_only && !links.signIn)
+    return scene(t.link_missing, signIn(view, t.signIn, ''));
   // It has no link, because each tap would add to the rush.
   if (willRetryLogin(view))
     return { ...after(view, t.login_busy, '', waiting(t.awaitingLogin, 'busy')), saysBusy: true };
