@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { createHmac } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
-import { confirm, field, fill, goTo, openEditor, saveDraft, showMore, upload } from './editor-kit.js';
+import { field, fill, goTo, openEditor, saveDraft, showMore, upload } from './editor-kit.js';
 import { equal, inspect, open, secretFile, serve, test } from './kit.js';
 import { create, heading, inspectBoth, lacks, press, see, until } from './staff-kit.js';
 
@@ -133,9 +133,11 @@ await test('an event that needs facts says why it has no links', async () => {
   await see(page, 'which a link cannot carry');
   await page.goto(`${server.url}/console/editor#copy=gold`);
   await fill(page, { 'What customers get': 'Gold' });
-  await confirm(page, 'Publish');
+  await press(page, 'Publish');
   await see(page.getByRole('dialog'), 'Nobody can take part');
   await press(page, 'Keep editing');
+  await press(page, 'Save draft');
+  await page.waitForURL(/#campaign=/);
   await page.goto(`${server.url}/console/campaigns#campaign=${savedId(page)}`);
   await press(page, 'Publish');
   await see(page.getByRole('dialog'), 'Nobody can take part');

@@ -415,6 +415,7 @@ await test('support sees who has a personal link before the opening, and copies 
   const linkOf = async (user) => (await shop.api('campaigns/vip/links', { link_users: [user] })).links[0].url;
   const sent = await linkOf('010-2345-6789');
   const page = await open(`${shop.url}/console/person#find=01023456789`, { ignore: /status of 4/ });
+  await heading(page, '아직 열리지 않은 이벤트입니다');
   await see(page, '이 고객에게 만든 링크가 있습니다');
   await press(page, '링크 복사');
   await see(page, sent);

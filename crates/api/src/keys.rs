@@ -91,6 +91,8 @@ pub struct Session {
     pub users: Option<Users>,
     /// True if only the shop's backend can claim (`--backend-only`). Otherwise absent.
     pub backend_only: Option<bool>,
+    /// True if customers can claim only with personal links (`--links-only`). Otherwise absent.
+    pub links_only: Option<bool>,
     /// Whether the server fetches the seeds of draws (`--beacon`).
     pub draws_by_itself: Option<bool>,
     /// The fields that the shop's coupon table needs in the `data` of a campaign. Absent if the server has no such table.

@@ -30,7 +30,7 @@ pub struct Person {
     pub user_of_order: Option<String>,
     /// The user id. For the role `till`, only its beginning.
     pub user: String,
-    /// At most 20 campaigns: first those in which the user has a place or a link, then those that opened last.
+    /// At most 20 campaigns: first those in which the user has a place, then those with a personal link, then those that opened last.
     pub campaigns: Vec<CampaignOfPerson>,
     /// Whether the presses of all campaigns were searched. If not, the user may have pressed in a campaign that is not listed.
     pub presses_searched: Option<bool>,

@@ -378,8 +378,8 @@ function wishOf(view, { choice, quantity: n }) {
 
 function ticket(view, win, kind, stub) {
   const { offer } = view;
-  const detail = wishOf(view, win) || (offer?.benefit && offer.title);
-  const top = [picture(view), text('p', detail), text('h1', offer?.benefit ?? offer?.title)];
+  const details = [offer?.benefit && offer.title, wishOf(view, win)].map((detail) => text('p', detail));
+  const top = [picture(view), details, text('h1', offer?.benefit ?? offer?.title)];
   return `<div class="ticket ${kind}"><div>${join(top)}<slot name="coupon"></slot></div>${tag('div', stub)}</div>`;
 }
 

@@ -3,7 +3,7 @@ import { ask, find, say } from './actions.js';
 import { api, campaignPath, optional, Problem, randomKey, revisionOf, serverNow } from './api.js';
 import { words } from './campaign-actions-words.js';
 import { readAdjusted } from './campaign-adjusted.js';
-import { checkLacksFacts, noFacts } from './campaign-facts.js';
+import { lacksFacts, noFacts } from './campaign-facts.js';
 import { lacksPayPage, nameOf, noPayPage } from './campaign-texts.js';
 import { html, Icon, Select } from './html.js';
 import { listedIn } from './rules-limits.js';
@@ -110,7 +110,6 @@ export async function askTo(action, id) {
   const t = all[question];
   const form = forms[question]?.(t, campaign, page);
   const before = action === 'restock' && (await readAdjusted(campaign, true));
-  const lacksFacts = action === 'publish' && (await checkLacksFacts(campaign));
   const hasOpened = !(Date.parse(campaign.opens_at) > serverNow());
   // A repeated command has the same key, so it happens once.
   const key = randomKey();
@@ -120,7 +119,7 @@ export async function askTo(action, id) {
     no: all.no,
     body: html`
       <p class="quote"><b>${campaign.title}</b></p>
-      ${lacksFacts && html`<p class="hint problem">${Icon('alert')}${noFacts()}</p>`}
+      ${action === 'publish' && lacksFacts(campaign) && html`<p class="hint problem">${Icon('alert')}${noFacts()}</p>`}
       ${form?.fields}
       <ul class="effects" aria-live="polite"></ul>`,
     onInput(element) {

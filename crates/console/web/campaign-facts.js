@@ -1,25 +1,21 @@
 // Events that need facts about their customers, which a personal link cannot carry.
-/** @import { Campaign, Schemas } from './api-types.js' */
+/** @import { Campaign } from './api-types.js' */
 /** @import { Rules } from './rules-limits.js' */
-import { api, campaignPath } from './api.js';
 import { isPeriod } from './rules-limits.js';
+import { me } from './ui.js';
 
 /** Whether a condition or a limit names a fact, such as a grade or a device. @param {Campaign} campaign */
 export function needsFacts(campaign) {
   const rules = /** @type {Rules} */ (campaign);
   const keys = rules.limits?.flatMap(({ per }) => per) ?? [];
   return (
-    Boolean(campaign.require) ||
+    Object.keys(campaign.require ?? {}).length > 0 ||
     keys.some((key) => key !== 'user' && !isPeriod(key, rules) && !Object.hasOwn(rules.choices ?? {}, key))
   );
 }
 
-/** @param {Schemas['CampaignChecks']['checks']} checks */
-export const isLinksOnly = (checks) => checks.some(({ value }) => value.proven_by === 'link');
-
-/** Asks the server whether it lacks the facts that a stored event needs. @param {Campaign} campaign */
-export const checkLacksFacts = async (campaign) =>
-  needsFacts(campaign) && isLinksOnly((await api(`${campaignPath(campaign.id)}/checks`)).checks);
+/** @param {Campaign} campaign */
+export const lacksFacts = (campaign) => Boolean(me.links_only) && needsFacts(campaign);
 
 export const noFacts = () =>
   document.documentElement.lang === 'ko'

@@ -1,7 +1,7 @@
 // Whether an event can open: the checks of the server, and a rehearsal.
 import { find, say } from './actions.js';
 import { api, campaignPath } from './api.js';
-import { isLinksOnly, needsFacts, noFacts } from './campaign-facts.js';
+import { lacksFacts, noFacts } from './campaign-facts.js';
 import { lacksPayPage, noPayPage } from './campaign-texts.js';
 import { problemText } from './common-words.js';
 import { count, Figure, html, Icon } from './html.js';
@@ -23,7 +23,7 @@ export function Checks(t, { checks: { checks, plan }, campaign, page }) {
     .filter(({ name, ok, warning }) => !ok || (warning && t.todo[name]))
     .map(({ name, value }) => t.todo[name]?.(value) ?? `${t.harm[name] ?? t.harm.other} ${t.tell(t.checkNames[name])}`);
   if (lacksPayPage(campaign, page)) problems.push(noPayPage());
-  if (needsFacts(campaign) && isLinksOnly(checks)) problems.unshift(noFacts());
+  if (lacksFacts(campaign)) problems.unshift(noFacts());
   const found = problems.length + (plan?.mistakes.length ?? 0);
   const details = checks.filter(({ name }) => t.check[name]);
   const isBad = ({ ok, warning }) => Number(!ok || Boolean(warning));

@@ -3,7 +3,6 @@
 /** @import { Data, Part, Words } from './campaigns-event.js' */
 import { copy, download } from './actions.js';
 import { api, params } from './api.js';
-import { isLinksOnly } from './campaign-facts.js';
 import { textOf } from './campaign-texts.js';
 import { Links } from './campaigns-links.js';
 import { timeWords } from './dates.js';
@@ -85,12 +84,12 @@ const LinksBesideLogin = (t, data) =>
 
 /** @type {Part} */
 export function Share(t, data) {
-  const { campaign, checks, share } = data;
+  const { campaign, share } = data;
   if (me.backend_only) return html`<div>${Published(t, data)}<p>${t.onlyBackend}</p></div>`;
   if (campaign.draft) return html`<p class="soft">${t.noLink}</p>`;
   const address = share.link ?? `../e/${encodeURIComponent(campaign.id)}`;
   const Preview = html`<p><a href="${address}" target="_blank" rel="noreferrer">${t.previewPage}</a></p>`;
-  if (me.users === 'body' || isLinksOnly(checks.checks)) {
+  if (me.users === 'body' || me.links_only) {
     return html`
       <div>${Published(t, data)}${canOperate() && Links(data)}</div>
       <div class="soft"><p>${t.onlyLinks}</p>${me.users === 'body' && html`<p>${t.noLogin}</p>`}${Preview}</div>`;

@@ -2,7 +2,7 @@
 import { ask, find, say } from './actions.js';
 import { Problem, serverNow } from './api.js';
 import { CORRECTED, correctionWords } from './campaign-changes.js';
-import { checkLacksFacts, noFacts } from './campaign-facts.js';
+import { lacksFacts, noFacts } from './campaign-facts.js';
 import { lacksPayPage, noPayPage, textOf } from './campaign-texts.js';
 import { problemText } from './common-words.js';
 import { timeWords } from './dates.js';
@@ -134,6 +134,7 @@ function confirm(t, work) {
     yes: work.isPublished ? t.save : t.publish,
     no: t.keepEditing,
     body: html`
+      ${lacksFacts(campaign) && html`<p class="hint problem">${noFacts()}</p>`}
       ${changesCoupons && CouponChanges(t, work)}
       <p class="quote">
         <b>${work.answers.benefit || campaign.title}</b>${sentence(campaign, offer)}
@@ -142,18 +143,6 @@ function confirm(t, work) {
       <ul class="effects">${effects.filter(Boolean).map((effect) => html`<li>${effect}</li>`)}</ul>
       ${Plan(work.outline, offer)}`,
   });
-}
-
-// Only the checks of a stored event tell whether the server has a login. Returns whether the event is published.
-async function publish(t, work) {
-  let lacksFacts = false;
-  const save = async () => {
-    await work.save();
-    lacksFacts = await checkLacksFacts(work.campaign);
-  };
-  if (!(await attempt(t, work, save))) return false;
-  const warning = { title: t.askAnyway, body: html`<p>${noFacts()}</p>`, yes: t.publishAnyway, no: t.keepEditing };
-  return (!lacksFacts || (await ask(warning))) && attempt(t, work, () => work.publish());
 }
 
 // Publishes a draft, or saves the changes of a published event.
@@ -170,7 +159,7 @@ export async function finish(t, work) {
   const isUnchanged = isPublished && !work.isUnsaved;
   if (!isUnchanged) {
     if (!(await confirm(t, work))) return;
-    if (!(await (isPublished ? attempt(t, work, () => work.save()) : publish(t, work)))) return;
+    if (!(await attempt(t, work, () => (isPublished ? work.save() : work.publish())))) return;
   }
   location.href = isPublished ? exitOf(work) : `${exitOf(work)}&published`;
 }

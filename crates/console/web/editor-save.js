@@ -196,6 +196,7 @@ export class Work {
   }
 
   async publish() {
+    await this.save();
     this.campaign = await api(`${this.#path}/publish`, { method: 'POST', body: {}, unchangedSince: this.campaign });
   }
 

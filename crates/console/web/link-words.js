@@ -5,9 +5,9 @@ import { count } from './html.js';
 const counted = (n, noun) => `${count(n)} ${noun}${n === 1 ? '' : 's'}`;
 
 const KO_START_OVER =
-  '열을 잘못 골랐는데 이미 참여한 고객이 있다면, 이 이벤트를 종료하고 복사해 새로 열어 주세요. 새 명단에서는 당첨자를 빼 주세요.';
+  '열을 잘못 골랐는데 이미 참여한 고객이 있다면, 이 이벤트를 종료하고 복사해 새로 열어 주세요. 복사본에는 남은 수량과 새 오픈 시각을 입력하고, 새 명단에서는 당첨자를 빼 주세요.';
 const EN_START_OVER =
-  'If the column was wrong and customers have taken part, end this event and copy it. Leave its winners out of the new list.';
+  'If the column was wrong and customers have taken part, end this event and copy it. Give the copy the remaining stock and a new opening, and leave the winners out of the new list.';
 
 const ko = {
   title: '개인 링크',
@@ -25,7 +25,7 @@ const ko = {
   },
   choose: '선택',
   noHeader: '없음',
-  identity: '이 열의 값이 다르면 다른 고객으로 봅니다. 다음 명단에서도 같은 열을 골라 주세요.',
+  identity: '순번 열은 고르지 마세요. 이 열의 값이 다르면 다른 고객으로 봅니다. 다음 명단에서도 같은 열을 골라 주세요.',
   lines: (/** @type {number[]} */ lines) => `${lines.join(', ')}행`,
   line: (/** @type {number} */ line) => `${count(line)}행`,
   people: (/** @type {number} */ n) => `고객 ${count(n)}명의 링크를 만듭니다`,
@@ -106,7 +106,7 @@ const en = {
   },
   choose: 'Choose',
   noHeader: 'None',
-  identity: 'Each id in this column is one customer. Choose the same column in later lists.',
+  identity: 'Each id in this column is one customer, so a row number will not do. Choose the same column in later lists.',
   lines: (lines) => `${lines.length === 1 ? 'Row' : 'Rows'} ${lines.join(', ')}`,
   line: (line) => `Row ${count(line)}`,
   people: (n) => `Links for ${counted(n, 'customer')}`,

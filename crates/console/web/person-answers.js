@@ -166,6 +166,7 @@ const answers = {
     paused: (p) => [koPressed(p), '그때는 이벤트가 잠시 중단되어 있었어요. 불편을 드려 죄송해요.'],
     closed: (p) => [koPressed(p), '그때는 이벤트가 이미 종료된 뒤였어요.'],
     other: (p) => [koPressed(p), '다만 이 이벤트에서 받으신 쿠폰은 확인되지 않아요.'],
+    upcoming: (p) => [`이벤트는 ${koTime(p.since)}에 열려요. 그때 참여해 주세요.`],
     never: () => [
       '이 이벤트에 접수된 요청을 모두 확인했지만, 고객님의 아이디로 버튼을 누른 기록은 없었어요.',
       KO_ACCOUNT,
@@ -280,6 +281,7 @@ const answers = {
     paused: (p) => [enPressed(p), 'The event was paused at that time. We are sorry for the trouble.'],
     closed: (p) => [enPressed(p), 'The event had ended by then.'],
     other: (p) => [enPressed(p), 'We found no coupon of yours in this event.'],
+    upcoming: (p) => [`The event opens at ${enTime(p.since)}. Please take part then.`],
     never: () => ['We checked every request that this event accepted, and found none from your account.', EN_ACCOUNT],
     not_accepted: () => [
       'We have no request from your account. The event accepts only those that meet its conditions.',

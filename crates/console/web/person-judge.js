@@ -1,4 +1,5 @@
 // What became of a person in one event, and the facts that the texts need. Nothing is concluded from a missing record.
+import { serverNow } from './api.js';
 import { needsFacts } from './campaign-facts.js';
 import { couponVerdict } from './till-offer.js';
 
@@ -140,6 +141,7 @@ function ofPress(data, press) {
 
 function ofSilence({ campaign, campaigns, presses_searched: isSearched, record, started_at: since }) {
   const { has_pressed: hasPressed, has_place: hasPlace } = campaigns.find(({ id }) => id === campaign.id) ?? {};
+  if (Date.parse(since) > serverNow()) return { verdict: 'upcoming', facts: { since } };
   const from = record?.complete_since;
   const isComplete = Date.parse(from) <= Date.parse(since);
   if (!isSearched || !isComplete || hasPressed || hasPlace)

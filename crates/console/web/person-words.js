@@ -32,6 +32,8 @@ export const words = {
   ko: {
     title: '고객 찾기',
     label: '고객 ID 또는 쿠폰 번호',
+    labelLinks: '명단의 전화번호·이메일·회원 번호 또는 쿠폰 번호',
+    linksHint: '링크를 만들 때 고른 열의 값을 끝까지 입력해 주세요. 이름이나 뒷자리로는 찾을 수 없습니다.',
     labelCode: '쿠폰 번호',
     find: '찾기',
     campaign: '이벤트',
@@ -189,6 +191,7 @@ export const words = {
       paused: ['일시정지 중에 눌렀습니다', '그 뒤로는 이 고객이 누른 기록이 없습니다.'],
       closed: ['종료된 뒤에 눌렀습니다', '이벤트가 열린 동안에는 이 고객이 누른 기록이 없습니다.'],
       other: ['눌렀지만 받은 쿠폰이 없습니다', '서버가 어떻게 응답했는지는 처리 내역에 있습니다.'],
+      upcoming: ['아직 열리지 않은 이벤트입니다', (p) => `${koTime(p.since)}에 열립니다.`],
       never: [
         '이 이벤트에서는 누른 기록이 없습니다',
         (p) => `‘${p.event}’에 ${koTime(p.since)}부터 접수된 요청을 빠짐없이 확인했습니다.`,
@@ -275,6 +278,8 @@ export const words = {
   en: {
     title: 'Find a person',
     label: 'User id or coupon code',
+    labelLinks: 'Phone, e-mail or member number from your list, or coupon code',
+    linksHint: 'Type the whole value of the id column. Names and last digits cannot be searched.',
     labelCode: 'Coupon code',
     find: 'Find',
     campaign: 'Event',
@@ -427,6 +432,7 @@ export const words = {
       paused: ['Pressed during a pause', 'No later press of this person is recorded.'],
       closed: ['Pressed after the end', 'No press of this person is recorded while the event was open.'],
       other: ['Pressed, and has no coupon', 'The steps below show what the server answered.'],
+      upcoming: ['This event has not opened yet', (p) => `It opens at ${enTime(p.since)}.`],
       never: [
         'Never pressed in this event',
         (p) => `All requests to “${p.event}” since ${enTime(p.since)} were checked. There is no gap.`,

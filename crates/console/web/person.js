@@ -252,7 +252,7 @@ function Result(t, data) {
 
 function Nowhere(t, data) {
   const [title, why] = t.nowhere(data.text);
-  const hints = [!data.presses_searched && t.notSearched, ...t.nowhereHints].filter(Boolean);
+  const hints = [!data.presses_searched && t.notSearched, ...(me.links_only ? [t.linksHint] : t.nowhereHints)].filter(Boolean);
   return html`
     <div class="verdict">
       <h1 tabindex="-1">${title}</h1>
@@ -294,7 +294,7 @@ function Outcome(t, data) {
 const view = (t, data) => html`
   <main id="main" class="page">
     <form class="search" role="search">
-      <label for="query">${me.reads_users ? t.label : t.labelCode}</label>
+      <label for="query">${me.reads_users ? t[me.links_only ? 'labelLinks' : 'label'] : t.labelCode}</label>
       <div>
         ${Icon('search')}
         <input id="query" name="query" type="search" value="${isErased(data.text ?? '') ? '' : data.text}"

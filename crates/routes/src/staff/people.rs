@@ -186,7 +186,7 @@ async fn pressed_in(app: &Office, user: &str) -> Option<HashMap<String, i64>> {
     within(app.presses.as_ref()?.reader.campaigns_of([user, Spelling::new(user).canonical()])).await.ok()
 }
 
-/// The campaigns in which the user has a place, a link or an attempt, latest first. Then those that opened last.
+/// The campaigns in which the user has a place or an attempt, latest first. Then those with an unused link, and those that opened last.
 fn campaigns_of(app: &Office, given: &str, pressed: &HashMap<String, i64>) -> Vec<CampaignOfPerson> {
     let user = Spelling::new(given);
     let mut found = Vec::new();
@@ -207,7 +207,7 @@ fn campaigns_of(app: &Office, given: &str, pressed: &HashMap<String, i64>) -> Ve
             let (id, title, has_pressed) =
                 (campaign.id().to_string(), campaign.spec().title.to_string(), pressed.is_some());
             found.push((
-                Reverse((has_place || has_pressed || has_link, at)),
+                Reverse((has_place || has_pressed, has_link && !has_place && !has_pressed, at)),
                 CampaignOfPerson {
                     id,
                     title,

@@ -61,6 +61,7 @@ fn shown(app: &Office, caller: Option<&Caller>) -> Session {
         api_key: caller.map(|caller| caller.key.to_string()).filter(|name| !name.is_empty()),
         reads_users: caller.map(Caller::reads_users),
         users: caller.map(|_| app.page_users()),
+        links_only: caller.and(matches!(app.users, dibs_http::UserSource::Link).then_some(true)),
         backend_only: caller.and(app.is_backend_only().then_some(true)),
         draws_by_itself: caller.map(|_| app.host.ask_beacon.is_some()),
         table_data_fields: caller
