@@ -861,7 +861,7 @@ await import('./login.js');
 await import('./login-rush.js');
 await import('./people.js');
 await import('./queue.js');
-await import('./choice-times.js');
+await import('./value-times.js');
 await import('./walk.js');
 
 // The client needs no browser.
