@@ -16,7 +16,7 @@ const visit = async (address, facts) =>
   });
 
 await test('choice times: each value says when it opens or that it has closed, and the chosen one has the countdown', async () => {
-  const course = { '5km': { closes_at: may(11) }, Full: { opens_at: may(12) } };
+  const course = { '5km': { closes_at: may(11) }, Full: { opens_at: may(13) } };
   const definition = { id: 'run', stock: 9, choices: { course: ['5km', 'Half', 'Full'] }, choice_times: { course } };
   await create(server, definition, { benefit: '마라톤 참가권' });
   await moveTo(may(10));
@@ -28,6 +28,12 @@ await test('choice times: each value says when it opens or that it has closed, a
   await see(page, 'That one has closed');
   await press(page, 'Choose again');
   equal(await radio(page, '5km Closed').isDisabled(), true);
+  await radio(page, 'Full').check();
+  await countsTo(page, may(13));
+  // The next poll finds a corrected opening.
+  await server.api('campaigns/run/change', { choice_times: { course: { ...course, Full: { opens_at: may(12) } } } });
+  await moveTo(may(11), 600_000);
+  await page.clock.fastForward(8_000);
   await radio(page, 'Full Opens tomorrow 10:00').check();
   await countsTo(page, may(12));
   await inspect(page, 'choice-later-en');

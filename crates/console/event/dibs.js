@@ -646,7 +646,7 @@ export class Dibs extends EventTarget {
   #interval(opensIn) {
     const { state, campaign } = this;
     if (state === 'user_unknown') return this.#signedOutInterval;
-    if (state === 'scheduled') return Math.min(300_000, Math.max(20_000, opensIn / 2));
+    if (state === 'scheduled') return this.#isOpen ? 15_000 : Math.min(300_000, Math.max(20_000, opensIn / 2));
     if (state === 'held') return Math.max(1_000, Math.min(15_000, Date.parse(this.answer.confirm_by) - this.now()));
     // The result comes soon after the public value, and not all may ask at once.
     if (state === 'entered') return Math.max(10_000, Date.parse(this.answer.draw.seed_at) - this.now() + 10_000);
