@@ -36,6 +36,21 @@ await test('own times follow a renamed value, and a grade can have some', async 
   await page.finish();
 });
 
+await test('dated slots replace the default validity, and a chosen one that is too short names the slot', async () => {
+  const page = await openEditor(server, '#kind=choice');
+  await page.setViewportSize({ width: 1280, height: 900 });
+  await fill(page, { '고객이 받는 것': '입장권', '매장 1 이름': '성수' });
+  await addTimes(page, '성수', { '사용 시작': '2099-12-28T10:30', '사용 마감': '2099-12-28T23:30' });
+  await saveDraft(page);
+  equal((await saved(page)).valid_days ?? 0, 0);
+  const cut = (all) => all.filter((one) => one.scrollWidth > one.clientWidth).map((one) => one.textContent);
+  equal(await page.locator('.card .when span').evaluateAll(cut), []);
+  await pick(page, '받은 뒤 30일');
+  await press(page, '임시 저장');
+  await see(page.locator('#validity:focus[aria-describedby=validity-hint]'), '성수: 사용 시작 전에');
+  await page.finish();
+});
+
 await test('a value that opens later is not sold out, and only its opening can move', async () => {
   const later = '2099-05-02T01:00:00.000Z';
   const course = { full: { opens_at: '2020-01-01T00:00:00.123Z', valid_from: later }, half: { opens_at: later } };
@@ -58,6 +73,10 @@ await test('a value that opens later is not sold out, and only its opening can m
   await see(page, '5월 2일(토) 오전 10시부터');
   await page.goto(url('editor#campaign=run'));
   equal(await field(group(page, 'full'), '신청 시작').isDisabled(), true);
+  await fill(group(page, 'half'), { '신청 시작': '2020-05-03T10:00' });
+  await press(page, '저장하기');
+  await see(page, 'half: 저장하는 즉시 오픈');
+  await page.keyboard.press('Escape');
   await fill(group(page, 'half'), { '신청 시작': '2099-05-03T10:00' });
   await finish(page, '저장하기');
   equal((await saved(page)).choice_times.course, { ...course, half: { opens_at: '2099-05-03T01:00:00.000Z' } });

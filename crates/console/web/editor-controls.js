@@ -95,7 +95,7 @@ export function Options(form, path, values = Object.keys(form.t.options[path]), 
   // A prefix keeps the order of values such as "7".
   const options = Object.fromEntries(values.map((value) => [`is-${value}`, form.t.options[path][value]]));
   return html`
-    <fieldset class="field" id="${path}" tabindex="-1" ${disabled(form, path)}>
+    <fieldset class="field" id="${path}" tabindex="-1" aria-describedby="${path}-hint" ${disabled(form, path)}>
       <span class="label">${label}</span>${Switch(path, label, options, `is-${chosen}`)}${Hint(form, path)}
     </fieldset>`;
 }

@@ -187,6 +187,12 @@ export const timeTargets = (answers) => [
   ),
 ];
 
+// Whether every coupon gets an expiry from the value that was chosen.
+export function hasDatedSlots({ choices, choice_times: rows }) {
+  const isDated = ({ id }) => rows.some((row) => row.target.id === id && row.valid_until);
+  return choices.map(namedValues).some((values) => values.length > 0 && values.every(isDated));
+}
+
 function validityOf(answers) {
   const { validity } = answers;
   const days = Number(validity === 'other' ? answers.valid_days : validity) || 0;

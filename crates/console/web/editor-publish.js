@@ -7,7 +7,7 @@ import { lacksPayPage, noPayPage, textOf } from './campaign-texts.js';
 import { problemText } from './common-words.js';
 import { timeWords } from './dates.js';
 import { missingCodes, reusesCodes } from './editor-codes.js';
-import { gapOf, missingTableData, offerOf } from './editor-definition.js';
+import { gapOf, missingTableData, offerOf, timeTargets } from './editor-definition.js';
 import { questionOf } from './editor-form.js';
 import { refusal } from './editor-save.js';
 import { exitOf, reflect, showProblem } from './editor-view.js';
@@ -32,13 +32,21 @@ function fieldOf({ name, more, message }) {
 export function explain(t, work, problem) {
   if (!(problem instanceof Problem)) throw problem;
   const field = fieldOf(problem);
-  const text = ({ refusals, invalid, afterLastRound }) => {
+  // The server names the value and the cause only in its text.
+  const slot = timeTargets(work.answers).find(({ key, value }) =>
+    problem.message.startsWith(`choice_times: ${key} ${JSON.stringify(value)} `),
+  );
+  const isTooShort = slot && problem.message.includes('expire before its valid_from');
+  const text = ({ refusals, invalid, afterLastRound, expiresBeforeSlot }) => {
+    if (slot && problem.name.startsWith('invalid')) {
+      return `${slot.label}: ${isTooShort ? expiresBeforeSlot : invalid.choice_times}`;
+    }
     if (problem.name === 'after_last_round') return afterLastRound(timeWords(problem.more.end));
     const isLonger = problem.name === 'too_late' && /^(valid_|max_redemptions|data)/.test(field);
     const ofField = problem.name.startsWith('invalid') && (invalid[field] ?? (field && invalid.other));
     return refusals[isLonger ? 'only_longer' : problem.name] || ofField || problemText(problem);
   };
-  showProblem(t, work, questionOf(field, work.answers), text);
+  showProblem(t, work, isTooShort ? 'validity' : questionOf(field, work.answers), text);
 }
 
 function checkAnswers(work) {
@@ -104,6 +112,16 @@ function CouponChanges(t, work) {
   return html`<ul class="effects">${work.couponChanges.map(Change)}</ul><p>${t.keepWon}</p>`;
 }
 
+// The values whose opening is ahead, and would no longer be after a save.
+function openingNow({ answers, campaign, preliminary }) {
+  const isAhead = (definition, { key, value }) =>
+    [definition, definition.choice_times?.[key]?.[value]].some((times) => Date.parse(times?.opens_at) > serverNow());
+  return timeTargets(answers).filter(
+    (target) =>
+      campaign.choice_times?.[target.key]?.[target.value] && isAhead(campaign, target) && !isAhead(preliminary, target),
+  );
+}
+
 function changeEffects(t, work, offer) {
   const { campaign, trialChanges: changes } = work;
   const hasOpened = work.canChange.stock === 'not_now';
@@ -115,6 +133,7 @@ function changeEffects(t, work, offer) {
     Boolean,
   );
   const effects = [
+    ...openingNow(work).map(({ label }) => html`<b>${t.effects.valueOpensNow(label)}</b>`),
     ...(hasOpened ? correctionWords(campaign, changes, offer) : []),
     names.length > 0 && t.effects.changes(names.join(', ')),
     fields.includes('pace_per_minute') && work.answers.pace_per_minute === '' && t.admitsAll,

@@ -52,7 +52,7 @@ function ValueTimes(form, { id, key, value, label }, i) {
   return html`
     <div class="card" role="group" aria-label="${label}">
       <div class="card-title"><b>${label}</b>${canRemove && Remove(form, path, form.t.timesOf(label))}</div>
-      ${Pair(fields.slice(0, 2))}${Pair(fields.slice(2))}
+      ${fields}
     </div>`;
 }
 

@@ -45,6 +45,8 @@ export class Work {
   isAdjusted = false;
   // Whether the page is in the language of the console, because nobody has chosen one.
   followsLanguage = false;
+  /** The validity of a new event, until somebody chooses one. @type {string | undefined} */
+  defaultValidity;
   // The time by which the form locks the times of values.
   loadedAt = serverNow();
   isBusy = false;

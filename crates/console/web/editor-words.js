@@ -178,6 +178,7 @@ const ko = {
   pageTexts: '고객 페이지',
   effects: {
     opens: (time) => `링크는 지금부터 열리고, 버튼은 ${time}에 켜집니다.`,
+    valueOpensNow: (name) => `${name}: 저장하는 즉시 오픈하며, 오픈 시각을 다시 늦출 수 없습니다.`,
     opensNow: '게시하는 즉시 오픈합니다.',
     issues: (n) => `최대 ${n}장을 발급합니다.`,
     codes: (n) => `제휴사 번호 ${n}개를 파일의 순서대로 드립니다.`,
@@ -188,6 +189,7 @@ const ko = {
   },
   oneLanguage: (lang) =>
     `지금은 ${lang === 'ko' ? '한국어' : '영어'} 문구를 고치고 있습니다. 줄을 지우면 다른 언어의 그 줄도 지워집니다. 다른 언어의 문구는 콘솔의 언어를 바꾸고 새로고침하면 고칠 수 있습니다.`,
+  expiresBeforeSlot: '사용 시작 전에 쿠폰이 만료됩니다. ‘쿠폰 사용 기한’을 늘리거나 ‘기한 없음’으로 바꿔 주세요.',
   afterLastRound: (time) =>
     `마지막 회차가 ${time}에 끝납니다. 종료 시각을 늦춰도 회차는 늘지 않습니다. 시각을 앞당기거나 비워 주세요.`,
   refusals: {
@@ -389,6 +391,7 @@ const en = {
   pageTexts: 'Page for customers',
   effects: {
     opens: (time) => `The link works from now on, and the button from ${time}.`,
+    valueOpensNow: (name) => `${name} opens as soon as you save. You cannot move its opening back.`,
     opensNow: 'The event opens as soon as you publish it.',
     issues: (n) => `Coupons to give out: up to ${n}.`,
     codes: (n) => `Partner codes, given out in the order of the file: ${n}.`,
@@ -399,6 +402,8 @@ const en = {
   },
   oneLanguage: (lang) =>
     `You are editing the ${lang === 'ko' ? 'Korean' : 'English'} texts. The others stay, unless you delete their line. To edit them, switch the console’s language and reload.`,
+  expiresBeforeSlot:
+    'Its coupons would expire before they can be used. Under “Coupons are valid”, choose a longer time or “No end”.',
   afterLastRound: (time) =>
     `The last round ends on ${time}, and a later closing time adds no round. Choose an earlier time, or clear it.`,
   refusals: {

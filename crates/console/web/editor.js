@@ -8,6 +8,7 @@ import { readFile } from './editor-codes.js';
 import { read, write } from './editor-controls.js';
 import {
   FAIR_START_SECONDS,
+  hasDatedSlots,
   hasQuantity,
   hasRounds,
   isDivided,
@@ -65,7 +66,7 @@ async function loadNew(kind, t) {
   const pages = (await loadEvents({ limit: 5 })).events.map(({ page }) => page);
   const latest = pages.find(({ shop, url }) => shop && url) ?? pages.find(({ shop, url }) => shop || url) ?? {};
   const work = await startWork(newAnswers(kind, latest, t.options.choose.store));
-  return Object.assign(work, { followsLanguage: true });
+  return Object.assign(work, { followsLanguage: true, defaultValidity: work.answers.validity });
 }
 
 async function load(asked) {
@@ -98,6 +99,7 @@ function change(t, work, apply) {
   if (isDivided(answers) && !before.isDivided) Object.assign(answers, { share: answers.stock, stock: '' });
   if (!isDivided(answers) && before.isDivided) answers.stock ||= answers.share || String(before.total);
   if (isDrawn(answers) && work.canChange.opens_at === 'freely') answers.atOnce = false;
+  if (work.defaultValidity) answers.validity = hasDatedSlots(answers) ? 'none' : work.defaultValidity;
   if (!hasRounds(answers) && answers.validity === 'round') answers.validity = '7';
   if (answers.start !== before.start && daysBetween(answers.start, answers.end) < 0 && answers.start.length === 10) {
     answers.end = addDays(answers.start, 6);
@@ -169,6 +171,7 @@ function takeFile(control, page) {
 function input({ target }, t, page) {
   const work = page.data;
   const { name, value } = target;
+  if (name === 'validity') work.defaultValidity = undefined;
   if (name === 'language') work.followsLanguage = false;
   if (target.closest('.preview')) {
     work.preview[name] = name === 'dark' ? target.checked : value;
