@@ -1,7 +1,7 @@
 // Paced winners on the screens of the staff.
 import { confirm, field, fill, finish, openEditor, pick } from './editor-kit.js';
 import { equal, inspect, open, serve, test } from './kit.js';
-import { amend, claim, create, heading, inspectBoth, lacks, press, see } from './staff-kit.js';
+import { amend, claim, create, heading, inspectBoth, lacks, press, see, until } from './staff-kit.js';
 
 const server = await serve();
 const url = (address) => `${server.url}/console/${address}`;
@@ -81,6 +81,34 @@ await test('short tokens are a problem, and a missed pace fails the rehearsal', 
   await press(page, '리허설 시작');
   for (const text of ['30분 이상', '통과하지 못했습니다', '지키지 못했습니다(1분에 60명)']) await see(page, text);
   await page.finish();
+});
+
+await test('a held queue warns of running deadlines, a sold-out event pauses, and support explains the expiry', async () => {
+  const timed = await serve(['--test-clock']);
+  const at = (address) => `${timed.url}/console/${address}`;
+  await create(timed, { id: 'pay', stock: 2, pace_per_minute: 0, hold_seconds: 600 });
+  for (const user of ['kim', 'lee']) await claim(timed, 'pay', user);
+  const page = await open(at('person#find=kim'));
+  await see(page, '차례가 된 뒤 10분 안에');
+  await lacks(page, '화면을 닫아도');
+  await timed.api('campaigns/pay/change', { pace_per_minute: 1 });
+  await until(async () => (await timed.api('campaigns/pay')).held);
+  await page.goto(at('campaigns#campaign=pay&tab=emergency'));
+  await page.locator('[data-do=act][value=pause]').waitFor();
+  await page.getByRole('link', { name: '입장 속도' }).click();
+  await press(page, '입장 멈추기');
+  for (const text of ['결제 대기', '결제 기한은 계속 흐릅니다']) await see(page, text);
+  for (const name of ['재생', '재생 멈춤']) await press(page, name);
+  await inspect(page, 'pace-held');
+  await confirm(page, '일시정지');
+  await see(page, '다시 열기');
+  await timed.api('clock/advance', { to: new Date(Date.now() + 700_000).toISOString() });
+  await until(async () => !(await timed.api('campaigns/pay')).held);
+  await page.goto(at('person#find=kim'));
+  await heading(page, '시간 안에 결제하지 않았습니다');
+  for (const text of ['입장 후 10분', '입장 차례가 되었어요']) await see(page, text);
+  await page.finish();
+  await timed.stop();
 });
 
 await server.stop();

@@ -43,7 +43,11 @@ const ko = {
     effects: (c) => [
       '새 신청을 받지 않습니다. 고객에게는 일시정지 중이라고 안내합니다.',
       c.won > c.held && `이미 받은 쿠폰 ${count(c.won - c.held)}장에는 영향이 없습니다.`,
-      `${koLeft(c)}은 다시 열 때까지 발급하지 않습니다.`,
+      c.all_taken
+        ? '취소나 미결제로 돌아오는 수량은 새 고객에게 발급하지 않습니다.'
+        : `${koLeft(c)}은 다시 열 때까지 발급하지 않습니다.`,
+      c.held > 0 && '결제 기한은 계속 흐릅니다.',
+      c.waitlist > 0 && '이미 대기 중인 고객은 돌아온 수량을 계속 받습니다.',
       koQueue(c),
       c.rounds && '일시정지 중에도 회차 시간은 흐릅니다.',
     ],
@@ -147,7 +151,11 @@ const en = {
     effects: (c) => [
       'New claims are refused. Customers are told about the pause.',
       c.won > c.held && `Coupons that customers have (${count(c.won - c.held)}) are not affected.`,
-      `The rest (${enLeft(c)}) is kept until you resume.`,
+      c.all_taken
+        ? 'Cancelled and unpaid units are kept from newcomers.'
+        : `The rest (${enLeft(c)}) is kept until you resume.`,
+      c.held > 0 && 'Payment deadlines keep running.',
+      c.waitlist > 0 && 'People on the waitlist still get units that come back.',
       enQueue(c),
       c.rounds && 'Rounds begin and end during the pause too.',
     ],

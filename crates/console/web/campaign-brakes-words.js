@@ -44,6 +44,7 @@ const ko = {
   pause: '일시정지',
   close: '이벤트 종료',
   hints: {
+    pace: '쇼핑몰이 느리거나 멈췄다면 라이브 화면에서 당첨자의 입장을 늦추거나 멈춥니다.',
     pause: '다시 열 때까지 신청을 받지 않습니다.',
     stop: '재개할 때까지 받은 쿠폰을 쓸 수 없습니다.',
     close: '신청을 끝냅니다. 받은 쿠폰은 그대로입니다.',
@@ -182,6 +183,7 @@ const en = {
   pause: 'Pause',
   close: 'End event',
   hints: {
+    pace: 'If your shop is slow or down, slow or hold the winners on the Live page.',
     pause: 'Nobody can claim until you resume.',
     stop: 'Nobody can use a coupon until you resume.',
     close: 'Claims end. Customers keep their coupons.',

@@ -8,9 +8,11 @@ import { Menu, NumberField, unitsForm, updateDescription } from './campaign-acti
 import { readAdjusted } from './campaign-adjusted.js';
 import { words } from './campaign-brakes-words.js';
 import { newLimitWords } from './campaign-changes.js';
-import { nameOf } from './campaign-texts.js';
+import { linkTo, nameOf } from './campaign-texts.js';
 import { problemText } from './common-words.js';
 import { html, Icon } from './html.js';
+import { canSetPace, hasQueue } from './live-pace.js';
+import { paceWords } from './pace-words.js';
 import { withNumber } from './rules-limits.js';
 import { canOperate } from './ui.js';
 
@@ -321,8 +323,13 @@ export function Emergency({ campaign, page }, state) {
   const temporary = [
     Control(
       t.hints.pause,
-      ['scheduled', 'open'].includes(state) && Whole('pause'),
+      ['scheduled', 'open', 'sold_out'].includes(state) && Whole('pause'),
       names && Button('pause_part', t.pauseOne(names)),
+    ),
+    Control(
+      t.hints.pace,
+      (hasQueue(campaign) || canSetPace(campaign)) &&
+        html`<a class="button quiet" href="${linkTo('live', campaign.id)}">${paceWords().title}</a>`,
     ),
     Control(t.hints.stop, hasBegun(campaign) && !campaign.redemptions_stopped && Button('stop_redemptions')),
   ];

@@ -106,7 +106,8 @@ const en = {
   },
   choose: 'Choose',
   noHeader: 'None',
-  identity: 'Each id in this column is one customer, so a row number will not do. Choose the same column in later lists.',
+  identity:
+    'Each id in this column is one customer, so a row number will not do. Choose the same column in later lists.',
   lines: (lines) => `${lines.length === 1 ? 'Row' : 'Rows'} ${lines.join(', ')}`,
   line: (line) => `Row ${count(line)}`,
   people: (n) => `Links for ${counted(n, 'customer')}`,

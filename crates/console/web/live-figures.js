@@ -76,6 +76,8 @@ export const moments = {
 const Issued = (t, { won, stock, queued }, icon = '') =>
   Figure({ id: 'issued', label: queued ? t.taken : t.issued, value: count(won), unit: t.of(stock), icon });
 
+const Held = (t, { held }) => Figure({ id: 'held', label: t.held, value: unlessZero(held), unit: t.coupons });
+
 // In a cluster, each node counts the presses that it has answered.
 function Presses(t, campaign, presses) {
   if (!presses) return '';
@@ -107,12 +109,13 @@ function Proof(t, { live: { campaign, proof, ledger, last_win_at: lastWin }, cro
     Figure({ id: 'twice', label: t.twice, value: proof?.twice, icon: checkIf(!proof?.twice) }),
     Figure({ id: 'over', label: t.over, value: over, icon: checkIf(!over) }),
     Figure({ id: 'presses', label: served, value: crowd && count(crowd.total), unit: t.people, icon: 'check' }),
+    Held(t, campaign),
     Figure({
       id: 'saved',
       label: t.saved,
       value: count(campaign.issued),
       unit: savedAfter,
-      icon: ledger.waiting || campaign.queued ? 'clock' : 'check',
+      icon: ledger.waiting || campaign.queued || campaign.held ? 'clock' : 'check',
     }),
     Figure({ id: 'audit', label: t.audit, value: audit, icon: checkIf(proof?.exact) }),
   ];
@@ -126,6 +129,7 @@ export const figures = {
     const inNextRound = campaign.state === 'scheduled' ? campaign.round?.remaining : undefined;
     return [
       campaign.won > 0 && Issued(t, campaign),
+      Held(t, campaign),
       inNextRound !== undefined &&
         Figure({ label: t.inRound(campaign.round.number), value: count(inNextRound), unit: t.coupons }),
       Figure({ label: t.watching, value: unlessZero(watching), unit: t.people }),
@@ -145,7 +149,7 @@ export const figures = {
   opening: (t, { live: { campaign, presses, answers } }) => [
     Issued(t, campaign),
     Presses(t, campaign, presses),
-    Figure({ id: 'held', label: t.held, value: unlessZero(campaign.held), unit: t.coupons }),
+    Held(t, campaign),
     Figure({ id: 'p50', label: t.median, value: answers && millis(answers.p50_us), unit: 'ms' }),
     Figure({ id: 'p99', label: t.slowest, value: answers && millis(answers.p99_us), unit: 'ms' }),
   ],

@@ -5,6 +5,7 @@ import { api, campaignPath } from './api.js';
 import { NumberField } from './campaign-actions.js';
 import { count, Figure, html, Icon } from './html.js';
 import { paceText, paceWords } from './pace-words.js';
+import { isWall } from './ui.js';
 
 const MAX_PACE = 600_000;
 
@@ -25,6 +26,9 @@ export function QueueFigures({ pace_per_minute: pace, queued = 0 }) {
     ${Figure({ label: t.wait, value: pace && queued ? t.minutes(queued / pace) : undefined })}`;
 }
 
+/** @param {Campaign} campaign */
+const holdsWithDeadlines = ({ pace_per_minute: pace, held, state }) => pace === 0 && held > 0 && state !== 'closed';
+
 /** @param {Campaign} campaign @param {boolean} mayChange */
 export function Queue(campaign, mayChange) {
   const t = paceWords();
@@ -33,16 +37,16 @@ export function Queue(campaign, mayChange) {
     <section class="queue" aria-label="${t.title}">
       <dl>${QueueFigures(campaign)}</dl>
       ${mayChange && html`<div class="row">${Buttons}${Button('admitAll')}</div>`}
+      ${mayChange && !isWall && holdsWithDeadlines(campaign) && html`<p class="hint problem">${Icon('alert')}${t.deadlinesRun}</p>`}
     </section>`;
 }
 
+/** @param {Campaign} campaign */
+export const canSetPace = ({ state, all_taken: isGone, can_change: canChange }) =>
+  state !== 'closed' && !isGone && canChange?.pace_per_minute !== 'never';
+
 /** Offers a pace to an event without one. @param {Campaign} campaign */
-export const SetPace = (campaign) =>
-  !hasQueue(campaign) &&
-  campaign.state !== 'closed' &&
-  !campaign.all_taken &&
-  campaign.can_change?.pace_per_minute !== 'never' &&
-  Button('change', paceWords().limit);
+export const SetPace = (campaign) => !hasQueue(campaign) && canSetPace(campaign) && Button('change', paceWords().limit);
 
 /** The pace before it was set to 0 or removed. @param {string} id */
 async function readFormerPace(id) {

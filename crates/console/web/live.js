@@ -90,7 +90,7 @@ function Verify(t, { live, film, crowd, scene }) {
 function Pause(t, campaign) {
   const isPaused = campaign.state === 'paused' && !campaign.only_parts_paused;
   const [action, icon] = isPaused ? ['resume', 'play'] : ['pause', 'paused'];
-  const isRunning = ['open', 'paused'].includes(campaign.state) || campaign.next_opening;
+  const isRunning = ['open', 'sold_out', 'paused'].includes(campaign.state) || campaign.next_opening;
   return (
     isRunning && html`<button class="button quiet" data-do="ask" value="${action}">${Icon(icon)}${t[action]}</button>`
   );
@@ -179,6 +179,7 @@ function frameOf({ scene, live: { campaign }, film, crowd, stores, failing }) {
     campaign.next_opening?.at,
     campaign.pace_per_minute,
     hasQueue(campaign),
+    campaign.pace_per_minute === 0 && campaign.held > 0,
     film?.presses.length,
     !crowd,
     stores?.left.order,

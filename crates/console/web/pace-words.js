@@ -14,6 +14,8 @@ const ko = {
   /** @type {Counted} */
   rate: (n) => `1분에 ${count(n)}명`,
   held: '입장 멈춤',
+  deadlinesRun:
+    '이미 입장한 고객의 결제 기한은 계속 흐릅니다. 이벤트도 일시정지해 두면 기한이 지난 수량이 새 고객에게 넘어가지 않습니다.',
   unlimited: '제한 없음',
   hold: '입장 멈추기',
   change: '속도 변경',
@@ -39,6 +41,8 @@ const en = {
   minutes: (n) => (n < 1 ? 'under 1 min' : `about ${n < 180 ? `${Math.round(n)} min` : age((n + 30) * 60_000)}`),
   rate: (n) => `${count(n)} a minute`,
   held: 'On hold',
+  deadlinesRun:
+    'The payment deadlines of admitted winners keep running. Pausing the event keeps expired units from newcomers.',
   unlimited: 'No limit',
   hold: 'Hold',
   change: 'Change pace',

@@ -4,6 +4,7 @@ import { textOf } from './campaign-texts.js';
 import { count } from './html.js';
 import { paceWords } from './pace-words.js';
 import { words as ruleWords } from './rules-words.js';
+import { spanWords } from './rules.js';
 import { clockTime, day, spanText } from './times.js';
 
 const minute = (time) => clockTime(time, 0).slice(0, 5);
@@ -108,11 +109,17 @@ const answers = {
       p.pace === 0
         ? '지금은 입장을 잠시 멈췄고, 다시 시작하면 순서대로 안내해 드려요.'
         : `순서대로 입장 중이고, 남은 시간은 ${paceWords('ko').minutes(p.waitMinutes)}이에요.`,
-      '화면을 닫아도 순서는 그대로예요. 차례가 되면 이벤트 페이지에서 확인해 주세요.',
+      p.mustPay
+        ? `차례가 된 뒤 ${p.paySeconds ? spanWords(p.paySeconds, 'ko') : '제한 시간'} 안에 결제하지 않으면 당첨이 취소되니, 이벤트 페이지를 열어 두세요.`
+        : '화면을 닫아도 순서는 그대로예요. 차례가 되면 이벤트 페이지에서 확인해 주세요.',
     ],
     lapsed: (p) => [koWon(p), '다만 쿠폰이 발급되기 전에 기한이 지나 당첨이 취소되었어요.'],
     held: (p) => [koWon(p), `${koTime(p.confirm_by)}까지 결제해 주시면 쿠폰을 받으실 수 있어요.`],
-    expired: (p) => [koWon(p), '다만 제한 시간 안에 결제가 확인되지 않아 당첨이 취소되었어요.'],
+    expired: (p) => [
+      koWon(p),
+      p.admittedAt && `${koTime(p.admittedAt)}에 입장 차례가 되었어요.`,
+      '다만 제한 시간 안에 결제가 확인되지 않아 당첨이 취소되었어요.',
+    ],
     cancelled: (p) => [
       koWon(p),
       `이후에 ${koCoupon(p)}이 취소되어 이 쿠폰은 사용하실 수 없어요.`,
@@ -221,11 +228,17 @@ const answers = {
       p.pace === 0
         ? 'We have paused the queue for a moment.'
         : `Winners enter in order, and your turn comes in ${paceWords('en').minutes(p.waitMinutes)}.`,
-      'You keep your place if you close the page. Please open it again at your turn.',
+      p.mustPay
+        ? `Please keep the page open. From your turn, you have ${p.paySeconds ? spanWords(p.paySeconds, 'en') : 'a limited time'} to pay, or your win expires.`
+        : 'You keep your place if you close the page. Please open it again at your turn.',
     ],
     lapsed: (p) => [enWon(p), 'Unfortunately, your win expired before a coupon was issued.'],
     held: (p) => [enWon(p), `A coupon is reserved for you. Please pay by ${enTime(p.confirm_by)}.`],
-    expired: (p) => [enWon(p), 'No payment was confirmed in time, so the reservation has ended.'],
+    expired: (p) => [
+      enWon(p),
+      p.admittedAt && `Your turn came at ${enTime(p.admittedAt)}.`,
+      'No payment was confirmed in time, so the reservation has ended.',
+    ],
     cancelled: (p) => [
       enWon(p),
       `${enCoupon(p)} was cancelled later, and can no longer be used.`,

@@ -4,16 +4,20 @@ import { grantWords } from './coupon-grant-words.js';
 import { html, Icon } from './html.js';
 import { Line } from './line.js';
 import {
+  admittedAt,
   chosenIn,
   hasOneLine,
   isInDraw,
   isPaced,
+  mayHaveLapsed,
+  paySeconds,
   placeOf,
   REFUSED,
   restoredAt,
   roundAt,
   usedByOther,
 } from './person-judge.js';
+import { spanWords } from './rules.js';
 import { shopOrderOf, stateOf } from './till-offer.js';
 import { clockTime, day } from './times.js';
 
@@ -105,21 +109,29 @@ function recallStep(s, claim) {
   return (at ? step : untimed)(at ?? lastKnown, s.recalled, [claim.code, claim.recall_reason], 'minus');
 }
 
+// A deadline can be extended, so its time is unknown afterwards.
+function expirySteps(s, data, claim) {
+  const hold = paySeconds(data);
+  const limit = hold && (isPaced(data) ? s.holdFromTurn(spanWords(hold)) : s.hold(hold));
+  const isUnclear = mayHaveLapsed(data, claim);
+  return [
+    isUnclear && step(claim.decided_at, s.wonOrAdmitted, []),
+    untimed(claim.decided_at ?? claim.claim.timestamp, isUnclear ? s.lapsed : s.expired, [limit], 'clock'),
+  ];
+}
+
 function claimSteps(s, data, claim) {
   const { code, api_key: key } = claim;
   const order = shopOrderOf(claim);
-  const { hold_seconds: hold, hold_until: holdUntil, hold_for_round: isForRound } = data.campaign;
   const state = stateOf(claim);
   const lastKnown = claim.decided_at ?? claim.claim.timestamp;
   const actor = key === RESTORE_KEY ? s.byRestore : key && s.key(key);
   return [
     ...(claim.grant_reason ? [grantStep(s, claim)] : winSteps(s, data, claim)),
+    step(admittedAt(data, claim), s.admitted, []),
     state === 'held' && step(claim.confirm_by, s.held, [], 'clock'),
     state === 'queued' && (winTime(data, claim) ? step : untimed)(lastKnown, s.queued, [], 'clock'),
-    state === 'expired' && isPaced(data) && untimed(lastKnown, s.lapsed, [], 'clock'),
-    state === 'expired' &&
-      !isPaced(data) &&
-      untimed(lastKnown, s.expired, [hold && !holdUntil && !isForRound && s.hold(hold)], 'clock'),
+    ...(state === 'expired' ? expirySteps(s, data, claim) : []),
     state === 'ended' && step(claim.valid_until, s.ended, [code], 'clock'),
     step(claim.redeemed_at, s.redeemed, [claim.redeemed_by, order && s.order(order), actor]),
     state === 'redeemed' && !claim.redeemed_at && untimed(lastKnown, s.redeemed, [code]),

@@ -1,7 +1,7 @@
 // What became of a person in one event, and the facts that the texts need. Nothing is concluded from a missing record.
 import { serverNow } from './api.js';
 import { needsFacts } from './campaign-facts.js';
-import { couponVerdict } from './till-offer.js';
+import { couponVerdict, stateOf } from './till-offer.js';
 
 // Answers to a press that was in time for a round.
 const IN_TIME = ['sold_out', 'limit_reached', 'waitlisted', 'cancelled'];
@@ -56,15 +56,40 @@ export function placeOf(data, { rank, round, round_rank: roundRank, draw_entry: 
 // Whether the wins of the event may have waited for their turn.
 export const isPaced = ({ campaign, hadPace }) => hadPace || campaign.pace_per_minute !== undefined;
 
+// When a reservation left the queue. With a waitlist or a draw, `decided_at` can also be the time of a win that never did.
+export function admittedAt(data, claim) {
+  const { waitlist, draw } = data.campaign;
+  const isKnown = claim.state === 'held' || (stateOf(claim) === 'expired' && !waitlist && !draw && !claim.draw_entry);
+  return isPaced(data) && isKnown ? claim.decided_at : undefined;
+}
+
+// Whether an expired win may have ended in the queue, and not as a reservation.
+export const mayHaveLapsed = (data, claim) => isPaced(data) && !admittedAt(data, claim);
+
+// The time to pay from a winner's turn, if it is the same for all.
+export const paySeconds = ({ campaign }) =>
+  campaign.hold_until || campaign.hold_for_round || campaign.offer_seconds ? undefined : campaign.hold_seconds;
+
 function ofCoupon(data, coupon) {
   const { admitted = Infinity, pace_per_minute: pace } = data.campaign;
   const verdict = couponVerdict(coupon);
   const queuePlace = Math.max(1, coupon.queue_number - admitted);
-  // The API does not tell whether a win has expired in the queue or as a reservation.
+  const payment = {
+    mustPay: data.campaign.hold_seconds > 0,
+    paySeconds: paySeconds(data),
+    admittedAt: admittedAt(data, coupon),
+  };
   return {
-    verdict: verdict === 'expired' && isPaced(data) ? 'lapsed' : verdict,
+    verdict: verdict === 'expired' && mayHaveLapsed(data, coupon) ? 'lapsed' : verdict,
     coupon,
-    facts: { ...coupon, ...placeOf(data, coupon), queuePlace, pace, waitMinutes: pace ? queuePlace / pace : 0 },
+    facts: {
+      ...coupon,
+      ...placeOf(data, coupon),
+      ...payment,
+      queuePlace,
+      pace,
+      waitMinutes: pace ? queuePlace / pace : 0,
+    },
   };
 }
 

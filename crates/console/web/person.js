@@ -252,7 +252,9 @@ function Result(t, data) {
 
 function Nowhere(t, data) {
   const [title, why] = t.nowhere(data.text);
-  const hints = [!data.presses_searched && t.notSearched, ...(me.links_only ? [t.linksHint] : t.nowhereHints)].filter(Boolean);
+  const hints = [!data.presses_searched && t.notSearched, ...(me.links_only ? [t.linksHint] : t.nowhereHints)].filter(
+    Boolean,
+  );
   return html`
     <div class="verdict">
       <h1 tabindex="-1">${title}</h1>

@@ -45,7 +45,7 @@ export function replay({ draw, slider, button, labels, until, end, show, done })
     if (now >= until) now = 0;
     before = performance.now();
     frame = requestAnimationFrame(tick);
-    offer('paused', labels.pause);
+    offer('paused', labels.stopReplay);
   }
   const toggle = () => (frame ? pause() : play());
   // The space bar works anywhere on the page, as in a film.

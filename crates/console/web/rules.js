@@ -27,7 +27,7 @@ export const sum = (numbers) => numbers.reduce((total, n) => total + n, 0);
 // The longest unit that divides a length of time, in seconds.
 export const unitOf = (seconds) => [86_400, 3600, 60].find((unit) => seconds % unit === 0) ?? 1;
 
-export const spanWords = (seconds) => phrases().span(seconds / unitOf(seconds), unitOf(seconds));
+export const spanWords = (seconds, lang = root.lang) => words[lang].span(seconds / unitOf(seconds), unitOf(seconds));
 export const keyName = (key, page) => textOf(page?.names?.[key]) || (phrases().keys[key] ?? key);
 const drawSeconds = (campaign) => campaign.draw?.seconds ?? campaign.draw_seconds;
 // Whether a limit with these keys divides the stock.
