@@ -70,7 +70,7 @@ fn a_queued_win_survives_a_crash_and_gets_code_row_and_event_at_its_turn() {
     assert_eq!(wait_for_exact_ledger(&api)["rows"], 2);
     let events = read_events(&kafka, 7);
     let kinds = Vec::from_iter(events.iter().map(|event| header(event, "ce_type")));
-    assert_eq!(kinds, ["created", "opened", "sold_out", "changed", "issued", "promoted", "issued"]);
+    assert_eq!(kinds, ["created", "opened", "sold_out", "changed", "promoted", "issued", "issued"]);
 }
 
 #[test]

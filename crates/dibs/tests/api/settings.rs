@@ -148,7 +148,11 @@ fn mistakes_in_a_plan_get_a_warning_or_a_refusal_with_the_next_step() {
         ("change c --stock 9", 1, "stock cannot change after the opening. Add coupons with a restock"),
         ("change c --valid-days 8", 1, "valid_days can only make coupons valid for longer"),
         ("close c", 0, "closed"),
-        ("change c --waitlist 9", 1, "Only these can still change: title, service_cancels"),
+        (
+            "change c --waitlist 9",
+            1,
+            "Only these can still change: title, choice_times, pace_per_minute, service_cancels",
+        ),
         ("create i --stock 1 --opens-at 2090-01-01T00:00:00Z --intake-topic users", 0, "scheduled"),
         ("change i --opens-at now", 1, "because the campaign has an intake topic"),
         (
