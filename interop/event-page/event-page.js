@@ -724,13 +724,14 @@ await test('the page fits a phone with text of 200 %, in both languages and them
 });
 
 await test('a first visit has less than 42 KB on the wire, and loads nothing from elsewhere', async () => {
+  await create({ id: 'bytes', stock: 9 });
   const context = await customer('bytes'),
     page = await context.newPage(),
     bodies = [];
   page.on('requestfinished', (request) => {
     bodies.push(request.sizes().then(({ responseBodySize: size }) => [new URL(request.url()).origin, size]));
   });
-  await page.goto(at('summer'));
+  await page.goto(at('bytes'));
   await state(page, 'open');
   const loaded = await Promise.all(bodies),
     bytes = loaded.reduce((sum, [, length]) => sum + length, 0);
