@@ -81,7 +81,7 @@ pub struct Campaign {
     /// Only for staff: how each setting can change now. `only_more`: an end can become later, a number larger, and `data` can get more
     /// fields. `from_next_round`: choices can get more values, and rounds and limits can change from the next round on.
     /// `not_now`: the state of the campaign fixes it. `never`: it is fixed from the creation on.
-    pub can_change: Option<BTreeMap<String, Leeway>>,
+    pub can_change: Option<BTreeMap<String, Mutability>>,
     /// Only in a campaign with a draw.
     pub draw: Option<Draw>,
     /// Only for staff who get a single campaign with an `intake_topic`.
@@ -97,7 +97,7 @@ pub struct Campaign {
 
 names! {
     /// How a setting can change.
-    Leeway { Freely = "freely", OnlyMore = "only_more", FromNextRound = "from_next_round", NotNow = "not_now", Never = "never" }
+    Mutability { Freely = "freely", OnlyMore = "only_more", FromNextRound = "from_next_round", NotNow = "not_now", Never = "never" }
 }
 
 /// A time from which claims can win again.
@@ -354,7 +354,7 @@ pub struct CampaignStatus {
     pub admitted: Option<u32>,
     /// Grows when staff edit the event page, so that open pages fetch its texts again. Absent before the first edit.
     pub page_revision: Option<u64>,
-    /// Whether the waitlist has room.
+    /// Whether the waitlist has capacity.
     pub waitlist: bool,
     /// How the server knows who the user is. With `body`, it believes every request, so the event page offers no button.
     pub users: Users,

@@ -83,7 +83,7 @@ pub struct CheckValue {
     pub jump_seconds: Option<u64>,
     /// `certificate`: its expiry. `pace`: that of the coupons.
     pub valid_until: Option<Time>,
-    /// `disk`: room for the log.
+    /// `disk`: free space for the log.
     pub free_bytes: Option<u64>,
     /// `database`: how long it takes for a small question.
     pub latency_us: Option<u64>,

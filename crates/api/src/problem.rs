@@ -319,7 +319,7 @@ impl From<ProblemType> for Problem {
     }
 }
 
-/// A limit that has no room for a claim.
+/// A limit that has no capacity for a claim.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct FullLimit {
     /// Its keys. Empty for the stock.

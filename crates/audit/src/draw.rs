@@ -9,7 +9,7 @@ use bls12_381::{
 };
 use data_encoding::HEXLOWER;
 use dibs_api::campaigns::Verification;
-use dibs_decide::draw::{QUANTITY, ROOM, score, seed_of, signature_bytes};
+use dibs_decide::draw::{QUANTITY, QUOTA, score, seed_of, signature_bytes};
 use dibs_model::Beacon;
 use sha2_for_bls::{Digest, Sha256};
 
@@ -52,22 +52,22 @@ pub struct OrderCheck<'a> {
     entries: HashMap<&'a str, (usize, &'a str)>,
     /// The entries that win with the draw, in the order of their ranks.
     winners: Vec<&'a str>,
-    /// For each wish, the place of its last win.
+    /// For each combination of choice and quantity, the position of its last win.
     last_places: HashMap<&'a str, usize>,
 }
 
 impl<'a> OrderCheck<'a> {
-    /// Computes the order. `winners` counts only for a list without rooms, whose entries all ask for the same.
+    /// Computes the order. `winners` counts only for a list without quotas, whose entries all ask for the same.
     pub fn new(seed: &str, lines: impl Iterator<Item = &'a str>, winners: u64) -> OrderCheck<'a> {
         let split = |line: &'a str| line.split_once(' ').unwrap_or((line, ""));
-        let (rooms, mut order): (Vec<_>, Vec<_>) = lines.map(split).partition(|(first, _)| *first == ROOM);
+        let (quotas, mut order): (Vec<_>, Vec<_>) = lines.map(split).partition(|(first, _)| *first == QUOTA);
         order.sort_by_cached_key(|(entry, _)| score(seed, entry));
-        let mut rooms = Rooms::new(rooms.into_iter().map(|(_, rest)| split(rest)));
-        let most = if rooms.units.is_empty() { winners as usize } else { usize::MAX };
-        let served = order.iter().filter_map(|(entry, wish)| rooms.take(wish).then_some(*entry));
+        let mut quotas = Quotas::new(quotas.into_iter().map(|(_, rest)| split(rest)));
+        let most = if quotas.units.is_empty() { winners as usize } else { usize::MAX };
+        let served = order.iter().filter_map(|(entry, params)| quotas.take(params).then_some(*entry));
         let winners = served.take(most).collect();
         let entries =
-            order.into_iter().zip(1..).map(|((entry, wish), place)| (entry, (place, wish))).collect();
+            order.into_iter().zip(1..).map(|((entry, params), place)| (entry, (place, params))).collect();
         OrderCheck { entries, winners, last_places: HashMap::new() }
     }
 
@@ -83,46 +83,46 @@ impl<'a> OrderCheck<'a> {
 
     /// Whether the next win, in the order of ranks, fits the draw. `entry` is `None` if its claim came after the last press.
     ///
-    /// The winners of the draw have the first ranks. Later wins with the same wish keep the order, but skip users who left.
+    /// The winners of the draw have the first ranks. Later wins with the same parameters keep the order, but skip users who left.
     pub fn accept(&mut self, rank: u64, entry: Option<&str>) -> bool {
         let drawn = (rank as usize).checked_sub(1).and_then(|index| self.winners.get(index));
         let Some(entry) = entry else { return drawn.is_none() };
-        let Some(&(place, wish)) = self.entries.get(entry) else { return false };
-        let previous = self.last_places.insert(wish, place).unwrap_or(0);
+        let Some(&(place, params)) = self.entries.get(entry) else { return false };
+        let previous = self.last_places.insert(params, place).unwrap_or(0);
         drawn.map_or_else(
-            || place > previous && (!wish.is_empty() || place as u64 >= rank),
+            || place > previous && (!params.is_empty() || place as u64 >= rank),
             |drawn| *drawn == entry,
         )
     }
 }
 
 /// The lines of a list that say how many units there are.
-struct Rooms<'a> {
-    /// The words that an entry must have for each room.
+struct Quotas<'a> {
+    /// The words that an entry must contain for each quota to apply.
     values: Vec<&'a str>,
     units: Vec<u64>,
-    /// The rooms of each wish that was seen.
-    of_wishes: HashMap<&'a str, Vec<usize>>,
+    /// Cache of the quotas that apply to a choice.
+    by_params: HashMap<&'a str, Vec<usize>>,
 }
 
-impl<'a> Rooms<'a> {
-    fn new(lines: impl Iterator<Item = (&'a str, &'a str)>) -> Rooms<'a> {
+impl<'a> Quotas<'a> {
+    fn new(lines: impl Iterator<Item = (&'a str, &'a str)>) -> Quotas<'a> {
         let (units, values) = lines.map(|(units, values)| (units.parse().unwrap_or(0_u64), values)).unzip();
-        Rooms { values, units, of_wishes: HashMap::new() }
+        Quotas { values, units, by_params: HashMap::new() }
     }
 
-    /// Takes the quantity of a wish from each of its rooms, if all of them have it.
-    fn take(&mut self, wish: &'a str) -> bool {
-        let (values, quantity) = wish.rsplit_once(QUANTITY).unwrap_or(("", ""));
+    /// Subtracts the quantity of an entry from each quota that applies, if all of them have enough units.
+    fn take(&mut self, params: &'a str) -> bool {
+        let (values, quantity) = params.rsplit_once(QUANTITY).unwrap_or(("", ""));
         let quantity = quantity.trim_start_matches('=').parse().unwrap_or(1);
-        let applies = |room: &usize| {
-            self.values[*room].split_whitespace().all(|word| values.split(' ').any(|own| own == word))
+        let applies = |quota: &usize| {
+            self.values[*quota].split_whitespace().all(|word| values.split(' ').any(|own| own == word))
         };
-        let rooms =
-            self.of_wishes.entry(wish).or_insert_with(|| (0..self.units.len()).filter(applies).collect());
-        let fits = rooms.iter().all(|room| self.units[*room] >= quantity);
+        let quotas =
+            self.by_params.entry(params).or_insert_with(|| (0..self.units.len()).filter(applies).collect());
+        let fits = quotas.iter().all(|quota| self.units[*quota] >= quantity);
         if fits {
-            rooms.iter().for_each(|room| self.units[*room] -= quantity);
+            quotas.iter().for_each(|quota| self.units[*quota] -= quantity);
         }
         fits
     }

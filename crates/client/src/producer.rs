@@ -154,8 +154,8 @@ impl Producer {
         }
     }
 
-    /// Returns whether the buffer has room for another record. If not, call [`Producer::drive`].
-    pub fn has_room(&self) -> bool {
+    /// Returns whether the buffer has capacity for another record. If not, call [`Producer::drive`].
+    pub fn has_capacity(&self) -> bool {
         self.buffered < self.config.buffer_memory
     }
 
@@ -336,7 +336,7 @@ impl Producer {
             return next_due;
         }
         for (node, mut partitions) in due_by_node {
-            // A request may not have room for all partitions. A random start keeps this fair.
+            // A request may not have capacity for all partitions. A random start keeps this fair.
             let start = fastrand::usize(..partitions.len());
             partitions.rotate_left(start);
             self.send_to_node(node, &partitions, now);

@@ -16,9 +16,9 @@ mod draw;
 mod futility;
 mod grants;
 mod history;
-mod leeway;
 mod limits;
 mod lost;
+mod mutability;
 mod openings;
 mod orders;
 mod outlook;
@@ -49,7 +49,7 @@ pub use self::{
     futility::Futility,
     grants::Granted,
     history::{CampaignChange, ChangeKind},
-    leeway::Leeway,
+    mutability::Mutability,
     orders::Till,
     outlook::Left,
     parts::Stop,
@@ -91,7 +91,7 @@ pub struct Campaign {
     orders: Orders,
     withdrawals: Withdrawals,
     grants: Grants,
-    /// Empty after the campaign is closed. No claim in it has room, unless a draw, a `settle` or the next round is due or the coupons have ended.
+    /// Empty after the campaign is closed. No claim in it could win now, unless a draw, a `settle` or the next round is due or the coupons have ended.
     waitlist: Queue,
     parking: Parking,
     restocks: Restocks,
@@ -213,8 +213,8 @@ impl Campaign {
             self.catch_up(context, emit);
         }
         match command {
-            Command::Claim { user, key, wish } => {
-                self.claim(context, Claim { user, key, wish: wish.as_deref() }, emit)
+            Command::Claim { user, key, params } => {
+                self.claim(context, Claim { user, key, params: params.as_deref() }, emit)
             }
             Command::Grant { .. } if self.is_retry(command) == Some(false) => Verdict::KeyReused,
             Command::Grant { user, key, grant } => self.grant(context, (user, key), grant, emit),

@@ -9,8 +9,8 @@ use sha2::{Digest, Sha256};
 use crate::encoding::encode_fields;
 
 /// First word of a line of the public list that says how many units there are.
-pub const ROOM: &str = "room";
-/// Key of the last word of an entry with a wish.
+pub const QUOTA: &str = "room";
+/// Key of the last word of an entry that has a choice or a quantity.
 pub const QUANTITY: &str = "quantity";
 
 const DIGITS: &[u8; 16] = b"0123456789abcdef";
@@ -43,26 +43,26 @@ pub struct EntryList {
     pub(crate) campaign: CampaignId,
     pub(crate) allotment: Arc<Allotment>,
     /// The units for the entries with these values. Empty if all entries ask for the same.
-    pub(crate) rooms: BTreeMap<Keys, u64>,
+    pub(crate) quotas: BTreeMap<Keys, u64>,
     /// Up to rules 4, with the user.
     pub(crate) entries: Vec<(Entry, Option<Box<str>>)>,
 }
 
 impl EntryList {
-    /// The rooms, and then the entries in the order of the presses.
+    /// The quotas, and then the entries in the order of the presses.
     pub fn into_lines(self) -> impl Iterator<Item = String> {
-        let EntryList { campaign, allotment, rooms, mut entries } = self;
+        let EntryList { campaign, allotment, quotas, mut entries } = self;
         entries.sort_unstable_by_key(|(entry, _)| entry.number);
-        let has_wishes = !rooms.is_empty();
-        let rooms =
-            rooms.into_iter().map(|(keys, units)| with_values(format!("{ROOM} {units}"), keys.iter()));
-        rooms.chain(entries.into_iter().map(move |(Entry { number, cell, quantity }, user)| {
+        let has_params = !quotas.is_empty();
+        let quotas =
+            quotas.into_iter().map(|(keys, units)| with_values(format!("{QUOTA} {units}"), keys.iter()));
+        quotas.chain(entries.into_iter().map(move |(Entry { number, cell, quantity }, user)| {
             let name = match user {
                 Some(user) => entry(campaign.as_str(), &user),
                 None => numbered_entry(campaign.as_str(), number),
             };
             let values = allotment.axes().iter().map(|axis| (axis.name(), axis.value_in(cell)));
-            if has_wishes { format!("{} {QUANTITY}={quantity}", with_values(name, values)) } else { name }
+            if has_params { format!("{} {QUANTITY}={quantity}", with_values(name, values)) } else { name }
         }))
     }
 }

@@ -33,7 +33,7 @@ mod winners;
 
 pub use campaign::{
     Admission, Campaign, CampaignChange, Cancellation, ChangeKind, Claim, Drawn, Futility, Granted,
-    LatestClaim, Leeway, Left, Phase, Stop, Till,
+    LatestClaim, Left, Mutability, Phase, Stop, Till,
 };
 pub use code_numbers::CodeNumbers;
 pub use event::{Event, Redemption};

@@ -20,7 +20,7 @@ const LEVELS: usize = 3;
 /// The order of all claims. Tickets only increase.
 pub(crate) type Ticket = u64;
 
-/// What a claim waits for. Claims of one shape need room in the same counters, apart from those of persons.
+/// What a claim waits for. Claims of one shape need capacity in the same counters, apart from those of persons.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Shape {
     /// The part of the cell that the customer has chosen. Positions count within a choice.
@@ -31,7 +31,7 @@ pub(crate) struct Shape {
 
 impl Shape {
     /// Whether both ask for the same choice and quantity. Their listed facts can differ.
-    pub(crate) fn has_same_wish(self, other: Shape) -> bool {
+    pub(crate) fn has_same_params(self, other: Shape) -> bool {
         (self.choice, self.quantity) == (other.choice, other.quantity)
     }
 }

@@ -247,7 +247,10 @@ fn campaign_totals_follow_its_commands() {
     log.apply(7, r#"{"type":"redeem","rank":1,"by":"till"}"#);
     let c = log.campaign();
     assert_eq!((c.id().as_str(), c.created(), c.stock(), c.free()), ("c", 1, 3, 0));
-    assert_eq!((c.live(), c.reserved(), c.ranks(), c.waiting(), c.has_waitlist_room()), (3, 2, 3, 2, false));
+    assert_eq!(
+        (c.live(), c.reserved(), c.ranks(), c.waiting(), c.has_waitlist_capacity()),
+        (3, 2, 3, 2, false)
+    );
     assert_eq!((c.position_of("dan"), c.position_of("ann")), (Some(1), None));
     assert!(!c.is_closed() && !c.is_paused());
     assert_eq!([1, 2].map(|rank| c.win_by_rank(rank).unwrap().issued), [true, false]);

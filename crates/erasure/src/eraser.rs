@@ -107,7 +107,7 @@ impl Eraser {
     /// Refuses a ledger whose winners cannot be renamed now. After the commit of a conversion, such an error would prolong the pause.
     pub fn check_writable(&self) -> LocalBoxFuture<'_, anyhow::Result<()>> {
         Box::pin(async move {
-            self.ledger_file().map(files::check_room).transpose()?;
+            self.ledger_file().map(files::check_disk_space).transpose()?;
             let checked = async {
                 let mut db = Connection::open(&self.url, self.password.as_deref()).await?;
                 anyhow::Ok(Renamer::check(&self.url, &mut db).await?)
@@ -237,7 +237,7 @@ impl Eraser {
         converted.attach(store, conversion, &erasure.survey.selection)?;
         files::report_others(&self.folder, self.ledger_file(), &erasure.search, &mut converter.report)?;
         if !request.dry_run {
-            // Again, because the copies have taken time and room.
+            // Again, because the copies have taken time and disk space.
             self.check_writable().await?;
         }
         Ok((converter.report, converter.remarks.describe(&erasure.survey)))
@@ -248,7 +248,7 @@ impl Eraser {
         Box::pin(async move {
             let mark = self.folder.join(OLD_PAGES_FILE);
             let Some(file) = self.ledger_file().filter(|_| mark.exists()) else { return Ok(()) };
-            files::check_room(file)?;
+            files::check_disk_space(file)?;
             Renamer::remove_old_pages(&mut Connection::open(&self.url, None).await?).await?;
             Ok(fs::remove_file(mark)?)
         })

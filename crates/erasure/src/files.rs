@@ -1,4 +1,4 @@
-//! The files of a data folder that are neither a topic nor the ledger, and the room on its disk.
+//! The files of a data folder that are neither a topic nor the ledger, and the free space on its disk.
 
 use std::{
     fs::{self, File},
@@ -17,7 +17,7 @@ use crate::{
 
 /// Bytes that are searched at a time.
 const CHUNK_BYTES: u64 = 1 << 20;
-/// Room that stays for the log.
+/// Disk space that stays free for the log.
 const RESERVE_BYTES: u64 = 8 << 20;
 
 /// Reports the other files that contain an id, such as a forgotten copy of the ledger. `ledger` is the SQLite ledger in use.
@@ -86,7 +86,7 @@ fn has_id(path: &Path, search: &Search) -> io::Result<bool> {
 }
 
 /// Refuses a disk on which SQLite cannot write this ledger again. That takes a temporary copy, and another one in the write-ahead log.
-pub(crate) fn check_room(ledger: &Path) -> anyhow::Result<()> {
+pub(crate) fn check_disk_space(ledger: &Path) -> anyhow::Result<()> {
     let failed = || format!("cannot find the free space beside {}", ledger.display());
     let needed = 2 * ledger.metadata().with_context(failed)?.len() + RESERVE_BYTES;
     let disk = rustix::fs::statvfs(ledger).with_context(failed)?;
@@ -108,10 +108,10 @@ mod tests {
     #[test]
     fn a_ledger_that_is_as_large_as_the_free_space_is_refused() {
         let ledger = tempfile::NamedTempFile::new().unwrap();
-        check_room(ledger.path()).unwrap();
+        check_disk_space(ledger.path()).unwrap();
         let disk = rustix::fs::statvfs(ledger.path()).unwrap();
-        // The file is sparse, so it takes no room.
+        // The file is sparse, so it takes no space.
         ledger.as_file().set_len(disk.f_bavail * disk.f_frsize).unwrap();
-        assert!(check_room(ledger.path()).unwrap_err().to_string().contains("Free some space"));
+        assert!(check_disk_space(ledger.path()).unwrap_err().to_string().contains("Free some space"));
     }
 }

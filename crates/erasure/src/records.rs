@@ -66,8 +66,8 @@ impl Erasure {
         let Ok(old) = Command::decode(record.value?) else { return self.press(record) };
         let (campaign, mut new) = (String::from_utf8_lossy(record.key.unwrap_or_default()), old.clone());
         let names_user = |key: &str, sender: &str| self.search.in_text(key.as_bytes(), sender) == Finding::Id;
-        if let Command::Claim { wish: Some(wish), .. } = &mut new {
-            self.erase_facts(&campaign, &mut wish.facts);
+        if let Command::Claim { params: Some(params), .. } = &mut new {
+            self.erase_facts(&campaign, &mut params.facts);
         }
         if let Command::Confirm { user, order, .. } = &mut new
             && !order.is_empty()

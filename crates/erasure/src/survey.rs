@@ -169,12 +169,12 @@ impl Seen {
                 let entrants = campaign.draw_entries().filter(|user| is_wanted(user));
                 self.drawn.insert(id.to_string(), entrants.map(str::to_owned).collect());
             }
-            if let Some(Command::Claim { user, wish: Some(wish), .. }) = &command
+            if let Some(Command::Claim { user, params: Some(params), .. }) = &command
                 && is_wanted(user)
             {
                 let axes = state.campaign(&id).map_or(&[][..], |campaign| campaign.spec().allotment.axes());
                 let personal =
-                    wish.facts.iter().filter(|(name, _)| axes.iter().all(|axis| axis.name() != *name));
+                    params.facts.iter().filter(|(name, _)| axes.iter().all(|axis| axis.name() != *name));
                 self.facts
                     .entry(id.to_string())
                     .or_default()

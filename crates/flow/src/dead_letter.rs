@@ -25,7 +25,7 @@ pub(crate) enum Cause {
     UnknownCampaign,
     /// The ledger refuses its event, or the row of its campaign.
     Ledger,
-    /// It does not name a user, or the campaign does not accept its wish or its facts.
+    /// It does not name a user, or the campaign does not accept its choice, quantity or facts.
     User,
 }
 

@@ -63,7 +63,7 @@ pub fn judge(
 
 /// Number of claims in flight from which the others wait.
 pub(crate) fn most_in_flight(campaign: &Campaign) -> u64 {
-    campaign.room().saturating_add(SLACK)
+    campaign.remaining_capacity().saturating_add(SLACK)
 }
 
 #[cfg(test)]
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn taken_places_on_the_waitlist_leave_less_room() {
+    fn a_fuller_waitlist_admits_fewer_claims() {
         let (mut state, mut events) = (State::new(1), Vec::new());
         let lines = [
             r#"{"type":"create","rules":2,"title":"t","stock":1,"waitlist":3}"#,

@@ -90,14 +90,14 @@ pub(crate) struct ClaimRecord {
 
 impl ClaimRecord {
     /// Encodes a claim of the current task. `actor` is the name of the API key, or empty.
-    pub(crate) fn new(campaign: &str, Claim { user, key, wish }: Claim<'_>, actor: &str) -> ClaimRecord {
+    pub(crate) fn new(campaign: &str, Claim { user, key, params }: Claim<'_>, actor: &str) -> ClaimRecord {
         const USUAL_BYTES: usize = 256;
         let mut bytes = Vec::with_capacity(USUAL_BYTES);
         for part in [actor, user, campaign] {
             bytes.extend_from_slice(part.as_bytes());
         }
         let value_at = bytes.len();
-        Command::encode_claim(user, key, wish, &mut bytes);
+        Command::encode_claim(user, key, params, &mut bytes);
         ClaimRecord {
             text: String::from_utf8(bytes).expect("JSON is UTF-8"),
             user_at: actor.len(),
@@ -118,8 +118,8 @@ impl ClaimRecord {
     /// Decodes the claim. Of one that the log will call malformed, only the user is left.
     pub(crate) fn with_claim<T>(&self, read: impl FnOnce(Claim<'_>) -> T) -> T {
         match Command::decode(self.value()) {
-            Ok(Command::Claim { user, key, wish }) => {
-                read(Claim { user: &user, key: &key, wish: wish.as_deref() })
+            Ok(Command::Claim { user, key, params }) => {
+                read(Claim { user: &user, key: &key, params: params.as_deref() })
             }
             _ => read(Claim::new(self.user(), "")),
         }

@@ -7,7 +7,7 @@ use dibs_decide::{Campaign, CampaignIndex, ChangeKind, Event, State, Status, Win
 use dibs_ledger::{CampaignState, Change, CouponStatus, EventKind, Notes, OutboxRow, Renumbering, Repeat};
 pub use dibs_ledger::{Checkout, Coupon, CouponTable, Reading, Usage};
 use dibs_model::{
-    CodeSource, Grant, GrantReason, Keys, Offset, Rank, Terms, Timestamp, UnusedCoupons, Wish,
+    ClaimParams, CodeSource, Grant, GrantReason, Keys, Offset, Rank, Terms, Timestamp, UnusedCoupons,
     allotment::Axis,
 };
 
@@ -245,7 +245,8 @@ pub fn granted_row(campaign: &Campaign, user: &str, grant: &Grant, codes: &Codes
     let terms = match grant.replaces {
         Some(old) => campaign.win_by_rank(old).and_then(|win| campaign.terms(&win)),
         None => {
-            let Wish { choice, facts, quantity } = grant.wish.as_ref().unwrap_or(Wish::PLAIN).clone();
+            let ClaimParams { choice, facts, quantity } =
+                grant.params.as_ref().unwrap_or(ClaimParams::PLAIN).clone();
             let round = Some(campaign.draw_number()).filter(|round| *round > 0);
             Some(Terms { round, round_rank: round.map(|_| rank), choice, quantity, facts })
         }

@@ -29,8 +29,8 @@ use dibs_keys::{Secret, TokenHash};
 use dibs_model::{Command, Offset, Verdict};
 pub use server::{
     Endpoint,
+    limiter::Capacity,
     pause::{SHORT_PAUSE, serve_pause},
-    room::Capacity,
     serve,
     tls::Tls,
 };

@@ -1,15 +1,15 @@
 //! Accepts connections, and ends them in order. The way of a request:
 //!
-//! 1. `room` limits the connections, and closes idle ones.
+//! 1. `limiter` limits the connections, and closes idle ones.
 //! 2. `tls` shakes hands, if the port has a certificate.
-//! 3. `wire::bell` gives a request its place in the line as soon as the kernel reports it.
+//! 3. `wire::arrival_waker` gives a request its place in the line as soon as the kernel reports it.
 //! 4. `short_path` reads it. `long_path` gives unusual ones to hyper.
 //! 5. `connection` answers it: a claim directly, everything else through the router.
 
 mod connection;
+pub(crate) mod limiter;
 mod long_path;
 pub(crate) mod pause;
-pub(crate) mod room;
 mod short_path;
 pub(crate) mod tls;
 
@@ -34,10 +34,10 @@ use tokio::{
 use crate::{
     App,
     caller::port::Port,
-    wire::{bell::Bell, extract::Peer},
+    wire::{arrival_waker::ArrivalWaker, extract::Peer},
 };
 use connection::{Connection, Next, Site};
-use room::{Admission, Capacity, Entry, Room, Seat};
+use limiter::{Admission, Capacity, ConnectionLimiter, ConnectionSlot, Entry};
 use short_path::ShortPath;
 use tls::Tls;
 
@@ -73,7 +73,7 @@ pub fn serve(
 ) -> io::Result<BoxFuture<'static, io::Result<()>>> {
     let Endpoint { port, capacity, tls } = endpoint;
     let door = Door {
-        room: Arc::new(Room::new(capacity, app.timeouts.idle)),
+        limiter: Arc::new(ConnectionLimiter::new(capacity, app.timeouts.idle)),
         site: Arc::new(Site { routes, app, port, tls }),
         workers: Handle::current(),
         open: JoinSet::new(),
@@ -90,22 +90,22 @@ pub fn serve(
 /// Accepts the connections of one port.
 struct Door {
     site: Arc<Site>,
-    room: Arc<Room>,
+    limiter: Arc<ConnectionLimiter>,
     workers: Handle,
     open: JoinSet<()>,
 }
 
 impl Door {
     async fn run(mut self, listener: net::TcpListener, mut stop: watch::Receiver<bool>) -> io::Result<()> {
-        let room = self.room.clone();
+        let limiter = self.limiter.clone();
         tokio::select! {
             () = self.accept_all(TcpListener::from_std(listener)?) => {}
-            () = room.close_idle_connections() => {}
+            () = limiter.close_idle_connections() => {}
             _ = stop.wait_for(|s| *s) => {}
         }
         // After a take-over, the other server sells the same units.
         let last_request = if self.site.app.flow.is_superseded() { Duration::ZERO } else { LAST_REQUEST };
-        let overdue = async { tokio::join!(room.close(last_request), tokio::time::sleep(GRACE)) };
+        let overdue = async { tokio::join!(limiter.close(last_request), tokio::time::sleep(GRACE)) };
         tokio::select! {
             () = async { while self.open.join_next().await.is_some() {} } => {}
             _ = overdue => tracing::warn!("some connections did not end in time and are cut"),
@@ -119,7 +119,7 @@ impl Door {
             if let Err(error) = self.accept(&listener).await {
                 // Most likely no file descriptor is free. Without a pause this loop would spin.
                 tracing::warn!(%error, "cannot accept a connection");
-                self.room.free_files();
+                self.limiter.free_files();
                 tokio::time::sleep(ACCEPT_RETRY).await;
             }
             while self.open.try_join_next().is_some() {}
@@ -131,16 +131,16 @@ impl Door {
         let (stream, peer) = listener.accept().await?;
         // It moves to the runtime of the workers.
         let stream = stream.into_std()?;
-        let (seat, admission) = self.room.admit().await;
+        let (slot, admission) = self.limiter.admit().await;
         let _in_workers = self.workers.enter();
-        let (stream, bell) = (TcpStream::from_std(stream)?, Bell::new(&self.site.app.line));
+        let (stream, arrival_waker) = (TcpStream::from_std(stream)?, ArrivalWaker::new(&self.site.app.line));
         if admission.is_open() && self.site.tls.is_none() {
-            bell.watch_new(&stream);
+            arrival_waker.watch_new(&stream);
         }
         let (site, peer) = (self.site.clone(), Peer(peer.ip()));
         self.open.spawn(async move {
-            let mut task = pin!(serve_connection(stream, site, peer, seat, admission, &bell));
-            poll_fn(|context| bell.poll_task(task.as_mut(), context)).await;
+            let mut task = pin!(serve_connection(stream, site, peer, slot, admission, &arrival_waker));
+            poll_fn(|context| arrival_waker.poll_task(task.as_mut(), context)).await;
         });
         Ok(())
     }
@@ -152,32 +152,33 @@ async fn serve_connection(
     stream: TcpStream,
     site: Arc<Site>,
     peer: Peer,
-    seat: Seat,
+    slot: ConnectionSlot,
     admission: Admission,
-    bell: &Arc<Bell>,
+    arrival_waker: &Arc<ArrivalWaker>,
 ) {
     let permit = match Box::pin(admission.enter(&stream)).await {
         Entry::Open(permit) => Some(permit),
         Entry::Probe => None,
         Entry::Closed => return,
     };
-    seat.set_idle(Instant::now());
+    slot.set_idle(Instant::now());
     // Responses are small and written at once, so Nagle's algorithm would only delay them.
     let _ = stream.set_nodelay(true);
     let stream = tokio::select! {
         biased;
         stream = Box::pin(tls::open(stream, site.tls.as_ref())) => stream,
-        () = seat.ended() => return,
+        () = slot.ended() => return,
     };
     // An error concerns the client only.
     let Ok(stream) = stream else { return };
-    let connection = Connection { site, seat, peer, bell: bell.clone(), is_probe: permit.is_none() };
-    let mut short = ShortPath::new(bell.watch(stream));
+    let connection =
+        Connection { site, slot, peer, arrival_waker: arrival_waker.clone(), is_probe: permit.is_none() };
+    let mut short = ShortPath::new(arrival_waker.watch(stream));
     loop {
         let has_bytes = tokio::select! {
             biased;
             has_bytes = short.wait() => has_bytes,
-            () = connection.seat.ended() => false,
+            () = connection.slot.ended() => false,
         };
         if !has_bytes {
             break;

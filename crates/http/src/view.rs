@@ -10,7 +10,7 @@ use dibs_api::{
     claims::values_of,
     settings::{ShownSettings, json_of},
 };
-use dibs_decide::{Campaign, Leeway, Phase, Record, State, Stop};
+use dibs_decide::{Campaign, Mutability, Phase, Record, State, Stop};
 use dibs_flow::now;
 use dibs_model::{CampaignSpec, Command, Opening, Rank, Setting, Timestamp, Verdict, campaign::Audience};
 pub use win::{WinView, cancellation, status_of, valid_until, win_state};
@@ -93,7 +93,8 @@ fn described(
             && setting.info().audience <= audience
             && !(is_lean && LARGE_SETTINGS.contains(setting))
     });
-    let leeway_of = |setting: &Setting| (setting.name().into(), leeway(campaign.leeway(*setting, now)));
+    let mutability_of =
+        |setting: &Setting| (setting.name().into(), mutability(campaign.mutability(*setting, now)));
     let stopped = |(part, stop)| StoppedPart {
         per: values_of(&spec.allotment.keys_of_part(part)).unwrap_or_default(),
         state: if stop == Stop::Closed { PartState::Closed } else { PartState::Paused },
@@ -134,7 +135,7 @@ fn described(
             .then(|| Vec::from_iter(campaign.stopped_parts().map(stopped)))
             .filter(|parts| !parts.is_empty()),
         can_change: (audience == Audience::Staff && !is_lean)
-            .then(|| Setting::ALL.iter().map(leeway_of).collect()),
+            .then(|| Setting::ALL.iter().map(mutability_of).collect()),
         draw: draw::shown(campaign, draw_of.unwrap_or(campaign.draw_number())),
         intake: None,
         partition,
@@ -143,13 +144,13 @@ fn described(
     }
 }
 
-fn leeway(leeway: Leeway) -> api::Leeway {
-    match leeway {
-        Leeway::Freely => api::Leeway::Freely,
-        Leeway::OnlyMore => api::Leeway::OnlyMore,
-        Leeway::FromNextRound => api::Leeway::FromNextRound,
-        Leeway::NotNow => api::Leeway::NotNow,
-        Leeway::Never => api::Leeway::Never,
+fn mutability(mutability: Mutability) -> api::Mutability {
+    match mutability {
+        Mutability::Freely => api::Mutability::Freely,
+        Mutability::OnlyMore => api::Mutability::OnlyMore,
+        Mutability::FromNextRound => api::Mutability::FromNextRound,
+        Mutability::NotNow => api::Mutability::NotNow,
+        Mutability::Never => api::Mutability::Never,
     }
 }
 

@@ -1,6 +1,6 @@
 //! Reads requests and writes responses, whoever calls.
 
-pub mod bell;
+pub mod arrival_waker;
 pub mod extract;
 mod members;
 pub mod names;

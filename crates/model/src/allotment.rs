@@ -29,7 +29,7 @@ pub use self::{
     rounds::Rounds,
     times::Times,
 };
-use crate::{Keys, SpecError, Wish, limits};
+use crate::{ClaimParams, Keys, SpecError, limits};
 
 /// The settings `rounds`, `choices`, `limits`, `max_quantity`, `require` and `choice_times`, checked against each other.
 #[derive(Debug)]
@@ -55,7 +55,7 @@ impl PartialEq for Allotment {
 
 impl Eq for Allotment {}
 
-/// A wish that fits its campaign.
+/// Claim parameters that are valid for their campaign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Demand<'a> {
     /// Its choice and its listed facts.
@@ -71,10 +71,10 @@ impl Demand<'_> {
     pub const PLAIN: Demand<'static> = Demand { cell: 0, quantity: 1, persons: [""; limits::FACTS] };
 }
 
-/// Why a wish does not fit its campaign.
+/// Why claim parameters are invalid for their campaign.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{problem}")]
-pub struct WishError {
+pub struct ParamsError {
     /// `choice`, `quantity` or `facts`.
     pub field: &'static str,
     /// What is wrong, and what would be right.
@@ -188,12 +188,12 @@ impl Allotment {
         self.choices().map(Axis::len).product()
     }
 
-    /// Checks a wish.
-    pub fn demand<'a>(&self, wish: &'a Wish) -> Result<Demand<'a>, WishError> {
-        let mut demand: Demand<'a> = self.demand_without_persons(wish)?;
+    /// Validates claim parameters.
+    pub fn demand<'a>(&self, params: &'a ClaimParams) -> Result<Demand<'a>, ParamsError> {
+        let mut demand: Demand<'a> = self.demand_without_persons(params)?;
         for (person, name) in demand.persons.iter_mut().zip(&self.persons) {
-            let value = wish.facts.get(name).filter(|value| (1..=limits::KEY_BYTES).contains(&value.len()));
-            *person = value.ok_or_else(|| WishError {
+            let value = params.facts.get(name).filter(|value| (1..=limits::KEY_BYTES).contains(&value.len()));
+            *person = value.ok_or_else(|| ParamsError {
                 field: "facts",
                 problem: format!("the fact {name} is missing"),
             })?;
@@ -201,26 +201,26 @@ impl Allotment {
         Ok(demand)
     }
 
-    /// Checks a wish, apart from the facts that identify a person.
-    pub fn demand_without_persons(&self, wish: &Wish) -> Result<Demand<'static>, WishError> {
-        let cell = self.cell(&wish.choice, &wish.facts)?;
-        if !(1..=self.max_quantity).contains(&wish.quantity) {
+    /// Validates claim parameters, apart from the facts that identify a person.
+    pub fn demand_without_persons(&self, params: &ClaimParams) -> Result<Demand<'static>, ParamsError> {
+        let cell = self.cell(&params.choice, &params.facts)?;
+        if !(1..=self.max_quantity).contains(&params.quantity) {
             let problem = format!("quantity must be 1 to {}", self.max_quantity);
-            return Err(WishError { field: "quantity", problem });
+            return Err(ParamsError { field: "quantity", problem });
         }
-        Ok(Demand { cell, quantity: wish.quantity, ..Demand::PLAIN })
+        Ok(Demand { cell, quantity: params.quantity, ..Demand::PLAIN })
     }
 
     /// The cell of a choice and its listed facts.
-    pub fn cell(&self, choice: &Keys, facts: &Keys) -> Result<u32, WishError> {
+    pub fn cell(&self, choice: &Keys, facts: &Keys) -> Result<u32, ParamsError> {
         if let Some(unknown) = choice.names().find(|name| self.choices().all(|axis| axis.name() != *name)) {
             let known = axis::some_of(self.choices().map(Axis::name));
             let problem = format!("the campaign has no choice {unknown:?}. Its choices: {known}");
-            return Err(WishError { field: "choice", problem });
+            return Err(ParamsError { field: "choice", problem });
         }
         let part = |axis: &Axis| {
             let (field, given) = if axis.is_fact() { ("facts", facts) } else { ("choice", choice) };
-            axis.part(given.get(axis.name())).map_err(|problem| WishError { field, problem })
+            axis.part(given.get(axis.name())).map_err(|problem| ParamsError { field, problem })
         };
         self.axes.iter().map(part).sum()
     }

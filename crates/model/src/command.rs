@@ -22,7 +22,7 @@ pub use self::{
     lost::{LostRanks, LostWin},
 };
 pub use crate::json::{write_json_number, write_json_string};
-use crate::{CampaignSpec, Keys, Rank, SpecChange, Timestamp, Wish};
+use crate::{CampaignSpec, ClaimParams, Keys, Rank, SpecChange, Timestamp};
 
 /// A command to one campaign. Borrows its texts from the record unless the JSON has escapes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,7 +36,7 @@ pub enum Command<'a> {
         /// Request key, already validated. Empty if there is none.
         key: Cow<'a, str>,
         /// `None` asks for one unit, without a choice.
-        wish: Option<Box<Wish>>,
+        params: Option<Box<ClaimParams>>,
     },
     /// Issues a coupon to a user whom staff have chosen.
     Grant {
@@ -242,7 +242,7 @@ pub enum Command<'a> {
 impl<'a> Command<'a> {
     /// A claim for one unit, without a choice.
     pub fn claim(user: impl Into<Cow<'a, str>>, key: impl Into<Cow<'a, str>>) -> Command<'a> {
-        Command::Claim { user: user.into(), key: key.into(), wish: None }
+        Command::Claim { user: user.into(), key: key.into(), params: None }
     }
 
     /// A confirmation without an order.

@@ -163,7 +163,7 @@ text_id!(
 text_id!(
     /// Request key (`Idempotency-Key`) that tells a retry from a new request of the same user. At most 64
     /// bytes of UTF-8 without control characters. Empty by default.
-    RequestKey,
+    IdempotencyKey,
     |text| {
         if text.is_empty() {
             return Ok(());
@@ -244,6 +244,6 @@ mod tests {
         for bad in ["", "a\0", "a\u{85}", &"x".repeat(129)] {
             assert!(UserId::new(bad).is_err(), "{bad:?}");
         }
-        assert!(RequestKey::new("").is_ok());
+        assert!(IdempotencyKey::new("").is_ok());
     }
 }

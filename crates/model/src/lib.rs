@@ -14,11 +14,11 @@ pub mod ids;
 mod json;
 mod keys;
 pub mod limits;
+mod params;
 pub mod pattern;
 mod rules;
 mod spec_error;
 pub mod verdict;
-mod wish;
 mod zone;
 
 pub use allotment::Allotment;
@@ -30,11 +30,11 @@ pub use campaign::{
 pub use command::{
     Brake, Canceller, Command, CommandKind, Grant, GrantReason, LostRanks, LostWin, Malformed,
 };
-pub use ids::{CampaignId, IdError, KeyName, Offset, Partition, Rank, RequestKey, Timestamp, UserId};
+pub use ids::{CampaignId, IdError, IdempotencyKey, KeyName, Offset, Partition, Rank, Timestamp, UserId};
 pub use keys::{Keys, Text};
+pub use params::{ClaimParams, Terms};
 pub use pattern::{Pattern, PatternError};
 pub use rules::{RULES, Rule};
 pub use spec_error::SpecError;
 pub use verdict::{Counter, Shortage, Verdict};
-pub use wish::{Terms, Wish};
 pub use zone::Zone;

@@ -55,7 +55,7 @@ pub enum Rule {
     WaitlistOffers,
     /// Wins can wait in a queue, which admits them at `pace_per_minute`.
     PacedWins,
-    /// A value can have its own times. It is not open in a round that gives it no units, and a refusal names only a round with room.
+    /// A value can have its own times. It is not open in a round that gives it no units, and a refusal names only a round with free units.
     ChoiceTimes,
 }
 

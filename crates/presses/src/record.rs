@@ -37,7 +37,7 @@ pub struct PressRecord<'a> {
     /// What the user chose.
     #[serde(default, skip_serializing_if = "Keys::is_empty")]
     pub choice: Keys,
-    /// Index of the limit without a person that had no room for the press.
+    /// Index of the limit without a person that had no capacity for the press.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub full_limit: Option<u8>,
 }

@@ -24,7 +24,7 @@ use crate::{
 pub(crate) const LATE_ANSWERS_US: i64 = 500_000;
 /// Presses in a chunk.
 const CHUNK: usize = 1_024;
-/// Full chunks that can wait for the writer. It gets little processor time during a rush, so they have room for a million presses.
+/// Full chunks that can wait for the writer. It gets little processor time during a rush, so they have capacity for a million presses.
 /// These need about 50 MB.
 const WAITING_CHUNKS: usize = 1_024;
 
@@ -290,18 +290,23 @@ mod tests {
     #[test]
     fn presses_beyond_the_limit_are_counted_and_do_not_wait() {
         let (recorder, chunks) = Recorder::new();
-        let (room, choice) = (CHUNK * WAITING_CHUNKS, Keys::from_iter([("item", "컵"), ("store", "a")]));
+        let (capacity, choice) = (CHUNK * WAITING_CHUNKS, Keys::from_iter([("item", "컵"), ("store", "a")]));
         let answer = PressAnswer { verdict: "sold_out", ..PressAnswer::default() };
-        for number in 0..room + CHUNK + 1 {
+        for number in 0..capacity + CHUNK + 1 {
             recorder.record("c", ("김", Some(&choice)), number as i64, answer);
         }
         assert_eq!((recorder.take_lost(), recorder.take_lost()), (CHUNK as u64, 0));
         let mut taken: Vec<Press> =
             chunks.try_iter().flat_map(|chunk| chunk.presses().collect::<Vec<_>>()).collect();
-        assert_eq!(taken.len(), room);
+        assert_eq!(taken.len(), capacity);
         taken.extend(recorder.take_open().flat_map(|chunk| chunk.presses().collect::<Vec<_>>()));
-        let last =
-            Press { at_us: (room + CHUNK) as i64, answer, campaign: "c".into(), user: "김".into(), choice };
+        let last = Press {
+            at_us: (capacity + CHUNK) as i64,
+            answer,
+            campaign: "c".into(),
+            user: "김".into(),
+            choice,
+        };
         assert_eq!(taken.last(), Some(&last));
     }
 }

@@ -267,7 +267,7 @@ impl KafkaTarget {
         };
         let key = self.key.of(&event.aggregate, event.payload.as_deref());
         let partition = partition_for_key(key.as_bytes(), topic.partitions.len() as u32);
-        while !topic.producer.has_room() {
+        while !topic.producer.has_capacity() {
             topic.producer.drive().await?;
         }
         let own = event.own_headers().map_err(ClientError::Config)?;

@@ -46,8 +46,8 @@ const EXPORTS: usize = 4;
 /// Most bytes of the workbooks of links that are being sent. A larger one is sent alone.
 const LINK_BYTES: usize = 64 * 1024 * 1024;
 
-/// State of the back office: the handlers of staff and shop. They also use everything of [`App`].
-pub struct Office {
+/// Shared state of the staff and shop handlers. They also use everything of [`App`].
+pub struct RouteState {
     front: Arc<App>,
     host: Host,
     metrics: Metrics,
@@ -65,7 +65,7 @@ pub struct Office {
     importing_codes: Arc<Mutex<()>>,
     scans: Arc<Semaphore>,
     exports: Arc<Semaphore>,
-    /// Held from reading a list of customers until its workbook has room in `link_bytes`.
+    /// Held from reading a list of customers until its workbook has capacity in `link_bytes`.
     link_sheet: Arc<Mutex<()>>,
     /// A permit for each byte of the workbooks of links that are being sent.
     link_bytes: Arc<Semaphore>,
@@ -73,7 +73,7 @@ pub struct Office {
     rehearsing: Mutex<()>,
 }
 
-impl Office {
+impl RouteState {
     /// `kafka` has the dead letters.
     pub fn new(
         front: Arc<App>,
@@ -81,8 +81,8 @@ impl Office {
         kafka: ClientConfig,
         intake_topics: Arc<dyn IntakeTopics>,
         metrics: Metrics,
-    ) -> Office {
-        Office {
+    ) -> RouteState {
+        RouteState {
             front,
             host,
             metrics,
@@ -107,8 +107,8 @@ impl Office {
 
     /// Does work that grows with a campaign on another thread, after the work that waits already.
     async fn scan<T: Send + 'static>(
-        self: &Arc<Office>,
-        work: impl FnOnce(&Office) -> T + Send + 'static,
+        self: &Arc<RouteState>,
+        work: impl FnOnce(&RouteState) -> T + Send + 'static,
     ) -> T {
         let (turn, app) = (self.scans.clone().acquire_owned().await, self.clone());
         let scan = move || {
@@ -119,7 +119,7 @@ impl Office {
     }
 }
 
-impl Deref for Office {
+impl Deref for RouteState {
     type Target = App;
 
     fn deref(&self) -> &App {

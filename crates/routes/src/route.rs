@@ -12,7 +12,7 @@ use dibs_http::{App, BODY_BYTES};
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 
 use crate::{
-    Office,
+    RouteState,
     caller::access::Access,
     wire::problem::{Problem, ProblemType},
     write::{self, Plan, Write},
@@ -35,12 +35,12 @@ pub enum RouteKind {
     Write,
 }
 
-/// The state of the router. A handler takes the [`Office`], or only the [`App`].
+/// The state of the router. A handler takes the [`RouteState`], or only the [`App`].
 #[derive(Clone)]
-pub(crate) struct Shared(pub(crate) Arc<Office>);
+pub(crate) struct Shared(pub(crate) Arc<RouteState>);
 
-impl FromRef<Shared> for Arc<Office> {
-    fn from_ref(shared: &Shared) -> Arc<Office> {
+impl FromRef<Shared> for Arc<RouteState> {
+    fn from_ref(shared: &Shared) -> Arc<RouteState> {
         shared.0.clone()
     }
 }
@@ -128,7 +128,7 @@ pub(crate) fn write<F>(access: Access, method: Method, path: &'static str, plan:
 where
     F: Future<Output = Result<Plan, Problem>> + Send + 'static,
 {
-    let handler = move |State(app): State<Arc<Office>>, request: Request| {
+    let handler = move |State(app): State<Arc<RouteState>>, request: Request| {
         write::run(app, request, Box::new(move |write| Box::pin(plan(write))))
     };
     route(RouteKind::Write, access, method, path, handler)

@@ -15,7 +15,7 @@ use http_body_util::BodyExt;
 use hyper::header;
 
 use crate::{
-    Office,
+    RouteState,
     caller::{
         access::{self, Access},
         port::Port,
@@ -49,7 +49,7 @@ async fn console(uri: Uri, headers: HeaderMap) -> Response {
 }
 
 /// The routes that a port serves.
-pub fn router(app: &Arc<Office>, port: Port) -> Router {
+pub fn router(app: &Arc<RouteState>, port: Port) -> Router {
     let mut router = Router::new();
     for route in routes().filter(|route| port.serves(route.path)) {
         let names = (route.kind != Free)
@@ -75,7 +75,7 @@ pub fn router(app: &Arc<Office>, port: Port) -> Router {
 
 /// A route at one port.
 struct Entrance {
-    app: Arc<Office>,
+    app: Arc<RouteState>,
     route: Route,
     access: Access,
     names: Option<&'static Names>,
@@ -228,7 +228,7 @@ mod tests {
         let kafka = ClientConfig::in_process(|| unreachable!());
         let app = Arc::new(App::new(Arc::new(flow), Secret::new([1; 32]), config, stopped));
         let topics = Arc::new(dibs_flow::LocalTopics::open(app.flow.store()));
-        let app = Arc::new(Office::new(app, unused_host(), kafka, topics, Metrics::default()));
+        let app = Arc::new(RouteState::new(app, unused_host(), kafka, topics, Metrics::default()));
         let router = router(&app, Port::Main);
         for route in routes().filter(|route| !matches!(route.access, Access::Always)) {
             let request = Request::builder().method(&route.method).uri(route.path.replace(['{', '}'], ""));

@@ -20,7 +20,7 @@ use tokio::{
     time::{Instant, timeout, timeout_at},
 };
 
-use crate::{Office, view::WinView};
+use crate::{RouteState, view::WinView};
 
 /// Longest time for which a request waits for the table.
 pub(crate) const WAIT: Duration = Duration::from_secs(5);
@@ -123,7 +123,7 @@ impl Scanner {
     }
 }
 
-impl Office {
+impl RouteState {
     /// The coupon of a win, if its row decides whether it is used.
     pub(crate) fn coupon_to_read(&self, campaign: &Campaign, win: &Win<'_>) -> Option<Coupon> {
         let is_in_table =
@@ -132,13 +132,13 @@ impl Office {
         is_in_table.then(|| current_row(campaign, win.rank, partition(), self.flow.codes()))?
     }
 
-    /// Returns one reading for each result of [`Office::coupon_to_read`].
+    /// Returns one reading for each result of [`RouteState::coupon_to_read`].
     ///
     /// # Errors
     ///
     /// Says why the table cannot be read.
     pub(crate) async fn try_read_uses(
-        self: &Arc<Office>,
+        self: &Arc<RouteState>,
         coupons: &[Option<Coupon>],
     ) -> Result<Vec<Reading>, String> {
         let (asked, mut readings) = (Vec::from_iter(coupons.iter().flatten().cloned()), Vec::new());
@@ -157,14 +157,17 @@ impl Office {
             .collect())
     }
 
-    /// Like [`Office::try_read_uses`] within [`WAIT`]. If the table cannot be read, the uses are unknown.
-    pub(crate) async fn read_uses(self: &Arc<Office>, coupons: &[Option<Coupon>]) -> Vec<Reading> {
+    /// Like [`RouteState::try_read_uses`] within [`WAIT`]. If the table cannot be read, the uses are unknown.
+    pub(crate) async fn read_uses(self: &Arc<RouteState>, coupons: &[Option<Coupon>]) -> Vec<Reading> {
         let read = timeout(WAIT, self.try_read_uses(coupons)).await;
         read.ok().and_then(Result::ok).unwrap_or_else(|| unknown(coupons))
     }
 
-    /// Lets wins show their uses. Each comes with the result of [`Office::coupon_to_read`].
-    pub(crate) async fn show_uses(self: &Arc<Office>, wins: Vec<(WinView, Option<Coupon>)>) -> Vec<WinView> {
+    /// Lets wins show their uses. Each comes with the result of [`RouteState::coupon_to_read`].
+    pub(crate) async fn show_uses(
+        self: &Arc<RouteState>,
+        wins: Vec<(WinView, Option<Coupon>)>,
+    ) -> Vec<WinView> {
         let (mut wins, coupons): (Vec<_>, Vec<_>) = wins.into_iter().unzip();
         wins.iter_mut()
             .zip(self.read_uses(&coupons).await)
@@ -172,7 +175,7 @@ impl Office {
         wins
     }
 
-    /// Prepares the view of a win for [`Office::show_uses`].
+    /// Prepares the view of a win for [`RouteState::show_uses`].
     pub(crate) fn view_to_read(
         &self,
         campaign: &Campaign,
@@ -185,7 +188,7 @@ impl Office {
 
     /// The permit lasts as long as the query, even if the caller has stopped waiting.
     async fn read_rows(
-        self: &Arc<Office>,
+        self: &Arc<RouteState>,
         coupons: Vec<Coupon>,
         is_throttled: bool,
     ) -> Result<Vec<Reading>, String> {
@@ -202,7 +205,7 @@ impl Office {
     }
 
     /// The uses of a whole campaign. A scan that outlasts [`WAIT`] goes on for later requests, and this one gets the previous scan.
-    pub(crate) async fn uses_of(self: &Arc<Office>, id: &str) -> Uses {
+    pub(crate) async fn uses_of(self: &Arc<RouteState>, id: &str) -> Uses {
         let checkout = self
             .flow
             .partition(id)
@@ -233,7 +236,7 @@ impl Office {
     }
 
     /// Reads the rows of the wins that a campaign has now. `None` if the table cannot be read.
-    async fn scan_rows(self: &Arc<Office>, id: &str) -> Option<Scan> {
+    async fn scan_rows(self: &Arc<RouteState>, id: &str) -> Option<Scan> {
         let (at, started, partition) = (now(), Instant::now(), self.flow.partition(id));
         let last: Rank = partition.state().campaign(id)?.ranks();
         let (mut readings, mut after) = (Vec::new(), 0);

@@ -24,13 +24,13 @@ use futures_util::future::BoxFuture;
 use hyper::{Uri, header};
 use serde::de::DeserializeOwned;
 
-use self::{keys::RequestKey, plan::Repeat};
+use self::{keys::IdempotencyKey, plan::Repeat};
 pub(crate) use self::{
     keys::Turns,
     plan::{Done, Plan, difference, etag, shown_work, work},
 };
 use crate::{
-    Office,
+    RouteState,
     caller::access::Caller,
     wire::{
         extract::{Body, Peer, parse},
@@ -48,7 +48,7 @@ pub(crate) type Planner = Box<dyn FnOnce(Arc<Write>) -> BoxFuture<'static, Resul
 
 /// A request of staff whose names are checked.
 pub(crate) struct Write {
-    pub(crate) app: Arc<Office>,
+    pub(crate) app: Arc<RouteState>,
     pub(crate) caller: Caller,
     pub(crate) peer: Peer,
     /// The variable of the path, or an empty text.
@@ -58,7 +58,7 @@ pub(crate) struct Write {
     pub(crate) dry_run: Option<bool>,
     uri: Uri,
     if_match: Option<String>,
-    key: Option<RequestKey>,
+    key: Option<IdempotencyKey>,
     /// Whether its subject is a campaign or a page.
     has_revision: bool,
     /// The entry of an earlier try with the same key.
@@ -76,7 +76,7 @@ fn original_tag(tag: &str) -> &str {
 }
 
 impl Write {
-    async fn read(app: Arc<Office>, mut request: Request) -> Result<Write, Problem> {
+    async fn read(app: Arc<RouteState>, mut request: Request) -> Result<Write, Problem> {
         let variables = request.extract_parts::<RawPathParams>().await;
         let variables = variables.map_err(|error| Problem::invalid(format!("the path: {error}")))?;
         let variable = variables.iter().next().map_or(String::new(), |(_, value)| value.to_owned());
@@ -91,7 +91,7 @@ impl Write {
             .into_iter()
             .map(|value| String::from_utf8_lossy(value.as_bytes()));
         Ok(Write {
-            key: RequestKey::read(&app, &caller, &head, &variable, &checked, &body)?,
+            key: IdempotencyKey::read(&app, &caller, &head, &variable, &checked, &body)?,
             if_match: tags.map(String::from).reduce(|all, next| format!("{all},{next}")),
             peer: head.extensions.remove().expect(GIVEN),
             dry_run: checked.dry_run,
@@ -180,7 +180,7 @@ impl Write {
 
     /// The entry of the request that has this one's key. Refuses this one if it is another request.
     async fn first_try(&self) -> Result<Option<Journaled>, Problem> {
-        let Some(RequestMark { key, digest, .. }) = self.key.as_ref().map(RequestKey::mark) else {
+        let Some(RequestMark { key, digest, .. }) = self.key.as_ref().map(IdempotencyKey::mark) else {
             return Ok(None);
         };
         match self.app.with_settings(move |settings| settings.request_with_key(&key)).await? {
@@ -197,7 +197,11 @@ impl Write {
 }
 
 /// Answers a write.
-pub(crate) async fn run(app: Arc<Office>, request: Request, planner: Planner) -> Result<Response, Problem> {
+pub(crate) async fn run(
+    app: Arc<RouteState>,
+    request: Request,
+    planner: Planner,
+) -> Result<Response, Problem> {
     let mut write = Write::read(app, request).await?;
     let mut turns = Vec::new();
     if let Some(key) = &write.key {
@@ -209,7 +213,7 @@ pub(crate) async fn run(app: Arc<Office>, request: Request, planner: Planner) ->
         turns.push(write.app.turns.wait_for(&format!("campaign {}", write.variable)).await);
     }
     write.first = write.first_try().await?;
-    let is_trial = write.dry_run == Some(true);
+    let is_dry_run = write.dry_run == Some(true);
     if let (Some(key), Some(first)) = (&write.key, &write.first)
         && let Some(stored) = first.mark.as_ref().and_then(|mark| mark.answer.as_ref())
     {
@@ -219,7 +223,7 @@ pub(crate) async fn run(app: Arc<Office>, request: Request, planner: Planner) ->
                 "it was carried out. Its answer can name a customer who has been erased since",
             ));
         }
-        let answer = if is_trial { answer.into_trial(first.work.clone(), true) } else { answer };
+        let answer = if is_dry_run { answer.into_dry_run(first.work.clone(), true) } else { answer };
         return Ok(([("idempotent-replayed", "true")], answer).into_response());
     }
     let write = Arc::new(write);
@@ -237,15 +241,15 @@ pub(crate) async fn run(app: Arc<Office>, request: Request, planner: Planner) ->
         }
         _ => {}
     }
-    if is_trial {
+    if is_dry_run {
         let answer = plan.trial.await?;
-        return Ok(answer.into_trial(plan.work, write.is_in_log.load(Ordering::Relaxed)).into_response());
+        return Ok(answer.into_dry_run(plan.work, write.is_in_log.load(Ordering::Relaxed)).into_response());
     }
-    if plan.is_trial {
+    if plan.is_dry_run {
         return Ok(plan.trial.await?.into_response());
     }
     let entry = write.first.clone().filter(|_| write.is_resumed()).unwrap_or_else(|| Journaled {
-        mark: write.key.as_ref().map(RequestKey::mark),
+        mark: write.key.as_ref().map(IdempotencyKey::mark),
         ..Journaled::begin(request_id::current(), &write.caller.key, plan.work.clone())
     });
     // A caller who hangs up must not end a write half-way.

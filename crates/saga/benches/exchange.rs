@@ -209,7 +209,7 @@ async fn push(
     value: &[u8],
     headers: &[Header<'_>],
 ) -> Result<(), ClientError> {
-    while !producer.has_room() {
+    while !producer.has_capacity() {
         producer.drive().await?;
     }
     let at = Instant::now();

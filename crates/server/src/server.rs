@@ -248,14 +248,14 @@ impl Lasting {
     /// Runs the services until the stop, a fatal error or an erasure.
     async fn serve(&mut self, running: Running) -> anyhow::Result<Option<Restart>> {
         let Running { services, mut reloader, stop } = running;
-        let Services { flow, ledger, app, office, .. } = &services;
+        let Services { flow, ledger, app, route_state, .. } = &services;
         let mut http_servers = Vec::new();
         for (endpoint, listener) in &self.listeners {
             http_servers.push(dibs_http::serve(
                 listener.try_clone()?,
                 endpoint.clone(),
                 app.clone(),
-                router(office, endpoint.port),
+                router(route_state, endpoint.port),
                 stop.subscribe(),
             )?);
         }

@@ -14,7 +14,7 @@ use dibs_keys::Secret;
 use dibs_ledger::{AnyLedger, Ledger};
 use dibs_log::Store;
 use dibs_model::{CampaignId, Canceller, Command, UserId, Verdict, alias::is_alias};
-use dibs_routes::{Auditor, ErasureQueue, Host, Metrics, Office};
+use dibs_routes::{Auditor, ErasureQueue, Host, Metrics, RouteState};
 use dibs_saga::{
     Definition,
     runtime::{CancelCoupon, CancelError, SagaConfig, Sagas},
@@ -51,7 +51,7 @@ pub(crate) struct Services {
     pub(crate) flow: Arc<Flow>,
     pub(crate) ledger: Arc<AnyLedger>,
     pub(crate) app: Arc<App>,
-    pub(crate) office: Arc<Office>,
+    pub(crate) route_state: Arc<RouteState>,
     pub(crate) broker: Option<Broker>,
     cluster: Option<SharedLog>,
     press_thread: PressThread,
@@ -142,12 +142,12 @@ impl Services {
         };
         let app = App::new(flow.clone(), secret.clone(), config.api, stopped);
         let app = Arc::new(app.with_presses(presses).with_shop(config.shop).with_tls(tls));
-        let office = Arc::new(Office::new(app.clone(), host, kafka, intake_topics, metrics));
+        let route_state = Arc::new(RouteState::new(app.clone(), host, kafka, intake_topics, metrics));
         Ok(Services {
             flow,
             ledger,
             app,
-            office,
+            route_state,
             broker,
             cluster,
             press_thread,

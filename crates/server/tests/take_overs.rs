@@ -24,7 +24,7 @@ use dibs_model::{CampaignId, CampaignSpec, Command, KeyName, Offset, Rule, Times
 use dibs_server::{config::read_coupon_table, data, open_ledger, standby::Standby};
 use dibs_sim::{
     Mutation,
-    commands::{BEGIN, random_command, random_spec, random_wish},
+    commands::{BEGIN, random_command, random_params, random_spec},
 };
 use dibs_sql::DatabaseUrl;
 use dibs_takeover::{settle_all, unsettled};
@@ -189,7 +189,7 @@ impl World {
                 _ => Some(Command::Claim {
                     user: user.into(),
                     key: "".into(),
-                    wish: random_wish(&mut self.random, &spec),
+                    params: random_params(&mut self.random, &spec),
                 }),
             };
             partition

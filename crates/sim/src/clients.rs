@@ -49,9 +49,11 @@ impl Request {
     }
 
     /// Choice and quantity of a claim.
-    fn wish(&self) -> Asked {
+    fn params(&self) -> Asked {
         match &self.action {
-            Action::Command(Command::Claim { wish: Some(wish), .. }) => (wish.choice.clone(), wish.quantity),
+            Action::Command(Command::Claim { params: Some(params), .. }) => {
+                (params.choice.clone(), params.quantity)
+            }
             _ => (Keys::new(), 1),
         }
     }
@@ -160,8 +162,8 @@ impl Clients {
         let user = self.random_user().into();
         let key = ["", "", "k1", "k2"][self.random.usize(..4)].into();
         let (campaign, spec) = &self.campaigns[self.random.usize(..self.campaigns.len())];
-        let wish = commands::random_wish(&mut self.random, spec);
-        Request::command(campaign.clone(), Command::Claim { user, key, wish })
+        let params = commands::random_params(&mut self.random, spec);
+        Request::command(campaign.clone(), Command::Claim { user, key, params })
     }
 
     /// A command of any kind, or a late duplicate of an answered request.
@@ -284,7 +286,8 @@ impl Clients {
                 let decided = state.campaign(&campaign).expect("decided");
                 // Without a request key, another claim can be a new attempt (rules 3).
                 if !key.is_empty() || decided.spec().rules < 3 {
-                    self.ranks.insert((campaign.clone(), user.clone(), key.clone()), (rank, request.wish()));
+                    self.ranks
+                        .insert((campaign.clone(), user.clone(), key.clone()), (rank, request.params()));
                 }
                 flow.codes().code(decided, rank)
             }
@@ -316,8 +319,8 @@ impl Clients {
         {
             self.contradict(request, "a campaign that a client has created is unknown");
         }
-        if let Some((rank, wish)) = expected.win.as_ref().filter(|_| verdict != Verdict::InvalidWish)
-            && !(verdict == Verdict::KeyReused && *wish != request.wish())
+        if let Some((rank, params)) = expected.win.as_ref().filter(|_| verdict != Verdict::InvalidWish)
+            && !(verdict == Verdict::KeyReused && *params != request.params())
             && verdict != (Verdict::AlreadyWon { rank: *rank })
         {
             self.contradict(

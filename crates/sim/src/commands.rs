@@ -1,8 +1,8 @@
 //! Random campaigns and commands. A new setting or command does not compile until it has values here.
 
 use dibs_model::{
-    Brake, CampaignSpec, Canceller, Command, CommandKind, Grant, GrantReason, Keys, LostRanks, LostWin,
-    RULES, Rule, Setting, SpecChange, Timestamp, Wish,
+    Brake, CampaignSpec, Canceller, ClaimParams, Command, CommandKind, Grant, GrantReason, Keys, LostRanks,
+    LostWin, RULES, Rule, Setting, SpecChange, Timestamp,
     campaign::{SettingValues, Value},
     limits::MAX_CLOCK_SKEW_MS,
 };
@@ -49,14 +49,14 @@ fn random_times(random: &mut Rng) -> Value {
     json(random, &["{}", &times])
 }
 
-/// A wish that mostly fits the definition.
-pub fn random_wish(random: &mut Rng, spec: &CampaignSpec) -> Option<Box<Wish>> {
+/// Claim parameters that usually fit the definition.
+pub fn random_params(random: &mut Rng, spec: &CampaignSpec) -> Option<Box<ClaimParams>> {
     let mut keys = |name: &str, all: &[&str]| (name.to_owned(), pick(random, all).to_owned());
     let choice = spec.allotment.choices().map(|axis| keys(axis.name(), &["a", "b"])).collect();
     let facts =
         spec.allotment.persons().iter().map(|name| keys(name, &["d1", "d2", "d3", "d4", "d5"])).collect();
     let quantity = random.u32(1..=spec.allotment.max_quantity()) + u32::from(random.u32(..30) == 0);
-    Some(Box::new(Wish { choice, quantity, facts })).filter(|wish| **wish != *Wish::PLAIN)
+    Some(Box::new(ClaimParams { choice, quantity, facts })).filter(|params| **params != *ClaimParams::PLAIN)
 }
 
 fn random_value(random: &mut Rng, setting: Setting) -> Value {
@@ -192,7 +192,7 @@ pub fn random_command(random: &mut Rng, user: String) -> Option<Command<'static>
     let sender = pick(random, &[None, Some("north"), Some("south")]).map(Into::into);
     Some(match kind {
         CommandKind::Create => return None,
-        CommandKind::Claim => Command::Claim { user, key, wish: None },
+        CommandKind::Claim => Command::Claim { user, key, params: None },
         CommandKind::Confirm => Command::Confirm { user, rank: None, key, order },
         CommandKind::Extend => {
             Command::Extend { user, rank: None, seconds: pick(random, &[2, 5, 9_000]), key }
@@ -227,7 +227,7 @@ pub fn random_command(random: &mut Rng, user: String) -> Option<Command<'static>
             let grant = Grant {
                 reason: pick(random, &GrantReason::ALL),
                 replaces: random.bool().then_some(rank.div_ceil(3)),
-                wish: None,
+                params: None,
                 adds_unit: random.bool(),
                 skips_waitlist: random.bool(),
             };

@@ -56,8 +56,8 @@ impl Process {
         let Request { campaign, action } = request.clone();
         let answer: Pin<Box<dyn Future<Output = Outcome>>> = Box::pin(async move {
             let claimed = match &action {
-                Action::Command(Command::Claim { user, key, wish }) => {
-                    partition.claim(&campaign, Claim { user, key, wish: wish.as_deref() }, actor).await?
+                Action::Command(Command::Claim { user, key, params }) => {
+                    partition.claim(&campaign, Claim { user, key, params: params.as_deref() }, actor).await?
                 }
                 Action::Command(other) => {
                     ClaimOutcome::Answered(partition.command(&campaign, other, actor).await?)

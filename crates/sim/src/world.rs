@@ -250,9 +250,9 @@ impl World {
         let nth = self.random.u64(1..6);
         match self.random.u32(..9) {
             0 | 1 => {
-                let room = self.random.u64(..400);
-                self.storage.set_capacity(Some(self.storage.used() + room));
-                self.log_step(format!("the disk has {room} bytes left"));
+                let free_bytes = self.random.u64(..400);
+                self.storage.set_capacity(Some(self.storage.used() + free_bytes));
+                self.log_step(format!("the disk has {free_bytes} bytes left"));
             }
             2 | 3 => {
                 self.storage.set_capacity(None);

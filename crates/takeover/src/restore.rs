@@ -90,10 +90,10 @@ fn may_have_lost_wins(campaign: &Listing, since: Timestamp) -> bool {
 /// Highest rank that the lost end of the log can have used, if it has used `known`.
 pub(crate) fn last_lost_rank(campaign: &Campaign, known: Rank, since: Timestamp, now: Timestamp) -> Rank {
     // A short code pattern needs ranks for new wins too.
-    let room = (campaign.unused_ranks() / 2).max(campaign.stock());
-    let fixed = (campaign.stock() + SPARE_RANKS).min(room);
+    let max_ranks = (campaign.unused_ranks() / 2).max(campaign.stock());
+    let fixed = (campaign.stock() + SPARE_RANKS).min(max_ranks);
     let age = now.0.saturating_sub(since.0).max(0).cast_unsigned();
-    let ranks = fixed + age % (room - fixed).clamp(1, RANKS_FOR_AGE);
+    let ranks = fixed + age % (max_ranks - fixed).clamp(1, RANKS_FOR_AGE);
     Rank::try_from(u64::from(known) + ranks).unwrap_or(Rank::MAX)
 }
 

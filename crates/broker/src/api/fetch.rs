@@ -87,9 +87,9 @@ fn read_all(cx: &Context, request: &FetchRequest) -> ReadPass {
         let topic = cx.find_topic(Operation::Read, &wanted.topic, by_id.then_some(wanted.topic_id));
         let mut partitions = Vec::with_capacity(wanted.partitions.len());
         for partition in &wanted.partitions {
-            let room = max.saturating_sub(pass.bytes);
+            let bytes_left = max.saturating_sub(pass.bytes);
             let result = match &topic {
-                Ok(topic) => read(request, topic, partition, room, &mut pass),
+                Ok(topic) => read(request, topic, partition, bytes_left, &mut pass),
                 Err(e) => Err(*e),
             };
             partitions.push(result.unwrap_or_else(|e| {
@@ -106,7 +106,7 @@ fn read(
     request: &FetchRequest,
     topic: &Topic,
     wanted: &FetchPartition,
-    room: u64,
+    bytes_left: u64,
     pass: &mut ReadPass,
 ) -> Result<FetchedPartition, ResponseError> {
     let partition = topic.partition(wanted.partition).ok_or(ResponseError::UnknownTopicOrPartition)?;
@@ -124,12 +124,12 @@ fn read(
     }
     if from >= end {
         pass.at_end.push((partition.clone(), high_watermark.max(from)));
-    } else if room > 0 {
-        let max = room.min(wanted.partition_max_bytes.max(0) as u64);
+    } else if bytes_left > 0 {
+        let max = bytes_left.min(wanted.partition_max_bytes.max(0) as u64);
         records = partition.range(from, end, max as usize).map_err(|e| error_of(&e))?;
         // A batch larger than the limit is returned only as the first one of the response, so that the client can make
         // progress.
-        records.take_if(|records| records.length > room && pass.bytes > 0);
+        records.take_if(|records| records.length > bytes_left && pass.bytes > 0);
         let bytes = records.as_ref().map_or(0, |records| records.length);
         pass.bytes += bytes;
         if bytes < max {

@@ -64,9 +64,9 @@ impl PressQueue {
 impl SharedPresses for PressQueue {
     fn push(&self, batch: Vec<u8>) -> bool {
         let mut batches = self.batches();
-        let has_room = batches.iter().map(Vec::len).sum::<usize>() < QUEUE_BYTES;
-        batches.extend(has_room.then_some(batch));
-        has_room
+        let has_capacity = batches.iter().map(Vec::len).sum::<usize>() < QUEUE_BYTES;
+        batches.extend(has_capacity.then_some(batch));
+        has_capacity
     }
 
     fn refresh(&self) -> BoxFuture<'_, ()> {

@@ -98,7 +98,7 @@ async fn copy_partition(
         reader
             .pass(|entry| {
                 refused = push(&mut producer, &partition, entry, &mut next);
-                if refused.is_ok() && producer.has_room() {
+                if refused.is_ok() && producer.has_capacity() {
                     ControlFlow::Continue(())
                 } else {
                     ControlFlow::Break(())
@@ -106,7 +106,7 @@ async fn copy_partition(
             })
             .map_err(read)?;
         refused?;
-        while !producer.has_room() {
+        while !producer.has_capacity() {
             producer.drive().await?;
         }
         check_offsets(&mut producer, &partition, from)?;

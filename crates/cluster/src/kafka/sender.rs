@@ -30,10 +30,10 @@ pub(crate) async fn send(
     loop {
         let step = tokio::select! {
             biased;
-            record = queue.records.recv(), if producer.has_room() => {
+            record = queue.records.recv(), if producer.has_capacity() => {
                 let Some(record) = record else { return Ok(()) };
                 push(&mut producer, &record);
-                while producer.has_room() && let Ok(record) = queue.records.try_recv() {
+                while producer.has_capacity() && let Ok(record) = queue.records.try_recv() {
                     push(&mut producer, &record);
                 }
                 producer.turn().await

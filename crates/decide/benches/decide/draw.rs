@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use dibs_decide::{Record, State};
-use dibs_model::{Command, Keys, Timestamp, Verdict, Wish};
+use dibs_model::{ClaimParams, Command, Keys, Timestamp, Verdict};
 
 const SIZES: [&str; 10] = ["240", "245", "250", "255", "260", "265", "270", "275", "280", "285"];
 
@@ -22,8 +22,9 @@ pub(crate) fn run() {
         for number in 0..entries {
             let (user, choice) =
                 (format!("user-{number}"), Keys::from_iter([("size", SIZES[number % SIZES.len()])]));
-            let wish = Wish { choice, facts: Keys::from_iter([("card", &*user)]), ..Wish::default() };
-            let claim = Command::Claim { user: user.into(), key: "".into(), wish: Some(wish.into()) };
+            let params =
+                ClaimParams { choice, facts: Keys::from_iter([("card", &*user)]), ..ClaimParams::default() };
+            let claim = Command::Claim { user: user.into(), key: "".into(), params: Some(params.into()) };
             apply(&mut state, Timestamp(1), &claim.to_json());
         }
         let later = Timestamp(2_000_000_000_000);

@@ -58,12 +58,12 @@ fn choices() -> Value {
 fn claim(subject: &str, user: u64) -> String {
     let choice = user * 7_919 % CHOICES;
     let choice = format!(r#""choice":{{"item":"i{}","store":"s{}"}}"#, choice % ITEMS, choice / ITEMS);
-    let wish = match subject {
+    let params = match subject {
         PLAIN => String::new(),
         DEVICES => format!(r#","claim_wish":{{{choice},"facts":{{"device":"{user:022}"}}}}"#),
         _ => format!(r#","claim_wish":{{{choice}}}"#),
     };
-    format!(r#"{{"type":"claim","user":"user-{user:08}"{wish}}}"#)
+    format!(r#"{{"type":"claim","user":"user-{user:08}"{params}}}"#)
 }
 
 /// `args` are the number of winners, and in a child process the subject.

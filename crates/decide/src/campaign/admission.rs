@@ -1,6 +1,6 @@
 //! Whether a claim wins, waits or is refused. The log and the gate both ask [`Campaign::admit`].
 
-use dibs_model::{Counter, Rule, Shortage, Timestamp, Verdict, Wish, allotment::Demand};
+use dibs_model::{ClaimParams, Counter, Rule, Shortage, Timestamp, Verdict, allotment::Demand};
 
 use super::{Campaign, schedule::Phase};
 use crate::{event::Event, record::Context};
@@ -13,7 +13,7 @@ pub struct Claim<'a> {
     /// Request key. Empty if there is none.
     pub key: &'a str,
     /// `None` asks for one unit, without a choice.
-    pub wish: Option<&'a Wish>,
+    pub params: Option<&'a ClaimParams>,
 }
 
 /// What the log does with a claim.
@@ -30,7 +30,7 @@ pub enum Admission {
 impl<'a> Claim<'a> {
     /// A claim for one unit, without a choice.
     pub fn new(user: &'a str, key: &'a str) -> Claim<'a> {
-        Claim { user, key, wish: None }
+        Claim { user, key, params: None }
     }
 }
 
@@ -53,17 +53,17 @@ impl Campaign {
     }
 
     /// Number of claims that can still win or wait.
-    pub fn room(&self) -> u64 {
+    pub fn remaining_capacity(&self) -> u64 {
         self.free().saturating_add(self.free_places())
     }
 
     pub(super) fn demand<'a>(&self, claim: Claim<'a>) -> Result<Demand<'a>, Verdict> {
         let spec = self.spec();
-        if claim.wish.is_none() && spec.allotment.is_plain() || !spec.has(Rule::Allotment) {
+        if claim.params.is_none() && spec.allotment.is_plain() || !spec.has(Rule::Allotment) {
             return Ok(Demand::PLAIN);
         }
         let refusal = if spec.draft { Verdict::UnknownCampaign } else { Verdict::InvalidWish };
-        spec.allotment.demand(claim.wish.unwrap_or(Wish::PLAIN)).map_err(|_| refusal)
+        spec.allotment.demand(claim.params.unwrap_or(ClaimParams::PLAIN)).map_err(|_| refusal)
     }
 
     fn judge(&self, Claim { user, key, .. }: Claim<'_>, demand: &Demand<'_>, now: Timestamp) -> Admission {
@@ -96,7 +96,7 @@ impl Campaign {
             return Admission::Refuse(verdict);
         }
         let refusal = self.with_stop(self.shortage(user, demand, round), round, demand.cell);
-        let refusal = match refusal.map(|refusal| self.with_next_room(refusal, demand, round)) {
+        let refusal = match refusal.map(|refusal| self.with_next_opening(refusal, demand, round)) {
             None if !self.awaits_draw() => return Admission::Win,
             Some(refusal)
                 if matches!(refusal, Verdict::LimitReached(_) | Verdict::NotOpen)
@@ -108,7 +108,7 @@ impl Campaign {
         };
         let shape = self.shape_of(demand);
         match self.waitlist.claim_of(user).map(|waiting| waiting.shape) {
-            Some(own) if own.has_same_wish(shape) => Admission::Refuse(Verdict::Waitlisted {
+            Some(own) if own.has_same_params(shape) => Admission::Refuse(Verdict::Waitlisted {
                 position: self.position_of(user).expect("the user waits"),
             }),
             None if self.has_place_for(shape.choice) => Admission::Waitlist,
@@ -120,7 +120,7 @@ impl Campaign {
     fn verdict_of_entrant(&self, user: &str, demand: &Demand<'_>) -> Option<Verdict> {
         let applies = self.awaits_draw() && self.spec().has(Rule::WholeDraws);
         let (own, shape) = (applies.then(|| self.waitlist.claim_of(user))??.shape, self.shape_of(demand));
-        Some(if own.has_same_wish(shape) {
+        Some(if own.has_same_params(shape) {
             Verdict::Waitlisted { position: self.position_of(user)? }
         } else {
             Verdict::LimitReached(Shortage {

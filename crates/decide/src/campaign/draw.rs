@@ -32,7 +32,7 @@ pub(super) struct Draws {
     earlier: BTreeMap<u32, (Drawn, Vec<Entry>)>,
     /// The number of each win of those rounds that had an entry.
     numbers_of_wins: BTreeMap<Rank, u64>,
-    /// Number of entries that have asked for each cell. The public list has the rooms of these cells.
+    /// Number of entries that have asked for each cell. The public list has the quotas of these cells.
     cells: BTreeMap<u32, u64>,
     /// Earlier wins that have given their units back since the list is fixed. The draw does not have these units.
     returned: Vec<Rank>,
@@ -52,7 +52,7 @@ pub struct Drawn {
     /// Number of wins before the draw: those of earlier rounds, and grants.
     pub earlier_wins: u32,
     /// The units that the draw had, for the public list.
-    rooms: BTreeMap<Keys, u64>,
+    quotas: BTreeMap<Keys, u64>,
     /// Whether nobody could win any more, because the coupons or the reservations had ended.
     pub is_too_late: bool,
 }
@@ -68,7 +68,7 @@ encode_fields!(Draws {
     returned,
     late_starts
 });
-encode_fields!(Drawn { seed, signature, winners, earlier_wins, rooms, is_too_late });
+encode_fields!(Drawn { seed, signature, winners, earlier_wins, quotas, is_too_late });
 
 impl Campaign {
     /// Whether claims wait for a draw.
@@ -177,43 +177,43 @@ impl Campaign {
         let current = self.draws.entries.iter().take_while(|_| round == self.draw_number());
         let current = current.map(|(user, entry)| (*entry, needs_users.then(|| user.clone())));
         let earlier = self.draws.earlier.get(&round).into_iter().flat_map(|(_, entries)| entries);
-        let coming = || if round == self.draw_number() { self.fixed_rooms() } else { BTreeMap::new() };
+        let coming = || if round == self.draw_number() { self.fixed_quotas() } else { BTreeMap::new() };
         EntryList {
             campaign: self.id().clone(),
             allotment: self.spec().allotment.clone(),
-            rooms: self.drawn(round).map_or_else(coming, |drawn| drawn.rooms.clone()),
+            quotas: self.drawn(round).map_or_else(coming, |drawn| drawn.quotas.clone()),
             entries: current.chain(earlier.map(|entry| (*entry, None))).collect(),
         }
     }
 
-    fn fixed_rooms(&self) -> BTreeMap<Keys, u64> {
-        if self.draws.returned.is_empty() { self.rooms() } else { self.draws.result.rooms.clone() }
+    fn fixed_quotas(&self) -> BTreeMap<Keys, u64> {
+        if self.draws.returned.is_empty() { self.quotas() } else { self.draws.result.quotas.clone() }
     }
 
     /// Keeps the units of a win out of a fixed list. Call it before they return.
     pub(super) fn keep_out_of_draw(&mut self, rank: Rank, now: Timestamp) {
         if self.spec().has(Rule::WholeDraws) && self.is_list_fixed(now) {
-            self.draws.result.rooms = self.fixed_rooms();
+            self.draws.result.quotas = self.fixed_quotas();
             self.draws.returned.push(rank);
         }
     }
 
     /// What the stock has left, and each counter that an entry touches. Empty if all claims ask for the same.
-    fn rooms(&self) -> BTreeMap<Keys, u64> {
+    fn quotas(&self) -> BTreeMap<Keys, u64> {
         let (allotment, round) = (&self.spec().allotment, self.draw_number());
         if self.spec().draw_seconds == 0 || allotment.axes().is_empty() && allotment.max_quantity() == 1 {
             return BTreeMap::new();
         }
-        let mut rooms = BTreeMap::from([(Keys::new(), self.free())]);
+        let mut quotas = BTreeMap::from([(Keys::new(), self.free())]);
         for (index, limit) in self.shared_limits() {
             for cell in self.draws.cells.keys() {
                 let axes = limit.axes().map(|axis| &allotment.axes()[axis]);
                 let keys = axes.map(|axis| (axis.name(), axis.value_in(*cell))).collect();
                 let left = self.left_in((index, limit.slot(round), limit.cell(*cell)));
-                rooms.entry(keys).and_modify(|units| *units = left.min(*units)).or_insert(left);
+                quotas.entry(keys).and_modify(|units| *units = left.min(*units)).or_insert(left);
             }
         }
-        rooms
+        quotas
     }
 
     /// Gives the entries their cells in an allotment that has replaced `before`.
@@ -354,13 +354,13 @@ impl Campaign {
     }
 
     fn serve_draw(&mut self, context: Context<'_>, emit: &mut impl FnMut(Event)) {
-        self.draws.result.rooms = self.rooms();
+        self.draws.result.quotas = self.quotas();
         self.draws.result.is_too_late = !self.can_serve(context.now) && !self.draws.entries.is_empty();
         self.serve_in_order(context, emit);
         let wins = self.draws.result.earlier_wins + 1..=self.win_count();
         // With choices, a later claim can get a unit that no entry wants.
         let has_entry = |ordinal: &u32| {
-            self.draws.result.rooms.is_empty()
+            self.draws.result.quotas.is_empty()
                 || self.winners.nth(*ordinal).is_some_and(|win| self.number_of(&win).is_some())
         };
         self.draws.result.winners = wins.filter(has_entry).count().min(self.draws.entries.len()) as u64;

@@ -6,7 +6,7 @@
 use alloc::{boxed::Box, collections::BTreeMap};
 
 use dibs_model::{
-    Canceller, Grant, GrantReason, Rank, Timestamp, Verdict, Wish,
+    Canceller, ClaimParams, Grant, GrantReason, Rank, Timestamp, Verdict,
     allotment::{Demand, Times},
     limits::STOCK,
 };
@@ -153,8 +153,8 @@ impl Campaign {
 
     /// A grant has no facts that identify a person, so it counts in no limit that names one.
     fn demand_of_grant(&self, grant: &Grant) -> Result<Demand<'static>, Verdict> {
-        let wish = grant.wish.as_ref().unwrap_or(Wish::PLAIN);
-        self.spec().allotment.demand_without_persons(wish).map_err(|_| Verdict::InvalidWish)
+        let params = grant.params.as_ref().unwrap_or(ClaimParams::PLAIN);
+        self.spec().allotment.demand_without_persons(params).map_err(|_| Verdict::InvalidWish)
     }
 
     /// The user's position on the waitlist of this choice.

@@ -1,4 +1,4 @@
-//! Limits. A claim wins only if every counter that it touches has room, and a release gives back what the win took.
+//! Limits. A claim wins only if every counter that it touches has capacity, and a release gives back what the win took.
 //!
 //! A limit that names `user` has no state: it adds up the wins of the user. Every other limit counts only its latest round or period,
 //! and only the counters that are in use. Until a draw, the limits per fact count the waiting claims too, so that one person has one entry.
@@ -115,13 +115,13 @@ impl Campaign {
     }
 
     /// The first round from this one on in which the limits that are full in it begin again. `None` if the stock or a limit stays full.
-    pub(super) fn first_round_with_room(&self, round: u32) -> Option<u32> {
+    pub(super) fn first_round_with_units(&self, round: u32) -> Option<u32> {
         let mut full = self.shared_limits().filter(|limit| self.left_of(*limit, round) == 0);
         let next = full.try_fold(round, |next, (_, limit)| Some(next.max(limit.next_round(round)?)));
         next.filter(|_| self.free() > 0)
     }
 
-    /// Like [`Campaign::first_round_with_room`], for a quantity and the limits that count only by the fixed axes of a cell.
+    /// Like [`Campaign::first_round_with_units`], for a quantity and the limits that count only by the fixed axes of a cell.
     pub(super) fn round_after_full_limits(
         &self,
         round: u32,
@@ -172,7 +172,7 @@ impl Campaign {
         known.map(|touched| touched.left()).min().unwrap_or(0)
     }
 
-    /// Of the stock and the limits without a person that have no room for a claim, the one that counts by the most axes.
+    /// Of the stock and the limits without a person that have no capacity for a claim, the one that counts by the most axes.
     pub(super) fn narrowest_barrier(&self, round: u32, cell: u32, quantity: u32) -> Option<Barrier> {
         let full = self.shared_counters(round, cell, quantity).filter(Touched::is_full);
         let narrowest = full.max_by_key(|touched| touched.limit.map(|limit| limit.axes().count()))?;
@@ -180,7 +180,7 @@ impl Campaign {
         Some(narrowest.limit.map(|limit| (index, limit.cell(cell))))
     }
 
-    /// Whether a recovered win would exceed a limit without a person. Counters of earlier rounds are gone, and have room.
+    /// Whether a recovered win would exceed a limit without a person. Counters of earlier rounds are gone, and have capacity.
     pub(super) fn exceeds_limit(&self, terms: &Terms, now: Timestamp) -> bool {
         self.round_and_cell(terms, self.spec().round_at(now)).is_some_and(|(round, cell)| {
             self.shared_counters(round, cell, terms.quantity)

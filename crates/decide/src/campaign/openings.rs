@@ -1,4 +1,4 @@
-//! When a choice that has no room now has room next, as things are.
+//! Finds the next opening at which a sold-out choice has units, assuming that nothing changes.
 
 use dibs_model::{
     Opening, Rule, Shortage, Timestamp, Verdict,
@@ -17,7 +17,7 @@ impl Campaign {
     pub fn opening_for(&self, claim: Claim<'_>, now: Timestamp) -> Opening {
         let spec = self.spec();
         let own = self.demand(claim).ok().filter(|_| spec.has(Rule::ChoiceTimes)).and_then(|demand| {
-            self.first_room(now, demand.cell, ALL_AXES, demand.quantity)
+            self.first_opening_with_units(now, demand.cell, ALL_AXES, demand.quantity)
                 .or_else(|| spec.opening_from(spec.allotment.times_of(demand.cell), now))
         });
         own.unwrap_or_else(|| {
@@ -46,14 +46,14 @@ impl Campaign {
         if fixed == 0 { remembered(&self.outlook.opens_later, from, find) } else { find() }
     }
 
-    /// Lets a refusal name only a round that has room for its claim. If this round never had any, the claim is too early.
-    pub(super) fn with_next_room(&self, refusal: Verdict, demand: &Demand<'_>, round: u32) -> Verdict {
+    /// Lets a refusal name only a round that has capacity for its claim. If this round never had any, the claim is too early.
+    pub(super) fn with_next_opening(&self, refusal: Verdict, demand: &Demand<'_>, round: u32) -> Verdict {
         let (Verdict::Full(shortage) | Verdict::LimitReached(shortage)) = refusal else { return refusal };
         if shortage.next_round == 0 || !self.spec().has(Rule::ChoiceTimes) {
             return refusal;
         }
         let from = self.spec().round_start(shortage.next_round);
-        let next = self.first_room(from, demand.cell, ALL_AXES, demand.quantity);
+        let next = self.first_opening_with_units(from, demand.cell, ALL_AXES, demand.quantity);
         let shortage = Shortage { next_round: next.map_or(0, |opening| opening.round), ..shortage };
         match refusal {
             Verdict::LimitReached(_) => Verdict::LimitReached(shortage),
@@ -70,7 +70,7 @@ impl Campaign {
         fixed: u32,
         accepts: &dyn Fn(u32, u32) -> bool,
     ) -> Option<Opening> {
-        let round = self.first_round_with_room(self.spec().opening_from(Times::ALWAYS, from)?.round)?;
+        let round = self.first_round_with_units(self.spec().opening_from(Times::ALWAYS, from)?.round)?;
         let from = from.max(self.spec().round_start(round));
         self.search_axes(from, (cell, fixed), &self.axes_to_try(fixed), accepts)
     }
@@ -84,9 +84,9 @@ impl Campaign {
         accepts: &dyn Fn(u32, u32) -> bool,
     ) -> Option<Opening> {
         let Some((axis, rest)) = open.split_first() else {
-            return accepts(cell, fixed).then(|| self.first_room(from, cell, fixed, 1))?;
+            return accepts(cell, fixed).then(|| self.first_opening_with_units(from, cell, fixed, 1))?;
         };
-        let bound = self.first_room(from, cell, fixed, 1)?;
+        let bound = self.first_opening_with_units(from, cell, fixed, 1)?;
         let mut first = None;
         for (_, part) in self.spec().allotment.axes()[*axis].parts() {
             let found = self.search_axes(from.max(bound.at), (cell + part, fixed | 1 << axis), rest, accepts);
@@ -99,7 +99,13 @@ impl Campaign {
     }
 
     /// The first opening, from the one in effect at `from`, in which the times, limits and stops of the fixed axes allow a quantity.
-    fn first_room(&self, mut from: Timestamp, cell: u32, fixed: u32, quantity: u32) -> Option<Opening> {
+    fn first_opening_with_units(
+        &self,
+        mut from: Timestamp,
+        cell: u32,
+        fixed: u32,
+        quantity: u32,
+    ) -> Option<Opening> {
         let times = self.spec().allotment.times_with(cell, fixed);
         let has_ended = |round| self.stop_with(round, cell, fixed) == Some(Stop::Closed);
         if self.free() < quantity.into() || has_ended(0) {

@@ -64,7 +64,7 @@ impl Campaign {
         self.winners.nth(*ordinal).filter(|_| self.recall_reason().is_none() && !self.awaits_settlement())
     }
 
-    /// Counts one win against the pace. Returns false if the rate has no room.
+    /// Counts one win against the pace. Returns false if the rate has no capacity.
     pub(super) fn take_turn(&mut self, now: Timestamp) -> bool {
         self.spec().pace_per_minute.is_none_or(|pace| self.pace.bucket.take(pace, now))
     }

@@ -65,7 +65,7 @@ impl Campaign {
         }
         let (own, shape) =
             (self.waitlist.claim_of(user).filter(|own| *own.key == *key)?.shape, self.shape_of(demand));
-        let is_same = own.has_same_wish(shape);
+        let is_same = own.has_same_params(shape);
         Some(if is_same {
             Verdict::Waitlisted { position: self.position_of(user)? }
         } else {

@@ -21,7 +21,7 @@ pub enum Phase {
     Open,
     /// Claims are refused until `resume`.
     Paused,
-    /// No unit is free. The waitlist may still have room.
+    /// No unit is free. The waitlist may still have capacity.
     SoldOut,
     /// The campaign has ended.
     Closed,

@@ -1,6 +1,6 @@
 //! Gives free units to the waitlist. A returned unit must not cost a look at each of thousands of stores.
 //!
-//! So each line of the waitlist is *parked* at one counter that has no room for it, and only a return to that counter wakes it.
+//! So each line of the waitlist is *parked* at one counter that has no capacity for it, and only a return to that counter wakes it.
 //! This changes no result, and a snapshot does not have it.
 
 use alloc::{
@@ -44,7 +44,7 @@ impl Encoded for Parking {
 }
 
 impl Parking {
-    /// Resets the parking, unless the command can only make room by returning units. Call it before and after each command.
+    /// Resets the parking, unless the command can only free capacity by returning units. Call it before and after each command.
     pub(super) fn reset_unless_tracked(&mut self, command: &Command<'_>) {
         let is_tracked = matches!(
             command,
@@ -141,7 +141,7 @@ impl Campaign {
         candidates
     }
 
-    /// Takes the first line of this quantity from a counter, if that has room for it.
+    /// Takes the first line of this quantity from a counter, if that has capacity for it.
     fn wake_first(&mut self, barrier: Barrier, quantity: u32) -> Option<Candidate> {
         let &(own, needed, ticket, shape) =
             self.parking.parked.range((barrier, quantity, 0, Shape::default())..).next()?;

@@ -80,9 +80,9 @@ impl Campaign {
             let rounds = core::iter::successors(first, |round| {
                 limit.next_round(*round).filter(|next| spec.round_start(*next) != Timestamp::NEVER)
             });
-            let mut room = rounds.map(|round| self.left_of((*index, limit), round));
+            let mut remaining = rounds.map(|round| self.left_of((*index, limit), round));
             raised.iter().all(|(own, ..)| own != index)
-                && room.try_fold(0, |sum, left| Some(sum + left).filter(|sum| *sum <= free)).is_some()
+                && remaining.try_fold(0, |sum, left| Some(sum + left).filter(|sum| *sum <= free)).is_some()
         };
         self.shared_limits().find(is_too_small).map(|(_, limit)| limit.per())
     }
@@ -321,7 +321,7 @@ mod tests {
                 apply(&mut state, cancel(user));
             }
             assert_eq!(
-                (state.at(0).ranks(), state.at(0).free(), state.at(0).has_waitlist_room()),
+                (state.at(0).ranks(), state.at(0).free(), state.at(0).has_waitlist_capacity()),
                 (3, 0, false)
             );
             apply(&mut state, cancel("cho"));

@@ -1,6 +1,6 @@
 //! Claims that wait for units. Each choice has a list of its own, and all lists belong to the current round.
 
-use dibs_model::{Allotment, Rule, Wish, allotment::Demand, limits::WAITLIST};
+use dibs_model::{Allotment, ClaimParams, Rule, allotment::Demand, limits::WAITLIST};
 
 use super::{Campaign, admission::Claim};
 use crate::{
@@ -16,16 +16,16 @@ impl Campaign {
         self.waitlist.len()
     }
 
-    /// Whether the waitlist has room for another claim.
-    pub fn has_waitlist_room(&self) -> bool {
+    /// Whether the waitlist has capacity for another claim.
+    pub fn has_waitlist_capacity(&self) -> bool {
         self.free_places() > 0 && self.unused_ranks() > 0
     }
 
     /// What a user waits for, without the facts.
-    pub fn awaited_wish(&self, user: &str) -> Option<Wish> {
+    pub fn awaited_params(&self, user: &str) -> Option<ClaimParams> {
         let shape = self.waitlist.claim_of(user).filter(|_| !self.spec().allotment.is_plain())?.shape;
         let (choice, _) = self.spec().allotment.keys_of(shape.cell);
-        Some(Wish { choice, quantity: shape.quantity, ..Wish::default() })
+        Some(ClaimParams { choice, quantity: shape.quantity, ..ClaimParams::default() })
     }
 
     pub(super) fn shape_of(&self, demand: &Demand<'_>) -> Shape {
@@ -37,7 +37,7 @@ impl Campaign {
     }
 
     pub(super) fn has_place_for(&self, choice: u32) -> bool {
-        self.has_waitlist_room()
+        self.has_waitlist_capacity()
             && (self.awaits_draw() || self.waitlist.len_of(choice) < self.spec().waitlist)
     }
 

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use dibs_decide::{Admission, Claim, State};
 use dibs_model::{
-    Brake, CampaignSpec, Command, Grant, GrantReason, Keys, RULES, Terms, Timestamp, Verdict, Wish,
+    Brake, CampaignSpec, ClaimParams, Command, Grant, GrantReason, Keys, RULES, Terms, Timestamp, Verdict,
 };
 use proptest::{option, prelude::*, sample::select, strategy::ValueTree, test_runner::TestRunner};
 use serde_json::{Value, json};
@@ -92,7 +92,7 @@ fn keys<const N: usize>(pairs: [(&str, &str); N]) -> Keys {
     pairs.into_iter().collect()
 }
 
-fn wish() -> impl Strategy<Value = Wish> {
+fn params() -> impl Strategy<Value = ClaimParams> {
     let pick = |all: &'static [&'static str]| select(all);
     let facts = (pick(&["d1", "d2", "d3"]), pick(&["c1", "c2", "c3", "d1"]), pick(&["north", "south"]));
     (
@@ -101,7 +101,7 @@ fn wish() -> impl Strategy<Value = Wish> {
         select(&[1, 1, 1, 2, 2, 3][..]),
         facts,
     )
-        .prop_map(|(store, item, quantity, (device, card, region))| Wish {
+        .prop_map(|(store, item, quantity, (device, card, region))| ClaimParams {
             choice: keys([("store", store), ("item", item)]),
             quantity,
             facts: keys([("device", device), ("card", card), ("region", region)]),
@@ -150,7 +150,7 @@ fn command() -> impl Strategy<Value = Command<'static>> {
     ]);
     let key = select(&["", "", "k1", "k2", "k3"][..]);
     prop_oneof![
-        26 => (user(), key, wish()).prop_map(|(user, key, wish)| Command::Claim { user: user.into(), key: key.into(), wish: Some(wish.into()) }),
+        26 => (user(), key, params()).prop_map(|(user, key, params)| Command::Claim { user: user.into(), key: key.into(), params: Some(params.into()) }),
         10 => (user(), option::of(rank())).prop_map(|(user, rank)| Command::cancel(user, rank, "")),
         4 => (user(), option::of(rank())).prop_map(|(user, rank)| Command::confirm(user, rank, "")),
         2 => rank().prop_map(|rank| Command::Expire { rank }),
@@ -159,8 +159,8 @@ fn command() -> impl Strategy<Value = Command<'static>> {
         1 => (1u64..3, per.clone()).prop_map(|(units, per)| Command::Brake { brake: Brake::Reduce { units, per }, key: "".into() }),
         2 => stop().prop_map(|brake| Command::Brake { brake, key: "".into() }),
         2 => correction(),
-        5 => (user(), option::of(rank()), wish(), any::<[bool; 2]>()).prop_map(|(user, replaces, wish, [adds_unit, skips_waitlist])| {
-            let grant = Grant { reason: GrantReason::Other, replaces, wish: Some(wish), adds_unit, skips_waitlist };
+        5 => (user(), option::of(rank()), params(), any::<[bool; 2]>()).prop_map(|(user, replaces, params, [adds_unit, skips_waitlist])| {
+            let grant = Grant { reason: GrantReason::Other, replaces, params: Some(params), adds_unit, skips_waitlist };
             Command::Grant { user: user.into(), key: "".into(), grant: grant.into() }
         }),
         1 => (1u64..4, per).prop_map(|(units, per)| Command::Restock { units, key: "".into(), per }),
@@ -213,9 +213,9 @@ fn compare(create: &Value, steps: Vec<(i64, Command<'static>)>, cut: usize) -> B
 }
 
 fn gate_refusal(state: &State, command: &Command<'_>, now: Timestamp) -> Option<Verdict> {
-    let Command::Claim { user, key, wish } = command else { return None };
+    let Command::Claim { user, key, params } = command else { return None };
     let campaign = state.campaign("c").filter(|campaign| now < campaign.next_chance())?;
-    match campaign.admit(Claim { user, key, wish: wish.as_deref() }, now) {
+    match campaign.admit(Claim { user, key, params: params.as_deref() }, now) {
         Admission::Refuse(verdict) => Some(verdict),
         Admission::Win | Admission::Waitlist => None,
     }
@@ -263,20 +263,24 @@ fn schedules_reach_every_answer_and_every_way_back() {
 }
 
 /// Gives a claim or a recovered win what the campaign asks for.
-fn with_wish(mut command: Command<'static>, spec: &CampaignSpec, mut wish: Wish) -> Command<'static> {
+fn with_params(
+    mut command: Command<'static>,
+    spec: &CampaignSpec,
+    mut params: ClaimParams,
+) -> Command<'static> {
     let is_known = |name: &str| spec.allotment.choices().any(|axis| axis.name() == name);
-    wish.choice = wish.choice.iter().filter(|(name, _)| is_known(name)).collect();
-    wish.quantity = wish.quantity.min(2);
+    params.choice = params.choice.iter().filter(|(name, _)| is_known(name)).collect();
+    params.quantity = params.quantity.min(2);
     match &mut command {
-        Command::Claim { wish: own, .. } => *own = Some(wish.into()),
-        Command::Grant { grant, .. } => grant.wish = Some(wish),
+        Command::Claim { params: own, .. } => *own = Some(params.into()),
+        Command::Grant { grant, .. } => grant.params = Some(params),
         Command::Recover(lost) => {
             let round = spec.allotment.rounds().map(|_| 1 + lost.rank % 2);
             lost.terms = Some(Terms {
                 round,
                 round_rank: round,
-                choice: wish.choice,
-                quantity: wish.quantity,
+                choice: params.choice,
+                quantity: params.quantity,
                 facts: Keys::new(),
             });
         }
@@ -300,16 +304,16 @@ proptest! {
     fn counters_follow_the_wins_under_all_commands(
         steps in schedules::schedule(),
         changes in proptest::collection::vec(schedules::allotment(), 6),
-        wishes in proptest::collection::vec(wish(), 120),
+        params in proptest::collection::vec(params(), 120),
     ) {
         let Command::Create(spec) = &steps[0].command else { unreachable!("a schedule begins so") };
         let plain = CampaignSpec { rules: RULES, ..(**spec).clone() };
         let spec = changes.iter().find_map(|change| change.apply(&plain).ok()).unwrap_or(plain);
         let mut state = State::new(7);
         apply(&mut state, &Step { command: Command::Create(spec.clone().into()), ..steps[0] });
-        for (i, (step, wish)) in steps[1..].iter().zip(wishes).enumerate() {
+        for (i, (step, params)) in steps[1..].iter().zip(params).enumerate() {
             let change = || Command::Change { change: changes[i / 4].clone(), key: "".into() };
-            let command = if i % 4 == 3 && i < 12 { change() } else { with_wish(step.command.clone(), &spec, wish) };
+            let command = if i % 4 == 3 && i < 12 { change() } else { with_params(step.command.clone(), &spec, params) };
             let step = Step { command, ..*step };
             let mut restored = State::restore(&state.snapshot(), 8).unwrap();
             prop_assert_eq!(apply(&mut state, &step), apply(&mut restored, &step));

@@ -5,7 +5,7 @@
 pub(crate) struct Meter(Option<(i64, u32)>);
 
 impl Meter {
-    pub(crate) fn has_room(mut self, pace: Option<u32>, now: i64) -> bool {
+    pub(crate) fn has_capacity(mut self, pace: Option<u32>, now: i64) -> bool {
         self.take(pace, now)
     }
 

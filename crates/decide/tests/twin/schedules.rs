@@ -220,7 +220,7 @@ fn commands_of(kind: CommandKind) -> (u32, BoxedStrategy<Command<'static>>) {
     match kind {
         CommandKind::Create => (1, spec().prop_map(|spec| Command::Create(Box::new(spec))).boxed()),
         CommandKind::Claim => {
-            (96, (user(), key()).prop_map(|(user, key)| Command::Claim { user, key, wish: None }).boxed())
+            (96, (user(), key()).prop_map(|(user, key)| Command::Claim { user, key, params: None }).boxed())
         }
         CommandKind::Confirm
         | CommandKind::Extend
@@ -291,7 +291,8 @@ fn commands_of(kind: CommandKind) -> (u32, BoxedStrategy<Command<'static>>) {
 fn grant() -> impl Strategy<Value = Command<'static>> {
     (user(), key(), option::of(1u32..5), any::<[bool; 2]>()).prop_map(
         |(user, key, replaces, [adds_unit, skips_waitlist])| {
-            let grant = Grant { reason: GrantReason::Other, replaces, wish: None, adds_unit, skips_waitlist };
+            let grant =
+                Grant { reason: GrantReason::Other, replaces, params: None, adds_unit, skips_waitlist };
             Command::Grant { user, key, grant: grant.into() }
         },
     )

@@ -150,8 +150,8 @@ fn audit_counts_the_rows_against_every_limit() {
     api.post("/v1/campaigns", &campaign).expect_status(201);
     for (user, store, device) in [("kim", "b", "1"), ("lee", "a", "1"), ("cho", "a", "2"), ("han", "b", "3")]
     {
-        let wish = json!({"user": user, "choice": {"store": store}, "facts": {"device": device}});
-        api.post("/v1/campaigns/c/claims", &wish).expect_status(201);
+        let params = json!({"user": user, "choice": {"store": store}, "facts": {"device": device}});
+        api.post("/v1/campaigns/c/claims", &params).expect_status(201);
         if user == "kim" {
             api.post("/v1/campaigns/c/claims/kim/cancel", &json!({})).expect_status(200);
         }

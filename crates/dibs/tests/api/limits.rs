@@ -26,7 +26,7 @@ fn gift(id: &str) -> Value {
     })
 }
 
-fn wish(user: &str, store: &str, quantity: u32) -> Value {
+fn params(user: &str, store: &str, quantity: u32) -> Value {
     json!({"user": user, "choice": {"store": store}, "quantity": quantity, "facts": {"grade": "gold", "device": "phone-0042-of-kim"}})
 }
 
@@ -37,12 +37,12 @@ fn claim(api: &Api<'_>, id: &str, body: &Value) -> Response {
 pub(crate) fn check_answers(api: &Api<'_>) {
     let created = api.post("/v1/campaigns", &gift("gift")).expect_status(201);
     assert_eq!((&created["per_user_limit"], &created["round"]["remaining"]), (&json!(0), &json!(6)));
-    let press = |user, store, quantity| claim(api, "gift", &wish(user, store, quantity));
+    let press = |user, store, quantity| claim(api, "gift", &params(user, store, quantity));
     let win =
-        api.post_with_key("/v1/campaigns/gift/claims", "k", &wish("kim", "gangnam", 2)).expect_status(201);
+        api.post_with_key("/v1/campaigns/gift/claims", "k", &params("kim", "gangnam", 2)).expect_status(201);
     assert_eq!([&win["round"], &win["round_rank"], &win["quantity"]], [1, 1, 2]);
     assert_eq!(press("kim", "gangnam", 2).expect_status(200)["code"], win["code"]);
-    api.post_with_key("/v1/campaigns/gift/claims", "k", &wish("kim", "판교", 2))
+    api.post_with_key("/v1/campaigns/gift/claims", "k", &params("kim", "판교", 2))
         .expect_problem(422, "idempotency_key_reused");
 
     let sold_out = press("lee", "gangnam", 2).expect_problem(409, "sold_out");
@@ -259,7 +259,7 @@ fn a_device_is_in_no_file_and_its_hash_goes_with_its_user() {
     let api = Api::new(&server.address);
     api.post("/v1/campaigns", &gift("c")).expect_status(201);
     for (user, store) in [("kim-minji", "gangnam"), ("lee-jiwoo", "판교")] {
-        claim(&api, "c", &wish(user, store, 2)).expect_status(201);
+        claim(&api, "c", &params(user, store, 2)).expect_status(201);
     }
     server.stop();
     let log = files_with(folder.path(), r#""device":""#)
@@ -273,8 +273,8 @@ fn a_device_is_in_no_file_and_its_hash_goes_with_its_user() {
     }
     let server = Server::start_in(folder.path(), &[]);
     let api = Api::new(&server.address);
-    assert_eq!(claim(&api, "c", &wish("lee-jiwoo", "판교", 2)).expect_status(200)["rank"], 2);
-    claim(&api, "c", &wish("park", "gangnam", 2)).expect_problem(409, "sold_out");
+    assert_eq!(claim(&api, "c", &params("lee-jiwoo", "판교", 2)).expect_status(200)["rank"], 2);
+    claim(&api, "c", &params("park", "gangnam", 2)).expect_problem(409, "sold_out");
     wait_for_exact_ledger(&api);
 }
 
@@ -299,7 +299,7 @@ fn records_of_an_intake_topic_choose_and_those_that_do_not_fit_are_dead_letters(
     produce(
         &kafka,
         "presses",
-        &format!("k\tguest\nk\t{}\nk\t{}\n", wish("lee", "busan", 1), wish("kim", "판교", 2)),
+        &format!("k\tguest\nk\t{}\nk\t{}\n", params("lee", "busan", 1), params("kim", "판교", 2)),
     );
     let win = wait_until("the win", || {
         Some(api.get("/v1/campaigns/c/claims/kim")).filter(|answer| answer.status == 200)
@@ -319,8 +319,8 @@ fn a_receipt_proves_its_terms_and_a_standby_counts_them() {
     let (api, copy) = (Api::new(&first.address), folder.path().join("copy"));
     api.post("/v1/campaigns", &gift("c")).expect_status(201);
     back_up(&first, &copy);
-    let lost = claim(&api, "c", &wish("kim", "판교", 2)).expect_status(201);
-    let late = claim(&api, "c", &wish("park", "판교", 1)).expect_status(201);
+    let lost = claim(&api, "c", &params("kim", "판교", 2)).expect_status(201);
+    let late = claim(&api, "c", &params("park", "판교", 1)).expect_status(201);
     let key = api.get("/v1/keys").json()["keys"][0]["public_key"].clone();
     let signed =
         dibs_coupon::receipt::verify(lost["receipt"].as_str().unwrap(), key.as_str().unwrap()).unwrap();
@@ -334,9 +334,9 @@ fn a_receipt_proves_its_terms_and_a_standby_counts_them() {
     wait_until("the ledger is compared", || {
         (api.post("/v1/campaigns/c/resume", &json!({"missing_wins": 0})).status == 200).then_some(())
     });
-    assert_eq!(claim(&api, "c", &wish("kim", "판교", 2)).expect_status(200)["code"], lost["code"]);
-    claim(&api, "c", &wish("lee", "판교", 2)).expect_problem(409, "sold_out");
-    let next = claim(&api, "c", &wish("lee", "판교", 1)).expect_status(201);
+    assert_eq!(claim(&api, "c", &params("kim", "판교", 2)).expect_status(200)["code"], lost["code"]);
+    claim(&api, "c", &params("lee", "판교", 2)).expect_problem(409, "sold_out");
+    let next = claim(&api, "c", &params("lee", "판교", 1)).expect_status(201);
     assert!(next["round_rank"].as_u64() > late["round_rank"].as_u64(), "{next}");
     let refused = api.post("/v1/take-over/receipts", &json!({"receipts": [late["receipt"]]}));
     assert!(refused.text().contains("sold_out"), "{}", refused.text());
@@ -429,10 +429,10 @@ fn a_user_who_has_won_in_another_store_can_leave_the_waitlist() {
     let mut definition = gift("c");
     definition["waitlist"] = 1.into();
     api.post("/v1/campaigns", &definition).expect_status(201);
-    claim(&api, "c", &wish("lee", "판교", 2)).expect_status(201);
+    claim(&api, "c", &params("lee", "판교", 2)).expect_status(201);
     // With decomposed letters.
-    claim(&api, "c", &wish("kim", "\u{1111}\u{1161}\u{11ab}\u{1100}\u{116d}", 2)).expect_status(202);
-    claim(&api, "c", &wish("kim", "gangnam", 1)).expect_status(201);
+    claim(&api, "c", &params("kim", "\u{1111}\u{1161}\u{11ab}\u{1100}\u{116d}", 2)).expect_status(202);
+    claim(&api, "c", &params("kim", "gangnam", 1)).expect_status(201);
     for _ in 0..2 {
         assert!(
             api.post("/v1/campaigns/c/claims/kim/cancel", &json!({})).expect_status(200)["rank"].is_null()

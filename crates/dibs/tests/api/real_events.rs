@@ -58,7 +58,7 @@ fn shrink(mut event: Value) -> Value {
 const PERSONS: [&str; 5] = ["user", "card", "address", "device", "household"];
 
 /// The choices go round. User 0 has no facts.
-fn wish(event: &Value, user: usize, tab: usize) -> Value {
+fn params(event: &Value, user: usize, tab: usize) -> Value {
     let (mut choice, mut turn) = (json!({}), user + tab);
     for (name, values) in event["choices"].as_object().into_iter().flatten() {
         let values = values.as_array().unwrap();
@@ -120,7 +120,7 @@ fn every_event_is_one_request_and_gives_out_exactly_what_its_rules_allow() {
             api.post("/v1/campaigns", &event).expect_status(201);
             assert_eq!(api.post(&format!("{path}/apply"), &event).expect_status(200)["result"], "unchanged");
         }
-        let won = press_at_once(&api, 24, 2, |user, tab| (format!("now-{name}"), wish(&event, user, tab)));
+        let won = press_at_once(&api, 24, 2, |user, tab| (format!("now-{name}"), params(&event, user, tab)));
         assert_eq!(won.iter().sum::<u64>(), units, "{name}");
     }
     wait_for_exact_ledger(&api);

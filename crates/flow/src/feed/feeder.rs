@@ -209,9 +209,9 @@ impl Feeder {
 
     /// Submits the next claim of a partition. If that fails, the claim stays the next one.
     async fn submit_next(&mut self, source: usize) -> Result<(), Interruption> {
-        let TopicClaim { user, key, wish, .. } = &self.sources[source].claims[0];
-        let (user, key, wish) = (user.clone(), key.clone(), wish.clone());
-        let claim = Claim { user: &user, key: &key, wish: wish.as_deref() };
+        let TopicClaim { user, key, params, .. } = &self.sources[source].claims[0];
+        let (user, key, params) = (user.clone(), key.clone(), params.clone());
+        let claim = Claim { user: &user, key: &key, params: params.as_deref() };
         let partition = self.reading.flow.partition(self.campaign()).clone();
         let submitted = match self.submit_behind_unanswered(&partition, claim) {
             Some(submitted) => submitted,

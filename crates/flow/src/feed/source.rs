@@ -7,7 +7,7 @@ use std::{
 };
 
 use dibs_log::{batch::Header, records::Entry};
-use dibs_model::{Offset, RequestKey, Timestamp, Wish};
+use dibs_model::{ClaimParams, IdempotencyKey, Offset, Timestamp};
 
 use super::{
     campaigns::Subscription,
@@ -18,8 +18,8 @@ use super::{
 use crate::{
     dead_letter::{Cause, DeadLetters},
     flow::Flow,
+    params::Asked,
     partition::Form,
-    wish::Asked,
 };
 
 /// Header of a dead-lettered record with its idempotency key. A replay keeps it, so the original and the copy are one claim.
@@ -56,7 +56,7 @@ pub(super) struct TopicClaim {
     pub(super) user: Box<str>,
     /// Idempotency key.
     pub(super) key: String,
-    pub(super) wish: Option<Box<Wish>>,
+    pub(super) params: Option<Box<ClaimParams>>,
 }
 
 /// What the sources of one campaign have in common.
@@ -212,7 +212,7 @@ impl Reading {
             counts_before,
             user: self.flow.user_id(campaign.as_str(), &body.user(&intake.user_field)?)?.into(),
             key: idempotency_key(partition, record),
-            wish: wish_of(&self.flow, campaign.as_str(), form, body.json())?,
+            params: params_of(&self.flow, campaign.as_str(), form, body.json())?,
         }))
     }
 
@@ -256,20 +256,20 @@ fn dead_letter(
 
 fn idempotency_key(partition: u32, record: &Entry<'_>) -> String {
     match message::header(record, KEY_HEADER).map(std::str::from_utf8) {
-        Some(Ok(original)) if !original.is_empty() && RequestKey::check(original).is_ok() => {
+        Some(Ok(original)) if !original.is_empty() && IdempotencyKey::check(original).is_ok() => {
             original.to_owned()
         }
         _ => format!("{partition}-{}", record.offset),
     }
 }
 
-/// The wish of a JSON object. Producers are backends, so they may send facts. In a plain campaign, their other fields mean nothing.
-fn wish_of(
+/// Reads the claim parameters from a JSON object. Producers are backends, so they may send facts. In a plain campaign, their other fields mean nothing.
+fn params_of(
     flow: &Flow,
     campaign: &str,
     form: &Form,
     object: Option<&[u8]>,
-) -> Result<Option<Box<Wish>>, String> {
+) -> Result<Option<Box<ClaimParams>>, String> {
     let Form::Of(allotment) = form else { return Ok(None) };
     if allotment.is_plain() && !allotment.needs_facts() {
         return Ok(None);
@@ -279,5 +279,5 @@ fn wish_of(
     if allotment.is_plain() {
         asked = Asked { facts: asked.facts, ..Asked::default() };
     }
-    flow.wish(campaign, allotment, &asked).map_err(|unfit| unfit.to_string())
+    flow.params(campaign, allotment, &asked).map_err(|unfit| unfit.to_string())
 }

@@ -1,7 +1,7 @@
 //! The path of a claim through the gate.
 //!
 //! A claim is judged once and encoded in the thread of its caller. In its turn, it is appended, and the caller wakes for the verdict.
-//! Only a claim without room goes to the queue of its campaign, where it is judged again.
+//! Only a claim beyond the in-flight limit goes to the queue of its campaign, where it is judged again.
 //!
 //! Rare waits are in boxes, because each request copies the whole future.
 
@@ -29,7 +29,7 @@ const OVERDUE: Duration = Duration::from_millis(50);
 pub enum Form {
     /// The campaign does not exist, or is a draft.
     Unknown,
-    /// The campaign's rules know no wishes.
+    /// The campaign's rules version has no choices, quantities or facts.
     UserOnly,
     /// What this allotment asks for.
     Of(Arc<Allotment>),
@@ -39,11 +39,11 @@ pub enum Form {
 #[derive(Clone, Copy)]
 enum Judgement {
     Refused(Verdict),
-    Possible(Room),
+    Possible(InFlightLimit),
 }
 
 #[derive(Clone, Copy, Default)]
-struct Room {
+struct InFlightLimit {
     /// Most claims in flight.
     claims: u64,
     /// The next offset of the state that was judged.
@@ -70,7 +70,7 @@ impl Partition {
     pub fn peek(&self, campaign: &str, claim: Claim<'_>) -> Gate {
         match self.judge(campaign, claim) {
             Judgement::Refused(verdict) => Gate::Refuse(verdict),
-            Judgement::Possible(room) if self.has_room(&self.intake(), campaign, room) => Gate::Admit,
+            Judgement::Possible(limit) if self.has_capacity(&self.intake(), campaign, limit) => Gate::Admit,
             Judgement::Possible(_) => Gate::Wait,
         }
     }
@@ -78,7 +78,7 @@ impl Partition {
     /// Judges a claim without regard to those in flight.
     fn judge(&self, campaign: &str, claim: Claim<'_>) -> Judgement {
         if !self.is_ready() {
-            return Judgement::Possible(Room::default());
+            return Judgement::Possible(InFlightLimit::default());
         }
         let state = self.state();
         let Some(found) = state.campaign(campaign) else {
@@ -86,15 +86,16 @@ impl Partition {
         };
         match gate::judge(found, claim, self.clock.now(), state.now(), || 0) {
             Gate::Refuse(verdict) => Judgement::Refused(verdict),
-            _ => {
-                Judgement::Possible(Room { claims: gate::most_in_flight(found), as_of: state.next_offset() })
-            }
+            _ => Judgement::Possible(InFlightLimit {
+                claims: gate::most_in_flight(found),
+                as_of: state.next_offset(),
+            }),
         }
     }
 
-    fn has_room(&self, intake: &Intake, campaign: &str, room: Room) -> bool {
+    fn has_capacity(&self, intake: &Intake, campaign: &str, limit: InFlightLimit) -> bool {
         // The other nodes have about as many claims in flight.
-        intake.in_flight(campaign) * self.nodes.load(Ordering::Relaxed) < room.claims
+        intake.in_flight(campaign) * self.nodes.load(Ordering::Relaxed) < limit.claims
     }
 
     /// What a claim must name in a campaign. A claim to an unknown campaign counts as refused, and must not be submitted: the campaign
@@ -153,11 +154,11 @@ impl Partition {
                 drop(arrival);
                 Submitted::Refused(verdict)
             }
-            Judgement::Possible(room) => {
+            Judgement::Possible(limit) => {
                 let (caller, turn) = oneshot::channel();
                 let record = ClaimRecord::new(campaign, claim, actor);
                 let partition = self.clone();
-                arrival.in_turn(move || partition.take_turn(record, room, caller));
+                arrival.in_turn(move || partition.take_turn(record, limit, caller));
                 match self.receive(turn).await? {
                     Turn::Answered(answer) => return answer.map(ClaimOutcome::Answered),
                     Turn::Queued(place) => Box::pin(self.wait_in_queue(campaign, place)).await?,
@@ -170,14 +171,14 @@ impl Partition {
         }
     }
 
-    /// Appends a claim if the room of its judgement is left, and no other claim waits. Otherwise it joins the queue.
-    fn take_turn(&self, record: ClaimRecord, room: Room, caller: oneshot::Sender<Turn>) {
+    /// Appends a claim if the in-flight limit of its judgement still allows it, and no other claim waits. Otherwise it joins the queue.
+    fn take_turn(&self, record: ClaimRecord, limit: InFlightLimit, caller: oneshot::Sender<Turn>) {
         if !self.queues.has(record.campaign()) {
             let mut intake = self.intake();
             // Each record since the judgement may have been a win.
-            let decided = self.decided_to.load(Ordering::Acquire) - room.as_of;
-            let room = Room { claims: room.claims.saturating_sub(decided), ..room };
-            if self.has_room(&intake, record.campaign(), room) {
+            let decided = self.decided_to.load(Ordering::Acquire) - limit.as_of;
+            let limit = InFlightLimit { claims: limit.claims.saturating_sub(decided), ..limit };
+            if self.has_capacity(&intake, record.campaign(), limit) {
                 return intake.claim(record, Box::new(caller));
             }
         }
@@ -244,12 +245,12 @@ impl Partition {
 
     /// Appends or refuses the claim at the front of a queue. `None` if it must wait.
     pub(super) fn try_pass(&self, record: &ClaimRecord) -> Option<Passed> {
-        let room = match record.with_claim(|claim| self.judge(record.campaign(), claim)) {
+        let limit = match record.with_claim(|claim| self.judge(record.campaign(), claim)) {
             Judgement::Refused(verdict) => return Some(Ok(Submitted::Refused(verdict))),
-            Judgement::Possible(room) => room,
+            Judgement::Possible(limit) => limit,
         };
         let mut intake = self.intake();
-        if !self.has_room(&intake, record.campaign(), room) {
+        if !self.has_capacity(&intake, record.campaign(), limit) {
             return None;
         }
         Some(intake.try_claim(record.clone()).map(Submitted::Appended))

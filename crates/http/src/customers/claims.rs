@@ -13,22 +13,22 @@ use std::{
 use axum::{Extension, extract::State, http::HeaderMap, response::Response};
 use bytes::Bytes;
 use dibs_decide::Claim;
-use dibs_flow::{Arrival, Asked, ClaimOutcome, CommandError, Form, Given, Partition};
-use dibs_model::{CampaignId, Opening, Rank, Timestamp, Verdict, Wish};
+use dibs_flow::{Arrival, Asked, BorrowedJson, ClaimOutcome, CommandError, Form, Partition};
+use dibs_model::{CampaignId, ClaimParams, Opening, Rank, Timestamp, Verdict};
 use dibs_presses::now_us;
 use dibs_trace::Trace;
 use hyper::{Method, StatusCode, Uri, header};
 use serde::{Deserialize, Deserializer, de::Visitor};
 use serde_json::Value;
 
-use super::wishes::{self, WishSource};
+use super::params::{self, ParamsSource};
 use crate::{
     App,
     caller::access::{ACT_FOR_USER, Access, Caller},
     view::{WinView, draw, last_win_at},
     wire::{
-        bell::Bell,
-        extract::{Body, Path, parse, request_key, trace_of},
+        arrival_waker::ArrivalWaker,
+        extract::{Body, Path, idempotency_key, parse, trace_of},
         names::{self, Checked, Names, list_ignored},
         problem::{PROBLEM_JSON, Problem, ProblemType},
         response::{JSON, Plain, assemble_response, json_response, to_json},
@@ -78,10 +78,10 @@ struct ClaimBody<'a> {
     #[serde(borrow, default)]
     user: Option<Id<'a>>,
     #[serde(borrow)]
-    choice: Option<Given<'a>>,
+    choice: Option<BorrowedJson<'a>>,
     quantity: Option<Value>,
     #[serde(borrow)]
-    facts: Option<Given<'a>>,
+    facts: Option<BorrowedJson<'a>>,
 }
 
 impl<'a> ClaimBody<'a> {
@@ -106,7 +106,7 @@ impl<'a> ClaimBody<'a> {
         let json = serde_json::to_vec(&members).expect("members are JSON");
         let ClaimBody { user, choice, quantity, facts } = parse(&json)?;
         let user = user.map(|Id(user)| Id(user.into_owned().into()));
-        let [choice, facts] = [choice, facts].map(|given| given.map(Given::into_owned));
+        let [choice, facts] = [choice, facts].map(|given| given.map(BorrowedJson::into_owned));
         Ok((ClaimBody { user, choice, quantity, facts }, ignored))
     }
 }
@@ -161,7 +161,7 @@ pub(crate) struct ClaimRequest<'a> {
     /// Name of the API key that sent the claim; empty without one.
     actor: &'a str,
     trace: Option<Trace>,
-    wish: WishSource<'a>,
+    params: ParamsSource<'a>,
     /// The foreign names of the request.
     ignored: Vec<String>,
 }
@@ -186,15 +186,17 @@ impl<'a> ClaimRequest<'a> {
                 Cow::Borrowed(_) => user,
             },
         };
-        let (key, wish) =
-            (request_key(headers)?, WishSource { caller, headers, asked: Asked { choice, quantity, facts } });
+        let (key, params) = (
+            idempotency_key(headers)?,
+            ParamsSource { caller, headers, asked: Asked { choice, quantity, facts } },
+        );
         Ok(ClaimRequest {
             campaign: id,
             user,
             key,
             actor: &caller.key,
             trace: trace_of(headers),
-            wish,
+            params,
             ignored,
         })
     }
@@ -203,27 +205,27 @@ impl<'a> ClaimRequest<'a> {
     pub(crate) async fn check(self, app: &App, arrival: &mut Arrival) -> Result<CheckedClaim, Problem> {
         let id = self.campaign;
         let mut earlier_win = None;
-        let (wish, has_rounds) = match arrival.through(app.flow.partition(id).claim_form(id)).await? {
+        let (params, has_rounds) = match arrival.through(app.flow.partition(id).claim_form(id)).await? {
             Form::Unknown if !self.actor.is_empty() && app.is_draft(id) => {
                 return Err(Problem::unknown_campaign(id)
                     .detail(format!("{id} is a draft. Nobody can claim until you publish it")));
             }
             Form::Unknown => return Err(Problem::unknown_campaign(id)),
-            Form::UserOnly => (self.wish.refuse_any()?, false),
-            Form::Of(allotment) => match self.wish.read(app, id, &allotment) {
+            Form::UserOnly => (self.params.refuse_any()?, false),
+            Form::Of(allotment) => match self.params.read(app, id, &allotment) {
                 // The facts may have changed because of the win, for example if it has cost points.
                 Err(problem) if problem.is(ProblemType::NotEligible) && !self.key.is_empty() => {
                     let found = Box::pin(find_win_of_key(app, id, &self.user, self.key));
                     earlier_win = Some(arrival.through(found).await?.ok_or(problem)?);
                     (None, false)
                 }
-                wish => (wish?, allotment.rounds().is_some()),
+                params => (params?, allotment.rounds().is_some()),
             },
         };
         Ok(CheckedClaim {
             texts: [id, &self.user, self.key, self.actor].concat(),
             lengths: [id.len(), self.user.len(), self.key.len()],
-            wish,
+            params,
             has_rounds,
             earlier_win,
             trace: self.trace.map(Box::new),
@@ -246,7 +248,7 @@ async fn find_win_of_key(app: &App, id: &str, user: &str, key: &str) -> Result<O
 /// `POST /v1/campaigns/{id}/claims`, called by the router.
 pub async fn routed(
     caller: Caller,
-    Extension(bell): Extension<Arc<Bell>>,
+    Extension(arrival_waker): Extension<Arc<ArrivalWaker>>,
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
     uri: Uri,
@@ -254,7 +256,7 @@ pub async fn routed(
     Body(body): Body,
 ) -> Result<Response, Problem> {
     let request = ClaimRequest::read(&app, &id, &caller, (&uri, &headers), &body)?;
-    Ok(claim(&app, bell.take_place(), request).await?.response().map(axum::body::Body::new))
+    Ok(claim(&app, arrival_waker.take_place(), request).await?.response().map(axum::body::Body::new))
 }
 
 /// Claims in the order of arrival, and answers with the verdict.
@@ -272,7 +274,7 @@ pub(crate) struct CheckedClaim {
     texts: String,
     /// The lengths of the first three texts.
     lengths: [usize; 3],
-    wish: Option<Box<Wish>>,
+    params: Option<Box<ClaimParams>>,
     has_rounds: bool,
     /// The win that this retry returns, although its facts no longer qualify.
     earlier_win: Option<Rank>,
@@ -286,7 +288,7 @@ impl CheckedClaim {
         let (id, rest) = self.texts.split_at(self.lengths[0]);
         let (user, rest) = rest.split_at(self.lengths[1]);
         let (key, actor) = rest.split_at(self.lengths[2]);
-        (id, Claim { user, key, wish: self.wish.as_deref() }, actor)
+        (id, Claim { user, key, params: self.params.as_deref() }, actor)
     }
 
     /// Waits for the verdict, records the press, and returns the answer.
@@ -359,7 +361,7 @@ fn refused(
     match verdict {
         Verdict::SoldOut => Ok(Reply::SoldOut),
         Verdict::Full(shortage) | Verdict::LimitReached(shortage) => Ok(Reply::Shortage(
-            wishes::shortage_body(partition().state().campaign(id).expect(EXISTS), verdict, shortage),
+            params::shortage_body(partition().state().campaign(id).expect(EXISTS), verdict, shortage),
         )),
         Verdict::AlreadyWon { rank } => {
             let win = decided_win(partition(), id, rank);
@@ -389,7 +391,7 @@ fn refused(
 fn waiting(app: &App, id: &str, user: &str, position: u64) -> Vec<u8> {
     let state = app.flow.partition(id).state();
     let campaign = state.campaign(id);
-    let wish = campaign.and_then(|campaign| campaign.awaited_wish(user));
+    let params = campaign.and_then(|campaign| campaign.awaited_params(user));
     // A user who pressed too late for the draw only waits.
     let draw_entry = campaign.and_then(|campaign| campaign.draw_entry(user));
     let drawing = campaign.filter(|campaign| draw_entry.is_some() && campaign.awaits_draw());
@@ -398,9 +400,9 @@ fn waiting(app: &App, id: &str, user: &str, position: u64) -> Vec<u8> {
         campaign: id.into(),
         user: user.into(),
         position,
-        round: wish.as_ref().and(campaign).map(|campaign| campaign.round()).filter(|round| *round > 0),
-        choice: wish.as_ref().and_then(|wish| values_of(&wish.choice)),
-        quantity: wish.map(|wish| wish.quantity),
+        round: params.as_ref().and(campaign).map(|campaign| campaign.round()).filter(|round| *round > 0),
+        choice: params.as_ref().and_then(|params| values_of(&params.choice)),
+        quantity: params.map(|params| params.quantity),
         draw: drawing.and_then(|campaign| draw::shown(campaign, campaign.draw_number())),
         draw_entry,
     })

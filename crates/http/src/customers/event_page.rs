@@ -36,7 +36,7 @@ use crate::{
     caller::{port::Port, user::UserSource},
     view::{self, draw, last_win_at},
     wire::{
-        bell::Bell,
+        arrival_waker::ArrivalWaker,
         extract::{Path, Query},
         problem::Problem,
         response::{PERSONAL, cacheable_json},
@@ -88,7 +88,7 @@ fn status_of(campaign: &Campaign, now: Timestamp, users: Users) -> CampaignStatu
             .then(|| spec.max_redemptions.saturating_sub(campaign.redeemed())),
         pace_per_minute: spec.pace_per_minute,
         admitted: campaign.is_paced().then(|| campaign.admitted()),
-        waitlist: campaign.has_waitlist_room(),
+        waitlist: campaign.has_waitlist_capacity(),
         users,
         needs_choice: spec.allotment.choices().next().map(|_| true),
         round,
@@ -166,7 +166,7 @@ fn give_demo_user(headers: &mut HeaderMap) {
 /// `POST /e/{id}`: a press in a browser without scripts. The answer is a page.
 pub async fn press(
     Extension(port): Extension<Port>,
-    Extension(bell): Extension<Arc<Bell>>,
+    Extension(arrival_waker): Extension<Arc<ArrivalWaker>>,
     State(app): State<Arc<App>>,
     Path(id): Path<String>,
     Query(options): Query<Options>,
@@ -181,7 +181,7 @@ pub async fn press(
     }
     // Checked here and not by the table of routes, so that people do not get a refusal in JSON.
     let reply = async {
-        let mut arrival = bell.take_place();
+        let mut arrival = arrival_waker.take_place();
         let caller = arrival.through(app.admit_to(&id, port.restrict(claims::ACCESS), &headers)).await?;
         claim(&app, arrival, ClaimRequest::read(&app, &id, &caller, (&Uri::default(), &headers), b"{}")?)
             .await

@@ -35,7 +35,7 @@ impl Presses {
     pub(crate) fn record(
         &self,
         partition: &Partition,
-        (id, Claim { user, wish, .. }): (&str, Claim<'_>),
+        (id, Claim { user, params, .. }): (&str, Claim<'_>),
         arrived_us: i64,
         outcome: &ClaimOutcome,
         has_rounds: bool,
@@ -63,7 +63,7 @@ impl Presses {
             _ => None,
         };
         let answer = PressAnswer { verdict: verdict.name(), rank, limit_of_others, full_limit };
-        self.recorder.record(id, (user, wish.map(|wish| &wish.choice)), arrived_us, answer);
+        self.recorder.record(id, (user, params.map(|params| &params.choice)), arrived_us, answer);
     }
 
     /// Counts of a campaign. `None` if it opened before this process, which does not know the earlier presses.

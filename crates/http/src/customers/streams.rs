@@ -43,7 +43,7 @@ const SHARED: Duration = Duration::from_millis(100);
 pub struct Streams {
     limit: usize,
     /// Has a permit for each further stream.
-    room: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     /// The campaigns that somebody watches.
     watched: Mutex<HashMap<Box<str>, Arc<Watched>>>,
 }
@@ -54,11 +54,11 @@ type Watched = [Mutex<Option<(Instant, Arc<str>)>>; 2];
 impl Streams {
     /// `limit` is the largest number of open streams.
     pub(crate) fn new(limit: usize) -> Streams {
-        Streams { limit, room: Arc::new(Semaphore::new(limit)), watched: Mutex::default() }
+        Streams { limit, permits: Arc::new(Semaphore::new(limit)), watched: Mutex::default() }
     }
 
     fn interval(&self) -> Duration {
-        let open = self.limit.saturating_sub(self.room.available_permits());
+        let open = self.limit.saturating_sub(self.permits.available_permits());
         INTERVAL.max(INTERVAL_OF_ALL * open as u32)
     }
 
@@ -82,7 +82,7 @@ pub async fn events(
     if app.flow.partition(&id).state().campaign(&id).is_none() {
         return Err(Problem::unknown_campaign(&id));
     }
-    let permit = app.streams.room.clone().try_acquire_owned().map_err(|_| {
+    let permit = app.streams.permits.clone().try_acquire_owned().map_err(|_| {
         Problem::new(ProblemType::TooManyStreams)
             .detail("read the campaign with GET instead, or try again later")
     })?;
@@ -155,9 +155,9 @@ mod tests {
     #[test]
     fn many_streams_get_events_less_often() {
         let streams = Streams::new(20_000);
-        let few = streams.room.clone().try_acquire_many_owned(1_000).unwrap();
+        let few = streams.permits.clone().try_acquire_many_owned(1_000).unwrap();
         assert_eq!(streams.interval(), INTERVAL);
-        let many = streams.room.clone().try_acquire_many_owned(9_000).unwrap();
+        let many = streams.permits.clone().try_acquire_many_owned(9_000).unwrap();
         assert_eq!(streams.interval(), Duration::from_secs(1));
         drop((few, many));
         assert_eq!(streams.interval(), INTERVAL);

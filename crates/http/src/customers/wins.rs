@@ -22,7 +22,7 @@ use crate::{
     caller::access::Caller,
     view::{WinView, check_not_replaced},
     wire::{
-        extract::{Body, Path, parse, request_key},
+        extract::{Body, Path, idempotency_key, parse},
         problem::{Problem, ProblemType},
         response::json_response,
         text::order_of,
@@ -89,7 +89,7 @@ pub async fn confirm(
 ) -> Result<Response, Problem> {
     let user = caller.user_in(&app, &id, &user)?;
     let request: Confirm = if body.is_empty() { Confirm::default() } else { parse(&body)? };
-    let (rank, key) = (checked_rank(&app, &id, &user, request.rank, &body)?, request_key(&headers)?);
+    let (rank, key) = (checked_rank(&app, &id, &user, request.rank, &body)?, idempotency_key(&headers)?);
     let order = request.order.map(order_of).transpose()?.unwrap_or_default();
     let partition = app.flow.partition(&id);
     let service_confirms = {
@@ -135,7 +135,8 @@ pub async fn extend(
             Problem::invalid(format!("hold_seconds must be 1 to {HOLD_SECONDS}")).field("hold_seconds")
         );
     }
-    let command = Command::Extend { user: user.into(), rank, seconds, key: request_key(&headers)?.into() };
+    let command =
+        Command::Extend { user: user.into(), rank, seconds, key: idempotency_key(&headers)?.into() };
     match app.send(&id, &command, &caller.key, None).await?.0 {
         verdict @ (Verdict::Extended { rank } | Verdict::Confirmed { rank }) => {
             promise(&app, &caller, &id, rank, verdict)
@@ -154,7 +155,7 @@ pub async fn cancel(
 ) -> Result<Response, Problem> {
     let user = caller.user_in(&app, &id, &user)?;
     let named = if body.is_empty() { None } else { parse::<WhichWin>(&body)?.rank };
-    let (requested, key) = (checked_rank(&app, &id, &user, named, &body)?, request_key(&headers)?);
+    let (requested, key) = (checked_rank(&app, &id, &user, named, &body)?, idempotency_key(&headers)?);
     let partition = app.flow.partition(&id);
     let rank = {
         let state = partition.state();

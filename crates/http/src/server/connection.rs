@@ -10,7 +10,7 @@ use hyper::{Method, Request, Response, body::Body as _, header::HeaderValue};
 use tower::ServiceExt;
 
 use super::{
-    room::Seat,
+    limiter::ConnectionSlot,
     short_path::{ShortPath, claim_path},
     tls::Tls,
 };
@@ -18,7 +18,7 @@ use crate::{
     App,
     caller::{origin::let_read, port::Port},
     customers::claims::{self, CheckedClaim, ClaimRequest, Reply},
-    wire::{bell::Bell, extract::Peer, problem::Problem},
+    wire::{arrival_waker::ArrivalWaker, extract::Peer, problem::Problem},
 };
 
 /// What all connections of a port share.
@@ -32,9 +32,9 @@ pub(super) struct Site {
 /// What all requests of a connection share.
 pub(super) struct Connection {
     pub(super) site: Arc<Site>,
-    pub(super) seat: Seat,
+    pub(super) slot: ConnectionSlot,
     pub(super) peer: Peer,
-    pub(super) bell: Arc<Bell>,
+    pub(super) arrival_waker: Arc<ArrivalWaker>,
     /// Whether it is beyond the limit, and has a single request.
     pub(super) is_probe: bool,
 }
@@ -53,11 +53,11 @@ impl Connection {
         if !short.read_request().await {
             return Ok(Next::Hyper(None));
         }
-        self.seat.set_busy();
+        self.slot.set_busy();
         let request = short.request();
         let (status, body, answered);
         if claim_path(request).is_some() {
-            let mut arrival = self.bell.take_place();
+            let mut arrival = self.arrival_waker.take_place();
             let (app, arrived) = (&self.site.app, arrival.at);
             let (page, checked) = match app.check_origin(request) {
                 Ok(page) => (page, self.check_claim(&mut arrival, request).await),
@@ -86,13 +86,13 @@ impl Connection {
             short.release_request();
             (status, *short.response_headers(), answered) = (head.status, head.headers, Instant::now());
         }
-        self.seat.set_idle(answered);
-        let is_last = self.is_probe || self.seat.is_last_response() || short.is_last();
+        self.slot.set_idle(answered);
+        let is_last = self.is_probe || self.slot.is_last_response() || short.is_last();
         tokio::select! {
             biased;
             sent = short.send(status, &body, is_last) => sent?,
             // The client does not read its answers.
-            () = self.seat.cut_off() => return Ok(Next::Close),
+            () = self.slot.cut_off() => return Ok(Next::Close),
         }
         Ok(if is_last { Next::Close } else { Next::Request })
     }
@@ -114,10 +114,10 @@ impl Connection {
     pub(super) async fn route(&self, mut request: Request<Body>) -> Response<Body> {
         let Site { app, routes, port, tls } = &*self.site;
         let _muted = if can_be_press(&request) {
-            request.extensions_mut().insert(self.bell.clone());
+            request.extensions_mut().insert(self.arrival_waker.clone());
             None
         } else {
-            Some(self.bell.mute())
+            Some(self.arrival_waker.mute())
         };
         let page = match app.check_page(&request) {
             Ok(page) => page,

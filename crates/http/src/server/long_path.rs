@@ -32,7 +32,7 @@ use crate::{
     caller::origin::let_read,
     customers::claims::{self, ClaimRequest, Reply},
     wire::{
-        bell::{Bell, Muted},
+        arrival_waker::{ArrivalWaker, Muted},
         problem::Problem,
         response::PERSONAL,
     },
@@ -70,11 +70,11 @@ pub(super) async fn serve(
     tokio::select! {
         biased;
         // The connection has ended. An error concerns the client only.
-        _ = poll_fn(|context| driver.poll(hyper.as_mut(), &connection.bell, context)) => return,
-        () = connection.seat.ended() => hyper.as_mut().graceful_shutdown(),
+        _ = poll_fn(|context| driver.poll(hyper.as_mut(), &connection.arrival_waker, context)) => return,
+        () = connection.slot.ended() => hyper.as_mut().graceful_shutdown(),
     }
     let mut is_over =
-        |context: &mut Context<'_>| hyper.as_mut().poll(context).is_ready() || connection.seat.is_cut_off();
+        |context: &mut Context<'_>| hyper.as_mut().poll(context).is_ready() || connection.slot.is_cut_off();
     poll_fn(|context| if is_over(context) { Poll::Ready(()) } else { Poll::Pending }).await;
 }
 
@@ -91,7 +91,7 @@ impl Driver {
     fn poll<F: Future>(
         self: &Arc<Driver>,
         mut hyper: Pin<&mut F>,
-        bell: &Bell,
+        arrival_waker: &ArrivalWaker,
         context: &Context<'_>,
     ) -> Poll<F::Output> {
         self.task.register(context.waker());
@@ -99,7 +99,10 @@ impl Driver {
         for _ in 0..MAX_POLLS {
             self.is_woken.store(false, Ordering::Relaxed);
             let polled = hyper.as_mut().poll(&mut Context::from_waker(&waker));
-            if polled.is_ready() || !self.is_woken.load(Ordering::Relaxed) || bell.arrived().is_none() {
+            if polled.is_ready()
+                || !self.is_woken.load(Ordering::Relaxed)
+                || arrival_waker.arrived().is_none()
+            {
                 return polled;
             }
         }
@@ -123,7 +126,7 @@ async fn answer(connection: &Connection, request: Request<Incoming>) -> Response
         Ok(page) => page,
         Err(problem) => return problem.response().map(Body::new),
     };
-    let arrived = connection.bell.arrived().unwrap_or_else(Instant::now);
+    let arrived = connection.arrival_waker.arrived().unwrap_or_else(Instant::now);
     let mut response = claim(connection, request).await.unwrap_or_else(Reply::Problem).response();
     app.answer_times.record(arrived, Instant::now());
     page.inspect(|origin| let_read(response.headers_mut(), origin));
@@ -131,7 +134,7 @@ async fn answer(connection: &Connection, request: Request<Incoming>) -> Response
 }
 
 async fn claim(connection: &Connection, request: Request<Incoming>) -> Result<Reply, Problem> {
-    let Connection { site, bell, .. } = connection;
+    let Connection { site, arrival_waker, .. } = connection;
     let (app, (parts, body)) = (&site.app, request.into_parts());
     let head = Request::from_parts(parts, ());
     let id = claim_path(&head).expect("the caller checked the path");
@@ -146,7 +149,7 @@ async fn claim(connection: &Connection, request: Request<Incoming>) -> Result<Re
         Ok(Ok(body)) => {
             let body = body.to_bytes();
             let request = ClaimRequest::read(app, id, &caller, (head.uri(), head.headers()), &body)?;
-            claims::claim(app, bell.take_place(), request).await
+            claims::claim(app, arrival_waker.take_place(), request).await
         }
         Ok(Err(error)) if error.is::<LengthLimitError>() => Err(Problem::body_too_large(BODY_BYTES)),
         Ok(Err(error)) => Err(Problem::body_unreadable(error)),
@@ -160,12 +163,12 @@ fn finish(mut response: Response<Body>, busy: Busy) -> Response<Body> {
         .headers_mut()
         .entry(header::CACHE_CONTROL)
         .or_insert(const { HeaderValue::from_static(PERSONAL) });
-    if busy.0.seat.is_last_response() {
+    if busy.0.slot.is_last_response() {
         response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
     }
     let is_stream = response.body().size_hint().exact().is_none();
     if is_stream {
-        response.map(|body| Body::new(Stream { body, _muted: busy.0.bell.mute(), _busy: busy }))
+        response.map(|body| Body::new(Stream { body, _muted: busy.0.arrival_waker.mute(), _busy: busy }))
     } else {
         response
     }
@@ -176,14 +179,14 @@ struct Busy(Arc<Connection>);
 
 impl Busy {
     fn new(connection: &Arc<Connection>) -> Busy {
-        connection.seat.set_busy();
+        connection.slot.set_busy();
         Busy(connection.clone())
     }
 }
 
 impl Drop for Busy {
     fn drop(&mut self) {
-        self.0.seat.set_idle(Instant::now());
+        self.0.slot.set_idle(Instant::now());
     }
 }
 

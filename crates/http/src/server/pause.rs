@@ -23,9 +23,9 @@ const HEALTH: &[u8] = b"GET /healthz";
 pub fn serve_pause(listener: TcpListener, tls: Option<Tls>, reason: &'static str) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         sleep(SHORT_PAUSE).await;
-        let room = Arc::new(Semaphore::new(CONNECTIONS));
+        let limiter = Arc::new(Semaphore::new(CONNECTIONS));
         while let (Ok(permit), Ok((stream, _))) =
-            (room.clone().acquire_owned().await, listener.accept().await)
+            (limiter.clone().acquire_owned().await, listener.accept().await)
         {
             let tls = tls.clone();
             tokio::spawn(async move {

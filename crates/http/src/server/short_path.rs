@@ -22,7 +22,7 @@ use hyper::{
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use super::tls::Stream;
-use crate::wire::{bell::Watched, response::PERSONAL};
+use crate::wire::{arrival_waker::Watched, response::PERSONAL};
 
 /// Largest plain request, in bytes. Browsers send about 1 KB with a token, and the shop's cookies.
 const MAX_BYTES: usize = 8 * 1024;

@@ -4,7 +4,7 @@ use std::{net::IpAddr, time::Duration};
 
 use axum::extract::FromRequestParts;
 use bytes::Bytes;
-use dibs_model::RequestKey;
+use dibs_model::IdempotencyKey;
 use dibs_trace::Trace;
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::{HeaderMap, header, http::request::Parts};
@@ -75,12 +75,12 @@ pub async fn read_body(body: axum::body::Body, bytes: usize, within: Duration) -
 }
 
 /// The `Idempotency-Key` header; empty without one. The IETF draft writes it in quotes.
-pub fn request_key(headers: &HeaderMap) -> Result<&str, Problem> {
+pub fn idempotency_key(headers: &HeaderMap) -> Result<&str, Problem> {
     let Some(value) = headers.get(&IDEMPOTENCY_KEY) else { return Ok("") };
     let key = std::str::from_utf8(value.as_bytes());
     let key = key.map_err(|_| Problem::invalid("the Idempotency-Key is not UTF-8"))?;
     let key = key.strip_prefix('"').and_then(|key| key.strip_suffix('"')).unwrap_or(key);
-    RequestKey::check(key).map_err(Problem::invalid)?;
+    IdempotencyKey::check(key).map_err(Problem::invalid)?;
     Ok(key)
 }
 

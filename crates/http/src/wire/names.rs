@@ -17,7 +17,7 @@ use hyper::{
 use serde_json::{Value, value::RawValue};
 
 use super::{
-    extract::{parse, request_key},
+    extract::{idempotency_key, parse},
     members::Members,
     problem::Problem,
     response::add_member,
@@ -30,7 +30,7 @@ pub const OPENAPI: &str = include_str!("../openapi.json");
 /// The name that asks for a trial.
 pub const DRY_RUN: &str = "dry_run";
 /// Most foreign names of a request.
-const FOREIGN_NAMES: usize = 100;
+const MAX_UNKNOWN_NAMES: usize = 100;
 
 static PREFER: HeaderName = HeaderName::from_static("prefer");
 static DOCUMENT: LazyLock<Document> = LazyLock::new(Document::read);
@@ -138,7 +138,7 @@ impl Names {
         if body.is_some() && !self.takes_if_match && headers.contains_key(header::IF_MATCH) {
             return Err(refusal("If-Match", "this route has no revision to compare"));
         }
-        if asks_for_trial(headers) {
+        if has_dry_run_header(headers) {
             return Err(refusal(DRY_RUN, "it belongs in the query, and not in a header"));
         }
         if is_strict(headers) && has_ignored_key(headers) {
@@ -246,8 +246,8 @@ impl Names {
                 Err(refusal(&name, "it belongs in the body"))
             }
             Some(_) => Err(refusal(&name, "this route does not take it, and it would be ignored")),
-            None if checked.ignored.len() == FOREIGN_NAMES => Err(Problem::invalid(format!(
-                "the request has more than {FOREIGN_NAMES} names that Dibs does not know"
+            None if checked.ignored.len() == MAX_UNKNOWN_NAMES => Err(Problem::invalid(format!(
+                "the request has more than {MAX_UNKNOWN_NAMES} names that Dibs does not know"
             ))),
             None => {
                 checked.ignored.push(name);
@@ -282,16 +282,16 @@ impl Checked {
 
 /// True if [`Names::check`] may refuse a request for one of these headers.
 pub(crate) fn has_checked_header(headers: &HeaderMap) -> bool {
-    headers.contains_key(header::IF_MATCH) || asks_for_trial(headers) || headers.contains_key(&PREFER)
+    headers.contains_key(header::IF_MATCH) || has_dry_run_header(headers) || headers.contains_key(&PREFER)
 }
 
 /// Whether a request seems to have a request key, and has none.
 fn has_ignored_key(headers: &HeaderMap) -> bool {
     headers.keys().any(|name| name.as_str().contains("idempoten"))
-        && request_key(headers).is_ok_and(str::is_empty)
+        && idempotency_key(headers).is_ok_and(str::is_empty)
 }
 
-fn asks_for_trial(headers: &HeaderMap) -> bool {
+fn has_dry_run_header(headers: &HeaderMap) -> bool {
     static NAMES: [HeaderName; 2] =
         [HeaderName::from_static("dry-run"), HeaderName::from_static("x-dry-run")];
     NAMES.iter().any(|name| headers.contains_key(name))

@@ -15,7 +15,7 @@ use super::{
 
 /// The settings of a shop's coupon table. docs/ledger.md describes the form that it deserializes from.
 #[derive(Clone, Debug, Deserialize)]
-#[serde(try_from = "Given")]
+#[serde(try_from = "RawSettings")]
 pub struct CouponTable {
     /// The table in the shop's database.
     pub table: Table,
@@ -39,7 +39,7 @@ pub struct CouponTable {
 
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-struct Given {
+struct RawSettings {
     table: String,
     key: Vec<String>,
     time_zone: Option<String>,
@@ -123,10 +123,10 @@ impl CouponTable {
     }
 }
 
-impl TryFrom<Given> for CouponTable {
+impl TryFrom<RawSettings> for CouponTable {
     type Error = String;
 
-    fn try_from(mut given: Given) -> Result<CouponTable, String> {
+    fn try_from(mut given: RawSettings) -> Result<CouponTable, String> {
         let text = serde_json::to_vec(&given).expect("the settings were read from such a form");
         // 0 means that there is no table.
         let fingerprint = XxHash3_64::oneshot(&text).cast_signed() | 1;

@@ -10,7 +10,7 @@ use crate::{
     priority::lower_thread_priority,
 };
 
-/// Number of jobs that can wait. Further callers wait until the queue has room.
+/// Number of jobs that can wait. Further callers wait until the queue has capacity.
 const QUEUE: usize = 64;
 
 /// Opens the database. After an error, the next job calls it again.

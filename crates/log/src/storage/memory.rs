@@ -497,7 +497,7 @@ impl File for MemoryFile {
     }
 
     fn write_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
-        let (room, torn) = {
+        let (free_bytes, torn) = {
             let mut inner = self.storage.inner();
             let torn = inner.random.below(bytes.len() as u64 + 1) as usize;
             (inner.capacity.map(|c| c.saturating_sub(inner.used())), torn)
@@ -505,8 +505,9 @@ impl File for MemoryFile {
         let write = |node: &mut Node, bytes: &[u8]| {
             let Node::File { now, dirty, len_dirty, .. } = node else { return true };
             let from = position as usize;
-            let room = room.map_or(usize::MAX, |room| now.len().saturating_add(room as usize));
-            let end = (from + bytes.len()).min(room.max(now.len()));
+            let free_bytes =
+                free_bytes.map_or(usize::MAX, |free_bytes| now.len().saturating_add(free_bytes as usize));
+            let end = (from + bytes.len()).min(free_bytes.max(now.len()));
             if end > from {
                 if end > now.len() {
                     *len_dirty = true;

@@ -5,7 +5,7 @@
 use alloc::boxed::Box;
 
 use super::Command;
-use crate::{Keys, Wish, limits};
+use crate::{ClaimParams, Keys, limits};
 
 pub(super) fn decode_claim(value: &[u8]) -> Option<Command<'_>> {
     let rest =
@@ -17,11 +17,11 @@ pub(super) fn decode_claim(value: &[u8]) -> Option<Command<'_>> {
         Some(()) => json.text().filter(|key| key.is_ascii() && key.len() <= limits::REQUEST_KEY_BYTES)?,
         None => "",
     };
-    let wish = match json.skip(r#","claim_wish":{"#) {
-        Some(()) => Some(Box::new(json.wish()?)),
+    let params = match json.skip(r#","claim_wish":{"#) {
+        Some(()) => Some(Box::new(json.params()?)),
         None => None,
     };
-    (json.0 == "}").then(|| Command::Claim { user: user.into(), key: key.into(), wish })
+    (json.0 == "}").then(|| Command::Claim { user: user.into(), key: key.into(), params })
 }
 
 /// The JSON that is not read yet.
@@ -46,8 +46,8 @@ impl<'a> Scanner<'a> {
         self.skip("\"").map(|()| text)
     }
 
-    /// Reads a wish after its opening brace.
-    fn wish(&mut self) -> Option<Wish> {
+    /// Reads claim parameters after their opening brace.
+    fn params(&mut self) -> Option<ClaimParams> {
         let (mut choice, mut facts) = (Keys::new(), Keys::new());
         if self.skip(r#""choice":{"#).is_some() {
             choice = self.keys()?;
@@ -61,7 +61,7 @@ impl<'a> Scanner<'a> {
             facts = self.keys()?;
         }
         self.skip("}")?;
-        Some(Wish { choice, quantity: digits.parse().ok()?, facts })
+        Some(ClaimParams { choice, quantity: digits.parse().ok()?, facts })
     }
 
     /// Reads an object of texts after its opening brace.
@@ -87,32 +87,29 @@ mod tests {
     use super::*;
     use crate::Terms;
 
-    fn wishes(text: &'static str) -> impl Strategy<Value = Wish> {
+    fn any_params(text: &'static str) -> impl Strategy<Value = ClaimParams> {
         let keys = || vec((text, text), 0..4).prop_map(Keys::from_iter);
-        (keys(), prop_oneof![1..20_u32, Just(u32::MAX)], keys()).prop_map(|(choice, quantity, facts)| Wish {
-            choice,
-            quantity,
-            facts,
-        })
+        (keys(), prop_oneof![1..20_u32, Just(u32::MAX)], keys())
+            .prop_map(|(choice, quantity, facts)| ClaimParams { choice, quantity, facts })
     }
 
     proptest! {
         #[test]
-        fn wishes_and_terms_are_written_as_serde_writes_them(
-            wish in wishes("[a가\"\\\\\n\x7f]{0,2}"), round: Option<u32>, round_rank: Option<u32>,
+        fn params_and_terms_are_written_as_serde_writes_them(
+            params in any_params("[a가\"\\\\\n\x7f]{0,2}"), round: Option<u32>, round_rank: Option<u32>,
         ) {
             let (mut json, mut fields) = (Vec::new(), Vec::new());
-            wish.write_json(&mut json);
-            prop_assert_eq!(json, serde_json::to_vec(&wish).unwrap());
-            let terms = Terms { round, round_rank, choice: wish.choice, quantity: wish.quantity, facts: wish.facts };
+            params.write_json(&mut json);
+            prop_assert_eq!(json, serde_json::to_vec(&params).unwrap());
+            let terms = Terms { round, round_rank, choice: params.choice, quantity: params.quantity, facts: params.facts };
             terms.write_fields(&mut fields);
             prop_assert_eq!([b"{", &fields[1..], b"}"].concat(), terms.to_json());
         }
 
         /// A space before the JSON forces the parser.
         #[test]
-        fn the_parser_agrees_after_every_change_of_one_byte(wish in wishes("[ab가]{0,2}"), key in "k?") {
-            let claim = Command::Claim { user: "u".into(), key: key.into(), wish: Some(Box::new(wish)) };
+        fn the_parser_agrees_after_every_change_of_one_byte(params in any_params("[ab가]{0,2}"), key in "k?") {
+            let claim = Command::Claim { user: "u".into(), key: key.into(), params: Some(Box::new(params)) };
             let json = claim.to_json();
             prop_assert_eq!(decode_claim(&json), Some(claim));
             for at in 0..json.len() {

@@ -10,7 +10,7 @@ use serde::{
 
 use super::{Brake, Canceller, Command, CommandKind, LostWin, canonical};
 use crate::{
-    CampaignSpec, Keys, Rank, RequestKey, Rule, Setting, SpecChange, Timestamp, UserId, Wish,
+    CampaignSpec, ClaimParams, IdempotencyKey, Keys, Rank, Rule, Setting, SpecChange, Timestamp, UserId,
     campaign::{SettingValues, Value},
     keys::Text,
     limits,
@@ -54,7 +54,7 @@ struct RawCommand<'a> {
     /// Old logs may have records with a member `signature` of any type, which must stay ignored.
     #[serde(borrow)]
     beacon_signature: Option<Cow<'a, str>>,
-    claim_wish: Option<Box<Wish>>,
+    claim_wish: Option<Box<ClaimParams>>,
     restock_per: Option<Keys>,
 }
 
@@ -136,7 +136,7 @@ impl<'a> RawCommand<'a> {
         };
         Ok(match kind {
             CommandKind::Claim => {
-                Command::Claim { user: self.user()?, key: self.key()?, wish: self.claim_wish }
+                Command::Claim { user: self.user()?, key: self.key()?, params: self.claim_wish }
             }
             CommandKind::Grant => {
                 Command::Grant { user: self.user()?, key: self.key()?, grant: read_again(json)? }
@@ -245,7 +245,7 @@ impl<'a> RawCommand<'a> {
 
     fn key(&self) -> Result<Cow<'a, str>, Malformed> {
         let key = self.key.clone().unwrap_or_default();
-        RequestKey::check(&key).map_err(|e| Malformed::Field(boxed_message(e)))?;
+        IdempotencyKey::check(&key).map_err(|e| Malformed::Field(boxed_message(e)))?;
         Ok(key)
     }
 

@@ -4,7 +4,7 @@ use alloc::{string::ToString, vec::Vec};
 
 use super::{Canceller, Command, CommandKind};
 use crate::{
-    CampaignSpec, Rank, Setting, SpecChange, Wish,
+    CampaignSpec, ClaimParams, Rank, Setting, SpecChange,
     campaign::{Kind, Value},
     json::write_json_string,
 };
@@ -15,7 +15,7 @@ impl Command<'_> {
         let o = ObjectWriter::begin(self.kind().name(), out);
         let o = match self {
             Command::Create(spec) => write_spec(o, spec),
-            Command::Claim { user, key, wish } => return encode_claim(o, user, key, wish.as_deref()),
+            Command::Claim { user, key, params } => return encode_claim(o, user, key, params.as_deref()),
             Command::Grant { user, key, grant } => o.text("user", user).fields_of(grant).key(key),
             Command::Confirm { user, rank, key, order } => o
                 .text("user", user)
@@ -71,9 +71,9 @@ impl Command<'_> {
         o.end();
     }
 
-    /// Like [`Command::encode`] for a claim, without a copy of its wish.
-    pub fn encode_claim(user: &str, key: &str, wish: Option<&Wish>, out: &mut Vec<u8>) {
-        encode_claim(ObjectWriter::begin(CommandKind::Claim.name(), out), user, key, wish);
+    /// Like [`Command::encode`] for a claim, without a copy of its parameters.
+    pub fn encode_claim(user: &str, key: &str, params: Option<&ClaimParams>, out: &mut Vec<u8>) {
+        encode_claim(ObjectWriter::begin(CommandKind::Claim.name(), out), user, key, params);
     }
 
     /// Returns the canonical JSON, see [`Command::encode`].
@@ -84,8 +84,8 @@ impl Command<'_> {
     }
 }
 
-fn encode_claim(o: ObjectWriter<'_>, user: &str, key: &str, wish: Option<&Wish>) {
-    wish.into_iter().fold(o.text("user", user).key(key), ObjectWriter::wish).end();
+fn encode_claim(o: ObjectWriter<'_>, user: &str, key: &str, params: Option<&ClaimParams>) {
+    params.into_iter().fold(o.text("user", user).key(key), ObjectWriter::params).end();
 }
 
 fn write_spec<'o>(o: ObjectWriter<'o>, spec: &CampaignSpec) -> ObjectWriter<'o> {
@@ -169,9 +169,9 @@ impl<'o> ObjectWriter<'o> {
         this
     }
 
-    fn wish(self, wish: &Wish) -> Self {
+    fn params(self, params: &ClaimParams) -> Self {
         let this = self.raw("claim_wish", b"");
-        wish.write_json(this.0);
+        params.write_json(this.0);
         this
     }
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Rank, Wish};
+use crate::{ClaimParams, Rank};
 
 /// What a `grant` issues, and why. Its JSON is a format of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -13,8 +13,8 @@ pub struct Grant {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaces: Option<Rank>,
     /// `None` asks for one unit, without a choice.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub wish: Option<Wish>,
+    #[serde(rename = "wish", default, skip_serializing_if = "Option::is_none")]
+    pub params: Option<ClaimParams>,
     /// Whether the stock and the limits of the choice grow by the units of the coupon. Otherwise it takes free units.
     #[serde(default)]
     pub adds_unit: bool,

@@ -217,7 +217,7 @@ fn the_longest_create_fits_into_a_command() {
 }
 
 #[test]
-fn wishes_and_allotments_have_their_format_and_other_commands_stay_small() {
+fn params_and_allotments_have_their_format_and_other_commands_stay_small() {
     for json in [
         r#"{"type":"claim","user":"u","key":"k","claim_wish":{"choice":{"store":"a"},"quantity":2,"facts":{"device":"d"}}}"#,
         r#"{"type":"restock","units":1,"restock_per":{"store":"a"}}"#,

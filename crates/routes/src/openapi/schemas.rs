@@ -89,13 +89,13 @@ impl Schemas {
                 "$ref": plan.get("$ref"), "readOnly": true,
             });
         }
-        for (name, has_trial) in self.written {
+        for (name, has_dry_run) in self.written {
             let Some(members) = all[&name].get_mut("properties") else { continue };
             members["ignored"] = json!({
                 "description": "Names of the request that Dibs does not know. `Prefer: handling=strict` refuses them.",
                 "type": "array", "items": { "type": "string" }, "readOnly": true,
             });
-            if has_trial {
+            if has_dry_run {
                 members["trial"] = json!({
                     "description": "What the request would do. Only present after `dry_run`, which has changed nothing.",
                     "$ref": trial.get("$ref"), "readOnly": true,

@@ -21,12 +21,12 @@ use super::{
     stores,
 };
 use crate::{
-    Office,
+    RouteState,
     caller::access::Caller,
     usage::WAIT,
     view,
     wire::{
-        extract::{Body, Path, Peer, Query, parse, request_key},
+        extract::{Body, Path, Peer, Query, idempotency_key, parse},
         problem::{Problem, ProblemType},
         response::json_response,
         text::{check_text, order_of},
@@ -38,7 +38,7 @@ use crate::{
 pub(crate) async fn redeem(
     caller: Caller,
     Extension(peer): Extension<Peer>,
-    State(app): State<Arc<Office>>,
+    State(app): State<Arc<RouteState>>,
     Path(code): Path<String>,
     (Query(within), Query(at)): (Query<CouponScope>, Query<AtStore>),
     headers: HeaderMap,
@@ -46,7 +46,7 @@ pub(crate) async fn redeem(
 ) -> Result<Response, Problem> {
     let request: Redeem = parse(&body)?;
     let by = check_text("by", request.by, REDEEMER_BYTES)?.into();
-    let (order, key) = (request.order.map(order_of).transpose()?, request_key(&headers)?);
+    let (order, key) = (request.order.map(order_of).transpose()?, idempotency_key(&headers)?);
     let (id, rank) = find(&app, &caller, peer, &code, &within)?;
     stores::check(&app, &id, rank, &at)?;
     let sender = Some((*caller.key).into());
@@ -89,7 +89,7 @@ pub(crate) async fn redeem(
 /// Keeps a redemption from spending a coupon that the shop's table can spend too. Returns the log's refusal, if that says more.
 ///
 /// A coupon that is no longer unused in the log passes, so that the retry of a logged redemption gets its response.
-async fn check_table(app: &Arc<Office>, id: &CampaignId, rank: Rank) -> Result<Option<Verdict>, Problem> {
+async fn check_table(app: &Arc<RouteState>, id: &CampaignId, rank: Rank) -> Result<Option<Verdict>, Problem> {
     let partition = app.flow.partition(id.as_str());
     let (checkout, refusal) = {
         let state = partition.state();
@@ -170,11 +170,11 @@ pub(crate) async fn unredeem(write: Arc<Write>) -> Result<Plan, Problem> {
         (None, Some(by)) => Command::UnredeemFor { rank, by: by.into(), order: "".into(), key, sender: None },
         (None, None) => Command::Unredeem { rank, key },
     });
-    let step = |is_trial| {
+    let step = |is_dry_run| {
         let (write, id, command, order, by) =
             (write.clone(), id.clone(), command.clone(), order.clone(), by.clone());
         async move {
-            let refusal = if is_trial {
+            let refusal = if is_dry_run {
                 write.foresee(id.as_str(), &command)?
             } else {
                 write.send(id.as_str(), &command).await?
@@ -194,7 +194,7 @@ pub(crate) async fn unredeem(write: Arc<Write>) -> Result<Plan, Problem> {
                 &write.caller,
                 &id,
                 rank,
-                Some(verdict).filter(|_| !is_trial || refusal.is_some()),
+                Some(verdict).filter(|_| !is_dry_run || refusal.is_some()),
             ));
             Ok(answer.changed(refusal.is_none() && write.has_appended()))
         }
@@ -285,14 +285,18 @@ fn is_being_replaced(campaign: &Campaign, rank: Rank) -> bool {
 }
 
 /// Whether the shop's table would refuse to withdraw a coupon.
-pub(crate) async fn is_kept_by_shop(app: &Arc<Office>, id: &CampaignId, rank: Rank) -> Result<bool, Problem> {
+pub(crate) async fn is_kept_by_shop(
+    app: &Arc<RouteState>,
+    id: &CampaignId,
+    rank: Rank,
+) -> Result<bool, Problem> {
     let is_checkout_in_shop = app.flow.partition(id.as_str()).state().is_checkout_in_shop();
     let coupon = written_row(app, id.as_str(), rank).filter(|_| is_checkout_in_shop);
     Ok(read_row(app, coupon).await?.is_kept)
 }
 
 /// A coupon, if the ledger has it.
-pub(crate) fn written_row(app: &Office, id: &str, rank: Rank) -> Option<Coupon> {
+pub(crate) fn written_row(app: &RouteState, id: &str, rank: Rank) -> Option<Coupon> {
     let partition = app.flow.partition(id);
     let coupon = {
         let state = partition.state();
@@ -304,7 +308,7 @@ pub(crate) fn written_row(app: &Office, id: &str, rank: Rank) -> Option<Coupon> 
 }
 
 /// What the shop's table says about a result of [`written_row`].
-pub(crate) async fn read_row(app: &Arc<Office>, coupon: Option<Coupon>) -> Result<Reading, Problem> {
+pub(crate) async fn read_row(app: &Arc<RouteState>, coupon: Option<Coupon>) -> Result<Reading, Problem> {
     let readings = app.try_read_uses(&[coupon]).await;
     Ok(readings.map_err(|why| Problem::new(ProblemType::LedgerUnavailable).detail(why))?[0])
 }

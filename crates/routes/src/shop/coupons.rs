@@ -18,7 +18,7 @@ use metrics::counter;
 
 use super::{guesses::Client, stores};
 use crate::{
-    Office,
+    RouteState,
     caller::access::Caller,
     view::{self, WinView},
     wire::{
@@ -43,7 +43,7 @@ pub(super) fn refuse_misspelt<'a>(
 
 /// The win that a code belongs to. Limits only lookups of codes that do not exist.
 pub(crate) fn find(
-    app: &Office,
+    app: &RouteState,
     caller: &Caller,
     peer: Peer,
     code: &str,
@@ -79,7 +79,11 @@ pub(crate) fn find(
 }
 
 /// Finds a code in the campaigns. No table is needed, because the code contains the rank.
-pub(crate) fn look_up(app: &Office, code: &str, within: &CouponScope) -> Result<(CampaignId, Rank), Problem> {
+pub(crate) fn look_up(
+    app: &RouteState,
+    code: &str,
+    within: &CouponScope,
+) -> Result<(CampaignId, Rank), Problem> {
     // Scanners add a line end.
     let code = code.trim();
     let is_meant = |campaign: &Campaign, rank: Rank| {
@@ -115,7 +119,7 @@ pub(crate) fn look_up(app: &Office, code: &str, within: &CouponScope) -> Result<
 }
 
 /// The view of a win, and its coupon if the shop's table decides whether it is used.
-fn staff_view(app: &Office, caller: &Caller, id: &CampaignId, rank: Rank) -> (WinView, Option<Coupon>) {
+fn staff_view(app: &RouteState, caller: &Caller, id: &CampaignId, rank: Rank) -> (WinView, Option<Coupon>) {
     let state = app.flow.partition(id.as_str()).state();
     let campaign = state.campaign(id.as_str()).expect("a found campaign exists");
     let win = campaign.win_by_rank(rank).expect("a found win exists");
@@ -128,7 +132,7 @@ fn staff_view(app: &Office, caller: &Caller, id: &CampaignId, rank: Rank) -> (Wi
 
 /// A win as the log has it.
 pub(super) fn shown(
-    app: &Office,
+    app: &RouteState,
     caller: &Caller,
     id: &CampaignId,
     rank: Rank,
@@ -141,7 +145,7 @@ pub(super) fn shown(
 pub(crate) async fn show(
     caller: Caller,
     Extension(peer): Extension<Peer>,
-    State(app): State<Arc<Office>>,
+    State(app): State<Arc<RouteState>>,
     Path(code): Path<String>,
     Query(within): Query<CouponScope>,
     Query(at): Query<AtStore>,
@@ -158,7 +162,7 @@ pub(crate) type PageOfUser = Page<String, 0>;
 /// `GET /v1/users/{user}/coupons`: the user's coupons and reservations in all campaigns.
 pub(crate) async fn of_user(
     caller: Caller,
-    State(app): State<Arc<Office>>,
+    State(app): State<Arc<RouteState>>,
     Path(user): Path<String>,
     Query(page): Query<PageOfUser>,
 ) -> Result<Json<Coupons>, Problem> {
@@ -212,7 +216,7 @@ pub(crate) type PageOfCampaign = Page<Rank, 100>;
 
 /// `GET /v1/campaigns/{id}/coupons`: a page of all coupons, in the order of their ranks.
 pub(crate) async fn of_campaign(
-    State(app): State<Arc<Office>>,
+    State(app): State<Arc<RouteState>>,
     Path(id): Path<String>,
     Query(page): Query<PageOfCampaign>,
 ) -> Result<Json<CouponPage>, Problem> {

@@ -10,22 +10,22 @@ use serde_json::Value;
 
 use super::saga_view::{json_of, summary};
 use crate::{
-    Office,
+    RouteState,
     wire::{
-        extract::{Body, Path, parse, request_key},
+        extract::{Body, Path, idempotency_key, parse},
         problem::{Problem, ProblemType},
     },
 };
 
 /// `POST /v1/sagas/{saga}`: starts one.
 pub(crate) async fn start(
-    State(app): State<Arc<Office>>,
+    State(app): State<Arc<RouteState>>,
     Path(name): Path<String>,
     headers: HeaderMap,
     Body(body): Body,
 ) -> Result<(StatusCode, Json<Saga>), Problem> {
     let input: serde_json::Map<String, Value> = parse(&body)?;
-    let key = match request_key(&headers)? {
+    let key = match idempotency_key(&headers)? {
         "" => {
             let mut random = [0; 16];
             ring::rand::SecureRandom::fill(&ring::rand::SystemRandom::new(), &mut random)
@@ -44,7 +44,7 @@ pub(crate) async fn start(
     Ok((status, Json(summary(&started.summary))))
 }
 
-pub(crate) fn sagas(app: &Office) -> Result<&Sagas, Problem> {
+pub(crate) fn sagas(app: &RouteState) -> Result<&Sagas, Problem> {
     app.host
         .sagas
         .as_ref()

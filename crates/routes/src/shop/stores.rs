@@ -5,7 +5,7 @@ use dibs_console::{Language, Offer};
 use dibs_model::{Allotment, CampaignId, Keys, Rank, limits::REDEEMER_BYTES};
 
 use crate::{
-    Office,
+    RouteState,
     wire::{
         problem::{Problem, ProblemType},
         text::check_text,
@@ -16,7 +16,7 @@ use crate::{
 const STORE_CHOICES: [&str; 6] = ["store", "shop", "branch", "매장", "지점", "점포"];
 
 /// Refuses a coupon that is for another store. A coupon that no store can redeem passes, so that the caller gets that reason.
-pub(super) fn check(app: &Office, id: &CampaignId, rank: Rank, at: &AtStore) -> Result<(), Problem> {
+pub(super) fn check(app: &RouteState, id: &CampaignId, rank: Rank, at: &AtStore) -> Result<(), Problem> {
     at.redeeming_store.clone().map(|here| check_text("redeeming_store", here, REDEEMER_BYTES)).transpose()?;
     let is_usable = {
         let state = app.flow.partition(id.as_str()).state();
@@ -28,7 +28,7 @@ pub(super) fn check(app: &Office, id: &CampaignId, rank: Rank, at: &AtStore) -> 
 }
 
 /// Like [`check`], whatever the state of the coupon.
-pub(super) fn check_any(app: &Office, id: &CampaignId, rank: Rank, at: &AtStore) -> Result<(), Problem> {
+pub(super) fn check_any(app: &RouteState, id: &CampaignId, rank: Rank, at: &AtStore) -> Result<(), Problem> {
     let chosen = app.flow.partition(id.as_str()).state().campaign(id.as_str()).and_then(|campaign| {
         Some((campaign.terms(&campaign.win_by_rank(rank)?)?.choice, campaign.spec().allotment.clone()))
     });

@@ -14,7 +14,7 @@ use hyper::StatusCode;
 use serde_json::Value;
 
 use crate::{
-    Office,
+    RouteState,
     caller::access::ADMIN_KEY,
     wire::{
         extract::Query,
@@ -60,7 +60,7 @@ pub(crate) type PageOfKeys = Page<String, 0>;
 
 /// `GET /v1/api-keys`
 pub(crate) async fn list(
-    State(app): State<Arc<Office>>,
+    State(app): State<Arc<RouteState>>,
     Query(page): Query<PageOfKeys>,
 ) -> Result<Json<ApiKeys>, Problem> {
     let configured = app.admin_key().map(|_| api::ApiKey {

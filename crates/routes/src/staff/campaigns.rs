@@ -19,7 +19,7 @@ use super::{
     take_over::{check_ledger_is_compared, wins_may_be_missing},
 };
 use crate::{
-    Office,
+    RouteState,
     view::{self, Detail, shown, with_note},
     wire::{
         extract::{Path, Query},
@@ -32,7 +32,7 @@ pub(crate) type PageOfCampaigns = Page<String, 50>;
 
 /// `GET /v1/campaigns`
 pub(crate) async fn list(
-    State(app): State<Arc<Office>>,
+    State(app): State<Arc<RouteState>>,
     headers: HeaderMap,
     Query(filter): Query<CampaignFilter>,
     Query(page): Query<PageOfCampaigns>,
@@ -72,7 +72,7 @@ pub(crate) async fn list(
 
 /// `GET /v1/campaigns/{id}`
 pub(crate) async fn show(
-    State(app): State<Arc<Office>>,
+    State(app): State<Arc<RouteState>>,
     headers: HeaderMap,
     Path(id): Path<String>,
     Query(OfRound { round }): Query<OfRound>,

@@ -18,7 +18,7 @@ use dibs_model::{CampaignSpec, CodeSource, Timestamp, UnusedCoupons};
 
 use super::{codes, intake, ledger::Ping, ops::failure, outline};
 use crate::{
-    Office,
+    RouteState,
     caller::user::UserSource,
     view,
     wire::{extract::Path, problem::Problem},
@@ -296,7 +296,7 @@ impl Finding {
 
 /// `GET /v1/campaigns/{id}/checks`
 pub(crate) async fn show(
-    State(app): State<Arc<Office>>,
+    State(app): State<Arc<RouteState>>,
     Path(id): Path<String>,
 ) -> Result<Json<CampaignChecks>, Problem> {
     let (phase, opens_at, codes_needed, log_time, largest, spec, will_draw) = {
@@ -358,7 +358,7 @@ pub(crate) async fn show(
     }))
 }
 
-fn withheld(app: &Office, id: &str) -> Option<Finding> {
+fn withheld(app: &RouteState, id: &str) -> Option<Finding> {
     let state = app.flow.partition(id).state();
     let campaign = state.campaign(id)?;
     let units = campaign.withheld();
@@ -366,7 +366,7 @@ fn withheld(app: &Office, id: &str) -> Option<Finding> {
 }
 
 /// Whether each coupon gets a row, in a table whose columns fit.
-fn rows(app: &Office, id: &str, spec: &CampaignSpec) -> Finding {
+fn rows(app: &RouteState, id: &str, spec: &CampaignSpec) -> Finding {
     let Some(table) = app.host.table_of(spec) else { return Finding::TableWarning(NO_DATA.into()) };
     if table.lacks_data(&spec.data) {
         return Finding::CouponTable(Err(DATA_MISSING.into()));
@@ -400,7 +400,7 @@ fn left_to_customers(spec: &CampaignSpec) -> [Option<Finding>; 2] {
 }
 
 /// Follows the link that customers get.
-async fn link(app: &Office, id: &str) -> Vec<Finding> {
+async fn link(app: &RouteState, id: &str) -> Vec<Finding> {
     let offer = app.offer(id);
     if app.is_backend_only() || offer.url.is_none() && app.flow.settings().page(id).1.is_none() {
         return Vec::new();
@@ -416,7 +416,7 @@ async fn link(app: &Office, id: &str) -> Vec<Finding> {
     [Finding::Link(followed)].into_iter().chain(lacks_sign_in.then_some(Finding::SignIn)).collect()
 }
 
-fn claimers(app: &Office) -> Finding {
+fn claimers(app: &RouteState) -> Finding {
     let proven_by = match app.users {
         UserSource::Header(_) => "gateway",
         UserSource::Jwt(_) => "jwt",
@@ -426,7 +426,7 @@ fn claimers(app: &Office) -> Finding {
     Finding::Claimers { proven_by }
 }
 
-fn log(app: &Office) -> Finding {
+fn log(app: &RouteState) -> Finding {
     let partitions = app.flow.partitions();
     let ready = partitions.iter().filter(|partition| partition.is_ready()).count();
     let is_ready = app.flow.is_ready();
@@ -438,20 +438,20 @@ fn log(app: &Office) -> Finding {
     }
 }
 
-fn login(app: &Office) -> Option<Finding> {
+fn login(app: &RouteState) -> Option<Finding> {
     let UserSource::Jwt(verifier) = &app.users else { return None };
     let no_keys = LoginHealth::Refusing("the keys of the identity provider were not fetched yet");
     Some(Finding::Login(if verifier.has_keys() { verifier.health() } else { no_keys }))
 }
 
 /// `draw` is the definition of a campaign that has a draw to come.
-async fn beacon(app: &Office, draw: Option<CampaignSpec>) -> Option<Finding> {
+async fn beacon(app: &RouteState, draw: Option<CampaignSpec>) -> Option<Finding> {
     let spec = draw?;
     let Some(ask) = &app.host.ask_beacon else { return Some(Finding::Beacon(None)) };
     Some(Finding::Beacon(Some(ask(spec).await)))
 }
 
-fn issuing(app: &Office) -> Option<Finding> {
+fn issuing(app: &RouteState) -> Option<Finding> {
     let own = app.flow.partitions().iter().filter(|partition| app.flow.is_assigned(partition.number));
     let (mut refused, mut failure) = (0, None);
     for partition in own {
@@ -465,12 +465,12 @@ fn issuing(app: &Office) -> Option<Finding> {
     (refused > 0 || failure.is_some()).then_some(Finding::Issuing { refused, failure })
 }
 
-fn protections(app: &Office) -> Option<Finding> {
+fn protections(app: &RouteState) -> Option<Finding> {
     let lost = (app.host.lost_protections)();
     (!lost.is_empty()).then(|| Finding::Protections { lost, file: app.host.lost_protections_file.clone() })
 }
 
-async fn events(app: &Office) -> Events {
+async fn events(app: &RouteState) -> Events {
     let Some(list) = &app.host.refused_events else {
         return Events::Off;
     };

@@ -12,7 +12,7 @@ use dibs_model::Timestamp;
 
 use super::take_over::wins_may_be_missing;
 use crate::{
-    Office, TestClock,
+    RouteState, TestClock,
     wire::problem::{Problem, ProblemType},
     write::{Done, Plan, Write, difference, work},
 };
@@ -22,7 +22,7 @@ const MAX_AHEAD_DAYS: u32 = 36_525;
 /// A `to` that has passed at most so long ago counts as now, in ms. The clock keeps running, and a retry names the same time.
 const PASSED_MS: i64 = 60_000;
 
-fn read(app: &Office) -> Clock {
+fn read(app: &RouteState) -> Clock {
     Clock { now: Time(now()), test_clock: app.host.test_clock.is_some(), ahead_ms: dibs_clock::ahead_ms() }
 }
 
@@ -45,7 +45,7 @@ fn target(request: &AdvanceClock, now: Timestamp) -> Result<Timestamp, Problem> 
 }
 
 /// `GET /v1/clock`
-pub(crate) async fn show(State(app): State<Arc<Office>>) -> Json<Clock> {
+pub(crate) async fn show(State(app): State<Arc<RouteState>>) -> Json<Clock> {
     Json(read(&app))
 }
 
@@ -69,14 +69,14 @@ pub(crate) async fn advance(write: Arc<Write>) -> Result<Plan, Problem> {
     .only_once())
 }
 
-fn test_clock(app: &Office) -> Result<&TestClock, Problem> {
+fn test_clock(app: &RouteState) -> Result<&TestClock, Problem> {
     app.host.test_clock.as_ref().ok_or_else(|| {
         Problem::new(ProblemType::NoTestClock)
             .detail("start a server for your tests with --test-clock and a new data folder")
     })
 }
 
-async fn move_clock(app: &Office, request: &AdvanceClock) -> Result<MovedClock, Problem> {
+async fn move_clock(app: &RouteState, request: &AdvanceClock) -> Result<MovedClock, Problem> {
     let clock = test_clock(app)?;
     let _moving = clock.moving.lock().await;
     let target = target(request, now())?;

@@ -21,7 +21,7 @@ use tokio::sync::oneshot;
 
 use self::reuse::OtherLists;
 use crate::{
-    Office,
+    RouteState,
     wire::{
         extract::{Body, Path, Query},
         problem::{Problem, ProblemType},
@@ -30,7 +30,7 @@ use crate::{
 };
 
 /// Refuses a stock for which there are not enough codes.
-pub(crate) fn check_stock(app: &Office, id: &CampaignId, stock: u64) -> Result<(), Problem> {
+pub(crate) fn check_stock(app: &RouteState, id: &CampaignId, stock: u64) -> Result<(), Problem> {
     let imported = count(app, id);
     if imported >= stock {
         return Ok(());
@@ -53,22 +53,22 @@ pub(crate) fn check_quantity(spec: &CampaignSpec, before: Option<&CampaignSpec>)
 }
 
 /// Number of imported codes, without the removed ones.
-pub(crate) fn count(app: &Office, id: &CampaignId) -> u64 {
+pub(crate) fn count(app: &RouteState, id: &CampaignId) -> u64 {
     app.flow.codes().imported(id).saturating_sub(with_numbers(app, id, CodeNumbers::removed))
 }
 
-fn with_numbers<T>(app: &Office, id: &CampaignId, read: impl FnOnce(&CodeNumbers) -> T) -> T {
+fn with_numbers<T>(app: &RouteState, id: &CampaignId, read: impl FnOnce(&CodeNumbers) -> T) -> T {
     let state = app.flow.partition(id.as_str()).state();
     read(state.code_numbers(id.as_str()).unwrap_or(&CodeNumbers::default()))
 }
 
-async fn read(app: &Office, query: FileOptions, body: Bytes) -> Result<CodeFile, Problem> {
+async fn read(app: &RouteState, query: FileOptions, body: Bytes) -> Result<CodeFile, Problem> {
     read_file(app, query, body, CodeFile::read).await
 }
 
 /// Reads a body. One file is read at a time, because one can need 256 MB. Claims get the processor first.
 pub(super) async fn read_file<T: Send + 'static>(
-    app: &Office,
+    app: &RouteState,
     query: FileOptions,
     body: Bytes,
     read: fn(&[u8], &CodeFileOptions) -> Result<T, Unclear>,
@@ -106,7 +106,7 @@ pub(super) fn file_problem(unclear: Unclear) -> Problem {
 
 /// `POST /v1/code-files`: tells what an import would understand, and imports nothing.
 pub(crate) async fn preview(
-    State(app): State<Arc<Office>>,
+    State(app): State<Arc<RouteState>>,
     Query(query): Query<FileOptions>,
     Body(body): Body,
 ) -> Result<Json<api::CodeFile>, Problem> {
@@ -134,7 +134,7 @@ fn left_out(file: &CodeFile) -> impl Iterator<Item = LeftOutRow> {
 }
 
 /// The codes of a file that an interrupted removal has left in the list. An import would pass them over.
-fn half_removed(app: &Office, id: &CampaignId, file: &CodeFile) -> Vec<String> {
+fn half_removed(app: &RouteState, id: &CampaignId, file: &CodeFile) -> Vec<String> {
     if with_numbers(app, id, CodeNumbers::removed) == 0 {
         return Vec::new();
     }
@@ -206,7 +206,7 @@ pub(crate) type PageOfCodes = Page<u32, 100, 10_000>;
 
 /// `GET /v1/campaigns/{id}/codes`: how many codes are used, and a page of the others.
 pub(crate) async fn list(
-    State(app): State<Arc<Office>>,
+    State(app): State<Arc<RouteState>>,
     Path(id): Path<String>,
     Query(page): Query<PageOfCodes>,
 ) -> Result<Json<CodePage>, Problem> {

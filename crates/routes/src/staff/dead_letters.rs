@@ -29,7 +29,7 @@ use tokio::{
 };
 
 use crate::{
-    Office,
+    RouteState,
     wire::{
         extract::{Path, Query},
         problem::{Problem, ProblemType},
@@ -211,7 +211,7 @@ fn cursor(next: Option<Cursor>) -> Option<String> {
 
 /// `GET /v1/dead-letters`: counts letters by original topic and cause.
 pub(crate) async fn list(
-    State(app): State<Arc<Office>>,
+    State(app): State<Arc<RouteState>>,
     Query(mut query): Query<Vec<(String, String)>>,
 ) -> Result<Json<DeadLetterGroups>, Problem> {
     let topic = query.iter().position(|(name, _)| name == "topic").map(|index| query.remove(index).1);
@@ -225,7 +225,7 @@ pub(crate) async fn list(
 
 /// `GET /v1/dead-letters/{topic}`
 pub(crate) async fn show(
-    State(app): State<Arc<Office>>,
+    State(app): State<Arc<RouteState>>,
     Path(topic): Path<String>,
     Query(query): Query<Vec<(String, String)>>,
 ) -> Result<Json<api::DeadLetters>, Problem> {
@@ -249,7 +249,7 @@ pub(crate) async fn show(
 /// `POST /v1/dead-letters/{topic}/replay`
 pub(crate) async fn replay(write: Arc<Write>) -> Result<Plan, Problem> {
     let ReplayDeadLetters { selection, headers, limit, execute, rate, transform } = write.body()?;
-    let (request, limit, is_trial) = check_write(&write, Request { selection, headers, limit }, execute)?;
+    let (request, limit, is_dry_run) = check_write(&write, Request { selection, headers, limit }, execute)?;
     if rate == Some(0) {
         return Err(Problem::invalid("rate must be at least 1"));
     }
@@ -260,7 +260,7 @@ pub(crate) async fn replay(write: Arc<Write>) -> Result<Plan, Problem> {
     };
     let effect =
         async move { execute_replay(&write.app, &write.variable, &request, limit, transform, rate).await };
-    Ok(Plan::new(work, trial, effect).only_tried_if(is_trial).only_once())
+    Ok(Plan::new(work, trial, effect).only_tried_if(is_dry_run).only_once())
 }
 
 /// Returns the request of a replay or a drop, its limit, and whether it is a trial for lack of `execute`.
@@ -274,16 +274,16 @@ fn check_write(
             "dead letters cannot be replayed or dropped while the log is in a database",
         ));
     }
-    let (limit, is_trial) = (request.limit(10_000, 10_000)?, execute != Some(true));
-    if is_trial && write.dry_run == Some(false) {
+    let (limit, is_dry_run) = (request.limit(10_000, 10_000)?, execute != Some(true));
+    if is_dry_run && write.dry_run == Some(false) {
         return Err(Problem::invalid("dry_run is false, so send execute as true").field("execute"));
     }
-    Ok((request.into(), limit, is_trial))
+    Ok((request.into(), limit, is_dry_run))
 }
 
 /// Shows what a replay would do.
 async fn preview(
-    app: &Office,
+    app: &RouteState,
     topic: &str,
     request: &Request,
     limit: usize,
@@ -306,7 +306,7 @@ async fn transform(filter: Option<String>) -> Result<Option<Transform>, Problem>
 }
 
 async fn execute_replay(
-    app: &Office,
+    app: &RouteState,
     topic: &str,
     request: &Request,
     limit: usize,
@@ -339,10 +339,10 @@ async fn execute_replay(
 /// `POST /v1/dead-letters/{topic}/drop`
 pub(crate) async fn drop(write: Arc<Write>) -> Result<Plan, Problem> {
     let DropDeadLetters { selection, headers, limit, execute } = write.body()?;
-    let (request, limit, is_trial) = check_write(&write, Request { selection, headers, limit }, execute)?;
+    let (request, limit, is_dry_run) = check_write(&write, Request { selection, headers, limit }, execute)?;
     let step = |execute| drop_letters(write.clone(), request.clone(), limit, execute);
     let work = Work { subject: Some(write.variable.clone()), ..work("drop_letters", None) };
-    Ok(Plan::new(work, step(false), step(true)).only_tried_if(is_trial).only_once())
+    Ok(Plan::new(work, step(false), step(true)).only_tried_if(is_dry_run).only_once())
 }
 
 async fn drop_letters(

@@ -20,7 +20,7 @@ use hyper::header;
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    Office, view,
+    RouteState, view,
     wire::{
         extract::{Path, Query},
         problem::{Problem, ProblemType},
@@ -101,7 +101,7 @@ fn no_draw() -> Problem {
 
 /// `GET /v1/campaigns/{id}/draw/entries`: a line for each user who takes part.
 pub(crate) async fn entries(
-    State(app): State<Arc<Office>>,
+    State(app): State<Arc<RouteState>>,
     Path(id): Path<String>,
     Query(OfRound { round }): Query<OfRound>,
 ) -> Result<Response, Problem> {

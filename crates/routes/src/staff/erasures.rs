@@ -9,7 +9,7 @@ use dibs_model::UserId;
 use hyper::StatusCode;
 
 use crate::{
-    Office,
+    RouteState,
     wire::{
         extract::Path,
         problem::{Problem, ProblemType},
@@ -50,7 +50,7 @@ pub(crate) async fn start(write: Arc<Write>) -> Result<Plan, Problem> {
 
 /// `GET /v1/erasures/{id}`
 pub(crate) async fn show(
-    State(app): State<Arc<Office>>,
+    State(app): State<Arc<RouteState>>,
     Path(id): Path<String>,
 ) -> Result<Json<Erasure>, Problem> {
     let unknown = || {

@@ -10,7 +10,7 @@ use dibs_model::CampaignId;
 use futures_util::future::join_all;
 
 use super::intake;
-use crate::{Office, customers::answer_times::Histogram};
+use crate::{RouteState, customers::answer_times::Histogram};
 
 /// Most campaigns that have series.
 const CAMPAIGNS: usize = 200;
@@ -51,7 +51,7 @@ const METRICS: [Metric; 12] = [
 ];
 
 /// Appends the metrics as Prometheus text. As in the list of campaigns, only staff see those that have not opened.
-pub(super) async fn render(app: &Office, is_staff: bool, text: &mut String) {
+pub(super) async fn render(app: &RouteState, is_staff: bool, text: &mut String) {
     render_latency(&app.answer_times.histogram(), text);
     let ids = rank_campaigns(app, is_staff);
     let omitted = ids.len().saturating_sub(CAMPAIGNS);
@@ -85,7 +85,7 @@ fn render_latency(Histogram { buckets, count, sum }: &Histogram, text: &mut Stri
 }
 
 /// The current campaigns: running ones first, and then by their latest win or change.
-fn rank_campaigns(app: &Office, is_staff: bool) -> Vec<CampaignId> {
+fn rank_campaigns(app: &RouteState, is_staff: bool) -> Vec<CampaignId> {
     let now = dibs_flow::now();
     let mut ranked = Vec::new();
     for partition in app.flow.partitions() {
@@ -101,7 +101,7 @@ fn rank_campaigns(app: &Office, is_staff: bool) -> Vec<CampaignId> {
     ranked.into_iter().map(|(_, id)| id).collect()
 }
 
-async fn sample(app: &Office, id: CampaignId) -> Option<Sample> {
+async fn sample(app: &RouteState, id: CampaignId) -> Option<Sample> {
     let partition = app.flow.partition(id.as_str());
     let intake = match app.flow.is_assigned(partition.number) {
         true => intake::fetch_status(app, id.as_str()).await,

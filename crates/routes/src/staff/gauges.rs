@@ -3,9 +3,9 @@
 use dibs_http::{LoginHealth, UserSource};
 
 use super::ops::is_ready;
-use crate::Office;
+use crate::RouteState;
 
-impl Office {
+impl RouteState {
     /// The metrics as Prometheus text. Gauges are read at this moment.
     pub(crate) fn render_metrics(&self) -> String {
         use std::fmt::Write;
@@ -70,7 +70,7 @@ impl Office {
         if let Ok(bytes) = (self.host.free_bytes)() {
             gauge(
                 "dibs_disk_free_bytes",
-                "Room on the disk of the log.",
+                "Free space on the disk of the log.",
                 bytes.try_into().unwrap_or(i64::MAX),
             );
         }

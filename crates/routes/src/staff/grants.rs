@@ -11,7 +11,7 @@ use dibs_flow::{
     Work, now,
     rows::{Coupon, cancelled_row, granted_row},
 };
-use dibs_model::{CodeSource, Command, Grant, Keys, Rank, Verdict, Wish, allotment::text_of};
+use dibs_model::{ClaimParams, CodeSource, Command, Grant, Keys, Rank, Verdict, allotment::text_of};
 use serde_json::Value;
 use tokio::time::timeout;
 
@@ -92,29 +92,29 @@ async fn read_expiry(write: &Write, rank: Rank) -> Result<Option<Time>, Problem>
 fn read_grant(request: &GrantCoupon, campaign: &Campaign) -> Result<Grant, Problem> {
     let [choice, facts]: [Keys; 2] =
         [&request.choice, &request.facts].map(|keys| keys.iter().flatten().collect());
-    let wish = Wish { choice, facts, quantity: request.quantity.unwrap_or(1) };
+    let params = ClaimParams { choice, facts, quantity: request.quantity.unwrap_or(1) };
     let (replaces, adds_unit) = (request.replaces_rank.map(|rank| rank.0), request.add_unit == Some(true));
     if replaces.is_none() {
         let allotment = &campaign.spec().allotment;
         allotment
-            .demand_without_persons(&wish)
+            .demand_without_persons(&params)
             .map_err(|error| Problem::invalid(&error).field(error.field))?;
         // The log must not get a fact that identifies a person.
         if let Some(name) =
-            wish.facts.names().find(|name| allotment.axes().iter().all(|axis| axis.name() != *name))
+            params.facts.names().find(|name| allotment.axes().iter().all(|axis| axis.name() != *name))
         {
             return Err(
                 Problem::invalid(format!("a grant needs no fact {name}. Leave it out")).field("facts")
             );
         }
-    } else if adds_unit || wish != *Wish::PLAIN {
+    } else if adds_unit || params != *ClaimParams::PLAIN {
         let detail = "a replacement keeps the units and the choice of the old coupon. Leave out add_unit, choice, quantity and facts";
         return Err(Problem::invalid(detail).field("replaces_rank"));
     }
     Ok(Grant {
         reason: request.grant_reason.into(),
         replaces,
-        wish: Some(wish).filter(|wish| wish != Wish::PLAIN),
+        params: Some(params).filter(|params| params != ClaimParams::PLAIN),
         adds_unit,
         skips_waitlist: request.skip_waitlist == Some(true),
     })
@@ -124,7 +124,7 @@ fn read_grant(request: &GrantCoupon, campaign: &Campaign) -> Result<Grant, Probl
 fn describe(campaign: &Campaign, grant: &Grant) -> Work {
     let units = match grant.replaces {
         Some(rank) => campaign.win_by_rank(rank).map_or(0, |win| campaign.quantity(&win)),
-        None => grant.wish.as_ref().map_or(1, |wish| wish.quantity),
+        None => grant.params.as_ref().map_or(1, |params| params.quantity),
     };
     let mut changes = vec![difference("grant_reason", Value::Null, grant.reason.name())];
     if grant.adds_unit {
@@ -162,7 +162,7 @@ fn check_key_is_free(write: &Write, user: &str, grant: &Grant) -> Result<(), Pro
         let replaced = grant.replaces.and_then(|rank| campaign.terms(&campaign.win_by_rank(rank)?));
         let (round, choice) = match &replaced {
             Some(terms) => (terms.round.unwrap_or(0), &terms.choice),
-            None => (campaign.draw_number(), &grant.wish.as_ref().unwrap_or(Wish::PLAIN).choice),
+            None => (campaign.draw_number(), &grant.params.as_ref().unwrap_or(ClaimParams::PLAIN).choice),
         };
         campaign.wins_of(user).filter(|win| win.issued).any(|win| {
             let earlier = campaign.terms(&win).map(|terms| terms.choice).unwrap_or_default();

@@ -8,7 +8,7 @@ use dibs_flow::feed::{Counts, Subscription, TopicStatus};
 use dibs_model::CampaignId;
 use futures_util::future::join_all;
 
-use crate::Office;
+use crate::RouteState;
 
 /// Longest wait for Kafka.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -23,7 +23,7 @@ enum Lookup {
 }
 
 /// The status of a campaign's intake topic. `None` if it has none.
-pub(super) async fn fetch_status(app: &Office, campaign: &str) -> Option<IntakeStatus> {
+pub(super) async fn fetch_status(app: &RouteState, campaign: &str) -> Option<IntakeStatus> {
     let subscription = Subscription::of(&app.flow, campaign)?;
     let lookup = match tokio::time::timeout(TIMEOUT, look_up(app, &subscription)).await {
         Ok(lookup) => lookup.unwrap_or_else(Lookup::Failed),
@@ -59,7 +59,7 @@ pub(super) async fn fetch_status(app: &Office, campaign: &str) -> Option<IntakeS
 }
 
 /// The status of each published campaign whose check `intake` fails.
-pub(super) async fn fetch_failing(app: &Office) -> HashMap<CampaignId, IntakeStatus> {
+pub(super) async fn fetch_failing(app: &RouteState) -> HashMap<CampaignId, IntakeStatus> {
     let mut ids = Vec::new();
     for partition in app.flow.partitions() {
         let state = partition.state();
@@ -78,7 +78,7 @@ pub(super) async fn fetch_failing(app: &Office) -> HashMap<CampaignId, IntakeSta
         .collect()
 }
 
-async fn look_up(app: &Office, subscription: &Subscription) -> Result<Lookup, String> {
+async fn look_up(app: &RouteState, subscription: &Subscription) -> Result<Lookup, String> {
     if let Some(found) = subscription.fetch_status(&app.flow, &*app.intake_topics).await? {
         return Ok(Lookup::Found(found));
     }
@@ -89,7 +89,7 @@ async fn look_up(app: &Office, subscription: &Subscription) -> Result<Lookup, St
 
 /// The most serious problem, with its explanation.
 fn diagnose(
-    app: &Office,
+    app: &RouteState,
     subscription: &Subscription,
     lookup: &Lookup,
     overlaps_with: Option<&str>,

@@ -17,7 +17,7 @@ use dibs_flow::{Journaled, Outcome, now};
 use dibs_model::{Offset, Timestamp, Verdict, limits::CHANGES};
 
 use crate::{
-    Office,
+    RouteState,
     wire::{
         extract::{Path, Query},
         problem::Problem,
@@ -51,7 +51,7 @@ const IN_LOG: [&str; 17] = [
 ];
 
 async fn read(
-    app: &Office,
+    app: &RouteState,
     campaign: Option<String>,
     below: Offset,
     limit: usize,
@@ -82,7 +82,7 @@ pub(crate) type PageOfJournal = Page<Offset, 100>;
 
 /// `GET /v1/journal`: a page of the entries, newest first.
 pub(crate) async fn list(
-    State(app): State<Arc<Office>>,
+    State(app): State<Arc<RouteState>>,
     Query(OfCampaign { campaign }): Query<OfCampaign>,
     Query(page): Query<PageOfJournal>,
 ) -> Result<Json<Journal>, Problem> {
@@ -99,7 +99,7 @@ pub(crate) async fn list(
 
 /// `GET /v1/campaigns/{id}/changes`: what happened to the campaign, when and with which API key.
 pub(crate) async fn changes(
-    State(app): State<Arc<Office>>,
+    State(app): State<Arc<RouteState>>,
     Path(id): Path<String>,
 ) -> Result<Json<CampaignChanges>, Problem> {
     let mut entries = read(&app, Some(id.clone()), Offset::MAX, CHANGES).await?;
@@ -161,7 +161,7 @@ fn shown_change(change: &dibs_decide::CampaignChange) -> CampaignChange {
 }
 
 /// `GET /v1/actions`: what people did within the last day.
-pub(crate) async fn actions(State(app): State<Arc<Office>>) -> Result<Json<Actions>, Problem> {
+pub(crate) async fn actions(State(app): State<Arc<RouteState>>) -> Result<Json<Actions>, Problem> {
     let since = Timestamp(now().0 - DAY);
     let entries = read(&app, None, Offset::MAX, ACTIONS).await?;
     let of_journal = entries

@@ -11,7 +11,7 @@ use dibs_flow::Issuance;
 use tokio::sync::Mutex;
 
 use super::ops::failure;
-use crate::Office;
+use crate::RouteState;
 
 /// How long an answer of the database is valid. All consoles share it.
 const VALID: Duration = Duration::from_secs(2);
@@ -30,7 +30,7 @@ pub(crate) struct LedgerPing(Mutex<Option<(Instant, Ping)>>);
 
 impl LedgerPing {
     /// Asks the ledger a small question, unless its latest answer is still valid.
-    pub(crate) async fn ping(&self, app: &Office) -> Ping {
+    pub(crate) async fn ping(&self, app: &RouteState) -> Ping {
         let mut latest = self.0.lock().await;
         if let Some((at, answer)) = &*latest
             && at.elapsed() < VALID
@@ -47,7 +47,7 @@ impl LedgerPing {
     }
 
     /// Why coupons wait for the ledger.
-    pub(crate) async fn reason(&self, app: &Office) -> LedgerReason {
+    pub(crate) async fn reason(&self, app: &RouteState) -> LedgerReason {
         let limited_by = app.metrics.active_label("dibs_issue_limit", "limited_by");
         let ping = self.ping(app).await;
         LedgerReason { latency_us: ping.clone().ok(), error: ping.err(), limited_by }
@@ -55,7 +55,7 @@ impl LedgerPing {
 }
 
 /// `GET /v1/ledger`: how far the ledger is behind the log, and why. Also tells if this node answers no claims.
-pub(crate) async fn show(State(app): State<Arc<Office>>) -> Json<LedgerState> {
+pub(crate) async fn show(State(app): State<Arc<RouteState>>) -> Json<LedgerState> {
     let (mut records, mut is_stalled, mut is_fenced) = (0, false, false);
     for partition in app.flow.partitions() {
         records += partition.state().next_offset().saturating_sub(partition.issuance.next_offset());

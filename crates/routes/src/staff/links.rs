@@ -1,6 +1,6 @@
 //! Personal links: make them for some users or for a list, and withdraw them.
 
-mod roll;
+mod recipients;
 
 use std::{
     collections::{BTreeMap, HashSet},
@@ -20,7 +20,7 @@ use dibs_flow::{Work, now};
 use dibs_http::App;
 use dibs_sheets::{Customer, CustomerList, IdColumn};
 
-use self::roll::{Outcome, Overrides, Roll, doubted};
+use self::recipients::{Outcome, Overrides, Recipients, doubted};
 use super::{
     campaigns::no_effect,
     codes::{file_problem, read_file},
@@ -72,10 +72,10 @@ fn user_ids(write: &Write, users: &[String]) -> Result<Vec<String>, Problem> {
     users.iter().map(|user| Ok(write.app.named_user(&write.variable, user)?.into_owned())).collect()
 }
 
-/// Stores the notes of a roll. Fails if another request has stored another kind meanwhile.
-async fn remember(write: &Write, roll: &Arc<Roll>) -> Result<(), Problem> {
-    let roll = roll.clone();
-    let is_stored = write.app.with_settings(move |settings| roll.store(settings)).await?;
+/// Stores the notes of a customer list. Fails if another request has stored another kind meanwhile.
+async fn remember(write: &Write, recipients: &Arc<Recipients>) -> Result<(), Problem> {
+    let recipients = recipients.clone();
+    let is_stored = write.app.with_settings(move |settings| recipients.store(settings)).await?;
     is_stored.then_some(()).ok_or_else(|| no_effect("somebody has just made links with another id_kind"))
 }
 
@@ -93,11 +93,12 @@ pub(crate) async fn make(write: Arc<Write>) -> Result<Plan, Problem> {
     let users = user_ids(&write, &link_users)?;
     check_usable(&write).await?;
     let customers = (1..).zip(&users).map(|(line, id)| Customer { line, id, ..Customer::default() });
-    let roll = Arc::new(Roll::check(&write.app, &write.variable, customers, id_kind, &Overrides::default())?);
-    let holders = (1..).zip(&users).zip(&roll.outcomes).map(|((line, id), outcome)| match outcome {
+    let recipients =
+        Arc::new(Recipients::check(&write.app, &write.variable, customers, id_kind, &Overrides::default())?);
+    let holders = (1..).zip(&users).zip(&recipients.outcomes).map(|((line, id), outcome)| match outcome {
         Outcome::Link(user) | Outcome::Duplicate(user) => Ok(user.clone()),
         Outcome::LeftOut(reason) => {
-            let kind = roll.kind.name();
+            let kind = recipients.kind.name();
             let why = format!("user {line}: \"{id}\" is no valid id of the kind {kind}. Correct it");
             Err(Problem::invalid(why).with(|members| {
                 members.reason = Some(reason.name().into());
@@ -108,7 +109,7 @@ pub(crate) async fn make(write: Arc<Write>) -> Result<Plan, Problem> {
     });
     let users = holders.collect::<Result<Vec<_>, _>>()?;
     Ok(Plan::checked(making(&write, users.len()), Done::new(Links { links: Vec::new() }), async move {
-        remember(&write, &roll).await?;
+        remember(&write, &recipients).await?;
         let page = write.app.offer(&write.variable).url;
         let link = |user: String| {
             let token = write.app.link_token(&write.variable, &user);
@@ -139,26 +140,26 @@ pub(crate) async fn make_sheet(write: Arc<Write>) -> Result<Plan, Problem> {
     let id = write.variable.clone();
     let checked = write.app.scan(move |app| {
         let ids = list.id_column(|cell| contact_of(cell).is_some()).map_err(file_problem)?;
-        let roll = Roll::check(app, &id, list.customers(ids), id_kind, &overrides)?;
-        Ok::<_, Problem>((describe(&list, ids, &roll)?, list, ids, Arc::new(roll)))
+        let recipients = Recipients::check(app, &id, list.customers(ids), id_kind, &overrides)?;
+        Ok::<_, Problem>((describe(&list, ids, &recipients)?, list, ids, Arc::new(recipients)))
     });
-    let (sheet, list, ids, roll) =
+    let (sheet, list, ids, recipients) =
         checked.await.map_err(|problem| problem.with(|members| members.first_rows = Some(rows)))?;
     Ok(Plan::checked(making(&write, sheet.count), Done::new(&sheet), async move {
-        remember(&write, &roll).await?;
+        remember(&write, &recipients).await?;
         let id = write.variable.clone();
         let workbook = write.app.scan(move |app| {
-            let links = roll.outcomes.iter().map(|outcome| match outcome {
+            let links = recipients.outcomes.iter().map(|outcome| match outcome {
                 Outcome::Link(user) => Some(address(&page, &app.link_token(&id, user))),
                 Outcome::Duplicate(_) | Outcome::LeftOut(_) => None,
             });
             list.with_links(ids, title, links)
         });
         let workbook = BASE64.encode(&workbook.await.map_err(Problem::unavailable)?);
-        let room = write.app.link_bytes.clone().acquire_many_owned(workbook.len().min(LINK_BYTES) as u32);
-        let room = room.await.expect("the semaphore is never closed");
+        let permit = write.app.link_bytes.clone().acquire_many_owned(workbook.len().min(LINK_BYTES) as u32);
+        let permit = permit.await.expect("the semaphore is never closed");
         drop(turn);
-        Ok(Done::new(LinkSheet { workbook: Some(workbook), ..sheet }).personal().sent_in(room))
+        Ok(Done::new(LinkSheet { workbook: Some(workbook), ..sheet }).personal().sent_in(permit))
     })
     .safe_to_repeat())
 }
@@ -168,10 +169,10 @@ fn first_rows(list: &CustomerList) -> Vec<FileRow> {
 }
 
 /// Summarises a list. Fails if no row gets a link.
-fn describe(list: &CustomerList, ids: IdColumn, roll: &Roll) -> Result<LinkSheet, Problem> {
+fn describe(list: &CustomerList, ids: IdColumn, recipients: &Recipients) -> Result<LinkSheet, Problem> {
     let (mut first, mut repeated, mut left_out) = (Vec::new(), Vec::new(), Vec::new());
     let mut left_out_counts = BTreeMap::new();
-    for (customer, outcome) in list.customers(ids).zip(&roll.outcomes) {
+    for (customer, outcome) in list.customers(ids).zip(&recipients.outcomes) {
         let listed = |user: &str| CustomerInFile { line: customer.line, user: user.into() };
         let reason = match outcome {
             Outcome::Link(user) => {
@@ -194,8 +195,8 @@ fn describe(list: &CustomerList, ids: IdColumn, roll: &Roll) -> Result<LinkSheet
         return Err(Problem::invalid(why).with(|members| members.reason = Some("all_left_out".into())));
     }
     Ok(LinkSheet {
-        count: roll.count(),
-        id_kind: roll.kind,
+        count: recipients.count(),
+        id_kind: recipients.kind,
         columns: list.titles(ids),
         column: ids.index + 1,
         first_rows: first_rows(list),
@@ -203,10 +204,10 @@ fn describe(list: &CustomerList, ids: IdColumn, roll: &Roll) -> Result<LinkSheet
         repeated,
         repeated_count: left_out_counts.get(Doubt::Duplicate.name()).copied().unwrap_or(0),
         left_out,
-        left_out_count: roll.outcomes.len() - roll.count(),
+        left_out_count: recipients.outcomes.len() - recipients.count(),
         left_out_counts,
-        accepted: roll.accepted.iter().take(LISTED_DOUBTS).cloned().collect(),
-        accepted_count: roll.accepted.len(),
+        accepted: recipients.accepted.iter().take(LISTED_DOUBTS).cloned().collect(),
+        accepted_count: recipients.accepted.len(),
         shortened_cells: list.shortened_cells(),
         workbook: None,
     })

@@ -22,7 +22,7 @@ use dibs_model::Rank;
 
 use super::ops;
 use crate::{
-    Office,
+    RouteState,
     view::{self, Detail, last_win_at},
     wire::{
         extract::{Path, Query},
@@ -35,7 +35,7 @@ const RANKS: Rank = 10_000;
 
 /// `GET /v1/campaigns/{id}/live`
 pub(crate) async fn show(
-    State(app): State<Arc<Office>>,
+    State(app): State<Arc<RouteState>>,
     Path(id): Path<String>,
     Query(Lean { lean }): Query<Lean>,
 ) -> Result<Json<Live>, Problem> {
@@ -89,7 +89,7 @@ impl Proofs {
 
 /// `POST /v1/campaigns/{id}/proof`: audits the server, and counts the coupons of the campaign.
 pub(crate) async fn prove(
-    State(app): State<Arc<Office>>,
+    State(app): State<Arc<RouteState>>,
     Path(id): Path<String>,
 ) -> Result<Json<Proof>, Problem> {
     if app.flow.partition(&id).state().campaign(&id).is_none() {
@@ -104,7 +104,7 @@ pub(crate) async fn prove(
 
 /// Reads the wins of a campaign in steps, until `read` returns true.
 pub(crate) fn read_wins(
-    app: &Office,
+    app: &RouteState,
     id: &str,
     mut read: impl FnMut(&Campaign, &mut dyn Iterator<Item = Win<'_>>) -> bool,
 ) -> Result<(), Problem> {
@@ -122,7 +122,7 @@ pub(crate) fn read_wins(
 }
 
 /// Counts the valid wins of a campaign, those beyond the stock or a limit, and those beyond a limit of their person.
-fn count(app: &Office, id: &str, audit: &Audit) -> Result<Proof, Problem> {
+fn count(app: &RouteState, id: &str, audit: &Audit) -> Result<Proof, Problem> {
     let (mut won, mut over, mut twice, mut stock) = (0_u64, 0_u64, 0_u64, 0);
     let mut recount = Recount::default();
     // Only users with several wins need memory.

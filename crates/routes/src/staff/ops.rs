@@ -13,7 +13,7 @@ use hyper::header;
 use tokio::sync::Mutex;
 
 use crate::{
-    Office,
+    RouteState,
     caller::user::UserSource,
     wire::{
         names::OPENAPI,
@@ -27,7 +27,7 @@ pub(crate) async fn health() -> &'static str {
 }
 
 /// `GET /readyz`: whether claims can be answered.
-pub(crate) async fn ready(State(app): State<Arc<Office>>) -> Result<String, Problem> {
+pub(crate) async fn ready(State(app): State<Arc<RouteState>>) -> Result<String, Problem> {
     if is_ready(&app) {
         let test_clock =
             app.host.test_clock.as_ref().map(|_| format!("test clock: {}\n", Time(dibs_flow::now())));
@@ -40,12 +40,12 @@ pub(crate) async fn ready(State(app): State<Arc<Office>>) -> Result<String, Prob
     })
 }
 
-pub(crate) fn is_ready(app: &Office) -> bool {
+pub(crate) fn is_ready(app: &RouteState) -> bool {
     app.flow.is_ready() && !lacks_jwt_keys(app)
 }
 
 /// Why this node cannot answer claims. `None` if it can, or will as soon as it has replayed the log.
-pub(crate) fn failure(app: &Office) -> Option<String> {
+pub(crate) fn failure(app: &RouteState) -> Option<String> {
     match app.flow.damage() {
         Some(damage) => Some(format!("restore the data folder from a copy: {damage}")),
         None if app.flow.is_broken() => {
@@ -61,19 +61,22 @@ pub(crate) fn failure(app: &Office) -> Option<String> {
     }
 }
 
-fn lacks_jwt_keys(app: &Office) -> bool {
+fn lacks_jwt_keys(app: &RouteState) -> bool {
     matches!(&app.users, UserSource::Jwt(verifier) if !verifier.has_keys())
 }
 
 /// `GET /metrics`
-pub(crate) async fn metrics(State(app): State<Arc<Office>>, headers: header::HeaderMap) -> impl IntoResponse {
+pub(crate) async fn metrics(
+    State(app): State<Arc<RouteState>>,
+    headers: header::HeaderMap,
+) -> impl IntoResponse {
     let mut text = app.render_metrics();
     super::event_metrics::render(&app, app.is_staff(&headers).await, &mut text).await;
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text)
 }
 
 /// `GET /v1/keys`
-pub(crate) async fn keys(State(app): State<Arc<Office>>) -> Json<Keys> {
+pub(crate) async fn keys(State(app): State<Arc<RouteState>>) -> Json<Keys> {
     let public_key = app.flow.receipt_signer().public_key();
     Json(Keys { keys: vec![PublicKey { purpose: "receipts", algorithm: "Ed25519", public_key }] })
 }
@@ -88,12 +91,12 @@ pub(crate) async fn openapi() -> impl IntoResponse {
 pub(crate) struct Audits(Mutex<Option<(Instant, Arc<Audit>)>>);
 
 /// `POST /v1/audit`: decides the whole log again and compares the ledger with it.
-pub(crate) async fn audit(State(app): State<Arc<Office>>) -> Result<Json<operations::Audit>, Problem> {
+pub(crate) async fn audit(State(app): State<Arc<RouteState>>) -> Result<Json<operations::Audit>, Problem> {
     Ok(Json(run_audit(&app).await?.shown()))
 }
 
 /// Audits the server. Callers that wait for the same audit share the next one.
-pub(crate) async fn run_audit(app: &Office) -> Result<Arc<Audit>, Problem> {
+pub(crate) async fn run_audit(app: &RouteState) -> Result<Arc<Audit>, Problem> {
     let asked_at = Instant::now();
     let mut latest = app.audits.0.lock().await;
     if let Some((_, shared)) = latest.as_ref().filter(|(begun_at, _)| *begun_at >= asked_at) {

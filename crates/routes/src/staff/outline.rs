@@ -18,7 +18,7 @@ use dibs_model::{
     limits,
 };
 
-use crate::{Office, wire::problem::Problem, write::Write};
+use crate::{RouteState, wire::problem::Problem, write::Write};
 
 /// Most restocked or reduced counters of past rounds that a plan names.
 const ADJUSTED: usize = 20;
@@ -44,7 +44,7 @@ struct Current {
 }
 
 impl Setup {
-    fn read(app: &Office, id: &str) -> Setup {
+    fn read(app: &RouteState, id: &str) -> Setup {
         let state = app.flow.partition(id).state();
         let current = state.campaign(id).map(|campaign| Current {
             spec: campaign.spec().clone(),
@@ -82,7 +82,7 @@ impl Current {
 }
 
 /// The plan of an existing campaign.
-pub(super) fn of_campaign(app: &Office, id: &str) -> Result<CampaignPlan, Problem> {
+pub(super) fn of_campaign(app: &RouteState, id: &str) -> Result<CampaignPlan, Problem> {
     let setup = Setup::read(app, id);
     let current = setup.current.as_ref().ok_or_else(|| Problem::unknown_campaign(id))?;
     Ok(outline(&current.spec, &setup, now()))

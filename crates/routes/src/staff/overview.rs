@@ -10,7 +10,7 @@ use dibs_model::Timestamp;
 
 use super::intake;
 use crate::{
-    Office,
+    RouteState,
     view::{campaign_state, draw, with_note},
     wire::{extract::Query, problem::Problem},
 };
@@ -59,7 +59,7 @@ fn read_current(partition: &Partition, now: Timestamp, mut read: impl FnMut(&Lis
 
 /// `GET /v1/overview`: a page of the campaigns that match, and the number of them in each state.
 pub(crate) async fn show(
-    State(app): State<Arc<Office>>,
+    State(app): State<Arc<RouteState>>,
     Query(search): Query<CampaignSearch>,
 ) -> Result<Json<Overview>, Problem> {
     let limit = search.limit.unwrap_or(50);

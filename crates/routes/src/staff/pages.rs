@@ -12,7 +12,7 @@ use ring::digest::{SHA256, digest};
 use serde_json::{Map, Value};
 
 use crate::{
-    Office,
+    RouteState,
     wire::{extract::Path, problem::Problem},
     write::{Done, Plan, Write, difference, etag, work},
 };
@@ -26,7 +26,7 @@ const ID_BYTES: usize = 16;
 
 /// `GET /v1/campaigns/{id}/page`
 pub(crate) async fn show(
-    State(app): State<Arc<Office>>,
+    State(app): State<Arc<RouteState>>,
     Path(id): Path<String>,
 ) -> Result<impl IntoResponse, Problem> {
     refresh(&app, &id).await?;
@@ -70,7 +70,7 @@ fn differences(before: &[u8], after: &[u8]) -> Vec<dibs_flow::Difference> {
 }
 
 /// Refuses an unknown campaign, and waits for what other nodes have stored.
-async fn refresh(app: &Office, id: &str) -> Result<(), Problem> {
+async fn refresh(app: &RouteState, id: &str) -> Result<(), Problem> {
     app.flow.partition(id).state().campaign(id).ok_or_else(|| Problem::unknown_campaign(id))?;
     Ok(app.flow.refresh_settings().await?)
 }

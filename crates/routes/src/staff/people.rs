@@ -18,7 +18,7 @@ use dibs_model::{CampaignId, Rank, Timestamp, UserId};
 
 use super::{live::read_wins, sagas};
 use crate::{
-    Office,
+    RouteState,
     caller::access::Caller,
     caller::person::contact_of,
     customers::presses::within,
@@ -50,7 +50,7 @@ struct Found {
 pub(crate) async fn find(
     caller: Caller,
     Extension(peer): Extension<Peer>,
-    State(app): State<Arc<Office>>,
+    State(app): State<Arc<RouteState>>,
     Query(search): Query<PersonSearch>,
 ) -> Result<Json<Person>, Problem> {
     if caller.reads_users() {
@@ -62,7 +62,7 @@ pub(crate) async fn find(
     Ok(Json(till::person(&user, claims_of(&app, id.as_str(), &user).await?.0)))
 }
 
-async fn find_person(app: Arc<Office>, search: PersonSearch) -> Result<Person, Problem> {
+async fn find_person(app: Arc<RouteState>, search: PersonSearch) -> Result<Person, Problem> {
     let found = resolve(&app, search.find.trim()).await?;
     let pressed = pressed_in(&app, &found.user).await;
     let campaigns = campaigns_of(&app, &found.user, pressed.as_ref().unwrap_or(&HashMap::new()));
@@ -100,7 +100,7 @@ async fn find_person(app: Arc<Office>, search: PersonSearch) -> Result<Person, P
     Ok(person)
 }
 
-async fn resolve(app: &Office, text: &str) -> Result<Found, Problem> {
+async fn resolve(app: &RouteState, text: &str) -> Result<Found, Problem> {
     // Who reads all coupons need not guess their codes, so a mistyped name is no failed guess.
     match coupons::look_up(app, text, &CouponScope::default()) {
         Ok((id, rank)) => {
@@ -143,7 +143,7 @@ async fn resolve(app: &Office, text: &str) -> Result<Found, Problem> {
     })
 }
 
-fn has_won(app: &Office, user: &str) -> bool {
+fn has_won(app: &RouteState, user: &str) -> bool {
     let user = Spelling::new(user);
     app.flow.partitions().iter().any(|partition| {
         partition
@@ -156,7 +156,7 @@ fn has_won(app: &Office, user: &str) -> bool {
 }
 
 /// The latest win that an order has redeemed or confirmed, in the campaigns that are not old.
-fn win_of_order(app: &Office, order: &str) -> Option<(CampaignId, Rank)> {
+fn win_of_order(app: &RouteState, order: &str) -> Option<(CampaignId, Rank)> {
     let mut latest = None;
     for partition in app.flow.partitions() {
         let state = partition.state();
@@ -175,19 +175,19 @@ fn win_of_order(app: &Office, order: &str) -> Option<(CampaignId, Rank)> {
     latest.map(|(_, id, rank)| (id, rank))
 }
 
-fn user_of(app: &Office, id: &CampaignId, rank: Rank) -> String {
+fn user_of(app: &RouteState, id: &CampaignId, rank: Rank) -> String {
     let state = app.flow.partition(id.as_str()).state();
     let win = state.campaign(id.as_str()).and_then(|campaign| campaign.win_by_rank(rank));
     win.expect("a found coupon exists").user.to_owned()
 }
 
 /// When the user has pressed last in each campaign, in µs. A press that came too late leaves nothing in the log.
-async fn pressed_in(app: &Office, user: &str) -> Option<HashMap<String, i64>> {
+async fn pressed_in(app: &RouteState, user: &str) -> Option<HashMap<String, i64>> {
     within(app.presses.as_ref()?.reader.campaigns_of([user, Spelling::new(user).canonical()])).await.ok()
 }
 
 /// The campaigns in which the user has a place or an attempt, latest first. Then those with an unused link, and those that opened last.
-fn campaigns_of(app: &Office, given: &str, pressed: &HashMap<String, i64>) -> Vec<CampaignOfPerson> {
+fn campaigns_of(app: &RouteState, given: &str, pressed: &HashMap<String, i64>) -> Vec<CampaignOfPerson> {
     let user = Spelling::new(given);
     let mut found = Vec::new();
     for partition in app.flow.partitions() {
@@ -227,7 +227,7 @@ fn campaigns_of(app: &Office, given: &str, pressed: &HashMap<String, i64>) -> Ve
 
 /// Also returns the ids of the events that issued the coupons.
 async fn claims_of(
-    app: &Arc<Office>,
+    app: &Arc<RouteState>,
     id: &str,
     user: &str,
 ) -> Result<(PersonInCampaign, Vec<Box<str>>), Problem> {
@@ -265,7 +265,7 @@ async fn claims_of(
     Ok((found, events))
 }
 
-fn link_of(app: &Office, campaign: &str, user: &str) -> Option<PersonLink> {
+fn link_of(app: &RouteState, campaign: &str, user: &str) -> Option<PersonLink> {
     app.link_kind(campaign)?;
     let holder = app.link_holder(campaign, user);
     let withdrawn_at =
@@ -274,7 +274,7 @@ fn link_of(app: &Office, campaign: &str, user: &str) -> Option<PersonLink> {
 }
 
 /// Winners of a campaign whose ids differ from this one by a character, or spell the same person. Similar phone numbers are other people.
-fn similar_users(app: &Office, id: &str, user: &str) -> Vec<String> {
+fn similar_users(app: &RouteState, id: &str, user: &str) -> Vec<String> {
     let (mut similar, contact) = (Vec::new(), contact_of(user));
     let is_phone = contact.is_some() && !user.contains('@');
     let is_alike = |other: &str| {

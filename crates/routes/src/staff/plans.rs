@@ -24,7 +24,7 @@ use super::{
     outline,
 };
 use crate::{
-    Office, view,
+    RouteState, view,
     wire::problem::{Problem, ProblemType},
     write::{Done, Plan, Write, difference, work},
 };
@@ -66,12 +66,12 @@ fn creation(id: &CampaignId, spec: &CampaignSpec) -> Work {
     }
 }
 
-fn spec_of(app: &Office, id: &str) -> Option<CampaignSpec> {
+fn spec_of(app: &RouteState, id: &str) -> Option<CampaignSpec> {
     app.flow.partition(id).state().campaign(id).map(|campaign| campaign.spec().clone())
 }
 
 /// A draft can get its codes later. So no codes are imported for a campaign that is then refused.
-fn check_codes(app: &Office, id: &CampaignId, spec: &CampaignSpec) -> Result<(), Problem> {
+fn check_codes(app: &RouteState, id: &CampaignId, spec: &CampaignSpec) -> Result<(), Problem> {
     if spec.codes == CodeSource::Imported && !spec.draft {
         codes::check_stock(app, id, spec.stock)
     } else {
@@ -80,7 +80,7 @@ fn check_codes(app: &Office, id: &CampaignId, spec: &CampaignSpec) -> Result<(),
 }
 
 /// After the opening, a wrong value could no longer be corrected.
-fn check_data(app: &Office, spec: &CampaignSpec) -> Result<(), Problem> {
+fn check_data(app: &RouteState, spec: &CampaignSpec) -> Result<(), Problem> {
     match (app.host.misfit)(&spec.data) {
         Some(why) => Err(Problem::invalid(format!("data does not fit the coupon table {why}")).field("data")),
         None => Ok(()),

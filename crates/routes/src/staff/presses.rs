@@ -12,7 +12,7 @@ use dibs_flow::feed::Subscription;
 use dibs_model::Timestamp;
 
 use crate::{
-    Office,
+    RouteState,
     customers::presses::within,
     wire::{
         extract::{Path, Query},
@@ -28,7 +28,7 @@ pub(crate) type PageOfPresses = Page<u32, 0>;
 
 /// `GET /v1/campaigns/{id}/presses?user=U`
 pub(crate) async fn of_user(
-    State(app): State<Arc<Office>>,
+    State(app): State<Arc<RouteState>>,
     Path(id): Path<String>,
     Query(OfUser { user }): Query<OfUser>,
     Query(page): Query<PageOfPresses>,

@@ -8,7 +8,7 @@ use dibs_flow::Work;
 use dibs_relay::{RefusalCause, RefusedEvents, RelayError, RetriedEvent, Retry};
 
 use crate::{
-    Office,
+    RouteState,
     wire::{
         extract::Path,
         problem::{Problem, ProblemType},
@@ -21,7 +21,7 @@ const CAUSES: usize = 50;
 /// Most reasons among which a trial looks for its own.
 const COUNTED_CAUSES: usize = 100_000;
 
-fn events(app: &Office) -> Result<&RefusedEvents, Problem> {
+fn events(app: &RouteState) -> Result<&RefusedEvents, Problem> {
     let unknown = || unknown_event("this server publishes no events: start it without --events off");
     app.host.refused_events.as_ref().ok_or_else(unknown)
 }
@@ -35,7 +35,7 @@ fn failed(error: RelayError) -> Problem {
 }
 
 /// `GET /v1/refused-events`: counts them by reason.
-pub(crate) async fn list(State(app): State<Arc<Office>>) -> Result<Json<api::RefusedEvents>, Problem> {
+pub(crate) async fn list(State(app): State<Arc<RouteState>>) -> Result<Json<api::RefusedEvents>, Problem> {
     let causes = match events(&app) {
         Ok(events) => events.causes(CAUSES).await.map_err(failed)?,
         Err(_) => Vec::new(),
@@ -47,7 +47,7 @@ pub(crate) async fn list(State(app): State<Arc<Office>>) -> Result<Json<api::Ref
 
 /// `GET /v1/refused-events/{id}`: what became of an event.
 pub(crate) async fn show(
-    State(app): State<Arc<Office>>,
+    State(app): State<Arc<RouteState>>,
     Path(id): Path<String>,
 ) -> Result<Json<RefusedEvent>, Problem> {
     let found = events(&app)?.find(&id).await.map_err(failed)?;
@@ -81,10 +81,10 @@ pub(crate) async fn retry(write: Arc<Write>) -> Result<Plan, Problem> {
         _ => return Err(Problem::invalid("the body must have either id or reason")),
     });
     events(&write.app)?;
-    let step = |is_trial| {
+    let step = |is_dry_run| {
         let (app, selected) = (write.app.clone(), selected.clone());
         async move {
-            let count = if is_trial {
+            let count = if is_dry_run {
                 count(&app, &selected).await?
             } else {
                 events(&app)?.retry(&selected).await.map_err(failed)?
@@ -96,7 +96,7 @@ pub(crate) async fn retry(write: Arc<Write>) -> Result<Plan, Problem> {
 }
 
 /// The number of refused events that a retry would send.
-async fn count(app: &Office, selected: &Retry) -> Result<u64, Problem> {
+async fn count(app: &RouteState, selected: &Retry) -> Result<u64, Problem> {
     Ok(match selected {
         Retry::Event(id) => {
             matches!(events(app)?.find(id).await.map_err(failed)?, RetriedEvent::Refused(_)).into()

@@ -14,7 +14,7 @@ use dibs_presses::Crowd;
 
 use super::{live::read_wins, winners::state_of};
 use crate::{
-    Office,
+    RouteState,
     customers::presses::within,
     wire::{
         extract::{Path, Query},
@@ -158,7 +158,7 @@ fn capacity(campaign: &Campaign, round: u32, value: Option<(usize, u32)>) -> Opt
 
 /// `GET /v1/campaigns/{id}/results`
 pub(crate) async fn show(
-    State(app): State<Arc<Office>>,
+    State(app): State<Arc<RouteState>>,
     Path(id): Path<String>,
     Query(ResultsBy { by }): Query<ResultsBy>,
 ) -> Result<Json<Results>, Problem> {
@@ -177,7 +177,7 @@ pub(crate) async fn show(
     }
     let crowd = crowd(&app, &id, &spec, app.flow.partition(&id).time_of(created)).await;
     let uses = app.uses_of(&id).await;
-    let count = move |app: &Office| {
+    let count = move |app: &RouteState| {
         let (now, mut report) = (now(), Report::default());
         read_wins(app, &id, |campaign, wins| {
             wins.for_each(|win| report.add(campaign, &win, uses.of(&win), axis, now));
@@ -194,7 +194,7 @@ pub(crate) async fn show(
 }
 
 /// The people who have pressed. `None` unless every press since the opening is recorded.
-async fn crowd(app: &Office, id: &str, spec: &CampaignSpec, created: Option<Timestamp>) -> Option<Crowd> {
+async fn crowd(app: &RouteState, id: &str, spec: &CampaignSpec, created: Option<Timestamp>) -> Option<Crowd> {
     // The claims of an intake topic are no presses.
     let created = created.filter(|_| spec.intake.is_none())?;
     let round_at = Box::new(|us| spec.round_at(Timestamp(us / 1_000)));

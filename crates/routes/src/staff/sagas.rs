@@ -8,7 +8,7 @@ use dibs_flow::Work;
 use dibs_saga::{Action, Cursor, Filter, PausedTopic, SagaState, Summary, runtime::Sagas};
 
 use crate::{
-    Office,
+    RouteState,
     shop::{
         saga_view::{summary, with_history},
         sagas::{failed, sagas, unknown_saga},
@@ -44,7 +44,7 @@ fn read(selection: SagaSelection) -> Result<(Filter, Option<Cursor>, usize), Pro
 
 /// `GET /v1/sagas`
 pub(crate) async fn list(
-    State(app): State<Arc<Office>>,
+    State(app): State<Arc<RouteState>>,
     Query(selection): Query<SagaSelection>,
 ) -> Result<Json<SagaPage>, Problem> {
     let (filter, after, limit) = read(selection)?;
@@ -79,12 +79,12 @@ pub(crate) async fn act(write: Arc<Write>) -> Result<Plan, Problem> {
     sagas(&write.app)?;
     // The rest of an id can name a customer. The history of the saga names the API key.
     let subject = id.as_deref().and_then(|id| Some(id.split_once(':')?.0.to_owned())).or(definition);
-    let step = |is_trial| {
+    let step = |is_dry_run| {
         let (write, id, selection) = (write.clone(), id.clone(), selection.clone());
         async move {
             let (sagas, (filter, after, limit), actor) = (sagas(&write.app)?, &*selection, &write.caller.key);
             let (matching, acted) = match id {
-                Some(id) if is_trial => {
+                Some(id) if is_dry_run => {
                     let found =
                         sagas.history(&id).await.map_err(failed)?.ok_or_else(|| unknown(&id))?.summary;
                     if action.applies_to(found.state) { (1, vec![found]) } else { (0, Vec::new()) }
@@ -97,7 +97,7 @@ pub(crate) async fn act(write: Arc<Write>) -> Result<Plan, Problem> {
                     .ok_or_else(|| unknown(&id))?,
                 None => {
                     let acted = sagas
-                        .act_on_all(action, filter, after.as_ref(), *limit, actor, is_trial)
+                        .act_on_all(action, filter, after.as_ref(), *limit, actor, is_dry_run)
                         .await
                         .map_err(failed)?;
                     (acted.matching, acted.sagas)
@@ -114,11 +114,11 @@ pub(crate) async fn act(write: Arc<Write>) -> Result<Plan, Problem> {
 fn switch_topic(write: &Arc<Write>, topic: String, is_paused: bool) -> Result<Plan, Problem> {
     sagas(&write.app)?;
     Sagas::check_topic(&topic).map_err(failed)?;
-    let step = |is_trial: bool| {
+    let step = |is_dry_run: bool| {
         let (app, topic) = (write.app.clone(), topic.clone());
         async move {
             let sagas = sagas(&app)?;
-            if !is_trial {
+            if !is_dry_run {
                 sagas.pause(&topic, is_paused).await.map_err(failed)?;
             }
             Ok(Done::new(page(
@@ -137,7 +137,7 @@ fn switch_topic(write: &Arc<Write>, topic: String, is_paused: bool) -> Result<Pl
 
 /// `GET /v1/sagas/{saga}`: a saga with its history.
 pub(crate) async fn show(
-    State(app): State<Arc<Office>>,
+    State(app): State<Arc<RouteState>>,
     Path(id): Path<String>,
 ) -> Result<Json<Saga>, Problem> {
     let found = sagas(&app)?.history(&id).await.map_err(failed)?.ok_or_else(|| unknown(&id))?;
@@ -145,7 +145,7 @@ pub(crate) async fn show(
 }
 
 /// The sagas that a key has started: an order number, or the id of an event. The id of a saga finds it, too.
-pub(crate) async fn started_by(app: &Office, key: &str) -> Result<Vec<Saga>, Problem> {
+pub(crate) async fn started_by(app: &RouteState, key: &str) -> Result<Vec<Saga>, Problem> {
     let Some(sagas) = &app.host.sagas else { return Ok(Vec::new()) };
     let mut found = Vec::new();
     for name in &app.host.saga_names {

@@ -14,7 +14,7 @@ use hyper::header;
 
 use super::api_keys::shown_role;
 use crate::{
-    Office,
+    RouteState,
     caller::access::{Access, Caller, READ},
     wire::{
         extract::{Body, Peer, parse},
@@ -24,7 +24,7 @@ use crate::{
 
 /// `POST /v1/session`: exchanges an API key for a cookie.
 pub(crate) async fn sign_in(
-    State(app): State<Arc<Office>>,
+    State(app): State<Arc<RouteState>>,
     headers: HeaderMap,
     Body(body): Body,
 ) -> Result<Response, Problem> {
@@ -39,7 +39,7 @@ pub(crate) async fn sign_in(
 
 /// `GET /v1/session`: who is signed in. Without API keys, a browser on the machine of the server is.
 pub(crate) async fn show(
-    State(app): State<Arc<Office>>,
+    State(app): State<Arc<RouteState>>,
     Extension(peer): Extension<Peer>,
     headers: HeaderMap,
 ) -> Json<Session> {
@@ -49,11 +49,11 @@ pub(crate) async fn show(
 }
 
 /// `DELETE /v1/session`
-pub(crate) async fn sign_out(State(app): State<Arc<Office>>, headers: HeaderMap) -> Response {
+pub(crate) async fn sign_out(State(app): State<Arc<RouteState>>, headers: HeaderMap) -> Response {
     ([(header::SET_COOKIE, cookie::sign_out(&headers))], Json(shown(&app, None))).into_response()
 }
 
-fn shown(app: &Office, caller: Option<&Caller>) -> Session {
+fn shown(app: &RouteState, caller: Option<&Caller>) -> Session {
     Session {
         signed_in: caller.is_some(),
         keys_exist: app.has_keys(),

@@ -13,7 +13,7 @@ use dibs_takeover::{CheckedReceipt, ReceiptOutcome, Unsettled, take_back_receipt
 use tokio::time::timeout;
 
 use crate::{
-    Office,
+    RouteState,
     wire::{
         extract::Query,
         problem::{Problem, ProblemType},
@@ -28,7 +28,7 @@ pub(crate) type PageOfUnsettled = Page<String, 0>;
 
 /// `GET /v1/take-over`
 pub(crate) async fn show(
-    State(app): State<Arc<Office>>,
+    State(app): State<Arc<RouteState>>,
     Query(page): Query<PageOfUnsettled>,
 ) -> Result<Json<TakeOver>, Problem> {
     let mut all = unsettled(&app.flow);
@@ -72,7 +72,7 @@ pub(super) fn wins_may_be_missing(id: &str, units: u64) -> Problem {
 }
 
 /// Refuses to let a campaign continue while the ledger may know wins that the log lacks.
-pub(super) async fn check_ledger_is_compared(app: &Office, id: &str, units: u64) -> Result<(), Problem> {
+pub(super) async fn check_ledger_is_compared(app: &RouteState, id: &str, units: u64) -> Result<(), Problem> {
     let started = timeout(LEDGER_WAIT, app.flow.partition(id).issuance.reached(0)).await;
     started.map_err(|_| {
         wins_may_be_missing(id, units).detail(
@@ -85,15 +85,15 @@ pub(super) async fn check_ledger_is_compared(app: &Office, id: &str, units: u64)
 /// `POST /v1/take-over/receipts`
 pub(crate) async fn receipts(write: Arc<Write>) -> Result<Plan, Problem> {
     let request = Arc::new(write.body::<LostReceipts>()?);
-    let step = |is_trial: bool| {
+    let step = |is_dry_run: bool| {
         let (write, request) = (write.clone(), request.clone());
         async move {
-            let actor = (!is_trial).then_some(&*write.caller.key);
+            let actor = (!is_dry_run).then_some(&*write.caller.key);
             let outcomes =
                 take_back_receipts(&write.app.flow, &request.receipts, request.restock, actor).await?;
             let recovered =
                 outcomes.iter().filter(|(outcome, _)| *outcome == ReceiptOutcome::Recovered).count();
-            let may_meet_limit = is_trial && !request.restock && recovered > 1;
+            let may_meet_limit = is_dry_run && !request.restock && recovered > 1;
             let shown = |receipt: CheckedReceipt| {
                 let has_limits = receipt.1.as_ref().is_some_and(|win| win.terms.is_some());
                 let mut shown = shown_outcome(receipt);
@@ -113,7 +113,7 @@ pub(crate) async fn receipts(write: Arc<Write>) -> Result<Plan, Problem> {
 }
 
 /// What is left to do if the win of a receipt is a reservation. A receipt does not prove a payment.
-fn reservation_advice(app: &Office, receipt: &api::ReceiptOutcome) -> Option<&'static str> {
+fn reservation_advice(app: &RouteState, receipt: &api::ReceiptOutcome) -> Option<&'static str> {
     let id = receipt.campaign.as_deref()?;
     let state = app.flow.partition(id).state();
     let campaign = state.campaign(id).filter(|campaign| campaign.spec().hold_seconds > 0)?;

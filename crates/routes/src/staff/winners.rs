@@ -20,7 +20,7 @@ use dibs_model::{Rank, Timestamp, alias};
 pub(crate) use self::export::{ExportOptions, WORKBOOK, export};
 use super::live::read_wins;
 use crate::{
-    Office, view,
+    RouteState, view,
     wire::{
         extract::{Path, Query},
         problem::Problem,
@@ -45,7 +45,7 @@ pub(super) fn state_of(campaign: &Campaign, win: &Win<'_>, reading: Reading, now
 /// Returns the test for the wins of a campaign. It leaves out the state, which can need the shop's table.
 fn matcher<'c>(
     filter: &'c WinnerFilter,
-    app: &Office,
+    app: &RouteState,
     campaign: &'c Campaign,
 ) -> impl Fn(&Win<'_>) -> bool + use<'c> {
     let part = Spelling::new(&filter.find).canonical().as_bytes().to_vec();
@@ -57,7 +57,7 @@ fn matcher<'c>(
     }
 }
 
-fn winner(app: &Office, campaign: &Campaign, win: &Win<'_>, reading: Reading, now: Timestamp) -> Winner {
+fn winner(app: &RouteState, campaign: &Campaign, win: &Win<'_>, reading: Reading, now: Timestamp) -> Winner {
     let (redemption, cancellation) =
         (campaign.redemption(win.rank), view::cancellation(&app.flow, campaign, win));
     Winner {
@@ -82,7 +82,7 @@ pub(crate) type PageOfWinners = Page<Rank, 50>;
 
 /// `GET /v1/campaigns/{id}/winners`
 pub(crate) async fn list(
-    State(app): State<Arc<Office>>,
+    State(app): State<Arc<RouteState>>,
     Path(id): Path<String>,
     Query(filter): Query<WinnerFilter>,
     Query(page): Query<PageOfWinners>,
@@ -100,7 +100,7 @@ pub(crate) async fn list(
         (ranks, campaign.win_count().into(), next, None)
     } else {
         let id = id.clone();
-        let search = move |app: &Office| {
+        let search = move |app: &RouteState| {
             let (now, mut ranks, mut matching, mut has_more) = (now(), Vec::new(), 0_u64, false);
             read_wins(app, &id, |campaign, wins| {
                 let has_state = |win: &Win<'_>| {
@@ -139,7 +139,7 @@ pub(crate) async fn list(
 
 /// Converts the wins with these ranks. The decider waits meanwhile.
 fn map_wins<T>(
-    app: &Office,
+    app: &RouteState,
     id: &str,
     ranks: &[Rank],
     mut convert: impl FnMut(&Campaign, &Win<'_>) -> T,

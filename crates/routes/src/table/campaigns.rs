@@ -42,7 +42,7 @@ use crate::{
     },
 };
 
-/// Largest body with the definition of a campaign, in bytes. It has room for the spaces of a file.
+/// Largest body with the definition of a campaign, in bytes. It has capacity for the spaces of a file.
 const DEFINITION_BYTES: usize = 1024 * 1024;
 
 pub(super) fn routes() -> impl Iterator<Item = Route> {

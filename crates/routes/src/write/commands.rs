@@ -21,14 +21,17 @@ impl Plan {
         explain: impl Fn(Verdict) -> Problem + Send + Sync + 'static,
     ) -> Plan {
         let shared = Arc::new((write.clone(), commands, explain));
-        let step = |is_trial| {
+        let step = |is_dry_run| {
             let shared = shared.clone();
             async move {
                 let (write, commands, explain) = &*shared;
                 for command in commands {
                     let id = &write.variable;
-                    let refusal =
-                        if is_trial { write.foresee(id, command)? } else { write.send(id, command).await? };
+                    let refusal = if is_dry_run {
+                        write.foresee(id, command)?
+                    } else {
+                        write.send(id, command).await?
+                    };
                     refusal.map_or(Ok(()), |refusal| Err(explain(refusal)))?;
                 }
                 write.show_campaign(&write.variable)

@@ -18,15 +18,15 @@ use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 
 use super::{Done, not_repeated};
 use crate::{
-    Office,
+    RouteState,
     caller::access::{Caller, token},
-    wire::{extract::request_key, names::Checked, problem::Problem},
+    wire::{extract::idempotency_key, names::Checked, problem::Problem},
 };
 
 /// Largest answer that is kept, in bytes. A record of a Kafka cluster has at most 1 MB.
 const ANSWER_BYTES: usize = 256 * 1024;
 
-pub(super) struct RequestKey {
+pub(super) struct IdempotencyKey {
     /// As the caller has sent it.
     pub(super) given: String,
     /// Stands for the caller, the scope and the key.
@@ -37,17 +37,17 @@ pub(super) struct RequestKey {
     cipher: LessSafeKey,
 }
 
-impl RequestKey {
+impl IdempotencyKey {
     /// `None` if the request has no key.
     pub(super) fn read(
-        app: &Office,
+        app: &RouteState,
         caller: &Caller,
         head: &Parts,
         variable: &str,
         checked: &Checked,
         body: &[u8],
-    ) -> Result<Option<RequestKey>, Problem> {
-        let given = request_key(&head.headers)?;
+    ) -> Result<Option<IdempotencyKey>, Problem> {
+        let given = idempotency_key(&head.headers)?;
         if given.is_empty() {
             return Ok(None);
         }
@@ -82,7 +82,7 @@ impl RequestKey {
         let [id, digest] = [id, digest].map(|tag| HEXLOWER.encode(&tag.as_ref()[..16]));
         let cipher =
             LessSafeKey::new(UnboundKey::new(&CHACHA20_POLY1305, cipher.as_ref()).expect("32 bytes"));
-        Ok(Some(RequestKey { given: given.to_owned(), id, digest, cipher }))
+        Ok(Some(IdempotencyKey { given: given.to_owned(), id, digest, cipher }))
     }
 
     pub(super) fn mark(&self) -> RequestMark {

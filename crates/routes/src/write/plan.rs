@@ -41,7 +41,7 @@ pub(crate) struct Plan {
     pub(super) work: Work,
     pub(super) trial: Step,
     pub(super) effect: Step,
-    pub(super) is_trial: bool,
+    pub(super) is_dry_run: bool,
     pub(super) is_idle: bool,
     pub(super) repeat: Repeat,
     pub(super) keeps_answer: bool,
@@ -58,7 +58,7 @@ impl Plan {
             work,
             trial: Box::pin(trial),
             effect: Box::pin(effect),
-            is_trial: false,
+            is_dry_run: false,
             is_idle: false,
             repeat: Repeat::UnlessOvertaken,
             keeps_answer: true,
@@ -105,8 +105,8 @@ impl Plan {
     }
 
     /// For routes that have a spelling of their own for a trial. Its answer stays without `trial`.
-    pub(crate) fn only_tried_if(self, is_trial: bool) -> Plan {
-        Plan { is_trial, ..self }
+    pub(crate) fn only_tried_if(self, is_dry_run: bool) -> Plan {
+        Plan { is_dry_run, ..self }
     }
 
     /// For an answer that names a customer, or will be out of date. A retry is planned again, so its effect must be safe to repeat.
@@ -186,7 +186,7 @@ impl Done {
     }
 
     /// Adds what the write would do. A retry would do nothing.
-    pub(super) fn into_trial(self, mut work: Work, is_retry: bool) -> Done {
+    pub(super) fn into_dry_run(self, mut work: Work, is_retry: bool) -> Done {
         work.count = self.count.or(work.count).map(|count| if is_retry { 0 } else { count });
         work.people = work.people.map(|people| if is_retry { 0 } else { people });
         work.changes.retain(|_| !is_retry);
@@ -221,7 +221,7 @@ pub(crate) fn work(action: &str, campaign: Option<&str>) -> Work {
     Work { action: action.into(), campaign: campaign.map(str::to_owned), ..Work::default() }
 }
 
-/// A field before and after a write. A long value gives way to its size.
+/// A field before and after a write. A long value is evicted to its size.
 pub(crate) fn difference(field: &str, from: impl Into<Value>, to: impl Into<Value>) -> Difference {
     let [from, to] = [from.into(), to.into()].map(|value| match value.to_string().len() {
         bytes if bytes > VALUE_BYTES => json!({ "omitted_bytes": bytes }),

@@ -103,7 +103,7 @@ async fn write(mut producer: Producer, partitions: usize, mut queue: mpsc::Recei
                 Ok(()) => waiting[append.partition].push_back(append.done),
                 Err(error) => drop(append.done.send(Err(error))),
             }
-            next = if producer.has_room() { queue.try_recv().ok() } else { None };
+            next = if producer.has_capacity() { queue.try_recv().ok() } else { None };
         }
         if queue.is_closed() && producer.is_idle() {
             return stopped();

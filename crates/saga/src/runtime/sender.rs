@@ -53,7 +53,7 @@ pub(crate) async fn send_commands(
     loop {
         let retry_at = sender.topics.values().filter_map(TopicQueue::retry_at).min();
         tokio::select! {
-            work = queue.recv(), if sender.has_room() => match work {
+            work = queue.recv(), if sender.has_capacity() => match work {
                 Some(work) => sender.accept(work).await,
                 None => return ClientError::Disconnected { address: SAGAS_TOPIC.to_owned() },
             },
@@ -64,7 +64,7 @@ pub(crate) async fn send_commands(
             () = sleep_until(retry_at.unwrap_or_else(Instant::now)), if retry_at.is_some() => {}
         }
         // The commands of several records leave together.
-        while sender.has_room()
+        while sender.has_capacity()
             && let Ok(work) = queue.try_recv()
         {
             sender.accept(work).await;
@@ -86,8 +86,8 @@ impl Sender {
         }
     }
 
-    fn has_room(&self) -> bool {
-        self.topics.values().all(TopicQueue::has_room)
+    fn has_capacity(&self) -> bool {
+        self.topics.values().all(TopicQueue::has_capacity)
     }
 
     async fn accept(&mut self, work: Work) {

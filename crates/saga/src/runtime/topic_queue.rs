@@ -56,7 +56,7 @@ impl TopicQueue {
     }
 
     /// Whether further commands may wait. A topic that fails has no limit, because commands to other topics would wait too.
-    pub(super) fn has_room(&self) -> bool {
+    pub(super) fn has_capacity(&self) -> bool {
         self.retry_at.is_some() || self.waiting.commands.len() < MAX_WAITING
     }
 
@@ -143,7 +143,7 @@ async fn deliver(
     };
     let (at, timestamp) = (Instant::now(), now() as i64);
     for (partition, command) in commands {
-        while !producer.has_room() {
+        while !producer.has_capacity() {
             producer.drive().await?;
         }
         let reply_partition = command.protocol.encode_partition(*partition as i32);

@@ -1,7 +1,7 @@
 //! Holds what a campaign shows against the claims of new customers.
 
 use dibs_decide::{Phase, State};
-use dibs_model::{Command, Keys, Timestamp, Verdict, Wish};
+use dibs_model::{ClaimParams, Command, Keys, Timestamp, Verdict};
 
 use super::keys;
 use crate::{apply, schedules::Step};
@@ -15,8 +15,8 @@ fn claim_all(state: &State, time: Timestamp, fixed: &Keys) -> u64 {
         while fixed.iter().all(|(name, value)| choice.get(name) == Some(value)) {
             let user = format!("new-{}", copy.next_offset());
             let facts = facts.iter().chain([("device", &*user), ("card", &*user)]).collect();
-            let wish = Some(Wish { choice: choice.clone(), quantity: 1, facts }.into());
-            let command = Command::Claim { user: user.into(), key: "".into(), wish };
+            let params = Some(ClaimParams { choice: choice.clone(), quantity: 1, facts }.into());
+            let command = Command::Claim { user: user.into(), key: "".into(), params };
             let step = Step { offset: copy.next_offset(), time: time.0, command };
             let Verdict::Won { .. } = apply(&mut copy, &step).0 else { break };
             wins += 1;

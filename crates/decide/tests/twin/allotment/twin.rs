@@ -8,7 +8,7 @@ mod times;
 use std::collections::{BTreeMap, BTreeSet};
 
 use dibs_decide::{Campaign, Status};
-use dibs_model::{Command, Counter, Keys, Shortage, Verdict, Wish};
+use dibs_model::{ClaimParams, Command, Counter, Keys, Shortage, Verdict};
 use serde_json::{Value, json};
 
 use crate::meter::Meter;
@@ -236,7 +236,7 @@ impl Twin {
             self.catch_up();
         }
         let expected = match command {
-            Command::Claim { user, key, wish } => self.claim(user, key, wish.as_ref().unwrap(), verdict),
+            Command::Claim { user, key, params } => self.claim(user, key, params.as_ref().unwrap(), verdict),
             Command::Cancel { user, rank, .. } => self.cancel(user, *rank),
             Command::Confirm { user, rank, .. } => self.confirm(user, *rank),
             Command::Expire { rank } => self.expire(*rank as usize - 1),
@@ -256,20 +256,20 @@ impl Twin {
         self.now >= self.round_end(self.number("/campaign_rounds/count"))
     }
 
-    fn claim(&mut self, user: &str, key: &str, wish: &Wish, verdict: Verdict) -> &'static str {
+    fn claim(&mut self, user: &str, key: &str, params: &ClaimParams, verdict: Verdict) -> &'static str {
         self.claims += 1;
-        let given = wish
+        let given = params
             .choice
             .iter()
-            .chain(wish.facts.iter())
+            .chain(params.facts.iter())
             .map(|(name, value)| (name.to_string(), value.to_string()));
         let keys = given.chain(time_keys(self.round)).chain([("user".into(), user.into())]).collect();
-        let asked = Asked { keys, key: key.into(), quantity: wish.quantity.into(), number: self.claims };
+        let asked = Asked { keys, key: key.into(), quantity: params.quantity.into(), number: self.claims };
         let is_between = self.now < 1_000 || self.now >= self.round_end(self.round);
         let is_same = |other: &Asked| {
             other.has_same(&asked, &["user", "round", "store", "item"]) && other.quantity == asked.quantity
         };
-        let has_same_wish =
+        let has_same_params =
             |other: &Asked| other.has_same(&asked, &["store", "item"]) && other.quantity == asked.quantity;
         let has_key = |other: &Asked| !key.is_empty() && other.is_of(user) && other.key == key;
         let is_repeated = |win: &TwinWin| {
@@ -278,7 +278,7 @@ impl Twin {
         let is_listed = |(name, value): (&str, &str)| {
             self.create["campaign_choices"][name].as_array().unwrap().contains(&json!(value))
         };
-        if !wish.choice.iter().all(is_listed) {
+        if !params.choice.iter().all(is_listed) {
             return "invalid_wish";
         }
         let full = self.full(&asked);
@@ -288,15 +288,15 @@ impl Twin {
         let stop = self.stop(&asked.keys);
         let rivals = self.waitlist.iter().filter(|other| other.has_same(&asked, &["store", "item"])).count();
         match self.waitlist.iter().find(|other| other.is_of(user)) {
-            _ if wish.quantity > self.number("/max_quantity") as u32 => "invalid_wish",
-            _ if self.wins.iter().any(|win| has_key(&win.asked) && !has_same_wish(&win.asked)) => {
+            _ if params.quantity > self.number("/max_quantity") as u32 => "invalid_wish",
+            _ if self.wins.iter().any(|win| has_key(&win.asked) && !has_same_params(&win.asked)) => {
                 "idempotency_key_reused"
             }
             _ if self.wins.iter().any(|win| has_key(&win.asked) || is_repeated(win)) => "already_won",
             _ if self.left.iter().any(has_key) => "cancelled",
             _ if self.is_over() || self.now >= self.valid_until() || self.has_closed(&asked) => "closed",
             _ if is_between || self.now < self.latest(&asked, "opens_at") => "not_open",
-            Some(own) if has_key(own) && has_same_wish(own) => "waitlisted",
+            Some(own) if has_key(own) && has_same_params(own) => "waitlisted",
             Some(own) if has_key(own) => "idempotency_key_reused",
             _ if stop == Some(false) => "paused",
             _ if full.iter().any(|(_, limit)| is_personal(limit)) => "limit_reached",

@@ -15,7 +15,7 @@ impl Twin {
         self.spec.as_ref().unwrap().pace_per_minute
     }
 
-    /// Admits a queued win if it is the first one and the rate has room.
+    /// Admits a queued win if it is the first one and the rate has capacity.
     pub(super) fn try_admit(&mut self, i: usize) -> bool {
         if self.queue()[0] != i || !self.meter.take(self.pace(), self.now) {
             return false;
@@ -36,7 +36,7 @@ impl Twin {
         !self.queue().is_empty()
             && !self.waits
             && self.recall.is_none()
-            && self.meter.has_room(self.pace(), self.now)
+            && self.meter.has_capacity(self.pace(), self.now)
     }
 
     pub(super) fn dequeue(&mut self) -> Verdict {

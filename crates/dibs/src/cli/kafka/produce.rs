@@ -192,7 +192,7 @@ impl ProduceSession {
                 return Err(refused(format!("line {}: {error}", self.line)));
             }
         };
-        while !self.producer.has_room() {
+        while !self.producer.has_capacity() {
             self.producer.drive().await.map_err(with_exit_code)?;
             self.count_deliveries();
         }

@@ -8,12 +8,12 @@ use dibs_decide::Campaign;
 use dibs_flow::now;
 use dibs_model::Timestamp;
 
-use crate::{Office, caller::user::UserSource};
+use crate::{RouteState, caller::user::UserSource};
 
 /// How long before an opening customers sign in.
 const EARLY_SECONDS: u64 = 600;
 
-pub(super) fn warnings(app: &Office, id: &str) -> Vec<CampaignCheck> {
+pub(super) fn warnings(app: &RouteState, id: &str) -> Vec<CampaignCheck> {
     let state = app.flow.partition(id).state();
     let Some(campaign) = state.campaign(id) else { return Vec::new() };
     let round = campaign.round_to_show(now());
@@ -58,7 +58,7 @@ fn expiring_coupons(campaign: &Campaign, round: u32, wait: Option<u64>) -> Optio
     })
 }
 
-fn expiring_tokens(app: &Office, wait: u64) -> Option<CheckValue> {
+fn expiring_tokens(app: &RouteState, wait: u64) -> Option<CheckValue> {
     let UserSource::Jwt(verifier) = &app.users else { return None };
     let (needed, token_seconds) = (EARLY_SECONDS + wait, verifier.token_seconds());
     token_seconds.map_or(wait > 0, |lifetime| lifetime < needed).then(|| CheckValue {

@@ -13,7 +13,7 @@ use dibs_sheets::CodeFile;
 
 use super::{half_removed, with_numbers};
 use crate::{
-    Office,
+    RouteState,
     wire::problem::{Problem, ProblemType},
     write::Write,
 };
@@ -39,7 +39,7 @@ pub(super) struct OtherLists {
 impl OtherLists {
     /// Leaves out the codes that the campaign `own` has already, so that an import is safe to repeat.
     pub(super) async fn search(
-        app: &Arc<Office>,
+        app: &Arc<RouteState>,
         own: Option<&CampaignId>,
         file: &Arc<CodeFile>,
     ) -> OtherLists {
@@ -52,7 +52,7 @@ impl OtherLists {
         search.await.expect("searching does not panic")
     }
 
-    fn find(app: &Office, own: Option<&CampaignId>, file: &CodeFile, indexes: Vec<usize>) -> OtherLists {
+    fn find(app: &RouteState, own: Option<&CampaignId>, file: &CodeFile, indexes: Vec<usize>) -> OtherLists {
         let codes: Vec<&str> = indexes.iter().map(|index| &*file.codes[*index].1).collect();
         let mut others = OtherLists::default();
         for (campaign, mut found) in app.flow.codes().lists.find_in_all(&codes) {
@@ -103,7 +103,7 @@ impl OtherLists {
     }
 
     /// `found` has the index of each code in the file, and its number in the list of the campaign.
-    fn add(&mut self, app: &Office, file: &CodeFile, id: CampaignId, found: &[(usize, u32)]) {
+    fn add(&mut self, app: &RouteState, file: &CodeFile, id: CampaignId, found: &[(usize, u32)]) {
         // A copy, because the decider waits while the state is locked.
         let (numbers, has_ended): (CodeNumbers, bool) = {
             let state = app.flow.partition(id.as_str()).state();
@@ -215,13 +215,13 @@ fn refusal(detail: String, line: usize, code: &str) -> Problem {
 }
 
 /// Index of the first code that a take-over has set aside.
-fn first_set_aside(app: &Office, id: &CampaignId, found: &[(usize, u32)]) -> Option<usize> {
+fn first_set_aside(app: &RouteState, id: &CampaignId, found: &[(usize, u32)]) -> Option<usize> {
     let is_set_aside = app.flow.set_aside_codes(id);
     found.iter().filter(|(_, number)| is_set_aside(*number)).map(|(index, _)| *index).min()
 }
 
 /// Indexes of the codes that an import adds to a campaign's list.
-fn new_in(app: &Office, id: &CampaignId, file: &CodeFile) -> Vec<usize> {
+fn new_in(app: &RouteState, id: &CampaignId, file: &CodeFile) -> Vec<usize> {
     let removed: HashSet<String> = half_removed(app, id, file).into_iter().collect();
     let codes: Vec<&str> = file.codes().collect();
     let listed = app.flow.codes().lists.contains_each(id, &codes);

@@ -3,7 +3,7 @@
 use std::cell::LazyCell;
 
 use dibs_decide::{Record, State};
-use dibs_model::{Command, Keys, Wish};
+use dibs_model::{ClaimParams, Command, Keys};
 use proptest::{collection::vec, option, prelude::*, sample::select};
 use serde_json::{Value as Json, json};
 
@@ -102,8 +102,13 @@ fn chances(spec: &CampaignSpec) -> Vec<Chance> {
         };
         assert_eq!(apply(Command::Create(spec.clone().into())), Verdict::Created);
         let verdicts = Vec::from_iter((0..8).map(|user| {
-            let wish = Wish { choice: Keys::from_iter([("store", store)]), ..Wish::default() };
-            apply(Command::Claim { user: format!("u{user}").into(), key: "".into(), wish: Some(wish.into()) })
+            let params =
+                ClaimParams { choice: Keys::from_iter([("store", store)]), ..ClaimParams::default() };
+            apply(Command::Claim {
+                user: format!("u{user}").into(),
+                key: "".into(),
+                params: Some(params.into()),
+            })
         }));
         let count = |is_counted: fn(&&Verdict) -> bool| verdicts.iter().filter(is_counted).count();
         let campaign = state.campaign("c").unwrap();

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use dibs_audit::draw::OrderCheck;
 use dibs_decide::{Record, State};
-use dibs_model::{Keys, Timestamp, Wish, limits::DRAWN_CLAIMS};
+use dibs_model::{ClaimParams, Keys, Timestamp, limits::DRAWN_CLAIMS};
 use proptest::{collection::vec, prelude::*};
 use serde_json::{Value as Json, json};
 
@@ -46,8 +46,8 @@ impl Event {
         self.state.campaign("c").unwrap()
     }
 
-    fn claim(&mut self, user: &str, wish: Wish) -> Verdict {
-        self.apply(&Command::Claim { user: user.into(), key: "".into(), wish: Some(wish.into()) })
+    fn claim(&mut self, user: &str, params: ClaimParams) -> Verdict {
+        self.apply(&Command::Claim { user: user.into(), key: "".into(), params: Some(params.into()) })
     }
 
     fn cancel(&mut self, user: &str) -> Verdict {
@@ -90,9 +90,9 @@ impl Event {
     }
 }
 
-fn wish(size: usize, quantity: u32, card: &str, grade: usize) -> Wish {
+fn params(size: usize, quantity: u32, card: &str, grade: usize) -> ClaimParams {
     let facts = Keys::from_iter([("card", card), ("grade", GRADES[grade])]);
-    Wish { choice: Keys::from_iter([("size", SIZES[size])]), quantity, facts }
+    ClaimParams { choice: Keys::from_iter([("size", SIZES[size])]), quantity, facts }
 }
 
 fn sneakers(stock: u32, [per_size, per_grade]: [u32; 2]) -> Json {
@@ -120,7 +120,7 @@ proptest! {
             }
             let is_free = waiting.iter().all(|(own, used)| *own != user && *used != card);
             let before = event.campaign().waiting();
-            let verdict = event.claim(&user, wish(size, quantity, &card.to_string(), grade));
+            let verdict = event.claim(&user, params(size, quantity, &card.to_string(), grade));
             prop_assert_eq!(event.campaign().waiting(), before + u64::from(is_free), "{:?}", verdict);
             waiting.extend(is_free.then(|| (user.clone(), card)));
             if leaves && !is_late {
@@ -148,15 +148,17 @@ proptest! {
 fn a_long_list_is_drawn_in_steps_through_restarts_and_late_claims() {
     let mut event = Event::new(sneakers(900, [400, 600]));
     for user in 0..2 * DRAWN_CLAIMS + 7 {
-        event
-            .claim(&format!("u{user}"), wish(user % 3, 1 + user as u32 % 2, &user.to_string(), user / 7 % 2));
+        event.claim(
+            &format!("u{user}"),
+            params(user % 3, 1 + user as u32 % 2, &user.to_string(), user / 7 % 2),
+        );
     }
     event.draw("0123456789abcdef");
     let mut steps = 0;
     while event.campaign().is_due_to_sweep(0) {
         assert_eq!((event.campaign().win_count(), event.cancel("u1")), (0, Verdict::DrawPending));
-        assert!(matches!(event.claim("twin", wish(0, 1, "1", 0)), Verdict::LimitReached(_)));
-        event.claim(&format!("late{steps}"), wish(0, 1, &format!("late{steps}"), 0));
+        assert!(matches!(event.claim("twin", params(0, 1, "1", 0)), Verdict::LimitReached(_)));
+        event.claim(&format!("late{steps}"), params(0, 1, &format!("late{steps}"), 0));
         event.restart();
         event.apply(&Command::Sweep);
         steps += 1;
@@ -177,8 +179,8 @@ fn three_rounds() -> Event {
     )
 }
 
-fn size(index: usize) -> Wish {
-    Wish { choice: Keys::from_iter([("size", SIZES[index])]), quantity: 1, facts: Keys::new() }
+fn size(index: usize) -> ClaimParams {
+    ClaimParams { choice: Keys::from_iter([("size", SIZES[index])]), quantity: 1, facts: Keys::new() }
 }
 
 #[test]
@@ -221,7 +223,8 @@ fn a_round_that_waits_for_an_earlier_draw_is_never_won_by_speed() {
 #[test]
 fn scripts_with_ten_accounts_get_their_fair_share() {
     let (mut of_scripts, mut all) = (0, 0);
-    let with_card = |card: &str| Wish { facts: Keys::from_iter([("card", card)]), ..Wish::default() };
+    let with_card =
+        |card: &str| ClaimParams { facts: Keys::from_iter([("card", card)]), ..ClaimParams::default() };
     let press_scripts = |event: &mut Event| {
         for account in 0..1_000 {
             event.claim(&format!("script{account}"), with_card(&format!("script{}", account / 10)));

@@ -154,7 +154,7 @@ fn win_all(spec: &CampaignSpec, grade: Option<&str>) -> u64 {
         for quantity in (1..=spec.allotment.max_quantity()).rev() {
             let claim = |offset: u64| {
                 let person = if grade.is_some() { "kim".into() } else { format!("u{offset}") };
-                let wish = dibs_model::Wish {
+                let params = dibs_model::ClaimParams {
                     choice: [("item", ["i1", "i2"][cell % 2]), ("store", ["s1", "s2"][cell / 2 % 2])]
                         .into_iter()
                         .collect(),
@@ -166,7 +166,7 @@ fn win_all(spec: &CampaignSpec, grade: Option<&str>) -> u64 {
                 Command::Claim {
                     user: person.into(),
                     key: offset.to_string().into(),
-                    wish: Some(Box::new(wish)),
+                    params: Some(Box::new(params)),
                 }
                 .to_json()
             };

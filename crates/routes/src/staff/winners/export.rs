@@ -27,7 +27,7 @@ use tokio::runtime::Handle;
 
 use super::{map_wins, matcher, winner};
 use crate::{
-    Office, download,
+    RouteState, download,
     usage::{self, BATCH},
     wire::{
         extract::{Path, Query},
@@ -47,7 +47,7 @@ pub(crate) struct ExportOptions {
 
 /// `GET /v1/campaigns/{id}/winners.xlsx`
 pub(crate) async fn export(
-    State(app): State<Arc<Office>>,
+    State(app): State<Arc<RouteState>>,
     Path(id): Path<String>,
     Query(filter): Query<WinnerFilter>,
     Query(options): Query<ExportOptions>,
@@ -138,7 +138,7 @@ impl Format {
 }
 
 struct Export {
-    app: Arc<Office>,
+    app: Arc<RouteState>,
     id: String,
     offer: Offer,
     filter: WinnerFilter,

@@ -1,7 +1,7 @@
 //! Coupons that staff issue, within rounds and limits.
 
 use dibs_decide::Status;
-use dibs_model::{Grant, Wish};
+use dibs_model::{ClaimParams, Grant};
 use serde_json::json;
 
 use super::{Asked, Twin, TwinWin, is_personal, keys_of, time_keys};
@@ -11,7 +11,7 @@ impl Twin {
         self.claims += 1;
         let old = grant.replaces.map(|rank| rank as usize - 1);
         let mut asked = match old.map(|index| self.wins.get(index)) {
-            None => self.asked_by_staff(grant.wish.as_ref().unwrap()),
+            None => self.asked_by_staff(grant.params.as_ref().unwrap()),
             Some(Some(win)) if win.status == Status::Won => win.asked.clone(),
             Some(Some(win)) if win.status.is_pending() => return "unconfirmed",
             Some(Some(win)) if win.status == Status::Redeemed => return "in_use",
@@ -24,7 +24,7 @@ impl Twin {
             asked.keys.extend(nobody.into_iter().chain([("user".into(), user.into())]));
         }
         (asked.key, asked.number) = (String::new(), self.claims);
-        // An invalid wish has no times.
+        // An invalid choice has no times.
         let mut timed = asked.clone();
         timed.keys.retain(|name, _| name == "round" || self.is_valid(&asked));
         let end = self.expiry(&timed);
@@ -63,12 +63,12 @@ impl Twin {
         "granted"
     }
 
-    fn asked_by_staff(&self, wish: &Wish) -> Asked {
+    fn asked_by_staff(&self, params: &ClaimParams) -> Asked {
         let round = self.round.max(self.number("/campaign_rounds/count").min(1));
         let given =
-            wish.choice.iter().chain(wish.facts.iter()).map(|(name, value)| (name.into(), value.into()));
+            params.choice.iter().chain(params.facts.iter()).map(|(name, value)| (name.into(), value.into()));
         let keys = given.chain(time_keys(round)).collect();
-        Asked { keys, key: String::new(), quantity: wish.quantity.into(), number: 0 }
+        Asked { keys, key: String::new(), quantity: params.quantity.into(), number: 0 }
     }
 
     fn is_valid(&self, asked: &Asked) -> bool {

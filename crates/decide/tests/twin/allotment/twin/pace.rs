@@ -19,7 +19,7 @@ impl Twin {
         if self.create["hold_for_round"] == true { self.round_end(round) } else { i64::MAX }
     }
 
-    /// Admits the first queued win, if the rate has room.
+    /// Admits the first queued win, if the rate has capacity.
     pub(super) fn admit_first(&mut self) -> bool {
         let Some(index) = self.first_queued() else { return false };
         if !self.meter.take(self.pace(), self.now) {
@@ -43,7 +43,7 @@ impl Twin {
     }
 
     pub(super) fn dequeue(&mut self) -> &'static str {
-        if self.meter.has_room(self.pace(), self.now) {
+        if self.meter.has_capacity(self.pace(), self.now) {
             while self.expire_first() || self.admit_first() {}
             self.serve();
         }

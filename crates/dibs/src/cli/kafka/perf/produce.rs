@@ -136,7 +136,7 @@ impl PerfProduce {
                 stats.record_deliveries(producer)?;
                 (at, timestamp) = (Instant::now(), now_ms());
             }
-            while !producer.has_room() {
+            while !producer.has_capacity() {
                 tokio::select! {
                     biased;
                     () = stop_signals.recv() => return finish(producer, stats, &mut stop_signals).await,

@@ -1,6 +1,6 @@
 //! Limits open connections, and closes idle ones.
 //!
-//! At the limit, the connection that has been idle longest gives way. If none can, new connections wait in the order of their
+//! At the limit, the connection that has been idle longest is evicted. If none can, new connections wait in the order of their
 //! arrival. Requests for health, readiness and metrics pass the accepted ones that wait, unless the port has TLS.
 
 use std::{
@@ -32,7 +32,7 @@ const PROBES: [&[u8]; 3] = [b"GET /healthz ", b"GET /readyz ", b"GET /metrics "]
 /// Multiple of the idle timeout after which a connection is closed that has had requests: 930 s by default. It must be longer than
 /// gateways keep their connections (docs/crowd.md; Cloudflare 900 s). Otherwise they send presses to closed ones.
 const USED_CONNECTION: u32 = 62;
-/// The idle timeout divided by this is the time that a new connection has for its first request before it gives way: 1 s by default.
+/// The idle timeout divided by this is the time that a new connection has for its first request before it is evicted: 1 s by default.
 const NEW_CONNECTION: u32 = 15;
 /// Idle connections that are closed when the process has run out of files.
 const SPARE_FILES: usize = 64;
@@ -53,21 +53,21 @@ pub struct Capacity {
     pub is_fixed: bool,
 }
 
-/// The connections of one port.
-pub(super) struct Room {
+/// Limits the connections of one port.
+pub(super) struct ConnectionLimiter {
     capacity: Capacity,
     idle_timeout: Duration,
     /// Times are microseconds since this moment.
     epoch: Instant,
     open: Arc<Semaphore>,
     waiting: Arc<Semaphore>,
-    seats: Mutex<Seats>,
-    /// Notified when a connection waits and none can give way.
+    slots: Mutex<Slots>,
+    /// Notified when a connection waits and none can be evicted.
     crowded: Notify,
 }
 
 #[derive(Default)]
-struct Seats {
+struct Slots {
     /// All connections that were not told to end, also the waiting ones.
     staying: HashMap<u64, Arc<Status>>,
     next_number: u64,
@@ -78,7 +78,7 @@ struct Seats {
     warned: Option<Instant>,
 }
 
-/// What the room knows of a connection.
+/// What the limiter knows of a connection.
 struct Status {
     idle_since: AtomicU64,
     has_requests: AtomicBool,
@@ -93,25 +93,25 @@ impl Status {
     }
 }
 
-impl Room {
-    pub(super) fn new(capacity: Capacity, idle_timeout: Duration) -> Room {
-        Room {
+impl ConnectionLimiter {
+    pub(super) fn new(capacity: Capacity, idle_timeout: Duration) -> ConnectionLimiter {
+        ConnectionLimiter {
             capacity,
             idle_timeout,
             epoch: Instant::now(),
             open: Arc::new(Semaphore::new(capacity.open)),
             waiting: Arc::new(Semaphore::new(capacity.waiting)),
-            seats: Mutex::default(),
+            slots: Mutex::default(),
             crowded: Notify::new(),
         }
     }
 
-    fn seats(&self) -> MutexGuard<'_, Seats> {
-        self.seats.lock().expect("no panic while locked")
+    fn slots(&self) -> MutexGuard<'_, Slots> {
+        self.slots.lock().expect("no panic while locked")
     }
 
     /// Counts a new connection. Waits only if too many connections wait already, so that further ones stay in the kernel's queue.
-    pub(super) async fn admit(self: &Arc<Room>) -> (Seat, Admission) {
+    pub(super) async fn admit(self: &Arc<ConnectionLimiter>) -> (ConnectionSlot, Admission) {
         let status = Arc::new(Status {
             idle_since: AtomicU64::new(BUSY),
             has_requests: AtomicBool::new(false),
@@ -119,38 +119,38 @@ impl Room {
             task: AtomicWaker::new(),
         });
         let number = {
-            let mut seats = self.seats();
-            let number = seats.next_number;
-            seats.next_number += 1;
-            seats.staying.insert(number, status.clone());
+            let mut slots = self.slots();
+            let number = slots.next_number;
+            slots.next_number += 1;
+            slots.staying.insert(number, status.clone());
             number
         };
-        let seat = Seat { room: self.clone(), number, status };
-        if !self.make_way() {
+        let slot = ConnectionSlot { limiter: self.clone(), number, status };
+        if !self.evict_idle() {
             self.crowded.notify_one();
         }
         if let Ok(permit) = self.open.clone().try_acquire_owned() {
-            return (seat, Admission::Open(permit));
+            return (slot, Admission::Open(permit));
         }
         let waiting = match self.capacity.is_fixed {
             true => self.waiting.clone().try_acquire_owned().ok(),
             false => self.waiting.clone().acquire_owned().await.ok(),
         };
-        let Some(waiting) = waiting else { return (seat, Admission::Full) };
+        let Some(waiting) = waiting else { return (slot, Admission::Full) };
         let mut turn: Turn = Box::pin(self.open.clone().acquire_owned());
         // The first poll enters the queue.
         match poll_fn(|context| Poll::Ready(turn.as_mut().poll(context))).await {
-            Poll::Ready(permit) => (seat, permit.map_or(Admission::Full, Admission::Open)),
-            Poll::Pending => (seat, Admission::Queued(turn, waiting)),
+            Poll::Ready(permit) => (slot, permit.map_or(Admission::Full, Admission::Open)),
+            Poll::Pending => (slot, Admission::Queued(turn, waiting)),
         }
     }
 
     /// Ends idle connections until all others are within the limit. Returns whether they are.
-    fn make_way(&self) -> bool {
-        let mut seats = self.seats();
-        while seats.staying.len() > self.capacity.open {
-            if seats.warned.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
-                seats.warned = Some(Instant::now());
+    fn evict_idle(&self) -> bool {
+        let mut slots = self.slots();
+        while slots.staying.len() > self.capacity.open {
+            if slots.warned.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
+                slots.warned = Some(Instant::now());
                 let (limit, cause) = (
                     self.capacity.open,
                     if self.capacity.is_fixed { "--connections" } else { "`ulimit -Hn` or the memory" },
@@ -160,7 +160,7 @@ impl Room {
                     "the limit of connections is reached, so idle ones are closed. Raise {cause}"
                 );
             }
-            if !self.end_longest_idle(&mut seats) {
+            if !self.end_longest_idle(&mut slots) {
                 return false;
             }
         }
@@ -169,30 +169,30 @@ impl Room {
 
     /// Ends some idle connections although the limit is not reached.
     pub(super) fn free_files(&self) {
-        let mut seats = self.seats();
+        let mut slots = self.slots();
         for _ in 0..SPARE_FILES {
-            self.end_longest_idle(&mut seats);
+            self.end_longest_idle(&mut slots);
         }
     }
 
-    /// Returns false if no connection can give way.
-    fn end_longest_idle(&self, seats: &mut Seats) -> bool {
+    /// Returns false if no connection can be evicted.
+    fn end_longest_idle(&self, slots: &mut Slots) -> bool {
         loop {
-            if seats.idle.is_empty() && seats.searched.is_none_or(|at| at.elapsed() >= RETRY) {
-                self.search_idle(seats);
+            if slots.idle.is_empty() && slots.searched.is_none_or(|at| at.elapsed() >= RETRY) {
+                self.search_idle(slots);
             }
-            let Some(Reverse((since, number))) = seats.idle.pop() else { return false };
+            let Some(Reverse((since, number))) = slots.idle.pop() else { return false };
             let is_still_idle = |status: &&Arc<Status>| status.idle_since.load(Ordering::Relaxed) == since;
-            if let Some(status) = seats.staying.get(&number).filter(is_still_idle) {
+            if let Some(status) = slots.staying.get(&number).filter(is_still_idle) {
                 status.end();
-                seats.staying.remove(&number);
+                slots.staying.remove(&number);
                 metrics::counter!("dibs_connections_displaced_total").increment(1);
                 return true;
             }
         }
     }
 
-    fn search_idle(&self, seats: &mut Seats) {
+    fn search_idle(&self, slots: &mut Slots) {
         let now = Instant::now();
         let can_give_way = |(number, status): (&u64, &Arc<Status>)| {
             let since = status.idle_since.load(Ordering::Relaxed);
@@ -200,9 +200,9 @@ impl Room {
             let least = if is_like_new { self.idle_timeout / NEW_CONNECTION } else { Duration::ZERO };
             (self.idle_time(since, now)? >= least).then_some(Reverse((since, *number)))
         };
-        seats.idle = seats.staying.iter().filter_map(can_give_way).collect();
-        seats.idle.sort_unstable();
-        seats.searched = Some(Instant::now());
+        slots.idle = slots.staying.iter().filter_map(can_give_way).collect();
+        slots.idle.sort_unstable();
+        slots.searched = Some(Instant::now());
     }
 
     /// `None` for a busy connection.
@@ -221,7 +221,7 @@ impl Room {
         let give_way = async {
             loop {
                 self.crowded.notified().await;
-                while !self.make_way() {
+                while !self.evict_idle() {
                     sleep(RETRY).await;
                 }
             }
@@ -231,7 +231,7 @@ impl Room {
 
     fn end_timed_out(&self) {
         let now = Instant::now();
-        self.seats().staying.retain(|_, status| {
+        self.slots().staying.retain(|_, status| {
             let factor = if status.has_requests.load(Ordering::Relaxed) { USED_CONNECTION } else { 1 };
             let idle = self.idle_time(status.idle_since.load(Ordering::Relaxed), now);
             let is_over = idle.is_some_and(|idle| idle >= self.idle_timeout.saturating_mul(factor));
@@ -249,25 +249,25 @@ impl Room {
     pub(super) async fn close(&self, last_request: Duration) {
         self.open.close();
         let now = Instant::now();
-        for status in self.seats().staying.values() {
+        for status in self.slots().staying.values() {
             let idle = self.idle_time(status.idle_since.load(Ordering::Relaxed), now);
             if idle.is_some_and(|idle| idle >= last_request) {
                 status.end();
             }
         }
         sleep(last_request).await;
-        self.seats().staying.drain().for_each(|(_, status)| status.end());
+        self.slots().staying.drain().for_each(|(_, status)| status.end());
     }
 }
 
-/// A connection in its room.
-pub(super) struct Seat {
-    room: Arc<Room>,
+/// The registration of one connection with the limiter.
+pub(super) struct ConnectionSlot {
+    limiter: Arc<ConnectionLimiter>,
     number: u64,
     status: Arc<Status>,
 }
 
-impl Seat {
+impl ConnectionSlot {
     /// Notes that a request is being answered.
     pub(super) fn set_busy(&self) {
         self.status.has_requests.store(true, Ordering::Relaxed);
@@ -276,7 +276,7 @@ impl Seat {
 
     /// Notes that the connection waits for its client.
     pub(super) fn set_idle(&self, now: Instant) {
-        self.status.idle_since.store((now - self.room.epoch).as_micros() as u64, Ordering::Relaxed);
+        self.status.idle_since.store((now - self.limiter.epoch).as_micros() as u64, Ordering::Relaxed);
     }
 
     fn is_busy(&self) -> bool {
@@ -285,7 +285,7 @@ impl Seat {
 
     /// Whether the next response must tell the client that the connection ends.
     pub(super) fn is_last_response(&self) -> bool {
-        self.must_end() || self.room.open.is_closed()
+        self.must_end() || self.limiter.open.is_closed()
     }
 
     /// Whether the connection must take no further request.
@@ -293,7 +293,7 @@ impl Seat {
         self.status.must_end.load(Ordering::Acquire)
     }
 
-    /// Waits until [`Seat::must_end`].
+    /// Waits until [`ConnectionSlot::must_end`].
     pub(super) async fn ended(&self) {
         poll_fn(|context| {
             self.status.task.register(context.waker());
@@ -304,10 +304,10 @@ impl Seat {
 
     /// Whether it must end without waiting for its client. A stopping server lets clients read their responses.
     pub(super) fn is_cut_off(&self) -> bool {
-        self.must_end() && !self.is_busy() && !self.room.open.is_closed()
+        self.must_end() && !self.is_busy() && !self.limiter.open.is_closed()
     }
 
-    /// Waits until [`Seat::is_cut_off`], while the connection is idle.
+    /// Waits until [`ConnectionSlot::is_cut_off`], while the connection is idle.
     pub(super) async fn cut_off(&self) {
         self.ended().await;
         if !self.is_cut_off() {
@@ -316,9 +316,9 @@ impl Seat {
     }
 }
 
-impl Drop for Seat {
+impl Drop for ConnectionSlot {
     fn drop(&mut self) {
-        self.room.seats().staying.remove(&self.number);
+        self.limiter.slots().staying.remove(&self.number);
     }
 }
 

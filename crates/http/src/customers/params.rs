@@ -4,7 +4,7 @@ use dibs_api::Time;
 use dibs_decide::Campaign;
 use dibs_flow::{Asked, Unfit};
 use dibs_model::{
-    Allotment, Counter, Shortage, Verdict, Wish,
+    Allotment, ClaimParams, Counter, Shortage, Verdict,
     allotment::Condition,
     command::{write_json_number, write_json_string},
 };
@@ -20,17 +20,17 @@ use crate::{
     wire::problem::{Problem, ProblemType, type_of},
 };
 
-/// Where the wish of a claim is.
-pub(super) struct WishSource<'a> {
+/// The parts of a request that contain the choice, quantity and facts of a claim.
+pub(super) struct ParamsSource<'a> {
     pub(super) caller: &'a Caller,
     pub(super) headers: &'a HeaderMap,
     /// The fields of the body.
     pub(super) asked: Asked<'a>,
 }
 
-impl WishSource<'_> {
+impl ParamsSource<'_> {
     /// Refuses a choice or a quantity for a campaign whose rules would ignore it.
-    pub(super) fn refuse_any(self) -> Result<Option<Box<Wish>>, Problem> {
+    pub(super) fn refuse_any(self) -> Result<Option<Box<ClaimParams>>, Problem> {
         let Asked { choice, quantity, .. } = self.asked;
         let refusal =
             |field| Problem::invalid("this campaign gives one unit, and has no choices").field(field);
@@ -44,13 +44,13 @@ impl WishSource<'_> {
         }
     }
 
-    /// Reads the wish, and checks whether the customer may claim.
+    /// Reads the parameters, and checks whether the customer may claim.
     pub(super) fn read(
         self,
         app: &App,
         id: &str,
         allotment: &Allotment,
-    ) -> Result<Option<Box<Wish>>, Problem> {
+    ) -> Result<Option<Box<ClaimParams>>, Problem> {
         let mut asked = self.asked;
         if allotment.needs_facts() {
             if asked.facts.is_some() && !self.caller.may_state_facts() {
@@ -63,7 +63,7 @@ impl WishSource<'_> {
                 asked.facts = Some(claims.ok_or_else(|| unreadable_facts(allotment))?.into());
             }
         }
-        app.flow.wish(id, allotment, &asked).map_err(|unfit| match &unfit {
+        app.flow.params(id, allotment, &asked).map_err(|unfit| match &unfit {
             Unfit::Invalid(error) => Problem::invalid(error).field(error.field),
             Unfit::Refused(fact) | Unfit::Missing(fact) => Problem::new(ProblemType::NotEligible)
                 .detail(&unfit)

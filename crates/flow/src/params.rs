@@ -1,4 +1,4 @@
-//! Turns what a caller asks for into the wish of a claim, and checks who may claim. The API and intake topics both use it.
+//! Turns what a caller asks for into the parameters of a claim, and checks who may claim. The API and intake topics both use it.
 //!
 //! The log gets only the facts that a limit names. Of a fact that identifies a person, such as a card, it gets only a keyed hash.
 
@@ -6,13 +6,13 @@ use std::borrow::Cow;
 
 use data_encoding::BASE64URL_NOPAD;
 use dibs_model::{
-    Allotment, Keys, Wish,
-    allotment::{Axis, Condition, WishError, text_of},
+    Allotment, ClaimParams, Keys,
+    allotment::{Axis, Condition, ParamsError, text_of},
 };
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::{flow::Flow, given::Given, spelling::Spelling};
+use crate::{borrowed_json::BorrowedJson, flow::Flow, spelling::Spelling};
 
 /// Bytes of the hash of a fact.
 const HASH_BYTES: usize = 12;
@@ -27,12 +27,12 @@ const CERTAIN_SPELLINGS: usize = 3;
 pub struct Asked<'a> {
     /// An object with a value for each choice.
     #[serde(borrow)]
-    pub choice: Option<Given<'a>>,
+    pub choice: Option<BorrowedJson<'a>>,
     /// A whole number.
     pub quantity: Option<Value>,
     /// An object. It must come from a token or from a backend, never from a customer.
     #[serde(borrow)]
-    pub facts: Option<Given<'a>>,
+    pub facts: Option<BorrowedJson<'a>>,
 }
 
 /// Why a claim does not reach the log.
@@ -40,7 +40,7 @@ pub struct Asked<'a> {
 pub enum Unfit {
     /// The choice or the quantity is wrong.
     #[error(transparent)]
-    Invalid(#[from] WishError),
+    Invalid(#[from] ParamsError),
     /// A fact has a value that the campaign does not allow.
     #[error("the fact {0} does not have a value that the campaign allows")]
     Refused(Box<str>),
@@ -51,13 +51,13 @@ pub enum Unfit {
 
 impl Flow {
     /// Checks a claim against an allotment. `None` is one unit, without a choice.
-    pub fn wish(
+    pub fn params(
         &self,
         campaign: &str,
         allotment: &Allotment,
         asked: &Asked<'_>,
-    ) -> Result<Option<Box<Wish>>, Unfit> {
-        let invalid = |field, problem: &str| WishError { field, problem: problem.into() };
+    ) -> Result<Option<Box<ClaimParams>>, Unfit> {
+        let invalid = |field, problem: &str| ParamsError { field, problem: problem.into() };
         if allotment.needs_facts() && asked.facts.as_ref().is_some_and(|facts| facts.members().is_none()) {
             return Err(invalid("facts", "facts must be an object").into());
         }
@@ -82,9 +82,9 @@ impl Flow {
         let facts = listed
             .chain(hashed)
             .map(|(name, value)| Ok((name, value.ok_or_else(|| unfit(name, fact(name)))?)));
-        let wish = Wish { choice, quantity, facts: facts.collect::<Result<_, Unfit>>()? };
-        allotment.demand(&wish)?;
-        Ok((wish != *Wish::PLAIN).then(|| Box::new(wish)))
+        let params = ClaimParams { choice, quantity, facts: facts.collect::<Result<_, Unfit>>()? };
+        allotment.demand(&params)?;
+        Ok((params != *ClaimParams::PLAIN).then(|| Box::new(params)))
     }
 
     /// Differs between campaigns, so that nobody can follow a person through the log. `None` for an empty value.
@@ -94,7 +94,7 @@ impl Flow {
     }
 }
 
-fn check(condition: &Condition, facts: Option<&Given<'_>>) -> Result<(), Unfit> {
+fn check(condition: &Condition, facts: Option<&BorrowedJson<'_>>) -> Result<(), Unfit> {
     let name = condition.fact();
     if condition.forbids() {
         let is_refused = facts.is_some_and(|facts| has_forbidden(condition, facts, Some(name)));
@@ -107,25 +107,27 @@ fn check(condition: &Condition, facts: Option<&Given<'_>>) -> Result<(), Unfit> 
 /// Searches all that `path` can lead to, or all of `given` without a path. A value that is overlooked would let the customer in.
 ///
 /// Logins write roles as `[{"authority":"staff"}]` or as `{"staff":true}`. So the name of a member counts too, unless it is turned off.
-fn has_forbidden(condition: &Condition, given: &Given<'_>, path: Option<&str>) -> bool {
-    let is_forbidden = |value: &Given<'_>| !condition.accepts(Some(&wide_readings(condition.fact(), value)));
+fn has_forbidden(condition: &Condition, given: &BorrowedJson<'_>, path: Option<&str>) -> bool {
+    let is_forbidden =
+        |value: &BorrowedJson<'_>| !condition.accepts(Some(&wide_readings(condition.fact(), value)));
     match (given, path) {
-        (Given::List(items), _) => items.iter().any(|item| has_forbidden(condition, item, path)),
-        (Given::Object(members), Some(path)) => members.iter().any(|(name, value)| {
+        (BorrowedJson::List(items), _) => items.iter().any(|item| has_forbidden(condition, item, path)),
+        (BorrowedJson::Object(members), Some(path)) => members.iter().any(|(name, value)| {
             let rest = path.strip_prefix(&**name).filter(|rest| rest.is_empty() || rest.starts_with('.'));
             rest.is_some_and(|rest| has_forbidden(condition, value, rest.strip_prefix('.')))
         }),
-        (Given::Object(members), None) => members.iter().any(|(name, value)| {
-            let is_off = matches!(value, Given::Other(Value::Null))
+        (BorrowedJson::Object(members), None) => members.iter().any(|(name, value)| {
+            let is_off = matches!(value, BorrowedJson::Other(Value::Null))
                 || value.text().is_some_and(|text| spellings_of_flag(text.trim()) == NO);
-            !is_off && is_forbidden(&Given::Text(name.clone())) || has_forbidden(condition, value, None)
+            !is_off && is_forbidden(&BorrowedJson::Text(name.clone()))
+                || has_forbidden(condition, value, None)
         }),
         (value, _) => path.is_none() && is_forbidden(value),
     }
 }
 
 /// The one spelling of a fact that identifies a person.
-fn person<'a>(allotment: &Allotment, name: &str, value: &'a Given<'_>) -> Option<Cow<'a, str>> {
+fn person<'a>(allotment: &Allotment, name: &str, value: &'a BorrowedJson<'_>) -> Option<Cow<'a, str>> {
     let text = canonical(value.text()?);
     let declared = allotment.conditions().iter().find(|condition| condition.fact() == name);
     match declared.and_then(Condition::identifier) {
@@ -138,25 +140,25 @@ fn canonical(text: Cow<'_, str>) -> Cow<'_, str> {
     Spelling::new(&text).into_changed().map_or(text, Cow::Owned)
 }
 
-fn unfit(fact: &str, value: Option<&Given<'_>>) -> Unfit {
+fn unfit(fact: &str, value: Option<&BorrowedJson<'_>>) -> Unfit {
     if value.is_some() { Unfit::Refused(fact.into()) } else { Unfit::Missing(fact.into()) }
 }
 
 /// A name with dots can also be a path, as in `realm_access.roles`.
-fn fact_in<'a>(facts: &'a Given<'a>, name: &str) -> Option<&'a Given<'a>> {
+fn fact_in<'a>(facts: &'a BorrowedJson<'a>, name: &str) -> Option<&'a BorrowedJson<'a>> {
     let nested = || name.split('.').try_fold(facts, |object, field| object.get(field));
-    facts.get(name).or_else(nested).filter(|value| !matches!(value, Given::Other(Value::Null)))
+    facts.get(name).or_else(nested).filter(|value| !matches!(value, BorrowedJson::Other(Value::Null)))
 }
 
 /// A list of all that the items of a fact stand for, each item as it was given first.
-fn readings(fact: &Given<'_>) -> Value {
+fn readings(fact: &BorrowedJson<'_>) -> Value {
     let fact = fact.to_value();
     let items = fact.as_array().map_or(std::slice::from_ref(&*fact), Vec::as_slice);
     items.iter().flat_map(|item| [item.clone()].into_iter().chain(other_readings(item))).collect()
 }
 
 /// The readings of a single value for a `not`. They include each spelling of a flag, and the roles in `user,staff` or `[user, staff]`.
-fn wide_readings(fact: &str, value: &Given<'_>) -> Value {
+fn wide_readings(fact: &str, value: &BorrowedJson<'_>) -> Value {
     let mut all = other_readings(&value.to_value());
     let mut texts = Vec::from_iter(all.iter().filter_map(text_of).chain(value.text()).map(Cow::into_owned));
     texts.dedup();
@@ -190,7 +192,7 @@ fn other_readings(item: &Value) -> Vec<Value> {
     others
 }
 
-fn keys_of(choice: &Given<'_>, allotment: &Allotment) -> Option<Keys> {
+fn keys_of(choice: &BorrowedJson<'_>, allotment: &Allotment) -> Option<Keys> {
     let is_listed = |name: &str, text: &str| {
         allotment.choices().any(|axis| axis.name() == name && axis.index_of(text).is_some())
     };
@@ -203,7 +205,7 @@ fn keys_of(choice: &Given<'_>, allotment: &Allotment) -> Option<Keys> {
 }
 
 /// The value, or the first item of a list, that the definition lists.
-fn listed_value(axis: &Axis, given: &Given<'_>) -> Option<Box<str>> {
+fn listed_value(axis: &Axis, given: &BorrowedJson<'_>) -> Option<Box<str>> {
     readings(given)
         .as_array()?
         .iter()

@@ -9,7 +9,7 @@ use super::Campaign;
 
 /// How a setting can change. The new definition must be valid too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Leeway {
+pub enum Mutability {
     /// To any value.
     Freely,
     /// See [`Changes::OnlyLonger`].
@@ -24,12 +24,12 @@ pub enum Leeway {
 
 impl Campaign {
     /// How a setting can change at this time. It foresees [`Campaign::refusal`], without the cost of a new definition.
-    pub fn leeway(&self, setting: Setting, now: Timestamp) -> Leeway {
+    pub fn mutability(&self, setting: Setting, now: Timestamp) -> Mutability {
         use Setting::{ChoiceTimes, Choices, Limits, MaxQuantity, OpensAt, Require, Rounds};
         let (spec, info) = (self.spec(), setting.info());
         if !spec.can_change(setting) || info.since > spec.rules || setting == OpensAt && spec.intake.is_some()
         {
-            return Leeway::Never;
+            return Mutability::Never;
         }
         // These checks do not read the value.
         let change = SpecChange::new([(setting, Value::Flag(false))]);
@@ -39,15 +39,15 @@ impl Campaign {
             && self.win_count() > 0
             && !spec.has_begun(now);
         match info.changes {
-            _ if is_refused || redivides => Leeway::NotNow,
-            _ if setting == Setting::Stock && self.is_stock_fixed_by_grants() => Leeway::NotNow,
+            _ if is_refused || redivides => Mutability::NotNow,
+            _ if setting == Setting::Stock && self.is_stock_fixed_by_grants() => Mutability::NotNow,
             Changes::FromNextRound if spec.has_begun(now) && self.is_correctable(setting) => {
-                Leeway::FromNextRound
+                Mutability::FromNextRound
             }
-            Changes::UntilOpening | Changes::FromNextRound if spec.has_begun(now) => Leeway::NotNow,
-            Changes::UntilFirstWin if !self.can_correct_intake() => Leeway::NotNow,
-            Changes::OnlyLonger if spec.has_begun(now) => Leeway::OnlyMore,
-            _ => Leeway::Freely,
+            Changes::UntilOpening | Changes::FromNextRound if spec.has_begun(now) => Mutability::NotNow,
+            Changes::UntilFirstWin if !self.can_correct_intake() => Mutability::NotNow,
+            Changes::OnlyLonger if spec.has_begun(now) => Mutability::OnlyMore,
+            _ => Mutability::Freely,
         }
     }
 

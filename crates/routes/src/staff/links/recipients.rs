@@ -8,7 +8,7 @@ use dibs_http::UserSource;
 use dibs_sheets::{Customer, Damage};
 
 use crate::{
-    Office,
+    RouteState,
     caller::person::{evident_kind, is_filler, person_of},
     staff::campaigns::no_effect,
     wire::problem::Problem,
@@ -48,7 +48,7 @@ pub(super) enum Outcome {
 }
 
 /// The outcome for each row of a list.
-pub(super) struct Roll {
+pub(super) struct Recipients {
     pub(super) kind: IdKind,
     /// See [`dibs_http::App::link_scope`].
     scope: String,
@@ -58,18 +58,19 @@ pub(super) struct Roll {
     holders: Vec<LinkNote>,
 }
 
-impl Roll {
+impl Recipients {
     /// Goes through the rows, and stores nothing.
     pub(super) fn check<'c>(
-        app: &Office,
+        app: &RouteState,
         campaign: &str,
         customers: impl Iterator<Item = Customer<'c>> + Clone,
         kind: Option<IdKind>,
         overrides: &Overrides,
-    ) -> Result<Roll, Problem> {
+    ) -> Result<Recipients, Problem> {
         let kind = choose_kind(app, campaign, kind, customers.clone())?;
         let scope = app.link_scope(campaign);
-        let mut roll = Roll { kind, scope, outcomes: Vec::new(), accepted: Vec::new(), holders: Vec::new() };
+        let mut recipients =
+            Recipients { kind, scope, outcomes: Vec::new(), accepted: Vec::new(), holders: Vec::new() };
         let mut seen = HashSet::new();
         for customer in customers {
             // A format such as 000-0000-0000 does not change which phone number a cell has.
@@ -89,14 +90,14 @@ impl Roll {
                 }
                 Ok(user) => {
                     seen.insert(user.clone());
-                    roll.holders.push(app.holder_note(campaign, &user));
-                    roll.accepted.extend(reasons.next().map(|reason| doubted(&customer, reason)));
+                    recipients.holders.push(app.holder_note(campaign, &user));
+                    recipients.accepted.extend(reasons.next().map(|reason| doubted(&customer, reason)));
                     Outcome::Link(user)
                 }
             };
-            roll.outcomes.push(outcome);
+            recipients.outcomes.push(outcome);
         }
-        Ok(roll)
+        Ok(recipients)
     }
 
     /// Number of links.
@@ -117,7 +118,7 @@ pub(super) fn doubted(customer: &Customer<'_>, reason: Doubt) -> DoubtedRow {
     DoubtedRow { line: customer.line, cell: customer.id.into(), reason }
 }
 
-fn user_of(app: &Office, campaign: &str, kind: IdKind, customer: &Customer<'_>) -> Result<String, Doubt> {
+fn user_of(app: &RouteState, campaign: &str, kind: IdKind, customer: &Customer<'_>) -> Result<String, Doubt> {
     if customer.id.is_empty() {
         return Err(Doubt::Empty);
     }
@@ -131,7 +132,7 @@ fn user_of(app: &Office, campaign: &str, kind: IdKind, customer: &Customer<'_>) 
 
 /// The kind of the campaign's earlier links, else that of the caller, else the one that every id evidently has.
 fn choose_kind<'c>(
-    app: &Office,
+    app: &RouteState,
     campaign: &str,
     declared: Option<IdKind>,
     customers: impl Iterator<Item = Customer<'c>>,

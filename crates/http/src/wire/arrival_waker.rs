@@ -21,7 +21,7 @@ use tokio::{
 };
 
 /// The waker of one connection's reads. The router has it in the extensions of a request that can be a press.
-pub struct Bell {
+pub struct ArrivalWaker {
     line: Arc<Line>,
     state: Mutex<State>,
 }
@@ -32,14 +32,14 @@ struct State {
     is_muted: bool,
     task: Option<Waker>,
     /// The place of a wake-up since the latest poll began. While it is set, the task is due for another poll.
-    rung: Option<Arrival>,
+    woken: Option<Arrival>,
     /// The place of the current poll. `None` between polls.
     held: Option<Arrival>,
 }
 
-impl Bell {
-    pub(crate) fn new(line: &Arc<Line>) -> Arc<Bell> {
-        Arc::new(Bell { line: line.clone(), state: Mutex::default() })
+impl ArrivalWaker {
+    pub(crate) fn new(line: &Arc<Line>) -> Arc<ArrivalWaker> {
+        Arc::new(ArrivalWaker { line: line.clone(), state: Mutex::default() })
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -47,16 +47,16 @@ impl Bell {
     }
 
     /// Watches a connection whose task has not started.
-    pub(crate) fn watch_new(self: &Arc<Bell>, stream: &TcpStream) {
+    pub(crate) fn watch_new(self: &Arc<ArrivalWaker>, stream: &TcpStream) {
         let waker = Waker::from(self.clone());
         if stream.poll_read_ready(&mut Context::from_waker(&waker)).is_ready() {
             waker.wake();
         }
     }
 
-    /// Lets the reads of a stream ring this bell. Only the task of [`Bell::poll_task`] may read it.
-    pub(crate) fn watch<S>(self: &Arc<Bell>, stream: S) -> Watched<S> {
-        Watched { stream, bell: self.clone().into() }
+    /// Registers this waker for the reads of a stream. Only the task of [`ArrivalWaker::poll_task`] may read it.
+    pub(crate) fn watch<S>(self: &Arc<ArrivalWaker>, stream: S) -> Watched<S> {
+        Watched { stream, waker: self.clone().into() }
     }
 
     /// Polls the task of the connection.
@@ -69,7 +69,7 @@ impl Bell {
         if !state.task.as_ref().is_some_and(|task| task.will_wake(context.waker())) {
             state.task = Some(context.waker().clone());
         }
-        state.held = state.rung.take();
+        state.held = state.woken.take();
         drop(state);
         let polled = task.poll(context);
         let unused = self.state().held.take();
@@ -85,25 +85,25 @@ impl Bell {
     /// Takes the place for a press. One that has waited since its last bytes, or came behind another request, gets the end of the line.
     pub(crate) fn take_place(&self) -> Arrival {
         let mut state = self.state();
-        state.held.take().or_else(|| state.rung.take()).unwrap_or_else(|| self.line.arrive())
+        state.held.take().or_else(|| state.woken.take()).unwrap_or_else(|| self.line.arrive())
     }
 
     /// Leaves the line until the result is dropped. The work for other requests must not delay presses.
-    pub(crate) fn mute(self: &Arc<Bell>) -> Muted {
+    pub(crate) fn mute(self: &Arc<ArrivalWaker>) -> Muted {
         let mut state = self.state();
         state.is_muted = true;
-        let places = (state.held.take(), state.rung.take());
+        let places = (state.held.take(), state.woken.take());
         drop(state);
         drop(places);
         Muted(self.clone())
     }
 }
 
-impl Wake for Bell {
+impl Wake for ArrivalWaker {
     fn wake(self: Arc<Self>) {
         let mut state = self.state();
         if !state.is_muted {
-            state.rung.get_or_insert_with(|| self.line.arrive());
+            state.woken.get_or_insert_with(|| self.line.arrive());
         }
         let task = state.task.take();
         drop(state);
@@ -111,8 +111,8 @@ impl Wake for Bell {
     }
 }
 
-/// Keeps a bell from taking places. A connection has at most one at a time.
-pub(crate) struct Muted(Arc<Bell>);
+/// Keeps a waker from taking places. A connection has at most one at a time.
+pub(crate) struct Muted(Arc<ArrivalWaker>);
 
 impl Drop for Muted {
     fn drop(&mut self) {
@@ -120,16 +120,16 @@ impl Drop for Muted {
     }
 }
 
-/// A stream whose reads wake their task through a bell.
+/// A stream whose reads wake their task through an [`ArrivalWaker`].
 pub(crate) struct Watched<S> {
     stream: S,
-    bell: Waker,
+    waker: Waker,
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for Watched<S> {
     fn poll_read(self: Pin<&mut Self>, _: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let Watched { stream, bell } = self.get_mut();
-        Pin::new(stream).poll_read(&mut Context::from_waker(bell), buf)
+        let Watched { stream, waker } = self.get_mut();
+        Pin::new(stream).poll_read(&mut Context::from_waker(waker), buf)
     }
 }
 
@@ -153,47 +153,47 @@ mod tests {
 
     use super::*;
 
-    fn ring(bell: &Arc<Bell>) {
-        Waker::from(bell.clone()).wake();
+    fn wake(waker: &Arc<ArrivalWaker>) {
+        Waker::from(waker.clone()).wake();
     }
 
-    fn poll<T>(bell: &Bell, task: impl Future<Output = T>) -> Poll<T> {
-        bell.poll_task(pin!(task), &mut Context::from_waker(Waker::noop()))
+    fn poll<T>(waker: &ArrivalWaker, task: impl Future<Output = T>) -> Poll<T> {
+        waker.poll_task(pin!(task), &mut Context::from_waker(Waker::noop()))
     }
 
     /// The number of the place that a press gets in the next poll.
-    fn press(bell: &Bell) -> Poll<Option<u64>> {
-        poll(bell, async { bell.take_place().number() })
+    fn press(waker: &ArrivalWaker) -> Poll<Option<u64>> {
+        poll(waker, async { waker.take_place().number() })
     }
 
     #[test]
     fn the_place_is_that_of_the_wake_up_and_not_of_the_read() {
         let line = Arc::default();
-        let (first, second) = (Bell::new(&line), Bell::new(&line));
-        ring(&first);
-        ring(&second);
+        let (first, second) = (ArrivalWaker::new(&line), ArrivalWaker::new(&line));
+        wake(&first);
+        wake(&second);
         assert_eq!(press(&second), Poll::Ready(Some(1)));
         assert_eq!(press(&first), Poll::Ready(Some(0)));
     }
 
     #[test]
     fn a_task_that_waits_gives_up_its_place() {
-        let bell = Bell::new(&Arc::default());
-        ring(&bell);
-        assert!(poll(&bell, std::future::pending::<()>()).is_pending());
-        assert_eq!(bell.arrived(), None);
-        assert_eq!(press(&bell), Poll::Ready(Some(1)));
+        let waker = ArrivalWaker::new(&Arc::default());
+        wake(&waker);
+        assert!(poll(&waker, std::future::pending::<()>()).is_pending());
+        assert_eq!(waker.arrived(), None);
+        assert_eq!(press(&waker), Poll::Ready(Some(1)));
     }
 
     #[test]
-    fn a_muted_bell_takes_no_place() {
+    fn a_muted_waker_takes_no_place() {
         let line = Arc::default();
-        let (bell, other) = (Bell::new(&line), Bell::new(&line));
-        let muted = bell.mute();
-        ring(&bell);
+        let (waker, other) = (ArrivalWaker::new(&line), ArrivalWaker::new(&line));
+        let muted = waker.mute();
+        wake(&waker);
         assert_eq!(press(&other), Poll::Ready(Some(0)));
         drop(muted);
-        ring(&bell);
+        wake(&waker);
         assert_eq!(press(&other), Poll::Ready(Some(2)));
     }
 }

@@ -9,7 +9,7 @@ use crate::{Keys, json::write_json_number};
 /// What a claim asks for. Its JSON is a format of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Wish {
+pub struct ClaimParams {
     /// A value for each choice of the campaign.
     #[serde(skip_serializing_if = "Keys::is_empty")]
     pub choice: Keys,
@@ -20,22 +20,22 @@ pub struct Wish {
     pub facts: Keys,
 }
 
-impl Wish {
+impl ClaimParams {
     /// One unit, without a choice.
-    pub const PLAIN: &Wish = &Wish { choice: Keys::new(), quantity: 1, facts: Keys::new() };
+    pub const PLAIN: &ClaimParams = &ClaimParams { choice: Keys::new(), quantity: 1, facts: Keys::new() };
 
     /// Appends the same JSON as serde, but faster.
     pub(crate) fn write_json(&self, out: &mut Vec<u8>) {
         let start = out.len();
-        write_wished(&self.choice, self.quantity, &self.facts, out);
+        write_shared_fields(&self.choice, self.quantity, &self.facts, out);
         out[start] = b'{';
         out.push(b'}');
     }
 }
 
-impl Default for Wish {
-    fn default() -> Wish {
-        Wish::PLAIN.clone()
+impl Default for ClaimParams {
+    fn default() -> ClaimParams {
+        ClaimParams::PLAIN.clone()
     }
 }
 
@@ -77,12 +77,12 @@ impl Terms {
         if let Some(rank) = self.round_rank {
             write_json_number(r#","round_rank":"#, rank, out);
         }
-        write_wished(&self.choice, self.quantity, &self.facts, out);
+        write_shared_fields(&self.choice, self.quantity, &self.facts, out);
     }
 }
 
-/// Appends the fields that a wish and its terms share, each after a comma.
-fn write_wished(choice: &Keys, quantity: u32, facts: &Keys, out: &mut Vec<u8>) {
+/// Appends the fields that [`ClaimParams`] and [`Terms`] share, each after a comma.
+fn write_shared_fields(choice: &Keys, quantity: u32, facts: &Keys, out: &mut Vec<u8>) {
     choice.write_after(r#","choice":"#, out);
     write_json_number(r#","quantity":"#, quantity, out);
     facts.write_after(r#","facts":"#, out);
