@@ -10,6 +10,7 @@ use std::{
 };
 
 use dibs_flow::SETTINGS_TOPIC;
+use dibs_http::wire::names::RESERVED_NAMES;
 use dibs_log::{
     DiskStorage, Store, StoreConfig,
     batch::BatchBuilder,
@@ -52,17 +53,23 @@ fn names_of(operation: &'static Value, place: &str) -> BTreeSet<&'static str> {
     parameters.chain(members.map(|(name, _)| name.as_str())).collect()
 }
 
-/// Every name that some operation takes, and misspellings.
-fn all_names() -> BTreeSet<&'static str> {
+/// Every name that some operation takes.
+fn documented_names() -> BTreeSet<&'static str> {
     let operations = OPENAPI["paths"]
         .as_object()
         .unwrap()
         .values()
         .flat_map(|methods| methods.as_object().unwrap().values());
-    let taken = operations
+    operations
         .flat_map(|operation| ["path", "query", "body"].map(|place| names_of(operation, place)))
-        .flatten();
-    taken
+        .flatten()
+        .collect()
+}
+
+/// The reserved names, and misspellings.
+fn rejected_names() -> BTreeSet<&'static str> {
+    RESERVED_NAMES
+        .lines()
         .chain(["dryRun", "dry-run", "DRY_RUN", "dry_rnu", "dry", "campain", "Rank", "idempotencyKey"])
         .collect()
 }
@@ -160,7 +167,7 @@ impl Walk<'_> {
             assert_eq!(answer.status, 422, "{query} {}: {}", String::from_utf8_lossy(body), answer.text());
         };
         let (query, members) = (names_of(self.operation, "query"), names_of(self.operation, "body"));
-        for name in all_names() {
+        for name in rejected_names() {
             if !query.contains(name) {
                 refuse(&format!("?{name}=1"), &self.sample.body);
             }
@@ -308,10 +315,23 @@ fn no_route_ignores_a_name_and_no_trial_or_refusal_changes_anything() {
                 b"",
             )
         };
-        for name in all_names().difference(&names_of(&OPENAPI["paths"][route]["get"], "query")) {
+        for name in rejected_names().difference(&names_of(&OPENAPI["paths"][route]["get"], "query")) {
             assert_eq!(read(name).status, 422, "{route} {name}");
         }
         assert_eq!(read("_").header("dibs-ignored"), Some("_"), "{route}");
+    }
+}
+
+#[test]
+fn a_name_that_a_later_route_introduces_stays_an_unknown_field_of_a_claim() {
+    assert_eq!(RESERVED_NAMES.lines().count(), 119, "the list of version 0.2.0 is final");
+    let server = Server::start(&[]);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 1_000})).expect_status(201);
+    for name in ["pace_per_minute", "choice_times", "id_kind"] {
+        assert!(documented_names().contains(name), "{name}");
+        let won = api.post("/v1/campaigns/c/claims", &json!({"user": name, name: 1})).expect_status(201);
+        assert_eq!(won["ignored"], json!([name]));
     }
 }
 

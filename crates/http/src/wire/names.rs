@@ -1,7 +1,7 @@
-//! No name of a request is ignored in silence. `openapi.json` declares which names each route takes.
+//! Checks the field and parameter names of a request against `openapi.json`.
 //!
-//! A name that another route takes, or that nearly spells one, is refused. A foreign name is accepted, because programs send them, and
-//! the answer lists it.
+//! A route accepts unknown fields, because clients send them, and lists them in its response. It rejects a name whose loss could
+//! change the meaning of the request: a misspelling of one of its own names, or a [reserved name](RESERVED_NAMES).
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -27,19 +27,25 @@ use super::{
 /// The OpenAPI 3.1 document, as `dibs-routes` generates it from the table of routes.
 pub const OPENAPI: &str = include_str!("../openapi.json");
 
-/// The name that asks for a trial.
+/// Names that a route rejects unless it takes them, one on each line. For example, `user` in a request that closes a campaign
+/// must not close it for everybody.
+///
+/// These are the request names of version 0.2.0. Never add one: clients of existing routes may already send it as an unknown field.
+pub const RESERVED_NAMES: &str = include_str!("reserved_names.txt");
+
+/// The parameter that asks for a dry run.
 pub const DRY_RUN: &str = "dry_run";
 /// Most foreign names of a request.
 const MAX_UNKNOWN_NAMES: usize = 100;
 
 static PREFER: HeaderName = HeaderName::from_static("prefer");
-static DOCUMENT: LazyLock<Document> = LazyLock::new(Document::read);
-
-struct Document {
-    routes: HashMap<(Method, String), Names>,
-    /// Every name of every request, by its [`skeleton`].
-    known: BTreeMap<String, String>,
-}
+static ROUTES: LazyLock<HashMap<(Method, String), Names>> = LazyLock::new(read_routes);
+/// What an error suggests for each reserved name, by its [`normalize`]d form.
+static RESERVED: LazyLock<BTreeMap<String, &str>> = LazyLock::new(|| {
+    let headers = [("idempotency_key", "the header Idempotency-Key"), ("if_match", "the header If-Match")];
+    let names = RESERVED_NAMES.lines().map(|name| (name, name)).chain(headers);
+    names.map(|(name, suggestion)| (normalize(name), suggestion)).collect()
+});
 
 /// The names that a route takes.
 #[derive(Default)]
@@ -50,6 +56,8 @@ pub struct Names {
     members: Option<BTreeSet<String>>,
     /// The members that narrow what the request acts on.
     filters: Vec<String>,
+    /// The parameters and fields, by their [`normalize`]d form.
+    own: BTreeMap<String, String>,
     shape: Shape,
     takes_if_match: bool,
 }
@@ -71,22 +79,16 @@ pub struct Checked {
     pub ignored: Vec<String>,
 }
 
-impl Document {
-    fn read() -> Document {
-        let document: Value = serde_json::from_str(OPENAPI).expect("the document is JSON");
-        let (mut routes, mut known) = (HashMap::new(), BTreeMap::new());
-        for (path, operations) in members_of(&document["paths"]) {
-            for (method, operation) in members_of(operations) {
-                let names = Names::read(&document, path, operation);
-                let all = names.variables().chain(names.taken());
-                known.extend(all.map(|name| (skeleton(name), name.to_owned())));
-                routes.insert((method.to_uppercase().parse().expect("a method"), path.clone()), names);
-            }
+fn read_routes() -> HashMap<(Method, String), Names> {
+    let document: Value = serde_json::from_str(OPENAPI).expect("the document is JSON");
+    let mut routes = HashMap::new();
+    for (path, operations) in members_of(&document["paths"]) {
+        for (method, operation) in members_of(operations) {
+            let method = method.to_uppercase().parse().expect("a method");
+            routes.insert((method, path.clone()), Names::read(&document, path, operation));
         }
-        known.insert(skeleton("idempotency_key"), "the header Idempotency-Key".into());
-        known.insert(skeleton("if_match"), "the header If-Match".into());
-        Document { routes, known }
     }
+    routes
 }
 
 fn members_of(object: &Value) -> impl Iterator<Item = (&String, &Value)> {
@@ -94,14 +96,14 @@ fn members_of(object: &Value) -> impl Iterator<Item = (&String, &Value)> {
 }
 
 /// A name without case and separators.
-fn skeleton(name: &str) -> String {
+fn normalize(name: &str) -> String {
     name.chars().filter(|letter| letter.is_alphanumeric()).flat_map(char::to_lowercase).collect()
 }
 
 impl Names {
     /// `None` if the document lacks the route.
     pub fn of(method: &Method, route: &str) -> Option<&'static Names> {
-        DOCUMENT.routes.get(&(method.clone(), route.to_owned()))
+        ROUTES.get(&(method.clone(), route.to_owned()))
     }
 
     fn read<'d>(document: &'d Value, path: &str, operation: &'d Value) -> Names {
@@ -122,11 +124,8 @@ impl Names {
         let filters = body[FILTERS].as_array().into_iter().flatten();
         names.filters = filters.filter_map(Value::as_str).map(str::to_owned).collect();
         names.shape = Shape::read(document, body);
+        names.own = names.taken().map(|name| (normalize(name), name.to_owned())).collect();
         names
-    }
-
-    fn variables(&self) -> impl Iterator<Item = &str> {
-        self.path.split('/').filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'))
     }
 
     fn taken(&self) -> impl Iterator<Item = &str> {
@@ -136,13 +135,13 @@ impl Names {
     /// Checks a request. A read has no body.
     pub fn check(&self, uri: &Uri, headers: &HeaderMap, body: Option<&[u8]>) -> Result<Checked, Problem> {
         if body.is_some() && !self.takes_if_match && headers.contains_key(header::IF_MATCH) {
-            return Err(refusal("If-Match", "this route has no revision to compare"));
+            return Err(invalid_name("If-Match", "this route has no revision to compare"));
         }
         if has_dry_run_header(headers) {
-            return Err(refusal(DRY_RUN, "it belongs in the query, and not in a header"));
+            return Err(invalid_name(DRY_RUN, "it belongs in the query, and not in a header"));
         }
         if is_strict(headers) && has_ignored_key(headers) {
-            return Err(refusal(
+            return Err(invalid_name(
                 "Idempotency-Key",
                 "it is empty or has another name, and the request is strict",
             ));
@@ -152,7 +151,7 @@ impl Names {
             .map_err(|error| Problem::invalid(format!("the query: {}", error.body_text())))?;
         for (name, value) in pairs {
             if !self.query.contains(&name) {
-                self.pass_over(name, Some(&value), uri, &mut checked)?;
+                self.check_unknown(name, Some(&value), uri, &mut checked)?;
             } else if name == DRY_RUN {
                 checked.set_dry_run(&value)?;
             } else {
@@ -165,7 +164,7 @@ impl Names {
         }
         match checked.ignored.first() {
             Some(name) if is_strict(headers) => {
-                Err(refusal(name, "Dibs does not know this name, and the request is strict"))
+                Err(invalid_name(name, "Dibs does not know this name, and the request is strict"))
             }
             _ => Ok(checked),
         }
@@ -195,11 +194,11 @@ impl Names {
                 }
             } else if members.contains(name) {
                 if taken.insert(name.clone(), (*value).to_owned()).is_some() {
-                    return Err(refusal(name, "the body has it twice"));
+                    return Err(invalid_name(name, "the body has it twice"));
                 }
             } else if !is_unset {
                 let text = serde_json::from_str::<String>(value.get()).ok();
-                self.pass_over(name.clone(), text.as_deref(), uri, checked)?;
+                self.check_unknown(name.clone(), text.as_deref(), uri, checked)?;
             }
         }
         // A variable that was never set must not turn a request for one record into a request for all.
@@ -207,7 +206,7 @@ impl Names {
         if let Some((name, _)) =
             filters().next().filter(|_| filters().all(|(name, value)| selects_all(name, value)))
         {
-            return Err(refusal(
+            return Err(invalid_name(
                 name,
                 "it is null or empty, so the request would act on everything. Send a value, or leave it out",
             ));
@@ -219,8 +218,8 @@ impl Names {
         Ok(())
     }
 
-    /// Refuses a name that has no effect here, unless it is foreign or repeats the path.
-    fn pass_over(
+    /// Handles a name that the route does not take: rejects it, or lists it as ignored. A name may repeat a value of the path.
+    fn check_unknown(
         &self,
         name: String,
         value: Option<&str>,
@@ -237,15 +236,15 @@ impl Names {
         {
             return Ok(());
         }
-        match self.meaning_of(&name) {
+        match self.intended_name(&name) {
             Some(known) if known != name => {
-                Err(refusal(&name, &format!("it would be ignored. Do you mean {known}?")))
+                Err(invalid_name(&name, &format!("it would be ignored. Do you mean {known}?")))
             }
-            Some(_) if self.query.contains(&name) => Err(refusal(&name, "it belongs in the query")),
+            Some(_) if self.query.contains(&name) => Err(invalid_name(&name, "it belongs in the query")),
             Some(_) if self.taken().any(|taken| taken == name) => {
-                Err(refusal(&name, "it belongs in the body"))
+                Err(invalid_name(&name, "it belongs in the body"))
             }
-            Some(_) => Err(refusal(&name, "this route does not take it, and it would be ignored")),
+            Some(_) => Err(invalid_name(&name, "this route does not take it, and it would be ignored")),
             None if checked.ignored.len() == MAX_UNKNOWN_NAMES => Err(Problem::invalid(format!(
                 "the request has more than {MAX_UNKNOWN_NAMES} names that Dibs does not know"
             ))),
@@ -256,25 +255,29 @@ impl Names {
         }
     }
 
-    /// The name of the API that a name spells, or nearly spells.
-    fn meaning_of(&self, name: &str) -> Option<&'static str> {
-        let (given, known) = (skeleton(name), &DOCUMENT.known);
-        // Short words are near many others. So they count only for the route's own names.
-        let is_near = |(other, name): &(&String, &String)| {
-            other.len().abs_diff(given.len()) <= 1
-                && (other.len() >= 6 || other.len() >= 4 && self.taken().any(|own| own == *name))
-                && strsim::osa_distance(other, &given) <= 1
-        };
-        let meant = known.get(&given).or_else(|| known.iter().find(is_near).map(|(_, name)| name));
-        meant.map(String::as_str).or(given.starts_with("dry").then_some(DRY_RUN))
+    /// Returns the own or reserved name that `name` spells, with at most one typo.
+    fn intended_name(&self, name: &str) -> Option<&str> {
+        let given = normalize(name);
+        // Short words are one typo away from many others, so each kind of name has a minimum length.
+        let own = self.own.iter().map(|(normal, name)| (normal, name.as_str(), 4));
+        let mut candidates = own.chain(RESERVED.iter().map(|(normal, name)| (normal, *name, 6)));
+        let exact = candidates.clone().find(|(normal, ..)| **normal == given);
+        let found = exact.or_else(|| {
+            candidates.find(|(normal, _, min_length)| {
+                normal.len() >= *min_length
+                    && normal.len().abs_diff(given.len()) <= 1
+                    && strsim::osa_distance(normal, &given) <= 1
+            })
+        });
+        found.map(|(_, name, _)| name).or(given.starts_with("dry").then_some(DRY_RUN))
     }
 }
 
 impl Checked {
     fn set_dry_run(&mut self, value: &str) -> Result<(), Problem> {
-        let asked = value.parse().map_err(|_| refusal(DRY_RUN, "it must be true or false"))?;
+        let asked = value.parse().map_err(|_| invalid_name(DRY_RUN, "it must be true or false"))?;
         match self.dry_run.replace(asked) {
-            Some(earlier) if earlier != asked => Err(refusal(DRY_RUN, "it is both true and false")),
+            Some(earlier) if earlier != asked => Err(invalid_name(DRY_RUN, "it is both true and false")),
             _ => Ok(()),
         }
     }
@@ -302,7 +305,7 @@ fn selects_all(filter: &str, value: &RawValue) -> bool {
     matches!((filter, value.get()), (_, "null") | ("cause", r#""""#) | ("headers", "{}"))
 }
 
-fn refusal(name: &str, why: &str) -> Problem {
+fn invalid_name(name: &str, why: &str) -> Problem {
     Problem::invalid(format!("{name}: {why}")).field(name)
 }
 
@@ -311,7 +314,7 @@ fn is_strict(headers: &HeaderMap) -> bool {
     let values = headers.get_all(&PREFER).into_iter().filter_map(|value| value.to_str().ok());
     values
         .flat_map(|value| value.split([',', ';']))
-        .any(|preference| skeleton(preference) == "handlingstrict")
+        .any(|preference| normalize(preference) == "handlingstrict")
 }
 
 /// Adds the member `ignored` to a JSON object.
